@@ -35,6 +35,11 @@ export const u8: Field<number> = plain("u8");
 export const u32: Field<number> = plain("u32");
 /** 8 bytes. */
 export const u64: Field<number> = plain("u64");
+/** 8 bytes, for all their values. */
+export const bigU64: Field<bigint> = {
+  write: (out, value) => out.u32(Number(value & 0xffff_ffffn)).u32(Number(value >> 32n)),
+  read: (from) => BigInt(from.u32()) | BigInt(from.u32()) << 32n,
+};
 /** 1 byte. */
 export const bool: Field<boolean> = plain("bool");
 /** A length in 4 bytes, and UTF-8. */

@@ -89,6 +89,21 @@ export class ProducerFencedError extends Error {
   override readonly name = "ProducerFencedError";
 }
 
+/** The producer's last transaction is still ending. The request can be repeated soon. */
+export class TransactionEndingError extends Error {
+  override readonly name = "TransactionEndingError";
+}
+
+/** The request doesn't fit the state of the producer's transaction: for example, none is open. */
+export class InvalidTransactionStateError extends Error {
+  override readonly name = "InvalidTransactionStateError";
+}
+
+/** The transactional id is unknown, or has another producer id. */
+export class UnknownProducerError extends Error {
+  override readonly name = "UnknownProducerError";
+}
+
 /** A client knows a leader epoch from before the topic was created again. */
 export class FencedLeaderEpochError extends Error {
   override readonly name = "FencedLeaderEpochError";
@@ -201,6 +216,9 @@ const ERRORS = ([
   [22, "unauthenticated", "", UnauthenticatedError],
   [23, "forbidden", "forbidden", ForbiddenError],
   [24, "shareFull", "", ShareFullError],
+  [25, "transactionEnding", "", TransactionEndingError],
+  [26, "invalidTransactionState", "", InvalidTransactionStateError],
+  [27, "unknownProducer", "", UnknownProducerError],
 ] as const).map(([number, code, words, ...types]) => ({
   number: FIRST_OWN_CODE + number,
   code,

@@ -15,5 +15,6 @@ export * from "./rights.ts";
 export * from "./sasl_text.ts";
 export * from "../../client/scram_keys.ts";
 export * from "./time_limit.ts";
+export * from "./transactions.ts";
 export * from "./turn_scheduler.ts";
 export * from "./wrong_passwords.ts";

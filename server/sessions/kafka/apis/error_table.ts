@@ -80,6 +80,10 @@ const FINAL: Readonly<Record<Exclude<ErrorCode, keyof typeof PASSING>, ErrorName
   invalidReplicationFactor: "INVALID_REPLICATION_FACTOR",
   outOfOrderSequence: "OUT_OF_ORDER_SEQUENCE_NUMBER",
   producerFenced: "INVALID_PRODUCER_EPOCH",
+  // Only transactional producers get it, and they repeat their request.
+  transactionEnding: "CONCURRENT_TRANSACTIONS",
+  invalidTransactionState: "INVALID_TXN_STATE",
+  unknownProducer: "INVALID_PRODUCER_ID_MAPPING",
   // After these two, consumers ask for new metadata first.
   fencedLeaderEpoch: "FENCED_LEADER_EPOCH",
   unknownLeaderEpoch: "UNKNOWN_LEADER_EPOCH",
