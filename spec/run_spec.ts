@@ -1,6 +1,9 @@
 /**
  * `deno task spec`: runs TLC on every configuration in `spec/models/` and compares the result with the expected one.
  *
+ * A configuration is for `WalrusProperties.tla`, unless its first line names another module: `\* Module: Transactions`.
+ * Those of another module have a folder of their own, such as `models/transactions/`.
+ *
  * The expected result is at the top of each configuration: `\* Expect: pass`, or `\* Expect: violation of X` for a
  * model with a rule that is switched off. If TLC finds no violation there, that is a failure, too: it shows that the
  * model can't detect the bug. Models with too many states have a line `\* Simulate: N traces of D steps` before it. For
@@ -9,17 +12,17 @@
  * Needs Java (11 or newer) and the jar of the TLA+ tools, which is not part of this repository:
  * `TLA2TOOLS_JAR=/path/to/tla2tools.jar deno task spec [--large] [--workers=N] [--jobs=N] [--minutes=N] [NAME…]`.
  *
- * If one of them is missing, it prints that and exits with 0. `--large` includes `models/large/`, which otherwise runs
+ * If one of them is missing, it prints that and exits with 0. A name is that of a file, such as `crash` or
+ * `transactions/offsets`, or of a module's folder. `--large` includes the folders `large/`, whose models otherwise run
  * only by name. `--jobs` runs several models at once. `--minutes` stops a model after that time and prints its
  * progress.
  *
  * @module
  */
 
-/** Folders with `.cfg` files, relative to this file. */
-const FOLDERS = ["models", "models/broken", "models/large"] as const;
-const LARGE = "models/large";
-const MODULE = "WalrusProperties.tla";
+/** The folder with the `.cfg` files, relative to this file. */
+const MODELS = "models";
+const MODULE_DEFAULT = "WalrusProperties";
 const HEAP_MEGABYTES = 600;
 /** Default for TLC's threads. With one thread, it finds the shortest counterexamples. */
 const WORKERS = 1;
@@ -33,6 +36,8 @@ const TICKS_PER_SECOND = 100;
 /** One configuration. */
 interface Model {
   name: string;
+  /** The TLA+ module that it is for. */
+  module: string;
   /** Its description, from the comments at its top. */
   about: string;
   /** Its size, in words. */
@@ -120,31 +125,44 @@ async function whatIsMissing(jar: string | undefined): Promise<string | null> {
   }
 }
 
-function chosenModels(choice: { names: string[]; isLarge: boolean }): Model[] {
-  const models: Model[] = [];
-  for (const folder of FOLDERS) {
-    if (folder === LARGE && !choice.isLarge && choice.names.length === 0) continue;
-    const files = [...Deno.readDirSync(new URL(`${folder}/`, import.meta.url))]
-      .map((entry) => entry.name).filter((name) => name.endsWith(".cfg")).sort();
-    for (const file of files) {
-      const name = file.replace(/\.cfg$/, "");
-      if (choice.names.length > 0 && !choice.names.includes(name)) continue;
-      models.push({ name, ...headOf(`${folder}/${file}`) });
-    }
-  }
-  return models;
+function chosenModels({ isLarge, names }: { names: string[]; isLarge: boolean }): Model[] {
+  return configurationsIn(MODELS).flatMap((path) => {
+    const name = path.slice(MODELS.length + 1).replace(/\b(broken|large)\/|\.cfg$/g, "");
+    const isInFolder = names.length === 0 || names.some((folder) => name.startsWith(`${folder}/`));
+    const isChosen = names.includes(name) || isInFolder && (isLarge || !path.includes("/large/"));
+    return isChosen ? [{ name, ...headOf(path) }] : [];
+  });
 }
 
-/** Reads the comments at the top of a configuration: its description and the expected result. */
+/** The paths of the folder's own configurations, and then those of the folders in it. */
+function configurationsIn(folder: string): string[] {
+  const entries = [...Deno.readDirSync(new URL(`${folder}/`, import.meta.url))];
+  const paths = (some: Deno.DirEntry[]) => some.map(({ name }) => `${folder}/${name}`).sort();
+  return [
+    ...paths(entries.filter(({ name }) => name.endsWith(".cfg"))),
+    ...paths(entries.filter(({ isDirectory }) => isDirectory)).flatMap(configurationsIn),
+  ];
+}
+
+/** Reads the comments at the top of a configuration: its module, its description and the expected result. */
 function headOf(path: string): Omit<Model, "name"> {
-  const text = Deno.readTextFileSync(new URL(path, import.meta.url));
+  const whole = Deno.readTextFileSync(new URL(path, import.meta.url));
+  const [line = "", module = MODULE_DEFAULT] = /^\\\* Module: (\w+)\n/m.exec(whole) ?? [];
+  const text = whole.replace(line, "");
   const head =
     /^((?:\\\* .*\n)*?)(?:\\\* Simulate: (\d+) traces of (\d+) steps\n)?\\\* Expect: (?:pass|violation of (\w+))$/m;
   const match = head.exec(text);
   if (!match) throw new Error(`${path} does not say what to expect: add a line "\\* Expect: …"`);
   const about = match[1]!.replaceAll("\\* ", "").trim().replaceAll("\n", " ");
   const simulation = match[2] ? { traces: Number(match[2]), steps: Number(match[3]) } : null;
-  return { path, about, violation: match[4] ?? null, simulation, bounds: boundsOf(text) };
+  const bounds = module === MODULE_DEFAULT ? boundsOf(text) : limitsOf(text);
+  return { path, module, about, violation: match[4] ?? null, simulation, bounds };
+}
+
+/** The constants whose names begin with `Max`, unless they are 0: "MaxTransactions 2, MaxFailovers 1". */
+function limitsOf(text: string): string {
+  return [...text.matchAll(/\b(Max\w+) = ([1-9]\d*)/g)]
+    .map(([, name, value]) => `${name} ${value}`).join(", ");
 }
 
 /** "3 nodes, 2 segments of 2, 3 entries, 1 crash" */
@@ -184,7 +202,7 @@ async function check(
         ...["-workers", `${given.workers}`, "-lncheck", "final", "-noGenerateSpecTE"],
         ...simulationArgs(model),
         ...["-metadir", scratch],
-        ...["-config", model.path, MODULE],
+        ...["-config", model.path, `${model.module}.tla`],
       ],
       cwd: new URL(".", import.meta.url),
       stdout: "piped",
