@@ -194,6 +194,11 @@ export class RaftNode {
     return this.#failure === null && this.#core.role === "leader";
   }
 
+  /** Whether this node leads and is the only voter. Then nothing is decided without it, also after it has stopped. */
+  get isAlone(): boolean {
+    return isSoleLeader(this.#core);
+  }
+
   /**
    * Milliseconds since this node certainly had contact with a majority, or `Infinity`. On the leader, it counts from
    * when the last heartbeat round was sent that a quorum answered (0 for a single voter). On a follower, it counts from

@@ -13,7 +13,7 @@
 import type { CoreState } from "./core_state.ts";
 import { broadcastHeartbeat } from "./heartbeat.ts";
 import type { ReadRequest } from "./messages.ts";
-import { quorumValue } from "./quorum.ts";
+import { hasQuorum, quorumValue } from "./quorum.ts";
 
 /** On the leader: accepts a read. Returns false if too many reads are waiting. */
 export function handleRead(
@@ -31,9 +31,18 @@ export function handleRead(
   return true;
 }
 
-/** Handles a follower's request. If it gets no answer, it asks again. */
-export function handleReadRequest(state: CoreState, request: ReadRequest): void {
-  handleRead(state, { from: request.from, requestId: request.requestId });
+/**
+ * Handles a follower's request. If it gets no answer, it asks again.
+ *
+ * The request says what a reply to a heartbeat would: its sender was still in this term after the read began. If the two
+ * are a quorum, as among three voters, no round is needed.
+ */
+export function handleReadRequest(state: CoreState, { from, requestId }: ReadRequest): void {
+  if (
+    hasCommittedInTerm(state) && hasQuorum(state.config, (id) => id === state.id || id === from)
+  ) {
+    state.send({ type: "ReadReply", to: from, requestId, index: state.log.committed });
+  } else handleRead(state, { from, requestId });
 }
 
 /** Continues with reads that arrived before this leader committed an entry of its term. */

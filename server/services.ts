@@ -11,6 +11,7 @@ import {
   BALANCE_AFTER_MS_DEFAULT,
   membersOf,
   type NodeConfig,
+  REQUEST_TIMEOUT_MS,
   SCRUB_BYTES_PER_SECOND_DEFAULT,
 } from "./common/mod.ts";
 import { ClusterClock } from "./membership/cluster_clock.ts";
@@ -38,6 +39,7 @@ import { Housekeeping, Repair, Scrub } from "./repair/mod.ts";
 import {
   AppendMeter,
   DiskSpace,
+  EndQuestions,
   Failover,
   Fences,
   Leases,
@@ -127,6 +129,11 @@ export class Services {
       quorumContactMs: () => raft.quorumContactMs(),
       events,
     });
+    const endQuestions = new EndQuestions({
+      clock,
+      isAlone: () => raft.isAlone,
+      readIndex: () => raft.readIndex({ timeoutMs: REQUEST_TIMEOUT_MS }),
+    });
     const meter = new AppendMeter();
     const room = new DiskSpace({ store, clock, availability: this.availability, logger });
     const calls = new ReplicaCalls({ clock, peers });
@@ -150,6 +157,7 @@ export class Services {
       nodeEpoch: self.nodeEpoch,
       store,
       leases,
+      endQuestions,
       metadata,
       clock,
       crc32c: world.crc32c ?? crc32cByTables,
@@ -243,6 +251,7 @@ export class Services {
       clusterId,
       routes,
       endWatcher,
+      endQuestions,
       metadata,
       placeFirst: (wanted) => placer.placeFirst(wanted),
       copiedMovesMin: config.bounds?.cursorMoves,

@@ -88,7 +88,12 @@ import {
   type TimedOffset,
   type ValueAppend,
 } from "../partitions/mod.ts";
-import { type ConsumedEntries, parseSegmentLogName } from "../replication/mod.ts";
+import {
+  type ConsumedEntries,
+  type EndQuestion,
+  type EndQuestions,
+  parseSegmentLogName,
+} from "../replication/mod.ts";
 import { type PartitionChooser, TopicPartitions } from "./partition_chooser.ts";
 import { UsableNodes } from "./usable_nodes.ts";
 import { UserAdmin } from "./user_admin.ts";
@@ -116,6 +121,7 @@ export interface BrokerParts {
   clusterId: string;
   routes: Routes;
   endWatcher: PartitionEndWatcher;
+  endQuestions: EndQuestions;
   metadata: Metadata;
   /** See `Placer`. */
   placeFirst: TopicAdminParts["placeFirst"];
@@ -243,7 +249,15 @@ export class ClusterBroker {
     return routeFetch(this.#parts.routes, partition, spec);
   }
 
-  /** Says at once that the partition ends at `offset`. `null`: it doesn't, or only `fetch` can tell. */
+  /** Asks whether this node still leads what it knows to lead. */
+  askForEnds(): EndQuestion {
+    return this.#parts.endQuestions.ask();
+  }
+
+  /**
+   * Says at once that the partition ends at `offset`. `null`: it doesn't, or only `fetch` can tell. ⛔ That is certain only
+   * after the answer to {@link askForEnds}.
+   */
   nothingFrom(partition: string, offset: number): FoundEntries | null {
     return nothingFrom(this.#parts.routes, partition, offset);
   }

@@ -5,6 +5,7 @@
  */
 
 import { UnavailableError } from "../common/mod.ts";
+import { ANSWERED } from "../replication/mod.ts";
 import type { Broker } from "./broker.ts";
 import type { PartitionChooser } from "./partition_chooser.ts";
 
@@ -33,6 +34,7 @@ export function unavailableBroker(reason: string): Broker {
       postpone: () => () => {},
       startOffset: () => 0,
     }),
+    askForEnds: () => ANSWERED, // `nothingFrom` says nothing that it could confirm
     nothingFrom: () => null,
     growth: () => ({ done: Promise.resolve(), cancel: () => {} }),
   });

@@ -175,11 +175,6 @@ export const GROUP_INITIAL_DELAY_MS_DEFAULT = 3000;
 export const LEASE_CHECK_MS = 100;
 /** How long a node may append after it last heard a Raft majority, milliseconds. */
 export const LEASE_MS = 1500;
-/**
- * How long it may report the end of a topic after that, milliseconds. Shorter than a failover: another node may then
- * have taken the topic over and appended more.
- */
-export const END_LEASE_MS = 500;
 /** How long a request may wait for a leader, a seal or a majority before it fails, milliseconds. */
 export const REQUEST_TIMEOUT_MS = 5000;
 /** How long another node may take to read or copy a whole segment, milliseconds. */
@@ -225,10 +220,6 @@ export function checkConfig(config: NodeConfig): void {
   assert(
     config.failoverMs < config.repairAfterMs,
     "a leader is replaced before its replicas are copied",
-  );
-  assert(
-    END_LEASE_MS < config.failoverMs,
-    "an isolated leader stops reporting the topic's end before another node may append",
   );
   assert(LEASE_CHECK_MS < LEASE_MS, "a lease is checked more often than it expires");
   assert(

@@ -66,8 +66,9 @@ export interface FoundEntries extends Entries {
 const NO_BYTES = new Uint8Array(0);
 
 /**
- * Says that a partition ends at `offset`, if this node leads it and is certain. `null`: `routeFetch` knows more. A consumer
- * asks for all its partitions, again and again, and most of them have nothing new.
+ * Says that a partition ends at `offset`, as far as this node knows, if it leads it. `null`: `routeFetch` knows more. A
+ * consumer asks for all its partitions, again and again, and most of them have nothing new. ⛔ Tell it so only if this was
+ * called after the answer to an `EndQuestion`.
  */
 export function nothingFrom(
   routes: Routes,
@@ -78,7 +79,9 @@ export function nothingFrom(
   if (known === undefined) return null;
   const led = routes.segments.led(partition);
   const { number: leaderEpoch } = openSegmentOf(known);
-  if (led?.number !== leaderEpoch || led.committedEnd !== offset || !led.writer.isEnd) return null;
+  if (led?.number !== leaderEpoch || led.committedEnd !== offset || !led.writer.mayBeEnd) {
+    return null;
+  }
   const startOffset = firstOffsetOf(known);
   if (offset < startOffset) return null;
   return { bytes: NO_BYTES, count: 0, firstOffset: offset, leaderEpoch, startOffset, end: offset };
@@ -240,7 +243,7 @@ export async function routeEnd(routes: Routes, partition: string): Promise<numbe
 /**
  * Reads an open segment that this node leads, for its own clients or for another node. Returns `null` if it doesn't
  * lead the segment (any more), or can't tell. Committed entries stay committed, so they can be read without a lease.
- * But only a leader with a lease that still accepts appends knows where the partition ends.
+ * But where the partition ends, the leader must ask a majority.
  *
  * @throws {OffsetOutOfRangeError}
  */
@@ -248,32 +251,32 @@ export async function fetchHere(
   routes: Routes,
   request: ReadOpenRequest,
 ): Promise<OpenEntries | null> {
-  const { partition, offset } = request;
   const led = ledBy(routes, request);
   if (led === null) return null;
-  const isNothingYet = offset === led.committedEnd;
-  if ((isNothingYet || request.count === 0) && !led.writer.isEnd) return null;
-  // Offsets after this end may be in a next segment that this node doesn't know yet.
-  if (offset > led.committedEnd) {
-    await routes.refresh(`offset ${offset} of ${partition} is not known here`);
-    if (ledBy(routes, request) !== led || !led.writer.isEnd) return null;
+  // Entries that come while it asks are returned without the answer: that may take seconds.
+  const isAboutEnd = () => request.count === 0 || request.offset >= led.committedEnd;
+  if (isAboutEnd()) {
+    const isEnd = await led.writer.confirmEnd(isAboutEnd);
+    if (ledBy(routes, request) !== led || (!isEnd && isAboutEnd())) return null;
   }
   return await readOpen(led, request, routes);
 }
 
 /**
- * Like {@link fetchHere}, for another node with waiting clients: if there is nothing yet, it waits as long as the
- * request says.
+ * Like {@link fetchHere}, for another node. A request with a wait comes from its `PartitionEndWatcher`, which only wakes
+ * clients: the `end` that it gets says how much is committed, and not that there is no more. So nobody is asked.
  */
 export async function fetchHereLater(
   { routes, endWatcher }: { routes: Routes; endWatcher: PartitionEndWatcher },
   request: ReadOpenRequest,
 ): Promise<OpenEntries | null> {
   const { partition, offset, waitMs } = request;
-  const found = await fetchHere(routes, request);
-  if (found === null || offset < found.end || waitMs === 0) return found;
-  await endWatcher.wait(partition, offset, waitMs).done;
-  return await fetchHere(routes, request);
+  if (waitMs === 0) return await fetchHere(routes, request);
+  const led = ledBy(routes, request);
+  if (!led?.writer.mayBeEnd) return null;
+  if (offset >= led.committedEnd) await endWatcher.wait(partition, offset, waitMs).done;
+  if (ledBy(routes, request) !== led || !led.writer.mayBeEnd) return null;
+  return await readOpen(led, request, routes);
 }
 
 async function fetchOpen(

@@ -10,15 +10,16 @@ import type { PartitionEndWatcher } from "./partition_end_watcher.ts";
 
 /** A node that leads t/1, which has one committed entry. */
 function leader(
-  lease: { isValid: boolean; isClosed?: boolean },
+  lease: { isValid: boolean; isClosed?: boolean; isUnanswered?: boolean },
 ): { routes: Routes; endWatcher: PartitionEndWatcher; waits: number[] } {
   const entry = { ...batchOf(new Uint8Array(3)), firstPosition: 0, firstOffset: 0 };
   const log = { endOffset: 1, endPosition: 1, readFromOffset: () => Promise.resolve(entry) };
   const writer = {
     log: log as unknown as Log,
-    get isEnd() {
+    get mayBeEnd() {
       return lease.isValid && !lease.isClosed;
     },
+    confirmEnd: () => Promise.resolve(writer.mayBeEnd && !lease.isUnanswered),
   };
   const ends = { readableEnd: 1, committedEnd: 1 };
   const led = { number: 1, baseOffset: 0, ...ends, writer } as unknown as OpenSegment;
@@ -39,14 +40,22 @@ function leader(
 const first = { partition: "t", segment: 1, offset: 0, count: 1, maxBytes: 100, waitMs: 0 };
 const beyond = { ...first, offset: 1 };
 
-Deno.test("fetchHere() reports the partition's end only with a lease", async () => {
-  const lease = { isValid: true };
+Deno.test("fetchHere() reports the partition's end only when a majority has answered", async () => {
+  const lease = { isValid: true, isUnanswered: false };
   const { routes } = leader(lease);
   assert.equal((await fetchHere(routes, { ...first, count: 0 }))?.end, 1);
   assert.equal((await fetchHere(routes, beyond))?.count, 0);
-  lease.isValid = false;
+  lease.isUnanswered = true;
   assert.equal(await fetchHere(routes, { ...first, count: 0 }), null);
   assert.equal(await fetchHere(routes, beyond), null);
+});
+
+Deno.test("fetchHere() returns entries that come while it asks, without the answer", async () => {
+  const { routes } = leader({ isValid: true, isUnanswered: true });
+  const led = Object.assign(routes.segments.led("t")!, { committedEnd: 0 });
+  const found = fetchHere(routes, first);
+  led.committedEnd = 1;
+  assert.equal((await found)?.count, 1);
 });
 
 Deno.test("fetchHere() doesn't report the partition's end from a closed segment", async () => {
@@ -89,7 +98,7 @@ Deno.test("fetchHereLater() doesn't wait without a lease, and returns null if th
   assert.deepEqual(waits, [100]);
 });
 
-Deno.test("nothingFrom() is certain only at the end of an open segment that this node leads with a lease", () => {
+Deno.test("nothingFrom() answers only at the end of an open segment that this node leads with a lease", () => {
   const lease = { isValid: true, isClosed: false };
   const { routes } = leader(lease);
   const known = { segments: [{ number: 1, baseOffset: 0, count: null }], hiddenBefore: 0 };

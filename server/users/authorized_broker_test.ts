@@ -15,6 +15,7 @@ import { UserRights } from "./user_rights.ts";
 
 /** What reaches the broker for a client that has no rights at all, or isn't even logged in. */
 const FOR_EVERYBODY: readonly string[] = [
+  "askForEnds",
   "describeCluster",
   "describeTopics",
   "groupReports",
@@ -34,6 +35,7 @@ const FOR_EVERYBODY: readonly string[] = [
 ];
 /** Some of these only show the cluster to clients that are logged in. */
 const BEFORE_LOGIN: readonly string[] = [
+  "askForEnds",
   "describeTopics",
   "notReadyReason",
   "openAppends",
@@ -129,7 +131,9 @@ Deno.test("authorizedBroker() lets a client without rights, or without a login, 
         const result = await call(...ARGUMENTS[name] ?? ANY_ARGUMENTS);
         assert.doesNotMatch(JSON.stringify(result) ?? "", /logs|secret|billing/, name);
         const isHarmless = FOR_EVERYBODY.includes(name) ||
-          ["appendNow", "describeOffsetsTopic", "growth", "nothingFrom"].includes(name);
+          ["appendNow", "describeOffsetsTopic", "growth", "nothingFrom"].includes(
+            name,
+          );
         assert.ok(isHarmless, `${name} is not refused`);
       } catch (error) {
         assert.ok(error instanceof (mustLogIn ? UnauthenticatedError : ForbiddenError), `${error}`);

@@ -97,6 +97,7 @@ export const BROKER_RULES: Rules<Broker> = {
   },
   openAppends: { by: openAppends },
   fetch: { needs: topic("read") },
+  askForEnds: { by: (check) => () => check.broker.askForEnds() },
   nothingFrom: {
     by: (check) => (partition, offset) =>
       check.may("read", "topic", partition) ? check.broker.nothingFrom(partition, offset) : null,

@@ -7,6 +7,7 @@
 
 import assert from "node:assert/strict";
 import { type BenchPlan, runBench } from "../../cli/bench/bench.ts";
+import { KafkaConnection } from "../../server/sessions/kafka/client/mod.ts";
 import { RealClock, RealNetwork } from "../../world/real/mod.ts";
 import { processorUsOf, residentBytesOf } from "../process_usage.ts";
 import {
@@ -44,6 +45,8 @@ const RETRY_MS = 5;
 /** After this time the producer's node counts as dead. */
 const ANSWER_TIMEOUT_MS = 30_000;
 const SETTLE_MS = 2000;
+const POLLERS = 64;
+const POLL_SECONDS = 2;
 
 type Report = Record<string, unknown>;
 
@@ -252,6 +255,58 @@ async function measureDegraded(running: RunningCluster): Promise<Report> {
   return { rounds, ratio_percent: summary(rounds.map(({ ratio }) => 100 * ratio)) };
 }
 
+/** Measures how often {@link POLLERS} clients are told that there is nothing new, at each node's own partition. */
+async function measurePolls(running: RunningCluster): Promise<Report> {
+  const ports = running.clientPorts;
+  const topics = Array.from({ length: 2 * ports.length }, (_, i) => `polls-${i}`);
+  await registerTopics(ports[0]!, topics);
+  const { current_leader: raftLeader } = await metricsOf(ports[0]!);
+  const states = await Promise.all(topics.map((topic) => stateOf(ports[0]!, topic)));
+  const report: Report = {};
+  for (const role of ["leads", "follows"]) {
+    const at = states.findIndex(({ leader_node: id }) =>
+      (id === raftLeader) === (role === "leads")
+    );
+    const [topic, port] = [topics[at]!, ports[states[at]!.leader_node - 1]!];
+    report[`text_${role}_raft`] = await rateOf(async () => {
+      const client = await RawClient.connect(port);
+      const poll = async () => assert.equal(await client.ask(`FETCH ${topic} 0`), "EMPTY");
+      return { poll, close: () => client.close() };
+    });
+    report[`kafka_${role}_raft`] = await rateOf(async () => {
+      const address = { host: "127.0.0.1", port };
+      const connection = await new RealNetwork().connect(address, { timeoutMs: ANSWER_TIMEOUT_MS });
+      const client = new KafkaConnection(connection);
+      const partitions = [{ partition: 0, fetchOffset: 0, partitionMaxBytes: 1024 }];
+      const request = { maxWaitMs: 0, minBytes: 1, topics: [{ topic, partitions }] };
+      const poll = async () => {
+        const { responses } = await client.ask("Fetch", 11, request);
+        assert.equal(responses[0]!.partitions[0]!.highWatermark, 0);
+      };
+      return { poll, close: () => connection.close() };
+    });
+  }
+  return report;
+}
+
+/** Polls in a second, after a second of warming up. Each client has one request on its way. */
+async function rateOf(
+  connect: () => Promise<{ poll: () => Promise<void>; close: () => void }>,
+): Promise<number> {
+  const clients = await Promise.all(Array.from({ length: POLLERS }, connect));
+  const startMs = performance.now() + 1000;
+  const endMs = startMs + 1000 * POLL_SECONDS;
+  let polls = 0;
+  await Promise.all(clients.map(async ({ close, poll }) => {
+    for (let nowMs = 0; nowMs < endMs; nowMs = performance.now()) {
+      await poll();
+      if (nowMs >= startMs) polls++;
+    }
+    close();
+  }));
+  return Math.round(polls / POLL_SECONDS);
+}
+
 function summary(values: readonly number[]): Record<"p50" | "p99" | "max", number> {
   const sorted = [...values].sort((a, b) => a - b);
   const at = (share: number) => Math.round(sorted[Math.ceil(share * sorted.length) - 1]! * 10) / 10;
@@ -260,6 +315,7 @@ function summary(values: readonly number[]): Record<"p50" | "p99" | "max", numbe
 
 const MEASURES: Record<string, () => Promise<Report>> = {
   kills: () => measured({}, measureKills),
+  polls: () => measured({}, measurePolls),
   rollovers: () =>
     measured({ WALRUS_MAX_SEGMENT_ENTRIES: `${ROLLOVER_ENTRIES}` }, measureRollovers),
   storm: () => measured({ WALRUS_MAX_SEGMENT_ENTRIES: `${STORM_ENTRIES}` }, measureStorm),

@@ -162,7 +162,9 @@ class GapRun {
     const { clock, machines } = this.#cluster;
     const { baseOffset, leader, number } = this.#segment();
     const led = machines[leader - 1]!.node?.inspect().segments.led("t");
-    if (led?.number !== number || !led.writer.isEnd || led.writer.mustWait() !== null) return false;
+    if (led?.number !== number || !led.writer.mayBeEnd || led.writer.mustWait() !== null) {
+      return false;
+    }
     const isMarker = this.#random.chance(0.3);
     const batch = isMarker ? producedBatch() : new Uint8Array(0);
     if (isMarker) batch[CONTROL_AT] = CONTROL_BIT;

@@ -208,7 +208,7 @@ class Simulation {
       onTrim: (trim) => this.#topicAdmin.onTrim(trim),
       onFailure,
     });
-    const knownEnds = this.#knownEnds = new KnownTopicEnds({ clock, groundTruth, shape });
+    const knownEnds = this.#knownEnds = new KnownTopicEnds({ groundTruth, shape });
     const of = { clock, network, shape, transcript, hosts, knownEnds, onFailure };
     this.#topicAdmin = new TopicAdmin({ ...of, random: random.fork("keeper"), groundTruth });
     this.#workload = new Workload({

@@ -9,7 +9,7 @@
  */
 
 import type { Clock, Logger, Timer } from "../../../world/mod.ts";
-import { END_LEASE_MS, LEASE_CHECK_MS, LEASE_MS } from "../../common/mod.ts";
+import { LEASE_CHECK_MS, LEASE_MS } from "../../common/mod.ts";
 import type { SegmentEvents } from "../segment/mod.ts";
 
 /** How much too early a timer may fire, milliseconds. */
@@ -42,11 +42,6 @@ export class Leases {
   /** As of the last check. The append path reads this field, and no clock. */
   get isValid(): boolean {
     return this.#isValid;
-  }
-
-  /** Whether this node heard from a majority so recently that no other node can have taken over. */
-  get isFresh(): boolean {
-    return this.#isValid && this.#parts.quorumContactMs() <= END_LEASE_MS;
   }
 
   start(): void {

@@ -10,6 +10,7 @@
 export * from "./append_meter.ts";
 export * from "./batch_appender.ts";
 export * from "./commit_tracker.ts";
+export * from "./end_question.ts";
 export * from "./leases.ts";
 export * from "./open_segment.ts";
 export * from "./replica_feed.ts";

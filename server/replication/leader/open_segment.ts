@@ -35,6 +35,7 @@ import {
 import type { EntrySource } from "./shared_cursor.ts";
 import type { ValueBatches } from "../../messages/mod.ts";
 import { inheritedProducers } from "./batch_appender.ts";
+import type { EndQuestions } from "./end_question.ts";
 import type { Leases } from "./leases.ts";
 import type { ReplicateAnswer, StreamedBatch } from "../follower/mod.ts";
 import { ReplicaStreams, type ReplicateListener, type StreamWindow } from "./replica_feed.ts";
@@ -78,6 +79,7 @@ export interface SegmentContext {
   nodeEpoch: string;
   store: LogStore;
   leases: Leases;
+  endQuestions: Pick<EndQuestions, "ask">;
   metadata: Metadata;
   clock: SegmentClock;
   crc32c: Crc32c;

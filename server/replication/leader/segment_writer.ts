@@ -61,7 +61,14 @@ assert(STALLED_MS < REQUEST_TIMEOUT_MS, "a stall is noticed while its first requ
 export type WriterContext =
   & Pick<
     SegmentContext,
-    "coarseClock" | "isFullEverywhere" | "leases" | "meter" | "nodeId" | "room" | "store"
+    | "coarseClock"
+    | "endQuestions"
+    | "isFullEverywhere"
+    | "leases"
+    | "meter"
+    | "nodeId"
+    | "room"
+    | "store"
   >
   & { /** Absent in tests without timestamps. */ values?: ValueBatches };
 
@@ -253,12 +260,24 @@ export class SegmentWriter {
   }
 
   /**
-   * Whether the partition surely ends here now. That takes more than a valid lease: other nodes may take over before
-   * the lease ends. It is also false once the segment is closed: its seal may be committed, and others may append to
-   * the next segment, before this node knows.
+   * Whether the partition ends here, as far as this node knows. Only {@link confirmEnd} makes sure. It is false once the
+   * segment is closed: its seal may be committed, and others may append to the next segment, before this node knows.
    */
-  get isEnd(): boolean {
-    return this.#context.leases.isFresh && !this.#isClosed;
+  get mayBeEnd(): boolean {
+    return this.#context.leases.isValid && !this.#isClosed;
+  }
+
+  /**
+   * Asks a majority (end_question.ts). True: everything that was acknowledged before this call is before `committed`.
+   * False: nobody can tell now, or `isWanted` has returned false.
+   */
+  async confirmEnd(isWanted: () => boolean): Promise<boolean> {
+    if (!this.mayBeEnd) return false;
+    const question = this.#context.endQuestions.ask();
+    const isAnswered = question.isAnswered ||
+      await question.answer(() => this.mayBeEnd && isWanted());
+    // ⛔ The answer may have brought the seal.
+    return isAnswered && !this.#isClosed;
   }
 
   get isFull(): boolean {

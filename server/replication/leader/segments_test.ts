@@ -11,6 +11,7 @@ import { SeededRandom, SimClock, SimDrive } from "../../../tests/sim/world/mod.t
 import { type Command, encodeCommand, MetadataMachine } from "../../metadata/mod.ts";
 import { AppendMeter } from "./append_meter.ts";
 import { Fences, Replicas } from "../follower/mod.ts";
+import { ANSWERED } from "./end_question.ts";
 import type { Leases } from "./leases.ts";
 import type { ReplicaLink, SegmentContext } from "./open_segment.ts";
 import { Segments } from "./segments.ts";
@@ -80,7 +81,8 @@ class Lone {
       nodeId: 1,
       nodeEpoch: "epoch",
       store,
-      leases: { isValid: true, isFresh: true } as Leases,
+      leases: { isValid: true } as Leases,
+      endQuestions: { ask: () => ANSWERED },
       metadata,
       clock,
       crc32c: crc32cByTables,

@@ -165,12 +165,8 @@ export class SharedCursor {
       const committedEnd = this.#baseOffset + this.#writer.committed.offset;
       const wanted = consumers.reduce((sum, { count }) => sum + count, 0);
       const count = Math.min(wanted, committedEnd - from, CONSUME_ENTRIES_MAX);
-      if (count <= 0) {
-        if (!this.#writer.isEnd) {
-          throw new NotLeaderError("another node may have opened the next segment");
-        }
-        return consumers.forEach(({ resolve }) => resolve(NOTHING));
-      }
+      // ⛔ Beside the next consumers, not before them: the answer may take seconds, and a message may come meanwhile.
+      if (count <= 0) return void this.#answerEmpty(consumers);
       reading = from;
       const entries = await this.#source.read(from, { count, maxBytes: READ_BYTES_MAX });
       reading = Infinity;
@@ -196,6 +192,21 @@ export class SharedCursor {
         return;
       }
       for (const { reject } of consumers) reject(error);
+    }
+  }
+
+  /** Tells consumers that there is nothing, once that is certain. Serves them again if entries come before. */
+  async #answerEmpty(consumers: WaitingConsumer[]): Promise<void> {
+    const { offset } = this.#writer.committed;
+    const isEmpty = () => this.#writer.committed.offset === offset;
+    if (await this.#writer.confirmEnd(isEmpty)) {
+      for (const { resolve } of consumers) resolve(NOTHING);
+    } else if (isEmpty()) {
+      const error = new NotLeaderError("another node may have opened the next segment");
+      for (const { reject } of consumers) reject(error);
+    } else {
+      this.#waiting = consumers.concat(this.#waiting);
+      if (!this.#isServing) this.#serveAll();
     }
   }
 

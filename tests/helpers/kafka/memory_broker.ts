@@ -27,6 +27,7 @@ import {
   UnknownTopicError,
 } from "../../../server/common/mod.ts";
 import { assignBatch, decodeBatchHeader } from "../../../server/messages/mod.ts";
+import { ANSWERED, type EndQuestion } from "../../../server/replication/mod.ts";
 import { parsePartitionName } from "../../../server/metadata/mod.ts";
 import type {
   EpochEnd,
@@ -126,6 +127,10 @@ export class MemoryBroker implements Partial<Broker> {
       startOffset: (name) => this.#partition(name).first,
     };
     return appends;
+  }
+
+  askForEnds(): EndQuestion {
+    return ANSWERED;
   }
 
   nothingFrom(name: string, offset: number): FoundEntries | null {

@@ -9,6 +9,7 @@ import type { LogStore } from "../../../storage/mod.ts";
 import { simulatedStore } from "../storage/mod.ts";
 import type { SimClock, SimDrive } from "../../sim/world/mod.ts";
 import {
+  ANSWERED,
   type AppendMeter,
   type Leases,
   SegmentWriter,
@@ -53,7 +54,8 @@ export async function openWriter(
     ...values,
     nodeId: 1,
     store,
-    leases: { isValid: true, isFresh: true } as Leases,
+    leases: { isValid: true } as Leases,
+    endQuestions: { ask: () => ANSWERED },
     coarseClock: clock,
     meter: { add: () => {} } as unknown as AppendMeter,
     room: {

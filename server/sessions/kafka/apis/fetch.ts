@@ -7,6 +7,7 @@
 import { NotLeaderError, READ_BYTES_MAX } from "../../../common/mod.ts";
 import { kafkaRecordsOf } from "../../../messages/mod.ts";
 import { partitionName } from "../../../metadata/mod.ts";
+import { END_LOOK_MS_MAX, END_LOOK_MS_MIN, type EndQuestion } from "../../../replication/mod.ts";
 import type { ApiSchema } from "../codec/mod.ts";
 import {
   api,
@@ -107,7 +108,10 @@ type PartitionResult = TopicResult["partitions"][number];
 export const fetchMessages = api(FETCH, async (request, call) => {
   const sessionError = errorOfSession(request);
   if (sessionError !== ERROR_CODES.NONE) return { errorCode: sessionError, responses: [] };
-  const round = await longPoll(() => FetchRound.read(request, call), {
+  // One question serves all partitions and all looks. Mostly its answer comes while the request waits.
+  let question: EndQuestion | null = null;
+  const ask = () => question ??= call.broker.askForEnds();
+  const round = await longPoll(() => FetchRound.read(request, call, ask), {
     clock: call.clock,
     waitMs: Math.min(request.maxWaitMs, WAIT_MS_MAX),
     growth: (places, waitMs) => call.broker.growth(places, waitMs),
@@ -115,6 +119,7 @@ export const fetchMessages = api(FETCH, async (request, call) => {
     isOver: call.isFinishing,
   });
   call.onSent(() => round.release());
+  if (round.hasUnconfirmedEnds) await round.confirmEnds();
   return { errorCode: ERROR_CODES.NONE, responses: round.responses };
 });
 
@@ -143,15 +148,24 @@ class FetchRound implements Look {
   /** Memory for read buffers that the response has taken from the budget. */
   #reservedBytes = 0;
   readonly #releases: (() => void)[] = [];
+  readonly #ask: () => EndQuestion;
+  /** Partitions that seemed to have nothing before the question was answered. */
+  readonly #unconfirmed: { partition: string; nothing: FoundEntries; result: PartitionResult }[] =
+    [];
 
-  private constructor(request: FetchRequest, call: Call) {
+  private constructor(request: FetchRequest, call: Call, ask: () => EndQuestion) {
+    this.#ask = ask;
     this.#request = request;
     this.#call = call;
     this.#limitBytes = this.#takeBudget();
   }
 
-  static async read(request: FetchRequest, call: Call): Promise<FetchRound> {
-    const round = new FetchRound(request, call);
+  static async read(
+    request: FetchRequest,
+    call: Call,
+    ask: () => EndQuestion,
+  ): Promise<FetchRound> {
+    const round = new FetchRound(request, call, ask);
     try {
       await round.#read();
     } catch (error) {
@@ -168,6 +182,27 @@ class FetchRound implements Look {
 
   get isSome(): boolean {
     return this.bytes > 0;
+  }
+
+  get hasUnconfirmedEnds(): boolean {
+    return this.#unconfirmed.length > 0;
+  }
+
+  /**
+   * Waits for the answer to the question, and looks at these partitions again. It waits briefly, above all with messages
+   * in hand: Raft may have no leader. ⛔ Where the end isn't certain then, the client mustn't take its place for the end.
+   */
+  async confirmEnds(): Promise<void> {
+    const ageMsMax = this.isSome ? END_LOOK_MS_MIN : END_LOOK_MS_MAX;
+    const isAnswered = await this.#ask().answer((ageMs) => ageMs < ageMsMax);
+    for (const { nothing, partition, result } of this.#unconfirmed) {
+      const now = isAnswered
+        ? this.#call.broker.nothingFrom(partition, nothing.firstOffset!)
+        : null;
+      if (now !== null && now.leaderEpoch === nothing.leaderEpoch) continue;
+      const end = result.highWatermark + 1;
+      Object.assign(result, { highWatermark: end, lastStableOffset: nothing.firstOffset! + 1 });
+    }
   }
 
   /** Reserves memory for the response; if there is none, the response is small. */
@@ -219,7 +254,7 @@ class FetchRound implements Look {
     // Another epoch has to be checked.
     if (currentLeaderEpoch >= 0 && currentLeaderEpoch !== nothing.leaderEpoch) return null;
     this.places.push({ partition, offset: fetchOffset });
-    return {
+    const result = {
       partitionIndex,
       errorCode: ERROR_CODES.NONE,
       highWatermark: fetchOffset,
@@ -227,6 +262,8 @@ class FetchRound implements Look {
       logStartOffset: nothing.startOffset ?? -1,
       records: NO_RECORDS,
     };
+    if (!this.#ask().isAnswered) this.#unconfirmed.push({ partition, nothing, result });
+    return result;
   }
 
   async #readPartition(topic: string, partition: PartitionRequest): Promise<PartitionResult> {
