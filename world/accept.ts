@@ -19,9 +19,9 @@ const ACCEPT_PAUSE_MS = 100;
 const FAILURE_LOG_MS = 60_000;
 /**
  * Connections that are accepted in one round of the event loop, if so many wait. With one per round, a thousand new
- * clients would wait for seconds beside busy ones. Each takes about 0.1 ms.
+ * clients would wait for seconds beside busy ones. Each takes 0.1 to 0.3 ms, and as much again for its login.
  */
-const ACCEPTS_PER_ROUND = 32;
+export const ACCEPTS_PER_ROUND = 8;
 
 /** What {@link acceptAll} needs. `who`: the kind of peers that connect here, for the log. */
 export interface AcceptOptions {

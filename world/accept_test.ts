@@ -87,7 +87,7 @@ Deno.test("acceptAll() accepts many waiting clients in a few rounds, and lets ot
   const options = { clock: counting, logger: silentLogger, who: "clients" };
   await clock.settle(acceptAll(listener, options, () => void served++));
   assert.equal(served, clients);
-  assert.ok(rounds >= 20 && rounds <= 100, `${rounds} rounds`);
+  assert.ok(rounds >= 100 && rounds <= 200, `${rounds} rounds`);
 });
 
 Deno.test("PendingConnections closes the oldest connection of the host that has the most", () => {

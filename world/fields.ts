@@ -82,6 +82,30 @@ export function list<T>(item: Field<T>): Field<T[]> {
   };
 }
 
+/**
+ * For a long list in which the same few objects repeat: a {@link list} of these, and a list of their places in it, 4 bytes
+ * each. What was one object is one again when it is read.
+ */
+export function listOfFew<T>(item: Field<T>): Field<T[]> {
+  const items = list(item);
+  return {
+    write(out, values) {
+      const places = new Map([...new Set(values)].map((value, place) => [value, place]));
+      items.write(out, [...places.keys()]);
+      out.u32(values.length);
+      for (const value of values) out.u32(places.get(value)!);
+    },
+    read(from) {
+      const few = items.read(from);
+      return readList(from, () => {
+        const place = from.u32();
+        if (place < few.length) return few[place]!;
+        throw new MalformedError(`Item ${place} is not among the ${few.length} of its list.`);
+      });
+    },
+  };
+}
+
 /** A truth value, and the field if it isn't `null`. */
 export function orNull<T>(field: Field<T>): Field<T | null> {
   return {

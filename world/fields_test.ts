@@ -6,6 +6,7 @@ import {
   decodeField,
   encodeField,
   list,
+  listOfFew,
   mapped,
   oneOf,
   orNull,
@@ -44,4 +45,16 @@ Deno.test("struct() writes its fields in the order of the table, and reads them 
 
 Deno.test("oneOf() refuses a value of a later version", () => {
   assert.throws(() => decodeField(oneOf(["a"]), Uint8Array.of(1)), /upgrade this node/);
+});
+
+Deno.test("listOfFew() writes a repeated object once, and reads it as one", () => {
+  const field = listOfFew(PLACE);
+  const values = [VALUE, { ...VALUE, name: "b" }, ...Array(1000).fill(VALUE)];
+  const encoded = encodeField(field, values);
+  assert.ok(encoded.length < 5 * values.length);
+  const decoded = decodeField(field, encoded);
+  assert.deepEqual(decoded, values);
+  assert.equal(new Set(decoded).size, 2);
+  encoded[encoded.length - 4] = 2;
+  assert.throws(() => decodeField(field, encoded), MalformedError);
 });

@@ -22,6 +22,7 @@ export * from "./once_per_turn.ts";
 export * from "./printable.ts";
 export * from "./random.ts";
 export * from "./shared_timers.ts";
+export * from "./turn_budget.ts";
 export * from "./turn_tasks.ts";
 export * from "./until_left.ts";
 export * from "./visit_in_turns.ts";

@@ -10,6 +10,7 @@
  * @module
  */
 
+import { type Clock, sleep } from "../../world/mod.ts";
 import {
   InvalidPartitionsError,
   InvalidReplicationFactorError,
@@ -47,8 +48,14 @@ import {
   withSettings,
 } from "./topic_settings.ts";
 
+/** From so many partitions on, a command keeps all nodes busy long enough for their clients to notice. */
+const MANY_PARTITIONS = 1000;
+/** The next such command through this node waits so long for each of them, milliseconds: several times what they take. */
+const MS_PER_PARTITION = 0.1;
+
 /** What the administration of topics needs. */
 export interface TopicAdminParts {
+  clock: Clock;
   metadata: Pick<Metadata, "propose" | "refresh" | "state">;
   topicIds: TopicIds;
   config: Pick<NodeConfig, "autoCreatePartitions" | "replicationFactor">;
@@ -71,6 +78,8 @@ export interface ChangeOptions {
 /** One per node. */
 export class TopicAdmin {
   readonly #parts: TopicAdminParts;
+  /** See {@link MS_PER_PARTITION}. */
+  #busyUntilMs = -Infinity;
 
   constructor(parts: TopicAdminParts) {
     this.#parts = parts;
@@ -113,7 +122,6 @@ export class TopicAdmin {
     this.#mustHaveNodes(Number(settings["rf"] ?? 1));
     const command = this.#creation(topic, { owner, partitions: partitions ?? byDefault, settings });
     if (validateOnly) {
-      this.#mustHaveRoom({ name: topic, owner }, command.partitions.length);
       const state = new MetadataState();
       state.firstSegmentMin = command.firstSegment;
       state.apply(command, []);
@@ -245,7 +253,14 @@ export class TopicAdmin {
     topic: Pick<TopicInfo, "name" | "owner">,
     partitions: number,
   ): Promise<void> {
-    this.#mustHaveRoom(topic, partitions);
+    const { clock } = this.#parts;
+    if (partitions >= MANY_PARTITIONS) {
+      while (clock.nowMs() < this.#busyUntilMs) {
+        await sleep(clock, Math.ceil(this.#busyUntilMs - clock.nowMs()));
+        this.#mustHaveRoom(topic, partitions);
+      }
+      this.#busyUntilMs = clock.nowMs() + partitions * MS_PER_PARTITION;
+    }
     try {
       await this.#propose(command);
     } catch (error) {
@@ -281,6 +296,8 @@ export class TopicAdmin {
     }
     mustBePossible(partitions);
     if (!isInternal(topic)) mustBeNameForAll(topic);
+    // Before the work: a client may ask again and again.
+    this.#mustHaveRoom({ name: topic, owner }, partitions);
     return {
       kind: "createTopic",
       topic,
@@ -296,6 +313,7 @@ export class TopicAdmin {
   async #add(topic: TopicInfo, count: number): Promise<void> {
     const { bornSegment, name, replicationFactor, partitions: { length: from } } = topic;
     mustBePossible(count);
+    this.#mustHaveRoom(topic, count - from);
     const partitions = this.#parts.placeFirst({
       partitions: count - from,
       replicationFactor,

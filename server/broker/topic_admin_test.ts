@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { SimClock } from "../../tests/sim/world/mod.ts";
 import {
   InvalidPartitionsError,
   InvalidReplicationFactorError,
@@ -24,14 +25,16 @@ function setUp({ autoCreatePartitions = 1, end = 10 } = {}) {
     assert.deepEqual(state.apply(command, []), { ok: true });
     return Promise.resolve();
   };
+  const clock = new SimClock();
   const admin = new TopicAdmin({
+    clock,
     metadata: { state, propose, refresh: () => Promise.resolve() },
     topicIds: new TopicIds("00000000-0000-4000-8000-000000000000"),
     config: { autoCreatePartitions, replicationFactor: 1 },
     placeFirst: ({ partitions }) => Array(partitions).fill({ leader: 1, replicas: [1] }),
     endOf: () => Promise.resolve(end),
   });
-  return { admin, node, proposed, state };
+  return { admin, clock, node, proposed, state };
 }
 
 const spec = (partitions: number | null, settings = {}): NewTopic => ({
@@ -185,9 +188,9 @@ Deno.test("TopicAdmin.deleteRecords() hides exactly what it names, and nothing t
 });
 
 Deno.test("TopicAdmin counts partitions for who creates a topic, and says so when the share is full", async () => {
-  const { admin, proposed, state } = setUp();
+  const { admin, clock, proposed, state } = setUp();
   const owner = "alice";
-  for (let i = 0; i < 5; i++) await admin.create(`t${i}`, spec(10_000), { owner });
+  for (let i = 0; i < 5; i++) await clock.settle(admin.create(`t${i}`, spec(10_000), { owner }));
   assert.equal(state.shares.usedBy(owner), 50_000);
   const before = proposed.length;
   for (
@@ -202,4 +205,14 @@ Deno.test("TopicAdmin counts partitions for who creates a topic, and says so whe
   await admin.create("t", spec(1), { owner: "bob" });
   await admin.addPartitions("t", 2);
   assert.equal(state.shares.usedBy("bob"), 2);
+});
+
+Deno.test("TopicAdmin leaves time between commands with many partitions, and small topics don't wait", async () => {
+  const { admin, clock, state } = setUp();
+  await admin.create("first", spec(5000));
+  const next = admin.create("second", spec(5000));
+  await admin.create("small", spec(10));
+  await clock.runFor(400);
+  assert.deepEqual([...state.topics.keys()], ["first", "small"]);
+  await clock.settle(next);
 });

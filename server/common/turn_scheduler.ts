@@ -8,7 +8,7 @@
 import { type Clock, nextTurn } from "../../world/mod.ts";
 
 /** How long all sessions together may work in one round of the event loop, milliseconds. */
-const WORK_MS = 2;
+export const WORK_MS = 2;
 
 /** One per node. */
 export class TurnScheduler {

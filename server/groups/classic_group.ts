@@ -50,8 +50,16 @@ export interface Protocol {
   readonly metadata: Uint8Array;
 }
 
+/** The memory in which a request lies until it is answered. The group copies what it keeps of it. */
+export interface HeldRequest {
+  readonly bytes: number;
+  /** Called when the bytes count in the share of the group's owner. */
+  readonly onCounted: () => void;
+}
+
 /** A request to join. */
 export interface JoinRequest extends MemberIdentity {
+  readonly held?: HeldRequest;
   readonly clientId: string;
   readonly clientHost: string;
   readonly sessionTimeoutMs: number;
@@ -81,6 +89,7 @@ export interface Joined extends Readonly<Agreement> {
 
 /** A member's request for its assignment. */
 export interface SyncRequest extends MemberOfGeneration {
+  readonly held?: HeldRequest;
   /** `null`: the client's version doesn't say it. */
   readonly protocolType: string | null;
   readonly protocol: string | null;
@@ -395,7 +404,7 @@ export class ClassicGroup implements Group {
   ): void {
     this.#mustHaveRoom(request, member);
     const isSame = haveSameProtocols(member.protocols, request.protocols);
-    member.protocols = request.protocols;
+    member.protocols = copied(request.protocols);
     member.sessionTimeoutMs = request.sessionTimeoutMs;
     member.rebalanceTimeoutMs = request.rebalanceTimeoutMs;
     member.expiresMs = nowMs + member.sessionTimeoutMs;
@@ -482,7 +491,9 @@ export class ClassicGroup implements Group {
       this.#members.get(this.#agreed.leader)!.syncing = null;
       throw error;
     }
-    for (const member of this.#members.values()) member.assignment = byId.get(member.id) ?? NOTHING;
+    for (const member of this.#members.values()) {
+      member.assignment = byId.get(member.id)?.slice() ?? NOTHING;
+    }
     const generation = this.#savingGeneration = this.#agreed.generation;
     this.#parts.save(this.record, (nowMs, error) => {
       if (this.#state !== "syncing" || this.#agreed.generation !== generation) return;
@@ -617,10 +628,10 @@ function memberFrom(
   request: JoinRequest,
   { id, nowMs }: { id: string; nowMs: number },
 ): Member {
-  const { clientHost, clientId, instanceId, protocols, rebalanceTimeoutMs, sessionTimeoutMs } =
-    request;
+  const { clientHost, clientId, instanceId, rebalanceTimeoutMs, sessionTimeoutMs } = request;
   return {
-    ...{ id, instanceId, clientId, clientHost, sessionTimeoutMs, rebalanceTimeoutMs, protocols },
+    ...{ id, instanceId, clientId, clientHost, sessionTimeoutMs, rebalanceTimeoutMs },
+    protocols: copied(request.protocols),
     assignment: NOTHING,
     ...{ joining: null, syncing: null, isAwaited: false },
     expiresMs: nowMs + sessionTimeoutMs,
@@ -640,6 +651,10 @@ function refuse(member: Member, reason: Error): void {
 
 function rebalancing(): GroupError {
   return new GroupError("rebalancing", "the group rebalances: join it again");
+}
+
+function copied(protocols: readonly Protocol[]): Protocol[] {
+  return protocols.map(({ metadata, name }) => ({ name, metadata: metadata.slice() }));
 }
 
 function lengthOf(protocols: readonly Protocol[]): number {

@@ -23,6 +23,7 @@ import { earliestWallMs } from "../replication/mod.ts";
 import type { PartitionId } from "./assignor.ts";
 import {
   ClassicGroup,
+  type HeldRequest,
   type Joined,
   type JoinRequest,
   type SavedClassic,
@@ -159,7 +160,7 @@ export class GroupCoordinator {
     const names = protocols.map(({ name }) => name);
     mustBeNames(groupId, [clientId, instanceId ?? "", protocolType, ...names]);
     return this.#ask<"classic", Joined>(
-      { groupId, kind: "classic", caller, mayMake: memberId === "" },
+      { groupId, kind: "classic", caller, mayMake: memberId === "", held: request.held },
       (group, reply, nowMs) => group.join(request, reply, nowMs),
     );
   }
@@ -203,7 +204,7 @@ export class GroupCoordinator {
   /** See {@link ClassicGroup.sync}. */
   sync(groupId: string, request: SyncRequest): Promise<Synced> {
     return this.#ask<"classic", Synced>(
-      { groupId, kind: "classic" },
+      { groupId, kind: "classic", held: request.held },
       (group, reply, nowMs) => group.sync(request, reply, nowMs),
     );
   }
@@ -533,27 +534,34 @@ export class GroupCoordinator {
 
   /** Passes a request to its group. `mayMake`: if there is none, it is made. Resolves when the group answers. */
   #ask<Kind extends GroupKind, T>(
-    { caller = "", groupId, kind, mayMake = false, segment = null }: {
+    { caller = "", groupId, held, kind, mayMake = false, segment = null }: {
       groupId: string;
       kind: Kind;
       caller?: string;
       mayMake?: boolean;
+      held?: HeldRequest | undefined;
       segment?: number | null;
     },
     request: (group: GroupOf<Kind>, reply: Reply<T>, nowMs: number) => void,
   ): Promise<T> {
-    return this.#serveInShare(groupId, caller, (nowMs, owner) => {
-      const coordinated = mayMake
-        ? this.#findOrMake(groupId, kind, owner)
-        : this.#mustFind(groupId);
-      const answer = new Promise<T>((resolve, reject) => {
-        const reply = (result: T | Error) =>
-          result instanceof Error ? reject(result) : resolve(result);
-        request(mustBe(kind, coordinated.group), reply, nowMs);
-      });
-      this.#arm(coordinated);
-      return answer;
-    }, segment);
+    return this.#serveInShare(
+      groupId,
+      caller,
+      (nowMs, owner) =>
+        this.#shares.holding(owner, held, () => {
+          const coordinated = mayMake
+            ? this.#findOrMake(groupId, kind, owner)
+            : this.#mustFind(groupId);
+          const answer = new Promise<T>((resolve, reject) => {
+            const reply = (result: T | Error) =>
+              result instanceof Error ? reject(result) : resolve(result);
+            request(mustBe(kind, coordinated.group), reply, nowMs);
+          });
+          this.#arm(coordinated);
+          return answer;
+        }),
+      segment,
+    );
   }
 
   #mustFind(groupId: string): Coordinated {

@@ -506,3 +506,29 @@ Deno.test("GroupCoordinator writes no name that nobody could read", async () => 
   await assert.rejects(move(`${longest}x`), refused("invalidGroup"));
   await move(longest);
 });
+
+Deno.test("GroupCoordinator counts a long request in its owner's share while it waits, and keeps none of it", async () => {
+  const bytes = 1_000_000;
+  const pair = new Pair({ groupBytes: { mallory: 1.5 * bytes } });
+  const [{ coordinator, table }] = pair.nodes as [Pair["nodes"][number]];
+  const buffer = new Uint8Array(bytes).fill(7);
+  const counted: string[] = [];
+  const join = (group: string, id: string) =>
+    coordinator.join(group, {
+      ...JOIN,
+      protocols: [{ name: "range", metadata: buffer.subarray(0, 3) }],
+      held: { bytes, onCounted: () => counted.push(id) },
+    }, "mallory");
+  const first = await pair.clock.settle(coordinator.join("g", JOIN, "mallory"));
+  // It waits for the first member.
+  const waiting = join("g", "waiting");
+  await assert.rejects(pair.clock.settle(join("other", "refused")), refused("full"));
+  await pair.clock.runFor(1);
+  assert.deepEqual(counted, ["waiting"]);
+  buffer.fill(0);
+  const { memberId } = first;
+  const { members } = await pair.clock.settle(coordinator.join("g", { ...JOIN, memberId }));
+  assert.deepEqual(members[1]!.metadata, Uint8Array.of(7, 7, 7));
+  await pair.clock.settle(waiting);
+  assert.ok(table.shares.usedBy("mallory") < bytes / 10);
+});

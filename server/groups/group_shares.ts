@@ -12,6 +12,7 @@
 import { type Clock, type Logger, visitInTurns } from "../../world/mod.ts";
 import { bytesOf, type Cursors, type CursorTable, type Move } from "../cursors/mod.ts";
 import { ANONYMOUS, type MetadataState } from "../metadata/mod.ts";
+import type { HeldRequest } from "./classic_group.ts";
 import { GroupError } from "./group_error.ts";
 
 /**
@@ -19,6 +20,8 @@ import { GroupError } from "./group_error.ts";
  * included.
  */
 export const GROUP_BYTES = 9000;
+/** A request in a buffer up to this size isn't counted, bytes: any connection may have one. So a full share stops no rebalance. */
+const HELD_BYTES_FREE = 64 * 1024;
 /** At least this part of what an owner has is forgotten at once: to look for the oldest takes time. */
 const FORGOTTEN_PART = 1 / 8;
 /** Who has nothing to forget is refused without another look for so long, milliseconds. */
@@ -144,6 +147,26 @@ export class GroupShares {
         }. Delete some, or have an administrator set ` +
         `another share: walrus cli users quota <user> --group-bytes <bytes>`,
     );
+  }
+
+  /**
+   * Counts the memory of a request until `ask` has answered it. ⛔ That may take half an hour, in which it must not keep the
+   * room that all clients share for long requests.
+   *
+   * @throws {GroupShareError}
+   */
+  holding<T>(owner: string, held: HeldRequest | undefined, ask: () => Promise<T>): Promise<T> {
+    if (held === undefined || held.bytes <= HELD_BYTES_FREE) return ask();
+    this.mustHaveRoom(owner, held.bytes);
+    this.add(owner, held.bytes);
+    let isAnswered = false;
+    const answer = Promise.try(ask).finally(() => {
+      isAnswered = true;
+      this.add(owner, -held.bytes);
+    });
+    // Not if it is refused at once: it may look for room and come again.
+    this.#parts.clock.soon(() => isAnswered || held.onCounted());
+    return answer;
   }
 
   /** Writes moves of cursors. @throws {GroupShareError} if the owner has no room for them. */

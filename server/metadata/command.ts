@@ -23,6 +23,7 @@ import {
   ByteWriter,
   type Field,
   list,
+  listOfFew,
   MalformedError,
   mapped,
   oneOf,
@@ -192,8 +193,8 @@ export const rights: Field<readonly Right[]> = list(struct<Right>({
 /** Numbers of nodes. */
 export const nodeIds: Field<readonly number[]> = list(u32);
 
-/** The nodes of each partition's first segment. The leader is one of the replicas. */
-const segmentNodes: Field<readonly { leader: number; replicas: readonly number[] }[]> = list(
+/** The nodes of each partition's first segment. The leader is one of the replicas. Thousands of partitions share a few. */
+const segmentNodes: Field<readonly { leader: number; replicas: readonly number[] }[]> = listOfFew(
   struct({ leader: u32, replicas: nodeIds }),
 );
 const nodeId = struct({ id: u32 });

@@ -85,6 +85,7 @@ export class Metadata {
    * for thousands of partitions may wait for that.
    */
   #isSealBegun(changed: { partition: string; segment: number | null }): boolean {
+    if (changed.segment === null) return false;
     const partition = this.state.partitions.get(changed.partition);
     const open = partition && openSegmentOf(partition);
     return open !== undefined && open.isSealing && open.number === changed.segment;

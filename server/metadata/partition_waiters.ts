@@ -41,7 +41,8 @@ export class PartitionWaiters {
   }
 
   wake(partition: string): void {
-    for (const wake of [...this.#byPartition.get(partition) ?? []]) wake();
+    const waiting = this.#byPartition.get(partition);
+    if (waiting !== undefined) { for (const wake of [...waiting]) wake(); }
   }
 
   wakeAll(): void {

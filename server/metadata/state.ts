@@ -274,14 +274,24 @@ export class MetadataState {
     partitions: CommandOf<"createTopic">["partitions"],
     changes: Change[],
   ): void {
+    const sets = new Map(
+      [...new Set(partitions)].map((each) => [each, this.shared(each.replicas)]),
+    );
     for (const nodes of partitions) {
+      const { leader } = nodes;
       const index = topic.partitions.length;
       const partition: PartitionInfo = {
         name: partitionName(topic.name, index),
         index,
         topic,
         bornSegment: topic.bornSegment,
-        segments: [this.#openSegment(topic.bornSegment, { baseOffset: 0, ...nodes })],
+        segments: [
+          this.#openSegment(topic.bornSegment, {
+            baseOffset: 0,
+            leader,
+            replicas: sets.get(nodes)!,
+          }),
+        ],
         hiddenBefore: 0,
         producersSegment: null,
         cursor: 0,
@@ -338,7 +348,7 @@ export class MetadataState {
     partition.segments.push(this.#openSegment(segment.number + 1, {
       baseOffset,
       leader: command.nextLeader,
-      replicas: command.nextReplicas,
+      replicas: this.shared(command.nextReplicas),
     }));
     if (isNeedless(partition, segment)) partition.segments.splice(-2, 1);
     this.#leads(partition, segment.leader, -1);
@@ -504,6 +514,7 @@ export class MetadataState {
     return refuse(`segment ${command.segment} of ${command.partition} is sealed already`);
   }
 
+  /** `replicas`: from {@link shared}. */
   #openSegment(
     number: number,
     parts: { baseOffset: number; leader: number; replicas: readonly number[] },
@@ -512,7 +523,7 @@ export class MetadataState {
       number,
       leader: parts.leader,
       leaderNodeEpoch: this.nodes.get(parts.leader)?.nodeEpoch ?? "",
-      replicas: this.shared(parts.replicas),
+      replicas: parts.replicas,
       baseOffset: parts.baseOffset,
       isSealing: false,
       count: null,

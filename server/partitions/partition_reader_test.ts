@@ -5,7 +5,7 @@ import { batchOf, crc32cByTables, type Log, RecordBatchBuilder } from "../../sto
 import { newDrive, open } from "../../tests/helpers/storage/mod.ts";
 import { concatBytes } from "../../world/mod.ts";
 import { SimClock } from "../../tests/sim/world/mod.ts";
-import { TurnScheduler, UnavailableError } from "../common/mod.ts";
+import { UnavailableError } from "../common/mod.ts";
 import { Unpacking } from "../messages/mod.ts";
 import type { Segments } from "../replication/mod.ts";
 import { writeReadReply } from "./messages.ts";
@@ -61,7 +61,7 @@ Deno.test("PartitionReader keeps what it has read ahead until it has returned al
   for (let i = 0; i < 2; i++) packed.add(new Uint8Array(3));
   const routes = {
     nodeId: 1,
-    windows: new SealedWindows(new ReadBuffers(new TurnScheduler(new SimClock()))),
+    windows: new SealedWindows(new ReadBuffers(new SimClock())),
     unpacking: new Unpacking(new SimClock()),
     readAhead: { holds: (_reader: unknown, bytes: number) => held.push(bytes) },
     mustFindPartition: () =>
@@ -96,7 +96,7 @@ Deno.test("readEntries() returns whole records without control records, from any
     fc.array(fc.array(anyRecord, { minLength: 1, maxLength: 9 }), { minLength: 1, maxLength: 9 }),
     fc.array(anyRead, { minLength: 5, maxLength: 5 }),
   );
-  const buffers = new ReadBuffers(new TurnScheduler(new SimClock()));
+  const buffers = new ReadBuffers(new SimClock());
   await fc.assert(
     fc.asyncProperty(runs, async ([appends, reads]) => {
       const store = await open(newDrive());
@@ -153,7 +153,7 @@ Deno.test("PartitionReader returns single messages of batches, and unpacks them 
   };
   const routes = {
     nodeId: 1,
-    windows: new SealedWindows(new ReadBuffers(new TurnScheduler(new SimClock()))),
+    windows: new SealedWindows(new ReadBuffers(new SimClock())),
     unpacking: new Unpacking(new SimClock()),
     readAhead: { holds: () => {} },
     mustFindPartition: () =>
@@ -171,7 +171,7 @@ Deno.test("PartitionReader returns single messages of batches, and unpacks them 
   batch[22] = 1; // as if it were compressed
   stored.clear();
   stored.addBatch(batch, { messages: 3, timestampMs: 5 });
-  const windows = new SealedWindows(new ReadBuffers(new TurnScheduler(new SimClock())));
+  const windows = new SealedWindows(new ReadBuffers(new SimClock()));
   const other = new PartitionReader({ ...routes, windows } as unknown as Routes, "t");
   const { count, firstOffset } = await other.read(11, { count: 1, maxBytes: 100 });
   assert.deepEqual([count, firstOffset, routes.unpacking.unreadable], [0, 13, 2]);

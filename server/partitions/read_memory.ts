@@ -5,7 +5,8 @@
  * @module
  */
 
-import type { TurnScheduler } from "../common/mod.ts";
+import type { Clock } from "../../world/mod.ts";
+import { WORK_MS } from "../common/mod.ts";
 import type { Entries } from "../replication/mod.ts";
 
 /** Large enough for a read of {@link READ_BYTES_MAX}, with the rest of its frames. */
@@ -20,18 +21,27 @@ const READ_BYTES_MIN = 128 * 1024;
 const IDLE_BUFFERS_MAX = 16;
 /** Concurrent reads. Each one loads whole frames, however little it returns. Further ones wait. */
 const READS_MAX = 32;
+/**
+ * Reads that begin together. The next one begins when one of them has ended, or in the next turn: only then does the clock
+ * show what they took.
+ */
+const UNMEASURED_MAX = 2;
 /** Bound for all readers that read ahead, bytes. */
 const READ_AHEAD_BYTES_MAX = 64 * 1024 * 1024;
 
 /** Reusable buffers for reads whose bytes are sent and then no longer needed. One per node. */
 export class ReadBuffers {
-  readonly #turns: TurnScheduler;
+  readonly #clock: Pick<Clock, "nowMs" | "soon">;
   readonly #idle: Uint8Array[] = [];
   #reads = 0;
   readonly #queue: (() => void)[] = [];
+  /** When the first read of this turn of the event loop began; `null`: none has. */
+  #turnStartMs: number | null = null;
+  /** Reads that began in this turn, less those that ended in it. */
+  #unmeasured = 0;
 
-  constructor(turns: TurnScheduler) {
-    this.#turns = turns;
+  constructor(clock: Pick<Clock, "nowMs" | "soon">) {
+    this.#clock = clock;
   }
 
   /**
@@ -39,18 +49,39 @@ export class ReadBuffers {
    * thousand clients that ask at once for a megabyte each keep all others waiting for seconds.
    */
   begin(): Promise<void> | undefined {
-    if (this.#reads === READS_MAX) return new Promise((resolve) => this.#queue.push(resolve));
-    this.#reads++;
-    return this.#turns.isTimeUp ? this.#turns.next() : undefined;
+    if (this.#queue.length === 0 && this.#tryBegin()) return undefined;
+    return new Promise((resolve) => this.#queue.push(resolve));
   }
 
   /** Call after each read: the next one may start. */
   end(): void {
-    const next = this.#queue.shift();
-    if (next === undefined) this.#reads--;
-    else if (this.#turns.isTimeUp) this.#turns.next().then(next);
-    else next();
+    this.#reads--;
+    if (this.#unmeasured > 0) this.#unmeasured--;
+    this.#beginWaiting();
   }
+
+  #beginWaiting(): void {
+    while (this.#queue.length > 0 && this.#tryBegin()) this.#queue.shift()!();
+  }
+
+  #tryBegin(): boolean {
+    if (this.#reads === READS_MAX || this.#unmeasured === UNMEASURED_MAX) return false;
+    const nowMs = this.#clock.nowMs();
+    if (this.#turnStartMs === null) {
+      this.#turnStartMs = nowMs;
+      this.#clock.soon(this.#beginTurn);
+    }
+    if (nowMs - this.#turnStartMs >= WORK_MS) return false;
+    this.#reads++;
+    this.#unmeasured++;
+    return true;
+  }
+
+  readonly #beginTurn = (): void => {
+    this.#turnStartMs = null;
+    this.#unmeasured = 0;
+    this.#beginWaiting();
+  };
 
   /** Returns a buffer for a read of so many bytes, or `undefined` if the read should allocate its own. */
   take(maxBytes: number): Uint8Array | undefined {

@@ -1,11 +1,12 @@
 import assert from "node:assert/strict";
 import { SimClock } from "../../tests/sim/world/mod.ts";
-import { TurnScheduler } from "../common/mod.ts";
 import { ReadAhead, ReadBuffers } from "./read_memory.ts";
 
 Deno.test("ReadBuffers.begin() limits concurrent reads, and lets others start in order", async () => {
-  const buffers = new ReadBuffers(new TurnScheduler(new SimClock()));
-  for (let i = 0; i < 32; i++) assert.equal(buffers.begin(), undefined);
+  const clock = new SimClock();
+  const buffers = new ReadBuffers(clock);
+  await clock.settle(Promise.all(Array.from({ length: 32 }, () => buffers.begin())));
+  await clock.runFor(1);
   const begun: number[] = [];
   const waiting = [1, 2].map((i) => buffers.begin()!.then(() => begun.push(i)));
   buffers.end();
@@ -26,7 +27,7 @@ Deno.test("ReadBuffers: when reads have taken their time, others have a turn bef
     for (const task of rounds.splice(0)) task();
     await new Promise((resolve) => setTimeout(resolve));
   };
-  const buffers = new ReadBuffers(new TurnScheduler(clock));
+  const buffers = new ReadBuffers(clock);
   let done = 0;
   const read = async () => {
     await buffers.begin();
@@ -35,8 +36,7 @@ Deno.test("ReadBuffers: when reads have taken their time, others have a turn bef
     buffers.end();
   };
   for (let i = 0; i < 100; i++) read();
-  // Those that have begun before any time was taken aren't stopped.
-  for (let most = 33, round = 0; done < 100; most = done + 2, round++) {
+  for (let most = 4, round = 0; done < 100; most = done + 2, round++) {
     await endRound();
     assert.ok(done <= most, `${done} reads in round ${round}`);
     assert.ok(round < 1000);

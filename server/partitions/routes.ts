@@ -12,7 +12,6 @@ import {
   REQUEST_TIMEOUT_MS,
   SegmentClosedError,
   TopicRecreatedError,
-  TurnScheduler,
   UnavailableError,
   UnknownTopicError,
 } from "../common/mod.ts";
@@ -133,7 +132,7 @@ export class Routes {
     this.unpacking = parts.unpacking;
     this.#metadata = parts.metadata;
     this.#clock = parts.clock;
-    this.buffers = new ReadBuffers(new TurnScheduler(parts.clock));
+    this.buffers = new ReadBuffers(parts.clock);
     this.windows = new SealedWindows(this.buffers);
     this.#startMs = parts.clock.nowMs();
   }

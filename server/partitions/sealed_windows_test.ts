@@ -3,7 +3,6 @@ import fc from "fast-check";
 import { RecordBatchBuilder } from "../../storage/mod.ts";
 import { SimClock } from "../../tests/sim/world/mod.ts";
 import { concatBytes } from "../../world/mod.ts";
-import { TurnScheduler } from "../common/mod.ts";
 import type { PlacedEntries, ReadRequest } from "./messages.ts";
 import { ReadBuffers } from "./read_memory.ts";
 import { type SealedSource, SealedWindows } from "./sealed_windows.ts";
@@ -84,7 +83,7 @@ Deno.test("SealedWindows.read() returns what a replica would, whoever else reads
   await fc.assert(fc.asyncProperty(plan, async ([records, reads]) => {
     const segment = new Segment();
     for (const [messages, lengthBytes] of records) segment.add(messages, lengthBytes);
-    const windows = new SealedWindows(new ReadBuffers(new TurnScheduler(new SimClock())));
+    const windows = new SealedWindows(new ReadBuffers(new SimClock()));
     let next = 0;
     const running: Promise<void>[] = [];
     for (const { isAwaited, isNext, ...limits } of reads) {
@@ -110,7 +109,7 @@ Deno.test("SealedWindows.read() returns what a replica would, whoever else reads
 
 Deno.test("SealedWindows fetches once for clients that are near each other, and one window ahead", async () => {
   const segment = longSegment(6);
-  const windows = new SealedWindows(new ReadBuffers(new TurnScheduler(new SimClock())));
+  const windows = new SealedWindows(new ReadBuffers(new SimClock()));
   for (let offset = 0; offset < 5; offset++) {
     const found = await Promise.all([1, 2, 3].map(() => windows.read({ ...all, offset }, segment)));
     assert.deepEqual(
@@ -126,7 +125,7 @@ Deno.test("SealedWindows fetches once for clients that are near each other, and 
 
 Deno.test("SealedWindows forgets the oldest windows, and never those that are read", async () => {
   const segment = longSegment(100);
-  const windows = new SealedWindows(new ReadBuffers(new TurnScheduler(new SimClock())));
+  const windows = new SealedWindows(new ReadBuffers(new SimClock()));
   const reads = Array.from({ length: 100 }, (_, i) => windows.read({ ...all, offset: i }, segment));
   for (const [i, { bytes }] of (await Promise.all(reads)).entries()) {
     assert.equal(bytes.at(-1), i + 1);
@@ -139,7 +138,7 @@ Deno.test("SealedWindows forgets the oldest windows, and never those that are re
 Deno.test("SealedWindows reports an error to all that wait, and fetches again afterwards", async () => {
   const segment = longSegment(2);
   segment.isReachable = false;
-  const windows = new SealedWindows(new ReadBuffers(new TurnScheduler(new SimClock())));
+  const windows = new SealedWindows(new ReadBuffers(new SimClock()));
   const failed = await Promise.allSettled([1, 2].map(() => windows.read(all, segment)));
   assert.deepEqual(failed.map(({ status }) => status), ["rejected", "rejected"]);
   segment.isReachable = true;

@@ -46,10 +46,11 @@ export function firstLeaders(
   const nodes = [...available].sort((a, b) => a - b)
     .map((id) => ({ id, count: leads?.of(id) ?? 0 }));
   return Array.from({ length: partitions }, (_, i) => {
-    const begin = (turn + i) % nodes.length;
-    const fewest = Math.min(...nodes.map(({ count }) => count));
-    const isNext = ({ count }: { count: number }) => count === fewest;
-    const node = nodes.slice(begin).find(isNext) ?? nodes.find(isNext)!;
+    let node = nodes[(turn + i) % nodes.length]!;
+    for (let step = 1; step < nodes.length; step++) {
+      const other = nodes[(turn + i + step) % nodes.length]!;
+      if (other.count < node.count) node = other;
+    }
     node.count++;
     return node.id;
   });

@@ -11,7 +11,7 @@ import { REQUEST_TIMEOUT_MS } from "../common/mod.ts";
 import { type Change, type Metadata, segmentOf } from "../metadata/mod.ts";
 import { CallTimeoutError } from "../rpc/mod.ts";
 import { type Digest, isSameDigest, type SegmentTarget } from "../replication/mod.ts";
-import { RepairList } from "./repair_list.ts";
+import { hasSealed, RepairList } from "./repair_list.ts";
 import type { RepairStep, RepairView } from "./repair_plan.ts";
 
 /** How often repair looks for work, milliseconds. */
@@ -85,7 +85,13 @@ export class Repair {
    * another node leads, changes aren't collected: the list would grow with every partition that ever existed.
    */
   changed(change: Change | null): void {
-    if (change === null || this.#parts.raft.isLeader) this.#list.changed(change);
+    const { metadata, raft } = this.#parts;
+    if (change !== null) {
+      if (!raft.isLeader || change.kind !== "partition") return;
+      // Only sealed segments are repaired. Thousands of partitions without any may be created or deleted at once.
+      if (!hasSealed(metadata.state.partitions.get(change.partition))) return;
+    }
+    this.#list.changed(change);
   }
 
   get progress(): RepairProgress {

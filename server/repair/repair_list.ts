@@ -131,7 +131,9 @@ export class RepairList {
     this.#nodes = nodes;
     this.#isAll = false;
     for (const suspects of this.#partitions.values()) suspects.failures.clear();
-    for (const name of state.partitions.keys()) this.#suspect(name).from = 0;
+    for (const partition of state.partitions.values()) {
+      if (hasSealed(partition)) this.#suspect(partition.name).from = 0;
+    }
   }
 
   #suspect(partition: string): Suspects {
@@ -143,6 +145,11 @@ export class RepairList {
     this.#partitions.set(partition, known);
     return known;
   }
+}
+
+/** Whether the partition exists, and has a sealed segment. */
+export function hasSealed(partition: PartitionInfo | undefined): boolean {
+  return partition !== undefined && partition.segments.length > 1;
 }
 
 /** The same view, but each node is looked at only once: there may be thousands of segments. */

@@ -135,7 +135,9 @@ Deno.test("Repair collects no changes while this node doesn't lead Raft", () => 
   const looked: string[] = [];
   for (const role of ["leader", "follower"]) {
     const raft = { isLeader: role === "leader" } as unknown as RaftNode;
-    const repair = new Repair({ raft } as ConstructorParameters<typeof Repair>[0]);
+    const repair = new Repair(
+      { raft, metadata: { state: new MetadataState() } } as ConstructorParameters<typeof Repair>[0],
+    );
     repair.changed({
       kind: "partition",
       get partition() {

@@ -6,6 +6,7 @@
 
 import {
   acceptAll,
+  ACCEPTS_PER_ROUND,
   assert,
   type Clock,
   type Connection,
@@ -16,6 +17,7 @@ import {
   networkOf,
   PendingConnections,
   type Timer,
+  TurnBudget,
 } from "../../world/mod.ts";
 import type { Access } from "../users/mod.ts";
 import {
@@ -31,7 +33,7 @@ import { BufferBudget } from "./buffer_budget.ts";
 import { ClientConnection } from "./client_connection.ts";
 import { DetectedSession, type ProtocolSessions } from "./detected_session.ts";
 import { LongMessageRoom } from "./long_messages.ts";
-import { LONG_REQUEST_BYTES_MAX } from "./long_request.ts";
+import { LONG_READS_PER_TURN, LONG_REQUEST_BYTES_MAX } from "./long_request.ts";
 import type { Protocol } from "./protocol.ts";
 import { DisconnectError, IDLE_SESSION_BYTES_MAX, type SessionBudgets } from "./session.ts";
 
@@ -123,6 +125,9 @@ export class ClientListener {
       longMessages: new LongMessageRoom(LONG_MESSAGE_BYTES_MAX, parts.clock),
       longRequests: new LongMessageRoom(LONG_REQUEST_BYTES_MAX, parts.clock),
       turns: new TurnScheduler(parts.clock),
+      // ⛔ No fewer than are accepted: those that wait here haven't logged in, and there is a limit for them.
+      newSessions: new TurnBudget(parts.clock, ACCEPTS_PER_ROUND * listeners.length),
+      longReads: new TurnBudget(parts.clock, LONG_READS_PER_TURN),
       reports: new ReportQueue(parts.clock),
     };
   }

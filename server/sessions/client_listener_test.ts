@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { NO_QUOTA } from "../common/mod.ts";
 import { crc32cByTables } from "../../storage/mod.ts";
 import {
+  ACCEPTS_PER_ROUND,
   type Clock,
   type Connection,
   type Listener,
@@ -291,3 +292,27 @@ function listenerOf(clients: readonly Connection[]): Listener {
     close: () => {},
   };
 }
+
+Deno.test("ClientListener lets new connections take turns if they send their first request together", async () => {
+  const clock = new SimClock();
+  const connections = Array.from({ length: 5 * ACCEPTS_PER_ROUND }, () => new FakeConnection());
+  const waiting = [...connections];
+  const clients = listenerWith(
+    {
+      address: { host: "n1", port: 8080 },
+      accept: () => Promise.resolve(waiting.pop() ?? null),
+      close: () => {},
+    },
+    clock,
+    unavailableBroker("not needed"),
+  );
+  clients.start();
+  await clock.runFor(1);
+  const answered = () => connections.filter(({ responses }) => responses.length > 0).length;
+  for (const connection of connections) connection.requests("PING");
+  await new Promise((resolve) => setTimeout(resolve));
+  assert.equal(answered(), ACCEPTS_PER_ROUND);
+  await clock.runFor(1);
+  assert.equal(answered(), connections.length);
+  clients.close();
+});

@@ -82,7 +82,10 @@ export class DetectedSession implements Session {
   async run(): Promise<void> {
     try {
       const protocol = this.#protocol = await this.#detect();
-      if (protocol === null || this.#isEnded) return;
+      if (protocol === null) return;
+      // A thousand clients may connect first, and then log in at the same moment.
+      await this.#client.budgets.newSessions.take();
+      if (this.#isEnded) return;
       this.#client.connection.unread(this.#first.subarray(0, this.#firstCount));
       const open = this.#sessions[protocol];
       if (open === null) throw new DisconnectError(NO_SESSIONS);

@@ -1,12 +1,19 @@
 import assert from "node:assert/strict";
+import { testBudgets } from "../../tests/helpers/sessions/mod.ts";
+import { TurnBudget } from "../../world/mod.ts";
 import { RealClock } from "../../world/real/mod.ts";
 import { LONG_REQUEST_BYTES_MAX, LongMessageRoom, LongRequest } from "./mod.ts";
 
 const UNLIMITED = { awaitQuota: () => Promise.resolve() };
+const budgetsWith = (longRequests: LongMessageRoom) =>
+  testBudgets(new RealClock(), { longRequests });
 
 Deno.test("LongRequest waits until others are handled, and lets short requests through", async () => {
   const room = new LongMessageRoom(LONG_REQUEST_BYTES_MAX, new RealClock());
-  const [first, second] = [new LongRequest(room, UNLIMITED), new LongRequest(room, UNLIMITED)];
+  const [first, second] = [
+    new LongRequest(budgetsWith(room), UNLIMITED),
+    new LongRequest(budgetsWith(room), UNLIMITED),
+  ];
   await first.begin(2 * LONG_REQUEST_BYTES_MAX);
   assert.equal(first.begin(2 * LONG_REQUEST_BYTES_MAX), undefined, "it has its room");
   assert.equal(second.begin(1000), undefined);
@@ -25,12 +32,23 @@ Deno.test("LongRequest waits until others are handled, and lets short requests t
 Deno.test("LongRequest takes no room from others while its user's quota is used up", async () => {
   const room = new LongMessageRoom(LONG_REQUEST_BYTES_MAX, new RealClock());
   const quota = Promise.withResolvers<void>();
-  const limited = new LongRequest(room, { awaitQuota: () => quota.promise });
+  const limited = new LongRequest(budgetsWith(room), { awaitQuota: () => quota.promise });
   const begun = limited.begin(LONG_REQUEST_BYTES_MAX);
-  const other = new LongRequest(room, UNLIMITED);
+  const other = new LongRequest(budgetsWith(room), UNLIMITED);
   await other.begin(LONG_REQUEST_BYTES_MAX);
   quota.resolve();
   other.arrived()!();
   await begun;
   limited.arrived()!();
+});
+
+Deno.test("LongRequest takes a turn for each read", async () => {
+  const turn: (() => void)[] = [];
+  const longReads = new TurnBudget({ soon: (task) => turn.push(task) }, 1);
+  const request = new LongRequest(testBudgets(new RealClock(), { longReads }), UNLIMITED);
+  await request.begin(2e6);
+  const next = request.begin(2e6);
+  assert.ok(next instanceof Promise);
+  turn.pop()!();
+  await next;
 });

@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { Clock } from "../../world/mod.ts";
+import type { Clock, TurnBudget } from "../../world/mod.ts";
 import type { ReportQueue } from "../reports/mod.ts";
 import type { Access } from "../users/mod.ts";
 import type { BufferBudget } from "./buffer_budget.ts";
@@ -57,6 +57,10 @@ export interface SessionBudgets {
   longMessages: LongMessageRoom;
   longRequests: LongMessageRoom;
   turns: TurnScheduler;
+  /** For the first request of a connection. */
+  newSessions: TurnBudget;
+  /** For each read of a long request. */
+  longReads: TurnBudget;
   /** Makes the JSON of reports. */
   reports: ReportQueue;
 }

@@ -401,7 +401,7 @@ export class OpenSegment {
       onClosed: () => this.seal(),
       onAbandoned: (reason) => {
         if (this.#isEnded || this.#hasSealBegun()) return;
-        warnings.add("abandoned", this.#target, { reason: reason.message });
+        warnings.add("abandoned", this.#target, { reason });
         askForRecovery(this.#context, this.#target);
       },
       emit: this.#emit,

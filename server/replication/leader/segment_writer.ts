@@ -93,7 +93,7 @@ export interface SegmentWriterParts {
   /** Called once, when the writer has closed the segment: it is full, or a disk doesn't answer. */
   onClosed: () => void;
   /** Called once, when the writer has abandoned the segment: a recovery must seal it. */
-  onAbandoned: (reason: Error) => void;
+  onAbandoned: (reason: string) => void;
   emit?: SegmentEmitter;
 }
 
@@ -170,7 +170,8 @@ export class SegmentWriter {
   readonly #parts: SegmentWriterParts;
   readonly #tracker: CommitTracker<AcceptedAppend>;
   #isClosed = false;
-  #abandoned: Error | null = null;
+  /** What appends are told once the segment is abandoned. The error is made when one needs it: thousands end at once. */
+  #abandoned: string | null = null;
   /** See {@link isCutShort}. */
   #isCutShort = false;
   /** Once it is abandoned: since when nothing was committed and written here, or when it was abandoned. */
@@ -438,7 +439,7 @@ export class SegmentWriter {
   async allCommitted(): Promise<void> {
     this.noteTakenBack();
     if (this.isAtRest) return;
-    if (this.#abandoned) throw this.#abandoned;
+    if (this.#abandoned) throw new OutcomeUnknownError(this.#abandoned);
     const last = this.#tracker.last as AcceptedAppend;
     const waiter = Promise.withResolvers<number>();
     (last.others ??= []).push(waiter);
@@ -536,19 +537,21 @@ export class SegmentWriter {
     this.#waitingSinceMs = reason === SILENT_DISK
       ? -Infinity
       : this.#stalled?.sinceMs ?? this.#context.coarseClock.nowMs();
-    this.#abandoned = new OutcomeUnknownError(
-      `${this.#parts.name} was taken from its leader (${reason}): it may or may not be kept`,
-    );
+    this.#abandoned =
+      `${this.#parts.name} was taken from its leader (${reason}): it may or may not be kept`;
     this.#tracker.finish();
-    const cutOff = new SegmentClosedError(
-      `${this.#parts.name} was sealed before it: nothing was appended`,
-    );
+    let cutOff: Error | undefined, unknown: Error | undefined;
     // The disk may never answer, and these appends wait for it even if a majority of others has them.
     for (let { next } = this.#tracker.done; next !== null; next = next.next) {
-      if (end !== null && isBehind(next, end)) next.refuse(cutOff);
-      else if (end !== null && next.position <= this.#tracker.committed.position) {
+      if (end !== null && isBehind(next, end)) {
+        next.refuse(
+          cutOff ??= new SegmentClosedError(
+            `${this.#parts.name} was sealed before it: nothing was appended`,
+          ),
+        );
+      } else if (end !== null && next.position <= this.#tracker.committed.position) {
         next.answer();
-      } else next.refuse(this.#abandoned);
+      } else next.refuse(unknown ??= new OutcomeUnknownError(this.#abandoned));
     }
     for (const wake of this.#storeWaits ?? []) wake();
     this.#maybeClosed();
@@ -655,7 +658,7 @@ export class SegmentWriter {
     const { position } = append;
     if (position < 0) return append.answer(); // the batch was empty
     this.#inFlight--;
-    if (this.#abandoned !== null) return append.refuse(this.#abandoned);
+    if (this.#abandoned !== null) return append.refuse(new OutcomeUnknownError(this.#abandoned));
     this.#tracker.written(append);
     const nowMs = this.#context.coarseClock.nowMs();
     append.deadlineMs = nowMs + REQUEST_TIMEOUT_MS;
@@ -681,7 +684,7 @@ export class SegmentWriter {
       // ⛔ Other replicas may hold the records that this log has removed. So their positions must not be written again.
       // And a recovery may commit them, so the client must not be told that they were refused.
       this.abandon(`this node's disk failed an append (${error.message})`);
-      append.refuse(this.#abandoned);
+      append.refuse(new OutcomeUnknownError(this.#abandoned!));
     }
     this.#maybeClosed();
   }
@@ -720,7 +723,11 @@ export class SegmentWriter {
   #maybeClosed(): void {
     if (this.#closing.length === 0) return;
     const abandoned = this.#abandoned;
-    if (abandoned) { for (const { reject } of this.#closing.splice(0)) reject(abandoned); }
+    if (abandoned) {
+      for (const { reject } of this.#closing.splice(0)) {
+        reject(new OutcomeUnknownError(abandoned));
+      }
+    }
     const isDrained = this.#inFlight === 0 && this.committed.position === this.log.endPosition;
     if (isDrained || this.#isCutShort) {
       for (const { resolve } of this.#closing.splice(0)) resolve();

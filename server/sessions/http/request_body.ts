@@ -25,7 +25,7 @@ export class RequestBody {
 
   constructor(incoming: IncomingMessage, session: HttpSession, bytesMax: number) {
     const { budgets, awaitQuota } = session.client;
-    this.#room = new LongRequest(budgets.longRequests, { awaitQuota });
+    this.#room = new LongRequest(budgets, { awaitQuota });
     const { "content-length": length, "content-type": type } = incoming.headers;
     const isEndless = mediaTypeOf(type) === LINES_TYPE;
     const expectedBytes = () => {

@@ -21,12 +21,14 @@ import type { ServedApi } from "./apis/api.ts";
 import * as APIS from "./apis/mod.ts";
 import {
   type ApiSchema,
+  atOnce,
   type Decoded,
-  decodeFields,
+  decodeFieldsInSteps,
   type Encodable,
-  encodeFields,
+  encodeFieldsInSteps,
   type Layout,
   layoutOf,
+  type Steps,
   WireReader,
   WireWriter,
 } from "./codec/mod.ts";
@@ -105,6 +107,11 @@ const LAYOUTS: ReadonlyMap<ApiName | number, ApiLayouts> = new Map<ApiName | num
  * @throws {UnsupportedRequestError}
  */
 export function decodeRequest(frame: Uint8Array): Request {
+  return atOnce(decodeInSteps(frame));
+}
+
+/** The same, for a request that may have 100,000 elements. */
+export function* decodeInSteps(frame: Uint8Array): Steps<Request> {
   const reader = new WireReader(frame);
   const apiKey = reader.int16();
   const version = reader.int16();
@@ -117,8 +124,8 @@ export function decodeRequest(frame: Uint8Array): Request {
   if (clientIdBytes < -1) throw new MalformedError(`The client id's length is ${clientIdBytes}.`);
   const clientId = clientIdBytes < 0 ? null : reader.text(clientIdBytes);
   const isFlexible = version >= api.schema.flexible;
-  if (isFlexible) decodeFields(NO_FIELDS, reader, { version, isFlexible });
-  const body = decodeFields(api.request, reader, { version, isFlexible });
+  if (isFlexible) yield* decodeFieldsInSteps(NO_FIELDS, reader, { version, isFlexible });
+  const body = yield* decodeFieldsInSteps(api.request, reader, { version, isFlexible });
   return { api: api.name, apiKey, version, correlationId, clientId, body } as unknown as Request;
 }
 
@@ -153,16 +160,24 @@ export interface ResponseHeader<N extends ApiName> {
  * so they must not change until then.
  */
 export function encodeResponse<N extends ApiName>(
-  { api, version, correlationId }: ResponseHeader<N>,
+  header: ResponseHeader<N>,
   body: ResponseOf<N>,
 ): readonly Uint8Array[] {
+  return atOnce(encodeInSteps(header, body));
+}
+
+/** The same, for a response that may have 100,000 elements. */
+export function* encodeInSteps<N extends ApiName>(
+  { api, version, correlationId }: ResponseHeader<N>,
+  body: ResponseOf<N>,
+): Steps<readonly Uint8Array[]> {
   const { schema, response } = LAYOUTS.get(api)!;
   const isFlexible = version >= schema.flexible;
   const writer = new WireWriter();
   writer.int32(0);
   writer.int32(correlationId);
   if (isFlexible && api !== "ApiVersions") writer.unsigned(0);
-  encodeFields(response, body, writer, { version, isFlexible });
+  yield* encodeFieldsInSteps(response, body, writer, { version, isFlexible });
   const parts = writer.parts();
   const [first] = parts;
   new DataView(first!.buffer, first!.byteOffset).setInt32(0, writer.lengthBytes - 4);

@@ -1,7 +1,13 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import { concatBytes, MalformedError } from "../../../world/mod.ts";
-import { decodeFields, ELEMENTS_MAX, layoutOf, STRING_BYTES_MAX } from "./codec/mod.ts";
+import {
+  atOnce,
+  decodeFieldsInSteps,
+  ELEMENTS_MAX,
+  layoutOf,
+  STRING_BYTES_MAX,
+} from "./codec/mod.ts";
 import {
   type ApiName,
   APIS,
@@ -129,7 +135,9 @@ Deno.test("encodeResponse() writes what a client reads, in every version of ever
       assert.equal(reader.int32(), reader.remainingBytes);
       assert.equal(reader.int32(), id);
       if (isFlexible && api !== "ApiVersions") assert.equal(reader.unsigned(), 0);
-      const decoded = decodeFields(layoutOf(schema.response), reader, { version, isFlexible });
+      const decoded = atOnce(
+        decodeFieldsInSteps(layoutOf(schema.response), reader, { version, isFlexible }),
+      );
       assertSame(decoded, body, schema.response, version);
       assert.equal(reader.remainingBytes, 0);
     });

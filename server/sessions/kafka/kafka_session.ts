@@ -27,12 +27,13 @@ import type { Call, Handler, KafkaParts } from "./apis/api.ts";
 import { PartitionNames } from "./apis/names.ts";
 import { batchBytesMax, isStored, noteOmitted, refusal, unansweredError } from "./apis/produce.ts";
 import { SaslLogin } from "./apis/sasl.ts";
-import { type ApiSchema, ERROR_CODES } from "./codec/mod.ts";
+import { type ApiSchema, atOnce, ERROR_CODES, type Steps } from "./codec/mod.ts";
 import {
   type ApiName,
   APIS,
   clientIdIn,
-  decodeRequest,
+  decodeInSteps,
+  encodeInSteps,
   encodeResponse,
   type Request,
   type ResponseHeader,
@@ -117,7 +118,7 @@ export class KafkaSession implements Session {
     this.#parts = parts;
     const retained = this.#retained = new RetainedBuffer(client.budgets.reads);
     this.#long = new LongMessages(client.budgets.longMessages);
-    this.#longRequest = new LongRequest(client.budgets.longRequests, client);
+    this.#longRequest = new LongRequest(client.budgets, client);
     this.#reader = new FrameReader({
       maxFrameBytes: parts.maxFrameBytes,
       isBigEndian: true,
@@ -135,13 +136,17 @@ export class KafkaSession implements Session {
       isFinishing: () => this.#isFinishing || this.#hasLeft,
       // ⛔ The name isn't kept: any client can send a long one on each of its connections.
       setLibrary: (name) => this.#isSarama = name === "sarama",
+      held: () => ({
+        bytes: this.#reader.bytes.length,
+        onCounted: () => this.#longRequest.arrived()?.(),
+      }),
       wait: (growth) => this.#waitFor(growth),
     };
     this.#singleParts = {
       ...parts,
       names: new PartitionNames(),
       delayMs: client.delayMs,
-      encode: (header, response) => this.#encode(header, response),
+      encode: (header, response) => atOnce(this.#encode(header, response)),
       onDone: (request) => this.#onSingleDone(request),
     };
   }
@@ -296,7 +301,9 @@ export class KafkaSession implements Session {
     });
     this.#isReadingLong = false;
     if (shortened === null) throw new DisconnectError(tooLong);
-    const request = this.#decode(shortened.frame) as Request & { api: "Produce" };
+    const request = await this.#inTurns(this.#decode(shortened.frame)) as Request & {
+      api: "Produce";
+    };
     noteOmitted(request.body, shortened.omittedBytes);
     this.#produce(request, shortened.frame.length);
     if (this.#mustWait) await this.#awaitRoom();
@@ -321,13 +328,25 @@ export class KafkaSession implements Session {
     }
     if (lengthBytes < LONG_REQUEST_BYTES_MIN && this.#single.read(bytes, start, end)) {
       this.#produceSingle(lengthBytes);
-    } else {
-      const request = this.#decode(bytes.subarray(start, end));
-      if (request === null) return void this.#longRequest.arrived()?.();
-      if (request.api !== "Produce") return this.#handleAfterAll(request);
-      this.#produce(request, lengthBytes);
+      return this.#mustWait ? this.#awaitRoom() : undefined;
     }
+    const request = this.#inTurns(this.#decode(bytes.subarray(start, end)));
+    if (!(request instanceof Promise)) return this.#serveDecoded(request, lengthBytes);
+    return request.then((decoded) => this.#serveDecoded(decoded, lengthBytes));
+  }
+
+  #serveDecoded(request: Request | null, lengthBytes: number): Promise<void> | undefined {
+    if (request === null) return void this.#longRequest.arrived()?.();
+    if (request.api !== "Produce") return this.#handleAfterAll(request);
+    this.#produce(request, lengthBytes);
     return this.#mustWait ? this.#awaitRoom() : undefined;
+  }
+
+  /** Lets others have their turn between the steps. Most messages need only one, and no promise. */
+  #inTurns<T>(steps: Steps<T>): T | Promise<T> {
+    const step = steps.next();
+    if (step.done) return step.value;
+    return this.#client.budgets.turns.next().then(() => this.#inTurns(steps));
   }
 
   async #handleAfterAll(request: Request): Promise<void> {
@@ -356,9 +375,9 @@ export class KafkaSession implements Session {
   }
 
   /** `null`: the request is answered already. */
-  #decode(frame: Uint8Array): Request | null {
+  *#decode(frame: Uint8Array): Steps<Request | null> {
     try {
-      return decodeRequest(frame);
+      return yield* decodeInSteps(frame);
     } catch (error) {
       const isUnsupported = error instanceof UnsupportedRequestError;
       if (!isUnsupported || error.api !== "ApiVersions") {
@@ -438,7 +457,8 @@ export class KafkaSession implements Session {
         release();
         return this.finish();
       }
-      respond(this.#encode({ api, version, correlationId }, response), release);
+      const parts = this.#inTurns(this.#encode({ api, version, correlationId }, response));
+      respond(parts instanceof Promise ? await parts : parts, release);
       if (keepsMembers) this.#client.letPass();
       if (this.#login.hasFailed) this.#isFinishing = true;
     } catch (error) {
@@ -449,15 +469,15 @@ export class KafkaSession implements Session {
   }
 
   /** The response tells how long the user's quota delays the next request: clients wait by themselves (KIP-219). */
-  #encode(
+  *#encode(
     header: ResponseHeader<ApiName>,
     response: ResponseOf<ApiName>,
-  ): readonly Uint8Array[] {
-    const parts = encodeResponse(header, response);
+  ): Steps<readonly Uint8Array[]> {
+    const parts = yield* encodeInSteps(header, response);
     if (schemaOf(header.api).keepsMembers) return parts;
     const throttleTimeMs = this.#client.delayMs(lengthOf(parts));
     if (throttleTimeMs === 0) return parts;
-    return encodeResponse(header, { ...response, throttleTimeMs });
+    return yield* encodeInSteps(header, { ...response, throttleTimeMs });
   }
 
   #callOf({ clientId, version }: Request, releases: (() => void)[]): Call {

@@ -3,7 +3,8 @@ import { producedBatch } from "../../../tests/helpers/messages/mod.ts";
 import { RealClock } from "../../../world/real/mod.ts";
 import { TurnScheduler, UnavailableError } from "../../common/mod.ts";
 import { BufferBudget, DisconnectError, LONG_REQUEST_BYTES_MIN, LongMessageRoom } from "../mod.ts";
-import { ERROR_CODES } from "./codec/mod.ts";
+import type { HeldRequest } from "../../groups/mod.ts";
+import { ELEMENTS_PER_STEP, ERROR_CODES } from "./codec/mod.ts";
 import { decodeResponse } from "./client/mod.ts";
 import { MemoryBroker, TestClient } from "../../../tests/helpers/kafka/mod.ts";
 
@@ -477,4 +478,49 @@ Deno.test("KafkaSession.finish() answers also what it reads while it waits for a
   second.commit();
   assert.equal((await second.answered).baseOffset, 1);
   await client.ended;
+});
+
+Deno.test("KafkaSession gives the room for long requests back when groups count a JoinGroup that waits", async () => {
+  const roomBytes = 2 * LONG_REQUEST_BYTES_MIN;
+  const longRequests = new LongMessageRoom(roomBytes, new RealClock());
+  const broker = new MemoryBroker();
+  const held = Promise.withResolvers<HeldRequest>();
+  const joined = Promise.withResolvers<never>();
+  broker.groups.join = (_, request) => (held.resolve(request.held!), joined.promise);
+  const client = new TestClient(broker, { longRequests, maxFrameBytes: roomBytes });
+  const answer = client.ask("JoinGroup", 3, {
+    ...{ groupId: "g", sessionTimeoutMs: 10_000, memberId: "", protocolType: "consumer" },
+    protocols: [{ name: "range", metadata: new Uint8Array(LONG_REQUEST_BYTES_MIN) }],
+  });
+  const { bytes, onCounted } = await held.promise;
+  assert.ok(bytes > LONG_REQUEST_BYTES_MIN);
+  assert.ok(!longRequests.take(roomBytes));
+  onCounted();
+  assert.ok(longRequests.take(roomBytes));
+  joined.reject(new UnavailableError("it ends"));
+  await answer;
+  assert.ok(!longRequests.take(1), "it is given back once");
+  client.close();
+});
+
+Deno.test("KafkaSession decodes and encodes a message with many elements in several turns", async () => {
+  const elements = 5 * ELEMENTS_PER_STEP;
+  let taken = 0;
+  class CountedTurns extends TurnScheduler {
+    override next(): Promise<void> {
+      taken++;
+      return super.next();
+    }
+  }
+  // The time is never up.
+  const turns = new CountedTurns({ nowMs: () => 0, soon: (task) => new RealClock().soon(task) });
+  const client = new TestClient(new MemoryBroker(), { turns });
+  const topics = Array.from({ length: elements }, (_, i) => ({ name: `t${i}` }));
+  const all = await client.ask("Metadata", 4, { topics, allowAutoTopicCreation: false });
+  assert.equal(all.topics.length, elements);
+  assert.equal(taken, 15, "to decode, to drop repeated names, and to encode");
+  const partitions = topics.map((_, partitionIndex) => ({ partitionIndex, timestamp: -1 }));
+  await client.ask("ListOffsets", 1, { replicaId: -1, topics: [{ name: "t", partitions }] });
+  assert.equal(taken, 25, "also within one topic");
+  client.close();
 });

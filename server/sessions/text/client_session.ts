@@ -150,7 +150,7 @@ export class ClientSession implements Session {
     this.#topics = options.topics;
     this.#responseBudget = budgets.responses;
     this.#long = new LongMessages(budgets.longMessages);
-    this.#longRequest = new LongRequest(budgets.longRequests, options);
+    this.#longRequest = new LongRequest(budgets, options);
     const retained = this.#retained = new RetainedBuffer(budgets.reads);
     const mayRetain = (bytes: number) => retained.mayRetain(bytes);
     this.#reader = new FrameReader({ maxFrameBytes, mayRetain });

@@ -29,7 +29,7 @@ export interface TestWriter {
   /** Opens another writer for the same log, as after a restart of a node without others. */
   resume: () => Promise<SegmentWriter>;
   /** Why the writer abandoned its segment. */
-  abandoned: Error[];
+  abandoned: string[];
   /** Lengths of the appends for which the node's disk was reported full. */
   refused: number[];
   /** Decides whether too few nodes have room. */
@@ -46,7 +46,7 @@ export async function openWriter(
   } = {},
 ): Promise<TestWriter> {
   const { clock, drive, store } = await simulatedStore();
-  const abandoned: Error[] = [];
+  const abandoned: string[] = [];
   const refused: number[] = [];
   let isFullEverywhere = false;
   const log = store.create("segment/t/1");

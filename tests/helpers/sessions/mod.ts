@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { Clock } from "../../../world/mod.ts";
+import { type Clock, TurnBudget } from "../../../world/mod.ts";
 import type { Broker } from "../../../server/broker/mod.ts";
 import { TurnScheduler } from "../../../server/common/mod.ts";
 import { ReportQueue } from "../../../server/reports/mod.ts";
@@ -24,6 +24,8 @@ export function testBudgets(clock: Clock, budgets: Partial<SessionBudgets> = {})
     longMessages: new LongMessageRoom(1e8, clock),
     longRequests: new LongMessageRoom(LONG_REQUEST_BYTES_MAX, clock),
     turns: new TurnScheduler(clock),
+    newSessions: new TurnBudget(clock, Infinity),
+    longReads: new TurnBudget(clock, Infinity),
     reports: new ReportQueue(clock),
     ...budgets,
   };

@@ -10,9 +10,10 @@ import type { Crc32c } from "../../../../storage/mod.ts";
 import type { TurnScheduler } from "../../../common/mod.ts";
 import type { Address, Clock } from "../../../../world/mod.ts";
 import type { Broker, OrderedAppends } from "../../../broker/mod.ts";
+import type { HeldRequest } from "../../../groups/mod.ts";
 import type { Growth } from "../../../partitions/mod.ts";
 import type { LongMessages, SessionBudgets } from "../../mod.ts";
-import type { ApiSchema, Decoded, Encodable } from "../codec/mod.ts";
+import { type ApiSchema, type Decoded, ELEMENTS_PER_STEP, type Encodable } from "../codec/mod.ts";
 import type { SaslLogin } from "./sasl.ts";
 
 export { ERROR_CODES, OPERATIONS_UNKNOWN, optional } from "../codec/mod.ts";
@@ -61,6 +62,8 @@ export interface Call {
   wait(growth: Growth): Promise<void>;
   /** Lets the connection's next request wait until this resolves. Call it before the handler awaits anything. */
   holdBack(until: Promise<void>): void;
+  /** For a request that may wait for other clients: its memory, which somebody else must count then. */
+  held(): HeldRequest;
   /** Whether the node stops: then nothing waits. */
   isFinishing(): boolean;
   /** Calls `release` when the response is sent or dropped. */
@@ -106,8 +109,18 @@ const AT_ONCE = 64;
  * The items, but one of each name. ⛔ Use it where an answer may be much longer than the question: a request of some hundred
  * kilobytes can name a topic with thousands of partitions 100,000 times.
  */
-export function eachOnce<T>(items: readonly T[], nameOf: (item: T) => string): T[] {
-  return [...new Map(items.map((item) => [nameOf(item), item])).values()];
+export async function eachOnce<T>(
+  items: readonly T[],
+  turns: TurnScheduler,
+  nameOf: (item: T) => string,
+): Promise<T[]> {
+  const byName = new Map<string, T>();
+  let count = 0;
+  for (const item of items) {
+    byName.set(nameOf(item), item);
+    if (++count % ELEMENTS_PER_STEP === 0) await turns.next();
+  }
+  return [...byName.values()];
 }
 
 /**

@@ -50,33 +50,37 @@ export const consumerGroupDescribe = api({
     }],
   },
 }, async ({ groupIds }, { broker, budgets }) => ({
-  groups: await askAll(eachOnce(groupIds, String), budgets.turns, async (groupId) => ({
-    groupId,
-    ...await outcomeOf(async () => {
-      const group = await broker.describeGroup(groupId);
-      if (group?.kind !== "consumer") {
-        throw new KafkaError("GROUP_ID_NOT_FOUND", `${groupId} is no group of this protocol`);
-      }
-      return {
-        groupState: GROUP_STATES[group.state],
-        groupEpoch: group.epoch,
-        assignmentEpoch: group.epoch,
-        assignorName: group.assignor,
-        members: await Promise.all(group.members.map(async (member) => ({
-          memberId: member.id,
-          instanceId: member.instanceId,
-          memberEpoch: member.epoch,
-          clientId: member.clientId,
-          clientHost: member.clientHost,
-          subscribedTopicNames: member.topics,
-          subscribedTopicRegex: member.pattern || null,
-          assignment: await assignmentOf(member.partitions, broker),
-          targetAssignment: await assignmentOf(member.target, broker),
-          memberType: CONSUMER_MEMBER,
-        }))),
-      };
-    }, "group"),
-  })),
+  groups: await askAll(
+    await eachOnce(groupIds, budgets.turns, String),
+    budgets.turns,
+    async (groupId) => ({
+      groupId,
+      ...await outcomeOf(async () => {
+        const group = await broker.describeGroup(groupId);
+        if (group?.kind !== "consumer") {
+          throw new KafkaError("GROUP_ID_NOT_FOUND", `${groupId} is no group of this protocol`);
+        }
+        return {
+          groupState: GROUP_STATES[group.state],
+          groupEpoch: group.epoch,
+          assignmentEpoch: group.epoch,
+          assignorName: group.assignor,
+          members: await Promise.all(group.members.map(async (member) => ({
+            memberId: member.id,
+            instanceId: member.instanceId,
+            memberEpoch: member.epoch,
+            clientId: member.clientId,
+            clientHost: member.clientHost,
+            subscribedTopicNames: member.topics,
+            subscribedTopicRegex: member.pattern || null,
+            assignment: await assignmentOf(member.partitions, broker),
+            targetAssignment: await assignmentOf(member.target, broker),
+            memberType: CONSUMER_MEMBER,
+          }))),
+        };
+      }, "group"),
+    }),
+  ),
 }));
 
 async function assignmentOf(topics: ConsumerMember["partitions"], broker: Broker) {

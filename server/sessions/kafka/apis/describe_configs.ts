@@ -46,7 +46,11 @@ export const describeConfigs = api({
   },
 }, async ({ includeDocumentation, includeSynonyms, resources }, call) => {
   const results = await askAll(
-    eachOnce(resources, ({ resourceName, resourceType }) => `${resourceType} ${resourceName}`),
+    await eachOnce(
+      resources,
+      call.budgets.turns,
+      ({ resourceName, resourceType }) => `${resourceType} ${resourceName}`,
+    ),
     call.budgets.turns,
     async ({ configurationKeys: keys, ...resource }) => ({
       ...resource,

@@ -45,29 +45,33 @@ export const describeGroups = api({
     }],
   },
 }, async ({ groups }, { broker, budgets }) => ({
-  groups: await askAll(eachOnce(groups, String), budgets.turns, async (groupId) => ({
-    groupId,
-    ...await outcomeOf(async () => {
-      const group = await broker.describeGroup(groupId);
-      // ConsumerGroupDescribe describes the others.
-      if (group?.kind !== "classic") {
-        return { groupState: "Dead", protocolType: "", protocolData: "", members: [] };
-      }
-      const { members, protocol, protocolType, state } = group;
-      // During a rebalance they are outdated.
-      const present = <T>(value: T, nothing: T) => state === "stable" ? value : nothing;
-      return {
-        groupState: GROUP_STATES[state],
-        protocolType,
-        protocolData: present(protocol, ""),
-        members: members.map(({ assignment, id, instanceId, metadata, ...member }) => ({
-          ...member,
-          memberId: id,
-          groupInstanceId: instanceId,
-          memberMetadata: Uint8Array.fromBase64(present(metadata, "")),
-          memberAssignment: Uint8Array.fromBase64(present(assignment, "")),
-        })),
-      };
-    }, "group"),
-  })),
+  groups: await askAll(
+    await eachOnce(groups, budgets.turns, String),
+    budgets.turns,
+    async (groupId) => ({
+      groupId,
+      ...await outcomeOf(async () => {
+        const group = await broker.describeGroup(groupId);
+        // ConsumerGroupDescribe describes the others.
+        if (group?.kind !== "classic") {
+          return { groupState: "Dead", protocolType: "", protocolData: "", members: [] };
+        }
+        const { members, protocol, protocolType, state } = group;
+        // During a rebalance they are outdated.
+        const present = <T>(value: T, nothing: T) => state === "stable" ? value : nothing;
+        return {
+          groupState: GROUP_STATES[state],
+          protocolType,
+          protocolData: present(protocol, ""),
+          members: members.map(({ assignment, id, instanceId, metadata, ...member }) => ({
+            ...member,
+            memberId: id,
+            groupInstanceId: instanceId,
+            memberMetadata: Uint8Array.fromBase64(present(metadata, "")),
+            memberAssignment: Uint8Array.fromBase64(present(assignment, "")),
+          })),
+        };
+      }, "group"),
+    }),
+  ),
 }));

@@ -41,8 +41,8 @@ export const joinGroup = api({
       metadata: "bytes",
     }],
   },
-}, async (request, { broker, client, version }) => {
-  const { groupId, memberId, protocols, rebalanceTimeoutMs, sessionTimeoutMs } = request;
+}, async (request, { broker, client, held, version }) => {
+  const { groupId, memberId, rebalanceTimeoutMs, sessionTimeoutMs } = request;
   try {
     const joined = await broker.groups.join(groupId, {
       ...request,
@@ -51,7 +51,7 @@ export const joinGroup = api({
       instanceId: request.groupInstanceId,
       // Version 0 has one time for both.
       rebalanceTimeoutMs: rebalanceTimeoutMs < 0 ? sessionTimeoutMs : rebalanceTimeoutMs,
-      protocols: protocols.map(({ name, metadata }) => ({ name, metadata: metadata.slice() })),
+      held: held(),
       canRepeat: version >= 4,
       canSkipAssignment: version >= 9,
     });

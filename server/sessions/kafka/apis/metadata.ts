@@ -96,7 +96,11 @@ export const metadata = api({
   const mayCreate = () => allowAutoTopicCreation && created++ < CREATED_MAX;
   const isAll = topics === null || (version === 0 && topics.length === 0);
   const described = isAll ? allTopics(broker).map(topicResult) : await askAll(
-    eachOnce(topics, (topic) => hasId(topic) ? topic.topicId : topic.name ?? ""),
+    await eachOnce(
+      topics,
+      budgets.turns,
+      (topic) => hasId(topic) ? topic.topicId : topic.name ?? "",
+    ),
     budgets.turns,
     (topic) => resultFor(broker, topic, mayCreate),
   );

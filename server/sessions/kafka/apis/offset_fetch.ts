@@ -59,7 +59,7 @@ export const offsetFetch = api({
   },
 }, async ({ groupId, groups, topics }, call) => {
   if (call.version < 8) return await fetchGroup(groupId, topics, call);
-  const asked = eachOnce(groups, ({ groupId }) => groupId);
+  const asked = await eachOnce(groups, call.budgets.turns, ({ groupId }) => groupId);
   return {
     groups: await askAll(asked, call.budgets.turns, async (group) => {
       const { groupId, memberEpoch: generation, memberId, topics } = group;

@@ -28,7 +28,7 @@ export const syncGroup = api({
     protocolName: { type: "string", since: 5, nullable: 5, default: null },
     assignment: "bytes",
   },
-}, (request, { broker }) =>
+}, (request, { broker, held }) =>
   outcomeOf(async () => {
     const { assignments, groupId, memberId, protocolName: protocol, protocolType } = request;
     const synced = await broker.groups.sync(groupId, {
@@ -37,9 +37,8 @@ export const syncGroup = api({
       memberId,
       protocolType,
       protocol,
-      assignments: assignments.map(({ assignment, memberId }) => (
-        { memberId, assignment: assignment.slice() }
-      )),
+      assignments,
+      held: held(),
     });
     return { ...synced, protocolName: synced.protocol };
   }, "group"));

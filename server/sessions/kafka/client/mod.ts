@@ -7,9 +7,10 @@
 import { assert, concatBytes, type Connection } from "../../../../world/mod.ts";
 import {
   type ApiSchema,
+  atOnce,
   type Decoded,
-  decodeFields,
-  encodeFields,
+  decodeFieldsInSteps,
+  encodeFieldsInSteps,
   layoutOf,
   WireReader,
   WireWriter,
@@ -44,7 +45,9 @@ export function encodeRequest<N extends ApiName>(
   writer.int16(name?.length ?? -1);
   writer.raw(name ?? new Uint8Array(0));
   if (isFlexible) writer.unsigned(0);
-  encodeFields(layoutOf(schema.request), body as never, writer, { version, isFlexible });
+  atOnce(
+    encodeFieldsInSteps(layoutOf(schema.request), body as never, writer, { version, isFlexible }),
+  );
   return concatBytes(writer.parts());
 }
 
@@ -58,7 +61,9 @@ export function decodeResponse<N extends ApiName>(
   const reader = new WireReader(frame);
   assert(reader.int32() === correlationId, "responses come in the order of their requests");
   if (isFlexible && api !== "ApiVersions") reader.unsigned();
-  const body = decodeFields(layoutOf(schema.response), reader, { version, isFlexible });
+  const body = atOnce(
+    decodeFieldsInSteps(layoutOf(schema.response), reader, { version, isFlexible }),
+  );
   assert(reader.remainingBytes === 0, "nothing follows a response");
   return body as ReceivedResponse<N>;
 }

@@ -28,6 +28,10 @@ export const ELEMENTS_MAX = 100_000;
 /** As in Kafka, also where the length could be larger. */
 export const STRING_BYTES_MAX = 0x7fff;
 
+/** Elements that are read or written in one step. Each takes about a microsecond. */
+export const ELEMENTS_PER_STEP = 2000;
+/** A step may end between the elements of arrays down to this depth: topics, and their partitions. */
+const STEPPED_DEPTH = 2;
 /** For texts up to this length, a loop is quicker than the encoder. */
 const SHORT_TEXT_MAX = 50;
 const ZERO_UUID = "00000000-0000-0000-0000-000000000000";
@@ -37,6 +41,17 @@ const EMPTY: { readonly [Type in Scalar]?: unknown } = {
   ...{ bool: false, id64: 0n, uuid: ZERO_UUID, string: "", bytes: NO_BYTES, records: NO_BYTES },
 };
 const ENCODER = new TextEncoder();
+
+/** Work that yields where others may have their turn. */
+export type Steps<T> = Generator<void, T, void>;
+
+/** Does all steps at once. */
+export function atOnce<T>(steps: Steps<T>): T {
+  for (;;) {
+    const step = steps.next();
+    if (step.done) return step.value;
+  }
+}
 
 /** What decides the layout of a message besides its table. */
 export interface MessageVersion {
@@ -60,7 +75,7 @@ export interface FieldLayout {
 
 type TypeLayout = Scalar | { readonly element: TypeLayout } | { readonly struct: Layout };
 
-/** Prepares a table for {@link decodeFields} and {@link encodeFields}. */
+/** Prepares a table for {@link decodeFieldsInSteps} and {@link encodeFieldsInSteps}. */
 export function layoutOf(fields: Fields): Layout {
   return Object.entries(fields).map(([name, field]): FieldLayout => {
     const options = typeof field === "object" && "type" in field ? field : { type: field };
@@ -101,12 +116,12 @@ function emptyValue(type: TypeLayout): unknown {
  *
  * @throws {MalformedError}
  */
-export function decodeFields<F extends Fields>(
+export function decodeFieldsInSteps<F extends Fields>(
   layout: Layout,
   reader: WireReader,
   version: MessageVersion,
-): Decoded<F> {
-  return new FieldsDecoder(reader, version).struct(layout) as Decoded<F>;
+): Steps<Decoded<F>> {
+  return new FieldsDecoder(reader, version).steps(layout, STEPPED_DEPTH) as Steps<Decoded<F>>;
 }
 
 class FieldsDecoder {
@@ -114,11 +129,35 @@ class FieldsDecoder {
   readonly #version: number;
   readonly #isFlexible: boolean;
   #elements = 0;
+  #stepped = 0;
 
   constructor(reader: WireReader, { version, isFlexible }: MessageVersion) {
     this.#reader = reader;
     this.#version = version;
     this.#isFlexible = isFlexible;
+  }
+
+  /** Like {@link struct}. */
+  *steps(layout: Layout, depth: number): Steps<Record<string, unknown>> {
+    const values: Record<string, unknown> = {};
+    for (const field of layout) {
+      const { name, type } = field;
+      if (!isInVersion(field, this.#version)) values[name] = field.missing;
+      else if (!isArray(type)) values[name] = this.#field(field);
+      else {
+        const { element } = type;
+        const inner = depth > 1 ? structWithArrays(element) : null;
+        const count = this.#count();
+        const items: unknown[] = [];
+        while (items.length < count) {
+          items.push(inner ? yield* this.steps(inner, depth - 1) : this.#element(element));
+          if (++this.#stepped % ELEMENTS_PER_STEP === 0) yield;
+        }
+        values[name] = count < 0 ? this.#null(field) : items;
+      }
+    }
+    if (this.#isFlexible) this.#skipTaggedFields();
+    return values;
   }
 
   struct(layout: Layout): Record<string, unknown> {
@@ -138,14 +177,15 @@ class FieldsDecoder {
     }
   }
 
-  #field({ name, type, nullableSince }: FieldLayout): unknown {
-    const isNullable = this.#version >= nullableSince;
-    if (isNullable && isStruct(type) && this.#reader.int8() < 0) return null;
-    const value = this.#value(type);
-    if (value === null && !isNullable) {
-      throw new MalformedError(`The field ${name} before byte ${this.#reader.at} is null.`);
-    }
-    return value;
+  #field(field: FieldLayout): unknown {
+    const { type, nullableSince } = field;
+    if (this.#version >= nullableSince && isStruct(type) && this.#reader.int8() < 0) return null;
+    return this.#value(type) ?? this.#null(field);
+  }
+
+  #null({ name, nullableSince }: FieldLayout): null {
+    if (this.#version >= nullableSince) return null;
+    throw new MalformedError(`The field ${name} before byte ${this.#reader.at} is null.`);
   }
 
   #value(type: TypeLayout): unknown {
@@ -173,21 +213,25 @@ class FieldsDecoder {
 
   /** Allocates as elements come, never by the count. */
   #array(element: TypeLayout): unknown[] | null {
-    const count = this.#length(false);
+    const count = this.#count();
     if (count < 0) return null;
-    this.#elements += count;
-    if (this.#elements > ELEMENTS_MAX) {
-      throw new MalformedError(`More than ${ELEMENTS_MAX} array elements in one message.`);
-    }
     const values: unknown[] = [];
-    for (let index = 0; index < count; index++) {
-      const value = this.#value(element);
-      if (value === null) {
-        throw new MalformedError(`An array element before byte ${this.#reader.at} is null.`);
-      }
-      values.push(value);
-    }
+    while (values.length < count) values.push(this.#element(element));
     return values;
+  }
+
+  /** Of an array; -1 for null. */
+  #count(): number {
+    const count = this.#length(false);
+    this.#elements += Math.max(0, count);
+    if (this.#elements <= ELEMENTS_MAX) return count;
+    throw new MalformedError(`More than ${ELEMENTS_MAX} array elements in one message.`);
+  }
+
+  #element(type: TypeLayout): unknown {
+    const value = this.#value(type);
+    if (value !== null) return value;
+    throw new MalformedError(`An array element before byte ${this.#reader.at} is null.`);
   }
 
   /** A length or a count; -1 for null. */
@@ -204,25 +248,49 @@ class FieldsDecoder {
  * Writes one message. Fields that the version lacks are left out. Where a version has no null, an empty value takes its
  * place, and a text that is too long is cut: an answer must not fail because its client is old or sent a long name.
  */
-export function encodeFields<F extends Fields>(
+export function encodeFieldsInSteps<F extends Fields>(
   layout: Layout,
   value: Encodable<F>,
   writer: WireWriter,
   version: MessageVersion,
-): void {
-  new FieldsEncoder(writer, version).struct(layout, value as Readonly<Record<string, unknown>>);
+): Steps<void> {
+  return new FieldsEncoder(writer, version).steps(layout, value as Values, STEPPED_DEPTH);
 }
+
+type Values = Readonly<Record<string, unknown>>;
 
 class FieldsEncoder {
   readonly #writer: WireWriter;
   readonly #version: MessageVersion;
+  #stepped = 0;
 
   constructor(writer: WireWriter, version: MessageVersion) {
     this.#writer = writer;
     this.#version = version;
   }
 
-  struct(layout: Layout, values: Readonly<Record<string, unknown>>): void {
+  /** Like {@link struct}. */
+  *steps(layout: Layout, values: Values, depth: number): Steps<void> {
+    for (const field of layout) {
+      if (!isInVersion(field, this.#version.version)) continue;
+      const value = values[field.name];
+      if (!isArray(field.type) || !Array.isArray(value)) {
+        this.#field(field, value === undefined ? field.missing : value);
+        continue;
+      }
+      const { element } = field.type;
+      const inner = depth > 1 ? structWithArrays(element) : null;
+      this.#length(value.length, false);
+      for (const item of value) {
+        if (inner) yield* this.steps(inner, item, depth - 1);
+        else this.#value(element, item);
+        if (++this.#stepped % ELEMENTS_PER_STEP === 0) yield;
+      }
+    }
+    if (this.#version.isFlexible) this.#writer.unsigned(0);
+  }
+
+  struct(layout: Layout, values: Values): void {
     for (const field of layout) {
       if (!isInVersion(field, this.#version.version)) continue;
       const value = values[field.name];
@@ -243,7 +311,7 @@ class FieldsEncoder {
   #value(type: TypeLayout, value: unknown): void {
     if (typeof type === "object") {
       if ("element" in type) this.#array(type.element, value as readonly unknown[] | null);
-      else this.struct(type.struct, value as Readonly<Record<string, unknown>>);
+      else this.struct(type.struct, value as Values);
       return;
     }
     switch (type) {
@@ -292,6 +360,15 @@ class FieldsEncoder {
     else if (isShort) this.#writer.int16(length);
     else this.#writer.int32(length);
   }
+}
+
+function isArray(type: TypeLayout): type is { readonly element: TypeLayout } {
+  return typeof type === "object" && "element" in type;
+}
+
+function structWithArrays(type: TypeLayout): Layout | null {
+  if (typeof type !== "object" || isArray(type)) return null;
+  return type.struct.some((field) => isArray(field.type)) ? type.struct : null;
 }
 
 function isStruct(type: TypeLayout): boolean {
