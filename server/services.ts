@@ -9,6 +9,7 @@ import { crc32cByTables, type LogStore } from "../storage/mod.ts";
 import { type Logger, OncePerTurn, type World } from "../world/mod.ts";
 import {
   BALANCE_AFTER_MS_DEFAULT,
+  InvalidTransactionStateError,
   membersOf,
   type NodeConfig,
   REQUEST_TIMEOUT_MS,
@@ -174,13 +175,15 @@ export class Services {
       placeNext: (partition, leader) => placer.placeNext(partition, leader),
       isFullEverywhere: (replicas) => liveness.isFullEverywhere(replicas),
       sourceOf: (partition) => new PartitionReader(routes, partition),
-      onReadable: (partition, end) => endWatcher.grown(partition, end),
+      onReadable: (partition, end, stableEnd) => endWatcher.grown(partition, end, stableEnd),
       events,
     }, { replicas, fences });
     const clusterId = identity.clusterId!;
     const routes: Routes = new Routes({
       ...{ nodeId, clusterId, metadata, segments, peers, clock },
       unpacking: parts.unpacking,
+      joinTransaction: () =>
+        Promise.reject(new InvalidTransactionStateError("no transaction is open")),
     });
     const endWatcher = this.#endWatcher = new PartitionEndWatcher(routes, clock);
     const link = recoveryLink(self.id, calls, replicas);

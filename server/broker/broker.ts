@@ -5,7 +5,7 @@
  * @module
  */
 
-import type { PartitionRow } from "../common/mod.ts";
+import type { PartitionRow, TransactionalWrite } from "../common/mod.ts";
 import type { AppendWaiter } from "../../storage/mod.ts";
 import type { CommittedPosition } from "../cursors/mod.ts";
 import type { GroupCoordinator } from "../groups/mod.ts";
@@ -20,6 +20,8 @@ export interface TopicOffsets {
   first: number;
   /** Offset of the next entry to be appended. */
   next: number;
+  /** Offset of the first message of the oldest open transaction, or `next`. Readers of committed messages end there. */
+  stable: number;
   topicId: string;
 }
 
@@ -95,9 +97,9 @@ export interface NewTopic {
 export interface OrderedAppends {
   /**
    * Appends one Kafka record batch, whose checksum and header the caller has checked. Resolves when it is committed, with
-   * the offset of its first message. The bytes are copied before this returns.
+   * the offset of its first message. The bytes are copied before this returns. A transactional batch needs `write`.
    */
-  append(partition: string, batch: Uint8Array): Promise<number>;
+  append(partition: string, batch: Uint8Array, write?: TransactionalWrite): Promise<number>;
   /** The same without a promise, for callers with many small batches. It never throws. */
   begin(partition: string, batch: Uint8Array, waiter: AppendWaiter): void;
   /**

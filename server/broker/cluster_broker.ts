@@ -76,8 +76,10 @@ import {
   type FoundEntries,
   type Growth,
   type GrowthWait,
+  type Isolation,
   nothingFrom,
   type PartitionEndWatcher,
+  routeCommittedEnd,
   routeConsume,
   routeEnd,
   routeEpochEnd,
@@ -85,6 +87,7 @@ import {
   routeOffsetAt,
   type Routes,
   SharedFetches,
+  stableEndOf,
   type TimedOffset,
   type ValueAppend,
 } from "../partitions/mod.ts";
@@ -258,8 +261,8 @@ export class ClusterBroker {
    * Says at once that the partition ends at `offset`. `null`: it doesn't, or only `fetch` can tell. ⛔ That is certain only
    * after the answer to {@link askForEnds}.
    */
-  nothingFrom(partition: string, offset: number): FoundEntries | null {
-    return nothingFrom(this.#parts.routes, partition, offset);
+  nothingFrom(partition: string, offset: number, isolation?: Isolation): FoundEntries | null {
+    return nothingFrom(this.#parts.routes, partition, offset, isolation);
   }
 
   /** Creates the topic if that is why an append has failed, and the node's settings allow it. */
@@ -275,14 +278,15 @@ export class ClusterBroker {
     const { routes } = this.#parts;
     for (;;) {
       const { bornSegment } = await routes.mustFindPartition(partition, topicId);
-      const next = await routeEnd(routes, partition);
+      const committed = await routeCommittedEnd(routes, partition);
       const known = await routes.mustFindPartition(partition, topicId);
       // The topic was re-created meanwhile: the end may be that of the old one.
       if (known.bornSegment !== bornSegment) continue;
       const first = firstOffsetOf(known);
       // After a concurrent trim, `next` may be before `first`. Only committed entries are trimmed, so the end is at
       // least `first`.
-      return { first, next: Math.max(first, next), topicId: routes.topicIds.of(known.topic) };
+      const next = Math.max(first, committed.end), stable = Math.max(first, stableEndOf(committed));
+      return { first, next, stable, topicId: routes.topicIds.of(known.topic) };
     }
   }
 

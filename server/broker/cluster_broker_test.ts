@@ -16,6 +16,7 @@ import {
   type TopicInfo,
 } from "../metadata/mod.ts";
 import { creation, registration, sealing } from "../../tests/helpers/metadata/mod.ts";
+import { NO_TRANSACTIONS } from "../replication/mod.ts";
 
 const IDS: Readonly<TopicIds> = new TopicIds("6ba7b810-9dad-11d1-80b4-00c04fd430c8");
 
@@ -73,7 +74,9 @@ class Behind {
         refresh: () => Promise.resolve(),
         callLeader: (partition: string) =>
           this.state.partitions.has(partition)
-            ? Promise.resolve({ end: 3 }).finally(() => this.onAsked())
+            ? Promise.resolve({ end: 3, transactions: NO_TRANSACTIONS }).finally(() =>
+              this.onAsked()
+            )
             : Promise.reject(new UnknownTopicError(partition)),
         partitionNow: (partition: string) => this.state.partitions.get(partition),
         mustFindPartition: (topic: string) => {
@@ -153,7 +156,7 @@ Deno.test("ClusterBroker.removeNode() says what to do when a majority is gone", 
 Deno.test("ClusterBroker.offsets() returns no end before the first offset after a concurrent trim", async () => {
   const node = new Behind();
   const { topicId, ...offsets } = await node.broker.offsets("t");
-  assert.deepEqual(offsets, { first: 0, next: 3 });
+  assert.deepEqual(offsets, { first: 0, next: 3, stable: 3 });
   node.onAsked = () => {
     node.state.apply({ kind: "beginSeal", partition: "t", segment: 1 }, []);
     node.state.apply(sealing(1, 5, { expectedNodeEpoch: null }), []);
@@ -162,7 +165,7 @@ Deno.test("ClusterBroker.offsets() returns no end before the first offset after 
       [],
     );
   };
-  assert.deepEqual(await node.broker.offsets("t"), { first: 5, next: 5, topicId });
+  assert.deepEqual(await node.broker.offsets("t"), { first: 5, next: 5, stable: 5, topicId });
 });
 
 Deno.test("ClusterBroker.offsets() doesn't return the old topic's end after a concurrent re-creation", async () => {

@@ -4,6 +4,7 @@ import { creation, sealing, stateAfter } from "../../tests/helpers/metadata/mod.
 import type { Attempt, Routes } from "../partitions/mod.ts";
 import { encodeMove } from "./cursor_table.ts";
 import { Cursors, CURSORS_TOPIC, inBatches } from "./cursors.ts";
+import { NO_TRANSACTIONS } from "../replication/mod.ts";
 
 Deno.test("Cursors.refresh() ends if a recovery loses moves after their end was read", async () => {
   const state = new MetadataState();
@@ -20,12 +21,19 @@ Deno.test("Cursors.refresh() ends if a recovery loses moves after their end was 
     };
     state.apply(command, []);
   }
-  const replies = [{ end: 3 }, { bytes: new Uint8Array(0), count: 0 }, { end: 0 }];
+  const replies = [{ end: 3 }, {
+    bytes: new Uint8Array(0),
+    count: 0,
+    transactions: NO_TRANSACTIONS,
+  }, { end: 0 }];
   const routes = {
     partitionNow: (topic: string) => state.partitions.get(topic),
     mustFindPartition: (topic: string) => Promise.resolve(state.partitions.get(topic)),
     topicIds: { of: () => "" },
-    segments: { led: () => undefined, replicas: { committedEntries: () => 0 } },
+    segments: {
+      led: () => undefined,
+      replicas: { committedEntries: () => 0, transactionsOf: () => null },
+    },
     callLeader: () => {
       assert.ok(replies.length > 0, "it fetches again and again");
       return Promise.resolve(replies.shift());

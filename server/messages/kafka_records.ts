@@ -4,12 +4,34 @@
  * They stay as they are, with their offset and leader epoch written into them. The headers of the storage's records
  * between them are overwritten in place, so there is one piece to send, and no work per message.
  *
+ * Kafka sends aborted batches to readers of committed messages, too, with a list by which these drop them. Several clients
+ * do that wrongly or not at all, so hidden batches are left out here: clients take that for a gap.
+ *
  * @module
  */
 
 import { RecordReader } from "../../storage/mod.ts";
+import { isAbortMarker } from "./marker.ts";
 import type { StoredRecords } from "./message_reader.ts";
-import { assignBatch } from "./record_batch.ts";
+import { assignBatch, isControlBatch, producerIdOf } from "./record_batch.ts";
+
+/** A client drops this producer's transactional batches from the offset on, up to its next abort marker. */
+export interface AbortedTransaction {
+  readonly producerId: bigint;
+  readonly firstOffset: number;
+}
+
+/** Batches for a consumer. */
+export interface KafkaRecords {
+  readonly records: Uint8Array;
+  /**
+   * One for each abort marker among them, and for a hidden batch. ⛔ Each begins at that batch. KafkaJS takes one off the
+   * list for each message: with earlier offsets it would pass a marker before its entry, and drop committed messages.
+   */
+  readonly aborted: AbortedTransaction[];
+  /** There were only hidden batches, so it has the last one of them: without a batch the client would stand still. */
+  readonly isHidden: boolean;
+}
 
 /**
  * Turns stored records into Kafka's batches.
@@ -19,21 +41,34 @@ import { assignBatch } from "./record_batch.ts";
 export function kafkaRecordsOf(
   { bytes, firstOffset }: StoredRecords,
   leaderEpoch: number,
-): Uint8Array {
+): KafkaRecords {
   const reader = new RecordReader(bytes);
-  let baseOffset = firstOffset;
+  const aborted: AbortedTransaction[] = [];
   /** Batches that were moved together: `bytes[start, end)`. */
   let start = 0, end = 0;
-  while (reader.next()) {
+  let hidden: { at: number; end: number; baseOffset: number } | null = null;
+  for (let baseOffset = firstOffset; reader.next(); baseOffset += reader.offsets) {
     // ⛔ Of a blank only what Kafka's clients understand. In place of a gap, which has no bytes, they get nothing: kafka-go
     // hands each control batch to the application.
     if ((reader.isBatch || reader.isBlank) && reader.start < reader.end) {
-      assignBatch(bytes, { baseOffset, leaderEpoch, at: reader.start });
-      if (start === end) start = end = reader.start;
-      else bytes.copyWithin(end, reader.start, reader.end);
-      end += reader.end - reader.start;
+      const { start: at } = reader;
+      if (reader.isBlank && !isControlBatch(bytes, at)) {
+        hidden = { at, end: reader.end, baseOffset };
+        continue;
+      }
+      if (reader.isBlank && isAbortMarker(bytes, at)) {
+        aborted.push({ producerId: producerIdOf(bytes, at), firstOffset: baseOffset });
+      }
+      assignBatch(bytes, { baseOffset, leaderEpoch, at });
+      if (start === end) start = end = at;
+      else bytes.copyWithin(end, at, reader.end);
+      end += reader.end - at;
     }
-    baseOffset += reader.offsets;
   }
-  return bytes.subarray(start, end);
+  if (start < end || hidden === null) {
+    return { records: bytes.subarray(start, end), aborted, isHidden: false };
+  }
+  assignBatch(bytes, { ...hidden, leaderEpoch });
+  aborted.push({ producerId: producerIdOf(bytes, hidden.at), firstOffset: hidden.baseOffset });
+  return { records: bytes.subarray(hidden.at, hidden.end), aborted, isHidden: true };
 }

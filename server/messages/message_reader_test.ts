@@ -182,7 +182,7 @@ Deno.test("kafkaRecordsOf() gives Kafka's consumers the same messages", () => {
     const { bytes, expected } = store(
       stored.filter(({ kind }) => kind !== "corrupt" && kind !== "entry"),
     );
-    const records = kafkaRecordsOf({ bytes, firstOffset: FIRST_OFFSET }, options.leaderEpoch);
+    const { records } = kafkaRecordsOf({ bytes, firstOffset: FIRST_OFFSET }, options.leaderEpoch);
     const found: Message[] = [];
     for (const batch of batchesIn(records)) {
       if (decodeBatchHeader(batch).isControl) continue;
@@ -201,5 +201,8 @@ Deno.test("kafkaRecordsOf() moves batches together without new memory", () => {
     { kind: "control", messages: values },
     { kind: "batch", messages: values },
   ]);
-  assert.equal(kafkaRecordsOf({ bytes, firstOffset: 0 }, options.leaderEpoch).buffer, bytes.buffer);
+  assert.equal(
+    kafkaRecordsOf({ bytes, firstOffset: 0 }, options.leaderEpoch).records.buffer,
+    bytes.buffer,
+  );
 });

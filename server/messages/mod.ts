@@ -9,7 +9,7 @@
  * - `packed_values.ts` packs their values for text clients, `packed_messages.ts` everything that belongs to them.
  * - `batch_contents.ts` refuses what no reader could read, `unpacked_size.ts` tells how much a batch unpacks to.
  * - `unpacking.ts` shares that work between all that the node does.
- * - `kafka_records.ts` makes batches of them, for Kafka's consumers.
+ * - `kafka_records.ts` makes batches of them, for Kafka's consumers. `marker.ts` is the batch that ends a transaction.
  *
  * Whatever bytes arrive, the result is messages or a typed error.
  *
@@ -22,6 +22,7 @@ export * from "./batch_contents.ts";
 export * from "./batch_writer.ts";
 export { UNPACKED_BYTES_MAX } from "./codecs.ts";
 export * from "./kafka_records.ts";
+export * from "./marker.ts";
 export * from "./message.ts";
 export * from "./message_reader.ts";
 export * from "./packed_messages.ts";

@@ -36,6 +36,8 @@ const MAGIC = 2;
 const CRC_AT = 17;
 const CRC_BEGIN = 21;
 const CODEC_AT = 22;
+const TRANSACTIONAL_BIT = 16;
+const CONTROL_BIT = 32;
 const BASE_TIMESTAMP_AT = 27;
 const MAX_TIMESTAMP_AT = 35;
 const PRODUCER_ID_AT = 43;
@@ -80,7 +82,6 @@ export type BatchProblem =
   | "CORRUPT_MESSAGE"
   | "INVALID_RECORD"
   | "INVALID_TIMESTAMP"
-  | "INVALID_TXN_STATE"
   | "MESSAGE_TOO_LARGE"
   | "UNSUPPORTED_COMPRESSION_TYPE";
 
@@ -130,8 +131,8 @@ export function decodeBatchHeader(bytes: Uint8Array, at = 0): BatchHeader {
     leaderEpoch: getInt32(bytes, at + 12),
     codec,
     hasAppendTime: (attributes & 8) !== 0,
-    isTransactional: (attributes & 16) !== 0,
-    isControl: (attributes & 32) !== 0,
+    isTransactional: (attributes & TRANSACTIONAL_BIT) !== 0,
+    isControl: (attributes & CONTROL_BIT) !== 0,
     lastOffsetDelta: getInt32(bytes, at + 23),
     baseTimestampMs: getInt64(bytes, at + BASE_TIMESTAMP_AT),
     maxTimestampMs: getInt64(bytes, at + MAX_TIMESTAMP_AT),
@@ -145,6 +146,21 @@ export function decodeBatchHeader(bytes: Uint8Array, at = 0): BatchHeader {
 /** Whether the batch that begins at `at` has a sequence number: a producer's id isn't negative. Reads one byte. */
 export function isSequencedBatch(bytes: Uint8Array, at: number): boolean {
   return bytes[at + PRODUCER_ID_AT]! < 0x80;
+}
+
+/** Whether the batch that begins at `at` is part of a transaction, or its marker. Reads one byte. */
+export function isTransactionalBatch(bytes: Uint8Array, at: number): boolean {
+  return (bytes[at + CODEC_AT]! & TRANSACTIONAL_BIT) !== 0;
+}
+
+/** Whether the batch that begins at `at` is a marker. Reads one byte. */
+export function isControlBatch(bytes: Uint8Array, at: number): boolean {
+  return (bytes[at + CODEC_AT]! & CONTROL_BIT) !== 0;
+}
+
+/** The producer of the batch that begins at `at`. */
+export function producerIdOf(bytes: Uint8Array, at: number): bigint {
+  return producerIdAt(bytes, at + PRODUCER_ID_AT);
 }
 
 /** How the records of a batch are compressed that was checked. */
@@ -218,9 +234,6 @@ export function checkProducedBatch(records: Uint8Array, crc32c: Crc32c): BatchHe
   }
   const problem = contradictionIn(header);
   if (problem !== null) throw new RecordBatchError("INVALID_RECORD", problem);
-  if (header.isTransactional) {
-    throw new RecordBatchError("INVALID_TXN_STATE", "Transactions are not supported.");
-  }
   return header;
 }
 
@@ -260,6 +273,9 @@ function contradictionIn(header: BatchHeader): string | null {
     return `${recordCount} records don't fit into ${recordsBytes} bytes.`;
   }
   if (header.isControl) return "Only a broker writes control batches.";
+  if (header.isTransactional && header.producerId < 0n) {
+    return "The batch is part of a transaction, and has no producer id.";
+  }
   if (header.producerId >= 0n && (header.producerEpoch < 0 || header.baseSequence < 0)) {
     return `Producer ${header.producerId} sent epoch ${header.producerEpoch} and sequence number ` +
       `${header.baseSequence}.`;
@@ -277,7 +293,9 @@ export function assignBatch(
 }
 
 /** An idempotent producer, and the number of its next message. */
-export type BatchProducer = Pick<BatchHeader, "producerId" | "producerEpoch" | "baseSequence">;
+export type BatchProducer =
+  & Pick<BatchHeader, "producerId" | "producerEpoch" | "baseSequence">
+  & Partial<Pick<BatchHeader, "isTransactional" | "isControl">>;
 
 /** Who writes batches that nobody recognizes when they are sent again. */
 export const NO_PRODUCER: Readonly<BatchProducer> = {
@@ -307,7 +325,9 @@ export function encodeBatchHeader(
 ): void {
   assignBatch(batch, header);
   batch[MAGIC_AT] = MAGIC;
-  putInt16(batch, CRC_BEGIN, 0);
+  const attributes = (header.isTransactional ? TRANSACTIONAL_BIT : 0) |
+    (header.isControl ? CONTROL_BIT : 0);
+  putInt16(batch, CRC_BEGIN, attributes);
   putInt64(batch, BASE_TIMESTAMP_AT, header.baseTimestampMs);
   new DataView(batch.buffer, batch.byteOffset + PRODUCER_ID_AT, 8).setBigInt64(
     0,

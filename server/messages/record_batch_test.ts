@@ -130,7 +130,11 @@ const REFUSED: readonly [string, string, () => Uint8Array][] = [
     () => changed((view) => view.setBigInt64(35, 2n ** 63n - 1n)),
   ],
   ["a control batch", "INVALID_RECORD", () => changed((view) => view.setInt16(21, 32))],
-  ["a transaction", "INVALID_TXN_STATE", () => changed((view) => view.setInt16(21, 16))],
+  [
+    "a transaction without a producer",
+    "INVALID_RECORD",
+    () => changed((view) => view.setInt16(21, 16)),
+  ],
   [
     "an unknown codec",
     "UNSUPPORTED_COMPRESSION_TYPE",

@@ -267,6 +267,10 @@ const COMMANDS = {
     timestampMsMax: timestamp,
     /** Whether the end of the segment's log knows producers: `PartitionInfo.producersSegment`. */
     hasProducers: bool,
+    /** With producers: first offset of the oldest transaction that is open at the segment's end; `null`: none is. */
+    undecidedFrom: orNull(u64),
+    /** With producers: first offset of the oldest transaction that was aborted in the segment; `null`: none was. */
+    abortedFrom: orNull(u64),
   }),
   /**
    * ⛔ From now on the segment's leader must stop, if it is still running, and only a recovery can seal the segment. Does

@@ -13,6 +13,8 @@ import {
   type Field,
   list,
   MalformedError,
+  mapped,
+  orNull,
   readList,
   string,
   struct,
@@ -32,7 +34,14 @@ import {
 } from "./command.ts";
 import { LeaderCounts } from "./leader_counts.ts";
 import { partitionName } from "./partition_name.ts";
-import { MetadataState, type SegmentInfo, type TopicInfo } from "./state.ts";
+import {
+  type AbortedIn,
+  MetadataState,
+  NOTHING_ABORTED,
+  type PartitionInfo,
+  type SegmentInfo,
+  type TopicInfo,
+} from "./state.ts";
 import type { UserInfo } from "./users.ts";
 
 const STATE_OPEN = 0;
@@ -60,6 +69,14 @@ const TOPIC: Field<Omit<TopicInfo, "leads" | "partitions">> = struct({
   bornSegment: u32,
   settings: topicSettings,
   owner: string,
+});
+
+const TRANSACTIONS = struct<Pick<PartitionInfo, "aborted" | "undecidedFrom">>({
+  undecidedFrom: orNull(u64),
+  aborted: mapped(list(struct<AbortedIn>({ segment: u32, abortedFrom: u64, endOffset: u64 })), {
+    from: (aborted) => [...aborted],
+    to: (aborted) => aborted.length === 0 ? NOTHING_ABORTED : aborted,
+  }),
 });
 
 const USERS = struct({
@@ -100,6 +117,7 @@ export function encodeSnapshot(state: MetadataState): Uint8Array {
  * | 4 | count of partitions. For each: |
  * | 8, 8 | shared cursor, first offset that isn't hidden |
  * | 4 | last segment that knows producers; 0: none |
+ * | … | {@link TRANSACTIONS} |
  * | 8 | base offset of its first segment |
  * | 4, … | count of segments, and these |
  */
@@ -110,8 +128,10 @@ function writeTopic(
 ): void {
   TOPIC.write(writer, topic);
   writer.u32(topic.partitions.length);
-  for (const { cursor, hiddenBefore, producersSegment, segments } of topic.partitions) {
+  for (const partition of topic.partitions) {
+    const { cursor, hiddenBefore, producersSegment, segments } = partition;
     writer.u64(cursor).u64(hiddenBefore).u32(producersSegment ?? 0);
+    TRANSACTIONS.write(writer, partition);
     writer.u64(segments[0]!.baseOffset).u32(segments.length);
     for (const segment of segments) writeSegment(writer, segment, epochs);
   }
@@ -189,6 +209,7 @@ function readTopic(reader: ByteReader, context: Context): void {
       cursor: reader.u64(),
       hiddenBefore: reader.u64(),
       producersSegment: reader.u32() || null,
+      ...TRANSACTIONS.read(reader),
       segments: readSegments(reader, context),
     });
   }

@@ -85,7 +85,23 @@ export interface PartitionInfo {
   producersSegment: number | null;
   /** The shared cursor at the end of the last sealed segment. */
   cursor: number;
+  /** First offset of the oldest transaction that was open there; `null`: none was. All before it is decided. */
+  undecidedFrom: number | null;
+  /** The sealed segments in which transactions were aborted, in order. ⛔ It is replaced, and never changed: reads keep it. */
+  aborted: readonly AbortedIn[];
 }
+
+/** A segment with the marker of an aborted transaction. */
+export interface AbortedIn {
+  readonly segment: number;
+  /** First offset of the oldest one. It may lie in an earlier segment. */
+  readonly abortedFrom: number;
+  /** The offset after the segment. */
+  readonly endOffset: number;
+}
+
+/** For all partitions without any. */
+export const NOTHING_ABORTED: readonly AbortedIn[] = [];
 
 /** The result of a command. A refused one has changed nothing. */
 export type Outcome = { ok: true } | { ok: false; reason: string };
@@ -295,6 +311,8 @@ export class MetadataState {
         hiddenBefore: 0,
         producersSegment: null,
         cursor: 0,
+        undecidedFrom: null,
+        aborted: NOTHING_ABORTED,
       };
       this.addPartition(partition);
       changes.push({ kind: "partition", partition: partition.name, segment: null });
@@ -340,7 +358,7 @@ export class MetadataState {
     segment.mayHaveLost = command.mayHaveLost;
     segment.sealedMs = command.sealedMs;
     segment.timestampMsMax = command.timestampMsMax;
-    if (command.hasProducers) partition.producersSegment = segment.number;
+    if (command.hasProducers) noteProducers(partition, command, segment.baseOffset);
     // Entries that were hidden may be lost now. What takes their offsets is new.
     const baseOffset = segment.baseOffset + command.count;
     partition.hiddenBefore = Math.min(partition.hiddenBefore, baseOffset);
@@ -400,6 +418,9 @@ export class MetadataState {
     const goes = indexFrom(partition, stays);
     if (goes === 0 && !isHiding) return DONE;
     partition.segments.splice(0, goes);
+    if ((partition.aborted[0]?.segment ?? stays) < stays) {
+      partition.aborted = partition.aborted.filter(({ segment }) => segment >= stays);
+    }
     if ((partition.producersSegment ?? stays) < stays) partition.producersSegment = null;
     partition.cursor = Math.max(partition.cursor, firstOffsetOf(partition));
     changes.push({ kind: "partition", partition: partition.name, segment: null });
@@ -547,6 +568,23 @@ export function otherDiskText(known: NodeInfo, incarnation: string): string {
 /** The error text for a removed node, on both sides. */
 export function removedText(id: number): string {
   return `node ${id} was removed from the cluster: to have it back, start it with a new data directory and --join`;
+}
+
+/** A segment with a table of producers is sealed. Any other one leaves transactions as they are. */
+function noteProducers(
+  partition: PartitionInfo,
+  seal: CommandOf<"sealSegment">,
+  baseOffset: number,
+): void {
+  const { abortedFrom, count, segment, undecidedFrom } = seal;
+  partition.producersSegment = segment;
+  partition.undecidedFrom = undecidedFrom;
+  if (abortedFrom === null || count === 0) return;
+  partition.aborted = [...partition.aborted, {
+    segment,
+    abortedFrom,
+    endOffset: baseOffset + count,
+  }];
 }
 
 /** Why the seal doesn't fit the segment's present state. */

@@ -14,19 +14,34 @@
  * later ones collect and form the next one. If a batch is given up, so is what waits behind it: otherwise the client's
  * next attempt would come after that.
  *
+ * The batches of a transactional producer form groups of their own, so that nobody else waits for its coordinator.
+ *
  * @module
  */
 
 import { type AppendWaiter, type RecordBatch, RecordBatchBuilder } from "../../storage/mod.ts";
 import type { Clock } from "../../world/mod.ts";
-import { ReusedIndex, UnavailableError, wireMessage } from "../common/mod.ts";
-import { isSequencedBatch, maxTimestampOf, recordCountOf } from "../messages/mod.ts";
+import {
+  InvalidTransactionStateError,
+  ReusedIndex,
+  type TransactionalWrite,
+  UnavailableError,
+  wireMessage,
+} from "../common/mod.ts";
+import {
+  decodeBatchHeader,
+  isSequencedBatch,
+  isTransactionalBatch,
+  maxTimestampOf,
+  recordCountOf,
+} from "../messages/mod.ts";
 import { firstOffsetOf, openSegmentOf, type SegmentInfo } from "../metadata/mod.ts";
 import type { BatchAnswer } from "../replication/mod.ts";
 import { ask } from "../rpc/mod.ts";
 import { BatchChecks } from "./batch_checks.ts";
-import { APPEND, type AppendRequest, type MessageForm } from "./messages.ts";
+import { APPEND, type AppendRequest } from "./messages.ts";
 import { isNotLeading, type Routes } from "./routes.ts";
+import { joinFor } from "./transaction_router.ts";
 
 /** Longer appends go alone: copying them would cost more than it saves. */
 const COPIED_BYTES_MAX = 16 * 1024;
@@ -47,6 +62,8 @@ const GIVEN_UP_MS = 50;
 /** For so many partitions a connection keeps its records while it sends nothing there. */
 const IDLE_PARTITIONS_MAX = 16;
 
+const VALUES = { form: "values", write: null } as const;
+
 /** One per connection. */
 export class ConnectionAppends {
   readonly #routes: Routes;
@@ -63,8 +80,10 @@ export class ConnectionAppends {
   }
 
   /** Like {@link begin}. Resolves when the batch is committed. */
-  append(partition: string, batch: Uint8Array): Promise<number> {
-    return new Promise((resolve, reject) => this.begin(partition, batch, { resolve, reject }));
+  append(partition: string, batch: Uint8Array, write?: TransactionalWrite): Promise<number> {
+    return new Promise((resolve, reject) =>
+      this.begin(partition, batch, { resolve, reject }, write)
+    );
   }
 
   /** The first offset that is left in the partition, as far as this node knows. */
@@ -73,16 +92,26 @@ export class ConnectionAppends {
     return known === undefined ? 0 : firstOffsetOf(known);
   }
 
-  /** Appends one batch, whose checksum and header the caller has checked. The bytes are copied before this returns. */
-  begin(partition: string, batch: Uint8Array, waiter: AppendWaiter): void {
+  /**
+   * Appends one batch, whose checksum and header the caller has checked. The bytes are copied before this returns. A
+   * transactional one needs `write`.
+   */
+  begin(
+    partition: string,
+    batch: Uint8Array,
+    waiter: AppendWaiter,
+    write?: TransactionalWrite,
+  ): void {
+    let producer: GroupProducer | null = null;
     try {
+      if (isTransactionalBatch(batch, 0)) producer = producerOf(batch, write);
       this.#partitions.get(partition)?.mustNotOvertake();
       const topic = this.#routes.partitionNow(partition)?.topic; // an unknown one is refused later
       if (topic) this.#checks.check(batch, topic, () => this.postpone(partition)());
     } catch (error) {
       return waiter.reject(error);
     }
-    this.#of(partition).add(batch, waiter);
+    this.#of(partition).add(batch, waiter, producer);
   }
 
   /**
@@ -105,6 +134,23 @@ export class ConnectionAppends {
     this.#partitions.set(partition, appends);
     return appends;
   }
+}
+
+/** Whose transactional batches a group has. */
+interface GroupProducer {
+  readonly write: TransactionalWrite;
+  /** Equal for batches that may be in one group. */
+  readonly key: string;
+}
+
+function producerOf(batch: Uint8Array, write: TransactionalWrite | undefined): GroupProducer {
+  if (write === undefined) {
+    throw new InvalidTransactionStateError(
+      "the batch is part of a transaction, and its request names no transactional id",
+    );
+  }
+  const { producerEpoch, producerId } = decodeBatchHeader(batch);
+  return { write, key: `${producerId} ${producerEpoch} ${write.mayAdd} ${write.transactionalId}` };
 }
 
 /** What one connection sends to one partition. */
@@ -150,20 +196,24 @@ class PartitionAppends {
     if (this.#sent === null && this.#postponed === 0) this.#onIdle();
   }
 
-  add(batch: Uint8Array, waiter: AppendWaiter): void {
-    if (this.#sent === null) {
+  add(batch: Uint8Array, waiter: AppendWaiter, producer: GroupProducer | null): void {
+    if (this.#sent === null && producer === null) {
       this.#follow(this.#appends.add(this.#partition, batch, waiter));
-    } else if (this.#behind.length === 0 && this.#sent.hasRoomFor(batch.length)) {
+    } else if (this.#sent === null) {
+      const group = this.#appends.newBatches(this.#partition, producer);
+      group.add(batch, waiter);
+      this.#follow(this.#appends.send(group));
+    } else if (this.#behind.length === 0 && this.#sent.takes(batch.length, producer)) {
       this.#sent.add(batch, waiter);
     } else {
-      this.#lastBehind(batch.length).add(batch, waiter);
+      this.#lastBehind(batch.length, producer).add(batch, waiter);
     }
   }
 
-  #lastBehind(lengthBytes: number): BatchGroup {
+  #lastBehind(lengthBytes: number, producer: GroupProducer | null): BatchGroup {
     const last = this.#behind.at(-1);
-    if (last?.hasRoomFor(lengthBytes)) return last;
-    const group = this.#appends.newBatches(this.#partition);
+    if (last?.takes(lengthBytes, producer)) return last;
+    const group = this.#appends.newBatches(this.#partition, producer);
     this.#behind.push(group);
     return group;
   }
@@ -272,7 +322,12 @@ export class Appends {
     const isBatches = group instanceof BatchGroup;
     const buffer = isBatches ? group.records : this.#buffers.take();
     const records = isBatches ? buffer : group.pack(buffer);
-    appendTo(this.#routes, group.partition, records, isBatches ? "batches" : "values").then(
+    appendTo(
+      this.#routes,
+      group.partition,
+      records,
+      isBatches ? { form: "batches", write: group.producer?.write ?? null } : VALUES,
+    ).then(
       (answers) => group.answer(answers),
       (error) => group.refuse(error),
     ).finally(() => this.#buffers.give(buffer));
@@ -297,8 +352,8 @@ export class Appends {
   };
 
   /** Returns an empty group. Fill it, and {@link send} or {@link drop} it. */
-  newBatches(partition: string): BatchGroup {
-    return new BatchGroup(partition, this.#buffers.take());
+  newBatches(partition: string, producer: GroupProducer | null = null): BatchGroup {
+    return new BatchGroup(partition, this.#buffers.take(), producer);
   }
 
   drop({ records }: BatchGroup): void {
@@ -316,6 +371,7 @@ export class Appends {
 
   /** Sends a filled group in this turn, alone or as a part of another one. Returns the group that is sent. */
   send(group: BatchGroup): BatchGroup {
+    if (group.producer !== null) return this.#open(group);
     const isLong = group.lengthBytes > COPIED_BYTES_MAX;
     const known = isLong ? undefined : this.#openFor(group.isSequenced).get(group.partition);
     if (!known?.hasRoomFor(group.lengthBytes)) return this.#openBatches(group);
@@ -346,10 +402,10 @@ export function appendTo(
   routes: Routes,
   partition: string,
   batch: RecordBatch,
-  form: MessageForm = "values",
+  { form, write }: Pick<AppendRequest, "form" | "write"> = VALUES,
 ): Promise<BatchAnswer[]> {
   return routes.callLeader(partition, ({ leader, number: segment }, timeoutMs) => {
-    const request = { partition, segment, form, batch };
+    const request = { partition, segment, form, write, batch };
     if (leader === routes.nodeId) return appendHere(routes, request);
     return ask(routes.peers, leader, APPEND, request, timeoutMs);
   });
@@ -361,12 +417,15 @@ export function appendTo(
  * @throws {NotLeaderError | SegmentClosedError} Nothing was appended.
  */
 export function appendHere(
-  { segments }: Routes,
-  { batch, form, partition, segment }: AppendRequest,
+  routes: Routes,
+  { batch, form, partition, segment, write }: AppendRequest,
 ): Promise<BatchAnswer[] | null> {
-  const led = segments.led(partition);
+  const led = routes.segments.led(partition);
   // Without a lease it would refuse, but an error costs more than this answer, and thousands of requests may wait.
   if (led?.number !== segment || !led.writer.hasLease) return Promise.resolve(null);
+  if (write !== null) {
+    return led.batches.appendInTransaction(batch, joinFor(routes, partition, write));
+  }
   if (form === "batches") return led.batches.append(batch);
   return led.writer.append(batch).then((firstOffset) => [led.baseOffset + firstOffset]);
 }
@@ -477,9 +536,17 @@ class BatchGroup extends AppendGroup<AppendWaiter> {
   isSequenced = false;
   readonly #onEnd: ((error?: unknown) => void)[] = [];
 
-  constructor(partition: string, records: RecordBatchBuilder) {
+  /** `null`: they aren't part of a transaction. */
+  readonly producer: GroupProducer | null;
+
+  constructor(partition: string, records: RecordBatchBuilder, producer: GroupProducer | null) {
     super(partition, []);
     this.records = records;
+    this.producer = producer;
+  }
+
+  takes(lengthBytes: number, producer: GroupProducer | null): boolean {
+    return this.hasRoomFor(lengthBytes) && producer?.key === this.producer?.key;
   }
 
   get lengthBytes(): number {

@@ -2,7 +2,7 @@
  * Fetches committed entries by offset, at any node. Sealed segments are read from a local replica, or from another
  * node. The open segment is read from a local replica up to where it is known to be committed, otherwise from its
  * leader.
- * `GET`s are routed here, too.
+ * Unless a reader asks for all, it gets committed messages only (`committed_reads.ts`). `GET`s are routed here, too.
  *
  * @module
  */
@@ -24,20 +24,23 @@ import {
 import { ask, METHOD } from "../rpc/mod.ts";
 import type { ConsumedEntries, Entries, OpenSegment } from "../replication/mod.ts";
 import {
+  type CommittedEnd,
   CONSUME,
   type ConsumeRequest,
+  type Isolation,
   type OpenEntries,
   type PlacedEntries,
   type ReadOpenRequest,
   readOpenRequest,
   readReadOpenReply,
 } from "./messages.ts";
+import { endFor, hideAborted, type PartitionView, stableEndOf, viewOf } from "./committed_reads.ts";
 import type { Routes } from "./routes.ts";
 import { readEntries, readReplica, readSegment } from "./partition_reader.ts";
 import type { PartitionEndWatcher } from "./partition_end_watcher.ts";
 
 /** What to fetch. At least one record is returned if there is one, even if it exceeds `count` or `maxBytes`. */
-export interface FetchSpec {
+export interface FetchSpec extends Isolation {
   offset: number;
   /** 0: only say where the partition begins and ends, as far as this node knows. */
   count: number;
@@ -49,7 +52,7 @@ export interface FetchSpec {
   isShared?: boolean;
 }
 
-/** The result of a fetch: records as they are stored, without control records. */
+/** The result of a fetch: records as they are stored, without control records. Hidden batches are blanks. */
 export interface FoundEntries extends Entries {
   /** Offset of the first message in `bytes`: before the requested one if that lies inside a record. */
   firstOffset?: number;
@@ -57,6 +60,8 @@ export interface FoundEntries extends Entries {
   leaderEpoch?: number;
   /** The offset after the last message that is known here to be committed. */
   end?: number;
+  /** The offset of the first message that may be undecided, or `end`. */
+  stableEnd?: number;
   /** The first offset that is left in the partition. */
   startOffset?: number;
   /** Id of the topic; missing if a wait found nothing. */
@@ -74,17 +79,31 @@ export function nothingFrom(
   routes: Routes,
   partition: string,
   offset: number,
+  isolation: Isolation = {},
 ): FoundEntries | null {
   const known = routes.partitionNow(partition);
   if (known === undefined) return null;
   const led = routes.segments.led(partition);
   const { number: leaderEpoch } = openSegmentOf(known);
-  if (led?.number !== leaderEpoch || led.committedEnd !== offset || !led.writer.mayBeEnd) {
+  if (led?.number !== leaderEpoch || ledEndFor(led, isolation) !== offset || !led.writer.mayBeEnd) {
     return null;
   }
   const startOffset = firstOffsetOf(known);
   if (offset < startOffset) return null;
-  return { bytes: NO_BYTES, count: 0, firstOffset: offset, leaderEpoch, startOffset, end: offset };
+  const { committedEnd: end, stableEnd } = led;
+  return {
+    bytes: NO_BYTES,
+    count: 0,
+    firstOffset: offset,
+    leaderEpoch,
+    startOffset,
+    end,
+    stableEnd,
+  };
+}
+
+function ledEndFor(led: OpenSegment, { isUncommitted }: Isolation): number {
+  return isUncommitted ? led.committedEnd : led.stableEnd;
 }
 
 /**
@@ -102,27 +121,31 @@ export function routeFetch(
 
 /**
  * Reads an open segment that this node leads. `null`: there is nothing. Most fetches come this way, to the end of a
- * partition that has just grown: it has fewer steps than {@link fetchAny}, which handles the rest.
+ * partition that has just grown: it has fewer steps than {@link fetchAny}, which handles the rest, such as
+ * aborted transactions.
  */
 function fetchNew(
   routes: Routes,
   partition: string,
-  { count, maxBytes, offset, topicId = null }: FetchSpec,
+  spec: FetchSpec,
 ): Promise<FoundEntries> | null {
+  const { count, isUncommitted, maxBytes, offset, topicId = null } = spec;
   const known = routes.partitionNow(partition);
   if (known === undefined || count === 0 || topicId !== null) return null;
   const { baseOffset, number: segment } = openSegmentOf(known);
   const led = routes.segments.led(partition);
   const startOffset = firstOffsetOf(known);
   if (led?.number !== segment || offset < baseOffset || offset < startOffset) return null;
-  if (offset >= led.readableEnd) return null;
-  const request = { partition, segment, offset, count, maxBytes, waitMs: 0 };
+  if (offset >= led.readableEnd || offset >= ledEndFor(led, spec)) return null;
+  if (!isUncommitted && led.transactions.abortsAt !== null) return null;
+  const request = { partition, segment, offset, count, maxBytes, isUncommitted, waitMs: 0 };
   return readOpen(led, request, routes).then((entries) => ({
     ...entries,
+    stableEnd: stableEndOf(entries),
     leaderEpoch: segment,
     startOffset,
     topicId: routes.topicIds.of(known.topic),
-  }), () => fetchAny(routes, partition, { count, maxBytes, offset }));
+  }), () => fetchAny(routes, partition, spec));
 }
 
 async function fetchAny(
@@ -148,9 +171,9 @@ async function fetchAny(
 
 function fetchNothing(routes: Routes, known: PartitionInfo, offset: number): FoundEntries {
   mustBePossible(known, offset);
-  const leaderEpoch = openSegmentOf(known).number;
-  const end = knownEndOf(routes, known);
-  return { bytes: NO_BYTES, count: 0, firstOffset: offset, leaderEpoch, end };
+  const view = viewOf(routes, known);
+  const ends = { end: view.end, stableEnd: stableEndOf(view) };
+  return { bytes: NO_BYTES, count: 0, firstOffset: offset, leaderEpoch: view.open.number, ...ends };
 }
 
 /** Returns `"sealed"` if the segment was sealed meanwhile: try again with the new metadata. */
@@ -159,34 +182,64 @@ async function fetchFrom(
   known: PartitionInfo,
   spec: FetchSpec,
 ): Promise<FoundEntries | "sealed"> {
-  const { name: partition } = known;
   mustBePossible(known, spec.offset);
+  const view = viewOf(routes, known);
   const segment = segmentAt(known, spec.offset);
-  const leaderEpoch = segment.number;
-  if (segment.count !== null) {
-    const { firstOffset, ...entries } = await fetchSealed(routes, partition, { segment, spec });
-    const end = knownEndOf(routes, known);
-    return { ...entries, firstOffset: segment.baseOffset + firstOffset, leaderEpoch, end };
+  const found = segment === view.open
+    ? await fetchReplica(routes, view, spec) ?? await askLeader(routes, view, spec)
+    : await fetchDecided(routes, view, { segment, spec });
+  if (found === "sealed") return found;
+  const { end, transactions } = found;
+  try {
+    const hidden = spec.isUncommitted
+      ? undefined
+      : hideAborted(routes, { ...view, end, transactions }, found);
+    if (hidden !== undefined) await hidden;
+  } catch (error) {
+    found.release?.();
+    // The segment that knows of the aborts may have been trimmed or compacted.
+    const now = routes.partitionNow(known.name);
+    if (now?.aborted !== view.aborted || openSegmentOf(now) !== view.open) return "sealed";
+    throw error;
   }
-  const near = await fetchReplica(routes, partition, { segment, spec });
-  if (near !== null) return near;
-  return await routes.callLeader<FoundEntries | "sealed">(partition, async (open, timeoutMs) => {
+  return { ...found, leaderEpoch: segment.number, stableEnd: stableEndOf(found) };
+}
+
+/** Reads the open segment at its leader. */
+function askLeader(
+  routes: Routes,
+  { open: segment, partition: { name: partition } }: PartitionView,
+  spec: FetchSpec,
+): Promise<OpenEntries | "sealed"> {
+  return routes.callLeader<OpenEntries | "sealed">(partition, async (open, timeoutMs) => {
     // The entries' segment may have been sealed meanwhile.
     if (open !== segment) return "sealed";
-    const found = await fetchOpen(routes, { partition, segment: open.number, ...spec, waitMs: 0 }, {
+    return await fetchOpen(routes, { partition, segment: open.number, ...spec, waitMs: 0 }, {
       leader: open.leader,
       timeoutMs,
     });
-    return found && { ...found, leaderEpoch };
   }, { isRead: true });
 }
 
-/** Offset after the last message that this node knows to be committed. */
-function knownEndOf({ segments }: Routes, partition: PartitionInfo): number {
-  const { baseOffset, number: segment } = openSegmentOf(partition);
-  const led = segments.led(partition.name);
-  if (led?.number === segment) return led.committedEnd;
-  return baseOffset + segments.replicas.committedEntries({ partition: partition.name, segment });
+/** Reads a sealed segment. A transaction that was open at the last seal may have ended since: the leader knows. */
+async function fetchDecided(
+  routes: Routes,
+  view: PartitionView,
+  { segment, spec }: { segment: SegmentInfo; spec: FetchSpec },
+): Promise<OpenEntries | "sealed"> {
+  const { offset } = spec;
+  const told = offset < endFor(view, spec)
+    ? view
+    : await askLeader(routes, view, { offset: view.open.baseOffset, count: 0, maxBytes: 0 });
+  if (told === "sealed") return told;
+  const { end, transactions } = told;
+  const count = Math.min(spec.count, endFor(told, spec) - offset);
+  if (count <= 0) return { bytes: NO_BYTES, count: 0, firstOffset: offset, end, transactions };
+  const entries = await fetchSealed(routes, view.partition.name, {
+    segment,
+    spec: { ...spec, count },
+  });
+  return { ...entries, firstOffset: segment.baseOffset + entries.firstOffset, end, transactions };
 }
 
 /**
@@ -194,25 +247,17 @@ function knownEndOf({ segments }: Routes, partition: PartitionInfo): number {
  */
 async function fetchReplica(
   routes: Routes,
-  partition: string,
-  { segment, spec }: { segment: SegmentInfo; spec: FetchSpec },
-): Promise<FoundEntries | null> {
-  const { segments } = routes;
-  const target = { partition, segment: segment.number };
-  const { baseOffset, number: leaderEpoch } = segment;
-  const offset = spec.offset - baseOffset;
-  const committed = segments.replicas.committedEntries(target);
-  const count = Math.min(spec.count, committed - offset);
+  view: PartitionView,
+  spec: FetchSpec,
+): Promise<OpenEntries | null> {
+  const { end, open: { baseOffset, number: segment }, partition, transactions } = view;
+  const count = Math.min(spec.count, endFor(view, spec) - spec.offset);
   if (count <= 0) return null;
   try {
-    const request = { ...target, offset, count, maxBytes: spec.maxBytes };
-    const { firstOffset, ...entries } = await readReplica(segments, request, routes.buffers);
-    const place = {
-      firstOffset: baseOffset + firstOffset,
-      leaderEpoch,
-      end: baseOffset + committed,
-    };
-    return entries.count > 0 ? { ...entries, ...place } : null;
+    const place = { partition: partition.name, segment, offset: spec.offset - baseOffset };
+    const request = { ...place, count, maxBytes: spec.maxBytes };
+    const entries = await readReplica(routes.segments, request, routes.buffers);
+    return { ...entries, firstOffset: baseOffset + entries.firstOffset, end, transactions };
   } catch {
     return null; // the leader is asked instead
   }
@@ -232,12 +277,16 @@ function mustBePossible(partition: PartitionInfo, offset: number): void {
 
 /** Returns the offset after the partition's last committed entry. */
 export async function routeEnd(routes: Routes, partition: string): Promise<number> {
-  const { end } = await routes.callLeader(partition, (open, timeoutMs) => {
+  return (await routeCommittedEnd(routes, partition)).end;
+}
+
+/** The same, and what is undecided there. */
+export function routeCommittedEnd(routes: Routes, partition: string): Promise<CommittedEnd> {
+  return routes.callLeader(partition, (open, timeoutMs) => {
     const nothing = { offset: open.baseOffset, count: 0, maxBytes: 0, waitMs: 0 };
     const request = { partition, segment: open.number, ...nothing };
     return fetchOpen(routes, request, { leader: open.leader, timeoutMs });
   }, { isRead: true });
-  return end;
 }
 
 /**
@@ -254,7 +303,7 @@ export async function fetchHere(
   const led = ledBy(routes, request);
   if (led === null) return null;
   // Entries that come while it asks are returned without the answer: that may take seconds.
-  const isAboutEnd = () => request.count === 0 || request.offset >= led.committedEnd;
+  const isAboutEnd = () => request.count === 0 || request.offset >= ledEndFor(led, request);
   if (isAboutEnd()) {
     const isEnd = await led.writer.confirmEnd(isAboutEnd);
     if (ledBy(routes, request) !== led || (!isEnd && isAboutEnd())) return null;
@@ -270,11 +319,11 @@ export async function fetchHereLater(
   { routes, endWatcher }: { routes: Routes; endWatcher: PartitionEndWatcher },
   request: ReadOpenRequest,
 ): Promise<OpenEntries | null> {
-  const { partition, offset, waitMs } = request;
+  const { offset, waitMs } = request;
   if (waitMs === 0) return await fetchHere(routes, request);
   const led = ledBy(routes, request);
   if (!led?.writer.mayBeEnd) return null;
-  if (offset >= led.committedEnd) await endWatcher.wait(partition, offset, waitMs).done;
+  if (offset >= ledEndFor(led, request)) await endWatcher.waitForAny([request], waitMs).done;
   if (ledBy(routes, request) !== led || !led.writer.mayBeEnd) return null;
   return await readOpen(led, request, routes);
 }
@@ -326,14 +375,14 @@ async function readOpen(
 ): Promise<OpenEntries> {
   const { buffers, segments } = routes;
   const { offset, count, maxBytes } = request;
-  const end = led.committedEnd;
+  const { committedEnd: end, transactions } = led;
   if (offset > end) {
     throw new OffsetOutOfRangeError(
       `${offset} is beyond ${end}, which is the next one to come in ${request.partition}`,
     );
   }
-  const wanted = Math.min(count, end - offset);
-  if (wanted <= 0) return { end, bytes: NO_BYTES, count: 0, firstOffset: offset };
+  const wanted = Math.min(count, ledEndFor(led, request) - offset);
+  if (wanted <= 0) return { end, transactions, bytes: NO_BYTES, count: 0, firstOffset: offset };
   const first = offset - led.baseOffset;
   const readHere = async () => {
     const count = Math.min(wanted, led.readableEnd - offset);
@@ -348,7 +397,7 @@ async function readOpen(
   });
   const known = end - led.baseOffset;
   segments.emitterOf(request)?.({ kind: "read", offset: firstOffset, known, batch: entries });
-  return { end, ...entries, firstOffset: led.baseOffset + firstOffset };
+  return { end, transactions, ...entries, firstOffset: led.baseOffset + firstOffset };
 }
 
 function ledBy(routes: Routes, request: ReadOpenRequest): OpenSegment | null {

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { batchOf, type Log } from "../../storage/mod.ts";
 import { OffsetOutOfRangeError } from "../common/mod.ts";
 import type { PartitionInfo } from "../metadata/mod.ts";
-import type { OpenSegment } from "../replication/mod.ts";
+import { NO_TRANSACTIONS, type OpenSegment } from "../replication/mod.ts";
 import { fetchHere, fetchHereLater, nothingFrom, routeFetch } from "./fetch_router.ts";
 import { writeReadReply } from "./messages.ts";
 import type { Routes } from "./routes.ts";
@@ -21,7 +21,7 @@ function leader(
     },
     confirmEnd: () => Promise.resolve(writer.mayBeEnd && !lease.isUnanswered),
   };
-  const ends = { readableEnd: 1, committedEnd: 1 };
+  const ends = { readableEnd: 1, committedEnd: 1, stableEnd: 1, transactions: NO_TRANSACTIONS };
   const led = { number: 1, baseOffset: 0, ...ends, writer } as unknown as OpenSegment;
   const waits: number[] = [];
   const routes = {
@@ -29,7 +29,7 @@ function leader(
     partitionNow: () => ({ segments: [{ number: 1, count: null }] }) as unknown as PartitionInfo,
   } as unknown as Routes;
   const endWatcher = {
-    wait: (_partition: string, _offset: number, waitMs: number) => {
+    waitForAny: (_places: unknown, waitMs: number) => {
       waits.push(waitMs);
       return { done: Promise.resolve().then(() => lease.isValid = false) };
     },
@@ -52,9 +52,9 @@ Deno.test("fetchHere() reports the partition's end only when a majority has answ
 
 Deno.test("fetchHere() returns entries that come while it asks, without the answer", async () => {
   const { routes } = leader({ isValid: true, isUnanswered: true });
-  const led = Object.assign(routes.segments.led("t")!, { committedEnd: 0 });
+  const led = Object.assign(routes.segments.led("t")!, { committedEnd: 0, stableEnd: 0 });
   const found = fetchHere(routes, first);
-  led.committedEnd = 1;
+  led.committedEnd = led.stableEnd = 1;
   assert.equal((await found)?.count, 1);
 });
 
@@ -68,7 +68,7 @@ Deno.test("fetchHere() doesn't report the partition's end from a closed segment"
 Deno.test("fetchHere() reads from another replica what is committed and not on this node's disk yet", async () => {
   const { routes } = leader({ isValid: true });
   const led = routes.segments.led("t")!;
-  Object.assign(led, { committedEnd: 2, replicas: [1, 2] });
+  Object.assign(led, { committedEnd: 2, stableEnd: 2, replicas: [1, 2] });
   const reply = writeReadReply({ ...batchOf(new Uint8Array(9)), firstOffset: 1 }, { offset: 1 });
   const mustHold = () => assert.fail("its own replica doesn't have it");
   Object.assign(routes, {

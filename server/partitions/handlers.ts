@@ -7,6 +7,9 @@
 import type { LogStore } from "../../storage/mod.ts";
 import { decodeField } from "../../world/mod.ts";
 import { answering, type MethodHandlers } from "../rpc/mod.ts";
+import { readAborts } from "../replication/mod.ts";
+import { ABORTS } from "./abort_lists.ts";
+import { END, endAllHere, PRODUCERS, producersHere } from "./transaction_router.ts";
 import { appendHere } from "./appends.ts";
 import { CONSUMED_BYTES_MAX, consumeHere, fetchHereLater } from "./fetch_router.ts";
 import {
@@ -30,7 +33,14 @@ export function routingHandlers(
     endWatcher: PartitionEndWatcher;
   },
 ): MethodHandlers<
-  "append" | "consume" | "partitionEnds" | "read" | "readOpen"
+  | "aborts"
+  | "describeProducers"
+  | "endTransactions"
+  | "append"
+  | "consume"
+  | "partitionEnds"
+  | "read"
+  | "readOpen"
 > {
   return {
     append: answering(APPEND, ({ batch, ...request }) => {
@@ -46,6 +56,9 @@ export function routingHandlers(
       const request = decodeField(readRequest, body);
       return writeReadReply(await readReplica(routes.segments, request, routes.buffers), request);
     },
+    aborts: answering(ABORTS, (wanted) => readAborts(routes.segments.mustHold(wanted), wanted)),
+    endTransactions: answering(END, (ends) => endAllHere(routes, ends)),
+    describeProducers: answering(PRODUCERS, (target) => ifLeading(producersHere(routes, target))),
     partitionEnds: answering(ENDS, (names) => Promise.resolve(endsHere(routes, names))),
     readOpen: async (body) => {
       const request = decodeField(readOpenRequest, body);

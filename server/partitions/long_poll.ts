@@ -6,6 +6,7 @@
 
 import type { Clock } from "../../world/mod.ts";
 import { type FetchSpec, type FoundEntries, routeFetch } from "./fetch_router.ts";
+import type { Isolation } from "./messages.ts";
 import { withoutLongBuffer } from "./read_memory.ts";
 import type { Routes } from "./routes.ts";
 
@@ -13,7 +14,7 @@ import type { Routes } from "./routes.ts";
 const PAUSE_MS = 10;
 
 /** What a caller waits for: entries from `offset` on. */
-export interface GrowthWait {
+export interface GrowthWait extends Isolation {
   readonly partition: string;
   readonly offset: number;
 }
@@ -106,7 +107,7 @@ export class SharedFetches {
   /** See `routeFetch`. The memory is released when all users of a shared fetch have released it. */
   async fetch(partition: string, spec: FetchSpec): Promise<FoundEntries> {
     const { offset, count: countMax, maxBytes, topicId = null } = spec;
-    const key = `${partition} ${offset} ${countMax} ${maxBytes} ${topicId}`;
+    const key = `${partition} ${offset} ${countMax} ${maxBytes} ${topicId} ${spec.isUncommitted}`;
     const shared = this.#running.get(key) ?? this.#begin(key, partition, spec);
     shared.users++;
     const { release, ...entries } = await shared.entries;

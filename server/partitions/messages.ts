@@ -3,10 +3,10 @@
  *
  * | method | request | reply |
  * | ------ | ------- | ----- |
- * | 4 append | {@link APPEND}: partition string, segment (4), form (1), packed records | answers |
+ * | 4 append | {@link APPEND}: partition string, segment (4), form (1), transaction, packed records | answers |
  * | 5 consume | {@link CONSUME} | exhausted (1), count (4), packed entries |
  * | 6 read | {@link readRequest}, its offset is in the segment | count (4), packed records, offset of the first in the segment (8; may be missing) |
- * | 14 read open | the same with an offset in the partition, wait ms (4) | committed end in the partition (8), count (4), packed records, offset of the first in the partition (8; may be missing) |
+ * | 14 read open | the same with an offset in the partition, wait ms (4), also undecided ones (1) | committed end in the partition (8), `transactionSummary` there, count (4), packed records, offset of the first in the partition (8; may be missing) |
  *
  * If the offset of the first is missing, it is the requested one.
  *
@@ -21,6 +21,7 @@
 
 import { countRecords, type RecordBatch } from "../../storage/mod.ts";
 import {
+  bool,
   ByteReader,
   ByteWriter,
   type Field,
@@ -34,9 +35,15 @@ import {
   u32,
   u64,
 } from "../../world/mod.ts";
-import type { BatchAnswer, ConsumedEntries, Entries } from "../replication/mod.ts";
+import {
+  type BatchAnswer,
+  type ConsumedEntries,
+  type Entries,
+  type TransactionSummary,
+  transactionSummary,
+} from "../replication/mod.ts";
 import { type NodeCall, RemoteError, type Reply } from "../rpc/mod.ts";
-import { refusalOf } from "../common/mod.ts";
+import { refusalOf, type TransactionalWrite } from "../common/mod.ts";
 
 const NO_DETAIL = new Uint8Array(0);
 /** Records of this size are sent from where they are, bytes. Copying shorter ones costs less than a write. */
@@ -50,6 +57,8 @@ export interface AppendRequest {
   partition: string;
   segment: number;
   form: MessageForm;
+  /** For batches of a transaction, which are all of one producer and epoch; `null`: these are others. */
+  write: TransactionalWrite | null;
   batch: RecordBatch;
 }
 
@@ -74,7 +83,7 @@ export interface ReadRequest {
  * Reads committed entries of an open segment that the called node leads. Here `offset` is counted from the partition's
  * beginning. `count` 0 only asks for the committed end.
  */
-export interface ReadOpenRequest extends ReadRequest {
+export interface ReadOpenRequest extends ReadRequest, Isolation {
   /** How long to wait if nothing is committed at the offset yet, milliseconds. */
   waitMs: number;
 }
@@ -85,11 +94,22 @@ export interface PlacedEntries extends Entries {
   firstOffset: number;
 }
 
-/** Records of an open segment; none if nothing is committed at the offset yet. */
-export interface OpenEntries extends PlacedEntries {
-  /** Offset after the partition's last committed entry. */
-  end: number;
+/** What a reader gets of transactions. */
+export interface Isolation {
+  /** All messages, also undecided and aborted ones. Default: only committed ones. */
+  readonly isUncommitted?: boolean | undefined;
 }
+
+/** A committed end of a partition, and what was undecided and aborted there. */
+export interface CommittedEnd {
+  /** Offset after the partition's last committed entry. */
+  readonly end: number;
+  /** Of the open segment. */
+  readonly transactions: TransactionSummary;
+}
+
+/** Records of an open segment, with aborted ones; none if there is nothing for the reader at the offset yet. */
+export interface OpenEntries extends PlacedEntries, CommittedEnd {}
 
 /** Records that a client sends. They are read as a view. */
 const newRecords: Field<RecordBatch> = {
@@ -104,7 +124,8 @@ const newRecords: Field<RecordBatch> = {
   },
 };
 
-const batchAnswer: Field<BatchAnswer> = {
+/** A number, or an error with its code. */
+export const batchAnswer: Field<BatchAnswer> = {
   write(writer, answer) {
     if (typeof answer === "number") return void writer.bool(false).u64(answer);
     const { code, message } = refusalOf(answer);
@@ -133,6 +154,7 @@ export const APPEND: Readonly<NodeCall<AppendRequest, BatchAnswer[] | null>> = {
     partition: string,
     segment: u32,
     form: oneOf<MessageForm>(["values", "batches"]),
+    write: orNull(struct<TransactionalWrite>({ transactionalId: string, mayAdd: bool })),
     batch: newRecords,
   }),
   reply: orNull(list(batchAnswer)),
@@ -159,7 +181,11 @@ const limit: Field<number> = mapped(u32, {
 
 const READ_FIELDS = { partition: string, segment: u32, offset: u64, count: limit, maxBytes: limit };
 export const readRequest: Field<ReadRequest> = struct(READ_FIELDS);
-export const readOpenRequest: Field<ReadOpenRequest> = struct({ ...READ_FIELDS, waitMs: u32 });
+export const readOpenRequest: Field<ReadOpenRequest> = struct<ReadOpenRequest>({
+  ...READ_FIELDS,
+  waitMs: u32,
+  isUncommitted: mapped<boolean | undefined, boolean>(bool, { from: Boolean, to: Boolean }),
+});
 
 /** Releases the entries when they are no longer needed. */
 export function writeReadReply(
@@ -191,7 +217,9 @@ export function writeReadOpenReply(
   request: Pick<ReadRequest, "offset">,
 ): Reply {
   const writer = new ByteWriter().bool(read !== null);
-  return read === null ? writer.view : writeReadReply(read, request, writer.u64(read.end));
+  if (read === null) return writer.view;
+  transactionSummary.write(writer.u64(read.end), read.transactions);
+  return writeReadReply(read, request, writer);
 }
 
 export function readReadOpenReply(
@@ -199,5 +227,7 @@ export function readReadOpenReply(
   request: Pick<ReadRequest, "offset">,
 ): OpenEntries | null {
   const reader = new ByteReader(body);
-  return reader.bool() ? { end: reader.u64(), ...readReadReply(body, request, reader) } : null;
+  if (!reader.bool()) return null;
+  const committed = { end: reader.u64(), transactions: transactionSummary.read(reader) };
+  return { ...committed, ...readReadReply(body, request, reader) };
 }

@@ -1,6 +1,6 @@
 /**
  * Partitions, wherever their segments are: one way to append (`appends.ts`), one to read (`fetch_router.ts`) and one to wait
- * (`long_poll.ts`), for all protocols. Calls the leader, with retries (`routes.ts`). Uses metadata, segments and the network
+ * (`long_poll.ts`), for all protocols. `committed_reads.ts` hides what is undecided or aborted. Calls the leader, with retries (`routes.ts`). Uses metadata, segments and the network
  * between nodes.
  *
  * @module
@@ -8,13 +8,16 @@
 
 export * from "./appends.ts";
 export * from "./batch_checks.ts";
+export * from "./committed_reads.ts";
 export * from "./fetch_router.ts";
 export * from "./handlers.ts";
+export type { Isolation } from "./messages.ts";
 export * from "./read_memory.ts";
 export * from "./leader_epoch.ts";
 export * from "./routes.ts";
 export * from "./partition_ends.ts";
 export * from "./partition_reader.ts";
 export * from "./partition_end_watcher.ts";
+export * from "./transaction_router.ts";
 export * from "./time_router.ts";
 export * from "./long_poll.ts";

@@ -1,6 +1,7 @@
 /**
  * Wakes fetches that wait for a partition to grow. If this node leads the partition, its writer reports new entries.
- * Otherwise this node keeps one call open at the leader, for all who wait here.
+ * Otherwise this node keeps one call open at the leader, for all who wait here. Readers of committed messages wait for the
+ * stable end, so the two kinds are watched apart.
  *
  * @module
  */
@@ -9,6 +10,8 @@ import { type Clock, encodeField, SharedTimers, type Timer } from "../../world/m
 import { REQUEST_TIMEOUT_MS } from "../common/mod.ts";
 import { openSegmentOf, type SegmentInfo } from "../metadata/mod.ts";
 import { METHOD } from "../rpc/mod.ts";
+import { endFor } from "./committed_reads.ts";
+import type { GrowthWait } from "./long_poll.ts";
 import { readOpenRequest, readReadOpenReply } from "./messages.ts";
 import type { Routes } from "./routes.ts";
 
@@ -75,12 +78,14 @@ export class PartitionEndWait {
 class WatchedPartition {
   /** The known end applies to this segment only: the partition may have been re-created. */
   readonly segment: SegmentInfo | undefined;
-  /** Entries before this offset are known to be committed. */
+  readonly isUncommitted: boolean;
+  /** Entries before this offset are known to be there for these readers. */
   end = 0;
   /** Waits with their offsets, all at or after `end`. */
   readonly waits: Map<PartitionEndWait, number> = new Map();
 
-  constructor(segment: SegmentInfo | undefined) {
+  constructor(segment: SegmentInfo | undefined, isUncommitted: boolean) {
+    this.isUncommitted = isUncommitted;
     this.segment = segment;
   }
 
@@ -102,7 +107,9 @@ export class PartitionEndWatcher {
   readonly #clock: Clock;
   /** A consumer waits anew after each message. */
   readonly #timers: SharedTimers;
-  readonly #partitions: Map<string, WatchedPartition> = new Map();
+  /** For readers of committed messages, and for those of all. */
+  readonly #committed: Map<string, WatchedPartition> = new Map();
+  readonly #uncommitted: Map<string, WatchedPartition> = new Map();
   #asks = 0;
   #isClosed = false;
 
@@ -119,7 +126,7 @@ export class PartitionEndWatcher {
   /** Number of waits for all partitions. */
   get size(): number {
     let size = 0;
-    for (const watched of this.#partitions.values()) size += watched.waits.size;
+    for (const watched of this.#allWatched()) size += watched.waits.size;
     return size;
   }
 
@@ -130,27 +137,35 @@ export class PartitionEndWatcher {
 
   /** The same until one of the partitions has such an entry. */
   waitForAny(
-    places: readonly { partition: string; offset: number }[],
+    places: readonly GrowthWait[],
     timeoutMs: number,
   ): PartitionEndWait {
     const wait = new PartitionEndWait();
-    for (const { partition, offset } of places) {
-      if (!wait.hasEnded) wait.add(this.#watch(partition), offset);
+    for (const { isUncommitted = false, partition, offset } of places) {
+      if (!wait.hasEnded) wait.add(this.#watch(partition, isUncommitted), offset);
     }
     if (this.#isClosed) wait.cancel();
     if (!wait.hasEnded) wait.arm(timeoutMs < SHORT_MS ? this.#clock : this.#timers, timeoutMs);
     return wait;
   }
 
-  #watch(partition: string): WatchedPartition {
+  #allWatched(): WatchedPartition[] {
+    return [...this.#committed.values(), ...this.#uncommitted.values()];
+  }
+
+  #watchedBy(isUncommitted: boolean): Map<string, WatchedPartition> {
+    return isUncommitted ? this.#uncommitted : this.#committed;
+  }
+
+  #watch(partition: string, isUncommitted: boolean): WatchedPartition {
     const segment = openSegmentAt(this.#routes, partition);
-    const known = this.#partitions.get(partition);
+    const known = this.#watchedBy(isUncommitted).get(partition);
     if (known !== undefined) {
       if (known.segment === segment && this.#isFollowed(partition, known)) return known;
       known.wakeAll();
     }
-    const watched = new WatchedPartition(segment);
-    this.#partitions.set(partition, watched);
+    const watched = new WatchedPartition(segment, isUncommitted);
+    this.#watchedBy(isUncommitted).set(partition, watched);
     this.#follow(partition, watched);
     return watched;
   }
@@ -166,14 +181,15 @@ export class PartitionEndWatcher {
    * Reports the readable end of a partition that this node leads. Called in every commit cycle, so it is cheap if
    * nobody waits.
    */
-  grown(partition: string, end: number): void {
-    if (this.#partitions.size > 0) this.#partitions.get(partition)?.advance(end);
+  grown(partition: string, end: number, stableEnd: number = end): void {
+    if (this.#uncommitted.size > 0) this.#uncommitted.get(partition)?.advance(end);
+    if (this.#committed.size > 0) this.#committed.get(partition)?.advance(Math.min(end, stableEnd));
   }
 
   /** Ends all waits. Later ones end at once. */
   close(): void {
     this.#isClosed = true;
-    for (const watched of this.#partitions.values()) watched.wakeAll();
+    for (const watched of this.#allWatched()) watched.wakeAll();
   }
 
   /** Runs as long as there are waits and the partition's open segment is the same. */
@@ -190,7 +206,8 @@ export class PartitionEndWatcher {
         .catch(() => this.#routes.changeOf(partition, RETRY_MS));
     }
     watched.wakeAll();
-    if (this.#partitions.get(partition) === watched) this.#partitions.delete(partition);
+    const all = this.#watchedBy(watched.isUncommitted);
+    if (all.get(partition) === watched) all.delete(partition);
   }
 
   /** Gets the committed end from the segment's leader, and waits for it to grow. `change`: of metadata. */
@@ -203,7 +220,10 @@ export class PartitionEndWatcher {
     },
   ): Promise<void> {
     const { nodeId, segments } = this.#routes;
-    watched.advance(segment.baseOffset);
+    const undecidedFrom = watched.isUncommitted
+      ? null
+      : this.#routes.partitionNow(partition)?.undecidedFrom;
+    watched.advance(undecidedFrom ?? segment.baseOffset);
     if (watched.waits.size === 0) return;
     if (segment.leader === nodeId) {
       const led = segments.led(partition);
@@ -212,7 +232,7 @@ export class PartitionEndWatcher {
       // ⛔ Without a lease another node may lead the partition by now, so this node doesn't know its end. The waiting
       // fetches run again and report that.
       if (!led.writer.hasLease) return watched.wakeAll();
-      watched.advance(led.readableEnd);
+      this.grown(partition, led.readableEnd, led.stableEnd);
       return await change; // meanwhile `grown` is called
     }
     if (this.#asks < ASKS_MAX) {
@@ -233,7 +253,12 @@ export class PartitionEndWatcher {
     },
   ): Promise<void> {
     const { peers } = this.#routes;
-    const nothing = { offset: watched.end, count: 0, maxBytes: 0 };
+    const nothing = {
+      offset: watched.end,
+      count: 0,
+      maxBytes: 0,
+      isUncommitted: watched.isUncommitted,
+    };
     const request = { partition, segment: segment.number, ...nothing, waitMs };
     const timeoutMs = waitMs + REQUEST_TIMEOUT_MS;
     const isWaiting = waitMs > 0;
@@ -247,7 +272,7 @@ export class PartitionEndWatcher {
     }
     const reply = readReadOpenReply(answer, request);
     if (reply === null) await this.#routes.changeOf(partition, RETRY_MS);
-    else watched.advance(reply.end);
+    else watched.advance(endFor(reply, watched));
   }
 }
 

@@ -6,6 +6,7 @@ import { PartitionWaiters } from "../metadata/partition_waiters.ts";
 import { type ReadOpenRequest, readOpenRequest, writeReadOpenReply } from "./messages.ts";
 import type { Routes } from "./routes.ts";
 import { ASKS_MAX, type PartitionEndWait, PartitionEndWatcher } from "./partition_end_watcher.ts";
+import { NO_TRANSACTIONS } from "../replication/mod.ts";
 
 const HERE = 1;
 const THERE = 2;
@@ -46,7 +47,7 @@ class Bench {
 
   #led(partition: string) {
     const writer = { hasLease: !this.isCutOff };
-    return { number: 1, readableEnd: this.ends.get(partition)!, writer };
+    return { number: 1, readableEnd: this.ends.get(partition)!, stableEnd: Infinity, writer };
   }
 
   async #answer({ offset, partition, waitMs }: ReadOpenRequest): Promise<Uint8Array> {
@@ -57,7 +58,11 @@ class Bench {
       this.waiting--;
     }
     const nothing = { bytes: new Uint8Array(0), count: 0, firstOffset: 0 };
-    const reply = writeReadOpenReply({ end: this.ends.get(partition)!, ...nothing }, { offset });
+    const reply = writeReadOpenReply({
+      end: this.ends.get(partition)!,
+      transactions: NO_TRANSACTIONS,
+      ...nothing,
+    }, { offset });
     return reply as Uint8Array;
   }
 }

@@ -1,17 +1,23 @@
 /**
- * Reads a partition's committed entries in order, from any node that holds them, and reads ahead.
+ * Reads a partition's committed messages in order, from any node that holds them, and reads ahead.
  *
  * @module
  */
 
 import { type Log, type ReadResult, RecordReader } from "../../storage/mod.ts";
 import { assert, encodeField } from "../../world/mod.ts";
-import { READ_BYTES_MAX, REQUEST_TIMEOUT_MS, UnavailableError } from "../common/mod.ts";
+import {
+  NotLeaderError,
+  READ_BYTES_MAX,
+  REQUEST_TIMEOUT_MS,
+  UnavailableError,
+} from "../common/mod.ts";
 import { segmentAt } from "../metadata/mod.ts";
 import { METHOD, type ReplyMemory } from "../rpc/mod.ts";
 import { packValues } from "../messages/mod.ts";
 import type { EntrySource, Segments, SourceValues } from "../replication/mod.ts";
 import { type PlacedEntries, readReadReply, type ReadRequest, readRequest } from "./messages.ts";
+import { hideAborted, stableEndOf, viewOf } from "./committed_reads.ts";
 import type { ReadBuffers } from "./read_memory.ts";
 import type { Routes } from "./routes.ts";
 
@@ -35,6 +41,8 @@ export class PartitionReader implements EntrySource {
   readonly #routes: Routes;
   readonly #partition: string;
   #chunk: Chunk | null = null;
+  /** The last read found no message. Many aborted ones may follow. */
+  #isSkipping = false;
 
   constructor(routes: Routes, partition: string) {
     this.#routes = routes;
@@ -45,6 +53,7 @@ export class PartitionReader implements EntrySource {
     let chunk = this.#chunk;
     if (chunk?.nextOffset !== offset) {
       chunk = this.#chunk = await this.#fetch(offset, limits.count);
+      this.#isSkipping = chunk.left === 0;
       this.#routes.readAhead.holds(this, chunk.bytes.length);
     }
     const values = handOut(chunk, limits);
@@ -61,12 +70,17 @@ export class PartitionReader implements EntrySource {
   async #fetch(offset: number, count: number): Promise<Chunk> {
     const partition = await this.#routes.mustFindPartition(this.#partition);
     const segment = segmentAt(partition, offset);
+    const view = viewOf(this.#routes, partition);
+    const decided = stableEndOf(view) - offset;
+    if (decided <= 0) throw new NotLeaderError(`this node no longer leads ${this.#partition}`);
+    const ahead = segment.count === null
+      ? this.#isSkipping ? Infinity : count
+      : segment.count - (offset - segment.baseOffset);
     const request = {
       partition: this.#partition,
       segment: segment.number,
       offset: offset - segment.baseOffset,
-      // Only a sealed segment can be read ahead. In the open one the caller knows what is committed.
-      count: segment.count === null ? count : segment.count - (offset - segment.baseOffset),
+      count: Math.min(ahead, decided),
       maxBytes: READ_AHEAD_BYTES,
     };
     const entries = await readSegment(this.#routes, segment, request);
@@ -75,6 +89,7 @@ export class PartitionReader implements EntrySource {
     const stored = entries.release === undefined ? entries.bytes : entries.bytes.slice();
     entries.release?.();
     const records = { bytes: stored, firstOffset: segment.baseOffset + entries.firstOffset };
+    await hideAborted(this.#routes, view, { ...records, count: entries.count });
     const { unpacking } = this.#routes;
     const limits = { count: Infinity, maxBytes: VALUE_BYTES_MAX, unpacking };
     for (let from = offset;;) {

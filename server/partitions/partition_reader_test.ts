@@ -27,6 +27,17 @@ function segmentsWith(written: () => boolean): Segments {
   return { mustHold: () => log, emitterOf: () => undefined } as unknown as Segments;
 }
 
+/** What a node knows of a partition whose only sealed segment is on node 2. */
+function withSealed({ baseOffset, count }: { baseOffset: number; count: number }) {
+  const open = { number: 2, baseOffset: baseOffset + count, count: null };
+  const segments = [{ number: 1, baseOffset, count, replicas: [2] }, open];
+  const replicas = { committedEntries: () => 0, transactionsOf: () => null };
+  return {
+    mustFindPartition: () => Promise.resolve({ segments, undecidedFrom: null, aborted: [] }),
+    segments: { led: () => undefined, replicas },
+  };
+}
+
 Deno.test("readReplica() refuses committed entries that this node has not written yet", async () => {
   let isWritten = false;
   const segments = segmentsWith(() => isWritten);
@@ -64,8 +75,7 @@ Deno.test("PartitionReader keeps what it has read ahead until it has returned al
     windows: new SealedWindows(new ReadBuffers(new SimClock())),
     unpacking: new Unpacking(new SimClock()),
     readAhead: { holds: (_reader: unknown, bytes: number) => held.push(bytes) },
-    mustFindPartition: () =>
-      Promise.resolve({ segments: [{ number: 1, baseOffset: 0, count: 2, replicas: [2] }] }),
+    ...withSealed({ baseOffset: 0, count: 2 }),
     peers: {
       isConnected: () => true,
       call: () =>
@@ -156,8 +166,7 @@ Deno.test("PartitionReader returns single messages of batches, and unpacks them 
     windows: new SealedWindows(new ReadBuffers(new SimClock())),
     unpacking: new Unpacking(new SimClock()),
     readAhead: { holds: () => {} },
-    mustFindPartition: () =>
-      Promise.resolve({ segments: [{ number: 1, baseOffset: 10, count: 3, replicas: [2] }] }),
+    ...withSealed({ baseOffset: 10, count: 3 }),
     peers: { isConnected: () => true, call: reply },
   } as unknown as Routes;
   const reader = new PartitionReader(routes, "t");

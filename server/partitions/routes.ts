@@ -7,6 +7,8 @@
 
 import type { Clock } from "../../world/mod.ts";
 import {
+  type BornPartition,
+  type JoinTransaction,
   NotLeaderError,
   OutcomeUnknownError,
   REQUEST_TIMEOUT_MS,
@@ -33,6 +35,7 @@ import {
 } from "../rpc/mod.ts";
 import type { Unpacking } from "../messages/mod.ts";
 import type { Segments } from "../replication/mod.ts";
+import { AbortLists } from "./abort_lists.ts";
 import { ReadAhead, ReadBuffers } from "./read_memory.ts";
 import { SealedWindows } from "./sealed_windows.ts";
 
@@ -58,6 +61,7 @@ export interface RoutesParts {
   peers: Peers;
   clock: Clock;
   unpacking: Unpacking;
+  joinTransaction: JoinTransaction;
 }
 
 /**
@@ -106,6 +110,8 @@ export class Routes {
   readonly peers: Peers;
   readonly topicIds: TopicIds;
   readonly unpacking: Unpacking;
+  readonly joinTransaction: JoinTransaction;
+  readonly aborts: AbortLists = new AbortLists();
   readonly buffers: ReadBuffers;
   readonly windows: SealedWindows;
   readonly readAhead: ReadAhead = new ReadAhead();
@@ -130,6 +136,7 @@ export class Routes {
     this.peers = parts.peers;
     this.topicIds = new TopicIds(parts.clusterId);
     this.unpacking = parts.unpacking;
+    this.joinTransaction = parts.joinTransaction;
     this.#metadata = parts.metadata;
     this.#clock = parts.clock;
     this.buffers = new ReadBuffers(parts.clock);
@@ -144,6 +151,11 @@ export class Routes {
   /** The partition in this node's present metadata. */
   partitionNow(partition: string): PartitionInfo | undefined {
     return this.#metadata.state.partitions.get(partition);
+  }
+
+  /** Whether the partition was deleted, as far as this node knows. */
+  isDeleted({ bornSegment, partition }: BornPartition): boolean {
+    return this.#metadata.state.bornSegmentOf(partition) > bornSegment;
   }
 
   /** The segment's leader has taken something: requests may wait for it again. */

@@ -198,7 +198,7 @@ class TimeLookup {
     offset: number,
     limits: { count: number; maxBytes: number },
   ): Promise<FoundEntries & { firstOffset: number }> {
-    const spec = { offset, ...limits, topicId: this.#topicId };
+    const spec = { offset, ...limits, topicId: this.#topicId, isUncommitted: true };
     const found = await routeFetch(this.#routes, this.#partition, spec);
     return { ...found, firstOffset: found.firstOffset ?? offset };
   }

@@ -41,7 +41,7 @@ function routesWith(
       emitterOf: () => undefined,
       led: () => undefined,
       mustHold: ({ segment }: { segment: number }) => logOf(segment),
-      replicas: { committedEntries: () => 2 },
+      replicas: { transactionsOf: () => null, committedEntries: () => 2 },
     },
     callLeader: () => Promise.resolve({ end: end() }),
   } as unknown as Routes;
@@ -112,7 +112,9 @@ Deno.test("routeOffsetAt() unpacks few of many batches that say a wrong time", a
   unpacking.spend = (...work) => (unpacked++, spend(...work));
   const routes = routesWith(state, { end: () => count, logOf: () => log });
   const { segments } = routes;
-  Object.assign(segments, { replicas: { committedEntries: () => count } });
+  Object.assign(segments, {
+    replicas: { transactionsOf: () => null, committedEntries: () => count },
+  });
   const found = routeOffsetAt({ ...routes, unpacking } as Routes, "t", 5000);
   assert.equal((await clock.settle(found, { maxMs: 1000 }))?.timestampMs, 5000);
   assert.ok(unpacked <= 3, `${unpacked}`);

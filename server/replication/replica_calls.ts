@@ -3,7 +3,7 @@
  *
  * | method | request | reply |
  * | ------ | ------- | ----- |
- * | 7 replicate, in order | one or more: {@link segmentTarget}, position (8), packed records, committed entries of the segment (8) | for each of them: {@link extent} |
+ * | 7 replicate, in order | one or more: {@link segmentTarget}, position (8), packed records, committed entries of the segment (8), `transactionSummary` there | for each of them: {@link extent} |
  * | 8 probe | {@link segmentTarget} | {@link extent} |
  * | 9 fence | {@link segmentTarget} | {@link fenceAnswer} |
  * | 10 completeReplica | {@link completeRequest} | |
@@ -58,6 +58,7 @@ import {
   readWholeBatches,
   type SealedEnd,
   type SegmentTarget,
+  transactionSummary,
 } from "./segment/mod.ts";
 
 /** Records of one call. What would make it longer begins a new one. */
@@ -93,6 +94,7 @@ const fenceAnswer: Field<FenceAnswer> = struct({
   isCertain: bool,
   cursor: orNull(u64),
   hasProducers: bool,
+  transactions: orNull(transactionSummary),
 });
 
 /** Asks a node to copy the records that it lacks, up to `end`, from the node `from`. */
@@ -200,7 +202,9 @@ async function takeAll(replicas: Replicas, from: number, body: Uint8Array): Prom
   while (reader.remainingBytes > 0) {
     const target = segmentTarget.read(reader);
     const { batch, position } = placedBatch.read(reader);
-    const appended = replicas.append(from, target, { position, batch, committed: reader.u64() });
+    const committed = reader.u64();
+    const transactions = transactionSummary.read(reader);
+    const appended = replicas.append(from, target, { position, batch, committed, transactions });
     answers.push(appended.catch(() => "failed"));
   }
   const writer = new ByteWriter(EXTENT_BYTES * answers.length);
@@ -265,7 +269,7 @@ export class ReplicaCalls implements ReplicaLink {
   send(
     node: number,
     target: SegmentTarget,
-    { batch, committed, position }: StreamedBatch,
+    { batch, committed, position, transactions }: StreamedBatch,
     onAnswer: ReplicateListener,
   ): void {
     const outgoing = this.#outgoing.get(node) ?? { body: new ByteWriter(), listeners: [] };
@@ -277,6 +281,7 @@ export class ReplicaCalls implements ReplicaLink {
     const { body, listeners } = outgoing; // after the flush, which may replace the body
     segmentTarget.write(body, target);
     body.u64(position).bytes(batch.bytes).u64(committed);
+    transactionSummary.write(body, transactions);
     // Writers send at the end of a turn, and when answers come, always many of them without a wait in between.
     if (listeners.push(onAnswer) === 1) queueMicrotask(() => this.#flush(node, outgoing));
   }

@@ -12,6 +12,8 @@
  * | 21 coordinator | groups/group_calls.ts |
  * | 24 partition ends | partitions/partition_ends.ts |
  * | 26 node metrics | reports/node_metrics_calls.ts |
+ * | 27 end transactions, 28 describe producers | partitions/transaction_router.ts |
+ * | 29 aborts | partitions/abort_lists.ts |
  * | 17 rollback counter, one-way | rollback_detection/rollback_detector.ts |
  *
  * Strings and byte arrays in bodies begin with their length (world/bytes.ts).
@@ -45,6 +47,9 @@ export const METHOD = {
   coordinator: 21,
   partitionEnds: 24,
   nodeMetrics: 26,
+  endTransactions: 27,
+  describeProducers: 28,
+  aborts: 29,
 } as const;
 
 /** The methods by name. */

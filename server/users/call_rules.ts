@@ -99,8 +99,8 @@ export const BROKER_RULES: Rules<Broker> = {
   fetch: { needs: topic("read") },
   askForEnds: { by: (check) => () => check.broker.askForEnds() },
   nothingFrom: {
-    by: (check) => (partition, offset) =>
-      check.may("read", "topic", partition) ? check.broker.nothingFrom(partition, offset) : null,
+    by: (check) => (partition, ...place) =>
+      check.may("read", "topic", partition) ? check.broker.nothingFrom(partition, ...place) : null,
   },
   growth: {
     by: (check) => (waits, waitMs) => {
@@ -366,9 +366,9 @@ function openAppends(check: RightsCheck): Broker["openAppends"] {
   return () => {
     const appends = check.broker.openAppends();
     return {
-      append(partition, batch) {
+      append(partition, batch, write) {
         const refused = check.refusalOf("write", "topic", partition);
-        return refused === null ? appends.append(partition, batch) : Promise.reject(refused);
+        return refused === null ? appends.append(partition, batch, write) : Promise.reject(refused);
       },
       postpone: (partition) => appends.postpone(partition),
       startOffset: (partition) => appends.startOffset(partition),

@@ -279,6 +279,14 @@ export class RecordReader {
     putU64(this.#view, this.start - TIMESTAMP_BYTES, timestampMs);
   }
 
+  /** Turns the current batch into a blank, in the bytes. */
+  hideMessages(): void {
+    assert(this.isBatch, "the record has messages");
+    this.#view.setUint32(this.start - BATCH_PREFIX_BYTES, this.positions + BLANK_BIT, true);
+    this.isBatch = false;
+    this.isBlank = true;
+  }
+
   /** A view of the current value. */
   payload(): Uint8Array {
     return this.bytes.subarray(this.start, this.end);
@@ -315,6 +323,14 @@ export function countRecords(bytes: Uint8Array): RecordCounts | null {
     if (kind !== Kind.Control) entryCount += positions;
   }
   return { count, entryCount, payloadBytes };
+}
+
+/** Whether any record is neither a control record nor a blank. */
+export function hasMessages({ bytes, entryCount }: RecordBatch): boolean {
+  if (entryCount === 0) return false;
+  const reader = new RecordReader(bytes);
+  while (reader.next()) if (!reader.isControl && !reader.isBlank) return true;
+  return false;
 }
 
 /** Payload bytes of a batch; `null` if it doesn't take what it says. */

@@ -17,7 +17,7 @@
 import type { StoreParts } from "./store_parts.ts";
 import { isNoSpace } from "./extent_placer.ts";
 import { RESERVE_FILE } from "../layout/mod.ts";
-import { DiskFullError, type RecordBatch } from "../common/mod.ts";
+import { DiskFullError, hasMessages, type RecordBatch } from "../common/mod.ts";
 
 /** Time between two attempts to hold the space again, in milliseconds. */
 const RETRY_MS = 500;
@@ -94,8 +94,9 @@ export class Reserve {
   /** The error for a batch that must leave the remaining space to others; `null` if it may be appended. */
   refusal(logName: string, batch: RecordBatch): Error | null {
     if (this.#options === null || (this.#heldBytes > 0 && !this.#isShort)) return null;
-    // Control records are small, and consumers must be able to go on: a read moves the shared cursor.
-    if (batch.entryCount === 0 || this.shareOf(logName, false) !== null) return null;
+    // Control records are small, and consumers must be able to go on: a read moves the shared cursor, and readers wait
+    // for the marker of a transaction.
+    if (!hasMessages(batch) || this.shareOf(logName, false) !== null) return null;
     const { bytes, urgent } = this.#options;
     if (this.#world.files.freeBytes >= bytes + (urgent?.bytes ?? 0)) return null;
     this.#maybeHold();

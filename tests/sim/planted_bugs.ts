@@ -537,8 +537,8 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     rule: "a repetition is answered only once the first one is committed",
     edits: [{
       file: "server/replication/leader/batch_appender.ts",
-      from: ": writer.allCommitted();",
-      to: ": Promise.resolve();",
+      from: "? writer.allCommitted()",
+      to: "? Promise.resolve()",
     }],
     scenario: "repetitions",
     seedsMax: 20,

@@ -20,6 +20,7 @@ import {
   openReplicaLog,
   type SegmentEmitter,
   segmentLogName,
+  type TransactionSummary,
 } from "../segment/mod.ts";
 
 /** Records, and their position in a segment's log. */
@@ -33,6 +34,8 @@ export interface PlacedBatch {
 export interface StreamedBatch extends PlacedBatch {
   /** How many entries of the segment were committed when this was sent. */
   committed: number;
+  /** What was undecided and aborted there. */
+  transactions: TransactionSummary;
 }
 
 /** How much a replica has. Positions count control records too. */
@@ -57,6 +60,7 @@ export class Replica {
   #durable = 0;
   /** The count of committed entries that the writer last sent. */
   #committed = 0;
+  #transactions: TransactionSummary | null = null;
   /** Syncs what recovery found, before any of it is acknowledged. */
   #opening: Promise<void> | null = null;
   /** All changes of the log's end but the writer's appends. They run one after the other. */
@@ -105,8 +109,15 @@ export class Replica {
   }
 
   /** The writer says that so many entries are committed. An older message changes nothing. */
-  learnCommitted(entries: number): void {
-    this.#committed = Math.max(this.#committed, entries);
+  learnCommitted({ committed, transactions }: StreamedBatch): void {
+    if (committed < this.#committed) return;
+    this.#committed = committed;
+    this.#transactions = transactions;
+  }
+
+  /** What the writer has told of transactions with that count; `null`: nothing yet. */
+  get transactions(): TransactionSummary | null {
+    return this.#transactions;
   }
 
   /** Entries before the end. */

@@ -28,6 +28,7 @@ import {
   segmentLogName,
   type SegmentTarget,
   SharedDigests,
+  type TransactionSummary,
 } from "../segment/mod.ts";
 import type { Fences } from "./fences.ts";
 import { Replica, type ReplicaExtent, type StreamedBatch } from "./replica.ts";
@@ -85,6 +86,8 @@ export interface FenceAnswer {
   cursor: number | null;
   /** Whether the segment has a table of producers. */
   hasProducers: boolean;
+  /** What the last control record says of transactions, if there is one that can be read. */
+  transactions: TransactionSummary | null;
 }
 
 /** What the replicas of one node share. */
@@ -174,7 +177,7 @@ export class Replicas {
       const name = logNameOf(target);
       if (!this.#mayFollow(from, target, name)) return Promise.resolve("refused");
       const replica = this.#replicaOf(target, name);
-      replica.learnCommitted(streamed.committed);
+      replica.learnCommitted(streamed);
       // A message without records only tells how much is committed.
       if (streamed.batch.count === 0) {
         return Promise.resolve(this.#acknowledge(from, target, replica.extent, name));
@@ -190,6 +193,11 @@ export class Replicas {
   committedEntries(target: SegmentTarget): number {
     const name = logNameOf(target);
     return this.#live.get(name)?.committedEntries ?? 0;
+  }
+
+  /** What the writer has told with that; `null`: nothing. */
+  transactionsOf(target: SegmentTarget): TransactionSummary | null {
+    return this.#live.get(logNameOf(target))?.transactions ?? null;
   }
 
   /** The extent of the replica, for a writer that begins to stream. */
@@ -233,6 +241,7 @@ export class Replicas {
         hasProducers: control === null
           ? log !== undefined && log.endPosition > log.endOffset
           : control.tableAt !== null,
+        transactions: control && control.transactions,
       };
       emit?.({
         kind: "answerFence",

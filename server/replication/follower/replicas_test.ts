@@ -369,6 +369,7 @@ Deno.test("Replicas.fence() finds the cursor in the last control record", async 
     position: 1,
     batch: record,
     committed: 0,
+    transactions: NO_CONTROL.transactions,
   });
   const answer = await holder.replicas.fence(target);
   assert.deepEqual([answer.length, answer.entries, answer.cursor], [2, 1, 41]);

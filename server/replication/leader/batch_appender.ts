@@ -1,24 +1,47 @@
 /**
- * Appends the record batches of Kafka clients to an open segment, and recognizes those that it has already.
+ * Appends the record batches of Kafka clients to an open segment, and recognizes those that it has already. Begins and
+ * ends their transactions.
  *
  * ⛔ What is known of producers follows from the log alone. Each segment has a record with the table of producers before
- * its first batch that has a sequence number, and another one after every 16 MiB. The last one and the batches behind
+ * its first batch that has a sequence number, and another one after every 16 MiB. The last one and the records behind
  * it are the table (`read_producers.ts`). So a leader never knows more than the next one will.
  *
  * @module
  */
 
-import { type RecordBatch, RecordReader } from "../../../storage/mod.ts";
+import {
+  type Crc32c,
+  type RecordBatch,
+  RecordBatchBuilder,
+  RecordReader,
+} from "../../../storage/mod.ts";
 import { type Clock, joinBytes, sleep } from "../../../world/mod.ts";
-import { errorCodeOf, REQUEST_TIMEOUT_MS, UnavailableError } from "../../common/mod.ts";
-import { assignBatch, decodeBatchHeader, isSequencedBatch } from "../../messages/mod.ts";
+import {
+  errorCodeOf,
+  type ProducerDescription,
+  REQUEST_TIMEOUT_MS,
+  type TransactionEnd,
+  type TransactionNumber,
+  UnavailableError,
+} from "../../common/mod.ts";
+import {
+  assignBatch,
+  decodeBatchHeader,
+  encodeMarker,
+  isSequencedBatch,
+} from "../../messages/mod.ts";
 import { type SegmentInfo, segmentOf } from "../../metadata/mod.ts";
 import {
+  type AbortedRange,
+  type AbortList,
+  encodeStep,
   ProducerTable,
+  type ProducerTransaction,
   readProducers,
   readSealedProducers,
   segmentLogName,
   type SegmentTarget,
+  type SequencedBatch,
 } from "../segment/mod.ts";
 import type { SegmentContext } from "./open_segment.ts";
 import type { SegmentWriter } from "./segment_writer.ts";
@@ -30,6 +53,9 @@ const TABLE_EVERY_BYTES = 16 * 1024 * 1024;
 const RETRY_MS_MIN = 10;
 const RETRY_MS_MAX = 200;
 
+/** After so many aborts one record repeats their ranges, so that readers needn't read each of the others. */
+const ABORTS_TOGETHER = 256;
+
 /** What a segment needs to append batches. */
 export interface BatchAppenderParts {
   writer: SegmentWriter;
@@ -38,14 +64,20 @@ export interface BatchAppenderParts {
   /** Offset of the segment's first message in the partition. */
   baseOffset: number;
   clock: Clock;
+  crc32c: Crc32c;
   /** Finds what is known of producers at the end of the segment before this one. */
   inherited: () => Promise<ProducerTable>;
   /** Default: {@link TABLE_EVERY_BYTES}. */
   tableEveryBytes?: number | undefined;
+  /** Default: {@link ABORTS_TOGETHER}. */
+  abortsTogether?: number;
 }
 
 /** The offset of a batch's first message in the partition, or why the batch was refused. */
 export type BatchAnswer = number | Error;
+
+/** Asks the coordinator which transaction a producer's first batch belongs to. */
+export type AskCoordinator = (batch: SequencedBatch) => Promise<TransactionNumber>;
 
 /** One per open segment that this node leads. */
 export class BatchAppender {
@@ -58,6 +90,8 @@ export class BatchAppender {
   #takenBack = 0;
   /** Payload bytes of the log when the table was last written. */
   #writtenAtBytes = -Infinity;
+  /** The aborts since the last record that repeats many; `null`: none. */
+  #recentAborts: AbortList | null = null;
 
   constructor(parts: BatchAppenderParts) {
     this.#parts = parts;
@@ -94,12 +128,120 @@ export class BatchAppender {
     return await this.#appendNow(records, isSequenced);
   }
 
+  /**
+   * The same for transactional batches of one producer and epoch. If they begin a transaction, the coordinator is asked
+   * first. ⛔ If that fails, all of them are refused: an unknown producer may begin with any sequence number.
+   *
+   * @throws also what `join` throws, and `ProducerTable.mustBeAbleToBegin`.
+   */
+  async appendInTransaction(records: RecordBatch, join: AskCoordinator): Promise<BatchAnswer[]> {
+    const headers = headersIn(records.bytes);
+    const { producerEpoch, producerId } = headers[0]!;
+    let transaction: TransactionNumber | null = null;
+    for (let isCopied = false;; isCopied = true) {
+      const wait = this.#mustWait(true);
+      if (wait === null) {
+        const table = this.#table!;
+        if (!headers.some((header) => table.isFirst(header))) {
+          return await this.#appendNow(records, true);
+        }
+        if (transaction !== null) {
+          const begins = { producerId, producerEpoch, transaction };
+          table.mustBeAbleToBegin(begins);
+          return await this.#appendNow(records, true, begins);
+        }
+      }
+      if (!isCopied) records = { ...records, bytes: records.bytes.slice() };
+      if (wait === null) transaction = await join(headers[0]!);
+      else await wait;
+    }
+  }
+
+  /**
+   * Ends a transaction, with a marker if it has messages here. Resolves when that is committed. A full disk takes it.
+   *
+   * ⛔ Also without messages it takes a committed record to say "done". A leader that was replaced knows of no open
+   * transaction, though the next one does. And the record keeps a late batch from opening it.
+   *
+   * @throws errors like `SegmentWriter.append`.
+   */
+  async end(end: TransactionEnd): Promise<void> {
+    const { clock, writer } = this.#parts;
+    for (let wait = this.#mustWait(true); wait !== null; wait = this.#mustWait(true)) await wait;
+    const table = this.#table!;
+    const known = table.transactionOf(end.producerId);
+    const openFrom = known?.openFrom ?? null;
+    const hasEnded = known !== null &&
+      (known.number > end.transaction || (known.number === end.transaction && openFrom === null));
+    if (hasEnded) return await writer.allCommitted();
+    const refused = this.#isTableDue ? this.#writeTable({ isUrgent: true }) : null;
+    if (refused !== null) await refused; // throws
+    const ended = { ...end, producerEpoch: Math.max(end.producerEpoch, known?.epoch ?? 0) };
+    const position = writer.log.endPosition;
+    const committed = this.#appendEnd(ended, openFrom);
+    if (writer.log.endPosition !== position) {
+      table.noteTransaction(ended, { openFrom: null, nowMs: clock.nowMs() });
+    } else this.#recentAborts = null;
+    await committed;
+  }
+
+  #appendEnd(end: TransactionEnd, openFrom: number | null): Promise<number> {
+    const { baseOffset, clock, crc32c, number: leaderEpoch, writer } = this.#parts;
+    const { control, log } = writer;
+    const offset = baseOffset + log.endOffset;
+    let transactions = {
+      ...control.transactions,
+      undecidedFrom: this.#table!.undecidedFrom(end.producerId),
+    };
+    let aborts: AbortList | null = null;
+    if (openFrom !== null && !end.isCommit) {
+      aborts = this.#listWith({ producerId: end.producerId, first: openFrom, last: offset });
+      const abortedFrom = Math.min(openFrom, transactions.abortedFrom ?? Infinity);
+      transactions = { ...transactions, abortedFrom, abortsAt: log.endPosition };
+    }
+    const record = encodeStep(control, { step: { ...end, isBegin: false, aborts }, transactions });
+    if (openFrom === null) return writer.appendStep(record, null);
+    const timestampMs = Math.round(clock.wallMs());
+    const marker = new RecordBatchBuilder(0);
+    // The segment's largest time stays that of a message: a search by time must find one.
+    marker.addBatch(encodeMarker(end, { offset, timestampMs, leaderEpoch, crc32c }), {
+      ...{ messages: 1, isBlank: true },
+      timestampMs: writer.timestampMsMax,
+    });
+    return writer.appendStep(record, marker);
+  }
+
+  /** The list for the record of the next abort. */
+  #listWith(range: AbortedRange): AbortList {
+    const alone = { ranges: [range], beforeAt: this.#parts.writer.control.transactions.abortsAt };
+    const recent = this.#recentAborts;
+    const all = recent === null ? alone : { ...recent, ranges: [...recent.ranges, range] };
+    const isFull = all.ranges.length >= (this.#parts.abortsTogether ?? ABORTS_TOGETHER);
+    this.#recentAborts = isFull ? null : all;
+    return isFull ? all : alone;
+  }
+
+  /** All producers that the partition knows. */
+  async describe(): Promise<ProducerDescription[]> {
+    for (let wait = this.#mustLoad(); wait !== null; wait = this.#mustLoad()) await wait;
+    return this.#table!.describe(this.#parts.clock.nowMs());
+  }
+
+  /** The producer of the oldest open transaction; `null`: there is none, or the table wasn't read yet. */
+  describeOldest(): ProducerDescription | null {
+    return this.#table?.describeOldest(this.#parts.clock.nowMs()) ?? null;
+  }
+
   #mustWait(isSequenced: boolean): Promise<void> | null {
     return this.#parts.writer.mustWait() ?? (isSequenced ? this.#mustLoad() : null);
   }
 
   /** ⛔ Nothing is awaited between the last look at the table and the append: the table and the log must agree. */
-  #appendNow(records: RecordBatch, isSequenced: boolean): Promise<BatchAnswer[]> {
+  #appendNow(
+    records: RecordBatch,
+    isSequenced: boolean,
+    begins?: ProducerTransaction,
+  ): Promise<BatchAnswer[]> {
     const { writer } = this.#parts;
     writer.mustHaveRoomFor(records.bytes.length);
     const refused = isSequenced && this.#isTableDue ? this.#writeTable() : null;
@@ -107,12 +249,33 @@ export class BatchAppender {
     const { answers, accepted } = this.#decide(records);
     const before = writer.log.endPosition;
     // A repetition is answered once the first one is committed, which is before everything that is appended now.
-    const committed: Promise<unknown> = accepted.count > 0
+    const committed: Promise<unknown> = accepted.count === 0
+      ? writer.allCommitted()
+      : begins === undefined
       ? writer.appendWhole(accepted)
-      : writer.allCommitted();
+      : this.#appendFirst(accepted, begins);
     if (writer.log.endPosition === before) this.#table?.undo();
     else this.#table?.keep();
     return committed.then(() => answers);
+  }
+
+  #appendFirst(batches: RecordBatch, begins: ProducerTransaction): Promise<number> {
+    const { baseOffset, clock, writer } = this.#parts;
+    const { control, log } = writer;
+    const { endPosition: position } = log;
+    const openFrom = baseOffset + log.endOffset;
+    const transactions = {
+      ...control.transactions,
+      undecidedFrom: this.#table!.undecidedFrom() ?? openFrom,
+    };
+    const record = encodeStep(control, {
+      step: { ...begins, isBegin: true, aborts: null },
+      transactions,
+    });
+    const committed = writer.appendStep(record, batches);
+    if (log.endPosition === position) return committed;
+    this.#table!.noteTransaction(begins, { openFrom, nowMs: clock.nowMs() });
+    return committed;
   }
 
   /**
@@ -131,13 +294,17 @@ export class BatchAppender {
     }
   }
 
-  /** Writes the table into this segment, since the one that has it is to be deleted. Resolves when it is committed. */
+  /**
+   * Writes the table into this segment: the one that has it is to be deleted, or a transaction may be open. Resolves when
+   * it is committed.
+   */
   async carryOver(): Promise<void> {
     const { clock, writer } = this.#parts;
     for (let wait = this.#mustLoad(); wait !== null; wait = this.#mustLoad()) await wait;
     this.#table!.forget(clock.nowMs());
-    if (this.#table!.size > 0 && writer.control.tableAt === null) {
-      const refused = this.#writeTable();
+    const isUrgent = writer.control.transactions.undecidedFrom !== null;
+    if ((this.#table!.size > 0 || isUrgent) && writer.control.tableAt === null) {
+      const refused = this.#writeTable({ isUrgent });
       if (refused !== null) await refused; // throws
     }
     await writer.allCommitted();
@@ -153,7 +320,7 @@ export class BatchAppender {
     const { writer } = this.#parts;
     const takenBack = writer.noteTakenBack();
     // ⛔ The log has removed batches that the table has. It would take the next attempt for a repetition.
-    if (takenBack !== this.#takenBack) this.#table = null;
+    if (takenBack !== this.#takenBack) this.#table = this.#recentAborts = null;
     this.#takenBack = takenBack;
     if (this.#table !== null) return null;
     this.#loading ??= this.#load().finally(() => this.#loading = null);
@@ -169,12 +336,12 @@ export class BatchAppender {
   }
 
   /** Returns `null`, or a promise that rejects if the log refused the table. */
-  #writeTable(): Promise<never> | null {
+  #writeTable({ isUrgent } = { isUrgent: false }): Promise<never> | null {
     const { clock, writer } = this.#parts;
     const nowMs = clock.nowMs();
     this.#table!.forget(nowMs);
     const before = writer.log.endPosition;
-    const written = writer.appendTable(this.#table!, nowMs);
+    const written = writer.appendTable(this.#table!, { isUrgent, nowMs });
     if (writer.log.endPosition === before) return written as Promise<never>;
     // What is appended behind it has the same outcome.
     written.catch(() => {});
@@ -223,6 +390,13 @@ function hasSequences(bytes: Uint8Array): boolean {
   const reader = new RecordReader(bytes);
   while (reader.next()) if (isSequencedBatch(bytes, reader.start)) return true;
   return false;
+}
+
+function headersIn(bytes: Uint8Array): SequencedBatch[] {
+  const headers: SequencedBatch[] = [];
+  const reader = new RecordReader(bytes);
+  while (reader.next()) headers.push(decodeBatchHeader(bytes, reader.start));
+  return headers;
 }
 
 /** What the search for the producers of earlier segments needs. */

@@ -1,6 +1,11 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { DiskFullError, type RecordBatch, RecordBatchBuilder } from "../../../storage/mod.ts";
+import {
+  crc32cByTables,
+  DiskFullError,
+  type RecordBatch,
+  RecordBatchBuilder,
+} from "../../../storage/mod.ts";
 import { OutOfOrderSequenceError, SegmentClosedError } from "../../common/mod.ts";
 import { decodeBatchHeader } from "../../messages/mod.ts";
 import { producedBatch, type TestBatch } from "../../../tests/helpers/messages/mod.ts";
@@ -45,6 +50,7 @@ async function setUp(
       writer,
       clock,
       number: 3,
+      crc32c: crc32cByTables,
       baseOffset: BASE,
       inherited: async () => {
         inheritedCount++;

@@ -24,6 +24,7 @@ import {
   decodeControl,
   type DiskSpace,
   emitterOf,
+  inheritedTransactions,
   largestTimestampOf,
   NO_CONTROL,
   type ProducerTable,
@@ -31,6 +32,7 @@ import {
   type SegmentEmitter,
   type SegmentEvents,
   type SegmentTarget,
+  type TransactionSummary,
 } from "../segment/mod.ts";
 import type { EntrySource } from "./shared_cursor.ts";
 import type { ValueBatches } from "../../messages/mod.ts";
@@ -110,8 +112,8 @@ export interface SegmentContext {
    */
   placeNext: (partition: PartitionInfo, leader?: number | null) => Placement;
   sourceOf: (partition: string) => EntrySource;
-  /** Entries of the partition before this offset are committed and can be read here. */
-  onReadable: (partition: string, endOffset: number) => void;
+  /** Entries of the partition before this offset are committed and can be read here. See also `stableEnd`. */
+  onReadable: (partition: string, endOffset: number, stableEnd: number) => void;
   events?: SegmentEvents | undefined;
 }
 
@@ -169,6 +171,7 @@ export class OpenSegment {
     // ⛔ Look this up before the first wait: after it, the partition may have a later open segment with another log.
     const info = openSegmentOf(partition);
     const inherited = partition.cursor;
+    const transactions = inheritedTransactions(partition);
     assert(
       info.leaderNodeEpoch === context.nodeEpoch,
       "only the node epoch that metadata names may write",
@@ -178,8 +181,8 @@ export class OpenSegment {
     if (log.endPosition > log.startPosition) await log.sync();
     const record = await log.lastControl();
     const control = record === null
-      ? { ...NO_CONTROL, cursor: inherited }
-      : decodeControl(record.payload);
+      ? { ...NO_CONTROL, cursor: inherited, transactions }
+      : decodeControl(record.payload, transactions);
     return new OpenSegment(context, partition.name, {
       info,
       log,
@@ -200,6 +203,7 @@ export class OpenSegment {
       number: this.#info.number,
       baseOffset: this.#info.baseOffset,
       clock: context.clock,
+      crc32c: context.crc32c,
       inherited: () => inheritedProducers(context, this.#target),
       tableEveryBytes: context.limits.producersEveryBytes,
     });
@@ -249,6 +253,16 @@ export class OpenSegment {
     return this.#info.baseOffset + this.writer.committed.offset;
   }
 
+  /** What is undecided and aborted at {@link committedEnd}. */
+  get transactions(): TransactionSummary {
+    return this.writer.committed.control.transactions;
+  }
+
+  /** Offset of the first message that is undecided, or {@link committedEnd}. */
+  get stableEnd(): number {
+    return this.transactions.undecidedFrom ?? this.committedEnd;
+  }
+
   get replicas(): readonly number[] {
     return this.#info.replicas;
   }
@@ -274,6 +288,15 @@ export class OpenSegment {
       askForRecovery(this.#context, this.#target);
     } // A replica that became uncertain refuses this segment, and takes part again in the next.
     else if (this.writer.isFull || this.#streams.isRefused) this.seal();
+    else this.learnUndecided();
+  }
+
+  /**
+   * Reads the table of producers if a transaction may be open, and writes it into this segment. A recovery may only have
+   * guessed what is undecided, and reports name the producer. After a failure the regular check tries again.
+   */
+  learnUndecided(): void {
+    if (this.transactions.undecidedFrom !== null) this.batches.carryOver().catch(() => {});
   }
 
   /** Called regularly: whether the segment's first entry is at least this old. `nowMs`: the date. */
@@ -368,6 +391,8 @@ export class OpenSegment {
       nextLeader: next.leader,
       nextReplicas: next.replicas,
       hasProducers: control.tableAt !== null,
+      undecidedFrom: control.transactions.undecidedFrom,
+      abortedFrom: control.transactions.abortedFrom,
       sealedMs: wallStamp(clock),
       timestampMsMax: isCutShort ? -1 : this.writer.timestampMsMax,
     }, { timeoutMs: REQUEST_TIMEOUT_MS });
@@ -397,7 +422,7 @@ export class OpenSegment {
       streams: this.#streams,
       onBusy: () => this.#onBusy(this),
       onReadable: (offset) =>
-        this.#context.onReadable(this.#partition, this.#info.baseOffset + offset),
+        this.#context.onReadable(this.#partition, this.#info.baseOffset + offset, this.stableEnd),
       onClosed: () => this.seal(),
       onAbandoned: (reason) => {
         if (this.#isEnded || this.#hasSealBegun()) return;

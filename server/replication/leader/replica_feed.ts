@@ -8,7 +8,7 @@
 import type { Log, RecordBatch } from "../../../storage/mod.ts";
 import { assert, type Clock, type TurnTask, type TurnTasks } from "../../../world/mod.ts";
 import type { ReplicaExtent, ReplicateAnswer, StreamedBatch } from "../follower/mod.ts";
-import { readWholeBatches, type SegmentTarget } from "../segment/mod.ts";
+import { readWholeBatches, type SegmentTarget, type TransactionSummary } from "../segment/mod.ts";
 import type { SegmentContext } from "./open_segment.ts";
 import type { SegmentWriter } from "./segment_writer.ts";
 
@@ -63,6 +63,7 @@ export class ReplicaStreams {
         probe: () => link.probe(node, target),
         send: (streamed, onAnswer) => link.send(node, target, streamed, onAnswer),
         committed: () => writer.committed.offset,
+        transactions: () => writer.committed.control.transactions,
         onDurable: (position) => writer.acknowledge(node, position),
       })
     );
@@ -129,6 +130,8 @@ export interface FeedParts {
   send: (streamed: StreamedBatch, onAnswer: ReplicateListener) => void;
   /** How many entries of the segment are committed now. */
   committed: () => number;
+  /** What is undecided and aborted there. ⛔ Both travel in one message. */
+  transactions: () => TransactionSummary;
   /** Everything before this position is durable on the replica. */
   onDurable: (position: number) => void;
   /** A stream has begun. The replica may not know how much is committed. */
@@ -231,10 +234,14 @@ export class ReplicaFeed implements TurnTask, WaitingStream {
     if (this.isInformed) return;
     const epoch = this.#epoch;
     const committed = this.#sentCommitted = this.#parts.committed();
-    this.#parts.send({ position: this.#next, batch: NO_RECORDS, committed }, (answer) => {
-      // The next stream begins, and the replica is told again, when its node can be reached.
-      if (answer === "failed" && epoch === this.#epoch) this.#break();
-    });
+    const transactions = this.#parts.transactions();
+    this.#parts.send(
+      { position: this.#next, batch: NO_RECORDS, committed, transactions },
+      (answer) => {
+        // The next stream begins, and the replica is told again, when its node can be reached.
+        if (answer === "failed" && epoch === this.#epoch) this.#break();
+      },
+    );
   }
 
   stop(): void {
@@ -370,16 +377,19 @@ export class ReplicaFeed implements TurnTask, WaitingStream {
     this.#messages++;
     this.#bytes += lengthBytes;
     this.#window.take(lengthBytes);
-    this.#parts.send({ position, batch, committed }, (answer) => {
-      const isBroken = this.#isLost(answer, end);
-      this.#window.give(lengthBytes);
-      // A late answer of an earlier stream must not change the current window.
-      if (epoch !== this.#epoch) return;
-      this.#messages--;
-      this.#bytes -= lengthBytes;
-      if (isBroken) this.#break();
-      else this.#continue();
-    });
+    this.#parts.send(
+      { position, batch, committed, transactions: this.#parts.transactions() },
+      (answer) => {
+        const isBroken = this.#isLost(answer, end);
+        this.#window.give(lengthBytes);
+        // A late answer of an earlier stream must not change the current window.
+        if (epoch !== this.#epoch) return;
+        this.#messages--;
+        this.#bytes -= lengthBytes;
+        if (isBroken) this.#break();
+        else this.#continue();
+      },
+    );
   }
 
   /** Takes the answer to a message, and returns whether the replica may lack some of its records, which end at `end`. */

@@ -4,6 +4,7 @@ import { TurnTasks } from "../../../world/mod.ts";
 import { SimClock } from "../../../tests/sim/world/mod.ts";
 import type { StreamedBatch } from "../follower/mod.ts";
 import { type FeedParts, ReplicaFeed } from "./replica_feed.ts";
+import { NO_TRANSACTIONS } from "../segment/mod.ts";
 import { STREAMED_BYTES_MAX, StreamWindow } from "./replica_feed.ts";
 import { TailBuffer } from "./replica_feed.ts";
 
@@ -37,6 +38,7 @@ Deno.test("ReplicaFeed sends records that reach the disk while it reads there", 
       queueMicrotask(() => onAnswer({ end: 1, durable: 1 }));
     },
     committed: () => 0,
+    transactions: () => NO_TRANSACTIONS,
     onDurable: () => {},
   });
   feed.start();
@@ -67,6 +69,7 @@ function newFeed(parts: Partial<FeedParts> = {}) {
       queueMicrotask(() => onAnswer({ end, durable: end }));
     },
     committed: () => 0,
+    transactions: () => NO_TRANSACTIONS,
     onDurable: () => {},
     ...parts,
   });
@@ -133,6 +136,7 @@ Deno.test("ReplicaFeed waits while its node is disconnected, and continues when 
     },
     send: (_, onAnswer) => onAnswer("failed"),
     committed: () => 0,
+    transactions: () => NO_TRANSACTIONS,
     onDurable: (position) => acknowledged.push(position),
   });
   feed.start();
@@ -166,6 +170,7 @@ Deno.test("ReplicaFeed tells a lost node how much is committed only when it is b
     connected: () => isLost ? node.promise : null,
     probe: () => Promise.resolve({ end: 1, durable: 1 }),
     committed: () => committed,
+    transactions: () => NO_TRANSACTIONS,
     send: (streamed, onAnswer) => {
       told.push(streamed.committed);
       const answer = isLost ? "failed" as const : { end: 1, durable: 1 };
@@ -212,6 +217,7 @@ Deno.test("ReplicaFeed sends one append at a time to a full disk, and all once t
       queueMicrotask(() => onAnswer(answer));
     },
     committed: () => 0,
+    transactions: () => NO_TRANSACTIONS,
     onDurable: () => {},
   });
   feed.start();
@@ -257,6 +263,7 @@ Deno.test("ReplicaFeed has only so much on its way to a node, however many segme
         });
       },
       committed: () => 0,
+      transactions: () => NO_TRANSACTIONS,
       onDurable: () => {},
     });
   });

@@ -9,12 +9,13 @@ import {
   type AppendWaiter,
   batchOf,
   DiskFullError,
+  hasMessages,
   type Log,
   type RecordBatch,
   StoreFailedError,
   TooLargeError,
 } from "../../../storage/mod.ts";
-import { assert } from "../../../world/mod.ts";
+import { assert, joinBytes } from "../../../world/mod.ts";
 import {
   APPEND_BYTES_MAX,
   NotLeaderError,
@@ -106,6 +107,8 @@ export interface SegmentEnd {
 /** An append that is on its way to the disks of this node and others. It waits for this node's log. */
 class AcceptedAppend implements AppendWaiter, AppendEnd<AcceptedAppend> {
   readonly entries: number;
+  /** It has messages, and not only the marker of a transaction. A full disk takes all others. */
+  readonly hasMessages: boolean;
   readonly lengthBytes: number;
   readonly firstOffset: number;
   readonly acceptedMs: number;
@@ -126,14 +129,16 @@ class AcceptedAppend implements AppendWaiter, AppendEnd<AcceptedAppend> {
   constructor(
     writer: SegmentWriter,
     { bytes, entryCount }: RecordBatch,
-    { acceptedMs, caller, control }: {
+    { acceptedMs, caller, control, hasMessages }: {
       acceptedMs: number;
+      hasMessages: boolean;
       caller: AppendWaiter;
       control: Control;
     },
   ) {
     this.#writer = writer;
     this.entries = entryCount;
+    this.hasMessages = hasMessages;
     this.lengthBytes = bytes.length;
     this.firstOffset = writer.log.endOffset;
     this.acceptedMs = acceptedMs;
@@ -205,8 +210,11 @@ export class SegmentWriter {
     });
   }
 
-  /** The end of what is committed: records, entries, and payload bytes, control records included. */
-  get committed(): Readonly<Pick<AcceptedAppend, "bytes" | "offset" | "position">> {
+  /**
+   * The end of what is committed: records, entries, and payload bytes, control records included. ⛔ Readers
+   * take what is undecided from here, too: an end that is only appended may be lost.
+   */
+  get committed(): Readonly<Pick<AcceptedAppend, "bytes" | "control" | "offset" | "position">> {
     return this.#tracker.committed;
   }
 
@@ -418,20 +426,43 @@ export class SegmentWriter {
     await this.#appendControl(encodeMove(this.control, offset));
   }
 
-  /** Appends a table of producers. It repeats where the cursor is. */
-  async appendTable(table: ProducerTable, nowMs: number): Promise<void> {
+  /** Appends a table of producers. It repeats where the cursor is. `isUrgent`: also if the disks are full. */
+  async appendTable(
+    table: ProducerTable,
+    { isUrgent, nowMs }: { isUrgent: boolean; nowMs: number },
+  ): Promise<void> {
     this.mustAccept();
     this.noteTakenBack();
     const position = this.log.endPosition;
     const record = encodeTable(this.control, { table, position, nowMs });
-    this.mustHaveRoomFor(record.length);
+    if (!isUrgent) this.mustHaveRoomFor(record.length);
     await this.#appendControl(record);
+  }
+
+  /**
+   * Appends the beginning or the end of a transaction immediately, which {@link mustWait} has allowed. ⛔ The record and what
+   * follows it are one append, so no replica has one without the other.
+   *
+   * @param behind The first batches, or the marker; `null`: nothing.
+   */
+  appendStep(payload: Uint8Array, behind: RecordBatch | null): Promise<number> {
+    const caller = Promise.withResolvers<number>();
+    const record = batchOf(payload, "control");
+    const batch = behind === null ? record : {
+      bytes: joinBytes([record.bytes, behind.bytes]),
+      count: 1 + behind.count,
+      entryCount: behind.entryCount,
+    };
+    this.#append(batch, caller, this.#context.coarseClock.nowMs(), decodeControl(payload));
+    if (this.isFull) this.#closeNow();
+    return caller.promise;
   }
 
   async #appendControl(payload: Uint8Array): Promise<void> {
     const caller = Promise.withResolvers<number>();
     const nowMs = this.#context.coarseClock.nowMs();
-    this.#append(batchOf(payload, "control"), caller, nowMs, decodeControl(payload));
+    const control = decodeControl(payload, this.control.transactions);
+    this.#append(batchOf(payload, "control"), caller, nowMs, control);
     await caller.promise;
   }
 
@@ -618,10 +649,11 @@ export class SegmentWriter {
     for (let done = this.#tracker.takeDone(); done !== null; done = this.#tracker.takeDone()) {
       this.#answer(done, nowMs ??= this.#context.coarseClock.nowMs());
     }
-    if (this.readableOffset > readable) this.#parts.onReadable(this.readableOffset);
+    const mayBeDecided = committed.control.transactions !== before.control.transactions;
+    if (this.readableOffset > readable || mayBeDecided) this.#parts.onReadable(this.readableOffset);
   }
 
-  /** @param control What it says, if it is a control record. */
+  /** @param control What it says, if it begins with a control record. */
   #append(batch: RecordBatch, caller: AppendWaiter, acceptedMs: number, control?: Control): void {
     try {
       mustFitIntoMessage(batch);
@@ -634,6 +666,7 @@ export class SegmentWriter {
     const append = new AcceptedAppend(this, batch, {
       acceptedMs,
       caller,
+      hasMessages: control === undefined ? batch.entryCount > 0 : hasMessages(batch),
       control: control ?? this.#tracker.last.control,
     });
     log.appendFor(append, batch);
@@ -642,8 +675,7 @@ export class SegmentWriter {
     append.position = this.#endPosition = log.endPosition;
     append.offset = log.endOffset;
     append.bytes = log.payloadBytes;
-    // Control records don't count: a full disk takes them too.
-    if (append.entries > 0) this.#fullSinceMs = null;
+    if (append.hasMessages) this.#fullSinceMs = null;
     this.#tracker.appended(append);
     this.#parts.emit?.({ kind: "append", position, batch });
     this.#parts.onBusy();
@@ -691,7 +723,7 @@ export class SegmentWriter {
 
   #answer(append: AcceptedAppend, nowMs: number): void {
     const { acceptedMs, entries, lengthBytes } = append;
-    if (entries > 0) {
+    if (append.hasMessages) {
       this.#context.room.taken(lengthBytes);
       this.#context.meter.add({ entries, lengthBytes }, nowMs - acceptedMs);
     }

@@ -178,6 +178,11 @@ export class Segments {
     return this.#led.get(partition);
   }
 
+  /** All of them, by their partitions. */
+  get allLed(): ReadonlyMap<string, OpenSegment> {
+    return this.#led;
+  }
+
   /** How many open segments this node leads. */
   get ledCount(): number {
     return this.#led.size;
@@ -365,7 +370,8 @@ export class Segments {
       await segment.batches.carryOver();
       return true;
     } catch (error) {
-      if (!(error instanceof DiskFullError)) throw error;
+      // ⛔ An open transaction is never forgotten.
+      if (!(error instanceof DiskFullError) || partition.undecidedFrom !== null) throw error;
       const { sealedMs } = segmentOf(partition, partition.producersSegment!)!;
       return sealedMs > 0 && earliestWallMs(clock) - sealedMs >= PRODUCER_SILENT_MS_MIN;
     }
@@ -446,6 +452,7 @@ export class Segments {
       });
       this.#led.set(partition.name, segment);
       this.#emitOpened(target, segment);
+      segment.learnUndecided();
       if (this.#isHandingOver && this.#hasSuccessor(partition)) segment.seal();
     } catch (error) {
       logger.log("error", "can't open a segment that this node leads", {

@@ -162,9 +162,9 @@ export class SharedCursor {
       this.#writer.mustAccept();
       // Entries that were trimmed before anyone consumed them are skipped. The next move makes that durable.
       const from = this.#next = Math.max(this.#next, this.#firstOffset());
-      const committedEnd = this.#baseOffset + this.#writer.committed.offset;
+      const stableEnd = this.#stableEnd;
       const wanted = consumers.reduce((sum, { count }) => sum + count, 0);
-      const count = Math.min(wanted, committedEnd - from, CONSUME_ENTRIES_MAX);
+      const count = Math.min(wanted, stableEnd - from, CONSUME_ENTRIES_MAX);
       // ⛔ Beside the next consumers, not before them: the answer may take seconds, and a message may come meanwhile.
       if (count <= 0) return void this.#answerEmpty(consumers);
       reading = from;
@@ -182,7 +182,7 @@ export class SharedCursor {
       // The previous move failed. Its entries are to be handed out again, so what was read after them is useless.
       if (this.#next !== from) throw this.#failure;
       this.#next = entries.firstOffset + entries.count;
-      const served = share(entries, consumers, { isAll: this.#next === committedEnd });
+      const served = share(entries, consumers, { isAll: this.#next >= stableEnd });
       this.#waiting = consumers.slice(served.length).concat(this.#waiting);
       this.#moving = this.#move(served);
     } catch (error) {
@@ -195,10 +195,16 @@ export class SharedCursor {
     }
   }
 
+  /** No message from here on is handed out: it isn't committed, or may be part of an open transaction. */
+  get #stableEnd(): number {
+    const { control, offset } = this.#writer.committed;
+    return control.transactions.undecidedFrom ?? this.#baseOffset + offset;
+  }
+
   /** Tells consumers that there is nothing, once that is certain. Serves them again if entries come before. */
   async #answerEmpty(consumers: WaitingConsumer[]): Promise<void> {
-    const { offset } = this.#writer.committed;
-    const isEmpty = () => this.#writer.committed.offset === offset;
+    const end = this.#stableEnd;
+    const isEmpty = () => this.#stableEnd === end;
     if (await this.#writer.confirmEnd(isEmpty)) {
       for (const { resolve } of consumers) resolve(NOTHING);
     } else if (isEmpty()) {

@@ -4,10 +4,11 @@ import { OutcomeUnknownError, READ_BYTES_MAX, SegmentClosedError } from "../../c
 import type { EntrySource, SourceValues } from "./shared_cursor.ts";
 import type { SegmentWriter } from "./segment_writer.ts";
 import { type ConsumedEntries, SharedCursor } from "./shared_cursor.ts";
+import { NO_CONTROL } from "../segment/mod.ts";
 
 /** A writer whose moves commit or fail when the test says so. */
 class FakeWriter {
-  committed = { offset: 0 };
+  committed = { offset: 0, control: NO_CONTROL };
   isClosed = false;
   readonly moves: { offset: number; commit: () => void; fail: (error: Error) => void }[] = [];
 

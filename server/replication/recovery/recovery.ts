@@ -145,6 +145,7 @@ const NOTHING = {
     isCertain: true,
     cursor: null,
     hasProducers: false,
+    transactions: null,
   },
   mayHaveLost: false,
   answers: [],
@@ -334,6 +335,7 @@ async function seal(
     cursor: Math.min(cursor, end),
     mayHaveLost: decision.mayHaveLost,
     hasProducers: knowsProducers(decision),
+    ...transactionsAtEnd(decision, partition),
     nextLeader: next.leader,
     nextReplicas: next.replicas,
     sealedMs: parts.stampMs(),
@@ -373,4 +375,22 @@ function knowsProducers({ answers, longest }: Pick<SealDecision, "longest"> & {
     length === longest.length && (cursor !== null || !hasProducers)
   );
   return (sure.length > 0 ? sure : answers).some(({ hasProducers }) => hasProducers);
+}
+
+/**
+ * What is undecided and aborted at the sealed length. ⛔ Only a replica of exactly that length knows: a shorter one may lack
+ * the beginning of a transaction, and say that nothing is open. If none can read it, anything may be undecided until the
+ * next leader has read the table.
+ */
+function transactionsAtEnd(
+  { answers, longest }: Pick<SealDecision, "longest"> & { answers: readonly Answer[] },
+  partition: PartitionInfo,
+): { undecidedFrom: number | null; abortedFrom: number | null } {
+  const known = answers.find(({ length, transactions }) =>
+    length === longest.length && transactions !== null
+  );
+  const first = partition.undecidedFrom ?? openSegmentOf(partition).baseOffset;
+  const { abortedFrom, undecidedFrom } = known?.transactions ??
+    { undecidedFrom: first, abortedFrom: first };
+  return { undecidedFrom, abortedFrom };
 }

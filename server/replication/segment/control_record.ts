@@ -1,14 +1,17 @@
 /**
  * Control records: the records in a segment's log that are not messages. The last one alone says where the shared
- * cursor is, and where to find what is known of producers.
+ * cursor is, what is undecided, and where to find what is known of producers.
  *
  * | bytes | field |
  * | ----- | ----- |
- * | 1 | kind: 1 cursor; 2 cursor and producers |
- * | 8 | the shared cursor: offset of the entry that the next `GET` returns |
- * | 8 | kind 2: position of the last record with a table of producers. It may be this one |
- * | 8 | kind 2: by how much the control records before this one are longer than records of kind 1, bytes |
+ * | 1 | kind: 1 cursor; 2 cursor and producers; 3 a transaction begins; 4 a transaction has ended |
+ * | 8 | the shared cursor: offset of the entry that the next `GET` returns. Kind 1 ends here |
+ * | 8 | position of the last record with a table of producers. It may be this one |
+ * | 8 | by how much the control records before this one are longer than records of kind 1, bytes |
+ * | 1… | {@link transactionSummary} |
  * | … | kind 2, if the position is its own: the table (`producer_table.ts`) |
+ * | 8, 4, 8 | kinds 3, 4: producer id, epoch, the transaction's number |
+ * | 1… | kinds 3, 4: whether it aborts messages, and then an {@link abortList} |
  *
  * Later kinds begin like kind 2. So this version can recover a segment that a later one wrote.
  *
@@ -16,11 +19,97 @@
  */
 
 import { CorruptionError, type Log } from "../../../storage/mod.ts";
-import { ByteReader, ByteWriter, MalformedError } from "../../../world/mod.ts";
-import type { ProducerTable } from "./producer_table.ts";
+import {
+  bigU64,
+  ByteReader,
+  ByteWriter,
+  type Field,
+  list,
+  MalformedError,
+  mapped,
+  orNull,
+  struct,
+  u32,
+  u64,
+} from "../../../world/mod.ts";
+import type { PartitionInfo } from "../../metadata/mod.ts";
+import type { ProducerTable, ProducerTransaction } from "./producer_table.ts";
 
 const KIND_CURSOR = 1;
 const KIND_PRODUCERS = 2;
+const KIND_BEGINS = 3;
+const KIND_ENDED = 4;
+
+/** What readers must know of transactions, at some place in a segment. Offsets are those of the partition. */
+export interface TransactionSummary {
+  /** First offset of the oldest open transaction; `null`: none is open. */
+  readonly undecidedFrom: number | null;
+  /** First offset of the oldest transaction that was aborted in this segment; `null`: none was. */
+  readonly abortedFrom: number | null;
+  /** Position of the last record with an {@link AbortList}. */
+  readonly abortsAt: number | null;
+}
+
+/** Nothing is open, and nothing was aborted. */
+export const NO_TRANSACTIONS: TransactionSummary = {
+  undecidedFrom: null,
+  abortedFrom: null,
+  abortsAt: null,
+};
+
+/** What the partition's open segment begins with. */
+export function inheritedTransactions({ undecidedFrom }: PartitionInfo): TransactionSummary {
+  return undecidedFrom === null ? NO_TRANSACTIONS : { ...NO_TRANSACTIONS, undecidedFrom };
+}
+
+/** One byte where there are no transactions. */
+export const transactionSummary: Field<TransactionSummary> = mapped(
+  orNull(struct<TransactionSummary>({
+    undecidedFrom: orNull(u64),
+    abortedFrom: orNull(u64),
+    abortsAt: orNull(u64),
+  })),
+  {
+    from: (summary) =>
+      summary.undecidedFrom === null && summary.abortedFrom === null ? null : summary,
+    to: (stored) => stored ?? NO_TRANSACTIONS,
+  },
+);
+
+/** A producer's transactional batches between these offsets are aborted. */
+export interface AbortedRange {
+  readonly producerId: bigint;
+  readonly first: number;
+  /** The offset of the marker. */
+  readonly last: number;
+}
+
+/** Some transactions that were aborted in a segment, in the order of their markers. */
+export interface AbortList {
+  readonly ranges: readonly AbortedRange[];
+  /** Position of the record with those before them; `null`: there are none. */
+  readonly beforeAt: number | null;
+}
+
+/** In a record, or in a reply to another node. */
+export const abortList: Field<AbortList> = struct<AbortList>({
+  ranges: list(struct<AbortedRange>({ producerId: bigU64, first: u64, last: u64 })),
+  beforeAt: orNull(u64),
+});
+
+/** What a record of kind 3 or 4 says of its transaction. */
+export interface TransactionStep extends ProducerTransaction {
+  /** It begins with the batch behind the record. Otherwise it has ended. */
+  readonly isBegin: boolean;
+  readonly aborts: AbortList | null;
+}
+
+const STEP = struct<Omit<TransactionStep, "isBegin">>({
+  producerId: bigU64,
+  producerEpoch: u32,
+  transaction: bigU64,
+  aborts: orNull(abortList),
+});
 
 /** What a control record says. */
 export interface Control {
@@ -30,57 +119,94 @@ export interface Control {
   readonly tableAt: number | null;
   /** By how much the control records up to this one are longer than {@link CURSOR_RECORD_BYTES} each. */
   readonly extraBytes: number;
+  /** Until the segment has a table, it is as at the end of the segment before. */
+  readonly transactions: TransactionSummary;
 }
 
 /** The control records of a segment that has none. */
-export const NO_CONTROL: Control = { cursor: 0, tableAt: null, extraBytes: 0 };
+export const NO_CONTROL: Control = {
+  cursor: 0,
+  tableAt: null,
+  extraBytes: 0,
+  transactions: NO_TRANSACTIONS,
+};
 
 /** Payload bytes of a record of kind 1. */
 export const CURSOR_RECORD_BYTES = 9;
 
 /** The bytes of the record that follows `before` and says that the shared cursor is at `offset`. */
-export function encodeMove({ tableAt, extraBytes }: Control, offset: number): Uint8Array {
-  return tableAt === null
+export function encodeMove(before: Control, offset: number): Uint8Array {
+  return before.tableAt === null
     ? new ByteWriter(CURSOR_RECORD_BYTES).u8(KIND_CURSOR).u64(offset).view
-    : beginProducers(offset, { tableAt, extraBytes }).view;
+    : beginRecord(KIND_PRODUCERS, { ...before, cursor: offset }).view;
 }
 
 /** The bytes of the record that follows `before`, at `position`, and has a table of producers. */
 export function encodeTable(
-  { cursor, extraBytes }: Control,
+  before: Control,
   { table, position, nowMs }: { table: ProducerTable; position: number; nowMs: number },
 ): Uint8Array {
-  const writer = beginProducers(cursor, { tableAt: position, extraBytes });
+  const transactions = { ...before.transactions, undecidedFrom: table.undecidedFrom() };
+  const writer = beginRecord(KIND_PRODUCERS, { ...before, tableAt: position, transactions });
   table.write(writer, nowMs);
   return writer.view;
 }
 
-function beginProducers(
-  cursor: number,
-  { tableAt, extraBytes }: { tableAt: number; extraBytes: number },
-): ByteWriter {
-  return new ByteWriter().u8(KIND_PRODUCERS).u64(cursor).u64(tableAt).u64(extraBytes);
+/** The bytes of the record that follows `before`, in a segment with a table. `transactions`: as they are after the step. */
+export function encodeStep(
+  before: Control,
+  { step, transactions }: { step: TransactionStep; transactions: TransactionSummary },
+): Uint8Array {
+  const writer = beginRecord(step.isBegin ? KIND_BEGINS : KIND_ENDED, { ...before, transactions });
+  STEP.write(writer, step);
+  return writer.view;
 }
 
-/** @throws {MalformedError} */
-export function decodeControl(payload: Uint8Array): Control {
-  return readControl(new ByteReader(payload), payload.length);
+function beginRecord(kind: number, control: Control): ByteWriter {
+  const writer = new ByteWriter(96).u8(kind).u64(control.cursor);
+  transactionSummary.write(
+    writer.u64(control.tableAt!).u64(control.extraBytes),
+    control.transactions,
+  );
+  return writer;
+}
+
+/**
+ * @param inherited What the segment began with. A record of kind 1 doesn't repeat it.
+ * @throws {MalformedError}
+ */
+export function decodeControl(
+  payload: Uint8Array,
+  inherited: TransactionSummary = NO_TRANSACTIONS,
+): Control {
+  return readControl(new ByteReader(payload), inherited);
 }
 
 /** Returns a reader of the table in a record that has one. @throws {MalformedError} */
 export function tableIn(payload: Uint8Array): ByteReader {
   const reader = new ByteReader(payload);
-  readControl(reader, payload.length);
+  readControl(reader, NO_TRANSACTIONS);
   return reader;
 }
 
-function readControl(reader: ByteReader, lengthBytes: number): Control {
+/** `null`: the record neither begins nor ends a transaction. @throws {MalformedError} */
+export function stepIn(payload: Uint8Array): TransactionStep | null {
+  const kind = payload[0];
+  if (kind !== KIND_BEGINS && kind !== KIND_ENDED) return null;
+  return { ...STEP.read(tableIn(payload)), isBegin: kind === KIND_BEGINS };
+}
+
+function readControl(reader: ByteReader, inherited: TransactionSummary): Control {
+  const lengthBytes = reader.remainingBytes;
   const kind = reader.u8();
   if (kind === 0) throw new MalformedError("A control record has no kind.");
   const cursor = reader.u64();
-  if (kind === KIND_CURSOR) return { cursor, tableAt: null, extraBytes: 0 };
+  if (kind === KIND_CURSOR) {
+    return { cursor, tableAt: null, extraBytes: 0, transactions: inherited };
+  }
   const tableAt = reader.u64();
-  return { cursor, tableAt, extraBytes: reader.u64() + lengthBytes - CURSOR_RECORD_BYTES };
+  const extraBytes = reader.u64() + lengthBytes - CURSOR_RECORD_BYTES;
+  return { cursor, tableAt, extraBytes, transactions: transactionSummary.read(reader) };
 }
 
 /**

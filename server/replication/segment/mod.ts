@@ -9,6 +9,7 @@ export * from "./control_record.ts";
 export * from "./digest.ts";
 export * from "./disk_space.ts";
 export * from "./producer_table.ts";
+export * from "./read_aborts.ts";
 export * from "./read_producers.ts";
 export * from "./segment_events.ts";
 export * from "./segment_name.ts";

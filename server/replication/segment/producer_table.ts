@@ -1,6 +1,6 @@
 /**
- * What a partition's log says of its idempotent producers: the last batches of each. With it a leader recognizes a
- * batch that is sent again, and one that is missing. Pure.
+ * What a partition's log says of its idempotent producers: the last batches of each, and its newest transaction. With it a
+ * leader recognizes a batch that is sent again, one that is missing, and one that begins a transaction. Pure.
  *
  * The table in a control record, or in a reply to another node:
  *
@@ -9,19 +9,37 @@
  * | 4 | number of producers. For each: |
  * | 8 | producer id |
  * | 4 | how long it was silent, seconds |
- * | 2 | epoch |
- * | 1 | number of batches, the oldest first. For each: |
+ * | 2 | epoch of its batches |
+ * | 1 | number of batches, the oldest first; 128 more if a transaction follows them. For each: |
  * | 4 | sequence number of the first message |
  * | 4 | number of messages |
  * | 8 | offset of the first message in the partition |
+ * | … | its newest transaction: {@link STORED_TRANSACTION} |
  *
  * It has ages instead of dates. So a clock that jumps makes no leader forget a producer.
  *
  * @module
  */
 
-import { type ByteReader, type ByteWriter, MalformedError } from "../../../world/mod.ts";
-import { OutOfOrderSequenceError, ProducerFencedError } from "../../common/mod.ts";
+import {
+  bigU64,
+  type ByteReader,
+  type ByteWriter,
+  MalformedError,
+  orNull,
+  struct,
+  u32,
+  u64,
+} from "../../../world/mod.ts";
+import {
+  InvalidTransactionStateError,
+  OutOfOrderSequenceError,
+  type ProducerDescription,
+  ProducerFencedError,
+  TransactionEndingError,
+  type TransactionNumber,
+  UnavailableError,
+} from "../../common/mod.ts";
 
 /** How many batches of each producer are known. Clients of Kafka have at most so many without an answer. */
 export const KNOWN_BATCHES = 5;
@@ -42,7 +60,10 @@ const SWEEP_EVERY = 10_000;
 const SWEEP_MS = 3600 * 1000;
 /** Sequence numbers begin at 0 again after 2^31 − 1. */
 const SEQUENCES = 2 ** 31;
-const TWO_32 = 2n ** 32n;
+/** Open transactions of a partition. */
+export const OPEN_TRANSACTIONS_MAX = 10_000;
+/** Added to the number of batches. */
+const HAS_TRANSACTION = 128;
 
 /** What the header of a batch says of its producer. */
 export interface SequencedBatch {
@@ -53,7 +74,34 @@ export interface SequencedBatch {
   readonly baseSequence: number;
   /** Number of messages. */
   readonly recordCount: number;
+  readonly isTransactional?: boolean;
 }
+
+/** A transaction, and whose it is. */
+export interface ProducerTransaction {
+  readonly producerId: bigint;
+  readonly producerEpoch: number;
+  readonly transaction: TransactionNumber;
+}
+
+/** The newest transaction of a producer in this partition. */
+export interface KnownTransaction {
+  readonly number: TransactionNumber;
+  /** That of its batches while it is open, then that of its end. Older ones are fenced. */
+  readonly epoch: number;
+  /** Offset of its first message; `null`: it has ended. */
+  readonly openFrom: number | null;
+  /** When it began or ended. */
+  readonly sinceMs: number;
+}
+
+/** Here `sinceMs` is an age. */
+const STORED_TRANSACTION = struct<KnownTransaction>({
+  number: bigU64,
+  epoch: u32,
+  openFrom: orNull(u64),
+  sinceMs: u64,
+});
 
 /** A batch in the log, and the one before it of the same producer. */
 interface KnownBatch {
@@ -67,7 +115,9 @@ interface KnownBatch {
 interface Producer {
   readonly id: bigint;
   heardMs: number;
-  last: KnownBatch;
+  /** `null`: only the end of a transaction is known. */
+  last: KnownBatch | null;
+  transaction: KnownTransaction | null;
 }
 
 /** One per open segment whose producers are known. `nowMs` is always by the same clock, which never jumps. */
@@ -75,6 +125,8 @@ export class ProducerTable {
   readonly #producers: Map<bigint, Producer> = new Map();
   /** Whose batches were accepted since the last {@link keep}, in order. */
   readonly #accepted: Producer[] = [];
+  /** Those with an open transaction, the oldest first. `null`: there never was one. */
+  #open: Set<Producer> | null = null;
   #sweepAt = SWEEP_EVERY;
   #sweptMs = -Infinity;
 
@@ -87,11 +139,12 @@ export class ProducerTable {
    * Decides about a batch that would get `offset`. Returns that offset if the batch is new: append it, and then call
    * {@link keep}, or {@link undo} if the log refused it. Returns an earlier offset if the batch is a repetition.
    *
-   * @throws {OutOfOrderSequenceError | ProducerFencedError}
+   * @throws {OutOfOrderSequenceError | ProducerFencedError | InvalidTransactionStateError}
    */
   accept(batch: SequencedBatch, { offset, nowMs }: { offset: number; nowMs: number }): number {
     const producer = this.#producers.get(batch.producerId);
     if (producer !== undefined) {
+      mustNotBeFenced(producer, batch);
       const known = findRepeated(producer, batch);
       producer.heardMs = nowMs;
       if (known !== null) return known.offset;
@@ -110,10 +163,88 @@ export class ProducerTable {
   /** The log has refused what was accepted since the last {@link keep}. */
   undo(): void {
     for (const producer of this.#accepted.splice(0).reverse()) {
-      const { before } = producer.last;
-      if (before === null) this.#producers.delete(producer.id);
-      else producer.last = before;
+      producer.last = producer.last!.before;
+      if (producer.last === null && producer.transaction === null) {
+        this.#producers.delete(producer.id);
+      }
     }
+  }
+
+  /** The newest transaction of a producer; `null`: none is known. */
+  transactionOf(producerId: bigint): KnownTransaction | null {
+    return this.#producers.get(producerId)?.transaction ?? null;
+  }
+
+  /**
+   * Whether a transactional batch would be the first one of a transaction. ⛔ One with a higher epoch doesn't continue the
+   * open one: with the new protocol a producer begins its next transaction while the last one's end is on its way.
+   */
+  isFirst(batch: SequencedBatch): boolean {
+    const producer = this.#producers.get(batch.producerId);
+    if (producer === undefined) return true;
+    if (batch.producerEpoch < epochOf(producer) || findRepeated(producer, batch) !== null) {
+      return false;
+    }
+    const { transaction } = producer;
+    return transaction === null || transaction.openFrom === null ||
+      transaction.epoch !== batch.producerEpoch;
+  }
+
+  /**
+   * ⛔ A batch opens a transaction only if that is newer than the last one that ended here. Otherwise:
+   * 1. The coordinator says that 7 is open, and then decides it.
+   * 2. This partition has no batch of 7, and says that it is done.
+   * 3. The first answer arrives, and the batch opens 7. Nobody will end it.
+   *
+   * @throws {TransactionEndingError | UnavailableError} The producer asks again, and the coordinator knows more then.
+   */
+  mustBeAbleToBegin({ producerId, transaction }: ProducerTransaction): void {
+    const known = this.transactionOf(producerId);
+    if (known !== null && known.openFrom !== null) {
+      throw new TransactionEndingError(
+        `the last transaction of producer ${producerId} is still open here`,
+      );
+    }
+    if (known !== null && transaction <= known.number) {
+      throw new TransactionEndingError(
+        `the transaction of producer ${producerId} has ended meanwhile`,
+      );
+    }
+    if ((this.#open?.size ?? 0) < OPEN_TRANSACTIONS_MAX) return;
+    throw new UnavailableError(
+      `the partition has ${OPEN_TRANSACTIONS_MAX} open transactions, which is the limit: try again when some have ended`,
+    );
+  }
+
+  /** The log says that a transaction begins at `openFrom`, or with `null` that it has ended. */
+  noteTransaction(
+    { producerEpoch: epoch, producerId, transaction: number }: ProducerTransaction,
+    { openFrom, nowMs }: { openFrom: number | null; nowMs: number },
+  ): void {
+    const producer = this.#producers.get(producerId) ?? this.#addProducer(producerId, nowMs);
+    producer.heardMs = nowMs;
+    producer.transaction = { number, epoch, openFrom, sinceMs: nowMs };
+    if (openFrom === null) this.#open?.delete(producer);
+    else (this.#open ??= new Set()).add(producer);
+  }
+
+  /** First offset of the oldest open transaction, perhaps without that of one producer; `null`: there is none. */
+  undecidedFrom(exceptId: bigint | null = null): number | null {
+    for (const { id, transaction } of this.#open ?? []) {
+      if (id !== exceptId) return transaction!.openFrom;
+    }
+    return null;
+  }
+
+  /** All producers. */
+  describe(nowMs: number): ProducerDescription[] {
+    return this.#producers.values().map((producer) => describe(producer, nowMs)).toArray();
+  }
+
+  /** The producer of the oldest open transaction. */
+  describeOldest(nowMs: number): ProducerDescription | null {
+    const [oldest] = this.#open ?? [];
+    return oldest === undefined ? null : describe(oldest, nowMs);
   }
 
   /** Adds a batch that was found in the log. */
@@ -137,28 +268,36 @@ export class ProducerTable {
 
   write(writer: ByteWriter, nowMs: number): void {
     writer.u32(this.size);
-    for (const { id, heardMs, last } of this.#producers.values()) {
+    for (const { id, heardMs, last, transaction } of this.#producers.values()) {
       const batches = knownBatches(last);
-      writer.u32(Number(id % TWO_32)).u32(Number(id / TWO_32));
+      bigU64.write(writer, id);
       writer.u32(Math.max(0, Math.floor((nowMs - heardMs) / 1000)));
-      writer.u16(last.epoch).u8(batches.length);
+      writer.u16(last?.epoch ?? 0).u8(
+        batches.length + (transaction === null ? 0 : HAS_TRANSACTION),
+      );
       for (const { sequence, messages, offset } of batches) {
         writer.u32(sequence).u32(messages).u64(offset);
       }
+      if (transaction === null) continue;
+      const ageMs = Math.max(0, Math.floor(nowMs - transaction.sinceMs));
+      STORED_TRANSACTION.write(writer, { ...transaction, sinceMs: ageMs });
     }
   }
 
   /** @throws {MalformedError} */
   static read(reader: ByteReader, nowMs: number): ProducerTable {
     const table = new ProducerTable();
+    const open: Producer[] = [];
     const size = reader.u32();
     for (let i = 0; i < size; i++) {
-      const producerId = BigInt(reader.u32()) + BigInt(reader.u32()) * TWO_32;
+      const producerId = bigU64.read(reader);
       const heardMs = nowMs - 1000 * reader.u32();
       const producerEpoch = reader.u16();
-      const batches = reader.u8();
-      if (batches === 0) throw new MalformedError(`Producer ${producerId} has no batch.`);
-      for (let j = 0; j < batches; j++) {
+      const count = reader.u8();
+      if (count === 0) throw new MalformedError(`Producer ${producerId} has no batch.`);
+      const producer: Producer = { id: producerId, heardMs, last: null, transaction: null };
+      table.#producers.set(producerId, producer);
+      for (let j = 0; j < count % HAS_TRANSACTION; j++) {
         const batch = {
           producerId,
           producerEpoch,
@@ -167,7 +306,13 @@ export class ProducerTable {
         };
         table.found(batch, { offset: reader.u64(), nowMs: heardMs });
       }
+      if (count < HAS_TRANSACTION) continue;
+      const stored = STORED_TRANSACTION.read(reader);
+      producer.transaction = { ...stored, sinceMs: nowMs - stored.sinceMs };
+      if (stored.openFrom !== null) open.push(producer);
     }
+    open.sort((a, b) => a.transaction!.openFrom! - b.transaction!.openFrom!);
+    if (open.length > 0) table.#open = new Set(open);
     table.#sweepAt = table.size + SWEEP_EVERY;
     return table;
   }
@@ -177,34 +322,59 @@ export class ProducerTable {
     batch: SequencedBatch,
     { offset, nowMs }: { offset: number; nowMs: number },
   ): Producer {
-    const last: KnownBatch = {
+    producer ??= this.#addProducer(batch.producerId, nowMs);
+    producer.heardMs = nowMs;
+    producer.last = {
       epoch: batch.producerEpoch,
       sequence: batch.baseSequence,
       messages: batch.recordCount,
       offset,
-      before: producer?.last ?? null,
+      before: producer.last,
     };
-    if (producer !== undefined) {
-      producer.last = last;
-      producer.heardMs = nowMs;
-      return producer;
-    }
+    return producer;
+  }
+
+  #addProducer(id: bigint, nowMs: number): Producer {
     if (this.size >= this.#sweepAt || nowMs - this.#sweptMs >= SWEEP_MS) this.forget(nowMs);
-    const added = { id: batch.producerId, heardMs: nowMs, last };
-    this.#producers.set(added.id, added);
+    const added = { id, heardMs: nowMs, last: null, transaction: null };
+    this.#producers.set(id, added);
     return added;
   }
 
   #forgetSilent(nowMs: number, silentMs: number): void {
-    for (const { id, heardMs } of this.#producers.values()) {
-      if (nowMs - heardMs >= silentMs) this.#producers.delete(id);
+    for (const producer of this.#producers.values()) {
+      // ⛔ Never one with an open transaction: its messages would be read, and an abort would find nothing to hide.
+      if (this.#open?.has(producer)) continue;
+      if (nowMs - producer.heardMs >= silentMs) this.#producers.delete(producer.id);
     }
   }
 }
 
+/** The newest epoch that is known of the producer. */
+function epochOf({ last, transaction }: Producer): number {
+  return Math.max(last?.epoch ?? 0, transaction?.epoch ?? 0);
+}
+
+function describe(producer: Producer, nowMs: number): ProducerDescription {
+  const { heardMs, id, last, transaction } = producer;
+  const producerEpoch = epochOf(producer);
+  const openFrom = transaction?.openFrom ?? null;
+  return {
+    producerId: id,
+    producerEpoch,
+    lastSequence: last?.epoch === producerEpoch
+      ? (last.sequence + last.messages - 1) % SEQUENCES
+      : -1,
+    silentMs: Math.max(0, Math.floor(nowMs - heardMs)),
+    transaction: transaction?.number ?? 0n,
+    openFrom,
+    openMs: openFrom === null ? 0 : Math.max(0, Math.floor(nowMs - transaction!.sinceMs)),
+  };
+}
+
 /** The same batch among the last ones of the producer's epoch. */
 function findRepeated({ last }: Producer, batch: SequencedBatch): KnownBatch | null {
-  if (batch.producerEpoch !== last.epoch) return null;
+  if (batch.producerEpoch !== last?.epoch) return null;
   let known: KnownBatch | null = last;
   for (let i = 0; i < KNOWN_BATCHES && known?.epoch === last.epoch; i++) {
     if (known.sequence === batch.baseSequence && known.messages === batch.recordCount) return known;
@@ -213,11 +383,20 @@ function findRepeated({ last }: Producer, batch: SequencedBatch): KnownBatch | n
   return null;
 }
 
-function mustFollow({ id, last }: Producer, batch: SequencedBatch): void {
+function mustNotBeFenced(producer: Producer, { producerEpoch }: SequencedBatch): void {
+  const epoch = epochOf(producer);
+  if (producerEpoch >= epoch) return;
+  throw new ProducerFencedError(`producer ${producer.id} has epoch ${epoch}, not ${producerEpoch}`);
+}
+
+function mustFollow({ id, last, transaction }: Producer, batch: SequencedBatch): void {
   const { producerEpoch: epoch, baseSequence: sequence } = batch;
-  if (epoch < last.epoch) {
-    throw new ProducerFencedError(`producer ${id} has epoch ${last.epoch}, not ${epoch}`);
+  if (transaction !== null && transaction.openFrom !== null && !batch.isTransactional) {
+    throw new InvalidTransactionStateError(
+      `producer ${id} has an open transaction, and sent a batch that isn't part of it`,
+    );
   }
+  if (last === null) return;
   const expected = epoch > last.epoch ? 0 : (last.sequence + last.messages) % SEQUENCES;
   if (sequence === expected) return;
   throw new OutOfOrderSequenceError(
@@ -233,10 +412,10 @@ function dropOld({ last }: Producer): void {
 }
 
 /** The batches of the producer's present epoch, the oldest first. */
-function knownBatches(last: KnownBatch): KnownBatch[] {
+function knownBatches(last: KnownBatch | null): KnownBatch[] {
   const batches: KnownBatch[] = [];
   let known: KnownBatch | null = last;
-  while (batches.length < KNOWN_BATCHES && known?.epoch === last.epoch) {
+  while (batches.length < KNOWN_BATCHES && known !== null && known.epoch === last?.epoch) {
     batches.push(known);
     known = known.before;
   }

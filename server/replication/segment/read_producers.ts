@@ -1,5 +1,5 @@
 /**
- * Reads what a log says of its producers: the last table in it, and the batches behind that.
+ * Reads what a log says of its producers: the last table in it, and the batches, beginnings and ends behind that.
  *
  * @module
  */
@@ -8,7 +8,7 @@ import { type Log, RecordReader } from "../../../storage/mod.ts";
 import { assert } from "../../../world/mod.ts";
 import { READ_BYTES_MAX, UnavailableError } from "../../common/mod.ts";
 import { decodeBatchHeader } from "../../messages/mod.ts";
-import { decodeControl, tableIn } from "./control_record.ts";
+import { decodeControl, stepIn, tableIn } from "./control_record.ts";
 import { ProducerTable } from "./producer_table.ts";
 
 /** A sealed segment whose producers are asked for. */
@@ -59,6 +59,11 @@ export async function readProducers(
       } else if (reader.isBatch) {
         const header = decodeBatchHeader(reader.bytes, reader.start);
         if (header.producerId >= 0n) table.found(header, { offset, nowMs });
+      } else if (reader.isControl) {
+        const step = stepIn(reader.payload());
+        if (step !== null) {
+          table.noteTransaction(step, { openFrom: step.isBegin ? offset : null, nowMs });
+        }
       }
       offset += reader.offsets;
     }

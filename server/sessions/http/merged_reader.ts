@@ -179,7 +179,7 @@ class PartitionSource {
 
   /** Reads the last messages before the place. Their bytes are limited, so the older ones may be dropped again. */
   async #readBefore(count: number): Promise<void> {
-    const { first, next } = await this.#offsets();
+    const { first, stable } = await this.#offsets();
     const start = Math.max(first, this.place - count);
     let ready: ReadyMessage[] = [];
     let allBytes = 0;
@@ -188,7 +188,7 @@ class PartitionSource {
       allBytes += bytes;
       if (this.#options.turns.isTimeUp) await this.#options.turns.next();
       // Otherwise messages would be missing, and nobody would notice.
-      if (end === at && at < next) {
+      if (end === at && at < stable) {
         throw new UnavailableError(`${this.#name} can't be read at ${at}`);
       }
       if (end === at) break;
@@ -217,9 +217,9 @@ class PartitionSource {
     const fetched = long.read(() => broker.fetch(this.#name, spec));
     const found: FoundEntries = await fetched.catch(async (error) => {
       if (errorCodeOf(error) !== "offsetOutOfRange") throw error;
-      const { first, next } = await this.#offsets();
+      const { first, stable } = await this.#offsets();
       // The messages were trimmed meanwhile, or there never were any.
-      return { bytes: new Uint8Array(0), count: 0, firstOffset: offset < first ? first : next };
+      return { bytes: new Uint8Array(0), count: 0, firstOffset: offset < first ? first : stable };
     });
     const { bytes, firstOffset = offset, release } = found;
     if (found.count === 0) return { bytes: 0, end: firstOffset, messages: [] };
@@ -277,7 +277,7 @@ class PartitionSource {
     return { ...place, sizeBytes, found, isLong };
   }
 
-  #offsets(): Promise<{ first: number; next: number }> {
+  #offsets(): Promise<{ first: number; stable: number }> {
     return this.#options.broker.offsets(this.#name, this.#options.topic.topicId);
   }
 }

@@ -73,14 +73,14 @@ export function partitionsOf(topic: TopicDescription, partition: number | undefi
   );
 }
 
-/** The places behind the last messages. */
+/** The places behind the last messages that are decided. */
 export function endsOf(
   broker: Broker,
   topic: TopicDescription,
   partitions: readonly number[],
 ): Promise<Places> {
   return placesBy(partitions, async (partition) => {
-    return (await broker.offsets(partitionName(topic.name, partition), topic.topicId)).next;
+    return (await broker.offsets(partitionName(topic.name, partition), topic.topicId)).stable;
   });
 }
 
@@ -98,7 +98,7 @@ export function placesAt(
   return placesBy(partitions, async (partition) => {
     const name = partitionName(topic.name, partition);
     const found = await broker.offsetAt(name, timeMs);
-    return found?.offset ?? (await broker.offsets(name, topic.topicId)).next;
+    return found?.offset ?? (await broker.offsets(name, topic.topicId)).stable;
   });
 }
 

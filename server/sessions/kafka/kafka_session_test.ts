@@ -327,7 +327,7 @@ Deno.test("KafkaSession says which client is too old, and what to do", async () 
   await assert.rejects(client.exchange(Uint8Array.from(oldProduce)));
   await assert.rejects(
     client.ended,
-    /client id "old": Version 1 of API Produce .* but 3 to 9.*update the client/,
+    /client id "old": Version 1 of API Produce .* but 3 to 12.*update the client/,
   );
 });
 

@@ -28,15 +28,17 @@ export type WriteResponse = (writer: ResponseWriter) => void;
 export async function offsetsResponse(request: PlaceRequest): Promise<WriteResponse> {
   const { broker, expectedId, learnedIds, requestedId, topic } = request;
   const [partition, ...others] = await broker.partitions.allOf(topic);
-  const { topicId, ...offsets } = await broker.offsets(partition!, expectedId);
+  // Text clients read committed messages, so for them a partition ends at its stable end.
+  const { first, stable, topicId } = await broker.offsets(partition!, expectedId);
+  const offsets = { first, next: stable };
   const shownId = learnedIds.learn(topic, requestedId, topicId);
   if (others.length === 0) {
     const words = [offsets.first, offsets.next, ...shownId === null ? [] : [shownId]];
     return (writer) => writer.okText(words.join(" "));
   }
   const partitions = await Promise.all(others.map(async (other) => {
-    const { first, next } = await broker.offsets(other, topicId);
-    return { first, next };
+    const { first, stable } = await broker.offsets(other, topicId);
+    return { first, next: stable };
   }));
   return jsonOf({ topic_id: topicId, partitions: [offsets, ...partitions] });
 }

@@ -132,6 +132,8 @@ export function sealing(
     sealedMs: 0,
     timestampMsMax: -1,
     hasProducers: false,
+    undecidedFrom: null,
+    abortedFrom: null,
     cursor,
     nextLeader: leader,
     nextReplicas: ALL,

@@ -180,7 +180,12 @@ export class MemoryBroker implements Partial<Broker> {
   async offsets(name: string): Promise<TopicOffsets> {
     await Promise.resolve();
     const { first, next } = this.#partition(name);
-    return { first, next, topicId: this.#topics.get(parsePartitionName(name).topic)!.topicId };
+    return {
+      first,
+      next,
+      stable: next,
+      topicId: this.#topics.get(parsePartitionName(name).topic)!.topicId,
+    };
   }
 
   async firstOffset(name: string): Promise<number> {

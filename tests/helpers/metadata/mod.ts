@@ -58,6 +58,8 @@ export function sealing(
     sealedMs: 1,
     timestampMsMax: -1,
     hasProducers: false,
+    undecidedFrom: null,
+    abortedFrom: null,
     ...fields,
   };
 }

@@ -4,6 +4,7 @@
  * @module
  */
 
+import { type Digest, NO_TRANSACTIONS } from "../../../server/replication/segment/mod.ts";
 import {
   crc32cByTables,
   type LogStore,
@@ -14,7 +15,6 @@ import { silentLogger } from "../../../world/mod.ts";
 import { RealClock } from "../../../world/real/mod.ts";
 import { SeededRandom, SimDrive } from "../../sim/world/mod.ts";
 import { MetadataState } from "../../../server/metadata/mod.ts";
-import type { Digest } from "../../../server/replication/segment/mod.ts";
 import {
   Fences,
   Replicas,
@@ -98,5 +98,5 @@ export function sealAt(state: MetadataState, length: number): void {
 export function placed(position: number, ...entries: string[]): StreamedBatch {
   const batch = new RecordBatchBuilder();
   for (const entry of entries) batch.add(new TextEncoder().encode(entry));
-  return { position, batch: batch.copy(), committed: 0 };
+  return { position, batch: batch.copy(), committed: 0, transactions: NO_TRANSACTIONS };
 }

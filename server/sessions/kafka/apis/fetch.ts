@@ -19,7 +19,14 @@ import {
   type RequestTo,
   type ResponseOf,
 } from "./api.ts";
-import { type FoundEntries, longPoll, type Look, mayKeepBuffer } from "../../../partitions/mod.ts";
+import {
+  type FoundEntries,
+  type GrowthWait,
+  type Isolation,
+  longPoll,
+  type Look,
+  mayKeepBuffer,
+} from "../../../partitions/mod.ts";
 import { isKafkaTopicName, partitionOf } from "./names.ts";
 
 /** Bytes in one response, however many partitions a client asks for. One long batch may exceed it. */
@@ -38,6 +45,13 @@ const OWN_BUFFER_BYTES_MIN = 128 * 1024;
 
 /** So many partitions without news are looked at before others may have their turn. */
 const QUICK_PARTITIONS = 16;
+/**
+ * So many reads in a row may find only aborted batches. Then the client gets one of them: it would get no answer in time
+ * behind gigabytes.
+ */
+const HIDDEN_READS_MAX = 64;
+/** The isolation level of those who read committed messages only. */
+export const READ_COMMITTED = 1;
 const NO_RECORDS = new Uint8Array(0);
 
 /** A topic's id. It can also be a name. */
@@ -141,7 +155,8 @@ class FetchRound implements Look {
   /** A partition has more than was read. The client gets that only with its next request. */
   hasMore = false;
   /** Where new messages would be. */
-  readonly places: { partition: string; offset: number }[] = [];
+  readonly places: GrowthWait[] = [];
+  readonly #isolation: Isolation;
   readonly #request: FetchRequest;
   readonly #call: Call;
   readonly #limitBytes: number;
@@ -156,6 +171,7 @@ class FetchRound implements Look {
   private constructor(request: FetchRequest, call: Call, ask: () => EndQuestion) {
     this.#ask = ask;
     this.#request = request;
+    this.#isolation = { isUncommitted: request.isolationLevel !== READ_COMMITTED };
     this.#call = call;
     this.#limitBytes = this.#takeBudget();
   }
@@ -197,7 +213,7 @@ class FetchRound implements Look {
     const isAnswered = await this.#ask().answer((ageMs) => ageMs < ageMsMax);
     for (const { nothing, partition, result } of this.#unconfirmed) {
       const now = isAnswered
-        ? this.#call.broker.nothingFrom(partition, nothing.firstOffset!)
+        ? this.#call.broker.nothingFrom(partition, nothing.firstOffset!, this.#isolation)
         : null;
       if (now !== null && now.leaderEpoch === nothing.leaderEpoch) continue;
       const end = result.highWatermark + 1;
@@ -249,16 +265,16 @@ class FetchRound implements Look {
   ): PartitionResult | null {
     if (!isKafkaTopicName(topic) || partitionIndex < 0) return null;
     const partition = partitionName(topic, partitionIndex);
-    const nothing = this.#call.broker.nothingFrom(partition, fetchOffset);
+    const nothing = this.#call.broker.nothingFrom(partition, fetchOffset, this.#isolation);
     if (nothing === null) return null;
     // Another epoch has to be checked.
     if (currentLeaderEpoch >= 0 && currentLeaderEpoch !== nothing.leaderEpoch) return null;
-    this.places.push({ partition, offset: fetchOffset });
+    this.places.push({ partition, offset: fetchOffset, ...this.#isolation });
     const result = {
       partitionIndex,
       errorCode: ERROR_CODES.NONE,
-      highWatermark: fetchOffset,
-      lastStableOffset: fetchOffset,
+      highWatermark: nothing.end ?? fetchOffset,
+      lastStableOffset: Math.max(nothing.stableEnd ?? fetchOffset, nothing.startOffset ?? 0),
       logStartOffset: nothing.startOffset ?? -1,
       records: NO_RECORDS,
     };
@@ -297,6 +313,7 @@ class FetchRound implements Look {
   async #find(
     partition: string,
     request: PartitionRequest,
+    hiddenReads = 0,
   ): Promise<Omit<PartitionResult, "partitionIndex">> {
     const { currentLeaderEpoch, fetchOffset: offset, partitionMaxBytes } = request;
     const { broker, client: { isSarama } } = this.#call;
@@ -306,7 +323,7 @@ class FetchRound implements Look {
     // One batch always comes, also if it is longer than the limit. But not one from each partition.
     const isFull = leftBytes <= 0 && this.bytes > 0;
     const maxBytes = Math.max(1, Math.min(partitionMaxBytes, leftBytes));
-    const all = { offset, count: Number.MAX_SAFE_INTEGER, maxBytes };
+    const all = { offset, count: Number.MAX_SAFE_INTEGER, maxBytes, ...this.#isolation };
     const batches = isFull ? null : await this.#readBatches(() => broker.fetch(partition, all));
     const isSkipped = batches === null;
     const found = batches ?? await broker.fetch(partition, { ...all, count: 0 });
@@ -318,12 +335,24 @@ class FetchRound implements Look {
     }
     // There may be messages in a partition that was skipped: the client mustn't take its place for the end.
     const end = Math.max(found.end ?? 0, isSkipped ? offset + 1 : offset);
-    let records = kafkaRecordsOf({ bytes: found.bytes, firstOffset }, leaderEpoch);
+    const { isUncommitted } = this.#isolation;
+    const stableEnd = Math.max(
+      found.stableEnd ?? end,
+      startOffset,
+      isSkipped && !isUncommitted ? offset + 1 : 0,
+    );
+    const visibleEnd = isUncommitted ? end : stableEnd;
+    const { aborted, isHidden, ...sent } = kafkaRecordsOf(
+      { bytes: found.bytes, firstOffset },
+      leaderEpoch,
+    );
+    let { records } = sent;
     const next = Math.max(offset, firstOffset + found.count);
-    if (records.length === 0 && offset < next && next < end) {
+    const isPassed = records.length === 0 || (isHidden && hiddenReads < HIDDEN_READS_MAX);
+    if (isPassed && offset < next && next < visibleEnd) {
       // ⛔ A gap. The client would ask for the same offset again and again.
       release?.();
-      return await this.#find(partition, { ...request, fetchOffset: next });
+      return await this.#find(partition, { ...request, fetchOffset: next }, hiddenReads + 1);
     }
     const { buffer } = found.bytes;
     if (records.buffer === buffer) {
@@ -340,13 +369,13 @@ class FetchRound implements Look {
       else release();
     }
     this.bytes += records.length;
-    this.hasMore ||= isSkipped || (found.count > 0 && next < end);
-    this.places.push({ partition, offset: next });
+    this.hasMore ||= isSkipped || (found.count > 0 && next < visibleEnd);
+    this.places.push({ partition, offset: next, isUncommitted });
     return {
       errorCode: ERROR_CODES.NONE,
       highWatermark: end,
-      // There are no transactions, so nothing is ever undecided.
-      lastStableOffset: end,
+      lastStableOffset: stableEnd,
+      abortedTransactions: isUncommitted ? [] : aborted,
       logStartOffset: startOffset,
       records,
     };

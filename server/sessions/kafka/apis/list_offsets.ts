@@ -6,6 +6,7 @@
 
 import { UnknownTopicError } from "../../../common/mod.ts";
 import { api, askPartitions, type Call, checkEpoch, KafkaError, outcomeOf } from "./api.ts";
+import { READ_COMMITTED } from "./fetch.ts";
 import { findTopic, isInternalTopic, partitionOf } from "./names.ts";
 
 /** What a client may ask for instead of a time. */
@@ -43,10 +44,10 @@ export const listOffsets = api({
       }],
     }],
   },
-}, async ({ topics }, call) => ({
+}, async ({ isolationLevel, topics }, call) => ({
   topics: await askPartitions(topics, call, async ({ name }, partition) => ({
     partitionIndex: partition.partitionIndex,
-    ...await outcomeOf(() => placeOf(name, partition, call), "read"),
+    ...await outcomeOf(() => placeOf(name, { ...partition, isolationLevel }, call), "read"),
   })),
 }));
 
@@ -54,11 +55,12 @@ interface Asked {
   readonly partitionIndex: number;
   readonly currentLeaderEpoch: number;
   readonly timestamp: number;
+  readonly isolationLevel: number;
 }
 
 async function placeOf(
   topic: string,
-  { currentLeaderEpoch, partitionIndex, timestamp }: Asked,
+  { currentLeaderEpoch, isolationLevel, partitionIndex, timestamp }: Asked,
   call: Call,
 ): Promise<{ offset?: number; timestamp?: number }> {
   const { broker } = call;
@@ -71,7 +73,10 @@ async function placeOf(
   }
   const name = partitionOf(topic, partitionIndex);
   await checkEpoch(call, name, currentLeaderEpoch);
-  if (timestamp === LATEST) return { offset: (await broker.offsets(name)).next };
+  const isCommitted = isolationLevel === READ_COMMITTED;
+  if (timestamp === LATEST) {
+    return { offset: (await broker.offsets(name))[isCommitted ? "stable" : "next"] };
+  }
   // Without the leader: so a consumer can read what there is, when most nodes are down.
   if (timestamp === EARLIEST) return { offset: await broker.firstOffset(name) };
   if (timestamp < LARGEST_TIMESTAMP) {
@@ -79,5 +84,8 @@ async function placeOf(
   }
   const time = timestamp === LARGEST_TIMESTAMP ? "largest" : timestamp;
   const found = await broker.offsetAt(name, time);
-  return found === null ? {} : { offset: found.offset, timestamp: found.timestampMs };
+  if (found === null || (isCommitted && found.offset >= (await broker.offsets(name)).stable)) {
+    return {};
+  }
+  return { offset: found.offset, timestamp: found.timestampMs };
 }

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { UnavailableError } from "../../../common/mod.ts";
+import { errorCodeOf, UnavailableError, wireMessage } from "../../../common/mod.ts";
 import { checkProducedBatch, RecordBatchError } from "../../../messages/mod.ts";
 import { DisconnectError } from "../../mod.ts";
 import type { ApiSchema } from "../codec/mod.ts";
@@ -27,15 +27,19 @@ import { partitionOf } from "./names.ts";
 const REQUEST_HEAD_BYTES = 64 * 1024;
 /** Partitions of one request that are appended to at the same time. Each costs up to 0.2 ms if it is unknown. */
 const PARTITIONS_AT_ONCE = 256;
+/** Versions, see below. */
+const ABORTABLE_SINCE = 11;
+const ADDS_SINCE = 12;
 
 /**
- * Version 5: the first offset that is left. 7: zstd. 8: which records were refused, and why.
+ * Version 5: the first offset that is left. 7: zstd. 8: which records were refused, and why. 11: an error after which a
+ * transaction can be aborted. 12: a batch adds its partition to the transaction.
  *
  * ⛔ Clients are told that it begins with 0 (`frames.ts`).
  */
 export const PRODUCE = {
   key: 0,
-  versions: [3, 9],
+  versions: [3, 12],
   flexible: 9,
   request: {
     transactionalId: { type: "string", nullable: 3, default: null },
@@ -138,11 +142,23 @@ function appendTo(
     const logStartOffset = () => options.call.appends().startOffset(partitionOf(topic, index));
     return append(topic, partition, options).then(
       (baseOffset) => ({ index, ...NO_ERROR, baseOffset, logStartOffset: logStartOffset() }),
-      (error) => refusal(index, error),
+      (error) => refusal(index, errorFor(error, options.call.version)),
     );
   } catch (error) {
     return Promise.resolve(refusal(index, error));
   }
+}
+
+/** Older clients take some errors of transactions for fatal ones, or don't know them. */
+function errorFor(error: unknown, version: number): unknown {
+  const code = errorCodeOf(error);
+  if (code === "transactionEnding" && version < ADDS_SINCE) {
+    return new KafkaError("NOT_ENOUGH_REPLICAS", wireMessage(error));
+  }
+  if (code === "invalidTransactionState" && version >= ABORTABLE_SINCE) {
+    return new KafkaError("TRANSACTION_ABORTABLE", wireMessage(error));
+  }
+  return error;
 }
 
 /** Whether everything in the request was appended. */
@@ -171,9 +187,6 @@ function append(
   if (![-1, 0, 1].includes(request.acks)) {
     throw new KafkaError("INVALID_REQUIRED_ACKS", `acks is ${request.acks}, and not 0, 1 or all`);
   }
-  if (request.transactionalId !== null) {
-    throw new KafkaError("INVALID_TXN_STATE", "transactions are not supported");
-  }
   if (omittedBytes !== undefined) {
     mustFit(omittedBytes, call.parts);
     call.onSent(call.appends().postpone(partitionOf(topic, index)));
@@ -181,7 +194,11 @@ function append(
   }
   const batch = records ?? new Uint8Array(0);
   checkBatch(batch, call.parts);
-  return call.appends().append(partitionOf(topic, index), batch);
+  const { transactionalId } = request;
+  const write = transactionalId === null
+    ? undefined
+    : { transactionalId, mayAdd: call.version >= ADDS_SINCE };
+  return call.appends().append(partitionOf(topic, index), batch, write);
 }
 
 /** Refuses a batch that is damaged or too long. */

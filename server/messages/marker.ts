@@ -1,0 +1,50 @@
+/**
+ * The marker that ends a transaction in a partition: a control batch with one message. Kafka's consumers need it.
+ *
+ * | field | bytes | |
+ * | ----- | ----- | - |
+ * | key | 2, 2 | version 0; 0 abort, 1 commit |
+ * | value | 2, 4 | version 0; the coordinator's epoch |
+ *
+ * @module
+ */
+
+import type { Crc32c } from "../../storage/mod.ts";
+import { putInt32 } from "../../world/mod.ts";
+import { coordinatorEpochOf, type TransactionEnd } from "../common/mod.ts";
+import { BatchWriter } from "./batch_writer.ts";
+import { BATCH_HEADER_BYTES } from "./record_batch.ts";
+
+/** Before the key are five fields of one byte: length, attributes, time, offset, and the key's length. */
+const IS_COMMIT_AT = BATCH_HEADER_BYTES + 5 + 3;
+const RECORD_BYTES = 17;
+
+/** Returns the marker of a transaction. */
+export function encodeMarker(
+  end: Pick<TransactionEnd, "isCommit" | "producerEpoch" | "producerId" | "transaction">,
+  { crc32c, leaderEpoch, ...place }: {
+    offset: number;
+    timestampMs: number;
+    leaderEpoch: number;
+    crc32c: Crc32c;
+  },
+): Uint8Array {
+  const { isCommit, producerEpoch, producerId, transaction } = end;
+  const value = new Uint8Array(6);
+  putInt32(value, 2, coordinatorEpochOf(transaction));
+  const writer = new BatchWriter(RECORD_BYTES);
+  writer.addFields(place, [Uint8Array.of(0, 0, 0, Number(isCommit)), value]);
+  const producer = {
+    producerId,
+    producerEpoch,
+    baseSequence: -1,
+    isTransactional: true,
+    isControl: true,
+  };
+  return writer.finish({ crc32c, leaderEpoch, producer });
+}
+
+/** Whether the marker that begins at `at`, written by {@link encodeMarker}, aborts its transaction. */
+export function isAbortMarker(bytes: Uint8Array, at: number): boolean {
+  return bytes[at + IS_COMMIT_AT] === 0;
+}
