@@ -58,13 +58,16 @@ export class NativeNetwork implements Network {
     const action = `Can't connect to ${formatAddress(address)}`;
     const deadlineMs = this.#clock.nowMs() + timeoutMs;
     const found = await this.#within(timeoutMs, this.#find(address));
-    let result: NativeConnection | number | "late" = found === "late" ? found : found.count;
+    let result: number | "late" = found === "late" ? found : found.count;
     for (let index = 0; found !== "late" && index < found.count; index++) {
       const at = index * ADDRESS_BYTES;
       // ⛔ A name may still have the address of a machine that is gone. It must leave time for the others.
       const shareMs = (deadlineMs - this.#clock.nowMs()) / (found.count - index);
-      result = await this.#reach(found.addresses.subarray(at, at + ADDRESS_BYTES), shareMs);
-      if (typeof result === "object") return result;
+      const next = await this.#reach(found.addresses.subarray(at, at + ADDRESS_BYTES), shareMs);
+      if (typeof next === "object") return next;
+      // It is refused only if all addresses refuse.
+      const isRefused = next !== "late" && errorFrom(next, action).code === "Refused";
+      if (index === 0 || !isRefused) result = next;
     }
     if (result !== "late") throw errorFrom(result, action);
     throw new NetworkError("Timeout", `${action}: no answer within ${timeoutMs} ms.`);

@@ -76,6 +76,8 @@ export const EMPTY_STATE: RestoredState = {
 export class RaftCore {
   readonly #state: CoreState;
   #saved: HardState;
+  /** The last pre-vote of each voter that came during a lease. To answer it later is as if the network had been slow. */
+  readonly #ignoredPreVotes = new Map<number, Message>();
 
   constructor(options: CoreOptions) {
     this.#state = new CoreState({
@@ -127,6 +129,20 @@ export class RaftCore {
     if (this.#state.role !== "leader" && this.#state.electable) campaign(this.#state, "preVote");
   }
 
+  /**
+   * This node has its own reason to think that the process of node `id` has ended. If that one leads, it gives up the lease,
+   * and answers the pre-votes that it has ignored: their senders may have noticed it a moment earlier. Returns whether it led.
+   */
+  forgetLeader(id: number): boolean {
+    const state = this.#state;
+    if (state.role !== "follower" || state.leader !== id) return false;
+    state.leader = NO_NODE;
+    const ignored = [...this.#ignoredPreVotes.values()];
+    this.#ignoredPreVotes.clear();
+    for (const request of ignored) if (request.term > state.term) this.step(request);
+    return true;
+  }
+
   /** Handles one message from the network. Ignores messages that don't apply to this node. */
   step(message: Message): void {
     const state = this.#state;
@@ -144,7 +160,11 @@ export class RaftCore {
     const state = this.#state;
     switch (message.type) {
       case "VoteRequest":
-        if (isLeaseHeld(state, message)) return false;
+        if (isLeaseHeld(state, message)) {
+          const isKept = message.preVote && state.config.voters.includes(message.from);
+          if (isKept) this.#ignoredPreVotes.set(message.from, message);
+          return false;
+        }
         if (message.preVote) return true;
         state.becomeFollower(message.term, NO_NODE);
         return true;

@@ -52,6 +52,8 @@ import { type Applied, ConditionWaiters, ProposalWaiters, type QueuedProposal } 
 
 /** Length of a tick, milliseconds. Election timeouts take 10 to 20 ticks. */
 const TICK_MS = 50;
+/** When the leader is gone, each voter campaigns so much later than the one with the next higher id, milliseconds. */
+const TURN_MS = 20;
 /** A snapshot is taken after this many applied entries … */
 const DEFAULT_SNAPSHOT_ENTRIES = 1024;
 /** … or after this many bytes of them. With a large state it is taken later (snapshot_policy.ts). */
@@ -123,6 +125,8 @@ export class RaftNode {
   #queue: QueuedProposal[] = [];
   /** The next tick; `null` if none is needed. */
   #tick: Timer | null = null;
+  /** This node's turn to campaign. */
+  #turn: Timer | null = null;
   #drainScheduled = false;
   #stopped = false;
   #failure: Error | null = null;
@@ -135,7 +139,7 @@ export class RaftNode {
     this.#core = core;
     this.#durable = durable;
     this.#contact = new QuorumContact({
-      silenceMsMax: core.state.limits.electionTicks * TICK_MS, // no election can happen earlier
+      silenceMsMax: core.state.limits.electionTicks * TICK_MS, // no timeout ends earlier
       catchUp: (timeoutMs) => this.readIndex({ timeoutMs }),
     });
     this.#reads = new ReadQueue(options.random);
@@ -217,6 +221,31 @@ export class RaftNode {
     const { limits, progress } = this.#core.state;
     const checks = progress.get(id)?.stalledChecks ?? 0;
     return checks * limits.electionTicks * TICK_MS;
+  }
+
+  /**
+   * Call this if the process of node `id` seems to have ended. If it leads, the election needn't wait for a timeout. It is
+   * safe if that is wrong, and changes nothing while a majority still hears the leader.
+   *
+   * ⛔ Voters campaign in turn, the highest id first. They all notice it in the same moment: two would win their pre-votes
+   * and split the votes, and there would be no leader for a whole timeout.
+   */
+  onLeaderGone(id: number): void {
+    const core = this.#core;
+    this.#guard(() => {
+      if (!core.forgetLeader(id)) return;
+      const { config: { voters }, term } = core.state;
+      const before = voters.filter((voter) => voter > this.#options.id && voter !== id).length;
+      const campaign = () => {
+        const isOpen = core.term === term && core.role === "follower" && core.leader === null;
+        if (isOpen) this.#guard(() => core.campaign());
+        this.#schedule();
+      };
+      this.#turn?.cancel();
+      if (before === 0) campaign();
+      else this.#turn = this.#options.clock.after(before * TURN_MS, campaign);
+      this.#schedule();
+    });
   }
 
   /** Handles a message from node `from`. Logs and drops an invalid one. */
@@ -419,6 +448,7 @@ export class RaftNode {
   #shutDown(reason: Error): void {
     this.#stopped = true;
     this.#tick?.cancel();
+    this.#turn?.cancel();
     const unknown = new OutcomeUnknownError(
       `${reason.message} The command may or may not be committed.`,
     );

@@ -13,7 +13,7 @@ import type { Message } from "./messages.ts";
 
 /** Options of {@link QuorumContact}. */
 export interface QuorumContactOptions {
-  /** In a shorter silence, no new leader can have decided anything without this node; milliseconds. */
+  /** After a longer silence this node may have missed what was decided, even in the same term; milliseconds. */
   silenceMsMax: number;
   /** Resolves when this node has applied everything that was committed before the call. Rejects after `timeoutMs`. */
   catchUp: (timeoutMs: number) => Promise<unknown>;
@@ -40,6 +40,8 @@ export class QuorumContact {
   /** When each unconfirmed heartbeat round was sent. */
   #rounds: { round: number; sentMs: number }[] = [];
   #leadTerm = 0;
+  /** The term of the last contact. */
+  #term = 0;
 
   constructor(options: QuorumContactOptions) {
     this.#options = options;
@@ -53,7 +55,7 @@ export class QuorumContact {
     if (
       message.type === "Heartbeat" || message.type === "AppendRequest" ||
       message.type === "SnapshotChunk"
-    ) this.#hear(nowMs);
+    ) this.#hear(nowMs, core.term);
   }
 
   /** Call this after the core has done any work. `nowMs` is the time before that work. */
@@ -66,7 +68,7 @@ export class QuorumContact {
     if (this.#leadTerm !== term) {
       // A majority has just voted for this node.
       this.#leadTerm = term;
-      this.#hear(nowMs);
+      this.#hear(nowMs, term);
       this.#rounds = [];
     }
     if (round > (this.#rounds[this.#rounds.length - 1]?.round ?? quorumRound)) {
@@ -74,7 +76,7 @@ export class QuorumContact {
     }
     // Count from when the round was sent, since an answer may have been in flight for long.
     while (this.#rounds.length > 0 && this.#rounds[0]!.round <= quorumRound) {
-      this.#hear(this.#rounds.shift()!.sentMs);
+      this.#hear(this.#rounds.shift()!.sentMs, term);
     }
   }
 
@@ -82,8 +84,13 @@ export class QuorumContact {
     return isSoleLeader(core) ? 0 : nowMs - this.#contactMs;
   }
 
-  #hear(atMs: number): void {
-    if (atMs - this.#heardMs > this.#options.silenceMsMax) {
+  /**
+   * ⛔ A new term counts as a silence. An election needs no timeout (`RaftNode.onLeaderGone`), so a cut of a tenth of a
+   * second is enough for others to take over what this node leads.
+   */
+  #hear(atMs: number, term: number): void {
+    if (term !== this.#term || atMs - this.#heardMs > this.#options.silenceMsMax) {
+      this.#term = term;
       this.#silences++;
       this.#knowsAll = false;
     }

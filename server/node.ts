@@ -316,13 +316,18 @@ class RunningNode implements Node {
       }),
       admit: this.#admit,
     };
-    this.#peers = new Peers({ ...shared, onRefused: (id, why) => this.#refused(id, why) });
+    this.#peers = new Peers({
+      ...shared,
+      onRefused: (id, why) => this.#refused(id, why),
+      onSign: (id) => this.#services?.detector.onSign(id),
+    });
     this.#rpcServer = await RpcServer.listen({
       ...shared,
       address: config.raft,
       wrongPasswords: this.#wrongPasswords,
       handler: handlerOf(this.nodeId, this.#handlers),
       onHeard: (nodeId, address) => this.#peers?.onHeard(nodeId, address),
+      onCallerGone: (nodeId) => this.#peers?.onCallerGone(nodeId),
     });
     this.#self = {
       id: this.nodeId,

@@ -33,7 +33,13 @@ import {
 } from "./metadata/mod.ts";
 import { AvailabilityAnnouncer } from "./membership/availability_announcer.ts";
 import { type Peers, PROTOCOL_VERSION } from "./rpc/mod.ts";
-import { LeaderBalancer, Liveness, Placer, RaftLeadership } from "./placement/mod.ts";
+import {
+  FailureDetector,
+  LeaderBalancer,
+  Liveness,
+  Placer,
+  RaftLeadership,
+} from "./placement/mod.ts";
 import { PartitionEndWatcher, PartitionReader, Routes, routingHandlers } from "./partitions/mod.ts";
 import type { NodeHandlers } from "./rpc_handlers.ts";
 import { Housekeeping, Repair, Scrub } from "./repair/mod.ts";
@@ -90,6 +96,7 @@ export class Services {
   readonly #housekeeping: Housekeeping;
   #isStopped = false;
   readonly liveness: Liveness;
+  readonly detector: FailureDetector;
   readonly raftLeadership: RaftLeadership;
   /** Tells the other nodes whether this one is available. */
   readonly availability: AvailabilityAnnouncer;
@@ -118,6 +125,13 @@ export class Services {
     const liveness = this.liveness = new Liveness({
       ...{ nodeId, metadata: state, peers, raft, unavailableNodes, clock, config },
       own: this.availability,
+    });
+    const detector = this.detector = new FailureDetector({
+      ...{ nodeId, metadata: state, peers, raft, clock, config },
+      onGone: (peer) => {
+        logger.log("info", "a majority finds a node's port closed: taking over from it", { peer });
+        this.#failover.checkNow();
+      },
     });
     const placer = new Placer(state, liveness);
     this.raftLeadership = new RaftLeadership({
@@ -196,7 +210,7 @@ export class Services {
       logger,
       events,
       isRaftLeader: () => raft.isLeader,
-      silenceMsLeft: (node) => liveness.leaderSilenceMsLeft(node),
+      silenceMsLeft: (node) => Math.min(detector.look(node), liveness.usableMsLeft(node)),
     });
     this.#repair = new Repair({
       nodeId,
@@ -242,6 +256,7 @@ export class Services {
         unavailableNodes,
         answered: (node) => routes.forwarded.drained(node),
       }),
+      ...detector.handlers,
       ...replicaHandlers(segments, clock),
       ...routingHandlers({ routes, store, endWatcher }),
       ...groupHandlers({ coordinator: () => this.broker.groups }),
@@ -335,6 +350,10 @@ export class Services {
     const { role } = this.#parts.raft.status;
     if (role === this.#raftRole) return;
     this.#raftRole = role;
+    // Not in the middle of Raft's work.
+    if (role === "leader") {
+      this.#parts.world.clock.soon(() => this.#isStopped || this.detector.onElected());
+    }
     this.#failover.changed();
     this.#repair.changed(null);
   }
@@ -349,6 +368,7 @@ export class Services {
     this.#repair.stop();
     this.#scrub.stop();
     this.#failover.stop();
+    this.detector.stop();
     this.#endWatcher.close();
     this.segments.stop();
     this.#metadata.stop();

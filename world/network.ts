@@ -72,8 +72,18 @@ export interface Network {
   readonly packetMac?: PacketMac | null;
   /** @throws {NetworkError} for example if the port is in use or the address is not available. */
   listen(address: Address): Promise<Listener>;
-  /** @throws {NetworkError} if refused, unreachable, or not established within `timeoutMs`. */
-  connect(address: Address, options: { timeoutMs: number }): Promise<Connection>;
+  /**
+   * @throws {NetworkError} if refused, unreachable, or not established within `timeoutMs`. `Refused` means that nothing
+   * listens at any of the host's addresses.
+   */
+  connect(address: Address, options: ConnectOptions): Promise<Connection>;
+}
+
+/** How to connect. */
+export interface ConnectOptions {
+  timeoutMs: number;
+  /** Only TCP, also if the network is encrypted: the other machine accepts that without its process. Send nothing on it. */
+  isPlain?: boolean;
 }
 
 /** A failed listen or connect. `code` is for programs, `message` for people. */

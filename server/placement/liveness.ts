@@ -60,15 +60,16 @@ export class Liveness {
    * ⛔ A killed process still counts as heard for a while after its connection broke. It must not be given a segment.
    * Neither must the same node when it is started again, before its new node epoch is registered: metadata would assign
    * the segment to the old one, and only a recovery could free it. And if others would take over from a node at once, each
-   * recovery would be followed by the next.
+   * recovery would be followed by the next. A process that stands still keeps what it leads for a while, but gets no more.
    */
   availableNodes(): number[] {
-    const { unavailableNodes, metadata, nodeId, own, peers } = this.#parts;
+    const { config, unavailableNodes, metadata, nodeId, own, peers } = this.#parts;
     const { draining, nodes } = metadata();
     const heard = [...nodes.values()].filter((node) =>
       !unavailableNodes.has(node) && (node.id === nodeId ||
-        (peers.isConnectedTo(node.id, node.nodeEpoch) && peers.wasHeard(node.id) &&
-          this.leaderSilenceMsLeft(node.id) > 0))
+        (peers.isConnectedTo(node.id, node.nodeEpoch) &&
+          peers.wasHeard(node.id, config.failoverMs) &&
+          this.usableMsLeft(node.id) > 0))
     ).map(({ id }) => id);
     const staying = heard.filter((id) => !draining.has(id));
     const available = staying.length > 0 ? staying : heard;
@@ -101,20 +102,20 @@ export class Liveness {
   }
 
   /**
-   * How long until others take over what the node leads, milliseconds. Negative: they should have done so.
+   * How long until others take over from a node though it is heard, milliseconds. Negative: they should have done so.
+   * (`FailureDetector` decides about silent nodes.)
    *
-   * They also do if its messages arrive, but this node, the Raft leader, can't connect to it (a firewall, an expired
+   * They do if its messages arrive, but this node, the Raft leader, can't connect to it (a firewall, an expired
    * certificate). It gets nothing from Raft then, so it has no lease and may not append. The same if only this node can
    * connect: the other one's answers to Raft don't arrive. So it learns nothing that is decided, and can seal nothing. And the
    * same if its disk hangs: its messages arrive, but it confirms nothing to Raft, and may not learn what it leads.
    */
-  leaderSilenceMsLeft(node: number): number {
-    const { clock, config, nodeId, peers, raft } = this.#parts;
+  usableMsLeft(node: number): number {
+    const { clock, nodeId, peers, raft } = this.#parts;
     if (node === nodeId) return Infinity;
-    const lostAtMs = peers.lastHeardMs(node) + config.failoverMs;
     const unreachableAtMs = peers.disconnectedSinceMs(node) + UNREACHABLE_MS;
     const cutOffAtMs = Math.max(this.#startedMs, peers.lastCalledMs(node)) + UNREACHABLE_MS;
-    const goneAtMs = Math.min(lostAtMs, unreachableAtMs, cutOffAtMs, this.#goneAtMs(node));
+    const goneAtMs = Math.min(unreachableAtMs, cutOffAtMs, this.#goneAtMs(node));
     return Math.min(goneAtMs - clock.nowMs(), UNREACHABLE_MS - raft.stalledMs(node));
   }
 

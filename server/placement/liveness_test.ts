@@ -31,7 +31,8 @@ class Group {
       this.heardMs.set(id, 0);
     }
     const goneAtMs = (node?: NodeInfo) => this.goneMs.get(node?.id ?? 0) ?? Infinity;
-    const wasHeard = (id: number) => this.clock.nowMs() - this.heardMs.get(id)! < heardWithinMs;
+    const wasHeard = (id: number, withinMs = heardWithinMs) =>
+      this.clock.nowMs() - this.heardMs.get(id)! < withinMs;
     this.liveness = new Liveness({
       nodeId: 1,
       metadata: () => this.state,
@@ -66,17 +67,15 @@ Deno.test("Liveness counts a silent node as lost only after a while", async () =
   const { clock, heardMs, liveness } = new Group(3);
   await clock.runFor(900);
   heardMs.set(2, clock.nowMs());
-  assert.equal(liveness.leaderSilenceMsLeft(3), 100);
   await clock.runFor(200);
   assert.deepEqual([1, 2, 3].filter((id) => liveness.isLive(id)), [1, 2]);
-  assert.ok(liveness.leaderSilenceMsLeft(3) < 0);
-  assert.equal(liveness.leaderSilenceMsLeft(1), Infinity);
+  assert.equal(liveness.usableMsLeft(1), Infinity);
   assert.equal(liveness.isLost(3), false);
   await clock.runFor(CONFIG.repairAfterMs);
   assert.deepEqual([1, 2, 3].filter((id) => liveness.isLost(id)), [2, 3]);
 });
 
-Deno.test("Liveness.availableNodes() leaves out a node that others take over from, though it counts as heard", async () => {
+Deno.test("Liveness.availableNodes() leaves out a node that stands still, though it counts as heard", async () => {
   const { clock, heardMs, liveness } = new Group(3, { heardWithinMs: 2 * CONFIG.failoverMs });
   await clock.runFor(CONFIG.failoverMs - 1);
   heardMs.set(2, clock.nowMs());
@@ -90,9 +89,9 @@ Deno.test("Liveness lets others take over from a node that can connect, but can'
   const { clock, disconnectedMs, heardMs, liveness } = new Group(3);
   await clock.runFor(5000);
   heardMs.set(2, clock.nowMs());
-  assert.equal(liveness.leaderSilenceMsLeft(2), CONFIG.failoverMs);
+  assert.equal(liveness.usableMsLeft(2), UNREACHABLE_MS);
   disconnectedMs.set(2, clock.nowMs() - UNREACHABLE_MS + 100);
-  assert.equal(liveness.leaderSilenceMsLeft(2), 100);
+  assert.equal(liveness.usableMsLeft(2), 100);
   assert.equal(liveness.isLost(2), false);
   await clock.runFor(CONFIG.repairAfterMs);
   heardMs.set(2, clock.nowMs());
@@ -106,19 +105,19 @@ Deno.test("Liveness lets others take over from a node that can be reached, but c
   calledMs.set(2, -Infinity);
   await clock.runFor(UNREACHABLE_MS - 100);
   heardMs.set(2, clock.nowMs());
-  assert.equal(liveness.leaderSilenceMsLeft(2), 100);
+  assert.equal(liveness.usableMsLeft(2), 100);
   assert.deepEqual(liveness.availableNodes(), [1, 2]);
   await clock.runFor(100);
   assert.deepEqual(liveness.availableNodes(), [1], "it would lose each new segment at once");
   heardMs.set(2, clock.nowMs());
   calledMs.set(2, clock.nowMs());
-  assert.equal(liveness.leaderSilenceMsLeft(2), CONFIG.failoverMs);
+  assert.equal(liveness.usableMsLeft(2), UNREACHABLE_MS);
 });
 
 Deno.test("Liveness lets others take over from a node that answers, but confirms nothing to Raft", () => {
   const { liveness, stalledMs } = new Group(3);
   stalledMs.set(2, UNREACHABLE_MS - 100);
-  assert.equal(liveness.leaderSilenceMsLeft(2), 100);
+  assert.equal(liveness.usableMsLeft(2), 100);
   stalledMs.set(2, UNREACHABLE_MS);
   assert.deepEqual(liveness.availableNodes(), [1, 3]);
 });

@@ -7,6 +7,7 @@
  * @module
  */
 
+export * from "./failure_detector.ts";
 export * from "./leader_balancer.ts";
 export * from "./liveness.ts";
 export * from "./placement.ts";

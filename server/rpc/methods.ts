@@ -14,6 +14,7 @@
  * | 26 node metrics | reports/node_metrics_calls.ts |
  * | 27 end transactions, 28 describe producers | partitions/transaction_router.ts |
  * | 29 aborts | partitions/abort_lists.ts |
+ * | 40 has sign | placement/failure_detector.ts |
  * | 17 rollback counter, one-way | rollback_detection/rollback_detector.ts |
  *
  * Strings and byte arrays in bodies begin with their length (world/bytes.ts).
@@ -50,6 +51,7 @@ export const METHOD = {
   endTransactions: 27,
   describeProducers: 28,
   aborts: 29,
+  hasSign: 40,
 } as const;
 
 /** The methods by name. */

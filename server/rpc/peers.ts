@@ -11,6 +11,7 @@ import {
   isLoopback,
   type Logger,
   type Network,
+  NetworkError,
   sleep,
 } from "../../world/mod.ts";
 import { OverloadedError, PeerUnavailableError } from "../common/call_errors.ts";
@@ -25,6 +26,7 @@ import {
   initiateHandshake,
   type Refusal,
 } from "./handshake.ts";
+import { PortProbe } from "./port_probe.ts";
 import { type CallOptions, DEAD_AFTER_MS, RpcConnection } from "./rpc_connection.ts";
 
 /** Time limit for connecting, and for the handshake, milliseconds each. */
@@ -32,6 +34,10 @@ const CONNECT_TIMEOUT_MS = 2000;
 /** Pause after the first failed attempt, milliseconds. It doubles after each further one, and half of it is random. */
 const BACKOFF_MS_MIN = 50;
 const BACKOFF_MS_MAX = 2000;
+/** Attempts without a pause after a connection has ended. A process that is being killed mostly accepts once more. */
+const QUICK_ATTEMPTS = 5;
+/** Only after a connection that has lasted so long, milliseconds: a peer may close each one at once. */
+const STEADY_MS = 250;
 /** After more failed attempts in a row, the peer's messages don't cause the next one at once. */
 const FAILURES_MANY = 5;
 /**
@@ -54,11 +60,16 @@ export interface PeersOptions extends Omit<HandshakeOptions, "timeoutMs"> {
   logger: Logger;
   /** Called when a peer, or another program at its address, refuses this node. */
   onRefused?: (nodeId: number, refusal: Refusal) => void;
+  /** Called when there is the sign for a peer ({@link Peers.signOf}), perhaps several times. */
+  onSign?: (nodeId: number) => void;
 }
 
 interface LinkOptions extends PeersOptions {
   /** Called when something has come from a peer. */
   onHeard: (nodeId: number) => void;
+  /** Called when nothing listens at a peer's port. */
+  onPortClosed: (nodeId: number) => void;
+  lastHeardMs: (nodeId: number) => number;
   /** Called with a peer's wall clock, milliseconds since 1970. */
   onWallClock: (nodeId: number, wallMs: number) => void;
 }
@@ -78,6 +89,8 @@ export class Peers {
    * wall clock don't matter.
    */
   readonly #wallStartsMs = new Map<number, number>();
+  /** Nodes whose connection to this one is open. */
+  readonly #callers = new Set<number>();
   readonly #visits = new Set<{ close(): void }>();
   #isClosed = false;
 
@@ -85,6 +98,8 @@ export class Peers {
     this.#options = {
       ...options,
       onHeard: (nodeId) => this.#noteHeard(nodeId),
+      onPortClosed: (nodeId) => this.#maybeSign(nodeId),
+      lastHeardMs: (nodeId) => this.lastHeardMs(nodeId),
       onWallClock: (nodeId, wallMs) =>
         this.#wallStartsMs.set(nodeId, wallMs - options.clock.nowMs()),
     };
@@ -221,11 +236,39 @@ export class Peers {
    */
   onHeard(nodeId: number, address?: Address): void {
     this.#noteHeard(nodeId);
-    if (address !== undefined) this.#lastCalledMs.set(nodeId, this.#options.clock.nowMs());
+    if (address !== undefined) {
+      this.#lastCalledMs.set(nodeId, this.#options.clock.nowMs());
+      this.#callers.add(nodeId);
+    }
     const link = this.#links.get(nodeId);
     if (link === undefined || link.isConnected) return;
     if (address !== undefined) this.setAddress(nodeId, address);
     this.#links.get(nodeId)!.wake();
+  }
+
+  /** Call when the connection that a node has made to this one has ended. */
+  onCallerGone(nodeId: number): void {
+    this.#callers.delete(nodeId);
+    this.#maybeSign(nodeId);
+  }
+
+  /**
+   * The sign that a node's process has ended: its machine has closed its connections, and refuses a new one. Returns the
+   * node epoch of that process; `null`: there is no sign. It proves nothing (spec/DECISIONS.md, 52).
+   *
+   * ⛔ A refusal counts only if this process was connected to the node, the attempt began after the last byte from there,
+   * and the node's own connection has ended, too. A load balancer may refuse new connections to a node that works on.
+   */
+  signOf(nodeId: number): string | null {
+    const link = this.#links.get(nodeId);
+    if (link?.hello === undefined || this.#callers.has(nodeId)) return null;
+    return link.refusedMs > this.lastHeardMs(nodeId) ? link.hello.nodeEpoch : null;
+  }
+
+  /** Asks the node's machine whether its process exists. `null`: its address isn't known. */
+  probe(nodeId: number, lifeMs: number): PortProbe | null {
+    const address = this.addressOf(nodeId);
+    return address === undefined ? null : new PortProbe(address, { ...this.#options, lifeMs });
   }
 
   /**
@@ -271,6 +314,10 @@ export class Peers {
     this.#links.clear();
   }
 
+  #maybeSign(nodeId: number): void {
+    if (this.signOf(nodeId) !== null) this.#options.onSign?.(nodeId);
+  }
+
   #noteHeard(nodeId: number): void {
     this.#lastHeardMs.set(nodeId, this.#options.clock.nowMs());
   }
@@ -278,13 +325,15 @@ export class Peers {
 
 /**
  * The connection to one other node. Connects at once, and again whenever there is no connection, with growing pauses,
- * until closed. During an attempt, calls wait for it, in order. During a pause they fail at once.
+ * until closed. When a connection ends, it finds out without a pause whether the peer still listens. During an attempt, calls wait for it, in order. During a pause they fail at once.
  */
 class PeerLink {
   readonly nodeId: number;
   readonly address: Address;
   /** The peer's `hello` from the last handshake. */
   hello: Hello | undefined;
+  /** When the last attempt began at which nothing listened. */
+  refusedMs = -Infinity;
   readonly #options: LinkOptions;
   readonly #logger: Logger;
   readonly #stop = new AbortController();
@@ -365,12 +414,31 @@ class PeerLink {
   }
 
   async #keepConnected(): Promise<void> {
-    while (!this.#isStopped) {
+    const { clock } = this.#options;
+    for (let quickLeft = 0; !this.#isStopped;) {
       this.#attempt = Promise.withResolvers();
       this.#refusal = null;
-      await this.#connect().catch((error) => this.#onFailed(error));
-      if (!this.#isStopped) await this.#pause();
+      const beganMs = clock.nowMs();
+      try {
+        await this.#connect();
+        if (clock.nowMs() - beganMs >= STEADY_MS) quickLeft = 1 + QUICK_ATTEMPTS;
+      } catch (error) {
+        this.#onFailed(error);
+        if (this.#isAnswer(error, beganMs)) quickLeft = 0;
+      }
+      if (quickLeft > 0) quickLeft--;
+      else if (!this.#isStopped) await this.#pause();
     }
+  }
+
+  /** Whether a failed attempt has shown how the peer is, so that the next one can wait. Reports a closed port. */
+  #isAnswer(error: unknown, beganMs: number): boolean {
+    const code = error instanceof NetworkError ? error.code : null;
+    if (code !== "Refused") return code === "Timeout" || error instanceof HandshakeRefusedError;
+    this.refusedMs = beganMs;
+    if (!this.#isStopped) this.#options.onPortClosed(this.nodeId);
+    // The last bytes of a process may be read after the attempt began.
+    return this.#options.lastHeardMs(this.nodeId) < beganMs;
   }
 
   get #isStopped(): boolean {

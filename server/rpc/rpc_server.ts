@@ -66,6 +66,8 @@ export interface RpcServerOptions extends Omit<HandshakeOptions, "timeoutMs"> {
   wrongPasswords: WrongPasswordGuard;
   /** Called when something came from a node, with the address that it gives: see `Peers.onHeard`. */
   onHeard: (nodeId: number, address?: Address) => void;
+  /** Called when a node's stream has ended, and no newer one replaces it. */
+  onCallerGone?: (nodeId: number) => void;
   /** Called when a handler throws anything but a refusal. The node decides whether it can continue. */
   onHandlerFailed?: (error: unknown, method: number) => void;
 }
@@ -206,7 +208,10 @@ export class RpcServer {
       onClosed: (reason) => {
         this.#open.delete(rpc);
         this.#pending.delete(connection);
-        if (this.#streams.get(hello.nodeId)?.rpc === rpc) this.#streams.delete(hello.nodeId);
+        if (this.#streams.get(hello.nodeId)?.rpc === rpc) {
+          this.#streams.delete(hello.nodeId);
+          if (!this.#isClosed) this.#options.onCallerGone?.(hello.nodeId);
+        }
         logger.log("debug", "A node's connection ended", {
           peer: hello.nodeId,
           remote: caller.remote,
@@ -216,8 +221,9 @@ export class RpcServer {
       onHandlerFailed: (error, method) => this.#onHandlerFailed(error, { caller, method }),
     });
     if (isStream) {
-      this.#streams.get(hello.nodeId)?.rpc.close(`Node ${hello.nodeId} made a newer connection.`);
+      const older = this.#streams.get(hello.nodeId);
       this.#streams.set(hello.nodeId, { nodeEpoch: hello.nodeEpoch, rpc });
+      older?.rpc.close(`Node ${hello.nodeId} made a newer connection.`);
       // ⛔ Not for visits: a stranger, who may visit an open cluster, could fail in between, and fill the disk with lines.
       this.#failuresLogged.clear();
     }

@@ -10,6 +10,7 @@ import { assert } from "../assert.ts";
 import {
   type Address,
   type Connection,
+  type ConnectOptions,
   formatAddress,
   type Listener,
   type Network,
@@ -89,8 +90,8 @@ export class RealNetwork implements Network {
     return this.#proxies === null ? listener : new ProxiedListener(listener, this.#proxies);
   }
 
-  connect(address: Address, options: { timeoutMs: number }): Promise<Connection> {
-    if (this.#tls === null) return this.#tcp.connect(address, options);
+  connect(address: Address, options: ConnectOptions): Promise<Connection> {
+    if (this.#tls === null || options.isPlain) return this.#tcp.connect(address, options);
     const { authorities } = this.#tls;
     return connectSocket(address, {
       ...options,

@@ -179,7 +179,9 @@ function handleOf(socket: Socket): { readStop(): void; readStart(): void } | nul
 /** Converts a socket's error. */
 function networkErrorOf(error: NodeJS.ErrnoException, action: string): NetworkError {
   if (error instanceof NetworkError) return error; // from below TLS
-  const [code, reason] = reasonOf(error);
+  // A name with several addresses has an error for each.
+  const all: NodeJS.ErrnoException[] = error instanceof AggregateError ? error.errors : [];
+  const [code, reason] = reasonOf(all.find(({ code }) => code !== "ECONNREFUSED") ?? error);
   const end = /[.?]$/.test(reason) ? "" : ".";
   return new NetworkError(code, `${action}: ${reason}${end}`, { cause: error });
 }

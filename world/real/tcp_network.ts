@@ -44,9 +44,6 @@ export class TcpNetwork implements Network {
           cause: error,
         });
       }
-      if (error instanceof Deno.errors.ConnectionReset) { // the listener is just closing
-        throw networkErrorOf("Refused", action, { cause: error });
-      }
       throw networkErrorFrom(error, action);
     } finally {
       clearTimeout(timer);

@@ -12,6 +12,8 @@ import { recoverSegment, type RecoveryParts } from "./recovery.ts";
 
 /** How soon after a change the leaders are checked, and how often while recoveries run or wait, milliseconds. */
 const CHECK_MS = 100;
+/** The shortest time between two checks, milliseconds. A timer may be a little early. */
+const CHECK_MS_MIN = 5;
 /**
  * Recoveries that run at the same time. Each one mostly waits for disks and other nodes, and shares syncs and messages
  * with the others. When one ends, the next begins.
@@ -54,8 +56,7 @@ export interface FailoverParts extends Omit<RecoveryParts, "timers" | "stampMs">
   clock: Clock;
   isRaftLeader: () => boolean;
   /**
-   * How much longer a node may be silent before it counts as gone, milliseconds. 0 or less if it does. Infinity for
-   * this node.
+   * 0 or less if a node counts as gone. Otherwise when to ask again, in milliseconds. Infinity for this node.
    */
   silenceMsLeft: (node: number) => number;
 }
@@ -117,6 +118,12 @@ export class Failover {
     this.#checkWithin(CHECK_MS);
   }
 
+  /** A node is gone. */
+  checkNow(): void {
+    this.#hasChanged = true;
+    this.#checkWithin(0);
+  }
+
   /** Checks after this delay, or earlier if that is planned already. */
   #checkWithin(delayMs: number): void {
     const { clock } = this.#parts;
@@ -129,7 +136,7 @@ export class Failover {
       // Once is enough: until the next check, the input of that time is read.
       this.#wasLate = !this.#wasLate && clock.nowMs() - atMs > LATE_MS;
       if (!this.#parts.isRaftLeader()) this.#hasChanged = false;
-      else this.#checkWithin(this.#wasLate ? CHECK_MS : Math.max(CHECK_MS, this.#check()));
+      else this.#checkWithin(this.#wasLate ? CHECK_MS : Math.max(CHECK_MS_MIN, this.#check()));
     });
   }
 
@@ -159,9 +166,9 @@ export class Failover {
       }
       this.#startDue();
     }
-    if (this.#isBusy) return CHECK_MS;
     // A gone leader whose segments have no other replica needs no timer: its next node epoch registers itself.
-    return Math.min(...leaders.map(waitMsOf).filter((waitMs) => waitMs > 0));
+    const waits = leaders.map(waitMsOf).filter((waitMs) => waitMs > 0);
+    return Math.min(...waits, this.#isBusy ? CHECK_MS : Infinity);
   }
 
   get #isBusy(): boolean {
