@@ -283,6 +283,9 @@ class RunningNode implements Node {
       get segments() {
         return services!.segments;
       },
+      get raft() {
+        return raft!.status;
+      },
       get voters() {
         const config = raft?.status.config;
         return [...new Set([...config?.voters ?? [], ...config?.votersOutgoing ?? []])];

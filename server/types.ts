@@ -4,6 +4,7 @@
  * @module
  */
 
+import type { RaftStatus } from "../raft/mod.ts";
 import type { LogStore } from "../storage/mod.ts";
 import type { Address, Logger, World } from "../world/mod.ts";
 import type { Broker } from "./broker/mod.ts";
@@ -45,4 +46,5 @@ export interface NodeInspection {
   segments: Segments;
   /** Ids of Raft's voters. During a configuration change, those of both configurations. */
   voters: readonly number[];
+  readonly raft: RaftStatus;
 }

@@ -21,6 +21,8 @@ export interface LoadShape {
   writersPerTopic?: number;
   /** Requests in flight on each connection. */
   depth?: number;
+  /** See `WriterOptions`. */
+  pauseMs?: number;
   valueBytes?: number;
   /** The beginning of the writers' names, if one history has several loads. */
   prefix?: string;
@@ -46,7 +48,7 @@ export async function loadTopics(
   shape: LoadShape = {},
 ): Promise<{ history: History; load: Load }> {
   const { history = new History(), prefix = "" } = shape;
-  const { writersPerTopic = 3, depth = 4, valueBytes = 200 } = shape;
+  const { writersPerTopic = 3, depth = 4, valueBytes = 200, pauseMs = 0 } = shape;
   await registerTopics(ports[0]!, topics);
   const errors: string[] = [];
   const writers: Set<Writer> = new Set();
@@ -60,7 +62,16 @@ export async function loadTopics(
       const onError = (answer: string) => errors.push(answer);
       let writer: Writer;
       try {
-        writer = await startWriter({ history, port, topic, name, depth, valueBytes, onError });
+        writer = await startWriter({
+          history,
+          port,
+          topic,
+          name,
+          depth,
+          valueBytes,
+          pauseMs,
+          onError,
+        });
       } catch (error) {
         // It is reset if the node stops before it has accepted it.
         const isDown = error instanceof Deno.errors.ConnectionRefused ||
@@ -159,6 +170,8 @@ export interface WriterOptions {
   name: string;
   /** Requests in flight. */
   depth: number;
+  /** Between two requests, milliseconds. Default: none. */
+  pauseMs?: number;
   /** The minimal length of a value. It begins with the writer's name and a number. */
   valueBytes: number;
   /** Called with every error response. */
@@ -196,6 +209,7 @@ export async function startWriter(options: WriterOptions): Promise<Writer> {
       });
       inFlight.push(attempt);
       await client.send(`PUT ${options.topic} ${value}`);
+      if (options.pauseMs) await pause(options.pauseMs);
     }
   };
   const receive = async () => {

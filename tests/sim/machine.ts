@@ -117,7 +117,7 @@ export class Machine {
     const world = {
       clock: this.#clock,
       random: random.fork(`node ${this.nodeId} start ${start}`),
-      network: new ProcessNetwork(network.host(this.host), gate, {
+      network: new ProcessNetwork(network.host(this.host, { hasTls: true }), gate, {
         tap,
         busyPort: shape.isPipelined ? CLIENT_PORT : null,
       }),
@@ -177,6 +177,7 @@ export class Machine {
   pause(): void {
     this.#in.transcript.add(this.host, "paused");
     this.#gate.pause();
+    if (this.state !== "off") this.#in.network.freeze(this.host);
   }
 
   /** Continues the process (SIGCONT). */
@@ -184,6 +185,7 @@ export class Machine {
     if (!this.#gate.isPaused) return;
     this.#in.transcript.add(this.host, "resumed");
     this.#gate.resume();
+    this.#in.network.thaw(this.host);
   }
 
   /** Shuts the node down gracefully (SIGTERM). */

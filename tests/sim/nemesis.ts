@@ -111,6 +111,7 @@ export class Nemesis {
     this.#ambushes = [];
     this.#deaf.clear();
     this.#parts.network.healAll();
+    this.#restoreLatency();
     for (const machine of this.#parts.machines) {
       if (machine === this.#failing) continue;
       machine.setClockRate(1);
@@ -267,6 +268,25 @@ export class Nemesis {
       case "resetLinks":
         this.#note(fault, one.host);
         return network.resetBetween(one.host, host());
+      case "firewall": {
+        const all = machines.filter((other) => other !== one).map((other) => other.host);
+        const others = random.chance(0.7) ? all : [random.pick(all)];
+        this.#note(fault, `${one.host} | ${others}`);
+        return void clock.after(this.#drawBriefMs(), network.firewall(one.host, others));
+      }
+      case "refuseNew": {
+        this.#note(fault, one.host);
+        const forMs = this.#drawBriefMs();
+        for (const { host } of machines) {
+          clock.after(forMs, network.refuse(host, one.host));
+          if (random.chance(0.7)) network.resetFrom(host, one.host);
+        }
+        return;
+      }
+      case "slowNetwork":
+        this.#note(fault);
+        network.options.latencyMsMax = random.between(20, 200);
+        return void clock.after(this.#drawBriefMs(), () => this.#restoreLatency());
       case "blockRaft":
         this.#note(fault, one.host);
         return this.#blockIncoming([one], random.between(200, 4000));
@@ -298,6 +318,15 @@ export class Nemesis {
       case "restoreOldFile":
         return this.#corruptDisk(this.#corruption.victim ?? one, fault);
     }
+  }
+
+  /** As often shorter than an election or a recovery as longer than a lease. */
+  #drawBriefMs(): number {
+    return 10 * 300 ** this.#random.between(0, 1);
+  }
+
+  #restoreLatency(): void {
+    this.#parts.network.options.latencyMsMax = this.#parts.shape.latencyMs.max;
   }
 
   #kill(machine: Machine, downMs?: number): void {

@@ -12,6 +12,7 @@ import type {
   Address,
   Clock,
   Connection,
+  ConnectOptions,
   Disk,
   DiskError,
   DiskFile,
@@ -215,7 +216,7 @@ export class ProcessNetwork implements Network {
     };
   }
 
-  connect(address: Address, options: { timeoutMs: number }): Promise<Connection> {
+  connect(address: Address, options: ConnectOptions): Promise<Connection> {
     if (this.#gate.isDead) return new Promise(() => {});
     return this.#gate.answer(
       this.#base.connect(address, options).then((connection) => this.#wrap(connection, false)),

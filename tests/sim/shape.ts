@@ -29,6 +29,9 @@ export type FaultName =
   | "stopGracefully"
   | "jumpWall"
   | "resetLinks"
+  | "firewall"
+  | "refuseNew"
+  | "slowNetwork"
   | "blockRaft"
   | "slowClock"
   | "isolateWriter"
@@ -61,6 +64,9 @@ const USUAL_FAULTS: Readonly<Partial<Record<FaultName, number>>> = {
   stopGracefully: 2,
   jumpWall: 1,
   resetLinks: 1,
+  firewall: 3,
+  refuseNew: 1,
+  slowNetwork: 1,
   blockRaft: 2,
   slowClock: 2,
   isolateWriter: 2,
@@ -119,6 +125,40 @@ export const SCENARIOS = {
     faults: { isolateWriter: 1 },
     faultEveryMs: 1500,
     restartMsMax: 50,
+  },
+  /** Nodes are taken for dead, rightly or not, and clients keep asking where the topic ends. Short, with little load. */
+  signs: {
+    lateNodes: 0,
+    replicationFactor: 3,
+    durability: "each",
+    topics: ["t"],
+    settings: [""],
+    recreated: null,
+    isEmptied: false,
+    trimEveryMs: 0,
+    maxSegmentEntries: 50,
+    producers: 2,
+    batchChance: 0,
+    consumers: 1,
+    readers: 2,
+    depthMax: 1,
+    valueBytesMax: 16,
+    thinkMsMax: 150,
+    faults: {
+      firewall: 8,
+      killOne: 4,
+      pause: 3,
+      resetLinks: 2,
+      refuseNew: 2,
+      isolate: 1,
+      blockRaft: 1,
+      slowNetwork: 1,
+      slowClock: 1,
+      jumpWall: 1,
+    },
+    faultPhaseMs: 3000,
+    faultEveryMs: 400,
+    restartMsMax: 600,
   },
   /** A replica forgets its fence during the recovery that relies on it. Slow disks make that take long enough. */
   forgottenFences: {

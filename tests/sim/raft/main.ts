@@ -34,6 +34,9 @@ function run(): void {
     total["seeds"]!++;
     for (const [key, value] of Object.entries(runOne(seed))) {
       total[key] = (total[key] ?? 0) + value;
+      if (key === "recoveryMs") {
+        total["recoveryMsMax"] = Math.max(total["recoveryMsMax"] ?? 0, value);
+      }
     }
   }
   console.log({ ...total, seconds: (performance.now() - start) / 1000 });

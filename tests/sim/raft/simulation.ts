@@ -8,7 +8,7 @@
  */
 
 import { popEvent, pushEvent, SeededRandom, type TimedEvent } from "../world/mod.ts";
-import { bootstrapState, EMPTY_STATE } from "../../../raft/core.ts";
+import { bootstrapState, EMPTY_STATE, type RaftCore } from "../../../raft/core.ts";
 import type { CoreLimits } from "../../../raft/limits.ts";
 import {
   formatConfiguration,
@@ -59,6 +59,8 @@ export interface SimResult {
   leaders: number;
   snapshotChunks: number;
   membershipChanges: number;
+  /** From the end of the faults until all members apply new commands. */
+  recoveryMs: number;
 }
 
 /** Runs one seed. @throws {InvariantError | AssertionError} if it finds a bug. */
@@ -71,6 +73,9 @@ class Simulation implements SimWorld {
   readonly nodes: SimNode[] = [];
   readonly #queue = new EventQueue<Event>();
   readonly #faults: SeededRandom;
+  readonly #signs: SeededRandom;
+  /** At each tick of a node. */
+  readonly #signPerMille: number;
   readonly #net: SeededRandom;
   readonly #load: SeededRandom;
   readonly #disks: SeededRandom;
@@ -99,6 +104,7 @@ class Simulation implements SimWorld {
     leaders: 0,
     snapshotChunks: 0,
     membershipChanges: 0,
+    recoveryMs: 0,
   };
 
   constructor(options: SimOptions) {
@@ -107,6 +113,8 @@ class Simulation implements SimWorld {
     this.#net = root.fork("network");
     this.#load = root.fork("load");
     this.#disks = root.fork("disks");
+    this.#signs = new SeededRandom(`signs ${options.seed}`);
+    this.#signPerMille = this.#signs.pick([0, 0, 10, 100]);
     this.#onLine = options.onLine;
     this.#scale = options.scale ?? 1;
     const shape = root.fork("shape");
@@ -155,6 +163,7 @@ class Simulation implements SimWorld {
         if (this.#isPaused(event.node)) return this.#later(event.node, event);
         this.#queue.add(event.node.tickMs, event);
         event.node.core!.tick();
+        this.#maybeSign(event.node.core!);
         return event.node.drain();
       case "deliver": {
         const node = this.nodes[event.message.to - 1]!;
@@ -273,6 +282,14 @@ class Simulation implements SimWorld {
 
   // Faults.
 
+  /** A node takes its leader for dead, which mostly isn't. */
+  #maybeSign(core: RaftCore): void {
+    if (this.#quiet || core.leader === null || this.#signs.below(1000) >= this.#signPerMille) {
+      return;
+    }
+    if (core.forgetLeader(core.leader) && this.#signs.below(2) === 0) core.campaign();
+  }
+
   #fault(): void {
     const random = this.#faults;
     const pick = random.below(100);
@@ -380,7 +397,8 @@ class Simulation implements SimWorld {
       if (node.core === null) this.#start(node);
     }
     const boundMs = RECOVERY_TIMEOUTS * this.#limits.electionTicks * 12;
-    const endMs = this.#queue.nowMs + boundMs;
+    const quietMs = this.#queue.nowMs;
+    const endMs = quietMs + boundMs;
     const needed = this.#key;
     while (!this.#isWell(needed)) {
       if (this.#queue.nowMs > endMs) {
@@ -390,6 +408,7 @@ class Simulation implements SimWorld {
       }
       this.#step();
     }
+    this.#result.recoveryMs = Math.round(this.#queue.nowMs - quietMs);
     for (const [key, index] of this.#acknowledged) {
       if (this.checker.keyIndex(key) !== index) {
         throw new InvariantError(`${key} was acknowledged at ${index}, but is not there`);

@@ -5,7 +5,9 @@
  * - Bytes arrive once and in order, or not at all.
  * - A cut link delays bytes, since TCP retransmits them, until the link heals or one side gives up.
  * - The sender does not notice a cut, except that its window fills up.
- * - A crashed machine does not answer. A crashed process resets its connections.
+ * - A crashed machine does not answer. A crashed process resets its connections, and new ones for a moment more.
+ * - A firewall may refuse connections to a process that lives.
+ * - The machine of a process that stands still accepts connections, but nobody answers their TLS handshake.
  *
  * @module
  */
@@ -15,6 +17,7 @@ import type { Clock, Timer } from "../../../world/clock.ts";
 import {
   type Address,
   type Connection,
+  type ConnectOptions,
   type DirectConnection,
   formatAddress,
   type Listener,
@@ -46,6 +49,8 @@ const DEFAULTS: Required<SimNetworkOptions> = {
 };
 
 const FIRST_EPHEMERAL_PORT = 49152;
+/** A killed process closes its listener up to so many one-way delays after its connections. */
+const DYING_LATENCIES = 5;
 
 /** The network of a simulated cluster. `host(name)` returns one machine's {@link Network}. */
 export class SimNetwork {
@@ -61,6 +66,12 @@ export class SimNetwork {
   readonly #hosts = new Set<string>();
   /** Machines without power. They don't answer. */
   readonly #dark = new Set<string>();
+  /** Directed links `from>to` on which new connections are refused, and by how many firewalls. */
+  readonly #refusals = new Map<string, number>();
+  /** Hosts whose process stands still, with the TLS handshakes that wait for it. */
+  readonly #frozen = new Map<string, (() => void)[]>();
+  /** Until when the listener of a killed process still accepts, by host. */
+  readonly #dyingUntilMs = new Map<string, number>();
   #nextPort = FIRST_EPHEMERAL_PORT;
 
   constructor(clock: Clock, random: Random, options: SimNetworkOptions = {}) {
@@ -70,12 +81,13 @@ export class SimNetwork {
     assert(this.options.latencyMsMin <= this.options.latencyMsMax, "latency has min ≤ max");
   }
 
-  /** The network of one machine. Others connect to it by this name. */
-  host(name: string): Network {
+  /** The network of one machine. Others connect to it by this name. `hasTls`: its own connections begin with a handshake. */
+  host(name: string, { hasTls = false } = {}): Network {
     this.#hosts.add(name);
     return {
       listen: (address) => this.#listen(name, address),
-      connect: (address, options) => this.#connect(name, { address, timeoutMs: options.timeoutMs }),
+      connect: (address, { isPlain, timeoutMs }) =>
+        this.#connect(name, address, { timeoutMs, isPlain: isPlain || !hasTls }),
     };
   }
 
@@ -100,8 +112,9 @@ export class SimNetwork {
     this.#wake();
   }
 
-  /** Ends all cuts and stalls. */
+  /** Ends all cuts, stalls and refusals. */
   healAll(): void {
+    this.#refusals.clear();
     this.#cuts.clear();
     this.#stalledUntilMs.clear();
     this.#wake();
@@ -120,12 +133,49 @@ export class SimNetwork {
     }
   }
 
+  /** Resets the connections that `from` has made to `to`, and not the others between them. */
+  resetFrom(from: string, to: string): void {
+    for (const stream of [...this.#streams]) {
+      if (stream.goes(from, to)) stream.reset("reset by the network");
+    }
+  }
+
+  /** Refuses new connections from `from` to `to`, as a load balancer may do. Returns the function that ends this. */
+  refuse(from: string, to: string): () => void {
+    const link = linkName(from, to);
+    const add = (count: number) =>
+      void this.#refusals.set(link, Math.max(0, (this.#refusals.get(link) ?? 0) + count));
+    add(1);
+    return () => add(-1);
+  }
+
+  /** Resets and refuses all connections between `host` and the others. Returns the function that ends this. */
+  firewall(host: string, others: readonly string[]): () => void {
+    const ends = others.flatMap((other) => [this.refuse(host, other), this.refuse(other, host)]);
+    for (const other of others) this.resetBetween(host, other);
+    return () => ends.forEach((end) => end());
+  }
+
+  /** The process on `host` stands still. */
+  freeze(host: string): void {
+    if (!this.#frozen.has(host)) this.#frozen.set(host, []);
+  }
+
+  /** It goes on. */
+  thaw(host: string): void {
+    const handshakes = this.#frozen.get(host) ?? [];
+    this.#frozen.delete(host);
+    for (const answer of handshakes) answer();
+  }
+
   /**
    * Kills the process on `host`. Its listeners close and its connections are reset. Peers notice the reset after the
    * latency, if the link is open.
    */
   killProcess(host: string): void {
     this.#closeListeners(host);
+    this.#dyingUntilMs.set(host, this.#clock.nowMs() + DYING_LATENCIES * this.#drawLatencyMs());
+    this.thaw(host);
     for (const stream of [...this.#streams]) stream.abandon(host, { tellPeer: true });
   }
 
@@ -204,8 +254,11 @@ export class SimNetwork {
     return listener;
   }
 
-  #connect(from: string, target: { address: Address; timeoutMs: number }): Promise<Connection> {
-    const { address, timeoutMs } = target;
+  #connect(
+    from: string,
+    address: Address,
+    { isPlain, timeoutMs }: ConnectOptions,
+  ): Promise<Connection> {
     const to = address.host;
     const action = `Can't connect to ${formatAddress(address)}`;
     if (!this.#hosts.has(to)) {
@@ -228,19 +281,23 @@ export class SimNetwork {
           act();
         });
       };
-      if (!this.passes(from, to)) return;
-      this.#clock.after(this.#drawLatencyMs(), () => {
+      const arrive = () => {
         if (over || this.#dark.has(to)) return;
-        const listener = this.#listeners.get(`${to}:${address.port}`);
+        const isRefused = !!this.#refusals.get(linkName(from, to));
+        const listener = isRefused ? undefined : this.#listeners.get(`${to}:${address.port}`);
         if (listener === undefined) {
-          const message = `${action}: refused, nothing listens there.`;
-          answer(() => reject(new NetworkError("Refused", message)));
-          return;
+          const isDying = !isPlain && this.#clock.nowMs() < (this.#dyingUntilMs.get(to) ?? 0);
+          const error = isDying
+            ? new NetworkError("Other", `${action}: closed during the TLS handshake.`)
+            : new NetworkError("Refused", `${action}: refused, nothing listens there.`);
+          return answer(() => reject(error));
         }
+        if (!isPlain && this.#frozen.get(to)?.push(arrive)) return;
         const stream = this.#open(from, { to, port: address.port });
         listener.offer(stream.serverEnd);
         answer(() => resolve(stream.clientEnd));
-      });
+      };
+      if (this.passes(from, to)) this.#clock.after(this.#drawLatencyMs(), arrive);
     });
   }
 
@@ -337,9 +394,12 @@ class SimStream {
     toClient.onReset = (reason) => toServer.reset(reason);
   }
 
+  goes(from: string, to: string): boolean {
+    return this.#parts.client === from && this.#parts.server === to;
+  }
+
   joins(a: string, b: string): boolean {
-    const { client, server } = this.#parts;
-    return (client === a && server === b) || (client === b && server === a);
+    return this.goes(a, b) || this.goes(b, a);
   }
 
   reset(reason: string): void {

@@ -1,0 +1,335 @@
+/**
+ * When others take over from a node, when they don't, and what the node may still say. Each situation shows one rule of
+ * spec/DESIGN.md §6, "When a failover begins", and has a planted bug.
+ *
+ * `deno run -A tests/sim/failovers.ts NAME SEEDS` runs one of them with so many seeds.
+ *
+ * @module
+ */
+
+// deno-lint-ignore-file no-console
+import assert from "node:assert/strict";
+import { decodeMessage, type Message } from "../../raft/mod.ts";
+import { LEASE_MS } from "../../server/common/mod.ts";
+import { openSegmentOf, type SegmentInfo } from "../../server/metadata/mod.ts";
+import { STANDSTILL_MS } from "../../server/placement/mod.ts";
+import { FRAME_HEADER_BYTES } from "../../server/rpc/frame.ts";
+import { SimClient } from "./client.ts";
+import { type DirectedCluster, startedCluster, STEP_MS_MAX } from "./directed_cluster.ts";
+import { SimKafkaClient } from "./kafka_client.ts";
+import type { Machine } from "./machine.ts";
+import { framesIn, joinFrames } from "./rpc_tap.ts";
+
+/** With the sign, a partition takes messages again within this time, in milliseconds. No timeout is so short. */
+const QUICK_MS = 150;
+/** Long enough for connections, elections and repairs after a fault. */
+const SETTLE_MS = 3000;
+
+/** A cluster, and a topic with one message, which a `GET` has taken. */
+class Scene {
+  cluster!: DirectedCluster;
+  topic = "";
+  /** The node that led the topic at first, and all others. */
+  leader!: Machine;
+  others!: Machine[];
+  /** Raft's messages for which this is true are lost. */
+  isLost: (message: Message) => boolean = () => false;
+
+  /** `role`: what the topic's leader is in Raft. */
+  static async of(seed: number, role: "leads" | "follows", nodes = 3): Promise<Scene> {
+    const scene = new Scene();
+    const { ask, ...cluster } = await startedCluster(`failovers ${seed}`, {
+      nodes,
+      shape: { maxSegmentEntries: 1000, monitorCheckMs: 10_000 },
+      onBytes: (_machine, remote, bytes) => scene.#filter(remote, bytes),
+    });
+    scene.cluster = cluster;
+    for (let i = 0; i === 0 || (scene.leader === scene.raftLeader) !== (role === "leads"); i++) {
+      scene.topic = `t${i}`;
+      assert.equal(await ask(`REGISTER ${scene.topic}`), "OK");
+      scene.leader = cluster.machines[JSON.parse(await ask(`STATE t${i}`)).leader_node - 1]!;
+    }
+    scene.others = cluster.machines.filter((machine) => machine !== scene.leader);
+    assert.equal(await ask(`PUT ${scene.topic} first`), "OK");
+    assert.equal(await ask(`GET ${scene.topic}`), "OK first");
+    await scene.wait(1000 + 37 * seed % 250);
+    return scene;
+  }
+
+  get otherHosts(): string[] {
+    return this.others.map(({ host }) => host);
+  }
+
+  /** The running node that leads the latest term, if any does. */
+  get raftLeader(): Machine | undefined {
+    const raftOf = ({ node }: Machine) => node?.inspect().raft;
+    return this.cluster.machines.filter((machine) => raftOf(machine)?.role === "leader")
+      .sort((a, b) => raftOf(b)!.term - raftOf(a)!.term)[0];
+  }
+
+  /** The topic's open segment, as another node than its first leader knows it. */
+  get segment(): SegmentInfo {
+    return openSegmentOf(this.others[0]!.node!.inspect().metadata.partitions.get(this.topic)!);
+  }
+
+  get isTakenOver(): boolean {
+    return this.segment.isSealing || this.segment.leader !== this.leader.nodeId;
+  }
+
+  wait(ms: number): Promise<void> {
+    return this.cluster.clock.runFor(ms);
+  }
+
+  /** Returns how long it took. */
+  async until(condition: () => boolean): Promise<number> {
+    const { clock } = this.cluster;
+    const startMs = clock.nowMs();
+    await clock.runUntil(condition, { maxMs: STEP_MS_MAX });
+    return clock.nowMs() - startMs;
+  }
+
+  /** Waits until the next segment has a second message. Returns how long that took. */
+  async takeOver(): Promise<number> {
+    const { clock, connect } = this.cluster;
+    const startMs = clock.nowMs();
+    await this.until(() => this.segment.leader !== this.leader.nodeId);
+    assert.equal(await (await connect(this.others[0]!.host))(`PUT ${this.topic} second`), "OK");
+    return clock.nowMs() - startMs;
+  }
+
+  /** Sends a request to the first leader. The result has the answer when it has come. */
+  async send(request: string): Promise<{ answer: string | null }> {
+    const client = await this.cluster.clock.settle(
+      SimClient.connect(this.cluster, "client", this.leader.host),
+    );
+    const sent: { answer: string | null } = { answer: null };
+    client.ask((out) => out.addCommand(request)).then((answer) => sent.answer = answer, () => {});
+    return sent;
+  }
+
+  /** The high watermark that the first leader tells a Kafka consumer who has read the first message. */
+  async highWatermark(): Promise<number> {
+    const { clock } = this.cluster;
+    const client = await clock.settle(
+      SimKafkaClient.connect(this.cluster, "client", this.leader.host),
+    );
+    const partitions = [{ partition: 0, fetchOffset: 1, partitionMaxBytes: 1000 }];
+    const request = { maxWaitMs: 0, minBytes: 1, topics: [{ topic: this.topic, partitions }] };
+    const { responses } = await clock.settle(client.ask("Fetch", 11, request));
+    return responses[0]!.partitions[0]!.highWatermark;
+  }
+
+  /** Stops the first leader's process for some time. */
+  async standStill(ms: number): Promise<void> {
+    this.leader.pause();
+    await this.wait(ms);
+    this.leader.resume();
+  }
+
+  #filter(remote: string, bytes: Uint8Array): Uint8Array {
+    const frames = remote.startsWith("n") ? framesIn(bytes) : null;
+    const kept = frames?.filter((frame) =>
+      frame.method !== "raft" ||
+      !this.isLost(decodeMessage(frame.bytes.subarray(FRAME_HEADER_BYTES)))
+    );
+    return kept === undefined || kept.length === frames!.length ? bytes : joinFrames(kept);
+  }
+}
+
+function assertWithin(tookMs: number, minMs: number, maxMs: number): void {
+  assert.ok(tookMs >= minMs && tookMs <= maxMs, `${tookMs} ms, and not ${minMs} to ${maxMs}`);
+}
+
+const eitherRole = (seed: number) => seed % 2 === 0 ? "leads" : "follows";
+
+/** What each situation shows, and its steps. They return the scene, which is then ended. */
+export const SITUATIONS = {
+  killed: ["Others take over at once from a process that was killed", async (seed) => {
+    const scene = await Scene.of(seed, eitherRole(seed));
+    scene.leader.kill();
+    assertWithin(await scene.takeOver(), 0, QUICK_MS);
+    return scene;
+  }],
+
+  silent: ["Others take over from a silent machine after a second", async (seed) => {
+    const scene = await Scene.of(seed, eitherRole(seed));
+    scene.cluster.network.partition([scene.leader.host], scene.otherHosts);
+    assertWithin(await scene.takeOver(), 750, 1200);
+    return scene;
+  }],
+
+  rejected: ["A leader behind a firewall says no end after others have gone on", async (seed) => {
+    const scene = await Scene.of(seed, eitherRole(seed));
+    assert.equal(await scene.highWatermark(), 1);
+    scene.cluster.network.firewall(scene.leader.host, scene.otherHosts);
+    assertWithin(await scene.takeOver(), 0, QUICK_MS);
+    const sent = [];
+    for (
+      const request of [`FETCH ${scene.topic} 1`, `GET ${scene.topic}`, `OFFSETS ${scene.topic}`]
+    ) {
+      sent.push(await scene.send(request));
+    }
+    assert.notEqual(await scene.highWatermark(), 1);
+    await scene.wait(7000);
+    for (const { answer } of sent) assert.match(answer!, /^ERR unavailable/);
+    return scene;
+  }],
+
+  lateAnswer: ["The answer to an earlier question doesn't confirm an end", async (seed) => {
+    const scene = await Scene.of(seed, "follows");
+    const { leader: { host, nodeId }, cluster: { network }, otherHosts } = scene;
+    for (const other of otherHosts) network.cut(other, host);
+    const early = await scene.send(`FETCH ${scene.topic} 1`);
+    await scene.wait(5);
+    // The answer is on its way, and nothing follows it.
+    scene.isLost = ({ to }) => to === nodeId;
+    network.partition([host], otherHosts);
+    await scene.takeOver();
+    const late = await scene.send(`FETCH ${scene.topic} 1`);
+    await scene.wait(5);
+    network.heal(scene.raftLeader!.host, host);
+    await scene.wait(5);
+    assert.equal(early.answer, "EMPTY");
+    assert.notEqual(late.answer, "EMPTY");
+    return scene;
+  }],
+
+  unanswered: ["Consumers get a message while their question has no answer", async (seed) => {
+    const scene = await Scene.of(seed, "follows");
+    scene.isLost = ({ type }) => type === "ReadRequest";
+    const waiting = [
+      await scene.send(`GET ${scene.topic}`),
+      await scene.send(`FETCH ${scene.topic} 1`),
+    ];
+    await scene.wait(30);
+    await scene.send(`PUT ${scene.topic} second`);
+    await scene.wait(QUICK_MS);
+    for (const { answer } of waiting) assert.match(answer ?? "nothing", /^OK .*second/s);
+    return scene;
+  }],
+
+  notReady: ["A node keeps what it leads while only new connections are refused", async (seed) => {
+    const scene = await Scene.of(seed, eitherRole(seed));
+    const { leader: { host }, cluster: { network }, otherHosts } = scene;
+    const ends = otherHosts.map((other) => network.refuse(other, host));
+    for (const other of otherHosts) network.resetFrom(other, host);
+    await scene.wait(400);
+    ends.forEach((end) => end());
+    await scene.wait(SETTLE_MS);
+    assert.ok(!scene.isTakenOver, "its own connections were open");
+    // Those refusals are over. Resets alone are no sign.
+    for (const other of otherHosts) network.resetBetween(other, host);
+    await scene.wait(SETTLE_MS);
+    assert.ok(!scene.isTakenOver, "it was heard after the refusals");
+    return scene;
+  }],
+
+  oneWitness: ["A firewall between two nodes changes no leader", async (seed) => {
+    for (const role of ["leads", "follows"] as const) {
+      const scene = await Scene.of(seed, role);
+      const raftLeader = scene.raftLeader!;
+      const other = role === "leads" ? scene.others.at(-1)! : scene.leader;
+      const end = scene.cluster.network.firewall(raftLeader.host, [other.host]);
+      await scene.wait(400);
+      end();
+      await scene.wait(SETTLE_MS);
+      assert.ok(scene.raftLeader === raftLeader, "Raft has the same leader");
+      assert.ok(!scene.isTakenOver, "the topic has the same leader");
+      if (role === "follows") return scene;
+      scene.cluster.finish();
+    }
+    assert.fail();
+  }],
+
+  manyVoters: ["Five voters elect the next leader in the first attempt", async (seed) => {
+    const scene = await Scene.of(seed, "leads", 5);
+    const { machines, network } = scene.cluster;
+    network.options.latencyMsMax = 2;
+    for (let round = 0; round < 10; round++) {
+      const old = scene.raftLeader!;
+      const others = machines.filter((machine) => machine !== old).map(({ host }) => host);
+      const end = network.firewall(old.host, others);
+      assertWithin(await scene.until(() => scene.raftLeader !== old), 0, QUICK_MS);
+      end();
+      await scene.wait(700);
+    }
+    return scene;
+  }],
+
+  newTerm: ["A lease ends if a node hears a new leader, but not its entries", async (seed) => {
+    const scene = await Scene.of(seed, "leads");
+    const { leader, topic } = scene;
+    const end = scene.cluster.network.firewall(leader.host, scene.otherHosts);
+    await scene.takeOver();
+    scene.isLost = ({ to, type }) =>
+      to === leader.nodeId && (type === "AppendRequest" || type === "SnapshotChunk");
+    end();
+    await scene.wait(LEASE_MS + 200);
+    const { raft, segments } = leader.node!.inspect();
+    assert.equal(raft.leader, scene.raftLeader!.nodeId);
+    assert.equal(segments.led(topic)?.writer.hasLease, false);
+    return scene;
+  }],
+
+  standstill: [
+    "A process may stand still, but not for long, and not again and again",
+    async (seed) => {
+      const scene = await Scene.of(seed, "follows");
+      for (const ms of [1000, 1200, 2000]) {
+        await scene.standStill(ms);
+        await scene.wait(SETTLE_MS);
+        assert.ok(!scene.isTakenOver, `after ${ms} ms`);
+      }
+      if (seed % 2 === 0) await scene.wait(60_000);
+      scene.leader.pause();
+      const limitMs = seed % 2 === 0 ? STANDSTILL_MS : 1000;
+      assertWithin(await scene.until(() => scene.isTakenOver), limitMs - 250, limitMs + QUICK_MS);
+      return scene;
+    },
+  ],
+
+  lateElection: ["A node that was just elected asks the machine of a silent one", async (seed) => {
+    const scene = await Scene.of(seed, "leads");
+    scene.isLost = () => true;
+    scene.cluster.clock.after(1000, () => scene.isLost = () => false);
+    // The machine's answer takes a while.
+    scene.cluster.network.options.latencyMsMin = 10;
+    scene.cluster.network.options.latencyMsMax = 10;
+    await scene.standStill(2000);
+    assert.ok(scene.raftLeader !== scene.leader);
+    await scene.wait(SETTLE_MS);
+    assert.ok(!scene.isTakenOver);
+    return scene;
+  }],
+
+  noNewSegment: ["A process that stands still gets no new segment", async (seed) => {
+    const scene = await Scene.of(seed, "follows");
+    const ask = await scene.cluster.connect(scene.raftLeader!.host);
+    scene.leader.pause();
+    await scene.wait(1000);
+    for (const topic of ["a", "b", "c", "d"]) {
+      assert.equal(await ask(`REGISTER ${topic}`), "OK");
+      const partition = scene.raftLeader!.node!.inspect().metadata.partitions.get(topic)!;
+      assert.notEqual(openSegmentOf(partition).leader, scene.leader.nodeId);
+    }
+    return scene;
+  }],
+} as const satisfies Record<string, readonly [string, (seed: number) => Promise<Scene>]>;
+
+/** One of {@link SITUATIONS}. */
+export type SituationName = keyof typeof SITUATIONS;
+
+/** Rejects if the cluster doesn't do what the situation says. */
+export async function runSituation(name: SituationName, seed: number): Promise<void> {
+  (await SITUATIONS[name][1](seed)).cluster.finish();
+}
+
+if (import.meta.main) {
+  const [name, seeds] = Deno.args;
+  for (let seed = 1; seed <= Number(seeds); seed++) {
+    await runSituation(name as SituationName, seed).catch((error) => {
+      console.log(`Seed ${seed} fails: ${error.stack}`);
+      Deno.exit(1);
+    });
+  }
+}
