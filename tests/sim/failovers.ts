@@ -40,7 +40,7 @@ class Scene {
     const scene = new Scene();
     const { ask, ...cluster } = await startedCluster(`failovers ${seed}`, {
       nodes,
-      shape: { maxSegmentEntries: 1000, monitorCheckMs: 10_000 },
+      shape: { maxSegmentEntries: 1000, monitorCheckMs: 10_000, replicationFactor: 3 },
       onBytes: (_machine, remote, bytes) => scene.#filter(remote, bytes),
     });
     scene.cluster = cluster;
@@ -172,6 +172,23 @@ export const SITUATIONS = {
     assert.notEqual(await scene.highWatermark(), 1);
     await scene.wait(7000);
     for (const { answer } of sent) assert.match(answer!, /^ERR unavailable/);
+    return scene;
+  }],
+
+  livingLeader: ["A leader that is taken for dead can't append with one replica", async (seed) => {
+    const scene = await Scene.of(seed, "follows", 5);
+    const { leader, raftLeader } = scene;
+    const near = scene.segment.replicas.find((id) =>
+      id !== leader.nodeId && id !== raftLeader!.nodeId
+    );
+    scene.others = scene.others.filter(({ nodeId }) => nodeId !== near);
+    // Only the fence tells that replica of the seal.
+    scene.isLost = ({ to }) => to === near;
+    scene.cluster.network.firewall(leader.host, scene.otherHosts);
+    assertWithin(await scene.until(() => scene.segment.leader !== leader.nodeId), 0, QUICK_MS);
+    const sent = await scene.send(`PUT ${scene.topic} behind the seal`);
+    await scene.wait(7000);
+    assert.match(sent.answer!, /^ERR/);
     return scene;
   }],
 

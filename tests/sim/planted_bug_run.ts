@@ -62,6 +62,10 @@ export async function findPlantedBug(
     if (bug.scenario === "store" || bug.scenario === "raft" || bug.scenario === "gaps") {
       return await findInPart(name, copy, PARTS[bug.scenario](bug.seedsMax));
     }
+    if (bug.scenario === "failovers") {
+      const program = ["tests/sim/failovers.ts", bug.situation!, `${bug.seedsMax}`];
+      return await findInPart(name, copy, program);
+    }
     const { outside: given = null, seedsMax } = bug;
     const wanted = given?.isRare && !options.isThorough ? null : given;
     const isOutside = wanted !== null || options.seedsMax !== undefined;

@@ -8,6 +8,8 @@
  * @module
  */
 
+import type { SituationName } from "./failovers.ts";
+import { PLANTED_FAILOVER_BUGS } from "./planted_failover_bugs.ts";
 import type { ScenarioName } from "./simulation.ts";
 
 /** One planted bug. */
@@ -18,9 +20,10 @@ export interface PlantedBug {
   /**
    * The scenario in which the search runs. `null`: the seed draws one. `store`: single stores on failing disks
    * (`tests/sim/storage/`), since a cluster hides the bug. `raft`: groups without anything else (`tests/sim/raft/`).
-   * `gaps`: offsets without a message (`gaps.ts`).
+   * `gaps`: offsets without a message (`gaps.ts`). `failovers`: one `situation` of `failovers.ts`.
    */
-  readonly scenario: ScenarioName | "store" | "raft" | "gaps" | null;
+  readonly scenario: ScenarioName | "store" | "raft" | "gaps" | "failovers" | null;
+  readonly situation?: SituationName;
   /** The search must find the bug within so many seeds, mostly by a step that violates the specification. */
   readonly seedsMax: number;
   /**
@@ -66,6 +69,7 @@ const FORGETFUL_DISK: Edit = {
 
 /** All planted bugs, by name. */
 export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
+  ...PLANTED_FAILOVER_BUGS,
   fenceNotDurable: {
     rule: "a replica makes the fence durable before it answers",
     edits: [{

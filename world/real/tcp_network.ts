@@ -30,12 +30,14 @@ export class TcpNetwork implements Network {
     const action = `Can't connect to ${formatAddress(address)}`;
     const deadline = new AbortController();
     const timer = setTimeout(() => deadline.abort(), options.timeoutMs);
+    const connect = () =>
+      Deno.connect({ hostname: address.host, port: address.port, signal: deadline.signal });
     try {
       return new TcpConnection(
-        await Deno.connect({
-          hostname: address.host,
-          port: address.port,
-          signal: deadline.signal,
+        await connect().catch((error) => {
+          // A listener that is just closing resets it. That is no refusal, but the next attempt tells.
+          if (error instanceof Deno.errors.ConnectionReset) return connect();
+          throw error;
         }),
       );
     } catch (error) {
