@@ -77,7 +77,7 @@ interface Silence {
 /** One per node. */
 export class FailureDetector {
   readonly handlers: MethodHandlers<"hasSign"> = {
-    hasSign: answering(HAS_SIGN, (process) => this.#awaitSign(process)),
+    hasSign: answering(HAS_SIGN, (asked) => this.#awaitSign(asked)),
   };
   readonly #parts: FailureDetectorParts;
   readonly #silences: Map<number, Silence> = new Map();
@@ -164,9 +164,9 @@ export class FailureDetector {
   /** Once for each silence. If too few answer, the silence decides. */
   #askVoters(node: number): void {
     const { nodeId, onGone, peers, raft } = this.#parts;
-    const process = this.#signed(node);
+    const signed = this.#signed(node);
     const silence = this.#silenceOf(node);
-    if (process === null || silence.witnesses !== null) return;
+    if (signed === null || silence.witnesses !== null) return;
     const witnesses = silence.witnesses = new Set<number>();
     const count = (voter: number) => {
       const wasGone = this.#hasMajority(node, silence);
@@ -176,7 +176,7 @@ export class FailureDetector {
     count(nodeId);
     for (const voter of raft.status.config.voters) {
       if (voter === nodeId || voter === node) continue;
-      ask(peers, voter, HAS_SIGN, process).then((hasSign) => hasSign && count(voter), () => {});
+      ask(peers, voter, HAS_SIGN, signed).then((hasSign) => hasSign && count(voter), () => {});
     }
   }
 
