@@ -129,3 +129,16 @@ async function mountPointsIn(table: string): Promise<string[]> {
     )
     .map((point) => resolve(point));
 }
+
+/** The file system that the directory is on; `null` if the system doesn't tell. */
+export async function volumeOf(
+  directory: string,
+): Promise<{ sizeBytes: number; freeBytes: number } | null> {
+  try {
+    const { statfs } = await import("node:fs/promises");
+    const { bavail, blocks, bsize } = await statfs(directory);
+    return { sizeBytes: blocks * bsize, freeBytes: bavail * bsize };
+  } catch {
+    return null; // The directory is gone. The node's storage reports that.
+  }
+}

@@ -9,8 +9,8 @@
 import { messagesOf } from "../server/messages/mod.ts";
 import { parsePartitionName } from "../server/metadata/mod.ts";
 import {
+  logNameOf as replicaLogNameOf,
   parseSegmentLogName,
-  segmentLogName,
   type SegmentTarget,
 } from "../server/replication/segment/mod.ts";
 import { logNameOf } from "../storage/library/mod.ts";
@@ -91,7 +91,7 @@ function logsOf(
     .filter((target) => target !== null && isWanted(target))
     .map((target) => ({ ...target!, ...parsePartitionName(target!.partition) }))
     .sort((a, b) => a.index - b.index || a.segment - b.segment)
-    .map(({ partition, segment }) => segmentLogName(partition, segment));
+    .map(replicaLogNameOf);
 }
 
 function describe(

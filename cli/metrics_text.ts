@@ -6,13 +6,13 @@
  * @module
  */
 
-import { statfs } from "node:fs/promises";
 import process from "node:process";
 import { setTimeout } from "node:timers/promises";
 import { isTopicName, type NodeMetrics } from "../client/mod.ts";
 import type { NodeReport, PartitionRow } from "../server/common/report_types.ts";
 import { type MetricsText, ReportQueue } from "../server/mod.ts";
 import { RealClock } from "../world/real/mod.ts";
+import { volumeOf } from "./data_directory.ts";
 
 const TYPE = "text/plain; version=0.0.4; charset=utf-8";
 /** After this time, let the node serve its clients, milliseconds. With 10,000 topics there are 100,000 samples. */
@@ -56,6 +56,24 @@ const NODE_NUMBERS: readonly [name: string, help: string, path: string][] = [
     "scrub_rotten_own_total",
     "Logs of the node itself in which corrupt data was found.",
     "scrub.rotten_own",
+  ],
+  ["compactions_total", "Runs of compaction that came to their end.", "compaction.runs"],
+  ["compactions_failed_total", "Runs that were given up. They are retried.", "compaction.failed"],
+  ["compaction_read_bytes_total", "Bytes that compaction has read.", "compaction.read_bytes"],
+  [
+    "compaction_removed_bytes_total",
+    "Bytes by which compaction has shortened partitions.",
+    "compaction.removed_bytes",
+  ],
+  [
+    "compaction_dirty_bytes",
+    "Bytes of sealed segments that wait for compaction, in partitions that the node leads.",
+    "compaction.dirty_bytes",
+  ],
+  [
+    "compaction_waiting_partitions",
+    "Partitions that can't be compacted now, up to 20. `walrus cli check` says why.",
+    "compaction.waiting.length",
   ],
   [
     "wrong_passwords_total",
@@ -129,15 +147,6 @@ export function metricsTextOf(
     });
     return { text, type: TYPE };
   };
-}
-
-async function volumeOf(directory: string): Promise<NodeReports["volume"]> {
-  try {
-    const { bavail, blocks, bsize } = await statfs(directory);
-    return { sizeBytes: blocks * bsize, freeBytes: bavail * bsize };
-  } catch {
-    return null; // The directory is gone. The node's storage reports that.
-  }
 }
 
 /** Makes the text. */

@@ -22,6 +22,7 @@ import {
 } from "./common/mod.ts";
 import { addFormatFlags } from "./shell/message_format.ts";
 import type { ServeFlags } from "./serve_options.ts";
+import { workerInSource, type WorkerSource } from "./cleaner_thread.ts";
 import { completionsFor, SHELLS } from "./completions.ts";
 import { type BuildInfo, describeVersion } from "./version.ts";
 
@@ -33,6 +34,8 @@ export interface ProgramOptions {
   build?: BuildInfo | null;
   /** Returns the files of the web console. Default: they are built from source. */
   loadConsole?: () => Promise<ConsoleFiles>;
+  /** Default: the worker's source. */
+  worker?: WorkerSource;
 }
 
 /** Runs one command line and returns the exit code. Never throws: an error becomes one line on stderr. */
@@ -68,6 +71,7 @@ export interface ProgramParts {
   build: BuildInfo | null;
   /** Default: the files are built from source. */
   loadConsole?: () => Promise<ConsoleFiles>;
+  worker?: WorkerSource;
   /** Called with the exit code of a command, if that may not be 0. */
   onExitCode: (code: number) => void;
 }
@@ -104,7 +108,7 @@ const LARGE_COMMANDS: readonly LargeCommand[] = [
 ];
 
 async function loadServeCommand(
-  { build, loadConsole = buildConsole, onExitCode }: ProgramParts,
+  { build, loadConsole = buildConsole, onExitCode, worker = workerInSource }: ProgramParts,
 ): Promise<Command> {
   const { makeServeCommand, planServe } = await import("./serve_options.ts");
   return makeServeCommand().action(async (flags: ServeFlags) => {
@@ -114,7 +118,7 @@ async function loadServeCommand(
     const signals = new ProcessSignals();
     const { serve } = await import("./serve.ts");
     const program = build === null ? taskCommand() : "walrus";
-    onExitCode(await serve(plan, signals, { loadConsole, program }));
+    onExitCode(await serve(plan, signals, { loadConsole, program, worker }));
   });
 }
 

@@ -26,6 +26,7 @@ import {
   unblockedStderrSink,
 } from "../world/real/mod.ts";
 import { CertificateWatch, identityIn, warnOfEnd } from "./certificate.ts";
+import { startCleanerThread, type WorkerSource } from "./cleaner_thread.ts";
 import {
   describeError,
   EXIT,
@@ -36,7 +37,7 @@ import {
   writeOwnerToken,
 } from "./common/mod.ts";
 import { logCrashes } from "./crash_log.ts";
-import { hideFromOthers, prepareDataDirectory } from "./data_directory.ts";
+import { hideFromOthers, prepareDataDirectory, volumeOf } from "./data_directory.ts";
 import { firstSteps } from "./first_steps.ts";
 import { type ProcessSignals, StopRequest } from "./process_signals.ts";
 import { type ReloadedFile, reloadFiles } from "./reloaded_files.ts";
@@ -47,20 +48,23 @@ import { VERSION } from "./version.ts";
 
 const DEV_DATA_PREFIX = "walrus-dev-";
 
+/** What the executable has in another form than the source. */
+export interface BundledParts {
+  /** Returns the files of the web console, for the first browser. */
+  loadConsole: () => Promise<ConsoleFiles>;
+  worker: WorkerSource;
+}
+
 /**
  * Runs a node until a signal or a failure ends it, and returns the exit code.
  *
- * @param options `program`: how the user calls this program, for the commands that the log suggests. `loadConsole`:
- * returns the files of the web console, for the first browser.
+ * @param options `program`: how the user calls this program, for the commands that the log suggests.
  * @throws the error that kept the node from starting, or that stopped it.
  */
 export async function serve(
   plan: ServePlan,
   signals: ProcessSignals,
-  { loadConsole, program }: {
-    loadConsole: () => Promise<ConsoleFiles>;
-    program: string;
-  },
+  { program, ...bundled }: BundledParts & { program: string },
 ): Promise<number> {
   // Before the log files are opened: they may be in this directory.
   if (plan.dataDir !== null) {
@@ -76,7 +80,7 @@ export async function serve(
   signals.onKill((reason) => {
     logger.log("warn", "Ended at once: the next start recovers as after a crash", { reason });
   });
-  const parts = { ...log, loadConsole, signals };
+  const parts = { ...log, ...bundled, signals };
   if (plan.dataDir !== null) {
     return await serveFrom({ ...plan, dataDir: plan.dataDir, suggested: null }, parts)
       .catch((error) => {
@@ -109,8 +113,7 @@ interface SuggestingPlan extends ServePlan {
 
 async function serveFrom(
   plan: SuggestingPlan,
-  { auditLog, loadConsole, logger, logFile, signals }: Log & {
-    loadConsole: () => Promise<ConsoleFiles>;
+  { auditLog, loadConsole, logger, logFile, signals, worker }: Log & BundledParts & {
     signals: ProcessSignals;
   },
 ): Promise<number> {
@@ -136,6 +139,8 @@ async function serveFrom(
     logger,
     crc32c: disk.crc32c,
     bootId: bootId(),
+    startCleaner: () => startCleanerThread(worker),
+    freeBytes: async () => (await volumeOf(dataDir))?.freeBytes ?? Infinity,
     ...(auditLog !== null && { auditLogger: auditLoggerTo(auditLog) }),
     ...(traceFolder !== null && { segmentEvents: traceInto(traceFolder, plan.config.nodeId) }),
   };

@@ -11,6 +11,7 @@ import {
   BOOTSTRAP_WAIT_LOOPBACK_MS,
   BOOTSTRAP_WAIT_MS,
   type ClientListenerConfig,
+  COMPACTION_BYTES_PER_SECOND_DEFAULT,
   FAILOVER_MS_DEFAULT,
   GROUP_INITIAL_DELAY_MS_DEFAULT,
   MAX_FRAME_BYTES_MAX,
@@ -48,6 +49,7 @@ const AUTO_CREATE_PARTITIONS_DEFAULT = 1;
 const AUTO_CREATE_PARTITIONS_MAX = 1000;
 const BYTES_PER_MB = 1_000_000;
 const SCRUB_MBPS_DEFAULT = SCRUB_BYTES_PER_SECOND_DEFAULT / BYTES_PER_MB;
+const COMPACTION_MBPS_DEFAULT = COMPACTION_BYTES_PER_SECOND_DEFAULT / BYTES_PER_MB;
 const MAX_FRAME_BYTES_MIN = 1024;
 
 /** The flags as the parser returns them. */
@@ -129,6 +131,7 @@ export const SERVE_VARIABLES = [
   ["WALRUS_BALANCE_AFTER_MS", BALANCE_AFTER_MS_DEFAULT, "calm before leaders are spread"],
   ["WALRUS_GROUP_INITIAL_DELAY_MS", GROUP_INITIAL_DELAY_MS_DEFAULT, "wait for a new group"],
   ["WALRUS_SCRUB_MBPS", SCRUB_MBPS_DEFAULT, "MB per second read to find corrupt data"],
+  ["WALRUS_COMPACTION_MBPS", COMPACTION_MBPS_DEFAULT, "MB per second read by compaction"],
   ["WALRUS_DISABLE_IO_URING", 0, "1: plain file calls, and the runtime's sockets"],
   ["WALRUS_LOG", "info", "debug, info, warn, error or off"],
 ] as const;
@@ -296,7 +299,10 @@ export function planServe(flags: ServeFlags, environment: Environment): ServePla
       failoverMs: FAILOVER_MS_DEFAULT,
       repairAfterMs: numberIn(environment, "WALRUS_REPAIR_AFTER_MS"),
       balanceAfterMs: numberIn(environment, "WALRUS_BALANCE_AFTER_MS"),
-      scrubBytesPerSecond: scrubRate(environment),
+      scrubBytesPerSecond: rateIn(environment, "WALRUS_SCRUB_MBPS") ??
+        SCRUB_BYTES_PER_SECOND_DEFAULT,
+      compactionBytesPerSecond: rateIn(environment, "WALRUS_COMPACTION_MBPS") ??
+        COMPACTION_BYTES_PER_SECOND_DEFAULT,
       maxFrameBytes: flags.maxFrameBytes,
       hasPublicMetrics: flags.publicMetrics === true,
       version: VERSION,
@@ -365,13 +371,13 @@ function bootstrapWaitMs({ dev }: ServeFlags, raftAdvertiseHost: string): number
   return isLoopback(raftAdvertiseHost) ? BOOTSTRAP_WAIT_LOOPBACK_MS : BOOTSTRAP_WAIT_MS;
 }
 
-/** @throws {UsageError} */
-function scrubRate(environment: Environment): number {
-  const text = environment("WALRUS_SCRUB_MBPS");
-  if (text === undefined || text === "") return SCRUB_BYTES_PER_SECOND_DEFAULT;
+/** Bytes per second; `null`: the variable isn't set. @throws {UsageError} */
+function rateIn(environment: Environment, name: string): number | null {
+  const text = environment(name);
+  if (text === undefined || text === "") return null;
   const rate = /^\d{1,5}(\.\d{1,3})?$/.test(text) ? Number(text) : NaN;
   if (rate >= 0) return rate * BYTES_PER_MB;
-  throw new UsageError(`WALRUS_SCRUB_MBPS=${text} is not a number from 0 to 99999.`);
+  throw new UsageError(`${name}=${text} is not a number from 0 to 99999.`);
 }
 
 /** @throws {UsageError} */

@@ -79,6 +79,8 @@ export interface NodeMetrics {
   };
   /** How far groups lag; `null` unless this node coordinates them. */
   groups?: GroupLagList | null;
+  /** Compaction of the partitions that this node leads. */
+  compaction?: CompactionReport;
   /** Number of open client connections, by protocol. */
   client_connections?: Record<string, number>;
   /** Number of wrong passwords that the node has received since its start. */
@@ -90,6 +92,23 @@ export interface NodeMetrics {
   /** The node's version of Walrus. */
   version?: string;
   [more: string]: unknown;
+}
+
+/** Compaction, in `METRICS`. Counts begin with the node's start. */
+export interface CompactionReport {
+  /** The partition that the node compacts now; `null`: none. */
+  running: string | null;
+  /** Runs that came to their end, and that were given up. */
+  runs: number;
+  failed: number;
+  read_bytes: number;
+  removed_bytes: number;
+  /** Bytes in sealed segments that are not compacted yet. */
+  dirty_bytes: number;
+  /** Some of the partitions that can't be compacted now. */
+  waiting: { partition: string; reason: string }[];
+  /** Some of the partitions with messages that have no key, and therefore stay. */
+  keyless: { partition: string; messages: number }[];
 }
 
 /** The answer to `CURSOR` of a topic. */
@@ -121,6 +140,8 @@ export interface TopicSettings {
   retentionMs?: number;
   /** Keeps at least so many messages, and deletes older segments. 0 removes the limit. */
   retentionEntries?: number;
+  /** `compact` keeps the newest message of each key, `delete` follows the retention, `compact,delete` does both. */
+  cleanupPolicy?: string;
   /** Seals a segment with so many stored bytes, and begins the next one. Default: that of the nodes. */
   segmentBytes?: number;
   /** Largest batch of a Kafka producer, bytes. Default: that of the nodes. */
@@ -135,6 +156,7 @@ const SETTING_WORDS: Readonly<Record<string, keyof TopicSettings>> = {
   retention_bytes: "retentionBytes",
   retention_ms: "retentionMs",
   retention_entries: "retentionEntries",
+  cleanup_policy: "cleanupPolicy",
   segment_bytes: "segmentBytes",
   max_message_bytes: "maxMessageBytes",
 };

@@ -6,11 +6,12 @@
 
 import type { BuildInfo } from "../cli/version.ts";
 import { loadConsole } from "../console/mod.ts";
-import { BuildError, DIST, firstLine, run } from "./tools.ts";
+import { BuildError, DIST, firstLine, ROOT, run } from "./tools.ts";
 
 const BUNDLE_TIMEOUT_MS = 120_000;
 /** In the folder of the build. */
 const CONSOLE = "console.json";
+const WORKER = "worker.json";
 
 /** One file of the bundled program. */
 export interface ProgramFile {
@@ -35,17 +36,31 @@ export async function bundleProgram(
   await Deno.remove(output, { recursive: true }).catch(() => {});
   await writeConsole(`${folder}/${CONSOLE}`);
   await Deno.writeTextFile(`${folder}/walrus.ts`, entryText(build, options.shimBeside));
+  await writeWorker(folder);
+  await bundle(["--code-splitting", "--outdir", output, `${folder}/walrus.ts`]);
+  return await readProgram(output);
+}
+
+async function bundle(args: readonly string[]): Promise<void> {
   const bundled = await run(Deno.execPath(), {
-    args: [
-      ...["bundle", "-q", "--frozen", "--platform=deno", "--code-splitting"],
-      ...["--outdir", output, `${folder}/walrus.ts`],
-    ],
+    args: ["bundle", "-q", "--frozen", "--platform=deno", ...args],
     timeoutMs: BUNDLE_TIMEOUT_MS,
   });
   if (!bundled.success) {
     throw new BuildError(`The program can't be bundled: ${firstLine(bundled.stderr)}`);
   }
-  return await readProgram(output);
+}
+
+/** Writes the worker of compaction as a text, so that it can be in the bundle. */
+async function writeWorker(folder: string): Promise<void> {
+  await bundle(["-o", `${folder}/worker.js`, `${ROOT}cli/cleaner_worker.ts`]);
+  const text = withoutPaths(await Deno.readTextFile(`${folder}/worker.js`));
+  mustBeWhole(text);
+  await Deno.writeTextFile(`${folder}/${WORKER}`, JSON.stringify({ text }));
+}
+
+function withoutPaths(text: string): string {
+  return text.replaceAll(/(?:\.\.\/)+[^"\n]*?\/npm\/[^/"\n]+\//g, "npm/");
 }
 
 function entryText(build: BuildInfo, shimBeside: string | undefined): string {
@@ -56,6 +71,11 @@ function entryText(build: BuildInfo, shimBeside: string | undefined): string {
     `  const { default: texts } = await import("./${CONSOLE}", { with: { type: "json" } });`,
     `  return Object.fromEntries(Object.entries(texts).map(decode));`,
     `};`,
+    `let address;`,
+    `const worker = async () => {`,
+    `  const { default: { text } } = await import("./${WORKER}", { with: { type: "json" } });`,
+    `  return address ??= URL.createObjectURL(new Blob([text], { type: "text/javascript" }));`,
+    `};`,
   ];
   if (shimBeside !== undefined) {
     lines.push(
@@ -64,7 +84,7 @@ function entryText(build: BuildInfo, shimBeside: string | undefined): string {
   }
   lines.push(
     `const build = ${JSON.stringify(build)};`,
-    `Deno.exit(await start(Deno.args, { build, loadConsole }));`,
+    `Deno.exit(await start(Deno.args, { build, loadConsole, worker }));`,
   );
   return lines.map((line) => `${line}\n`).join("");
 }
@@ -84,8 +104,7 @@ async function readProgram(folder: string): Promise<ProgramFile[]> {
   const names = new Map([["walrus.js", "walrus.js"]]);
   const files: ProgramFile[] = [];
   for (const [path, name] of names) {
-    const text = (await Deno.readTextFile(`${folder}/${path}`))
-      .replaceAll(/(?:\.\.\/)+[^"\n]*?\/npm\/[^/"\n]+\//g, "npm/")
+    const text = withoutPaths(await Deno.readTextFile(`${folder}/${path}`))
       .replaceAll(
         /\b(from |import |import\()"\.\/([^"]+-[0-9A-Z]{8}\.js)"/g,
         (_, start: string, next: string) => {
@@ -104,7 +123,8 @@ function mustBeWhole(text: string): void {
   const code = text.replaceAll(/^\s*\*.*$/gm, ""); // without the examples in comments
   const inside = String.raw`(?:node:|\.\/part\d+\.js")`;
   const outside = new RegExp(
-    String.raw`\bimport\(\s*["'](?!${inside})[^"']+["']|\bnew Worker\(|\bfrom "(?!${inside})[./]`,
+    String
+      .raw`\bimport\(\s*["'](?!${inside})[^"']+["']|\bnew Worker\((?!address\b)|\bfrom "(?!${inside})[./]`,
   ).exec(code);
   if (outside !== null) {
     throw new BuildError(`The bundle is not complete, it loads another file: ${outside[0]}`);

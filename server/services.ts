@@ -6,9 +6,10 @@
 
 import type { RaftNode } from "../raft/mod.ts";
 import { crc32cByTables, type LogStore } from "../storage/mod.ts";
-import { type Logger, OncePerTurn, type World } from "../world/mod.ts";
+import { type Logger, OncePerTurn } from "../world/mod.ts";
 import {
   BALANCE_AFTER_MS_DEFAULT,
+  COMPACTION_BYTES_PER_SECOND_DEFAULT,
   InvalidTransactionStateError,
   membersOf,
   type NodeConfig,
@@ -17,6 +18,7 @@ import {
 } from "./common/mod.ts";
 import { ClusterClock } from "./membership/cluster_clock.ts";
 import { ClusterBroker } from "./broker/mod.ts";
+import { Cleaner, Compactor, mustHaveRoomToCompact } from "./compaction/mod.ts";
 import { CURSORS_TOPIC } from "./cursors/mod.ts";
 import { groupHandlers } from "./groups/mod.ts";
 import type { Identity } from "./membership/identity.ts";
@@ -58,11 +60,12 @@ import {
   Segments,
   settleUncertain,
 } from "./replication/mod.ts";
+import type { NodeWorld } from "./types.ts";
 
 /** What the services need. */
 export interface ServicesParts {
   config: NodeConfig;
-  world: World;
+  world: NodeWorld;
   logger: Logger;
   identity: Identity;
   self: NodeInfo;
@@ -93,6 +96,7 @@ export class Services {
   readonly #failover: Failover;
   readonly #repair: Repair;
   readonly #scrub: Scrub;
+  readonly #compactor: Compactor;
   readonly #housekeeping: Housekeeping;
   #isStopped = false;
   readonly liveness: Liveness;
@@ -152,6 +156,8 @@ export class Services {
     const meter = new AppendMeter();
     const room = new DiskSpace({ store, clock, availability: this.availability, logger });
     const calls = new ReplicaCalls({ clock, peers });
+    const mustHaveRoom = async () =>
+      mustHaveRoomToCompact(nodeId, (await world.freeBytes?.() ?? Infinity) + store.unusedBytes);
     const replicas = new Replicas({
       nodeId,
       store,
@@ -162,6 +168,7 @@ export class Services {
       crc32c: world.crc32c ?? crc32cByTables,
       onFenced: (partition, segment) => this.segments.fenced(partition, segment),
       room,
+      mustHaveRoomForRewrite: mustHaveRoom,
       urgent: parts.urgent,
       clock,
       logger,
@@ -236,6 +243,16 @@ export class Services {
       },
       onCorruption: () => segments.replicas.repairCorrupt(),
     });
+    this.#compactor = new Compactor({
+      ...{ nodeId, metadata, store, link, routes, liveness, placer, clock, logger, mustHaveRoom },
+      nodeEpoch: self.nodeEpoch,
+      random: world.random,
+      startCleaner: world.startCleaner ?? (() => new Cleaner()),
+      segmentBytes: config.maxSegmentBytes,
+      everyMs: config.monitorCheckMs,
+      bytesPerSecond: config.compactionBytesPerSecond ?? COMPACTION_BYTES_PER_SECOND_DEFAULT,
+      keyBytesMax: config.bounds?.keyBytes,
+    });
     this.membership = new Membership({
       raft,
       metadata,
@@ -283,6 +300,7 @@ export class Services {
         store,
         repair: () => this.#repair.progress,
         scrub: () => this.#scrub.progress,
+        compaction: () => this.#compactor.report,
         isLost: (node) => liveness.isLost(node),
         isLive: (node) => liveness.isLive(node),
         meter,
@@ -317,6 +335,7 @@ export class Services {
       if (change === null) this.#restored();
       else if (change.kind === "partition") {
         this.segments.partitionChanged(change.partition, change.segment);
+        this.#compactor.partitionChanged(change.partition);
         if (change.partition === CURSORS_TOPIC) this.broker.groups.check();
       } else if (change.kind === "gone") this.segments.replicas.segmentsRemoved(change.partition);
       else if (change.kind === "node") this.#housekeeping.checkSegments();
@@ -332,6 +351,7 @@ export class Services {
     this.#failover.start();
     this.#repair.start();
     this.#scrub.start();
+    this.#compactor.start();
     this.membership.start();
     this.#housekeeping.start();
     this.#takePart();
@@ -367,6 +387,7 @@ export class Services {
     this.membership.stop();
     this.#repair.stop();
     this.#scrub.stop();
+    this.#compactor.stop();
     this.#failover.stop();
     this.detector.stop();
     this.#endWatcher.close();

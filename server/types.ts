@@ -8,6 +8,7 @@ import type { RaftStatus } from "../raft/mod.ts";
 import type { LogStore } from "../storage/mod.ts";
 import type { Address, Logger, World } from "../world/mod.ts";
 import type { Broker } from "./broker/mod.ts";
+import type { CleanerThread } from "./compaction/mod.ts";
 import type { MetadataState } from "./metadata/mod.ts";
 import type { SegmentEvents, Segments } from "./replication/mod.ts";
 
@@ -37,6 +38,10 @@ export interface NodeWorld extends World {
   segmentEvents?: SegmentEvents;
   /** Gets a line for each change of users, rights, topics and nodes by a client (users/audit_log.ts). */
   auditLogger?: Logger;
+  /** Starts a thread for compaction. Default: it runs on the node's own. */
+  startCleaner?: () => CleanerThread;
+  /** How much room the file system of the disk has. Default: enough. */
+  freeBytes?: () => Promise<number>;
 }
 
 /** See {@link Node.inspect}. */

@@ -176,6 +176,10 @@ export class WalStore implements LogStore {
     };
   }
 
+  get unusedBytes(): number {
+    return this.#parts.files.freeBytes;
+  }
+
   drained(): Promise<void> {
     return this.#commit.drained();
   }

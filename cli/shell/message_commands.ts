@@ -61,6 +61,7 @@ function registerCommand(parts: ShellParts): Command {
     .option("--retention-bytes <n>", "keep at least the last n bytes of messages", retention)
     .option("--retention-ms <n>", "keep messages for at least n milliseconds", retention)
     .option("--retention-entries <n>", "keep at least the last n messages", retention)
+    .option("--cleanup-policy <policy>", "compact: keep the newest message of each key")
     .option("--segment-bytes <n>", "begin a new segment after n bytes", positive)
     .option("--max-message-bytes <n>", "largest batch of a Kafka producer", positive)
     .action((topic: string, settings: TopicSettings) =>

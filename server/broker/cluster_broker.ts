@@ -38,6 +38,7 @@ import {
   openSegmentOf,
   parsePartitionName,
   type PartitionInfo,
+  segmentBytesOf,
   type TopicInfo,
 } from "../metadata/mod.ts";
 import { underReplication } from "../repair/mod.ts";
@@ -618,10 +619,12 @@ export class ClusterBroker {
   /** The values of all settings of a topic, with the defaults of this node. */
   settingValues({ settings }: TopicDescription): readonly SettingValue[] {
     const { config } = this.#parts.metrics;
+    const { segment_bytes: _, ...others } = settings;
+    const segmentBytes = segmentBytesOf({ settings: others }, config.maxSegmentBytes);
     return settingValues(settings, {
       rf: `${config.replicationFactor}`,
       fsync: durabilityText(config.durability),
-      segment_bytes: `${Math.max(config.maxSegmentBytes, SEGMENT_BYTES_MIN)}`,
+      segment_bytes: `${Math.max(segmentBytes, SEGMENT_BYTES_MIN)}`,
       max_message_bytes: `${config.maxFrameBytes}`,
     });
   }

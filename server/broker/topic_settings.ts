@@ -3,7 +3,7 @@
  *
  * Kafka has many settings for things that always hold here: an acknowledged message is synced, and nothing is deleted
  * earlier than it may be. These are accepted with the values that hold, and reported as they were given, since tools
- * compare them. Those that only tune Kafka's files and its compaction are accepted with any value: MirrorMaker gives each
+ * compare them. Those that only tune Kafka's files are accepted with any value: MirrorMaker gives each
  * topic all its settings, and can't create it otherwise. A setting that isn't in the table is refused.
  *
  * @module
@@ -11,7 +11,7 @@
 
 import type { Durability } from "../../storage/mod.ts";
 import { durabilityText, InvalidSettingError, REPLICATION_FACTOR_MAX } from "../common/mod.ts";
-import type { TopicInfo, TopicSettings } from "../metadata/mod.ts";
+import { COMPACTION_DEFAULTS, type TopicInfo, type TopicSettings } from "../metadata/mod.ts";
 import { majorityOf } from "../../raft/mod.ts";
 import { TIME_LIMITS } from "../partitions/mod.ts";
 
@@ -56,14 +56,10 @@ const TUNING: readonly (readonly [kafka: string, defaultValue: string, meaning: 
     "a message whose time is earlier than now by more is refused, milliseconds",
   ],
   ["flush.ms", LONG_MAX, "messages are synced before they are acknowledged"],
-  ["segment.ms", "604800000", "a quiet segment is sealed when the retention needs it"],
-  ["segment.jitter.ms", "0", "the same"],
+  ["segment.jitter.ms", "0", "segments are sealed one after the other anyway"],
   ["segment.index.bytes", "10485760", "there are no index files"],
   ["index.interval.bytes", "4096", "the same"],
   ["file.delete.delay.ms", "60000", "the space of deleted messages is free within seconds"],
-  ["delete.retention.ms", "86400000", "there is no compaction yet"],
-  ["min.compaction.lag.ms", "0", "the same"],
-  ["max.compaction.lag.ms", LONG_MAX, "the same"],
 ];
 
 /** All settings, in the order in which they are shown. */
@@ -102,7 +98,7 @@ export const TOPIC_SETTINGS: readonly TopicSetting[] = [
     kafka: "cleanup.policy",
     type: "list",
     meaning:
-      "delete: older messages are deleted; compact: everything is kept, until there is compaction",
+      "delete: the retention deletes older messages; compact: the newest one of each key stays; or both",
     default: "delete",
     parse: parsePolicy,
   },
@@ -121,6 +117,30 @@ export const TOPIC_SETTINGS: readonly TopicSetting[] = [
     meaning: "largest batch of a Kafka producer, bytes",
     default: null,
     parse: (value) => `${parseNumber("max_message_bytes", value, 1)}`,
+  },
+  duration("segment.ms", {
+    meaning: "compact: a segment is sealed when its first message is so old",
+    defaultMs: COMPACTION_DEFAULTS.segmentMs,
+  }),
+  duration("delete.retention.ms", {
+    meaning: "compact: a tombstone stays so long after the older values of its key are gone",
+    defaultMs: COMPACTION_DEFAULTS.tombstoneMs,
+  }),
+  duration("min.compaction.lag.ms", {
+    meaning: "compact: a message stays, and replaces no other, for at least so long",
+    defaultMs: COMPACTION_DEFAULTS.lagMsMin,
+  }),
+  duration("max.compaction.lag.ms", {
+    meaning: "compact: a message that has waited so long starts a run, whatever the ratio is",
+    defaultMs: COMPACTION_DEFAULTS.lagMsMax,
+  }),
+  {
+    text: "min_cleanable_dirty_ratio",
+    kafka: "min.cleanable.dirty.ratio",
+    type: "text",
+    meaning: "compact: a run starts when this share of the bytes is new since the last one",
+    default: `${COMPACTION_DEFAULTS.dirtyRatioMin}`,
+    parse: parseRatio,
   },
   accepted("compression.type", {
     type: "text",
@@ -157,12 +177,6 @@ export const TOPIC_SETTINGS: readonly TopicSetting[] = [
   ...TUNING.map(([kafka, defaultValue, meaning]) =>
     accepted(kafka, { type: "number", meaning, default: defaultValue, holds: isLong })
   ),
-  accepted("min.cleanable.dirty.ratio", {
-    type: "text",
-    meaning: "the same",
-    default: "0.5",
-    holds: (value) => /^\d(\.\d{1,17})?$/.test(value) && Number(value) <= 1,
-  }),
 ];
 
 /**
@@ -260,6 +274,31 @@ function limit(text: string, kafka: string | null, meaning: string): TopicSettin
     default: NO_LIMIT,
     parse: (value) => parseNumber(text, value, 0) === 0 ? null : `${Number(value)}`,
   };
+}
+
+/** A time of compaction. It is reported as it was given, also if that is beyond 2^53. */
+function duration(
+  kafka: string,
+  { defaultMs, meaning }: { meaning: string; defaultMs: number },
+): TopicSetting {
+  const text = kafka.replaceAll(".", "_");
+  return {
+    text,
+    kafka,
+    type: "number",
+    meaning: `${meaning}, milliseconds`,
+    default: defaultMs === Infinity ? LONG_MAX : `${defaultMs}`,
+    parse: (value) => {
+      if (isLong(value)) return value;
+      throw new InvalidSettingError(`${text}=${value} is not a number from 0 to ${LONG_MAX}`);
+    },
+  };
+}
+
+function parseRatio(value: string): string {
+  // Java writes small numbers with an exponent.
+  if (/^\d(\.\d{1,17})?([eE]-\d{1,2})?$/.test(value) && Number(value) <= 1) return value;
+  throw new InvalidSettingError(`min_cleanable_dirty_ratio=${value} is not a number from 0 to 1`);
 }
 
 /** A setting of Kafka for something that holds anyway, with the values that do. */

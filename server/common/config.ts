@@ -68,6 +68,8 @@ export interface NodeConfig {
    * SCRUB_BYTES_PER_SECOND_DEFAULT}.
    */
   scrubBytesPerSecond?: number;
+  /** How many bytes compaction reads per second; 0: no compaction. Default: {@link COMPACTION_BYTES_PER_SECOND_DEFAULT}. */
+  compactionBytesPerSecond?: number;
   /** Largest frame that a client may send, bytes. */
   maxFrameBytes: number;
   /** The passwords that clients and other nodes must give. They may change while the node runs. Default: none. */
@@ -128,6 +130,8 @@ export interface NodeBounds {
   producersEveryBytes?: number;
   /** After so many moves of named cursors, all cursors are copied and the older moves are trimmed. */
   cursorMoves?: number;
+  /** Memory for the keys in a run of compaction, bytes. */
+  keyBytes?: number;
 }
 
 /** Largest node id. */
@@ -169,6 +173,8 @@ export const REPAIR_AFTER_MS_DEFAULT = 60_000;
 export const BALANCE_AFTER_MS_DEFAULT = 120_000;
 /** Default of `scrubBytesPerSecond`: 86 GB a day. */
 export const SCRUB_BYTES_PER_SECOND_DEFAULT = 1_000_000;
+/** Default of `compactionBytesPerSecond`. A run reads what is new twice. */
+export const COMPACTION_BYTES_PER_SECOND_DEFAULT = 50_000_000;
 /** Default of `groupInitialDelayMs`. As in Kafka. */
 export const GROUP_INITIAL_DELAY_MS_DEFAULT = 3000;
 /** How often an expired lease is checked, besides at changes of metadata, milliseconds (spec/DESIGN.md §6). */

@@ -120,12 +120,7 @@ export class BatchWriter {
   }
 
   #signed(value: number): void {
-    let rest = unsignedOf(value);
-    while (rest >= 128) {
-      this.#bytes[this.#at++] = rest % 128 + 128;
-      rest = Math.floor(rest / 128);
-    }
-    this.#bytes[this.#at++] = rest;
+    this.#at = putSigned(this.#bytes, this.#at, value);
   }
 
   #reserve(lengthBytes: number): void {
@@ -141,7 +136,19 @@ function fieldBytes(value: Uint8Array | null): number {
   return value === null ? 1 : signedBytes(value.length) + value.length;
 }
 
-function signedBytes(value: number): number {
+/** Writes a signed number of a record, and returns where it ends. */
+export function putSigned(bytes: Uint8Array, at: number, value: number): number {
+  let rest = unsignedOf(value);
+  while (rest >= 128) {
+    bytes[at++] = rest % 128 + 128;
+    rest = Math.floor(rest / 128);
+  }
+  bytes[at++] = rest;
+  return at;
+}
+
+/** The length of a signed number. */
+export function signedBytes(value: number): number {
   let bytes = 1;
   for (let rest = unsignedOf(value); rest >= 128; rest /= 128) bytes++;
   return bytes;

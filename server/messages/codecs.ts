@@ -1,5 +1,5 @@
 /**
- * Unpacks the records of compressed batches. Whatever the bytes are, no more memory is taken than the caller allows,
+ * Unpacks the records of compressed batches, and packs them again for compaction. Whatever the bytes are, no more memory is taken than the caller allows,
  * besides what a codec needs to work.
  *
  * gzip and zstd come with the runtime. For snappy and lz4 we take libraries in plain JavaScript that check each length:
@@ -8,8 +8,10 @@
  * @module
  */
 
-import { gunzipSync, zstdDecompressSync } from "node:zlib";
-import { unpackLz4Frame } from "./lz4_frame.ts";
+import { gunzipSync, gzipSync, zstdCompressSync, zstdDecompressSync } from "node:zlib";
+import { compress } from "@stablelib/snappy";
+import { assert } from "../../world/mod.ts";
+import { packLz4Frame, unpackLz4Frame } from "./lz4_frame.ts";
 import { type Codec, RecordBatchError } from "./record_batch.ts";
 import { unpackSnappy } from "./snappy.ts";
 
@@ -44,6 +46,24 @@ export function unpackRecords(
     const message = `The records can't be unpacked from ${codec} to ${bytesMax} bytes: ${reason}`;
     throw new RecordBatchError("CORRUPT_MESSAGE", message);
   }
+}
+
+const PACK: Readonly<Record<Codec, (records: Uint8Array) => Uint8Array>> = {
+  none: (records) => records,
+  gzip: (records) => bytesOf(gzipSync(records)),
+  snappy: (records) => compress(records),
+  lz4: packLz4Frame,
+  zstd: (records) => bytesOf(zstdCompressSync(records)),
+};
+
+/** Packs records. ⛔ The result is unpacked once: it replaces the only copy of these messages. */
+export function packRecords(codec: Codec, records: Uint8Array): Uint8Array {
+  const packed = PACK[codec](records);
+  const again = UNPACK[codec](packed, records.length + 1);
+  let same = again === records ? records.length : 0;
+  while (same < records.length && again[same] === records[same]) same++;
+  assert(same === again.length && same === records.length, `${codec} unpacks what it has packed`);
+  return packed;
 }
 
 /** `slice()` of a `Buffer` returns a view. Nobody expects that of bytes. */

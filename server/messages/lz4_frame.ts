@@ -19,7 +19,7 @@
  * @module
  */
 
-import { uncompressBlock } from "@rinsuki/lz4-ts";
+import { compressBlock, compressBlockBound, uncompressBlock } from "@rinsuki/lz4-ts";
 import { MalformedError } from "../../world/mod.ts";
 
 const MAGIC = 0x184d2204;
@@ -41,6 +41,12 @@ const BLOCK_BYTES_MAX: readonly (number | undefined)[] = [
 const BLOCKS_MAX = 2 ** 16;
 /** One byte stands for at most so many. */
 const RATIO_MAX = 255;
+
+/** Flags, size of blocks and checksum of the frames that are written here: independent blocks of 64 KiB. */
+const WRITTEN_HEADER: readonly number[] = [0x60, 0x40, 0x82];
+const WRITTEN_BLOCK_BYTES = 64 * 1024;
+/** The compressor makes a table of 256 KiB for each block, which a shorter one isn't worth. */
+const COMPRESSED_BYTES_MIN = 256;
 
 interface Block {
   readonly bytes: Uint8Array;
@@ -77,6 +83,27 @@ export function unpackLz4Frame(packed: Uint8Array, bytesMax: number): Uint8Array
     at += isPlain ? bytes.length : uncompressBlock(bytes, target);
   }
   return unpacked.subarray(0, at);
+}
+
+/** Packs bytes into a frame. */
+export function packLz4Frame(bytes: Uint8Array): Uint8Array {
+  const blocks = Math.ceil(bytes.length / WRITTEN_BLOCK_BYTES);
+  const frame = new Uint8Array(HEADER_BYTES + bytes.length + LENGTH_BYTES * (blocks + 1));
+  const view = new DataView(frame.buffer);
+  const packed = new Uint8Array(compressBlockBound(Math.min(bytes.length, WRITTEN_BLOCK_BYTES)));
+  view.setUint32(0, MAGIC, true);
+  frame.set(WRITTEN_HEADER, FLAGS_AT);
+  let at = HEADER_BYTES;
+  for (let from = 0; from < bytes.length; from += WRITTEN_BLOCK_BYTES) {
+    const plain = bytes.subarray(from, from + WRITTEN_BLOCK_BYTES);
+    // 0: it would not be shorter.
+    const length = plain.length < COMPRESSED_BYTES_MIN ? 0 : compressBlock(plain, packed, 0);
+    const block = length === 0 ? plain : packed.subarray(0, length);
+    view.setUint32(at, length === 0 ? IS_PLAIN + plain.length : length, true);
+    frame.set(block, at + LENGTH_BYTES);
+    at += LENGTH_BYTES + block.length;
+  }
+  return frame.subarray(0, at + LENGTH_BYTES);
 }
 
 function blocksOf(packed: Uint8Array): Block[] {

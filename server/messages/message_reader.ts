@@ -59,6 +59,8 @@ export class MessageReader {
   #batch: BatchReader | null = null;
   /** Offset after the messages of the current record. */
   #recordEndOffset: number;
+  /** Offset of the first message in `#batch`. */
+  #batchOffset = 0;
   #isRepeated = false;
 
   constructor(records: StoredRecords, options: MessageReaderOptions = {}) {
@@ -146,6 +148,7 @@ export class MessageReader {
 
   #openBatch(offset: number): void {
     this.offset = offset - 1;
+    this.#batchOffset = offset;
     const { unpacking } = this.#options;
     const startMs = unpacking?.nowMs();
     try {
@@ -164,8 +167,8 @@ export class MessageReader {
     if (batch === null) return false;
     try {
       while (this.offset + 1 < this.#recordEndOffset && batch.next()) {
-        // Counted, and not taken from the record: nobody has checked that it is right.
-        if (++this.offset < this.#fromOffset) continue;
+        this.offset = this.#batchOffset + batch.place;
+        if (this.offset < this.#fromOffset) continue;
         this.start = batch.start;
         this.end = batch.end;
         return true;

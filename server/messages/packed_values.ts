@@ -7,7 +7,7 @@
 import { RECORD_HEADER_BYTES, RecordBatchBuilder, RecordReader } from "../../storage/mod.ts";
 import { type PackedMessages, type PackLimits, packRun } from "./packed_messages.ts";
 import { MessageReader, type MessageReaderOptions, type StoredRecords } from "./message_reader.ts";
-import { BATCH_HEADER_BYTES, codecOf } from "./record_batch.ts";
+import { BATCH_HEADER_BYTES, codecOf, recordCountOf } from "./record_batch.ts";
 
 /** Which values to pack. */
 export interface WantedValues extends MessageReaderOptions, PackLimits {
@@ -54,7 +54,10 @@ function packPlain({ bytes, firstOffset }: StoredRecords, wanted: WantedValues):
       if (count > 0) break;
       continue;
     }
-    if (!records.isBatch || codecOf(records.payload()) !== "none") break;
+    if (!records.isBatch) break;
+    const batch = records.payload();
+    // Compaction may have removed some of its messages.
+    if (codecOf(batch) !== "none" || recordCountOf(batch) !== positions) break;
     let at = records.start + BATCH_HEADER_BYTES;
     if (count === 0) {
       start = to = at;

@@ -338,6 +338,12 @@ export function encodeBatchHeader(
   finishBatch(batch, { ...header, at: 0, end: batch.length }, crc32c);
 }
 
+/** Removes producer and transaction from a batch's header. Its checksum is wrong then. */
+export function makePlain(batch: Uint8Array): void {
+  batch[CODEC_AT]! &= ~TRANSACTIONAL_BIT;
+  batch.fill(0xff, PRODUCER_ID_AT, RECORD_COUNT_AT);
+}
+
 /** Writes what depends on the records of `bytes[at, end)`, which has the rest of its header. */
 export function finishBatch(
   bytes: Uint8Array,

@@ -78,12 +78,17 @@ export class BatchReader {
   offsetDelta = 0;
   /** Milliseconds since 1970; −1 if the message has none, or an impossible one. */
   timestampMs = 0;
+  /** Where the current message's key is in `bytes`. */
+  keyStart = 0;
+  keyEnd = 0;
+  /** Where its record has the attributes, the offset, and the length of the key. */
+  attributesAt = 0;
+  offsetAt = 0;
+  fieldsAt = 0;
   #left: number;
   #at = 0;
   /** Where the current record ends. */
   #recordEnd = 0;
-  #keyStart = 0;
-  #keyEnd = 0;
   #hasKey = false;
   #hasValue = false;
   #headersAt = 0;
@@ -99,8 +104,22 @@ export class BatchReader {
     this.#left = header.recordCount;
   }
 
+  /**
+   * The current message's offset, counted from the batch's first one. In a client's batch nobody may have checked
+   * `offsetDelta`. Only compaction writes batches with fewer messages than offsets, and there it is right.
+   */
+  get place(): number {
+    const { lastOffsetDelta, recordCount } = this.header;
+    return recordCount > lastOffsetDelta ? recordCount - this.#left - 1 : this.offsetDelta;
+  }
+
   get hasKey(): boolean {
     return this.#hasKey;
+  }
+
+  /** False for a tombstone. */
+  get hasValue(): boolean {
+    return this.#hasValue;
   }
 
   /** Whether the current message has a value, and neither key nor headers. */
@@ -110,7 +129,7 @@ export class BatchReader {
 
   /** See `MessageReader.sizeBytes`. */
   get sizeBytes(): number {
-    const fieldsBytes = this.#keyEnd - this.#keyStart + this.end - this.start +
+    const fieldsBytes = this.keyEnd - this.keyStart + this.end - this.start +
       this.#recordEnd - this.#headersAt - 1;
     return PACKED_VALUE_HEAD_BYTES + fieldsBytes + ELEMENT_BYTES * this.#headers;
   }
@@ -130,18 +149,26 @@ export class BatchReader {
       throw corrupt(`The record before byte ${this.#at} has a length of ${length}.`);
     }
     this.#recordEnd = recordEnd;
-    this.#skip(1); // the attributes
+    this.attributesAt = this.#at;
+    this.#skip(1);
     const { baseTimestampMs, hasAppendTime, maxTimestampMs } = this.header;
     const timestampMs = baseTimestampMs + this.#signed();
     // ⛔ Only the header's times were checked when the batch came. Text clients can't read a message with any other.
     const own = isTimestamp(timestampMs) ? timestampMs : NO_TIMESTAMP;
     this.timestampMs = hasAppendTime ? maxTimestampMs : own;
+    this.offsetAt = this.#at;
     this.offsetDelta = this.#signed();
+    this.fieldsAt = this.#at;
     this.#readKeyAndValue();
     this.#headersAt = this.#at;
     this.#readHeaders(null);
     if (this.#at !== recordEnd) throw corrupt(`The record doesn't end at byte ${recordEnd}.`);
     return true;
+  }
+
+  /** Where the current message's record ends in `bytes`. */
+  get recordEnd(): number {
+    return this.#recordEnd;
   }
 
   /** Number of headers of the current message. */
@@ -152,7 +179,7 @@ export class BatchReader {
   /** The current message. Its bytes are views. */
   message(offset: number): Message {
     const { timestampMs } = this;
-    const key = this.#hasKey ? this.bytes.subarray(this.#keyStart, this.#keyEnd) : null;
+    const key = this.#hasKey ? this.bytes.subarray(this.keyStart, this.keyEnd) : null;
     const value = this.#hasValue ? this.bytes.subarray(this.start, this.end) : null;
     this.#at = this.#headersAt;
     return { offset, timestampMs, key, value, headers: this.#readHeaders([]) };
@@ -162,7 +189,7 @@ export class BatchReader {
   fields(): (Uint8Array | null)[] {
     const { bytes } = this;
     const fields = [
-      this.#hasKey ? bytes.subarray(this.#keyStart, this.#keyEnd) : null,
+      this.#hasKey ? bytes.subarray(this.keyStart, this.keyEnd) : null,
       this.#hasValue ? bytes.subarray(this.start, this.end) : null,
     ];
     this.#at = this.#headersAt;
@@ -181,8 +208,8 @@ export class BatchReader {
   #readKeyAndValue(): void {
     const keyBytes = this.#fieldLength();
     this.#hasKey = keyBytes >= 0;
-    this.#keyStart = this.#at;
-    this.#keyEnd = this.#skip(Math.max(keyBytes, 0));
+    this.keyStart = this.#at;
+    this.keyEnd = this.#skip(Math.max(keyBytes, 0));
     const valueBytes = this.#fieldLength();
     this.#hasValue = valueBytes >= 0;
     this.start = this.#at;

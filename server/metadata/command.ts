@@ -128,11 +128,16 @@ export type TopicSettings = Readonly<Record<string, string>>;
 
 /** The settings that a node itself looks at, and that are numbers. */
 type NumberSetting =
+  | "delete_retention_ms"
+  | "max_compaction_lag_ms"
   | "max_message_bytes"
+  | "min_cleanable_dirty_ratio"
+  | "min_compaction_lag_ms"
   | "retention_bytes"
   | "retention_entries"
   | "retention_ms"
-  | "segment_bytes";
+  | "segment_bytes"
+  | "segment_ms";
 
 /** Returns a setting that is a number; `null`: it has its default. */
 export function numberIn(settings: TopicSettings, name: NumberSetting): number | null {
@@ -208,6 +213,9 @@ const repair = struct({
    */
   expectedChanges: u32,
 });
+
+/** Names a log that compaction writes. */
+const REWRITE = { partition: string, bornSegment: u32, generation: u32 };
 
 /** The fields of each command. ⛔ Add a new one at the end: its place is its number. */
 const COMMANDS = {
@@ -340,6 +348,43 @@ const COMMANDS = {
   removeUser: struct({ name: string }),
   /** Changes the rights of a name. Those that it has already, or never had, change nothing. */
   changeRights: struct({ user: string, add: rights, remove: rights }),
+  /**
+   * Gives the partition's next generation to a log that is to replace `segment`, and perhaps some behind it. Ends the
+   * rewrite before it. ⛔ The log is created only after this: nodes delete logs of generations that have passed.
+   */
+  beginRewrite: struct({ ...REWRITE, segment: u32, node: u32, nodeEpoch: string }),
+  /**
+   * Swaps the log in for adjacent sealed segments. ⛔ Refused unless its rewrite is still the one that has begun, the
+   * segments are what it names, and a majority holds it.
+   */
+  replaceSegments: struct({
+    ...REWRITE,
+    segments: list(struct({ number: u32, generation: u32 })),
+    /** Offsets of the log, gaps included. */
+    count: u64,
+    bytes: u64,
+    timestampMsMax: timestamp,
+    /** ⛔ Each of them holds the whole log, synced, with the same digest. */
+    replicas: nodeIds,
+    /** A segment whose producers a later one knows, too; 0: none. */
+    carriedOver: u32,
+  }),
+  /** Ends a run of compaction, whose last log had this generation. */
+  endCompaction: struct({
+    ...REWRITE,
+    /** See `CompactionInfo`. `null`: the run was given up. */
+    result: orNull(struct({
+      cleanedBefore: u64,
+      readBefore: u64,
+      /** No tombstone is left before this offset. */
+      purgedBefore: u64,
+      /** Whether there are some in what has become clean. */
+      hasTombstones: bool,
+      /** The date after the last swap, milliseconds since 1970; 0: unknown. */
+      ms: u64,
+      keyless: u64,
+    })),
+  }),
 };
 
 /** One kind of command, or several. */

@@ -59,6 +59,7 @@ export class Metadata {
   readonly #clock: Clock;
   readonly #waiters: PartitionWaiters;
   #refresh: Promise<void> | null = null;
+  #refreshedMs = -Infinity;
   #topicsVersion = 0;
   /** Proposals through this node that have no reply yet. */
   readonly #unanswered: Set<Promise<void>> = new Set();
@@ -94,6 +95,11 @@ export class Metadata {
   /** The state after the last command that was applied here. */
   get state(): MetadataState {
     return this.#machine.state;
+  }
+
+  /** The state has all that was committed at this time of the node's clock, by the last {@link refresh}. */
+  get refreshedMs(): number {
+    return this.#refreshedMs;
   }
 
   /** Grows whenever topics or partitions are created or deleted. */
@@ -178,7 +184,10 @@ export class Metadata {
   refresh(options: { timeoutMs: number }): Promise<void> {
     this.#refresh ??= Promise.resolve().then(() => {
       this.#refresh = null;
-      return this.#raft.readIndex(options).then(() => {}, (error: Error) => {
+      const askedMs = this.#clock.nowMs();
+      return this.#raft.readIndex(options).then(() => {
+        this.#refreshedMs = Math.max(this.#refreshedMs, askedMs);
+      }, (error: Error) => {
         throw new UnavailableError(`the cluster could not be asked: ${error.message}`);
       });
     });

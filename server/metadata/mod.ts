@@ -1,17 +1,20 @@
 /**
  * Metadata: nodes, partitions, segments, leaders, sealed counts and users, replicated by Raft. `state.ts` is the pure
- * state machine, `command.ts` has its commands, `snapshot.ts` encodes it, `machine.ts` connects it to Raft, and the other parts
+ * state machine, `command.ts` has its commands, `rewrites.ts` applies those of compaction,
+ * `snapshot.ts` encodes it, `machine.ts` connects it to Raft, and the other parts
  * of a node use `metadata.ts`. Uses `raft/` and `server/rpc/`; knows nothing of segments' data.
  *
  * @module
  */
 
 export * from "./command.ts";
+export * from "./compaction_settings.ts";
 export * from "./handlers.ts";
 export type { LeaderCounts } from "./leader_counts.ts";
 export * from "./machine.ts";
 export * from "./metadata.ts";
 export * from "./partition_name.ts";
+export * from "./rewrites.ts";
 export * from "./snapshot.ts";
 export * from "./state.ts";
 export * from "./topic_id.ts";

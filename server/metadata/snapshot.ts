@@ -34,6 +34,7 @@ import {
 } from "./command.ts";
 import { LeaderCounts } from "./leader_counts.ts";
 import { partitionName } from "./partition_name.ts";
+import { type CompactionInfo, NEVER_COMPACTED } from "./rewrites.ts";
 import {
   type AbortedIn,
   MetadataState,
@@ -79,6 +80,16 @@ const TRANSACTIONS = struct<Pick<PartitionInfo, "aborted" | "undecidedFrom">>({
   }),
 });
 
+/** `null`: the partition was never compacted. */
+const COMPACTION: Field<CompactionInfo | null> = orNull(struct<CompactionInfo>({
+  generation: u32,
+  rewrite: orNull(struct({ node: u32, nodeEpoch: string, segment: u32 })),
+  cleanedBefore: u64,
+  readBefore: u64,
+  tombstones: list(struct({ before: u64, ms: u64 })),
+  keyless: u64,
+}));
+
 const USERS = struct({
   lastVersion: u64,
   secret: bytes,
@@ -120,6 +131,7 @@ export function encodeSnapshot(state: MetadataState): Uint8Array {
  * | … | {@link TRANSACTIONS} |
  * | 8 | base offset of its first segment |
  * | 4, … | count of segments, and these |
+ * | … | {@link COMPACTION} |
  */
 function writeTopic(
   writer: ByteWriter,
@@ -129,11 +141,12 @@ function writeTopic(
   TOPIC.write(writer, topic);
   writer.u32(topic.partitions.length);
   for (const partition of topic.partitions) {
-    const { cursor, hiddenBefore, producersSegment, segments } = partition;
+    const { compaction, cursor, hiddenBefore, producersSegment, segments } = partition;
     writer.u64(cursor).u64(hiddenBefore).u32(producersSegment ?? 0);
     TRANSACTIONS.write(writer, partition);
     writer.u64(segments[0]!.baseOffset).u32(segments.length);
     for (const segment of segments) writeSegment(writer, segment, epochs);
+    COMPACTION.write(writer, compaction.generation === 0 ? null : compaction);
   }
 }
 
@@ -142,7 +155,7 @@ function writeTopic(
  *
  * | bytes | |
  * | ----- | - |
- * | 4 | its number |
+ * | 4, 4 | its number and generation |
  * | 4, 4 | leader, and the index of its node epoch in the list of all |
  * | 4 + 4 n | replica ids |
  * | 1 | 0 open, 1 sealing, 2 sealed |
@@ -156,7 +169,7 @@ function writeSegment(
   segment: SegmentInfo,
   epochs: ReadonlyMap<string, number>,
 ): void {
-  writer.u32(segment.number).u32(segment.leader);
+  writer.u32(segment.number).u32(segment.generation).u32(segment.leader);
   writer.u32(epochs.get(segment.leaderNodeEpoch)!);
   nodeIds.write(writer, segment.replicas);
   writer.u8(stateByte(segment)).u64(segment.count ?? 0).u64(segment.length ?? 0);
@@ -211,6 +224,7 @@ function readTopic(reader: ByteReader, context: Context): void {
       producersSegment: reader.u32() || null,
       ...TRANSACTIONS.read(reader),
       segments: readSegments(reader, context),
+      compaction: COMPACTION.read(reader) ?? NEVER_COMPACTED,
     });
   }
 }
@@ -229,6 +243,7 @@ function readSegment(
   { baseOffset, epochs, state: metadata }: Context & { baseOffset: number },
 ): SegmentInfo {
   const number = reader.u32();
+  const generation = reader.u32();
   const leader = reader.u32();
   const leaderNodeEpoch = nodeEpochAt(epochs, reader.u32());
   const replicas = metadata.shared(nodeIds.read(reader));
@@ -243,6 +258,7 @@ function readSegment(
   const isSealed = state === STATE_SEALED;
   return {
     number,
+    generation,
     leader,
     leaderNodeEpoch,
     replicas,

@@ -19,12 +19,15 @@ import {
 } from "./command.ts";
 import { LeaderCounts } from "./leader_counts.ts";
 import { isInternal, partitionName, topicOfPartition } from "./partition_name.ts";
+import { applyRewrite, type CompactionInfo, isPassed, NEVER_COMPACTED } from "./rewrites.ts";
 import { UserTable } from "./users.ts";
 
 /** One segment of a partition. */
 export interface SegmentInfo {
   /** 1, 2, 3 … */
   readonly number: number;
+  /** Which log it has. 0: the one that its leader wrote. Others are from compaction, and may hold later segments, too. */
+  readonly generation: number;
   readonly leader: number;
   /** The leader's node epoch that may write, or wrote. ⛔ No other epoch of that node may (spec/DESIGN.md §6). */
   leaderNodeEpoch: string;
@@ -89,6 +92,7 @@ export interface PartitionInfo {
   undecidedFrom: number | null;
   /** The sealed segments in which transactions were aborted, in order. ⛔ It is replaced, and never changed: reads keep it. */
   aborted: readonly AbortedIn[];
+  compaction: CompactionInfo;
 }
 
 /** A segment with the marker of an aborted transaction. */
@@ -193,6 +197,12 @@ export class MetadataState {
       case "removeUser":
       case "changeRights":
         return this.users.apply(command, changes);
+      case "beginRewrite":
+      case "replaceSegments":
+      case "endCompaction": {
+        const problem = applyRewrite(this, command, changes);
+        return problem === null ? DONE : refuse(problem);
+      }
       default:
         return unreachable(command);
     }
@@ -313,6 +323,7 @@ export class MetadataState {
         cursor: 0,
         undecidedFrom: null,
         aborted: NOTHING_ABORTED,
+        compaction: NEVER_COMPACTED,
       };
       this.addPartition(partition);
       changes.push({ kind: "partition", partition: partition.name, segment: null });
@@ -415,7 +426,11 @@ export class MetadataState {
     // leader itself (`firstOffset` 0) has written them into the open segment before.
     const known = firstOffset > 0 ? partition.producersSegment : null;
     const stays = Math.min(firstSegment, known ?? Infinity, openSegmentOf(partition).number);
-    const goes = indexFrom(partition, stays);
+    let goes = indexFrom(partition, stays);
+    // ⛔ Compaction may have joined the segment that stays with earlier ones, since the command was proposed.
+    const isJoined = partition.segments[goes]!.number > stays &&
+      (partition.segments[goes - 1]?.generation ?? 0) > 0;
+    if (isJoined) goes--;
     if (goes === 0 && !isHiding) return DONE;
     partition.segments.splice(0, goes);
     if ((partition.aborted[0]?.segment ?? stays) < stays) {
@@ -452,13 +467,22 @@ export class MetadataState {
   }
 
   /**
-   * Whether the segment was trimmed, dropped without entries, or deleted with its partition: nobody needs its records.
+   * Whether a log of the segment was trimmed, dropped without entries, replaced by compaction, or deleted with its
+   * partition: nobody needs its records.
    * This never becomes false again, since numbers are not reused. It is false for segments that don't exist yet.
    */
-  isGone({ partition: name, segment }: { partition: string; segment: number }): boolean {
+  isGone(
+    { generation = 0, partition: name, segment }: {
+      partition: string;
+      segment: number;
+      generation?: number | undefined;
+    },
+  ): boolean {
     const partition = this.partitions.get(name);
     if (partition === undefined) return segment < this.bornSegmentOf(name);
-    return segment < openSegmentOf(partition).number && !segmentOf(partition, segment);
+    if (segment >= openSegmentOf(partition).number) return false;
+    const info = segmentOf(partition, segment);
+    return info === undefined || isPassed(partition, info, generation);
   }
 
   /** The number of the partition's very first segment. If the partition doesn't exist: the one that it would get. */
@@ -542,6 +566,7 @@ export class MetadataState {
   ): SegmentInfo {
     return {
       number,
+      generation: 0,
       leader: parts.leader,
       leaderNodeEpoch: this.nodes.get(parts.leader)?.nodeEpoch ?? "",
       replicas: parts.replicas,
@@ -611,7 +636,7 @@ function refuse(reason: string): Outcome {
 
 /** What is kept of the topic at least. */
 export function retentionOf({ settings }: Pick<TopicInfo, "settings">): Retention {
-  // ⛔ There is no compaction yet, so a topic with that keeps everything, whatever its retention says.
+  // ⛔ With `compact` alone, the newest value of a key stays, whatever the retention says.
   return settings["cleanup_policy"] === "compact" ? KEEP_ALL : retentionIn(settings);
 }
 

@@ -432,7 +432,7 @@ Deno.test("MetadataState.apply() trims whole sealed segments, and moves cursors 
   for (const segment of [1, 2, 3]) {
     const stuck = seal(segment, 5, { by: "epoch-2", next: 2 }) as Extract<
       Command,
-      { count: number }
+      { cursor: number }
     >;
     applyAll(state, [{ ...stuck, cursor: 3 }]);
   }
@@ -459,7 +459,7 @@ Deno.test("MetadataState.apply() trims whole sealed segments, and moves cursors 
   assert.deepEqual(state.apply({ ...trim, firstSegment: 99 }, []), { ok: true });
   assert.deepEqual(partition.segments.map(({ number }) => number), [4]);
   // A seal that was proposed before the trim has an old cursor.
-  const late = seal(4, 1, { by: "epoch-2", next: 2 }) as Extract<Command, { count: number }>;
+  const late = seal(4, 1, { by: "epoch-2", next: 2 }) as Extract<Command, { cursor: number }>;
   applyAll(state, [{ ...late, cursor: 3 }]);
   assert.equal(partition.cursor, 15);
 });

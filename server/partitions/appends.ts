@@ -23,6 +23,7 @@ import { type AppendWaiter, type RecordBatch, RecordBatchBuilder } from "../../s
 import type { Clock } from "../../world/mod.ts";
 import {
   InvalidTransactionStateError,
+  RefusedError,
   ReusedIndex,
   type TransactionalWrite,
   UnavailableError,
@@ -35,7 +36,7 @@ import {
   maxTimestampOf,
   recordCountOf,
 } from "../messages/mod.ts";
-import { firstOffsetOf, openSegmentOf, type SegmentInfo } from "../metadata/mod.ts";
+import { firstOffsetOf, isCompacted, openSegmentOf, type SegmentInfo } from "../metadata/mod.ts";
 import type { BatchAnswer } from "../replication/mod.ts";
 import { ask } from "../rpc/mod.ts";
 import { BatchChecks } from "./batch_checks.ts";
@@ -310,7 +311,7 @@ export class Appends {
     const segment = known && openSegmentOf(known);
     const led = segment?.leader === nodeId ? segments.led(group.partition) : undefined;
     const isTakenNow = led !== undefined && led.number === segment!.number && led.writer.hasLease &&
-      !led.writer.mustWaitForStore;
+      !led.writer.mustWaitForStore && !isCompacted(known!.topic);
     if (!isTakenNow) return this.#appendLater(group);
     group.segment = segment!;
     this.#packed.clear();
@@ -405,6 +406,10 @@ export function appendTo(
   { form, write }: Pick<AppendRequest, "form" | "write"> = VALUES,
 ): Promise<BatchAnswer[]> {
   return routes.callLeader(partition, ({ leader, number: segment }, timeoutMs) => {
+    if (form === "values" && isCompacted(routes.partitionNow(partition)!.topic)) {
+      const advice = "send messages with a key, by APPEND with meta, HTTP or a Kafka client";
+      return Promise.reject(new RefusedError(`${partition} is compacted: ${advice}`));
+    }
     const request = { partition, segment, form, write, batch };
     if (leader === routes.nodeId) return appendHere(routes, request);
     return ask(routes.peers, leader, APPEND, request, timeoutMs);

@@ -51,7 +51,10 @@ function setUp() {
     const known = partitions.get(name);
     if (known !== undefined) return known;
     const leader = name.startsWith("far") ? 2 : 1;
-    const made = { numbers: [1], info: { name, segments: [] } as unknown as PartitionInfo };
+    const made = {
+      numbers: [1],
+      info: { name, segments: [], topic: { settings: {} } } as unknown as PartitionInfo,
+    };
     const segment = { number: 1, baseOffset: 100, leader, replicas: [leader], count: null };
     made.info.segments.push(segment as unknown as SegmentInfo);
     partitions.set(name, made);
@@ -211,7 +214,9 @@ Deno.test("appendTo() waits once for a silent disk of this node, and not again",
     ...{ nodeId: 1, clock, peers: {} },
     segments: { led: () => ({ number: 1, writer: { hasLease: true, append } }) },
     metadata: {
-      state: { partitions: new Map([["t", { name: "t", segments: [segment] }]]) },
+      state: {
+        partitions: new Map([["t", { name: "t", topic: { settings: {} }, segments: [segment] }]]),
+      },
       changeOf: (_partition: string, ms: number) => sleep(clock, ms),
     },
   } as unknown as RoutesParts);

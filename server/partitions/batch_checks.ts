@@ -16,7 +16,7 @@ import {
   recordCountOf,
   type Unpacking,
 } from "../messages/mod.ts";
-import { numberIn, type TopicInfo, type TopicSettings } from "../metadata/mod.ts";
+import { isCompacted, numberIn, type TopicInfo, type TopicSettings } from "../metadata/mod.ts";
 
 /** Longer batches are refused where their keys must be checked, if the node has used up its share for that, bytes. */
 const BUSY_BYTES_MAX = 1024 * 1024;
@@ -44,13 +44,14 @@ export class BatchChecks {
    *
    * @throws {RecordBatchError | TooLargeError}
    */
-  check(batch: Uint8Array, { settings }: TopicInfo, onPostponed: () => void): void {
+  check(batch: Uint8Array, topic: TopicInfo, onPostponed: () => void): void {
+    const { settings } = topic;
     const batchBytesMax = numberIn(settings, "max_message_bytes");
     if (batchBytesMax !== null && batch.length > batchBytesMax) {
       const text = `the topic takes batches of ${batchBytesMax} bytes, not ${batch.length}`;
       throw new TooLargeError(text);
     }
-    if (settings["cleanup_policy"] !== undefined) this.#mustHaveKeys(batch, onPostponed);
+    if (isCompacted(topic)) this.#mustHaveKeys(batch, onPostponed);
     this.#mustHaveRightTime(batch, settings);
     mustBeReadable(batch, this.#unpacking);
   }

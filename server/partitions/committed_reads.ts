@@ -116,7 +116,8 @@ function sourcesOf(
     const { abortedFrom, segment } = aborted[at]!;
     if (abortedFrom >= end) continue;
     const info = segmentOf(partition, segment);
-    if (info === undefined) {
+    // ⛔ After compaction its length is that of another log.
+    if (info === undefined || info.generation > 0) {
       throw new UnavailableError(`segment ${segment} of ${name} was deleted during the read`);
     }
     sources.push({

@@ -138,6 +138,7 @@ function fetchNew(
   if (led?.number !== segment || offset < baseOffset || offset < startOffset) return null;
   if (offset >= led.readableEnd || offset >= ledEndFor(led, spec)) return null;
   if (!isUncommitted && led.transactions.abortsAt !== null) return null;
+  if (routes.mayMissTombstones(known)) return null;
   const request = { partition, segment, offset, count, maxBytes, isUncommitted, waitMs: 0 };
   return readOpen(led, request, routes).then((entries) => ({
     ...entries,
@@ -153,8 +154,13 @@ async function fetchAny(
   partition: string,
   spec: FetchSpec,
 ): Promise<FoundEntries> {
-  for (;;) {
+  for (let isRefreshed = false;;) {
     const known = await routes.mustFindPartition(partition, spec.topicId);
+    if (!isRefreshed && spec.count > 0 && routes.mayMissTombstones(known)) {
+      await routes.refresh(`${partition} may have been compacted`);
+      isRefreshed = true;
+      continue;
+    }
     const topicId = routes.topicIds.of(known.topic);
     const place = { topicId, startOffset: firstOffsetOf(known) };
     try {
@@ -176,7 +182,7 @@ function fetchNothing(routes: Routes, known: PartitionInfo, offset: number): Fou
   return { bytes: NO_BYTES, count: 0, firstOffset: offset, leaderEpoch: view.open.number, ...ends };
 }
 
-/** Returns `"sealed"` if the segment was sealed meanwhile: try again with the new metadata. */
+/** Returns `"sealed"` if the segment was sealed or compacted meanwhile: try again with the new metadata. */
 async function fetchFrom(
   routes: Routes,
   known: PartitionInfo,
@@ -235,10 +241,11 @@ async function fetchDecided(
   const { end, transactions } = told;
   const count = Math.min(spec.count, endFor(told, spec) - offset);
   if (count <= 0) return { bytes: NO_BYTES, count: 0, firstOffset: offset, end, transactions };
-  const entries = await fetchSealed(routes, view.partition.name, {
+  const entries = await fetchSealed(routes, view.partition, {
     segment,
     spec: { ...spec, count },
   });
+  if (entries === null) return "sealed";
   return { ...entries, firstOffset: segment.baseOffset + entries.firstOffset, end, transactions };
 }
 
@@ -339,15 +346,18 @@ async function fetchOpen(
   return readReadOpenReply(reply, request);
 }
 
+/** Returns `null` if compaction has replaced the segment meanwhile. */
 async function fetchSealed(
   routes: Routes,
-  partition: string,
+  known: PartitionInfo,
   { segment, spec }: { segment: SegmentInfo; spec: FetchSpec },
-): Promise<PlacedEntries> {
+): Promise<PlacedEntries | null> {
+  const { name: partition } = known;
   const offset = spec.offset - segment.baseOffset;
   const request = {
     partition,
     segment: segment.number,
+    generation: segment.generation,
     offset,
     count: Math.min(spec.count, segment.count! - offset),
     maxBytes: spec.maxBytes,
@@ -355,6 +365,7 @@ async function fetchSealed(
   try {
     return await readSegment(routes, segment, request);
   } catch (error) {
+    if (await routes.isReplaced(known, segment)) return null;
     // If the entry was trimmed during the read, report that instead.
     const now = routes.partitionNow(partition);
     if (now !== undefined) mustBePossible(now, spec.offset);

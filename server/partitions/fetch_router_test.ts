@@ -127,6 +127,8 @@ Deno.test("routeFetch() reads what this node leads, and looks further if that fa
   Object.assign(routes, {
     partitionNow: () => known,
     topicIds: { of: () => "id" },
+    mayMissTombstones: () => false,
+    isReplaced: () => Promise.resolve(false),
     mustFindPartition: () => (asked++, Promise.reject(new Error("another way"))),
   });
   const spec = { offset: 0, count: 1, maxBytes: 100 };
@@ -144,6 +146,8 @@ Deno.test("routeFetch() asks no other node for an offset that no partition reach
   const routes = {
     partitionNow: () => known,
     topicIds: { of: () => "id" },
+    mayMissTombstones: () => false,
+    isReplaced: () => Promise.resolve(false),
     mustFindPartition: () => Promise.resolve(known),
     segments: { led: () => undefined, replicas: { committedEntries: () => 0 } },
     callLeader: () => assert.fail("it asks"),

@@ -73,6 +73,8 @@ export interface ConsumeRequest {
 export interface ReadRequest {
   partition: string;
   segment: number;
+  /** Of the segment's log. Default: 0. */
+  generation?: number | undefined;
   /** Offset of the first entry, counted from the segment's beginning. */
   offset: number;
   count: number;
@@ -83,7 +85,7 @@ export interface ReadRequest {
  * Reads committed entries of an open segment that the called node leads. Here `offset` is counted from the partition's
  * beginning. `count` 0 only asks for the committed end.
  */
-export interface ReadOpenRequest extends ReadRequest, Isolation {
+export interface ReadOpenRequest extends Omit<ReadRequest, "generation">, Isolation {
   /** How long to wait if nothing is committed at the offset yet, milliseconds. */
   waitMs: number;
 }
@@ -180,7 +182,10 @@ const limit: Field<number> = mapped(u32, {
 });
 
 const READ_FIELDS = { partition: string, segment: u32, offset: u64, count: limit, maxBytes: limit };
-export const readRequest: Field<ReadRequest> = struct(READ_FIELDS);
+export const readRequest: Field<ReadRequest> = struct<ReadRequest>({
+  ...READ_FIELDS,
+  generation: mapped<number | undefined, number>(u32, { from: (value) => value ?? 0, to: Number }),
+});
 export const readOpenRequest: Field<ReadOpenRequest> = struct<ReadOpenRequest>({
   ...READ_FIELDS,
   waitMs: u32,

@@ -79,11 +79,16 @@ export class PartitionReader implements EntrySource {
     const request = {
       partition: this.#partition,
       segment: segment.number,
+      generation: segment.generation,
       offset: offset - segment.baseOffset,
       count: Math.min(ahead, decided),
       maxBytes: READ_AHEAD_BYTES,
     };
-    const entries = await readSegment(this.#routes, segment, request);
+    const entries = await readSegment(this.#routes, segment, request).catch(async (error) => {
+      if (await this.#routes.isReplaced(partition, segment)) return null;
+      throw error;
+    });
+    if (entries === null) return await this.#fetch(offset, count);
     assert(entries.count > 0, "a read of committed entries brings at least one");
     // The chunk is kept for a while, so it gets memory of its own size.
     const stored = entries.release === undefined ? entries.bytes : entries.bytes.slice();

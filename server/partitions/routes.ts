@@ -18,6 +18,8 @@ import {
   UnknownTopicError,
 } from "../common/mod.ts";
 import {
+  compactionSettingsOf,
+  isCompacted,
   type Metadata,
   openSegmentOf,
   type PartitionInfo,
@@ -51,6 +53,9 @@ const RETRY_AWAY_MS = 1000;
 
 /** After a request has waited for a leader in vain, others fail at once for so long, milliseconds. */
 const UNAVAILABLE_FOR_MS = 10_000;
+
+/** Bounds of how old metadata may be where a compacted topic is read, milliseconds. */
+const METADATA_AGE_MS = { min: 1000, max: 3_600_000 } as const;
 
 /** What routing needs of a node. */
 export interface RoutesParts {
@@ -156,6 +161,26 @@ export class Routes {
   /** Whether the partition was deleted, as far as this node knows. */
   isDeleted({ bornSegment, partition }: BornPartition): boolean {
     return this.#metadata.state.bornSegmentOf(partition) > bornSegment;
+  }
+
+  /**
+   * ⛔ Whether metadata must be refreshed before the partition is read. Otherwise a node that is cut off serves a value from
+   * an old log, and the reader goes on at another node, where the value's tombstone is gone already.
+   */
+  mayMissTombstones({ topic }: PartitionInfo): boolean {
+    if (!isCompacted(topic)) return false;
+    const { max, min } = METADATA_AGE_MS;
+    const ageMsMax = Math.min(Math.max(compactionSettingsOf(topic).tombstoneMs / 2, min), max);
+    return this.#clock.nowMs() - this.#metadata.refreshedMs > ageMsMax;
+  }
+
+  /** After a read has failed: whether the segment has another log by now. Other nodes may know that before this one. */
+  async isReplaced(partition: PartitionInfo, segment: SegmentInfo): Promise<boolean> {
+    if (!isCompacted(partition.topic) && partition.compaction.generation === 0) return false;
+    const { generation, number } = segment;
+    const target = { partition: partition.name, segment: number, generation };
+    if (!this.#metadata.state.isGone(target)) await this.refresh("a read failed").catch(() => {});
+    return this.#metadata.state.isGone(target);
   }
 
   /** The segment's leader has taken something: requests may wait for it again. */

@@ -122,7 +122,7 @@ export class SealedWindows {
 
   /** Returns entries as `readReplica` does. They may be fewer than the limits allow. */
   async read(request: ReadRequest, source: SealedSource): Promise<PlacedEntries> {
-    const segment = `${request.partition}/${request.segment}`;
+    const segment = `${request.partition}/${request.segment}/${request.generation ?? 0}`;
     const window = this.#find(segment, request.offset) ??
       this.#fetch(segment, request, { source, isAhead: false });
     if (window === null) return await source.fetch(request);

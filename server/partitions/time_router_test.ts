@@ -35,6 +35,8 @@ function routesWith(
     nodeId: 1,
     unpacking: new Unpacking(new SimClock()),
     topicIds: { of: () => "id" },
+    mayMissTombstones: () => false,
+    isReplaced: () => Promise.resolve(false),
     partitionNow: known,
     mustFindPartition: () => Promise.resolve(known()),
     segments: {

@@ -42,7 +42,7 @@ const REFUSALS: ReadonlySet<ErrorCode> = new Set([
 ]);
 
 /** An end, for the leader of this segment. */
-type EndRequest = TransactionEnd & SegmentTarget;
+type EndRequest = TransactionEnd & Omit<SegmentTarget, "generation">;
 
 /** Ends transactions. An answer is `null` if the node doesn't lead the segment, and 0 if it is done. */
 export const END: Readonly<NodeCall<readonly EndRequest[], (BatchAnswer | null)[]>> = {

@@ -10,7 +10,7 @@ import { assert, type Clock, type Logger, type Timer } from "../../world/mod.ts"
 import { REQUEST_TIMEOUT_MS } from "../common/mod.ts";
 import { type Change, type Metadata, segmentOf } from "../metadata/mod.ts";
 import { CallTimeoutError } from "../rpc/mod.ts";
-import { type Digest, isSameDigest, type SegmentTarget } from "../replication/mod.ts";
+import { type Digest, isSameDigest, type SegmentTarget, targetOf } from "../replication/mod.ts";
 import { hasSealed, RepairList } from "./repair_list.ts";
 import type { RepairStep, RepairView } from "./repair_plan.ts";
 
@@ -148,8 +148,7 @@ export class Repair {
   /** Copies a segment to another node, and compares both replicas. Registers the copy only if they are equal. */
   async #copy(step: RepairStep & { kind: "copy" }): Promise<void> {
     const { link, logger, metadata } = this.#parts;
-    const target = { partition: step.partition, segment: step.segment };
-    const { end, expectedChanges } = this.#sealed(target);
+    const { end, expectedChanges, target } = this.#sealed(step);
     await link.complete(step.node, target, { from: step.from, end });
     const [original, copy] = await Promise.all([
       link.digest(step.from, target),
@@ -178,8 +177,7 @@ export class Repair {
    */
   async #drop(step: RepairStep & { kind: "drop" }): Promise<void> {
     const { link, metadata } = this.#parts;
-    const target = { partition: step.partition, segment: step.segment };
-    const { end, expectedChanges } = this.#sealed(target);
+    const { end, expectedChanges, target } = this.#sealed(step);
     const digests = await Promise.allSettled(step.keepers.map((node) => link.digest(node, target)));
     const whole = digests.flatMap((digest) => digest.status === "fulfilled" ? [digest.value] : [])
       .filter((digest) => digest.length === end);
@@ -264,12 +262,13 @@ export class Repair {
   }
 
   /** ⛔ From the same state as the step. So read this before any other node is asked. */
-  #sealed(target: SegmentTarget): { end: number; expectedChanges: number } {
-    const partition = this.#parts.metadata.state.partitions.get(target.partition)!;
-    const segment = segmentOf(partition, target.segment);
+  #sealed(step: RepairStep): { end: number; expectedChanges: number; target: SegmentTarget } {
+    const partition = this.#parts.metadata.state.partitions.get(step.partition)!;
+    const segment = segmentOf(partition, step.segment);
     const end = segment?.length ?? null;
     assert(end !== null, "only sealed segments are repaired");
-    return { end, expectedChanges: segment!.replicaChanges };
+    const target = targetOf(step.partition, segment!);
+    return { end, expectedChanges: segment!.replicaChanges, target };
   }
 }
 

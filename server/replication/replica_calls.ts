@@ -8,7 +8,7 @@
  * | 9 fence | {@link segmentTarget} | {@link fenceAnswer} |
  * | 10 completeReplica | {@link completeRequest} | |
  * | 11 copyRecords | {@link copyRequest} | position (8), packed records |
- * | 12 digest | {@link segmentTarget} | {@link segmentDigest} |
+ * | 12 digest | {@link logTarget} | {@link segmentDigest} |
  * | 20 producers | {@link producersRequest} | table (segment/producer_table.ts) |
  *
  * @module
@@ -22,6 +22,7 @@ import {
   type Clock,
   type Field,
   MalformedError,
+  mapped,
   orNull,
   string,
   struct,
@@ -58,6 +59,7 @@ import {
   readWholeBatches,
   type SealedEnd,
   type SegmentTarget,
+  targetOf,
   transactionSummary,
 } from "./segment/mod.ts";
 
@@ -69,6 +71,15 @@ const EXTENT_BYTES = 17;
 
 /** Names a segment. */
 const segmentTarget: Field<SegmentTarget> = struct({ partition: string, segment: u32 });
+
+/** Names one of a segment's logs. */
+const logTarget: Field<SegmentTarget> = mapped(
+  struct({ partition: string, number: u32, generation: u32 }),
+  {
+    from: ({ generation = 0, partition, segment }) => ({ partition, number: segment, generation }),
+    to: (log) => targetOf(log.partition, log),
+  },
+);
 
 const EXTENTS = ["refused", "failed"] as const;
 
@@ -99,14 +110,14 @@ const fenceAnswer: Field<FenceAnswer> = struct({
 
 /** Asks a node to copy the records that it lacks, up to `end`, from the node `from`. */
 const completeRequest: Field<{ target: SegmentTarget; from: number; end: number }> = struct({
-  target: segmentTarget,
+  target: logTarget,
   from: u32,
   end: u64,
 });
 
 /** Asks for the records between two positions, control records included. */
 const copyRequest: Field<{ target: SegmentTarget; position: number; end: number }> = struct({
-  target: segmentTarget,
+  target: logTarget,
   position: u64,
   end: u64,
 });
@@ -141,7 +152,7 @@ const COMPLETE = {
   reply: struct({}),
 } as const;
 const COPY = { method: "copyRecords", request: copyRequest, reply: placedBatch } as const;
-const DIGEST = { method: "digest", request: segmentTarget, reply: segmentDigest } as const;
+const DIGEST = { method: "digest", request: logTarget, reply: segmentDigest } as const;
 
 /** Ages in the table count from the moment at which it is written, and read. */
 function producersCall(clock: Clock): NodeCall<ProducersRequest, ProducerTable> {

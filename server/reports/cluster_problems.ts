@@ -14,7 +14,7 @@ const NAMED_MAX = 3;
 
 /** Something that needs attention. */
 export interface ClusterProblem {
-  /** `note`: it will not change by waiting, and nothing must be done now. */
+  /** `note`: no message is at risk, and nodes may be stopped. */
   readonly severity: "error" | "warning" | "note";
   readonly text: string;
   readonly advice: string;
@@ -52,6 +52,7 @@ export function problemsOf({ asked, metrics, nodes, partitions }: ClusterView): 
     ...diskProblems(others),
     ...replicaProblems(all),
     ...all.flatMap(partitionProblems),
+    ...[asked, ...others].flatMap(compactionProblems),
   ];
 }
 
@@ -153,6 +154,23 @@ export function partitionProblems(partition: PartitionHealth): ClusterProblem[] 
     });
   }
   return problems;
+}
+
+/** Returns what keeps the compacted partitions that a node leads from shrinking. */
+export function compactionProblems({ compaction }: NodeMetrics): ClusterProblem[] {
+  const { keyless = [], waiting = [] } = compaction ?? {};
+  return [
+    ...waiting.map(({ partition, reason }): ClusterProblem => ({
+      severity: "note",
+      text: `${partition}: compaction waits: ${reason}`,
+      advice: "Nothing is lost, and it goes on by itself when that is over. Until then it grows",
+    })),
+    ...keyless.map(({ messages, partition }): ClusterProblem => ({
+      severity: "note",
+      text: `${partition}: ${messages} messages from before it was compacted have no key, and stay`,
+      advice: "If nobody needs them, trim the partition",
+    })),
+  ];
 }
 
 function segments(count: number): string {

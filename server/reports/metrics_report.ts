@@ -19,6 +19,7 @@
  * | `replication_lag` | {node: the most records that it lacks of any segment led here} |
  * | `repair` | running, copied, dropped, failed. Only the Raft leader repairs |
  * | `scrub` | passes, segments, bytes, segments_left, rotten, rotten_own: the search for corruption (repair/scrub.ts) |
+ * | `compaction` | running, runs, failed, read_bytes, removed_bytes, dirty_bytes, waiting, keyless (compaction/compactor.ts) |
  * | `disk_full` | whether the disk was full at a recent append: the node leads nothing until there is room |
  * | `storage_failure` | why the storage refuses writes until a restart; null while it works. Such a node's view of other nodes is outdated |
  * | `cursors` | trimmed_entries, trimmed: [{topic, cursor, entries}]: entries that were trimmed before a named cursor reached them (groups/group_calls.ts) |
@@ -32,7 +33,7 @@
  * @module
  */
 
-import type { GroupLagList, NodeMetrics } from "../../client/report_types.ts";
+import type { CompactionReport, GroupLagList, NodeMetrics } from "../../client/report_types.ts";
 import type { RaftNode } from "../../raft/mod.ts";
 import type { LogStore } from "../../storage/mod.ts";
 import { type Clock, formatAddress, unreachable } from "../../world/mod.ts";
@@ -62,6 +63,7 @@ export interface MetricsParts {
   unpacking: Unpacking;
   repair: () => RepairProgress;
   scrub: () => ScrubProgress;
+  compaction: () => CompactionReport;
   isLost: (node: number) => boolean;
   isLive: (node: number) => boolean;
 }
@@ -101,6 +103,7 @@ export function metricsReport(
     replication_lag: parts.segments.replicationLag,
     repair: parts.repair(),
     scrub: parts.scrub(),
+    compaction: parts.compaction(),
     disk_full: parts.isDiskFull(),
     client_connections: parts.connections(),
     wrong_passwords: parts.wrongPasswords(),

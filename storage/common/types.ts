@@ -182,6 +182,8 @@ export interface LogOptions {
 export interface LogStore {
   readonly recovery: RecoveryReport;
   readonly stats: StoreStats;
+  /** Room in the store's files that no log uses, bytes. */
+  readonly unusedBytes: number;
   /** Set after a sync failed or an invariant broke. Every later append is refused with it. */
   readonly failure: Error | null;
   /** More bytes wait for a commit than the limit allows. Wait for `drained()` before the next append. */

@@ -66,6 +66,8 @@ const NO_FAULTS: Shape = {
   kafkaProducers: 0,
   groupMembers: 0,
   groupProtocol: "classic",
+  hasTable: false,
+  keyBytes: 1024,
   producersEveryBytes: 1000,
   trimEveryMs: 0,
   recreated: null,

@@ -57,6 +57,8 @@ export class Machine {
   isCorrupt = false;
   /** How much the machine's date is wrong at the next start, in milliseconds. */
   dateErrorMs = 0;
+  /** What the file system says of its room. */
+  freeBytes = Infinity;
   readonly #in: MachineEnvironment;
   /** Segments of which this replica is uncertain. `null` until the process knows. */
   #uncertain: readonly { partition: string; segment: number }[] | null = null;
@@ -125,6 +127,7 @@ export class Machine {
       logger: new TranscriptLogger(transcript, this.host, (level, message, fields) => {
         if (level === "error") this.#onError(message, fields);
       }),
+      freeBytes: () => Promise.resolve(this.freeBytes),
       bootId: `${this.host} boot ${this.#boots}`,
       segmentEvents: new SegmentTrace(
         this.nodeId,
@@ -255,6 +258,7 @@ export class Machine {
         messageBytes: shape.messageBytes,
         producersEveryBytes: shape.producersEveryBytes,
         cursorMoves: 20,
+        keyBytes: shape.keyBytes,
       },
     };
   }

@@ -438,7 +438,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     rule: "trimmed segments are removed from every disk",
     edits: [{
       file: "server/metadata/state.ts",
-      from: "return segment < openSegmentOf(partition).number && !segmentOf(partition, segment);",
+      from: "return info === undefined || isPassed(partition, info, generation);",
       to: "return segment < partition.bornSegment;",
     }, {
       // The checker uses the product's function, so it needs its own here.

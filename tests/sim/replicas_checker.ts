@@ -11,7 +11,12 @@ import {
   type PartitionInfo,
   type SegmentInfo,
 } from "../../server/metadata/mod.ts";
-import { parseSegmentLogName, segmentLogName } from "../../server/replication/segment/mod.ts";
+import {
+  logNameOf,
+  parseSegmentLogName,
+  segmentLogName,
+  targetOf,
+} from "../../server/replication/segment/mod.ts";
 import { messagesOf } from "../../server/messages/mod.ts";
 import { type Log, RecordReader } from "../../storage/mod.ts";
 import { ReportedLosses, type SealSeen } from "./reported_losses.ts";
@@ -83,7 +88,8 @@ export class MetadataChecker {
         this.#onFailure(`${name} has two writers in metadata`);
       }
     }
-    if (segment.count === null || segment.length === null) return;
+    // Compaction joins segments.
+    if (segment.count === null || segment.length === null || segment.generation > 0) return;
     const { count, length } = segment;
     const seal = this.#seals.get(name) ?? { count, length, seenBy: machine.host };
     if (seal.count !== count || seal.length !== length) {
@@ -140,9 +146,11 @@ export function findPartialReplicaOf(
   machines: readonly Machine[],
 ): string | null {
   for (const { host, node, nodeId } of machines) {
-    for (const { length, number, replicas } of topic.segments) {
+    for (const segment of topic.segments) {
+      const { length, number, replicas } = segment;
       if (length === null || !replicas.includes(nodeId)) continue;
-      const end = node?.inspect().store.get(segmentLogName(topic.name, number))?.endPosition ?? 0;
+      const end =
+        node?.inspect().store.get(logNameOf(targetOf(topic.name, segment)))?.endPosition ?? 0;
       if (end === length) continue;
       return `${host} holds ${end} of ${length} records of ${topic.name}/${number}`;
     }

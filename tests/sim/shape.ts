@@ -363,6 +363,30 @@ export const SCENARIOS = {
   groups: { ...GROUP_LOAD, groupMembers: 4 },
   /** The same by the protocol of KIP-848. */
   consumerGroups: { ...GROUP_LOAD, groupMembers: 4, groupProtocol: "consumer" },
+  /** A topic with few keys is compacted all the time (keyed_table.ts). Clocks are right, since tombstones go by them. */
+  compaction: {
+    lateNodes: 0,
+    replicationFactor: 3,
+    durability: "each",
+    hasTable: true,
+    topics: ["t"],
+    settings: [""],
+    producers: 0,
+    consumers: 0,
+    readers: 0,
+    trimEveryMs: 0,
+    recreated: null,
+    isEmptied: false,
+    maxSegmentEntries: 12,
+    monitorCheckMs: 300,
+    latencyMs: { min: 0.05, max: 0.6 },
+    faults: {
+      ...{ killOne: 3, crashOne: 3, crashAll: 1, pause: 4, isolate: 3, partial: 2, ambush: 8 },
+      ...{ blockRaft: 3, fillDisk: 1, stopGracefully: 1, replaceNode: 1, loseDisk: 1 },
+    },
+    faultPhaseMs: 12_000,
+    faultEveryMs: 1200,
+  },
   /** Topics are trimmed all the time. */
   trims: {
     maxSegmentEntries: 6,
@@ -460,6 +484,7 @@ const ON_DEMAND: ReadonlySet<string> = new Set([
   "absentFiles",
   "balancedLeaders",
   "beyondPromise",
+  "compaction",
   "fullDisks",
   "stalledDisks",
   "unusableDisks",
@@ -503,6 +528,10 @@ export interface Shape {
   groupMembers: number;
   /** `consumer`: that of KIP-848. */
   groupProtocol: "classic" | "consumer";
+  /** Whether there is a compacted topic with clients of its own. */
+  hasTable: boolean;
+  /** Memory for keys in a run of compaction, bytes. */
+  keyBytes: number;
   /** After so many bytes a segment's log gets a new table of producers. */
   producersEveryBytes: number;
   /** Mean time between two trims, in milliseconds. 0: no trims. */
@@ -598,6 +627,8 @@ export function drawShape(
       : 0,
     groupMembers: 0,
     groupProtocol: "classic",
+    hasTable: false,
+    keyBytes: random.fork("keys").pick([400, 1024 * 1024]),
     producersEveryBytes: random.fork("tables").pick([300, 3000]),
     trimEveryMs: random.pick([0, 0, 400, 2000]),
     recreated: random.chance(0.25)

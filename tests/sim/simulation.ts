@@ -12,6 +12,7 @@ import { ConformanceChecker } from "../conformance/replication/checker.ts";
 import { GroundTruth } from "./ground_truth.ts";
 import { SimClient } from "./client.ts";
 import { SimKafkaClient } from "./kafka_client.ts";
+import { KeyedTable, TABLE_TOPIC } from "./keyed_table.ts";
 import { KnownTopicEnds } from "./known_topic_ends.ts";
 import { TopicAdmin } from "./topic_admin.ts";
 import { noLosses } from "./reported_losses.ts";
@@ -107,6 +108,8 @@ export interface SimResult {
   sealed: number;
   /** How many segments were trimmed. */
   trimmed: number;
+  /** How often compaction has replaced segments. */
+  swaps: number;
   /** How many topics were deleted. */
   deleted: number;
   /** How many seals report a possible loss. */
@@ -153,6 +156,7 @@ class Simulation {
   readonly #workload: Workload;
   readonly #kafkaProducers: KafkaProducers;
   readonly #groupMembers: GroupMembers;
+  readonly #table: KeyedTable | null;
   readonly #topicAdmin: TopicAdmin;
   readonly #operator: Operator;
   readonly #nemesis: Nemesis;
@@ -205,7 +209,7 @@ class Simulation {
     const hosts = machines.map((machine) => machine.host);
     const onFailure = (message: string) => this.fail(message);
     const groundTruth = this.#groundTruth = new GroundTruth({
-      onTrim: (trim) => this.#topicAdmin.onTrim(trim),
+      onTrim: (trim) => trim.topic.name !== TABLE_TOPIC && this.#topicAdmin.onTrim(trim),
       onFailure,
     });
     const knownEnds = this.#knownEnds = new KnownTopicEnds({ groundTruth, shape });
@@ -238,6 +242,9 @@ class Simulation {
       onAnswer: (name, text) => transcript.add(name, text),
       onFailure,
     });
+    this.#table = shape.hasTable
+      ? new KeyedTable({ ...of, random: random.fork("table"), machines, groundTruth })
+      : null;
     this.#metadata = new MetadataChecker(() => clock.nowMs(), onFailure);
     this.#operator = new Operator({ clock, transcript, machines, onFailure });
     this.#nemesis = new Nemesis({
@@ -291,6 +298,7 @@ class Simulation {
       commits: this.#groupMembers.history.acknowledged,
       sealed: this.#metadata.sealed,
       trimmed: this.#groundTruth.trimmed,
+      swaps: this.#table?.swaps ?? 0,
       deleted: this.#groundTruth.deleted,
       alarms: this.#metadata.alarms,
       lost: this.#lost,
@@ -306,6 +314,7 @@ class Simulation {
     this.#workload.start();
     this.#kafkaProducers.start();
     this.#groupMembers.start();
+    this.#table?.start();
     this.#topicAdmin.start();
     await this.#settle(
       "the fault phase",
@@ -343,9 +352,14 @@ class Simulation {
     this.#workload.stopConsumers();
     this.#kafkaProducers.stop();
     this.#groupMembers.stop();
+    this.#table?.stop();
     const clients = [this.#workload, this.#kafkaProducers, this.#groupMembers];
     const areDone = () => clients.every(({ running }) => running === 0);
     await this.#until("all clients end", areDone, DRAIN_MS_MAX);
+    if (this.#table !== null) {
+      await this.#until("the table's clients end", () => this.#table!.running === 0, DRAIN_MS_MAX);
+      await this.#settle("the table is compacted", this.#table.finish(), DRAIN_MS_MAX);
+    }
     const readers = this.#finalReaders();
     await this.#settle("waiting clients are woken", readers.wakeAll(), DRAIN_MS_MAX);
     await this.#settle("topics are read to their end", readers.drain(), READ_MS_MAX);
@@ -373,6 +387,7 @@ class Simulation {
       machine.node?.inspect().metadata.nodes.size === first.length;
     await this.#until("the cluster forms", () => first.every(knowsAll), FORM_MS_MAX);
     const register = async () => {
+      await this.#table?.register();
       for (const topic of this.#shape.topics) await this.#topicAdmin.register(topic);
       if (this.#shape.kafkaProducers > 0) await this.#topicAdmin.register(PRODUCED_TOPIC);
       if (this.#shape.groupMembers > 0) {
@@ -539,7 +554,9 @@ class Simulation {
    */
   #onSpecEvent(event: TraceEvent): void {
     this.#groundTruth.onEvent(event);
-    // The specification has no corrupt disks.
+    this.#table?.onEvent(event);
+    // The specification has no corrupt disks, and no compaction.
+    if (this.#table !== null) return;
     if (this.#problems.length > 0 || this.#refusal !== null || this.#nemesis.hasCorrupted) return;
     const refusal = this.#conformance.accept(event);
     if (refusal === null) return;

@@ -17,9 +17,11 @@ import {
 } from "../../../storage/mod.ts";
 import {
   type DiskSpace,
+  logNameOf,
   openReplicaLog,
   type SegmentEmitter,
-  segmentLogName,
+  type SegmentTarget,
+  targetOf,
   type TransactionSummary,
 } from "../segment/mod.ts";
 
@@ -50,6 +52,7 @@ export interface ReplicaExtent {
 export class Replica {
   readonly partition: string;
   readonly segment: number;
+  readonly generation: number | undefined;
   readonly #store: LogStore;
   readonly #name: string;
   readonly #durability: Durability | null;
@@ -72,6 +75,7 @@ export class Replica {
     parts: {
       partition: string;
       segment: number;
+      generation?: number | undefined;
       durability: Durability | null;
       emit?: SegmentEmitter;
       room?: Pick<DiskSpace, "refused">;
@@ -80,13 +84,19 @@ export class Replica {
     },
   ) {
     this.#store = store;
-    this.#name = parts.name ?? segmentLogName(parts.partition, parts.segment);
+    this.#name = parts.name ?? logNameOf(parts);
     this.partition = parts.partition;
     this.segment = parts.segment;
+    this.generation = parts.generation;
     this.#durability = parts.durability;
     this.#emit = parts.emit;
     this.#room = parts.room;
     this.#log = store.get(this.#name);
+  }
+
+  /** Names its log for other nodes. */
+  get target(): SegmentTarget {
+    return targetOf(this.partition, { number: this.segment, generation: this.generation ?? 0 });
   }
 
   /** The log. A replica that never got a record has none. */

@@ -14,7 +14,7 @@
 import { DiskFullError, type Log } from "../../../storage/mod.ts";
 import { type Clock, sleep } from "../../../world/mod.ts";
 import { READ_BYTES_MAX, RemoteCorruptionError, UnavailableError } from "../../common/mod.ts";
-import { type MetadataState, segmentOf } from "../../metadata/mod.ts";
+import { type MetadataState, type SegmentInfo, segmentOf } from "../../metadata/mod.ts";
 import {
   type Digest,
   digestOf,
@@ -109,8 +109,7 @@ export class ReplicaCopier {
     }
     const metadata = this.#parts.metadata();
     mustNotBeDeleted(metadata, replica);
-    const known = metadata.partitions.get(partition);
-    const sealed = (known && segmentOf(known, segment))?.length ?? null;
+    const sealed = segmentWith(metadata, replica)?.length ?? null;
     if (sealed !== null && position + placed.batch.count > sealed) {
       throw new UnavailableError(`${partition}/${segment} is sealed at ${sealed} records already`);
     }
@@ -119,7 +118,7 @@ export class ReplicaCopier {
 
   /** Reads the next records for a replica. */
   async #readPiece(
-    { partition, segment, extent: { end: position } }: Replica,
+    { target, extent: { end: position } }: Replica,
     { corrupt, end, from, replacement }: CopySource,
   ): Promise<PlacedBatch> {
     const readHere = async (log: Log, limits: { maxBytes: number; maxRecords?: number }) => ({
@@ -128,7 +127,7 @@ export class ReplicaCopier {
     });
     if (replacement) return await readHere(replacement, { maxBytes: READ_BYTES_MAX });
     try {
-      return await this.#parts.others.copy(from, { partition, segment, position, end });
+      return await this.#parts.others.copy(from, { ...target, position, end });
     } catch (error) {
       if (!(error instanceof RemoteCorruptionError) || corrupt === undefined) throw error;
       // As little as possible: the next frame may be corrupt here and good there.
@@ -143,7 +142,7 @@ export class ReplicaCopier {
     const name = replacementLogName(replica);
     if (!isCorrupt && !store.get(name)) return;
     const durability = metadata().partitions.get(partition)?.topic.durability ?? null;
-    const replacement = new Replica(store, { partition, segment, durability, name });
+    const replacement = new Replica(store, { ...replica.target, durability, name });
     if (replacement.log?.damage.length) await replacement.discard();
     if (isCorrupt) {
       await this.#makeReplacement(replacement, { ...source, corrupt: replica.log! });
@@ -170,8 +169,7 @@ export class ReplicaCopier {
       await sleep(clock, REPLACEMENT_RETRY_MS);
       throw error;
     }
-    const { partition, segment } = replacement;
-    const theirs = await others.digest(source.from, { partition, segment }).catch((error) => {
+    const theirs = await others.digest(source.from, replacement.target).catch((error) => {
       // The other replica is corrupt too. Then the checksums of the copied frames must do.
       if (error instanceof RemoteCorruptionError) return null;
       throw error;
@@ -180,6 +178,16 @@ export class ReplicaCopier {
     await replacement.discard();
     throw new Error(`the new copy is not equal to the replica of node ${source.from}`);
   }
+}
+
+/** The segment that has this log now. Not the one that had it before compaction, or that may get it. */
+export function segmentWith(
+  metadata: MetadataState,
+  { generation = 0, partition, segment }: SegmentTarget,
+): SegmentInfo | undefined {
+  const known = metadata.partitions.get(partition);
+  const info = known && segmentOf(known, segment);
+  return info?.generation === generation ? info : undefined;
 }
 
 /** A request that was delayed for long must not create a deleted segment again. */

@@ -28,11 +28,17 @@ import {
   segmentLogName,
   type SegmentTarget,
   SharedDigests,
+  targetOf,
   type TransactionSummary,
 } from "../segment/mod.ts";
 import type { Fences } from "./fences.ts";
 import { Replica, type ReplicaExtent, type StreamedBatch } from "./replica.ts";
-import { mustNotBeDeleted, type OtherReplicas, ReplicaCopier } from "./replica_copier.ts";
+import {
+  mustNotBeDeleted,
+  type OtherReplicas,
+  ReplicaCopier,
+  segmentWith,
+} from "./replica_copier.ts";
 
 /**
  * How long to wait before a missing tail is requested again, milliseconds. It doubles from the first value to the
@@ -103,6 +109,8 @@ export interface ReplicasParts {
   /** ⛔ Called at once, before the fence is durable: this node's own writer of the segment must stop. */
   onFenced: (partition: string, segment: number) => void;
   room: Pick<DiskSpace, "refused">;
+  /** Rejects if the disk has too little room for more of a log that compaction writes. */
+  mustHaveRoomForRewrite?: () => Promise<void>;
   /** Names of logs that may use the store's reserve on a full disk: a recovery waits for the ends of these segments. */
   urgent?: Set<string>;
   clock: Clock;
@@ -255,7 +263,7 @@ export class Replicas {
     return await answered.finally(() => this.#maybeAlignWithSeal(target));
   }
 
-  /** Copies what a fenced replica lacks, up to `end`, from another node (recovery, step 4). */
+  /** Copies what a replica lacks, up to `end`, from another node: for a recovery (step 4), a repair, or compaction. */
   async complete(
     target: SegmentTarget,
     options: { from: number; end: number },
@@ -268,9 +276,14 @@ export class Replicas {
       const replica = this.#replicaOf(target);
       // An old replica that others had replaced was never aligned with the seal. A corrupt frame, or records after the
       // sealed length, would make every comparison fail.
-      await replica.repair(() => {
+      await replica.repair(async () => {
         const isSealed = this.#infoOf(target)?.length === options.end;
         if (isSealed) return this.#copier.complete(replica, options);
+        if (target.generation) {
+          // ⛔ Clients need the room more than compaction does, so never with the store's reserve.
+          await this.#parts.mustHaveRoomForRewrite?.();
+          return this.#copier.copyUpTo(replica, options);
+        }
         // Until the segment is sealed, its partition takes no appends, gives readers nothing, and can't be trimmed.
         this.#parts.urgent?.add(name);
         return this.#copier.copyUpTo(replica, options).catch((error) => {
@@ -310,7 +323,7 @@ export class Replicas {
   #inspect(partition: PartitionInfo, info: SegmentInfo): void {
     if (info.count === null || this.#seen.get(info) === info.replicas) return;
     this.#seen.set(info, info.replicas);
-    const target = { partition: partition.name, segment: info.number };
+    const target = targetOf(partition.name, info);
     if (info.replicas.includes(this.#parts.nodeId)) this.#alignWithSeal(target, info);
     else this.#live.delete(logNameOf(target));
   }
@@ -453,8 +466,7 @@ export class Replicas {
   }
 
   #infoOf(target: SegmentTarget): SegmentInfo | undefined {
-    const partition = this.#parts.metadata().partitions.get(target.partition);
-    return partition && segmentOf(partition, target.segment);
+    return segmentWith(this.#parts.metadata(), target);
   }
 
   /**

@@ -11,9 +11,9 @@ import { REQUEST_TIMEOUT_MS } from "../../common/mod.ts";
 import {
   firstOffsetOf,
   type Metadata,
-  numberIn,
   openSegmentOf,
   type PartitionInfo,
+  segmentBytesOf,
   type SegmentInfo,
   segmentOf,
 } from "../../metadata/mod.ts";
@@ -186,7 +186,7 @@ export class OpenSegment {
     return new OpenSegment(context, partition.name, {
       info,
       log,
-      bytesMax: numberIn(partition.topic.settings, "segment_bytes"),
+      bytesMax: segmentBytesOf(partition.topic, context.limits.bytes),
       timestampMsMax: await largestTimestampOf(log),
       control,
       // An earlier node epoch wrote the first entry. That was after the last seal that metadata knows.
@@ -343,7 +343,10 @@ export class OpenSegment {
   /** Where metadata has it sealed. `null`: nowhere yet, or nobody can say. */
   #sealedEnd(): SegmentEnd | null {
     const partition = this.#context.metadata.state.partitions.get(this.#partition);
-    const { count = null, length = null } = partition && segmentOf(partition, this.number) || {};
+    const sealed = partition && segmentOf(partition, this.number);
+    // ⛔ After compaction the count may include later segments. Appends that the seal has cut off would be acknowledged.
+    if (sealed !== undefined && sealed.generation > 0) return null;
+    const { count = null, length = null } = sealed ?? {};
     if (count !== null && length !== null) return { offset: count, position: length };
     // A sealed segment without entries isn't listed. It may have had control records.
     const next = partition && segmentOf(partition, this.number + 1);
@@ -418,7 +421,7 @@ export class OpenSegment {
       log,
       control,
       timestampMsMax,
-      limits: { ...limits, bytes: bytesMax ?? limits.bytes },
+      limits: { ...limits, bytes: bytesMax },
       streams: this.#streams,
       onBusy: () => this.#onBusy(this),
       onReadable: (offset) =>
@@ -467,8 +470,8 @@ export function wallStamp(clock: Clock): number {
 interface OpenedReplica {
   info: SegmentInfo;
   log: Log;
-  /** The topic's own limit; `null`: the node's. */
-  bytesMax: number | null;
+  /** It is sealed with so many bytes. */
+  bytesMax: number;
   /** The largest timestamp in it; -1 if there is none. */
   timestampMsMax: number;
   /** What the last control record says. */

@@ -5,12 +5,15 @@
  */
 
 import {
-  numberIn,
+  compactionSettingsOf,
+  isCompacted,
   openSegmentOf,
   type PartitionInfo,
   type Retention,
   retentionOf,
+  segmentBytesOf,
   type SegmentInfo,
+  type TopicInfo,
 } from "../../metadata/mod.ts";
 import { CURSOR_RECORD_BYTES } from "../segment/mod.ts";
 
@@ -91,6 +94,13 @@ export function isSealedByAge(retention: Retention, { openBytes, openEntries }: 
   return openEntries >= (entries ?? 0) && openBytes >= (bytes ?? 0);
 }
 
+/** How old the first entry of an open segment may get, milliseconds. Only sealed segments are compacted. */
+export function dirtyAgeMsMax(topic: TopicInfo): number {
+  if (!isCompacted(topic)) return Infinity;
+  const { lagMsMax, segmentMs } = compactionSettingsOf(topic);
+  return Math.min(lagMsMax, segmentMs);
+}
+
 /**
  * Whether to seal an open segment before it is full, so that it can be deleted: its topic wants shorter segments by now,
  * or a client has hidden all its entries.
@@ -99,7 +109,7 @@ export function isSealedBySize(
   partition: PartitionInfo,
   { openBytes, openEntries }: OpenPart,
 ): boolean {
-  if (openBytes >= (numberIn(partition.topic.settings, "segment_bytes") ?? Infinity)) return true;
+  if (openBytes >= (segmentBytesOf(partition.topic, Infinity))) return true;
   const end = openSegmentOf(partition).baseOffset + openEntries;
   return openBytes >= HIDDEN_BYTES_MIN && partition.hiddenBefore >= end;
 }

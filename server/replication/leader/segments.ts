@@ -29,6 +29,7 @@ import {
   type SegmentContext,
 } from "./open_segment.ts";
 import {
+  dirtyAgeMsMax,
   entryBytesOf,
   firstKept,
   isSealedByAge,
@@ -37,6 +38,7 @@ import {
 } from "./retention.ts";
 import {
   emitterOf,
+  logNameOf,
   openSegmentLog,
   PRODUCER_SILENT_MS_MIN,
   type SegmentEmitter,
@@ -212,10 +214,10 @@ export class Segments {
   }
 
   /** The same. @throws {UnavailableError} if this node holds none. */
-  mustHold({ partition, segment }: SegmentTarget): Log {
-    const log = this.replica(partition, segment);
+  mustHold(target: SegmentTarget): Log {
+    const log = this.#context.store.get(logNameOf(target));
     if (log) return log;
-    throw new UnavailableError(`no replica of ${partition}/${segment} is held here`);
+    throw new UnavailableError(`no replica of ${target.partition}/${target.segment} is held here`);
   }
 
   /** Reports what happens to a segment, for those who read its replica here. Absent without a listener. */
@@ -322,7 +324,10 @@ export class Segments {
     const isOld = segment.isOlderThan(retention.ms ?? Infinity, dateMs) &&
       isSealedByAge(retention, openPartOf(segment));
     const isLong = isSealedBySize(partition, openPartOf(segment));
-    if (isOld || isLong || advice.isMisplaced(partition, segment.replicas)) segment.seal();
+    const isDirty = segment.isOlderThan(dirtyAgeMsMax(partition.topic), dateMs);
+    if (isOld || isLong || isDirty || advice.isMisplaced(partition, segment.replicas)) {
+      segment.seal();
+    }
     // Ask this also for a segment that is being sealed: metadata still counts it as led here.
     const nextLeader = advice.nextLeaderOf(partition);
     const isGiven = nextLeader !== null && !segment.isSealedHere;

@@ -11,7 +11,7 @@
 
 import type { Durability, Log, RecordBatch } from "../../../storage/mod.ts";
 import { type Command, type MetadataState, openSegmentOf } from "../../metadata/mod.ts";
-import { parseSegmentLogName } from "./segment_name.ts";
+import { parseSegmentLogName, type SegmentTarget } from "./segment_name.ts";
 
 /** Receives the events of one node. */
 export interface SegmentEvents {
@@ -136,7 +136,7 @@ export function restartEvent(
   const held = logs.flatMap((log) => {
     const target = parseSegmentLogName(log.name);
     const { endPosition: length, endOffset: entries, certain: isCertain } = log;
-    return target ? [{ ...target, length, entries, isCertain }] : [];
+    return target && !target.generation ? [{ ...target, length, entries, isCertain }] : [];
   });
   return { kind: "restart", ...start, logs: held };
 }
@@ -158,9 +158,9 @@ export function restoreEvent(index: number, state: MetadataState): SegmentEvent 
 /** Emits events of one segment. Absent without a listener. */
 export type SegmentEmitter = ((event: EventOfSegment) => void) | undefined;
 
-/** The emitter for one segment. */
-export function emitterOf(events: SegmentEvents | undefined, where: Where): SegmentEmitter {
-  if (events === undefined) return undefined;
+/** The emitter for one segment. The specification of replication doesn't have the logs that compaction writes. */
+export function emitterOf(events: SegmentEvents | undefined, where: SegmentTarget): SegmentEmitter {
+  if (events === undefined || where.generation) return undefined;
   const { partition, segment } = where;
   return (event) => events.emit({ ...event, partition, segment });
 }

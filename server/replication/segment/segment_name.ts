@@ -10,9 +10,12 @@ import type { Durability, Log, LogStore } from "../../../storage/mod.ts";
 export interface SegmentTarget {
   partition: string;
   segment: number;
+  /** Which of its logs: see `SegmentInfo.generation`. Default: 0. */
+  generation?: number | undefined;
 }
 
 const PREFIX = "segment/";
+const GENERATION_MARK = "~";
 const REPLACEMENT_PREFIX = "spare/";
 
 /**
@@ -23,9 +26,18 @@ export function segmentLogName(partition: string, segment: number | ""): string 
   return `${PREFIX}${partition}/${segment}`;
 }
 
-/** The same by the segment. */
-export function logNameOf({ partition, segment }: SegmentTarget): string {
-  return segmentLogName(partition, segment);
+/** The same for any generation: `segment/logs/7~2` is a log that compaction wrote. */
+export function logNameOf({ generation, partition, segment }: SegmentTarget): string {
+  const name = segmentLogName(partition, segment);
+  return generation ? `${name}${GENERATION_MARK}${generation}` : name;
+}
+
+/** The log that a segment has now. */
+export function targetOf(
+  partition: string,
+  { generation, number: segment }: { number: number; generation?: number },
+): SegmentTarget {
+  return generation ? { partition, segment, generation } : { partition, segment };
 }
 
 /** Whether a log is a replica of a segment. Quicker than {@link parseSegmentLogName} for a hundred thousand logs. */
@@ -33,16 +45,17 @@ export function isSegmentLogName(name: string): boolean {
   return name.startsWith(PREFIX);
 }
 
-/** The inverse of {@link segmentLogName}. `null` for a log that is no segment. */
+/** The inverse of {@link logNameOf}. `null` for a log that is no segment. */
 export function parseSegmentLogName(name: string): SegmentTarget | null {
   if (!isSegmentLogName(name)) return null;
   const slash = name.lastIndexOf("/");
-  return { partition: name.slice(PREFIX.length, slash), segment: Number(name.slice(slash + 1)) };
+  const [number, generation = 0] = name.slice(slash + 1).split(GENERATION_MARK).map(Number);
+  return targetOf(name.slice(PREFIX.length, slash), { number: number!, generation });
 }
 
 /** The log of a new copy, which is to replace a corrupt replica. */
-export function replacementLogName({ partition, segment }: SegmentTarget): string {
-  return `${REPLACEMENT_PREFIX}${segmentLogName(partition, segment)}`;
+export function replacementLogName(target: SegmentTarget): string {
+  return `${REPLACEMENT_PREFIX}${logNameOf(target)}`;
 }
 
 /** The name of the replica that a replacement log is for. `null` for any other log. */
@@ -56,7 +69,7 @@ export function openSegmentLog(
   target: SegmentTarget,
   durability: Durability | null,
 ): Log {
-  return openReplicaLog(store, segmentLogName(target.partition, target.segment), durability);
+  return openReplicaLog(store, logNameOf(target), durability);
 }
 
 /** The same by the log's name, which may be that of a replacement. */

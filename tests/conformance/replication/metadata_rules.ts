@@ -51,7 +51,8 @@ export function learn(model: Model, event: EventOf<"learn">): void {
 function isAside({ kind }: Command): boolean {
   return kind === "addReplica" || kind === "dropReplica" || kind === "drainNode" ||
     kind === "giveUpNode" || kind === "removeNode" || kind === "raiseFormat" ||
-    kind === "changeSettings";
+    kind === "changeSettings" || kind === "beginRewrite" || kind === "replaceSegments" ||
+    kind === "endCompaction";
 }
 
 function learnAside(model: Model, event: EventOf<"learn">): void {

@@ -5,10 +5,15 @@
  */
 
 import { crc32cByTables, type RecordBatch, RecordBatchBuilder } from "../../../storage/mod.ts";
+import { packRecords } from "../../../server/messages/codecs.ts";
 import {
+  BATCH_HEADER_BYTES,
   type BatchOptions,
   BatchWriter,
   type Codec,
+  CODECS,
+  decodeBatchHeader,
+  finishBatch,
   type Message,
   ValueBatches,
 } from "../../../server/messages/mod.ts";
@@ -54,6 +59,29 @@ export function producedBatch(
   view.setInt16(51, epoch);
   view.setInt32(53, sequence);
   view.setUint32(17, crc32cByTables(batch, 21, batch.length, 0));
+  return batch;
+}
+
+/** Makes a batch of messages with keys, in any codec. A key or value of `null` is missing. */
+export function keyedBatch(
+  rows: readonly { key: string | null; value: string | null; timestampMs?: number }[],
+  { codec = "none", epoch = 0, producerId = -1n, sequence = 0 }:
+    & Pick<TestBatch, "epoch" | "producerId" | "sequence">
+    & { codec?: Codec } = {},
+): Uint8Array {
+  const encode = (text: string | null) => text === null ? null : new TextEncoder().encode(text);
+  const messages = rows.map(({ key, timestampMs = 0, value }, offset) => (
+    { offset, timestampMs, key: encode(key), value: encode(value), headers: [] }
+  ));
+  const producer = { producerId, producerEpoch: epoch, baseSequence: sequence };
+  const plain = encodeBatch(messages, {
+    ...{ leaderEpoch: -1, crc32c: crc32cByTables },
+    producer: producerId < 0n ? undefined : producer,
+  });
+  const records = packRecords(codec, plain.subarray(BATCH_HEADER_BYTES));
+  const batch = new Uint8Array([...plain.subarray(0, BATCH_HEADER_BYTES), ...records]);
+  batch[22] = CODECS.indexOf(codec);
+  finishBatch(batch, { ...decodeBatchHeader(plain), at: 0, end: batch.length }, crc32cByTables);
   return batch;
 }
 

@@ -1,0 +1,33 @@
+/**
+ * The thread that does the work of compaction on bytes. `cleaner_thread.ts` is its other end.
+ *
+ * @module
+ */
+
+import { setPriority } from "node:os";
+import { Cleaner } from "../server/compaction/cleaner.ts";
+
+/** As for `nice`. On Linux it belongs to the thread. */
+const NICENESS = 10;
+
+/** What a worker has of its own. */
+interface WorkerScope {
+  onmessage: (event: { data: { name: keyof Cleaner; request: never } }) => void;
+  postMessage: (reply: unknown, transfer: ArrayBufferLike[]) => void;
+}
+
+function serveCalls(scope: WorkerScope): void {
+  const cleaner = new Cleaner();
+  // An error ends the worker, and its owner hears of that.
+  scope.onmessage = ({ data: { name, request } }) => {
+    const reply = cleaner[name](request);
+    scope.postMessage(reply, reply && "records" in reply ? [reply.records.bytes.buffer] : []);
+  };
+}
+
+try {
+  if (Deno.build.os === "linux") setPriority(NICENESS);
+} catch {
+  // The process is nicer already.
+}
+serveCalls(self as unknown as WorkerScope);

@@ -1,0 +1,313 @@
+/**
+ * Compacts the partitions that this node leads: the dirtiest first, one at a time, at a limited pace. It says what the
+ * others wait for.
+ *
+ * @module
+ */
+
+import type { CompactionReport } from "../../client/report_types.ts";
+import { RecordBatchBuilder } from "../../storage/mod.ts";
+import { type Logger, sleep, type Timer, visitInTurns } from "../../world/mod.ts";
+import { REQUEST_TIMEOUT_MS, UnavailableError } from "../common/mod.ts";
+import type { StoredRecords } from "../messages/mod.ts";
+import { copiesNeeded, firstOffsetOf, isCompacted, type PartitionInfo } from "../metadata/mod.ts";
+import { routeFetch, type Routes } from "../partitions/mod.ts";
+import type { Liveness, Placer } from "../placement/mod.ts";
+import { earliestWallMs, type SegmentClock } from "../replication/mod.ts";
+import { addGap, type CleanerThread } from "./cleaner.ts";
+import { type Plan, planOf } from "./plan.ts";
+import { CompactionRun, type RunParts } from "./run.ts";
+
+/** Bytes of one read. Clients wait while the node's thread handles it. */
+const READ_BYTES = 256 * 1024;
+/** The least that a read counts for, since small segments cost time too. */
+const CHARGED_BYTES_MIN = 16 * 1024;
+/** Memory for the keys of a run, bytes. */
+const KEY_BYTES_MAX = 128 * 1024 * 1024;
+/** Partitions that are looked at in one turn of the event loop. */
+const CHECKED_PER_TURN = 256;
+/** After a segment of a compacted topic was sealed, the next check comes within this time, milliseconds. */
+const AFTER_CHANGE_MS = 1000;
+/** After so many failures in a row a partition is tried at every 2^n-th check, and no rarer. */
+const BACKOFF_FAILURES_MAX = 5;
+/** The cleaner's thread ends when it had no work for so long, milliseconds. */
+const IDLE_MS = 30_000;
+/** Partitions that a report names. */
+const NAMED_MAX = 20;
+
+/** What a compactor is made from. */
+export interface CompactorParts
+  extends Omit<RunParts, "carryOver" | "cleaner" | "keyBytesMax" | "others" | "read"> {
+  clock: SegmentClock;
+  routes: Routes;
+  liveness: Pick<Liveness, "availableNodes" | "isLive">;
+  placer: Pick<Placer, "placeNext">;
+  logger: Logger;
+  startCleaner: () => CleanerThread;
+  /** See `NodeConfig.monitorCheckMs`. */
+  everyMs: number;
+  /** How much is read; 0: nothing is compacted. */
+  bytesPerSecond: number;
+  keyBytesMax?: number | undefined;
+}
+
+/** Why the last runs of a partition were given up. */
+interface Failure {
+  readonly reason: string;
+  readonly count: number;
+  readonly retryAtMs: number;
+}
+
+/** One per node. */
+export class Compactor {
+  readonly #parts: CompactorParts;
+  readonly #stop = new AbortController();
+  readonly #totals = { runs: 0, failed: 0, read_bytes: 0, removed_bytes: 0 };
+  readonly #failures: Map<string, Failure> = new Map();
+  /** The compacted partitions that this node led at the last check. */
+  #plans: ReadonlyMap<string, Plan> = new Map();
+  #running: string | null = null;
+  #isWorking = false;
+  #cleaner: CleanerThread | null = null;
+  #lastRunMs = 0;
+  /** When the next read may begin. */
+  #nextReadMs = 0;
+  #timer: Timer | null = null;
+  #checkAtMs = Infinity;
+
+  constructor(parts: CompactorParts) {
+    this.#parts = parts;
+  }
+
+  start(): void {
+    this.#checkIn(this.#parts.everyMs);
+  }
+
+  /** Metadata of a partition has changed: a segment may have been sealed. */
+  partitionChanged(name: string): void {
+    const partition = this.#parts.routes.partitionNow(name);
+    if (partition !== undefined && isCompacted(partition.topic)) this.#checkIn(AFTER_CHANGE_MS);
+  }
+
+  /** Unless a check comes earlier anyway. */
+  #checkIn(delayMs: number): void {
+    const { clock, everyMs } = this.#parts;
+    const atMs = clock.nowMs() + delayMs;
+    if (atMs >= this.#checkAtMs || this.#stop.signal.aborted) return;
+    this.#checkAtMs = atMs;
+    this.#timer?.cancel();
+    this.#timer = clock.after(delayMs, async () => {
+      this.#checkAtMs = Infinity;
+      await this.#check();
+      if (!this.#isWorking) this.#work();
+      this.#checkIn(everyMs);
+    });
+  }
+
+  stop(): void {
+    this.#stop.abort(new Error("this node stops"));
+    this.#timer?.cancel();
+    this.#closeCleaner();
+  }
+
+  /** For `METRICS`. */
+  get report(): CompactionReport {
+    const { partitions } = this.#parts.metadata.state;
+    const waiting: CompactionReport["waiting"] = [], keyless: CompactionReport["keyless"] = [];
+    let dirtyBytes = 0;
+    for (const [partition, plan] of this.#plans) {
+      dirtyBytes += plan.dirtyBytes;
+      const reason = waiting.length < NAMED_MAX ? this.#reasonToWait(partition, plan) : null;
+      if (reason !== null) waiting.push({ partition, reason });
+      const messages = partitions.get(partition)?.compaction.keyless ?? 0;
+      if (messages > 0 && keyless.length < NAMED_MAX) keyless.push({ partition, messages });
+    }
+    return { ...this.#totals, running: this.#running, dirty_bytes: dirtyBytes, waiting, keyless };
+  }
+
+  #reasonToWait(partition: string, { isDue, isHeldBack }: Plan): string | null {
+    if (isDue && this.#parts.bytesPerSecond === 0) return "WALRUS_COMPACTION_MBPS is 0";
+    const failure = isDue ? this.#failures.get(partition) : undefined;
+    return failure?.reason ?? (isHeldBack ? "a transaction is open in a sealed segment" : null);
+  }
+
+  async #check(): Promise<void> {
+    const { clock, metadata } = this.#parts;
+    const plans = new Map<string, Plan>();
+    await visitInTurns(clock, metadata.state.partitions.keys(), {
+      perTurn: CHECKED_PER_TURN,
+      visit: (name) => {
+        this.#maybeWithdraw(name);
+        const plan = this.#planOf(name);
+        if (plan !== null) plans.set(name, plan);
+      },
+    });
+    this.#plans = plans;
+    for (const name of this.#failures.keys()) if (!plans.has(name)) this.#failures.delete(name);
+    if (!this.#isWorking && clock.nowMs() - this.#lastRunMs > IDLE_MS) this.#closeCleaner();
+  }
+
+  /** `null`: this node doesn't lead it, or it isn't compacted. */
+  #planOf(name: string): Plan | null {
+    const { clock, routes } = this.#parts;
+    const partition = routes.partitionNow(name);
+    if (partition === undefined || !isCompacted(partition.topic)) return null;
+    const led = routes.segments.led(name);
+    if (led === undefined) return null;
+    return planOf(partition, { wallMs: earliestWallMs(clock), stableEnd: led.stableEnd });
+  }
+
+  /** Ends a run in metadata that nobody works on, so that the nodes delete the log that it has begun. */
+  #maybeWithdraw(name: string): void {
+    const { metadata, nodeEpoch, routes } = this.#parts;
+    const partition = routes.partitionNow(name);
+    if (!partition?.compaction.rewrite || name === this.#running) return;
+    const { bornSegment, compaction: { generation, rewrite } } = partition;
+    const isLeft = routes.segments.led(name) !== undefined && !this.#isRunElsewhere(partition);
+    if (rewrite.nodeEpoch !== nodeEpoch && !isLeft) return;
+    const names = { partition: name, bornSegment, generation };
+    metadata.propose({ kind: "endCompaction", ...names, result: null }, {
+      timeoutMs: REQUEST_TIMEOUT_MS,
+    }).catch(() => {}); // the next check tries again
+  }
+
+  /**
+   * A topic with one partition gets another leader with each segment. If each of them began anew, a topic that is written
+   * quickly would never be compacted.
+   */
+  #isRunElsewhere({ compaction: { rewrite } }: PartitionInfo): boolean {
+    const { liveness, metadata, nodeId } = this.#parts;
+    if (rewrite === null || rewrite.node === nodeId) return false;
+    return liveness.isLive(rewrite.node) &&
+      metadata.state.nodes.get(rewrite.node)?.nodeEpoch === rewrite.nodeEpoch;
+  }
+
+  async #work(): Promise<void> {
+    const { bytesPerSecond, clock, routes } = this.#parts;
+    if (bytesPerSecond === 0) return;
+    this.#isWorking = true;
+    const due = [...this.#plans].filter(([, { isDue }]) => isDue)
+      .sort(([, a], [, b]) => b.dirtyRatio - a.dirtyRatio);
+    for (const [name] of due) {
+      if (this.#stop.signal.aborted) break;
+      if (clock.nowMs() < (this.#failures.get(name)?.retryAtMs ?? 0)) continue;
+      const plan = this.#planOf(name);
+      const partition = routes.partitionNow(name)!;
+      if (plan?.isDue && !this.#isRunElsewhere(partition)) await this.#compact(partition, plan);
+    }
+    this.#isWorking = false;
+  }
+
+  async #compact(partition: PartitionInfo, plan: Plan): Promise<void> {
+    const { clock, keyBytesMax = KEY_BYTES_MAX, logger, routes, startCleaner } = this.#parts;
+    const { name } = partition;
+    const led = routes.segments.led(name)!;
+    const startMs = clock.nowMs();
+    let run: CompactionRun | null = null;
+    this.#running = name;
+    try {
+      this.#othersFor(partition); // before all the reading
+      const parts = {
+        ...this.#parts,
+        keyBytesMax,
+        cleaner: this.#cleaner ??= startCleaner(),
+        read: (range) => this.#read(partition, range),
+        carryOver: () => led.batches.carryOver(),
+        others: () => this.#othersFor(partition),
+      } satisfies RunParts;
+      run = new CompactionRun(parts, partition, plan);
+      await run.run();
+      this.#totals.runs++;
+      this.#failures.delete(name);
+      const { removedBytes } = run;
+      const ms = Math.round(clock.nowMs() - startMs);
+      logger.log("debug", "a partition was compacted", { partition: name, removedBytes, ms });
+    } catch (error) {
+      this.#failed(name, (error as Error).message);
+    }
+    this.#totals.removed_bytes += Math.max(0, run?.removedBytes ?? 0);
+    this.#running = null;
+    this.#lastRunMs = clock.nowMs();
+    if (!this.#stop.signal.aborted) this.#maybeWithdraw(name);
+  }
+
+  #failed(partition: string, reason: string): void {
+    const { clock, everyMs, logger } = this.#parts;
+    // It may be what has failed.
+    this.#closeCleaner();
+    if (this.#stop.signal.aborted) return;
+    const count = (this.#failures.get(partition)?.count ?? 0) + 1;
+    const retryAtMs = clock.nowMs() +
+      everyMs * (2 ** Math.min(count - 1, BACKOFF_FAILURES_MAX) - 1);
+    this.#failures.set(partition, { reason, count, retryAtMs });
+    this.#totals.failed++;
+    // A single failure is usual when nodes come and go.
+    const level = count === 2 ? "warn" : "debug";
+    logger.log(level, "a partition can't be compacted now", { partition, reason });
+  }
+
+  /** @throws {UnavailableError} if too few nodes could hold a new log. */
+  #othersFor(partition: PartitionInfo): number[] {
+    const { liveness, metadata, nodeId, placer } = this.#parts;
+    const available = liveness.availableNodes();
+    const nodes = placer.placeNext(partition, nodeId).replicas.filter((id) =>
+      available.includes(id)
+    );
+    const needed = copiesNeeded(metadata.state, partition.topic);
+    if (nodes.includes(nodeId) && nodes.length >= needed) {
+      return nodes.filter((id) => id !== nodeId);
+    }
+    throw new UnavailableError(
+      `${needed} nodes must take a new log, node ${nodeId} among them; available: ${
+        available.join(", ")
+      }`,
+    );
+  }
+
+  async #read(
+    partition: PartitionInfo,
+    { end, offset }: { offset: number; end: number },
+  ): Promise<StoredRecords> {
+    const { bytesPerSecond, clock, routes } = this.#parts;
+    this.#stop.signal.throwIfAborted();
+    const from = Math.max(offset, firstOffsetOf(routes.partitionNow(partition.name) ?? partition));
+    if (from >= end) return gapOf(offset, end);
+    const startMs = Math.max(this.#nextReadMs, clock.nowMs());
+    if (startMs > clock.nowMs()) await sleep(clock, startMs - clock.nowMs(), this.#stop.signal);
+    const { bytes, count, firstOffset, release } = await routeFetch(routes, partition.name, {
+      offset: from,
+      count: end - from,
+      maxBytes: READ_BYTES,
+      topicId: routes.topicIds.of(partition.topic),
+    });
+    const records = { bytes: bytes.slice(), firstOffset: firstOffset! };
+    release?.();
+    if (count === 0) throw new UnavailableError(`offset ${from} is not decided`);
+    this.#totals.read_bytes += bytes.length;
+    this.#nextReadMs = startMs + Math.max(bytes.length, CHARGED_BYTES_MIN) / bytesPerSecond * 1000;
+    return records.firstOffset > offset ? gapOf(offset, records.firstOffset) : records;
+  }
+
+  #closeCleaner(): void {
+    this.#cleaner?.close?.();
+    this.#cleaner = null;
+  }
+}
+
+/** Stands for messages that a client has trimmed. */
+function gapOf(firstOffset: number, end: number): StoredRecords {
+  const records = new RecordBatchBuilder(0);
+  addGap(records, { gap: end - firstOffset, timestampMs: -1 });
+  return { bytes: records.bytes, firstOffset };
+}
+
+/** What a disk must have free for compaction to go on, bytes. Clients need the room more. */
+const ROOM_BYTES_MIN = 256 * 1024 * 1024;
+
+/** @throws {UnavailableError} if the node's disk has too little room for more of a new log. */
+export function mustHaveRoomToCompact(nodeId: number, freeBytes: number): void {
+  if (freeBytes >= ROOM_BYTES_MIN) return;
+  throw new UnavailableError(
+    `the disk of node ${nodeId} has ${freeBytes} bytes free, and compaction needs ${ROOM_BYTES_MIN}`,
+  );
+}

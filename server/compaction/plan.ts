@@ -1,0 +1,110 @@
+/**
+ * Decides whether a partition is to be compacted, how far, and which segments are joined. Pure.
+ *
+ * @module
+ */
+
+import {
+  compactionSettingsOf,
+  openSegmentOf,
+  type PartitionInfo,
+  retentionOf,
+  type SegmentInfo,
+} from "../metadata/mod.ts";
+
+/** Segments that one log replaces. The command names each of them. */
+const JOINED_MAX = 1000;
+
+/** What the leader of the partition knows besides metadata. */
+export interface PlanView {
+  /** The earliest date that it may be, milliseconds since 1970. */
+  readonly wallMs: number;
+  /** The offset before which readers of committed messages may read. */
+  readonly stableEnd: number;
+}
+
+/** What a run would do. */
+export interface Plan {
+  /** The first pass reads the messages from `CompactionInfo.cleanedBefore` up to this offset. */
+  readonly readBefore: number;
+  /** The second pass rewrites the segments before this offset. */
+  readonly cleanBefore: number;
+  /** Tombstones before this offset go. */
+  readonly purgeBefore: number;
+  /** Bytes of sealed segments that no run has cleaned. */
+  readonly dirtyBytes: number;
+  /** Their share of what the run would rewrite. */
+  readonly dirtyRatio: number;
+  readonly isDue: boolean;
+  /** Whether an open transaction keeps sealed segments from being compacted. */
+  readonly isHeldBack: boolean;
+}
+
+/** Plans the next run of a partition of a compacted topic. */
+export function planOf(partition: PartitionInfo, { stableEnd, wallMs }: PlanView): Plan {
+  const { compaction, topic } = partition;
+  const { dirtyRatioMin, lagMsMax, lagMsMin, tombstoneMs } = compactionSettingsOf(topic);
+  const sealed = partition.segments.slice(0, -1);
+  const isOlder = (ms: number, ageMs: number) => ms > 0 && wallMs - ms >= ageMs;
+  const lastOld = sealed.findLast(({ sealedMs }) => lagMsMin === 0 || isOlder(sealedMs, lagMsMin));
+  // ⛔ An undecided message must not replace a value: if its transaction is aborted, the key is gone.
+  const decidedBefore = Math.min(stableEnd, openSegmentOf(partition).baseOffset);
+  const readBefore = Math.min(decidedBefore, lastOld === undefined ? 0 : endOf(lastOld));
+  // ⛔ The last offset that can be read never becomes a gap. A client would stand before it, and never reach the end.
+  const cleanable = sealed.filter((s) => endOf(s) <= readBefore && endOf(s) < stableEnd);
+  const cleanBefore = cleanable.length === 0 ? 0 : endOf(cleanable.at(-1)!);
+  const isDirty = (segment: SegmentInfo) => endOf(segment) > compaction.cleanedBefore;
+  const dirtyRatio = bytesOf(cleanable.filter(isDirty)) / Math.max(1, bytesOf(cleanable));
+  // ⛔ The date belongs to the offset, and is that of the first run that came beyond it. Until then older values were there.
+  const dates = compaction.tombstones.filter(({ before }) => before <= cleanBefore);
+  const purgeBefore = dates.findLast(({ ms }) => isOlder(ms, tombstoneMs))?.before ?? 0;
+  const isLate = (segment: SegmentInfo) =>
+    isOlder(segment.sealedMs, lagMsMax) && endOf(segment) <= readBefore &&
+    endOf(segment) >
+      (endOf(segment) <= cleanBefore ? compaction.cleanedBefore : compaction.readBefore);
+  const isDue = (dirtyRatio > 0 && dirtyRatio >= dirtyRatioMin) || sealed.some(isLate) ||
+    // A run for tombstones alone reads the whole partition, so it waits until it has more of them to remove.
+    dates.some(({ ms }) => isOlder(ms, 2 * tombstoneMs));
+  return {
+    readBefore,
+    cleanBefore,
+    purgeBefore,
+    dirtyBytes: bytesOf(sealed.filter(isDirty)),
+    dirtyRatio,
+    isDue: isDue && cleanBefore > sealed[0]!.baseOffset,
+    isHeldBack: stableEnd < openSegmentOf(partition).baseOffset,
+  };
+}
+
+/** A log that is being written. */
+export interface JoinedSegments {
+  /** What it replaces so far. */
+  readonly segments: readonly SegmentInfo[];
+  readonly bytes: number;
+}
+
+/**
+ * Whether the log takes the next segment, too. It gets at most one and a half times `segmentBytes`, besides a segment
+ * that was longer before.
+ */
+export function mayJoin(
+  { bytes, segments }: JoinedSegments,
+  next: SegmentInfo,
+  { partition, segmentBytes }: { partition: PartitionInfo; segmentBytes: number },
+): boolean {
+  if (segments.length >= JOINED_MAX) return false;
+  if (bytes >= segmentBytes / 2 && bytes + next.bytes! > segmentBytes) return false;
+  // A log has the date of its last segment. If each run joined newer ones, the retention would never delete it.
+  const { ms } = retentionOf(partition.topic);
+  const periodOf = ({ sealedMs }: SegmentInfo) => ms === null ? 0 : Math.floor(2 * sealedMs / ms);
+  return periodOf(segments[0]!) === periodOf(next);
+}
+
+/** The offset after a sealed segment. */
+export function endOf({ baseOffset, count }: SegmentInfo): number {
+  return baseOffset + count!;
+}
+
+function bytesOf(segments: readonly SegmentInfo[]): number {
+  return segments.reduce((sum, { bytes }) => sum + bytes!, 0);
+}

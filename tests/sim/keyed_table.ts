@@ -1,0 +1,363 @@
+/**
+ * The clients of a compacted topic: writers with few keys and many deletions, quick and slow readers from the beginning,
+ * and sometimes one that trims. `table_history.ts` judges what they were told.
+ *
+ * @module
+ */
+
+import {
+  batchesIn,
+  type Codec,
+  CODECS,
+  decodeBatchHeader,
+  readMessages,
+} from "../../server/messages/mod.ts";
+import { firstOffsetOf, type PartitionInfo } from "../../server/metadata/mod.ts";
+import { logNameOf, targetOf, type TraceEvent } from "../../server/replication/segment/mod.ts";
+import { ERROR_CODES } from "../../server/sessions/kafka/codec/mod.ts";
+import { sleep } from "../../world/mod.ts";
+import { keyedBatch } from "../helpers/messages/mod.ts";
+import { administer } from "./administer.ts";
+import { type GroundTruth, recordOf } from "./ground_truth.ts";
+import { SimKafkaClient } from "./kafka_client.ts";
+import type { Machine } from "./machine.ts";
+import { type Answer, judgePasses, type Pass, type Row, type Written } from "./table_history.ts";
+import type { Transcript } from "./transcript.ts";
+import type { SeededRandom, SimClock, SimDrive, SimNetwork } from "./world/mod.ts";
+
+/** The compacted topic. */
+export const TABLE_TOPIC = "table";
+
+const TOMBSTONE_MS = 3000;
+/** Half of that, and what the clocks of the machines may differ. */
+const STALE_MS_MAX = 1650;
+const RETRY_MS = 50;
+const PROBLEMS_SHOWN_MAX = 8;
+const DECODER = new TextDecoder();
+
+/** What the clients use. */
+export interface KeyedTableParts {
+  clock: SimClock;
+  network: SimNetwork;
+  random: SeededRandom;
+  transcript: Transcript;
+  machines: readonly Machine[];
+  groundTruth: GroundTruth;
+  onFailure: (message: string) => void;
+}
+
+/** Its first row has a value that no other has. */
+interface SentBatch {
+  readonly rows: readonly Row[];
+  readonly sentMs: number;
+  readonly isIdempotent: boolean;
+  /** Where it was acknowledged. */
+  offset: number | null;
+}
+
+/** One per simulation. */
+export class KeyedTable {
+  readonly #parts: KeyedTableParts;
+  readonly #keys: number;
+  /** By the number that stands for the first value in the ground truth. */
+  readonly #sent = new Map<number, SentBatch>();
+  readonly #passes: Answer[][] = [];
+  /** For each leader epoch that a reader was told, the last offset with it. */
+  readonly #epochs = new Map<number, number>();
+  readonly #firstDrives: readonly SimDrive[];
+  #values = 0;
+  #trimmedBefore = 0;
+  #index = 0;
+  #swaps = 0;
+  #running = 0;
+  #isStopped = false;
+
+  constructor(parts: KeyedTableParts) {
+    this.#parts = parts;
+    this.#keys = parts.random.pick([3, 8, 25]);
+    this.#firstDrives = parts.machines.map(({ drive }) => drive);
+  }
+
+  /** How many clients still run. */
+  get running(): number {
+    return this.#running;
+  }
+
+  /** How often a new log has replaced segments. */
+  get swaps(): number {
+    return this.#swaps;
+  }
+
+  async register(): Promise<void> {
+    const { clock, machines, random } = this.#parts;
+    const settings = {
+      cleanup_policy: "compact",
+      delete_retention_ms: `${TOMBSTONE_MS}`,
+      min_cleanable_dirty_ratio: random.pick(["0", "0.3"]),
+      max_compaction_lag_ms: "1000",
+      min_compaction_lag_ms: random.pick(["0", "0", "400"]),
+    };
+    await administer(
+      clock,
+      machines[0]!,
+      (broker) => broker.register(TABLE_TOPIC, { partitions: 1, settings }),
+    );
+  }
+
+  start(): void {
+    const { random } = this.#parts;
+    // The only idempotent one may be silent for long. Then the segment that knows it is an old one.
+    this.#run(
+      "w1",
+      (own) => this.#write(own, { isIdempotent: true, pauseMs: own.pick([40, 1500]) }),
+    );
+    this.#run("w2", (own) => this.#write(own, { isIdempotent: false, pauseMs: 80 }));
+    for (const [name, pauseMs] of [["quick", 0], ["slow", 150]] as const) {
+      this.#run(name, async (own) => {
+        while (!this.#isStopped) {
+          await this.#readAll(own, { pauseMs, isOver: () => this.#isStopped });
+          await sleep(this.#parts.clock, own.between(0, 400));
+        }
+      });
+    }
+    if (random.chance(0.3)) this.#run("trimmer", (own) => this.#trim(own));
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+  }
+
+  /** Call it after the ground truth. When the cluster gives a log to nodes, they must hold it. */
+  onEvent(event: TraceEvent): void {
+    if (event.kind !== "learn" || event.index <= this.#index) return;
+    const { command, index, isDone } = event;
+    const { machines, onFailure } = this.#parts;
+    this.#index = index;
+    if (!isDone || !("partition" in command) || command.partition !== TABLE_TOPIC) return;
+    if (firstOffsetOf(this.#partition) > this.#trimmedBefore) {
+      onFailure(`${TABLE_TOPIC} begins at ${firstOffsetOf(this.#partition)}: nobody wanted that`);
+    }
+    if (command.kind !== "replaceSegments" && command.kind !== "addReplica") return;
+    const isSwap = command.kind === "replaceSegments";
+    const number = isSwap ? command.segments[0]!.number : command.segment;
+    const segment = this.#partition.segments.find((each) => each.number === number);
+    if (segment === undefined || segment.generation === 0) return;
+    if (isSwap) this.#swaps++;
+    const name = logNameOf(targetOf(TABLE_TOPIC, segment));
+    if (segment.replicas.length < 2) onFailure(`${name} has replaced three replicas by one`);
+    for (const id of segment.replicas) {
+      const { drive, host, node } = machines[id - 1]!;
+      if (node === null || drive !== this.#firstDrives[id - 1]) continue;
+      const held = node.inspect().store.get(name)?.durablePosition ?? 0;
+      if (held !== segment.length) onFailure(`${host} is given ${name}, and holds ${held} of it`);
+    }
+  }
+
+  /** After the faults: compaction must come to its end, and readers must have got the right messages. */
+  async finish(): Promise<void> {
+    const { clock, machines, onFailure } = this.#parts;
+    const random = this.#parts.random.fork("last");
+    // The partition ends with a tombstone, in a segment that is sealed by its age.
+    const last = this.#newBatch(random, { isIdempotent: false, last: { key: "k0", value: null } });
+    await this.#send(random, last, {});
+    await sleep(clock, 2 * TOMBSTONE_MS);
+    let pass: Pass;
+    do {
+      await sleep(clock, TOMBSTONE_MS);
+      pass = await this.#readAll(random, { pauseMs: 0, isOver: () => false });
+    } while (!this.#isClean(pass));
+    const written = this.#written();
+    const promises = { tombstoneMs: TOMBSTONE_MS, staleMsMax: STALE_MS_MAX };
+    const problems = judgePasses(written, this.#passes, promises);
+    if (pass.at(-1)!.end !== written.length) problems.push("a reader doesn't reach the end");
+    for (const [epoch, offset] of this.#epochs) {
+      const { endOffset } = await machines[0]!.node!.broker.epochEnd(TABLE_TOPIC, epoch);
+      if (endOffset <= offset) {
+        problems.push(`epoch ${epoch} had ${offset}, and ends at ${endOffset}`);
+      }
+    }
+    for (const problem of problems.slice(0, PROBLEMS_SHOWN_MAX)) onFailure(problem);
+  }
+
+  /** Whether each key has one value before the last segment with offsets, and no tombstone is left there. */
+  #isClean(pass: Pass): boolean {
+    const end = pass.at(-1)?.committedEnd ?? 0;
+    const lastBase = this.#partition.segments.findLast(({ baseOffset }) => baseOffset < end);
+    const all = pass.flatMap(({ rows }) => [...rows]);
+    const newest = new Map(all.map(([offset, { key }]) => [key, offset]));
+    return all.length > 0 && this.#partition.compaction.rewrite === null &&
+      all.every(([offset, { key, value }]) =>
+        offset >= (lastBase?.baseOffset ?? 0) || (value !== null && newest.get(key) === offset)
+      );
+  }
+
+  get #partition(): PartitionInfo {
+    return this.#parts.groundTruth.state.partitions.get(TABLE_TOPIC)!;
+  }
+
+  /** What leaders have appended, by offset. */
+  #written(): Written[] {
+    const { groundTruth, onFailure } = this.#parts;
+    const { segments } = groundTruth.currentOf(TABLE_TOPIC)!;
+    const entries = segments.flatMap(({ baseOffset, committed, records }, i) => {
+      const end = segments[i + 1]?.baseOffset ?? baseOffset + committed.entries;
+      return records.filter((record) => record > 0).slice(0, end - baseOffset);
+    });
+    const written: Written[] = [];
+    while (written.length < entries.length) {
+      const batch = this.#sent.get(entries[written.length]!)!;
+      if (batch.isIdempotent && batch.offset !== written.length) {
+        onFailure(`a batch that was acknowledged at ${batch.offset} is at ${written.length}`);
+      }
+      written.push(...batch.rows.map((row) => ({ ...row, sentMs: batch.sentMs })));
+    }
+    return written;
+  }
+
+  async #run(name: string, work: (random: SeededRandom) => Promise<void>): Promise<void> {
+    this.#running++;
+    await work(this.#parts.random.fork(name));
+    this.#running--;
+  }
+
+  async #write(
+    random: SeededRandom,
+    { isIdempotent, pauseMs }: { isIdempotent: boolean; pauseMs: number },
+  ): Promise<void> {
+    const producerId = isIdempotent ? BigInt(random.nextU32()) : -1n;
+    for (let sequence = 0; !this.#isStopped;) {
+      const batch = this.#newBatch(random, { isIdempotent });
+      await this.#send(random, batch, { producerId, sequence });
+      await sleep(this.#parts.clock, random.between(0, pauseMs));
+      // As if the answer had been lost.
+      if (isIdempotent && random.chance(0.5)) {
+        await this.#send(random, batch, { producerId, sequence });
+      }
+      sequence += batch.rows.length;
+    }
+  }
+
+  #newBatch(
+    random: SeededRandom,
+    { isIdempotent, last }: { isIdempotent: boolean; last?: Row },
+  ): SentBatch {
+    const rows = Array.from({ length: 1 + random.below(5) }, (_, i): Row => {
+      let value;
+      do value = `${++this.#values}`; while (this.#sent.has(recordOf(value)));
+      // Some keys are rare, so that their messages grow old.
+      const key = `k${random.below(random.chance(0.9) ? this.#keys : 10 * this.#keys)}`;
+      return { key, value: i > 0 && random.chance(0.3) ? null : value };
+    }).concat(last ?? []);
+    const batch = { rows, isIdempotent, sentMs: this.#parts.clock.nowMs(), offset: null };
+    this.#sent.set(recordOf(rows[0]!.value!), batch);
+    return batch;
+  }
+
+  /** Sends it until it is acknowledged. */
+  async #send(
+    random: SeededRandom,
+    batch: SentBatch,
+    producer: { producerId?: bigint; sequence?: number },
+  ): Promise<void> {
+    const records = keyedBatch(batch.rows, { ...producer, codec: random.pick<Codec>(CODECS) });
+    const topicData = [{ name: TABLE_TOPIC, partitionData: [{ index: 0, records }] }];
+    for (;;) {
+      const answer = await this.#ask(
+        random,
+        (client) =>
+          client.ask("Produce", 9, { transactionalId: null, acks: -1, timeoutMs: 5000, topicData }),
+      );
+      const result = answer?.responses[0]?.partitionResponses[0];
+      if (result?.errorCode === ERROR_CODES.NONE) {
+        batch.offset ??= result.baseOffset;
+        return this.#parts.transcript.add(
+          "table",
+          `${batch.rows[0]!.value} at ${result.baseOffset}`,
+        );
+      }
+      await sleep(this.#parts.clock, RETRY_MS);
+    }
+  }
+
+  /** Reads from the beginning, each piece at any node, until one says that this is the end. */
+  async #readAll(
+    random: SeededRandom,
+    { isOver, pauseMs }: { pauseMs: number; isOver: () => boolean },
+  ): Promise<Pass> {
+    const { clock, groundTruth } = this.#parts;
+    const pass: Answer[] = [];
+    this.#passes.push(pass);
+    for (let offset = firstOffsetOf(this.#partition); !isOver();) {
+      const askedMs = clock.nowMs();
+      const partition = { partition: 0, fetchOffset: offset, partitionMaxBytes: 400 };
+      const answer = await this.#ask(random, (client) =>
+        client.ask("Fetch", 12, {
+          ...{ replicaId: -1, maxWaitMs: 0, minBytes: 1, maxBytes: 100_000, isolationLevel: 1 },
+          topics: [{ topic: TABLE_TOPIC, partitions: [partition] }],
+        }));
+      const result = answer?.responses[0]?.partitions[0];
+      if (result?.errorCode === ERROR_CODES.OFFSET_OUT_OF_RANGE) break;
+      if (result?.errorCode !== ERROR_CODES.NONE) {
+        await sleep(clock, RETRY_MS);
+        continue;
+      }
+      const { end, rows } = this.#rowsIn(result.records!, offset);
+      const committedEnd = groundTruth.committedEndOf(TABLE_TOPIC);
+      pass.push({ start: offset, end, rows, askedMs, answeredMs: clock.nowMs(), committedEnd });
+      if (end === offset || end >= result.highWatermark) break;
+      offset = end;
+      await sleep(clock, random.between(0, pauseMs));
+    }
+    return pass;
+  }
+
+  #rowsIn(records: Uint8Array, start: number): Pick<Answer, "end" | "rows"> {
+    const { onFailure } = this.#parts;
+    const rows = new Map<number, Row>();
+    let end = start;
+    for (const batch of batchesIn(records)) {
+      const { baseOffset, lastOffsetDelta, leaderEpoch } = decodeBatchHeader(batch);
+      const messages = [...readMessages(batch)];
+      const last = baseOffset + lastOffsetDelta;
+      if (messages[0]?.offset !== baseOffset || messages.at(-1)?.offset !== last) {
+        onFailure(`the batch from ${baseOffset} to ${last} doesn't begin and end with a message`);
+      }
+      for (const { key, offset, value } of messages.filter(({ offset }) => offset >= start)) {
+        if (offset < end) onFailure(`a reader gets ${offset} after ${end - 1}`);
+        rows.set(offset, { key: DECODER.decode(key!), value: value && DECODER.decode(value) });
+        end = offset + 1;
+      }
+      this.#epochs.set(leaderEpoch, Math.max(last, this.#epochs.get(leaderEpoch) ?? 0));
+    }
+    return { end, rows };
+  }
+
+  async #trim(random: SeededRandom): Promise<void> {
+    const { clock, machines } = this.#parts;
+    while (!this.#isStopped) {
+      await sleep(clock, random.between(0, 1500));
+      // The beginning of a segment that compaction may be about to join with the one before.
+      const { baseOffset } = random.pick(this.#partition.segments.slice(0, 4));
+      this.#trimmedBefore = Math.max(this.#trimmedBefore, baseOffset);
+      await administer(
+        clock,
+        random.pick(machines),
+        (broker) => broker.deleteRecords(TABLE_TOPIC, baseOffset),
+      ).catch(() => {});
+    }
+  }
+
+  /** Asks any node on a new connection. `null`: there was no answer. */
+  async #ask<T>(
+    random: SeededRandom,
+    ask: (client: SimKafkaClient) => Promise<T>,
+  ): Promise<T | null> {
+    const { host } = random.pick(this.#parts.machines);
+    try {
+      const client = await SimKafkaClient.connect(this.#parts, "table", host);
+      return await ask(client).finally(() => client.close());
+    } catch {
+      return null;
+    }
+  }
+}
