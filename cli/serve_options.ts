@@ -20,6 +20,7 @@ import {
   REPAIR_AFTER_MS_DEFAULT,
   REPLICATION_FACTOR_MAX,
   SCRUB_BYTES_PER_SECOND_DEFAULT,
+  TRANSACTION_TIMEOUT_MS_MAX_DEFAULT,
 } from "../server/common/mod.ts";
 import { readJoinToken } from "../server/membership/cluster_keys.ts";
 import type { Durability } from "../storage/common/mod.ts";
@@ -130,6 +131,7 @@ export const SERVE_VARIABLES = [
   ["WALRUS_REPAIR_AFTER_MS", REPAIR_AFTER_MS_DEFAULT, "silence before data is copied"],
   ["WALRUS_BALANCE_AFTER_MS", BALANCE_AFTER_MS_DEFAULT, "calm before leaders are spread"],
   ["WALRUS_GROUP_INITIAL_DELAY_MS", GROUP_INITIAL_DELAY_MS_DEFAULT, "wait for a new group"],
+  ["WALRUS_TRANSACTION_MS_MAX", TRANSACTION_TIMEOUT_MS_MAX_DEFAULT, "longest transaction"],
   ["WALRUS_SCRUB_MBPS", SCRUB_MBPS_DEFAULT, "MB per second read to find corrupt data"],
   ["WALRUS_COMPACTION_MBPS", COMPACTION_MBPS_DEFAULT, "MB per second read by compaction"],
   ["WALRUS_DISABLE_IO_URING", 0, "1: plain file calls, and the runtime's sockets"],
@@ -288,6 +290,7 @@ export function planServe(flags: ServeFlags, environment: Environment): ServePla
       groupInitialDelayMs: isDev && !environment("WALRUS_GROUP_INITIAL_DELAY_MS")
         ? 0
         : numberIn(environment, "WALRUS_GROUP_INITIAL_DELAY_MS", 0),
+      transactionTimeoutMsMax: numberIn(environment, "WALRUS_TRANSACTION_MS_MAX", 1),
       ...otherNodes(flags, raftAdvertiseHost),
       ...(flags.joinToken !== undefined && { joinToken: flags.joinToken }),
       bootstrapWaitMs: bootstrapWaitMs(flags, raftAdvertiseHost),

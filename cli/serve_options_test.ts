@@ -33,6 +33,7 @@ Deno.test("planServe() has the defaults that the design names", () => {
     autoCreatePartitions: 1,
     isAutoCreateForText: false,
     groupInitialDelayMs: 3000,
+    transactionTimeoutMsMax: 900_000,
     join: null,
     bootstrapWaitMs: 500,
     replicationFactor: 3,

@@ -10,7 +10,6 @@ import { type Logger, OncePerTurn } from "../world/mod.ts";
 import {
   BALANCE_AFTER_MS_DEFAULT,
   COMPACTION_BYTES_PER_SECOND_DEFAULT,
-  InvalidTransactionStateError,
   membersOf,
   type NodeConfig,
   REQUEST_TIMEOUT_MS,
@@ -44,6 +43,7 @@ import {
 } from "./placement/mod.ts";
 import { PartitionEndWatcher, PartitionReader, Routes, routingHandlers } from "./partitions/mod.ts";
 import type { NodeHandlers } from "./rpc_handlers.ts";
+import { transactionHandlers } from "./transactions/mod.ts";
 import { Housekeeping, Repair, Scrub } from "./repair/mod.ts";
 import {
   AppendMeter,
@@ -203,8 +203,7 @@ export class Services {
     const routes: Routes = new Routes({
       ...{ nodeId, clusterId, metadata, segments, peers, clock },
       unpacking: parts.unpacking,
-      joinTransaction: () =>
-        Promise.reject(new InvalidTransactionStateError("no transaction is open")),
+      joinTransaction: (join) => this.broker.transactionCalls.join(join),
     });
     const endWatcher = this.#endWatcher = new PartitionEndWatcher(routes, clock);
     const link = recoveryLink(self.id, calls, replicas);
@@ -277,6 +276,7 @@ export class Services {
       ...replicaHandlers(segments, clock),
       ...routingHandlers({ routes, store, endWatcher }),
       ...groupHandlers({ coordinator: () => this.broker.groups }),
+      ...transactionHandlers(() => this.broker.transactionCalls),
       ...metricsHandlers(() => this.broker.metrics()),
     };
     this.broker = new ClusterBroker({
@@ -317,6 +317,7 @@ export class Services {
       clock: world.clock,
       compactCursors: async () => {
         await this.broker.groups.expire();
+        await this.broker.transactions.expire();
         await this.broker.cursors.compact();
       },
       meter,
@@ -336,7 +337,7 @@ export class Services {
       else if (change.kind === "partition") {
         this.segments.partitionChanged(change.partition, change.segment);
         this.#compactor.partitionChanged(change.partition);
-        if (change.partition === CURSORS_TOPIC) this.broker.groups.check();
+        if (change.partition === CURSORS_TOPIC) this.broker.transactions.check();
       } else if (change.kind === "gone") this.segments.replicas.segmentsRemoved(change.partition);
       else if (change.kind === "node") this.#housekeeping.checkSegments();
       this.#failover.changed();
@@ -361,6 +362,7 @@ export class Services {
   #restored(): void {
     this.segments.metadataChanged();
     this.segments.replicas.segmentsRemoved(null);
+    this.broker.transactions.check();
   }
 
   /** Raft's view of the cluster changed. */
@@ -382,6 +384,7 @@ export class Services {
     this.#isStopped = true;
     this.availability.stop();
     this.#housekeeping.stop();
+    this.broker.transactions.stop();
     this.broker.groups.stop();
     this.#parts.rollbackDetector.stop();
     this.membership.stop();

@@ -10,6 +10,7 @@ import type { AppendWaiter } from "../../storage/mod.ts";
 import type { CommittedPosition } from "../cursors/mod.ts";
 import type { GroupCoordinator } from "../groups/mod.ts";
 import type { TopicSettings } from "../metadata/mod.ts";
+import type { TransactionCalls, TransactionCoordinator } from "../transactions/mod.ts";
 import type { ClusterBroker } from "./cluster_broker.ts";
 import type { UserAdmin } from "./user_admin.ts";
 import type { SettingChanges } from "./topic_settings.ts";
@@ -133,6 +134,18 @@ type GroupCalls = Pick<
   | "sync"
 >;
 
+/** What Kafka's transactional producers ask the node that coordinates them. */
+export type Transactions = Pick<
+  TransactionCoordinator,
+  "addOffsets" | "addPartitions" | "end" | "init" | "list"
+>;
+
+/** What any node answers about transactions. */
+export type TransactionQuestions = Pick<
+  TransactionCalls,
+  "abort" | "abortHanging" | "describe" | "list" | "pendingOf" | "producers"
+>;
+
 /** Users and their rights. Changes are valid on all nodes within a second, on open connections too. */
 export type Users = Pick<UserAdmin, keyof UserAdmin>;
 
@@ -141,12 +154,18 @@ export type Users = Pick<UserAdmin, keyof UserAdmin>;
  * have codes (common/errors.ts). A call with a `topicId` fails if the topic of that name has another id. With `null` or
  * no id, it applies to the present topic of that name.
  */
-export interface Broker extends Omit<ClusterBroker, "cursors" | "groups" | "isAway" | "users"> {
+export interface Broker extends
+  Omit<
+    ClusterBroker,
+    "cursors" | "groups" | "isAway" | "transactionCalls" | "transactions" | "users"
+  > {
   /**
    * Whether clients should use another node: this one starts, stops, or has lost contact for good. Most of its calls fail as
    * `unavailable`. ⛔ Disconnect clients that don't understand that.
    */
   readonly isAway: boolean;
   readonly groups: Groups;
+  readonly transactions: Transactions;
+  readonly transactionCalls: TransactionQuestions;
   readonly users: Users;
 }

@@ -18,6 +18,7 @@ import {
   RefusedError,
   REQUEST_TIMEOUT_MS,
   type ResetTarget,
+  TRANSACTION_TIMEOUT_MS_MAX_DEFAULT,
   UnavailableError,
   UnknownTopicError,
 } from "../common/mod.ts";
@@ -90,6 +91,7 @@ import {
   SharedFetches,
   stableEndOf,
   type TimedOffset,
+  TransactionRouter,
   type ValueAppend,
 } from "../partitions/mod.ts";
 import {
@@ -98,6 +100,7 @@ import {
   type EndQuestions,
   parseSegmentLogName,
 } from "../replication/mod.ts";
+import { TransactionCalls, TransactionCoordinator } from "../transactions/mod.ts";
 import { type PartitionChooser, TopicPartitions } from "./partition_chooser.ts";
 import { UsableNodes } from "./usable_nodes.ts";
 import { UserAdmin } from "./user_admin.ts";
@@ -140,6 +143,8 @@ export class ClusterBroker {
   readonly cursors: Cursors;
   readonly groups: GroupCoordinator;
   readonly partitions: PartitionChooser;
+  readonly transactions: TransactionCoordinator;
+  readonly transactionCalls: TransactionCalls;
   readonly users: UserAdmin;
   readonly #parts: BrokerParts;
   readonly #admin: TopicAdmin;
@@ -198,6 +203,17 @@ export class ClusterBroker {
       },
       initialDelayMs: parts.metrics.config.groupInitialDelayMs ?? GROUP_INITIAL_DELAY_MS_DEFAULT,
     });
+    const partitions = new TransactionRouter(routes);
+    const coordinator = this.transactions = new TransactionCoordinator({
+      ...parts,
+      cursors: this.cursors,
+      groups: this.groups,
+      partitions,
+      newProducerId: () => this.newProducerId(),
+      timeoutMsMax: parts.metrics.config.transactionTimeoutMsMax ??
+        TRANSACTION_TIMEOUT_MS_MAX_DEFAULT,
+    });
+    this.transactionCalls = new TransactionCalls({ coordinator, partitions, register, routes });
   }
 
   /**

@@ -15,6 +15,8 @@ export function unavailableBroker(reason: string): Broker {
   return refusing<Broker>(error, {
     isAway: true,
     groups: refusing(error),
+    transactions: refusing(error),
+    transactionCalls: refusing(error),
     users: refusing(error),
     // The call that uses the partition refuses.
     partitions: refusing<PartitionChooser>(error, {

@@ -36,6 +36,8 @@ export interface NodeConfig {
    * {@link GROUP_INITIAL_DELAY_MS_DEFAULT}.
    */
   groupInitialDelayMs?: number;
+  /** The longest timeout of a transaction that a producer may ask for. Default: {@link TRANSACTION_TIMEOUT_MS_MAX_DEFAULT}. */
+  transactionTimeoutMsMax?: number;
   /** Any member of the cluster to join. `null`: an empty directory becomes a new cluster. */
   join: Address | null;
   /**
@@ -177,6 +179,9 @@ export const SCRUB_BYTES_PER_SECOND_DEFAULT = 1_000_000;
 export const COMPACTION_BYTES_PER_SECOND_DEFAULT = 50_000_000;
 /** Default of `groupInitialDelayMs`. As in Kafka. */
 export const GROUP_INITIAL_DELAY_MS_DEFAULT = 3000;
+
+/** Default of `transactionTimeoutMsMax`: 15 minutes. As in Kafka. */
+export const TRANSACTION_TIMEOUT_MS_MAX_DEFAULT = 900_000;
 /** How often an expired lease is checked, besides at changes of metadata, milliseconds (spec/DESIGN.md §6). */
 export const LEASE_CHECK_MS = 100;
 /** How long a node may append after it last heard a Raft majority, milliseconds. */

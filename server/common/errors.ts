@@ -104,6 +104,24 @@ export class UnknownProducerError extends Error {
   override readonly name = "UnknownProducerError";
 }
 
+/** A producer asks for a timeout of its transactions that isn't allowed. */
+export class InvalidTimeoutError extends Error {
+  override readonly name = "InvalidTimeoutError";
+}
+
+/** An open transaction may yet move the group. The request can be repeated. */
+export class OffsetPendingError extends Error {
+  override readonly name = "OffsetPendingError";
+  constructor(group: string, partition: string) {
+    super(`an open transaction may move ${group} in ${partition}: try again when it has ended`);
+  }
+}
+
+/** The group isn't at the position that the request names. */
+export class PositionMovedError extends Error {
+  override readonly name = "PositionMovedError";
+}
+
 /** A client knows a leader epoch from before the topic was created again. */
 export class FencedLeaderEpochError extends Error {
   override readonly name = "FencedLeaderEpochError";
@@ -219,6 +237,9 @@ const ERRORS = ([
   [25, "transactionEnding", "", TransactionEndingError],
   [26, "invalidTransactionState", "", InvalidTransactionStateError],
   [27, "unknownProducer", "", UnknownProducerError],
+  [28, "invalidTimeout", "", InvalidTimeoutError],
+  [29, "offsetPending", "", OffsetPendingError],
+  [30, "positionMoved", "position moved", PositionMovedError],
 ] as const).map(([number, code, words, ...types]) => ({
   number: FIRST_OWN_CODE + number,
   code,

@@ -7,14 +7,14 @@
 /** What somebody may do. `read`, `write`, `delete` and `alter` include `describe`. */
 export type Operation = "read" | "write" | "create" | "delete" | "alter" | "describe";
 
-/** What a right is for. */
-export type Resource = "topic" | "group" | "cluster";
+/** What a right is for. `transaction`: a transactional id. */
+export type Resource = "topic" | "group" | "cluster" | "transaction";
 
 /** A permission. There are no prohibitions. */
 export interface Right {
   readonly operation: Operation;
   readonly resource: Resource;
-  /** The topic's or group's name; "" for the cluster. */
+  /** The topic's or group's name, or the transactional id; "" for the cluster. */
   readonly name: string;
   /** Whether it is for all names that begin like this; "": for all. */
   readonly isPrefix: boolean;
@@ -51,7 +51,7 @@ export const OPERATIONS: readonly Operation[] = [
   "describe",
 ];
 /** What there are rights for. Metadata stores a resource's place in this list. */
-export const RESOURCES: readonly Resource[] = ["topic", "group", "cluster"];
+export const RESOURCES: readonly Resource[] = ["topic", "group", "cluster", "transaction"];
 /** Everybody who hasn't logged in. What this name may do, all users may do, too. It can't be a user. */
 export const ANONYMOUS = "anonymous";
 /** For error messages. */

@@ -28,8 +28,12 @@ export interface SegmentOwnerParts {
   readonly topic: string;
   readonly clock: Clock;
   readonly routes: Routes;
-  /** Loads the state that the log tells. */
-  readonly load: () => Promise<void>;
+}
+
+/** Something that the log tells. */
+export interface OwnedState {
+  /** Loads it. */
+  readonly load: () => Promise<void> | void;
   /** Lets go of the state: another node may own the log now. */
   readonly release: () => void;
 }
@@ -37,6 +41,7 @@ export interface SegmentOwnerParts {
 /** One per node and internal topic. */
 export class SegmentOwner {
   readonly #parts: SegmentOwnerParts;
+  readonly #states: OwnedState[] = [];
   /** The segment whose state is loaded; 0: none. */
   #segment = 0;
   #loading: Promise<void> | null = null;
@@ -47,6 +52,11 @@ export class SegmentOwner {
 
   constructor(parts: SegmentOwnerParts) {
     this.#parts = parts;
+  }
+
+  /** Adds a state. They are loaded in this order. */
+  keep(state: OwnedState): void {
+    this.#states.push(state);
   }
 
   /**
@@ -90,6 +100,29 @@ export class SegmentOwner {
     }
   }
 
+  /** Within {@link serve}: where the next entry will stand. `index` counts from the segment's first entry. */
+  get next(): { segment: number; baseOffset: number; index: number } {
+    const { baseOffset, number, writer } = this.#parts.routes.segments.led(this.#parts.topic)!;
+    return { segment: number, baseOffset, index: writer.log.endOffset };
+  }
+
+  /**
+   * Resolves if no other node had become the owner before this call: the state that was loaded then was the newest. A
+   * lease can't tell, so it asks a majority.
+   *
+   * @throws {NotLeaderError}
+   */
+  async confirm(): Promise<void> {
+    const led = this.#parts.routes.segments.led(this.#parts.topic);
+    const isOwner = led?.number === this.#segment && await led.writer.confirmEnd(() => true);
+    if (!isOwner) throw this.notOwner();
+  }
+
+  /** Whether this node is the owner, as far as it knows. */
+  get isHere(): boolean {
+    return this.#leader === this.#parts.routes.nodeId;
+  }
+
   /** Whether another node is the owner, as far as this one knows. */
   get isElsewhere(): boolean {
     const leader = this.#leader;
@@ -108,7 +141,7 @@ export class SegmentOwner {
   /** Lets go of the state. */
   release(): void {
     this.#segment = 0;
-    this.#parts.release();
+    for (const state of this.#states) state.release();
   }
 
   /** What those are told who ask the wrong node. */
@@ -153,7 +186,11 @@ export class SegmentOwner {
       since?.length === segment - this.#segment;
     if (!isContinued) {
       this.release();
-      await this.#parts.load();
+      // ⛔ An append of unknown outcome may be in this segment. It would be committed after the log was read.
+      await routes.segments.led(topic)!.writer.allCommitted().catch(() => {
+        throw this.notOwner();
+      });
+      for (const state of this.#states) await state.load();
     }
     this.#isUncertain = false;
     this.#segment = segment;

@@ -17,6 +17,15 @@
  * | 8 | when, milliseconds since 1970 |
  * | 4, n | the client's own text. Of a group: its state as JSON |
  *
+ * An entry about a transactional id has its whole state:
+ *
+ * | bytes | field |
+ * | ----- | ----- |
+ * | 1 | 3 |
+ * | 8 | as above |
+ * | 4, n | the id |
+ * | … | its state (transactions/transactional_id.ts). Nothing: it is forgotten |
+ *
  * Now and then all positions are copied to the end, so that older segments can be trimmed. ⛔ A copy may stand after a
  * later move of the same cursor. So the cursor's newest move counts, not the entry that is read last.
  *
@@ -28,7 +37,7 @@ import { APPEND_BYTES_MAX } from "../common/mod.ts";
 import type { PartitionInfo } from "../metadata/mod.ts";
 import { Shares } from "../quotas/mod.ts";
 
-const KIND = { forgotten: 0, moved: 1, committed: 2 } as const;
+const KIND = { forgotten: 0, moved: 1, committed: 2, transactionalId: 3 } as const;
 
 /**
  * Memory of all groups and cursors of a cluster, bytes. Each node keeps their positions, and one of them the members. The
@@ -102,6 +111,24 @@ export function encodeMove(
   return writer.copy();
 }
 
+/** Encodes the state of a transactional id; `null`: it is forgotten. `movedAt`: as in a {@link Move}. */
+export function encodeTransactionalId(
+  name: string,
+  state: Uint8Array | null,
+  movedAt: number | null = null,
+): Uint8Array {
+  const writer = new ByteWriter(32 + name.length + (state?.length ?? 0))
+    .u8(KIND.transactionalId).u64(movedAt === null ? 0 : movedAt + 1).string(name);
+  return (state === null ? writer : writer.raw(state)).view;
+}
+
+/** The last entry about a transactional id. */
+export interface SavedId {
+  /** `null`: it is forgotten. */
+  readonly state: Uint8Array | null;
+  readonly movedAt: number;
+}
+
 function decodeMove(entry: Uint8Array): Move & { owner: string } {
   const reader = new ByteReader(entry);
   const kind = reader.u8();
@@ -134,6 +161,7 @@ export class CursorTable {
     new Map();
   /** By the name of the cursors. */
   readonly #names: Map<string, NamedCursors> = new Map();
+  readonly #transactionalIds: Map<string, SavedId> = new Map();
   /** What the owners have of {@link GROUP_MEMORY_BYTES_MAX}. The coordinator adds what only it knows. */
   readonly shares: Shares = new Shares(GROUP_MEMORY_BYTES_MAX);
 
@@ -154,12 +182,14 @@ export class CursorTable {
     this.#partitions.clear();
     for (const { bytes, owner } of this.#names.values()) this.shares.add(owner, -bytes);
     this.#names.clear();
+    this.#transactionalIds.clear();
     this.#end = offset;
     this.#restarts++;
   }
 
   /** Applies the next entry. @throws {MalformedError} */
   read(entry: Uint8Array): void {
+    if (entry[0] === KIND.transactionalId) return this.#readTransactionalId(entry);
     const { cursor, note, offset, owner, partition, ...move } = decodeMove(entry);
     const movedAt = move.movedAt ?? this.#end;
     this.#end++;
@@ -178,6 +208,22 @@ export class CursorTable {
       owner,
       usedAt: movedAt,
     });
+  }
+
+  #readTransactionalId(entry: Uint8Array): void {
+    const reader = new ByteReader(entry.subarray(1));
+    const copiedFrom = reader.u64();
+    const name = reader.string();
+    const state = reader.rest();
+    const movedAt = copiedFrom === 0 ? this.#end : copiedFrom - 1;
+    this.#end++;
+    if (movedAt < (this.#transactionalIds.get(name)?.movedAt ?? 0)) return;
+    this.#transactionalIds.set(name, { state: state.length === 0 ? null : state.slice(), movedAt });
+  }
+
+  /** The transactional ids, by their names. */
+  get transactionalIds(): ReadonlyMap<string, SavedId> {
+    return this.#transactionalIds;
   }
 
   /** How much more of its owner's share these moves take, as far as this table knows, bytes. */
@@ -302,20 +348,24 @@ export class CursorTable {
         if (offset === null && movedAt < first) places.delete(cursor);
       }
     }
+    for (const [name, { movedAt, state }] of this.#transactionalIds) {
+      if (state === null && movedAt < first) this.#transactionalIds.delete(name);
+    }
   }
 
-  /** How many cursors and groups {@link copies} keeps, without those that were forgotten. */
+  /** How many cursors, groups and transactional ids {@link copies} keeps, without those that were forgotten. */
   keptCount(isDeleted: IsDeleted): number {
     let count = 0;
     for (const [name, { bornSegment, places }] of this.#partitions) {
       if (isGone({ name, bornSegment }, isDeleted)) continue;
       for (const { offset } of places.values()) if (offset !== null) count++;
     }
+    for (const { state } of this.#transactionalIds.values()) if (state !== null) count++;
     return count;
   }
 
   /**
-   * Encodes one copy for each group, and each cursor of a partition that still exists. ⛔ Also for those that were
+   * Encodes one copy for each group and transactional id, and each cursor of a partition that still exists. ⛔ Also for those that were
    * forgotten by entries from `first` on. Otherwise an older copy may stand after such an entry, outlive it, and bring
    * the cursor back.
    *
@@ -330,6 +380,9 @@ export class CursorTable {
         if (place.offset === null && place.movedAt < first) continue;
         yield encodeMove({ partition, cursor, ...place }, this.#names.get(cursor)?.owner);
       }
+    }
+    for (const [name, { movedAt, state }] of this.#transactionalIds) {
+      if (state !== null || movedAt >= first) yield encodeTransactionalId(name, state, movedAt);
     }
   }
 }

@@ -119,7 +119,8 @@ export class GroupCoordinator {
   readonly #groups: Map<string, Coordinated> = new Map();
   readonly #topics: TopicCatalog;
   readonly #shares: GroupShares;
-  readonly #log: SegmentOwner;
+  /** The coordinator of transactions shares it. */
+  readonly log: SegmentOwner;
   /** When {@link expire} last looked at all groups. */
   #expiredMs = -Infinity;
 
@@ -127,13 +128,8 @@ export class GroupCoordinator {
     this.#parts = parts;
     const { clock, metadata: source, routes } = parts;
     this.#topics = new TopicCatalog({ source, clock, idOf: (topic) => routes.topicIds.of(topic) });
-    this.#log = new SegmentOwner({
-      topic: CURSORS_TOPIC,
-      clock,
-      routes,
-      load: () => this.#load(),
-      release: () => this.#release(),
-    });
+    this.log = new SegmentOwner({ topic: CURSORS_TOPIC, clock, routes });
+    this.log.keep({ load: () => this.#load(), release: () => this.#release() });
     this.#shares = new GroupShares({
       ...parts,
       metadata: () => source.state,
@@ -211,14 +207,14 @@ export class GroupCoordinator {
 
   /** See {@link ClassicGroup.heartbeat}. */
   heartbeat(groupId: string, request: MemberOfGeneration): Promise<void> {
-    return this.#log.serve((nowMs) =>
+    return this.log.serve((nowMs) =>
       mustBe("classic", this.#mustFind(groupId).group).heartbeat(request, nowMs)
     );
   }
 
   /** Removes members. Returns an error or `null` for each. */
   leave(groupId: string, members: readonly MemberIdentity[]): Promise<(unknown | null)[]> {
-    return this.#log.serve((nowMs) => {
+    return this.log.serve((nowMs) => {
       const coordinated = this.#mustFind(groupId);
       const results = members.map((member) =>
         errorOf(() => coordinated.group.leave(member, nowMs))
@@ -240,18 +236,57 @@ export class GroupCoordinator {
     offsets: readonly OffsetToCommit[],
     caller: string = "",
   ): Promise<(unknown | null)[]> {
+    const found = await this.#movesOf(groupId, offsets);
+    const moves = found.filter((each): each is Move => !(each instanceof Error));
+    const errors = isNobody(member) && this.log.isElsewhere
+      ? await this.#parts.passOn(groupId, moves, caller).then(() => [])
+      : await this.#commit({ groupId, member, caller }, moves);
+    return found.map((each) => each instanceof Error ? each : errors.shift() ?? null);
+  }
+
+  /**
+   * For a transaction: returns a move or an error for each offset, and whose share the group is part of. There is room for
+   * the moves in it.
+   */
+  async prepareMoves(
+    groupId: string,
+    offsets: readonly OffsetToCommit[],
+    caller: string,
+  ): Promise<{ found: (Move | Error)[]; owner: string }> {
+    const found = await this.#movesOf(groupId, offsets);
+    const moves = found.filter((each): each is Move => !(each instanceof Error));
+    return await this.#serveInShare(groupId, caller, async (_, owner) => {
+      await this.#shares.write(owner, moves, () => Promise.resolve());
+      return { found, owner };
+    });
+  }
+
+  /**
+   * For a transaction: checks the member as a commit does. Returns an error or `null` for each move. Call it as the owner of
+   * the log. @throws {GroupError}
+   */
+  refusalsInTransaction(
+    groupId: string,
+    member: MemberOfGeneration,
+    moves: readonly Move[],
+  ): (unknown | null)[] {
+    try {
+      return this.#refusalsOf({ groupId, member }, moves, this.#parts.clock.nowMs());
+    } catch (error) {
+      // The member has the present generation, and waits for its partitions. Producers end at this error.
+      if (error instanceof GroupError && error.problem === "rebalancing") return [];
+      throw error;
+    }
+  }
+
+  #movesOf(groupId: string, offsets: readonly OffsetToCommit[]): Promise<(Move | Error)[]> {
     mustBeNames(groupId);
     const committedMs = this.#wallMs;
-    const found = await Promise.all(
+    return Promise.all(
       offsets.map((offset) =>
         this.#moveOf(groupId, offset, committedMs).catch((error) => error as Error)
       ),
     );
-    const moves = found.filter((each): each is Move => !(each instanceof Error));
-    const errors = isNobody(member) && this.#log.isElsewhere
-      ? await this.#parts.passOn(groupId, moves, caller).then(() => [])
-      : await this.#commit({ groupId, member, caller }, moves);
-    return found.map((each) => each instanceof Error ? each : errors.shift() ?? null);
   }
 
   async #moveOf(
@@ -303,26 +338,34 @@ export class GroupCoordinator {
     moves: readonly Move[],
   ): Promise<(unknown | null)[]> {
     return this.#serveInShare(groupId, caller, async (nowMs, owner) => {
-      const group = this.#groups.get(groupId)?.group;
-      if (group === undefined && member.generation >= 0) {
-        throw new GroupError("illegalGeneration", `${groupId} has no members`);
-      }
-      if (group !== undefined && isNobody(member) && group.state !== "empty") {
-        throw new GroupError("unknownMember", membersText(this.#membersOf(group)));
-      }
-      group?.mustAllowCommit(member, nowMs);
-      const errors = moves.map(({ partition }) => {
-        const known = this.#parts.routes.partitionNow(partition.name);
-        return errorOf(() => known && group?.mustOwn(member, this.#topics.idOf(known)));
-      });
+      const errors = this.#refusalsOf({ groupId, member }, moves, nowMs);
       await this.#move(owner, moves.filter((_, i) => errors[i] === null));
       return errors;
     }, segment);
   }
 
+  #refusalsOf(
+    { groupId, member }: { groupId: string; member: MemberOfGeneration },
+    moves: readonly Move[],
+    nowMs: number,
+  ): (unknown | null)[] {
+    const group = this.#groups.get(groupId)?.group;
+    if (group === undefined && member.generation >= 0) {
+      throw new GroupError("illegalGeneration", `${groupId} has no members`);
+    }
+    if (group !== undefined && isNobody(member) && group.state !== "empty") {
+      throw new GroupError("unknownMember", membersText(this.#membersOf(group)));
+    }
+    group?.mustAllowCommit(member, nowMs);
+    return moves.map(({ partition }) => {
+      const known = this.#parts.routes.partitionNow(partition.name);
+      return errorOf(() => known && group?.mustOwn(member, this.#topics.idOf(known)));
+    });
+  }
+
   /** Checks that somebody who asks for offsets is a member, and not an old one. */
   mustBeMember(groupId: string, member: MemberOfGeneration): Promise<void> {
-    return this.#log.serve(() => this.#mustFind(groupId).group.mustBeMember(member));
+    return this.log.serve(() => this.#mustFind(groupId).group.mustBeMember(member));
   }
 
   /** Like `SegmentOwner.serve()`, for something that may need room in a share. `task` may run again when there is some. */
@@ -335,7 +378,7 @@ export class GroupCoordinator {
     const owner = () => this.#shares.ownerOf(name, caller);
     return this.#shares.within(
       owner,
-      () => this.#log.serve((nowMs) => task(nowMs, owner()), segment),
+      () => this.log.serve((nowMs) => task(nowMs, owner()), segment),
     );
   }
 
@@ -345,7 +388,7 @@ export class GroupCoordinator {
       owner,
       moves,
       () =>
-        this.#log.append(
+        this.log.append(
           moves.map((move) =>
             encodeMove(move, names.get(move.cursor)?.owner === owner ? "" : owner)
           ),
@@ -362,7 +405,7 @@ export class GroupCoordinator {
     groupId: string | null,
     after: string,
   ): Promise<MembersReport[]> {
-    return this.#log.serve(() => {
+    return this.log.serve(() => {
       const names = groupId === null
         ? [...this.#groups.keys()].filter((name) => name > after).sort()
         : [groupId];
@@ -395,7 +438,7 @@ export class GroupCoordinator {
   /** Lists all groups, if this node coordinates them; otherwise none. */
   async list(): Promise<ListedGroup[]> {
     try {
-      return await this.#log.serve(async () => {
+      return await this.log.serve(async () => {
         const { cursors, routes } = this.#parts;
         await cursors.refresh();
         // What is left of a deleted topic's offsets can't be described or deleted.
@@ -416,7 +459,7 @@ export class GroupCoordinator {
 
   /** Describes a group; `null`: there is none. */
   describe(segment: number | null, groupId: string): Promise<DescribedGroup | null> {
-    return this.#log.serve(async () => {
+    return this.log.serve(async () => {
       const known = this.#groups.get(groupId)?.group;
       if (known !== undefined) return known.describe(this.#nameOf);
       if ((await this.positionsOf(groupId, null)).size === 0) return null;
@@ -428,7 +471,7 @@ export class GroupCoordinator {
   /** Forgets a group without members, with all its offsets. */
   async delete(segment: number | null, groupId: string): Promise<void> {
     const positions = await this.positionsOf(groupId, null);
-    await this.#log.serve(async () => {
+    await this.log.serve(async () => {
       const known = this.#groups.get(groupId);
       if (known === undefined && positions.size === 0) throw noGroup(groupId);
       if (known !== undefined && !known.group.isUnused) {
@@ -441,7 +484,7 @@ export class GroupCoordinator {
       // ⛔ In memory first: who joins from here on makes a new group, whose state comes later. Otherwise it would wait in a group
       // that nobody knows any more.
       this.#remove(groupId);
-      await this.#log.append(moves.map((move) => encodeMove(move)));
+      await this.log.append(moves.map((move) => encodeMove(move)));
     }, segment);
   }
 
@@ -452,14 +495,14 @@ export class GroupCoordinator {
     partitions: readonly string[],
   ): Promise<readonly string[]> {
     const positions = await this.positionsOf(groupId, null);
-    return await this.#log.serve(async () => {
+    return await this.log.serve(async () => {
       const group = this.#groups.get(groupId)?.group;
       if (group === undefined && positions.size === 0) throw noGroup(groupId);
       const topics = group?.topics ?? new Set();
       const free = partitions.filter((name) =>
         !topics.has(topicOfPartition(name)) && positions.has(name)
       );
-      await this.#log.append(this.#forgetting(groupId, free).map((move) => encodeMove(move)));
+      await this.log.append(this.#forgetting(groupId, free).map((move) => encodeMove(move)));
       return [...topics];
     }, segment);
   }
@@ -473,7 +516,7 @@ export class GroupCoordinator {
     const isDue = clock.nowMs() - this.#expiredMs >= EXPIRY_CHECK_MS;
     if (!isDue || routes.segments.led(CURSORS_TOPIC) === undefined) return;
     this.#expiredMs = clock.nowMs();
-    await this.#log.serve(() => cursors.refresh());
+    await this.log.serve(() => cursors.refresh());
     const beforeMs = earliestWallMs(clock) - FORGET_MS;
     const isOld = (_: string, usedMs: number | null) => usedMs !== null && usedMs < beforeMs;
     await this.#forgetUnused(await findUnused(clock, cursors.table, isOld), beforeMs);
@@ -494,7 +537,7 @@ export class GroupCoordinator {
   async #forgetUnused(groups: Forgetting, beforeMs: number = Infinity): Promise<void> {
     const left = [...groups];
     while (left.length > 0) {
-      await this.#log.serve(() => {
+      await this.log.serve(() => {
         const entries: Uint8Array[] = [];
         while (left.length > 0 && entries.length < FORGOTTEN_TOGETHER) {
           const [name, moves] = left.pop()!;
@@ -503,25 +546,25 @@ export class GroupCoordinator {
           this.#remove(name);
           for (const move of moves) entries.push(encodeMove(move));
         }
-        return this.#log.append(entries);
+        return this.log.append(entries);
       });
     }
   }
 
-  /** Called when metadata of the topic of named cursors changes, and regularly while members wait. */
+  /** Lets go of all groups if another node may coordinate them. Called regularly while members wait. */
   check(): void {
-    this.#log.check();
+    this.log.check();
   }
 
   /** Lets go of all groups. Members that wait look for the next coordinator. */
   stop(): void {
-    this.#log.release();
+    this.log.release();
   }
 
   #release(): void {
     for (const { group } of [...this.#groups.values()]) {
       this.#remove(group.id);
-      group.close(this.#log.notOwner());
+      group.close(this.log.notOwner());
     }
   }
 
@@ -640,9 +683,9 @@ export class GroupCoordinator {
     const note = { leaderEpoch: -1, committedMs, metadata: state };
     const move = { partition: GROUP_ITSELF, cursor: groupId, offset: 0, note };
     const entry = encodeMove(move, coordinated.owner);
-    await this.#log.serve(() => {
-      if (this.#groups.get(groupId) !== coordinated) throw this.#log.notOwner();
-      return this.#log.append([entry]);
+    await this.log.serve(() => {
+      if (this.#groups.get(groupId) !== coordinated) throw this.log.notOwner();
+      return this.log.append([entry]);
     });
   }
 
@@ -688,7 +731,8 @@ export class GroupCoordinator {
   }
 }
 
-function isNobody({ generation, instanceId, memberId }: MemberOfGeneration): boolean {
+/** Whether it is {@link NOBODY}, with any negative generation. */
+export function isNobody({ generation, instanceId, memberId }: MemberOfGeneration): boolean {
   return generation < 0 && memberId === "" && instanceId === null;
 }
 

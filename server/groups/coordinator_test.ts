@@ -135,6 +135,7 @@ class Pair {
   #writer(number: number, node: { awaits: Promise<void> }) {
     return {
       hasLease: true,
+      allCommitted: () => Promise.resolve(),
       mustWait: () => null,
       append: async (batch: RecordBatch) => {
         const entries: Uint8Array[] = [];

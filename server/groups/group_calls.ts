@@ -1,26 +1,14 @@
 /**
- * What any node does with groups for its clients: it asks the coordinator, which may be itself. Between nodes a call is JSON,
- * and so is its answer:
- *
- * | field | |
- * | ----- | - |
- * | segment | the one in which the called node coordinates groups |
- * | name | a method of `GroupCoordinator` |
- * | arguments | what the method gets after the segment |
- *
- * A refusal of a group has its {@link GroupProblem} as detail.
+ * What any node does with groups for its clients: it asks the coordinator, which may be itself (`coordinator_calls.ts`).
  *
  * @module
  */
 
 import type { Clock } from "../../world/mod.ts";
 import {
-  errorCodeOf,
   type OffsetChange,
   OffsetOutOfRangeError,
   PartitionNeededError,
-  refusalOf,
-  RefusedError,
   type ResetTarget,
   UnknownTopicError,
 } from "../common/mod.ts";
@@ -29,14 +17,14 @@ import {
   firstOffsetOf,
   type PartitionInfo,
   partitionName,
-  type SegmentInfo,
   topicOfPartition,
 } from "../metadata/mod.ts";
 import { routeEnd, routeOffsetAt, type Routes } from "../partitions/mod.ts";
-import { METHOD, type MethodHandlers, RemoteError, RpcRefusal } from "../rpc/mod.ts";
+import type { MethodHandlers } from "../rpc/mod.ts";
 import { type GroupCoordinator, NOBODY } from "./coordinator.ts";
+import { askCoordinator, coordinatorHandler } from "./coordinator_calls.ts";
 import type { DescribedGroup } from "./described_group.ts";
-import { GroupError, type GroupProblem, noGroup } from "./group_error.ts";
+import { GroupError, noGroup } from "./group_error.ts";
 import { type MembersReport, membersText } from "./member_report.ts";
 import type { TextAnswer, TextHeartbeat } from "./text_member.ts";
 
@@ -76,16 +64,11 @@ export function groupHandlers(
   { coordinator }: { coordinator: () => GroupCoordinator },
 ): MethodHandlers<"coordinator"> {
   return {
-    coordinator: async (body) => {
-      const [segment, name, ...others] = decode<[number, Call, ...Arguments<Call>]>(body);
-      if (!Object.hasOwn(CALLS, name)) throw new RefusedError(`no coordinator knows ${name}`);
-      try {
-        return encode(await callHere(coordinator(), segment, name, others as Arguments<Call>));
-      } catch (error) {
-        if (!(error instanceof GroupError)) throw error;
-        throw new RpcRefusal(refusalOf(error).code, error.message, encode(error.problem));
-      }
-    },
+    coordinator: coordinatorHandler((segment, name, others) =>
+      Object.hasOwn(CALLS, name)
+        ? callHere(coordinator(), segment, name as Call, others as Arguments<Call>)
+        : undefined
+    ),
   };
 }
 
@@ -97,14 +80,6 @@ function callHere<Name extends Call>(
 ): Promise<Answer<Name>> {
   const method = coordinator[name] as (...all: unknown[]) => Promise<Answer<Name>>;
   return method.call(coordinator, segment, ...others);
-}
-
-function encode(value: unknown): Uint8Array {
-  return new TextEncoder().encode(JSON.stringify(value ?? null));
-}
-
-function decode<T>(bytes: Uint8Array): T {
-  return JSON.parse(new TextDecoder().decode(bytes));
 }
 
 /** What the calls need. */
@@ -134,23 +109,15 @@ export class GroupCalls {
   /** @throws {GroupError} `unknownGroup`, if no group has ever needed a coordinator. */
   async #ask<Name extends Call>(name: Name, ...others: Arguments<Name>): Promise<Answer<Name>> {
     const { coordinator, routes } = this.#parts;
-    const attempt = async ({ leader, number: segment }: SegmentInfo, timeoutMs: number) => {
-      if (leader === routes.nodeId) {
-        return { answer: await callHere(coordinator(), segment, name, others) };
-      }
-      const body = encode([segment, name, ...others]);
-      try {
-        const answer = await routes.peers.call(leader, METHOD.coordinator, body, { timeoutMs });
-        return { answer: decode<Answer<Name>>(answer) };
-      } catch (error) {
-        if (errorCodeOf(error) === "notLeader") return null;
-        if (!(error instanceof RemoteError) || error.detail.length === 0) throw error;
-        throw new GroupError(decode<GroupProblem>(error.detail), error.message);
-      }
-    };
+    const here = (segment: number) => callHere(coordinator(), segment, name, others);
     try {
-      const isRead = CALLS[name].isRepeatable;
-      return (await routes.callLeader(CURSORS_TOPIC, attempt, { isRead })).answer;
+      return await askCoordinator(routes, {
+        method: "coordinator",
+        name,
+        others,
+        here,
+        ...CALLS[name],
+      });
     } catch (error) {
       throw error instanceof UnknownTopicError ? noGroup(`${others[0]}`) : error;
     }

@@ -141,7 +141,7 @@ export class TopicCatalog implements GroupTopics {
       throw new GroupError("full", `${PATTERNS_MAX} regular expressions are in use`);
     }
     const pattern = {
-      ...{ regex: compile(text), matching: null, lastNumber: 0 },
+      ...{ regex: compilePattern(text), matching: null, lastNumber: 0 },
       ...{ version: -1, usedMs: this.#clock.nowMs() },
     };
     this.#patterns.set(text, pattern);
@@ -203,8 +203,8 @@ function workFor(text: string): number {
   return chars * copies;
 }
 
-/** @throws {GroupError} */
-function compile(text: string): RE2JS {
+/** Compiles a client's regular expression, unless that takes too long. @throws {GroupError} */
+export function compilePattern(text: string): RE2JS {
   const hint = "name the topics, or use a shorter expression";
   const tooLarge = new GroupError(
     "invalidPattern",

@@ -9,7 +9,7 @@
  * | 18 known addresses | membership/peer_discovery.ts |
  * | 4 append, 5 consume, 6 read, 14 read open | partitions/messages.ts |
  * | 7 replicate, 8 probe, 9 fence, 10 complete replica, 11 copy records, 12 digest, 20 producers | replication/replica_calls.ts |
- * | 21 coordinator | groups/group_calls.ts |
+ * | 21 coordinator, 30 transactions | groups/coordinator_calls.ts |
  * | 24 partition ends | partitions/partition_ends.ts |
  * | 26 node metrics | reports/node_metrics_calls.ts |
  * | 27 end transactions, 28 describe producers | partitions/transaction_router.ts |
@@ -51,6 +51,7 @@ export const METHOD = {
   endTransactions: 27,
   describeProducers: 28,
   aborts: 29,
+  transactions: 30,
   hasSign: 40,
 } as const;
 

@@ -25,7 +25,13 @@ import {
 import type { Broker } from "../broker/mod.ts";
 import { errorCodeOf, wireMessage } from "../common/mod.ts";
 import { ANONYMOUS } from "../metadata/mod.ts";
-import { type AuditedChange, BROKER_RULES, type Rule, USER_RULES } from "./call_rules.ts";
+import {
+  type AuditedChange,
+  BROKER_RULES,
+  type Rule,
+  TRANSACTION_QUESTION_RULES,
+  USER_RULES,
+} from "./call_rules.ts";
 
 /** Changes of each user that are refused and still recorded, in {@link REFUSED_MS}. */
 export const REFUSED_MAX = 100;
@@ -117,6 +123,10 @@ export function auditedBroker(broker: Broker, client: AuditedClient): Broker {
   return {
     ...broker,
     ...audited(broker, BROKER_AUDITS, { broker, client }),
+    transactionCalls: {
+      ...broker.transactionCalls,
+      ...audited(broker.transactionCalls, TRANSACTION_AUDITS, { broker, client }),
+    },
     users: { ...broker.users, ...audited(broker.users, USER_AUDITS, { broker, client }) },
   };
 }
@@ -126,6 +136,7 @@ type Audits =
   readonly (readonly [string, NonNullable<Rule<unknown[], unknown, AnyCall>["audit"]>])[];
 
 const BROKER_AUDITS = auditsIn(BROKER_RULES);
+const TRANSACTION_AUDITS = auditsIn(TRANSACTION_QUESTION_RULES);
 const USER_AUDITS = auditsIn(USER_RULES);
 
 function auditsIn(rules: object): Audits {

@@ -15,6 +15,8 @@ import {
   PARTITION_RULES,
   type Rule,
   type Rules,
+  TRANSACTION_QUESTION_RULES,
+  TRANSACTION_RULES,
   USER_RULES,
 } from "./call_rules.ts";
 import { type Caller, RightsCheck } from "./rights_check.ts";
@@ -27,6 +29,8 @@ export function authorizedBroker(broker: Broker, caller: Caller): Broker {
     isAway: broker.isAway,
     partitions: checked(broker.partitions, PARTITION_RULES, check),
     groups: checked(broker.groups, GROUP_RULES, check),
+    transactions: checked(broker.transactions, TRANSACTION_RULES, check),
+    transactionCalls: checked(broker.transactionCalls, TRANSACTION_QUESTION_RULES, check),
     users: checked(broker.users, USER_RULES, check),
   };
 }

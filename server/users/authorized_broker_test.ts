@@ -32,6 +32,8 @@ const FOR_EVERYBODY: readonly string[] = [
   "storedBytes",
   "topicName",
   "topics",
+  "transactionCalls.list",
+  "transactions.list",
 ];
 /** Some of these only show the cluster to clients that are logged in. */
 const BEFORE_LOGIN: readonly string[] = [
@@ -52,12 +54,22 @@ const METRICS = {
   },
 };
 
+const PRODUCER = { transactionalId: "app", producerId: 1n, epoch: 0 };
+const TRANSACTIONS = [
+  { transactionalId: "app", partitions: ["logs", "secret"], groups: ["billing", "secret"] },
+  { transactionalId: "secret", partitions: [], groups: [] },
+];
+
 /** What the broker answers, and whether the caller may see it by its rights. */
 const ANSWERS: Readonly<Record<string, unknown>> = {
   describeTopics: [{ name: "logs" }, { name: "secret" }],
   storedBytes: new Map([["logs/1", 1], ["secret", 1]]),
   topics: Promise.resolve([{ topic: "logs" }, { topic: "secret" }]),
   "groups.list": Promise.resolve([{ groupId: "billing" }, { groupId: "secret" }]),
+  "transactions.list": Promise.resolve(TRANSACTIONS),
+  "transactionCalls.list": Promise.resolve(TRANSACTIONS),
+  "transactionCalls.pendingOf": Promise.resolve(["logs", "secret"]),
+  "transactions.addPartitions": Promise.resolve([null]),
   groupReports: Promise.resolve([{ group: "secret" }, {
     group: "billing",
     members: [],
@@ -79,8 +91,13 @@ const ARGUMENTS: Readonly<Record<string, unknown[]>> = {
   deleteGroupOffsets: ["billing", ["logs"]],
   findCursor: ["logs", "billing"],
   groupReports: [],
+  "transactions.addOffsets": [PRODUCER, { groupId: "billing", offsets: [] }],
+  "transactions.addPartitions": [PRODUCER, ["logs"]],
+  "transactions.end": [PRODUCER, {}],
 };
 const ANY_ARGUMENTS = ["logs", { topic: "logs", topics: ["logs"], cursor: "billing" }];
+
+const PARTS = ["groups", "partitions", "transactionCalls", "transactions", "users"] as const;
 
 type Call = (...args: unknown[]) => unknown;
 
@@ -89,7 +106,7 @@ function recording(reached: string[], path = ""): Broker {
   return new Proxy({}, {
     get: (_, name: string) => {
       if (name === "isAway") return false;
-      if (["groups", "partitions", "users"].includes(name)) return recording(reached, `${name}.`);
+      if (PARTS.includes(name as never)) return recording(reached, `${name}.`);
       return () => {
         reached.push(path + name);
         return ANSWERS[path + name] ?? Promise.resolve(null);
@@ -112,8 +129,8 @@ function rightTo(operation: Operation, name: string, resource: Resource = "topic
 
 /** All calls of a broker, with those of its parts. */
 function callsOf(broker: Broker): Map<string, Call> {
-  const parts = { "": broker, "groups.": broker.groups, "partitions.": broker.partitions };
-  const all = Object.entries({ ...parts, "users.": broker.users }).flatMap(([path, part]) =>
+  const parts = PARTS.map((name) => [`${name}.`, broker[name]] as const);
+  const all = [["", broker] as const, ...parts].flatMap(([path, part]) =>
     Object.entries(part).filter(([, call]) => typeof call === "function")
       .map(([name, call]) => [path + name, call as Call] as const)
   );
@@ -149,6 +166,7 @@ Deno.test("authorizedBroker() leaves out of lists what the caller may not descri
     rightTo("read", "logs"),
     rightTo("read", "billing", "group"),
     rightTo("describe", "", "cluster"),
+    rightTo("write", "app", "transaction"),
   ];
   const broker = authorizedBroker(recording([]), callerWith(rights));
   const all = [
@@ -160,11 +178,35 @@ Deno.test("authorizedBroker() leaves out of lists what the caller may not descri
     [...await broker.cursorsOf("logs")],
     await broker.metrics(),
     await broker.allMetrics(),
+    await broker.transactions.list(),
+    await broker.transactionCalls.list(),
+    await broker.transactionCalls.pendingOf("billing"),
   ];
   for (const list of all) {
     assert.doesNotMatch(JSON.stringify(list), /secret/);
     assert.match(JSON.stringify(list), /logs|billing/);
   }
+});
+
+Deno.test("authorizedBroker() lets a producer use only its transactional ids, and only for its topics", async () => {
+  const ids = ["app", "$http"].map((id) => rightTo("write", id, "transaction"));
+  const reached: string[] = [];
+  const broker = authorizedBroker(
+    recording(reached),
+    callerWith([rightTo("write", "logs"), ...ids]),
+  );
+  for (const transactionalId of ["other", "$http"]) {
+    const refused = { resource: "transaction" };
+    await assert.rejects(broker.transactions.init(transactionalId, { timeoutMs: 1 }), refused);
+    const write = { transactionalId, mayAdd: true };
+    await assert.rejects(broker.openAppends().append("logs", new Uint8Array(0), write), refused);
+  }
+  const offsets = { groupId: "billing", member: null, offsets: [] };
+  await assert.rejects(broker.transactions.addOffsets(PRODUCER, offsets), { resource: "group" });
+  const [logs, secret] = await broker.transactions.addPartitions(PRODUCER, ["logs", "secret"]);
+  assert.ok(logs === null && secret instanceof ForbiddenError);
+  assert.deepEqual(new Set(reached), new Set(["openAppends"]));
+  assert.deepEqual(await broker.transactions.addPartitions(PRODUCER, ["logs"]), [null]);
 });
 
 Deno.test("authorizedBroker() commits offsets of those topics only that the caller may read", async () => {

@@ -15,11 +15,21 @@ import {
   type NewTopic,
   type PartitionChooser,
   type TopicDescription,
+  type TransactionQuestions,
+  type Transactions,
   type UserChange,
   type Users,
 } from "../broker/mod.ts";
-import { type Operation, type Right, rightsText, UnknownTopicError } from "../common/mod.ts";
+import {
+  ForbiddenError,
+  type Operation,
+  type Right,
+  rightsText,
+  UnknownTopicError,
+} from "../common/mod.ts";
+import { errorOf } from "../groups/mod.ts";
 import { topicOfPartition } from "../metadata/mod.ts";
+import { isReservedId, type TransactionReport } from "../transactions/mod.ts";
 import type { RightsCheck } from "./rights_check.ts";
 
 /** What the audit log says about a call. */
@@ -327,6 +337,82 @@ export const GROUP_RULES: Rules<Groups> = {
   },
 };
 
+/** `broker.transactions`. */
+export const TRANSACTION_RULES: Rules<Transactions> = {
+  init: { needs: (check, [id]) => mustProduceAs(check, id), passes: owned(1) },
+  addPartitions: {
+    by: (check) => async (producer, partitions) => {
+      mustProduceAs(check, producer.transactionalId);
+      const refusals = partitions.map((name) => check.refusalOf("write", "topic", name));
+      if (refusals.some((refusal) => refusal !== null)) return refusals;
+      return await check.broker.transactions.addPartitions(producer, partitions);
+    },
+  },
+  addOffsets: {
+    by: (check) => async (producer, asked) => {
+      mustProduceAs(check, producer.transactionalId);
+      check.must("read", "group", asked.groupId);
+      const { broker: { transactions }, caller: { name: owner } } = check;
+      return await someOf(
+        asked.offsets,
+        ({ partition }) => check.refusalOf("read", "topic", partition),
+        (offsets) => transactions.addOffsets(producer, { ...asked, offsets, owner }),
+      );
+    },
+  },
+  end: { needs: (check, [{ transactionalId }]) => mustProduceAs(check, transactionalId) },
+  list: { needs: served, shows: visibleTransactions },
+};
+
+/** `broker.transactionCalls`. */
+export const TRANSACTION_QUESTION_RULES: Rules<TransactionQuestions> = {
+  list: { needs: served, shows: visibleTransactions },
+  describe: {
+    needs: (check, [id]) => check.must("describe", "transaction", id),
+    shows: (check, report) => report && (visibleTransactions(check, [report])[0] ?? null),
+  },
+  // Who may write could as well start a producer with this id.
+  abort: {
+    needs: (check, [id]) => check.must("write", "transaction", id),
+    audit: ([id]) => audited("abort transaction", id),
+  },
+  abortHanging: {
+    needs: cluster("alter"),
+    audit: ([partition, { producerId }]) =>
+      audited("abort transaction", partition, `producer ${producerId}`),
+  },
+  pendingOf: {
+    needs: group("describe"),
+    shows: ({ seesTopic }, partitions) => partitions.filter(seesTopic),
+  },
+  producers: { needs: topic("read") },
+};
+
+/** ⛔ Nobody produces under an id that the broker uses for another client: it would fence that one, and lose its result. */
+function mustProduceAs(check: RightsCheck, transactionalId: string): void {
+  check.must("write", "transaction", transactionalId);
+  if (!isReservedId(transactionalId)) return;
+  throw new ForbiddenError(
+    "transaction",
+    `no transactional id may begin with $: ${transactionalId}`,
+  );
+}
+
+/** Leaves out the ids, partitions and groups that the caller may not see. */
+function visibleTransactions(
+  check: RightsCheck,
+  reports: readonly TransactionReport[],
+): TransactionReport[] {
+  return reports.filter(({ transactionalId }) =>
+    check.may("describe", "transaction", transactionalId)
+  )
+    .map((report) => ({
+      ...report,
+      partitions: report.partitions.filter(check.seesTopic),
+      groups: report.groups.filter(check.seesGroup),
+    }));
+}
+
 /** `broker.users`. Only administrators see and change them. */
 export const USER_RULES: Rules<Users> = {
   list: { needs: cluster("alter") },
@@ -367,7 +453,8 @@ function openAppends(check: RightsCheck): Broker["openAppends"] {
     const appends = check.broker.openAppends();
     return {
       append(partition, batch, write) {
-        const refused = check.refusalOf("write", "topic", partition);
+        const refused = check.refusalOf("write", "topic", partition) ??
+          (write === undefined ? null : errorOf(() => mustProduceAs(check, write.transactionalId)));
         return refused === null ? appends.append(partition, batch, write) : Promise.reject(refused);
       },
       postpone: (partition) => appends.postpone(partition),

@@ -28,6 +28,7 @@ export class UserRights {
   readonly #cluster: Mask;
   readonly #topics: NamePatterns;
   readonly #groups: NamePatterns;
+  readonly #transactions: NamePatterns;
 
   constructor(rights: readonly Right[]) {
     const of = (resource: Resource) => rights.filter((right) => right.resource === resource);
@@ -36,11 +37,13 @@ export class UserRights {
     this.#cluster = new NamePatterns(ofCluster).maskOf("");
     this.#topics = new NamePatterns(of("topic"), topicOfPartition);
     this.#groups = new NamePatterns(of("group"));
+    this.#transactions = new NamePatterns(of("transaction"));
   }
 
   /** Whether there are none. */
   get areNone(): boolean {
-    return this.#cluster === 0 && this.#topics.isEmpty && this.#groups.isEmpty;
+    return this.#cluster === 0 && this.#topics.isEmpty && this.#groups.isEmpty &&
+      this.#transactions.isEmpty;
   }
 
   /** `name`: that of the topic or one of its partitions, or of the group; "" for the cluster. */
@@ -53,6 +56,7 @@ export class UserRights {
     if ((this.#cluster & bitOf("alter")) !== 0) return EVERYTHING;
     if (resource === "cluster") return this.#cluster;
     if (resource === "group") return this.#groups.maskOf(name);
+    if (resource === "transaction") return this.#transactions.maskOf(name);
     return this.#topics.maskOf(name) | (this.#cluster & bitOf("create"));
   }
 }

@@ -444,7 +444,7 @@ export class KafkaSession implements Session {
 
   async #handle(request: Request): Promise<void> {
     const { api, body, correlationId, version } = request;
-    const { handle, keepsMembers } = schemaOf(api);
+    const { handle, isNeverDelayed } = schemaOf(api);
     const isProduce = request.api === "Produce";
     const isAnswered = !isProduce || request.body.acks !== 0;
     const respond: Respond | null = isAnswered ? this.#responses.reserve(isProduce) : null;
@@ -459,7 +459,7 @@ export class KafkaSession implements Session {
       }
       const parts = this.#inTurns(this.#encode({ api, version, correlationId }, response));
       respond(parts instanceof Promise ? await parts : parts, release);
-      if (keepsMembers) this.#client.letPass();
+      if (isNeverDelayed) this.#client.letPass();
       if (this.#login.hasFailed) this.#isFinishing = true;
     } catch (error) {
       release();
@@ -474,7 +474,7 @@ export class KafkaSession implements Session {
     response: ResponseOf<ApiName>,
   ): Steps<readonly Uint8Array[]> {
     const parts = yield* encodeInSteps(header, response);
-    if (schemaOf(header.api).keepsMembers) return parts;
+    if (schemaOf(header.api).isNeverDelayed) return parts;
     const throttleTimeMs = this.#client.delayMs(lengthOf(parts));
     if (throttleTimeMs === 0) return parts;
     return yield* encodeInSteps(header, { ...response, throttleTimeMs });

@@ -350,7 +350,7 @@ Deno.test("KafkaSession gives the room of a long request back, also if it was Ap
   assert.ok(longRequests.take(lengthBytes));
 });
 
-Deno.test("KafkaSession names a coordinator for each group, and none for transactions", async () => {
+Deno.test("KafkaSession names a coordinator for each group and transactional id", async () => {
   const client = new TestClient(new MemoryBroker());
   const find = async (keyType: number) => {
     const request = { coordinatorKeys: ["a", "b"], keyType };
@@ -358,7 +358,8 @@ Deno.test("KafkaSession names a coordinator for each group, and none for transac
     return coordinators.map(({ errorCode, key, nodeId }) => [key, nodeId, errorCode]);
   };
   assert.deepEqual(await find(0), [["a", 1, ERROR_CODES.NONE], ["b", 1, ERROR_CODES.NONE]]);
-  assert.equal((await find(1))[0]![2], ERROR_CODES.TRANSACTIONAL_ID_AUTHORIZATION_FAILED);
+  assert.deepEqual(await find(1), await find(0));
+  assert.equal((await find(9))[0]![2], ERROR_CODES.INVALID_REQUEST);
 });
 
 Deno.test("KafkaSession assigns a topic's partitions to nodes only where there is no choice", async () => {

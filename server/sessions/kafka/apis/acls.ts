@@ -21,8 +21,7 @@ import { api, KafkaError, NO_ERROR, outcomeOf, RESULT } from "./api.ts";
 
 /** Kafka's numbers. A filter with `any` leaves that field open. */
 const ANY = 1;
-const RESOURCE = { topic: 2, group: 3, cluster: 4 } as const;
-const TRANSACTIONAL_ID = 5;
+const RESOURCE = { topic: 2, group: 3, cluster: 4, transaction: 5 } as const;
 const PATTERN = { any: ANY, match: 2, literal: 3, prefixed: 4 } as const;
 const ALL_OPERATIONS = 2;
 const OPERATION: Readonly<Record<Operation, number>> = {
@@ -154,9 +153,10 @@ function rightsOf(creation: Decoded<typeof CREATION>): readonly Right[] {
   if (host !== WILDCARD) {
     throw refusal(`rights hold for every host: leave out "${host}", and use a firewall`);
   }
-  if (resourceType === TRANSACTIONAL_ID) throw refusal("transactions are not supported");
   const resource = keyOf(RESOURCE, resourceType);
-  if (resource === null) throw refusal("rights are for topics, groups and the cluster");
+  if (resource === null) {
+    throw refusal("rights are for topics, groups, transactional ids and the cluster");
+  }
   if (CONFIG_OPERATIONS.includes(code)) {
     throw refusal("settings have no rights of their own: Describe shows them, Alter changes them");
   }

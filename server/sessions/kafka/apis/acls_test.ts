@@ -5,7 +5,7 @@ import { MemoryBroker, TestClient } from "../../../../tests/helpers/kafka/mod.ts
 
 /** Kafka's numbers. */
 const ANY = 1;
-const [TOPIC, GROUP, CLUSTER, TRANSACTIONAL_ID] = [2, 3, 4, 5];
+const [TOPIC, GROUP, CLUSTER, DELEGATION_TOKEN] = [2, 3, 4, 6];
 const [MATCH, LITERAL, PREFIXED] = [2, 3, 4];
 const [ALL, READ, WRITE, ALTER, ALTER_CONFIGS, IDEMPOTENT_WRITE] = [2, 3, 4, 7, 11, 12];
 const [DENY, ALLOW] = [2, 3];
@@ -107,7 +107,7 @@ Deno.test("CreateAcls refuses what there is no right for, and says why", async (
     client,
     { permissionType: DENY },
     { host: "10.0.0.1" },
-    { resourceType: TRANSACTIONAL_ID },
+    { resourceType: DELEGATION_TOKEN },
     { operation: ALTER_CONFIGS },
     { principal: "Group:ops" },
     { resourceType: CLUSTER, resourceName: "mine" },
@@ -116,7 +116,7 @@ Deno.test("CreateAcls refuses what there is no right for, and says why", async (
   const reasons = [
     /deny/,
     /every host/,
-    /transactions/,
+    /rights are for/,
     /Alter changes/,
     /principal/,
     /kafka-cluster/,

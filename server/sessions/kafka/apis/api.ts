@@ -17,7 +17,15 @@ import { type ApiSchema, type Decoded, ELEMENTS_PER_STEP, type Encodable } from 
 import type { SaslLogin } from "./sasl.ts";
 
 export { ERROR_CODES, OPERATIONS_UNKNOWN, optional } from "../codec/mod.ts";
-export { codeOf, errorFields, KafkaError, NO_ERROR, outcomeOf, RESULT } from "./error_table.ts";
+export {
+  codeOf,
+  errorFields,
+  KafkaError,
+  NO_ERROR,
+  outcomeOf,
+  RESULT,
+  transactionCodeOf,
+} from "./error_table.ts";
 
 /** What all sessions share. */
 export interface KafkaParts {

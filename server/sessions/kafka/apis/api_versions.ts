@@ -4,9 +4,12 @@
  * @module
  */
 
-import { api, ERROR_CODES } from "./api.ts";
+import { api, ERROR_CODES, optional } from "./api.ts";
 
-/** Version 1: throttle time. 3: the client's library. */
+/** Transaction version 2: clients that know the new protocol (KIP-890) use it. */
+const TRANSACTIONS = { name: "transaction.version", level: 2 };
+
+/** Version 1: throttle time. 3: the client's library, and features. */
 export const apiVersions = api({
   key: 18,
   versions: [0, 4],
@@ -19,8 +22,27 @@ export const apiVersions = api({
     errorCode: "int16",
     apiKeys: [{ apiKey: "int16", minVersion: "int16", maxVersion: "int16" }],
     throttleTimeMs: { type: "int32", since: 1, default: 0 },
+    supportedFeatures: optional([{ name: "string", minVersion: "int16", maxVersion: "int16" }], {
+      since: 3,
+      tag: 0,
+    }),
+    finalizedFeaturesEpoch: { type: "int64", since: 3, tag: 1, default: -1 },
+    finalizedFeatures: optional([{
+      name: "string",
+      maxVersionLevel: "int16",
+      minVersionLevel: "int16",
+    }], { since: 3, tag: 2 }),
   },
 }, ({ clientSoftwareName }, { served, setLibrary }) => {
   setLibrary(clientSoftwareName);
-  return { errorCode: ERROR_CODES.NONE, apiKeys: served };
+  const { level, name } = TRANSACTIONS;
+  return {
+    errorCode: ERROR_CODES.NONE,
+    apiKeys: served,
+    // Clients that ask in version 3 fail if a range begins at 0.
+    supportedFeatures: [{ name, minVersion: 1, maxVersion: level }],
+    // Clients ignore features without an epoch.
+    finalizedFeaturesEpoch: 0,
+    finalizedFeatures: [{ name, minVersionLevel: level, maxVersionLevel: level }],
+  };
 });

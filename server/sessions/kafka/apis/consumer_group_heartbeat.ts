@@ -15,7 +15,7 @@ export const consumerGroupHeartbeat = api({
   key: 68,
   versions: [0, 1],
   flexible: 0,
-  keepsMembers: true,
+  isNeverDelayed: true,
   request: {
     groupId: "string",
     memberId: "string",

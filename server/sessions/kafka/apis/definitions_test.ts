@@ -103,7 +103,7 @@ function seenByUs(fields: Fields, version: number): Seen[] {
   return Object.entries(fields).flatMap(([name, field]): Seen[] => {
     const options = typeof field === "object" && "type" in field ? field : { type: field };
     const { since = 0, until = Infinity, nullable = Infinity } = options;
-    if (version < since || version > until) return [];
+    if (version < since || version > until || options.tag !== undefined) return [];
     const element = options.type instanceof Array ? options.type[0] : options.type;
     const isArray = element !== options.type;
     return [{

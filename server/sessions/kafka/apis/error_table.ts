@@ -84,6 +84,11 @@ const FINAL: Readonly<Record<Exclude<ErrorCode, keyof typeof PASSING>, ErrorName
   transactionEnding: "CONCURRENT_TRANSACTIONS",
   invalidTransactionState: "INVALID_TXN_STATE",
   unknownProducer: "INVALID_PRODUCER_ID_MAPPING",
+  invalidTimeout: "INVALID_TRANSACTION_TIMEOUT",
+  // Consumers ask again.
+  offsetPending: "UNSTABLE_OFFSET_COMMIT",
+  // Kafka's clients name no position that they expect.
+  positionMoved: "INVALID_REQUEST",
   // After these two, consumers ask for new metadata first.
   fencedLeaderEpoch: "FENCED_LEADER_EPOCH",
   unknownLeaderEpoch: "UNKNOWN_LEADER_EPOCH",
@@ -99,6 +104,7 @@ const FORBIDDEN: Readonly<Record<ForbiddenError["resource"], ErrorName>> = {
   topic: "TOPIC_AUTHORIZATION_FAILED",
   group: "GROUP_AUTHORIZATION_FAILED",
   cluster: "CLUSTER_AUTHORIZATION_FAILED",
+  transaction: "TRANSACTIONAL_ID_AUTHORIZATION_FAILED",
 };
 
 /** The same for what groups refuse. Members join again where that helps. */
@@ -172,6 +178,20 @@ export function errorFields(error: unknown, side: Side = "change"): ErrorFields 
 /** Returns only the code; `null` is no error. */
 export function codeOf(error: unknown, side: Side): number {
   return error === null ? ERROR_CODES.NONE : errorFields(error, side).errorCode;
+}
+
+/**
+ * The same for a request to the coordinator of transactions. `knowsFenced`: its version has a code for a producer that must
+ * end (KIP-588).
+ */
+export function transactionCodeOf(
+  error: unknown,
+  { knowsFenced }: { knowsFenced: boolean },
+): number {
+  const code = codeOf(error, "group");
+  return knowsFenced && code === ERROR_CODES.INVALID_PRODUCER_EPOCH
+    ? ERROR_CODES.PRODUCER_FENCED
+    : code;
 }
 
 /**

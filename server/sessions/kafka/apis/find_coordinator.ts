@@ -1,5 +1,5 @@
 /**
- * FindCoordinator: names the node that coordinates groups.
+ * FindCoordinator: names the node that coordinates groups and transactions.
  *
  * @module
  */
@@ -7,15 +7,16 @@
 import { GroupError } from "../../../groups/mod.ts";
 import { api, type Call, ERROR_CODES, optional, outcomeOf } from "./api.ts";
 
-/** `keyType` of a group. */
+/** Values of `keyType`. */
 const GROUP = 0;
+const TRANSACTION = 1;
 
 /** Version 1: the type of the key, and throttle time. 4: several keys. */
 export const findCoordinator = api({
   key: 10,
   versions: [0, 4],
   flexible: 3,
-  keepsMembers: true,
+  isNeverDelayed: true,
   request: {
     key: { type: "string", until: 3, default: "" },
     keyType: { type: "int8", since: 1, default: 0 },
@@ -40,20 +41,19 @@ export const findCoordinator = api({
 }, async ({ coordinatorKeys, key, keyType }, call) => {
   const coordinator = await findNode(keyType, call);
   if (call.version < 4 && key === "" && coordinator.errorCode === ERROR_CODES.NONE) {
-    return { ...coordinator, errorCode: ERROR_CODES.INVALID_GROUP_ID };
+    return {
+      ...coordinator,
+      errorCode: ERROR_CODES[keyType === GROUP ? "INVALID_GROUP_ID" : "INVALID_REQUEST"],
+    };
   }
   return { ...coordinator, coordinators: coordinatorKeys.map((key) => ({ key, ...coordinator })) };
 });
 
 async function findNode(keyType: number, { broker, listener }: Call) {
   const nobody = { nodeId: -1, host: "", port: -1 };
-  if (keyType !== GROUP) {
-    return {
-      ...nobody,
-      // Clients give up at this code.
-      errorCode: ERROR_CODES.TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
-      errorMessage: "transactions are not supported",
-    };
+  if (keyType !== GROUP && keyType !== TRANSACTION) {
+    const errorMessage = `there are no coordinators for keys of the type ${keyType}`;
+    return { ...nobody, errorCode: ERROR_CODES.INVALID_REQUEST, errorMessage };
   }
   const found = await outcomeOf(async () => {
     const nodeId = await broker.groups.coordinator();

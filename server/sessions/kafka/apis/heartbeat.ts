@@ -11,7 +11,7 @@ export const heartbeat = api({
   key: 12,
   versions: [0, 4],
   flexible: 4,
-  keepsMembers: true,
+  isNeverDelayed: true,
   request: {
     groupId: "string",
     generationId: "int32",

@@ -1,15 +1,15 @@
 /**
- * InitProducerId: gives an idempotent producer its id.
+ * InitProducerId: gives a producer its id. One with a transactional id fences all that had this id before.
  *
  * @module
  */
 
-import { api, ERROR_CODES, outcomeOf } from "./api.ts";
+import { api, ERROR_CODES, outcomeOf, transactionCodeOf } from "./api.ts";
 
-/** Version 3: a producer may ask again with the id that it has. */
+/** Version 3: a producer may ask again with the id that it has. 4: PRODUCER_FENCED. 5: TRANSACTION_ABORTABLE. */
 export const initProducerId = api({
   key: 22,
-  versions: [0, 4],
+  versions: [0, 5],
   flexible: 2,
   request: {
     transactionalId: { type: "string", nullable: 0 },
@@ -23,12 +23,27 @@ export const initProducerId = api({
     producerId: { type: "id64", default: -1n },
     producerEpoch: "int16",
   },
-}, async ({ transactionalId }, { broker }) => {
-  if (transactionalId !== null) {
-    // Clients give up at this code, and show its name.
-    const errorCode = ERROR_CODES.TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
-    return { errorCode, producerEpoch: -1 };
+}, async (request, { broker, version }) => {
+  const { producerEpoch, producerId, transactionalId, transactionTimeoutMs: timeoutMs } = request;
+  if (transactionalId === null) {
+    const make = () => ({ producerId: broker.newProducerId(), producerEpoch: 0 });
+    return { ...{ producerEpoch: -1 }, ...await outcomeOf(make, "produce") };
   }
-  const make = () => ({ producerId: broker.newProducerId(), producerEpoch: 0 });
-  return { ...{ producerEpoch: -1 }, ...await outcomeOf(make, "produce") };
+  if (producerId < 0n !== producerEpoch < 0) {
+    return { errorCode: ERROR_CODES.INVALID_REQUEST, producerEpoch: -1 };
+  }
+  const known = producerId < 0n ? null : { producerId, epoch: producerEpoch };
+  try {
+    const given = await broker.transactions.init(transactionalId, { timeoutMs, known });
+    return {
+      errorCode: ERROR_CODES.NONE,
+      producerId: given.producerId,
+      producerEpoch: given.epoch,
+    };
+  } catch (error) {
+    return {
+      errorCode: transactionCodeOf(error, { knowsFenced: version >= 4 }),
+      producerEpoch: -1,
+    };
+  }
 });

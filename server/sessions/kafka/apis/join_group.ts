@@ -15,7 +15,7 @@ export const joinGroup = api({
   key: 11,
   versions: [0, 9],
   flexible: 6,
-  keepsMembers: true,
+  isNeverDelayed: true,
   request: {
     groupId: "string",
     sessionTimeoutMs: "int32",

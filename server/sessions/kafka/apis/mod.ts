@@ -13,6 +13,8 @@ export {
   deleteAcls as DeleteAcls,
   describeAcls as DescribeAcls,
 } from "./acls.ts";
+export { addOffsetsToTxn as AddOffsetsToTxn } from "./add_offsets_to_txn.ts";
+export { addPartitionsToTxn as AddPartitionsToTxn } from "./add_partitions_to_txn.ts";
 export {
   alterConfigs as AlterConfigs,
   incrementalAlterConfigs as IncrementalAlterConfigs,
@@ -33,6 +35,9 @@ export { describeCluster as DescribeCluster } from "./describe_cluster.ts";
 export { describeConfigs as DescribeConfigs } from "./describe_configs.ts";
 export { describeGroups as DescribeGroups } from "./describe_groups.ts";
 export { describeLogDirs as DescribeLogDirs } from "./describe_log_dirs.ts";
+export { describeProducers as DescribeProducers } from "./describe_producers.ts";
+export { describeTransactions as DescribeTransactions } from "./describe_transactions.ts";
+export { endTxn as EndTxn } from "./end_txn.ts";
 export { fetchMessages as Fetch } from "./fetch.ts";
 export { findCoordinator as FindCoordinator } from "./find_coordinator.ts";
 export { heartbeat as Heartbeat } from "./heartbeat.ts";
@@ -41,6 +46,7 @@ export { joinGroup as JoinGroup } from "./join_group.ts";
 export { leaveGroup as LeaveGroup } from "./leave_group.ts";
 export { listGroups as ListGroups } from "./list_groups.ts";
 export { listOffsets as ListOffsets } from "./list_offsets.ts";
+export { listTransactions as ListTransactions } from "./list_transactions.ts";
 export { metadata as Metadata } from "./metadata.ts";
 export { offsetCommit as OffsetCommit } from "./offset_commit.ts";
 export { offsetDelete as OffsetDelete } from "./offset_delete.ts";
@@ -53,3 +59,5 @@ export {
   describeUserScramCredentials as DescribeUserScramCredentials,
 } from "./scram_credentials.ts";
 export { syncGroup as SyncGroup } from "./sync_group.ts";
+export { txnOffsetCommit as TxnOffsetCommit } from "./txn_offset_commit.ts";
+export { writeTxnMarkers as WriteTxnMarkers } from "./write_txn_markers.ts";

@@ -4,6 +4,8 @@
  * @module
  */
 
+import type { TurnScheduler } from "../../../common/mod.ts";
+import type { OffsetToCommit } from "../../../groups/mod.ts";
 import { partitionName } from "../../../metadata/mod.ts";
 import { api, codeOf } from "./api.ts";
 import { isKafkaTopicName } from "./names.ts";
@@ -22,7 +24,7 @@ export const offsetCommit = api({
   key: 8,
   versions: [2, 9],
   flexible: 8,
-  keepsMembers: true,
+  isNeverDelayed: true,
   request: {
     groupId: "string",
     generationIdOrMemberEpoch: { type: "int32", default: -1 },
@@ -49,7 +51,23 @@ export const offsetCommit = api({
 }, async (request, { broker, budgets: { turns } }) => {
   const { generationIdOrMemberEpoch: generation, groupId, memberId, topics } = request;
   const member = { generation, memberId, instanceId: request.groupInstanceId };
-  const offsets = topics.flatMap(({ name, partitions }) =>
+  const commit = (some: OffsetToCommit[]) => broker.groups.commit(groupId, member, some);
+  return { topics: withCodes(topics, await commitAll(offsetsOf(topics), turns, commit)) };
+});
+
+/** The offsets of a request, in their order. */
+export function offsetsOf(
+  topics: readonly {
+    readonly name: string;
+    readonly partitions: readonly {
+      readonly partitionIndex: number;
+      readonly committedOffset: number;
+      readonly committedLeaderEpoch: number;
+      readonly committedMetadata: string | null;
+    }[];
+  }[],
+): OffsetToCommit[] {
+  return topics.flatMap(({ name, partitions }) =>
     partitions.map((partition) => ({
       partition: offsetName(name, partition.partitionIndex),
       offset: partition.committedOffset,
@@ -57,20 +75,29 @@ export const offsetCommit = api({
       metadata: partition.committedMetadata ?? "",
     }))
   );
+}
+
+/** Calls `commit` for some offsets at a time. Returns an error or `null` for each. */
+export async function commitAll(
+  offsets: readonly OffsetToCommit[],
+  turns: TurnScheduler,
+  commit: (some: OffsetToCommit[]) => Promise<readonly unknown[]>,
+): Promise<unknown[]> {
   const errors: unknown[] = [];
   try {
     while (errors.length < offsets.length) {
       if (errors.length > 0) await turns.next();
-      const some = offsets.slice(errors.length, errors.length + COMMITTED_TOGETHER);
-      errors.push(...await broker.groups.commit(groupId, member, some));
+      errors.push(
+        ...await commit(offsets.slice(errors.length, errors.length + COMMITTED_TOGETHER)),
+      );
     }
   } catch (error) {
     // ⛔ The others aren't tried. Each attempt may take seconds: by then the client has given up, and committed later
     // offsets on another connection. These would count instead.
     while (errors.length < offsets.length) errors.push(error);
   }
-  return { topics: withCodes(topics, errors) };
-});
+  return errors;
+}
 
 /** The partition's name inside the server. The cluster's own topics are unknown to clients, like those that don't exist. */
 export function offsetName(topic: string, index: number): string {
@@ -84,12 +111,13 @@ export function withCodes(
     readonly partitions: readonly { readonly partitionIndex: number }[];
   }[],
   errors: readonly unknown[],
+  code = (error: unknown): number => codeOf(error, "group"),
 ): { name: string; partitions: { partitionIndex: number; errorCode: number }[] }[] {
   let next = 0;
   return topics.map(({ name, partitions }) => ({
     name,
     partitions: partitions.map(({ partitionIndex }) => (
-      { partitionIndex, errorCode: codeOf(errors[next++], "group") }
+      { partitionIndex, errorCode: code(errors[next++]) }
     )),
   }));
 }

@@ -4,6 +4,7 @@
  * @module
  */
 
+import { OffsetPendingError } from "../../../common/mod.ts";
 import type { CommittedPosition } from "../../../cursors/mod.ts";
 import type { MemberOfGeneration } from "../../../groups/mod.ts";
 import { parsePartitionName } from "../../../metadata/mod.ts";
@@ -35,7 +36,7 @@ export const offsetFetch = api({
   key: 9,
   versions: [1, 9],
   flexible: 6,
-  keepsMembers: true,
+  isNeverDelayed: true,
   request: {
     groupId: { type: "string", until: 7, default: "" },
     topics: { type: ASKED, until: 7, nullable: 2, default: [] },
@@ -57,23 +58,26 @@ export const offsetFetch = api({
       errorCode: { type: "int16", default: 0 },
     }], { since: 8 }),
   },
-}, async ({ groupId, groups, topics }, call) => {
-  if (call.version < 8) return await fetchGroup(groupId, topics, call);
+}, async ({ groupId, groups, requireStable, topics }, call) => {
+  if (call.version < 8) return await fetchGroup({ groupId, topics, requireStable }, call);
   const asked = await eachOnce(groups, call.budgets.turns, ({ groupId }) => groupId);
   return {
     groups: await askAll(asked, call.budgets.turns, async (group) => {
       const { groupId, memberEpoch: generation, memberId, topics } = group;
       const isMember = memberId !== null && generation >= 0;
       const member = isMember ? { memberId, generation, instanceId: null } : null;
-      return { groupId, ...await fetchGroup(groupId, topics, call, member) };
+      return { groupId, ...await fetchGroup({ groupId, topics, requireStable }, call, member) };
     }),
   };
 });
 
 /** `topics` null: all. */
 async function fetchGroup(
-  groupId: string,
-  named: AskedTopics | null,
+  { groupId, requireStable, topics: named }: {
+    groupId: string;
+    topics: AskedTopics | null;
+    requireStable: boolean;
+  },
   { broker, version }: Call,
   member: MemberOfGeneration | null = null,
 ) {
@@ -93,9 +97,13 @@ async function fetchGroup(
     }));
   try {
     if (member !== null) await broker.groups.mustBeMember(groupId, member);
+    // ⛔ First. A transaction that isn't open any more then has committed its offsets before they are read.
+    const pending = new Set(requireStable ? await broker.transactionCalls.pendingOf(groupId) : []);
     const found = await broker.groups.positionsOf(groupId, names ?? null);
+    const resultOf = (name: string) =>
+      pending.has(name) ? new OffsetPendingError(groupId, name) : found.get(name);
     const asked = topics ?? topicsOf(found.keys());
-    return { errorCode: ERROR_CODES.NONE, topics: fields(asked, (name) => found.get(name)) };
+    return { errorCode: ERROR_CODES.NONE, topics: fields(asked, resultOf) };
   } catch (error) {
     return {
       errorCode: codeOf(error, "positions"),
@@ -116,8 +124,8 @@ function positionFields(found: CommittedPosition | Error | undefined) {
   };
 }
 
-/** ⛔ The client's own text for a partition may be a thousand times longer than the question for it. */
-function eachPartitionOnce(topics: AskedTopics): AskedTopics {
+/** ⛔ The answer about a partition may be a thousand times longer than the question. */
+export function eachPartitionOnce(topics: AskedTopics): AskedTopics {
   const byName = Map.groupBy(topics, ({ name }) => name);
   return Array.from(byName, ([name, each]) => {
     const indexes = new Set(each.flatMap(({ partitionIndexes }) => partitionIndexes));

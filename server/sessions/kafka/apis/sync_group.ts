@@ -11,7 +11,7 @@ export const syncGroup = api({
   key: 14,
   versions: [0, 5],
   flexible: 4,
-  keepsMembers: true,
+  isNeverDelayed: true,
   request: {
     groupId: "string",
     generationId: "int32",

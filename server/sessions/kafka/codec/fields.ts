@@ -16,9 +16,9 @@
  * @module
  */
 
-import { MalformedError } from "../../../../world/mod.ts";
+import { concatBytes, MalformedError } from "../../../../world/mod.ts";
 import type { Decoded, Encodable, Fields, FieldType, Scalar } from "./schema.ts";
-import type { WireReader, WireWriter } from "./wire.ts";
+import { type WireReader, WireWriter } from "./wire.ts";
 
 /**
  * Array elements in one message, all arrays together. The memory for an element is many times its bytes, so the size of
@@ -69,6 +69,8 @@ export interface FieldLayout {
   readonly since: number;
   readonly until: number;
   readonly nullableSince: number;
+  /** −1: it is no tagged field. */
+  readonly tag: number;
   /** The value where the field is missing. */
   readonly missing: unknown;
 }
@@ -86,6 +88,7 @@ export function layoutOf(fields: Fields): Layout {
       since: options.since ?? 0,
       until: options.until ?? Infinity,
       nullableSince: options.nullable ?? Infinity,
+      tag: options.tag ?? -1,
       missing: options.default === undefined ? emptyValue(type) : options.default,
     };
   });
@@ -142,7 +145,7 @@ class FieldsDecoder {
     const values: Record<string, unknown> = {};
     for (const field of layout) {
       const { name, type } = field;
-      if (!isInVersion(field, this.#version)) values[name] = field.missing;
+      if (field.tag >= 0 || !isInVersion(field, this.#version)) values[name] = field.missing;
       else if (!isArray(type)) values[name] = this.#field(field);
       else {
         const { element } = type;
@@ -156,24 +159,28 @@ class FieldsDecoder {
         values[name] = count < 0 ? this.#null(field) : items;
       }
     }
-    if (this.#isFlexible) this.#skipTaggedFields();
+    if (this.#isFlexible) this.#taggedFields(layout, values);
     return values;
   }
 
   struct(layout: Layout): Record<string, unknown> {
     const values: Record<string, unknown> = {};
     for (const field of layout) {
-      values[field.name] = isInVersion(field, this.#version) ? this.#field(field) : field.missing;
+      const isHere = field.tag < 0 && isInVersion(field, this.#version);
+      values[field.name] = isHere ? this.#field(field) : field.missing;
     }
-    if (this.#isFlexible) this.#skipTaggedFields();
+    if (this.#isFlexible) this.#taggedFields(layout, values);
     return values;
   }
 
-  #skipTaggedFields(): void {
+  #taggedFields(layout: Layout, values: Record<string, unknown>): void {
     const reader = this.#reader;
     for (let left = reader.unsigned(); left > 0; left--) {
-      reader.unsigned();
-      reader.raw(reader.unsigned());
+      const tag = reader.unsigned();
+      const length = reader.unsigned();
+      const field = layout.find((each) => each.tag === tag && isInVersion(each, this.#version));
+      if (field === undefined) reader.raw(length);
+      else values[field.name] = this.#field(field);
     }
   }
 
@@ -272,7 +279,7 @@ class FieldsEncoder {
   /** Like {@link struct}. */
   *steps(layout: Layout, values: Values, depth: number): Steps<void> {
     for (const field of layout) {
-      if (!isInVersion(field, this.#version.version)) continue;
+      if (field.tag >= 0 || !isInVersion(field, this.#version.version)) continue;
       const value = values[field.name];
       if (!isArray(field.type) || !Array.isArray(value)) {
         this.#field(field, value === undefined ? field.missing : value);
@@ -287,16 +294,34 @@ class FieldsEncoder {
         if (++this.#stepped % ELEMENTS_PER_STEP === 0) yield;
       }
     }
-    if (this.#version.isFlexible) this.#writer.unsigned(0);
+    if (this.#version.isFlexible) this.#taggedFields(layout, values);
   }
 
   struct(layout: Layout, values: Values): void {
     for (const field of layout) {
-      if (!isInVersion(field, this.#version.version)) continue;
+      if (field.tag >= 0 || !isInVersion(field, this.#version.version)) continue;
       const value = values[field.name];
       this.#field(field, value === undefined ? field.missing : value);
     }
-    if (this.#version.isFlexible) this.#writer.unsigned(0); // no tagged fields
+    if (this.#version.isFlexible) this.#taggedFields(layout, values);
+  }
+
+  /** Writes those that have a value. */
+  #taggedFields(layout: Layout, values: Values): void {
+    if ((layout.at(-1)?.tag ?? -1) < 0) return this.#writer.unsigned(0);
+    const tagged = layout.filter((field) =>
+      field.tag >= 0 && isInVersion(field, this.#version.version) &&
+      values[field.name] !== undefined
+    );
+    this.#writer.unsigned(tagged.length);
+    for (const field of tagged) {
+      const inner = new WireWriter();
+      new FieldsEncoder(inner, this.#version).#field(field, values[field.name]);
+      const encoded = concatBytes(inner.parts());
+      this.#writer.unsigned(field.tag);
+      this.#writer.unsigned(encoded.length);
+      this.#writer.raw(encoded);
+    }
   }
 
   #field({ type, nullableSince }: FieldLayout, value: unknown): void {

@@ -50,6 +50,8 @@ export interface FieldOptions {
   readonly until?: number;
   /** The first version in which it may be null. */
   readonly nullable?: number;
+  /** It is a tagged field (KIP-482) with this number. Such fields come last, in the order of their tags. */
+  readonly tag?: number;
   /** Its value where it is missing. Without this: zero, false, or nothing in it. */
   readonly default?: number | bigint | string | boolean | null | readonly [];
 }
@@ -68,13 +70,13 @@ export interface ApiSchema {
   readonly key: number;
   /** The first and last version that the tables describe. */
   readonly versions: readonly [number, number];
-  /** From this version on, lengths are variable and structs may have tagged fields (KIP-482), which are skipped. */
+  /** From this version on, lengths are variable and structs may have tagged fields (KIP-482). Unknown ones are skipped. */
   readonly flexible: number;
   /**
-   * With these requests, members stay in their group. ⛔ No quota delays them, as in Kafka: a member that has read a lot would
-   * be taken for dead, and the next one would read the same again.
+   * With these requests, members stay in their group, and transactions end. ⛔ No quota delays them: a member that has read
+   * a lot would be taken for dead, and the next one would read the same again. A transaction would time out.
    */
-  readonly keepsMembers?: true;
+  readonly isNeverDelayed?: true;
   readonly request: Fields;
   readonly response: Fields;
 }

@@ -1,0 +1,61 @@
+/**
+ * DescribeProducers: what partitions know of their producers. With it, `kafka-transactions` finds transactions that hang.
+ *
+ * @module
+ */
+
+import { coordinatorEpochOf } from "../../../common/mod.ts";
+import { api, askPartitions, outcomeOf } from "./api.ts";
+import { isInternalTopic, partitionOf } from "./names.ts";
+import { eachPartitionOnce } from "./offset_fetch.ts";
+
+/** It has one version. */
+export const describeProducers = api({
+  key: 61,
+  versions: [0, 0],
+  flexible: 0,
+  request: { topics: [{ name: "string", partitionIndexes: ["int32"] }] },
+  response: {
+    throttleTimeMs: { type: "int32", default: 0 },
+    topics: [{
+      name: "string",
+      partitions: [{
+        partitionIndex: "int32",
+        errorCode: "int16",
+        errorMessage: { type: "string", nullable: 0, default: null },
+        activeProducers: [{
+          producerId: "id64",
+          producerEpoch: "int32",
+          lastSequence: { type: "int32", default: -1 },
+          lastTimestamp: { type: "int64", default: -1 },
+          coordinatorEpoch: "int32",
+          currentTxnStartOffset: { type: "int64", default: -1 },
+        }],
+      }],
+    }],
+  },
+}, async (request, call) => {
+  const topics = eachPartitionOnce(request.topics)
+    .map(({ name, partitionIndexes }) => ({ name, partitions: partitionIndexes }));
+  return {
+    topics: await askPartitions(topics, call, async ({ name }, partitionIndex) => ({
+      partitionIndex,
+      ...await outcomeOf(async () => {
+        // The tool asks for all topics. Offsets of groups are no producer's messages here.
+        if (isInternalTopic(name)) return { activeProducers: [] };
+        const found = await call.broker.transactionCalls.producers(
+          partitionOf(name, partitionIndex),
+        );
+        const wallMs = call.clock.wallMs();
+        return {
+          activeProducers: found.map(({ openFrom, silentMs, transaction, ...producer }) => ({
+            ...producer,
+            lastTimestamp: Math.round(wallMs - silentMs),
+            coordinatorEpoch: transaction === 0n ? -1 : coordinatorEpochOf(transaction),
+            currentTxnStartOffset: openFrom ?? -1,
+          })),
+        };
+      }, "read"),
+    })),
+  };
+});

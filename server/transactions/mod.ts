@@ -1,0 +1,12 @@
+/**
+ * Transactions, as their coordinator sees them: the node that also coordinates groups (spec/DECISIONS.md, 55).
+ * `transactional_id.ts` is the state of one id, `transaction_coordinator.ts` makes its changes durable and tells the
+ * partitions how a transaction has ended, and `transaction_calls.ts` asks it from any node. What a partition knows of
+ * transactions is in `replication/`. Uses groups, cursors, coordination, partitions, quotas and metadata.
+ *
+ * @module
+ */
+
+export * from "./transaction_calls.ts";
+export * from "./transaction_coordinator.ts";
+export * from "./transactional_id.ts";

@@ -1,0 +1,661 @@
+/**
+ * The coordinator of all transactions. It shares the log of named cursors with the coordinator of groups
+ * (coordination/segment_owner.ts), so a decision and the offsets that it commits are one append.
+ *
+ * What is asked in one turn of the event loop is decided together, on copies of the ids, and appended together. An id has
+ * one append on its way at most, and what is asked meanwhile waits for the next one.
+ *
+ * ⛔ Nobody hears of a change before it is committed. Otherwise a client is told "committed", this node dies, and the next
+ * coordinator aborts what it finds open.
+ *
+ * @module
+ */
+
+import type { Clock, Logger, Timer } from "../../world/mod.ts";
+import {
+  type BornPartition,
+  errorCodeOf,
+  InvalidTimeoutError,
+  NotLeaderError,
+  OffsetPendingError,
+  PositionMovedError,
+  RefusedError,
+  ShareFullError,
+  type TransactionEnd,
+  TransactionEndingError,
+  type TransactionJoin,
+  type TransactionNumber,
+  transactionNumber,
+  type TransactionPartitions,
+  withLimit,
+} from "../common/mod.ts";
+import type { SegmentOwner } from "../coordination/mod.ts";
+import { type Cursors, encodeMove, encodeTransactionalId, type Move } from "../cursors/mod.ts";
+import {
+  type GroupCoordinator,
+  type MemberOfGeneration,
+  NAME_CHARS_MAX,
+  type OffsetToCommit,
+} from "../groups/mod.ts";
+import type { Routes } from "../partitions/mod.ts";
+import { earliestWallMs } from "../replication/mod.ts";
+import { IdTable } from "./id_table.ts";
+import {
+  type Decision,
+  type Moment,
+  offsetKey,
+  type ProducerEpoch,
+  type ProducerStart,
+  TransactionalId,
+  type TransactionState,
+} from "./transactional_id.ts";
+
+/** An id that nobody uses is forgotten after seven days. As in Kafka. */
+const FORGET_MS = 7 * 24 * 3600 * 1000;
+/** Ids that are forgotten for their age with one append. */
+const FORGOTTEN_TOGETHER = 10_000;
+/** How long a request waits for the id's last transaction to end, milliseconds. Clients would pause before they ask again. */
+const ENDING_WAIT_MS = 2000;
+/** How often timeouts are checked, and ends that have failed are sent again, milliseconds. */
+const TICK_MS = 1000;
+/** An append ends with the id that reaches this length, bytes. */
+const APPEND_BYTES = 256 * 1024;
+/** UTF-8 of the result that is kept with a commit, bytes. */
+export const RESULT_BYTES_MAX = 64 * 1024;
+/** Transactions in a list for another node, and the partitions and groups of each. */
+const LISTED_MAX = 1000;
+const LISTED_PARTS_MAX = 10;
+
+/** Who asks. */
+export interface Producer extends ProducerEpoch {
+  readonly transactionalId: string;
+}
+
+/** Offsets that a group gets if the transaction is committed. */
+export interface TransactionOffsets {
+  readonly groupId: string;
+  /** Who has consumed the messages. `null`: the producer doesn't say, and the group's members don't matter. */
+  readonly member: MemberOfGeneration | null;
+  /** `from`: only if the group has this position; `null`: none. Default: wherever it is. */
+  readonly offsets: readonly (OffsetToCommit & { readonly from?: number | null })[];
+  /** Whose share a new group is part of. */
+  readonly owner?: string;
+  /** Whether the transaction must be open already. Default: false. */
+  readonly isOldProtocol?: boolean;
+}
+
+/** An id with its open or last transaction. */
+export interface TransactionReport extends Producer {
+  readonly state: TransactionState;
+  readonly owner: string;
+  readonly timeoutMs: number;
+  /** When the transaction began, milliseconds since 1970; −1: there is none. */
+  readonly startedMs: number;
+  /** Once it is decided: those in which it hasn't ended yet. */
+  readonly partitions: readonly string[];
+  /** Those with offsets that wait for the decision. */
+  readonly groups: readonly string[];
+}
+
+/** What it is made from. */
+export interface TransactionCoordinatorParts {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly routes: Pick<Routes, "mustFindPartition">;
+  readonly cursors: Pick<Cursors, "positionsOf" | "table">;
+  readonly groups: Pick<GroupCoordinator, "log" | "prepareMoves" | "refusalsInTransaction">;
+  readonly partitions: Pick<TransactionPartitions, "end">;
+  readonly newProducerId: () => bigint;
+  /** The longest timeout that a producer may ask for. */
+  readonly timeoutMsMax: number;
+  /** Replaces `ID_MEMORY_BYTES_MAX`, for tests. */
+  readonly memoryBytesMax?: number;
+}
+
+/** `offset`: of the id's next entry in the log, or of one before it in the same append. */
+type Change<T> = (id: TransactionalId, moment: Moment & { readonly offset: number }) => T;
+
+interface Asked {
+  readonly change: Change<unknown>;
+  readonly resolve: (answer: unknown) => void;
+  readonly reject: (error: unknown) => void;
+}
+
+/** A changed id on its way into the log. */
+interface Write {
+  readonly id: TransactionalId;
+  readonly growthBytes: number;
+  readonly asked: readonly Asked[];
+  /** Tell each of them its answer or its error. */
+  readonly answers: readonly (() => void)[];
+}
+
+/** What the coordinator knows while it is one. A new one replaces it: whoever still has the old one changes nothing. */
+class Term {
+  readonly ids: IdTable;
+  /** Ids with an append on its way, by their names. */
+  readonly writing: Map<string, TransactionalId> = new Map();
+  /** When open transactions time out, by the names of their ids. */
+  readonly deadlinesMs: Map<string, number> = new Map();
+  /** Resolves when the id's transaction has ended everywhere. */
+  readonly endings: Map<string, PromiseWithResolvers<void>> = new Map();
+  /** What sends each end again that has failed. */
+  retries: (() => void)[] = [];
+  /** Ids whose last entry doesn't say that their transaction has ended. */
+  readonly unsaved: Set<string> = new Set();
+
+  constructor(memoryBytesMax?: number) {
+    this.ids = new IdTable(memoryBytesMax);
+  }
+}
+
+/** One per node. Calls fail with {@link NotLeaderError} where another node coordinates. */
+export class TransactionCoordinator {
+  readonly #parts: TransactionCoordinatorParts;
+  readonly #log: SegmentOwner;
+  #term: Term;
+  /** What waits to be decided, by the names of the ids. */
+  readonly #asked: Map<string, Asked[]> = new Map();
+  #isScheduled = false;
+  #timer: Timer | null = null;
+  #isStopped = false;
+
+  constructor(parts: TransactionCoordinatorParts) {
+    this.#parts = parts;
+    this.#term = new Term(parts.memoryBytesMax);
+    this.#log = parts.groups.log;
+    this.#log.keep({ load: () => this.#load(), release: () => this.#release() });
+  }
+
+  /** See {@link TransactionalId.start}. @throws {InvalidTimeoutError | RefusedError | ShareFullError} */
+  async init(
+    transactionalId: string,
+    start: ProducerStart,
+  ): Promise<Producer & { result: string | null }> {
+    const { timeoutMsMax } = this.#parts;
+    const { length } = transactionalId;
+    if (length === 0 || length > NAME_CHARS_MAX) {
+      const text = `a transactional id has 1 to ${NAME_CHARS_MAX} characters, not ${length}`;
+      throw new RefusedError(text);
+    }
+    if (!(start.timeoutMs > 0 && start.timeoutMs <= timeoutMsMax)) {
+      throw new InvalidTimeoutError(
+        `a transaction's timeout is 1 to ${timeoutMsMax} ms, not ${start.timeoutMs}: ` +
+          `WALRUS_TRANSACTION_MS_MAX allows more`,
+      );
+    }
+    const started = await this.#change(transactionalId, (id, moment) => id.start(start, moment));
+    return { transactionalId, ...started };
+  }
+
+  /**
+   * For the old protocol: begins a transaction unless one is open, and adds all these partitions, or none. Returns an
+   * error or `null` for each.
+   */
+  async addPartitions(producer: Producer, names: readonly string[]): Promise<(unknown | null)[]> {
+    const { routes } = this.#parts;
+    const found = await Promise.all(names.map((name) =>
+      routes.mustFindPartition(name).then(
+        ({ bornSegment }): BornPartition => ({ partition: name, bornSegment }),
+        (error) => error as Error,
+      )
+    ));
+    const partitions = found.filter((each): each is BornPartition => !(each instanceof Error));
+    if (partitions.length === found.length) {
+      const { transactionalId } = producer;
+      await this.#change(transactionalId, (id, moment) => id.add(producer, { partitions }, moment));
+    }
+    return found.map((each) => each instanceof Error ? each : null);
+  }
+
+  /** See `JoinTransaction`. */
+  join(join: TransactionJoin): Promise<TransactionNumber> {
+    const producer = { producerId: join.producerId, epoch: join.producerEpoch };
+    const partition = { partition: join.partition, bornSegment: join.bornSegment };
+    return this.#change(
+      join.transactionalId,
+      (id, moment) =>
+        join.mayAdd
+          ? id.add(producer, { partitions: [partition] }, moment)
+          : id.mustBeOpen(producer, partition),
+    );
+  }
+
+  /**
+   * Adds offsets to the transaction. Returns an error or `null` for each. Of several commits for one position, the one
+   * that was stored last counts, whenever the transactions end: so each move says where it was stored.
+   *
+   * @throws {PositionMovedError | OffsetPendingError} if a `from` doesn't hold, or may not. Abort the transaction then.
+   * @throws {GroupError} if the member may not commit.
+   */
+  async addOffsets(producer: Producer, asked: TransactionOffsets): Promise<(unknown | null)[]> {
+    const { groups } = this.#parts;
+    const { groupId, isOldProtocol = false, member, offsets, owner: caller = "" } = asked;
+    const { found, owner } = await groups.prepareMoves(groupId, offsets, caller);
+    const moves = found.filter((each): each is Move => !(each instanceof Error));
+    const conditions = offsets.filter(({ from }) => from !== undefined);
+    const errors = await this.#change(producer.transactionalId, (id, moment) => {
+      if (isOldProtocol) id.mustBeOpen(producer, null);
+      else id.mustBeProducer(producer);
+      // ⛔ In the turn of the append: who gets the partition after this check finds the offset pending.
+      const errors = member === null ? [] : groups.refusalsInTransaction(groupId, member, moves);
+      this.#mustBeAlone(id.name, groupId, conditions);
+      const pending = moves.filter((_, i) => !errors[i]).map((move) => {
+        // Only Kafka's clients name no condition, and only what they commit is forgotten after a while.
+        const note = conditions.length > 0 ? null : move.note;
+        const entry = encodeMove({ ...move, note, movedAt: moment.offset }, owner);
+        return { groupId, partition: move.partition.name, entry };
+      });
+      id.add(producer, { offsets: pending }, moment);
+      return errors;
+    });
+    if (conditions.length > 0) await this.#mustBeAt(groupId, conditions);
+    let next = 0;
+    return found.map((each) => each instanceof Error ? each : errors[next++] ?? null);
+  }
+
+  #mustBeAlone(name: string, groupId: string, offsets: TransactionOffsets["offsets"]): void {
+    if (offsets.length === 0) return;
+    const keys = offsets.map(({ partition }) => offsetKey({ groupId, partition }));
+    for (const { name: other, saved } of this.#mayCommit()) {
+      if (other === name || saved.offsets.size === 0) continue;
+      const index = keys.findIndex((key) => saved.offsets.has(key));
+      if (index >= 0) throw new OffsetPendingError(groupId, offsets[index]!.partition);
+    }
+  }
+
+  /** ⛔ After the offsets are pending: what was stored before them is read here, and what comes later replaces them. */
+  async #mustBeAt(groupId: string, offsets: TransactionOffsets["offsets"]): Promise<void> {
+    const names = offsets.map(({ partition }) => partition);
+    const positions = await this.#parts.cursors.positionsOf(groupId, names);
+    for (const { from, partition } of offsets) {
+      const offset = positions.get(partition)?.offset ?? null;
+      if (offset === from) continue;
+      throw new PositionMovedError(
+        `${groupId} has ${offset === null ? "no position" : `the position ${offset}`} in ` +
+          `${partition}, not ${from ?? "none"}: read again from there`,
+      );
+    }
+  }
+
+  /**
+   * See {@link TransactionalId.end}. Resolves when the decision is committed. `isAwaited`: it also waits a moment for the
+   * partitions, so that the caller can read what it has written.
+   */
+  async end(
+    producer: Producer,
+    decision: Decision & { readonly isAwaited?: boolean },
+  ): Promise<Producer> {
+    const { transactionalId } = producer;
+    if (decision.result && new TextEncoder().encode(decision.result).length > RESULT_BYTES_MAX) {
+      throw new RefusedError(`the result of a transaction has more than ${RESULT_BYTES_MAX} bytes`);
+    }
+    const next = await this.#change(
+      transactionalId,
+      (id, moment) => id.end(producer, decision, moment),
+    );
+    if (decision.isAwaited) await this.#ended(transactionalId, ENDING_WAIT_MS);
+    return { transactionalId, ...next };
+  }
+
+  /** See {@link TransactionalId.abort}. */
+  async abort(transactionalId: string): Promise<boolean> {
+    const isAborted = await this.#change(transactionalId, (id, moment) => id.abort(moment));
+    await this.#ended(transactionalId, ENDING_WAIT_MS);
+    return isAborted;
+  }
+
+  /**
+   * The partitions in which a transaction may yet move the group. ⛔ Ask this first, and read the offsets then. An offset
+   * is pending from the turn in which it is appended. Otherwise:
+   *
+   * 1. Member 1 sends its offset, 100. While that is appended, the group rebalances.
+   * 2. Member 2 asks for the offset, and gets the old one, 50.
+   * 3. Member 1 commits its transaction. Member 2 does 50 to 99 again.
+   */
+  pendingOf(groupId: string): Promise<string[]> {
+    return this.#read(() => {
+      const partitions = new Set<string>();
+      for (const { saved } of this.#mayCommit()) {
+        for (const each of saved.offsets.values()) {
+          if (each.groupId === groupId) partitions.add(each.partition);
+        }
+      }
+      return [...partitions];
+    });
+  }
+
+  /** The ids as they are, and as they will be if the appends on their way are committed. */
+  *#mayCommit(): Iterable<{ name: string; saved: Pick<TransactionalId["saved"], "offsets"> }> {
+    yield* this.#term.ids.unfinished;
+    for (const id of this.#term.writing.values()) {
+      yield id;
+      // They may have been added in the same turn.
+      const offsets = new Map(id.committedOffsets.map((each) => [offsetKey(each), each]));
+      yield { name: id.name, saved: { offsets } };
+    }
+  }
+
+  /** `null`: there is no such id. */
+  describe(transactionalId: string): Promise<TransactionReport | null> {
+    return this.#read(({ ids }) => {
+      const id = ids.get(transactionalId);
+      return id === undefined ? null : reportOf(id);
+    });
+  }
+
+  /** The id whose open or ending transaction has this number; `null`: none has. */
+  idOf(transaction: TransactionNumber): Promise<string | null> {
+    return this.#read(({ ids }) =>
+      [...ids.unfinished].find(({ saved }) => saved.transaction === transaction)?.name ?? null
+    );
+  }
+
+  /** The oldest transactions that are open or ending, with the first of their partitions and groups. */
+  unfinished(): Promise<TransactionReport[]> {
+    return this.#read(({ ids }) =>
+      [...ids.unfinished].sort((a, b) => a.saved.startedMs - b.saved.startedMs)
+        .slice(0, LISTED_MAX).map((id) => reportOf(id, LISTED_PARTS_MAX))
+    );
+  }
+
+  /** Lists all ids without their partitions and groups, if this node coordinates them; otherwise none. */
+  async list(): Promise<TransactionReport[]> {
+    try {
+      return await this.#log.serve(() => Array.from(this.#term.ids.all(), (id) => reportOf(id, 0)));
+    } catch (error) {
+      if (error instanceof NotLeaderError) return [];
+      throw error;
+    }
+  }
+
+  /** ⛔ "There is none" is true only while no other node can have taken over. */
+  #read<T>(read: (term: Term) => T): Promise<T> {
+    return this.#log.serve(async () => {
+      const found = read(this.#term);
+      await this.#log.confirm();
+      return found;
+    });
+  }
+
+  /** Like {@link #ask}. If the id's last transaction is still ending, it waits for that. */
+  async #change<T>(name: string, change: Change<T>): Promise<T> {
+    const { clock } = this.#parts;
+    for (let deadlineMs: number | undefined;;) {
+      try {
+        return await this.#ask(name, change);
+      } catch (error) {
+        if (!(error instanceof TransactionEndingError)) throw error;
+        deadlineMs ??= clock.nowMs() + ENDING_WAIT_MS;
+        if (!await this.#ended(name, deadlineMs - clock.nowMs())) throw error;
+      }
+    }
+  }
+
+  /** Waits until no transaction of the id is ending. Returns false if that takes longer. */
+  async #ended(name: string, limitMs: number): Promise<boolean> {
+    const ending = this.#term.endings.get(name);
+    if (limitMs <= 0) return false;
+    return ending === undefined || await withLimit(this.#parts.clock, limitMs, ending.promise);
+  }
+
+  /** Settles as `change` does, once what it has changed is committed. */
+  #ask<T>(name: string, change: Change<T>): Promise<T> {
+    return new Promise((resolve, reject) => {
+      const asked = { change, resolve: resolve as Asked["resolve"], reject };
+      const others = this.#asked.get(name);
+      if (others === undefined) this.#asked.set(name, [asked]);
+      else others.push(asked);
+      this.#schedule();
+    });
+  }
+
+  #schedule(): void {
+    if (this.#isScheduled || this.#asked.size === 0) return;
+    this.#isScheduled = true;
+    this.#parts.clock.soon(() =>
+      this.#log.serve(() => {
+        this.#isScheduled = false;
+        this.#decide();
+      }).catch((error) => {
+        this.#isScheduled = false;
+        for (const asked of this.#asked.values()) for (const { reject } of asked) reject(error);
+        this.#asked.clear();
+      })
+    );
+  }
+
+  /** Decides what is asked, and begins to append it. */
+  #decide(): void {
+    const term = this.#term;
+    const { baseOffset, index, segment } = this.#log.next;
+    const { clock, newProducerId } = this.#parts;
+    const wallMs = Math.max(0, Math.round(clock.wallMs()));
+    const entries: Uint8Array[] = [];
+    const writes: Write[] = [];
+    let lengthBytes = 0;
+    for (const [name, asked] of this.#asked) {
+      if (term.writing.has(name)) continue;
+      const at = index + entries.length;
+      const transaction = transactionNumber(segment, at);
+      const moment = { wallMs, transaction, newProducerId, offset: baseOffset + at };
+      const id = term.ids.get(name)?.copy() ?? TransactionalId.unknown(name);
+      const answers = asked.map((each) => this.#apply(each, id, moment));
+      this.#asked.delete(name);
+      if (!id.isChanged) {
+        for (const answer of answers) answer();
+        continue;
+      }
+      const growthBytes = term.ids.growthBy(id);
+      if (!this.#makeRoom(id, growthBytes, entries)) {
+        for (const { reject } of asked) reject(this.#full(id));
+        continue;
+      }
+      term.ids.shares.add(id.share, growthBytes);
+      term.writing.set(name, id);
+      writes.push({ id, growthBytes, asked, answers });
+      // ⛔ One append. If this node died between a decision and its offsets, the group would do committed work again.
+      const own = [encodeTransactionalId(name, id.encode())];
+      for (const { entry } of id.committedOffsets) own.push(entry);
+      for (const entry of own) lengthBytes += entries[entries.push(entry) - 1]!.length;
+      if (lengthBytes < APPEND_BYTES) continue;
+      this.#schedule();
+      break;
+    }
+    if (entries.length > 0) void this.#write(term, entries, writes);
+  }
+
+  /** Returns what tells the outcome. */
+  #apply(
+    { change, reject, resolve }: Asked,
+    id: TransactionalId,
+    moment: Parameters<Change<unknown>>[1],
+  ): () => void {
+    try {
+      const answer = change(id, moment);
+      return () => resolve(answer);
+    } catch (error) {
+      if (error instanceof TransactionEndingError) return () => reject(error);
+      // Programs end at some refusals, and another coordinator may know better by now.
+      return () => this.#log.confirm().then(() => reject(error), reject);
+    }
+  }
+
+  async #write(term: Term, entries: Uint8Array[], writes: readonly Write[]): Promise<void> {
+    const failure = await this.#log.append(entries).then(() => null, (error) => ({ error }));
+    const isCertain = failure === null ||
+      ["notLeader", "diskFull", "tooLarge"].includes(errorCodeOf(failure.error));
+    // ⛔ The append may be committed later. Until the log has been read again, nothing is said about any id: a client that
+    // hears "no commit" would abort.
+    if (!isCertain && term === this.#term) this.#log.release();
+    for (const { answers, asked, growthBytes, id } of writes) {
+      term.writing.delete(id.name);
+      term.ids.shares.add(id.share, -growthBytes);
+      if (failure !== null) { for (const { reject } of asked) reject(failure.error); }
+      else {
+        if (term === this.#term) this.#put(id);
+        for (const answer of answers) answer();
+      }
+    }
+    this.#schedule();
+  }
+
+  /** Forgets idle ids of the same owner, by adding to `entries`, until this one has room. Returns whether it may be written. */
+  #makeRoom(id: TransactionalId, growthBytes: number, entries: Uint8Array[]): boolean {
+    const { ids, writing } = this.#term;
+    const { saved: { state }, share } = id;
+    const hasRoom = () => growthBytes <= 0 || ids.shares.roomFor(share) >= growthBytes;
+    if (hasRoom()) return true;
+    for (const { name } of ids.idle.get(share) ?? []) {
+      if (name !== id.name && !writing.has(name)) entries.push(this.#forget(name));
+      if (hasRoom()) return true;
+    }
+    // What has begun can always end.
+    return state !== "empty" && state !== "open";
+  }
+
+  /** Returns the entry that says so. If that is lost, the next coordinator knows an id too many. */
+  #forget(name: string): Uint8Array {
+    this.#term.ids.remove(name);
+    this.#term.unsaved.delete(name);
+    return encodeTransactionalId(name, null);
+  }
+
+  #full({ saved: { owner }, share }: TransactionalId): ShareFullError {
+    const { shares } = this.#term.ids;
+    return new ShareFullError(
+      `${owner} has no room for more transactions: its open ones take ${shares.usedBy(share)} ` +
+        `bytes, and all ids together ${shares.total} of at most ${shares.max}. End some`,
+    );
+  }
+
+  /** The id's entry is committed. */
+  #put(id: TransactionalId): void {
+    const term = this.#term;
+    const { name, saved: { state, timeoutMs, transaction } } = id;
+    const isSameTransaction = term.ids.get(name)?.saved.transaction === transaction;
+    term.ids.put(id);
+    term.unsaved.delete(name);
+    if (state !== "open") term.deadlinesMs.delete(name);
+    // A new coordinator counts from its own start: it can't trust another node's clock.
+    else if (!isSameTransaction) term.deadlinesMs.set(name, this.#parts.clock.nowMs() + timeoutMs);
+    if (id.isEnding) {
+      term.endings.set(name, Promise.withResolvers());
+      for (const end of id.ends()) this.#send(term, id, end);
+    }
+    if (!id.isIdle) this.#arm();
+  }
+
+  /** Tells one partition how the transaction has ended, until it says that this is committed. */
+  #send(term: Term, id: TransactionalId, end: TransactionEnd): void {
+    this.#parts.partitions.end(end).then(() => {
+      id.onEnded(end.partition);
+      if (id.isEnding) return;
+      term.ids.put(id);
+      term.unsaved.add(id.name);
+      term.endings.get(id.name)!.resolve();
+      term.endings.delete(id.name);
+    }, (error) => {
+      const fields = { id: id.name, partition: end.partition, reason: (error as Error).message };
+      this.#parts.logger.log("debug", "could not end a transaction in a partition yet", fields);
+      term.retries.push(() => this.#send(term, id, end));
+    });
+  }
+
+  #arm(): void {
+    if (this.#isStopped) return;
+    this.#timer ??= this.#parts.clock.after(TICK_MS, () => {
+      this.#timer = null;
+      this.check();
+      this.#tick();
+    });
+  }
+
+  #tick(): void {
+    const term = this.#term;
+    const nowMs = this.#parts.clock.nowMs();
+    for (const retry of term.retries.splice(0)) retry();
+    for (const [name, deadlineMs] of term.deadlinesMs) {
+      if (deadlineMs <= nowMs && !this.#asked.has(name)) this.#timeOut(term.ids.get(name)!);
+    }
+    // Otherwise each new coordinator would send these ends again. A busy id says it with its next transaction.
+    for (const name of term.unsaved) {
+      this.#ask(name, (id) => id.isIdle && id.save()).catch(() => {});
+    }
+    if (term.ids.unfinished.size > 0 || term.unsaved.size > 0) this.#arm();
+  }
+
+  /** If it fails, the next tick tries again. */
+  #timeOut({ name, saved: { owner, timeoutMs, transaction } }: TransactionalId): void {
+    this.#ask(name, (id, moment) => id.saved.transaction === transaction && id.abort(moment))
+      .then((isAborted) => {
+        const fields = { id: name, user: owner, timeoutMs };
+        if (isAborted) this.#parts.logger.log("info", "a transaction has timed out", fields);
+      }, () => {});
+  }
+
+  /**
+   * Called when metadata of the topic of named cursors changes. A new coordinator doesn't wait to be asked: readers wait
+   * for the transactions that it finds.
+   */
+  check(): void {
+    this.#log.check();
+    if (this.#isStopped || !this.#log.isHere) return;
+    this.#log.serve(() => {}).catch(() => this.#arm());
+  }
+
+  /** Called regularly. Forgets ids that have been idle for {@link FORGET_MS}. */
+  async expire(): Promise<void> {
+    if (!this.#log.isHere) return;
+    await this.#log.serve(() => {
+      const { ids, writing } = this.#term;
+      const beforeMs = earliestWallMs(this.#parts.clock) - FORGET_MS;
+      const entries: Uint8Array[] = [];
+      for (const idle of ids.idle.values()) {
+        for (const { name, saved } of idle) {
+          if (saved.usedMs >= beforeMs || entries.length === FORGOTTEN_TOGETHER) break;
+          if (!writing.has(name)) entries.push(this.#forget(name));
+        }
+      }
+      return this.#log.append(entries);
+    });
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#timer?.cancel();
+  }
+
+  /** The coordinator of groups has read the log. */
+  #load(): void {
+    const ids: TransactionalId[] = [];
+    for (const [name, { state }] of this.#parts.cursors.table.transactionalIds) {
+      if (state !== null) ids.push(TransactionalId.decode(name, state));
+    }
+    for (const id of ids.sort((a, b) => a.saved.usedMs - b.saved.usedMs)) this.#put(id);
+  }
+
+  #release(): void {
+    for (const { resolve } of this.#term.endings.values()) resolve();
+    // This node may be the owner still, and then nobody else ends these transactions.
+    if (this.#term.ids.unfinished.size > 0 || this.#term.writing.size > 0) this.#arm();
+    this.#term = new Term(this.#parts.memoryBytesMax);
+  }
+}
+
+/** `partsMax`: so many of its partitions, and of its groups. */
+function reportOf({ name, saved }: TransactionalId, partsMax = Infinity): TransactionReport {
+  const { offsets, owner, partitions, producer, startedMs, state, timeoutMs } = saved;
+  const groups = new Set(offsets.values().map(({ groupId }) => groupId));
+  return {
+    transactionalId: name,
+    producerId: producer.producerId,
+    epoch: producer.epoch,
+    state,
+    owner,
+    timeoutMs,
+    startedMs: state === "empty" ? -1 : startedMs,
+    partitions: [...partitions.keys().take(partsMax)],
+    groups: [...groups.values().take(partsMax)],
+  };
+}

@@ -1,0 +1,358 @@
+import assert from "node:assert/strict";
+import { DiskFullError, type RecordBatch, RecordReader } from "../../storage/mod.ts";
+import { SeededRandom, SimClock } from "../../tests/sim/world/mod.ts";
+import { silentLogger, sleep } from "../../world/mod.ts";
+import {
+  InvalidTimeoutError,
+  NotLeaderError,
+  OffsetPendingError,
+  OutcomeUnknownError,
+  PositionMovedError,
+  ProducerFencedError,
+  ShareFullError,
+  type TransactionEnd,
+  TransactionEndingError,
+  UnavailableError,
+} from "../common/mod.ts";
+import { type Cursors, CursorTable } from "../cursors/mod.ts";
+import { GroupCoordinator, NOBODY } from "../groups/mod.ts";
+import { METADATA_FORMAT, UserTable } from "../metadata/mod.ts";
+import type { Routes } from "../partitions/mod.ts";
+import { type Producer, TransactionCoordinator } from "./transaction_coordinator.ts";
+
+const TIMEOUT_MS = 60_000;
+const DAY_MS = 24 * 3600 * 1000;
+const PARTITION = { name: "t", bornSegment: 1 };
+
+/** The log of one node, which can be restarted, and partitions that note what they are told. */
+class World {
+  readonly clock = new SimClock();
+  /** The appends that are committed. */
+  readonly appends: Uint8Array[][] = [];
+  readonly ends: TransactionEnd[] = [];
+  /** An append is committed when this resolves. */
+  committing: Promise<void> = Promise.resolve();
+  /** What appends are told at once. After an unknown outcome they are committed all the same. */
+  failure: Error | null = null;
+  arePartitionsAway = false;
+  /** Whether another node has taken over, and this one doesn't know. */
+  isReplaced = false;
+  groups!: GroupCoordinator;
+  coordinator!: TransactionCoordinator;
+  readonly #memoryBytesMax: number;
+  readonly #log = { endOffset: 0 };
+  #lastAppend: Promise<unknown> = Promise.resolve();
+  #producers = 0n;
+
+  constructor({ memoryBytesMax = 1_000_000 } = {}) {
+    this.#memoryBytesMax = memoryBytesMax;
+    this.restart();
+  }
+
+  /** Another coordinator goes on with the same log. */
+  restart(): void {
+    this.coordinator?.stop();
+    this.groups?.stop();
+    const { clock } = this;
+    const writer = {
+      log: this.#log,
+      hasLease: true,
+      mustWait: () => null,
+      allCommitted: () => this.#lastAppend,
+      confirmEnd: () => Promise.resolve(!this.isReplaced),
+      append: (batch: RecordBatch) => this.#append(batch),
+    };
+    const partitionNow = (name: string) => (
+      { ...PARTITION, name, index: 0, topic: {}, segments: [{ number: 1, leader: 1, count: null }] }
+    );
+    const routes = {
+      nodeId: 1,
+      partitionNow,
+      mustFindPartition: (name: string) => Promise.resolve(partitionNow(name)),
+      topicIds: { of: () => "" },
+      segments: { led: () => ({ number: 1, baseOffset: 0, writer }) },
+    } as unknown as Routes;
+    const table = new CursorTable();
+    const cursors = {
+      table,
+      refresh: () => Promise.resolve(this.#readInto(table)),
+      positionsOf: (group: string) => {
+        const place = this.#readInto(table).placeOf(PARTITION, group);
+        return Promise.resolve(new Map(place === undefined ? [] : [["t", place]]));
+      },
+    } as unknown as Cursors;
+    const parts = { clock, cursors, routes, logger: silentLogger };
+    const state = { topics: new Map(), format: METADATA_FORMAT, users: new UserTable() };
+    this.groups = new GroupCoordinator({
+      ...parts,
+      random: new SeededRandom("1"),
+      initialDelayMs: 0,
+      isLive: () => true,
+      assumedCoordinator: () => null,
+      register: () => Promise.resolve(),
+      passOn: () => Promise.resolve(),
+      metadata: { state, topicsVersion: 1 },
+    });
+    const end = (end: TransactionEnd) => {
+      if (this.arePartitionsAway) return Promise.reject(new UnavailableError("no leader"));
+      return Promise.resolve(void this.ends.push(end));
+    };
+    this.coordinator = new TransactionCoordinator({
+      ...parts,
+      groups: this.groups,
+      partitions: { end },
+      newProducerId: () => ++this.#producers,
+      timeoutMsMax: TIMEOUT_MS,
+      memoryBytesMax: this.#memoryBytesMax,
+    });
+    this.coordinator.check();
+  }
+
+  #append(batch: RecordBatch): Promise<unknown> {
+    if (this.failure instanceof DiskFullError) return Promise.reject(this.failure);
+    const entries: Uint8Array[] = [];
+    for (const reader = new RecordReader(batch.bytes); reader.next();) {
+      entries.push(reader.payload().slice());
+    }
+    this.#log.endOffset += entries.length;
+    this.#lastAppend = Promise.all([this.#lastAppend, this.committing])
+      .then(() => this.appends.push(entries));
+    return this.failure === null ? this.#lastAppend : Promise.reject(this.failure);
+  }
+
+  #readInto(table: CursorTable): CursorTable {
+    for (const entry of this.appends.flat().slice(table.end)) table.read(entry);
+    return table;
+  }
+
+  /** Appends wait from here on, until what this returns is called. */
+  hold(): () => void {
+    const { promise, resolve } = Promise.withResolvers<void>();
+    this.committing = promise;
+    return resolve;
+  }
+
+  /** Lets time pass. Returns whether the promise has settled meanwhile. */
+  async pass(ms: number, promise?: Promise<unknown>): Promise<boolean> {
+    let isSettled = false;
+    promise?.catch(() => {}).then(() => isSettled = true);
+    await this.clock.settle(sleep(this.clock, ms), { maxMs: ms + 1 });
+    return isSettled;
+  }
+
+  init(name = "id", owner = "ann"): Promise<Producer> {
+    return this.clock.settle(this.coordinator.init(name, { timeoutMs: TIMEOUT_MS, owner }));
+  }
+
+  join({ epoch: producerEpoch, ...producer }: Producer, partition = "t"): Promise<bigint> {
+    const join = { ...producer, producerEpoch, partition, bornSegment: 1, mayAdd: true };
+    return this.coordinator.join(join);
+  }
+
+  /** A producer whose open transaction has a partition. */
+  async open(name = "id", owner = "ann"): Promise<Producer> {
+    const producer = await this.init(name, owner);
+    await this.clock.settle(this.join(producer));
+    return producer;
+  }
+
+  addOffset(producer: Producer, offset: number, condition = {}): Promise<unknown> {
+    const offsets = [{ partition: "t", offset, leaderEpoch: -1, metadata: "", ...condition }];
+    return this.coordinator.addOffsets(producer, { groupId: "g", member: null, offsets });
+  }
+
+  end(producer: Producer, isCommit = true): Promise<Producer> {
+    return this.clock.settle(this.coordinator.end(producer, { isCommit }));
+  }
+
+  get position(): number | undefined {
+    return this.#readInto(new CursorTable()).placeOf(PARTITION, "g")?.offset;
+  }
+
+  async stateOf(name = "id"): Promise<string | undefined> {
+    return (await this.clock.settle(this.coordinator.describe(name)))?.state;
+  }
+
+  async names(): Promise<string[]> {
+    const all = await this.clock.settle(this.coordinator.list());
+    return all.map(({ transactionalId }) => transactionalId).sort();
+  }
+}
+
+Deno.test("TransactionCoordinator tells nobody of a decision before it is committed", async () => {
+  const world = new World();
+  const producer = await world.open();
+  const goOn = world.hold();
+  const ended = world.coordinator.end(producer, { isCommit: true });
+  await world.pass(10);
+  const repeated = world.coordinator.end(producer, { isCommit: true });
+  assert.equal(await world.pass(100, Promise.race([ended, repeated])), false);
+  assert.deepEqual([world.ends, await world.stateOf()], [[], "open"]);
+  goOn();
+  assert.deepEqual(await world.clock.settle(repeated), await ended);
+  assert.deepEqual([world.ends.length, await world.stateOf()], [1, "committed"]);
+});
+
+Deno.test("TransactionCoordinator says nothing after an unknown outcome until it knows it", async () => {
+  const world = new World();
+  const producer = await world.open();
+  const goOn = world.hold();
+  world.failure = new OutcomeUnknownError("no majority");
+  await assert.rejects(world.end(producer), OutcomeUnknownError);
+  world.failure = null;
+  const aborted = world.coordinator.end(producer, { isCommit: false });
+  assert.equal(await world.pass(100, aborted), false);
+  goOn();
+  await assert.rejects(world.clock.settle(aborted), /has committed its transaction already/);
+  assert.deepEqual(world.ends.map(({ isCommit }) => isCommit), [true]);
+});
+
+Deno.test("TransactionCoordinator keeps a transaction open whose decision a full disk refuses", async () => {
+  const world = new World();
+  const producer = await world.open();
+  world.failure = new DiskFullError("full");
+  await assert.rejects(world.end(producer), DiskFullError);
+  assert.deepEqual([world.ends, await world.stateOf()], [[], "open"]);
+  world.failure = null;
+  await world.end(producer, false);
+  assert.equal(await world.stateOf(), "aborted");
+});
+
+Deno.test("TransactionCoordinator appends what comes in one turn together", async () => {
+  const world = new World();
+  const producers = [await world.init("a"), await world.init("b")];
+  const joins = producers.flatMap((each) => ["t", "t/1"].map((name) => world.join(each, name)));
+  const [a, alsoA, b] = await world.clock.settle(Promise.all(joins));
+  assert.ok(a === alsoA && a !== b);
+  assert.deepEqual(world.appends.map(({ length }) => length), [1, 1, 2]);
+});
+
+Deno.test("TransactionCoordinator ends what the last one has decided, without being asked", async () => {
+  const world = new World();
+  world.arePartitionsAway = true;
+  const next = await world.end(await world.open());
+  await assert.rejects(world.clock.settle(world.join(next)), TransactionEndingError);
+  world.restart();
+  await world.pass(5000);
+  world.arePartitionsAway = false;
+  await world.pass(5000);
+  assert.deepEqual(world.ends.map(({ isCommit }) => isCommit), [true]);
+  // The log says by now that it has ended.
+  world.restart();
+  await world.pass(5000);
+  assert.equal(world.ends.length, 1);
+});
+
+Deno.test("TransactionCoordinator aborts a transaction after its timeout, and not the next one", async () => {
+  const world = new World();
+  const first = await world.open();
+  await world.pass(TIMEOUT_MS - 1000);
+  const second = await world.end(first);
+  await world.clock.settle(world.join(second));
+  await world.pass(TIMEOUT_MS - 1000);
+  await world.clock.settle(world.join(second, "t/1"));
+  assert.equal(await world.stateOf(), "open");
+  await world.pass(3000);
+  assert.equal(await world.stateOf(), "aborted");
+  await assert.rejects(world.end(second), ProducerFencedError);
+  await assert.rejects(
+    world.coordinator.init("id", { timeoutMs: TIMEOUT_MS + 1 }),
+    InvalidTimeoutError,
+  );
+});
+
+Deno.test("TransactionCoordinator has an offset pending from its append until the decision is committed", async () => {
+  const world = new World();
+  const producer = await world.init();
+  const pending = () => world.clock.settle(world.coordinator.pendingOf("g"));
+  let goOn = world.hold();
+  const added = world.addOffset(producer, 100);
+  await world.pass(10);
+  assert.deepEqual(await pending(), ["t"]);
+  goOn();
+  await world.clock.settle(added);
+  world.restart();
+  goOn = world.hold();
+  const ended = world.coordinator.end(producer, { isCommit: true });
+  await world.pass(10);
+  assert.deepEqual([await pending(), world.position], [["t"], undefined]);
+  goOn();
+  await world.clock.settle(ended);
+  assert.deepEqual([await pending(), world.position], [[], 100]);
+  assert.equal(world.appends.at(-1)!.length, 2, "the decision and its offset are one append");
+});
+
+Deno.test("TransactionCoordinator lets the offset count that was stored last, and none that is aborted", async () => {
+  const world = new World();
+  const commit = (offset: number) =>
+    world.groups.commit("g", NOBODY, [{ partition: "t", offset, leaderEpoch: -1, metadata: "" }]);
+  const [a, b, c] = [await world.init("a"), await world.init("b"), await world.init("c")];
+  await world.clock.settle(world.addOffset(a, 10));
+  await world.clock.settle(commit(20));
+  await world.clock.settle(world.addOffset(b, 30));
+  await world.clock.settle(world.addOffset(c, 40));
+  await world.end(a);
+  assert.equal(world.position, 20);
+  await world.end(c, false);
+  await world.end(b);
+  assert.equal(world.position, 30);
+});
+
+Deno.test("TransactionCoordinator lets only one transaction move a group from a position", async () => {
+  const world = new World();
+  const [a, b] = [await world.init("a"), await world.init("b")];
+  const both = [a, b].map((each) => world.addOffset(each, 10, { from: null }));
+  const [first, second] = await world.clock.settle(Promise.allSettled(both));
+  assert.equal(first!.status, "fulfilled");
+  assert.ok(second!.status === "rejected" && second!.reason instanceof OffsetPendingError);
+  await world.end(a);
+  await assert.rejects(
+    world.clock.settle(world.addOffset(b, 10, { from: null })),
+    PositionMovedError,
+  );
+  await world.clock.settle(world.addOffset(await world.end(b, false), 20, { from: 10 }));
+});
+
+Deno.test("TransactionCoordinator refuses offsets of a member that the group doesn't have", async () => {
+  const world = new World();
+  const offsets = [{ partition: "t", offset: 1, leaderEpoch: -1, metadata: "" }];
+  const member = { generation: 3, memberId: "gone", instanceId: null };
+  const added = world.coordinator.addOffsets(await world.init(), { groupId: "g", member, offsets });
+  await assert.rejects(world.clock.settle(added), { problem: "illegalGeneration" });
+  assert.equal(await world.stateOf(), "empty");
+});
+
+Deno.test("TransactionCoordinator that was replaced neither refuses nor says that nothing is pending", async () => {
+  const world = new World();
+  const producer = await world.init();
+  world.isReplaced = true;
+  await assert.rejects(world.end({ ...producer, epoch: 1 }), NotLeaderError);
+  await assert.rejects(world.clock.settle(world.coordinator.pendingOf("g")), NotLeaderError);
+});
+
+Deno.test("TransactionCoordinator forgets an owner's oldest idle ids to have room, and no others", async () => {
+  const world = new World({ memoryBytesMax: 5000 });
+  await world.init("bob's", "bob");
+  await world.init("$ann's key");
+  await world.open("open");
+  for (let i = 0; i < 10; i++) await world.init(`idle${i}`);
+  const kept = ["$ann's key", "bob's", "idle7", "idle8", "idle9", "open"];
+  assert.deepEqual(await world.names(), kept);
+  world.restart();
+  assert.deepEqual(await world.names(), kept);
+  await assert.rejects(async () => {
+    for (let i = 0; i < 10; i++) await world.open(`open${i}`);
+  }, ShareFullError);
+  await world.open("another", "bob");
+});
+
+Deno.test("TransactionCoordinator.expire() forgets ids that were idle for a week", async () => {
+  const world = new World();
+  await world.init("old");
+  await world.pass(2 * DAY_MS);
+  await world.init("new");
+  await world.pass(6 * DAY_MS);
+  await world.clock.settle(world.coordinator.expire());
+  world.restart();
+  assert.deepEqual(await world.names(), ["new"]);
+});

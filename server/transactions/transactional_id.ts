@@ -1,0 +1,507 @@
+/**
+ * One transactional id: who may use it, and its open or last transaction. It has no clock and writes nothing. The coordinator
+ * changes a copy, appends it, and lets it count when that is committed.
+ *
+ * ```text
+ * empty ─► open ─► committing ─► committed ─┐   From there a producer begins the next transaction,
+ *           └────► aborting ───► aborted ───┤   or a new producer makes the id empty.
+ * ```
+ *
+ * With Kafka's old protocol, a producer keeps its epoch. With the new one (KIP-890), each end gives it the next epoch, so
+ * a late request can't hit the next transaction. {@link SAVED} is the layout of the bytes.
+ *
+ * @module
+ */
+
+import {
+  bigU64,
+  bytes,
+  decodeField,
+  encodeField,
+  type Field,
+  list,
+  mapped,
+  oneOf,
+  orNull,
+  string,
+  struct,
+  u32,
+  u64,
+} from "../../world/mod.ts";
+import {
+  type BornPartition,
+  InvalidTransactionStateError,
+  ProducerFencedError,
+  ShareFullError,
+  type TransactionEnd,
+  TransactionEndingError,
+  type TransactionNumber,
+  UnknownProducerError,
+} from "../common/mod.ts";
+
+/** The last epoch that a producer gets. The one after it is left for the markers that fence it. */
+export const EPOCH_MAX = 32_766;
+/** Partitions of a transaction, and offsets that it commits. */
+export const TRANSACTION_PARTS_MAX = 10_000;
+/** Bytes of an id with its transaction. It is written as one entry. */
+const SIZE_BYTES_MAX = 4 * 1024 * 1024;
+/** What an id, and each partition or offset, takes in the coordinator's memory without its texts, bytes. */
+const ID_BYTES = 600;
+const PART_BYTES = 100;
+
+/** All states. An entry has a state's place in this list. */
+export const TRANSACTION_STATES = [
+  "empty",
+  "open",
+  "committing",
+  "aborting",
+  "committed",
+  "aborted",
+] as const;
+
+/** `committing` and `aborting`: it is decided, and some partitions may not know that yet. */
+export type TransactionState = typeof TRANSACTION_STATES[number];
+
+/** What a producer says in each request. */
+export interface ProducerEpoch {
+  readonly producerId: bigint;
+  readonly epoch: number;
+}
+
+/** An offset that a group gets if the transaction is committed. */
+export interface PendingOffset {
+  readonly groupId: string;
+  readonly partition: string;
+  /** The entry that commits it (cursors/cursor_table.ts). */
+  readonly entry: Uint8Array;
+}
+
+/** What a change needs to know of the world. */
+export interface Moment {
+  readonly wallMs: number;
+  /** The number of a transaction that begins now. */
+  readonly transaction: TransactionNumber;
+  readonly newProducerId: () => bigint;
+}
+
+/** A producer starts, or recovers from an error. */
+export interface ProducerStart {
+  readonly timeoutMs: number;
+  /** Whose share the id is part of. Default: nobody's. */
+  readonly owner?: string;
+  /** What the producer had so far (KIP-360). Default: it is a new one, and fences all others. */
+  readonly known?: ProducerEpoch | null;
+  /** If the last transaction was committed with a result, nothing changes. */
+  readonly isOnce?: boolean;
+}
+
+/** A producer ends its transaction. */
+export interface Decision {
+  readonly isCommit: boolean;
+  /** Whether the producer keeps its epoch. Default: false. */
+  readonly isOldProtocol?: boolean;
+  /** Kept with a commit, for who asks to do the same again: see {@link ProducerStart.isOnce}. */
+  readonly result?: string;
+}
+
+interface Saved {
+  owner: string;
+  /** Epoch 0 of producer 0: the id is new. */
+  producer: ProducerEpoch;
+  /** Who had the id before, if it may not have heard of its successor and may ask for it again. */
+  previous: ProducerEpoch | null;
+  timeoutMs: number;
+  /** When it changed last, by the wall clock. */
+  usedMs: number;
+  state: TransactionState;
+  transaction: TransactionNumber;
+  startedMs: number;
+  /** What the markers say, while the transaction ends. */
+  marker: ProducerEpoch | null;
+  result: string | null;
+  /** By their names. */
+  partitions: Map<string, BornPartition>;
+  /** By {@link offsetKey}. */
+  offsets: Map<string, PendingOffset>;
+}
+
+function keyed<T>(item: Field<T>, keyOf: (item: T) => string): Field<Map<string, T>> {
+  return mapped(list(item), {
+    from: (map) => [...map.values()],
+    to: (items) => new Map(items.map((each) => [keyOf(each), each])),
+  });
+}
+
+/** Whether the id is one of those that the broker uses by itself, for clients that speak no protocol of transactions. */
+export function isReservedId(transactionalId: string): boolean {
+  return transactionalId.startsWith("$");
+}
+
+/** Names the position of a group in a partition. No partition has a space in its name. */
+export function offsetKey({ groupId, partition }: Omit<PendingOffset, "entry">): string {
+  return `${partition} ${groupId}`;
+}
+
+const PRODUCER = struct<ProducerEpoch>({ producerId: bigU64, epoch: u32 });
+const SAVED = struct<Saved>({
+  owner: string,
+  producer: PRODUCER,
+  previous: orNull(PRODUCER),
+  timeoutMs: u32,
+  usedMs: u64,
+  state: oneOf(TRANSACTION_STATES),
+  transaction: bigU64,
+  startedMs: u64,
+  marker: orNull(PRODUCER),
+  result: orNull(string),
+  partitions: keyed(
+    struct<BornPartition>({ partition: string, bornSegment: u32 }),
+    ({ partition }) => partition,
+  ),
+  offsets: keyed(
+    struct<PendingOffset>({ groupId: string, partition: string, entry: bytes }),
+    offsetKey,
+  ),
+});
+
+/** Each call checks first and changes then: one that throws has changed nothing, unless it says so. */
+export class TransactionalId {
+  readonly name: string;
+  readonly #saved: Saved;
+  #partsBytes: number;
+  #isChanged = false;
+  #committedOffsets: readonly PendingOffset[] = [];
+
+  private constructor(name: string, saved: Saved, partsBytes: number) {
+    this.name = name;
+    this.#saved = saved;
+    this.#partsBytes = partsBytes;
+  }
+
+  /** An id that no producer has used, or that is forgotten. */
+  static unknown(name: string): TransactionalId {
+    return new TransactionalId(name, {
+      owner: "",
+      producer: { producerId: 0n, epoch: 0 },
+      previous: null,
+      timeoutMs: 0,
+      usedMs: 0,
+      state: "empty",
+      transaction: 0n,
+      startedMs: 0,
+      marker: null,
+      result: null,
+      partitions: new Map(),
+      offsets: new Map(),
+    }, 0);
+  }
+
+  /** @throws {MalformedError} */
+  static decode(name: string, encoded: Uint8Array): TransactionalId {
+    const saved = decodeField(SAVED, encoded);
+    const partsBytes = bytesOf(saved.partitions.values()) + bytesOf(saved.offsets.values());
+    return new TransactionalId(name, saved, partsBytes);
+  }
+
+  encode(): Uint8Array {
+    return encodeField(SAVED, this.#saved);
+  }
+
+  /** A copy that counts as unchanged. */
+  copy(): TransactionalId {
+    const saved = { ...this.#saved };
+    saved.partitions = new Map(saved.partitions);
+    saved.offsets = new Map(saved.offsets);
+    return new TransactionalId(this.name, saved, this.#partsBytes);
+  }
+
+  /** All that is kept of it. */
+  get saved(): Readonly<Saved> {
+    return this.#saved;
+  }
+
+  /** Whether it must be written. */
+  get isChanged(): boolean {
+    return this.#isChanged;
+  }
+
+  /** The offsets of a transaction that this copy has committed. ⛔ They belong into the same append. */
+  get committedOffsets(): readonly PendingOffset[] {
+    return this.#committedOffsets;
+  }
+
+  get isEnding(): boolean {
+    return this.#saved.marker !== null;
+  }
+
+  /** No transaction is open or ending. */
+  get isIdle(): boolean {
+    return this.#saved.state !== "open" && !this.isEnding;
+  }
+
+  /** The share that it is part of. Reserved ids have one of their own, so neither kind pushes the other out. */
+  get share(): string {
+    return isReservedId(this.name) ? `$${this.#saved.owner}` : this.#saved.owner;
+  }
+
+  /** What it takes of its owner's share. */
+  get sizeBytes(): number {
+    return ID_BYTES + this.name.length + (this.#saved.result?.length ?? 0) + this.#partsBytes;
+  }
+
+  get #isUnknown(): boolean {
+    return this.#saved.timeoutMs === 0;
+  }
+
+  /**
+   * Gives a producer the next epoch, which fences all before it. `result`: see {@link ProducerStart.isOnce}.
+   *
+   * @throws {TransactionEndingError} until the last transaction has ended. One that was open is aborted by this call.
+   * @throws {ProducerFencedError}
+   */
+  start(
+    { isOnce = false, known = null, owner = "", timeoutMs }: ProducerStart,
+    moment: Moment,
+  ): ProducerEpoch & { result: string | null } {
+    const saved = this.#saved;
+    if (isOnce && saved.result !== null) return { ...saved.producer, result: saved.result };
+    const isRepeated = isSame(known, saved.previous);
+    if (known !== null && !this.#isUnknown && !isRepeated && !isSame(known, saved.producer)) {
+      throw this.#fenced(known);
+    }
+    if (saved.state === "open") {
+      this.#decide(false, this.#raiseEpoch(moment), moment);
+      saved.previous = known;
+    }
+    this.#mustHaveEnded();
+    if (this.#isUnknown) saved.producer = { producerId: moment.newProducerId(), epoch: 0 };
+    else if (!isRepeated) this.#raiseEpoch(moment);
+    saved.previous = known;
+    saved.owner = owner;
+    saved.timeoutMs = timeoutMs;
+    saved.state = "empty";
+    saved.result = null;
+    this.#touch(moment);
+    return { ...saved.producer, result: null };
+  }
+
+  /**
+   * Adds partitions and offsets to the open transaction, and returns its number. If none is open, one begins.
+   *
+   * @throws {UnknownProducerError | ProducerFencedError | TransactionEndingError | ShareFullError}
+   */
+  add(
+    producer: ProducerEpoch,
+    { offsets = [], partitions = [] }: {
+      partitions?: readonly BornPartition[];
+      offsets?: readonly PendingOffset[];
+    },
+    moment: Moment,
+  ): TransactionNumber {
+    const saved = this.#saved;
+    this.mustBeProducer(producer);
+    this.#mustHaveEnded();
+    const added = partitions.filter((each) => !this.#has(each));
+    this.#mustHaveRoom(added, offsets);
+    if (saved.state !== "open") {
+      saved.state = "open";
+      saved.transaction = moment.transaction;
+      saved.startedMs = moment.wallMs;
+      // The producer has heard of its epoch.
+      saved.previous = saved.result = null;
+    } else if (added.length === 0 && offsets.length === 0) return saved.transaction;
+    for (const each of added) this.#put(saved.partitions, each.partition, each);
+    for (const each of offsets) this.#put(saved.offsets, offsetKey(each), each);
+    this.#touch(moment);
+    return saved.transaction;
+  }
+
+  /**
+   * For the old protocol, whose producers say first what they will write to. Returns the number of the open transaction.
+   * ⛔ It never waits for the last one to end: what comes then is late, and must not become part of the next one.
+   *
+   * @throws {UnknownProducerError | ProducerFencedError | InvalidTransactionStateError}
+   */
+  mustBeOpen(producer: ProducerEpoch, partition: BornPartition | null): TransactionNumber {
+    this.mustBeProducer(producer);
+    if (this.#saved.state !== "open") throw this.#invalid("has no open transaction");
+    if (partition === null || this.#has(partition)) return this.#saved.transaction;
+    throw this.#invalid(`has not added ${partition.partition} to its transaction`);
+  }
+
+  /**
+   * Decides the open transaction. Returns what the producer is from here on. A repetition gets the same answer.
+   *
+   * @throws {UnknownProducerError | ProducerFencedError | InvalidTransactionStateError | TransactionEndingError}
+   */
+  end(
+    producer: ProducerEpoch,
+    { isCommit, isOldProtocol = false, result }: Decision,
+    moment: Moment,
+  ): ProducerEpoch {
+    const saved = this.#saved;
+    const { state } = saved;
+    const wasCommit = state === "committing" || state === "committed";
+    const isDecided = state !== "empty" && state !== "open";
+    // ⛔ With the new protocol, the present epoch is never a repetition: it is that of the next transaction.
+    if (isDecided && isSame(producer, isOldProtocol ? saved.producer : saved.previous)) {
+      if (isCommit === wasCommit) return saved.producer;
+      // The coordinator has aborted it: programs take this error for a reason to start again.
+      if (isCommit && !isOldProtocol) throw this.#fenced(producer);
+      throw this.#invalid(`has ${wasCommit ? "committed" : "aborted"} its transaction already`);
+    }
+    this.mustBeProducer(producer);
+    this.#mustHaveEnded();
+    // A producer of the new protocol can't know whether its batch has arrived, so it may abort nothing.
+    if (state !== "open" && (isCommit || isOldProtocol)) {
+      throw this.#invalid("has no open transaction");
+    }
+    this.#decide(isCommit, isOldProtocol ? saved.producer : this.#raiseEpoch(moment), moment);
+    if (isCommit) saved.result = result ?? null;
+    return saved.producer;
+  }
+
+  /**
+   * Aborts the open transaction without its producer, and refuses what that sends from here on. Returns false if none is
+   * open. Unless another producer has started meanwhile, it can get the next epoch.
+   */
+  abort(moment: Moment): boolean {
+    if (this.#saved.state !== "open") return false;
+    this.#decide(false, this.#raiseEpoch(moment), moment);
+    return true;
+  }
+
+  /** What the partitions of a decided transaction are to be told. */
+  ends(): TransactionEnd[] {
+    const { marker, partitions, state, transaction } = this.#saved;
+    if (marker === null) return [];
+    return Array.from(partitions.values(), ({ bornSegment, partition }) => ({
+      partition,
+      bornSegment,
+      producerId: marker.producerId,
+      producerEpoch: marker.epoch,
+      transaction,
+      isCommit: state === "committing",
+    }));
+  }
+
+  /** The end is committed in this partition. ⛔ The next transaction begins only when that is so in all of them. */
+  onEnded(partition: string): void {
+    const { partitions } = this.#saved;
+    this.#partsBytes -= bytesOf([partitions.get(partition)!]);
+    partitions.delete(partition);
+    this.#maybeFinish();
+  }
+
+  /** Has it written as it is. */
+  save(): void {
+    this.#isChanged = !this.#isUnknown;
+  }
+
+  /** @throws {UnknownProducerError | ProducerFencedError} unless this is the producer that has the id now. */
+  mustBeProducer(producer: ProducerEpoch): void {
+    const { previous, producer: { epoch, producerId } } = this.#saved;
+    const isKnown = producer.producerId === producerId || isSame(producer, previous);
+    if (this.#isUnknown || !isKnown) {
+      throw new UnknownProducerError(
+        `the transactional id ${this.name} is forgotten, or has another producer than ` +
+          `${producer.producerId}: start the producer again`,
+      );
+    }
+    if (producer.producerId !== producerId || producer.epoch !== epoch) {
+      throw this.#fenced(producer);
+    }
+  }
+
+  /** Returns what markers say that fence the producer so far. When its epochs run out, the id gets another one. */
+  #raiseEpoch({ newProducerId }: Moment): ProducerEpoch {
+    const saved = this.#saved;
+    const raised = { producerId: saved.producer.producerId, epoch: saved.producer.epoch + 1 };
+    saved.previous = saved.producer;
+    saved.producer = raised.epoch > EPOCH_MAX ? { producerId: newProducerId(), epoch: 0 } : raised;
+    return raised;
+  }
+
+  #decide(isCommit: boolean, marker: ProducerEpoch, moment: Moment): void {
+    const saved = this.#saved;
+    if (isCommit) this.#committedOffsets = [...this.#committedOffsets, ...saved.offsets.values()];
+    this.#partsBytes -= bytesOf(saved.offsets.values());
+    saved.offsets.clear();
+    saved.state = isCommit ? "committing" : "aborting";
+    saved.marker = marker;
+    saved.result = null;
+    this.#maybeFinish();
+    this.#touch(moment);
+  }
+
+  #maybeFinish(): void {
+    const saved = this.#saved;
+    if (saved.partitions.size > 0) return;
+    saved.state = saved.state === "committing" ? "committed" : "aborted";
+    saved.marker = null;
+  }
+
+  #touch({ wallMs }: Moment): void {
+    this.#saved.usedMs = wallMs;
+    this.#isChanged = true;
+  }
+
+  #has({ bornSegment, partition }: BornPartition): boolean {
+    return (this.#saved.partitions.get(partition)?.bornSegment ?? -1) === bornSegment;
+  }
+
+  #put<T extends Part>(parts: Map<string, T>, key: string, part: T): void {
+    const known = parts.get(key);
+    this.#partsBytes += bytesOf([part]) - bytesOf(known === undefined ? [] : [known]);
+    parts.set(key, part);
+  }
+
+  #mustHaveRoom(partitions: readonly BornPartition[], offsets: readonly PendingOffset[]): void {
+    const saved = this.#saved;
+    const newOffsets = offsets.filter((each) => !saved.offsets.has(offsetKey(each))).length;
+    const count = Math.max(
+      saved.partitions.size + partitions.length,
+      saved.offsets.size + newOffsets,
+    );
+    const sizeBytes = this.sizeBytes + bytesOf(partitions) + bytesOf(offsets);
+    if (count <= TRANSACTION_PARTS_MAX && sizeBytes <= SIZE_BYTES_MAX) return;
+    throw new ShareFullError(
+      `the transaction of ${this.name} would have ${count} partitions or offsets, which take ${sizeBytes} bytes. ` +
+        `At most ${TRANSACTION_PARTS_MAX} and ${SIZE_BYTES_MAX} are allowed: commit more often`,
+    );
+  }
+
+  #mustHaveEnded(): void {
+    if (!this.isEnding) return;
+    const [first] = this.#saved.partitions.keys();
+    throw new TransactionEndingError(
+      `the last transaction of ${this.name} has not ended in ${first} yet: try again`,
+    );
+  }
+
+  #fenced({ epoch }: ProducerEpoch): ProducerFencedError {
+    return new ProducerFencedError(
+      `${this.name} has the epoch ${this.#saved.producer.epoch} now, not ${epoch}: another producer has ` +
+        `started with this transactional id, or its transaction took too long and was aborted`,
+    );
+  }
+
+  #invalid(what: string): InvalidTransactionStateError {
+    return new InvalidTransactionStateError(`the producer of ${this.name} ${what}`);
+  }
+}
+
+type Part = BornPartition | PendingOffset;
+
+function bytesOf(parts: Iterable<Part>): number {
+  let sum = 0;
+  for (const part of parts) {
+    // The entry has the names once more.
+    sum += PART_BYTES + ("entry" in part ? 2 * part.entry.length : part.partition.length);
+  }
+  return sum;
+}
+
+function isSame(a: ProducerEpoch | null, b: ProducerEpoch | null): boolean {
+  return a !== null && b !== null && a.producerId === b.producerId && a.epoch === b.epoch;
+}
