@@ -68,6 +68,7 @@ const NO_FAULTS: Shape = {
   groupProtocol: "classic",
   hasTable: false,
   keyBytes: 1024,
+  hasTransactions: false,
   producersEveryBytes: 1000,
   trimEveryMs: 0,
   recreated: null,

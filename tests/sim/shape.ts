@@ -387,6 +387,27 @@ export const SCENARIOS = {
     faultPhaseMs: 12_000,
     faultEveryMs: 1200,
   },
+  /** Jobs copy in transactions, by both protocols, while leaders, the coordinator and the jobs' processes die. */
+  transactions: {
+    ...GROUP_LOAD,
+    hasTransactions: true,
+    topics: ["t"],
+    settings: [""],
+    recreated: null,
+    producers: 0,
+    maxSegmentEntries: 20,
+    monitorCheckMs: 300,
+    trimEveryMs: 0,
+    faults: {
+      ...GROUP_LOAD.faults,
+      crashAll: 1,
+      stall: 3,
+      resetLinks: 2,
+      stopGracefully: 1,
+      fillDisk: 1,
+    },
+    faultPhaseMs: 8000,
+  },
   /** Topics are trimmed all the time. */
   trims: {
     maxSegmentEntries: 6,
@@ -487,6 +508,7 @@ const ON_DEMAND: ReadonlySet<string> = new Set([
   "compaction",
   "fullDisks",
   "stalledDisks",
+  "transactions",
   "unusableDisks",
 ]);
 
@@ -532,6 +554,8 @@ export interface Shape {
   hasTable: boolean;
   /** Memory for keys in a run of compaction, bytes. */
   keyBytes: number;
+  /** Whether the clients of `transactions/` run. */
+  hasTransactions: boolean;
   /** After so many bytes a segment's log gets a new table of producers. */
   producersEveryBytes: number;
   /** Mean time between two trims, in milliseconds. 0: no trims. */
@@ -629,6 +653,7 @@ export function drawShape(
     groupProtocol: "classic",
     hasTable: false,
     keyBytes: random.fork("keys").pick([400, 1024 * 1024]),
+    hasTransactions: false,
     producersEveryBytes: random.fork("tables").pick([300, 3000]),
     trimEveryMs: random.pick([0, 0, 400, 2000]),
     recreated: random.chance(0.25)

@@ -40,6 +40,7 @@ import { drawShape, type FaultScenarioName, type Shape } from "./shape.ts";
 import { type CrashScenarioName, isCrashScenario, shapeOf, StepCrasher } from "./crash_steps.ts";
 import { checkHistory } from "./topic_history.ts";
 import { Transcript } from "./transcript.ts";
+import { SETTLED_MS_MAX, TransactionLoad } from "./transactions/mod.ts";
 import { Workload } from "./workload.ts";
 
 /** Simulated time for a cluster to form. */
@@ -103,7 +104,7 @@ export interface SimResult {
   /** How many responses to `FETCH` had entries. */
   fetched: number;
   batches: number;
-  /** How many commits of a consumer group were acknowledged. */
+  /** How many commits of a consumer group, or of transactions, were acknowledged. */
   commits: number;
   sealed: number;
   /** How many segments were trimmed. */
@@ -157,6 +158,7 @@ class Simulation {
   readonly #kafkaProducers: KafkaProducers;
   readonly #groupMembers: GroupMembers;
   readonly #table: KeyedTable | null;
+  readonly #transactions: TransactionLoad | null;
   readonly #topicAdmin: TopicAdmin;
   readonly #operator: Operator;
   readonly #nemesis: Nemesis;
@@ -245,6 +247,13 @@ class Simulation {
     this.#table = shape.hasTable
       ? new KeyedTable({ ...of, random: random.fork("table"), machines, groundTruth })
       : null;
+    const onAnswer = (name: string, text: string) => transcript.add(name, text);
+    this.#transactions = shape.hasTransactions
+      ? new TransactionLoad(
+        { ...of, thinkMsMax: shape.thinkMsMax, onAnswer },
+        random.fork("transactions"),
+      )
+      : null;
     this.#metadata = new MetadataChecker(() => clock.nowMs(), onFailure);
     this.#operator = new Operator({ clock, transcript, machines, onFailure });
     this.#nemesis = new Nemesis({
@@ -295,7 +304,7 @@ class Simulation {
       taken: takes.filter((take) => take.outcome === "ok").length,
       fetched: seen.length,
       batches: sent.filter(({ offset }) => offset !== null).length,
-      commits: this.#groupMembers.history.acknowledged,
+      commits: this.#groupMembers.history.acknowledged + (this.#transactions?.history.commits ?? 0),
       sealed: this.#metadata.sealed,
       trimmed: this.#groundTruth.trimmed,
       swaps: this.#table?.swaps ?? 0,
@@ -315,6 +324,7 @@ class Simulation {
     this.#kafkaProducers.start();
     this.#groupMembers.start();
     this.#table?.start();
+    this.#transactions?.start();
     this.#topicAdmin.start();
     await this.#settle(
       "the fault phase",
@@ -325,6 +335,7 @@ class Simulation {
     this.#topicAdmin.stop();
     this.#workload.calm();
     this.#groupMembers.calm();
+    this.#transactions?.calm();
     const { failing } = this.#nemesis;
     if (failing !== null) {
       const others = this.#machines.filter((machine) => machine !== failing);
@@ -348,6 +359,7 @@ class Simulation {
         this.#groupMembers.history.hasProgressed(SHARED_PARTITIONS, endedMs);
       await this.#until("the group consumes all partitions", hasProgressed, GROUP_MS_MAX);
     }
+    if (this.#transactions !== null) await this.#endTransactions(this.#transactions, endedMs);
     this.#workload.stopProducers();
     this.#workload.stopConsumers();
     this.#kafkaProducers.stop();
@@ -379,6 +391,18 @@ class Simulation {
     if (this.#shape.isEmptied) await this.#empty();
   }
 
+  /** `endedMs`: when the faults ended. */
+  async #endTransactions(load: TransactionLoad, endedMs: number): Promise<void> {
+    await this.#until("each job commits again", () => load.hasProgressed(endedMs), SETTLED_MS_MAX);
+    load.stop();
+    await this.#until("all jobs end", () => load.running === 0, SETTLED_MS_MAX);
+    await this.#settle("all transactions end", load.settle(), SETTLED_MS_MAX);
+    const checked = load.check().then((problems) => {
+      for (const problem of problems.slice(0, PROBLEMS_SHOWN_MAX)) this.fail(problem);
+    });
+    await this.#settle("committed messages are read", checked, READ_MS_MAX);
+  }
+
   /** Starts all nodes, waits until they know each other, and registers the topics. */
   async #form(): Promise<void> {
     const first = this.#machines.slice(0, Math.max(1, this.#shape.nodes - this.#shape.lateNodes));
@@ -390,6 +414,7 @@ class Simulation {
       await this.#table?.register();
       for (const topic of this.#shape.topics) await this.#topicAdmin.register(topic);
       if (this.#shape.kafkaProducers > 0) await this.#topicAdmin.register(PRODUCED_TOPIC);
+      await this.#transactions?.register(this.#topicAdmin);
       if (this.#shape.groupMembers > 0) {
         await this.#topicAdmin.register(`${SHARED_TOPIC}/${SHARED_PARTITIONS - 1}`);
       }

@@ -98,11 +98,11 @@ export class TopicAdmin {
     for (const topic of shape.topics) await this.register(topic);
   }
 
-  /** Registers a topic. Retries until a node answers `OK`. */
-  async register(topic: string): Promise<void> {
+  /** Registers a topic. Retries until a node answers `OK`. `ownSettings`: for one that isn't in the shape. */
+  async register(topic: string, ownSettings = ""): Promise<void> {
     const { groundTruth, clock, shape } = this.#parts;
     const { topic: name, index } = parsePartitionName(topic);
-    const settings = shape.settings[shape.topics.indexOf(topic)] ?? "";
+    const settings = shape.settings[shape.topics.indexOf(topic)] ?? ownSettings;
     const isThere = () => groundTruth.state.partitions.has(topic);
     for (;;) {
       // The partitions before it come with it. Another one may have more already.

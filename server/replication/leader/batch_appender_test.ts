@@ -6,10 +6,16 @@ import {
   type RecordBatch,
   RecordBatchBuilder,
 } from "../../../storage/mod.ts";
-import { OutOfOrderSequenceError, SegmentClosedError } from "../../common/mod.ts";
+import {
+  InvalidTransactionStateError,
+  OutOfOrderSequenceError,
+  ProducerFencedError,
+  SegmentClosedError,
+  TransactionEndingError,
+} from "../../common/mod.ts";
 import { decodeBatchHeader } from "../../messages/mod.ts";
 import { producedBatch, type TestBatch } from "../../../tests/helpers/messages/mod.ts";
-import { ProducerTable, readProducers } from "../segment/mod.ts";
+import { type AbortedRange, ProducerTable, readAborts, readProducers } from "../segment/mod.ts";
 import { openWriter } from "../../../tests/helpers/replication/mod.ts";
 import { BatchAppender } from "./batch_appender.ts";
 import type { SegmentWriter } from "./segment_writer.ts";
@@ -58,6 +64,7 @@ async function setUp(
         return inherited;
       },
       tableEveryBytes,
+      abortsTogether: 3,
     });
   const batches = appenderOf(opened.writer);
   const append = (...all: TestBatch[]) => clock.settle(batches.append(packed(...all)));
@@ -186,4 +193,156 @@ Deno.test("BatchAppender knows what the log says, also after a restart", async (
     }
   };
   await fc.assert(fc.asyncProperty(fc.array(step, { maxLength: 40 }), run), { numRuns: 50 });
+});
+
+/** A batch of a transaction of producer 7, unless `batch` names another one. */
+const inside = (sequence: number, batch: TestBatch = {}): RecordBatch =>
+  packed({ ...of(sequence), isTransactional: true, ...batch });
+
+/** The commit of a transaction of producer 7. */
+const endOf = (transaction: bigint) => (
+  { partition: "t", bornSegment: 1, producerId: 7n, producerEpoch: 0, transaction, isCommit: true }
+);
+
+const joins = (transaction: bigint) => () => Promise.resolve(transaction);
+const noJoin = () => assert.fail("the coordinator is asked");
+const undecidedAt = (writer: SegmentWriter) => writer.committed.control.transactions.undecidedFrom;
+
+Deno.test("BatchAppender asks the coordinator for a transaction's first batch only", async () => {
+  const { append, batches, clock, writer } = await setUp();
+  const send = (batch: RecordBatch, join = joins(5n)) =>
+    clock.settle(batches.appendInTransaction(batch, join));
+  assert.deepEqual(await send(inside(0)), [BASE]);
+  assert.deepEqual(await send(inside(1), noJoin), [BASE + 1]);
+  assert((await append(of(2)))[0] instanceof InvalidTransactionStateError);
+  assert.equal(undecidedAt(writer), BASE);
+  await clock.settle(batches.end(endOf(5n)));
+  assert.deepEqual([undecidedAt(writer), writer.log.endOffset], [null, 3]);
+  assert.deepEqual(await send(inside(1), noJoin), [BASE + 1]);
+  assert.deepEqual(await send(inside(2), joins(6n)), [BASE + 3]);
+});
+
+Deno.test("BatchAppender appends a transaction's beginning and its first batch together", async () => {
+  const { batches, clock, writer } = await setUp({ replicas: [1, 2, 3] });
+  const appended = batches.appendInTransaction(inside(0), joins(5n));
+  await clock.runFor(100);
+  // The table, the beginning and the batch.
+  assert.equal(writer.log.endPosition, 3);
+  writer.acknowledge(2, 2);
+  assert.deepEqual([writer.committed.position, undecidedAt(writer)], [1, null]);
+  writer.acknowledge(2, 3);
+  assert.deepEqual([await appended, undecidedAt(writer)], [[BASE], BASE]);
+});
+
+Deno.test("BatchAppender.end() is done when a record is committed, also without messages", async () => {
+  const { batches, clock, writer } = await setUp({ replicas: [1, 2, 3] });
+  let done = 0;
+  for (let i = 0; i < 2; i++) batches.end(endOf(5n)).then(() => done++);
+  await clock.runFor(100);
+  assert.deepEqual([done, writer.log.endPosition, writer.log.endOffset], [0, 2, 0]);
+  writer.acknowledge(2, 2);
+  await clock.runFor(1);
+  assert.equal(done, 2);
+});
+
+Deno.test("BatchAppender doesn't open a transaction that ends while the coordinator answers", async () => {
+  const { batches, clock, writer } = await setUp();
+  const late = () => batches.end(endOf(5n)).then(() => 5n);
+  await assert.rejects(
+    clock.settle(batches.appendInTransaction(inside(0), late)),
+    TransactionEndingError,
+  );
+  assert.equal(writer.log.endOffset, 0);
+});
+
+Deno.test("BatchAppender.end() leaves a later transaction open, and fences older epochs", async () => {
+  const { batches, clock, writer } = await setUp();
+  await clock.settle(batches.appendInTransaction(inside(0), joins(6n)));
+  await clock.settle(batches.end(endOf(5n)));
+  assert.equal(undecidedAt(writer), BASE);
+  // The next transaction of the new protocol doesn't continue it.
+  const next = batches.appendInTransaction(inside(0, { epoch: 1 }), joins(7n));
+  await assert.rejects(clock.settle(next), TransactionEndingError);
+  await clock.settle(batches.end({ ...endOf(6n), producerEpoch: 1 }));
+  const [late] = await clock.settle(batches.appendInTransaction(inside(1), noJoin));
+  assert(late instanceof ProducerFencedError);
+});
+
+Deno.test("BatchAppender.end() passes while the disks are too full for batches", async () => {
+  const { append, batches, clock, inherited, setFullEverywhere, writer } = await setUp({
+    replicas: [1, 2, 3],
+  });
+  inherited.noteTransaction(endOf(5n), { openFrom: 40, nowMs: 0 });
+  setFullEverywhere(true);
+  await assert.rejects(append({}), DiskFullError);
+  const ended = batches.end(endOf(5n));
+  await clock.runFor(100);
+  writer.acknowledge(2, writer.log.endPosition);
+  await ended;
+  assert.deepEqual([undecidedAt(writer), writer.log.endOffset], [null, 1]);
+});
+
+Deno.test("BatchAppender forgets a transaction whose beginning the log has taken back", async () => {
+  const { batches, clock, drive, writer } = await setUp();
+  const begin = (producerId: bigint) =>
+    clock.settle(
+      batches.appendInTransaction(inside(0, { producerId, values: ["x".repeat(3000)] }), joins(5n)),
+    );
+  let last = 0n;
+  await begin(last);
+  drive.capacityBytes = drive.usedBytes;
+  // Some batches still fit into files that exist.
+  await assert.rejects(async () => {
+    for (;;) await begin(++last);
+  }, DiskFullError);
+  drive.capacityBytes = Infinity;
+  await clock.settle(batches.end({ ...endOf(5n), producerId: last, isCommit: false }));
+  assert.equal(writer.log.endOffset, Number(last), "it has no marker");
+  assert.equal(writer.committed.control.transactions.abortedFrom, null);
+});
+
+Deno.test("BatchAppender never forgets a producer with an open transaction", async () => {
+  const { batches, clock, writer } = await setUp({ tableEveryBytes: 1 });
+  await clock.settle(batches.appendInTransaction(inside(0), joins(5n)));
+  await clock.runFor(25 * 3600 * 1000);
+  await clock.settle(batches.end({ ...endOf(6n), producerId: 8n }));
+  await clock.settle(batches.end({ ...endOf(5n), isCommit: false }));
+  assert.equal(writer.committed.control.transactions.abortedFrom, BASE);
+});
+
+Deno.test("BatchAppender keeps what is open and what was aborted in the log, also over restarts", async () => {
+  const kind = fc.constantFrom("write", "write", "commit", "abort", "abort", "cursor", "resume");
+  const steps = fc.array(fc.tuple(kind, fc.bigInt(0n, 2n)), { maxLength: 60, size: "max" });
+  await fc.assert(
+    fc.asyncProperty(steps, fc.constantFrom(300, 1e6), async (steps, tableEveryBytes) => {
+      const { clock, appenderOf, resume, ...opened } = await setUp({ tableEveryBytes });
+      let { batches, writer } = opened;
+      const open = new Map<bigint, { transaction: bigint; first: number }>();
+      const sequences = [0, 0, 0];
+      const aborted: AbortedRange[] = [];
+      for (const [at, [kind, producerId]] of steps.entries()) {
+        const offset = BASE + writer.log.endOffset;
+        const known = open.get(producerId);
+        if (kind === "cursor") await clock.settle(writer.moveCursor(1));
+        else if (kind === "resume") batches = appenderOf(writer = await clock.settle(resume()));
+        else if (kind === "write") {
+          const transaction = BigInt(at + 1);
+          const batch = inside(sequences[Number(producerId)]!++, { producerId });
+          const answers = batches.appendInTransaction(batch, known ? noJoin : joins(transaction));
+          assert.deepEqual(await clock.settle(answers), [offset]);
+          open.set(producerId, known ?? { transaction, first: offset });
+        } else if (known !== undefined) {
+          await clock.settle(
+            batches.end({ ...endOf(known.transaction), producerId, isCommit: kind === "commit" }),
+          );
+          if (kind === "abort") aborted.push({ producerId, first: known.first, last: offset });
+          open.delete(producerId);
+        }
+        assert.equal(undecidedAt(writer), [...open.values()][0]?.first ?? null);
+      }
+      const wanted = { position: writer.log.endPosition, isLength: true, knownBefore: 0 };
+      assert.deepEqual((await clock.settle(readAborts(writer.log, wanted))).ranges, aborted);
+    }),
+    { numRuns: 30 },
+  );
 });

@@ -294,6 +294,27 @@ Deno.test("recoverSegment() asks a replica that can read it whether the segment 
   }
 });
 
+Deno.test("recoverSegment() takes what is undecided only from a replica of the sealed length", async () => {
+  const known = { undecidedFrom: 4, abortedFrom: null, abortsAt: null };
+  for (const transactions of [known, null]) {
+    const { metadata, state } = metadataWith([1, 2, 3]);
+    // Node 1 lacks the beginning of the transaction, and node 2 can't read it.
+    const answers = new Map<number, Partial<FenceAnswer>>([
+      [1, { length: 3, cursor: 0, transactions: { ...known, undecidedFrom: null } }],
+      [2, {}],
+      [3, { cursor: transactions && 0, transactions }],
+    ]);
+    const link: RecoveryLink = {
+      fence: (node) =>
+        Promise.resolve({ ...answer(node, 5), hasProducers: true, ...answers.get(node) }),
+      complete: () => Promise.resolve(),
+    };
+    await recoveryOf(metadata, link, new SimClock());
+    const { aborted, undecidedFrom } = state.partitions.get("t")!;
+    assert.deepEqual([undecidedFrom, aborted.length], transactions === null ? [0, 1] : [4, 0]);
+  }
+});
+
 Deno.test("recoverSegment() changes nothing if another recovery was first", async () => {
   const { metadata, state, applied } = metadataWith([1, 2, 3]);
   const clock = new SimClock();

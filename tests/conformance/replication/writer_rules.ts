@@ -102,10 +102,11 @@ export function append(model: Model, event: EventOf<"append">): void {
 
 /** ⛔ Only one move is in flight at a time. The entries that it passes were read and committed before, or were trimmed. */
 function mustBeTake(segment: SegmentModel, { records, position }: EventOf<"append">): void {
-  need(records.length === 1, "Take", "a move is appended alone");
   const cursor = segment.cursorAfter(position);
   const to = -records[0]! - 1;
-  if (to === cursor) return; // repeats the cursor, with a table of producers
+  // It only repeats the cursor: a table of producers, or a transaction's beginning or end with what belongs to that.
+  if (to === cursor && !records.slice(1).some(isMove)) return;
+  need(records.length === 1, "Take", "a move is appended alone");
   const { unawaited } = segment;
   const settled = segment.cursorAfter(Math.max(segment.committed, unawaited?.length ?? 0));
   need(cursor === settled, "Take", `a move to ${cursor} is not committed yet`);

@@ -26,6 +26,7 @@ export interface TestBatch {
   readonly producerId?: bigint;
   readonly epoch?: number;
   readonly sequence?: number;
+  readonly isTransactional?: boolean;
   /** Of all messages. Default: 0. */
   readonly timestampMs?: number;
 }
@@ -42,9 +43,9 @@ export function encodeBatch(messages: readonly Message[], options: BatchOptions)
 }
 
 /** Makes an uncompressed batch. */
-export function producedBatch(
-  { values = ["x"], producerId = -1n, epoch = 0, sequence = 0, timestampMs = 0 }: TestBatch = {},
-): Uint8Array {
+export function producedBatch(batch: TestBatch = {}): Uint8Array {
+  const { values = ["x"], producerId = -1n, timestampMs = 0 } = batch;
+  const { epoch: producerEpoch = 0, sequence: baseSequence = 0, isTransactional = false } = batch;
   const messages = values.map((value, offset) => ({
     offset,
     timestampMs,
@@ -52,14 +53,10 @@ export function producedBatch(
     value: new TextEncoder().encode(value),
     headers: [],
   }));
-  const batch = encodeBatch(messages, { leaderEpoch: -1, crc32c: crc32cByTables });
-  if (producerId < 0n) return batch;
-  const view = new DataView(batch.buffer);
-  view.setBigInt64(43, producerId);
-  view.setInt16(51, epoch);
-  view.setInt32(53, sequence);
-  view.setUint32(17, crc32cByTables(batch, 21, batch.length, 0));
-  return batch;
+  const producer = producerId < 0n
+    ? undefined
+    : { producerId, producerEpoch, baseSequence, isTransactional };
+  return encodeBatch(messages, { leaderEpoch: -1, crc32c: crc32cByTables, producer });
 }
 
 /** Makes a batch of messages with keys, in any codec. A key or value of `null` is missing. */

@@ -1,0 +1,45 @@
+import assert from "node:assert/strict";
+import { crc32cByTables as crc32c, RecordBatchBuilder } from "../../storage/mod.ts";
+import { producedBatch } from "../../tests/helpers/messages/mod.ts";
+import { batchesIn, decodeBatchHeader, encodeMarker, kafkaRecordsOf } from "./mod.ts";
+
+/** One record for each word: `kept`, `hidden`, `commit` or `abort`, and the producer. They begin at offset 10. */
+function sent(...words: string[]) {
+  const stored = new RecordBatchBuilder();
+  for (const [kind, id] of words.map((word) => word.split(" "))) {
+    const producerId = BigInt(id!);
+    const end = { producerId, producerEpoch: 0, transaction: 1n, isCommit: kind === "commit" };
+    const batch = kind === "kept" || kind === "hidden"
+      ? producedBatch({ producerId, isTransactional: true })
+      : encodeMarker(end, { offset: 0, timestampMs: 0, leaderEpoch: 0, crc32c });
+    stored.addBatch(batch, { messages: 1, timestampMs: 0, isBlank: kind !== "kept" });
+  }
+  const { aborted, isHidden, records } = kafkaRecordsOf(
+    { bytes: stored.bytes, firstOffset: 10 },
+    1,
+  );
+  return {
+    offsets: Array.from(batchesIn(records), (batch) => decodeBatchHeader(batch).baseOffset),
+    aborted: aborted.map(({ firstOffset, producerId }) => `${producerId} from ${firstOffset}`),
+    isHidden,
+  };
+}
+
+Deno.test("kafkaRecordsOf() leaves hidden batches out, and lists each abort at its marker", () => {
+  assert.deepEqual(
+    sent("hidden 1", "hidden 2", "kept 3", "abort 2", "abort 1", "commit 3", "hidden 1"),
+    {
+      offsets: [12, 13, 14, 15],
+      aborted: ["2 from 13", "1 from 14"],
+      isHidden: false,
+    },
+  );
+});
+
+Deno.test("kafkaRecordsOf() lists and sends the last hidden batch if there is no other batch", () => {
+  assert.deepEqual(sent("hidden 1", "hidden 2"), {
+    offsets: [11],
+    aborted: ["2 from 11"],
+    isHidden: true,
+  });
+});

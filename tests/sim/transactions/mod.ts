@@ -1,0 +1,243 @@
+/**
+ * The load of the scenario `transactions`: jobs that copy exactly once (`copier.ts`), readers of committed messages, and
+ * the checks of what they see (`history.ts`).
+ *
+ * @module
+ */
+
+import { readFetched } from "../../../client/offset_requests.ts";
+import { ERROR_CODES } from "../../../server/sessions/kafka/codec/mod.ts";
+import { sleep } from "../../../world/mod.ts";
+import { producedBatch } from "../../helpers/messages/mod.ts";
+import { SimClient } from "../client.ts";
+import type { TopicAdmin } from "../topic_admin.ts";
+import type { SeededRandom } from "../world/mod.ts";
+import { Caller, RefusalError, type TransactionParts } from "./caller.ts";
+import { BRIEF_TOPIC, Copier, positionPartitionOf, TRANSACTION_TIMEOUT_MS } from "./copier.ts";
+import { type Job, PLAIN_VALUE, type Seen, TransactionHistory } from "./history.ts";
+
+/** After the faults, each job commits again and all transactions end within this simulated time. */
+export const SETTLED_MS_MAX: number = TRANSACTION_TIMEOUT_MS + 20_000;
+
+const PARTITIONS = ["copies", "copies/1", "copies/2"] as const;
+/** The transactions of the first two overlap in both their partitions. */
+const JOBS: readonly Job[] = [
+  { name: "a", source: null, outputs: [PARTITIONS[0], PARTITIONS[1]] },
+  { name: "b", source: null, outputs: [PARTITIONS[0], PARTITIONS[1]] },
+  { name: "c", source: PARTITIONS[0], outputs: [PARTITIONS[1], PARTITIONS[2]] },
+];
+/** The longest time until a job gets another process, though its last one still runs. */
+const TAKEOVER_MS_MAX = 4000;
+const BRIEF_SETTINGS = "retention_entries=10";
+/** No node does what it was asked so long ago. */
+const LATE_MS_MAX = 12_000;
+const PAUSE_MS = 100;
+const OK_BYTES = 3;
+const DECODER = new TextDecoder();
+
+/** One per simulation. */
+export class TransactionLoad {
+  readonly history: TransactionHistory;
+  readonly #parts: TransactionParts;
+  readonly #random: SeededRandom;
+  /** By partition: the largest stable end that a client was told. */
+  readonly #stableEnds: Map<string, number> = new Map();
+  #admin: TopicAdmin | null = null;
+  #isCalm = false;
+  #isOver = false;
+  #running = 0;
+
+  constructor(parts: Omit<TransactionParts, "history" | "isCalm">, random: SeededRandom) {
+    this.history = new TransactionHistory(parts.onFailure);
+    this.#parts = { ...parts, history: this.history, isCalm: () => this.#isCalm };
+    this.#random = random;
+  }
+
+  /** How many clients still run. */
+  get running(): number {
+    return this.#running;
+  }
+
+  async register(admin: TopicAdmin): Promise<void> {
+    this.#admin = admin;
+    await admin.register(PARTITIONS.at(-1)!);
+    await admin.register(BRIEF_TOPIC, BRIEF_SETTINGS);
+  }
+
+  start(): void {
+    for (const job of JOBS) this.#begin(job.name, (random) => this.#keepRunning(job, random));
+    this.#begin("kafka", (random) => this.#readAsKafkaClient(random));
+    this.#begin("text", (random) => this.#readAsTextClient(random));
+    this.#begin("ends", (random) => this.#watchStableEnds(random));
+    this.#begin("plain", (random) => this.#appendPlain(random));
+    this.#begin("deletes", (random) => this.#recreate(random));
+  }
+
+  /** From here on no process is replaced, and all commit. */
+  calm(): void {
+    this.#isCalm = true;
+  }
+
+  stop(): void {
+    this.#isOver = true;
+  }
+
+  /** Whether each job has committed since then. */
+  hasProgressed(sinceMs: number): boolean {
+    return JOBS.every(({ name }) => (this.history.committedMs.get(name) ?? -1) > sinceMs);
+  }
+
+  #begin(name: string, work: (random: SeededRandom) => Promise<void>): Promise<void> {
+    this.#running++;
+    return work(this.#random.fork(name))
+      .catch((error) => this.#parts.onFailure(`${name} ends: ${error.stack}`))
+      .finally(() => this.#running--);
+  }
+
+  async #keepRunning(job: Job, random: SeededRandom): Promise<void> {
+    for (let count = 1; !this.#isOver; count++) {
+      const name = `${job.name}${count}`;
+      const ended = this.#begin(
+        name,
+        (random) => new Copier(job, this.#parts, { name, random }).run(() => this.#isOver),
+      );
+      await Promise.race([ended, sleep(this.#parts.clock, random.between(0, TAKEOVER_MS_MAX))]);
+      if (this.#isCalm) await ended;
+      await sleep(this.#parts.clock, random.between(0, PAUSE_MS));
+    }
+  }
+
+  /** Calls `read` with a partition and an offset, mostly near the end. It returns where to go on. */
+  async #readAll(
+    random: SeededRandom,
+    read: (partition: string, from: number) => Promise<number>,
+  ): Promise<void> {
+    const places = new Map<string, number>();
+    while (!this.#isOver) {
+      const partition = random.pick([...PARTITIONS, BRIEF_TOPIC]);
+      const place = places.get(partition) ?? 0;
+      const isAgain = partition !== BRIEF_TOPIC && random.chance(0.3);
+      const to = await read(partition, isAgain ? random.below(place + 1) : place);
+      if (!isAgain) places.set(partition, to);
+      await sleep(this.#parts.clock, random.between(0, this.#parts.thinkMsMax));
+    }
+  }
+
+  async #readAsKafkaClient(random: SeededRandom): Promise<void> {
+    const caller = new Caller("kafka", this.#parts, random);
+    await this.#readAll(random, async (partition, from) => {
+      if (random.chance(0.1)) caller.close("any");
+      const limits = { maxBytes: random.pick([1, 300, 10_000]), waitMs: random.pick([0, 50]) };
+      return await caller.read(partition, from, limits).then(({ to }) => to, (error) => {
+        if (partition !== BRIEF_TOPIC || !(error instanceof RefusalError)) throw error;
+        return caller.offset(partition, "first").catch(() => 0);
+      });
+    });
+    caller.close("any");
+  }
+
+  async #readAsTextClient(random: SeededRandom): Promise<void> {
+    const { history, hosts } = this.#parts;
+    await this.#readAll(random, async (partition, from) => {
+      const client = await SimClient.connect(this.#parts, "text", random.pick(hosts)).catch(() =>
+        null
+      );
+      const limits = { maxEntries: 1 + random.below(20), waitMs: random.pick([0, 50]) };
+      const answer = await client?.askForBytes((out) => out.addFetch(partition, from, limits))
+        .catch(() => {});
+      client?.close();
+      const isFound = answer !== undefined &&
+        DECODER.decode(answer.subarray(0, OK_BYTES)) === "OK ";
+      const found = isFound ? readFetched(answer.subarray(OK_BYTES), { hasId: false }) : null;
+      if (!found) return from;
+      const messages = found.entries.map((
+        value,
+        at,
+      ): Seen => [found.firstOffset + at, DECODER.decode(value)]);
+      history.read({ reader: "text", partition, from, to: found.nextOffset, messages });
+      return found.nextOffset;
+    });
+  }
+
+  /** A stable end never goes back, whichever node is asked. */
+  async #watchStableEnds(random: SeededRandom): Promise<void> {
+    const caller = new Caller("ends", this.#parts, random);
+    while (!this.#isOver) {
+      const partition = random.pick(PARTITIONS);
+      const before = this.#stableEnds.get(partition) ?? 0;
+      const stableEnd = await caller.offset(partition, "stable");
+      if (stableEnd < before) {
+        this.#parts.onFailure(`the stable end of ${partition} is ${stableEnd}, and was ${before}`);
+      }
+      this.#stableEnds.set(partition, stableEnd);
+      if (random.chance(0.2)) caller.close("any");
+      await sleep(this.#parts.clock, random.between(0, 2 * this.#parts.thinkMsMax));
+    }
+    caller.close("any");
+  }
+
+  /** Fills segments while transactions are open, so that retention deletes their beginnings. */
+  async #appendPlain(random: SeededRandom): Promise<void> {
+    const caller = new Caller("plain", this.#parts, random);
+    const records = producedBatch({ values: Array(4).fill(PLAIN_VALUE) });
+    const topicData = [{ name: BRIEF_TOPIC, partitionData: [{ index: 0, records }] }];
+    while (!this.#isOver) {
+      await caller.call("append", "any", async (client) => {
+        const { responses } = await client.ask("Produce", 9, {
+          acks: -1,
+          timeoutMs: 5000,
+          topicData,
+        });
+        return responses[0]!.partitionResponses[0]!;
+      }).catch((error) => {
+        if (error.code !== ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION) throw error;
+      });
+      await sleep(this.#parts.clock, random.between(0, 2 * PAUSE_MS));
+    }
+    caller.close("any");
+  }
+
+  /** Deletes a topic in the middle of transactions, and creates it again. */
+  async #recreate(random: SeededRandom): Promise<void> {
+    await sleep(this.#parts.clock, random.between(0, 3 * TAKEOVER_MS_MAX));
+    if (this.#isCalm) return;
+    // A deletion without an answer might come after the next creation.
+    if (!await this.#admin!.delete(BRIEF_TOPIC)) await sleep(this.#parts.clock, LATE_MS_MAX);
+    await this.#admin!.register(BRIEF_TOPIC, BRIEF_SETTINGS);
+  }
+
+  /** After all clients have ended: resolves when no transaction is open in any partition. */
+  async settle(): Promise<void> {
+    const caller = new Caller("settler", this.#parts, this.#random.fork("settler"));
+    for (const partition of [...PARTITIONS, BRIEF_TOPIC]) {
+      while (await caller.offset(partition, "stable") < await caller.offset(partition, "end")) {
+        await sleep(this.#parts.clock, PAUSE_MS);
+      }
+    }
+    caller.close("any");
+  }
+
+  /** Then reads everything, and returns the problems. */
+  async check(): Promise<string[]> {
+    const caller = new Caller("checker", this.#parts, this.#random.fork("checker"));
+    const positions = new Map<string, number>();
+    for (const job of JOBS) {
+      positions.set(job.name, await caller.position(job.name, positionPartitionOf(job)));
+    }
+    const partitions = new Map<string, Seen[]>();
+    for (const partition of PARTITIONS) {
+      const all: Seen[] = [];
+      for (let from = 0, end = await caller.offset(partition, "end"); from < end;) {
+        const { messages, to } = await caller.read(partition, from, {
+          maxBytes: 100_000,
+          waitMs: PAUSE_MS,
+        });
+        all.push(...messages);
+        from = to;
+      }
+      partitions.set(partition, all);
+    }
+    caller.close("any");
+    return this.history.check(JOBS, { partitions, positions });
+  }
+}

@@ -1,0 +1,112 @@
+import assert from "node:assert/strict";
+import { readFetched } from "../../client/offset_requests.ts";
+import type { ClusterBroker } from "../../server/broker/mod.ts";
+import { producedBatch } from "../helpers/messages/mod.ts";
+import { SimClient } from "./client.ts";
+import { ENTRIES_PER_SEGMENT, startedCluster, STEP_MS_MAX } from "./directed_cluster.ts";
+
+const OK_BYTES = 3;
+const HOSTS = ["n1", "n2", "n3"];
+
+/** A cluster with the topic `t`, and producers that use the brokers' own calls. */
+async function setUp(seed: string, settings = "") {
+  const cluster = await startedCluster(seed, { shape: { monitorCheckMs: 300 } });
+  const { clock, machines, network } = cluster;
+  assert.equal(await cluster.ask(`REGISTER t ${settings}`.trim()), "OK");
+  const node = () => machines.find(({ state }) => state === "up")!.node!;
+  const broker = () => node().broker as unknown as ClusterBroker;
+  /** Begins a transaction with these messages, each in a batch of its own. Returns what ends it. */
+  const begin = async (transactionalId: string, ...values: string[]) => {
+    const start = { timeoutMs: 10 * STEP_MS_MAX, owner: "" };
+    const producer = await clock.settle(broker().transactionCalls.init(transactionalId, start));
+    for (const [sequence, value] of values.entries()) {
+      const batch = producedBatch({
+        ...producer,
+        sequence,
+        values: [value],
+        isTransactional: true,
+      });
+      await clock.settle(
+        broker().openAppends().append("t", batch, { transactionalId, mayAdd: true }),
+      );
+    }
+    return (isCommit: boolean) =>
+      clock.settle(broker().transactionCalls.end(producer, { isCommit, isAwaited: true }));
+  };
+  const fetch = async (host: string, offset: number, waitMs = 0) => {
+    const client = await SimClient.connect({ clock, network }, "reader", host);
+    const answer = await client.askForBytes((out) => out.addFetch("t", offset, { waitMs }));
+    const found = readFetched(answer.subarray(OK_BYTES), { hasId: false });
+    const values = found?.entries.map((value) => new TextDecoder().decode(value)) ?? [];
+    return { values, next: found?.nextOffset ?? offset };
+  };
+  /** All that a text client gets through a node. */
+  const readAll = async (host: string, from = 0): Promise<string[]> => {
+    const { next, values } = await clock.settle(fetch(host, from));
+    return next === from ? [] : [...values, ...await readAll(host, next)];
+  };
+  const partition = () => node().inspect().metadata.partitions.get("t")!;
+  return { ...cluster, begin, fetch, partition, readAll };
+}
+
+const many = (word: string, count: number) =>
+  Array.from({ length: count }, (_, at) => `${word}${at}`);
+
+Deno.test("Text clients get committed messages only, through each node and over rollovers", async () => {
+  const { ask, begin, finish, readAll } = await setUp("committed only");
+  assert.equal(await ask("PUT t before"), "OK");
+  const endLost = await begin("lost", ...many("lost", 2 * ENTRIES_PER_SEGMENT));
+  const endKept = await begin("kept", "kept");
+  assert.equal(await ask("PUT t behind"), "OK");
+  await endKept(true);
+  for (const host of HOSTS) assert.deepEqual(await readAll(host), ["before"]);
+  assert.deepEqual([await ask("GET t"), await ask("GET t"), await ask("OFFSETS t")], [
+    "OK before",
+    "EMPTY",
+    "OK 0 1",
+  ]);
+  await endLost(false);
+  for (const host of HOSTS) assert.deepEqual(await readAll(host), ["before", "kept", "behind"]);
+  assert.deepEqual([await ask("GET t"), await ask("GET t"), await ask("GET t")], [
+    "OK kept",
+    "OK behind",
+    "EMPTY",
+  ]);
+  finish();
+});
+
+Deno.test("A reader that waits behind an open transaction is woken by its end, at each node", async () => {
+  const { begin, clock, fetch, finish } = await setUp("woken");
+  const end = await begin("one", "x");
+  const answers: string[][] = [];
+  for (const host of HOSTS) fetch(host, 0, 10_000).then(({ values }) => answers.push(values));
+  await clock.runFor(1000);
+  assert.deepEqual(answers, []);
+  await end(true);
+  await clock.runFor(100);
+  assert.deepEqual(answers, [["x"], ["x"], ["x"]]);
+  finish();
+});
+
+Deno.test("A transaction stays open when retention deletes its beginning, and its leader dies", async () => {
+  const { administer, ask, begin, clock, finish, machines, partition, readAll } = await setUp(
+    "trimmed",
+    "retention_entries=1",
+  );
+  const end = await begin("one", "x");
+  for (const value of many("plain", 4 * ENTRIES_PER_SEGMENT + 1)) {
+    assert.equal(await ask(`PUT t ${value}`), "OK");
+  }
+  await clock.runUntil(() => partition().segments.length === 1, { maxMs: STEP_MS_MAX });
+  const { baseOffset, leader, number } = partition().segments[0]!;
+  machines[leader - 1]!.kill();
+  await clock.runUntil(() => partition().segments.at(-1)!.number > number, { maxMs: STEP_MS_MAX });
+  await clock.runFor(5000);
+  const { host } = machines.find(({ state }) => state === "up")!;
+  assert.deepEqual(await readAll(host, baseOffset), []);
+  const [known] = await administer((broker) => broker.transactionCalls.producers("t"), host);
+  assert.equal(known?.openFrom, 0);
+  await end(false);
+  assert.deepEqual(await readAll(host, baseOffset), ["plain15", "plain16"]);
+  finish();
+});
