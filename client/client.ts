@@ -59,6 +59,7 @@ import {
 } from "./offset_requests.ts";
 import { tailPartitions } from "./partition_tails.ts";
 import { tailEntries, type TailOptions } from "./tail.ts";
+import { runTransaction, type Transaction, type TransactionOptions } from "./transaction.ts";
 import { VerifiedNetwork } from "./verified_network.ts";
 import {
   APPEND_ENTRIES_MAX,
@@ -472,6 +473,51 @@ export class WalrusClient {
       pause: (delayMs, signal) => sleep(this.#clock, delayMs, signal),
       closed: this.#closed.signal,
     });
+  }
+
+  /**
+   * Calls `work`, and then commits what it has read and written: all messages and the group's new position, or nothing.
+   * So **each message that is read has its effect exactly once**, whatever fails.
+   *
+   * If another program has moved the group meanwhile, nothing is written, and `work` is called again. So it should have no
+   * other effects. Programs that work side by side should read different partitions. A lost answer is asked for again.
+   *
+   * @param work Reads and writes with its argument. If it throws, nothing is written.
+   * @returns What `work` has returned.
+   * @throws {PositionMovedError} if others came first ten times.
+   * @throws {OutcomeUnknownError} if no node could say for half a minute whether it is committed. After a transaction
+   * that has read, just go on: the next one begins at the right position.
+   *
+   * @example
+   * ```ts ignore
+   * await client.transaction(async (transaction) => {
+   *   for (const { key, value } of await transaction.read("orders", { waitMs: 5000 })) {
+   *     transaction.put("invoices", { key, value });
+   *   }
+   * }, { group: "billing" });
+   * ```
+   */
+  transaction<T>(
+    work: (transaction: Transaction) => T | Promise<T>,
+    options: TransactionOptions = {},
+  ): Promise<T> {
+    return runTransaction(
+      {
+        newId: () => new RealRandom().uuid(),
+        partitions: (topic) => this.partitions(topic),
+        place: (name, group) => this.#request("CURSOR", name, this.#offsets.place(name, group)),
+        fetch: (name, offset, limits) => this.fetch(name, offset, limits),
+        commit: (body, { attempt, key }) => {
+          if (this.#closing !== null) throw new ClientClosedError("The client is closed.");
+          const parts = { ...this.#http, reached: { index: this.#http.reached.index + attempt } };
+          const headers = { "idempotency-key": key };
+          return callHttp(parts, "POST /v1/transactions", { body, headers });
+        },
+        pause: (delayMs) => sleep(this.#clock, delayMs, this.#closed.signal).catch(() => {}),
+      },
+      work,
+      options,
+    );
   }
 
   /** `by`: the member that moves the cursor; `null`: nobody's. */

@@ -60,6 +60,11 @@ export class PartitionNeededError extends ServerError {
   override readonly name: string = "PartitionNeededError";
 }
 
+/** A transaction's group isn't where the transaction has read from: somebody else has moved it. Nothing was written. */
+export class PositionMovedError extends ServerError {
+  override readonly name: string = "PositionMovedError";
+}
+
 /** The client could not connect to any address. `message` gives the reason for each. */
 export class ConnectError extends ClientError {
   override readonly name: string = "ConnectError";

@@ -17,6 +17,7 @@ export type { Bytes, Message, MessagePlace, NewMessage } from "./message.ts";
 export type { Fetched, PartitionOffsets, TopicOffsets } from "./offset_requests.ts";
 export { VerifiedNetwork } from "./verified_network.ts";
 export type { TailOptions, TrimmedEntries } from "./tail.ts";
+export type { Transaction, TransactionOptions, TransactionReadOptions } from "./transaction.ts";
 export * from "./wire/mod.ts";
 export type { Clock, Timer } from "../world/clock.ts";
 export type { Address, Connection, Listener, Network } from "../world/network.ts";

@@ -9,6 +9,7 @@ import {
   OffsetOutOfRangeError,
   OutcomeUnknownError,
   PartitionNeededError,
+  PositionMovedError,
   ProtocolError,
   ServerError,
   TopicRecreatedError,
@@ -54,6 +55,7 @@ export function errorFrom(message: string): ServerError | OutcomeUnknownError {
   if (message.startsWith("unknown topic")) return new UnknownTopicError(message);
   if (message.startsWith("outcome unknown")) return new OutcomeUnknownError(message);
   if (message.startsWith("partition needed")) return new PartitionNeededError(message);
+  if (message.startsWith("position moved")) return new PositionMovedError(message);
   if (message.startsWith("forbidden")) return new ForbiddenError(message);
   if (isUnavailable(message)) return new UnavailableError(message);
   if (message.startsWith("offset out of range: topic re-created")) {
