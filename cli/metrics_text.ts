@@ -8,7 +8,12 @@
 
 import process from "node:process";
 import { setTimeout } from "node:timers/promises";
-import { isTopicName, type NodeMetrics } from "../client/mod.ts";
+import {
+  isTopicName,
+  type NodeMetrics,
+  splitPartition,
+  type WaitingPartition,
+} from "../client/mod.ts";
 import type { NodeReport, PartitionRow } from "../server/common/report_types.ts";
 import { type MetricsText, ReportQueue } from "../server/mod.ts";
 import { RealClock } from "../world/real/mod.ts";
@@ -252,6 +257,7 @@ function* metricsOf(source: NodeReports): Iterable<Metric> {
     ) => [isLive ? 1 : 0, { node: id }]),
   ];
   yield* groupMetrics(metrics);
+  yield* transactionMetrics(metrics);
   yield* topicMetrics(source);
 }
 
@@ -270,6 +276,24 @@ function* groupMetrics({ groups }: NodeMetrics): Iterable<Metric> {
     "walrus_group_members",
     "Members of these groups. A named cursor has none.",
     [...members].map(([group, count]) => [count, { group }]),
+  ];
+}
+
+/** Each node reports the partitions that it leads. */
+function* transactionMetrics({ open_transactions: open = [] }: NodeMetrics): Iterable<Metric> {
+  const labelsOf = ({ partition: name }: WaitingPartition) => {
+    const { partition, topic } = splitPartition(name)!;
+    return { topic, partition: partition ?? 0 };
+  };
+  yield [
+    "walrus_transaction_open_seconds",
+    "Age of a partition's oldest open transaction. Of many partitions those with the oldest.",
+    open.map((each) => [each.open_ms / 1000, labelsOf(each)]),
+  ];
+  yield [
+    "walrus_transaction_held_messages",
+    "Messages of these partitions that readers of committed messages can't have yet.",
+    open.map((each) => [each.held_messages, labelsOf(each)]),
   ];
 }
 

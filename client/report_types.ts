@@ -81,6 +81,8 @@ export interface NodeMetrics {
   groups?: GroupLagList | null;
   /** Compaction of the partitions that this node leads. */
   compaction?: CompactionReport;
+  /** The partitions led here whose readers wait for a transaction: the 100 that have waited longest. */
+  open_transactions?: readonly WaitingPartition[];
   /** Number of open client connections, by protocol. */
   client_connections?: Record<string, number>;
   /** Number of wrong passwords that the node has received since its start. */
@@ -109,6 +111,19 @@ export interface CompactionReport {
   waiting: { partition: string; reason: string }[];
   /** Some of the partitions with messages that have no key, and therefore stay. */
   keyless: { partition: string; messages: number }[];
+}
+
+/** A partition with its oldest open transaction, in `METRICS` of its leader. */
+export interface WaitingPartition {
+  partition: string;
+  /** Decimal numbers with 64 bits. */
+  producer_id: string;
+  transaction: string;
+  open_ms: number;
+  /** Offset of the transaction's first message. Readers of committed messages wait there. */
+  stable_end: number;
+  /** Messages from there on. */
+  held_messages: number;
 }
 
 /** The answer to `CURSOR` of a topic. */

@@ -9,6 +9,7 @@ import { clusterCommands } from "./cluster_commands.ts";
 import { groupsCommand } from "./group_commands.ts";
 import { messageCommands } from "./message_commands.ts";
 import type { ShellParts } from "./parts.ts";
+import { transactionsCommand } from "./transaction_commands.ts";
 import { userCommands } from "./user_commands.ts";
 
 /** Makes new commands at each call, because a command's parser keeps the values that it has read. */
@@ -16,6 +17,7 @@ export function shellCommands(parts: ShellParts): Command[] {
   return [
     ...messageCommands(parts),
     groupsCommand(parts),
+    transactionsCommand(parts),
     ...clusterCommands(parts),
     ...userCommands(parts),
   ];

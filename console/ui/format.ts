@@ -82,7 +82,7 @@ export function day(date: Date, now: Date): string {
 
 /** A problem as the beginning of a sentence. Names of topics stay as they are. */
 export function problemText({ text }: { text: string }): string {
-  return text.replace(/^node /, "Node ");
+  return text.replace(/^node /, "Node ").replace(/^the /, "The ");
 }
 
 /** How long ago: `5 min ago`. */

@@ -126,6 +126,17 @@ groups:
             consumers are down, too slow, or stuck at one message.
           runbook: "OPERATIONS.md: A consumer lags"
 
+      - alert: WalrusTransactionOpen
+        # Raise it if your transactions take longer, as those of Flink do between two checkpoints.
+        expr: max by (job, topic) (walrus_transaction_open_seconds) > 300
+        labels: { severity: warning }
+        annotations:
+          summary: "Readers of {{ $labels.topic }} have waited {{ $value | humanizeDuration }} for a transaction"
+          description: >-
+            They get no message behind its first one until it ends. `walrus cli transactions` shows whose it is and
+            who waits. If its producer is gone, or if it hangs, abort it.
+          runbook: "OPERATIONS.md: A transaction stays open"
+
       - alert: WalrusConsumerMissedMessages
         expr: increase(walrus_cursor_trimmed_entries_total[1h]) > 0
         labels: { severity: warning }

@@ -19,6 +19,7 @@ import {
   REQUEST_TIMEOUT_MS,
   type ResetTarget,
   TRANSACTION_TIMEOUT_MS_MAX_DEFAULT,
+  type TransactionsReport,
   UnavailableError,
   UnknownTopicError,
 } from "../common/mod.ts";
@@ -66,6 +67,7 @@ import {
   reportedPartitions,
   ReportQueue,
   stateReport,
+  transactionsReport,
 } from "../reports/mod.ts";
 import {
   Appends,
@@ -100,7 +102,12 @@ import {
   type EndQuestions,
   parseSegmentLogName,
 } from "../replication/mod.ts";
-import { TransactionCalls, TransactionCoordinator } from "../transactions/mod.ts";
+import {
+  TransactionCalls,
+  TransactionCoordinator,
+  type WholeTransaction,
+  WholeTransactions,
+} from "../transactions/mod.ts";
 import { type PartitionChooser, TopicPartitions } from "./partition_chooser.ts";
 import { UsableNodes } from "./usable_nodes.ts";
 import { UserAdmin } from "./user_admin.ts";
@@ -148,6 +155,7 @@ export class ClusterBroker {
   readonly users: UserAdmin;
   readonly #parts: BrokerParts;
   readonly #admin: TopicAdmin;
+  readonly #wholeTransactions: WholeTransactions;
   readonly #reports: ReportQueue;
   readonly #lags: GroupLags;
   readonly #groupCalls: GroupCalls;
@@ -204,16 +212,22 @@ export class ClusterBroker {
       initialDelayMs: parts.metrics.config.groupInitialDelayMs ?? GROUP_INITIAL_DELAY_MS_DEFAULT,
     });
     const partitions = new TransactionRouter(routes);
+    const timeoutMsMax = parts.metrics.config.transactionTimeoutMsMax ??
+      TRANSACTION_TIMEOUT_MS_MAX_DEFAULT;
     const coordinator = this.transactions = new TransactionCoordinator({
       ...parts,
       cursors: this.cursors,
       groups: this.groups,
       partitions,
       newProducerId: () => this.newProducerId(),
-      timeoutMsMax: parts.metrics.config.transactionTimeoutMsMax ??
-        TRANSACTION_TIMEOUT_MS_MAX_DEFAULT,
+      timeoutMsMax,
     });
     this.transactionCalls = new TransactionCalls({ coordinator, partitions, register, routes });
+    this.#wholeTransactions = new WholeTransactions({
+      ...{ nodeId: routes.nodeId, clock: parts.clock, calls: this.transactionCalls, timeoutMsMax },
+      append: (partition, batch, write) => this.openAppends().append(partition, batch, write),
+      endOf: async (partition, topicId) => (await this.offsets(partition, topicId)).next,
+    });
   }
 
   /**
@@ -261,6 +275,23 @@ export class ClusterBroker {
     if (!this.partitions.isKnown(partition)) return false;
     this.#appends.append(partition, append);
     return true;
+  }
+
+  /** Appends batches and moves a group, all or nothing: see {@link WholeTransactions.commit}. */
+  commitTransaction(transaction: WholeTransaction): Promise<string> {
+    return this.#wholeTransactions.commit(transaction);
+  }
+
+  /** Reports the transactions that are open or ending, and who waits for them. */
+  async openTransactions(): Promise<TransactionsReport> {
+    const [metrics, calls] = [await this.allMetrics(), this.transactionCalls];
+    const positionsIn = (partition: string) => this.cursorsOf(partition);
+    return await transactionsReport({
+      calls,
+      metrics,
+      positionsIn,
+      wallMs: this.#parts.clock.wallMs(),
+    });
   }
 
   /** Returns committed entries from an offset on; none at the partition's end. */
@@ -381,7 +412,8 @@ export class ClusterBroker {
     const { metrics } = this.#parts;
     const groups = await this.#lags.now();
     return await this.#reports.ask("metrics", () => {
-      return metricsReport(metrics, { cursors: this.#groupCalls.trimmed.report, groups });
+      const oldest = new TransactionRouter(this.#parts.routes).oldestOpenHere();
+      return metricsReport(metrics, { cursors: this.#groupCalls.trimmed.report, groups, oldest });
     });
   }
 

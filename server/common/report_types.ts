@@ -124,3 +124,21 @@ export interface UserReport {
   readonly quota: Quota;
   readonly rights: readonly Right[];
 }
+
+/** The transactions that are open or ending, the oldest first. `Transaction` of the HTTP API explains the fields. */
+export type TransactionsReport = readonly {
+  id: string | null;
+  producerId: string;
+  owner: string | null;
+  state: "open" | "committing" | "aborting" | "hanging";
+  openMs: number;
+  timeoutMs: number | null;
+  partitions: readonly string[];
+  groups: readonly string[];
+  waiting: readonly {
+    partition: string;
+    stableEnd: number;
+    messages: number;
+    groups: readonly string[] | null;
+  }[];
+}[];

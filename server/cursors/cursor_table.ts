@@ -129,7 +129,8 @@ export interface SavedId {
   readonly movedAt: number;
 }
 
-function decodeMove(entry: Uint8Array): Move & { owner: string } {
+/** Decodes an entry that {@link encodeMove} has made. @throws {MalformedError} */
+export function decodeMove(entry: Uint8Array): Move & { owner: string } {
   const reader = new ByteReader(entry);
   const kind = reader.u8();
   const copiedFrom = reader.u64();

@@ -24,6 +24,7 @@
  * | `storage_failure` | why the storage refuses writes until a restart; null while it works. Such a node's view of other nodes is outdated |
  * | `cursors` | trimmed_entries, trimmed: [{topic, cursor, entries}]: entries that were trimmed before a named cursor reached them (groups/group_calls.ts) |
  * | `groups` | groups, members, lags: [{group, topic, lag, members}]: how far groups lag (reports/group_lags.ts). Null unless this node coordinates groups |
+ * | `open_transactions` | [{partition, producer_id, transaction, open_ms, stable_end, held_messages}]: the oldest one of partitions led here (reports/transactions_report.ts) |
  * | `client_connections` | {text, kafka, http, tls, unknown}: open connections by protocol (sessions/client_listener.ts) |
  * | `wrong_passwords` | wrong passwords from clients and nodes since the start |
  * | `login_required` | whether there is a user or a password; otherwise whoever reaches a node has full access |
@@ -37,13 +38,14 @@ import type { CompactionReport, GroupLagList, NodeMetrics } from "../../client/r
 import type { RaftNode } from "../../raft/mod.ts";
 import type { LogStore } from "../../storage/mod.ts";
 import { type Clock, formatAddress, unreachable } from "../../world/mod.ts";
-import { durabilityText, type NodeConfig } from "../common/mod.ts";
+import { durabilityText, type NodeConfig, type OpenTransaction } from "../common/mod.ts";
 import type { TrimmedReport } from "../groups/mod.ts";
 import type { Identity } from "../membership/identity.ts";
 import type { Unpacking } from "../messages/mod.ts";
 import type { MetadataState, NodeInfo } from "../metadata/mod.ts";
 import type { RepairProgress, ScrubProgress } from "../repair/mod.ts";
 import type { AppendMeter, Segments } from "../replication/mod.ts";
+import { waitingPartitions } from "./transactions_report.ts";
 
 /** What the report reads. */
 export interface MetricsParts {
@@ -68,10 +70,14 @@ export interface MetricsParts {
   isLive: (node: number) => boolean;
 }
 
-/** `groups`: `null` unless this node coordinates them. */
+/** `groups`: `null` unless this node coordinates them. `oldest`: the oldest open transaction of each partition led here. */
 export function metricsReport(
   parts: MetricsParts,
-  { cursors, groups }: { cursors: TrimmedReport; groups: GroupLagList | null },
+  { cursors, groups, oldest }: {
+    cursors: TrimmedReport;
+    groups: GroupLagList | null;
+    oldest: readonly OpenTransaction[];
+  },
 ): NodeMetrics {
   const { config, identity, raft, store } = parts;
   const status = raft.status;
@@ -112,6 +118,7 @@ export function metricsReport(
     storage_failure: store.failure?.message ?? null,
     cursors,
     groups,
+    open_transactions: waitingPartitions(oldest),
     storage: store.stats,
   };
 }

@@ -14,3 +14,4 @@ export * from "./overview_report.ts";
 export * from "./report_queue.ts";
 export * from "./state_report.ts";
 export * from "./topics_report.ts";
+export * from "./transactions_report.ts";

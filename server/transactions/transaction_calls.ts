@@ -13,6 +13,7 @@ import {
   type JoinTransaction,
   type ProducerDescription,
   ProducerFencedError,
+  type TransactionNumber,
   type TransactionPartitions,
   UnknownTopicError,
 } from "../common/mod.ts";
@@ -131,6 +132,11 @@ export class TransactionCalls {
     return this.#ask("describe", transactionalId).catch(ifUnused(null));
   }
 
+  /** The id whose open or ending transaction has this number; `null`: none has. */
+  idOf(transaction: TransactionNumber): Promise<string | null> {
+    return this.#ask("idOf", transaction).catch(ifUnused(null));
+  }
+
   /** The oldest 1,000 transactions that are open or ending, each with ten of its partitions and groups. */
   list(): Promise<readonly TransactionReport[]> {
     return this.#ask("unfinished").catch(ifUnused([]));
@@ -166,8 +172,7 @@ export class TransactionCalls {
       const text = `producer ${producerId} has the epoch ${producerEpoch}, not ${epoch}`;
       throw new ProducerFencedError(text);
     }
-    const name = await this.#ask("idOf", transaction).catch(ifUnused(null));
-    if (name !== null) {
+    if (await this.idOf(transaction) !== null) {
       throw new InvalidTransactionStateError(
         `the transaction of producer ${producerId} doesn't hang: its coordinator knows it. ` +
           `Abort it in all its partitions, by its transactional id`,

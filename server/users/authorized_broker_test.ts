@@ -48,6 +48,7 @@ const BEFORE_LOGIN: readonly string[] = [
 ];
 
 const METRICS = {
+  open_transactions: [{ partition: "logs/1" }, { partition: "secret" }],
   cursors: { trimmed: [{ topic: "logs", cursor: "billing" }, { topic: "logs", cursor: "secret" }] },
   groups: {
     lags: [{ group: "billing", topic: "logs" }, { group: "billing", topic: "secret" }],
@@ -68,6 +69,14 @@ const ANSWERS: Readonly<Record<string, unknown>> = {
   "groups.list": Promise.resolve([{ groupId: "billing" }, { groupId: "secret" }]),
   "transactions.list": Promise.resolve(TRANSACTIONS),
   "transactionCalls.list": Promise.resolve(TRANSACTIONS),
+  openTransactions: Promise.resolve([
+    {
+      ...{ id: "app", partitions: ["logs", "secret"], groups: ["billing", "secret"] },
+      waiting: [{ partition: "logs", groups: ["billing", "secret"] }, { partition: "secret" }],
+    },
+    { id: "secret", partitions: ["logs"], groups: [], waiting: [] },
+    { id: null, producerId: "secret", partitions: ["secret"], groups: [], waiting: [] },
+  ]),
   "transactionCalls.pendingOf": Promise.resolve(["logs", "secret"]),
   "transactions.addPartitions": Promise.resolve([null]),
   groupReports: Promise.resolve([{ group: "secret" }, {
@@ -85,6 +94,7 @@ const ANSWERS: Readonly<Record<string, unknown>> = {
 
 /** The arguments of calls where two names don't fit. */
 const ARGUMENTS: Readonly<Record<string, unknown[]>> = {
+  commitTransaction: [{ batches: [{ partition: "logs" }], group: null }],
   growth: [[{ partition: "logs", offset: 0 }], 1],
   "groups.commit": ["billing", {}, [{ partition: "secret" }, { partition: "logs" }]],
   "groups.positionsOf": ["billing", ["logs"]],
@@ -173,6 +183,7 @@ Deno.test("authorizedBroker() leaves out of lists what the caller may not descri
     broker.describeTopics(),
     [...broker.storedBytes()],
     await broker.topics(),
+    await broker.openTransactions(),
     await broker.groups.list(),
     await broker.groupReports(),
     [...await broker.cursorsOf("logs")],
@@ -316,4 +327,18 @@ Deno.test("authorizedBroker().register() doesn't let a creator change topics tha
   await assert.rejects(broker.register("secret", { partitions: null, settings }), ForbiddenError);
   assert.deepEqual(reached, []);
   await broker.register("secret");
+});
+
+Deno.test("authorizedBroker() commits a whole transaction only with the right for each part", async () => {
+  const rights = [rightTo("write", "out"), rightTo("read", "in"), rightTo("read", "g", "group")];
+  const commit = (some: readonly Right[]) =>
+    authorizedBroker(recording([]), callerWith(some)).commitTransaction({
+      ...{ key: null, resultOf: () => "" },
+      batches: [{ partition: "out/1", pack: () => new Uint8Array(0) }],
+      group: { name: "g", positions: [{ partition: "in/2", topicId: null, from: null, to: 1 }] },
+    });
+  await commit(rights);
+  for (const i of rights.keys()) {
+    await assert.rejects(commit(rights.toSpliced(i, 1)), ForbiddenError);
+  }
 });

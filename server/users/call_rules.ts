@@ -25,6 +25,7 @@ import {
   type Operation,
   type Right,
   rightsText,
+  type TransactionsReport,
   UnknownTopicError,
 } from "../common/mod.ts";
 import { errorOf } from "../groups/mod.ts";
@@ -106,6 +107,21 @@ export const BROKER_RULES: Rules<Broker> = {
       check.may("write", "topic", partition) && check.broker.appendNow(partition, append),
   },
   openAppends: { by: openAppends },
+  // Its transactional id is the broker's own, so it needs no right on one.
+  commitTransaction: {
+    needs(check, [{ batches, group }]) {
+      for (const { partition } of batches) check.must("write", "topic", partition);
+      if (group !== null) {
+        mustRead(
+          check,
+          group.name,
+          group.positions.map((each) => each.partition),
+        );
+      }
+    },
+    passes: owned(0),
+  },
+  openTransactions: { needs: cluster("describe"), shows: visibleOpenTransactions },
   fetch: { needs: topic("read") },
   askForEnds: { by: (check) => () => check.broker.askForEnds() },
   nothingFrom: {
@@ -487,20 +503,38 @@ async function someOf<Item>(
 
 /** Leaves out the groups, cursors and topics that the caller may not see. */
 function visibleMetrics({ seesGroup, seesTopic }: RightsCheck, metrics: NodeMetrics): NodeMetrics {
-  const { cursors, groups } = metrics;
+  const { cursors, groups, open_transactions: all } = metrics;
+  const open = all?.filter(({ partition }) => seesTopic(partition));
   const trimmed = cursors?.trimmed.filter(({ cursor, topic }) =>
     seesGroup(cursor) && seesTopic(topic)
   );
   const lags = groups?.lags.filter(({ group, topic }) => seesGroup(group) && seesTopic(topic));
   // The same object where possible: all who ask at the same time share its JSON.
-  if (trimmed?.length === cursors?.trimmed.length && lags?.length === groups?.lags.length) {
-    return metrics;
-  }
+  const isAll = trimmed?.length === cursors?.trimmed.length && lags?.length === groups?.lags.length;
+  if (isAll && open?.length === all?.length) return metrics;
   return {
     ...metrics,
+    ...open && { open_transactions: open },
     ...cursors && { cursors: { ...cursors, trimmed: trimmed! } },
     ...groups && { groups: { ...groups, lags: lags! } },
   };
+}
+
+/** Leaves out the ids, partitions and groups that the caller may not see. One that hangs has only its partitions. */
+function visibleOpenTransactions(
+  check: RightsCheck,
+  report: TransactionsReport,
+): TransactionsReport {
+  const { seesGroup, seesTopic } = check;
+  return report.map((row) => ({
+    ...row,
+    partitions: row.partitions.filter(seesTopic),
+    groups: row.groups.filter(seesGroup),
+    waiting: row.waiting.filter(({ partition }) => seesTopic(partition))
+      .map((each) => ({ ...each, groups: each.groups && each.groups.filter(seesGroup) })),
+  })).filter(({ id, partitions }) =>
+    id === null ? partitions.length > 0 : check.may("describe", "transaction", id)
+  );
 }
 
 /** Whether `REGISTER` would change the topic. */

@@ -8,7 +8,7 @@ import type { Page } from "playwright-core";
 import { readOwnerToken } from "../../cli/common/mod.ts";
 import { WalrusClient } from "../../client/mod.ts";
 import { PATIENT } from "../helpers/client/mod.ts";
-import { type RunningCluster, stepsOf, withCluster } from "../cluster/mod.ts";
+import { openTransaction, type RunningCluster, stepsOf, withCluster } from "../cluster/mod.ts";
 import { BROWSER_PATH, type TestBrowser, WHY_SKIPPED, withBrowser } from "./browser.ts";
 import { usersBy } from "../helpers/users.ts";
 
@@ -20,6 +20,7 @@ const PAGES = [
   "topics/orders/settings",
   "groups",
   "groups/billing",
+  "transactions",
   "cluster",
   "users",
 ] as const;
@@ -201,6 +202,13 @@ async function useConsole(
     assert.deepEqual((await client.cursors("orders")).cursors, { billing: 0 });
   });
 
+  await step("shows an open transaction with who waits for it", async () => {
+    await page.getByRole("link", { name: "Transactions" }).click();
+    await page.getByText("No transaction is open").waitFor();
+    await openTransaction(clientPorts[0]!, { id: "importer", topic: "orders" });
+    await row(/importer.*orders · 1 message held for billing/).waitFor();
+  });
+
   await step("has no fault that an accessibility checker finds", async () => {
     const found: string[] = [];
     for (const colorScheme of ["light", "dark"] as const) {
@@ -214,6 +222,12 @@ async function useConsole(
       await other.close();
     }
     assert.deepEqual(found, []);
+  });
+
+  await step("aborts the transaction", async () => {
+    await row("importer").getByRole("button", { name: "Abort…" }).click();
+    await dialog.getByRole("button", { name: "Abort the transaction" }).click();
+    await page.getByText("No transaction is open").waitFor();
   });
 
   await step("tells which node is down, and where to go on if it was its own", async () => {

@@ -46,6 +46,7 @@ async function metricsOfNode(): Promise<Map<string, string[]>> {
       current_leader: 1,
       client_connections: { text: 1 },
       replication_lag: { 2: 1 },
+      open_transactions: [{ partition: "t", open_ms: 1, held_messages: 1 }],
       groups: { groups: 1, lags: [{ group: "g", topic: "t", lag: 1, members: 0 }] },
     },
     nodes: [{ id: 2 }],

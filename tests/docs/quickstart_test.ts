@@ -1,5 +1,5 @@
 /**
- * Runs the first programs in spec/KAFKA.md, each section with a new node. There is no network: the script's `pip`, `npm` and
+ * Runs the programs in spec/KAFKA.md, each section with a new node. There is no network: the script's `pip`, `npm` and
  * `go get` find what tests/conformance/kafka/install.sh has installed.
  *
  * @module
@@ -26,6 +26,7 @@ const go = await goEnvironment();
 /** By the title of the section. */
 const CLIENTS: Readonly<Record<string, Client>> = {
   kcat: { tools: ["kcat"] },
+  HTTP: { tools: ["curl"] },
   "Kafka's console tools": {
     tools: ["java"],
     file: `${INSTALLED}/kafka/libs`,
@@ -89,17 +90,27 @@ async function whyNot({ tools, file }: Client): Promise<string | null> {
 }
 
 const text = await Deno.readTextFile(`${ROOT}spec/KAFKA.md`);
-const programs = /^## A first program$([^]*?)^## /m.exec(text)![1]!;
-const [start = "", ...sections] = programs.split(/^(?=### )/m);
+const [start, ...first] = sectionsOf("A first program");
+const [orders, ...exactlyOnce] = sectionsOf("Exactly once");
 const unable = await whyNoDocs();
-for (const section of sections) {
+for (const section of first) await testSection("The quick start works", start!, section);
+for (const section of exactlyOnce) {
+  await testSection("Exactly once works", start! + orders, section);
+}
+
+/** What comes before the first section of a chapter, and then the sections. */
+function sectionsOf(chapter: string): string[] {
+  return new RegExp(`^## ${chapter}$([^]*?)^## `, "m").exec(text)![1]!.split(/^(?=### )/m);
+}
+
+async function testSection(name: string, before: string, section: string): Promise<void> {
   const title = /^### (.+)/.exec(section)![1]!;
   const client = CLIENTS[title];
   assert.ok(client, `what does the section "${title}" need?`);
   const missing = unable ?? await whyNot(client);
   Deno.test({
-    name: `The quick start works: ${title}${missing === null ? "" : ` (skipped: ${missing})`}`,
+    name: `${name}: ${title}${missing === null ? "" : ` (skipped: ${missing})`}`,
     ignore: missing !== null,
-    fn: () => runBlocks(blocksOf(start + section), { executable: null, ...client }),
+    fn: () => runBlocks(blocksOf(before + section), { executable: null, ...client }),
   });
 }

@@ -11,4 +11,5 @@ export type * from "./nodes.ts";
 export type * from "./problems.ts";
 export type * from "./session_routes.ts";
 export type * from "./topics.ts";
+export type * from "./transactions.ts";
 export type * from "./users.ts";

@@ -20,6 +20,7 @@ import { refusalOf } from "./request_guard.ts";
 import { type App, type AppEnv, newApp, parametersOf } from "./routes.ts";
 import { sessionRoutes } from "./session_routes.ts";
 import { topicRoutes } from "./topics.ts";
+import { transactionRoutes } from "./transactions.ts";
 import { userRoutes } from "./users.ts";
 
 const DESCRIPTION = "Reads and changes topics, messages and everything else of a Walrus cluster. " +
@@ -106,6 +107,7 @@ export function makeApp(parts: HttpParts): App {
   if (parts.loadConsole !== null) app.route("/", consoleRoutes(parts.loadConsole));
   app.route("/", sessionRoutes(parts));
   app.route("/", groupRoutes());
+  app.route("/", transactionRoutes(parts));
   app.route("/", nodeRoutes());
   app.route("/", userRoutes());
   app.route("/", healthRoutes(parts));

@@ -242,7 +242,7 @@ class LineAppender {
 
 /** Returns the offset of the first message. */
 async function appendBatch(
-  { crc32c, maxFrameBytes }: AppendParts,
+  parts: AppendParts,
   { appends, partition, producer, writer }: {
     appends: OrderedAppends;
     partition: string;
@@ -250,23 +250,37 @@ async function appendBatch(
     writer: BatchWriter;
   },
 ): Promise<number> {
-  const batch = writer.finish({ leaderEpoch: 0, crc32c, producer });
-  const limitBytes = maxFrameBytes - BATCH_HEAD_BYTES;
-  if (batch.length > limitBytes) {
-    throw new TooLargeError(
-      `the messages have ${batch.length} bytes, and the limit is ${limitBytes}`,
-    );
-  }
+  const batch = packBatch(parts, writer, producer);
   try {
     return await appends.append(partition, batch);
   } catch (error) {
     if (producer === undefined || errorCodeOf(error) !== "outOfOrderSequence") throw error;
-    const detail = "this Idempotency-Key came with other messages before: use a new one for these";
-    throw new HttpError(409, KEY_REUSED, detail);
+    throw keyReusedError();
   }
 }
 
-async function partitionFor(
+/** Finishes a batch. @throws {TooLargeError} if no node would take it. */
+export function packBatch(
+  { crc32c, maxFrameBytes }: AppendParts,
+  writer: BatchWriter,
+  producer: BatchProducer | undefined,
+): Uint8Array {
+  const batch = writer.finish({ leaderEpoch: 0, crc32c, producer });
+  const limitBytes = maxFrameBytes - BATCH_HEAD_BYTES;
+  if (batch.length <= limitBytes) return batch;
+  throw new TooLargeError(
+    `the messages have ${batch.length} bytes, and the limit is ${limitBytes}`,
+  );
+}
+
+/** The error for a request whose `Idempotency-Key` came with another one before. */
+export function keyReusedError(): HttpError {
+  const detail = "this Idempotency-Key came with other messages before: use a new one for these";
+  return new HttpError(409, KEY_REUSED, detail);
+}
+
+/** The name of the partition for a message. Creates the topic, if the node's settings allow that. */
+export async function partitionFor(
   { broker, connection }: AppendParts,
   topic: string,
   { key, partition }: { key: Uint8Array | null; partition: number | undefined },

@@ -23,7 +23,9 @@ const OPENING_BRACE = 0x7b;
 /** Returns why the body of a request is refused, or `null`. Only for clients that are served: it reads the body. */
 export async function refusalOfJson(request: HonoRequest): Promise<HttpError | null> {
   if (mediaTypeOf(request.header("content-type")) !== JSON_TYPE) return null;
-  const valuesMax = request.path.endsWith("/messages") ? MESSAGES_VALUES_MAX : VALUES_MAX;
+  const valuesMax = /\/(messages|transactions)$/.test(request.path)
+    ? MESSAGES_VALUES_MAX
+    : VALUES_MAX;
   if (!hasMoreValues(await request.text(), valuesMax)) return null;
   const detail = `the body has more than ${valuesMax} values: send it in parts`;
   return new HttpError(413, "tooLarge", detail);

@@ -8,8 +8,13 @@ import { createRoute, z } from "@hono/zod-openapi";
 import type { NodeMetrics } from "../../../client/report_types.ts";
 import type { Broker } from "../../broker/mod.ts";
 import type { AppendReport } from "../../replication/mod.ts";
-import { type ClusterOverview, problemsOf } from "../../reports/mod.ts";
-import { HttpError } from "./problems.ts";
+import {
+  type ClusterOverview,
+  OLD_TRANSACTION_MS,
+  problemsOf,
+  transactionProblems,
+} from "../../reports/mod.ts";
+import { HttpError, problemOf } from "./problems.ts";
 import { type App, jsonOf, newApp, PROBLEMS } from "./routes.ts";
 import type { NodeReport } from "../../common/mod.ts";
 import { count, integer, page, pageOf, PageQuery, time } from "./schemas.ts";
@@ -138,6 +143,7 @@ export function nodeRoutes(): App {
     ]);
     const { partitions, recent, segments, topics, troubled, troubledCount, urgentCount } = overview;
     const problems = problemsOf({ asked, metrics: metrics.values(), nodes, partitions: troubled });
+    problems.push(...await oldTransactions(broker, metrics.values()));
     const hidden = troubledCount - troubled.length;
     if (hidden > 0) {
       const text = `${hidden} more partitions have problems`;
@@ -182,6 +188,21 @@ export function nodeRoutes(): App {
     return context.json(await findNode(broker, { id, listener }), 202);
   });
   return app;
+}
+
+/** The coordinator is only asked if there is one: the overview is needed most when that doesn't answer. */
+async function oldTransactions(
+  broker: Broker,
+  metrics: Iterable<NodeMetrics>,
+): Promise<ClusterProblem[]> {
+  const old = [...metrics].flatMap((each) => each.open_transactions ?? [])
+    .find(({ open_ms: openMs }) => openMs >= OLD_TRANSACTION_MS);
+  if (old === undefined) return [];
+  return await broker.openTransactions().then(transactionProblems, (error) => [{
+    severity: "warning",
+    text: `readers of ${old.partition} wait for a transaction of producer ${old.producer_id}`,
+    advice: `Its coordinator can't say more (${problemOf(error).detail})`,
+  }]);
 }
 
 interface Look {

@@ -1,0 +1,83 @@
+/**
+ * `transactions`: shows the open transactions and who waits because of them, and aborts one.
+ *
+ * @module
+ */
+
+import type { Command } from "commander";
+import type { Transaction, TransactionList } from "../../server/sessions/http/api.ts";
+import { printableText } from "../../world/mod.ts";
+import { FailureError } from "../common/mod.ts";
+import { alignedTable, counted, grouped } from "./cluster_view.ts";
+import { printOk, printTable, shellCommand, type ShellParts } from "./parts.ts";
+
+/** Shown for an unknown value. */
+const NONE = "-";
+
+/** Makes the command with its subcommand. */
+export function transactionsCommand(parts: ShellParts): Command {
+  return shellCommand(parts, {
+    name: "transactions",
+    summary: "Show open transactions, and who waits for them.",
+    note: "Readers of committed messages wait at the first message of the oldest open\n" +
+      'transaction. "held" counts the messages from there on.',
+    examples: ["transactions", "transactions --json"],
+  }).option("--json", "print JSON, which has more details")
+    .action(({ json }: { json?: boolean }) =>
+      parts.withClient(async (client) => {
+        const list = await client.http<TransactionList>("GET /v1/transactions");
+        printTable(parts, list, { json, table: transactionsTable });
+      })
+    )
+    .addCommand(abortCommand(parts));
+}
+
+function transactionsTable({ transactions }: TransactionList): string[] {
+  const counts = ["open s", "timeout s", "held"];
+  const seconds = (ms: number | null) => ms === null ? NONE : grouped(Math.round(ms / 1000));
+  const rows = transactions.map(({ id, openMs, owner, state, timeoutMs, waiting, ...more }) => [
+    id ?? NONE,
+    more.producerId,
+    owner || NONE,
+    state,
+    seconds(openMs),
+    seconds(timeoutMs),
+    grouped(waiting.reduce((sum, { messages }) => sum + messages, 0)),
+    more.partitions.join(", ") || NONE,
+    [...new Set(waiting.flatMap(({ groups }) => groups ?? []))].join(", ") || NONE,
+  ]);
+  const head = ["id", "producer", "user", "state", ...counts, "partitions", "groups that wait"];
+  return alignedTable(head, rows, { right: counts });
+}
+
+function abortCommand(parts: ShellParts): Command {
+  return shellCommand(parts, {
+    name: "abort",
+    summary: "Abort an open transaction.",
+    note: "Its messages are never read, and its producer is fenced.\n" +
+      "If standard input is a terminal, it asks for confirmation first.",
+    examples: ["transactions abort billing-1", "transactions abort 4711 --yes"],
+  }).argument("<id>", "its transactional id, or the number of its producer")
+    .option("-y, --yes", "don't ask for confirmation")
+    .action((name: string, { yes }: { yes?: boolean }) =>
+      parts.withClient(async (client) => {
+        const { transactions } = await client.http<TransactionList>("GET /v1/transactions");
+        const found = transactions.find(({ id, producerId }) => [id, producerId].includes(name));
+        if (found === undefined) {
+          throw new FailureError(
+            `${printableText(name)} has no open transaction. See ${parts.prefix}transactions`,
+          );
+        }
+        if (!yes && parts.confirm !== null && !await parts.confirm(questionOf(found))) {
+          throw new FailureError("Nothing was aborted.");
+        }
+        await client.http(`DELETE /v1/transactions/${found.producerId}`);
+        printOk(parts.output);
+      })
+    );
+}
+
+function questionOf({ id, openMs, producerId }: Transaction): string {
+  const age = counted(Math.round(openMs / 1000), "second");
+  return printableText(`Abort the transaction of ${id ?? producerId}, which is open for ${age}?`);
+}

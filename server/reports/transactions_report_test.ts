@@ -1,0 +1,52 @@
+import assert from "node:assert/strict";
+import type { NodeMetrics } from "../../client/report_types.ts";
+import type { OpenTransaction } from "../common/mod.ts";
+import type { TransactionReport } from "../transactions/mod.ts";
+import { problemLine } from "./cluster_problems.ts";
+import {
+  transactionProblems,
+  transactionsReport,
+  waitingPartitions,
+} from "./transactions_report.ts";
+
+const OPEN: OpenTransaction = {
+  ...{ partition: "orders/1", bornSegment: 1, producerId: 7n, producerEpoch: 0, transaction: 5n },
+  ...{ lastSequence: 0, silentMs: 0, openFrom: 10, openMs: 30_000, endOffset: 14 },
+};
+const KNOWN: TransactionReport = {
+  ...{ transactionalId: "billing-1", producerId: 7n, epoch: 0, state: "open", owner: "alice" },
+  ...{ timeoutMs: 60_000, startedMs: 1000, partitions: ["orders/1"], groups: [] },
+};
+
+/** What `check` says. `isStillOpen`: when the partition is asked again. */
+async function check(known: TransactionReport | null, { isStillOpen = true } = {}) {
+  const report = await transactionsReport({
+    metrics: [{ open_transactions: waitingPartitions([OPEN]) } as unknown as NodeMetrics],
+    calls: {
+      list: () => Promise.resolve(known === null ? [] : [known]),
+      idOf: () => Promise.resolve(known?.transactionalId ?? null),
+      producers: () => Promise.resolve([{ ...OPEN, openFrom: isStillOpen ? 10 : null }]),
+    },
+    positionsIn: () => Promise.resolve(new Map([["mail", 10], ["uncommitted", 11], ["audit", 3]])),
+    wallMs: 32_000,
+  });
+  return transactionProblems(report).map((each) => `${each.severity}: ${problemLine(each)}`);
+}
+
+Deno.test("transactionProblems() names an old transaction, its user, and who waits", async () => {
+  assert.deepEqual(await check(KNOWN), [
+    "note: the transaction billing-1 of alice has been open for 31 s: readers of orders/1 wait " +
+    "for it (groups: audit, mail). It is aborted after 60 s. If its producer is gone: " +
+    "walrus cli transactions abort 7",
+  ]);
+  assert.deepEqual(await check({ ...KNOWN, startedMs: 31_000 }), []);
+  assert.match(
+    `${await check({ ...KNOWN, state: "committing" })}`,
+    /^warning: .* orders\/1 can be/,
+  );
+});
+
+Deno.test("transactionsReport() tells one that hangs from one that has just ended", async () => {
+  assert.match(`${await check(null)}`, /^error: the transaction of producer 7 .* It hangs/);
+  assert.deepEqual(await check(null, { isStillOpen: false }), []);
+});
