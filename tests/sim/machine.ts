@@ -5,10 +5,15 @@
  */
 
 import { BOOTSTRAP_WAIT_MS, type Node, type NodeConfig, startNode } from "../../server/mod.ts";
-import { SegmentTrace, type TraceEvent } from "../../server/replication/segment/mod.ts";
+import {
+  type SegmentEvent,
+  SegmentTrace,
+  type TraceEvent,
+} from "../../server/replication/segment/mod.ts";
 import { dataFileNumber } from "../../storage/layout/mod.ts";
 import { DiskFullError, MissingFileError, StoreFailedError } from "../../storage/mod.ts";
 import { type Address, DiskError } from "../../world/mod.ts";
+import type { AppendEvent } from "../conformance/transactions/checker.ts";
 import { type SeededRandom, type SimClock, SimDrive, type SimNetwork } from "./world/mod.ts";
 import { Gate, ProcessClock, ProcessDisk, ProcessNetwork } from "./process_world.ts";
 import type { Shape } from "./shape.ts";
@@ -32,6 +37,8 @@ export interface MachineEnvironment {
   readonly onFailure: (message: string) => void;
   /** Called with the nodes' trace events, in the specification's terms. */
   readonly onSpecEvent: (event: TraceEvent) => void;
+  /** Called after that with what a leader appends, as bytes. */
+  readonly onAppend?: (event: AppendEvent) => void;
   /** Called with all bytes that a node writes to the network. Returns the bytes that are sent. */
   readonly onBytes: (machine: Machine, remote: string, bytes: Uint8Array) => Uint8Array;
   /** Called before a node changes its disk. It may turn the machine off. */
@@ -60,6 +67,7 @@ export class Machine {
   /** What the file system says of its room. */
   freeBytes = Infinity;
   readonly #in: MachineEnvironment;
+  readonly #trace: SegmentTrace;
   /** Segments of which this replica is uncertain. `null` until the process knows. */
   #uncertain: readonly { partition: string; segment: number }[] | null = null;
   #join: Address | null;
@@ -77,6 +85,7 @@ export class Machine {
     this.nodeId = nodeId;
     this.host = `n${nodeId}`;
     this.#in = environment;
+    this.#trace = new SegmentTrace(nodeId, (event) => environment.onSpecEvent(event));
     this.#join = join;
     this.#gate = new Gate(environment.clock);
     this.drive = this.#newDrive();
@@ -129,14 +138,14 @@ export class Machine {
       }),
       freeBytes: () => Promise.resolve(this.freeBytes),
       bootId: `${this.host} boot ${this.#boots}`,
-      segmentEvents: new SegmentTrace(
-        this.nodeId,
-        (event) => {
+      segmentEvents: {
+        emit: (event: SegmentEvent) => {
           if (gate.isDead) return;
           if (event.kind === "ready") this.#uncertain = event.uncertain;
-          this.#in.onSpecEvent(event);
+          this.#trace.emit(event);
+          if (event.kind === "append") this.#in.onAppend?.(event);
         },
-      ),
+      },
     };
     startNode(this.#config(), world).then((node) => {
       if (gate.isDead) return;

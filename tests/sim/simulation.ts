@@ -9,6 +9,7 @@ import { sleep } from "../../world/mod.ts";
 import { SeededRandom, SimClock, SimNetwork, SimStalledError } from "./world/mod.ts";
 import type { TraceEvent } from "../../server/replication/segment/mod.ts";
 import { ConformanceChecker } from "../conformance/replication/checker.ts";
+import { type AppendEvent, TransactionChecker } from "../conformance/transactions/checker.ts";
 import { GroundTruth } from "./ground_truth.ts";
 import { SimClient } from "./client.ts";
 import { SimKafkaClient } from "./kafka_client.ts";
@@ -166,6 +167,7 @@ class Simulation {
   readonly #metadata: MetadataChecker;
   readonly #problems: string[] = [];
   readonly #conformance = new ConformanceChecker();
+  readonly #transactionRules = new TransactionChecker(this.#conformance.model);
   readonly #refusals: "fails" | "noted";
   #refusal: string | null = null;
   #recoveryMs = 0;
@@ -199,6 +201,7 @@ class Simulation {
         this.#onSpecEvent(event);
         options.onSpecEvent?.(event);
       },
+      onAppend: (event: AppendEvent) => this.#onAppend(event),
       onBytes: (machine: Machine, remote: string, bytes: Uint8Array) =>
         this.#onBytes(machine, remote, bytes),
       onDisk: (machine: Machine, call: string) => this.#steps?.onStep(machine, call),
@@ -587,6 +590,13 @@ class Simulation {
     if (refusal === null) return;
     this.#refusal = this.#conformance.describe(event, refusal);
     if (this.#refusals === "fails") this.fail(this.#refusal);
+  }
+
+  /** The same with spec/Transactions.tla. */
+  #onAppend(event: AppendEvent): void {
+    if (this.#problems.length > 0 || this.#refusal !== null || this.#nemesis.hasCorrupted) return;
+    this.#refusal = this.#transactionRules.accept(event);
+    if (this.#refusal !== null && this.#refusals === "fails") this.fail(this.#refusal);
   }
 
   #onBytes(machine: Machine, remote: string, bytes: Uint8Array): Uint8Array {

@@ -1,0 +1,125 @@
+/**
+ * Compares what nodes append with `spec/Transactions.tla`. It reads the bytes of the records themselves, so the code reports
+ * nothing for it. What is committed, and what a seal has kept, it takes from the checker of `spec/Walrus.tla`.
+ *
+ * @module
+ */
+
+import { CURSORS_TOPIC, decodeMove } from "../../../server/cursors/mod.ts";
+import { decodeBatchHeader, isAbortMarker } from "../../../server/messages/mod.ts";
+import { type SegmentEvent, stepIn } from "../../../server/replication/segment/mod.ts";
+import { offsetKey, TransactionalId } from "../../../server/transactions/transactional_id.ts";
+import { RecordReader } from "../../../storage/mod.ts";
+import { ByteReader } from "../../../world/mod.ts";
+import type { Model, SegmentModel } from "../replication/model.ts";
+import { RefusedEventError } from "../replication/refusal.ts";
+import { type IdEntry, type Placed, type Step, TransactionRules } from "./rules.ts";
+
+/** The first byte of an entry about a transactional id (cursor_table.ts). */
+const ID_ENTRY = 3;
+
+/** A leader appends. */
+export type AppendEvent = SegmentEvent & { kind: "append" };
+
+/** Checks the appends of one simulation. */
+export class TransactionChecker {
+  readonly #model: Model;
+  readonly #rules: TransactionRules;
+  /** The steps of each segment. A lone replica may write a position again. */
+  readonly #places: Map<SegmentModel, { position: number; isCut: boolean }[]> = new Map();
+  #appending: SegmentModel | null = null;
+  #count = 0;
+
+  /** `model` has accepted each event before this gets it. */
+  constructor(model: Model) {
+    this.#model = model;
+    this.#rules = new TransactionRules((partition) => {
+      const now = model.partitions.get(partition.split(" ")[0]!)?.open;
+      return now === undefined || nameOf(now) !== partition || now.goneAt !== Infinity;
+    });
+  }
+
+  /** How many steps of transactions were accepted. */
+  get count(): number {
+    return this.#count;
+  }
+
+  /** Returns why the specification doesn't allow the append, or `null`. */
+  accept(event: AppendEvent): string | null {
+    const segment = this.#appending = this.#model.segment(event)!;
+    const places = this.#places.get(segment) ?? [];
+    while (places.length > 0 && places.at(-1)!.position >= event.position) {
+      places.pop()!.isCut = true;
+    }
+    const steps: Placed[] = [];
+    const reader = new RecordReader(event.batch.bytes);
+    for (let { position } = event; reader.next(); position += reader.positions) {
+      for (const step of event.partition === CURSORS_TOPIC ? entriesIn(reader) : stepsIn(reader)) {
+        const place = { position, isCut: false };
+        const isCommitted = () =>
+          !place.isCut && place.position < (segment.seal?.length ?? segment.committed);
+        const isInLog = () =>
+          segment === this.#appending
+            ? !place.isCut
+            : segment.number < this.#appending!.number && isCommitted();
+        this.#places.set(segment, places);
+        places.push(place);
+        steps.push({ ...step, isCommitted, isInLog });
+      }
+    }
+    // The specification promises nothing after a loss, and an administrator may abort what hangs.
+    if (steps.length === 0 || this.#model.partitions.values().some(({ hasLost }) => hasLost)) {
+      return null;
+    }
+    try {
+      this.#rules.append(nameOf(segment), steps);
+      this.#count += steps.length;
+      return null;
+    } catch (error) {
+      if (!(error instanceof RefusedEventError)) throw error;
+      return `the append to ${segment.name} at ${event.position} violates Transactions.tla: ${error.message}`;
+    }
+  }
+}
+
+/** A partition, and no later one of its name. */
+function nameOf({ partition: { name, segments } }: SegmentModel): string {
+  return `${name} ${segments[0]!.number}`;
+}
+
+/** What a partition's record says. */
+function stepsIn(reader: RecordReader): Step[] {
+  if (reader.isControl) {
+    const step = stepIn(reader.payload());
+    if (step === null) return [];
+    const { isBegin, producerEpoch: epoch, producerId, transaction } = step;
+    return [{ kind: isBegin ? "begins" : "ended", producerId, epoch, transaction }];
+  }
+  if (!(reader.isBatch || reader.isBlank) || reader.start === reader.end) return [];
+  const { bytes, start } = reader;
+  const { isControl, isTransactional, producerEpoch, producerId } = decodeBatchHeader(bytes, start);
+  if (isControl) return [{ kind: "marker", producerId, isCommit: !isAbortMarker(bytes, start) }];
+  return isTransactional ? [{ kind: "batch", producerId, epoch: producerEpoch }] : [];
+}
+
+/** What a record of the coordinator says. Copies of older entries say nothing new. */
+function entriesIn(reader: RecordReader): Step[] {
+  if (reader.isControl) return [];
+  const entry = reader.payload();
+  if (entry[0] !== ID_ENTRY) {
+    const { cursor: groupId, partition: { name: partition } } = decodeMove(entry);
+    return [{ kind: "position", key: offsetKey({ groupId, partition }) }];
+  }
+  const fields = new ByteReader(entry.subarray(1));
+  const [isCopy, name, bytes] = [fields.u64() > 0, fields.string(), fields.rest()];
+  if (isCopy) return [];
+  const id = bytes.length > 0 ? TransactionalId.decode(name, bytes) : TransactionalId.unknown(name);
+  const { offsets, partitions, producer, state, transaction } = id.saved;
+  return [{
+    ...{ kind: "id", name, transaction, ...producer },
+    state: id.isIdle ? "idle" : state as IdEntry["state"],
+    isCommit: state === "empty" || state === "open" ? null : state.startsWith("commit"),
+    partitions: [...partitions.values()].map((each) => `${each.partition} ${each.bornSegment}`),
+    pending: [...offsets.keys()],
+  }];
+}

@@ -1,0 +1,172 @@
+/**
+ * The conditions of the actions in `spec/Transactions.tla`, for what coordinators and leaders append. Each refusal has
+ * the name of the rule that the specification can switch off.
+ *
+ * @module
+ */
+
+import { need } from "../replication/refusal.ts";
+
+/** An entry of the coordinator. `partitions`: those in which the transaction is open, or hasn't ended yet. */
+export interface IdEntry {
+  readonly kind: "id";
+  readonly name: string;
+  readonly state: "idle" | "open" | "committing" | "aborting";
+  readonly producerId: bigint;
+  readonly epoch: number;
+  readonly transaction: bigint;
+  readonly partitions: readonly string[];
+  /** Whether the transaction is decided, and how. */
+  readonly isCommit: boolean | null;
+  /** The groups' positions that wait for the decision, as `PARTITION GROUP`. */
+  readonly pending: readonly string[];
+}
+
+/** What a record says about transactions. */
+export type Step =
+  | IdEntry
+  | { readonly kind: "position"; readonly key: string }
+  | { readonly kind: "batch"; readonly producerId: bigint; readonly epoch: number }
+  | { readonly kind: "marker"; readonly producerId: bigint; readonly isCommit: boolean }
+  | {
+    readonly kind: "begins" | "ended";
+    readonly producerId: bigint;
+    readonly epoch: number;
+    readonly transaction: bigint;
+  };
+
+/** Where a record is. */
+export interface Place {
+  /** Whether the record is committed, or a seal has kept it. */
+  readonly isCommitted: () => boolean;
+  /** Whether the leader that appends now has it in its log, or in an earlier segment. */
+  readonly isInLog: () => boolean;
+}
+
+/** A step at its place. */
+export type Placed<T = Step> = T & Place;
+
+/** The specification's `table`, behind one record. */
+interface Table {
+  readonly open: bigint | null;
+  readonly epoch: number;
+  readonly ended: bigint;
+}
+
+/** The transactions of one cluster. */
+export class TransactionRules {
+  /** All entries of the coordinators by their ids, and by their transactions. */
+  readonly #ids: Map<string, Placed<IdEntry>[]> = new Map();
+  readonly #transactions: Map<bigint, Placed<IdEntry>[]> = new Map();
+  /** By partition and producer. */
+  readonly #tables: Map<string, Placed<Table>[]> = new Map();
+  readonly #isDeleted: (partition: string) => boolean;
+
+  constructor(isDeleted: (partition: string) => boolean) {
+    this.#isDeleted = isDeleted;
+  }
+
+  /** Checks one append. `partition` names no later one of its name. @throws {RefusedEventError} */
+  append(partition: string, steps: readonly Placed[]): void {
+    for (const [i, step] of steps.entries()) {
+      if (step.kind === "id") this.#entry(step, steps);
+      else if (step.kind === "begins") this.#begins(partition, step, steps[i + 1]);
+      else if (step.kind === "ended") this.#ended(partition, step, steps[i + 1]);
+      else if (step.kind === "batch") {
+        const { epoch, open } = this.#table(partition, step.producerId);
+        need(open !== null, "BeginWithBatch", `producer ${step.producerId} has nothing open`);
+        need(epoch === step.epoch, "SameEpochContinues", `${open} has the epoch ${epoch}`);
+      } else if (step.kind === "marker") {
+        need(steps[i - 1]?.kind === "ended", "AppendEnd", "a marker comes without its end");
+      }
+    }
+  }
+
+  #entry(entry: Placed<IdEntry>, append: readonly Step[]): void {
+    const { name, transaction } = entry;
+    const last = this.#ids.get(name)?.findLast(({ isInLog }) => isInLog());
+    if (last !== undefined) {
+      need(last.isCommitted(), "WaitsForUnknownOutcome", `the last entry of ${name} may be lost`);
+      this.#mustFollow(entry, last, append);
+    }
+    push(this.#ids, name, entry);
+    push(this.#transactions, transaction, entry);
+  }
+
+  #mustFollow(entry: IdEntry, last: IdEntry, append: readonly Step[]): void {
+    const { transaction } = last;
+    const isSame = entry.transaction === transaction;
+    if (entry.state !== "idle" && !isSame) {
+      need(entry.transaction > transaction, "NumberHasSegment", `${transaction} came before`);
+    }
+    if (isSame && last.isCommit !== null && (entry.state === "open" || entry.isCommit !== null)) {
+      need(entry.isCommit === last.isCommit, "DecidedOnce", `${transaction} is decided already`);
+    }
+    for (const partition of last.partitions) {
+      if ((isSame && entry.partitions.includes(partition)) || this.#isDeleted(partition)) continue;
+      const isDone = this.#tables.get(`${partition} ${this.#writerOf(last)}`)
+        ?.some(({ ended, isCommitted }) => ended >= transaction && isCommitted());
+      const rule = isSame ? "DoneIsCommitted" : "NextWaitsForDone";
+      need(isDone === true, rule, `the end of ${transaction} is not committed in ${partition}`);
+    }
+    for (const key of isSame && entry.isCommit === true ? last.pending : []) {
+      const isMoved = append.some((step) => step.kind === "position" && step.key === key);
+      need(isMoved, "OffsetsWithDecision", `the commit of ${transaction} doesn't move ${key}`);
+    }
+  }
+
+  /** When its epochs run out, the decision names the next producer already. */
+  #writerOf({ transaction }: IdEntry): bigint {
+    return this.#transactions.get(transaction)![0]!.producerId;
+  }
+
+  #begins(partition: string, step: Placed<Step & { kind: "begins" | "ended" }>, next?: Step): void {
+    const { epoch, producerId, transaction } = step;
+    const isJoined = this.#committed(transaction).some((entry) =>
+      entry.state === "open" && entry.partitions.includes(partition) &&
+      entry.producerId === producerId && entry.epoch === epoch
+    );
+    need(isJoined, "Joins", `no committed entry adds ${partition} to ${transaction}`);
+    const { ended, open } = this.#table(partition, producerId);
+    need(open === null, "NextWaitsForDone", `${open} is still open`);
+    need(transaction > ended, "OnlyNewerOpens", `${ended} has ended here`);
+    need(next?.kind === "batch", "BeginWithBatch", `${transaction} begins without a batch`);
+    push(this.#tables, `${partition} ${producerId}`, { ...step, open: transaction, ended });
+  }
+
+  #ended(partition: string, step: Placed<Step & { kind: "begins" | "ended" }>, next?: Step): void {
+    const { producerId, transaction } = step;
+    const decision = this.#committed(transaction).find(({ isCommit }) => isCommit !== null);
+    need(decision !== undefined, "DecisionIsCommittedFirst", `${transaction} isn't decided`);
+    const before = this.#table(partition, producerId);
+    const isOpen = before.open === transaction;
+    const marker = next?.kind === "marker" ? next.isCommit : null;
+    need(
+      marker === (isOpen ? decision!.isCommit : null),
+      "EndsNameTheirTransaction",
+      `the end of ${transaction} has the marker ${marker}, while ${before.open} is open`,
+    );
+    push(this.#tables, `${partition} ${producerId}`, {
+      ...step,
+      open: isOpen ? null : before.open,
+      epoch: before.epoch,
+      ended: transaction > before.ended ? transaction : before.ended,
+    });
+  }
+
+  #committed(transaction: bigint): IdEntry[] {
+    return this.#transactions.get(transaction)?.filter(({ isCommitted }) => isCommitted()) ?? [];
+  }
+
+  /** By the log alone: a leader that knows more or less in its memory breaks one of the rules. */
+  #table(partition: string, producerId: bigint): Table {
+    return this.#tables.get(`${partition} ${producerId}`)?.findLast(({ isInLog }) => isInLog()) ??
+      { open: null, epoch: 0, ended: 0n };
+  }
+}
+
+function push<Key, Value>(lists: Map<Key, Value[]>, key: Key, value: Value): void {
+  const list = lists.get(key);
+  if (list === undefined) lists.set(key, [value]);
+  else list.push(value);
+}
