@@ -147,6 +147,8 @@ export const KAFKA: ServerKind = {
       `listeners=PLAINTEXT://127.0.0.1:${port},CONTROLLER://127.0.0.1:${controllerPort}`,
       "controller.listener.names=CONTROLLER",
       "offsets.topic.replication.factor=1",
+      "transaction.state.log.replication.factor=1",
+      "transaction.state.log.min.isr=1",
       `log.dirs=${folder}/data`,
     ];
     const file = `${folder}/server.properties`;
