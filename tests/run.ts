@@ -57,6 +57,7 @@ const APART = [
   "tests/docs/",
   "tests/cluster/http_fuzz_test.ts",
   "tests/cluster/partition_test.ts",
+  "tests/cluster/transaction_kills_test.ts",
 ] as const;
 /** Simulations that take minutes. They begin first. */
 const LONG_SIMULATIONS = ["tests/sim/planted_bugs_test.ts", "tests/sim/simulation_test.ts"];

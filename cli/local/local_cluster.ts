@@ -28,6 +28,8 @@ export interface LocalClusterOptions {
   script?: string;
   /** The network of each node. Default: this machine's loopback. */
   placeOf?: (nodeId: number) => NodePlace;
+  /** The data directory of each node of a new cluster. Default: one in `folder`. */
+  dataDirOf?: (nodeId: number) => string;
   onLine?: (nodeId: number, line: string) => void;
 }
 
@@ -42,7 +44,7 @@ export class LocalCluster {
       const nodeId = i + 1;
       const node: LocalNodeOptions = {
         nodeId,
-        dataDir: `${options.folder}/node-${nodeId}`,
+        dataDir: options.dataDirOf?.(nodeId) ?? `${options.folder}/node-${nodeId}`,
         raftPort,
         clientPort: options.clientPorts[i]!,
         environment: options.environment ?? {},

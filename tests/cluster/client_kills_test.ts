@@ -6,13 +6,23 @@
  */
 
 import assert from "node:assert/strict";
-import { fileURLToPath } from "node:url";
 import { WalrusClient } from "../../client/mod.ts";
 import { PATIENT } from "../helpers/client/mod.ts";
-import { readLines } from "../../world/mod.ts";
-import { withinTime } from "../helpers/world/mod.ts";
+import { skippable, withinTime } from "../helpers/world/mod.ts";
 import { GroupWork } from "../checkers/group_work.ts";
-import { connectKafka, pause, type RunningCluster, stateOf, until, withCluster } from "./mod.ts";
+import {
+  clientSource,
+  connectKafka,
+  pause,
+  type Program,
+  PYTHON,
+  type RunningCluster,
+  startProgram,
+  stateOf,
+  until,
+  whyNoClient,
+  withCluster,
+} from "./mod.ts";
 
 const TOPIC = "orders";
 const PARTITIONS = 4;
@@ -28,38 +38,9 @@ const ENVIRONMENT = {
   WALRUS_BALANCE_AFTER_MS: "1000",
 };
 const READ_COMMITS_EVERY_MS = 500;
-const INSTALLED = Deno.env.get("CACHE") ?? `${Deno.env.get("HOME")}/.cache/walrus-checks`;
-const PYTHON = `${INSTALLED}/venv/bin/python`;
-const SCRIPT = fileURLToPath(
-  new URL("../conformance/kafka/clients/under_kills.py", import.meta.url),
-);
+const CLIENT = [PYTHON, clientSource("under_kills.py")];
 
 type GroupName = (typeof GROUPS)[number];
-
-/** A client in a process of its own. */
-interface Program {
-  /** Resolves when it has ended. */
-  kill(signal: Deno.Signal): Promise<void>;
-}
-
-/** Starts a Kafka client. `onLine` gets the words of each line. */
-function startProgram(args: readonly string[], onLine: (words: string[]) => void): Program {
-  const child = new Deno.Command(PYTHON, { args: [SCRIPT, ...args], stdout: "piped" }).spawn();
-  const reading = (async () => {
-    const decoder = new TextDecoder();
-    for await (const line of readLines(child.stdout)) onLine(decoder.decode(line).split(" "));
-  })();
-  return {
-    kill: async (signal) => {
-      try {
-        child.kill(signal);
-      } catch {
-        // It has ended.
-      }
-      await Promise.all([reading, child.status]);
-    },
-  };
-}
 
 /** The clients, and what they tell. */
 class Clients {
@@ -82,7 +63,7 @@ class Clients {
 
   constructor(addresses: string) {
     this.#addresses = addresses;
-    this.#producer = startProgram([addresses, TOPIC, "produce"], (words) => {
+    this.#producer = startProgram([...CLIENT, addresses, TOPIC, "produce"], (words) => {
       const [what, partition, offset, value] = words;
       if (what === "stored" && offset === "None") {
         this.#unplaced.push({ partition: partition!, value: value! });
@@ -100,7 +81,7 @@ class Clients {
 
   #startKafka(group: GroupName, name: string): Program {
     const work = this.work[group];
-    return startProgram([this.#addresses, TOPIC, group, group], (words) => {
+    return startProgram([...CLIENT, this.#addresses, TOPIC, group, group], (words) => {
       const [what, partition, offset] = [words[0], Number(words[1]), Number(words[2])];
       if (what === "assigned") work.assigned(name, partition);
       else if (what === "handled") work.handled(name, partition, offset);
@@ -128,6 +109,7 @@ class Clients {
     };
     const done = run().catch((error) => this.errors.push(`${name}: ${error}`));
     return {
+      ended: done,
       kill: async () => {
         ending.abort();
         await done;
@@ -237,13 +219,11 @@ async function killInTurns(running: RunningCluster, clients: Clients): Promise<v
   await clients.untilCaughtUp();
 }
 
-const isInstalled = await Deno.stat(`${INSTALLED}/venv/ok`).then(() => true, () => false);
-
 Deno.test({
-  name: `Groups of all kinds miss nothing while coordinators, leaders and members are killed${
-    isInstalled ? "" : " (skipped: tests/conformance/kafka/install.sh was not run)"
-  }`,
-  ignore: !isInstalled,
+  ...skippable(
+    "Groups of all kinds miss nothing while coordinators, leaders and members are killed",
+    await whyNoClient("python"),
+  ),
   fn: async (t) => {
     await withCluster(ENVIRONMENT, async (running) => {
       const { addresses } = running.cluster;

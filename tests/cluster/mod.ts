@@ -14,5 +14,6 @@ export * from "../checkers/history.ts";
 export * from "./load.ts";
 export * from "./namespaces.ts";
 export * from "./numbered_load.ts";
+export * from "./programs.ts";
 export * from "./reports.ts";
 export * from "./running_cluster.ts";

@@ -44,6 +44,7 @@ export interface RunningCluster {
 interface ClusterOptions {
   nodes?: number;
   placeOf?: (nodeId: number) => NodePlace;
+  dataDirOf?: (nodeId: number) => string;
   clientPorts?: readonly number[];
   script?: string;
   access?: Access;
@@ -86,6 +87,7 @@ async function tryWithCluster(
     clientPorts,
     environment: { WALRUS_LOG: "info", ...environment },
     ...(options.placeOf && { placeOf: options.placeOf }),
+    ...(options.dataDirOf && { dataDirOf: options.dataDirOf }),
     ...(options.script && { script: options.script }),
     ...(options.access && { access: options.access }),
     onLine: (nodeId, line) => {

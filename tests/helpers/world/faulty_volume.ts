@@ -106,6 +106,12 @@ export class FaultyVolume {
     await Deno.remove(this.#ballast).catch(() => {}); // there is none
   }
 
+  /** All writes wait from now on, and none fails. Returns what ends that. ⛔ Until then no process that writes can end. */
+  async hang(): Promise<() => Promise<unknown>> {
+    await run("fsfreeze", "--freeze", this.path);
+    return () => run("fsfreeze", "--unfreeze", this.path);
+  }
+
   /** The power fails: from now on nothing reaches the device, and all calls on the volume's files fail. */
   cutPower(): void {
     const libc = openLibc({

@@ -1,0 +1,379 @@
+/**
+ * Copiers read, write and commit in transactions, and abort some, while nodes and copiers are killed, networks split and
+ * disks hang. librdkafka speaks the old protocol, Java the new one, and the TypeScript client HTTP.
+ * `WALRUS_TEST_EFFORT=20` makes it ten minutes.
+ *
+ * @module
+ */
+
+import assert from "node:assert/strict";
+import { OutcomeUnknownError, WalrusClient } from "../../client/mod.ts";
+import { Copies } from "../checkers/copies.ts";
+import { PATIENT } from "../helpers/client/mod.ts";
+import {
+  FaultyVolume,
+  seedsFrom,
+  skippable,
+  testEffort,
+  withinTime,
+} from "../helpers/world/mod.ts";
+import {
+  clientSource,
+  connectKafka,
+  KAFKA_JARS,
+  mustRun,
+  Namespaces,
+  pause,
+  type Program,
+  PYTHON,
+  type RunningCluster,
+  startProgram,
+  stateOf,
+  until,
+  whyNoClient,
+  withCluster,
+} from "./mod.ts";
+
+const INPUT_PARTITIONS = 4;
+/** The topics that Kafka's clients copy to, and those of the TypeScript client. */
+const OUTPUTS = { kafka: ["left", "right"], http: ["up", "down"] } as const;
+const OUTPUT_PARTITIONS = 2;
+const TIMEOUT_MS = 10_000;
+/** After the last fault, the stable end moves on within a transaction's timeout and this time. */
+const GRACE_MS = 20_000;
+/** Each partition of the input gets so many messages, so often. */
+const FEED = { messages: 5, everyMs: 100 };
+/** How many messages are copied between two faults. */
+const BETWEEN_FAULTS = 200;
+/** Every other fault ends after this time at the latest, while the cluster is still reacting to it. */
+const SHORT_FAULT_MS = 3000;
+const VOLUME_MIB = 384;
+/** Rollovers happen all the time: segments are small, and a node that returns soon gets its share to lead. */
+const ENVIRONMENT = {
+  WALRUS_MAX_SEGMENT_ENTRIES: "1000",
+  WALRUS_MONITOR_CHECK_MS: "500",
+  WALRUS_BALANCE_AFTER_MS: "1000",
+};
+const JAVA = ["java", "-Xmx128m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"];
+
+/** Begins a fault of a node, and returns what ends it. */
+type Fault = (nodeId: number) => Promise<() => Promise<unknown>>;
+
+/** The clients, and what they tell. */
+class Clients {
+  /** What each reader has seen. */
+  readonly seen = {
+    "librdkafka of Kafka's copiers": new Copies(OUTPUTS.kafka),
+    "a text client of Kafka's copiers": new Copies(OUTPUTS.kafka),
+    "a text client of HTTP's copiers": new Copies(OUTPUTS.http),
+  };
+  readonly outcomes = {
+    kafka: new Map<string, "committed" | "aborted">(),
+    http: new Map<string, "committed" | "aborted">(),
+  };
+  /** How often each client has told what. */
+  readonly told: Map<string, number> = new Map();
+  readonly #errors: string[] = [];
+  readonly #addresses: string;
+  readonly #copiers: Map<string, Program> = new Map();
+  readonly #reader: Program;
+  readonly #feeding = new AbortController();
+  readonly #ending = new AbortController();
+  readonly #fed: Promise<void>;
+  readonly #tasks: Promise<void>[] = [];
+
+  /** `classes`: the folder with the compiled Java copier. */
+  constructor(addresses: string, classes: string) {
+    this.#addresses = addresses;
+    this.#fed = this.#withClient((client) => this.#feed(client));
+    this.#reader = startProgram(this.#python("read"), ([what, topic, ...copy]) => {
+      if (what === "read") this.seen["librdkafka of Kafka's copiers"].add(topic!, copy.join(" "));
+      else this.#count(`reader ${what} ${topic}`);
+    });
+    const java = [...JAVA, "-cp", `${classes}:${KAFKA_JARS}`, "Copier", addresses];
+    this.#tasks.push(
+      this.#keepRunning("librdkafka", this.#python("copy", "librdkafka", `${TIMEOUT_MS}`)),
+      this.#keepRunning("java", [...java, "java", `${TIMEOUT_MS}`]),
+      // Both read all partitions, so they come in each other's way.
+      ...[1, 2].map(() => this.#withClient((client) => this.#copy(client))),
+      ...OUTPUTS.kafka.map((topic) => this.#read(topic, "a text client of Kafka's copiers")),
+      ...OUTPUTS.http.map((topic) => this.#read(topic, "a text client of HTTP's copiers")),
+    );
+  }
+
+  #python(...args: string[]): string[] {
+    return [PYTHON, clientSource("copier.py"), this.#addresses, ...args];
+  }
+
+  #count(what: string): void {
+    this.told.set(what, (this.told.get(what) ?? 0) + 1);
+  }
+
+  async #withClient(work: (client: WalrusClient) => Promise<void>): Promise<void> {
+    const client = await WalrusClient.connect(this.#addresses);
+    this.#ending.signal.addEventListener("abort", () => void client.close());
+    await work(client).catch((error) => this.#ending.signal.aborted || this.#errors.push(error));
+    await client.close();
+  }
+
+  /** A message is known by its place, so it doesn't matter which of them are stored. */
+  async #feed(client: WalrusClient): Promise<void> {
+    const messages = Array.from({ length: FEED.messages }, () => "original");
+    await Promise.all(Array.from({ length: INPUT_PARTITIONS }, async (_, partition) => {
+      for (; !this.#feeding.signal.aborted; await pause(FEED.everyMs)) {
+        await client.appendBatch(`input/${partition}`, messages).catch(() => {});
+      }
+    }));
+  }
+
+  async #keepRunning(name: string, command: readonly string[]): Promise<void> {
+    while (!this.#ending.signal.aborted) {
+      const program = startProgram(command, ([what, detail]) => {
+        const isOutcome = what === "committed" || what === "aborted";
+        if (isOutcome) this.outcomes.kafka.set(detail!, what);
+        this.#count(isOutcome ? `${name} ${what}` : `${name} ${what} ${detail}`);
+      });
+      this.#copiers.set(name, program);
+      await program.ended;
+    }
+  }
+
+  async #copy(client: WalrusClient): Promise<void> {
+    for (; !this.#ending.signal.aborted; await pause(2 * FEED.everyMs * Math.random())) {
+      const attempts: string[] = [];
+      let isUnknown = false;
+      const committed = await client.transaction(async (transaction) => {
+        const attempt = crypto.randomUUID().slice(0, 8);
+        const messages = await transaction.read("input", { waitMs: 1000 });
+        for (const { offset, partition } of messages) {
+          const copy = `${partition}/${offset} ${attempt} commit`;
+          for (const topic of OUTPUTS.http) {
+            transaction.put(`${topic}/${offset % OUTPUT_PARTITIONS}`, copy);
+          }
+        }
+        if (messages.length > 0) attempts.push(attempt);
+        return attempt;
+      }, { group: "http" }).catch((error) => {
+        isUnknown = error instanceof OutcomeUnknownError;
+        if (!this.#ending.signal.aborted) this.#count(`http failed ${error.name}`);
+      });
+      for (const attempt of isUnknown ? attempts.slice(0, -1) : attempts) {
+        const outcome = attempt === committed ? "committed" : "aborted";
+        this.outcomes.http.set(attempt, outcome);
+        this.#count(`http ${outcome}`);
+      }
+    }
+  }
+
+  #read(topic: string, reader: keyof Clients["seen"]): Promise<void> {
+    return this.#withClient(async (client) => {
+      for await (const { value } of client.tail(topic, { signal: this.#ending.signal })) {
+        this.seen[reader].add(topic, new TextDecoder().decode(value!));
+      }
+    });
+  }
+
+  /** It is started again, with the same transactional id. */
+  async killCopier(round: number): Promise<void> {
+    await [...this.#copiers.values()][round % this.#copiers.size]!.kill("SIGKILL");
+  }
+
+  /** Leaves a transaction open in all partitions that Kafka's clients copy to. Only its timeout ends it. */
+  async abandon(): Promise<void> {
+    await until("a transaction is abandoned", async () => {
+      let isDone = false;
+      const command = this.#python("abandon", "abandoned", `${TIMEOUT_MS}`);
+      await startProgram(command, ([what]) => isDone = what === "abandoned").ended;
+      return isDone;
+    });
+  }
+
+  /** Waits until each reader has seen so many copies. `goalOf` gets how many it has seen now. */
+  async untilSeen(goalOf: (count: number) => number, when: string): Promise<void> {
+    const readers = Object.entries(this.seen);
+    const goals = readers.map(([, { count }]) => goalOf(count));
+    const failures = () => [...this.#errors, ...readers.flatMap(([, { failures }]) => failures)];
+    for (const [i, [reader, copies]] of readers.entries()) {
+      const what = `${reader} sees ${goals[i]} copies ${when}`;
+      await until(what, () => failures().length > 0 || copies.count >= goals[i]!);
+    }
+    assert.deepEqual(failures().slice(0, 10), []);
+  }
+
+  async stopFeeding(): Promise<void> {
+    this.#feeding.abort();
+    await this.#fed;
+  }
+
+  async stop(): Promise<void> {
+    this.#feeding.abort();
+    this.#ending.abort();
+    for (const program of [this.#reader, ...this.#copiers.values()]) await program.kill("SIGKILL");
+    await Promise.all([this.#fed, ...this.#tasks]);
+  }
+}
+
+/** The node that coordinates, or the one that leads a partition of the output. */
+async function victimOf(round: number, { clientPorts }: RunningCluster): Promise<number> {
+  const topics = Object.values(OUTPUTS).flat();
+  const partition = `${topics[Math.floor(Math.random() * topics.length)]}/0`;
+  let victim = 0;
+  await until("a victim is found", async () => {
+    if (round % 2 === 1) victim = (await stateOf(clientPorts[0]!, partition)).leader_node;
+    else {
+      const kafka = await connectKafka(clientPorts[0]!);
+      const asked = kafka.ask("FindCoordinator", 2, { key: "java", keyType: 1 });
+      victim = (await asked.finally(() => kafka.close())).nodeId;
+    }
+    return victim > 0;
+  });
+  return victim;
+}
+
+async function injectFaults(
+  running: RunningCluster,
+  { clients, faults }: { clients: Clients; faults: readonly Fault[] },
+): Promise<void> {
+  const more = (count: number) => count + BETWEEN_FAULTS;
+  const budget = { what: "faults", atLeast: faults.length, seconds: 30 };
+  for (const round of withinTime(seedsFrom(0), budget)) {
+    await clients.untilSeen(more, "with all nodes");
+    // Each kind hits the coordinator first, and a leader the next time.
+    const victim = await victimOf(Math.floor(round / faults.length), running);
+    const end = await faults[round % faults.length]!(victim);
+    try {
+      if (Math.random() < 0.5) await clients.killCopier(round);
+      if (Math.random() < 0.5) await pause(Math.random() * SHORT_FAULT_MS);
+      else await clients.untilSeen(more, `in fault ${round % faults.length} of node ${victim}`);
+    } finally {
+      await end();
+    }
+    await running.restart();
+  }
+}
+
+/** The last fault: a producer is gone for good, and a majority is killed. Returns how long its readers wait after that. */
+async function lastFault(running: RunningCluster, clients: Clients): Promise<number> {
+  await clients.abandon();
+  const coordinator = await victimOf(0, running);
+  await Promise.all([coordinator - 1, coordinator % 3].map((i) => running.nodes[i]!.kill()));
+  await running.restart();
+  const startMs = performance.now();
+  for (const name of OUTPUTS.kafka) {
+    const partitions = Array.from({ length: OUTPUT_PARTITIONS }, (_, i) => i);
+    for (const partitionIndex of partitions) {
+      const { leader_node: leader } = await stateOf(running.clientPorts[0]!, name);
+      const endOf = (isolationLevel: number) =>
+        latestOffset(running.clientPorts[leader - 1]!, { name, partitionIndex, isolationLevel });
+      const end = await endOf(0);
+      await until(`the stable end of ${name} moves on`, async () => await endOf(1) >= end);
+    }
+  }
+  return performance.now() - startMs;
+}
+
+async function latestOffset(
+  port: number,
+  { isolationLevel, name, partitionIndex }: {
+    name: string;
+    partitionIndex: number;
+    isolationLevel: number;
+  },
+): Promise<number> {
+  let offset = -1;
+  await until(`${name} has an end`, async () => {
+    const kafka = await connectKafka(port);
+    const topics = [{ name, partitions: [{ partitionIndex, timestamp: -1 }] }];
+    const asked = kafka.ask("ListOffsets", 2, { isolationLevel, topics });
+    offset = (await asked.finally(() => kafka.close())).topics[0]!.partitions[0]!.offset;
+    return offset >= 0;
+  });
+  return offset;
+}
+
+async function copyUnderFaults(
+  t: Deno.TestContext,
+  running: RunningCluster,
+  faults: readonly Fault[],
+): Promise<void> {
+  await using client = await WalrusClient.connect(running.cluster.addresses, PATIENT);
+  await client.register("input", { partitions: INPUT_PARTITIONS });
+  for (const topic of Object.values(OUTPUTS).flat()) {
+    await client.register(topic, { partitions: OUTPUT_PARTITIONS });
+  }
+  const classes = await Deno.makeTempDir({ prefix: "walrus-test-" });
+  await mustRun("javac", "-cp", KAFKA_JARS, "-d", classes, clientSource("Copier.java"));
+  const clients = new Clients(running.cluster.addresses, classes);
+  let places: string[], waitMs: number;
+  try {
+    await until("both of Kafka's clients copy", () => {
+      return ["java", "librdkafka"].every((name) => clients.told.has(`${name} committed`));
+    });
+    await injectFaults(running, { clients, faults });
+    await clients.stopFeeding();
+    waitMs = await lastFault(running, clients);
+    places = (await client.partitions("input")).flatMap(({ next, partition }) =>
+      Array.from({ length: next }, (_, offset) => `${partition}/${offset}`)
+    );
+    await clients.untilSeen(() => places.length, "in the end");
+  } finally {
+    await clients.stop();
+    await Deno.remove(classes, { recursive: true });
+    const told = [...clients.told].sort().map(([what, count]) => `${what}: ${count}`);
+    await t.step(told.join(", ") || "The clients have told nothing", () => {});
+  }
+  for (const [reader, copies] of Object.entries(clients.seen)) {
+    const outcomes = clients.outcomes[reader.includes("HTTP") ? "http" : "kafka"];
+    await t.step(`${reader} sees each of ${places.length} messages once, in both topics`, () => {
+      assert.deepEqual(copies.check(places, outcomes).slice(0, 10), []);
+    });
+  }
+  await t.step(`The stable end moved on ${Math.round(waitMs)} ms after the last fault`, () => {
+    // The short run shares its machine with other tests.
+    if (testEffort() > 1) assert.ok(waitMs <= TIMEOUT_MS + GRACE_MS);
+  });
+}
+
+/** Calls `work` with so many volumes. */
+function withVolumes(count: number, work: (all: FaultyVolume[]) => Promise<void>): Promise<void> {
+  if (count === 0) return work([]);
+  return FaultyVolume.with(
+    { sizeMiB: VOLUME_MIB },
+    (volume) => withVolumes(count - 1, (others) => work([volume, ...others])),
+  );
+}
+
+function faultsOf(
+  { nodes }: RunningCluster,
+  { network, volumes }: { network: Namespaces | null; volumes: readonly FaultyVolume[] },
+): Fault[] {
+  const kill: Fault = (id) => nodes[id - 1]!.kill().then(() => () => Promise.resolve());
+  const split: Fault = (id) => network!.isolate(id).then(() => () => network!.heal());
+  const hang: Fault = (id) => volumes[id - 1]!.hang();
+  return [kill, ...network === null ? [] : [split], ...volumes.length === 0 ? [] : [hang]];
+}
+
+const canSplit = await Namespaces.whyNot() === null;
+const canHang = await FaultyVolume.whyNot() === null;
+const FAULTS = ["kills", ...canSplit ? ["split networks"] : [], ...canHang ? ["hung disks"] : []];
+const hasJava = await mustRun("javac", "-version").then(() => true, () => false);
+
+Deno.test({
+  ...skippable(
+    `Transactions copy each message exactly once, in spite of ${FAULTS.join(", ")}`,
+    hasJava ? await whyNoClient("python") ?? await whyNoClient("java") : "java is not installed",
+  ),
+  fn: (t) =>
+    withVolumes(canHang ? 3 : 0, (volumes) => {
+      const run = (network: Namespaces | null) =>
+        withCluster(
+          ENVIRONMENT,
+          (running) => copyUnderFaults(t, running, faultsOf(running, { network, volumes })),
+          {
+            ...network && { placeOf: network.placeOf, clientPorts: network.clientPorts },
+            ...canHang && { dataDirOf: (id: number) => `${volumes[id - 1]!.path}/node` },
+          },
+        );
+      return canSplit ? Namespaces.with(run) : run(null);
+    }),
+});
