@@ -177,6 +177,36 @@ executableTest("The executable returns the program's exit codes", async ({ execu
   assert.equal(flag.code, 2, flag.error);
 });
 
+executableTest("The executable compacts a topic on a thread of its own", async (place) => {
+  const [raft, client] = findFreePorts(2);
+  const env = { ...place.env, WALRUS_MAX_SEGMENT_ENTRIES: "2" };
+  const node = await startNode({ ...place, env }, [
+    ...["--node-id", "1", "--data-dir", `${place.folder}/data`],
+    ...["--raft-port", `${raft}`, "--client-port", `${client}`],
+  ]);
+  const ask = async (path: string, body?: unknown) => {
+    const headers = { "content-type": "application/json" };
+    const sent = body === undefined ? {} : { method: "POST", headers, body: JSON.stringify(body) };
+    return await (await fetch(`http://127.0.0.1:${client}/v1/topics${path}`, sent)).json();
+  };
+  try {
+    await ask("", { name: "t", settings: { cleanup_policy: "compact" } });
+    for (const value of "123") await ask("/t/messages", { key: value === "3" ? "b" : "a", value });
+    const endMs = performance.now() + START_TIMEOUT_MS;
+    while ((await ask("/t/messages?offset=0")).messages[0].offset === 0) {
+      assert.ok(performance.now() < endMs, node.lines.join("\n"));
+      await new Promise((resolve) => setTimeout(resolve, 200));
+    }
+    assert.equal((await ask("/t/keys/a")).value, "2");
+    assert.equal((await ask("/t/keys/YQ?encoding=base64url&wait=9000&seen=0:0")).value, "2");
+    const waiting = ask("/t/keys/a?wait=60000&seen=0:1");
+    await ask("/t/messages", { key: "a", value: null });
+    assert.equal((await waiting).code, "unknownKey");
+  } finally {
+    assert.equal((await stop(node)).code, 0);
+  }
+});
+
 executableTest("The executable keeps an acknowledged message after kill -9", async (place) => {
   const ports = findFreePorts(2);
   const [raft, client] = ports.map(String);

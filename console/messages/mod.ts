@@ -9,3 +9,5 @@
  */
 
 export * from "./messages_page.tsx";
+export { preview } from "./values.ts";
+export { linkToMessage } from "./view_query.ts";

@@ -8,11 +8,17 @@ import type { JSX } from "preact";
 import { apiPath, type Partition, type TopicDetails, usePolled } from "../api/mod.ts";
 import { MessagesPage } from "../messages/mod.ts";
 import { bytes, type Column, count, counted, ItemPage, linkTo, Table } from "../ui/mod.ts";
+import { Keys } from "./keys.tsx";
 import { Settings } from "./settings.tsx";
 
 const REFRESH_MS = 5000;
 
-const TABS = { "": "Messages", partitions: "Partitions", settings: "Settings" } as const;
+const TABS = {
+  "": "Messages",
+  keys: "Keys",
+  partitions: "Partitions",
+  settings: "Settings",
+} as const;
 
 /** See above. @param tab The part of the address behind the topic's name. */
 export function TopicPage({ name, tab }: { name: string; tab: string }): JSX.Element {
@@ -22,7 +28,9 @@ export function TopicPage({ name, tab }: { name: string; tab: string }): JSX.Ele
       {(topic) => (
         <>
           <nav class="tabs" aria-label="Parts of the topic">
-            {Object.entries(TABS).map(([part, label]) => (
+            {Object.entries(TABS).filter(([part]) => part !== "keys" || topic.isCompacted).map((
+              [part, label],
+            ) => (
               <a
                 key={part}
                 href={linkTo(["topics", name, ...(part === "" ? [] : [part])])}
@@ -34,6 +42,8 @@ export function TopicPage({ name, tab }: { name: string; tab: string }): JSX.Ele
           </nav>
           {tab === "partitions"
             ? <Partitions topic={topic} />
+            : tab === "keys"
+            ? <Keys topic={topic} />
             : tab === "settings"
             ? <Settings topic={topic} onChanged={polled.refresh} />
             : <MessagesPage topic={topic} />}

@@ -11,6 +11,7 @@ import type { CommittedPosition } from "../cursors/mod.ts";
 import type { GroupCoordinator } from "../groups/mod.ts";
 import type { TopicSettings } from "../metadata/mod.ts";
 import type { TransactionCalls, TransactionCoordinator } from "../transactions/mod.ts";
+import type { Tables } from "../tables/mod.ts";
 import type { ClusterBroker } from "./cluster_broker.ts";
 import type { UserAdmin } from "./user_admin.ts";
 import type { SettingChanges } from "./topic_settings.ts";
@@ -146,6 +147,9 @@ export type TransactionQuestions = Pick<
   "abort" | "abortHanging" | "describe" | "list" | "pendingOf" | "producers"
 >;
 
+/** Compacted topics as tables. */
+export type TableCalls = Pick<Tables, keyof Tables>;
+
 /** Users and their rights. Changes are valid on all nodes within a second, on open connections too. */
 export type Users = Pick<UserAdmin, keyof UserAdmin>;
 
@@ -157,7 +161,7 @@ export type Users = Pick<UserAdmin, keyof UserAdmin>;
 export interface Broker extends
   Omit<
     ClusterBroker,
-    "cursors" | "groups" | "isAway" | "transactionCalls" | "transactions" | "users"
+    "cursors" | "groups" | "isAway" | "tables" | "transactionCalls" | "transactions" | "users"
   > {
   /**
    * Whether clients should use another node: this one starts, stops, or has lost contact for good. Most of its calls fail as
@@ -167,5 +171,6 @@ export interface Broker extends
   readonly groups: Groups;
   readonly transactions: Transactions;
   readonly transactionCalls: TransactionQuestions;
+  readonly tables: TableCalls;
   readonly users: Users;
 }

@@ -102,6 +102,7 @@ import {
   type EndQuestions,
   parseSegmentLogName,
 } from "../replication/mod.ts";
+import { Tables } from "../tables/mod.ts";
 import {
   TransactionCalls,
   TransactionCoordinator,
@@ -152,6 +153,7 @@ export class ClusterBroker {
   readonly partitions: PartitionChooser;
   readonly transactions: TransactionCoordinator;
   readonly transactionCalls: TransactionCalls;
+  readonly tables: Tables;
   readonly users: UserAdmin;
   readonly #parts: BrokerParts;
   readonly #admin: TopicAdmin;
@@ -170,6 +172,7 @@ export class ClusterBroker {
   constructor(parts: BrokerParts) {
     this.#parts = parts;
     this.users = new UserAdmin(parts);
+    this.tables = new Tables({ ...parts, keyBytesMax: parts.metrics.config.bounds?.tableBytes });
     this.#reports = new ReportQueue(parts.clock);
     const { routes } = parts;
     const usable = new UsableNodes({ ...parts, ...parts.metrics, metadata: parts.metadata });

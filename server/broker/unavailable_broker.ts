@@ -17,6 +17,7 @@ export function unavailableBroker(reason: string): Broker {
     groups: refusing(error),
     transactions: refusing(error),
     transactionCalls: refusing(error),
+    tables: refusing(error),
     users: refusing(error),
     // The call that uses the partition refuses.
     partitions: refusing<PartitionChooser>(error, {

@@ -134,6 +134,8 @@ export interface NodeBounds {
   cursorMoves?: number;
   /** Memory for the keys in a run of compaction, bytes. */
   keyBytes?: number;
+  /** Memory for the keys of all tables, bytes. */
+  tableBytes?: number;
 }
 
 /** Largest node id. */

@@ -56,6 +56,15 @@ export class KeyMap {
     if (2 * this.#size > this.#slots.length) this.#growSlots();
   }
 
+  /** All keys as views, with their offsets. Keys may be set meanwhile. */
+  *entries(): Generator<[Uint8Array, number], void, undefined> {
+    for (let at = 1; at < this.#end;) {
+      const end = at + KEY_AT + this.#view.getUint32(at + LENGTH_AT, true);
+      yield [this.#entries.subarray(at + KEY_AT, end), this.#view.getFloat64(at, true)];
+      at = end;
+    }
+  }
+
   /** The slot that has the key, or would get it. */
   #slotOf(bytes: Uint8Array, start: number, end: number): number {
     const slots = this.#slots, entries = this.#entries, mask = slots.length - 1;

@@ -12,3 +12,4 @@
 
 export { Cleaner, type CleanerThread } from "./cleaner.ts";
 export * from "./compactor.ts";
+export { KeyMap } from "./key_map.ts";

@@ -15,6 +15,7 @@ import {
   PARTITION_RULES,
   type Rule,
   type Rules,
+  TABLE_RULES,
   TRANSACTION_QUESTION_RULES,
   TRANSACTION_RULES,
   USER_RULES,
@@ -31,6 +32,7 @@ export function authorizedBroker(broker: Broker, caller: Caller): Broker {
     groups: checked(broker.groups, GROUP_RULES, check),
     transactions: checked(broker.transactions, TRANSACTION_RULES, check),
     transactionCalls: checked(broker.transactionCalls, TRANSACTION_QUESTION_RULES, check),
+    tables: checked(broker.tables, TABLE_RULES, check),
     users: checked(broker.users, USER_RULES, check),
   };
 }

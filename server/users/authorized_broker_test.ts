@@ -107,7 +107,14 @@ const ARGUMENTS: Readonly<Record<string, unknown[]>> = {
 };
 const ANY_ARGUMENTS = ["logs", { topic: "logs", topics: ["logs"], cursor: "billing" }];
 
-const PARTS = ["groups", "partitions", "transactionCalls", "transactions", "users"] as const;
+const PARTS = [
+  "groups",
+  "partitions",
+  "tables",
+  "transactionCalls",
+  "transactions",
+  "users",
+] as const;
 
 type Call = (...args: unknown[]) => unknown;
 

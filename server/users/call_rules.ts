@@ -14,6 +14,7 @@ import {
   type Groups,
   type NewTopic,
   type PartitionChooser,
+  type TableCalls,
   type TopicDescription,
   type TransactionQuestions,
   type Transactions,
@@ -282,6 +283,13 @@ export const BROKER_RULES: Rules<Broker> = {
   },
 };
 
+/** `broker.tables`. */
+export const TABLE_RULES: Rules<TableCalls> = {
+  newest: { needs: topic("read") },
+  changed: { needs: topic("read") },
+  page: { needs: topic("read") },
+};
+
 /** `broker.partitions`. */
 export const PARTITION_RULES: Rules<PartitionChooser> = {
   allOf: { needs: topic("describe") },
@@ -503,18 +511,30 @@ async function someOf<Item>(
 
 /** Leaves out the groups, cursors and topics that the caller may not see. */
 function visibleMetrics({ seesGroup, seesTopic }: RightsCheck, metrics: NodeMetrics): NodeMetrics {
-  const { cursors, groups, open_transactions: all } = metrics;
+  const { compaction, cursors, groups, open_transactions: all } = metrics;
   const open = all?.filter(({ partition }) => seesTopic(partition));
+  const named = compaction ? [...compaction.waiting, ...compaction.keyless] : [];
+  const isShown = ({ partition }: { partition: string | null }) =>
+    partition === null || seesTopic(partition);
+  const seesCompaction = [...named, { partition: compaction?.running ?? null }].every(isShown);
   const trimmed = cursors?.trimmed.filter(({ cursor, topic }) =>
     seesGroup(cursor) && seesTopic(topic)
   );
   const lags = groups?.lags.filter(({ group, topic }) => seesGroup(group) && seesTopic(topic));
   // The same object where possible: all who ask at the same time share its JSON.
   const isAll = trimmed?.length === cursors?.trimmed.length && lags?.length === groups?.lags.length;
-  if (isAll && open?.length === all?.length) return metrics;
+  if (isAll && seesCompaction && open?.length === all?.length) return metrics;
   return {
     ...metrics,
     ...open && { open_transactions: open },
+    ...compaction && {
+      compaction: {
+        ...compaction,
+        running: isShown({ partition: compaction.running }) ? compaction.running : null,
+        waiting: compaction.waiting.filter(isShown),
+        keyless: compaction.keyless.filter(isShown),
+      },
+    },
     ...cursors && { cursors: { ...cursors, trimmed: trimmed! } },
     ...groups && { groups: { ...groups, lags: lags! } },
   };

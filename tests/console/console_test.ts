@@ -61,6 +61,25 @@ async function useConsole(
     await page.getByRole("complementary").getByText("customer-1").waitFor();
   });
 
+  await step("shows a compacted topic as a table that follows its messages", async () => {
+    await client.register("prices", { cleanupPolicy: "compact" });
+    const set = (key: string, value: string | null) =>
+      client.http("POST /v1/topics/prices/messages", { key, value });
+    for (const [key, value] of [["tea", "3.20"], ["milk", "1.10"], ["tea", "3.50"]]) {
+      await set(key!, value!);
+    }
+    const before = page.url();
+    await page.goto(`${address}#/topics/prices`);
+    await page.getByRole("link", { name: "Keys" }).click();
+    await page.getByLabel("Find a key").fill("te");
+    await row("milk").waitFor({ state: "detached" });
+    await row(/tea.*3\.50/).waitFor();
+    await set("tea", null);
+    await page.getByText("No key has “te” in it").waitFor();
+    await client.http("DELETE /v1/topics/prices");
+    await page.goto(before);
+  });
+
   await step("finds a message by a field, and another one by its text", async () => {
     const orders = Array.from({ length: ORDERS }, (_, id) => JSON.stringify({ id, total: id % 7 }));
     await client.appendBatch("orders", orders);

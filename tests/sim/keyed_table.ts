@@ -5,6 +5,8 @@
  * @module
  */
 
+import type { Broker, ClusterBroker } from "../../server/broker/mod.ts";
+import type { Producer } from "../../server/transactions/mod.ts";
 import {
   batchesIn,
   type Codec,
@@ -21,7 +23,15 @@ import { administer } from "./administer.ts";
 import { type GroundTruth, recordOf } from "./ground_truth.ts";
 import { SimKafkaClient } from "./kafka_client.ts";
 import type { Machine } from "./machine.ts";
-import { type Answer, judgePasses, type Pass, type Row, type Written } from "./table_history.ts";
+import {
+  type Answer,
+  judgeLookups,
+  judgePasses,
+  type Lookup,
+  type Pass,
+  type Row,
+  type Written,
+} from "./table_history.ts";
 import type { Transcript } from "./transcript.ts";
 import type { SeededRandom, SimClock, SimDrive, SimNetwork } from "./world/mod.ts";
 
@@ -31,8 +41,9 @@ export const TABLE_TOPIC = "table";
 const TOMBSTONE_MS = 3000;
 /** Half of that, and what the clocks of the machines may differ. */
 const STALE_MS_MAX = 1650;
-const RETRY_MS = 50;
+const RETRY_MS = 150;
 const PROBLEMS_SHOWN_MAX = 8;
+const ENCODER = new TextEncoder();
 const DECODER = new TextDecoder();
 
 /** What the clients use. */
@@ -51,6 +62,7 @@ interface SentBatch {
   readonly rows: readonly Row[];
   readonly sentMs: number;
   readonly isIdempotent: boolean;
+  isAborted?: boolean;
   /** Where it was acknowledged. */
   offset: number | null;
 }
@@ -62,6 +74,7 @@ export class KeyedTable {
   /** By the number that stands for the first value in the ground truth. */
   readonly #sent = new Map<number, SentBatch>();
   readonly #passes: Answer[][] = [];
+  readonly #lookups: Lookup[] = [];
   /** For each leader epoch that a reader was told, the last offset with it. */
   readonly #epochs = new Map<number, number>();
   readonly #firstDrives: readonly SimDrive[];
@@ -109,17 +122,19 @@ export class KeyedTable {
     // The only idempotent one may be silent for long. Then the segment that knows it is an old one.
     this.#run(
       "w1",
-      (own) => this.#write(own, { isIdempotent: true, pauseMs: own.pick([40, 1500]) }),
+      (own) => this.#write(own, { isIdempotent: true, pauseMs: own.pick([150, 2000]) }),
     );
-    this.#run("w2", (own) => this.#write(own, { isIdempotent: false, pauseMs: 80 }));
+    this.#run("w2", (own) => this.#write(own, { isIdempotent: false, pauseMs: 150 }));
     for (const [name, pauseMs] of [["quick", 0], ["slow", 150]] as const) {
       this.#run(name, async (own) => {
         while (!this.#isStopped) {
           await this.#readAll(own, { pauseMs, isOver: () => this.#isStopped });
-          await sleep(this.#parts.clock, own.between(0, 400));
+          await sleep(this.#parts.clock, own.between(0, 900));
         }
       });
     }
+    if (random.chance(0.6)) this.#run("w3", (own) => this.#transact(own));
+    this.#run("asker", (own) => this.#askForKeys(own));
     if (random.chance(0.3)) this.#run("trimmer", (own) => this.#trim(own));
   }
 
@@ -168,7 +183,8 @@ export class KeyedTable {
     } while (!this.#isClean(pass));
     const written = this.#written();
     const promises = { tombstoneMs: TOMBSTONE_MS, staleMsMax: STALE_MS_MAX };
-    const problems = judgePasses(written, this.#passes, promises);
+    const problems = judgePasses(written, this.#passes, promises)
+      .concat(judgeLookups(written, this.#lookups));
     if (pass.at(-1)!.end !== written.length) problems.push("a reader doesn't reach the end");
     for (const [epoch, offset] of this.#epochs) {
       const { endOffset } = await machines[0]!.node!.broker.epochEnd(TABLE_TOPIC, epoch);
@@ -205,11 +221,17 @@ export class KeyedTable {
     });
     const written: Written[] = [];
     while (written.length < entries.length) {
-      const batch = this.#sent.get(entries[written.length]!)!;
+      const batch = this.#sent.get(entries[written.length]!);
+      if (batch === undefined) {
+        written.push(null); // a marker
+        continue;
+      }
       if (batch.isIdempotent && batch.offset !== written.length) {
         onFailure(`a batch that was acknowledged at ${batch.offset} is at ${written.length}`);
       }
-      written.push(...batch.rows.map((row) => ({ ...row, sentMs: batch.sentMs })));
+      written.push(
+        ...batch.rows.map((row) => batch.isAborted ? null : { ...row, sentMs: batch.sentMs }),
+      );
     }
     return written;
   }
@@ -234,6 +256,73 @@ export class KeyedTable {
         await this.#send(random, batch, { producerId, sequence });
       }
       sequence += batch.rows.length;
+    }
+  }
+
+  /** Transactions that span segments. Half of them are aborted. */
+  async #transact(random: SeededRandom): Promise<void> {
+    const start = { timeoutMs: 600_000, owner: "" };
+    let ids = 0;
+    // A late repetition must not fence the producer, so each attempt has another id.
+    let producer: Producer = await this.#insist(
+      random,
+      (broker) => (broker as ClusterBroker).transactionCalls.init(`w3-${++ids}`, start),
+    );
+    while (!this.#isStopped) {
+      const isCommit = random.chance(0.5);
+      const { epoch, producerId, transactionalId } = producer;
+      for (let sequence = 0, left = 1 + random.below(3); left > 0; left--) {
+        const batch = this.#newBatch(random, { isIdempotent: true });
+        const records = keyedBatch(batch.rows, {
+          epoch,
+          producerId,
+          sequence,
+          isTransactional: true,
+        });
+        batch.isAborted = !isCommit;
+        batch.offset = await this.#insist(
+          random,
+          (broker) =>
+            broker.openAppends().append(TABLE_TOPIC, records, { transactionalId, mayAdd: true }),
+        );
+        sequence += batch.rows.length;
+        await sleep(this.#parts.clock, random.between(0, 600));
+      }
+      const ending = producer;
+      producer = await this.#insist(
+        random,
+        (broker) => (broker as ClusterBroker).transactionCalls.end(ending, { isCommit }),
+      );
+    }
+  }
+
+  /** Asks any node for the newest values of keys, as HTTP does. */
+  async #askForKeys(random: SeededRandom): Promise<void> {
+    const { clock, groundTruth } = this.#parts;
+    while (!this.#isStopped) {
+      await sleep(clock, random.between(0, 500));
+      const key = `k${random.below(this.#keys)}`;
+      const answer = await administer(clock, random.pick(this.#parts.machines), async (broker) => {
+        const { stable } = await broker.offsets(TABLE_TOPIC);
+        return { stable, ...await broker.tables.newest(TABLE_TOPIC, ENCODER.encode(key)) };
+      }).catch(() => null);
+      if (answer === null) continue;
+      const offset = answer.row?.message.offset ?? null;
+      const range = { first: firstOffsetOf(this.#partition), stable: answer.stable };
+      const committedEnd = groundTruth.committedEndOf(TABLE_TOPIC);
+      this.#lookups.push({ key, offset, committedEnd, ...range });
+    }
+  }
+
+  /** Calls the brokers of any nodes until one answers. */
+  async #insist<T>(random: SeededRandom, call: (broker: Broker) => Promise<T>): Promise<T> {
+    const { clock, machines, transcript } = this.#parts;
+    for (;; await sleep(clock, RETRY_MS)) {
+      try {
+        return await administer(clock, random.pick(machines), call);
+      } catch (error) {
+        transcript.add("table", (error as Error).message);
+      }
     }
   }
 
@@ -289,7 +378,7 @@ export class KeyedTable {
     this.#passes.push(pass);
     for (let offset = firstOffsetOf(this.#partition); !isOver();) {
       const askedMs = clock.nowMs();
-      const partition = { partition: 0, fetchOffset: offset, partitionMaxBytes: 400 };
+      const partition = { partition: 0, fetchOffset: offset, partitionMaxBytes: 700 };
       const answer = await this.#ask(random, (client) =>
         client.ask("Fetch", 12, {
           ...{ replicaId: -1, maxWaitMs: 0, minBytes: 1, maxBytes: 100_000, isolationLevel: 1 },
@@ -301,24 +390,35 @@ export class KeyedTable {
         await sleep(clock, RETRY_MS);
         continue;
       }
-      const { end, rows } = this.#rowsIn(result.records!, offset);
+      const { end, rows } = this.#rowsIn(result.records!, offset, result.abortedTransactions ?? []);
       const committedEnd = groundTruth.committedEndOf(TABLE_TOPIC);
       pass.push({ start: offset, end, rows, askedMs, answeredMs: clock.nowMs(), committedEnd });
-      if (end === offset || end >= result.highWatermark) break;
+      if (end === offset || end >= result.lastStableOffset) break;
       offset = end;
       await sleep(clock, random.between(0, pauseMs));
     }
     return pass;
   }
 
-  #rowsIn(records: Uint8Array, start: number): Pick<Answer, "end" | "rows"> {
+  #rowsIn(
+    records: Uint8Array,
+    start: number,
+    aborted: readonly { producerId: bigint; firstOffset: number }[],
+  ): Pick<Answer, "end" | "rows"> {
     const { onFailure } = this.#parts;
     const rows = new Map<number, Row>();
     let end = start;
     for (const batch of batchesIn(records)) {
-      const { baseOffset, lastOffsetDelta, leaderEpoch } = decodeBatchHeader(batch);
-      const messages = [...readMessages(batch)];
+      const { baseOffset, isControl, isTransactional, lastOffsetDelta, leaderEpoch, producerId } =
+        decodeBatchHeader(batch);
       const last = baseOffset + lastOffsetDelta;
+      const isAborted = isTransactional &&
+        aborted.some((each) => each.producerId === producerId && each.firstOffset === baseOffset);
+      if (isControl || isAborted) {
+        end = last + 1;
+        continue;
+      }
+      const messages = [...readMessages(batch)];
       if (messages[0]?.offset !== baseOffset || messages.at(-1)?.offset !== last) {
         onFailure(`the batch from ${baseOffset} to ${last} doesn't begin and end with a message`);
       }

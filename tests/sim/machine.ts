@@ -268,6 +268,7 @@ export class Machine {
         producersEveryBytes: shape.producersEveryBytes,
         cursorMoves: 20,
         keyBytes: shape.keyBytes,
+        tableBytes: 10 * shape.keyBytes,
       },
     };
   }

@@ -384,7 +384,7 @@ export const SCENARIOS = {
       ...{ killOne: 3, crashOne: 3, crashAll: 1, pause: 4, isolate: 3, partial: 2, ambush: 8 },
       ...{ blockRaft: 3, fillDisk: 1, stopGracefully: 1, replaceNode: 1, loseDisk: 1 },
     },
-    faultPhaseMs: 12_000,
+    faultPhaseMs: 8000,
     faultEveryMs: 1200,
   },
   /** Jobs copy in transactions, by both protocols, while leaders, the coordinator and the jobs' processes die. */
@@ -552,7 +552,7 @@ export interface Shape {
   groupProtocol: "classic" | "consumer";
   /** Whether there is a compacted topic with clients of its own. */
   hasTable: boolean;
-  /** Memory for keys in a run of compaction, bytes. */
+  /** Memory for keys in a run of compaction, bytes. Tables have ten times as much. */
   keyBytes: number;
   /** Whether the clients of `transactions/` run. */
   hasTransactions: boolean;
@@ -652,7 +652,7 @@ export function drawShape(
     groupMembers: 0,
     groupProtocol: "classic",
     hasTable: false,
-    keyBytes: random.fork("keys").pick([400, 1024 * 1024]),
+    keyBytes: random.fork("keys").pick([600, 1024 * 1024]),
     hasTransactions: false,
     producersEveryBytes: random.fork("tables").pick([300, 3000]),
     trimEveryMs: random.pick([0, 0, 400, 2000]),

@@ -36,6 +36,31 @@ export interface TablePromises {
   readonly staleMsMax: number;
 }
 
+/** The answer to a question for a key's newest value. */
+export interface Lookup {
+  readonly key: string;
+  /** Of the value; `null`: there is none. */
+  readonly offset: number | null;
+  /** The stable end before the question. */
+  readonly stable: number;
+  /** Where the partition began and ended after the answer. */
+  readonly first: number;
+  readonly committedEnd: number;
+}
+
+/** Each answer must be what the key had at some moment between question and answer. Returns what is wrong. */
+export function judgeLookups(written: readonly Written[], lookups: readonly Lookup[]): string[] {
+  return lookups.flatMap(({ committedEnd, first, key, offset, stable }) => {
+    const all = written.slice(0, committedEnd).flatMap((row, at) => row?.key === key ? [at] : []);
+    const before = all.findLast((at) => at < stable) ?? -1;
+    const possible = [before, ...all.filter((at) => at > before)];
+    const isRight = offset === null
+      ? possible.some((at) => at < first || written[at]!.value === null)
+      : possible.includes(offset) && written[offset]!.value !== null;
+    return isRight ? [] : [`the newest of ${key} is at ${possible}, and the answer is ${offset}`];
+  });
+}
+
 /** Returns what is wrong. */
 export function judgePasses(
   written: readonly Written[],

@@ -182,9 +182,11 @@ class PartitionSource {
     const { first, stable } = await this.#offsets();
     const start = Math.max(first, this.place - count);
     let ready: ReadyMessage[] = [];
-    let allBytes = 0;
+    // A gap may have millions of offsets.
+    let allBytes = 0, before = start;
     for (let at = start; at < this.place;) {
-      const { bytes, end, messages } = await this.#read(at, { count: this.place - at });
+      const { bytes, end, gapStart, messages } = await this.#read(at, { count: this.place - at });
+      if (at === start) before = Math.max(first, gapStart ?? start);
       allBytes += bytes;
       if (this.#options.turns.isTimeUp) await this.#options.turns.next();
       // Otherwise messages would be missing, and nobody would notice.
@@ -197,7 +199,7 @@ class PartitionSource {
     }
     this.#adaptChunk(allBytes);
     this.#ready = ready;
-    if (ready.length === 0) this.place = Math.min(start, this.place);
+    if (ready.length === 0) this.place = Math.min(before, this.place);
   }
 
   /** @param bytes That the last chunk had. */
@@ -211,7 +213,7 @@ class PartitionSource {
   async #read(
     offset: number,
     { count, mayBeLong = false }: { count: number; mayBeLong?: boolean },
-  ): Promise<{ bytes: number; end: number; messages: ReadyMessage[] }> {
+  ): Promise<{ bytes: number; end: number; gapStart?: number; messages: ReadyMessage[] }> {
     const { broker, long, topic: { topicId } } = this.#options;
     const spec = { offset, count, maxBytes: this.#maxBytes, topicId };
     const fetched = long.read(() => broker.fetch(this.#name, spec));
@@ -225,10 +227,21 @@ class PartitionSource {
     if (found.count === 0) return { bytes: 0, end: firstOffset, messages: [] };
     const range = { start: offset, end: Math.min(offset + count, firstOffset + found.count) };
     try {
-      return await this.#readSome({ bytes, firstOffset }, { ...range, mayBeLong });
+      const read = await this.#readSome({ bytes, firstOffset }, { ...range, mayBeLong });
+      if (read.messages.length > 0 || !this.#options.isBackward) return read;
+      return { ...read, gapStart: this.#gapStart({ bytes, firstOffset }, offset) };
     } finally {
       release?.();
     }
+  }
+
+  /** From where on there is no message before `offset`, as far as the records show. */
+  #gapStart(records: StoredRecords, offset: number): number {
+    let start = records.firstOffset;
+    const onUnreadable = () => start = offset;
+    const reader = new MessageReader(records, { onUnreadable, unpacking: this.#options.unpacking });
+    while (reader.next() && reader.offset < offset) start = Math.max(start, reader.offset + 1);
+    return reader.isCut ? offset : start;
   }
 
   /** Looks at stored messages, as far as the limits allow: at one that can be read, if there is one. */
@@ -253,7 +266,7 @@ class PartitionSource {
       // ⛔ The limit of the fetch is for compressed batches, and some KB can have 32 MB each.
       while (bytes < this.#maxBytes) {
         const isOver = !reader.next();
-        next = isOver ? reader.endOffset : reader.offset + 1;
+        next = isOver ? reader.endOffset : reader.offset + Number(reader.offset < end);
         if (isOver || reader.offset >= end) break;
         const { sizeBytes } = reader;
         bytes += sizeBytes;
@@ -261,7 +274,8 @@ class PartitionSource {
       }
       if (messages.length === 0 && reader.isCut) await unpacking.next();
     }
-    return { bytes, end: Math.min(next, end), messages };
+    // Without a message it passes the whole gap.
+    return { bytes, end: messages.length === 0 ? next : Math.min(next, end), messages };
   }
 
   /** Looks at the current message. */

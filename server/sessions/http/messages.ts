@@ -188,12 +188,19 @@ const postMessages = createRoute({
   },
 });
 
-/** Makes the routes. */
-export function messageRoutes(parts: HttpParts): App {
-  const app = newApp();
+/** Gives a request its place among those with a long message. */
+export type LongPlaces = (session: HttpSession, closed: AbortSignal) => LongPlace;
+
+/** One per node. */
+export function longPlaces(): LongPlaces {
   let longPages: LongMessageRoom | null = null;
-  const longPlace = ({ client: { clock } }: HttpSession, closed: AbortSignal) =>
+  return ({ client: { clock } }, closed) =>
     new LongPlace(longPages ??= new LongMessageRoom(LONG_PAGES_MAX, clock), closed);
+}
+
+/** Makes the routes. */
+export function messageRoutes(parts: HttpParts, longPlace: LongPlaces): App {
+  const app = newApp();
   app.openapi(readMessages, async (context) => {
     const { session } = context.env;
     const query = context.req.valid("query");
@@ -385,7 +392,7 @@ class LongPlace {
 }
 
 /** Reserves memory for a page until the client has it; if there is none, the page is small. */
-function takeBytes(budget: BufferBudget, closed: AbortSignal): number {
+export function takeBytes(budget: BufferBudget, closed: AbortSignal): number {
   if (closed.aborted || !budget.take(PAGE_BYTES_MAX)) return SMALL_PAGE_BYTES;
   closed.addEventListener("abort", () => budget.give(PAGE_BYTES_MAX), { once: true });
   return PAGE_BYTES_MAX;

@@ -13,7 +13,7 @@ import {
   type TopicDescription,
 } from "../../broker/mod.ts";
 import { type PartitionRow, UnknownTopicError } from "../../common/mod.ts";
-import { partitionName, retentionIn } from "../../metadata/mod.ts";
+import { isCompacted, partitionName, retentionIn } from "../../metadata/mod.ts";
 import { type App, contentOf, jsonOf, newApp, PROBLEMS } from "./routes.ts";
 import {
   changeOf,
@@ -56,6 +56,9 @@ export const Topic = z.object({
       "doesn't hold them",
   ),
   retention: Retention,
+  isCompacted: z.boolean().describe(
+    "It keeps the newest message of each key. Gaps count as messages",
+  ),
   underReplicatedSegments: count,
   lossySegments: count.describe("Segments that may have lost acknowledged messages"),
   isRecovering: z.boolean().describe(
@@ -301,6 +304,7 @@ function topicOf(selected: SelectedTopic, stored: StoredBytes): Topic {
     segments: sum((row) => row.segments)!,
     bytes: partitionsOf(selected, stored).reduce((sum, { bytes }) => sum + bytes, 0),
     retention: { ms, bytes, messages },
+    isCompacted: isCompacted({ settings }),
     underReplicatedSegments: sum((row) => row.under_replicated_segments)!,
     lossySegments: sum((row) => row.lossy_segments)!,
     isRecovering: rows.some((row) => row.recovering),

@@ -79,6 +79,7 @@ export class MemoryBroker implements Partial<Broker> {
   describeGroup: Broker["describeGroup"] = () => Promise.resolve(null);
   deleteGroup: Broker["deleteGroup"] = () => Promise.resolve();
   deleteGroupOffsets: Broker["deleteGroupOffsets"] = () => Promise.resolve([]);
+  readonly tables = unavailableBroker("there are no tables in memory").tables;
   readonly users = unavailableBroker("there are no users in memory").users;
   /** Partitions with a batch that the client must send again, and when it has heard of that. */
   readonly postponed: string[] = [];

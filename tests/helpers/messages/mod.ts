@@ -62,9 +62,9 @@ export function producedBatch(batch: TestBatch = {}): Uint8Array {
 /** Makes a batch of messages with keys, in any codec. A key or value of `null` is missing. */
 export function keyedBatch(
   rows: readonly { key: string | null; value: string | null; timestampMs?: number }[],
-  { codec = "none", epoch = 0, producerId = -1n, sequence = 0 }:
+  { codec = "none", epoch = 0, isTransactional = false, producerId = -1n, sequence = 0 }:
     & Pick<TestBatch, "epoch" | "producerId" | "sequence">
-    & { codec?: Codec } = {},
+    & { codec?: Codec; isTransactional?: boolean } = {},
 ): Uint8Array {
   const encode = (text: string | null) => text === null ? null : new TextEncoder().encode(text);
   const messages = rows.map(({ key, timestampMs = 0, value }, offset) => (
@@ -77,7 +77,7 @@ export function keyedBatch(
   });
   const records = packRecords(codec, plain.subarray(BATCH_HEADER_BYTES));
   const batch = new Uint8Array([...plain.subarray(0, BATCH_HEADER_BYTES), ...records]);
-  batch[22] = CODECS.indexOf(codec);
+  batch[22] = CODECS.indexOf(codec) | (isTransactional ? 16 : 0);
   finishBatch(batch, { ...decodeBatchHeader(plain), at: 0, end: batch.length }, crc32cByTables);
   return batch;
 }

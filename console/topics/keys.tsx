@@ -1,0 +1,68 @@
+/**
+ * A compacted topic as a table: the newest value of each key, kept up to date.
+ *
+ * @module
+ */
+
+import type { JSX } from "preact";
+import { apiPath, type KeyPage, type Message, type TopicDetails, usePolled } from "../api/mod.ts";
+import { linkToMessage, preview } from "../messages/mod.ts";
+import {
+  ago,
+  type Column,
+  Empty,
+  Failure,
+  go,
+  linkTo,
+  Loading,
+  SearchField,
+  Table,
+  usePlace,
+} from "../ui/mod.ts";
+
+const REFRESH_MS = 1000;
+const KEY_CHARACTERS = 80;
+const VALUE_CHARACTERS = 200;
+
+/** See above. */
+export function Keys({ topic: { name } }: { topic: TopicDetails }): JSX.Element {
+  const { query } = usePlace();
+  const search = query.get("search") ?? "";
+  const after = query.get("after") ?? undefined;
+  const path = ["topics", name, "keys"];
+  const { error, refresh, value } = usePolled<KeyPage>(
+    apiPath(path, { search, after }),
+    REFRESH_MS,
+  );
+  const columns: Column<Message>[] = [
+    [
+      "Key",
+      (message) => (
+        <a href={linkToMessage(name, message)}>{preview(message.key!, KEY_CHARACTERS)}</a>
+      ),
+      "mono",
+    ],
+    ["Value", (message) => preview(message.value!, VALUE_CHARACTERS), "mono"],
+    ["Changed", ({ time }) => time === null ? "" : ago(new Date(time), new Date()), "quiet"],
+  ];
+  return (
+    <div class="scroll keys">
+      <SearchField
+        label="Find a key"
+        value={search}
+        onChange={(search) => go(linkTo(path, { search }), { isSmallChange: true })}
+      />
+      {error !== null
+        ? <Failure error={error} onRetry={refresh} />
+        : value === null
+        ? <Loading what="the keys" />
+        : value.messages.length === 0
+        ? <Empty title={search === "" ? "No key has a value" : `No key has “${search}” in it`} />
+        : <Table columns={columns} rows={value.messages} />}
+      <nav aria-label="Pages of keys">
+        {after !== undefined && <a href={linkTo(path, { search })}>First keys</a>}
+        {value?.next != null && <a href={linkTo(path, { search, after: value.next })}>Next keys</a>}
+      </nav>
+    </div>
+  );
+}

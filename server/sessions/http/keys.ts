@@ -1,0 +1,124 @@
+/**
+ * Routes for a compacted topic as a table: the newest message of each key.
+ *
+ * @module
+ */
+
+import { createRoute, z } from "@hono/zod-openapi";
+import { READ_BYTES_MAX } from "../../common/mod.ts";
+import { sizeOf, type TableRow } from "../../tables/mod.ts";
+import { Message, messageJson } from "./message_json.ts";
+import { type LongPlaces, takeBytes } from "./messages.ts";
+import { HttpError } from "./problems.ts";
+import { type App, jsonOf, newApp, PROBLEMS } from "./routes.ts";
+import { integer, TopicPath } from "./schemas.ts";
+
+/** The longest wait for the next message of a key, milliseconds. */
+const WAIT_MS_MAX = 60_000;
+/** Each row of a page is a read of its own. */
+const PAGE_ROWS_MAX = 200;
+const KEY_CHARS_MAX = 10_000;
+/** What a client that knows of no value has seen. */
+const NOTHING_SEEN = "none";
+const ENCODER = new TextEncoder();
+
+/** Some rows of a table. */
+export const KeyPage = z.object({
+  messages: z.array(Message).describe("The newest message of each key. Deleted keys are left out"),
+  next: z.string().nullable().describe("`after` of the next page; null: no more"),
+}).openapi("KeyPage");
+export type KeyPage = z.infer<typeof KeyPage>;
+
+const base64 = z.string().max(2 * KEY_CHARS_MAX);
+const tags = ["Messages"];
+const path = "/v1/topics/{topic}/keys";
+
+const listKeys = createRoute({
+  ...{ tags, method: "get", path, summary: "List the keys of a compacted topic" },
+  request: {
+    params: TopicPath,
+    query: z.object({
+      limit: integer(1, PAGE_ROWS_MAX).default(50),
+      after: base64.optional().describe("`next` of the page before"),
+      search: z.string().max(200).default("").describe("A part of the key"),
+    }),
+  },
+  responses: { 200: jsonOf(KeyPage, "Rows in the order of their keys' bytes"), ...PROBLEMS },
+});
+
+const getKey = createRoute({
+  ...{ tags, method: "get", path: `${path}/{key}`, summary: "Get the newest value of a key" },
+  description:
+    "For compacted topics. If several partitions have the key, the newest time counts. " +
+    "The answer is 404 `unknownKey` if the key has no value, or is deleted.",
+  request: {
+    params: TopicPath.extend({ key: z.string().max(KEY_CHARS_MAX) }),
+    query: z.object({
+      encoding: z.enum(["text", "base64url"]).default("text").describe("How the key is written"),
+      wait: integer(0, WAIT_MS_MAX).default(0).describe(
+        "Wait so many milliseconds for the key's next message. After that the answer is the present one",
+      ),
+      seen: z.string().regex(/^(\d{1,5}:\d{1,16}|none)$/, "write it as partition:offset, or none")
+        .optional().describe(
+          "Wait only if this is still the answer: `partition:offset`, or `none`",
+        ),
+    }),
+  },
+  responses: { 200: jsonOf(Message, "The newest message with this key"), ...PROBLEMS },
+});
+
+/** Makes the routes. */
+export function keyRoutes(longPlace: LongPlaces): App {
+  const app = newApp();
+  app.openapi(listKeys, async (context) => {
+    const { session } = context.env;
+    const { signal } = context.req.raw;
+    const { after, limit, search } = context.req.valid("query");
+    const { next, rows } = await context.var.access.broker().tables.page(
+      context.req.valid("param").topic,
+      {
+        search: ENCODER.encode(search),
+        after: after === undefined ? null : decode("after", after),
+        count: limit,
+        bytesMax: takeBytes(session.client.budgets.responses, signal),
+      },
+    );
+    if (rows.some(isLong)) await longPlace(session, signal).take();
+    const messages = rows.map(({ message, partition }) => messageJson(partition, message));
+    return context.json({ messages, next: next?.toBase64({ alphabet: "base64url" }) ?? null }, 200);
+  });
+  app.openapi(getKey, async (context) => {
+    const { session } = context.env;
+    const { key: text, topic } = context.req.valid("param");
+    const { encoding, seen, wait: waitMs } = context.req.valid("query");
+    const key = encoding === "text" ? ENCODER.encode(text) : decode("key", text);
+    const { tables } = context.var.access.broker();
+    let { row, stamp } = await tables.newest(topic, key);
+    if (waitMs > 0 && (seen === undefined || seen === placeOf(row))) {
+      row = null; // thousands may wait, and it may be long
+      const signal = AbortSignal.any([session.finishing, context.req.raw.signal]);
+      await tables.changed(topic, key, { signal, stamp, waitMs });
+      ({ row, stamp } = await tables.newest(topic, key));
+    }
+    if (row === null) throw new HttpError(404, "unknownKey", `${topic} has no value for ${text}`);
+    if (isLong(row)) await longPlace(session, context.req.raw.signal).take();
+    return context.json(messageJson(row.partition, row.message), 200);
+  });
+  return app;
+}
+
+function isLong({ message }: TableRow): boolean {
+  return sizeOf(message) > READ_BYTES_MAX;
+}
+
+function placeOf(row: TableRow | null): string {
+  return row === null ? NOTHING_SEEN : `${row.partition}:${row.message.offset}`;
+}
+
+function decode(name: string, text: string): Uint8Array {
+  try {
+    return Uint8Array.fromBase64(text, { alphabet: "base64url" });
+  } catch {
+    throw new HttpError(400, "invalidRequest", `${name}: ${text} is not in base64url`);
+  }
+}

@@ -1,0 +1,9 @@
+/**
+ * Compacted topics as tables: the newest message of a key, without reading the topic for each question. `key_index.ts`
+ * knows where it is in one partition, and `tables.ts` answers for a topic, within a bound for the node. Uses partitions,
+ * messages and compaction.
+ *
+ * @module
+ */
+
+export * from "./tables.ts";

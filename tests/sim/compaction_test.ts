@@ -1,0 +1,222 @@
+import assert from "node:assert/strict";
+import type { Broker } from "../../server/broker/mod.ts";
+import { TurnScheduler } from "../../server/common/mod.ts";
+import { messagesOf, Unpacking } from "../../server/messages/mod.ts";
+import { compactionProblems } from "../../server/reports/mod.ts";
+import { MergedReader } from "../../server/sessions/http/merged_reader.ts";
+import type { LongMessages } from "../../server/sessions/mod.ts";
+import { keyedBatch } from "../helpers/messages/mod.ts";
+import { startedCluster } from "./directed_cluster.ts";
+
+const ENCODER = new TextEncoder();
+const DECODER = new TextDecoder();
+const COMPACT = { cleanup_policy: "compact", min_cleanable_dirty_ratio: "0" };
+
+/** Topic `t` has segments of four messages. Rows are written as `a=1`, and `a=` is a tombstone. */
+async function setUp(settings: Record<string, string> = COMPACT, partitions = 1) {
+  const cluster = await startedCluster("compaction", {
+    shape: { monitorCheckMs: 500, keyBytes: 1e6 },
+  });
+  const { administer, machines } = cluster;
+  await administer((broker) => broker.register("t", { partitions, settings }));
+  const append = (broker: Broker, text: string, { partition = "t", timestampMs = 0 } = {}) => {
+    const rows = text.split(" ").map((row) => row.split("="))
+      .map(([key, value]) => ({ key: key || null, value: value || null, timestampMs }));
+    return broker.openAppends().append(partition, keyedBatch(rows));
+  };
+  const write = (text: string, place?: Parameters<typeof append>[2]) =>
+    administer((broker) => append(broker, text, place));
+  const read = (host = "n1") =>
+    administer(async (broker) => {
+      const rows: string[] = [];
+      for (let offset = await broker.firstOffset("t");;) {
+        const found = await broker.fetch("t", { offset, count: 1e9, maxBytes: 1e6 });
+        if (found.count === 0) return rows.join(" ");
+        const records = { bytes: found.bytes, firstOffset: found.firstOffset! };
+        for (const { key, value } of messagesOf(records, { offset })) {
+          rows.push([key, value].map((bytes) => DECODER.decode(bytes ?? undefined)).join("="));
+        }
+        offset = records.firstOffset + found.count;
+      }
+    }, host);
+  const problems = async () =>
+    (await administer((broker) => broker.allMetrics())).flatMap(compactionProblems)
+      .map(({ text }) => text).join();
+  const partition = (id = 1) => machines[id - 1]!.node!.inspect().metadata.partitions.get("t")!;
+  return { ...cluster, append, partition, problems, read, write };
+}
+
+Deno.test("Messages without a key stay when a topic becomes compacted, and check says so", async () => {
+  const { administer, ask, clock, finish, problems, read, write } = await setUp({});
+  await write("=x a=1 =y a=2");
+  await administer((broker) => broker.changeSettings("t", COMPACT));
+  assert.match(await ask("PUT t z"), /^ERR t is compacted: send messages with a key/);
+  await write("b=1");
+  await clock.runFor(3000);
+  assert.equal(await read(), "=x =y a=2 b=1");
+  assert.match(await problems(), /^t: 2 messages from before it was compacted have no key/);
+  for (const value of ["x", "y", "2", "1"]) assert.equal(await ask("GET t"), `OK ${value}`);
+  finish();
+});
+
+Deno.test("Compaction waits while most disks have little room, and says so", async () => {
+  const { clock, finish, machines, problems, read, write } = await setUp();
+  for (const machine of machines) machine.freeBytes = 1000;
+  await write("a=1 a=2 a=3 a=4");
+  await write("b=1");
+  for (const withRoom of [[], machines.slice(1, 2)]) {
+    for (const machine of withRoom) machine.freeBytes = Infinity;
+    await clock.runFor(20_000);
+    assert.equal(await read(), "a=1 a=2 a=3 a=4 b=1");
+    assert.match(await problems(), /^t: compaction waits: .*disk of node \d has \d+ bytes free/);
+  }
+  for (const machine of machines) machine.freeBytes = Infinity;
+  await clock.runFor(20_000);
+  assert.deepEqual([await read(), await problems()], ["a=4 b=1", ""]);
+  for (const { node } of machines) {
+    const names = node!.inspect().store.list().map(({ name }) => name);
+    assert.equal(names.filter((name) => name.startsWith("segment/t/1")).length, 1, `${names}`);
+  }
+  finish();
+});
+
+Deno.test("A quiet segment is sealed by segment.ms, and the retention deletes compacted ones", async () => {
+  const settings = { cleanup_policy: "compact,delete", segment_ms: "2000", retention_ms: "20000" };
+  const { clock, finish, read, write } = await setUp({ ...COMPACT, ...settings });
+  await write("a=1 a=2");
+  await clock.runFor(4000);
+  await write("b=1");
+  await clock.runFor(2000);
+  assert.equal(await read(), "a=2 b=1");
+  await clock.runFor(35_000);
+  assert.equal(await read(), "");
+  finish();
+});
+
+Deno.test("A leader that was cut off takes no count from its segment after compaction", async () => {
+  const { append, clock, finish, machines, network, partition, write, administer } = await setUp();
+  await write("a=1");
+  const { leader } = partition().segments.at(-1)!;
+  const old = machines[leader - 1]!, others = machines.filter((machine) => machine !== old);
+  for (const { host } of others) {
+    network.cut(old.host, host);
+    network.cut(host, old.host);
+  }
+  const lost = append(old.node!.broker, "lost=1").then((offset) => `at ${offset}`, () => "failed");
+  await clock.runFor(50);
+  // It stands still, so its append doesn't run out of time.
+  old.setClockRate(0.01);
+  await clock.runFor(5000);
+  for (let i = 0; i < 60; i++) {
+    await administer((broker) => append(broker, "a=1 a=2 a=3 a=4"), others[0]!.host);
+  }
+  await clock.runFor(3000);
+  assert.ok(partition(others[0]!.nodeId).segments[0]!.count! > 100);
+  network.healAll();
+  old.setClockRate(0.2);
+  assert.equal(await clock.settle(lost), "failed");
+  finish();
+});
+
+Deno.test("HTTP passes a long gap in a few reads, in both directions", async () => {
+  const { administer, clock, finish, write } = await setUp();
+  await write(`a=1${" b=1".repeat(5000)}`);
+  await write("c=1");
+  await clock.runFor(3000);
+  for (const isBackward of [false, true]) {
+    let reads = 0;
+    const offsets = await administer(async (broker) => {
+      const reader = new MergedReader({
+        broker: {
+          fetch: (...args) => (reads++, broker.fetch(...args)),
+          offsets: (...args) => broker.offsets(...args),
+        },
+        topic: (await broker.describeTopic("t"))!,
+        places: new Map([[0, isBackward ? 5002 : 0]]),
+        ...{ isBackward, filter: null, turns: new TurnScheduler(clock) },
+        long: { read: (read) => read() } as LongMessages,
+        unpacking: new Unpacking(clock),
+      });
+      const found: number[] = [];
+      for (let read; (read = await reader.next()) !== null;) found.push(read.offset);
+      return found;
+    });
+    assert.deepEqual(isBackward ? offsets.reverse() : offsets, [0, 5000, 5001]);
+    assert.ok(reads < 12, `${reads} reads`);
+  }
+  finish();
+});
+
+Deno.test("A table has the newest value of a key in all partitions, and waits for the next", async () => {
+  const { administer, clock, finish, machines, write } = await setUp(
+    { ...COMPACT, delete_retention_ms: "1000" },
+    2,
+  );
+  const newest = (key: string) =>
+    administer((broker) => broker.tables.newest("t", ENCODER.encode(key)), "n2");
+  const valueOf = async (key: string) => {
+    const { row } = await newest(key);
+    return row && `${DECODER.decode(row.message.value!)} in ${row.partition}`;
+  };
+  await write("a=1 b=1 gone=1 ab=1", { timestampMs: 5 });
+  await write("a=2", { partition: "t/1", timestampMs: 9 });
+  await write("b=2", { partition: "t/1", timestampMs: 1 });
+  assert.deepEqual([await valueOf("a"), await valueOf("b"), await valueOf("c")], [
+    "2 in 1",
+    "1 in 0",
+    null,
+  ]);
+
+  const { stamp } = await newest("c");
+  const wait = { stamp, waitMs: 30_000, signal: new AbortController().signal };
+  let hasChanged = false;
+  machines[1]!.node!.broker.tables.changed("t", ENCODER.encode("c"), wait)
+    .then(() => hasChanged = true);
+  await write("d=1");
+  await clock.runFor(1000);
+  assert.ok(!hasChanged);
+  await write("c=1");
+  await clock.runFor(1000);
+  assert.ok(hasChanged);
+
+  // The node doesn't read the tombstone before that is gone, too.
+  await write("gone= d=");
+  await write("e=1");
+  await clock.runFor(6000);
+  assert.equal(await valueOf("gone"), null);
+  const keys = async (search: string, after: string | null) => {
+    const { next, rows } = await administer((broker) =>
+      broker.tables.page("t", {
+        ...{ search: ENCODER.encode(search), count: 3, bytesMax: 1e6 },
+        after: after === null ? null : ENCODER.encode(after),
+      }), "n2");
+    return [
+      rows.map(({ message }) => DECODER.decode(message.key!)).join(),
+      next && DECODER.decode(next),
+    ];
+  };
+  assert.deepEqual(await keys("", null), ["a,ab,b", "b"]);
+  assert.deepEqual(await keys("", "b"), ["c,e", null]);
+  assert.deepEqual(await keys("b", null), ["ab,b", null]);
+  finish();
+});
+
+Deno.test("A table whose keys don't fit into memory is refused, and so is a topic that is none", async () => {
+  const cluster = await startedCluster("tables", { shape: { keyBytes: 400 } });
+  const { administer } = cluster;
+  const key = ENCODER.encode("k1");
+  const fill = async (topic: string, keys: number, settings: Record<string, string> = COMPACT) => {
+    const rows = Array.from({ length: keys }, (_, i) => ({ key: `k${i}`, value: topic }));
+    await administer((broker) => broker.register(topic, { partitions: 1, settings }));
+    await administer((broker) => broker.openAppends().append(topic, keyedBatch(rows)));
+    return () => administer((broker) => broker.tables.newest(topic, key));
+  };
+  await assert.rejects(await fill("log", 1, {}), /log is no table/);
+  await assert.rejects(await fill("large", 1000), /keys of large take more than/);
+  // Only one of them fits at a time.
+  const [a, b] = [await fill("a", 100), await fill("b", 100)];
+  for (const [ask, value] of [[a, "a"], [b, "b"], [a, "a"]] as const) {
+    assert.equal(DECODER.decode((await ask()).row!.message.value!), value);
+  }
+  cluster.finish();
+});
