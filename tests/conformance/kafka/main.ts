@@ -19,7 +19,6 @@ import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 import { readLines } from "../../../world/mod.ts";
 import {
-  expectationsFor,
   judge,
   type Judgement,
   nameOf,
@@ -27,14 +26,14 @@ import {
   type SuiteName,
   SUITES,
 } from "./results.ts";
-import { servedApis } from "./served_apis.ts";
 import { type Server, withGuardedCluster, withOpenNode } from "./servers.ts";
 
 /** The script of each suite, and the tests that it runs by default. */
 const SCRIPTS: Readonly<Record<SuiteName, readonly string[]>> = {
-  "franz-go": ["franz_go.sh", "core", "groups"],
+  "franz-go": ["franz_go.sh", "core", "groups", "txn"],
   clients: ["clients.sh"],
   logins: ["logins.sh"],
+  transactions: ["transactions.sh"],
   librdkafka: ["librdkafka.sh", "quick"],
   streams: ["streams.sh"],
   perf: ["perf.sh", "5"],
@@ -78,16 +77,12 @@ function count(judgement: Judgement, name: string, rest: string): void {
 /** Runs a suite's script, and counts its results. Returns the names of tests to try again. */
 async function runSuite(
   { hasFailed = false, mayRetry, suite, tests, secondsMax }: Run,
-  { address, environment, tls }: Omit<Server, "isRunning">,
+  { address, environment }: Omit<Server, "isRunning">,
 ): Promise<readonly string[]> {
   const [script, ...byDefault] = SCRIPTS[suite];
-  const table = expectationsFor(await servedApis(address, tls));
-  const leftOut = table
-    .filter((row) => row.suite === suite && row.needsApi !== undefined && tests.length === 0)
-    .flatMap((row) => row.tests);
   const child = new Deno.Command("bash", {
     args: [`${import.meta.dirname}/${script}`, address, ...tests.length > 0 ? tests : byDefault],
-    env: { ...environment, SECONDS_MAX: `${Math.round(secondsMax)}`, LEFT_OUT: leftOut.join(" ") },
+    env: { ...environment, SECONDS_MAX: `${Math.round(secondsMax)}` },
     stdin: "null",
     stdout: "piped",
   }).spawn();
@@ -102,7 +97,7 @@ async function runSuite(
       continue;
     }
     results++;
-    const { judgement, why } = judge(suite, result, { hasFailed, table });
+    const { judgement, why } = judge(suite, result, { hasFailed });
     if (judgement === "failed" && mayRetry) {
       again.push(nameOf(result));
       console.log(`AGAIN ${result.name.padEnd(44)} ${result.seconds.padStart(4)}s  ${why}`);
@@ -150,7 +145,7 @@ for (const suite of suites) {
   const run = { suite, tests, secondsMax: secondsLeft(), mayRetry: server === undefined };
   const failed = server === undefined
     ? await runWithServer(run)
-    : await runSuite(run, { address: server, tls: null, environment: {} });
+    : await runSuite(run, { address: server, environment: {} });
   // The load tools run as a whole.
   const names = suite === "perf" ? [] : failed;
   if (failed.length > 0) again.push({ ...run, tests: names, mayRetry: false });

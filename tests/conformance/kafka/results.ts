@@ -6,7 +6,7 @@
  */
 
 /** The suites, in the order in which they run. */
-export const SUITES = ["franz-go", "clients", "logins", "librdkafka", "streams", "perf"] as const;
+export const SUITES = ["franz-go", "clients", "logins", "transactions", "librdkafka", "streams", "perf"] as const;
 /** The name of a suite. */
 export type SuiteName = typeof SUITES[number];
 
@@ -29,11 +29,7 @@ export interface Expectation {
   tests: readonly string[];
   verdict: "FAIL" | "SKIP";
   why: string;
-  /** The key of an API. The tests aren't run while the server doesn't serve it. When it does, they must pass. */
-  needsApi?: number;
 }
-
-const ADD_PARTITIONS_TO_TRANSACTION = 24;
 
 /** The tests that don't pass yet. When one of them passes, the run says so: then remove it from here. */
 const EXPECTED: readonly Expectation[] = [
@@ -55,13 +51,6 @@ const EXPECTED: readonly Expectation[] = [
     verdict: "FAIL",
     why: "changes settings of consumer groups, and those of nodes, which are flags here",
   },
-  {
-    suite: "librdkafka",
-    tests: ["0103", "0129"],
-    verdict: "SKIP",
-    why: "needs transactions",
-    needsApi: ADD_PARTITIONS_TO_TRANSACTION,
-  },
 ];
 
 /** Reasons for which any test may be skipped: limits of the machine, not of the server. */
@@ -76,14 +65,6 @@ export type Judgement =
   | "failed"
   /** It didn't pass, for a reason that we know. Counts as skipped. */
   | "skipped";
-
-/** The part of the table that holds for a server with these APIs. */
-export function expectationsFor(
-  apiKeys: ReadonlySet<number>,
-  table: readonly Expectation[] = EXPECTED,
-): Expectation[] {
-  return table.filter(({ needsApi }) => needsApi === undefined || !apiKeys.has(needsApi));
-}
 
 /** Reads a line of a suite's output. Returns `null` if it isn't a result. */
 export function parseResult(line: string): Result | null {
@@ -102,7 +83,7 @@ export function nameOf({ name }: Pick<Result, "name">): string {
 export function judge(
   suite: SuiteName,
   { verdict, name, why }: Result,
-  { hasFailed = false, table }: { hasFailed?: boolean; table: readonly Expectation[] },
+  { hasFailed = false, table = EXPECTED }: { hasFailed?: boolean; table?: readonly Expectation[] },
 ): { judgement: Judgement; why: string } {
   if (hasFailed && verdict === "SKIP" && why.startsWith("not reached ")) {
     return { judgement: "failed", why: `it has failed, and was then ${why}` };

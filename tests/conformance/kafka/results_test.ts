@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { type Expectation, expectationsFor, judge, parseResult, type Result } from "./results.ts";
+import { type Expectation, judge, parseResult, type Result } from "./results.ts";
 
 const TABLE: readonly Expectation[] = [
   { suite: "librdkafka", tests: ["0019", "0081:Groups"], verdict: "FAIL", why: "needs groups" },
@@ -54,10 +54,4 @@ Deno.test("judge() takes the reason from the table, and reports what passes in s
   const passed = judgeLine("librdkafka", "PASS  0019_list_groups      7s  ");
   assert.equal(passed.judgement, "passed unexpectedly");
   assert.match(passed.why, /needs groups/);
-});
-
-Deno.test("expectationsFor() drops what holds only for servers without an API", () => {
-  const needsGroups = { ...TABLE[0]!, needsApi: 11 };
-  assert.deepEqual(expectationsFor(new Set([1, 11]), [needsGroups, TABLE[1]!]), [TABLE[1]]);
-  assert.deepEqual(expectationsFor(new Set([1]), [needsGroups, TABLE[1]!]).length, 2);
 });

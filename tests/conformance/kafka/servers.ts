@@ -8,7 +8,6 @@ import { readOwnerToken, readPem } from "../../../cli/common/mod.ts";
 import { findFreePorts, LocalCluster, LocalNode } from "../../../cli/local/mod.ts";
 import { WalrusClient } from "../../../client/mod.ts";
 import type { Right } from "../../../server/sessions/http/api.ts";
-import type { TlsSettings } from "../../../world/real/mod.ts";
 import { inFolder } from "../../helpers/world/mod.ts";
 import { makeCertificates } from "../../cluster/certificates.ts";
 import { usersBy } from "../../helpers/users.ts";
@@ -34,8 +33,6 @@ const USER = {
 /** A running server, as a suite needs it. */
 export interface Server {
   readonly address: string;
-  /** `null`: without TLS. */
-  readonly tls: TlsSettings | null;
   /** For the suite's script. */
   readonly environment: Readonly<Record<string, string>>;
   /** Whether all its nodes still run. */
@@ -68,7 +65,7 @@ export async function withOpenNode<T>(
         isReady: (metrics) => metrics.current_leader !== null,
       });
       const isRunning = () => node.isRunning;
-      return await use({ address: node.clientAddress, tls: null, environment: {}, isRunning });
+      return await use({ address: node.clientAddress, environment: {}, isRunning });
     } finally {
       await node.stop({ timeoutMs: STOP_TIMEOUT_MS });
     }
@@ -111,7 +108,6 @@ export async function withGuardedCluster<T>(
       return await use({
         // Clients learn the other addresses from it.
         address: first!.clientAddress,
-        tls: { authorities: [pem] },
         environment: { CA_FILE: authority },
         isRunning: () => cluster.nodes.every((node) => node.isRunning),
       });
