@@ -271,7 +271,7 @@ function rightsCommand(parts: ShellParts, name: "grant" | "revoke"): Command {
   }).argument("<user>", "", userName)
     .argument(
       "<rights...>",
-      "operations with commas, and then topic <name>, group <name> or cluster",
+      "operations with commas, and then topic <name>, group <name>, transaction <id> or cluster",
     )
     .action((user: string, words: string[]) => {
       const rights = mustBeRights(words);

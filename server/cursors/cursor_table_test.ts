@@ -3,6 +3,7 @@ import fc from "fast-check";
 import {
   CursorTable,
   encodeMove,
+  encodeTransactionalId,
   GROUP_ITSELF,
   type PartitionIdentity,
   POSITION_BYTES,
@@ -188,4 +189,23 @@ Deno.test("CursorTable knows the owner from a copy that stands behind a later mo
   table.read(encodeMove({ ...move, offset: 1, movedAt: 5 }, "alice"));
   assert.equal(table.names.get("billing")?.owner, "alice");
   assert.equal(table.placeOf(topic, "billing")?.offset, 2);
+});
+
+Deno.test("CursorTable has the newest state of each transactional id, also after copies and a trim", () => {
+  const state = (byte: number) => new Uint8Array([byte]);
+  const table = new CursorTable();
+  for (const name of NAMES) table.read(encodeTransactionalId(name, state(1)));
+  table.read(encodeMove({ partition: GROUP_ITSELF, cursor: "a", offset: null, note: null }));
+  const copies = [...table.copies({ first: 4, isDeleted: () => false })];
+  assert.equal(table.keptCount(() => false), 3);
+  // The copies arrive behind later entries, and all before these is trimmed.
+  table.restart(table.end);
+  const later = [encodeTransactionalId("a", state(2)), encodeTransactionalId("b", null)];
+  for (const entry of [...later, ...copies]) table.read(entry);
+  const states = () => [...table.transactionalIds].map(([name, { state }]) => [name, state?.[0]]);
+  assert.deepEqual(states(), [["a", 2], ["b", undefined], ["c", 1]]);
+  // The old copy of b may outlive the entry that has forgotten it.
+  assert.equal([...table.copies({ first: 4, isDeleted: () => false })].length, 3);
+  table.drop({ first: table.end, isDeleted: () => false });
+  assert.deepEqual(states(), [["a", 2], ["c", 1]]);
 });

@@ -1,0 +1,58 @@
+import assert from "node:assert/strict";
+import {
+  InvalidTransactionStateError,
+  ProducerFencedError,
+  type TransactionEnd,
+} from "../common/mod.ts";
+import type { SegmentInfo } from "../metadata/mod.ts";
+import type { Attempt } from "../partitions/mod.ts";
+import {
+  TransactionCalls,
+  type TransactionCallsParts,
+  transactionHandlers,
+} from "./transaction_calls.ts";
+
+const CALLER = { nodeId: 1, incarnation: "", nodeEpoch: "", isProved: true, version: 1 };
+/** Too large for a number. */
+const TRANSACTION = 2n ** 60n + 1n;
+const PRODUCER = { producerId: 7n, epoch: 3 };
+
+/** Node 1, whose partition has an open transaction. Node 2 coordinates, and knows these transactions. */
+function callsWith(known: readonly bigint[]): { calls: TransactionCalls; ends: TransactionEnd[] } {
+  const ends: TransactionEnd[] = [];
+  const idOf = (transaction: bigint) => Promise.resolve(known.includes(transaction) ? "id" : null);
+  const parts = {
+    coordinator: new Proxy({}, { get: (_, name) => name === "idOf" ? idOf : assert.fail }),
+    partitions: {
+      producers: () => [{ producerId: 7n, producerEpoch: 3, transaction: TRANSACTION, openFrom: 0 }],
+      end: (end: TransactionEnd) => ends.push(end),
+    },
+    routes: {
+      nodeId: 1,
+      mustFindPartition: () => ({ bornSegment: 1 }),
+      callLeader: (_: string, attempt: Attempt<unknown>) =>
+        attempt({ number: 1, leader: 2 } as SegmentInfo, 1000),
+      peers: {
+        call: (_node: number, _method: number, body: Uint8Array) =>
+          transactionHandlers(() => calls).transactions(body, CALLER),
+      },
+    },
+  };
+  const calls: TransactionCalls = new TransactionCalls(parts as unknown as TransactionCallsParts);
+  return { calls, ends };
+}
+
+Deno.test("TransactionCalls.abortHanging() aborts a transaction that the coordinator doesn't know", async () => {
+  const { calls, ends } = callsWith([TRANSACTION - 1n]);
+  await assert.rejects(calls.abortHanging("t", { ...PRODUCER, epoch: 2 }), ProducerFencedError);
+  const other = { ...PRODUCER, producerId: 8n };
+  await assert.rejects(calls.abortHanging("t", other), InvalidTransactionStateError);
+  await calls.abortHanging("t", PRODUCER);
+  assert.deepEqual(ends.map(({ isCommit, transaction }) => [transaction, isCommit]), [[TRANSACTION, false]]);
+});
+
+Deno.test("TransactionCalls.abortHanging() leaves one alone that may be committed elsewhere", async () => {
+  const { calls, ends } = callsWith([TRANSACTION]);
+  await assert.rejects(calls.abortHanging("t", PRODUCER), /doesn't hang/);
+  assert.deepEqual(ends, []);
+});
