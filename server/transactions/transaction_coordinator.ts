@@ -11,7 +11,7 @@
  * @module
  */
 
-import type { Clock, Logger, Timer } from "../../world/mod.ts";
+import { type Clock, type Logger, type Timer, visitInTurns } from "../../world/mod.ts";
 import {
   type BornPartition,
   errorCodeOf,
@@ -43,7 +43,6 @@ import { IdTable } from "./id_table.ts";
 import {
   type Decision,
   type Moment,
-  offsetKey,
   type ProducerEpoch,
   type ProducerStart,
   TransactionalId,
@@ -62,6 +61,8 @@ const TICK_MS = 1000;
 const APPEND_BYTES = 256 * 1024;
 /** UTF-8 of the result that is kept with a commit, bytes. */
 export const RESULT_BYTES_MAX = 64 * 1024;
+/** Ids that are loaded or listed in one turn of the event loop: there may be 150,000. */
+const IDS_PER_TURN = 1000;
 /** Transactions in a list for another node, and the partitions and groups of each. */
 const LISTED_MAX = 1000;
 const LISTED_PARTS_MAX = 10;
@@ -256,11 +257,9 @@ export class TransactionCoordinator {
 
   #mustBeAlone(name: string, groupId: string, offsets: TransactionOffsets["offsets"]): void {
     if (offsets.length === 0) return;
-    const keys = offsets.map(({ partition }) => offsetKey({ groupId, partition }));
-    for (const { name: other, saved } of this.#mayCommit()) {
-      if (other === name || saved.offsets.size === 0) continue;
-      const index = keys.findIndex((key) => saved.offsets.has(key));
-      if (index >= 0) throw new OffsetPendingError(groupId, offsets[index]!.partition);
+    const partitions = new Set(offsets.map(({ partition }) => partition));
+    for (const { id, partition } of this.#pending(groupId)) {
+      if (id !== name && partitions.has(partition)) throw new OffsetPendingError(groupId, partition);
     }
   }
 
@@ -314,25 +313,16 @@ export class TransactionCoordinator {
    * 3. Member 1 commits its transaction. Member 2 does 50 to 99 again.
    */
   pendingOf(groupId: string): Promise<string[]> {
-    return this.#read(() => {
-      const partitions = new Set<string>();
-      for (const { saved } of this.#mayCommit()) {
-        for (const each of saved.offsets.values()) {
-          if (each.groupId === groupId) partitions.add(each.partition);
-        }
-      }
-      return [...partitions];
-    });
+    return this.#read(() => [...new Set(Array.from(this.#pending(groupId), ({ partition }) => partition))]);
   }
 
-  /** The ids as they are, and as they will be if the appends on their way are committed. */
-  *#mayCommit(): Iterable<{ name: string; saved: Pick<TransactionalId["saved"], "offsets"> }> {
-    yield* this.#term.ids.unfinished;
-    for (const id of this.#term.writing.values()) {
-      yield id;
-      // They may have been added in the same turn.
-      const offsets = new Map(id.committedOffsets.map((each) => [offsetKey(each), each]));
-      yield { name: id.name, saved: { offsets } };
+  /** The group's offsets in open transactions, and in the appends that are on their way. */
+  *#pending(groupId: string): Iterable<{ id: string; partition: string }> {
+    const { ids, writing } = this.#term;
+    for (const id of [...ids.unfinished, ...writing.values()]) {
+      for (const each of id.pendingOffsets) {
+        if (each.groupId === groupId) yield { id: id.name, partition: each.partition };
+      }
     }
   }
 
@@ -362,7 +352,10 @@ export class TransactionCoordinator {
   /** Lists all ids without their partitions and groups, if this node coordinates them; otherwise none. */
   async list(): Promise<TransactionReport[]> {
     try {
-      return await this.#log.serve(() => Array.from(this.#term.ids.all(), (id) => reportOf(id, 0)));
+      const ids = await this.#log.serve(() => [...this.#term.ids.all()]);
+      const reports: TransactionReport[] = [];
+      await this.#inTurns(ids, (id) => void reports.push(reportOf(id, 0)));
+      return reports;
     } catch (error) {
       if (error instanceof NotLeaderError) return [];
       throw error;
@@ -576,7 +569,7 @@ export class TransactionCoordinator {
     const nowMs = this.#parts.clock.nowMs();
     for (const retry of term.retries.splice(0)) retry();
     for (const [name, deadlineMs] of term.deadlinesMs) {
-      if (deadlineMs <= nowMs && !this.#asked.has(name)) this.#timeOut(term.ids.get(name)!);
+      if (deadlineMs <= nowMs) this.#timeOut(term.ids.get(name)!);
     }
     // Otherwise each new coordinator would send these ends again. A busy id says it with its next transaction.
     for (const name of term.unsaved) {
@@ -627,12 +620,16 @@ export class TransactionCoordinator {
   }
 
   /** The coordinator of groups has read the log. */
-  #load(): void {
+  async #load(): Promise<void> {
     const ids: TransactionalId[] = [];
-    for (const [name, { state }] of this.#parts.cursors.table.transactionalIds) {
+    await this.#inTurns([...this.#parts.cursors.table.transactionalIds], ([name, { state }]) => {
       if (state !== null) ids.push(TransactionalId.decode(name, state));
-    }
-    for (const id of ids.sort((a, b) => a.saved.usedMs - b.saved.usedMs)) this.#put(id);
+    });
+    await this.#inTurns(ids.sort((a, b) => a.saved.usedMs - b.saved.usedMs), (id) => this.#put(id));
+  }
+
+  #inTurns<T>(items: readonly T[], visit: (item: T) => void): Promise<void> {
+    return visitInTurns(this.#parts.clock, items, { perTurn: IDS_PER_TURN, visit });
   }
 
   #release(): void {

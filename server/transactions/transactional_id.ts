@@ -138,7 +138,7 @@ export function isReservedId(transactionalId: string): boolean {
 }
 
 /** Names the position of a group in a partition. No partition has a space in its name. */
-export function offsetKey({ groupId, partition }: Omit<PendingOffset, "entry">): string {
+function offsetKey({ groupId, partition }: Omit<PendingOffset, "entry">): string {
   return `${partition} ${groupId}`;
 }
 
@@ -228,6 +228,11 @@ export class TransactionalId {
   /** The offsets of a transaction that this copy has committed. ⛔ They belong into the same append. */
   get committedOffsets(): readonly PendingOffset[] {
     return this.#committedOffsets;
+  }
+
+  /** The offsets that a group may yet get: those of the open transaction, and {@link committedOffsets}. */
+  get pendingOffsets(): readonly PendingOffset[] {
+    return [...this.#saved.offsets.values(), ...this.#committedOffsets];
   }
 
   get isEnding(): boolean {
