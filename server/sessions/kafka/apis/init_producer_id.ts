@@ -32,7 +32,8 @@ export const initProducerId = api({
   if (producerId < 0n !== producerEpoch < 0) {
     return { errorCode: ERROR_CODES.INVALID_REQUEST, producerEpoch: -1 };
   }
-  const known = producerId < 0n ? null : { producerId, epoch: producerEpoch };
+  // A new producer of @platformatic/kafka says 0, not −1. Nobody has that id.
+  const known = producerId <= 0n ? null : { producerId, epoch: producerEpoch };
   try {
     const given = await broker.transactions.init(transactionalId, { timeoutMs, known });
     return {

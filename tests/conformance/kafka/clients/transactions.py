@@ -26,7 +26,7 @@ def run(*command):
 
 
 def producer(suffix=""):
-    made = confluent.Producer({**AT, "transactional.id": NAME + suffix, "linger.ms": 0})
+    made = confluent.Producer({**AT, "transactional.id": NAME + suffix, "linger.ms": 0, "transaction.timeout.ms": 600_000})
     made.init_transactions(WAIT_S)
     return made
 
@@ -234,8 +234,7 @@ def check_tool():
         rows = [line.split() for line in done.stdout.splitlines()]
         return [dict(zip(rows[0], row)) for row in rows[1:]] if done.returncode == 0 else None
 
-    first = confluent.Producer({**AT, "transactional.id": NAME, "transaction.timeout.ms": 600_000})
-    first.init_transactions(WAIT_S)
+    first = producer()
     first.begin_transaction()
     send(first, "open")
     partition = "--topic", NAME, "--partition", "0"
