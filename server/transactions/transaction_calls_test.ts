@@ -24,7 +24,8 @@ function callsWith(known: readonly bigint[]): { calls: TransactionCalls; ends: T
   const parts = {
     coordinator: new Proxy({}, { get: (_, name) => name === "idOf" ? idOf : assert.fail }),
     partitions: {
-      producers: () => [{ producerId: 7n, producerEpoch: 3, transaction: TRANSACTION, openFrom: 0 }],
+      producers:
+        () => [{ producerId: 7n, producerEpoch: 3, transaction: TRANSACTION, openFrom: 0 }],
       end: (end: TransactionEnd) => ends.push(end),
     },
     routes: {
@@ -48,7 +49,10 @@ Deno.test("TransactionCalls.abortHanging() aborts a transaction that the coordin
   const other = { ...PRODUCER, producerId: 8n };
   await assert.rejects(calls.abortHanging("t", other), InvalidTransactionStateError);
   await calls.abortHanging("t", PRODUCER);
-  assert.deepEqual(ends.map(({ isCommit, transaction }) => [transaction, isCommit]), [[TRANSACTION, false]]);
+  assert.deepEqual(ends.map(({ isCommit, transaction }) => [transaction, isCommit]), [[
+    TRANSACTION,
+    false,
+  ]]);
 });
 
 Deno.test("TransactionCalls.abortHanging() leaves one alone that may be committed elsewhere", async () => {

@@ -259,7 +259,9 @@ export class TransactionCoordinator {
     if (offsets.length === 0) return;
     const partitions = new Set(offsets.map(({ partition }) => partition));
     for (const { id, partition } of this.#pending(groupId)) {
-      if (id !== name && partitions.has(partition)) throw new OffsetPendingError(groupId, partition);
+      if (id !== name && partitions.has(partition)) {
+        throw new OffsetPendingError(groupId, partition);
+      }
     }
   }
 
@@ -313,7 +315,9 @@ export class TransactionCoordinator {
    * 3. Member 1 commits its transaction. Member 2 does 50 to 99 again.
    */
   pendingOf(groupId: string): Promise<string[]> {
-    return this.#read(() => [...new Set(Array.from(this.#pending(groupId), ({ partition }) => partition))]);
+    return this.#read(
+      () => [...new Set(Array.from(this.#pending(groupId), ({ partition }) => partition))],
+    );
   }
 
   /** The group's offsets in open transactions, and in the appends that are on their way. */

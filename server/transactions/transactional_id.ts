@@ -138,7 +138,7 @@ export function isReservedId(transactionalId: string): boolean {
 }
 
 /** Names the position of a group in a partition. No partition has a space in its name. */
-function offsetKey({ groupId, partition }: Omit<PendingOffset, "entry">): string {
+export function offsetKey({ groupId, partition }: Omit<PendingOffset, "entry">): string {
   return `${partition} ${groupId}`;
 }
 

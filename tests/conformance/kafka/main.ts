@@ -18,14 +18,7 @@
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 import { readLines } from "../../../world/mod.ts";
-import {
-  judge,
-  type Judgement,
-  nameOf,
-  parseResult,
-  type SuiteName,
-  SUITES,
-} from "./results.ts";
+import { judge, type Judgement, nameOf, parseResult, type SuiteName, SUITES } from "./results.ts";
 import { type Server, withGuardedCluster, withOpenNode } from "./servers.ts";
 
 /** The script of each suite, and the tests that it runs by default. */

@@ -6,7 +6,15 @@
  */
 
 /** The suites, in the order in which they run. */
-export const SUITES = ["franz-go", "clients", "logins", "transactions", "librdkafka", "streams", "perf"] as const;
+export const SUITES = [
+  "franz-go",
+  "clients",
+  "logins",
+  "transactions",
+  "librdkafka",
+  "streams",
+  "perf",
+] as const;
 /** The name of a suite. */
 export type SuiteName = typeof SUITES[number];
 
