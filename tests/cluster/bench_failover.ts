@@ -1,19 +1,22 @@
 /**
  * `deno run -A tests/cluster/bench_failover.ts [NAME …] [--json]`: measures three nodes on this machine: how long a
- * topic is unavailable when its leader dies or its segment is full, and the rates with three nodes and with two.
+ * topic is unavailable when its leader dies, is cut off (`cuts`, as root) or its segment is full, and the rates with three
+ * nodes, with two, and of empty polls.
  *
  * @module
  */
 
 import assert from "node:assert/strict";
 import { type BenchPlan, runBench } from "../../cli/bench/bench.ts";
-import { KafkaConnection } from "../../server/sessions/kafka/client/mod.ts";
+import type { KafkaConnection } from "../../server/sessions/kafka/client/mod.ts";
 import { RealClock, RealNetwork } from "../../world/real/mod.ts";
 import { processorUsOf, residentBytesOf } from "../process_usage.ts";
 import {
   askOnce,
+  connectKafka,
   drainTopic,
   metricsOf,
+  Namespaces,
   pause,
   RawClient,
   registerTopics,
@@ -24,6 +27,7 @@ import {
 } from "./mod.ts";
 
 const KILLS = 20;
+const COORDINATOR_KILLS = 12;
 const ROLLOVERS = 50;
 const ROLLOVER_ENTRIES = 200;
 const STORM_ROLLOVERS = 1000;
@@ -42,6 +46,7 @@ const DEGRADED_SECONDS = 5;
 const CATCH_UP_MS = 5000;
 /** Time between two attempts, in milliseconds. */
 const RETRY_MS = 5;
+const CUT_RETRY_MS = 25;
 /** After this time the producer's node counts as dead. */
 const ANSWER_TIMEOUT_MS = 30_000;
 const SETTLE_MS = 2000;
@@ -91,6 +96,77 @@ async function measureKills(running: RunningCluster): Promise<Report> {
   }
   await running.restart();
   return { kills: KILLS, raft_leader_too: raftLeaderToo, first_ack_ms: summary(gapsMs) };
+}
+
+/** Measures the time from kill −9 of the coordinator of groups until a commit of an offset is acknowledged again. */
+async function measureCoordinator(running: RunningCluster): Promise<Report> {
+  const ports = running.clientPorts;
+  await registerTopics(ports[0]!, ["read"]);
+  const partitions = [{ partitionIndex: 0, committedOffset: 0 }];
+  const offsets = { groupId: "g", memberId: "", topics: [{ name: "read", partitions }] };
+  /** As a client does: asks a node for the coordinator, and commits there. Returns the coordinator; `null`: it failed. */
+  const commit = async (port: number) => {
+    const ask = async <T>(port: number, call: (client: KafkaConnection) => Promise<T>) => {
+      const client = await connectKafka(port);
+      return await call(client).finally(() => client.close());
+    };
+    const found = await ask(port, (client) => client.ask("FindCoordinator", 2, { key: "g" }));
+    if (found.errorCode !== 0) return null;
+    const { topics } = await ask(found.port, (client) => client.ask("OffsetCommit", 5, offsets));
+    return topics[0]!.partitions[0]!.errorCode === 0 ? found.nodeId : null;
+  };
+  const commitAtLast = async (port: number) => {
+    for (;; await pause(RETRY_MS)) {
+      const nodeId = await commit(port).catch(() => null);
+      if (nodeId !== null) return nodeId;
+    }
+  };
+  const gapsMs: number[] = [];
+  for (let kill = 0; kill < COORDINATOR_KILLS; kill++) {
+    await pause(SETTLE_MS);
+    const coordinator = await commitAtLast(ports[0]!);
+    const killed = running.nodes[coordinator - 1]!;
+    const startMs = performance.now();
+    killed.signal("SIGKILL");
+    while (await commitAtLast(ports[coordinator % ports.length]!) === coordinator);
+    gapsMs.push(performance.now() - startMs);
+    await killed.exit;
+    await running.restart();
+  }
+  return { kills: COORDINATOR_KILLS, first_commit_ms: summary(gapsMs) };
+}
+
+/**
+ * Measures the time from a cut around a segment's leader to the first acknowledgement in the next segment. What was sent to
+ * the silent node hangs, so each attempt has a connection of its own.
+ */
+async function measureCuts(running: RunningCluster, network: Namespaces): Promise<Report> {
+  const ports = running.clientPorts;
+  await registerTopics(ports[0]!, ["cuts"]);
+  const gapsMs: number[] = [];
+  for (let cut = 0; cut < KILLS; cut++) {
+    for (const port of ports) {
+      await until("it accepts entries", async () => await askOnce(port, "PUT cuts x") === "OK");
+    }
+    await pause(SETTLE_MS);
+    const { leader_node: leader } = await stateOf(ports[0]!, "cuts");
+    const port = ports[leader % ports.length]!;
+    await network.isolate(leader);
+    const startMs = performance.now();
+    let gapMs = Infinity;
+    const attempts: Promise<unknown>[] = [];
+    for (; gapMs === Infinity; await pause(CUT_RETRY_MS)) {
+      attempts.push(
+        askOnce(port, "PUT cuts after").then((answer) => {
+          if (answer === "OK") gapMs = Math.min(gapMs, performance.now() - startMs);
+        }),
+      );
+    }
+    gapsMs.push(gapMs);
+    await network.heal();
+    await Promise.all(attempts);
+  }
+  return { cuts: KILLS, first_ack_ms: summary(gapsMs) };
 }
 
 /**
@@ -274,16 +350,14 @@ async function measurePolls(running: RunningCluster): Promise<Report> {
       return { poll, close: () => client.close() };
     });
     report[`kafka_${role}_raft`] = await rateOf(async () => {
-      const address = { host: "127.0.0.1", port };
-      const connection = await new RealNetwork().connect(address, { timeoutMs: ANSWER_TIMEOUT_MS });
-      const client = new KafkaConnection(connection);
+      const client = await connectKafka(port);
       const partitions = [{ partition: 0, fetchOffset: 0, partitionMaxBytes: 1024 }];
       const request = { maxWaitMs: 0, minBytes: 1, topics: [{ topic, partitions }] };
       const poll = async () => {
         const { responses } = await client.ask("Fetch", 11, request);
         assert.equal(responses[0]!.partitions[0]!.highWatermark, 0);
       };
-      return { poll, close: () => connection.close() };
+      return { poll, close: () => client.close() };
     });
   }
   return report;
@@ -315,6 +389,9 @@ function summary(values: readonly number[]): Record<"p50" | "p99" | "max", numbe
 
 const MEASURES: Record<string, () => Promise<Report>> = {
   kills: () => measured({}, measureKills),
+  coordinator: () => measured({}, measureCoordinator),
+  cuts: () =>
+    Namespaces.with((network) => measured({}, (running) => measureCuts(running, network), network)),
   polls: () => measured({}, measurePolls),
   rollovers: () =>
     measured({ WALRUS_MAX_SEGMENT_ENTRIES: `${ROLLOVER_ENTRIES}` }, measureRollovers),
@@ -326,12 +403,13 @@ const MEASURES: Record<string, () => Promise<Report>> = {
 async function measured(
   environment: Record<string, string>,
   measure: (running: RunningCluster) => Promise<Report>,
+  network?: Namespaces,
 ): Promise<Report> {
   let report: Report = {};
   const before = Deno.loadavg()[0];
   await withCluster({ WALRUS_LOG: "warn", ...environment }, async (running) => {
     report = await measure(running);
-  });
+  }, network);
   return { ...report, machine_load: [before, Deno.loadavg()[0]] };
 }
 
