@@ -99,6 +99,7 @@ export function nothingFrom(
     startOffset,
     end,
     stableEnd,
+    topicId: routes.topicIds.of(known.topic),
   };
 }
 

@@ -102,7 +102,7 @@ Deno.test("nothingFrom() answers only at the end of an open segment that this no
   const lease = { isValid: true, isClosed: false };
   const { routes } = leader(lease);
   const known = { segments: [{ number: 1, baseOffset: 0, count: null }], hiddenBefore: 0 };
-  Object.assign(routes, { partitionNow: () => known });
+  Object.assign(routes, { partitionNow: () => known, topicIds: { of: () => "id" } });
   const { count, end, firstOffset, leaderEpoch, startOffset } = nothingFrom(routes, "t", 1)!;
   assert.deepEqual([count, end, firstOffset, leaderEpoch, startOffset], [0, 1, 1, 1, 0]);
   for (const offset of [0, 2]) assert.equal(nothingFrom(routes, "t", offset), null);

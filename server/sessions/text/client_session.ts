@@ -49,7 +49,7 @@ import {
 import { LearnedTopicIds } from "./learned_topic_ids.ts";
 import { logIn } from "./login.ts";
 import { MessageAppends } from "./message_appends.ts";
-import { fetchPacked, type PackedEntries, type SharedPacks } from "./packed_fetch.ts";
+import { fetchPacked, findEnd, type PackedEntries, type SharedPacks } from "./packed_fetch.ts";
 import { cursorResponse, offsetsResponse, type PlaceRequest } from "./place_responses.ts";
 import type { PutParser } from "./put_parser.ts";
 import { PutShortcut } from "./put_shortcut.ts";
@@ -463,7 +463,7 @@ export class ClientSession implements Session {
       if (found.count === 0) wanted.offset = found.firstOffset;
       return found;
     };
-    let entries = await look(false);
+    let entries = await findEnd(this.#broker(), partition, wanted) ?? await look(false);
     let topicId = this.#learnedIds.learn(topic, requestedId, entries.topicId);
     if (entries.count === 0 && waitMs > 0) {
       entries.release?.();

@@ -7,6 +7,7 @@
 import type { Broker } from "../../broker/mod.ts";
 import { MessageReader, packMessages, packValues, type Unpacking } from "../../messages/mod.ts";
 import type { FetchSpec, FoundEntries } from "../../partitions/mod.ts";
+import { END_LOOK_MS_MIN } from "../../replication/mod.ts";
 
 /** How a client wants its messages. */
 export interface Packing {
@@ -22,6 +23,21 @@ export type PackedEntries = FoundEntries & { firstOffset: number };
 
 /** What was packed for clients that get the same bytes, by what was found. One per node. */
 export type SharedPacks = WeakMap<Uint8Array, Map<string, Promise<PackedEntries>>>;
+
+/**
+ * The usual answer to a consumer that has read everything, in few steps: the question to the other nodes costs enough.
+ * `null`: there may be more, or the answer takes long. Then {@link fetchPacked} finds out.
+ */
+export async function findEnd(
+  broker: Broker,
+  partition: string,
+  { offset, topicId = null }: FetchSpec,
+): Promise<PackedEntries | null> {
+  if (broker.nothingFrom(partition, offset) === null) return null;
+  if (!await broker.askForEnds().answer((ageMs) => ageMs < END_LOOK_MS_MIN)) return null;
+  const nothing = broker.nothingFrom(partition, offset);
+  return topicId === null || topicId === nothing?.topicId ? nothing as PackedEntries | null : null;
+}
 
 /** Fetches messages: none only at the partition's end. Rejects like `Broker.fetch`. */
 export async function fetchPacked(
