@@ -118,7 +118,7 @@ export class RaftCore {
       if ((state.role as Role) !== "leader") return;
     }
     tickSnapshots(state);
-    if (++state.heartbeatElapsed >= state.limits.heartbeatTicks) {
+    if (++state.heartbeatElapsed >= state.limits.heartbeatTicks || state.pendingReads.length > 0) {
       broadcastHeartbeat(state);
       confirmReads(state);
     }

@@ -99,6 +99,8 @@ export class CoreState {
   round = 0;
   /** On the leader: the last heartbeat round that a quorum has answered. */
   quorumRound = 0;
+  /** The members whose answers did that. */
+  quickest: number[] = [];
   pendingReads: PendingRead[] = [];
   /** Reads that arrived before this leader committed an entry of its own. */
   earlyReads: { from: number; requestId: number }[] = [];
@@ -238,6 +240,7 @@ export class CoreState {
     this.transferee = NO_NODE;
     this.round = 0;
     this.quorumRound = 0;
+    this.quickest = [];
     // Readers ask again if they get no answer.
     this.pendingReads = [];
     this.earlyReads = [];

@@ -15,8 +15,15 @@ import { hasQuorum } from "./quorum.ts";
  */
 export function broadcastHeartbeat(state: CoreState): void {
   state.heartbeatElapsed = 0;
+  sendRound(state, state.progress.keys());
+}
+
+/** Starts a round that only these members get. */
+export function sendRound(state: CoreState, ids: Iterable<number>): void {
   state.round++;
-  for (const [id, progress] of state.progress) {
+  for (const id of ids) {
+    const progress = state.progress.get(id);
+    if (progress === undefined) continue;
     state.send({
       type: "Heartbeat",
       to: id,

@@ -5,13 +5,14 @@
  * when a quorum has confirmed that it is still the leader. A round that was sent before the read proves nothing. A new
  * leader doesn't know what is committed until it commits an entry of its own term, so reads wait until then.
  *
- * Many reads share one round. At most one round for reads is in flight.
+ * Many reads share one round. At most one round for reads is in flight. It goes only to those who were the quickest
+ * to confirm the last one: empty polls cause hundreds of rounds a second. If they don't answer, all get one at the next tick.
  *
  * @module
  */
 
 import type { CoreState } from "./core_state.ts";
-import { broadcastHeartbeat } from "./heartbeat.ts";
+import { broadcastHeartbeat, sendRound } from "./heartbeat.ts";
 import type { ReadRequest } from "./messages.ts";
 import { hasQuorum, quorumValue } from "./quorum.ts";
 
@@ -66,6 +67,7 @@ function enqueue(state: CoreState, read: { from: number; requestId: number }): v
 
 /** Answers the reads that the last confirmed round covers. If more reads are waiting, starts the next round. */
 export function confirmReads(state: CoreState): void {
+  const before = state.quorumRound;
   state.quorumRound = Math.min(
     state.round,
     quorumValue(
@@ -73,6 +75,10 @@ export function confirmReads(state: CoreState): void {
       (id) => id === state.id ? state.round : state.progress.get(id)?.ackedRound ?? 0,
     ),
   );
+  if (state.quorumRound > before) {
+    state.quickest = [...state.progress.keys()]
+      .filter((id) => state.progress.get(id)!.ackedRound >= state.quorumRound);
+  }
   let count = 0;
   while (
     count < state.pendingReads.length && state.pendingReads[count]!.round <= state.quorumRound
@@ -91,7 +97,9 @@ export function confirmReads(state: CoreState): void {
 }
 
 function startRound(state: CoreState): void {
-  broadcastHeartbeat(state);
+  const { config, id: own, quickest } = state;
+  if (hasQuorum(config, (id) => id === own || quickest.includes(id))) sendRound(state, quickest);
+  else broadcastHeartbeat(state);
   // A single voter is its own quorum, so it gets no replies.
   confirmReads(state);
 }

@@ -12,6 +12,7 @@
  * | `node ID …` | creates nodes that are in no group yet |
  * | `node ID voters=… term=N [vote=N] [committed=N] terms=T,T,…` | creates a node with a log of these terms |
  * | `tick ID [N]` · `campaign ID` | ticks a node · starts an election |
+ * | `forget ID LEADER` | a node takes another one for dead |
  * | `propose ID TEXT …` · `read ID` | proposes commands · requests a read index |
  * | `change ID [learner=ID] [promote=ID] [remove=ID]` | changes the membership, on the leader |
  * | `transfer ID TO` | transfers leadership |
@@ -117,6 +118,8 @@ export class Scenario {
       case "tick":
         for (let i = Number(args[1] ?? 1); i > 0; i--) this.#on(first, (core) => core.tick());
         return;
+      case "forget":
+        return this.#on(first, (core) => void core.forgetLeader(Number(args[1])));
       case "campaign":
         return this.#on(first, (core) => core.campaign());
       case "propose":
