@@ -85,6 +85,7 @@ import {
   type PartitionEndWatcher,
   routeCommittedEnd,
   routeConsume,
+  routeConsumeAny,
   routeEnd,
   routeEpochEnd,
   routeFetch,
@@ -375,14 +376,10 @@ export class ClusterBroker {
   async consume(topic: string, count: number): Promise<ConsumedEntries> {
     const { routes } = this.#parts;
     const partitions = await this.partitions.allOf(topic);
-    if (partitions.length === 1) return await routeConsume(routes, partitions[0]!, count);
-    const start = this.#consumes++;
-    for (let i = 0; i < partitions.length; i++) {
-      const partition = partitions[(start + i) % partitions.length]!;
-      const taken = await routeConsume(routes, partition, count);
-      if (taken.count > 0) return { ...taken, isExhausted: false };
-    }
-    return { bytes: new Uint8Array(0), count: 0, isExhausted: true };
+    if (partitions.length === 1) return await routeConsume(routes, partitions[0]!, { count });
+    const start = this.#consumes++ % partitions.length;
+    const inTurn = [...partitions.slice(start), ...partitions.slice(0, start)];
+    return await routeConsumeAny(routes, inTurn, { count, askForEnds: () => this.askForEnds() });
   }
 
   /** Reports the partition's segments. */

@@ -22,7 +22,13 @@ import {
   type SegmentInfo,
 } from "../metadata/mod.ts";
 import { ask, METHOD } from "../rpc/mod.ts";
-import type { ConsumedEntries, Entries, OpenSegment } from "../replication/mod.ts";
+import {
+  type ConsumedEntries,
+  END_LOOK_MS_MAX,
+  type EndQuestion,
+  type Entries,
+  type OpenSegment,
+} from "../replication/mod.ts";
 import {
   type CommittedEnd,
   CONSUME,
@@ -69,6 +75,7 @@ export interface FoundEntries extends Entries {
 }
 
 const NO_BYTES = new Uint8Array(0);
+const NO_ENTRIES: ConsumedEntries = { bytes: NO_BYTES, count: 0, isExhausted: true };
 
 /**
  * Says that a partition ends at `offset`, as far as this node knows, if it leads it. `null`: `routeFetch` knows more. A
@@ -426,13 +433,46 @@ export const CONSUMED_BYTES_MAX: number = MAX_BODY_BYTES - 16;
 export function routeConsume(
   routes: Routes,
   partition: string,
-  count: number,
+  { count, isUnconfirmed = false }: { count: number; isUnconfirmed?: boolean },
 ): Promise<ConsumedEntries> {
   return routes.callLeader(partition, ({ leader, number: segment }, timeoutMs) => {
-    const request = { partition, segment, count: Math.min(count, CONSUME_ENTRIES_MAX) };
+    const request = {
+      partition,
+      segment,
+      count: Math.min(count, CONSUME_ENTRIES_MAX),
+      isUnconfirmed,
+    };
     if (leader === routes.nodeId) return consumeHere(routes, request);
     return ask(routes.peers, leader, CONSUME, request, timeoutMs);
   });
+}
+
+/**
+ * Consumes from the first of the partitions that has entries. If none seems to have any, one question confirms that for all
+ * of them: their segments are still open after its answer. So no partition waits for the question about another one.
+ */
+export async function routeConsumeAny(
+  routes: Routes,
+  partitions: readonly string[],
+  { askForEnds, count }: { askForEnds: () => EndQuestion; count: number },
+): Promise<ConsumedEntries> {
+  const openSegments = () =>
+    partitions.map((name) => routes.partitionNow(name)).map((known) =>
+      known && openSegmentOf(known)
+    );
+  const before = openSegments();
+  for (const isUnconfirmed of [true, false]) {
+    for (const partition of partitions) {
+      const taken = await routeConsume(routes, partition, { count, isUnconfirmed });
+      if (taken.count > 0) return { ...taken, isExhausted: false };
+    }
+    const isAnswered = isUnconfirmed &&
+      await askForEnds().answer((ageMs) => ageMs < END_LOOK_MS_MAX);
+    if (isAnswered && openSegments().every((open, i) => open === before[i] && !open?.isSealing)) {
+      break;
+    }
+  }
+  return NO_ENTRIES;
 }
 
 /**
@@ -443,10 +483,13 @@ export function routeConsume(
  */
 export function consumeHere(
   routes: Routes,
-  { count, partition, segment }: ConsumeRequest,
+  { count, isUnconfirmed, partition, segment }: ConsumeRequest,
   bytesMax?: number,
 ): Promise<ConsumedEntries | null> {
   const led = routes.segments.led(partition);
   if (led === undefined || led.number !== segment) return Promise.resolve(null);
+  if (isUnconfirmed && led.writer.mayBeEnd && led.cursor.isAtEnd) {
+    return Promise.resolve(NO_ENTRIES);
+  }
   return led.cursor.consume(Math.min(count, CONSUME_ENTRIES_MAX), bytesMax);
 }

@@ -67,6 +67,8 @@ export interface ConsumeRequest {
   partition: string;
   segment: number;
   count: number;
+  /** The leader may say that there is nothing without asking a majority: the caller does that. */
+  isUnconfirmed: boolean;
 }
 
 /** Reads committed entries of a segment that the called node holds. */
@@ -165,7 +167,7 @@ export const APPEND: Readonly<NodeCall<AppendRequest, BatchAnswer[] | null>> = {
 /** The same. */
 export const CONSUME: Readonly<NodeCall<ConsumeRequest, ConsumedEntries | null>> = {
   method: "consume",
-  request: struct({ partition: string, segment: u32, count: u32 }),
+  request: struct({ partition: string, segment: u32, count: u32, isUnconfirmed: bool }),
   reply: orNull({
     write(writer, taken) {
       writer.bool(taken.isExhausted);

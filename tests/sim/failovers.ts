@@ -196,7 +196,7 @@ export const SITUATIONS = {
     const scene = await Scene.of(seed, "follows");
     const { leader: { host, nodeId }, cluster: { network }, otherHosts } = scene;
     for (const other of otherHosts) network.cut(other, host);
-    const early = await scene.send(`FETCH ${scene.topic} 1`);
+    const early = await scene.send(`OFFSETS ${scene.topic}`);
     await scene.wait(5);
     // The answer is on its way, and nothing follows it.
     scene.isLost = ({ to }) => to === nodeId;
@@ -206,7 +206,7 @@ export const SITUATIONS = {
     await scene.wait(5);
     network.heal(scene.raftLeader!.host, host);
     await scene.wait(5);
-    assert.equal(early.answer, "EMPTY");
+    assert.match(early.answer ?? "nothing", /^OK/);
     assert.notEqual(late.answer, "EMPTY");
     return scene;
   }],
@@ -224,6 +224,33 @@ export const SITUATIONS = {
     for (const { answer } of waiting) assert.match(answer ?? "nothing", /^OK .*second/s);
     return scene;
   }],
+
+  manyPartitions: [
+    "One question confirms that no partition of a topic has a message",
+    async (seed) => {
+      const scene = await Scene.of(seed, "follows");
+      const { administer, connect, network } = scene.cluster;
+      await administer((broker) => broker.createTopic("wide", { partitions: 3, settings: {} }));
+      await scene.wait(100);
+      let questions = 0;
+      scene.isLost = ({ type }) => type === "ReadRequest" && ++questions < 0;
+      const ask = await connect(scene.leader.host);
+      assert.deepEqual([await ask("GET wide"), questions], ["EMPTY", 1]);
+      // The node hears nothing from Raft. Its calls to the other leaders work, and it still seems to lead one partition.
+      const { partitions } = scene.leader.node!.inspect().metadata;
+      const own = ["wide", "wide/1", "wide/2"]
+        .find((name) => openSegmentOf(partitions.get(name)!).leader === scene.leader.nodeId)!;
+      scene.isLost = ({ to }) => to === scene.leader.nodeId;
+      const end = network.firewall(scene.leader.host, scene.otherHosts);
+      await scene.takeOver();
+      const name = own === "wide" ? "wide/0" : own;
+      assert.equal(await (await connect(scene.others[0]!.host))(`PUT ${name} new`), "OK");
+      end();
+      await scene.wait(400);
+      assert.notEqual(await ask("GET wide"), "EMPTY");
+      return scene;
+    },
+  ],
 
   notReady: ["A node keeps what it leads while only new connections are refused", async (seed) => {
     const scene = await Scene.of(seed, eitherRole(seed));

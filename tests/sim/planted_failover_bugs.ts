@@ -34,6 +34,11 @@ export const PLANTED_FAILOVER_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "if (round.hasUnconfirmedEnds) await round.confirmEnds();",
     to: "",
   }),
+  wideGetNotConfirmed: foundIn("manyPartitions", "a GET confirms the ends of all partitions", {
+    file: "server/partitions/fetch_router.ts",
+    from: "if (isAnswered && openSegments()",
+    to: "if (openSegments()",
+  }),
   oldRoundCounts: foundIn("lateAnswer", "a question that was sent before doesn't count", {
     file: "server/replication/leader/end_question.ts",
     from: "    this.#next = null;\n    this.#unanswered++;",

@@ -280,3 +280,13 @@ Deno.test("SecuredConnection reads a hello that is longer than its first buffer,
     for (const one of [server, client, listener]) one.close();
   });
 });
+
+Deno.test("A plain connection of a network with TLS needs no handshake, and sends nothing", () =>
+  withTls(async (network) => {
+    const silent = await new RealNetwork().listen(LOCAL);
+    (await network.connect(silent.address, { timeoutMs: 60_000, isPlain: true })).close();
+    const server = (await silent.accept())!;
+    assert.equal((await readAll(server)).length, 0);
+    server.close();
+    silent.close();
+  }));

@@ -102,6 +102,11 @@ export class SharedCursor {
     this.#next = this.#committed = this.#recorded = parts.position;
   }
 
+  /** Whether it has handed out all that it can. */
+  get isAtEnd(): boolean {
+    return this.#next >= this.#stableEnd;
+  }
+
   /** Where the last move ends that is known to be committed. */
   get committed(): number {
     return this.#committed;

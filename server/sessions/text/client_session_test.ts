@@ -49,6 +49,10 @@ class FakeBroker implements Partial<Broker> {
     return Promise.resolve(firstOffset);
   }
 
+  nothingFrom(): null {
+    return null;
+  }
+
   fetch(topic: string, { offset, count }: FetchSpec): Promise<Entries> {
     this.calls.push(`fetch ${topic} ${offset} ${count}`);
     const builder = new RecordBatchBuilder();

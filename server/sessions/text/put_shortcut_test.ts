@@ -39,6 +39,10 @@ class SlowBroker implements Partial<Broker> {
     return true;
   }
 
+  nothingFrom(): null {
+    return null;
+  }
+
   fetch(): Promise<FoundEntries> {
     return Promise.resolve(this.#found);
   }
