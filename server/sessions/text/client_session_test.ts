@@ -82,7 +82,8 @@ class FakeBroker implements Partial<Broker> {
   }
 
   offsets = (topic: string) => {
-    return Promise.resolve({ first: 0, next: this.topics_.get(topic)!.length, topicId: "id" });
+    const next = this.topics_.get(topic)!.length;
+    return Promise.resolve({ first: 0, next, stable: next, topicId: "id" });
   };
 
   consume(topic: string, count: number): Promise<ConsumedEntries> {
