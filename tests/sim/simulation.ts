@@ -595,7 +595,12 @@ class Simulation {
   /** The same with spec/Transactions.tla. */
   #onAppend(event: AppendEvent): void {
     if (this.#problems.length > 0 || this.#refusal !== null || this.#nemesis.hasCorrupted) return;
-    this.#refusal = this.#transactionRules.accept(event);
+    try {
+      this.#refusal = this.#transactionRules.accept(event);
+    } catch (error) {
+      // The node would take it for a failed append.
+      return this.fail(`the records of an append can't be read: ${(error as Error).stack}`);
+    }
     if (this.#refusal !== null && this.#refusals === "fails") this.fail(this.#refusal);
   }
 

@@ -6,7 +6,7 @@
  */
 
 import { CURSORS_TOPIC, decodeMove } from "../../../server/cursors/mod.ts";
-import { decodeBatchHeader, isAbortMarker } from "../../../server/messages/mod.ts";
+import { decodeBatchHeader, isAbortMarker, messagesOf } from "../../../server/messages/mod.ts";
 import { type SegmentEvent, stepIn } from "../../../server/replication/segment/mod.ts";
 import { offsetKey, TransactionalId } from "../../../server/transactions/transactional_id.ts";
 import { RecordReader } from "../../../storage/mod.ts";
@@ -102,10 +102,15 @@ function stepsIn(reader: RecordReader): Step[] {
   return isTransactional ? [{ kind: "batch", producerId, epoch: producerEpoch }] : [];
 }
 
-/** What a record of the coordinator says. Copies of older entries say nothing new. */
-function entriesIn(reader: RecordReader): Step[] {
-  if (reader.isControl) return [];
-  const entry = reader.payload();
+/** What a record of the coordinator says. */
+function entriesIn({ bytes, end, isControl, recordStart }: RecordReader): Step[] {
+  if (isControl) return [];
+  const messages = messagesOf({ bytes: bytes.subarray(recordStart, end), firstOffset: 0 });
+  return [...messages].flatMap(({ value }) => value === null ? [] : stepsOfEntry(value));
+}
+
+/** Copies of older entries say nothing new. */
+function stepsOfEntry(entry: Uint8Array): Step[] {
   if (entry[0] !== ID_ENTRY) {
     const { cursor: groupId, partition: { name: partition } } = decodeMove(entry);
     return [{ kind: "position", key: offsetKey({ groupId, partition }) }];
@@ -114,9 +119,9 @@ function entriesIn(reader: RecordReader): Step[] {
   const [isCopy, name, bytes] = [fields.u64() > 0, fields.string(), fields.rest()];
   if (isCopy) return [];
   const id = bytes.length > 0 ? TransactionalId.decode(name, bytes) : TransactionalId.unknown(name);
-  const { offsets, partitions, producer, state, transaction } = id.saved;
+  const { marker, offsets, partitions, producer, state, transaction } = id.saved;
   return [{
-    ...{ kind: "id", name, transaction, ...producer },
+    ...{ kind: "id", name, transaction, ...marker ?? producer },
     state: id.isIdle ? "idle" : state as IdEntry["state"],
     isCommit: state === "empty" || state === "open" ? null : state.startsWith("commit"),
     partitions: [...partitions.values()].map((each) => `${each.partition} ${each.bornSegment}`),

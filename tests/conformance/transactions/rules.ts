@@ -99,12 +99,13 @@ export class TransactionRules {
     if (entry.state !== "idle" && !isSame) {
       need(entry.transaction > transaction, "NumberHasSegment", `${transaction} came before`);
     }
-    if (isSame && last.isCommit !== null && (entry.state === "open" || entry.isCommit !== null)) {
+    // An idle id keeps the number, also when its producer aborts nothing after that.
+    if (isSame && last.isCommit !== null && entry.state !== "idle") {
       need(entry.isCommit === last.isCommit, "DecidedOnce", `${transaction} is decided already`);
     }
     for (const partition of last.partitions) {
       if ((isSame && entry.partitions.includes(partition)) || this.#isDeleted(partition)) continue;
-      const isDone = this.#tables.get(`${partition} ${this.#writerOf(last)}`)
+      const isDone = this.#tables.get(`${partition} ${last.producerId}`)
         ?.some(({ ended, isCommitted }) => ended >= transaction && isCommitted());
       const rule = isSame ? "DoneIsCommitted" : "NextWaitsForDone";
       need(isDone === true, rule, `the end of ${transaction} is not committed in ${partition}`);
@@ -115,16 +116,12 @@ export class TransactionRules {
     }
   }
 
-  /** When its epochs run out, the decision names the next producer already. */
-  #writerOf({ transaction }: IdEntry): bigint {
-    return this.#transactions.get(transaction)![0]!.producerId;
-  }
-
   #begins(partition: string, step: Placed<Step & { kind: "begins" | "ended" }>, next?: Step): void {
     const { epoch, producerId, transaction } = step;
+    // One entry may add the partition and decide, which raises the epoch.
     const isJoined = this.#committed(transaction).some((entry) =>
-      entry.state === "open" && entry.partitions.includes(partition) &&
-      entry.producerId === producerId && entry.epoch === epoch
+      entry.partitions.includes(partition) && entry.producerId === producerId &&
+      (entry.epoch === epoch || (entry.state !== "open" && entry.epoch === epoch + 1))
     );
     need(isJoined, "Joins", `no committed entry adds ${partition} to ${transaction}`);
     const { ended, open } = this.#table(partition, producerId);
