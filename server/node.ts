@@ -21,6 +21,7 @@ import { type Broker, localReadsOnlyBroker, unavailableBroker } from "./broker/m
 import {
   checkConfig,
   DirectoryRejectedError,
+  DISMISS_TIMEOUT_MS,
   DRAIN_TIMEOUT_MS,
   HANDOVER_TIMEOUT_MS,
   LAST_HANDOVER_TIMEOUT_MS,
@@ -638,6 +639,7 @@ class RunningNode implements Node {
     const isDone = await withLimit(clock, HANDOVER_TIMEOUT_MS, this.#services.handOver());
     if (!isDone) this.#logger.log("warn", "stopping before all segments were handed over");
     await this.#services.raftLeadership.transfer();
+    await this.#clients?.dismiss(DISMISS_TIMEOUT_MS);
   }
 
   /** Hands over what this node began to lead while it answered its last clients. */

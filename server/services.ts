@@ -41,7 +41,13 @@ import {
   Placer,
   RaftLeadership,
 } from "./placement/mod.ts";
-import { PartitionEndWatcher, PartitionReader, Routes, routingHandlers } from "./partitions/mod.ts";
+import {
+  PartitionEndWatcher,
+  PartitionReader,
+  Routes,
+  routingHandlers,
+  Takeovers,
+} from "./partitions/mod.ts";
 import type { NodeHandlers } from "./rpc_handlers.ts";
 import { transactionHandlers } from "./transactions/mod.ts";
 import { Housekeeping, Repair, Scrub } from "./repair/mod.ts";
@@ -90,6 +96,7 @@ export class Services {
   readonly segments: Segments;
   readonly #parts: ServicesParts;
   readonly #metadata: Metadata;
+  readonly #takeovers: Takeovers;
   readonly #endWatcher: PartitionEndWatcher;
   readonly #fences: Fences;
   readonly #leases: Leases;
@@ -206,6 +213,10 @@ export class Services {
       joinTransaction: (join) => this.broker.transactionCalls.join(join),
     });
     const endWatcher = this.#endWatcher = new PartitionEndWatcher(routes, clock);
+    this.#takeovers = new Takeovers({
+      ...{ clock, metadata, peers, endWatcher },
+      isLeaving: (id) => !liveness.isLive(id) || unavailableNodes.has(machine.state.nodes.get(id)!),
+    });
     const link = recoveryLink(self.id, calls, replicas);
     const placeMany = new OncePerTurn(clock, () => placer.placeMany());
     this.#failover = new Failover({
@@ -287,6 +298,7 @@ export class Services {
       routes,
       endWatcher,
       endQuestions,
+      takeovers: this.#takeovers,
       metadata,
       placeFirst: (wanted) => placer.placeFirst(wanted),
       copiedMovesMin: config.bounds?.cursorMoves,
@@ -340,6 +352,7 @@ export class Services {
         if (change.partition === CURSORS_TOPIC) this.broker.transactions.check();
       } else if (change.kind === "gone") this.segments.replicas.segmentsRemoved(change.partition);
       else if (change.kind === "node") this.#housekeeping.checkSegments();
+      this.#takeovers.changed();
       this.#failover.changed();
       this.#repair.changed(change);
       if (change === null || change.kind === "node") {

@@ -79,6 +79,7 @@ import {
   findEnds,
   type FoundEntries,
   type Growth,
+  type GrowthOptions,
   type GrowthWait,
   type Isolation,
   nothingFrom,
@@ -93,6 +94,7 @@ import {
   type Routes,
   SharedFetches,
   stableEndOf,
+  type Takeovers,
   type TimedOffset,
   TransactionRouter,
   type ValueAppend,
@@ -111,6 +113,7 @@ import {
   WholeTransactions,
 } from "../transactions/mod.ts";
 import { type PartitionChooser, TopicPartitions } from "./partition_chooser.ts";
+import { CutOff } from "./cut_off.ts";
 import { UsableNodes } from "./usable_nodes.ts";
 import { UserAdmin } from "./user_admin.ts";
 import type {
@@ -137,6 +140,7 @@ export interface BrokerParts {
   clusterId: string;
   routes: Routes;
   endWatcher: PartitionEndWatcher;
+  takeovers: Takeovers;
   endQuestions: EndQuestions;
   metadata: Metadata;
   /** See `Placer`. */
@@ -163,6 +167,7 @@ export class ClusterBroker {
   readonly #lags: GroupLags;
   readonly #groupCalls: GroupCalls;
   readonly #shared: SharedFetches;
+  readonly #cutOff: CutOff;
   readonly #isUsable: (node: number) => boolean;
   readonly #appends: Appends;
   /** The names of all topics by their ids, as of a version of metadata. */
@@ -176,6 +181,7 @@ export class ClusterBroker {
     this.tables = new Tables({ ...parts, keyBytesMax: parts.metrics.config.bounds?.tableBytes });
     this.#reports = new ReportQueue(parts.clock);
     const { routes } = parts;
+    this.#cutOff = new CutOff({ ...parts.metrics, metadata: parts.metadata, random: parts.random });
     const usable = new UsableNodes({ ...parts, ...parts.metrics, metadata: parts.metadata });
     this.#isUsable = (node) => usable.has(node);
     this.#lags = new GroupLags({
@@ -211,7 +217,8 @@ export class ClusterBroker {
         register,
         passOn: (group, moves, owner) => this.#groupCalls.moveAll(group, moves, owner),
         isLive: this.#isUsable,
-        assumedCoordinator: () => this.#assumedCoordinator,
+        awaitSuccessor: (partition) => parts.takeovers.awaitSuccessor(partition),
+        assumedCoordinator: () => this.#cutOff.assumedCoordinator,
       },
       initialDelayMs: parts.metrics.config.groupInitialDelayMs ?? GROUP_INITIAL_DELAY_MS_DEFAULT,
     });
@@ -571,6 +578,16 @@ export class ClusterBroker {
     return known === undefined ? null : this.#description(known);
   }
 
+  /** Describes a topic again, when those of its partitions that have just lost their leader have another one. */
+  async awaitLeaders(topic: string): Promise<TopicDescription | null> {
+    const { metadata, takeovers } = this.#parts;
+    for (const partition of metadata.state.topics.get(topic)?.partitions ?? []) {
+      if (this.#isUsable(openSegmentOf(partition).leader)) continue;
+      await takeovers.awaitSuccessor(partition.name);
+    }
+    return await this.describeTopic(topic);
+  }
+
   /** Describes all topics that this node knows, without internal ones. */
   describeTopics(): readonly TopicDescription[] {
     return [...this.#parts.metadata.state.topics.values()]
@@ -598,7 +615,7 @@ export class ClusterBroker {
   }
 
   #description(topic: TopicInfo): TopicDescription {
-    const assumedLeader = this.#assumedLeader;
+    const { assumedLeader } = this.#cutOff;
     return {
       name: topic.name,
       topicId: this.#parts.routes.topicIds.of(topic),
@@ -626,7 +643,7 @@ export class ClusterBroker {
     if (metadata.state.nodes.size === 0) {
       throw new UnavailableError("this node doesn't know the others yet: connect to another one");
     }
-    const isCutOff = this.#isCutOff;
+    const { isCutOff } = this.#cutOff;
     // Clients would try the others in turn, and wait for each. ⛔ But if this node named itself alone, they would forget the
     // others, and stay here for as long as it is cut off.
     const nodes = [...metadata.state.nodes.values()].filter(({ id }) =>
@@ -634,7 +651,7 @@ export class ClusterBroker {
     );
     return {
       clusterId,
-      controller: isCutOff ? this.#assumedCoordinator : raft.status.leader,
+      controller: isCutOff ? this.#cutOff.assumedCoordinator : raft.status.leader,
       nodes: nodes.map((node) => (
         { id: node.id, ...clientAddressOf(node, listener), zone: node.zone ?? null }
       )),
@@ -701,9 +718,9 @@ export class ClusterBroker {
   }
 
   /** Long poll over one or more partitions. Use it after fetches without a result. */
-  growth(waits: readonly GrowthWait[], waitMs: number): Growth {
+  growth(waits: readonly GrowthWait[], waitMs: number, options?: GrowthOptions): Growth {
     const { endWatcher } = this.#parts;
-    return endWatcher.waitForAny(waits, waitMs);
+    return endWatcher.waitForAny(waits, waitMs, options);
   }
 
   /** Finds the first message at or after a time, or the first with the largest one; `null`: there is none. */
@@ -728,40 +745,6 @@ export class ClusterBroker {
   newProducerId(): bigint {
     const { random } = this.#parts;
     return BigInt(random.nextU32() >>> 1) << 32n | BigInt(random.nextU32());
-  }
-
-  /**
-   * While this node is cut off from most others, it can't know who leads. It tells clients that any node leads a topic, and
-   * perhaps another one the next time. A client that finds nobody there asks again, and any node that lives takes its
-   * requests. Some clients, such as KafkaJS, never get away from a node that doesn't answer them.
-   *
-   * It may name itself, too: if the others are dead, clients can read what it has. `null`: it isn't cut off.
-   */
-  get #assumedLeader(): number | null {
-    return this.#isCutOff ? this.#anyNode() : null;
-  }
-
-  /**
-   * The same for groups and for changes of topics. ⛔ These need a majority, and only nodes that this one doesn't hear can have
-   * one. It refuses such a request itself, and some programs end then.
-   */
-  get #assumedCoordinator(): number | null {
-    const { isLive } = this.#parts.metrics;
-    return this.#isCutOff ? this.#anyNode((id) => !isLive(id)) : null;
-  }
-
-  #anyNode(isWanted: (id: number) => boolean = ALL): number | null {
-    const { metadata, random } = this.#parts;
-    const ids = [...metadata.state.nodes.keys()].filter(isWanted);
-    return ids[random.nextU32() % ids.length] ?? null;
-  }
-
-  /** Whether the nodes that this one doesn't hear may be a majority. If it hears half of them, no other node is better. */
-  get #isCutOff(): boolean {
-    const { isLive, raft } = this.#parts.metrics;
-    const { voters } = raft.status.config;
-    const heard = voters.filter(isLive).length;
-    return heard === 0 || 2 * heard < voters.length;
   }
 
   /**

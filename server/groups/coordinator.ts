@@ -74,6 +74,8 @@ export interface GroupCoordinatorParts {
   readonly random: Random;
   readonly initialDelayMs: number;
   readonly isLive: (node: number) => boolean;
+  /** See `Takeovers`. */
+  readonly awaitSuccessor?: (partition: string) => Promise<void>;
   /** The node that clients are told to ask while this one can't know the coordinator; otherwise `null`. */
   readonly assumedCoordinator: () => number | null;
   /** The topics that groups subscribe to, and the users that share the memory of groups. */
@@ -141,10 +143,11 @@ export class GroupCoordinator {
 
   /** Returns the node that coordinates all groups now. */
   async coordinator(): Promise<number> {
-    const { assumedCoordinator, isLive, register, routes } = this.#parts;
+    const { assumedCoordinator, awaitSuccessor, isLive, register, routes } = this.#parts;
     const assumed = assumedCoordinator();
     if (assumed !== null) return assumed;
     if (routes.partitionNow(CURSORS_TOPIC) === undefined) await register();
+    await awaitSuccessor?.(CURSORS_TOPIC);
     const { isSealing, leader } = openSegmentOf(await routes.mustFindPartition(CURSORS_TOPIC));
     if (!isSealing && isLive(leader)) return leader;
     throw new GroupError("unavailable", `node ${leader} coordinated groups, and doesn't answer`);

@@ -24,6 +24,14 @@ export interface Growth {
   /** Resolves when one of the partitions has grown or changed, the time is up, or after `cancel`. Never rejects. */
   readonly done: Promise<void>;
   cancel(): void;
+  /** When it is done: the client should get its answer after the next look, since it may want to ask for more. */
+  readonly isLast?: boolean;
+}
+
+/** Options of `Broker.growth`. */
+export interface GrowthOptions {
+  /** The client asks each node for the partitions that it leads, with one request: see `takeovers.ts`. */
+  readonly followsLeaders?: boolean;
 }
 
 /** What one look has found. */
@@ -58,7 +66,7 @@ export async function longPoll<Found extends Look>(
   look: () => Promise<Found>,
   { clock, first, growth, isOver, wait, waitMs }: PollOptions<Found>,
 ): Promise<Found> {
-  const deadlineMs = clock.nowMs() + waitMs;
+  let deadlineMs = clock.nowMs() + waitMs;
   /** When the first entries were found. */
   let foundMs = Infinity;
   for (let rounds = 0;; rounds++) {
@@ -73,7 +81,9 @@ export async function longPoll<Found extends Look>(
       const pauseMs = Math.max(PAUSE_MS, nowMs - foundMs);
       await wait(pause(clock, Math.min(deadlineMs - nowMs, pauseMs)));
     }
-    await wait(growth(found.places, Math.max(0, deadlineMs - clock.nowMs())));
+    const next = growth(found.places, Math.max(0, deadlineMs - clock.nowMs()));
+    await wait(next);
+    if (next.isLast) deadlineMs = -Infinity;
   }
 }
 

@@ -15,6 +15,7 @@ export type { Isolation } from "./messages.ts";
 export * from "./read_memory.ts";
 export * from "./leader_epoch.ts";
 export * from "./routes.ts";
+export * from "./takeovers.ts";
 export * from "./partition_ends.ts";
 export * from "./partition_reader.ts";
 export * from "./partition_end_watcher.ts";

@@ -11,7 +11,7 @@ import { REQUEST_TIMEOUT_MS } from "../common/mod.ts";
 import { openSegmentOf, type SegmentInfo } from "../metadata/mod.ts";
 import { METHOD } from "../rpc/mod.ts";
 import { endFor } from "./committed_reads.ts";
-import type { GrowthWait } from "./long_poll.ts";
+import type { GrowthOptions, GrowthWait } from "./long_poll.ts";
 import { readOpenRequest, readReadOpenReply } from "./messages.ts";
 import type { Routes } from "./routes.ts";
 
@@ -28,6 +28,10 @@ const RETRY_MS = 50;
 export const ASKS_MAX = 4096;
 /** Polling interval for partitions without a waiting call, milliseconds. */
 const POLL_MS = 1000;
+/** After a takeover, clients that follow leaders have found this node within so long, milliseconds. */
+export const HURRIED_FOR_MS = 1500;
+/** Their longest wait meanwhile, milliseconds. */
+export const HURRIED_WAIT_MS = 40;
 
 /** One waiting fetch. It may wait for several partitions. */
 export class PartitionEndWait {
@@ -36,13 +40,18 @@ export class PartitionEndWait {
    * {@link cancel}.
    */
   readonly done: Promise<void>;
+  /** See `GrowthOptions`. */
+  readonly followsLeaders: boolean;
+  /** See `Growth`. */
+  isLast = false;
   #resolve!: () => void;
   #timer: Timer | null = null;
   /** Where it waits. */
   readonly #watched: WatchedPartition[] = [];
   #hasEnded = false;
 
-  constructor() {
+  constructor({ followsLeaders = false }: GrowthOptions = {}) {
+    this.followsLeaders = followsLeaders;
     this.done = new Promise((resolve) => this.#resolve = resolve);
   }
 
@@ -111,6 +120,7 @@ export class PartitionEndWatcher {
   readonly #committed: Map<string, WatchedPartition> = new Map();
   readonly #uncommitted: Map<string, WatchedPartition> = new Map();
   #asks = 0;
+  #hurriedUntilMs = -Infinity;
   #isClosed = false;
 
   constructor(routes: Routes, clock: Clock) {
@@ -139,14 +149,34 @@ export class PartitionEndWatcher {
   waitForAny(
     places: readonly GrowthWait[],
     timeoutMs: number,
+    options?: GrowthOptions,
   ): PartitionEndWait {
-    const wait = new PartitionEndWait();
+    const wait = new PartitionEndWait(options);
+    if (wait.followsLeaders && this.#clock.nowMs() < this.#hurriedUntilMs) {
+      wait.isLast = true;
+      timeoutMs = Math.min(timeoutMs, HURRIED_WAIT_MS);
+    }
     for (const { isUncommitted = false, partition, offset } of places) {
       if (!wait.hasEnded) wait.add(this.#watch(partition, isUncommitted), offset);
     }
     if (this.#isClosed) wait.cancel();
     if (!wait.hasEnded) wait.arm(timeoutMs < SHORT_MS ? this.#clock : this.#timers, timeoutMs);
     return wait;
+  }
+
+  /** A partition was taken over: ends the waits of clients that follow leaders, and keeps their next ones short. */
+  hurry(): void {
+    const nowMs = this.#clock.nowMs();
+    const wasHurried = nowMs < this.#hurriedUntilMs;
+    this.#hurriedUntilMs = nowMs + HURRIED_FOR_MS;
+    if (wasHurried) return;
+    for (const { waits } of this.#allWatched()) {
+      for (const wait of waits.keys()) {
+        if (!wait.followsLeaders) continue;
+        wait.isLast = true;
+        wait.cancel();
+      }
+    }
   }
 
   #allWatched(): WatchedPartition[] {

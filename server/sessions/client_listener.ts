@@ -152,14 +152,33 @@ export class ClientListener {
   }
 
   /**
+   * Accepts no more connections, and ends those of Kafka's clients between two requests. They ask another node who leads then.
+   * Resolves when all have ended, or at the limit: a busy producer always has a request on its way.
+   */
+  async dismiss(limitMs: number): Promise<void> {
+    this.#stopAccepting();
+    const dismissed = [...this.#sessions].filter(([{ protocol }]) => protocol === "kafka");
+    this.#visit((session) => session.finishWhenIdle(), dismissed);
+    await withLimit(
+      this.#parts.clock,
+      limitMs,
+      Promise.all(dismissed.map(([, { ended }]) => ended)),
+    );
+  }
+
+  #stopAccepting(): void {
+    this.#isClosed = true;
+    for (const listener of this.#listeners) listener.close();
+  }
+
+  /**
    * Accepts no more connections. Resolves when every session has responded to what it had read, or at the limit. If it
    * closed them at once, busy clients would not know whether their last requests were done. Clients that understand
    * `unavailable` are served a little longer: the broker tells them to use another node. For other clients a closed
    * connection is better than an `ERR`.
    */
   async drain(limitMs: number): Promise<void> {
-    this.#isClosed = true;
-    for (const listener of this.#listeners) listener.close();
+    this.#stopAccepting();
     const { clock } = this.#parts;
     const ended = Promise.all([...this.#sessions.values()].map(({ ended }) => ended));
     for (const session of this.#sessions.keys()) if (!session.disconnectsByItself) session.finish();
@@ -170,8 +189,7 @@ export class ClientListener {
 
   /** Accepts no more connections, and closes all. */
   close(): void {
-    this.#isClosed = true;
-    for (const listener of this.#listeners) listener.close();
+    this.#stopAccepting();
     for (const timer of this.#timers) timer.cancel();
     this.#check?.cancel();
     for (const { connection } of this.#sessions.values()) connection.close();

@@ -104,6 +104,10 @@ export class DetectedSession implements Session {
     this.#client.connection.close();
   }
 
+  finishWhenIdle(): void {
+    this.#session?.finishWhenIdle?.();
+  }
+
   /** A client of unknown protocol gets the reason as a text response. Other clients take that for an invalid length. */
   end(reason: string): void {
     if (this.#session !== null) return this.#session.end(reason);

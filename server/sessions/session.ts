@@ -35,6 +35,8 @@ export interface Session {
   run(): Promise<void>;
   /** Finishes the present requests, reads nothing more, and closes the connection. Requests that wait end now. */
   finish(): void;
+  /** For clients that go to another node when their connection ends: the same at a moment that costs them no request. */
+  finishWhenIdle?(): void;
   /** Closes the connection, if possible after it has told the client the reason. */
   end(reason: string): void;
   /** Bytes that the session's buffers hold. */

@@ -130,9 +130,9 @@ export const BROKER_RULES: Rules<Broker> = {
       check.may("read", "topic", partition) ? check.broker.nothingFrom(partition, ...place) : null,
   },
   growth: {
-    by: (check) => (waits, waitMs) => {
+    by: (check) => (waits, waitMs, options) => {
       const allowed = waits.filter(({ partition }) => check.may("read", "topic", partition));
-      if (allowed.length > 0) return check.broker.growth(allowed, waitMs);
+      if (allowed.length > 0) return check.broker.growth(allowed, waitMs, options);
       return { done: Promise.resolve(), cancel: () => {} };
     },
   },
@@ -178,6 +178,7 @@ export const BROKER_RULES: Rules<Broker> = {
       return await broker.describeTopic(name) === null ? audited("create topic", name) : [];
     },
   },
+  awaitLeaders: { needs: topic("describe") },
   addPartitions: {
     needs: topic("alter"),
     audit: ([name, partitions, options]) =>

@@ -1,9 +1,9 @@
 /**
- * `deno run -A tests/cluster/bench_clients.ts restarts|kills [--rounds N] [--partitions N] [--only WORD] [--script FILE]`:
- * how long clients with default settings stand still, with three nodes on this machine. `restarts` stops and starts all nodes
+ * `deno run -A tests/cluster/bench_clients.ts restarts|kills [--rounds N] [--partitions N] [--busy N] [--only PATTERN]
+ * [--script FILE]`: how long clients with default settings stand still, with three nodes on this machine. `restarts` stops and starts all nodes
  * in order. `kills` kills the leader of partition 0. `--script` measures another version: its `main.ts`.
  *
- * Each producer sends the time every 10 ms, to one partition after the other. Consumers read what our client has sent. A pause is
+ * Each producer sends the time every 10 ms, to the busy partitions in turn (default: all). Consumers read what our client has sent. A pause is
  * the longest time that any message took around a stop: until it was acknowledged, or until it was read.
  *
  * Kafka's clients (`tests/conformance/kafka/install.sh java python`) are programs with the arguments
@@ -18,6 +18,7 @@ import type { LocalNode } from "../../cli/local/mod.ts";
 import { WalrusClient } from "../../client/mod.ts";
 import { readLines } from "../../world/mod.ts";
 import { print } from "../../world/real/mod.ts";
+import { median } from "../peers/wire/median.ts";
 import { pause, type RunningCluster, stateOf, STOP_TIMEOUT_MS, until, withCluster } from "./mod.ts";
 
 const { positionals: [kind], values: options } = parseArgs({
@@ -26,11 +27,14 @@ const { positionals: [kind], values: options } = parseArgs({
   options: {
     rounds: { type: "string", default: "9" },
     partitions: { type: "string", default: "3" },
+    busy: { type: "string" },
     only: { type: "string", default: "" },
     script: { type: "string" },
   },
 });
 const PARTITIONS = Number(options.partitions);
+/** Those that get messages. */
+const BUSY = Number(options.busy ?? PARTITIONS);
 const SEND_EVERY_MS = 10;
 /** Programs have compiled their code by then, milliseconds. */
 const WARM_UP_MS = 3000;
@@ -55,12 +59,14 @@ const DECODER = new TextDecoder();
 class Pauses {
   /** The longest one at each stop. */
   readonly all: number[] = [];
+  /** The same before each stop, for comparison. */
+  readonly before: number[] = [];
   failures = 0;
   /** When the newest message was sent that is done, for each partition. */
-  readonly #newestMs: number[] = Array(PARTITIONS).fill(0);
+  readonly #newestMs: number[] = Array(BUSY).fill(0);
   #longestMs = 0;
   /** When a message was sent that failed, if none has succeeded since, for each partition. */
-  readonly #failedMs: number[] = Array(PARTITIONS).fill(Infinity);
+  readonly #failedMs: number[] = Array(BUSY).fill(Infinity);
 
   done(partition: number, sentMs: number, doneMs: number = Date.now()): void {
     const sinceMs = Math.min(sentMs, this.#failedMs[partition]!);
@@ -78,22 +84,15 @@ class Pauses {
     return this.#newestMs.every((ms) => ms >= sentMs);
   }
 
-  begin(): void {
+  /** Returns the longest pause since the last call. */
+  take(): number {
+    const longestMs = this.#longestMs;
     this.#longestMs = 0;
-  }
-
-  end(): void {
-    this.all.push(this.#longestMs);
+    return longestMs;
   }
 }
 
-const clients: Map<string, Pauses> = new Map();
-
-/** `null`: it isn't wanted. */
-function add(name: string): Pauses | null {
-  if (!new RegExp(options.only).test(name)) return null;
-  return clients.set(name, new Pauses()).get(name)!;
-}
+type Clients = Map<string, Pauses>;
 
 function startProgram([program, ...args]: string[], pauses: Pauses): Disposable {
   const child = new Deno.Command(program!, { args, stdout: "piped", stderr: "null" }).spawn();
@@ -110,7 +109,7 @@ function startProgram([program, ...args]: string[], pauses: Pauses): Disposable 
 function produce(client: WalrusClient, pauses: Pauses | null): Disposable {
   let number = 0;
   const timer = setInterval(() => {
-    const [partition, sentMs] = [number++ % PARTITIONS, Date.now()];
+    const [partition, sentMs] = [number++ % BUSY, Date.now()];
     client.put(`${READ}/${partition}`, `${sentMs}`)
       .then(() => pauses?.done(partition, sentMs), () => pauses?.failed(partition, sentMs));
   }, SEND_EVERY_MS);
@@ -137,13 +136,17 @@ function follow(node: LocalNode, pauses: Pauses): Disposable {
   return { [Symbol.dispose]: () => source.close() };
 }
 
-async function awaitClients(sentMs: number): Promise<void> {
+async function awaitClients(clients: Clients, sentMs: number): Promise<void> {
   for (const [name, pauses] of clients) {
     await until(`${name} goes on`, () => Promise.resolve(pauses.hasReached(sentMs)));
   }
 }
 
 async function measure({ clientPorts, nodes, restart }: RunningCluster): Promise<void> {
+  const clients: Clients = new Map();
+  /** `null`: it isn't wanted. */
+  const add = (name: string) =>
+    new RegExp(options.only).test(name) ? clients.set(name, new Pauses()).get(name)! : null;
   const addresses = nodes.map(({ clientAddress }) => clientAddress).join();
   await using stack = new AsyncDisposableStack();
   const client = stack.use(await WalrusClient.connect(addresses));
@@ -160,11 +163,11 @@ async function measure({ clientPorts, nodes, restart }: RunningCluster): Promise
   for (const [library, command] of Object.entries(COMMANDS)) {
     for (const [role, topic] of [["produce", library], ["consume", READ]] as const) {
       const pauses = add(`${library} ${role}r`);
-      const args = [addresses, topic, role, `${PARTITIONS}`];
+      const args = [addresses, topic, role, `${BUSY}`];
       if (pauses) stack.use(startProgram([...command, ...args], pauses));
     }
   }
-  await awaitClients(Date.now());
+  await awaitClients(clients, Date.now());
   await pause(WARM_UP_MS);
   const followed = add("console");
   for (let round = 0; round < Number(options.rounds); round++) {
@@ -173,13 +176,25 @@ async function measure({ clientPorts, nodes, restart }: RunningCluster): Promise
       : round % nodes.length + 1;
     using _ = followed && follow(nodes[id % nodes.length]!, followed);
     await pause(SETTLE_MS);
-    await awaitClients(Date.now());
-    for (const pauses of clients.values()) pauses.begin();
+    await awaitClients(clients, Date.now());
+    for (const pauses of clients.values()) pauses.take();
+    await pause(AFTER_MS);
+    for (const pauses of clients.values()) pauses.before.push(pauses.take());
     const node = nodes[id - 1]!;
     await (kind === "kills" ? node.kill() : node.stop({ timeoutMs: STOP_TIMEOUT_MS }));
-    await awaitClients(Date.now() + AFTER_MS);
-    for (const pauses of clients.values()) pauses.end();
+    await awaitClients(clients, Date.now() + AFTER_MS);
+    for (const pauses of clients.values()) pauses.all.push(pauses.take());
     await restart();
+  }
+  report(clients);
+}
+
+function report(clients: Clients): void {
+  print("| client | without a stop | median pause | longest | failed messages | all pauses |");
+  print("| ------ | -------------- | ------------ | ------- | --------------- | ---------- |");
+  for (const [name, { all, before, failures }] of clients) {
+    const times = [median(before), median(all), Math.max(...all)].map((ms) => `${ms} ms`);
+    print(`| ${name} | ${times.join(" | ")} | ${failures} | ${all.join(" ")} |`);
   }
 }
 
@@ -187,10 +202,3 @@ if (kind !== "restarts" && kind !== "kills") throw new Error("Say restarts or ki
 // A node that returns gets its share to lead again before the next stop.
 const environment = { WALRUS_BALANCE_AFTER_MS: "300", WALRUS_MONITOR_CHECK_MS: "300" };
 await withCluster(environment, measure, options.script ? { script: options.script } : {});
-print("| client | median pause | longest | failed messages | all pauses |");
-print("| ------ | ------------ | ------- | --------------- | ---------- |");
-for (const [name, { all, failures }] of clients) {
-  const sorted = all.toSorted((a, b) => a - b);
-  const [median, longest] = [sorted[sorted.length >> 1], sorted.at(-1)];
-  print(`| ${name} | ${median} ms | ${longest} ms | ${failures} | ${all.join(" ")} |`);
-}

@@ -14,6 +14,7 @@ import {
   withLimit,
 } from "../../common/mod.ts";
 import {
+  isInternal,
   openSegmentOf,
   type PartitionInfo,
   retentionOf,
@@ -408,6 +409,12 @@ export class Segments {
     if (isLast) { for (const { writer } of this.#led.values()) writer.close().catch(() => {}); }
     const { clock, metadata } = this.#context;
     const seals: Promise<void>[] = [];
+    // The cluster's own topics come first: their leader coordinates groups and transactions.
+    for (const [name, segment] of this.#led) {
+      if (isInternal(name) && this.#hasSuccessor(metadata.state.partitions.get(name)!)) {
+        segment.seal();
+      }
+    }
     const led = this.#led.entries();
     const sealInTurn = async () => {
       for (const [name, segment] of led) {

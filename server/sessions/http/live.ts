@@ -15,6 +15,10 @@ import { placesText } from "./places.ts";
 const SILENCE_MS_MAX = 15_000;
 /** Characters that are sent together, at least. */
 const CHUNK_CHARS = 64 * 1024;
+/** But on a busy topic, whose end is never reached, they wait at most so long for that, milliseconds. */
+const CHUNK_MS_MAX = 20;
+/** How long a browser waits before it connects again, milliseconds. */
+const RECONNECT_MS = 250;
 /** What was read ahead is dropped if a client doesn't take an event for so long, milliseconds. */
 const UNTAKEN_MS = 250;
 
@@ -58,7 +62,7 @@ async function* eventsOf(
     return now !== null && now.partitions.length > topic.partitions.length;
   };
   // With the first event a browser knows where it is, even if no message ever comes.
-  let text = `retry: 1000\n${idLine()}\n`;
+  let text = `retry: ${RECONNECT_MS}\n${idLine()}\n`;
   let sentMs = clock.nowMs();
   /** Adds the next message; false at the end. ⛔ Apart, so that no copy of it stays while the client doesn't take the event. */
   const addNext = async () => {
@@ -69,7 +73,8 @@ async function* eventsOf(
   while (!ended.aborted) {
     const isEnd = !await addNext();
     if (text === "" && clock.nowMs() - sentMs >= SILENCE_MS_MAX) text = `${idLine()}\n`;
-    if (text !== "" && (isEnd || text.length >= CHUNK_CHARS)) {
+    const isDue = isEnd || text.length >= CHUNK_CHARS || clock.nowMs() - sentMs >= CHUNK_MS_MAX;
+    if (text !== "" && isDue) {
       const event = ENCODER.encode(text);
       text = "";
       const timer = clock.after(UNTAKEN_MS, () => reader.forget());

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { SimClock } from "../../../tests/sim/world/mod.ts";
 import { MemoryBroker } from "../../../tests/helpers/kafka/mod.ts";
+import { sleep } from "../../../world/mod.ts";
 import { liveEvents } from "./live.ts";
 import type { ReadMessage } from "./merged_reader.ts";
 
@@ -32,4 +33,20 @@ Deno.test("liveEvents() holds nothing but the event for a client that doesn't ta
   await events.cancel();
   await clock.runFor(10_000);
   assert.equal(calls.length, 3);
+});
+
+Deno.test("liveEvents() sends what it has on a topic whose end it never reaches", async () => {
+  const broker = new MemoryBroker();
+  const topic = await broker.createTopic("logs", { partitions: 1, settings: {} });
+  const clock = new SimClock();
+  const reader = {
+    places: new Map([[0, 0]]),
+    next: () => sleep(clock, 5).then(() => ({ found: { value: "x" } } as unknown as ReadMessage)),
+    forget: () => {},
+  };
+  const ended = new AbortController().signal;
+  const parts = { broker, clock, reader, topic, isWhole: true, ended, onTaken: () => {} };
+  const events = liveEvents(parts).getReader();
+  for (let i = 0; i < 3; i++) await clock.settle(events.read(), { maxMs: 50 });
+  await events.cancel();
 });

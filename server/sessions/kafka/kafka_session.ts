@@ -102,6 +102,8 @@ export class KafkaSession implements Session {
   #isServing = false;
   #isReadingLong = false;
   #isFinishing = false;
+  /** It finishes when no Produce request is being handled. */
+  #isDismissed = false;
   /** Whether the client needed no login at the time, or had one. */
   #wasServed = false;
   /** Why the node ends the connection. */
@@ -197,6 +199,12 @@ export class KafkaSession implements Session {
       // ⛔ A busy client has sent more meanwhile. What was read is appended, so it must be answered: `run` does that.
       if (this.#reads === reads) this.#client.connection.close();
     });
+  }
+
+  /** What a producer has sent in vain, it sends again only after a pause of 0.1 s. */
+  finishWhenIdle(): void {
+    this.#isDismissed = true;
+    if (this.#inFlight === 0 && !this.#isFinishing) this.finish();
   }
 
   /** Kafka's protocol has no message for this. A client that must log in again still gets the answers to what was done. */
@@ -440,6 +448,7 @@ export class KafkaSession implements Session {
     this.#inFlightBytes -= lengthBytes;
     this.#oneDone?.resolve();
     this.#oneDone = null;
+    if (this.#isDismissed) this.finishWhenIdle();
   }
 
   async #handle(request: Request): Promise<void> {

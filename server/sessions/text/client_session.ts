@@ -111,6 +111,8 @@ export class ClientSession implements Session {
   /** The client is told the addresses of nodes' listeners with this number. */
   readonly #listener: number;
   #reads = 0;
+  /** Requests so far, but those of the shortcut. */
+  #frames = 0;
   /** True between a read and the last of its responses. */
   #isServing = false;
   #isFinishing = false;
@@ -298,6 +300,7 @@ export class ClientSession implements Session {
   #handleFrame(): Promise<void> | undefined {
     const { bytes, start, end } = this.#reader;
     const request = this.#request;
+    this.#frames++;
     const kind = parseRequest(bytes, start, end, request);
     const topic = this.#topics.intern(bytes, request.topicStart, request.topicEnd);
     if (kind === "APPEND" && request.hasMeta) return this.#addMessages(topic);
@@ -385,7 +388,7 @@ export class ClientSession implements Session {
         case "PING":
           // Only a first request counts: clients that know one node also send `PING`, after idle times.
           if (
-            this.#reads === 1 && this.#shortcut.answered === 0 &&
+            this.#frames === 1 && this.#shortcut.answered === 0 &&
             this.#clock.nowMs() - this.#acceptedMs < FIRST_PING_MS
           ) {
             this.#supportsUnavailable = true;

@@ -334,7 +334,8 @@ Deno.test("ClientSession handles nothing behind a fetch that waits", async () =>
   assert.ok(!broker.calls.includes("append b 1"));
   broker.topics_.set("a", ["found"]);
   broker.wake();
-  await settle();
+  // On a busy machine each fetch takes a turn.
+  for (let turn = 0; turn < fetches.length; turn++) await settle();
   assert.ok(broker.calls.includes("append b 1"));
   assert.equal(connection.responses.length, 65);
 });
@@ -571,4 +572,15 @@ Deno.test("ClientSession discards input after an impossible length, so that the 
   await clock.settle(ended); // nothing more arrives
   assert.equal(connection.responses.length, 1);
   assert.ok(connection.isClosed);
+});
+
+Deno.test("ClientSession knows a client that can change nodes, also if its first PING comes in pieces", async () => {
+  const frame = Uint8Array.of(4, 0, 0, 0, ...bytesOf("PING"));
+  const { session } = await serve((connection) => {
+    connection.send(frame.subarray(0, 6));
+    connection.send(frame.subarray(6));
+  });
+  assert.ok(session.disconnectsByItself);
+  const later = await serve((connection) => connection.requests("GET a", "PING"));
+  assert.ok(!later.session.disconnectsByItself);
 });

@@ -128,7 +128,7 @@ export const fetchMessages = api(FETCH, async (request, call) => {
   const round = await longPoll(() => FetchRound.read(request, call, ask), {
     clock: call.clock,
     waitMs: Math.min(request.maxWaitMs, WAIT_MS_MAX),
-    growth: (places, waitMs) => call.broker.growth(places, waitMs),
+    growth: (places, waitMs) => call.broker.growth(places, waitMs, { followsLeaders: true }),
     wait: call.wait,
     isOver: call.isFinishing,
   });

@@ -95,15 +95,17 @@ export const metadata = api({
   let created = 0;
   const mayCreate = () => allowAutoTopicCreation && created++ < CREATED_MAX;
   const isAll = topics === null || (version === 0 && topics.length === 0);
-  const described = isAll ? allTopics(broker).map(topicResult) : await askAll(
-    await eachOnce(
-      topics,
+  const described = isAll
+    ? await askAll(allTopics(broker), budgets.turns, (topic) => ledResult(broker, topic))
+    : await askAll(
+      await eachOnce(
+        topics,
+        budgets.turns,
+        (topic) => hasId(topic) ? topic.topicId : topic.name ?? "",
+      ),
       budgets.turns,
-      (topic) => hasId(topic) ? topic.topicId : topic.name ?? "",
-    ),
-    budgets.turns,
-    (topic) => resultFor(broker, topic, mayCreate),
-  );
+      (topic) => resultFor(broker, topic, mayCreate),
+    );
   // After the topics: a new one may be on a node that was not known before.
   return { ...clusterFields(call), topics: described };
 });
@@ -162,12 +164,21 @@ async function resultFor(
       ? await findTopicById(broker, topicId)
       : await findTopic(broker, name) ??
         (mayCreate() ? await findTopic(broker, name, { create: true }) : null);
-    if (topic !== null) return topicResult(topic);
+    if (topic !== null) return await ledResult(broker, topic);
     const code = isById ? "UNKNOWN_TOPIC_ID" : "UNKNOWN_TOPIC_OR_PARTITION";
     return { ...missing, errorCode: ERROR_CODES[code] };
   } catch (error) {
     return { ...missing, errorCode: codeOf(error, "metadata") };
   }
+}
+
+/** A leader that is decided in a moment is worth the wait: after an error, clients pause for much longer. */
+async function ledResult(broker: Broker, topic: TopicDescription): Promise<TopicResult> {
+  const isLed = isInternalTopic(topic.name) ||
+    topic.partitions.every(({ leader }) => leader !== null);
+  return topicResult(
+    isLed ? topic : await broker.awaitLeaders(topic.name).catch(() => null) ?? topic,
+  );
 }
 
 function topicResult({ name, partitions, topicId }: TopicDescription): TopicResult {
