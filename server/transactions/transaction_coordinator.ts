@@ -291,10 +291,11 @@ export class TransactionCoordinator {
     if (decision.result && new TextEncoder().encode(decision.result).length > RESULT_BYTES_MAX) {
       throw new RefusedError(`the result of a transaction has more than ${RESULT_BYTES_MAX} bytes`);
     }
-    const next = await this.#change(
-      transactionalId,
-      (id, moment) => id.end(producer, decision, moment),
-    );
+    const { isChanged, next } = await this.#change(transactionalId, (id, moment) => (
+      { next: id.end(producer, decision, moment), isChanged: id.isChanged }
+    ));
+    // ⛔ With the old protocol, the end of a transaction that only the next coordinator knows looks like a repetition.
+    if (!isChanged) await this.#log.confirm();
     if (decision.isAwaited) await this.#ended(transactionalId, ENDING_WAIT_MS);
     return { transactionalId, ...next };
   }
@@ -531,6 +532,7 @@ export class TransactionCoordinator {
     const term = this.#term;
     const { name, saved: { state, timeoutMs, transaction } } = id;
     const isSameTransaction = term.ids.get(name)?.saved.transaction === transaction;
+    id.onWritten();
     term.ids.put(id);
     term.unsaved.delete(name);
     if (state !== "open") term.deadlinesMs.delete(name);

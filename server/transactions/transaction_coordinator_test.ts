@@ -270,7 +270,8 @@ Deno.test("TransactionCoordinator has an offset pending from its append until th
   await world.pass(10);
   assert.deepEqual(await pending(), ["t"]);
   goOn();
-  await world.clock.settle(added);
+  await world.clock.settle(Promise.all([added, world.join(producer)]));
+  world.arePartitionsAway = true;
   world.restart();
   goOn = world.hold();
   const ended = world.coordinator.end(producer, { isCommit: true });
@@ -322,10 +323,13 @@ Deno.test("TransactionCoordinator refuses offsets of a member that the group doe
   assert.equal(await world.stateOf(), "empty");
 });
 
-Deno.test("TransactionCoordinator that was replaced neither refuses nor says that nothing is pending", async () => {
+Deno.test("TransactionCoordinator that was replaced answers nothing from its memory", async () => {
   const world = new World();
-  const producer = await world.init();
+  const producer = await world.open();
+  const end = () => world.coordinator.end(producer, { isCommit: true, isOldProtocol: true });
+  await world.clock.settle(end());
   world.isReplaced = true;
+  await assert.rejects(world.clock.settle(end()), NotLeaderError);
   await assert.rejects(world.end({ ...producer, epoch: 1 }), NotLeaderError);
   await assert.rejects(world.clock.settle(world.coordinator.pendingOf("g")), NotLeaderError);
 });

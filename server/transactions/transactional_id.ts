@@ -306,7 +306,8 @@ export class TransactionalId {
     const saved = this.#saved;
     this.mustBeProducer(producer);
     this.#mustHaveEnded();
-    const added = partitions.filter((each) => !this.#has(each));
+    // ⛔ A late join for a deleted topic must not replace the partition of the next one: that would never hear of the end.
+    const added = partitions.filter((each) => this.#bornSegmentOf(each) < each.bornSegment);
     this.#mustHaveRoom(added, offsets);
     if (saved.state !== "open") {
       saved.state = "open";
@@ -330,7 +331,9 @@ export class TransactionalId {
   mustBeOpen(producer: ProducerEpoch, partition: BornPartition | null): TransactionNumber {
     this.mustBeProducer(producer);
     if (this.#saved.state !== "open") throw this.#invalid("has no open transaction");
-    if (partition === null || this.#has(partition)) return this.#saved.transaction;
+    if (partition === null || this.#bornSegmentOf(partition) === partition.bornSegment) {
+      return this.#saved.transaction;
+    }
     throw this.#invalid(`has not added ${partition.partition} to its transaction`);
   }
 
@@ -398,6 +401,12 @@ export class TransactionalId {
     this.#maybeFinish();
   }
 
+  /** Its entry is committed, and so are its {@link committedOffsets}. */
+  onWritten(): void {
+    this.#isChanged = false;
+    this.#committedOffsets = [];
+  }
+
   /** Has it written as it is. */
   save(): void {
     this.#isChanged = !this.#isUnknown;
@@ -451,8 +460,9 @@ export class TransactionalId {
     this.#isChanged = true;
   }
 
-  #has({ bornSegment, partition }: BornPartition): boolean {
-    return (this.#saved.partitions.get(partition)?.bornSegment ?? -1) === bornSegment;
+  /** Of the transaction's partition with this name; −1: it has none. */
+  #bornSegmentOf({ partition }: BornPartition): number {
+    return this.#saved.partitions.get(partition)?.bornSegment ?? -1;
   }
 
   #put<T extends Part>(parts: Map<string, T>, key: string, part: T): void {

@@ -87,6 +87,13 @@ Deno.test("TransactionalId begins a transaction only when the last one has ended
   assert.ok(it.write(next) > first);
 });
 
+Deno.test("TransactionalId.add() keeps the partition of the newest topic of a name", () => {
+  const it = new Started();
+  for (const bornSegment of [1, 7, 1]) it.write(it.first, [{ ...A, bornSegment }]);
+  it.id.end(it.first, COMMIT, it.now);
+  assert.deepEqual(it.id.ends().map(({ bornSegment }) => bornSegment), [7]);
+});
+
 Deno.test("TransactionalId.end() of the new protocol tells a repetition from the next transaction", () => {
   const it = new Started();
   it.write(it.first);
