@@ -17,7 +17,7 @@ async function setUp(settings: Record<string, string> = COMPACT, partitions = 1)
   const cluster = await startedCluster("compaction", {
     shape: { monitorCheckMs: 500, keyBytes: 1e6 },
   });
-  const { administer, machines } = cluster;
+  const { administer } = cluster;
   await administer((broker) => broker.register("t", { partitions, settings }));
   const append = (broker: Broker, text: string, { partition = "t", timestampMs = 0 } = {}) => {
     const rows = text.split(" ").map((row) => row.split("="))
@@ -42,8 +42,7 @@ async function setUp(settings: Record<string, string> = COMPACT, partitions = 1)
   const problems = async () =>
     (await administer((broker) => broker.allMetrics())).flatMap(compactionProblems)
       .map(({ text }) => text).join();
-  const partition = (id = 1) => machines[id - 1]!.node!.inspect().metadata.partitions.get("t")!;
-  return { ...cluster, append, partition, problems, read, write };
+  return { ...cluster, problems, read, write };
 }
 
 Deno.test("Messages without a key stay when a topic becomes compacted, and check says so", async () => {
@@ -93,28 +92,23 @@ Deno.test("A quiet segment is sealed by segment.ms, and the retention deletes co
   finish();
 });
 
-Deno.test("A leader that was cut off takes no count from its segment after compaction", async () => {
-  const { append, clock, finish, machines, network, partition, write, administer } = await setUp();
-  await write("a=1");
-  const { leader } = partition().segments.at(-1)!;
-  const old = machines[leader - 1]!, others = machines.filter((machine) => machine !== old);
-  for (const { host } of others) {
-    network.cut(old.host, host);
-    network.cut(host, old.host);
+Deno.test("A node that is cut off serves a compacted topic only for a while", async () => {
+  const { clock, finish, network, write, administer } = await setUp({
+    ...COMPACT,
+    delete_retention_ms: "8000",
+  });
+  await write("a=1 b=1 c=1 d=1");
+  await clock.runFor(1000);
+  for (const host of ["n1", "n2"]) {
+    network.cut("n3", host);
+    network.cut(host, "n3");
   }
-  const lost = append(old.node!.broker, "lost=1").then((offset) => `at ${offset}`, () => "failed");
-  await clock.runFor(50);
-  // It stands still, so its append doesn't run out of time.
-  old.setClockRate(0.01);
-  await clock.runFor(5000);
-  for (let i = 0; i < 60; i++) {
-    await administer((broker) => append(broker, "a=1 a=2 a=3 a=4"), others[0]!.host);
-  }
-  await clock.runFor(3000);
-  assert.ok(partition(others[0]!.nodeId).segments[0]!.count! > 100);
-  network.healAll();
-  old.setClockRate(0.2);
-  assert.equal(await clock.settle(lost), "failed");
+  const fetch = () =>
+    administer((broker) => broker.fetch("t", { offset: 0, count: 9, maxBytes: 999 }), "n3");
+  await clock.runFor(2000);
+  assert.equal((await fetch()).count, 4);
+  await clock.runFor(2500);
+  await assert.rejects(fetch, /t may have been compacted/);
   finish();
 });
 

@@ -59,6 +59,7 @@ export async function findPlantedBug(
       await Deno.copyFile(`${root}/${file}`, `${copy}/${file}`).catch(ignoreMissing);
     }
     for (const edit of bug.edits) await plant(edit, copy);
+    if (bug.test !== undefined) return await findByTest(name, copy, bug.test);
     if (bug.scenario === "store" || bug.scenario === "raft" || bug.scenario === "gaps") {
       return await findInPart(name, copy, PARTS[bug.scenario](bug.seedsMax));
     }
@@ -113,6 +114,20 @@ async function findInPart(
   if (!success && found === null) throw new Error(`The bug ${name} can't be run:\n${report}`);
   const outside = found && { seed: Number(found[1]), why: found[2]! };
   return { name, inside: null, outside, isFound: found !== null, report };
+}
+
+async function findByTest(
+  name: string,
+  copy: string,
+  { file, filter }: { file: string; filter: string },
+): Promise<PlantedBugFinding> {
+  const args = ["test", "-A", "--no-check", file, "--filter", filter];
+  const command = new Deno.Command(Deno.execPath(), { args, cwd: copy, env: { NO_COLOR: "1" } });
+  const { stdout, stderr } = await command.output();
+  const report = new TextDecoder().decode(stdout) + new TextDecoder().decode(stderr);
+  const why = /^error: (AssertionError.*)$/m.exec(report)?.[1];
+  const outside = why === undefined ? null : { seed: 0, why };
+  return { name, inside: null, outside, isFound: outside !== null, report };
 }
 
 function sightingIn(report: string, what: "refused" | "failed"): Sighting | null {

@@ -25,6 +25,8 @@ export interface PlantedBug {
    */
   readonly scenario: ScenarioName | "store" | "raft" | "gaps" | "failovers" | null;
   readonly situation?: SituationName;
+  /** For a schedule that random faults rarely make: the test that makes it, and must fail. Then no seed is run. */
+  readonly test?: { readonly file: string; readonly filter: string };
   /** The search must find the bug within so many seeds, mostly by a step that violates the specification. */
   readonly seedsMax: number;
   /**

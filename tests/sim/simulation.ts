@@ -594,6 +594,7 @@ class Simulation {
 
   /** The same with spec/Transactions.tla. */
   #onAppend(event: AppendEvent): void {
+    if (this.#table !== null) return; // it needs the model, which gets no events then
     if (this.#problems.length > 0 || this.#refusal !== null || this.#nemesis.hasCorrupted) return;
     try {
       this.#refusal = this.#transactionRules.accept(event);

@@ -344,7 +344,7 @@ export class OpenSegment {
   #sealedEnd(): SegmentEnd | null {
     const partition = this.#context.metadata.state.partitions.get(this.#partition);
     const sealed = partition && segmentOf(partition, this.number);
-    // ⛔ After compaction the count may include later segments. Appends that the seal has cut off would be acknowledged.
+    // ⛔ After compaction its length has no control records. A cursor's move that the seal has kept would count as cut off.
     if (sealed !== undefined && sealed.generation > 0) return null;
     const { count = null, length = null } = sealed ?? {};
     if (count !== null && length !== null) return { offset: count, position: length };

@@ -41,3 +41,23 @@ Deno.test("OpenSegment.open() opens the segment that it was called for, even if 
   assert.equal(opened.number, 1);
   assert.equal(opened.cursor.committed, 0);
 });
+
+Deno.test("OpenSegment.end() takes no length from a segment that compaction has replaced", async () => {
+  const { partition, sealFirst, context } = setUp();
+  const state = { partitions: new Map([["t", partition]]) };
+  const log = { startPosition: 0, endPosition: 0, lastControl: () => Promise.resolve(null) };
+  const own = { log: log as unknown as Log, onBusy: () => {} };
+  const opened = await OpenSegment.open(
+    { ...context, metadata: { state } as never },
+    partition,
+    own,
+  );
+  const ends: unknown[] = [];
+  opened.writer.abandon = (_reason, end) => void ends.push(end);
+  sealFirst();
+  opened.end("it was sealed");
+  // The sixth record was a cursor's move. Its `GET` must not hear that nothing was taken.
+  partition.segments[0] = { ...partition.segments[0]!, generation: 1, length: 5 };
+  opened.end("it was sealed");
+  assert.deepEqual(ends, [{ offset: 5, position: 6 }, null]);
+});
