@@ -171,11 +171,11 @@ async function measure({ clientPorts, nodes, restart }: RunningCluster): Promise
   await pause(WARM_UP_MS);
   const followed = add("console");
   for (let round = 0; round < Number(options.rounds); round++) {
+    await pause(SETTLE_MS);
     const id = kind === "kills"
       ? (await stateOf(clientPorts[0]!, READ)).leader_node
       : round % nodes.length + 1;
     using _ = followed && follow(nodes[id % nodes.length]!, followed);
-    await pause(SETTLE_MS);
     await awaitClients(clients, Date.now());
     for (const pauses of clients.values()) pauses.take();
     await pause(AFTER_MS);
