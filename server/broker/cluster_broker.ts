@@ -647,7 +647,7 @@ export class ClusterBroker {
     // Clients would try the others in turn, and wait for each. ⛔ But if this node named itself alone, they would forget the
     // others, and stay here for as long as it is cut off.
     const nodes = [...metadata.state.nodes.values()].filter(({ id }) =>
-      isCutOff || this.#isUsable(id)
+      isCutOff || this.#isUsable(id) || this.#parts.takeovers.isListed(id)
     );
     return {
       clusterId,

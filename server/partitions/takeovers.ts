@@ -6,6 +6,8 @@
  * - A consumer has one `Fetch` at a time at each node, which waits for 0.5 s by default. Until it ends, the consumer can't add
  *   a partition that this node has taken over, and its question who leads waits behind it. So on all nodes these waits are
  *   short for a while.
+ * - If one answer moves a partition and lacks its old leader, librdkafka often drops the move together with that node, and
+ *   asks again only after a second. So the node stays in the list for a while.
  *
  * @module
  */
@@ -22,6 +24,8 @@ import type { PartitionEndWatcher } from "./partition_end_watcher.ts";
 export const SUCCESSOR_MS_MAX = 500;
 /** How often they look whether the old leader is connected again, milliseconds. */
 const LOOK_MS = 20;
+/** A lost node stays in the list of nodes for so long, milliseconds. */
+export const LISTED_MS = 3000;
 
 /** What it is made from. */
 export interface TakeoversParts {
@@ -55,6 +59,13 @@ export class Takeovers {
       if (leftMs === Infinity || leftMs < 1 || replicas.length === 1) return;
       await metadata.changeOf(partition, Math.min(leftMs, LOOK_MS));
     }
+  }
+
+  /** Whether clients are still told of a node that this one has no connection to. */
+  isListed(node: number): boolean {
+    const { clock, peers } = this.#parts;
+    const lostMs = clock.nowMs() - peers.disconnectedSinceMs(node);
+    return lostMs >= 0 && lostMs < LISTED_MS;
   }
 
   /** Call it after each change of metadata. */

@@ -9,7 +9,12 @@ import assert from "node:assert/strict";
 import { WalrusClient } from "../../client/mod.ts";
 import { CURSORS_TOPIC } from "../../server/cursors/mod.ts";
 import { openSegmentOf } from "../../server/metadata/mod.ts";
-import { HURRIED_FOR_MS, HURRIED_WAIT_MS, SUCCESSOR_MS_MAX } from "../../server/partitions/mod.ts";
+import {
+  HURRIED_FOR_MS,
+  HURRIED_WAIT_MS,
+  LISTED_MS,
+  SUCCESSOR_MS_MAX,
+} from "../../server/partitions/mod.ts";
 import { ERROR_CODES } from "../../server/sessions/kafka/codec/mod.ts";
 import { producedBatch } from "../helpers/messages/mod.ts";
 import { SimKafkaClient } from "./kafka_client.ts";
@@ -152,6 +157,10 @@ Deno.test("Kafka clients that ask who leads right after a kill are told the succ
   );
   for (const id of [coordinator.nodeId, ...leaders]) assert.equal(machines[id - 1]?.state, "up");
   assert.ok(ms < SUCCESSOR_MS_MAX / 2, `${ms} ms`);
+  assert.equal(named.brokers.length, 3, "the old leader is still listed");
+  await clock.runFor(LISTED_MS);
+  const later = await clock.settle(clients[0]!.ask("Metadata", 12, { topics: [] }));
+  assert.equal(later.brokers.length, 2);
   cluster.finish();
 });
 
