@@ -1,6 +1,6 @@
 /**
  * `deno run -A tests/cluster/bench_clients.ts restarts|kills [--rounds N] [--partitions N] [--busy N] [--only PATTERN]
- * [--script FILE]`: how long clients with default settings stand still, with three nodes on this machine. `restarts` stops and starts all nodes
+ * [--settle MS] [--script FILE]`: how long clients with default settings stand still, with three nodes on this machine. `restarts` stops and starts all nodes
  * in order. `kills` kills the leader of partition 0. `--script` measures another version: its `main.ts`.
  *
  * Each producer sends the time every 10 ms, to the busy partitions in turn (default: all). Consumers read what our client has sent. A pause is
@@ -27,6 +27,7 @@ const { positionals: [kind], values: options } = parseArgs({
   options: {
     rounds: { type: "string", default: "9" },
     partitions: { type: "string", default: "3" },
+    settle: { type: "string", default: "11000" },
     busy: { type: "string" },
     only: { type: "string", default: "" },
     script: { type: "string" },
@@ -40,8 +41,11 @@ const SEND_EVERY_MS = 10;
 const WARM_UP_MS = 3000;
 /** What is sent until so long after a node has ended counts for its pause, milliseconds. */
 const AFTER_MS = 500;
-/** Between the start of a node and the next stop, milliseconds. */
-const SETTLE_MS = 2000;
+/**
+ * Between the start of a node and the next stop, milliseconds. librdkafka doubles its pause before each connection to a node, up to
+ * 10 s, until it has made none for so long. With less, it soon waits seconds for a node that is back.
+ */
+const SETTLE_MS = Number(options.settle);
 /** The topic that consumers read. */
 const READ = "read";
 const INSTALLED = Deno.env.get("CACHE") ?? `${Deno.env.get("HOME")}/.cache/walrus-checks`;
