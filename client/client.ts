@@ -57,6 +57,7 @@ import {
   readMessagePlace,
   type TopicOffsets,
 } from "./offset_requests.ts";
+import { Queue, type QueueOptions } from "./queue.ts";
 import { tailPartitions } from "./partition_tails.ts";
 import { tailEntries, type TailOptions } from "./tail.ts";
 import { runTransaction, type Transaction, type TransactionOptions } from "./transaction.ts";
@@ -518,6 +519,24 @@ export class WalrusClient {
       work,
       options,
     );
+  }
+
+  /**
+   * Returns the queue of this name on a topic. Each message goes to one of its workers, until one has finished it. The first
+   * worker creates the queue, which begins at the oldest message.
+   *
+   * @example
+   * ```ts ignore
+   * for await (const job of client.queue("mails", "senders")) await send(job.value);
+   * ```
+   */
+  queue(topic: string, name: string, options: QueueOptions = {}): Queue {
+    return new Queue({ ...options, topic, name }, {
+      http: (request, body, more) => this.http(request, body, more),
+      clock: this.#clock,
+      closed: this.#closed.signal,
+      waitMs: Math.floor(Math.min(this.#http.timeoutMs, TIMEOUT_MS_DEFAULT) / 2),
+    });
   }
 
   /** `by`: the member that moves the cursor; `null`: nobody's. */

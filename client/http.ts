@@ -16,6 +16,8 @@ export type HttpRequest = `${"GET" | "POST" | "PUT" | "PATCH" | "DELETE"} /${str
 /** What a request may have besides its body. */
 export interface HttpOptions {
   headers?: Readonly<Record<string, string>>;
+  /** Ends the wait for the answer. The request may be done all the same. */
+  signal?: AbortSignal;
 }
 
 /** What a caller needs from its client. */
@@ -46,7 +48,7 @@ interface Answer {
 export async function callHttp<T>(
   parts: HttpParts,
   request: HttpRequest,
-  { body, headers = {} }: HttpOptions & { body: unknown },
+  { body, headers = {}, signal }: HttpOptions & { body: unknown },
 ): Promise<T> {
   const { addresses, clock, connectTimeoutMs, network, reached, timeoutMs } = parts;
   const bytes = encode(request, body, { ...loginOf(parts), ...headers });
@@ -60,9 +62,13 @@ export async function callHttp<T>(
       failures.push((error as Error).message);
       continue;
     }
-    const timer = clock.after(timeoutMs, () => connection.close());
+    const close = () => connection.close();
+    const timer = clock.after(timeoutMs, close);
+    signal?.addEventListener("abort", close);
+    if (signal?.aborted) close();
     const answer = await exchange(connection, bytes).catch(() => null);
     timer.cancel();
+    signal?.removeEventListener("abort", close);
     connection.close();
     if (answer === null) {
       failures.push(`${formatAddress(address)} did not answer.`);

@@ -15,6 +15,7 @@ export type { HttpOptions, HttpRequest } from "./http.ts";
 export * from "./node_network.ts";
 export type { Bytes, Message, MessagePlace, NewMessage } from "./message.ts";
 export type { Fetched, PartitionOffsets, TopicOffsets } from "./offset_requests.ts";
+export { type Job, Queue, type QueueOptions } from "./queue.ts";
 export { VerifiedNetwork } from "./verified_network.ts";
 export type { TailOptions, TrimmedEntries } from "./tail.ts";
 export type { Transaction, TransactionOptions, TransactionReadOptions } from "./transaction.ts";

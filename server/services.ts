@@ -48,6 +48,7 @@ import {
   routingHandlers,
   Takeovers,
 } from "./partitions/mod.ts";
+import { LedQueues, Queues } from "./queues/mod.ts";
 import type { NodeHandlers } from "./rpc_handlers.ts";
 import { transactionHandlers } from "./transactions/mod.ts";
 import { Housekeeping, Repair, Scrub } from "./repair/mod.ts";
@@ -98,6 +99,7 @@ export class Services {
   readonly #metadata: Metadata;
   readonly #takeovers: Takeovers;
   readonly #endWatcher: PartitionEndWatcher;
+  readonly #queues: LedQueues;
   readonly #fences: Fences;
   readonly #leases: Leases;
   readonly #failover: Failover;
@@ -203,7 +205,11 @@ export class Services {
       placeNext: (partition, leader) => placer.placeNext(partition, leader),
       isFullEverywhere: (replicas) => liveness.isFullEverywhere(replicas),
       sourceOf: (partition) => new PartitionReader(routes, partition),
-      onReadable: (partition, end, stableEnd) => endWatcher.grown(partition, end, stableEnd),
+      onReadable: (partition, end, stableEnd) => {
+        endWatcher.grown(partition, end, stableEnd);
+        led.grown(partition);
+      },
+      onSealing: (partition) => led.handOver(partition),
       events,
     }, { replicas, fences });
     const clusterId = identity.clusterId!;
@@ -216,6 +222,12 @@ export class Services {
     this.#takeovers = new Takeovers({
       ...{ clock, metadata, peers, endWatcher },
       isLeaving: (id) => !liveness.isLive(id) || unavailableNodes.has(machine.state.nodes.get(id)!),
+    });
+    const queueParts = { clock, logger, metadata, routes, random: world.random };
+    const led = this.#queues = new LedQueues({
+      ...queueParts,
+      crc32c: world.crc32c ?? crc32cByTables,
+      broker: () => this.broker,
     });
     const link = recoveryLink(self.id, calls, replicas);
     const placeMany = new OncePerTurn(clock, () => placer.placeMany());
@@ -288,6 +300,7 @@ export class Services {
       ...routingHandlers({ routes, store, endWatcher }),
       ...groupHandlers({ coordinator: () => this.broker.groups }),
       ...transactionHandlers(() => this.broker.transactionCalls),
+      ...led.handlers(),
       ...metricsHandlers(() => this.broker.metrics()),
     };
     this.broker = new ClusterBroker({
@@ -300,6 +313,7 @@ export class Services {
       endQuestions,
       takeovers: this.#takeovers,
       metadata,
+      queues: new Queues({ ...queueParts, led, isLive: (node) => liveness.isLive(node) }),
       placeFirst: (wanted) => placer.placeFirst(wanted),
       copiedMovesMin: config.bounds?.cursorMoves,
       metrics: {
@@ -353,6 +367,7 @@ export class Services {
       } else if (change.kind === "gone") this.segments.replicas.segmentsRemoved(change.partition);
       else if (change.kind === "node") this.#housekeeping.checkSegments();
       this.#takeovers.changed();
+      this.#queues.metadataChanged(change);
       this.#failover.changed();
       this.#repair.changed(change);
       if (change === null || change.kind === "node") {
@@ -406,6 +421,7 @@ export class Services {
     this.#compactor.stop();
     this.#failover.stop();
     this.detector.stop();
+    this.#queues.stop();
     this.#endWatcher.close();
     this.segments.stop();
     this.#metadata.stop();

@@ -12,6 +12,7 @@ import type { GroupCoordinator } from "../groups/mod.ts";
 import type { TopicSettings } from "../metadata/mod.ts";
 import type { TransactionCalls, TransactionCoordinator } from "../transactions/mod.ts";
 import type { Tables } from "../tables/mod.ts";
+import type { Queues } from "../queues/mod.ts";
 import type { ClusterBroker } from "./cluster_broker.ts";
 import type { UserAdmin } from "./user_admin.ts";
 import type { SettingChanges } from "./topic_settings.ts";
@@ -150,6 +151,9 @@ export type TransactionQuestions = Pick<
 /** Compacted topics as tables. */
 export type TableCalls = Pick<Tables, keyof Tables>;
 
+/** What workers and operators do with queues. */
+export type QueueCalls = Pick<Queues, keyof Queues>;
+
 /** Users and their rights. Changes are valid on all nodes within a second, on open connections too. */
 export type Users = Pick<UserAdmin, keyof UserAdmin>;
 
@@ -161,7 +165,14 @@ export type Users = Pick<UserAdmin, keyof UserAdmin>;
 export interface Broker extends
   Omit<
     ClusterBroker,
-    "cursors" | "groups" | "isAway" | "tables" | "transactionCalls" | "transactions" | "users"
+    | "cursors"
+    | "groups"
+    | "isAway"
+    | "queues"
+    | "tables"
+    | "transactionCalls"
+    | "transactions"
+    | "users"
   > {
   /**
    * Whether clients should use another node: this one starts, stops, or has lost contact for good. Most of its calls fail as
@@ -172,5 +183,6 @@ export interface Broker extends
   readonly transactions: Transactions;
   readonly transactionCalls: TransactionQuestions;
   readonly tables: TableCalls;
+  readonly queues: QueueCalls;
   readonly users: Users;
 }

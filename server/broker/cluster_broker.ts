@@ -43,6 +43,7 @@ import {
   segmentBytesOf,
   type TopicInfo,
 } from "../metadata/mod.ts";
+import type { Queues } from "../queues/mod.ts";
 import { underReplication } from "../repair/mod.ts";
 import { type ChangeOptions, TopicAdmin, type TopicAdminParts } from "./topic_admin.ts";
 import { selectNames, type TopicSelection } from "./topic_selection.ts";
@@ -143,6 +144,7 @@ export interface BrokerParts {
   takeovers: Takeovers;
   endQuestions: EndQuestions;
   metadata: Metadata;
+  queues: Queues;
   /** See `Placer`. */
   placeFirst: TopicAdminParts["placeFirst"];
   metrics: MetricsParts;
@@ -159,6 +161,7 @@ export class ClusterBroker {
   readonly transactions: TransactionCoordinator;
   readonly transactionCalls: TransactionCalls;
   readonly tables: Tables;
+  readonly queues: Queues;
   readonly users: UserAdmin;
   readonly #parts: BrokerParts;
   readonly #admin: TopicAdmin;
@@ -177,6 +180,7 @@ export class ClusterBroker {
 
   constructor(parts: BrokerParts) {
     this.#parts = parts;
+    this.queues = parts.queues;
     this.users = new UserAdmin(parts);
     this.tables = new Tables({ ...parts, keyBytesMax: parts.metrics.config.bounds?.tableBytes });
     this.#reports = new ReportQueue(parts.clock);

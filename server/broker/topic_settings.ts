@@ -142,6 +142,17 @@ export const TOPIC_SETTINGS: readonly TopicSetting[] = [
     default: `${COMPACTION_DEFAULTS.dirtyRatioMin}`,
     parse: parseRatio,
   },
+  {
+    text: "dead_letters",
+    kafka: "errors.deadletterqueue.group.enable",
+    type: "truth",
+    meaning: "queues may write their dead letters to this topic",
+    default: "false",
+    parse: (value) => {
+      if (value === "true" || value === "false") return value === "true" ? value : null;
+      throw new InvalidSettingError(`dead_letters=${value} is impossible: write true or false`);
+    },
+  },
   accepted("compression.type", {
     type: "text",
     meaning: "batches stay as their producer has compressed them, whatever this says",

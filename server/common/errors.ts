@@ -122,6 +122,11 @@ export class PositionMovedError extends Error {
   override readonly name = "PositionMovedError";
 }
 
+/** The topic has no queue of that name. */
+export class UnknownQueueError extends Error {
+  override readonly name = "UnknownQueueError";
+}
+
 /** A client knows a leader epoch from before the topic was created again. */
 export class FencedLeaderEpochError extends Error {
   override readonly name = "FencedLeaderEpochError";
@@ -240,6 +245,7 @@ const ERRORS = ([
   [28, "invalidTimeout", "", InvalidTimeoutError],
   [29, "offsetPending", "", OffsetPendingError],
   [30, "positionMoved", "position moved", PositionMovedError],
+  [40, "unknownQueue", "", UnknownQueueError],
 ] as const).map(([number, code, words, ...types]) => ({
   number: FIRST_OWN_CODE + number,
   code,

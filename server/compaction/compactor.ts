@@ -212,7 +212,7 @@ export class Compactor {
         keyBytesMax,
         cleaner: this.#cleaner ??= startCleaner(),
         read: (range) => this.#read(partition, range),
-        carryOver: () => led.batches.carryOver(),
+        carryOver: () => led.batches.carryOver().then(() => led.queues.carryOver()),
         others: () => this.#othersFor(partition),
       } satisfies RunParts;
       run = new CompactionRun(parts, partition, plan);

@@ -97,11 +97,14 @@ export class CompactionRun {
     });
   }
 
-  /** ⛔ A new log has no control records. Without the table of producers, a repeated batch would be stored twice. */
+  /** ⛔ A new log has no control records. Without the table of producers, a repeated batch would be stored twice. The same holds for the queues. */
   async #carryOver(): Promise<void> {
-    const { producersSegment } = this.#partition;
-    const known = this.#segments.find(({ number }) => number === producersSegment);
-    if (known === undefined || endOf(known) > this.#plan.cleanBefore) return;
+    const { producersSegment, queuesSegment } = this.#partition;
+    const known = this.#segments.findLast((segment) =>
+      [producersSegment, queuesSegment].includes(segment.number) &&
+      endOf(segment) <= this.#plan.cleanBefore
+    );
+    if (known === undefined) return;
     await this.#parts.carryOver();
     this.#carriedOver = known.number;
   }

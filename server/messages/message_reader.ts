@@ -86,6 +86,10 @@ export class MessageReader {
     return this.#batch?.isOnlyValue ?? true;
   }
 
+  get hasHeaders(): boolean {
+    return (this.#batch?.headerCount ?? 0) > 0;
+  }
+
   /** Moves to the next message; false at the end. */
   next(): boolean {
     if (this.#isRepeated) {

@@ -275,6 +275,8 @@ const COMMANDS = {
     timestampMsMax: timestamp,
     /** Whether the end of the segment's log knows producers: `PartitionInfo.producersSegment`. */
     hasProducers: bool,
+    /** Whether the segment has a record with the queues: `PartitionInfo.queuesSegment`. */
+    hasQueues: bool,
     /** With producers: first offset of the oldest transaction that is open at the segment's end; `null`: none is. */
     undecidedFrom: orNull(u64),
     /** With producers: first offset of the oldest transaction that was aborted in the segment; `null`: none was. */
@@ -302,7 +304,7 @@ const COMMANDS = {
   deleteTopic: struct({ topic: string, bornSegment: u32 }),
   /**
    * Deletes the partition's sealed segments before `firstSegment`. With a `firstOffset` it hides the entries of those that
-   * `PartitionInfo.producersSegment` protects. The partition's leader deletes them later.
+   * `producersSegment` or `queuesSegment` protect. The partition's leader deletes them later.
    */
   trimPartition: struct({
     partition: string,
@@ -366,7 +368,7 @@ const COMMANDS = {
     timestampMsMax: timestamp,
     /** ⛔ Each of them holds the whole log, synced, with the same digest. */
     replicas: nodeIds,
-    /** A segment whose producers a later one knows, too; 0: none. */
+    /** Up to this segment, a later one knows the producers and the queues, too; 0: none. */
     carriedOver: u32,
   }),
   /** Ends a run of compaction, whose last log had this generation. */
@@ -384,6 +386,26 @@ const COMMANDS = {
       ms: u64,
       keyless: u64,
     })),
+  }),
+  /** Does nothing if the topic has a queue of that name, or if the topic's name belongs to another topic now. */
+  createQueue: struct({
+    name: string,
+    topic: string,
+    bornSegment: u32,
+    /** Whose share it is part of. */
+    owner: string,
+    /** A Kafka client has created it, so it has Kafka's defaults. */
+    isShareGroup: bool,
+    /** It begins at the first message of this time or later, milliseconds since 1970; `null`: at the end. */
+    fromMs: orNull(u64),
+  }),
+  deleteQueue: struct({ id: u32 }),
+  /** Changes the settings of all queues of a name, as `changeSettings` does. */
+  configureQueue: struct({
+    name: string,
+    owner: string,
+    settings: topicSettings,
+    before: topicSettings,
   }),
 };
 

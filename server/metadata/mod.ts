@@ -15,6 +15,7 @@ export * from "./machine.ts";
 export * from "./metadata.ts";
 export * from "./partition_name.ts";
 export * from "./rewrites.ts";
+export * from "./queues.ts";
 export * from "./snapshot.ts";
 export * from "./state.ts";
 export * from "./topic_id.ts";

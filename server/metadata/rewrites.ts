@@ -136,14 +136,19 @@ function replace(
   if (holders.length < copiesNeeded(state, topic)) {
     return `only ${holders.length} of the nodes hold the new log of ${name}`;
   }
-  const { producersSegment } = partition;
+  const { producersSegment, queuesSegment } = partition;
+  const hasQueues = old.some(({ number }) => number === queuesSegment);
+  if (hasQueues && command.carriedOver < queuesSegment!) {
+    return `only segment ${queuesSegment} has the queues of ${name}`;
+  }
   if (old.some(({ number }) => number === producersSegment)) {
     // ⛔ The new log has no control records.
-    if (command.carriedOver !== producersSegment) {
+    if (command.carriedOver < producersSegment!) {
       return `only segment ${producersSegment} knows the producers of ${name}`;
     }
     partition.producersSegment = null;
   }
+  if (hasQueues) partition.queuesSegment = null;
   // Its aborted messages are gone, and so are those of earlier segments.
   const last = old.at(-1)!;
   if (

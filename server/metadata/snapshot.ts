@@ -7,6 +7,7 @@
  */
 
 import {
+  bool,
   ByteReader,
   bytes,
   ByteWriter,
@@ -43,6 +44,7 @@ import {
   type SegmentInfo,
   type TopicInfo,
 } from "./state.ts";
+import type { QueueInfo, QueueSettingsInfo } from "./queues.ts";
 import type { UserInfo } from "./users.ts";
 
 const STATE_OPEN = 0;
@@ -97,6 +99,17 @@ const USERS = struct({
   rights: list(struct({ name: string, rights })),
 });
 
+const QUEUES = struct({
+  lastId: u32,
+  queues: list(struct<QueueInfo>({
+    ...{ id: u32, name: string, topic: string, owner: string, partitions: u32 },
+    ...{ isShareGroup: bool, fromMs: orNull(u64) },
+  })),
+  settings: list(
+    struct<QueueSettingsInfo>({ name: string, owner: string, settings: topicSettings }),
+  ),
+});
+
 /** Encodes the whole state. Equal states give equal bytes, since maps keep the order of the commands. */
 export function encodeSnapshot(state: MetadataState): Uint8Array {
   const writer = new ByteWriter();
@@ -116,6 +129,8 @@ export function encodeSnapshot(state: MetadataState): Uint8Array {
     ...{ lastVersion, secret, users: [...byName.values()] },
     rights: [...state.users.rights].map(([name, rights]) => ({ name, rights })),
   });
+  const { byId, lastId, settings } = state.queues;
+  QUEUES.write(writer, { lastId, queues: [...byId.values()], settings: [...settings.values()] });
   writer.u32(state.topics.size);
   for (const topic of state.topics.values()) writeTopic(writer, topic, epochs);
   return writer.view;
@@ -127,7 +142,7 @@ export function encodeSnapshot(state: MetadataState): Uint8Array {
  * | … | {@link TOPIC} |
  * | 4 | count of partitions. For each: |
  * | 8, 8 | shared cursor, first offset that isn't hidden |
- * | 4 | last segment that knows producers; 0: none |
+ * | 4, 4 | last segment that knows producers, and that has the queues; 0: none |
  * | … | {@link TRANSACTIONS} |
  * | 8 | base offset of its first segment |
  * | 4, … | count of segments, and these |
@@ -142,7 +157,9 @@ function writeTopic(
   writer.u32(topic.partitions.length);
   for (const partition of topic.partitions) {
     const { compaction, cursor, hiddenBefore, producersSegment, segments } = partition;
-    writer.u64(cursor).u64(hiddenBefore).u32(producersSegment ?? 0);
+    writer.u64(cursor).u64(hiddenBefore).u32(producersSegment ?? 0).u32(
+      partition.queuesSegment ?? 0,
+    );
     TRANSACTIONS.write(writer, partition);
     writer.u64(segments[0]!.baseOffset).u32(segments.length);
     for (const segment of segments) writeSegment(writer, segment, epochs);
@@ -194,6 +211,10 @@ export function decodeSnapshot(bytes: Uint8Array): MetadataState {
   Object.assign(state.users, { lastVersion, secret });
   for (const user of users) state.users.byName.set(user.name, user);
   for (const { name, rights: ofName } of rights) state.users.rights.set(name, ofName);
+  const { lastId, queues, settings } = QUEUES.read(reader);
+  state.queues.lastId = lastId;
+  for (const queue of queues) state.queues.add(queue);
+  for (const ofName of settings) state.queues.addSettings(ofName);
   const { epochs } = head;
   for (let left = reader.u32(); left > 0; left--) readTopic(reader, { epochs, state });
   reader.end();
@@ -222,6 +243,7 @@ function readTopic(reader: ByteReader, context: Context): void {
       cursor: reader.u64(),
       hiddenBefore: reader.u64(),
       producersSegment: reader.u32() || null,
+      queuesSegment: reader.u32() || null,
       ...TRANSACTIONS.read(reader),
       segments: readSegments(reader, context),
       compaction: COMPACTION.read(reader) ?? NEVER_COMPACTED,

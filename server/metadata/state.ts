@@ -20,6 +20,7 @@ import {
 import { LeaderCounts } from "./leader_counts.ts";
 import { isInternal, partitionName, topicOfPartition } from "./partition_name.ts";
 import { applyRewrite, type CompactionInfo, isPassed, NEVER_COMPACTED } from "./rewrites.ts";
+import { QueueTable } from "./queues.ts";
 import { UserTable } from "./users.ts";
 
 /** One segment of a partition. */
@@ -86,6 +87,8 @@ export interface PartitionInfo {
   hiddenBefore: number;
   /** The last sealed segment whose end knows what its producers sent; `null`: there is none, or it was trimmed. */
   producersSegment: number | null;
+  /** The same for the last one with a record of the queues. */
+  queuesSegment: number | null;
   /** The shared cursor at the end of the last sealed segment. */
   cursor: number;
   /** First offset of the oldest transaction that was open there; `null`: none was. All before it is decided. */
@@ -124,6 +127,8 @@ const LEADER_NOT_REPLICA = "the leader of a segment must be one of its replicas"
 /** What a command has changed. */
 export type Change =
   | { kind: "node"; id: number }
+  /** Queues were created or deleted, or have other settings. */
+  | { kind: "queues" }
   /** A user, or the rights of that name. */
   | { kind: "user"; user: string }
   /** One segment of the partition changed or was dropped; `null`: any of them, or it was created or deleted. */
@@ -155,6 +160,7 @@ export class MetadataState {
   /** Smallest number for the first segment of any new topic. It covers deleted topics that are no longer remembered. */
   firstSegmentMin = 1;
   readonly users: UserTable = new UserTable();
+  readonly queues: QueueTable = new QueueTable();
   /** The format of new commands and snapshots. Only commands and snapshots change it. */
   format = 1;
   readonly #replicaSets: Map<string, readonly number[]> = new Map();
@@ -201,6 +207,13 @@ export class MetadataState {
       case "replaceSegments":
       case "endCompaction": {
         const problem = applyRewrite(this, command, changes);
+        return problem === null ? DONE : refuse(problem);
+      }
+      case "createQueue":
+      case "deleteQueue":
+      case "configureQueue": {
+        const problem = this.queues.apply(command, this);
+        if (problem === null) changes.push({ kind: "queues" });
         return problem === null ? DONE : refuse(problem);
       }
       default:
@@ -320,6 +333,7 @@ export class MetadataState {
         ],
         hiddenBefore: 0,
         producersSegment: null,
+        queuesSegment: null,
         cursor: 0,
         undecidedFrom: null,
         aborted: NOTHING_ABORTED,
@@ -370,6 +384,7 @@ export class MetadataState {
     segment.sealedMs = command.sealedMs;
     segment.timestampMsMax = command.timestampMsMax;
     if (command.hasProducers) noteProducers(partition, command, segment.baseOffset);
+    const isDropped = command.hasQueues && noteQueues(partition, segment.number);
     // Entries that were hidden may be lost now. What takes their offsets is new.
     const baseOffset = segment.baseOffset + command.count;
     partition.hiddenBefore = Math.min(partition.hiddenBefore, baseOffset);
@@ -383,6 +398,7 @@ export class MetadataState {
     this.#leads(partition, segment.leader, -1);
     this.#leads(partition, command.nextLeader, 1);
     changes.push({ kind: "partition", partition: command.partition, segment: segment.number });
+    if (isDropped) changes.push({ kind: "gone", partition: partition.name });
     return DONE;
   }
 
@@ -390,6 +406,7 @@ export class MetadataState {
     const topic = this.topics.get(command.topic);
     if (topic?.bornSegment !== command.bornSegment) return DONE;
     this.topics.delete(topic.name);
+    if (this.queues.deleteAllOf(topic.name)) changes.push({ kind: "queues" });
     this.leads.subtract(topic.leads);
     this.shares.add(topic.owner, -topic.partitions.length);
     let last = 0;
@@ -424,7 +441,11 @@ export class MetadataState {
     if (isHiding) partition.hiddenBefore = Math.min(firstOffset, end);
     // ⛔ A client's trim must not make the leader forget producers: a batch that is sent again would be stored twice. The
     // leader itself (`firstOffset` 0) has written them into the open segment before.
-    const known = firstOffset > 0 ? partition.producersSegment : null;
+    // The same holds for the queues.
+    const { producersSegment, queuesSegment } = partition;
+    const known = firstOffset > 0
+      ? Math.min(producersSegment ?? Infinity, queuesSegment ?? Infinity)
+      : null;
     const stays = Math.min(firstSegment, known ?? Infinity, openSegmentOf(partition).number);
     let goes = indexFrom(partition, stays);
     // ⛔ Compaction may have joined the segment that stays with earlier ones, since the command was proposed.
@@ -437,6 +458,7 @@ export class MetadataState {
       partition.aborted = partition.aborted.filter(({ segment }) => segment >= stays);
     }
     if ((partition.producersSegment ?? stays) < stays) partition.producersSegment = null;
+    if ((queuesSegment ?? stays) < stays) partition.queuesSegment = null;
     partition.cursor = Math.max(partition.cursor, firstOffsetOf(partition));
     changes.push({ kind: "partition", partition: partition.name, segment: null });
     if (goes > 0) changes.push({ kind: "gone", partition: partition.name });
@@ -612,6 +634,15 @@ function noteProducers(
   }];
 }
 
+/** A segment with the queues is sealed. Returns whether the one before is dropped, since it had nothing else. */
+function noteQueues(partition: PartitionInfo, segment: number): boolean {
+  const before = segmentOf(partition, partition.queuesSegment ?? 0);
+  partition.queuesSegment = segment;
+  if (before === undefined || !isNeedless(partition, before)) return false;
+  partition.segments.splice(partition.segments.indexOf(before), 1);
+  return true;
+}
+
 /** Why the seal doesn't fit the segment's present state. */
 function sealProblem(segment: SegmentInfo, expectedNodeEpoch: string | null): string | null {
   if (expectedNodeEpoch === null) {
@@ -677,11 +708,11 @@ function endOfSegment(partition: PartitionInfo, number: number): number | undefi
 
 /**
  * Whether nobody needs the sealed segment: it has no entries. Each change of a partition's leader leaves such a segment.
- * ⛔ A possible loss is always shown, and the next leader reads the producers there.
+ * ⛔ A possible loss is always shown, and the next leader reads the producers and the queues there.
  */
 function isNeedless(partition: PartitionInfo, segment: SegmentInfo): boolean {
   return segment.count === 0 && !segment.mayHaveLost &&
-    segment.number !== partition.producersSegment;
+    segment.number !== partition.producersSegment && segment.number !== partition.queuesSegment;
 }
 
 /** Offset of the first entry that is not trimmed, or of the next one to come. */

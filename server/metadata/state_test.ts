@@ -294,6 +294,7 @@ const command: fc.Arbitrary<Command> = fc.oneof(
     sealedMs: fc.maxSafeNat(),
     timestampMsMax: fc.integer({ min: -1, max: Number.MAX_SAFE_INTEGER - 1 }),
     hasProducers: fc.boolean(),
+    hasQueues: fc.boolean(),
     undecidedFrom: fc.option(fc.nat(50)),
     abortedFrom: fc.option(fc.nat(50)),
   }),

@@ -142,14 +142,15 @@ export class Placer {
       known?: Map<string, Placement>;
     },
   ): Placement {
-    const { leads } = this.#metadata();
+    const { leads, queues } = this.#metadata();
     const { topic: { partitions, replicationFactor } } = partition;
     const { leader: current } = openSegmentOf(partition);
-    const leader = partitions.length > 1
-      ? keptLeader(partition, leaders)
-      // The leader of an internal topic knows more than what is in it: it coordinates groups.
-      : isInternal(partition.name) && leaders.includes(current)
+    // Such a leader knows more than what is in the log: the members of groups, or who has taken which message.
+    const knowsMore = isInternal(partition.name) || queues.of(partition.topic.name).size > 0;
+    const leader = knowsMore && leaders.includes(current)
       ? current
+      : partitions.length > 1
+      ? keptLeader(partition, leaders)
       : leaderInTurn(current, { available: leaders, leads });
     const key = `${leader} ${replicationFactor}`;
     const placement = known?.get(key) ?? this.#place(leader, { available, replicationFactor });

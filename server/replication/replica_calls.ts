@@ -10,6 +10,7 @@
  * | 11 copyRecords | {@link copyRequest} | position (8), packed records |
  * | 12 digest | {@link logTarget} | {@link segmentDigest} |
  * | 20 producers | {@link producersRequest} | table (segment/producer_table.ts) |
+ * | 54 queues | {@link segmentTarget}, its sealed length (8) | what its last record with queues has |
  *
  * @module
  */
@@ -18,6 +19,7 @@ import { countRecords } from "../../storage/mod.ts";
 import {
   bool,
   ByteReader,
+  bytes,
   ByteWriter,
   type Clock,
   type Field,
@@ -56,6 +58,7 @@ import {
   type Digest,
   ProducerTable,
   readSealedProducers,
+  readSealedQueues,
   readWholeBatches,
   type SealedEnd,
   type SegmentTarget,
@@ -105,6 +108,7 @@ const fenceAnswer: Field<FenceAnswer> = struct({
   isCertain: bool,
   cursor: orNull(u64),
   hasProducers: bool,
+  hasQueues: bool,
   transactions: orNull(transactionSummary),
 });
 
@@ -163,6 +167,12 @@ function producersCall(clock: Clock): NodeCall<ProducersRequest, ProducerTable> 
   return { method: "producers", request: producersRequest, reply };
 }
 
+const QUEUES: NodeCall<{ target: SegmentTarget; length: number }, Uint8Array> = {
+  method: "queues",
+  request: struct({ target: segmentTarget, length: u64 }),
+  reply: bytes,
+};
+
 /** Answers what other nodes ask of this node's replicas. */
 export function replicaHandlers(
   segments: Segments,
@@ -175,6 +185,7 @@ export function replicaHandlers(
   | "copyRecords"
   | "digest"
   | "producers"
+  | "queues"
 > {
   const { replicas } = segments;
   return {
@@ -196,6 +207,10 @@ export function replicaHandlers(
       const log = segments.mustHold(target);
       return readSealedProducers(log, { ...sealed, nowMs: clock.nowMs() });
     }),
+    queues: answering(
+      QUEUES,
+      ({ length, target }) => readSealedQueues(segments.mustHold(target), length),
+    ),
     digest: answering(DIGEST, (target) => replicas.digest(target)),
   };
 }
@@ -245,6 +260,10 @@ export class ReplicaCalls implements ReplicaLink {
 
   producers(node: number, target: SegmentTarget, sealed: SealedEnd): Promise<ProducerTable> {
     return ask(this.#peers, node, producersCall(this.#clock), { target, sealed });
+  }
+
+  queues(node: number, target: SegmentTarget, length: number): Promise<Uint8Array> {
+    return ask(this.#peers, node, QUEUES, { target, length });
   }
 
   fence(node: number, target: SegmentTarget): Promise<FenceAnswer> {

@@ -8,13 +8,14 @@
  * | 2 join, 15 set availability, 16 await drained | membership/messages.ts |
  * | 18 known addresses | membership/peer_discovery.ts |
  * | 4 append, 5 consume, 6 read, 14 read open | partitions/messages.ts |
- * | 7 replicate, 8 probe, 9 fence, 10 complete replica, 11 copy records, 12 digest, 20 producers | replication/replica_calls.ts |
+ * | 7 replicate, 8 probe, 9 fence, 10 complete replica, 11 copy records, 12 digest, 20 producers, 54 queues | replication/replica_calls.ts |
  * | 21 coordinator, 30 transactions | groups/coordinator_calls.ts |
  * | 24 partition ends | partitions/partition_ends.ts |
  * | 26 node metrics | reports/node_metrics_calls.ts |
  * | 27 end transactions, 28 describe producers | partitions/transaction_router.ts |
  * | 29 aborts | partitions/abort_lists.ts |
  * | 40 has sign | placement/failure_detector.ts |
+ * | 50 take from queue, 51 await work, 52 change queue, 53 report queues | queues/queue_messages.ts |
  * | 17 rollback counter, one-way | rollback_detection/rollback_detector.ts |
  *
  * Strings and byte arrays in bodies begin with their length (world/bytes.ts).
@@ -53,6 +54,11 @@ export const METHOD = {
   aborts: 29,
   transactions: 30,
   hasSign: 40,
+  takeFromQueue: 50,
+  awaitWork: 51,
+  changeQueue: 52,
+  reportQueues: 53,
+  queues: 54,
 } as const;
 
 /** The methods by name. */

@@ -13,6 +13,7 @@ import {
   BROKER_RULES,
   GROUP_RULES,
   PARTITION_RULES,
+  QUEUE_RULES,
   type Rule,
   type Rules,
   TABLE_RULES,
@@ -33,6 +34,7 @@ export function authorizedBroker(broker: Broker, caller: Caller): Broker {
     transactions: checked(broker.transactions, TRANSACTION_RULES, check),
     transactionCalls: checked(broker.transactionCalls, TRANSACTION_QUESTION_RULES, check),
     tables: checked(broker.tables, TABLE_RULES, check),
+    queues: checked(broker.queues, QUEUE_RULES, check),
     users: checked(broker.users, USER_RULES, check),
   };
 }

@@ -15,6 +15,8 @@ import { UserRights } from "./user_rights.ts";
 
 /** What reaches the broker for a client that has no rights at all, or isn't even logged in. */
 const FOR_EVERYBODY: readonly string[] = [
+  "queues.list",
+  "queues.newHolder",
   "askForEnds",
   "describeCluster",
   "describeTopics",
@@ -67,6 +69,11 @@ const ANSWERS: Readonly<Record<string, unknown>> = {
   storedBytes: new Map([["logs/1", 1], ["secret", 1]]),
   topics: Promise.resolve([{ topic: "logs" }, { topic: "secret" }]),
   "groups.list": Promise.resolve([{ groupId: "billing" }, { groupId: "secret" }]),
+  "queues.list": Promise.resolve([
+    { name: "billing", topic: "logs" },
+    { name: "billing", topic: "secret" },
+    { name: "secret", topic: "logs" },
+  ]),
   "transactions.list": Promise.resolve(TRANSACTIONS),
   "transactionCalls.list": Promise.resolve(TRANSACTIONS),
   openTransactions: Promise.resolve([
@@ -92,6 +99,8 @@ const ANSWERS: Readonly<Record<string, unknown>> = {
   "partitions.isKnown": false,
 };
 
+const QUEUE = { queue: "billing", topic: "logs" };
+
 /** The arguments of calls where two names don't fit. */
 const ARGUMENTS: Readonly<Record<string, unknown[]>> = {
   commitTransaction: [{ batches: [{ partition: "logs" }], group: null }],
@@ -104,6 +113,12 @@ const ARGUMENTS: Readonly<Record<string, unknown[]>> = {
   "transactions.addOffsets": [PRODUCER, { groupId: "billing", offsets: [] }],
   "transactions.addPartitions": [PRODUCER, ["logs"]],
   "transactions.end": [PRODUCER, {}],
+  "queues.take": [{ queue: "billing", topics: [{ topic: "logs" }] }],
+  "queues.reports": [[QUEUE]],
+  ...Object.fromEntries(
+    ["acknowledge", "create", "delete", "releaseAll", "reset", "sendBack", "settings"]
+      .map((name) => [`queues.${name}`, [QUEUE]]),
+  ),
 };
 const ANY_ARGUMENTS = ["logs", { topic: "logs", topics: ["logs"], cursor: "billing" }];
 
@@ -111,6 +126,7 @@ const PARTS = [
   "groups",
   "partitions",
   "tables",
+  "queues",
   "transactionCalls",
   "transactions",
   "users",
@@ -193,6 +209,7 @@ Deno.test("authorizedBroker() leaves out of lists what the caller may not descri
     await broker.openTransactions(),
     await broker.groups.list(),
     await broker.groupReports(),
+    await broker.queues.list(),
     [...await broker.cursorsOf("logs")],
     await broker.metrics(),
     await broker.allMetrics(),

@@ -14,6 +14,7 @@ import {
   type Groups,
   type NewTopic,
   type PartitionChooser,
+  type QueueCalls,
   type TableCalls,
   type TopicDescription,
   type TransactionQuestions,
@@ -32,6 +33,7 @@ import {
 import { errorOf } from "../groups/mod.ts";
 import { topicOfPartition } from "../metadata/mod.ts";
 import { isReservedId, type TransactionReport } from "../transactions/mod.ts";
+import type { QueueName } from "../queues/mod.ts";
 import type { RightsCheck } from "./rights_check.ts";
 
 /** What the audit log says about a call. */
@@ -437,6 +439,68 @@ function visibleTransactions(
       groups: report.groups.filter(check.seesGroup),
     }));
 }
+
+const worker = (check: RightsCheck, [{ queue, topic }]: [QueueName, ...unknown[]]) =>
+  mustRead(check, queue, [topic]);
+const auditedQueue = (action: string, { queue, topic }: QueueName, details = "") =>
+  audited(action, queue, `topic=${topic} ${details}`.trim());
+
+/** `broker.queues`. A queue has the rights of the group of its name, as in Kafka. */
+export const QUEUE_RULES: Rules<QueueCalls> = {
+  take: {
+    by: (check) => async (request) => {
+      const mustBeAllowed = () =>
+        mustRead(check, request.queue, request.topics.map(({ topic }) => topic));
+      mustBeAllowed();
+      const taken = await check.broker.queues.take({ ...request, owner: check.caller.name });
+      mustBeAllowed(); // it may have waited for long
+      return taken;
+    },
+  },
+  newHolder: { by: (check) => () => check.mustBeServed().queues.newHolder() },
+  acknowledge: { needs: worker },
+  releaseAll: { needs: worker },
+  create: { needs: worker, passes: owned(1) },
+  reset: {
+    needs: worker,
+    audit: ([place, offset]) =>
+      auditedQueue("move queue", place, `partition=${place.partition} offset=${offset}`),
+  },
+  sendBack: { needs: worker, audit: ([name]) => auditedQueue("send dead letters back", name) },
+  settings: {
+    by: (check) => (name, options) => {
+      check.must("describe", "group", name.queue);
+      return check.broker.queues.settings(name, options);
+    },
+  },
+  givenSettings: { needs: group("describe") },
+  configure: {
+    needs: group("alter"),
+    passes: owned(2),
+    audit: ([name, changes]) => audited("change queue", name, textOf(changes)),
+  },
+  delete: {
+    needs(check, [{ queue, topic }]) {
+      check.must("delete", "group", queue);
+      check.must("read", "topic", topic);
+    },
+    audit: ([name]) => auditedQueue("delete queue", name),
+  },
+  list: {
+    needs: served,
+    shows: ({ seesGroup, seesTopic }, all) =>
+      all.filter(({ name, topic }) => seesGroup(name) && seesTopic(topic)),
+  },
+  reports: {
+    needs(check, [names]) {
+      check.mustBeServed();
+      for (const { queue, topic } of names) {
+        check.must("describe", "group", queue);
+        check.must("describe", "topic", topic);
+      }
+    },
+  },
+};
 
 /** `broker.users`. Only administrators see and change them. */
 export const USER_RULES: Rules<Users> = {

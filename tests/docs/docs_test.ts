@@ -19,6 +19,7 @@ const DOCUMENTS = [
 const OTHERS = [
   "spec/HTTP.md",
   "spec/KAFKA.md",
+  "spec/QUEUES.md",
   "spec/CONCEPTS.md",
   "spec/DESIGN.md",
 ];

@@ -3,7 +3,6 @@ import { blocksOf } from "./doc_blocks.ts";
 import { runBlocks, whyNoDocs } from "./doc_run.ts";
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
-const HTTP = await Deno.readTextFile(`${ROOT}spec/HTTP.md`);
 
 const missing = await whyNoDocs() ?? await whyNoCurl();
 
@@ -17,8 +16,11 @@ async function whyNoCurl(): Promise<string | null> {
   return "curl is not installed";
 }
 
-Deno.test({
-  name: missing === null ? "All commands in HTTP.md work" : `HTTP.md (skipped: ${missing})`,
-  ignore: missing !== null,
-  fn: () => runBlocks(blocksOf(HTTP), { executable: null }),
-});
+for (const name of ["HTTP.md", "QUEUES.md"]) {
+  const text = await Deno.readTextFile(`${ROOT}spec/${name}`);
+  Deno.test({
+    name: missing === null ? `All commands in ${name} work` : `${name} (skipped: ${missing})`,
+    ignore: missing !== null,
+    fn: () => runBlocks(blocksOf(text), { executable: null }),
+  });
+}

@@ -37,6 +37,7 @@ const GRANTS: readonly Grant[] = [
   { place: "storage/library/walrus.ts", may: EVERYTHING, because: "the library's own world" },
   { place: "server/messages/codecs.ts", may: ["node"], because: "zlib only computes" },
   { place: "server/metadata/topic_id.ts", may: ["node"], because: "hashes only compute" },
+  { place: "server/queues/dead_letters.ts", may: ["node"], because: "hashes only compute" },
   { place: "server/rpc/proof.ts", may: ["node"], because: "HMACs only compute" },
   { place: "server/users/scram.ts", may: ["node"], because: "hashes and HMACs only compute" },
   {

@@ -92,6 +92,8 @@ export interface FenceAnswer {
   cursor: number | null;
   /** Whether the segment has a table of producers. */
   hasProducers: boolean;
+  /** The same for a record with the queues. */
+  hasQueues: boolean;
   /** What the last control record says of transactions, if there is one that can be read. */
   transactions: TransactionSummary | null;
 }
@@ -239,16 +241,16 @@ export class Replicas {
       if (!this.#isReady) {
         throw new UnavailableError("this node is still finding out what it may lack");
       }
+      // If a control record can't be read here, another replica may know what it says.
+      const mayHaveAny = log !== undefined && log.endPosition > log.endOffset;
       const answer = {
         length: durable,
         entries: replica.entries,
         bytes: (log?.payloadBytes ?? 0) - (control?.extraBytes ?? 0),
         isCertain: this.#isCertain(target),
         cursor: control && control.cursor,
-        // If a control record can't be read here, another replica may know them.
-        hasProducers: control === null
-          ? log !== undefined && log.endPosition > log.endOffset
-          : control.tableAt !== null,
+        hasProducers: control === null ? mayHaveAny : control.tableAt !== null,
+        hasQueues: control === null ? mayHaveAny : control.queuesAt !== null,
         transactions: control && control.transactions,
       };
       emit?.({

@@ -15,14 +15,11 @@ import {
   RecordBatchBuilder,
   RecordReader,
 } from "../../../storage/mod.ts";
-import { type Clock, joinBytes, sleep } from "../../../world/mod.ts";
+import { type Clock, joinBytes } from "../../../world/mod.ts";
 import {
-  errorCodeOf,
   type ProducerDescription,
-  REQUEST_TIMEOUT_MS,
   type TransactionEnd,
   type TransactionNumber,
-  UnavailableError,
 } from "../../common/mod.ts";
 import {
   assignBatch,
@@ -30,7 +27,6 @@ import {
   encodeMarker,
   isSequencedBatch,
 } from "../../messages/mod.ts";
-import { type SegmentInfo, segmentOf } from "../../metadata/mod.ts";
 import {
   type AbortedRange,
   type AbortList,
@@ -39,19 +35,14 @@ import {
   type ProducerTransaction,
   readProducers,
   readSealedProducers,
-  segmentLogName,
   type SegmentTarget,
   type SequencedBatch,
 } from "../segment/mod.ts";
-import type { SegmentContext } from "./open_segment.ts";
+import { type InheritedParts, readInherited } from "./inherited.ts";
 import type { SegmentWriter } from "./segment_writer.ts";
 
 /** After so many payload bytes the table is written again: a takeover reads what follows it. */
 const TABLE_EVERY_BYTES = 16 * 1024 * 1024;
-
-/** How long to wait before the replicas are asked again, milliseconds. It doubles from the first value to the second. */
-const RETRY_MS_MIN = 10;
-const RETRY_MS_MAX = 200;
 
 /** After so many aborts one record repeats their ranges, so that readers needn't read each of the others. */
 const ABORTS_TOGETHER = 256;
@@ -399,60 +390,20 @@ function headersIn(bytes: Uint8Array): SequencedBatch[] {
   return headers;
 }
 
-/** What the search for the producers of earlier segments needs. */
-type InheritedProducersParts = Pick<
-  SegmentContext,
-  "clock" | "link" | "logger" | "metadata" | "nodeId" | "store"
->;
-
 /**
  * Returns the table for a segment that begins.
  *
  * @throws {UnavailableError} if no replica can be read now. ⛔ Without the table, a repetition would be stored twice.
  */
 export async function inheritedProducers(
-  parts: InheritedProducersParts,
-  { partition, segment }: SegmentTarget,
+  parts: InheritedParts,
+  target: SegmentTarget,
 ): Promise<ProducerTable> {
-  const { clock, metadata } = parts;
-  const deadlineMs = clock.nowMs() + REQUEST_TIMEOUT_MS / 2;
-  for (let retryMs = RETRY_MS_MIN;; retryMs = Math.min(2 * retryMs, RETRY_MS_MAX)) {
-    const info = metadata.state.partitions.get(partition);
-    const sealed = info && segmentOf(info, info.producersSegment ?? 0);
-    if (sealed === undefined || sealed.number >= segment) return new ProducerTable();
-    const table = await readFromAnyReplica(parts, partition, sealed);
-    if (table !== null) return table;
-    if (clock.nowMs() >= deadlineMs) {
-      throw new UnavailableError(
-        `the producers of ${partition} are known to segment ${sealed.number}, which can't be read now`,
-      );
-    }
-    await sleep(clock, retryMs);
-  }
-}
-
-/** Asks this node's replica first. Returns `null` if another attempt may succeed. */
-async function readFromAnyReplica(
-  { clock, link, logger, metadata, nodeId, store }: InheritedProducersParts,
-  partition: string,
-  sealed: SegmentInfo,
-): Promise<ProducerTable | null> {
-  const target = { partition, segment: sealed.number };
-  const end = { length: sealed.length!, baseOffset: sealed.baseOffset };
-  const isOwn = (id: number) => Number(id === nodeId);
-  let isLost = true;
-  for (const node of [...sealed.replicas].sort((a, b) => isOwn(b) - isOwn(a))) {
-    try {
-      if (node !== nodeId) return await link.producers(node, target, end);
-      const log = store.get(segmentLogName(partition, sealed.number));
-      return await readSealedProducers(log, { ...end, nowMs: clock.nowMs() });
-    } catch (error) {
-      const isGone = metadata.state.givenUp.has(node) || !metadata.state.nodes.has(node);
-      isLost &&= isGone || errorCodeOf(error) === "corrupt";
-    }
-  }
-  if (!isLost) return null;
-  // Otherwise the partition would never take a batch of such a producer again.
-  logger.log("error", "the producers of a partition are forgotten: no replica can be read", target);
-  return new ProducerTable();
+  const table = await readInherited(parts, target, {
+    what: "producers",
+    segmentIn: ({ producersSegment }) => producersSegment,
+    here: (log, sealed) => readSealedProducers(log, { ...sealed, nowMs: parts.clock.nowMs() }),
+    there: (node, sealedTarget, sealed) => parts.link.producers(node, sealedTarget, sealed),
+  });
+  return table ?? new ProducerTable();
 }

@@ -39,6 +39,7 @@ import type { ValueBatches } from "../../messages/mod.ts";
 import { inheritedProducers } from "./batch_appender.ts";
 import type { EndQuestions } from "./end_question.ts";
 import type { Leases } from "./leases.ts";
+import { QueueRecords } from "./queue_records.ts";
 import type { ReplicateAnswer, StreamedBatch } from "../follower/mod.ts";
 import { ReplicaStreams, type ReplicateListener, type StreamWindow } from "./replica_feed.ts";
 import { type SegmentEnd, SegmentWriter } from "./segment_writer.ts";
@@ -67,6 +68,7 @@ export interface ReplicaLink {
     onAnswer: ReplicateListener,
   ) => void;
   producers: (node: number, target: SegmentTarget, sealed: SealedEnd) => Promise<ProducerTable>;
+  queues: (node: number, target: SegmentTarget, length: number) => Promise<Uint8Array>;
 }
 
 /** The nodes of a segment: its leader, and all that hold a replica. */
@@ -114,6 +116,8 @@ export interface SegmentContext {
   sourceOf: (partition: string) => EntrySource;
   /** Entries of the partition before this offset are committed and can be read here. See also `stableEnd`. */
   onReadable: (partition: string, endOffset: number, stableEnd: number) => void;
+  /** The partition's segment is about to be closed for a planned seal. It may still take a record. */
+  onSealing?: (partition: string) => void;
   events?: SegmentEvents | undefined;
 }
 
@@ -207,6 +211,11 @@ export class OpenSegment {
       inherited: () => inheritedProducers(context, this.#target),
       tableEveryBytes: context.limits.producersEveryBytes,
     });
+  }
+
+  /** Reads and appends the records with the partition's queues. */
+  get queues(): QueueRecords {
+    return new QueueRecords(this.#context, { target: this.#target, writer: this.writer });
   }
 
   /** The cursor that all plain `GET`s share. */
@@ -354,7 +363,8 @@ export class OpenSegment {
   }
 
   async #seal(nextLeader: number | null): Promise<void> {
-    const { clock, warnings } = this.#context;
+    const { clock, onSealing, warnings } = this.#context;
+    onSealing?.(this.#partition);
     try {
       await this.writer.close();
     } catch {
@@ -394,6 +404,7 @@ export class OpenSegment {
       nextLeader: next.leader,
       nextReplicas: next.replicas,
       hasProducers: control.tableAt !== null,
+      hasQueues: control.queuesAt !== null,
       undecidedFrom: control.transactions.undecidedFrom,
       abortedFrom: control.transactions.abortedFrom,
       sealedMs: wallStamp(clock),

@@ -420,23 +420,20 @@ export class SegmentWriter {
   }
 
   /** Appends a move of the shared cursor. A full segment still takes it while it is open. */
-  async moveCursor(offset: number): Promise<void> {
-    this.mustAccept();
-    this.noteTakenBack();
-    await this.#appendControl(encodeMove(this.control, offset));
+  moveCursor(offset: number): Promise<void> {
+    return this.appendControl((before) => encodeMove(before, offset));
   }
 
   /** Appends a table of producers. It repeats where the cursor is. `isUrgent`: also if the disks are full. */
-  async appendTable(
+  appendTable(
     table: ProducerTable,
     { isUrgent, nowMs }: { isUrgent: boolean; nowMs: number },
   ): Promise<void> {
-    this.mustAccept();
-    this.noteTakenBack();
-    const position = this.log.endPosition;
-    const record = encodeTable(this.control, { table, position, nowMs });
-    if (!isUrgent) this.mustHaveRoomFor(record.length);
-    await this.#appendControl(record);
+    return this.appendControl((before, position) => {
+      const record = encodeTable(before, { table, position, nowMs });
+      if (!isUrgent) this.mustHaveRoomFor(record.length);
+      return record;
+    });
   }
 
   /**
@@ -458,7 +455,11 @@ export class SegmentWriter {
     return caller.promise;
   }
 
-  async #appendControl(payload: Uint8Array): Promise<void> {
+  /** Appends a control record before it returns. `encode` gets what the one before it says, and its position. */
+  async appendControl(encode: (before: Control, position: number) => Uint8Array): Promise<void> {
+    this.mustAccept();
+    this.noteTakenBack();
+    const payload = encode(this.control, this.log.endPosition);
     const caller = Promise.withResolvers<number>();
     const nowMs = this.#context.coarseClock.nowMs();
     const control = decodeControl(payload, this.control.transactions);

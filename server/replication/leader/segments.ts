@@ -351,6 +351,8 @@ export class Segments {
       const known = partition.producersSegment ?? Infinity;
       if (known < firstSegment && !await this.#mayForget(partition, segment)) firstSegment = known;
       if (firstSegment <= partition.segments[0]!.number) return;
+      // ⛔ Otherwise the next leader would give out all messages again.
+      if ((partition.queuesSegment ?? Infinity) < firstSegment) await segment.queues.carryOver();
       const trim = {
         kind: "trimPartition" as const,
         partition: partition.name,

@@ -37,6 +37,7 @@ function setUp({
     isCertain: true,
     cursor: null,
     hasProducers: false,
+    hasQueues: false,
     transactions: null,
   };
   const failover = new Failover({

@@ -145,6 +145,7 @@ const NOTHING = {
     isCertain: true,
     cursor: null,
     hasProducers: false,
+    hasQueues: false,
     transactions: null,
   },
   mayHaveLost: false,
@@ -334,7 +335,8 @@ async function seal(
     bytes: longest.bytes,
     cursor: Math.min(cursor, end),
     mayHaveLost: decision.mayHaveLost,
-    hasProducers: knowsProducers(decision),
+    hasProducers: knows(decision, "hasProducers"),
+    hasQueues: knows(decision, "hasQueues"),
     ...transactionsAtEnd(decision, partition),
     nextLeader: next.leader,
     nextReplicas: next.replicas,
@@ -365,16 +367,17 @@ function newestCursor(answers: readonly Answer[]): number | null {
 }
 
 /**
- * Whether the sealed segment has a table of producers. ⛔ If that were said of one without, the next leader would look for
+ * Whether the sealed segment has a table of producers, or the queues. ⛔ If that were said of one without, the next leader would look for
  * them there, and forget those of the segments before. A replica that can't read its last control record only guesses.
  */
-function knowsProducers({ answers, longest }: Pick<SealDecision, "longest"> & {
-  answers: readonly Answer[];
-}): boolean {
-  const sure = answers.filter(({ cursor, hasProducers, length }) =>
-    length === longest.length && (cursor !== null || !hasProducers)
+function knows(
+  { answers, longest }: Pick<SealDecision, "longest"> & { answers: readonly Answer[] },
+  what: "hasProducers" | "hasQueues",
+): boolean {
+  const sure = answers.filter((answer) =>
+    answer.length === longest.length && (answer.cursor !== null || !answer[what])
   );
-  return (sure.length > 0 ? sure : answers).some(({ hasProducers }) => hasProducers);
+  return (sure.length > 0 ? sure : answers).some((answer) => answer[what]);
 }
 
 /**

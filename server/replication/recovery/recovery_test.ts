@@ -24,6 +24,7 @@ function answer(node: number, length: number, isCertain = true) {
     isCertain,
     cursor: null,
     hasProducers: false,
+    hasQueues: false,
     transactions: null,
   };
 }

@@ -1,15 +1,17 @@
 /**
  * Control records: the records in a segment's log that are not messages. The last one alone says where the shared
- * cursor is, what is undecided, and where to find what is known of producers.
+ * cursor is, what is undecided, and where to find what is known of producers and queues.
  *
  * | bytes | field |
  * | ----- | ----- |
- * | 1 | kind: 1 cursor; 2 cursor and producers; 3 a transaction begins; 4 a transaction has ended |
+ * | 1 | kind: 1 cursor; 2 cursor and producers; 3 a transaction begins; 4 a transaction has ended; 5 queues |
  * | 8 | the shared cursor: offset of the entry that the next `GET` returns. Kind 1 ends here |
- * | 8 | position of the last record with a table of producers. It may be this one |
+ * | 8 | 1 + position of the last record with a table of producers; 0: none. It may be this one |
+ * | 8 | the same for the last record with the queues |
  * | 8 | by how much the control records before this one are longer than records of kind 1, bytes |
  * | 1… | {@link transactionSummary} |
  * | … | kind 2, if the position is its own: the table (`producer_table.ts`) |
+ * | … | kind 5: the queues (`queues/queue_record.ts`) |
  * | 8, 4, 8 | kinds 3, 4: producer id, epoch, the transaction's number |
  * | 1… | kinds 3, 4: whether it aborts messages, and then an {@link abortList} |
  *
@@ -39,6 +41,7 @@ const KIND_CURSOR = 1;
 const KIND_PRODUCERS = 2;
 const KIND_BEGINS = 3;
 const KIND_ENDED = 4;
+const KIND_QUEUES = 5;
 
 /** What readers must know of transactions, at some place in a segment. Offsets are those of the partition. */
 export interface TransactionSummary {
@@ -117,6 +120,8 @@ export interface Control {
   readonly cursor: number;
   /** Position of the last record with a table of producers. `null`: the segment has none so far. */
   readonly tableAt: number | null;
+  /** The same for the last record with the queues. */
+  readonly queuesAt: number | null;
   /** By how much the control records up to this one are longer than {@link CURSOR_RECORD_BYTES} each. */
   readonly extraBytes: number;
   /** Until the segment has a table, it is as at the end of the segment before. */
@@ -127,6 +132,7 @@ export interface Control {
 export const NO_CONTROL: Control = {
   cursor: 0,
   tableAt: null,
+  queuesAt: null,
   extraBytes: 0,
   transactions: NO_TRANSACTIONS,
 };
@@ -136,7 +142,7 @@ export const CURSOR_RECORD_BYTES = 9;
 
 /** The bytes of the record that follows `before` and says that the shared cursor is at `offset`. */
 export function encodeMove(before: Control, offset: number): Uint8Array {
-  return before.tableAt === null
+  return before.tableAt === null && before.queuesAt === null
     ? new ByteWriter(CURSOR_RECORD_BYTES).u8(KIND_CURSOR).u64(offset).view
     : beginRecord(KIND_PRODUCERS, { ...before, cursor: offset }).view;
 }
@@ -162,12 +168,18 @@ export function encodeStep(
   return writer.view;
 }
 
+/** The bytes of the record that follows `before`, at `position`, and has the queues. */
+export function encodeQueuesRecord(
+  before: Control,
+  { position, queues }: { queues: Uint8Array; position: number },
+): Uint8Array {
+  return beginRecord(KIND_QUEUES, { ...before, queuesAt: position }).raw(queues).view;
+}
+
 function beginRecord(kind: number, control: Control): ByteWriter {
   const writer = new ByteWriter(96).u8(kind).u64(control.cursor);
-  transactionSummary.write(
-    writer.u64(control.tableAt!).u64(control.extraBytes),
-    control.transactions,
-  );
+  writer.u64((control.tableAt ?? -1) + 1).u64((control.queuesAt ?? -1) + 1);
+  transactionSummary.write(writer.u64(control.extraBytes), control.transactions);
   return writer;
 }
 
@@ -182,7 +194,7 @@ export function decodeControl(
   return readControl(new ByteReader(payload), inherited);
 }
 
-/** Returns a reader of the table in a record that has one. @throws {MalformedError} */
+/** Returns a reader of the table, or the queues, in a record that has them. @throws {MalformedError} */
 export function tableIn(payload: Uint8Array): ByteReader {
   const reader = new ByteReader(payload);
   readControl(reader, NO_TRANSACTIONS);
@@ -202,11 +214,15 @@ function readControl(reader: ByteReader, inherited: TransactionSummary): Control
   if (kind === 0) throw new MalformedError("A control record has no kind.");
   const cursor = reader.u64();
   if (kind === KIND_CURSOR) {
-    return { cursor, tableAt: null, extraBytes: 0, transactions: inherited };
+    return { cursor, tableAt: null, queuesAt: null, extraBytes: 0, transactions: inherited };
   }
-  const tableAt = reader.u64();
+  const tableAt = positionOf(reader.u64()), queuesAt = positionOf(reader.u64());
   const extraBytes = reader.u64() + lengthBytes - CURSOR_RECORD_BYTES;
-  return { cursor, tableAt, extraBytes, transactions: transactionSummary.read(reader) };
+  return { cursor, tableAt, queuesAt, extraBytes, transactions: transactionSummary.read(reader) };
+}
+
+function positionOf(stored: number): number | null {
+  return stored === 0 ? null : stored - 1;
 }
 
 /**

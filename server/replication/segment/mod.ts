@@ -11,6 +11,7 @@ export * from "./disk_space.ts";
 export * from "./producer_table.ts";
 export * from "./read_aborts.ts";
 export * from "./read_producers.ts";
+export * from "./read_queues.ts";
 export * from "./segment_events.ts";
 export * from "./segment_name.ts";
 export * from "./segment_trace.ts";

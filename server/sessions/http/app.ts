@@ -17,6 +17,7 @@ import { longPlaces, messageRoutes } from "./messages.ts";
 import { nodeRoutes } from "./nodes.ts";
 import type { HttpParts } from "./open_http.ts";
 import { HttpError, problemResponse } from "./problems.ts";
+import { queueRoutes } from "./queues.ts";
 import { refusalOf } from "./request_guard.ts";
 import { type App, type AppEnv, newApp, parametersOf } from "./routes.ts";
 import { sessionRoutes } from "./session_routes.ts";
@@ -111,6 +112,7 @@ export function makeApp(parts: HttpParts): App {
   app.route("/", sessionRoutes(parts));
   app.route("/", groupRoutes());
   app.route("/", transactionRoutes(parts));
+  app.route("/", queueRoutes());
   app.route("/", nodeRoutes());
   app.route("/", userRoutes());
   app.route("/", healthRoutes(parts));

@@ -391,6 +391,13 @@ class LongPlace {
   };
 }
 
+/** How long a page may be now, bytes. */
+export function pageBytes(budget: BufferBudget): number {
+  if (!budget.take(PAGE_BYTES_MAX)) return SMALL_PAGE_BYTES;
+  budget.give(PAGE_BYTES_MAX);
+  return PAGE_BYTES_MAX;
+}
+
 /** Reserves memory for a page until the client has it; if there is none, the page is small. */
 export function takeBytes(budget: BufferBudget, closed: AbortSignal): number {
   if (closed.aborted || !budget.take(PAGE_BYTES_MAX)) return SMALL_PAGE_BYTES;

@@ -50,6 +50,7 @@ const STATUSES: Readonly<Record<ErrorCode, number>> = {
   unauthenticated: 401,
   forbidden: 403,
   shareFull: 403,
+  unknownQueue: 404,
 };
 
 /** The same for what groups refuse, if it isn't 409. What only members are told isn't here: none uses HTTP. */

@@ -212,7 +212,9 @@ function trimPartition(
   if (!partition) return;
   const { firstOffset, firstSegment } = command;
   partition.hiddenBefore = Math.max(partition.hiddenBefore, firstOffset);
-  const stays = firstOffset > 0 ? partition.producersSegment : Infinity;
+  const stays = firstOffset > 0
+    ? Math.min(partition.producersSegment, partition.queuesSegment)
+    : Infinity;
   for (const segment of partition.segments) {
     if (segment.number >= Math.min(firstSegment, stays) || !segment.isSealed) break;
     segment.goneAt = Math.min(segment.goneAt, index);
@@ -307,6 +309,14 @@ function sealSegment(
   segment!.sealedAt = index;
   if (seal.mayHaveLost) partition.hasLost = true;
   if (command.hasProducers) partition.producersSegment = segment!.number;
+  if (command.hasQueues) {
+    const before = partition.segments.find(({ number }) => number === partition.queuesSegment);
+    const isEmpty = before?.seal?.count === 0 && !before.seal.mayHaveLost;
+    if (isEmpty && before.number !== partition.producersSegment) {
+      before.goneAt = Math.min(before.goneAt, index);
+    }
+    partition.queuesSegment = segment!.number;
+  }
   checkSeal(model, segment!);
   open(model, partition, {
     number: segment!.number + 1,
@@ -317,7 +327,8 @@ function sealSegment(
     cursor: Math.max(seal.cursor, partition.firstOffset),
   });
   // Not in the specification: metadata drops a segment without entries, and nodes delete their replicas.
-  const isNeedless = seal.count === 0 && !seal.mayHaveLost && !command.hasProducers;
+  const isNeedless = seal.count === 0 && !seal.mayHaveLost && !command.hasProducers &&
+    !command.hasQueues;
   if (isNeedless) segment!.goneAt = Math.min(segment!.goneAt, index);
 }
 

@@ -244,6 +244,8 @@ export class PartitionModel {
   hasLost = false;
   /** The last sealed segment that knows producers. */
   producersSegment = Infinity;
+  /** The same for the queues. */
+  queuesSegment = Infinity;
   /** Entries before this offset are hidden. */
   hiddenBefore = 0;
 

@@ -132,6 +132,7 @@ export function sealing(
     sealedMs: 0,
     timestampMsMax: -1,
     hasProducers: false,
+    hasQueues: false,
     undecidedFrom: null,
     abortedFrom: null,
     cursor,

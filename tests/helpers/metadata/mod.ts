@@ -58,6 +58,7 @@ export function sealing(
     sealedMs: 1,
     timestampMsMax: -1,
     hasProducers: false,
+    hasQueues: false,
     undecidedFrom: null,
     abortedFrom: null,
     ...fields,

@@ -97,6 +97,7 @@ const FINAL: Readonly<Record<Exclude<ErrorCode, keyof typeof PASSING>, ErrorName
   forbidden: "CLUSTER_AUTHORIZATION_FAILED",
   // ⛔ Not THROTTLING_QUOTA_EXCEEDED: clients would try again until their time is up, and never show the reason.
   shareFull: "POLICY_VIOLATION",
+  unknownQueue: "GROUP_ID_NOT_FOUND",
 };
 
 /** The same for missing rights, by what they are for. */

@@ -1,0 +1,119 @@
+/**
+ * Which queues there are, and their settings. How far a queue has come is in the logs of its partitions (`queues/`).
+ *
+ * @module
+ */
+
+import { Shares } from "../quotas/shares.ts";
+import type { CommandOf, TopicSettings } from "./command.ts";
+import { mergeSettings, type MetadataState } from "./state.ts";
+
+/** Queues of one topic. Each record of a partition has the state of all of them. */
+export const TOPIC_QUEUES_MAX = 50;
+/** Queues of a cluster. The settings of a name count as one more. */
+export const CLUSTER_QUEUES_MAX = 20_000;
+
+/** A queue on a topic. It never changes. */
+export interface QueueInfo extends Omit<CommandOf<"createQueue">, "bornSegment" | "kind"> {
+  /** ⛔ No two queues ever have the same. So one that is created again, or whose topic is, knows nothing of the old one. */
+  readonly id: number;
+  /** How many partitions the topic had then. In later ones the queue begins at the first message. */
+  readonly partitions: number;
+}
+
+/** The settings of all queues of one name. As those of Kafka's groups, they can be there before any queue. */
+export interface QueueSettingsInfo {
+  readonly name: string;
+  readonly owner: string;
+  readonly settings: TopicSettings;
+}
+
+/** The commands about queues. */
+export type QueueCommand = CommandOf<"configureQueue" | "createQueue" | "deleteQueue">;
+
+const NONE: ReadonlyMap<string, QueueInfo> = new Map();
+
+/** A part of metadata. */
+export class QueueTable {
+  readonly byId: Map<number, QueueInfo> = new Map();
+  readonly settings: Map<string, QueueSettingsInfo> = new Map();
+  lastId = 0;
+  readonly #byTopic: Map<string, Map<string, QueueInfo>> = new Map();
+  readonly #shares: Shares = new Shares(CLUSTER_QUEUES_MAX);
+
+  /** The topic's queues by their names. */
+  of(topic: string): ReadonlyMap<string, QueueInfo> {
+    return this.#byTopic.get(topic) ?? NONE;
+  }
+
+  /** Returns why the command is refused, or `null`. */
+  apply(command: QueueCommand, { topics }: Pick<MetadataState, "topics">): string | null {
+    if (command.kind === "deleteQueue") {
+      this.#delete(command.id);
+      return null;
+    }
+    if (command.kind === "configureQueue") return this.#configure(command);
+    const { bornSegment, kind: _, ...queue } = command;
+    const topic = topics.get(queue.topic);
+    if (topic?.bornSegment !== bornSegment || this.of(queue.topic).has(queue.name)) return null;
+    const problem = this.problemWith(queue);
+    if (problem !== null) return problem;
+    this.add({ ...queue, id: ++this.lastId, partitions: topic.partitions.length });
+    return null;
+  }
+
+  /** Why there is no room for another queue, or for the settings of another name; `null`: there is. */
+  problemWith({ owner, topic = "" }: { owner: string; topic?: string }): string | null {
+    if (this.of(topic).size >= TOPIC_QUEUES_MAX) {
+      return `${topic} has ${TOPIC_QUEUES_MAX} queues, which is the limit: ` +
+        `walrus cli queues lists them, walrus cli queues delete removes one`;
+    }
+    if (this.#shares.roomFor(owner) > 0) return null;
+    return `the cluster has ${this.#shares.total} of at most ${CLUSTER_QUEUES_MAX} queues, and ` +
+      `${this.#shares.usedBy(owner)} of them are those of ${owner || "nobody"}: delete some`;
+  }
+
+  /** For snapshots, too. */
+  add(queue: QueueInfo): void {
+    this.byId.set(queue.id, queue);
+    const ofTopic = this.#byTopic.get(queue.topic) ?? new Map<string, QueueInfo>();
+    this.#byTopic.set(queue.topic, ofTopic.set(queue.name, queue));
+    this.#shares.add(queue.owner, 1);
+  }
+
+  /** The same for settings. */
+  addSettings(info: QueueSettingsInfo): void {
+    this.settings.set(info.name, info);
+    this.#shares.add(info.owner, 1);
+  }
+
+  /** The topic is deleted. Returns whether it had queues. */
+  deleteAllOf(topic: string): boolean {
+    const all = [...this.of(topic).values()];
+    for (const { id } of all) this.#delete(id);
+    return all.length > 0;
+  }
+
+  #delete(id: number): void {
+    const queue = this.byId.get(id);
+    if (queue === undefined) return;
+    this.byId.delete(id);
+    const ofTopic = this.#byTopic.get(queue.topic)!;
+    ofTopic.delete(queue.name);
+    if (ofTopic.size === 0) this.#byTopic.delete(queue.topic);
+    this.#shares.add(queue.owner, -1);
+  }
+
+  #configure(
+    { before, name, owner, settings: wanted }: CommandOf<"configureQueue">,
+  ): string | null {
+    const known = this.settings.get(name);
+    const problem = known === undefined ? this.problemWith({ owner }) : null;
+    if (problem !== null) return problem;
+    const settings = mergeSettings(known?.settings ?? {}, { before, wanted });
+    if (known !== undefined) this.#shares.add(known.owner, -1);
+    if (Object.keys(settings).length === 0) this.settings.delete(name);
+    else this.addSettings({ name, owner: known?.owner ?? owner, settings });
+    return null;
+  }
+}

@@ -1,0 +1,136 @@
+/**
+ * Dead letters: written to their topic, and read again to send them back. They have the headers of KIP-1191, and all go
+ * to the topic's first partition.
+ *
+ * @module
+ */
+
+import { createHash } from "node:crypto";
+import type { Crc32c } from "../../storage/mod.ts";
+import type { Clock } from "../../world/mod.ts";
+import type { Broker } from "../broker/mod.ts";
+import { errorCodeOf, RefusedError } from "../common/mod.ts";
+import { BatchWriter, type Message, RecordBatchError } from "../messages/mod.ts";
+import { firstOffsetOf, partitionName, type QueueInfo } from "../metadata/mod.ts";
+import type { Routes } from "../partitions/mod.ts";
+import { readMessages } from "./queue_reads.ts";
+import { QUEUE_SETTINGS, type QueueSettings, TAKES_DEAD_LETTERS } from "./queue_settings.ts";
+import type { Run } from "./queue_state.ts";
+
+const HEADER = "__dlq.errors.";
+/** Letters that are written, or read, at a time. */
+const LETTERS_MAX = 256;
+const ENCODER = new TextEncoder();
+const DECODER = new TextDecoder();
+
+/** What dead letters need. */
+export interface DeadLetterParts {
+  readonly routes: Routes;
+  readonly clock: Clock;
+  readonly crc32c: Crc32c;
+  /** Checks no rights. */
+  readonly broker: () => Pick<Broker, "createTopic" | "describeTopic" | "offsets" | "openAppends">;
+}
+
+/** A queue in one partition. */
+export interface LetterSource {
+  readonly queue: QueueInfo;
+  readonly index: number;
+}
+
+/** A letter, and the offset of its message. */
+export interface PlacedLetter {
+  readonly offset: number;
+  readonly letterOffset: number;
+}
+
+/** Writes the letters for the first messages of a dying run. Resolves when they are committed. */
+export async function sendLetters(
+  parts: DeadLetterParts,
+  source: LetterSource & { settings: QueueSettings },
+  run: Run,
+): Promise<{ topic: string; letters: PlacedLetter[] }> {
+  const { index, queue, settings } = source;
+  const topic = settings.valueOf(QUEUE_SETTINGS.deadLetterTopic);
+  await mustTakeLetters(parts, topic, queue);
+  const partition = partitionName(queue.topic, index);
+  const firstOffset = firstOffsetOf(await parts.routes.mustFindPartition(partition));
+  const wanted = { offset: run.first, count: Math.min(run.end - run.first, LETTERS_MAX) };
+  const isCopied = settings.valueOf(QUEUE_SETTINGS.copiesMessage) === "true";
+  // A message that was deleted meanwhile gets a letter with the headers alone.
+  const { end, messages } = isCopied && run.first >= firstOffset
+    ? await readMessages(parts.routes, partition, wanted)
+    : { messages: [], end: isCopied ? firstOffset : Infinity };
+  const appends = parts.broker().openAppends();
+  const send = async (offset: number): Promise<PlacedLetter> => {
+    const message = messages.find((each) => each.offset === offset) ?? null;
+    const append = (copied: Message | null) =>
+      appends.append(topic, letterOf(parts, { ...source, run, offset }, copied));
+    try {
+      return { offset, letterOffset: await append(message) };
+    } catch (error) {
+      // The topic would never take it. The letter still says where the message is.
+      if (errorCodeOf(error) !== "tooLarge" && !(error instanceof RecordBatchError)) throw error;
+      return { offset, letterOffset: await append(null) };
+    }
+  };
+  const length = Math.min(wanted.count, end - run.first);
+  const letters = await Promise.all(Array.from({ length }, (_, at) => send(run.first + at)));
+  return { topic, letters };
+}
+
+/** Creates the topic if it isn't there. It is part of the share of whoever has created the queue. */
+async function mustTakeLetters(
+  { broker }: DeadLetterParts,
+  topic: string,
+  { owner }: QueueInfo,
+): Promise<void> {
+  const spec = { partitions: 1, settings: { [TAKES_DEAD_LETTERS]: "true" } };
+  const found = await broker().describeTopic(topic) ??
+    await broker().createTopic(topic, spec, { owner });
+  if (found.settings[TAKES_DEAD_LETTERS] === "true") return;
+  throw new RefusedError(`topic ${topic} takes no dead letters: set its dead_letters to true`);
+}
+
+function letterOf(
+  { clock, crc32c }: DeadLetterParts,
+  { index, offset, queue, run }: LetterSource & { run: Run; offset: number },
+  copied: Message | null,
+): Uint8Array {
+  const own = Object.entries({
+    ...{ topic: queue.topic, partition: index, offset, group: queue.name },
+    ...{ "delivery.count": run.attempts, message: run.cause, "queue.id": queue.id },
+  }).map(([name, value]) => ({ name: HEADER + name, value: ENCODER.encode(`${value}`) }));
+  const writer = new BatchWriter();
+  writer.add({
+    ...{ offset: 0, timestampMs: Math.round(clock.wallMs()) },
+    ...{ key: copied?.key ?? null, value: copied?.value ?? null },
+    headers: [...own, ...copied?.headers ?? []],
+  });
+  // The next leader makes the same id, so the topic recognizes its repetition. ⛔ With the date of the death: a message that
+  // was sent back may die again, and that letter is no repetition.
+  const hash = createHash("sha256").update(`letter ${queue.id} ${index} ${offset} ${run.dateMs}`);
+  const producerId = hash.digest().readBigUInt64BE() >> 1n;
+  const producer = { producerId, producerEpoch: 0, baseSequence: 0 };
+  return writer.finish({ leaderEpoch: 0, crc32c, producer });
+}
+
+/** Reads some letters from an offset on, and returns those of the source. `end`: where to go on. */
+export async function findLetters(
+  { routes }: DeadLetterParts,
+  { index, queue }: LetterSource,
+  { offset, topic }: { topic: string; offset: number },
+): Promise<{ letters: PlacedLetter[]; end: number }> {
+  const { end, messages } = await readMessages(routes, topic, { offset, count: LETTERS_MAX });
+  const letters = messages.flatMap(({ headers, offset: letterOffset }) => {
+    const numberOf = (name: string) => {
+      const value = headers.find((header) => header.name === HEADER + name)?.value;
+      const text = value ? DECODER.decode(value) : "";
+      return /^\d{1,15}$/.test(text) ? Number(text) : null;
+    };
+    const offset = numberOf("offset");
+    const isOwn = numberOf("queue.id") === queue.id && numberOf("partition") === index;
+    return isOwn && offset !== null ? [{ offset, letterOffset }] : [];
+  });
+  return { letters, end };
+}

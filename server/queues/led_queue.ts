@@ -1,0 +1,348 @@
+/**
+ * One queue in a partition that this node leads: reads for workers, ends leases on time, and sees to dead letters.
+ *
+ * @module
+ */
+
+import { sleep, type Timer } from "../../world/mod.ts";
+import { errorCodeOf, READ_BYTES_MAX, UnavailableError, wireMessage } from "../common/mod.ts";
+import type { QueueInfo } from "../metadata/mod.ts";
+import { isNotLeading } from "../partitions/mod.ts";
+import { findLetters, sendLetters } from "./dead_letters.ts";
+import type { PartitionQueues } from "./partition_queues.ts";
+import type { PartitionQueueReport, SentBack, TakenMessages, Wanted } from "./queue_messages.ts";
+import { readMessages, readSpan, recordsWith } from "./queue_reads.ts";
+import type { QueueSettings } from "./queue_settings.ts";
+import { type Acknowledgement, isDue, type Moment, type QueueState } from "./queue_state.ts";
+
+/** Reads for one worker. Then others have their turn. */
+const READS_MAX = 32;
+/** Offsets in a read after one that had nothing for the worker: many delayed or aborted messages may follow. */
+const SKIPPED_OFFSETS = 1024;
+/** The date may jump, so it is looked at this often while messages are delayed, milliseconds. */
+const TIMER_MS_MAX = 10_000;
+/** The wait after dead letters couldn't be written doubles from the first to the second, milliseconds. */
+const LETTERS_RETRY_MS_MIN = 50;
+const LETTERS_RETRY_MS_MAX = 5000;
+/** How long one call sends dead letters back, milliseconds. */
+const SEND_BACK_MS = 500;
+/** Workers in a report. */
+const WORKERS_MAX = 100;
+
+/** See the top of this file. Calls throw `NotLeaderError` or `SegmentClosedError` if they have done nothing. */
+export class LedQueue {
+  readonly #partition: PartitionQueues;
+  readonly #info: QueueInfo;
+  readonly #state: QueueState;
+  /** The last take. Two at a time would read the same messages. */
+  #taking: Promise<unknown> = Promise.resolve();
+  #timer: { timer: Timer; atMs: number } | null = null;
+  /** No lease ends before this time. */
+  #expiresMs = 0;
+  #isBurying = false;
+  /** Why dead letters can't be written. */
+  #problem: string | null = null;
+  #oldest = { offset: -1, timestampMs: -1 };
+  #hasEnded = false;
+
+  constructor(partition: PartitionQueues, { info, state }: { info: QueueInfo; state: QueueState }) {
+    this.#partition = partition;
+    this.#info = info;
+    this.#state = state;
+    this.#tick();
+  }
+
+  end(): void {
+    this.#hasEnded = true;
+    this.#timer?.timer.cancel();
+  }
+
+  get #settings(): QueueSettings {
+    return this.#partition.parts.settingsOf(this.#info);
+  }
+
+  /** Whether a worker may get something now. */
+  hasWork(): boolean {
+    const partition = this.#partition;
+    return this.#state.hasWork(partition.mustFindEnds().end, partition.now(), this.#settings);
+  }
+
+  /** Gives messages to a worker. It writes nothing. */
+  take(wanted: Wanted): Promise<TakenMessages[]> {
+    const taken = this.#taking.then(() => this.#take(wanted));
+    this.#taking = taken.catch(() => {});
+    return taken;
+  }
+
+  async #take(wanted: Wanted): Promise<TakenMessages[]> {
+    const all: TakenMessages[] = [];
+    let { bytesMax, count } = wanted;
+    try {
+      for (let reads = 0; reads < READS_MAX && count > 0 && bytesMax > 0; reads++) {
+        const offsets = reads > 0 && all.length === 0 ? Math.max(count, SKIPPED_OFFSETS) : count;
+        const taken = await this.#takeSome({ ...wanted, bytesMax, count }, offsets);
+        if (taken === null) break;
+        if (taken.spans.length === 0) continue;
+        all.push(taken);
+        for (const { end, first } of taken.spans) count -= end - first;
+        bytesMax -= taken.sizeBytes;
+      }
+    } catch (error) {
+      if (all.length === 0) throw error;
+    }
+    return all;
+  }
+
+  /** One read. `null`: there is nothing to read. */
+  async #takeSome(wanted: Wanted, offsets: number): Promise<TakenMessages | null> {
+    const partition = this.#partition, state = this.#state, policy = this.#settings;
+    const { at: before, end } = this.#update();
+    const next = state.nextToRead(end, before, policy);
+    if (next === null) return null;
+    const read = await readSpan(partition.parts.routes, partition.name, {
+      ...{ first: next.first, end: Math.min(next.end, next.first + offsets) },
+      ...{ bytesMax: Math.min(wanted.bytesMax, READ_BYTES_MAX), dateMs: before.dateMs },
+    });
+    try {
+      partition.mustLead();
+      const at = partition.now();
+      const { holder, isPortable, worker } = wanted;
+      const untilMs = at.nowMs + (wanted.leaseMs ?? policy.leaseMs);
+      const lease = { holder, worker, untilMs, isPortable, isKept: false };
+      const { next: from } = state.stored;
+      const spans = state.take(read, { count: wanted.count, lease }, { at, policy });
+      for (const { end, first } of read.unreadable) {
+        state.stored.lost += Math.max(0, Math.min(end, state.stored.next) - Math.max(first, from));
+      }
+      if (spans.length > 0) this.#expiresMs = Math.min(this.#expiresMs, untilMs);
+      let ms = this.#expiresMs - at.nowMs;
+      for (const { dateMs } of read.messages) if (dateMs > 0) ms = Math.min(ms, dateMs - at.dateMs);
+      this.#arm(at, ms);
+      const span = { first: spans[0]?.first ?? 0, end: spans.at(-1)?.end ?? 0 };
+      const records = recordsWith(read, span);
+      const sizeBytes = Math.max(records.bytes.length, read.sizeBytes);
+      return {
+        partition: partition.index,
+        leaderEpoch: read.leaderEpoch,
+        ...records,
+        spans,
+        sizeBytes,
+      };
+    } finally {
+      read.release();
+    }
+  }
+
+  /**
+   * Does what workers say. ⛔ Resolves when that is committed, with whether each of them had its messages.
+   *
+   * @param options `isAllOrNothing`: as Kafka's clients expect it.
+   */
+  async acknowledge(
+    said: readonly Acknowledgement[],
+    { isAllOrNothing }: { isAllOrNothing: boolean },
+  ): Promise<boolean[]> {
+    const state = this.#state, settings = this.#settings;
+    const { at } = this.#update();
+    if (isAllOrNothing && !said.every((each) => state.holds(each))) return said.map(() => false);
+    const done = said.map((each) => {
+      const ms = each.ms ?? (each.action === "extend" ? settings.leaseMs : undefined);
+      return state.acknowledge({ ...each, ms }, at, settings);
+    });
+    if (said.every(({ action }) => action === "accept")) this.#offerWork();
+    else this.#review(at);
+    if (done.includes(true)) await this.#partition.commit();
+    return done;
+  }
+
+  /** Ends all leases of a holder who has left. */
+  async releaseAll(holder: string): Promise<void> {
+    const { at } = this.#update();
+    if (!this.#state.expire(at, this.#settings, holder)) return;
+    this.#review(at);
+    await this.#partition.commit();
+  }
+
+  /** Forgets all that isn't finished, and goes on at an offset. Returns that, within what the partition has. */
+  async reset(offset: number): Promise<number> {
+    const { end, first } = this.#partition.mustFindEnds();
+    const next = Math.max(first, Math.min(offset, end));
+    this.#state.reset(next);
+    this.#offerWork();
+    await this.#partition.commit();
+    return next;
+  }
+
+  /** Ends leases that are over, and passes what was deleted. */
+  #update(): { at: Moment; end: number } {
+    const { end, first } = this.#partition.mustFindEnds();
+    const at = this.#partition.now();
+    if (this.#state.skipTo(first)) this.#partition.changed();
+    if (at.nowMs >= this.#expiresMs) {
+      if (this.#state.expire(at, this.#settings)) this.#partition.changed();
+      this.#review(at);
+    }
+    return { at, end };
+  }
+
+  /** Sees to all that follows from a change of the runs. */
+  #review(at: Moment): void {
+    const { runs } = this.#state.stored;
+    this.#expiresMs = runs.reduce((ms, { lease }) => Math.min(ms, lease?.untilMs ?? ms), Infinity);
+    this.#arm(at, this.#state.msUntilChange(at));
+    if (!this.#isBurying && runs.some(({ cause }) => cause !== null)) this.#buryAll();
+    this.#offerWork();
+  }
+
+  #offerWork(): void {
+    this.#partition.parts.onWork(this.#info.id, this.#partition.name);
+  }
+
+  /** The timer fires after `ms`, or earlier. */
+  #arm({ nowMs }: Moment, ms: number): void {
+    const delayMs = Math.min(Math.max(Math.ceil(ms), 1), TIMER_MS_MAX);
+    const atMs = nowMs + delayMs;
+    if (ms === Infinity || this.#hasEnded || (this.#timer?.atMs ?? Infinity) <= atMs) return;
+    this.#timer?.timer.cancel();
+    this.#timer = { atMs, timer: this.#partition.parts.clock.after(delayMs, () => this.#tick()) };
+  }
+
+  #tick(): void {
+    this.#timer = null;
+    this.#expiresMs = 0;
+    try {
+      this.#update();
+    } catch (error) {
+      if (!isNotLeading(error)) throw error;
+      this.#arm(this.#partition.now(), LETTERS_RETRY_MS_MIN);
+    }
+  }
+
+  /** Writes the dead letters. A message stays in the list until it has one, however long that takes. */
+  async #buryAll(): Promise<void> {
+    const { clock, logger } = this.#partition.parts;
+    this.#isBurying = true;
+    for (let retryMs = LETTERS_RETRY_MS_MIN; !this.#hasEnded;) {
+      try {
+        if (!await this.#burySome()) break;
+        retryMs = LETTERS_RETRY_MS_MIN;
+      } catch (error) {
+        if (retryMs === LETTERS_RETRY_MS_MAX && this.#problem === null) {
+          const about = { queue: this.#info.name, partition: this.#partition.name };
+          const reason = this.#problem = wireMessage(error);
+          logger.log("warn", "dead letters can't be written, trying again", { ...about, reason });
+        }
+        await sleep(clock, retryMs);
+        retryMs = Math.min(2 * retryMs, LETTERS_RETRY_MS_MAX);
+      }
+    }
+    this.#isBurying = false;
+    this.#problem = null;
+  }
+
+  /** Returns false if nothing is dying. */
+  async #burySome(): Promise<boolean> {
+    const partition = this.#partition, state = this.#state, settings = this.#settings;
+    const dying = state.stored.runs.filter(({ cause }) => cause !== null).slice(0, READS_MAX);
+    if (dying.length === 0) return false;
+    // ⛔ The date of the death comes first. With another one, the next leader's letter wouldn't count as a repetition.
+    await partition.commit();
+    if (settings.hasDeadLetters) {
+      const source = { queue: this.#info, index: partition.index, settings };
+      const sent = await Promise.all(dying.map((run) => sendLetters(partition.parts, source, run)));
+      for (const [index, { letters, topic }] of sent.entries()) {
+        for (const { letterOffset, offset } of letters) {
+          state.bury(offset, dying[index]!, { topic, offset: letterOffset });
+        }
+      }
+    } else {
+      for (const run of dying) {
+        for (let at = run.first; at < run.end; at++) state.bury(at, run, null);
+      }
+    }
+    partition.changed();
+    this.#offerWork();
+    return true;
+  }
+
+  /** Lets the messages of some dead letters wait again. How far that has come is in the same record, so each comes once. */
+  async sendBack(): Promise<SentBack> {
+    const partition = this.#partition, { stored } = this.#state;
+    const { clock } = partition.parts;
+    const result = { sent: 0, deleted: 0, left: 0 };
+    const deadlineMs = clock.nowMs() + SEND_BACK_MS;
+    try {
+      while (stored.letters !== null && clock.nowMs() < deadlineMs) {
+        if (!await this.#sendSomeBack(result)) break;
+      }
+    } catch (error) {
+      if (result.sent + result.deleted === 0) throw error;
+    }
+    this.#offerWork();
+    await partition.commit();
+    return { ...result, left: stored.letters?.count ?? 0 };
+  }
+
+  /** Returns whether it can go on. */
+  async #sendSomeBack(result: { sent: number; deleted: number }): Promise<boolean> {
+    const partition = this.#partition, state = this.#state, { parts } = partition;
+    const known = state.stored.letters!, { topic } = known;
+    const { first, stable } = await parts.broker().offsets(topic).catch((error) => {
+      if (errorCodeOf(error) !== "unknownTopic") throw error;
+      return { first: 0, stable: 0 };
+    });
+    const offset = Math.max(known.from, first);
+    const { end, letters } = offset < stable
+      ? await findLetters(parts, { queue: this.#info, index: partition.index }, { topic, offset })
+      : { letters: [], end: offset };
+    const ends = partition.mustFindEnds();
+    // Another call has sent them back, or more have died.
+    if (state.stored.letters !== known) return true;
+    if (end === offset && offset < stable) throw new UnavailableError(`${topic} can't be read now`);
+    let { count } = known, from = end;
+    for (const letter of letters) {
+      const outcome = letter.offset < ends.first ? "deleted" : state.revive(letter.offset);
+      if (outcome === "later") {
+        from = letter.letterOffset;
+        break;
+      }
+      if (outcome !== "needless") result[outcome === "done" ? "sent" : "deleted"]++;
+      count = Math.max(0, count - 1);
+    }
+    // A letter may be there twice, or not any more. So only the topic's end says that none is left.
+    if (from >= stable) result.deleted += count;
+    state.stored.letters = from >= stable ? null : { topic, from, count: Math.max(count, 1) };
+    partition.changed();
+    return from === end;
+  }
+
+  async report(): Promise<PartitionQueueReport> {
+    const partition = this.#partition, state = this.#state;
+    const { at, end } = this.#update();
+    const { dead, letters, lost, next, retried, runs } = state.stored;
+    const { due, ...counts } = state.counts(at);
+    const workers = new Map<string, number>();
+    for (const { end, first, lease } of runs) {
+      if (lease === null || (workers.size >= WORKERS_MAX && !workers.has(lease.worker))) continue;
+      workers.set(lease.worker, (workers.get(lease.worker) ?? 0) + end - first);
+    }
+    const oldest = runs.find((run) => isDue(run, at))?.first ?? next;
+    return {
+      ...{ id: this.#info.id, partition: partition.index, start: state.start, end },
+      ...{ waiting: due + Math.max(0, end - next), ...counts, retried, dead, lost },
+      ...{ deadLetters: letters?.count ?? 0, isFull: state.room === 0, problem: this.#problem },
+      workers: [...workers].map(([worker, taken]) => ({ worker, taken })),
+      oldestMs: oldest < end ? await this.#timeOf(oldest) : null,
+    };
+  }
+
+  async #timeOf(offset: number): Promise<number | null> {
+    if (this.#oldest.offset !== offset) {
+      const { name, parts: { routes } } = this.#partition;
+      const read = await readMessages(routes, name, { offset, count: 1 }).catch(() => null);
+      if (read === null) return null;
+      this.#oldest = { offset, timestampMs: read.messages[0]?.timestampMs ?? -1 };
+    }
+    return this.#oldest.timestampMs < 0 ? null : this.#oldest.timestampMs;
+  }
+}

@@ -1,0 +1,287 @@
+/**
+ * The queues of all partitions that this node leads. For each queue it knows which of them may have work, so a worker
+ * costs the same with one partition as with thousands.
+ *
+ * @module
+ */
+
+import { nextTurn, type Random } from "../../world/mod.ts";
+import {
+  REQUEST_TIMEOUT_MS,
+  UnavailableError,
+  UnknownQueueError,
+  wireMessage,
+  withLimit,
+} from "../common/mod.ts";
+import {
+  type Change,
+  openSegmentOf,
+  type PartitionInfo,
+  type QueueInfo,
+  type TopicSettings,
+} from "../metadata/mod.ts";
+import { isNotLeading } from "../partitions/mod.ts";
+import { answering, type MethodHandlers } from "../rpc/mod.ts";
+import type { LedQueue } from "./led_queue.ts";
+import { PartitionQueues, type QueueParts } from "./partition_queues.ts";
+import {
+  AWAIT_WORK,
+  CHANGE,
+  type PartitionQueueReport,
+  type QueueChange,
+  REPORT,
+  TAKE,
+  type TakeHere,
+  type TakenHere,
+  type TakenMessages,
+} from "./queue_messages.ts";
+import { QueueSettings } from "./queue_settings.ts";
+
+/** Partitions that one take looks at, and that a report asks in one turn of the event loop. */
+const VISITS_MAX = 128;
+/** A take looks at no further partition after this time, and waits no longer for one to be opened, milliseconds. */
+const TAKE_MS = 200;
+const NO_SETTINGS: TopicSettings = {};
+
+/** The partitions in which a queue may have work, those that have waited for longest first. */
+class ReadyPartitions {
+  readonly partitions: Set<PartitionInfo["name"]> = new Set();
+  version = 0;
+  readonly waiting: Set<() => void> = new Set();
+
+  add(partition: string): void {
+    this.partitions.add(partition);
+    this.wake();
+  }
+
+  wake(): void {
+    this.version++;
+    for (const wake of this.waiting) wake();
+  }
+}
+
+/** One per node. It has nothing to do until somebody uses a queue. */
+export class LedQueues {
+  readonly #parts: QueueParts;
+  readonly #random: Random;
+  readonly #partitions: Map<string, PartitionQueues> = new Map();
+  /** By the queue's id. */
+  readonly #ready: Map<number, ReadyPartitions> = new Map();
+  readonly #settings: WeakMap<QueueInfo, QueueSettings> = new WeakMap();
+  #isStopped = false;
+
+  constructor(parts: Omit<QueueParts, "onWork" | "settingsOf"> & { random: Random }) {
+    this.#random = parts.random;
+    this.#parts = {
+      ...parts,
+      settingsOf: (queue) => this.settingsOf(queue),
+      onWork: (id, partition) => this.#ready.get(id)?.add(partition),
+    };
+  }
+
+  /** Answers other nodes. */
+  handlers(): MethodHandlers<"awaitWork" | "changeQueue" | "reportQueues" | "takeFromQueue"> {
+    return {
+      takeFromQueue: answering(TAKE, (request) => this.take(request)),
+      awaitWork: answering(AWAIT_WORK, async ({ id, version, waitMs }) => {
+        const { promise, resolve } = Promise.withResolvers<void>();
+        const cancel = this.onWork({ id, version }, resolve);
+        await withLimit(this.#parts.clock, waitMs, promise);
+        cancel();
+        return {};
+      }),
+      changeQueue: answering(CHANGE, (change) => this.change(change)),
+      reportQueues: answering(REPORT, (ids) => this.report(ids)),
+    };
+  }
+
+  /** What holds for the queue now. */
+  settingsOf(queue: QueueInfo): QueueSettings {
+    const given = this.#parts.metadata.state.queues.settings.get(queue.name)?.settings ??
+      NO_SETTINGS;
+    const known = this.#settings.get(queue);
+    if (known?.given === given) return known;
+    const settings = new QueueSettings(queue, { given, random: this.#random });
+    this.#settings.set(queue, settings);
+    return settings;
+  }
+
+  /** `null`: anything may have changed. */
+  metadataChanged(change: Change | null): void {
+    if (this.#partitions.size + this.#ready.size === 0) return;
+    const { partitions, queues } = this.#parts.metadata.state;
+    if (change?.kind === "partition") return this.#follow(change.partition);
+    if (change !== null && change.kind !== "queues") return;
+    for (const [id, ready] of this.#ready) {
+      if (queues.byId.has(id)) continue;
+      this.#ready.delete(id);
+      ready.wake();
+    }
+    for (const name of [...this.#partitions.keys()]) this.#follow(name);
+    if (change === null) { for (const name of partitions.keys()) this.#follow(name); }
+  }
+
+  #follow(name: string): void {
+    const { metadata: { state }, routes } = this.#parts;
+    if (this.#partitions.get(name)?.follow() === false) this.#partitions.delete(name);
+    const partition = state.partitions.get(name);
+    if (partition === undefined) return;
+    const isHere = openSegmentOf(partition).leader === routes.nodeId;
+    for (const { id } of state.queues.of(partition.topic.name).values()) {
+      // Workers that wait here must look for the new leader, too.
+      if (isHere) this.#ready.get(id)?.add(name);
+      else this.#ready.get(id)?.wake();
+    }
+  }
+
+  /** The partition has more messages. Called in every commit cycle. */
+  grown(partition: string): void {
+    if (this.#partitions.size > 0) this.#partitions.get(partition)?.grown();
+  }
+
+  /** The partition's segment is about to be closed. */
+  handOver(partition: string): void {
+    this.#partitions.get(partition)?.handOver();
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    for (const partition of this.#partitions.values()) partition.end();
+    for (const ready of this.#ready.values()) ready.wake();
+  }
+
+  /** Calls `wake` when the queue has another version here. Returns what ends that. */
+  onWork({ id, version }: { id: number; version: number }, wake: () => void): () => void {
+    const ready = this.#ready.get(id);
+    if (ready?.version === version) ready.waiting.add(wake);
+    else wake();
+    return () => ready?.waiting.delete(wake);
+  }
+
+  /** Takes from one partition after the other, until the worker has enough. */
+  async take(request: TakeHere): Promise<TakenHere> {
+    const { clock, metadata } = this.#parts;
+    const info = metadata.state.queues.byId.get(request.id) ?? await this.#mustFind(request.id);
+    const ready = this.#readyOf(info);
+    const { version } = ready;
+    const names = this.#toVisit(ready, { ...request, info });
+    const deadlineMs = clock.nowMs() + TAKE_MS;
+    const taken: TakenMessages[] = [];
+    let { bytesMax, count } = request;
+    let isCut = names.length === VISITS_MAX, problem: string | null = null;
+    for (const name of names) {
+      if (count <= 0 || bytesMax <= 0 || clock.nowMs() > deadlineMs) {
+        isCut = true;
+        break;
+      }
+      let mayHaveMore = true;
+      try {
+        const partition = this.#partitionOf(name);
+        const queue = partition &&
+          (partition.opened(info.id) ?? await this.#openSoon(partition, info));
+        for (const some of await queue?.take({ ...request, bytesMax, count }) ?? []) {
+          taken.push(some);
+          for (const { end, first } of some.spans) count -= end - first;
+          bytesMax -= some.sizeBytes;
+        }
+        mayHaveMore = queue?.hasWork() ?? false;
+        isCut ||= mayHaveMore;
+      } catch (error) {
+        problem ??= wireMessage(error);
+      }
+      ready.partitions.delete(name);
+      if (mayHaveMore) ready.partitions.add(name);
+    }
+    return { taken, version, isCut, problem };
+  }
+
+  #toVisit(
+    ready: ReadyPartitions,
+    { info, partitions }: Pick<TakeHere, "partitions"> & { info: QueueInfo },
+  ): string[] {
+    const all = this.#parts.metadata.state.topics.get(info.topic)?.partitions ?? [];
+    const wanted = partitions && new Set(partitions.map((index) => all[index]?.name));
+    return ready.partitions.values().filter((name) => wanted?.has(name) ?? true)
+      .take(VISITS_MAX).toArray();
+  }
+
+  #readyOf(info: QueueInfo): ReadyPartitions {
+    const known = this.#ready.get(info.id);
+    if (known !== undefined) return known;
+    const ready = new ReadyPartitions();
+    for (const { name } of this.#ledOf(info)) ready.add(name);
+    this.#ready.set(info.id, ready);
+    return ready;
+  }
+
+  #ledOf({ topic }: QueueInfo): PartitionInfo[] {
+    const { metadata, routes: { nodeId } } = this.#parts;
+    const partitions = metadata.state.topics.get(topic)?.partitions ?? [];
+    return partitions.filter((partition) => openSegmentOf(partition).leader === nodeId);
+  }
+
+  /** `undefined`: another node leads it. */
+  #partitionOf(name: string): PartitionQueues | undefined {
+    const known = this.#partitions.get(name);
+    if (known !== undefined) return known;
+    const info = this.#parts.routes.partitionNow(name);
+    if (info === undefined || openSegmentOf(info).leader !== this.#parts.routes.nodeId) return;
+    const partition = new PartitionQueues(this.#parts, info);
+    if (this.#isStopped) partition.end();
+    this.#partitions.set(name, partition);
+    return partition;
+  }
+
+  /** A partition whose last record can't be read must not hold up the others. */
+  async #openSoon(partition: PartitionQueues, info: QueueInfo): Promise<LedQueue> {
+    if (!partition.isOpening(info.id)) {
+      await withLimit(this.#parts.clock, TAKE_MS, partition.open(info));
+    }
+    const queue = partition.opened(info.id);
+    if (queue !== undefined) return queue;
+    throw new UnavailableError(`the queues of ${partition.name} are being read`);
+  }
+
+  /** Resolves when the change is committed. `null`: this node doesn't lead the partition, and has done nothing. */
+  async change(
+    { args, call, id, partition: name }: QueueChange,
+  ): Promise<{ result: unknown } | null> {
+    const info = this.#parts.metadata.state.queues.byId.get(id) ?? await this.#mustFind(id);
+    try {
+      const partition = this.#partitionOf(name);
+      if (partition === undefined) return null;
+      const queue = partition.opened(id) ?? await partition.open(info);
+      return { result: await (queue[call] as (...all: unknown[]) => Promise<unknown>)(...args) };
+    } catch (error) {
+      if (isNotLeading(error)) return null;
+      throw error;
+    }
+  }
+
+  /** Reports the queues in all partitions that this node leads, as far as they can tell in time. */
+  async report(ids: readonly number[]): Promise<PartitionQueueReport[]> {
+    const { clock, metadata } = this.#parts;
+    const reports: PartitionQueueReport[] = [];
+    const asked: Promise<unknown>[] = [];
+    for (const id of ids) {
+      const info = metadata.state.queues.byId.get(id) ?? await this.#mustFind(id).catch(() => null);
+      for (const { name } of info === null ? [] : this.#ledOf(info)) {
+        const reported = this.#partitionOf(name)?.open(info!).then((queue) => queue.report());
+        if (reported === undefined) continue;
+        asked.push(reported.then((report) => reports.push(report), () => {}));
+        if (asked.length % VISITS_MAX === 0) await nextTurn(clock);
+      }
+    }
+    await withLimit(clock, REQUEST_TIMEOUT_MS / 2, Promise.all(asked));
+    return [...reports];
+  }
+
+  /** The node that asks may have newer metadata. @throws {UnknownQueueError} */
+  async #mustFind(id: number): Promise<QueueInfo> {
+    const { metadata, routes } = this.#parts;
+    if (id > metadata.state.queues.lastId) await routes.refresh("the queue is not known here");
+    const info = metadata.state.queues.byId.get(id);
+    if (info === undefined) throw new UnknownQueueError("the queue was deleted");
+    return info;
+  }
+}

@@ -1,0 +1,21 @@
+/**
+ * Queues: workers take single messages of a topic for a time, and say what became of each.
+ *
+ * - `queue_state.ts` is one queue in one partition, pure. `queue_record.ts` encodes all of a partition.
+ * - At the partition's leader: `led_queue.ts` runs one queue, with `queue_reads.ts` and `dead_letters.ts`;
+ *   `partition_queues.ts` writes the records; `led_queues.ts` has all partitions of the node.
+ * - At any node: `queues.ts` is what clients call. `queue_messages.ts` is what it asks the leaders.
+ * - `queue_settings.ts` has the settings, `queue_reports.ts` the sums.
+ *
+ * Uses `partitions/`, `replication/`, `metadata/` and `messages/`.
+ *
+ * @module
+ */
+
+export * from "./led_queues.ts";
+export * from "./queue_messages.ts";
+export * from "./queue_record.ts";
+export * from "./queue_reports.ts";
+export * from "./queue_settings.ts";
+export * from "./queue_state.ts";
+export * from "./queues.ts";

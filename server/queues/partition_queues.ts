@@ -1,0 +1,269 @@
+/**
+ * The queues of a partition that this node leads: their state in memory, and the records that make it durable.
+ *
+ * Memory is always ahead of the log, and each record has all of it. So after a record has failed, the next one makes up for
+ * it. ⛔ Memory holds only while this node epoch leads one segment after the other, and none of them has lost anything.
+ *
+ * @module
+ */
+
+import { type Logger, sleep } from "../../world/mod.ts";
+import {
+  NotLeaderError,
+  OutcomeUnknownError,
+  REQUEST_TIMEOUT_MS,
+  withLimit,
+} from "../common/mod.ts";
+import {
+  firstOffsetOf,
+  type Metadata,
+  openSegmentOf,
+  type PartitionInfo,
+  type QueueInfo,
+  segmentOf,
+} from "../metadata/mod.ts";
+import { isNotLeading, routeOffsetAt } from "../partitions/mod.ts";
+import { earliestWallMs, type OpenSegment } from "../replication/mod.ts";
+import type { DeadLetterParts } from "./dead_letters.ts";
+import { LedQueue } from "./led_queue.ts";
+import { decodeQueues, encodeQueues } from "./queue_record.ts";
+import type { QueueSettings } from "./queue_settings.ts";
+import { type Moment, QueueState } from "./queue_state.ts";
+
+/** After a longer record the next one waits, by {@link PAUSE_MS_PER_KIB}. Records stay as long as the messages around them. */
+const SHORT_RECORD_BYTES = 4096;
+const PAUSE_MS_PER_KIB = 4;
+const PAUSE_MS_MAX = 100;
+/** The wait after a record that has failed doubles up to this, milliseconds. */
+const RETRY_MS_MAX = 250;
+/** How long a caller waits for its record, milliseconds. It gets an answer before its own time limit. */
+const COMMIT_MS_MAX = 0.8 * REQUEST_TIMEOUT_MS;
+
+/** What the queues of a node share. */
+export interface QueueParts extends DeadLetterParts {
+  readonly metadata: Pick<Metadata, "state">;
+  readonly logger: Logger;
+  readonly settingsOf: (queue: QueueInfo) => QueueSettings;
+  /** The queue may have something for a worker in this partition. */
+  readonly onWork: (id: number, partition: string) => void;
+}
+
+/** One per partition whose queues are in use here. */
+export class PartitionQueues {
+  readonly name: string;
+  readonly index: number;
+  readonly parts: QueueParts;
+  readonly #nodeEpoch: string;
+  readonly #bornSegment: number;
+  /** The open segment, as far as memory holds for it. */
+  #segment: number;
+  #hasEnded = false;
+  /** By their ids; `null`: the last record wasn't read yet. */
+  #states: Map<number, QueueState> | null = null;
+  #loading: Promise<void> | null = null;
+  readonly #queues: Map<number, LedQueue> = new Map();
+  readonly #opening: Map<number, Promise<LedQueue>> = new Map();
+  /** Resolves when the next record is committed; `null`: none is needed. */
+  #next: PromiseWithResolvers<void> | null = null;
+  #isWriting = false;
+
+  constructor(parts: QueueParts, partition: PartitionInfo) {
+    const open = openSegmentOf(partition);
+    this.parts = parts;
+    this.name = partition.name;
+    this.index = partition.index;
+    this.#bornSegment = partition.bornSegment;
+    this.#nodeEpoch = open.leaderNodeEpoch;
+    this.#segment = open.number;
+  }
+
+  /** Call it at each change of the partition's metadata, or of its queues. Returns false if it has ended by that. */
+  follow(): boolean {
+    const { metadata: { state }, routes } = this.parts;
+    const partition = state.partitions.get(this.name);
+    const open = partition?.bornSegment === this.#bornSegment ? openSegmentOf(partition) : null;
+    const isMine = open?.leader === routes.nodeId && open.leaderNodeEpoch === this.#nodeEpoch;
+    const isNext = isMine && open.number === this.#segment + 1;
+    if (isNext && !segmentOf(partition!, this.#segment)?.mayHaveLost) this.#segment++;
+    if (
+      !isMine || open.number !== this.#segment || state.queues.of(partition!.topic.name).size === 0
+    ) {
+      this.end();
+      return false;
+    }
+    this.#forgetDeleted();
+    return true;
+  }
+
+  #forgetDeleted(): void {
+    const { byId, lastId } = this.parts.metadata.state.queues;
+    for (const id of this.#states?.keys() ?? []) {
+      // ⛔ After a restart this node's metadata may be older than its log.
+      if (id > lastId || byId.has(id)) continue;
+      this.#states!.delete(id);
+      this.#queues.get(id)?.end();
+      this.#queues.delete(id);
+    }
+  }
+
+  /** Nothing more is given out or written. */
+  end(): void {
+    this.#hasEnded = true;
+    for (const queue of this.#queues.values()) queue.end();
+    this.#next?.reject(this.#notLeading());
+    this.#next = null;
+  }
+
+  /** The partition has more messages. */
+  grown(): void {
+    for (const id of this.#queues.keys()) this.parts.onWork(id, this.name);
+  }
+
+  now(): Moment {
+    const { clock } = this.parts;
+    return { nowMs: clock.nowMs(), dateMs: earliestWallMs(clock) };
+  }
+
+  /** ⛔ A closed segment gives out nothing: the next leader may have begun. @throws {NotLeaderError | SegmentClosedError} */
+  mustLead(): OpenSegment {
+    const led = this.parts.routes.segments.led(this.name);
+    if (this.#hasEnded || led?.number !== this.#segment) throw this.#notLeading();
+    led.writer.mustAccept();
+    return led;
+  }
+
+  /** The offsets that can be read now. @throws like {@link mustLead}. */
+  mustFindEnds(): { first: number; end: number } {
+    const { readableEnd, stableEnd } = this.mustLead();
+    const first = firstOffsetOf(this.parts.routes.partitionNow(this.name)!);
+    return { first, end: Math.min(readableEnd, stableEnd) };
+  }
+
+  #notLeading(): NotLeaderError {
+    return new NotLeaderError(`node ${this.parts.routes.nodeId} doesn't lead ${this.name} now`);
+  }
+
+  /** The queue, if it can be used at once. */
+  opened(id: number): LedQueue | undefined {
+    return this.#queues.get(id);
+  }
+
+  /** Whether {@link open} is under way. */
+  isOpening(id: number): boolean {
+    return this.#opening.has(id);
+  }
+
+  /** Reads the queue's state, or begins it. */
+  open(info: QueueInfo): Promise<LedQueue> {
+    const known = this.#queues.get(info.id) ?? this.#opening.get(info.id);
+    if (known !== undefined) return Promise.resolve(known);
+    const opening = this.#open(info).finally(() => this.#opening.delete(info.id));
+    this.#opening.set(info.id, opening);
+    return opening;
+  }
+
+  async #open(info: QueueInfo): Promise<LedQueue> {
+    if (this.#states === null) {
+      await (this.#loading ??= this.#load().finally(() => this.#loading = null));
+    }
+    const fromMs = this.index < info.partitions ? info.fromMs : 0;
+    const state = this.#states!.get(info.id) ?? QueueState.at(await this.#startAt(fromMs));
+    this.#states!.set(info.id, state);
+    // ⛔ The next leader would find a later end, and skip what has come in between.
+    if (fromMs !== 0) await this.commit();
+    this.mustLead();
+    const queue = new LedQueue(this, { info, state });
+    this.#queues.set(info.id, queue);
+    this.#forgetDeleted();
+    return queue;
+  }
+
+  async #load(): Promise<void> {
+    const record = await this.mustLead().queues.read();
+    const stored = [...decodeQueues(record, this.now())];
+    this.#states = new Map(stored.map(([id, queue]) => [id, new QueueState(queue)]));
+    this.#forgetDeleted();
+  }
+
+  async #startAt(fromMs: number | null): Promise<number> {
+    const { first, end } = this.mustFindEnds();
+    if (fromMs === 0 || fromMs === null) return fromMs === 0 ? first : end;
+    return Math.min(
+      end,
+      (await routeOffsetAt(this.parts.routes, this.name, fromMs))?.offset ?? end,
+    );
+  }
+
+  /** Memory has changed: a record follows. It is written again until one is committed. */
+  changed(): void {
+    this.#mustWrite();
+    if (!this.#isWriting) this.#writeAll();
+  }
+
+  /**
+   * The same, and resolves when that record is committed.
+   *
+   * @throws {NotLeaderError} No record has the change, or ever will.
+   * @throws {OutcomeUnknownError}
+   */
+  async commit(): Promise<void> {
+    if (this.#hasEnded) throw this.#notLeading();
+    const { promise } = this.#mustWrite();
+    this.changed();
+    if (await withLimit(this.parts.clock, COMMIT_MS_MAX, promise)) return;
+    throw new OutcomeUnknownError(`the queues of ${this.name} were not stored in time`);
+  }
+
+  /** The segment is about to be closed. ⛔ Without this, each restart would give running jobs to a second worker. */
+  handOver(): void {
+    const changed = [...this.#states?.values() ?? []].filter((state) => state.keepLeases());
+    if (changed.length > 0) this.#mustWrite();
+    if (this.#next !== null) this.#write().then(() => this.#next && this.changed());
+  }
+
+  #mustWrite(): PromiseWithResolvers<void> {
+    if (this.#next !== null) return this.#next;
+    this.#next = Promise.withResolvers();
+    this.#next.promise.catch(() => {});
+    return this.#next;
+  }
+
+  /** One record is in flight, for all that has changed before it. */
+  async #writeAll(): Promise<void> {
+    this.#isWriting = true;
+    await undefined; // a request may change several things
+    for (let retryMs = 1; this.#next !== null && !this.#hasEnded;) {
+      const bytes = await this.#write();
+      retryMs = bytes === null ? Math.min(2 * retryMs, RETRY_MS_MAX) : 1;
+      const pauseMs = Math.min(PAUSE_MS_PER_KIB * (bytes ?? 0) / 1024, PAUSE_MS_MAX);
+      if (bytes === null) await sleep(this.parts.clock, retryMs);
+      else if (bytes > SHORT_RECORD_BYTES) await sleep(this.parts.clock, pauseMs);
+    }
+    this.#isWriting = false;
+  }
+
+  /** Appends a record before it returns. Resolves with its length; `null`: it has failed. */
+  async #write(): Promise<number | null> {
+    const waiting = this.#next!;
+    this.#next = null;
+    try {
+      const { queues } = this.mustLead();
+      const stored = this.#states!.entries().map(([id, { stored }]) => [id, stored] as const);
+      const record = encodeQueues(stored, this.now());
+      await queues.append(record);
+      waiting.resolve();
+      return record.length;
+    } catch (error) {
+      if (!isNotLeading(error)) {
+        const reason = (error as Error).message;
+        waiting.reject(
+          new OutcomeUnknownError(`the queues of ${this.name} may be stored: ${reason}`),
+        );
+        if (!this.#hasEnded) this.#mustWrite();
+      } else if (this.#hasEnded) waiting.reject(error);
+      else if (this.#next === null) this.#next = waiting;
+      else waiting.resolve((this.#next as PromiseWithResolvers<void>).promise);
+      return null;
+    }
+  }
+}

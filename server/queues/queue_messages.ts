@@ -1,0 +1,170 @@
+/**
+ * What nodes ask the leaders of partitions about queues. A queue is named by its id.
+ *
+ * | method | request | reply |
+ * | ------ | ------- | ----- |
+ * | 50 take | {@link TakeHere} as JSON | {@link TakenHere} |
+ * | 51 await work | id (4), `version` (8), longest wait in milliseconds (4) | nothing |
+ * | 52 change a queue | {@link QueueChange} as JSON | as JSON: `null` if the node doesn't lead the partition, or the result |
+ * | 53 report queues | ids (4 each) | a {@link PartitionQueueReport} for each partition that the node leads, as JSON |
+ *
+ * @module
+ */
+
+import {
+  bool,
+  bytes,
+  type Field,
+  list,
+  mapped,
+  orNull,
+  string,
+  struct,
+  u32,
+  u64,
+} from "../../world/mod.ts";
+import type { StoredRecords } from "../messages/mod.ts";
+import type { NodeCall } from "../rpc/mod.ts";
+import type { Acknowledgement, Lease, TakenSpan } from "./queue_state.ts";
+
+/** What a worker asks for. */
+export interface Wanted extends Pick<Lease, "holder" | "isPortable" | "worker"> {
+  readonly count: number;
+  /** The last batch may exceed it. */
+  readonly bytesMax: number;
+  /** `null`: as the queue's settings say. */
+  readonly leaseMs: number | null;
+}
+
+/** Whole batches as they are stored. The worker has only the messages of `spans`. */
+export interface TakenMessages extends StoredRecords {
+  readonly partition: number;
+  readonly leaderEpoch: number;
+  readonly spans: readonly TakenSpan[];
+  /** What they count for `bytesMax`. */
+  readonly sizeBytes: number;
+}
+
+/** Asks a node for messages of the partitions that it leads. */
+export interface TakeHere extends Wanted {
+  readonly id: number;
+  /** `null`: any. */
+  readonly partitions: readonly number[] | null;
+}
+
+/** What that node has. */
+export interface TakenHere {
+  readonly taken: readonly TakenMessages[];
+  /** Changes when there may be more. */
+  readonly version: number;
+  /** It hasn't looked everywhere: ask again. */
+  readonly isCut: boolean;
+  /** Why a partition can't give out anything now. */
+  readonly problem: string | null;
+}
+
+/** What happened to the dead letters that were to be sent back. */
+export interface SentBack {
+  /** Their messages wait again. */
+  readonly sent: number;
+  /** The message, or its letter, is no longer in its topic. */
+  readonly deleted: number;
+  /** They need another call. */
+  readonly left: number;
+}
+
+/** The calls that change a queue in one partition, with their results. */
+export interface QueueChanges {
+  acknowledge(said: readonly Acknowledgement[], options: { isAllOrNothing: boolean }): boolean[];
+  releaseAll(holder: string): void;
+  reset(offset: number): number;
+  sendBack(): SentBack;
+}
+
+/** One of these calls. */
+export interface QueueChange<Name extends keyof QueueChanges = keyof QueueChanges> {
+  readonly id: number;
+  readonly partition: string;
+  readonly call: Name;
+  readonly args: Parameters<QueueChanges[Name]>;
+}
+
+/** The numbers of a queue. Offsets without messages count as waiting until the queue has passed them. */
+export interface QueueNumbers {
+  /** Messages that a worker could get now. */
+  readonly waiting: number;
+  readonly taken: number;
+  readonly delayed: number;
+  /** Dead messages whose letters aren't written yet. */
+  readonly dying: number;
+  /** Dead letters that weren't sent back. */
+  readonly deadLetters: number;
+  /** These three are totals: see `StoredQueue`. */
+  readonly retried: number;
+  readonly dead: number;
+  readonly lost: number;
+  /** The time of the first waiting message, milliseconds since 1970. */
+  readonly oldestMs: number | null;
+  /** So many messages are delayed or dying that no new ones are given out. */
+  readonly isFull: boolean;
+  /** Why dead letters can't be written. */
+  readonly problem: string | null;
+  readonly workers: readonly { readonly worker: string; readonly taken: number }[];
+}
+
+/** A queue in one partition. */
+export interface PartitionQueueReport extends QueueNumbers {
+  readonly id: number;
+  readonly partition: number;
+  /** All messages before this offset are finished. */
+  readonly start: number;
+  readonly end: number;
+}
+
+const ENCODER = new TextEncoder();
+const DECODER = new TextDecoder();
+
+function json<T>(): Field<T> {
+  return mapped(bytes, {
+    from: (value) => ENCODER.encode(JSON.stringify(value)),
+    to: (text) => JSON.parse(DECODER.decode(text)),
+  });
+}
+
+/** Takes messages, and doesn't wait. */
+export const TAKE: Readonly<NodeCall<TakeHere, TakenHere>> = {
+  method: "takeFromQueue",
+  request: json(),
+  reply: struct<TakenHere>({
+    taken: list(struct<TakenMessages>({
+      ...{ partition: u32, leaderEpoch: u32, firstOffset: u64, bytes, sizeBytes: u32 },
+      spans: list(struct<TakenSpan>({ first: u64, end: u64, attempt: u32 })),
+    })),
+    version: u64,
+    isCut: bool,
+    problem: orNull(string),
+  }),
+};
+
+/** Is answered when the queue has another version there, or the time is over. */
+export const AWAIT_WORK: Readonly<
+  NodeCall<{ id: number; version: number; waitMs: number }, object>
+> = {
+  method: "awaitWork",
+  request: struct({ id: u32, version: u64, waitMs: u32 }),
+  reply: struct({}),
+};
+
+/** Is answered when the change is committed. */
+export const CHANGE: Readonly<NodeCall<QueueChange, { result: unknown } | null>> = {
+  method: "changeQueue",
+  request: json(),
+  reply: json(),
+};
+
+/** Partitions that can't tell now are missing. */
+export const REPORT: Readonly<NodeCall<readonly number[], readonly PartitionQueueReport[]>> = {
+  method: "reportQueues",
+  request: list(u32),
+  reply: json(),
+};

@@ -1,0 +1,430 @@
+/**
+ * One queue in one partition. Pure: time and settings are passed in.
+ *
+ * The queue has looked at all offsets before `next`. Those that aren't finished are listed, as runs of adjacent offsets
+ * in the same state. All others before `next` are finished. So a job that takes hours is one entry of the list, and
+ * holds nobody up (spec/DECISIONS.md, 59).
+ *
+ * ```text
+ *            take                accept
+ * waiting ─────────► taken ──────────────────────────────────► finished
+ *    ▲                 │ │  reject, or the last attempt ends      ▲
+ *    └─────────────────┘ └─────────────► dying ───────────────────┘
+ *  release, or the lease ends              its dead letter is committed
+ * ```
+ *
+ * @module
+ */
+
+/** Messages that may wait in the list, beside those that are taken. At this bound the queue looks at no new ones. */
+export const WAITING_MAX = 4000;
+
+/** Due messages with at most so many offsets between them are read together. */
+const NEAR_OFFSETS = 32;
+
+/** A moment. Leases follow the steady clock. Delays are dates, since they outlive the leader. */
+export interface Moment {
+  readonly nowMs: number;
+  /** Milliseconds since 1970. */
+  readonly dateMs: number;
+}
+
+/** What the queue's settings say. */
+export interface QueuePolicy {
+  readonly attemptsMax: number;
+  /** Messages that may be taken at the same time. */
+  readonly takenMax: number;
+  /** Without them, a message that dies is finished at once. */
+  readonly hasDeadLetters: boolean;
+  /** How long a message waits after so many attempts, milliseconds. */
+  delayMs(attempts: number): number;
+}
+
+/** Offsets from `first` up to `end`, without that. */
+export interface Span {
+  readonly first: number;
+  readonly end: number;
+}
+
+/** Who has messages, and until when. */
+export interface Lease {
+  /** Only who names it can end the lease: a part of the receipt, or the id of a share group's member. */
+  readonly holder: string;
+  /** For reports. */
+  readonly worker: string;
+  /** By the steady clock. */
+  readonly untilMs: number;
+  /** Its holder can name it to another leader. Kafka's clients don't. */
+  readonly isPortable: boolean;
+  /** It is in the records, so the next leader goes on with it. */
+  readonly isKept: boolean;
+}
+
+/** Adjacent messages that aren't finished. It is taken if it has a lease, dying if it has a cause, and waits otherwise. */
+export interface Run extends Span {
+  /** Attempts that have ended. */
+  readonly attempts: number;
+  /** Waiting: not before this date; 0: at once. Dying: the date of its death. */
+  readonly dateMs: number;
+  readonly lease: Lease | null;
+  readonly cause: string | null;
+}
+
+/** Adjacent messages in the log, with the same `deliver-after`; 0: none. */
+export interface FoundMessages extends Span {
+  readonly dateMs: number;
+}
+
+/** Messages that a worker gets. `attempt` is 1 the first time. */
+export interface TakenSpan extends Span {
+  readonly attempt: number;
+}
+
+/** What a worker says about messages that it has. */
+export interface Acknowledgement extends Span {
+  readonly holder: string;
+  readonly action: "accept" | "release" | "reject" | "extend";
+  /** Release: the delay, in place of the queue's. Extend: how long from now on. */
+  readonly ms?: number | undefined;
+  /** For the dead letter. */
+  readonly reason?: string | undefined;
+}
+
+/** Dead letters that weren't sent back. */
+export interface Letters {
+  readonly topic: string;
+  /** None of them lies before this offset of the topic's first partition. */
+  readonly from: number;
+  readonly count: number;
+}
+
+/** All that a record has of a queue. */
+export interface StoredQueue {
+  next: number;
+  /** In the order of their offsets. */
+  runs: Run[];
+  /** Totals since the queue began: attempts that failed and were repeated, and messages that died. */
+  retried: number;
+  dead: number;
+  /** The same for messages that were deleted, or couldn't be read, before they were finished. */
+  lost: number;
+  letters: Letters | null;
+}
+
+/** How many messages before `next` are in each state. */
+export interface QueueCounts {
+  due: number;
+  delayed: number;
+  taken: number;
+  dying: number;
+}
+
+const NO_RUN = { attempts: 0, dateMs: 0, lease: null, cause: null } as const;
+
+/** See the top of this file. */
+export class QueueState {
+  readonly stored: StoredQueue;
+  /** Messages in all runs, and in those that are taken. */
+  #listed = 0;
+  #taken = 0;
+  #isTurnOfNew = false;
+
+  constructor(stored: StoredQueue) {
+    this.stored = stored;
+    for (const run of stored.runs) this.#count(run, 1);
+  }
+
+  /** A queue whose first message is at this offset. */
+  static at(next: number): QueueState {
+    return new QueueState({ next, runs: [], retried: 0, dead: 0, lost: 0, letters: null });
+  }
+
+  /** All messages before this offset are finished. */
+  get start(): number {
+    return this.stored.runs[0]?.first ?? this.stored.next;
+  }
+
+  /** How many more messages may enter the list. */
+  get room(): number {
+    return Math.max(0, WAITING_MAX - (this.#listed - this.#taken));
+  }
+
+  counts({ dateMs }: Moment): QueueCounts {
+    const counts = { due: 0, delayed: 0, taken: this.#taken, dying: 0 };
+    for (const run of this.stored.runs) {
+      if (run.lease !== null) continue;
+      const state = run.cause !== null ? "dying" : run.dateMs > dateMs ? "delayed" : "due";
+      counts[state] += run.end - run.first;
+    }
+    return counts;
+  }
+
+  /**
+   * What to read for a worker; `null`: there is nothing for it. Messages that are due and new ones come in turns, so
+   * neither starve. `end`: where the partition ends.
+   */
+  nextToRead(end: number, at: Moment, policy: QueuePolicy): Span | null {
+    if (this.#taken >= policy.takenMax) return null;
+    const { next, runs } = this.stored;
+    const hasNew = next < end && this.room > 0;
+    this.#isTurnOfNew = !this.#isTurnOfNew;
+    let index = hasNew && this.#isTurnOfNew ? -1 : runs.findIndex((run) => isDue(run, at));
+    if (index < 0) return hasNew ? { first: next, end } : null;
+    const due = { first: runs[index]!.first, end: runs[index]!.end };
+    while (++index < runs.length && runs[index]!.first <= due.end + NEAR_OFFSETS) {
+      if (isDue(runs[index]!, at)) due.end = runs[index]!.end;
+    }
+    return due;
+  }
+
+  /** Whether {@link nextToRead} has something. */
+  hasWork(end: number, at: Moment, policy: QueuePolicy): boolean {
+    const { next, runs } = this.stored;
+    return this.#taken < policy.takenMax &&
+      ((next < end && this.room > 0) || runs.some((run) => isDue(run, at)));
+  }
+
+  /**
+   * Gives out up to `count` of the messages that were read.
+   *
+   * @param read All messages in a span of the log, in order. Offsets of the span without a message are finished.
+   */
+  take(
+    read: Span & { readonly messages: readonly FoundMessages[] },
+    wanted: { count: number; lease: Lease },
+    { at, policy }: { at: Moment; policy: QueuePolicy },
+  ): TakenSpan[] {
+    let left = Math.min(wanted.count, policy.takenMax - this.#taken);
+    const taken: TakenSpan[] = [];
+    const give = (run: Run): Run[] => {
+      if (left <= 0 || !isDue(run, at)) return [run];
+      const end = Math.min(run.end, run.first + left);
+      left -= end - run.first;
+      taken.push({ first: run.first, end, attempt: run.attempts + 1 });
+      const given = { ...run, end, dateMs: 0, lease: wanted.lease };
+      return end === run.end ? [given] : [given, { ...run, first: end }];
+    };
+    const { stored } = this;
+    let after = read.first;
+    for (const { end, first } of [...read.messages, { first: read.end, end: read.end }]) {
+      if (after >= stored.next) break;
+      this.#change({ first: after, end: first }, (run) => isWaiting(run) ? [] : [run]);
+      this.#change({ first, end }, give);
+      after = end;
+    }
+    // ⛔ `next` passes a message only as that enters the list. And it passes only what was read.
+    if (stored.next < read.first) return taken;
+    for (const found of read.messages) {
+      if (found.end <= stored.next) continue;
+      const first = stored.next = Math.max(stored.next, found.first);
+      const isLater = found.dateMs > at.dateMs;
+      const end = Math.min(found.end, first + (isLater ? this.room : Math.max(left, 0)));
+      if (end > first) {
+        const run = { ...NO_RUN, first, end, dateMs: isLater ? found.dateMs : 0 };
+        this.#insert(stored.runs.length, isLater ? run : give(run)[0]!);
+        stored.next = end;
+      }
+      if (end < found.end) return taken;
+    }
+    stored.next = Math.max(stored.next, read.end);
+    return taken;
+  }
+
+  /** Whether the holder has all these messages. Call {@link expire} first. */
+  holds({ end, first, holder }: Acknowledgement): boolean {
+    const { runs } = this.stored;
+    for (let index = this.#indexOf(first), offset = first; offset < end; index++) {
+      const run = runs[index];
+      if (run === undefined || run.first > offset || run.lease?.holder !== holder) return false;
+      offset = run.end;
+    }
+    return first < end;
+  }
+
+  /** Does what a worker says. Returns false, and does nothing, unless it {@link holds} the messages. */
+  acknowledge(said: Acknowledgement, at: Moment, policy: QueuePolicy): boolean {
+    if (!this.holds(said)) return false;
+    const { action, ms, reason } = said;
+    this.#change(said, (run) => {
+      if (action === "accept") return [];
+      if (action !== "extend") {
+        const cause = reason ?? (action === "reject" ? "it was rejected" : "it was released");
+        return this.#failed(run, { at, policy, cause, ms, isLast: action === "reject" });
+      }
+      const lease = run.lease!;
+      return [{ ...run, lease: { ...lease, untilMs: at.nowMs + ms!, isKept: lease.isPortable } }];
+    });
+    return true;
+  }
+
+  /** Ends the leases whose time is over, or all of a holder who has left. Returns whether there were any. */
+  expire(at: Moment, policy: QueuePolicy, holder?: string): boolean {
+    if (this.#taken === 0) return false;
+    const isOver = ({ lease }: Run) =>
+      lease !== null && (lease.untilMs <= at.nowMs || lease.holder === holder);
+    if (!this.stored.runs.some(isOver)) return false;
+    this.#change({ first: 0, end: Infinity }, (run) => {
+      if (!isOver(run)) return [run];
+      const cause = run.lease!.holder === holder ? "its worker has left" : "its lease has ended";
+      return this.#failed(run, { at, policy, cause, isLast: false });
+    });
+    return true;
+  }
+
+  /** ⛔ An attempt counts however it ends. Otherwise a message that kills its workers would be delivered without end. */
+  #failed(
+    run: Run,
+    { at, cause, isLast, ms, policy }: {
+      at: Moment;
+      policy: QueuePolicy;
+      cause: string;
+      isLast: boolean;
+      ms?: number | undefined;
+    },
+  ): Run[] {
+    const attempts = run.attempts + 1;
+    const failed = { ...run, attempts, lease: null };
+    if (!isLast && attempts < policy.attemptsMax) {
+      this.stored.retried += run.end - run.first;
+      const delayMs = ms ?? policy.delayMs(attempts);
+      return [{ ...failed, dateMs: delayMs > 0 ? Math.ceil(at.dateMs + delayMs) : 0 }];
+    }
+    this.stored.dead += run.end - run.first;
+    return policy.hasDeadLetters ? [{ ...failed, dateMs: Math.ceil(at.dateMs), cause }] : [];
+  }
+
+  /** Another leader follows: it gets the leases that their holders can use there. Returns whether there are any. */
+  keepLeases(): boolean {
+    let isChanged = false;
+    this.#change({ first: 0, end: Infinity }, (run) => {
+      if (!run.lease?.isPortable || run.lease.isKept) return [run];
+      isChanged = true;
+      return [{ ...run, lease: { ...run.lease, isKept: true } }];
+    });
+    return isChanged;
+  }
+
+  /** How long until a lease ends or a message is due, milliseconds. Infinity: never. */
+  msUntilChange({ dateMs, nowMs }: Moment): number {
+    let ms = Infinity;
+    for (const run of this.stored.runs) {
+      if (run.lease !== null) ms = Math.min(ms, run.lease.untilMs - nowMs);
+      else if (run.cause === null && run.dateMs > dateMs) ms = Math.min(ms, run.dateMs - dateMs);
+    }
+    return ms;
+  }
+
+  /** The partition has no messages before this offset any more. Returns whether any unfinished ones are lost. */
+  skipTo(firstOffset: number): boolean {
+    if (firstOffset <= this.start) return false;
+    const { stored } = this;
+    const before = stored.lost;
+    this.#change({ first: 0, end: firstOffset }, (run) => {
+      if (!isWaiting(run)) return [run];
+      stored.lost += run.end - run.first;
+      return [];
+    });
+    stored.lost += Math.max(0, firstOffset - stored.next);
+    stored.next = Math.max(stored.next, firstOffset);
+    return stored.lost > before;
+  }
+
+  /** The run with this message; `undefined`: it is finished, or new. */
+  runAt(offset: number): Run | undefined {
+    const run = this.stored.runs[this.#indexOf(offset)];
+    return run !== undefined && run.first <= offset ? run : undefined;
+  }
+
+  /** Forgets all runs, and goes on at this offset. */
+  reset(next: number): void {
+    this.#change({ first: 0, end: Infinity }, () => []);
+    this.stored.next = next;
+  }
+
+  /**
+   * Finishes a message of a dying run. ⛔ Call it when the dead letter is committed, and not before.
+   *
+   * @param letter Where that is; `null`: none is wanted.
+   */
+  bury(offset: number, dying: Run, letter: { topic: string; offset: number } | null): void {
+    const run = this.runAt(offset);
+    if (run === undefined || run.cause === null || run.dateMs !== dying.dateMs) return;
+    this.#change({ first: offset, end: offset + 1 }, () => []);
+    if (letter === null) return;
+    const known = this.stored.letters?.topic === letter.topic ? this.stored.letters : null;
+    this.stored.letters = {
+      topic: letter.topic,
+      from: Math.min(letter.offset, known?.from ?? Infinity),
+      count: (known?.count ?? 0) + 1,
+    };
+  }
+
+  /**
+   * Lets a finished message wait again, with all its attempts. "later": the list is full, or the message is still dying.
+   * ⛔ Then it would be finished right after this, and the job would be lost.
+   */
+  revive(offset: number): "done" | "needless" | "later" {
+    const run = this.runAt(offset);
+    if (run !== undefined && run.cause !== null) return "later";
+    if (run !== undefined || offset >= this.stored.next) return "needless";
+    if (this.room === 0) return "later";
+    this.#insert(this.#indexOf(offset), { ...NO_RUN, first: offset, end: offset + 1 });
+    return "done";
+  }
+
+  /** The index of the first run that ends behind the offset. */
+  #indexOf(offset: number): number {
+    const { runs } = this.stored;
+    let low = 0, high = runs.length;
+    while (low < high) {
+      const middle = (low + high) >> 1;
+      if (runs[middle]!.end <= offset) low = middle + 1;
+      else high = middle;
+    }
+    return low;
+  }
+
+  #insert(index: number, run: Run): void {
+    this.stored.runs.splice(index, 0, run);
+    this.#count(run, 1);
+  }
+
+  /** Replaces what the runs have within the span by what `change` makes of it. */
+  #change(span: Span, change: (run: Run) => Run[]): void {
+    if (span.first >= span.end) return;
+    const { runs } = this.stored;
+    const from = this.#indexOf(span.first);
+    const changed: Run[] = [];
+    let to = from;
+    for (; to < runs.length && runs[to]!.first < span.end; to++) {
+      const run = runs[to]!;
+      const first = Math.max(run.first, span.first), end = Math.min(run.end, span.end);
+      const part = first === run.first && end === run.end ? run : { ...run, first, end };
+      const made = change(part);
+      if (made[0] === part) {
+        changed.push(run);
+        continue;
+      }
+      this.#count(part, -1);
+      for (const each of made) this.#count(each, 1);
+      if (run.first < first) changed.push({ ...run, end: first });
+      changed.push(...made);
+      if (end < run.end) changed.push({ ...run, first: end });
+    }
+    runs.splice(from, to - from, ...changed);
+  }
+
+  #count({ end, first, lease }: Run, sign: 1 | -1): void {
+    this.#listed += sign * (end - first);
+    if (lease !== null) this.#taken += sign * (end - first);
+  }
+}
+
+function isWaiting({ cause, lease }: Run): boolean {
+  return lease === null && cause === null;
+}
+
+/** Whether a worker can get the run now. */
+export function isDue(run: Run, { dateMs }: Moment): boolean {
+  return isWaiting(run) && run.dateMs <= dateMs;
+}

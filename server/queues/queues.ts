@@ -1,0 +1,442 @@
+/**
+ * What clients do with queues, at any node: `broker.queues`. It asks the leaders of the partitions.
+ *
+ * @module
+ */
+
+import { type Clock, type Random, sleep } from "../../world/mod.ts";
+import type { Owned } from "../broker/mod.ts";
+import {
+  InvalidSettingError,
+  READ_BYTES_MAX,
+  REQUEST_TIMEOUT_MS,
+  ShareFullError,
+  UnavailableError,
+  UnknownQueueError,
+  UnknownTopicError,
+  wireMessage,
+  withLimit,
+} from "../common/mod.ts";
+import {
+  type Command,
+  isInternal,
+  type Metadata,
+  openSegmentOf,
+  partitionName,
+  type QueueInfo,
+} from "../metadata/mod.ts";
+import type { Routes } from "../partitions/mod.ts";
+import { ask } from "../rpc/mod.ts";
+import type { LedQueues } from "./led_queues.ts";
+import {
+  AWAIT_WORK,
+  CHANGE,
+  type QueueChange,
+  type QueueChanges,
+  REPORT,
+  type SentBack,
+  TAKE,
+  type TakeHere,
+  type TakenHere,
+  type TakenMessages,
+  type Wanted,
+} from "./queue_messages.ts";
+import { type QueueReport, queueReport } from "./queue_reports.ts";
+import { QueueSettings } from "./queue_settings.ts";
+import type { Acknowledgement } from "./queue_state.ts";
+
+/** Characters in the name of a queue. */
+export const QUEUE_NAME_CHARS_MAX = 255;
+/** A waiting worker asks all leaders again after this time, milliseconds: the partitions may have other ones. */
+const LOOK_AGAIN_MS = 2000;
+/** How long a worker waits for a partition that can't serve it, if it gets nothing else, milliseconds. */
+const PATIENCE_MS = REQUEST_TIMEOUT_MS;
+/** It tries again after a time that doubles up to this, milliseconds. */
+const RETRY_MS_MAX = 250;
+/** Partitions that one call changes at a time. */
+const CHANGED_TOGETHER = 64;
+
+/** Names a queue. */
+export interface QueueName {
+  readonly queue: string;
+  readonly topic: string;
+}
+
+/** The same in one partition. */
+export interface QueuePartition extends QueueName {
+  readonly partition: number;
+}
+
+/** What a worker asks for. A queue that doesn't exist is created. */
+export interface TakeRequest extends Omit<Wanted, "bytesMax">, Owned {
+  readonly queue: string;
+  /** Is asked again after each wait: memory may be short by then. */
+  readonly bytesMax: () => number;
+  /** `partitions`: `null` for all. */
+  readonly topics: readonly { topic: string; partitions: readonly number[] | null }[];
+  /** How long to wait if there is nothing, milliseconds. */
+  readonly waitMs: number;
+  /** Each of them ends the wait. */
+  readonly signals: readonly AbortSignal[];
+}
+
+/** What a worker gets of one partition. */
+export interface Taken extends TakenMessages {
+  readonly topic: string;
+}
+
+/** A queue at a node that had nothing. */
+interface EmptyPlace {
+  readonly node: number;
+  readonly id: number;
+  readonly version: number;
+}
+
+/** A call that waits at another node, for all workers that wait here. */
+interface RemoteWait {
+  readonly version: number;
+  readonly waiting: Set<() => void>;
+}
+
+/** What {@link Queues} needs. */
+export interface QueuesParts {
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly metadata: Metadata;
+  readonly routes: Routes;
+  readonly led: LedQueues;
+  readonly isLive: (node: number) => boolean;
+}
+
+/** One per node. */
+export class Queues {
+  readonly #parts: QueuesParts;
+  /** By node and queue. */
+  readonly #remoteWaits: Map<string, RemoteWait> = new Map();
+  /** Counts takes, so that each begins at another node. */
+  #turn = 0;
+
+  constructor(parts: QueuesParts) {
+    this.#parts = parts;
+  }
+
+  /** A holder that no other take has, in any queue: 16 characters. */
+  newHolder(): string {
+    const part = () => this.#parts.random.nextU32().toString(16).padStart(8, "0");
+    return part() + part();
+  }
+
+  /**
+   * Takes messages for a time.
+   *
+   * @throws {UnavailableError} if there are none, and some partition can't be asked.
+   */
+  async take(request: TakeRequest): Promise<Taken[]> {
+    const { clock } = this.#parts;
+    const startMs = clock.nowMs();
+    for (let failingMs = Infinity, retryMs = 1; !request.signals.some(isAborted);) {
+      const { empty, isCut, problem, taken } = await this.#takeOnce(request);
+      if (taken.length > 0) return taken;
+      const nowMs = clock.nowMs();
+      const leftMs = startMs + request.waitMs - nowMs;
+      failingMs = problem === null ? Infinity : Math.min(failingMs, nowMs);
+      retryMs = problem === null ? 1 : Math.min(2 * retryMs, RETRY_MS_MAX);
+      // A share group's member gets its answer in time. It asks again by itself.
+      const patienceMs = request.isPortable ? PATIENCE_MS : 0;
+      if (leftMs <= 0 && nowMs - failingMs >= patienceMs) throw new UnavailableError(problem!);
+      if (leftMs <= 0 && problem === null && (!isCut || nowMs - startMs > patienceMs)) break;
+      if (isCut) await sleep(clock, retryMs);
+      else {
+        const waitMs = problem === null ? Math.min(leftMs, LOOK_AGAIN_MS) : retryMs;
+        await this.#awaitWork(empty, { ...request, waitMs });
+      }
+    }
+    return [];
+  }
+
+  /** Asks one leader after the other, until the worker has enough. */
+  async #takeOnce(request: TakeRequest) {
+    const { holder, isPortable, leaseMs, owner = "", queue, worker } = request;
+    const asked: { node: number; info: QueueInfo; partitions: readonly number[] | null }[] = [];
+    for (const { partitions, topic } of request.topics) {
+      const info = this.#find({ queue, topic }) ??
+        await this.#create({ queue, topic }, { isShareGroup: !isPortable, owner });
+      for (const node of this.#leadersOf(topic, partitions)) asked.push({ node, info, partitions });
+    }
+    const round = { taken: [] as Taken[], empty: [] as EmptyPlace[], isCut: false };
+    let problem: string | null = null;
+    let { count } = request, bytesMax = Math.min(request.bytesMax(), READ_BYTES_MAX);
+    const turn = this.#turn++;
+    for (let i = 0; i < asked.length && count > 0 && bytesMax > 0; i++) {
+      const { info: { id, topic }, node, partitions } = asked[(turn + i) % asked.length]!;
+      const wanted = { id, partitions, holder, isPortable, worker, leaseMs, count, bytesMax };
+      try {
+        const answer = await this.#takeAt(node, wanted);
+        for (const some of answer.taken) {
+          round.taken.push({ ...some, topic });
+          for (const { end, first } of some.spans) count -= end - first;
+          bytesMax -= some.sizeBytes;
+        }
+        round.empty.push({ node, id, version: answer.version });
+        round.isCut ||= answer.isCut;
+        problem ??= answer.problem;
+      } catch (error) {
+        problem ??= wireMessage(error);
+      }
+    }
+    return { ...round, problem };
+  }
+
+  #takeAt(node: number, wanted: TakeHere): Promise<TakenHere> {
+    const { isLive, led, routes } = this.#parts;
+    if (node === routes.nodeId) return led.take(wanted);
+    if (isLive(node)) return ask(routes.peers, node, TAKE, wanted);
+    throw new UnavailableError(`node ${node}, which leads partitions of it, doesn't answer`);
+  }
+
+  #leadersOf(topic: string, indexes: readonly number[] | null): number[] {
+    const { nodes, topics } = this.#parts.metadata.state;
+    const known = topics.get(topic);
+    if (indexes === null) return [...nodes.keys()].filter((node) => known?.leads.of(node));
+    const partitions = indexes.flatMap((index) => known?.partitions[index] ?? []);
+    return [...new Set(partitions.map((partition) => openSegmentOf(partition).leader))];
+  }
+
+  async #awaitWork(
+    places: readonly EmptyPlace[],
+    { signals, waitMs }: Pick<TakeRequest, "signals" | "waitMs">,
+  ): Promise<void> {
+    if (signals.some(isAborted)) return;
+    const { clock, led, routes } = this.#parts;
+    const { promise, resolve } = Promise.withResolvers<void>();
+    const wake = () => resolve();
+    const cancels = places.map((place) =>
+      place.node === routes.nodeId ? led.onWork(place, wake) : this.#onRemoteWork(place, wake)
+    );
+    for (const signal of signals) signal.addEventListener("abort", wake);
+    await withLimit(clock, waitMs, promise);
+    for (const signal of signals) signal.removeEventListener("abort", wake);
+    for (const cancel of cancels) cancel();
+  }
+
+  #onRemoteWork({ id, node, version }: EmptyPlace, wake: () => void): () => void {
+    const key = `${node} ${id}`;
+    const known = this.#remoteWaits.get(key);
+    const wait = known?.version === version ? known : { version, waiting: new Set<() => void>() };
+    wait.waiting.add(wake);
+    if (wait !== known) {
+      const { clock, routes } = this.#parts;
+      this.#remoteWaits.set(key, wait);
+      ask(routes.peers, node, AWAIT_WORK, { id, version, waitMs: LOOK_AGAIN_MS })
+        .catch(() => sleep(clock, RETRY_MS_MAX)).then(() => {
+          if (this.#remoteWaits.get(key) === wait) this.#remoteWaits.delete(key);
+          for (const each of wait.waiting) each();
+        });
+    }
+    return () => wait.waiting.delete(wake);
+  }
+
+  /** Does what workers say. Resolves when that is committed, with whether each of them still had its messages. */
+  acknowledge(
+    place: QueuePartition,
+    said: readonly Acknowledgement[],
+    options: { isAllOrNothing: boolean },
+  ): Promise<boolean[]> {
+    return this.#change(place, "acknowledge", [said, options]);
+  }
+
+  /** Ends all leases of a holder who has left. Each counts as an attempt. */
+  releaseAll(place: QueuePartition, holder: string): Promise<void> {
+    return this.#change(place, "releaseAll", [holder]);
+  }
+
+  /** Lets the queue go on at an offset, as if nothing from there on was ever taken. Returns the offset that it has got. */
+  reset(place: QueuePartition, offset: number): Promise<number> {
+    return this.#change(place, "reset", [offset]);
+  }
+
+  /** Lets the messages of dead letters wait again, in this queue only. */
+  async sendBack(name: QueueName): Promise<SentBack> {
+    const [report] = await this.#reportsOf([await this.#mustFind(name)]);
+    if (report!.unavailable > 0) {
+      throw new UnavailableError(`${report!.unavailable} partitions of ${name.topic} don't answer`);
+    }
+    const all = { sent: 0, deleted: 0, left: 0 };
+    const partitions = report!.partitions.filter(({ deadLetters }) => deadLetters > 0).values();
+    const sendInTurn = async () => {
+      for (const { partition } of partitions) {
+        const some = await this.#change({ ...name, partition }, "sendBack", []);
+        for (const key of ["sent", "deleted", "left"] as const) all[key] += some[key];
+      }
+    };
+    await Promise.all(Array.from({ length: CHANGED_TOGETHER }, sendInTurn));
+    return all;
+  }
+
+  async #change<Name extends keyof QueueChanges>(
+    place: QueuePartition,
+    call: Name,
+    args: QueueChange<Name>["args"],
+  ): Promise<ReturnType<QueueChanges[Name]>> {
+    const { led, routes } = this.#parts;
+    const { id } = this.#find(place) ?? await this.#mustFind(place);
+    const change = { id, partition: partitionName(place.topic, place.partition), call, args };
+    const { result } = await routes.callLeader(
+      change.partition,
+      ({ leader }, timeoutMs) =>
+        leader === routes.nodeId
+          ? led.change(change)
+          : ask(routes.peers, leader, CHANGE, change, timeoutMs),
+    );
+    return result as ReturnType<QueueChanges[Name]>;
+  }
+
+  /** Creates the queue unless it exists. `isShareGroup`: with Kafka's defaults. */
+  async create(
+    name: QueueName,
+    { isShareGroup, owner = "" }: { isShareGroup: boolean } & Owned,
+  ): Promise<void> {
+    await this.#parts.routes.refresh("the queue may have been deleted");
+    if (this.#find(name) === undefined) await this.#create(name, { isShareGroup, owner });
+  }
+
+  async #create(
+    { queue: name, topic }: QueueName,
+    { isShareGroup, owner }: { isShareGroup: boolean; owner: string },
+  ): Promise<QueueInfo> {
+    const { clock, metadata, routes } = this.#parts;
+    mustBeName(name);
+    if (isInternal(topic)) throw new UnknownTopicError(topic);
+    // ⛔ The settings say where it begins, and may just have been changed through another node.
+    await routes.refresh(`queue ${name} is not known here`);
+    const { bornSegment } = await routes.mustFindPartition(topic);
+    const fromMs = this.settings({ queue: name, topic }, { isShareGroup }).fromMs(clock.wallMs());
+    if (this.#find({ queue: name, topic }) === undefined) {
+      const problem = metadata.state.queues.problemWith({ owner, topic });
+      if (problem !== null) throw new ShareFullError(problem);
+      await this.#propose({
+        kind: "createQueue",
+        name,
+        topic,
+        bornSegment,
+        owner,
+        isShareGroup,
+        fromMs,
+      });
+    }
+    const info = this.#find({ queue: name, topic });
+    if (info === undefined) throw new UnknownTopicError(topic);
+    // Each leader notes where its partitions end now.
+    if (info.fromMs === null) await this.#reportsOf([info]);
+    return info;
+  }
+
+  /** What holds for the queue as far as this node knows. `isShareGroup`: whose defaults, if there is no such queue. */
+  settings(name: QueueName, { isShareGroup }: { isShareGroup: boolean }): QueueSettings {
+    const { led, metadata, random } = this.#parts;
+    const info = this.#find(name);
+    if (info !== undefined) return led.settingsOf(info);
+    const given = metadata.state.queues.settings.get(name.queue)?.settings ?? {};
+    return new QueueSettings({ name: name.queue, topic: name.topic, isShareGroup }, {
+      given,
+      random,
+    });
+  }
+
+  /** The settings that were given to the queues of this name, by Kafka's names. */
+  async givenSettings(name: string): Promise<Readonly<Record<string, string>>> {
+    await this.#parts.routes.refresh("the settings may have changed");
+    return this.#parts.metadata.state.queues.settings.get(name)?.settings ?? {};
+  }
+
+  /** Changes the settings of all queues of this name. `changes`: from `parseQueueSettings()`. */
+  async configure(
+    name: string,
+    changes: Readonly<Record<string, string | null>>,
+    { owner = "" }: Owned = {},
+  ): Promise<void> {
+    mustBeName(name);
+    const before = await this.givenSettings(name);
+    const all = Object.entries({ ...before, ...changes });
+    if (all.every(([key, value]) => value === (before[key] ?? null))) return;
+    const settings = Object.fromEntries(all.filter(([, value]) => value !== null)) as typeof before;
+    await this.#propose({ kind: "configureQueue", name, owner, before, settings });
+  }
+
+  /** Deletes the queue. The topic keeps its messages. `withSettings`: these go with the last queue of the name. */
+  async delete(name: QueueName, { withSettings }: { withSettings: boolean }): Promise<void> {
+    const before = await this.givenSettings(name.queue);
+    const info = this.#find(name);
+    if (info !== undefined) await this.#propose({ kind: "deleteQueue", id: info.id });
+    const { byId } = this.#parts.metadata.state.queues;
+    const isUnused = withSettings && !byId.values().some((other) => other.name === name.queue);
+    if (isUnused && Object.keys(before).length > 0) {
+      const command = { name: name.queue, owner: "", before, settings: {} };
+      await this.#propose({ kind: "configureQueue", ...command });
+    } else if (info === undefined) throw unknownQueue(name);
+  }
+
+  /** All queues, or those with this name or topic, by topic and name. */
+  async list(wanted: Partial<QueueName> = {}): Promise<QueueInfo[]> {
+    const { metadata, routes } = this.#parts;
+    await routes.refresh("the queues may have changed");
+    return [...metadata.state.queues.byId.values()]
+      .filter(({ name, topic }) =>
+        (wanted.queue ?? name) === name && (wanted.topic ?? topic) === topic
+      )
+      .sort((a, b) => a.topic === b.topic ? compare(a.name, b.name) : compare(a.topic, b.topic));
+  }
+
+  /** Asks the leaders how these queues are. Those that don't exist are left out. */
+  reports(names: readonly QueueName[]): Promise<QueueReport[]> {
+    return this.#reportsOf(names.flatMap((name) => this.#find(name) ?? []));
+  }
+
+  async #reportsOf(queues: readonly QueueInfo[]): Promise<QueueReport[]> {
+    const { isLive, led, metadata, routes } = this.#parts;
+    const ids = queues.map(({ id }) => id);
+    const nodes = new Set(queues.flatMap(({ topic }) => this.#leadersOf(topic, null)));
+    const answers = await Promise.all([...nodes].map((node) => {
+      if (node === routes.nodeId) return led.report(ids);
+      return isLive(node) ? ask(routes.peers, node, REPORT, ids).catch(() => []) : [];
+    }));
+    const byId = Map.groupBy(answers.flat(), ({ id }) => id);
+    return queues.map((info) => {
+      const count = metadata.state.topics.get(info.topic)?.partitions.length ?? 0;
+      return queueReport(info, { reports: byId.get(info.id) ?? [], count });
+    });
+  }
+
+  #find({ queue, topic }: QueueName): QueueInfo | undefined {
+    return this.#parts.metadata.state.queues.of(topic).get(queue);
+  }
+
+  async #mustFind(name: QueueName): Promise<QueueInfo> {
+    await this.#parts.routes.refresh(`queue ${name.queue} is not known here`);
+    const info = this.#find(name);
+    if (info === undefined) throw unknownQueue(name);
+    return info;
+  }
+
+  #propose(command: Command): Promise<void> {
+    return this.#parts.metadata.propose(command, { timeoutMs: REQUEST_TIMEOUT_MS });
+  }
+}
+
+/** The error for a queue that doesn't exist. */
+export function unknownQueue({ queue, topic }: QueueName): UnknownQueueError {
+  return new UnknownQueueError(`${topic} has no queue ${queue}: walrus cli queues lists them`);
+}
+
+function isAborted({ aborted }: AbortSignal): boolean {
+  return aborted;
+}
+
+function mustBeName(name: string): void {
+  if (name.length > 0 && name.length <= QUEUE_NAME_CHARS_MAX) return;
+  throw new InvalidSettingError(`a queue's name has 1 to ${QUEUE_NAME_CHARS_MAX} characters`);
+}
+
+function compare(a: string, b: string): number {
+  return a < b ? -1 : Number(a > b);
+}

@@ -1,0 +1,84 @@
+/**
+ * Finds what a segment inherits from the sealed one that has it last: the table of producers, or the queues.
+ *
+ * @module
+ */
+
+import type { Log } from "../../../storage/mod.ts";
+import { sleep } from "../../../world/mod.ts";
+import { errorCodeOf, REQUEST_TIMEOUT_MS, UnavailableError } from "../../common/mod.ts";
+import { type PartitionInfo, type SegmentInfo, segmentOf } from "../../metadata/mod.ts";
+import { type SealedEnd, segmentLogName, type SegmentTarget } from "../segment/mod.ts";
+import type { SegmentContext } from "./open_segment.ts";
+
+/** How long to wait before the replicas are asked again, milliseconds. It doubles from the first value to the second. */
+const RETRY_MS_MIN = 10;
+const RETRY_MS_MAX = 200;
+
+/** What the search needs. */
+export type InheritedParts = Pick<
+  SegmentContext,
+  "clock" | "link" | "logger" | "metadata" | "nodeId" | "store"
+>;
+
+/** What to look for. */
+export interface Inheritance<T> {
+  /** For messages. */
+  readonly what: "producers" | "queues";
+  readonly segmentIn: (partition: PartitionInfo) => number | null;
+  /** Reads this node's replica. */
+  readonly here: (log: Log | undefined, sealed: SealedEnd) => Promise<T>;
+  readonly there: (node: number, target: SegmentTarget, sealed: SealedEnd) => Promise<T>;
+}
+
+/**
+ * `null`: no earlier segment has it, or all its replicas are lost.
+ *
+ * @throws {UnavailableError} if no replica can be read now.
+ */
+export async function readInherited<T>(
+  parts: InheritedParts,
+  { partition, segment }: SegmentTarget,
+  wanted: Inheritance<T>,
+): Promise<T | null> {
+  const { clock, metadata } = parts;
+  const deadlineMs = clock.nowMs() + REQUEST_TIMEOUT_MS / 2;
+  for (let retryMs = RETRY_MS_MIN;; retryMs = Math.min(2 * retryMs, RETRY_MS_MAX)) {
+    const info = metadata.state.partitions.get(partition);
+    const sealed = info && segmentOf(info, wanted.segmentIn(info) ?? 0);
+    if (sealed === undefined || sealed.number >= segment) return null;
+    const found = await readFromAnyReplica(parts, { partition, sealed }, wanted);
+    if (found !== undefined) return found;
+    if (clock.nowMs() >= deadlineMs) {
+      throw new UnavailableError(
+        `the ${wanted.what} of ${partition} are known to segment ${sealed.number}, which can't be read now`,
+      );
+    }
+    await sleep(clock, retryMs);
+  }
+}
+
+/** Asks this node's replica first. Returns `undefined` if another attempt may succeed. */
+async function readFromAnyReplica<T>(
+  { logger, metadata, nodeId, store }: InheritedParts,
+  { partition, sealed }: { partition: string; sealed: SegmentInfo },
+  { here, there, what }: Inheritance<T>,
+): Promise<T | null | undefined> {
+  const target = { partition, segment: sealed.number };
+  const end = { length: sealed.length!, baseOffset: sealed.baseOffset };
+  const isOwn = (id: number) => Number(id === nodeId);
+  let isLost = true;
+  for (const node of [...sealed.replicas].sort((a, b) => isOwn(b) - isOwn(a))) {
+    try {
+      if (node !== nodeId) return await there(node, target, end);
+      return await here(store.get(segmentLogName(partition, sealed.number)), end);
+    } catch (error) {
+      const isGone = metadata.state.givenUp.has(node) || !metadata.state.nodes.has(node);
+      isLost &&= isGone || errorCodeOf(error) === "corrupt";
+    }
+  }
+  if (!isLost) return undefined;
+  // Otherwise the partition would never serve such a producer, or a queue, again.
+  logger.log("error", `the ${what} of a partition are forgotten: no replica can be read`, target);
+  return null;
+}

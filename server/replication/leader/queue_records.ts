@@ -1,0 +1,80 @@
+/**
+ * The records with a partition's queues, for the leader of its open segment. The last one alone is their whole state. What
+ * is in it is the business of `server/queues/`.
+ *
+ * @module
+ */
+
+import { topicOfPartition } from "../../metadata/mod.ts";
+import {
+  encodeQueuesRecord,
+  readQueues,
+  readSealedQueues,
+  type SegmentTarget,
+} from "../segment/mod.ts";
+import { readInherited } from "./inherited.ts";
+import type { SegmentContext } from "./open_segment.ts";
+import type { SegmentWriter } from "./segment_writer.ts";
+
+/** For one open segment. */
+export class QueueRecords {
+  readonly #context: SegmentContext;
+  readonly #target: SegmentTarget;
+  readonly #writer: SegmentWriter;
+
+  constructor(context: SegmentContext, own: { target: SegmentTarget; writer: SegmentWriter }) {
+    this.#context = context;
+    this.#target = own.target;
+    this.#writer = own.writer;
+  }
+
+  /**
+   * Returns what the partition's last record has; no bytes if there is none.
+   *
+   * @throws {NotLeaderError | SegmentClosedError | UnavailableError}
+   */
+  async read(): Promise<Uint8Array> {
+    const writer = this.#writer;
+    for (;;) {
+      writer.noteTakenBack();
+      const { queuesAt } = writer.control;
+      const found = queuesAt === null ? await this.#inherited() : await this.#own(queuesAt);
+      // ⛔ Meanwhile the record may have been carried over and its segment deleted. Then nothing was found.
+      writer.mustAccept();
+      if (writer.control.queuesAt === queuesAt) return found;
+    }
+  }
+
+  async #own(position: number): Promise<Uint8Array> {
+    await this.#writer.allCommitted();
+    return await readQueues(this.#writer.log, position);
+  }
+
+  async #inherited(): Promise<Uint8Array> {
+    const { link } = this.#context;
+    const found = await readInherited(this.#context, this.#target, {
+      what: "queues",
+      segmentIn: ({ queuesSegment }) => queuesSegment,
+      here: (log, { length }) => readSealedQueues(log, length),
+      there: (node, target, { length }) => link.queues(node, target, length),
+    });
+    return found ?? new Uint8Array(0);
+  }
+
+  /** Appends a record before it returns. Resolves when that is committed. @throws like `SegmentWriter.append`. */
+  async append(queues: Uint8Array): Promise<void> {
+    await this.#writer.appendControl((before, position) =>
+      encodeQueuesRecord(before, { queues, position })
+    );
+  }
+
+  /** Writes the last record into this segment, since the one that has it is to be deleted. Resolves when it is committed. */
+  async carryOver(): Promise<void> {
+    const writer = this.#writer;
+    const topic = topicOfPartition(this.#target.partition);
+    if (this.#context.metadata.state.queues.of(topic).size === 0) return;
+    const queues = writer.control.queuesAt === null ? await this.read() : null;
+    if (queues !== null && writer.control.queuesAt === null) await this.append(queues);
+    else await writer.allCommitted();
+  }
+}

@@ -1,0 +1,408 @@
+/**
+ * Routes for queues: what workers do, and what operators see.
+ *
+ * A receipt is `partition.offset.holder`. The holder is random, and differs from take to take.
+ *
+ * @module
+ */
+
+import { createRoute, z } from "@hono/zod-openapi";
+import type { Broker } from "../../broker/mod.ts";
+import { MessageReader } from "../../messages/mod.ts";
+import {
+  type Acknowledgement,
+  DELAY_MS_MAX,
+  LEASE_MS_MAX,
+  parseQueueSettings,
+  QUEUE_NAME_CHARS_MAX,
+  QUEUE_SETTINGS,
+  type QueueName,
+  type QueueNumbers,
+  type QueueReport,
+  type QueueSetting,
+  type Taken,
+  unknownQueue,
+} from "../../queues/mod.ts";
+import { Message, messageJson, timeText } from "./message_json.ts";
+import { pageBytes, takeBytes } from "./messages.ts";
+import { HttpError, problemOf } from "./problems.ts";
+import { type App, contentOf, jsonOf, newApp, PROBLEMS } from "./routes.ts";
+import {
+  count,
+  integer,
+  listOf,
+  only,
+  page,
+  pageOf,
+  PageQuery,
+  time,
+  TopicName,
+} from "./schemas.ts";
+import { Setting } from "./topics.ts";
+
+/** Messages in one request. */
+const JOBS_MAX = 1000;
+/** Shorter than the time after which proxies usually give a request up. */
+const WAIT_MS_MAX = 50_000;
+const REASON_CHARS_MAX = 200;
+const RECEIPT = /^(\d{1,5})\.(\d{1,15})\.(\w{16})$/;
+const LEASE_LOST = "the lease is over: the message may be with another worker";
+const OF_HTTP = { isShareGroup: false };
+
+/** A message that a worker has taken. */
+export const Job = Message.extend({
+  receipt: z.string().describe("Name it to accept, release, reject or extend the job"),
+  attempt: count.describe("1 the first time"),
+}).openapi("Job");
+export type Job = z.infer<typeof Job>;
+
+/** What a worker gets. */
+export const Jobs = z.object({
+  jobs: z.array(Job),
+  leaseMs: count.describe("Nobody else gets them for so long"),
+}).openapi("Jobs");
+export type Jobs = z.infer<typeof Jobs>;
+
+/** What became of each receipt. */
+export const JobResults = z.object({
+  results: z.array(z.object({
+    receipt: z.string(),
+    code: z.string().describe(
+      "`done`, `leaseLost`, or the code of a problem such as `unavailable`",
+    ),
+    detail: z.string().optional(),
+  })),
+}).openapi("JobResults");
+export type JobResults = z.infer<typeof JobResults>;
+
+const numbers = {
+  waiting: count.describe("Messages that a worker could get now"),
+  taken: count.describe("Messages that workers have"),
+  delayed: count.describe("Messages that wait for their time, as far as the queue has looked"),
+  dying: count.describe("Dead messages whose letters are not written yet"),
+  deadLetters: count.describe("Dead letters that were not sent back"),
+  retried: count.describe("Attempts that have failed and were repeated, ever"),
+  dead: count.describe("Messages that have died, ever"),
+  lost: count.describe("Messages that were deleted before they were finished, ever"),
+  oldestTime: time.nullable().describe("The time of the first waiting message"),
+  isFull: z.boolean().describe("So many are delayed or dying that no new messages are given out"),
+  problem: z.string().nullable().describe("Why dead letters can't be written"),
+};
+
+/** A queue in a list. */
+export const Queue = z.object({
+  topic: z.string(),
+  name: z.string(),
+  ...numbers,
+  unavailablePartitions: count.describe("Partitions that don't answer. The numbers lack them"),
+}).openapi("Queue");
+export type Queue = z.infer<typeof Queue>;
+
+/** Everything about one queue. */
+export const QueueDetails = Queue.extend({
+  workers: z.array(z.object({ worker: z.string(), taken: count })).describe("Who has messages"),
+  partitions: z.array(z.object({
+    partition: count,
+    start: count.describe("All messages before this offset are finished"),
+    end: count,
+    ...numbers,
+  })),
+  settings: z.array(Setting),
+}).openapi("QueueDetails");
+export type QueueDetails = z.infer<typeof QueueDetails>;
+
+/** A page of queues. */
+export const QueuePage = z.object({ queues: z.array(Queue), ...page }).openapi("QueuePage");
+export type QueuePage = z.infer<typeof QueuePage>;
+
+/** What happened to dead letters. */
+export const SentBack = z.object({
+  sent: count.describe("Their messages wait again"),
+  deleted: count.describe("The message, or its letter, is no longer in its topic"),
+  left: count.describe("Repeat the request for these, when workers have made room"),
+}).openapi("SentBack");
+export type SentBack = z.infer<typeof SentBack>;
+
+const params = z.object({
+  topic: TopicName,
+  queue: z.string().min(1).max(QUEUE_NAME_CHARS_MAX).openapi({ example: "senders" }),
+});
+const receipts = listOf(z.string().regex(RECEIPT, "give a receipt as `take` has returned it"))
+  .refine(({ length }) => length <= JOBS_MAX, `a request has at most ${JOBS_MAX} receipts`);
+const reason = z.string().optional()
+  .describe(`For the dead letter, which has its first ${REASON_CHARS_MAX} characters`);
+
+const tags = ["Queues"];
+const path = "/v1/topics/{topic}/queues/{queue}";
+
+const listQueues = createRoute({
+  ...{ tags, method: "get", path: "/v1/queues", summary: "List queues by topic and name" },
+  request: { query: PageQuery },
+  responses: { 200: jsonOf(QueuePage, "A page"), ...PROBLEMS },
+});
+
+const getQueue = createRoute({
+  ...{ tags, method: "get", path, summary: "Describe a queue" },
+  request: { params },
+  responses: { 200: jsonOf(QueueDetails, "The queue"), ...PROBLEMS },
+});
+
+const putQueue = createRoute({
+  ...{ tags, method: "put", path, summary: "Create a queue, or change its settings" },
+  description: "Queues of the same name on other topics have the same settings.",
+  request: {
+    params,
+    body: {
+      required: true,
+      ...contentOf(only({
+        settings: z.record(z.string(), z.union([z.string(), z.int(), z.boolean()]).nullable())
+          .default({}).describe("Those that change. null: back to the default"),
+      })),
+    },
+  },
+  responses: { 200: jsonOf(QueueDetails, "The queue"), ...PROBLEMS },
+});
+
+const deleteQueue = createRoute({
+  ...{ tags, method: "delete", path, summary: "Delete a queue" },
+  description:
+    "The topic keeps its messages. The next worker creates a new queue, which begins anew.",
+  request: { params },
+  responses: { 204: { description: "It is gone" }, ...PROBLEMS },
+});
+
+const take = createRoute({
+  ...{ tags, method: "post", path: `${path}/take`, summary: "Take messages for a time" },
+  description: "Creates the queue if it doesn't exist. It begins at the topic's oldest message.",
+  request: {
+    params,
+    query: z.object({
+      count: integer(1, JOBS_MAX).default(1).describe("The most messages to take"),
+      waitMs: integer(0, WAIT_MS_MAX).default(0).describe("How long to wait if there are none"),
+      leaseMs: integer(1, LEASE_MS_MAX).optional().describe("Default: the queue's `lease_ms`"),
+      worker: z.string().max(100).optional().describe("A name for reports. Default: the address"),
+    }),
+  },
+  responses: { 200: jsonOf(Jobs, "The jobs; none if the time is over"), ...PROBLEMS },
+});
+
+function acknowledgeRoute<
+  const Action extends Acknowledgement["action"],
+  More extends z.ZodRawShape,
+>(
+  action: Action,
+  { more, summary }: { summary: string; more: More },
+) {
+  return createRoute({
+    ...{ tags, method: "post", path: `${path}/${action}`, summary },
+    request: { params, body: { required: true, ...contentOf(only({ receipts, ...more })) } },
+    responses: { 200: jsonOf(JobResults, "A result for each, once it is on disk"), ...PROBLEMS },
+  });
+}
+
+const accept = acknowledgeRoute("accept", { summary: "Finish jobs", more: {} });
+const release = acknowledgeRoute("release", {
+  summary: "Give jobs back for another attempt",
+  more: { reason, delayMs: count.max(DELAY_MS_MAX).optional().describe("Default: the queue's") },
+});
+const reject = acknowledgeRoute("reject", {
+  summary: "Send jobs to the dead letters",
+  more: { reason },
+});
+const extend = acknowledgeRoute("extend", {
+  summary: "Keep jobs for longer",
+  more: { leaseMs: count.min(1).max(LEASE_MS_MAX).optional().describe("From now on") },
+});
+
+const sendBack = createRoute({
+  ...{ tags, method: "post", path: `${path}/send-back` },
+  summary: "Send dead letters back",
+  description: "Their messages wait again, in this queue only.",
+  request: { params },
+  responses: { 200: jsonOf(SentBack, "What has happened"), ...PROBLEMS },
+});
+
+/** Makes the routes. */
+export function queueRoutes(): App {
+  const app = newApp();
+  app.openapi(listQueues, async (context) => {
+    const { queues } = context.var.access.broker();
+    const all = (await queues.list()).map(({ name: queue, topic }) => ({ queue, topic }));
+    const query = context.req.valid("query");
+    // A space comes before all that a topic's name can have, so the order stays.
+    const { items, place } = pageOf(all, ({ queue, topic }) => `${topic} ${queue}`, query);
+    return context.json({ ...place, queues: (await queues.reports(items)).map(queueOf) }, 200);
+  });
+  app.openapi(getQueue, async (context) => {
+    const name = context.req.valid("param");
+    return context.json(await detailsOf(context.var.access.broker(), name), 200);
+  });
+  app.openapi(putQueue, async (context) => {
+    const name = context.req.valid("param");
+    const broker = context.var.access.broker();
+    const given = Object.entries(context.req.valid("json").settings)
+      .map(([name, value]) => ({ name, value: value === null ? null : `${value}` }));
+    const changes = parseQueueSettings("text", given);
+    await broker.firstOffset(name.topic); // a wrong topic changes nothing
+    if (given.length > 0) await broker.queues.configure(name.queue, changes);
+    await broker.queues.create(name, OF_HTTP);
+    return context.json(await detailsOf(broker, name), 200);
+  });
+  app.openapi(deleteQueue, async (context) => {
+    const { queues } = context.var.access.broker();
+    await queues.delete(context.req.valid("param"), { withSettings: true });
+    return context.body(null, 204);
+  });
+  app.openapi(sendBack, async (context) => {
+    const { queues } = context.var.access.broker();
+    return context.json(await queues.sendBack(context.req.valid("param")), 200);
+  });
+  addWorkerRoutes(app);
+  return app;
+}
+
+function addWorkerRoutes(app: App): void {
+  app.openapi(take, async (context) => {
+    const { session } = context.env;
+    const { client } = session;
+    const name = context.req.valid("param");
+    const { count, leaseMs = null, waitMs, worker } = context.req.valid("query");
+    const { queues } = context.var.access.broker();
+    const closed = context.req.raw.signal;
+    const holder = queues.newHolder();
+    const taken = await queues.take({
+      ...{ queue: name.queue, topics: [{ topic: name.topic, partitions: null }] },
+      ...{ count, holder, isPortable: true, leaseMs, waitMs },
+      worker: worker ?? client.connection.remote,
+      // Workers that wait reserve nothing: there may be thousands.
+      bytesMax: () => pageBytes(client.budgets.responses),
+      signals: [closed, session.finishing],
+    });
+    if (closed.aborted) {
+      // Nobody gets the answer. Others needn't wait for the end of the lease.
+      const partitions = new Set(taken.map(({ partition }) => partition));
+      for (const partition of partitions) {
+        queues.releaseAll({ ...name, partition }, holder).catch(() => {});
+      }
+    } else if (taken.length > 0) takeBytes(client.budgets.responses, closed);
+    const jobs = taken.flatMap((some) => jobsOf(some, holder));
+    return context.json({ jobs, leaseMs: leaseMs ?? queues.settings(name, OF_HTTP).leaseMs }, 200);
+  });
+  app.openapi(accept, async (context) => {
+    const said = { ...context.req.valid("json"), action: "accept" as const };
+    return context.json(
+      await acknowledge(context.var.access.broker(), context.req.valid("param"), said),
+      200,
+    );
+  });
+  app.openapi(release, async (context) => {
+    const { delayMs: ms, ...rest } = context.req.valid("json");
+    const said = { ...rest, ms, action: "release" as const };
+    return context.json(
+      await acknowledge(context.var.access.broker(), context.req.valid("param"), said),
+      200,
+    );
+  });
+  app.openapi(reject, async (context) => {
+    const said = { ...context.req.valid("json"), action: "reject" as const };
+    return context.json(
+      await acknowledge(context.var.access.broker(), context.req.valid("param"), said),
+      200,
+    );
+  });
+  app.openapi(extend, async (context) => {
+    const { leaseMs: ms, receipts } = context.req.valid("json");
+    const said = { receipts, ms, action: "extend" as const };
+    return context.json(
+      await acknowledge(context.var.access.broker(), context.req.valid("param"), said),
+      200,
+    );
+  });
+}
+
+function jobsOf(taken: Taken, holder: string): Job[] {
+  const { partition, spans } = taken;
+  const jobs: Job[] = [];
+  const reader = new MessageReader(taken, { offset: spans[0]!.first });
+  for (const { attempt, end, first } of spans) {
+    while (reader.offset < end - 1 && reader.next()) {
+      if (reader.offset < first) continue;
+      const receipt = `${partition}.${reader.offset}.${holder}`;
+      jobs.push(Object.assign(messageJson(partition, reader.message()), { receipt, attempt }));
+    }
+  }
+  return jobs;
+}
+
+async function acknowledge(
+  { queues }: Broker,
+  name: QueueName,
+  { action, ms, reason, receipts }: Pick<Acknowledgement, "action" | "ms" | "reason"> & {
+    receipts: readonly string[];
+  },
+): Promise<JobResults> {
+  const results: JobResults["results"] = receipts.map((receipt) => ({ receipt, code: "done" }));
+  const cause = reason?.slice(0, REASON_CHARS_MAX).toWellFormed();
+  const all = receipts.map((receipt, index) => {
+    const [, partition, offset, holder] = RECEIPT.exec(receipt)!;
+    const first = Number(offset);
+    const said = { first, end: first + 1, holder: holder!, action, ms, reason: cause };
+    return { index, partition: Number(partition), said };
+  });
+  await Promise.all(
+    [...Map.groupBy(all, ({ partition }) => partition)].map(async ([partition, some]) => {
+      const fail = (index: number, error: unknown) => {
+        const { code, detail } = problemOf(error);
+        results[index] = { receipt: receipts[index]!, code, detail };
+      };
+      try {
+        const said = some.map((each) => each.said);
+        const done = await queues.acknowledge({ ...name, partition }, said, {
+          isAllOrNothing: false,
+        });
+        const lost = done.includes(false) && new HttpError(409, "leaseLost", LEASE_LOST);
+        if (lost) some.forEach(({ index }, at) => done[at] || fail(index, lost));
+      } catch (error) {
+        // Nothing of the request can succeed then.
+        if (["forbidden", "unknownQueue"].includes(problemOf(error).code)) throw error;
+        for (const { index } of some) fail(index, error);
+      }
+    }),
+  );
+  return { results };
+}
+
+function numbersOf(report: QueueNumbers): Pick<Queue, keyof typeof numbers> {
+  const { dead, deadLetters, delayed, dying, isFull, lost, problem, retried, taken, waiting } =
+    report;
+  return {
+    ...{ waiting, taken, delayed, dying, deadLetters, retried, dead, lost, isFull, problem },
+    oldestTime: timeText(report.oldestMs ?? -1),
+  };
+}
+
+function queueOf(report: QueueReport): Queue {
+  const { queue: name, topic, unavailable: unavailablePartitions } = report;
+  return { topic, name, ...numbersOf(report), unavailablePartitions };
+}
+
+async function detailsOf({ queues }: Broker, name: QueueName): Promise<QueueDetails> {
+  await queues.list(name); // this node may not know it yet
+  const [report] = await queues.reports([name]);
+  if (report === undefined) throw unknownQueue(name);
+  const settings = queues.settings(name, OF_HTTP);
+  return {
+    ...queueOf(report),
+    workers: [...report.workers],
+    partitions: report.partitions.map((each) => (
+      { partition: each.partition, start: each.start, end: each.end, ...numbersOf(each) }
+    )),
+    settings: Object.values<QueueSetting>(QUEUE_SETTINGS).flatMap((setting) =>
+      setting.text === null ? [] : [{
+        ...{ name: setting.text, meaning: setting.meaning, canChange: true },
+        value: settings.valueOf(setting),
+        default: (report.isShareGroup ? setting.kafkaDefault : undefined) ?? setting.default,
+      }]
+    ),
+  };
+}
