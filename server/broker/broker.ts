@@ -133,6 +133,7 @@ type GroupCalls = Pick<
   | "leave"
   | "list"
   | "mustBeMember"
+  | "shareHeartbeat"
   | "sync"
 >;
 

@@ -62,7 +62,7 @@ export interface TopicPartition {
 export interface GroupReport {
   group: string;
   /** The protocol of its members, in Kafka's words. `null`: it never had any, it only has positions. */
-  kind: "classic" | "consumer" | null;
+  kind: "classic" | "consumer" | "share" | null;
   /** `joining` and `syncing`: it rebalances. `reconciling`: the same, and the members go on meanwhile. */
   state: "empty" | "joining" | "syncing" | "stable" | "reconciling";
   members: readonly GroupMember[];

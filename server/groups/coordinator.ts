@@ -42,6 +42,7 @@ import type { Group, MemberIdentity, MemberOfGeneration, Reply } from "./group.t
 import { errorOf, GroupError, noGroup } from "./group_error.ts";
 import { findUnused, type Forgetting, GROUP_BYTES, GroupShares } from "./group_shares.ts";
 import { type MembersReport, membersReport, membersText, sentReport } from "./member_report.ts";
+import { type ShareAnswer, ShareGroup, type ShareHeartbeat } from "./share_group.ts";
 import { heartbeatOf, type TextAnswer, textAnswerOf, type TextHeartbeat } from "./text_member.ts";
 import { TopicCatalog, type TopicSource } from "./topic_catalog.ts";
 
@@ -62,6 +63,9 @@ const REPORTED_CHARS = 256 * 1024;
 /** How often the coordinator checks whether it still is one while members wait for an answer, milliseconds. */
 const CHECK_MS = 1000;
 
+/** In a list, the queues of a name are a share group. */
+const UNUSED_QUEUE = { kind: "share", protocolType: "share", state: "empty" } as const;
+
 /** Somebody who isn't in the group, such as a tool or a consumer that chooses its partitions itself. */
 export const NOBODY: MemberOfGeneration = { generation: -1, memberId: "", instanceId: null };
 
@@ -79,7 +83,9 @@ export interface GroupCoordinatorParts {
   /** The node that clients are told to ask while this one can't know the coordinator; otherwise `null`. */
   readonly assumedCoordinator: () => number | null;
   /** The topics that groups subscribe to, and the users that share the memory of groups. */
-  readonly metadata: TopicSource & { readonly state: Pick<MetadataState, "format" | "users"> };
+  readonly metadata: TopicSource & {
+    readonly state: Pick<MetadataState, "format" | "queues" | "users">;
+  };
   /** Creates the topic of named cursors unless it exists. */
   readonly register: () => Promise<void>;
   /** Has the coordinator append what nobody commits as a member: see `GroupCalls.moveAll()`. */
@@ -97,7 +103,7 @@ export interface ListedGroup extends Pick<Group, "kind" | "protocolType" | "stat
   readonly groupId: string;
 }
 
-type AnyGroup = ClassicGroup | ConsumerGroup;
+type AnyGroup = ClassicGroup | ConsumerGroup | ShareGroup;
 type GroupOf<Kind extends GroupKind> = Extract<AnyGroup, { readonly kind: Kind }>;
 
 interface Coordinated {
@@ -198,6 +204,15 @@ export class GroupCoordinator {
     const request = heartbeatOf(heartbeat, names);
     const answer = await this.consumerHeartbeat(groupId, request, heartbeat.owner, segment);
     return textAnswerOf(answer, request, names);
+  }
+
+  /** See {@link ShareGroup.heartbeat}. */
+  shareHeartbeat(groupId: string, beat: ShareHeartbeat, caller: string = ""): Promise<ShareAnswer> {
+    mustBeNames(groupId, [beat.memberId, beat.clientId, ...beat.topics ?? []]);
+    return this.#ask<"share", ShareAnswer>(
+      { groupId, kind: "share", caller, mayMake: beat.epoch === JOINS },
+      (group, reply, nowMs) => reply(group.heartbeat(beat, nowMs)),
+    );
   }
 
   /** See {@link ClassicGroup.sync}. */
@@ -415,7 +430,8 @@ export class GroupCoordinator {
       const reports: MembersReport[] = [];
       for (let i = 0, length = 0; i < names.length && length < REPORTED_CHARS; i++) {
         const known = this.#groups.get(names[i]!);
-        if (known === undefined) continue;
+        // The reports of queues say how share groups are.
+        if (known === undefined || known.group.kind === "share") continue;
         const { chars, report } = sentReport(this.#membersOf(known.group));
         reports.push(report);
         length += chars;
@@ -442,15 +458,18 @@ export class GroupCoordinator {
   async list(): Promise<ListedGroup[]> {
     try {
       return await this.log.serve(async () => {
-        const { cursors, routes } = this.#parts;
+        const { cursors, metadata, routes } = this.#parts;
         await cursors.refresh();
         // What is left of a deleted topic's offsets can't be described or deleted.
         const positioned = cursors.table.cursors(({ bornSegment, name }) =>
           routes.partitionNow(name)?.bornSegment === bornSegment
         );
-        return [...new Set([...this.#groups.keys(), ...positioned])].map((groupId) => {
+        const queues = new Set(metadata.state.queues.byId.values().map(({ name }) => name));
+        for (const name of positioned) queues.delete(name);
+        return [...new Set([...this.#groups.keys(), ...positioned, ...queues])].map((groupId) => {
           const { kind = "classic", protocolType = "", state = "empty" } =
-            this.#groups.get(groupId)?.group ?? {};
+            this.#groups.get(groupId)?.group ??
+              (queues.has(groupId) ? UNUSED_QUEUE : {} as Partial<Group>);
           return { groupId, kind, protocolType, state };
         });
       });
@@ -620,11 +639,15 @@ export class GroupCoordinator {
   #findOrMake(groupId: string, kind: GroupKind, owner: string): Coordinated {
     const known = this.#groups.get(groupId);
     if (known !== undefined) this.#shares.give(known, owner);
-    if (known !== undefined && (known.group.kind === kind || !known.group.isUnused)) return known;
+    // A share group saves nothing, so it can't replace one that has.
+    const stays = known?.group.kind === kind || !known?.group.isUnused || kind === "share";
+    if (known !== undefined && stays) return known;
     if (known === undefined) this.#shares.mustHaveRoom(owner, GROUP_BYTES);
     const generation = known?.group.generation ?? 0;
     const parts = this.#partsOf(groupId);
-    const group = kind === "consumer"
+    const group = kind === "share"
+      ? new ShareGroup(parts)
+      : kind === "consumer"
       ? new ConsumerGroup(parts, generation)
       : new ClassicGroup(parts, generation);
     return this.#put(group, { owner, bytes: GROUP_BYTES, savedMs: this.#wallMs });
@@ -750,6 +773,10 @@ function mustBeNames(groupId: string, others: readonly string[] = []): void {
 /** Returns the group if its members use the protocol of the request. @throws {GroupError} */
 function mustBe<Kind extends GroupKind>(kind: Kind, group: AnyGroup): GroupOf<Kind> {
   if (group.kind === kind) return group as GroupOf<Kind>;
+  if (kind === "share" || group.kind === "share") {
+    const text = `${group.id} is a ${group.kind} group: use another name for a ${kind} group`;
+    throw new GroupError(kind === "classic" ? "inconsistentProtocol" : "unknownGroup", text);
+  }
   const theirs = group.kind === "classic" ? "the classic protocol" : "the protocol of KIP-848";
   const hint = `they must leave before others can join with group.protocol=${kind}`;
   throw new GroupError(

@@ -1,5 +1,5 @@
 /**
- * Groups as their coordinator describes them: one answer for both kinds, whoever asks.
+ * Groups as their coordinator describes them: one answer for all kinds, whoever asks.
  *
  * @module
  */
@@ -10,8 +10,8 @@ import type { ClassicState, SavedClassic, SavedMember } from "./classic_group.ts
 import type { ConsumerGroup } from "./consumer_group.ts";
 import type { MemberInfo } from "./group.ts";
 
-/** The protocol that a group's members use: the classic one, or that of KIP-848. */
-export type GroupKind = "classic" | "consumer";
+/** The protocol that a group's members use: the classic one, that of KIP-848, or that of queues (KIP-932). */
+export type GroupKind = "classic" | "consumer" | "share";
 
 /** `reconciling`: members of a `consumer` group are on their way to their target assignment. */
 export type GroupState = ClassicState | "reconciling";
@@ -50,8 +50,16 @@ export interface DescribedConsumers {
   readonly members: readonly ConsumerMember[];
 }
 
+/** A share group. */
+export interface DescribedShare {
+  readonly kind: "share";
+  readonly state: "empty" | "stable";
+  readonly epoch: number;
+  readonly members: readonly Omit<ConsumerMember, "pattern" | "target">[];
+}
+
 /** One group with its members. */
-export type DescribedGroup = DescribedClassic | DescribedConsumers;
+export type DescribedGroup = DescribedClassic | DescribedConsumers | DescribedShare;
 
 /** What classic groups that consume topics call their protocol. Others assign something else than partitions. */
 export const CONSUMER = "consumer";

@@ -1,6 +1,6 @@
 /**
  * Groups of consumers that share the partitions of topics. `classic_group.ts` is one group by Kafka's classic protocol,
- * `consumer_group.ts` one by that of KIP-848, and `coordinator.ts` serves all groups at the node that leads the topic of
+ * `consumer_group.ts` one by that of KIP-848, `share_group.ts` one of workers of a queue, and `coordinator.ts` serves all groups at the node that leads the topic of
  * named cursors: a group's committed offsets are the cursors of its name. `group_calls.ts` asks it from any node. Uses cursors,
  * coordination, partitions, replication and metadata.
  *
@@ -17,5 +17,6 @@ export type { MemberIdentity, MemberOfGeneration, Reply } from "./group.ts";
 export * from "./group_calls.ts";
 export * from "./group_error.ts";
 export * from "./member_report.ts";
+export type { ShareHeartbeat } from "./share_group.ts";
 export type { TextAnswer, TextHeartbeat } from "./text_member.ts";
 export { compilePattern, type TopicSource } from "./topic_catalog.ts";

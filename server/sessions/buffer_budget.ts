@@ -22,6 +22,11 @@ export class BufferBudget {
     return true;
   }
 
+  /** Whether {@link take} would succeed. */
+  has(bytes: number): boolean {
+    return bytes <= this.#leftBytes;
+  }
+
   give(bytes: number): void {
     this.#leftBytes += bytes;
   }

@@ -335,6 +335,13 @@ export const GROUP_RULES: Rules<Groups> = {
       name,
     ],
   },
+  shareHeartbeat: {
+    needs(check, [groupId, { topics }]) {
+      check.must("read", "group", groupId);
+      for (const name of topics ?? []) check.must("describe", "topic", name);
+    },
+    passes: ({ caller }, [groupId, heartbeat]) => [groupId, heartbeat, caller.name],
+  },
   list: {
     needs: served,
     shows: ({ seesGroup }, all) => all.filter(({ groupId }) => seesGroup(groupId)),

@@ -393,9 +393,7 @@ class LongPlace {
 
 /** How long a page may be now, bytes. */
 export function pageBytes(budget: BufferBudget): number {
-  if (!budget.take(PAGE_BYTES_MAX)) return SMALL_PAGE_BYTES;
-  budget.give(PAGE_BYTES_MAX);
-  return PAGE_BYTES_MAX;
+  return budget.has(PAGE_BYTES_MAX) ? PAGE_BYTES_MAX : SMALL_PAGE_BYTES;
 }
 
 /** Reserves memory for a page until the client has it; if there is none, the page is small. */

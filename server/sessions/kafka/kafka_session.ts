@@ -27,6 +27,7 @@ import type { Call, Handler, KafkaParts } from "./apis/api.ts";
 import { PartitionNames } from "./apis/names.ts";
 import { batchBytesMax, isStored, noteOmitted, refusal, unansweredError } from "./apis/produce.ts";
 import { SaslLogin } from "./apis/sasl.ts";
+import { type NodeShareSessions, ShareSessions } from "./apis/share_sessions.ts";
 import { type ApiSchema, atOnce, ERROR_CODES, type Steps } from "./codec/mod.ts";
 import {
   type ApiName,
@@ -114,8 +115,13 @@ export class KafkaSession implements Session {
   /** The client sends nothing more. It may still read. */
   #hasLeft = false;
   #appends: { broker: Broker; ordered: OrderedAppends } | null = null;
+  #shareSessions: ShareSessions | null = null;
 
-  constructor(client: AcceptedClient, parts: KafkaParts) {
+  constructor(
+    client: AcceptedClient,
+    parts: KafkaParts,
+    allSessions: NodeShareSessions = new Map(),
+  ) {
     this.#client = client;
     this.#parts = parts;
     const retained = this.#retained = new RetainedBuffer(client.budgets.reads);
@@ -134,6 +140,7 @@ export class KafkaSession implements Session {
       ...{ parts, login, listener, clock, budgets, long: this.#long, delayMs: client.delayMs },
       served: SERVED,
       appends: () => this.#orderedAppends(),
+      shareSessions: () => this.#shareSessions ??= new ShareSessions(allSessions),
       holdBack: (until) => this.#heldBack = until,
       isFinishing: () => this.#isFinishing || this.#hasLeft,
       // ⛔ The name isn't kept: any client can send a long one on each of its connections.
@@ -175,6 +182,7 @@ export class KafkaSession implements Session {
       this.#failure ??= error;
     } finally {
       this.#wait?.cancel();
+      this.#shareSessions?.close();
       connection.close();
       this.#responses.discard();
       this.#retained.release();
@@ -546,5 +554,6 @@ function schemaOf(api: ApiName): ApiSchema & { readonly handle: Handler<ApiSchem
 
 /** Returns the function that makes a session for each client. */
 export function openKafka(parts: KafkaParts): OpenSession {
-  return (client) => new KafkaSession(client, parts);
+  const shareSessions: NodeShareSessions = new Map();
+  return (client) => new KafkaSession(client, parts, shareSessions);
 }

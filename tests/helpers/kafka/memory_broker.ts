@@ -80,6 +80,7 @@ export class MemoryBroker implements Partial<Broker> {
   deleteGroup: Broker["deleteGroup"] = () => Promise.resolve();
   deleteGroupOffsets: Broker["deleteGroupOffsets"] = () => Promise.resolve([]);
   readonly tables = unavailableBroker("there are no tables in memory").tables;
+  readonly queues = unavailableBroker("there are no queues in memory").queues;
   readonly users = unavailableBroker("there are no users in memory").users;
   /** Partitions with a batch that the client must send again, and when it has heard of that. */
   readonly postponed: string[] = [];

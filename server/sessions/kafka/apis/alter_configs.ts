@@ -1,11 +1,12 @@
 /**
- * AlterConfigs and IncrementalAlterConfigs: change the settings of topics.
+ * AlterConfigs and IncrementalAlterConfigs: change the settings of topics, and of share groups.
  *
  * @module
  */
 
 import { parseSettings } from "../../../broker/mod.ts";
 import { UnknownTopicError } from "../../../common/mod.ts";
+import { parseQueueSettings, QUEUE_SETTINGS } from "../../../queues/mod.ts";
 import type { Decoded } from "../codec/mod.ts";
 import { api, askAll, type Call, KafkaError, outcomeOf, RESULT } from "./api.ts";
 import {
@@ -53,7 +54,10 @@ export const alterConfigs = api({
 }, async ({ resources, validateOnly }, call) => {
   const all = resources.map(({ configs, ...resource }) => {
     const values = new Map(configs.map(({ name, value }) => [name, value]));
-    for (const name of CONFIG_NAMES) values.set(name, values.get(name) ?? null);
+    const names = resource.resourceType === RESOURCE.group
+      ? Object.values(QUEUE_SETTINGS).map(({ kafka }) => kafka)
+      : CONFIG_NAMES;
+    for (const name of names) values.set(name, values.get(name) ?? null);
     const changes = Array.from(values, ([name, value]) => (
       { name, value, configOperation: OPERATION.set }
     ));
@@ -91,6 +95,14 @@ function changeAll(
     const outcome = await outcomeOf(async () => {
       if (resourceType === RESOURCE.broker) {
         throw new KafkaError("INVALID_CONFIG", "a node's settings are flags of walrus serve");
+      }
+      if (resourceType === RESOURCE.group) {
+        const given = configs.map((change) => ({
+          name: change.name,
+          value: changedValue(change, []),
+        }));
+        const changes = parseQueueSettings("kafka", given);
+        return validateOnly ? undefined : await broker.queues.configure(resourceName, changes);
       }
       if (resourceType !== RESOURCE.topic) throw unknownResource(resourceType);
       const topic = await broker.describeTopic(resourceName);

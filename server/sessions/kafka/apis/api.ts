@@ -15,10 +15,12 @@ import type { Growth } from "../../../partitions/mod.ts";
 import type { LongMessages, SessionBudgets } from "../../mod.ts";
 import { type ApiSchema, type Decoded, ELEMENTS_PER_STEP, type Encodable } from "../codec/mod.ts";
 import type { SaslLogin } from "./sasl.ts";
+import type { ShareSessions } from "./share_sessions.ts";
 
 export { ERROR_CODES, OPERATIONS_UNKNOWN, optional } from "../codec/mod.ts";
 export {
   codeOf,
+  type ErrorFields,
   errorFields,
   KafkaError,
   NO_ERROR,
@@ -53,6 +55,7 @@ export interface Call {
   readonly mustLogIn: boolean;
   /** The way that all batches of this connection take. */
   appends(): OrderedAppends;
+  shareSessions(): ShareSessions;
   readonly version: number;
   /** The listener that the client has come to: it is told that listener's addresses. */
   readonly listener: number;

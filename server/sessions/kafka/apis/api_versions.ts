@@ -6,8 +6,12 @@
 
 import { api, ERROR_CODES, optional } from "./api.ts";
 
-/** Transaction version 2: clients that know the new protocol (KIP-890) use it. */
-const TRANSACTIONS = { name: "transaction.version", level: 2 };
+const FEATURES = [
+  // Clients that know the new protocol (KIP-890) use it.
+  { name: "transaction.version", level: 2 },
+  // Share groups with dead letters (KIP-1191).
+  { name: "share.version", level: 2 },
+];
 
 /** Version 1: throttle time. 3: the client's library, and features. */
 export const apiVersions = api({
@@ -35,14 +39,21 @@ export const apiVersions = api({
   },
 }, ({ clientSoftwareName }, { served, setLibrary }) => {
   setLibrary(clientSoftwareName);
-  const { level, name } = TRANSACTIONS;
   return {
     errorCode: ERROR_CODES.NONE,
     apiKeys: served,
     // Clients that ask in version 3 fail if a range begins at 0.
-    supportedFeatures: [{ name, minVersion: 1, maxVersion: level }],
+    supportedFeatures: FEATURES.map(({ level, name }) => ({
+      name,
+      minVersion: 1,
+      maxVersion: level,
+    })),
     // Clients ignore features without an epoch.
     finalizedFeaturesEpoch: 0,
-    finalizedFeatures: [{ name, minVersionLevel: level, maxVersionLevel: level }],
+    finalizedFeatures: FEATURES.map(({ level, name }) => ({
+      name,
+      minVersionLevel: level,
+      maxVersionLevel: level,
+    })),
   };
 });

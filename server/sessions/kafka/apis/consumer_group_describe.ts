@@ -13,7 +13,8 @@ import { GROUP_STATES } from "./describe_groups.ts";
 /** `memberType`: the member uses this protocol. */
 const CONSUMER_MEMBER = 1;
 
-const ASSIGNMENT = {
+/** The partitions of a member. */
+export const ASSIGNMENT = {
   topicPartitions: [{ topicId: "uuid", topicName: "string", partitions: ["int32"] }],
 } as const;
 
@@ -83,7 +84,8 @@ export const consumerGroupDescribe = api({
   ),
 }));
 
-async function assignmentOf(topics: ConsumerMember["partitions"], broker: Broker) {
+/** Returns the fields of {@link ASSIGNMENT}. */
+export async function assignmentOf(topics: ConsumerMember["partitions"], broker: Broker) {
   const described = topics.map(async ([topicName, partitions]) => {
     const topic = await broker.describeTopic(topicName);
     return topic === null ? [] : [{ topicId: topic.topicId, topicName, partitions }];

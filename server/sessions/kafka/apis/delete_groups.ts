@@ -4,6 +4,8 @@
  * @module
  */
 
+import type { Broker } from "../../../broker/mod.ts";
+import { GroupError } from "../../../groups/mod.ts";
 import { api, askAll, outcomeOf } from "./api.ts";
 
 /** All versions have the same fields. */
@@ -18,6 +20,20 @@ export const deleteGroups = api({
   },
 }, async ({ groupsNames }, { broker, budgets }) => ({
   results: await askAll(groupsNames, budgets.turns, async (groupId) => (
-    { groupId, ...await outcomeOf(() => broker.deleteGroup(groupId), "group") }
+    { groupId, ...await outcomeOf(() => deleteOne(broker, groupId), "group") }
   )),
 }));
+
+/** What is left of a share group without members is the queues of its name. */
+async function deleteOne(broker: Broker, queue: string): Promise<void> {
+  try {
+    await broker.deleteGroup(queue);
+  } catch (error) {
+    const isUnknown = error instanceof GroupError && error.problem === "unknownGroup";
+    const queues = isUnknown ? await broker.queues.list({ queue }) : [];
+    if (queues.length === 0) throw error;
+    for (const { topic } of queues) {
+      await broker.queues.delete({ queue, topic }, { withSettings: true });
+    }
+  }
+}

@@ -1,16 +1,17 @@
 /**
- * DescribeConfigs: says what settings topics and nodes have.
+ * DescribeConfigs: says what settings topics, nodes and share groups have.
  *
  * @module
  */
 
 import { type SettingValue, TOPIC_SETTINGS } from "../../../broker/mod.ts";
 import { UnknownTopicError } from "../../../common/mod.ts";
+import { QUEUE_SETTINGS, type QueueSetting } from "../../../queues/mod.ts";
 import { api, askAll, type Call, eachOnce, KafkaError, outcomeOf, RESULT } from "./api.ts";
 import { findTopic } from "./names.ts";
 
 /** Kafka's numbers for what has settings. */
-export const RESOURCE = { topic: 2, broker: 4 } as const;
+export const RESOURCE = { topic: 2, broker: 4, group: 32 } as const;
 
 /** Version 3: types and documentation. */
 export const describeConfigs = api({
@@ -78,13 +79,27 @@ async function configsOf(
   call: Call,
 ): Promise<readonly DescribedConfig[]> {
   if (resourceType === RESOURCE.broker) return nodeConfigs(name, call);
+  if (resourceType === RESOURCE.group) {
+    return groupConfigs(await call.broker.queues.givenSettings(name));
+  }
   if (resourceType !== RESOURCE.topic) throw unknownResource(resourceType);
   const topic = await findTopic(call.broker, name);
   if (topic === null) throw new UnknownTopicError(name);
   return describeSettings(call.broker.settingValues(topic));
 }
 
-/** The error for a resource that is neither a topic nor a node. */
+function groupConfigs(given: Readonly<Record<string, string>>): DescribedConfig[] {
+  return Object.values<QueueSetting>(QUEUE_SETTINGS).map(({ kafka: name, ...setting }) => {
+    const defaultValue = setting.kafkaDefault ?? setting.default;
+    return {
+      ...{ name, value: given[name] ?? defaultValue, defaultValue, documentation: setting.meaning },
+      ...{ configType: CONFIG_TYPE[setting.type], readOnly: false, isSensitive: false },
+      configSource: name in given ? CONFIG_SOURCE.group : CONFIG_SOURCE.default,
+    };
+  });
+}
+
+/** The error for other kinds of resources. */
 export function unknownResource(type: number): KafkaError {
   return new KafkaError("INVALID_REQUEST", `resources of type ${type} have no settings here`);
 }
@@ -116,7 +131,7 @@ function nodeConfigs(node: string, { broker, listener, parts }: Call): readonly 
 /** Kafka's numbers for the types of values. */
 export const CONFIG_TYPE = { truth: 1, text: 2, number: 5, list: 7 } as const;
 /** Kafka's numbers for where a value comes from. */
-export const CONFIG_SOURCE = { topic: 1, broker: 4, default: 5 } as const;
+export const CONFIG_SOURCE = { topic: 1, broker: 4, default: 5, group: 8 } as const;
 
 /** The names of all settings that Kafka's clients can change. */
 export const CONFIG_NAMES: readonly string[] = TOPIC_SETTINGS.flatMap(({ kafka }) => kafka ?? []);

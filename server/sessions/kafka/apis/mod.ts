@@ -58,6 +58,16 @@ export {
   alterUserScramCredentials as AlterUserScramCredentials,
   describeUserScramCredentials as DescribeUserScramCredentials,
 } from "./scram_credentials.ts";
+export { shareAcknowledge as ShareAcknowledge, shareFetch as ShareFetch } from "./share_fetch.ts";
+export {
+  alterShareGroupOffsets as AlterShareGroupOffsets,
+  deleteShareGroupOffsets as DeleteShareGroupOffsets,
+  describeShareGroupOffsets as DescribeShareGroupOffsets,
+} from "./share_group_offsets.ts";
+export {
+  shareGroupDescribe as ShareGroupDescribe,
+  shareGroupHeartbeat as ShareGroupHeartbeat,
+} from "./share_groups.ts";
 export { syncGroup as SyncGroup } from "./sync_group.ts";
 export { txnOffsetCommit as TxnOffsetCommit } from "./txn_offset_commit.ts";
 export { writeTxnMarkers as WriteTxnMarkers } from "./write_txn_markers.ts";

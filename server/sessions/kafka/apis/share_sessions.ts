@@ -1,0 +1,151 @@
+/**
+ * Share sessions (KIP-932): which partitions a member takes messages from at this node. ⛔ A session ends with the connection
+ * that has opened it, and what it holds is released then: its member may be dead.
+ *
+ * @module
+ */
+
+import type { Broker } from "../../../broker/mod.ts";
+import { KafkaError } from "./api.ts";
+
+/** Sessions of a node, as in Kafka, and of one connection. Clients have one on each. */
+export const SHARE_SESSIONS_MAX = 2000;
+const CONNECTION_SESSIONS_MAX = 4;
+/** Partitions of a session. A cluster has fewer. */
+const PARTITIONS_MAX = 100_000;
+/** Kafka's clients make ids of at most 36 characters. */
+const MEMBER_CHARS_MAX = 255;
+const EPOCH_MAX = 0x7fff_ffff;
+
+/** The epochs of the first request of a session, and of its last one. */
+export const OPENS = 0, CLOSES = -1;
+
+/** What names a session in a request. */
+export interface SessionRequest {
+  readonly groupId: string | null;
+  readonly memberId: string | null;
+  readonly shareSessionEpoch: number;
+}
+
+/** One member at this node. */
+export class ShareSession {
+  /** What the next request must name. */
+  epoch = 1;
+  /** By topic id. */
+  readonly partitions: Map<string, Set<number>> = new Map();
+  /** By topic name: the partitions in which it may hold messages. */
+  readonly #held: Map<string, Set<number>> = new Map();
+
+  /** @param broker That of its last request. */
+  constructor(readonly groupId: string, readonly memberId: string, public broker: Broker) {}
+
+  add(topicId: string, indexes: readonly number[]): void {
+    const known = this.partitions.get(topicId) ?? new Set();
+    this.partitions.set(topicId, known);
+    for (const index of indexes) known.add(index);
+  }
+
+  /** Call it after {@link add}. @throws {KafkaError} */
+  mustBeSmall(): void {
+    const size = this.partitions.values().reduce((sum, { size }) => sum + Math.max(size, 1), 0);
+    if (size <= PARTITIONS_MAX) return;
+    this.partitions.clear();
+    throw new KafkaError("INVALID_REQUEST", `a session has at most ${PARTITIONS_MAX} partitions`);
+  }
+
+  forget(topicId: string, indexes: readonly number[]): void {
+    const known = this.partitions.get(topicId);
+    for (const index of indexes) known?.delete(index);
+    if (known?.size === 0) this.partitions.delete(topicId);
+  }
+
+  noteHeld(topic: string, index: number): void {
+    this.#held.set(topic, (this.#held.get(topic) ?? new Set<number>()).add(index));
+  }
+
+  /** Never rejects: what isn't released now is when its lease ends. */
+  async releaseAll(): Promise<void> {
+    const { broker, groupId: queue, memberId } = this;
+    await Promise.allSettled(
+      [...this.#held].flatMap(([topic, indexes]) =>
+        [...indexes].map(async (partition) =>
+          await broker.queues.releaseAll({ queue, topic, partition }, memberId)
+        )
+      ),
+    );
+  }
+}
+
+/** The sessions of a node, by group and member. */
+export type NodeShareSessions = Map<string, { session: ShareSession; owner: ShareSessions }>;
+
+/** One per connection that uses share groups. */
+export class ShareSessions {
+  readonly #all: NodeShareSessions;
+  readonly #own: Set<string> = new Set();
+
+  constructor(all: NodeShareSessions) {
+    this.#all = all;
+  }
+
+  /**
+   * Returns the request's session, and moves it to the next epoch. One that closes is no longer known afterwards.
+   *
+   * @throws {KafkaError | ForbiddenError}
+   */
+  mustFind(
+    { groupId, memberId, shareSessionEpoch: epoch }: SessionRequest,
+    broker: Broker,
+  ): ShareSession {
+    if (!groupId || !memberId || memberId.length > MEMBER_CHARS_MAX) {
+      throw new KafkaError("INVALID_REQUEST", "the request must name its group and its member");
+    }
+    // ⛔ Without a right to the group, nobody may open a session in it, or close somebody else's.
+    broker.queues.settings({ queue: groupId, topic: "" }, { isShareGroup: true });
+    const key = `${memberId.length} ${memberId} ${groupId}`;
+    const known = this.#all.get(key);
+    if (epoch === OPENS) {
+      return this.#open(key, known?.session ?? new ShareSession(groupId, memberId, broker));
+    }
+    if (known === undefined) {
+      throw new KafkaError("SHARE_SESSION_NOT_FOUND", `${memberId} has no session at this node`);
+    }
+    const { session } = known;
+    if (epoch === CLOSES) this.#remove(key);
+    else if (epoch === session.epoch) session.epoch = epoch % EPOCH_MAX + 1;
+    else {throw new KafkaError(
+        "INVALID_SHARE_SESSION_EPOCH",
+        `it is ${session.epoch}, not ${epoch}`,
+      );}
+    session.broker = broker;
+    return session;
+  }
+
+  #open(key: string, session: ShareSession): ShareSession {
+    this.#remove(key);
+    if (this.#all.size >= SHARE_SESSIONS_MAX || this.#own.size >= CONNECTION_SESSIONS_MAX) {
+      const text =
+        `a node has at most ${SHARE_SESSIONS_MAX} sessions, and a connection ${CONNECTION_SESSIONS_MAX}`;
+      throw new KafkaError("SHARE_SESSION_LIMIT_REACHED", text);
+    }
+    session.epoch = 1;
+    session.partitions.clear();
+    this.#all.set(key, { session, owner: this });
+    this.#own.add(key);
+    return session;
+  }
+
+  #remove(key: string): void {
+    const known = this.#all.get(key);
+    if (known !== undefined) known.owner.#own.delete(key);
+    this.#all.delete(key);
+  }
+
+  /** The connection has ended. */
+  close(): void {
+    for (const key of [...this.#own]) {
+      this.#all.get(key)!.session.releaseAll();
+      this.#remove(key);
+    }
+  }
+}
