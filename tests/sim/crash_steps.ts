@@ -69,6 +69,7 @@ const NO_FAULTS: Shape = {
   hasTable: false,
   keyBytes: 1024,
   hasTransactions: false,
+  hasQueues: false,
   producersEveryBytes: 1000,
   trimEveryMs: 0,
   recreated: null,

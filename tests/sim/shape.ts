@@ -408,6 +408,22 @@ export const SCENARIOS = {
     },
     faultPhaseMs: 8000,
   },
+  /** Workers take jobs, and fail in all ways, while leaders die, stop and are cut off. */
+  queues: {
+    ...GROUP_LOAD,
+    hasQueues: true,
+    topics: ["t"],
+    settings: [""],
+    recreated: null,
+    isEmptied: false,
+    producers: 0,
+    maxSegmentEntries: 20,
+    monitorCheckMs: 300,
+    trimEveryMs: 0,
+    faults: { ...GROUP_LOAD.faults, crashAll: 1, stall: 2, resetLinks: 2, stopGracefully: 2 },
+    faultPhaseMs: 8000,
+    faultEveryMs: 1200,
+  },
   /** Topics are trimmed all the time. */
   trims: {
     maxSegmentEntries: 6,
@@ -507,6 +523,7 @@ const ON_DEMAND: ReadonlySet<string> = new Set([
   "beyondPromise",
   "compaction",
   "fullDisks",
+  "queues",
   "stalledDisks",
   "transactions",
   "unusableDisks",
@@ -556,6 +573,8 @@ export interface Shape {
   keyBytes: number;
   /** Whether the clients of `transactions/` run. */
   hasTransactions: boolean;
+  /** The same for those of `queues/`. */
+  hasQueues: boolean;
   /** After so many bytes a segment's log gets a new table of producers. */
   producersEveryBytes: number;
   /** Mean time between two trims, in milliseconds. 0: no trims. */
@@ -654,6 +673,7 @@ export function drawShape(
     hasTable: false,
     keyBytes: random.fork("keys").pick([600, 1024 * 1024]),
     hasTransactions: false,
+    hasQueues: false,
     producersEveryBytes: random.fork("tables").pick([300, 3000]),
     trimEveryMs: random.pick([0, 0, 400, 2000]),
     recreated: random.chance(0.25)

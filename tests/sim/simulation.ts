@@ -22,6 +22,7 @@ import { KafkaProducers, PRODUCED_TOPIC, type StoredBatches } from "../checkers/
 import { Machine, RAFT_PORT } from "./machine.ts";
 import { Nemesis } from "./nemesis.ts";
 import { Operator } from "./operator.ts";
+import { JOBS_MS_MAX, QueueLoad } from "./queues/mod.ts";
 import { firstOffsetOf, type PartitionInfo } from "../../server/metadata/mod.ts";
 import { FinalReaders } from "./final_readers.ts";
 import {
@@ -105,7 +106,7 @@ export interface SimResult {
   /** How many responses to `FETCH` had entries. */
   fetched: number;
   batches: number;
-  /** How many commits of a consumer group, or of transactions, were acknowledged. */
+  /** How many commits of a consumer group, of transactions, or of jobs were acknowledged. */
   commits: number;
   sealed: number;
   /** How many segments were trimmed. */
@@ -160,6 +161,7 @@ class Simulation {
   readonly #groupMembers: GroupMembers;
   readonly #table: KeyedTable | null;
   readonly #transactions: TransactionLoad | null;
+  readonly #queues: QueueLoad | null;
   readonly #topicAdmin: TopicAdmin;
   readonly #operator: Operator;
   readonly #nemesis: Nemesis;
@@ -257,6 +259,9 @@ class Simulation {
         random.fork("transactions"),
       )
       : null;
+    this.#queues = shape.hasQueues
+      ? new QueueLoad({ ...of, machines, random: random.fork("queues") })
+      : null;
     this.#metadata = new MetadataChecker(() => clock.nowMs(), onFailure);
     this.#operator = new Operator({ clock, transcript, machines, onFailure });
     this.#nemesis = new Nemesis({
@@ -307,7 +312,8 @@ class Simulation {
       taken: takes.filter((take) => take.outcome === "ok").length,
       fetched: seen.length,
       batches: sent.filter(({ offset }) => offset !== null).length,
-      commits: this.#groupMembers.history.acknowledged + (this.#transactions?.history.commits ?? 0),
+      commits: this.#groupMembers.history.acknowledged +
+        (this.#transactions?.history.commits ?? 0) + (this.#queues?.history.accepted ?? 0),
       sealed: this.#metadata.sealed,
       trimmed: this.#groundTruth.trimmed,
       swaps: this.#table?.swaps ?? 0,
@@ -328,6 +334,7 @@ class Simulation {
     this.#groupMembers.start();
     this.#table?.start();
     this.#transactions?.start();
+    this.#queues?.start();
     this.#topicAdmin.start();
     await this.#settle(
       "the fault phase",
@@ -339,6 +346,7 @@ class Simulation {
     this.#workload.calm();
     this.#groupMembers.calm();
     this.#transactions?.calm();
+    this.#queues?.calm();
     const { failing } = this.#nemesis;
     if (failing !== null) {
       const others = this.#machines.filter((machine) => machine !== failing);
@@ -363,6 +371,10 @@ class Simulation {
       await this.#until("the group consumes all partitions", hasProgressed, GROUP_MS_MAX);
     }
     if (this.#transactions !== null) await this.#endTransactions(this.#transactions, endedMs);
+    const jobsDone = this.#queues?.finish().then((problems) => {
+      for (const problem of problems.slice(0, PROBLEMS_SHOWN_MAX)) this.fail(problem);
+    });
+    if (jobsDone !== undefined) await this.#settle("all jobs are done", jobsDone, JOBS_MS_MAX);
     this.#workload.stopProducers();
     this.#workload.stopConsumers();
     this.#kafkaProducers.stop();
@@ -417,6 +429,7 @@ class Simulation {
       await this.#table?.register();
       for (const topic of this.#shape.topics) await this.#topicAdmin.register(topic);
       if (this.#shape.kafkaProducers > 0) await this.#topicAdmin.register(PRODUCED_TOPIC);
+      await this.#queues?.register();
       await this.#transactions?.register(this.#topicAdmin);
       if (this.#shape.groupMembers > 0) {
         await this.#topicAdmin.register(`${SHARED_TOPIC}/${SHARED_PARTITIONS - 1}`);
@@ -583,6 +596,7 @@ class Simulation {
   #onSpecEvent(event: TraceEvent): void {
     this.#groundTruth.onEvent(event);
     this.#table?.onEvent(event);
+    this.#queues?.onEvent(event);
     // The specification has no corrupt disks, and no compaction.
     if (this.#table !== null) return;
     if (this.#problems.length > 0 || this.#refusal !== null || this.#nemesis.hasCorrupted) return;

@@ -1,0 +1,283 @@
+/**
+ * The load of the scenario `queues`: workers that accept, release, reject, extend, hang and answer late, at any node. An
+ * operator sends dead letters back. `history.ts` checks what they are told.
+ *
+ * @module
+ */
+
+import type { Broker } from "../../../server/broker/mod.ts";
+import { withLimit } from "../../../server/common/mod.ts";
+import { BatchWriter, messagesOf } from "../../../server/messages/mod.ts";
+import { parsePartitionName, partitionName } from "../../../server/metadata/mod.ts";
+import {
+  type Acknowledgement,
+  parseQueueSettings,
+  type Taken,
+} from "../../../server/queues/mod.ts";
+import type { TraceEvent } from "../../../server/replication/segment/mod.ts";
+import { crc32cByTables } from "../../../storage/mod.ts";
+import { sleep } from "../../../world/mod.ts";
+import type { Machine } from "../machine.ts";
+import type { Transcript } from "../transcript.ts";
+import type { SeededRandom, SimClock } from "../world/mod.ts";
+import { type Delivery, earliestEnd, QueueHistory } from "./history.ts";
+
+/** After the faults, all jobs are done within this simulated time. */
+export const JOBS_MS_MAX = 60_000;
+
+const WORK = { queue: "work", topic: "jobs" };
+/** Nobody uses this one after the start, while retention deletes its topic's segments. */
+const IDLE = { queue: "idle", topic: "passing" };
+const PARTITIONS = 2;
+const WORKERS = 5;
+const ATTEMPTS = 3;
+const ANSWER_MS_MAX = 2500;
+const PAUSE_MS = 100;
+const ENCODER = new TextEncoder();
+const DECODER = new TextDecoder();
+
+/** What the load needs. */
+export interface QueueLoadParts {
+  readonly clock: SimClock;
+  readonly machines: readonly Machine[];
+  readonly random: SeededRandom;
+  readonly transcript: Transcript;
+  readonly onFailure: (message: string) => void;
+}
+
+/** One per simulation. */
+export class QueueLoad {
+  readonly history: QueueHistory;
+  readonly #parts: QueueLoadParts;
+  /** The date at the simulation's time 0. The scenario leaves the clocks alone. */
+  readonly #zeroMs: number;
+  readonly #leaders: Map<string, number> = new Map();
+  readonly #running: Promise<void>[] = [];
+  /** Of the last command that the cluster has applied. */
+  #index = 0;
+  #isCalm = false;
+  #isOver = false;
+
+  constructor(parts: QueueLoadParts) {
+    this.#parts = parts;
+    this.#zeroMs = parts.clock.wallMs() - parts.clock.nowMs();
+    this.history = new QueueHistory(parts.onFailure);
+  }
+
+  async register(): Promise<void> {
+    const broker = this.#parts.machines[0]!.node!.broker, { queues } = broker;
+    const configure = (name: string, settings: Record<string, string>) =>
+      queues.configure(
+        name,
+        parseQueueSettings(
+          "text",
+          Object.entries(settings).map(([name, value]) => ({ name, value })),
+        ),
+      );
+    await broker.register(WORK.topic, { partitions: PARTITIONS, settings: {} });
+    await configure(WORK.queue, { attempts: `${ATTEMPTS}`, backoff_ms: "40", taken_max: "12" });
+    await broker.register(IDLE.topic, { partitions: 1, settings: { retention_entries: "5" } });
+    await configure(IDLE.queue, { dead_letter_topic: "" });
+    await broker.openAppends().append(IDLE.topic, this.#batchOf([0]));
+    await queues.take({ ...wantedOf(IDLE, "first"), waitMs: ANSWER_MS_MAX });
+    const said = { first: 0, end: 1, holder: "first", action: "reject" } as const;
+    await queues.acknowledge({ ...IDLE, partition: 0 }, [said], { isAllOrNothing: true });
+  }
+
+  start(): void {
+    const { clock } = this.#parts;
+    const repeat = (
+      name: string,
+      pauseMs: number,
+      work: (random: SeededRandom) => Promise<unknown>,
+    ) => {
+      const random = this.#parts.random.fork(name);
+      const run = async () => {
+        for (; !this.#isOver; await sleep(clock, random.between(0, pauseMs))) await work(random);
+      };
+      this.#running.push(run().catch((error) => this.#parts.onFailure(`${name}: ${error.stack}`)));
+    };
+    for (let worker = 1; worker <= WORKERS; worker++) {
+      repeat(`worker${worker}`, 20, (random) => this.#work(`worker${worker}`, random));
+    }
+    repeat("producer", 2 * PAUSE_MS, (random) => this.#produce(random));
+    repeat(
+      "operator",
+      6 * PAUSE_MS,
+      (random) => this.#call(random, ({ queues }) => queues.sendBack(WORK)),
+    );
+    repeat(
+      "filler",
+      6 * PAUSE_MS,
+      (random) =>
+        this.#call(
+          random,
+          (broker) => broker.openAppends().append(IDLE.topic, this.#batchOf([0, 0, 0, 0, 0, 0])),
+        ),
+    );
+  }
+
+  /** From here on no job is added, and workers accept all. */
+  calm(): void {
+    this.#isCalm = true;
+  }
+
+  onEvent(event: TraceEvent): void {
+    if (event.kind !== "learn" || event.index <= this.#index) return;
+    this.#index = event.index;
+    const { command, isDone } = event;
+    if (!isDone || (command?.kind !== "sealSegment" && command?.kind !== "beginSeal")) return;
+    const { index, topic } = parsePartitionName(command.partition);
+    const leader = command.kind === "sealSegment" && command.expectedNodeEpoch !== null
+      ? command.nextLeader
+      : 0;
+    if (topic === WORK.topic && (leader === 0 || leader !== this.#leaders.get(command.partition))) {
+      this.history.leaderChanged(index, this.#parts.clock.nowMs());
+    }
+    if (command.kind === "sealSegment") this.#leaders.set(command.partition, command.nextLeader);
+  }
+
+  /** Calls any node that runs. `null`: it has failed, or hasn't answered in time. */
+  async #call<T>(random: SeededRandom, call: (broker: Broker) => Promise<T>): Promise<T | null> {
+    const { clock, machines } = this.#parts;
+    const { isPaused, node } = random.pick(machines);
+    if (node === null || isPaused) return null;
+    const made = Promise.try(call, node.broker).catch((error) => {
+      if (error instanceof TypeError || error.name === "AssertionError") {
+        this.#parts.onFailure(error.stack);
+      }
+      return null;
+    });
+    return await withLimit(clock, ANSWER_MS_MAX, made) ? await made : null;
+  }
+
+  /** A message for each time at which it is due; 0: at once. Its value is that time. */
+  #batchOf(duesMs: readonly number[]): Uint8Array {
+    const writer = new BatchWriter();
+    for (const [offset, dueMs] of duesMs.entries()) {
+      const after = ENCODER.encode(`${Math.ceil(this.#zeroMs + dueMs)}`);
+      const headers = dueMs === 0 ? [] : [{ name: "deliver-after", value: after }];
+      const timestampMs = Math.round(this.#parts.clock.wallMs());
+      writer.add({ offset, timestampMs, key: null, value: ENCODER.encode(`${dueMs}`), headers });
+    }
+    return writer.finish({ leaderEpoch: 0, crc32c: crc32cByTables });
+  }
+
+  async #produce(random: SeededRandom): Promise<void> {
+    if (this.#isCalm) return;
+    const nowMs = this.#parts.clock.nowMs();
+    const partition = random.below(PARTITIONS);
+    const duesMs = Array.from(
+      { length: 1 + random.below(4) },
+      () => random.chance(0.2) ? nowMs + random.between(0, 3000) : 0,
+    );
+    const first = await this.#call(
+      random,
+      (broker) =>
+        broker.openAppends().append(partitionName(WORK.topic, partition), this.#batchOf(duesMs)),
+    );
+    if (first !== null) {
+      duesMs.forEach((_, at) => this.history.stored({ partition, offset: first + at }));
+    }
+  }
+
+  async #work(name: string, random: SeededRandom): Promise<void> {
+    const { clock, transcript } = this.#parts;
+    const askedMs = clock.nowMs(), holder = `${name} ${askedMs}`;
+    const leaseMs = this.#isCalm ? 2000 : random.pick([150, 600, 2000]);
+    const wanted = { ...wantedOf(WORK, holder), count: 1 + random.below(4), leaseMs };
+    const taken = await this.#call(random, ({ queues }) => queues.take(wanted));
+    const heldUntilMs = earliestEnd(askedMs, leaseMs);
+    await Promise.all(
+      (taken ?? []).flatMap(jobsIn).map(async ({ dueMs, ...job }) => {
+        const delivery = { ...job, askedMs, gotMs: clock.nowMs(), heldUntilMs };
+        transcript.add(
+          name,
+          `takes ${job.partition}:${job.offset}, attempt ${job.attempt}, for ${leaseMs} ms`,
+        );
+        this.history.delivered(delivery, earliestEnd(dueMs, 0));
+        await this.#handle(delivery, { holder, leaseMs, random });
+      }),
+    );
+  }
+
+  async #handle(
+    delivery: Delivery,
+    { holder, leaseMs, random }: { holder: string; leaseMs: number; random: SeededRandom },
+  ): Promise<void> {
+    const { clock, transcript } = this.#parts, { history } = this;
+    const { attempt, offset: first, partition } = delivery;
+    const say = async (action: Acknowledgement["action"], ms?: number) => {
+      const said = [{ first, end: first + 1, holder, action, ms }];
+      if (action !== "extend") delivery.heldUntilMs = Math.min(delivery.heldUntilMs, clock.nowMs());
+      const done = await this.#call(
+        random,
+        ({ queues }) => queues.acknowledge({ ...WORK, partition }, said, { isAllOrNothing: false }),
+      );
+      transcript.add(holder, `${action} ${partition}:${first} → ${done}`);
+      return done?.[0] === true;
+    };
+    const plan = this.#isCalm ? "accept" : random.pick([
+      "accept",
+      "accept",
+      "accept",
+      "release",
+      "release",
+      "reject",
+      "hang",
+      "late",
+      "long",
+    ]);
+    if (plan === "hang") return;
+    await sleep(clock, plan === "late" ? Math.min(1.3 * leaseMs, 800) : random.between(0, 40));
+    if (plan === "long") {
+      const askedMs = clock.nowMs();
+      delivery.heldUntilMs = Math.min(delivery.heldUntilMs, earliestEnd(askedMs, 1500));
+      if (await say("extend", 1500)) delivery.heldUntilMs = earliestEnd(askedMs, 1500);
+      await sleep(clock, random.between(0, 800));
+    }
+    if (plan === "reject") return void await say("reject");
+    if (plan === "release") {
+      const delayMs = random.pick([0, 300, 3000]), dueMs = earliestEnd(clock.nowMs(), delayMs);
+      if (!await say("release", delayMs) || attempt >= ATTEMPTS) return;
+      return history.wasReleased(delivery, { sinceMs: clock.nowMs(), dueMs });
+    }
+    history.accepting(delivery);
+    if (await say("accept")) history.wasAccepted(delivery, clock.nowMs());
+  }
+
+  /** After the faults: resolves when all jobs are done. Returns the problems. */
+  async finish(): Promise<string[]> {
+    const { clock } = this.#parts, random = this.#parts.random.fork("checker");
+    const reportOf = async (name: typeof WORK) => {
+      for (;; await sleep(clock, PAUSE_MS)) {
+        const [report] = await this.#call(random, ({ queues }) => queues.reports([name])) ?? [];
+        if (report?.unavailable === 0) return report;
+      }
+    };
+    for (;; await sleep(clock, PAUSE_MS)) {
+      const { deadLetters, delayed, dying, lost, taken, waiting } = await reportOf(WORK);
+      if (lost > 0) return [`${lost} jobs count as lost`];
+      if (waiting + taken + delayed + dying + deadLetters === 0) break;
+    }
+    this.#isOver = true;
+    await Promise.all(this.#running);
+    const isKnown = (await reportOf(IDLE)).dead === 1;
+    return [...this.history.check(), ...isKnown ? [] : ["the idle queue has forgotten its state"]];
+  }
+}
+
+function wantedOf({ queue, topic }: typeof WORK, holder: string) {
+  return {
+    ...{ queue, topics: [{ topic, partitions: null }], holder, worker: "", isPortable: true },
+    ...{ count: 1, bytesMax: () => 10_000, leaseMs: null, waitMs: 300, signals: [] },
+  };
+}
+
+function jobsIn(taken: Taken) {
+  return [...messagesOf(taken)].flatMap(({ offset, value }) => {
+    const span = taken.spans.find(({ end, first }) => first <= offset && offset < end);
+    const dueMs = Number(DECODER.decode(value!));
+    return span ? [{ partition: taken.partition, offset, attempt: span.attempt, dueMs }] : [];
+  });
+}
