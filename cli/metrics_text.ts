@@ -11,6 +11,7 @@ import { setTimeout } from "node:timers/promises";
 import {
   isTopicName,
   type NodeMetrics,
+  type QueueRow,
   splitPartition,
   type WaitingPartition,
 } from "../client/mod.ts";
@@ -257,6 +258,7 @@ function* metricsOf(source: NodeReports): Iterable<Metric> {
     ) => [isLive ? 1 : 0, { node: id }]),
   ];
   yield* groupMetrics(metrics);
+  yield* queueMetrics(metrics);
   yield* transactionMetrics(metrics);
   yield* topicMetrics(source);
 }
@@ -280,6 +282,44 @@ function* groupMetrics({ groups }: NodeMetrics): Iterable<Metric> {
 }
 
 /** Each node reports the partitions that it leads. */
+function* queueMetrics({ queues }: NodeMetrics): Iterable<Metric> {
+  if (!queues) return;
+  const of = (value: (row: QueueRow) => number) =>
+    queues.led.map((row): Sample => [value(row), { queue: row.queue, topic: row.topic }]);
+  yield [
+    "walrus_queue_waiting_messages",
+    "Messages that a worker could get now.",
+    of((row) => row.waiting),
+  ];
+  yield ["walrus_queue_taken_messages", "Messages that workers have.", of((row) => row.taken)];
+  yield [
+    "walrus_queue_delayed_messages",
+    "Messages that wait for their time.",
+    of((row) => row.delayed),
+  ];
+  yield [
+    "walrus_queue_dead_messages",
+    "Dead messages that were not sent back.",
+    of((row) => row.dead_letters),
+  ];
+  yield [
+    "walrus_queue_oldest_seconds",
+    "Age of the first waiting message.",
+    of((row) => row.oldest_ms / 1000),
+  ];
+  yield [
+    "walrus_queue_stuck",
+    "Whether too many messages are delayed, or dead letters can't be written.",
+    of((row) => Number(row.is_full || row.problem !== null)),
+  ];
+  yield [
+    "walrus_queue_lost_messages_total",
+    "Messages that were deleted before a queue had finished them.",
+    queues.lost,
+  ];
+}
+
+/** The same. */
 function* transactionMetrics({ open_transactions: open = [] }: NodeMetrics): Iterable<Metric> {
   const labelsOf = ({ partition: name }: WaitingPartition) => {
     const { partition, topic } = splitPartition(name)!;

@@ -83,6 +83,7 @@ export interface NodeMetrics {
   compaction?: CompactionReport;
   /** The partitions led here whose readers wait for a transaction: the 100 that have waited longest. */
   open_transactions?: readonly WaitingPartition[];
+  queues?: QueueMetrics;
   /** Number of open client connections, by protocol. */
   client_connections?: Record<string, number>;
   /** Number of wrong passwords that the node has received since its start. */
@@ -94,6 +95,30 @@ export interface NodeMetrics {
   /** The node's version of Walrus. */
   version?: string;
   [more: string]: unknown;
+}
+
+/** Queues, in `METRICS`. */
+export interface QueueMetrics {
+  /** Messages that were deleted before they were finished, since the node's start. */
+  lost: number;
+  /** Of many queues those with most waiting messages. */
+  led: QueueRow[];
+}
+
+/** A queue, in the partitions that one node leads. */
+export interface QueueRow {
+  queue: string;
+  topic: string;
+  waiting: number;
+  taken: number;
+  delayed: number;
+  dead_letters: number;
+  /** The age of the first waiting message; 0: none waits. */
+  oldest_ms: number;
+  /** So many messages are delayed that it gives out no newer ones. */
+  is_full: boolean;
+  /** Why dead letters can't be written. */
+  problem: string | null;
 }
 
 /** Compaction, in `METRICS`. Counts begin with the node's start. */

@@ -15,6 +15,7 @@ import { ClusterPage, useClusterHistory } from "./cluster/mod.ts";
 import { GroupPage, GroupsPage } from "./groups/mod.ts";
 import { LoginPage, Shell } from "./shell/mod.ts";
 import { TopicPage, TopicsPage } from "./topics/mod.ts";
+import { QueuesPage } from "./queues/mod.ts";
 import { TransactionsPage } from "./transactions/mod.ts";
 import { UserPage, UsersPage } from "./users/mod.ts";
 import { Empty, linkTo, usePlace } from "./ui/mod.ts";
@@ -80,6 +81,8 @@ function Page(
       return name === undefined
         ? <GroupsPage seesAll={seesAll} />
         : <GroupPage key={name} name={name} />;
+    case "queues":
+      return <QueuesPage />;
     case "transactions":
       return <TransactionsPage />;
     case "cluster":

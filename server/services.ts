@@ -48,7 +48,7 @@ import {
   routingHandlers,
   Takeovers,
 } from "./partitions/mod.ts";
-import { LedQueues, Queues } from "./queues/mod.ts";
+import { LedQueues, QueueMeter, Queues } from "./queues/mod.ts";
 import type { NodeHandlers } from "./rpc_handlers.ts";
 import { transactionHandlers } from "./transactions/mod.ts";
 import { Housekeeping, Repair, Scrub } from "./repair/mod.ts";
@@ -335,6 +335,7 @@ export class Services {
         wrongPasswords: parts.wrongPasswords,
         connections: parts.connections,
         unpacking: parts.unpacking,
+        queues: new QueueMeter({ clock, metadata, led }),
         isDiskFull: () => this.availability.isDiskFull,
       },
     });

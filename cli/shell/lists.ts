@@ -5,11 +5,12 @@
  */
 
 import type { WalrusClient } from "../../client/mod.ts";
-import type { Group, Node, Topic, User } from "../../server/sessions/http/api.ts";
+import type { Group, Node, Queue, Topic, User } from "../../server/sessions/http/api.ts";
 
 interface Lists {
   groups: Group;
   nodes: Node;
+  queues: Queue;
   topics: Topic;
   users: User;
 }

@@ -9,6 +9,7 @@ import { clusterCommands } from "./cluster_commands.ts";
 import { groupsCommand } from "./group_commands.ts";
 import { messageCommands } from "./message_commands.ts";
 import type { ShellParts } from "./parts.ts";
+import { queuesCommand } from "./queue_commands.ts";
 import { transactionsCommand } from "./transaction_commands.ts";
 import { userCommands } from "./user_commands.ts";
 
@@ -17,6 +18,7 @@ export function shellCommands(parts: ShellParts): Command[] {
   return [
     ...messageCommands(parts),
     groupsCommand(parts),
+    queuesCommand(parts),
     transactionsCommand(parts),
     ...clusterCommands(parts),
     ...userCommands(parts),

@@ -14,6 +14,7 @@ import { Logo } from "./logo.tsx";
 const PLACES: readonly (readonly [path: string, label: string, icon: IconName])[] = [
   ["topics", "Topics", "topics"],
   ["groups", "Groups", "groups"],
+  ["queues", "Queues", "queues"],
   ["transactions", "Transactions", "transactions"],
   ["cluster", "Cluster", "cluster"],
   ["users", "Users", "users"],

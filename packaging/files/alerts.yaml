@@ -137,6 +137,42 @@ groups:
             who waits. If its producer is gone, or if it hangs, abort it.
           runbook: "OPERATIONS.md: A transaction stays open"
 
+      - alert: WalrusQueueWaits
+        # A delayed job is as old as its message when it is due. So only what lasts counts.
+        expr: max by (job, topic, queue) (walrus_queue_oldest_seconds) > 900
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "Jobs of {{ $labels.topic }} have waited {{ $value | humanizeDuration }} in {{ $labels.queue }}"
+          description: "Its workers are gone, or too few. `walrus cli queues` shows who has jobs."
+          runbook: "OPERATIONS.md: Jobs wait in a queue"
+
+      - alert: WalrusQueueStuck
+        expr: max by (job, topic, queue) (walrus_queue_stuck) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Queue {{ $labels.queue }} of {{ $labels.topic }} is full, or can't write dead letters"
+          description: "`walrus cli check` says which, and why."
+          runbook: "OPERATIONS.md: Jobs wait in a queue"
+
+      - alert: WalrusDeadLetters
+        expr: sum by (job, topic, queue) (walrus_queue_dead_messages) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value | humanize }} jobs of {{ $labels.topic }} are dead in {{ $labels.queue }}"
+          description: "Their letters say why. Fix the cause, then `walrus cli queues send-back`."
+          runbook: "OPERATIONS.md: Jobs wait in a queue"
+
+      - alert: WalrusQueueLostMessages
+        expr: increase(walrus_queue_lost_messages_total[1h]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "Jobs were deleted before a worker had finished them"
+          description: "`walrus cli queues` says where. Let the topic keep more, or add workers."
+          runbook: "OPERATIONS.md: Jobs wait in a queue"
+
       - alert: WalrusConsumerMissedMessages
         expr: increase(walrus_cursor_trimmed_entries_total[1h]) > 0
         labels: { severity: warning }

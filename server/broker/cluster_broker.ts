@@ -421,10 +421,11 @@ export class ClusterBroker {
   /** Reports this node's metrics. */
   async metrics(): Promise<NodeMetrics> {
     const { metrics } = this.#parts;
-    const groups = await this.#lags.now();
+    const [groups, queues] = await Promise.all([this.#lags.now(), metrics.queues.now()]);
     return await this.#reports.ask("metrics", () => {
       const oldest = new TransactionRouter(this.#parts.routes).oldestOpenHere();
-      return metricsReport(metrics, { cursors: this.#groupCalls.trimmed.report, groups, oldest });
+      const cursors = this.#groupCalls.trimmed.report;
+      return metricsReport(metrics, { cursors, groups, oldest, queues });
     });
   }
 

@@ -112,7 +112,9 @@ export class LedQueue {
       const { next: from } = state.stored;
       const spans = state.take(read, { count: wanted.count, lease }, { at, policy });
       for (const { end, first } of read.unreadable) {
-        state.stored.lost += Math.max(0, Math.min(end, state.stored.next) - Math.max(first, from));
+        const count = Math.max(0, Math.min(end, state.stored.next) - Math.max(first, from));
+        state.stored.lost += count;
+        partition.parts.onLost(count);
       }
       if (spans.length > 0) this.#expiresMs = Math.min(this.#expiresMs, untilMs);
       let ms = this.#expiresMs - at.nowMs;
@@ -177,7 +179,11 @@ export class LedQueue {
   #update(): { at: Moment; end: number } {
     const { end, first } = this.#partition.mustFindEnds();
     const at = this.#partition.now();
-    if (this.#state.skipTo(first)) this.#partition.changed();
+    const lost = this.#state.skipTo(first);
+    if (lost > 0) {
+      this.#partition.parts.onLost(lost);
+      this.#partition.changed();
+    }
     if (at.nowMs >= this.#expiresMs) {
       if (this.#state.expire(at, this.#settings)) this.#partition.changed();
       this.#review(at);

@@ -62,6 +62,8 @@ class ReadyPartitions {
 
 /** One per node. It has nothing to do until somebody uses a queue. */
 export class LedQueues {
+  /** Messages that queues have lost here: see `StoredQueue`. */
+  lost = 0;
   readonly #parts: QueueParts;
   readonly #random: Random;
   readonly #partitions: Map<string, PartitionQueues> = new Map();
@@ -70,11 +72,12 @@ export class LedQueues {
   readonly #settings: WeakMap<QueueInfo, QueueSettings> = new WeakMap();
   #isStopped = false;
 
-  constructor(parts: Omit<QueueParts, "onWork" | "settingsOf"> & { random: Random }) {
+  constructor(parts: Omit<QueueParts, "onLost" | "onWork" | "settingsOf"> & { random: Random }) {
     this.#random = parts.random;
     this.#parts = {
       ...parts,
       settingsOf: (queue) => this.settingsOf(queue),
+      onLost: (count) => this.lost += count,
       onWork: (id, partition) => this.#ready.get(id)?.add(partition),
     };
   }

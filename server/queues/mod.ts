@@ -5,7 +5,7 @@
  * - At the partition's leader: `led_queue.ts` runs one queue, with `queue_reads.ts` and `dead_letters.ts`;
  *   `partition_queues.ts` writes the records; `led_queues.ts` has all partitions of the node.
  * - At any node: `queues.ts` is what clients call. `queue_messages.ts` is what it asks the leaders.
- * - `queue_settings.ts` has the settings, `queue_reports.ts` the sums.
+ * - `queue_settings.ts` has the settings, `queue_reports.ts` the sums, `queue_metrics.ts` a node's part of them.
  *
  * Uses `partitions/`, `replication/`, `metadata/` and `messages/`.
  *
@@ -14,6 +14,7 @@
 
 export * from "./led_queues.ts";
 export * from "./queue_messages.ts";
+export * from "./queue_metrics.ts";
 export * from "./queue_record.ts";
 export * from "./queue_reports.ts";
 export * from "./queue_settings.ts";

@@ -44,6 +44,8 @@ export interface QueueParts extends DeadLetterParts {
   readonly metadata: Pick<Metadata, "state">;
   readonly logger: Logger;
   readonly settingsOf: (queue: QueueInfo) => QueueSettings;
+  /** So many messages were deleted, or can't be read, and weren't finished. */
+  readonly onLost: (count: number) => void;
   /** The queue may have something for a worker in this partition. */
   readonly onWork: (id: number, partition: string) => void;
 }

@@ -314,9 +314,9 @@ export class QueueState {
     return ms;
   }
 
-  /** The partition has no messages before this offset any more. Returns whether any unfinished ones are lost. */
-  skipTo(firstOffset: number): boolean {
-    if (firstOffset <= this.start) return false;
+  /** The partition has no messages before this offset any more. Returns how many unfinished ones are lost. */
+  skipTo(firstOffset: number): number {
+    if (firstOffset <= this.start) return 0;
     const { stored } = this;
     const before = stored.lost;
     this.#change({ first: 0, end: firstOffset }, (run) => {
@@ -326,7 +326,7 @@ export class QueueState {
     });
     stored.lost += Math.max(0, firstOffset - stored.next);
     stored.next = Math.max(stored.next, firstOffset);
-    return stored.lost > before;
+    return stored.lost - before;
   }
 
   /** The run with this message; `undefined`: it is finished, or new. */

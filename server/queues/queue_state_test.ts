@@ -165,9 +165,9 @@ Deno.test("QueueState counts what is deleted unfinished, but not what a worker h
   const state = QueueState.at(0);
   takeFrom(state, 2);
   takeFrom(state, 5, { dateMs: DATE_MS + 5 });
-  assert.ok(state.skipTo(9));
+  assert.equal(state.skipTo(9), 7);
   assert.deepEqual([state.stored.lost, state.stored.next, state.start], [7, 9, 0]);
-  assert.ok(!state.skipTo(9));
+  assert.equal(state.skipTo(9), 0);
 });
 
 Deno.test("QueueState.revive() waits until a dying message is finished", () => {

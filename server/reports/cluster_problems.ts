@@ -53,6 +53,7 @@ export function problemsOf({ asked, metrics, nodes, partitions }: ClusterView): 
     ...replicaProblems(all),
     ...all.flatMap(partitionProblems),
     ...[asked, ...others].flatMap(compactionProblems),
+    ...[asked, ...others].flatMap(queueProblems),
   ];
 }
 
@@ -171,6 +172,26 @@ export function compactionProblems({ compaction }: NodeMetrics): ClusterProblem[
       advice: "If nobody needs them, trim the partition",
     })),
   ];
+}
+
+/** Returns what stops the queues of the partitions that a node leads. */
+export function queueProblems({ queues }: NodeMetrics): ClusterProblem[] {
+  return (queues?.led ?? []).flatMap(
+    ({ is_full: isFull, problem, queue, topic }): ClusterProblem[] => {
+      if (problem !== null) {
+        const text = `${topic}: queue ${queue} can't write its dead letters: ${problem}`;
+        return [{
+          severity: "note",
+          text,
+          advice: "They are kept, and written when that is fixed",
+        }];
+      }
+      const text =
+        `${topic}: queue ${queue} has too many delayed messages, and gives out no newer ones`;
+      const advice = "It goes on when some are done. More partitions hold more of them";
+      return isFull ? [{ severity: "note", text, advice }] : [];
+    },
+  );
 }
 
 function segments(count: number): string {

@@ -24,6 +24,7 @@
  * | `storage_failure` | why the storage refuses writes until a restart; null while it works. Such a node's view of other nodes is outdated |
  * | `cursors` | trimmed_entries, trimmed: [{topic, cursor, entries}]: entries that were trimmed before a named cursor reached them (groups/group_calls.ts) |
  * | `groups` | groups, members, lags: [{group, topic, lag, members}]: how far groups lag (reports/group_lags.ts). Null unless this node coordinates groups |
+ * | `queues` | lost, led: the queues of partitions led here (queues/queue_metrics.ts) |
  * | `open_transactions` | [{partition, producer_id, transaction, open_ms, stable_end, held_messages}]: the oldest one of partitions led here (reports/transactions_report.ts) |
  * | `client_connections` | {text, kafka, http, tls, unknown}: open connections by protocol (sessions/client_listener.ts) |
  * | `wrong_passwords` | wrong passwords from clients and nodes since the start |
@@ -34,7 +35,12 @@
  * @module
  */
 
-import type { CompactionReport, GroupLagList, NodeMetrics } from "../../client/report_types.ts";
+import type {
+  CompactionReport,
+  GroupLagList,
+  NodeMetrics,
+  QueueMetrics,
+} from "../../client/report_types.ts";
 import type { RaftNode } from "../../raft/mod.ts";
 import type { LogStore } from "../../storage/mod.ts";
 import { type Clock, formatAddress, unreachable } from "../../world/mod.ts";
@@ -66,6 +72,7 @@ export interface MetricsParts {
   repair: () => RepairProgress;
   scrub: () => ScrubProgress;
   compaction: () => CompactionReport;
+  queues: { now(): Promise<QueueMetrics> };
   isLost: (node: number) => boolean;
   isLive: (node: number) => boolean;
 }
@@ -73,7 +80,8 @@ export interface MetricsParts {
 /** `groups`: `null` unless this node coordinates them. `oldest`: the oldest open transaction of each partition led here. */
 export function metricsReport(
   parts: MetricsParts,
-  { cursors, groups, oldest }: {
+  { cursors, groups, oldest, queues }: {
+    queues: QueueMetrics;
     cursors: TrimmedReport;
     groups: GroupLagList | null;
     oldest: readonly OpenTransaction[];
@@ -118,6 +126,7 @@ export function metricsReport(
     storage_failure: store.failure?.message ?? null,
     cursors,
     groups,
+    queues,
     open_transactions: waitingPartitions(oldest),
     storage: store.stats,
   };

@@ -583,7 +583,8 @@ async function someOf<Item>(
 
 /** Leaves out the groups, cursors and topics that the caller may not see. */
 function visibleMetrics({ seesGroup, seesTopic }: RightsCheck, metrics: NodeMetrics): NodeMetrics {
-  const { compaction, cursors, groups, open_transactions: all } = metrics;
+  const { compaction, cursors, groups, open_transactions: all, queues } = metrics;
+  const led = queues?.led.filter(({ queue, topic }) => seesGroup(queue) && seesTopic(topic));
   const open = all?.filter(({ partition }) => seesTopic(partition));
   const named = compaction ? [...compaction.waiting, ...compaction.keyless] : [];
   const isShown = ({ partition }: { partition: string | null }) =>
@@ -595,10 +596,12 @@ function visibleMetrics({ seesGroup, seesTopic }: RightsCheck, metrics: NodeMetr
   const lags = groups?.lags.filter(({ group, topic }) => seesGroup(group) && seesTopic(topic));
   // The same object where possible: all who ask at the same time share its JSON.
   const isAll = trimmed?.length === cursors?.trimmed.length && lags?.length === groups?.lags.length;
-  if (isAll && seesCompaction && open?.length === all?.length) return metrics;
+  const seesRest = open?.length === all?.length && led?.length === queues?.led.length;
+  if (isAll && seesCompaction && seesRest) return metrics;
   return {
     ...metrics,
     ...open && { open_transactions: open },
+    ...queues && { queues: { ...queues, led: led! } },
     ...compaction && {
       compaction: {
         ...compaction,

@@ -20,6 +20,7 @@ const PAGES = [
   "topics/orders/settings",
   "groups",
   "groups/billing",
+  "queues",
   "transactions",
   "cluster",
   "users",
@@ -226,6 +227,23 @@ async function useConsole(
     await page.getByText("No transaction is open").waitFor();
     await openTransaction(clientPorts[0]!, { id: "importer", topic: "orders" });
     await row(/importer.*orders · 1 message held for billing/).waitFor();
+  });
+
+  await step("shows a queue, and sends its dead letter back", async () => {
+    const post = async (action: string, body: object) => {
+      const url = `http://127.0.0.1:${clientPorts[0]}/v1/topics/orders/queues/packers/${action}`;
+      const headers = { "content-type": "application/json" };
+      return await (await fetch(url, { method: "POST", headers, body: JSON.stringify(body) }))
+        .json();
+    };
+    const { jobs } = await post("take?waitMs=5000", {});
+    await post("reject", { receipts: [jobs[0].receipt] });
+    await page.getByRole("link", { name: "Queues" }).click();
+    const button = row("packers").getByRole("button", { name: "Send back…" });
+    await button.click();
+    await dialog.getByRole("button", { name: "Send them back" }).click();
+    await button.waitFor({ state: "detached" });
+    await page.getByRole("link", { name: "Transactions" }).click();
   });
 
   await step("has no fault that an accessibility checker finds", async () => {

@@ -47,6 +47,18 @@ async function metricsOfNode(): Promise<Map<string, string[]>> {
       client_connections: { text: 1 },
       replication_lag: { 2: 1 },
       open_transactions: [{ partition: "t", open_ms: 1, held_messages: 1 }],
+      queues: {
+        lost: 0,
+        led: [{
+          queue: "q",
+          topic: "t",
+          waiting: 1,
+          taken: 1,
+          delayed: 1,
+          dead_letters: 1,
+          oldest_ms: 1,
+        }],
+      },
       groups: { groups: 1, lags: [{ group: "g", topic: "t", lag: 1, members: 0 }] },
     },
     nodes: [{ id: 2 }],

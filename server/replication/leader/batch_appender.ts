@@ -16,11 +16,7 @@ import {
   RecordReader,
 } from "../../../storage/mod.ts";
 import { type Clock, joinBytes } from "../../../world/mod.ts";
-import {
-  type ProducerDescription,
-  type TransactionEnd,
-  type TransactionNumber,
-} from "../../common/mod.ts";
+import type { ProducerDescription, TransactionEnd, TransactionNumber } from "../../common/mod.ts";
 import {
   assignBatch,
   decodeBatchHeader,

@@ -23,7 +23,7 @@ import { type Server, withGuardedCluster, withOpenNode } from "./servers.ts";
 
 /** The script of each suite, and the tests that it runs by default. */
 const SCRIPTS: Readonly<Record<SuiteName, readonly string[]>> = {
-  "franz-go": ["franz_go.sh", "core", "groups", "txn"],
+  "franz-go": ["franz_go.sh", "core", "groups", "txn", "share"],
   clients: ["clients.sh"],
   logins: ["logins.sh"],
   transactions: ["transactions.sh"],

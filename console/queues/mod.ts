@@ -1,0 +1,7 @@
+/**
+ * Queues: what waits, who works on what, and what to do with dead letters.
+ *
+ * @module
+ */
+
+export * from "./queues_page.tsx";
