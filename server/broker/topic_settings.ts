@@ -118,6 +118,17 @@ export const TOPIC_SETTINGS: readonly TopicSetting[] = [
     default: null,
     parse: (value) => `${parseNumber("max_message_bytes", value, 1)}`,
   },
+  {
+    text: "dead_letters",
+    kafka: "errors.deadletterqueue.group.enable",
+    type: "truth",
+    meaning: "queues may write their dead letters to this topic",
+    default: "false",
+    parse: (value) => {
+      if (value === "true" || value === "false") return value === "true" ? value : null;
+      throw new InvalidSettingError(`dead_letters=${value} is impossible: write true or false`);
+    },
+  },
   duration("segment.ms", {
     meaning: "compact: a segment is sealed when its first message is so old",
     defaultMs: COMPACTION_DEFAULTS.segmentMs,
@@ -141,17 +152,6 @@ export const TOPIC_SETTINGS: readonly TopicSetting[] = [
     meaning: "compact: a run starts when this share of the bytes is new since the last one",
     default: `${COMPACTION_DEFAULTS.dirtyRatioMin}`,
     parse: parseRatio,
-  },
-  {
-    text: "dead_letters",
-    kafka: "errors.deadletterqueue.group.enable",
-    type: "truth",
-    meaning: "queues may write their dead letters to this topic",
-    default: "false",
-    parse: (value) => {
-      if (value === "true" || value === "false") return value === "true" ? value : null;
-      throw new InvalidSettingError(`dead_letters=${value} is impossible: write true or false`);
-    },
   },
   accepted("compression.type", {
     type: "text",

@@ -5,8 +5,8 @@
  */
 
 import { Shares } from "../quotas/shares.ts";
-import type { CommandOf, TopicSettings } from "./command.ts";
-import { mergeSettings, type MetadataState } from "./state.ts";
+import { type CommandOf, mergeSettings, type TopicSettings } from "./command.ts";
+import type { MetadataState } from "./state.ts";
 
 /** Queues of one topic. Each record of a partition has the state of all of them. */
 export const TOPIC_QUEUES_MAX = 50;

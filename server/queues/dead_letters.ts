@@ -8,10 +8,14 @@
 import { createHash } from "node:crypto";
 import type { Crc32c } from "../../storage/mod.ts";
 import type { Clock } from "../../world/mod.ts";
-import type { Broker } from "../broker/mod.ts";
 import { errorCodeOf, RefusedError } from "../common/mod.ts";
 import { BatchWriter, type Message, RecordBatchError } from "../messages/mod.ts";
-import { firstOffsetOf, partitionName, type QueueInfo } from "../metadata/mod.ts";
+import {
+  firstOffsetOf,
+  partitionName,
+  type QueueInfo,
+  type TopicSettings,
+} from "../metadata/mod.ts";
 import type { Routes } from "../partitions/mod.ts";
 import { readMessages } from "./queue_reads.ts";
 import { QUEUE_SETTINGS, type QueueSettings, TAKES_DEAD_LETTERS } from "./queue_settings.ts";
@@ -29,7 +33,16 @@ export interface DeadLetterParts {
   readonly clock: Clock;
   readonly crc32c: Crc32c;
   /** Checks no rights. */
-  readonly broker: () => Pick<Broker, "createTopic" | "describeTopic" | "offsets" | "openAppends">;
+  readonly broker: () => {
+    describeTopic(topic: string): Promise<{ settings: TopicSettings } | null>;
+    createTopic(
+      topic: string,
+      spec: { partitions: number; settings: TopicSettings },
+      options: { owner: string },
+    ): Promise<{ settings: TopicSettings }>;
+    offsets(partition: string): Promise<{ first: number; stable: number }>;
+    openAppends(): { append(partition: string, batch: Uint8Array): Promise<number> };
+  };
 }
 
 /** A queue in one partition. */

@@ -41,7 +41,7 @@ import { QueueSettings } from "./queue_settings.ts";
 const VISITS_MAX = 128;
 /** A take looks at no further partition after this time, and waits no longer for one to be opened, milliseconds. */
 const TAKE_MS = 200;
-const NO_SETTINGS: TopicSettings = {};
+const NO_SETTINGS: Readonly<TopicSettings> = {};
 
 /** The partitions in which a queue may have work, those that have waited for longest first. */
 class ReadyPartitions {

@@ -5,7 +5,6 @@
  */
 
 import { type Clock, type Random, sleep } from "../../world/mod.ts";
-import type { Owned } from "../broker/mod.ts";
 import {
   InvalidSettingError,
   READ_BYTES_MAX,
@@ -55,6 +54,11 @@ const PATIENCE_MS = REQUEST_TIMEOUT_MS;
 const RETRY_MS_MAX = 250;
 /** Partitions that one call changes at a time. */
 const CHANGED_TOGETHER = 64;
+
+/** Whose share something new is part of. Default: nobody's. */
+interface Owned {
+  readonly owner?: string;
+}
 
 /** Names a queue. */
 export interface QueueName {

@@ -523,7 +523,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
   producersForgotten: {
     rule: "whoever leads next knows each producer's last batches",
     edits: [{
-      file: "server/replication/leader/batch_appender.ts",
+      file: "server/replication/leader/inherited.ts",
       from: "if (sealed === undefined || sealed.number >= segment) return",
       to: "if (sealed === undefined || sealed.number !== segment) return",
     }],

@@ -7,6 +7,7 @@
 
 import type { Broker } from "../../../broker/mod.ts";
 import type { ConsumerMember } from "../../../groups/mod.ts";
+import type { Encodable } from "../codec/mod.ts";
 import { api, askAll, eachOnce, KafkaError, OPERATIONS_UNKNOWN, outcomeOf } from "./api.ts";
 import { GROUP_STATES } from "./describe_groups.ts";
 
@@ -85,7 +86,10 @@ export const consumerGroupDescribe = api({
 }));
 
 /** Returns the fields of {@link ASSIGNMENT}. */
-export async function assignmentOf(topics: ConsumerMember["partitions"], broker: Broker) {
+export async function assignmentOf(
+  topics: ConsumerMember["partitions"],
+  broker: Broker,
+): Promise<Encodable<typeof ASSIGNMENT>> {
   const described = topics.map(async ([topicName, partitions]) => {
     const topic = await broker.describeTopic(topicName);
     return topic === null ? [] : [{ topicId: topic.topicId, topicName, partitions }];
