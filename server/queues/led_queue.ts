@@ -201,6 +201,12 @@ export class LedQueue {
   }
 
   #offerWork(): void {
+    try {
+      // Each acknowledgement would wake all workers that wait.
+      if (!this.hasWork()) return;
+    } catch {
+      // The next segment is about to begin: they find out.
+    }
     this.#partition.parts.onWork(this.#info.id, this.#partition.name);
   }
 

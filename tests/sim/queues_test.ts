@@ -1,0 +1,242 @@
+import assert from "node:assert/strict";
+import type { Broker } from "../../server/broker/mod.ts";
+import { BatchWriter } from "../../server/messages/mod.ts";
+import { openSegmentOf } from "../../server/metadata/mod.ts";
+import { type Acknowledgement, parseQueueSettings } from "../../server/queues/mod.ts";
+import { ERROR_CODES } from "../../server/sessions/kafka/codec/mod.ts";
+import { crc32cByTables } from "../../storage/mod.ts";
+import { sleep } from "../../world/mod.ts";
+import { ENTRIES_PER_SEGMENT, startedCluster, STEP_MS_MAX } from "./directed_cluster.ts";
+import { SimKafkaClient } from "./kafka_client.ts";
+import { simulate } from "./simulation.ts";
+
+const QUEUE = { queue: "q", topic: "t" };
+const HOUR_MS = 3_600_000;
+
+/** A cluster with the topic `t`, and workers that use the brokers' own calls. */
+async function setUp(seed: string, settings = "") {
+  const cluster = await startedCluster(seed, { shape: { monitorCheckMs: 300 } });
+  const { clock, machines } = cluster;
+  assert.equal(await cluster.ask(`REGISTER t ${settings}`.trim()), "OK");
+  const node = () => machines.find(({ state }) => state === "up")!.node!;
+  const call = <T>(ask: (broker: Broker) => Promise<T>) => clock.settle(ask(node().broker));
+  const partition = () => node().inspect().metadata.partitions.get("t")!;
+  let keys = 0;
+  return {
+    ...{ ...cluster, call, partition },
+    leader: () => machines[openSegmentOf(partition()).leader - 1]!,
+    wait: (ms: number) => clock.settle(sleep(clock, ms)),
+    /** Each has a key of its own. */
+    put: async (count: number) => {
+      for (let left = count; left > 0; left--) {
+        const writer = new BatchWriter();
+        const key = new TextEncoder().encode(`${keys++}`);
+        writer.add({
+          offset: 0,
+          timestampMs: Math.round(clock.wallMs()),
+          key,
+          value: key,
+          headers: [],
+        });
+        const batch = writer.finish({ leaderEpoch: 0, crc32c: crc32cByTables });
+        await call((broker) => broker.openAppends().append("t", batch));
+      }
+    },
+    /** Returns the offsets. */
+    take: async (holder: string, count = 100) => {
+      const taken = await call(({ queues }) =>
+        queues.take({
+          ...{
+            queue: "q",
+            topics: [{ topic: "t", partitions: null }],
+            holder,
+            count,
+            worker: holder,
+          },
+          ...{
+            isPortable: true,
+            bytesMax: () => 100_000,
+            leaseMs: HOUR_MS,
+            waitMs: 0,
+            signals: [],
+          },
+        })
+      );
+      return taken.flatMap(({ spans }) => spans)
+        .flatMap(({ end, first }) => Array.from({ length: end - first }, (_, at) => first + at));
+    },
+    say: async (
+      holder: string,
+      action: Acknowledgement["action"],
+      first: number,
+      end = first + 1,
+    ) => {
+      const said = [{ holder, action, first, end }];
+      const options = { isAllOrNothing: true };
+      return (await call(({ queues }) =>
+        queues.acknowledge({ ...QUEUE, partition: 0 }, said, options)
+      ))[0];
+    },
+    report: async () => (await call(({ queues }) => queues.reports([QUEUE])))[0]!,
+    configure: (name: string, value: string) =>
+      call(({ queues }) => queues.configure("q", parseQueueSettings("text", [{ name, value }]))),
+  };
+}
+
+Deno.test("A lease goes on through rollovers and a graceful stop, and an extended one through a kill", async () => {
+  const { clock, finish, leader, put, say, take, wait } = await setUp("long jobs");
+  await put(1);
+  assert.deepEqual(await take("slow"), [0]);
+  const first = leader();
+  await put(2 * ENTRIES_PER_SEGMENT);
+  assert.equal(leader(), first, "a partition with queues keeps its leader");
+  assert.deepEqual(await take("quick"), [1, 2, 3, 4, 5, 6, 7, 8]);
+  first.stop();
+  await clock.runUntil(() => first.state === "off", { maxMs: STEP_MS_MAX });
+  assert.deepEqual(await take("other"), []);
+  assert.ok(await say("quick", "accept", 1, 9));
+  first.start();
+  await wait(3000);
+
+  await put(2);
+  assert.deepEqual([await take("extends", 1), await take("plain", 1)], [[9], [10]]);
+  assert.ok(await say("extends", "extend", 9));
+  leader().kill();
+  await wait(3000);
+  assert.deepEqual(await take("other"), [10]);
+  const done = [
+    await say("plain", "accept", 10),
+    await say("extends", "accept", 9),
+    await say("slow", "accept", 0),
+  ];
+  assert.deepEqual(done, [false, true, true]);
+  finish();
+});
+
+Deno.test("A queue that begins at the end keeps that place, though its leader dies before any work", async () => {
+  const { configure, finish, leader, put, take, wait } = await setUp("from the end");
+  await put(2);
+  await configure("start", "latest");
+  assert.deepEqual(await take("a"), []);
+  await put(1);
+  leader().kill();
+  await wait(3000);
+  assert.deepEqual(await take("a"), [2]);
+  finish();
+});
+
+Deno.test("A queue is forgotten with its topic or by a command, and the next one begins anew", async () => {
+  const { ask, call, finish, put, say, take } = await setUp("deletions");
+  await put(2);
+  assert.deepEqual(await take("a"), [0, 1]);
+  assert.ok(await say("a", "accept", 0));
+  await call(({ queues }) => queues.delete(QUEUE, { withSettings: true }));
+  await assert.rejects(say("a", "accept", 1), /t has no queue q/);
+  assert.deepEqual(await take("b"), [0, 1]);
+  assert.ok(await say("b", "accept", 0, 2));
+  await call((broker) => broker.deleteTopic("t"));
+  assert.deepEqual(await call(({ queues }) => queues.list()), []);
+  assert.equal(await ask("REGISTER t"), "OK");
+  await put(1);
+  assert.deepEqual(await take("c"), [0]);
+  finish();
+});
+
+Deno.test("Compaction replaces the segment with the last queues, and nothing finished comes back", async () => {
+  const { clock, finish, leader, partition, put, say, take, wait } = await setUp(
+    "compacted",
+    "cleanup_policy=compact min_cleanable_dirty_ratio=0",
+  );
+  await put(2);
+  assert.deepEqual(await take("a"), [0, 1]);
+  assert.ok(await say("a", "accept", 0, 2));
+  const { number } = openSegmentOf(partition());
+  await put(3 * ENTRIES_PER_SEGMENT);
+  const isReplaced = () => partition().segments[0]!.generation > 0;
+  await clock.runUntil(isReplaced, { maxMs: STEP_MS_MAX });
+  assert.notEqual(partition().queuesSegment, number);
+  leader().kill();
+  await wait(3000);
+  assert.deepEqual(await take("b", 1), [2]);
+  finish();
+});
+
+Deno.test("What is deleted before it is finished counts as lost", async () => {
+  const { call, finish, put, report, say, take } = await setUp("trimmed");
+  await put(6);
+  assert.deepEqual(await take("a", 2), [0, 1]);
+  assert.ok(await say("a", "accept", 0));
+  await call((broker) => broker.deleteRecords("t", 5));
+  assert.deepEqual(await take("a"), [5]);
+  assert.ok(await say("a", "accept", 1));
+  assert.equal((await report()).lost, 3);
+  finish();
+});
+
+Deno.test("A dead letter waits for a topic that takes it, and is sent back once", async () => {
+  const { ask, call, finish, put, report, say, take, wait } = await setUp("dead letters");
+  assert.equal(await ask("REGISTER dlq.t.q"), "OK");
+  await put(1);
+  await take("a");
+  assert.ok(await say("a", "reject", 0));
+  await wait(15_000);
+  const { dying, problem } = await report();
+  assert.deepEqual([dying, problem], [
+    1,
+    "topic dlq.t.q takes no dead letters: set its dead_letters to true",
+  ]);
+  assert.equal((await call((broker) => broker.offsets("dlq.t.q"))).next, 0);
+  assert.equal(await ask("REGISTER dlq.t.q dead_letters=true"), "OK");
+  await wait(6000);
+  const sendBack = () => call(({ queues }) => queues.sendBack(QUEUE));
+  assert.deepEqual(await sendBack(), { sent: 1, deleted: 0, left: 0 });
+  assert.deepEqual(await take("b"), [0]);
+  assert.ok(await say("b", "accept", 0));
+  assert.deepEqual([(await sendBack()).sent, await take("c")], [0, []]);
+  finish();
+});
+
+Deno.test("A share group's member and other workers share a queue, and a closed connection ends its attempt", async () => {
+  const cluster = await setUp("share group");
+  const { call, clock, configure, finish, put, report, take, wait } = cluster;
+  await configure("backoff", "off");
+  await put(3);
+  assert.deepEqual(await take("http", 1), [0]);
+  const { topicId } = (await call((broker) => broker.describeTopic("t")))!;
+  const kafka = await clock.settle(SimKafkaClient.connect(cluster, "member", "n2"));
+  const fetch = (shareSessionEpoch: number, acknowledgementBatches: object[] = []) =>
+    clock.settle(kafka.ask("ShareFetch", 2, {
+      ...{ groupId: "q", memberId: "m", shareSessionEpoch, maxRecords: 10, maxWaitMs: 10 },
+      topics: [{ topicId, partitions: [{ partitionIndex: 0, acknowledgementBatches }] }],
+    }));
+  const answerOf = async (...request: Parameters<typeof fetch>) =>
+    (await fetch(...request)).responses[0]!.partitions[0]!;
+  const accept = (
+    firstOffset: number,
+    lastOffset: number,
+  ) => [{ firstOffset, lastOffset, acknowledgeTypes: [1] }];
+  assert.equal((await fetch(1)).errorCode, ERROR_CODES.SHARE_SESSION_NOT_FOUND);
+  assert.deepEqual((await answerOf(0)).acquiredRecords, [{
+    firstOffset: 1,
+    lastOffset: 2,
+    deliveryCount: 1,
+  }]);
+  assert.equal((await fetch(2)).errorCode, ERROR_CODES.INVALID_SHARE_SESSION_EPOCH);
+  assert.equal(
+    (await answerOf(1, accept(0, 2))).acknowledgeErrorCode,
+    ERROR_CODES.INVALID_RECORD_STATE,
+  );
+  assert.equal((await answerOf(2, accept(1, 1))).acknowledgeErrorCode, ERROR_CODES.NONE);
+  kafka.close();
+  await wait(500);
+  assert.deepEqual([await take("http"), (await report()).retried], [[2], 1]);
+  finish();
+});
+
+Deno.test("Workers finish all jobs while nodes and networks fail", async () => {
+  for (const seed of [1, 2]) {
+    const { commits, problems } = await simulate({ seed, scenario: "queues" });
+    assert.deepEqual(problems, [], `deno task sim --scenario queues --seed=${seed} --trace`);
+    assert.ok(commits > 20, `${commits} jobs were accepted`);
+  }
+});
