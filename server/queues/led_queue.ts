@@ -5,7 +5,13 @@
  */
 
 import { sleep, type Timer } from "../../world/mod.ts";
-import { errorCodeOf, READ_BYTES_MAX, UnavailableError, wireMessage } from "../common/mod.ts";
+import {
+  errorCodeOf,
+  READ_BYTES_MAX,
+  UnavailableError,
+  wireMessage,
+  withLimit,
+} from "../common/mod.ts";
 import type { QueueInfo } from "../metadata/mod.ts";
 import { isNotLeading } from "../partitions/mod.ts";
 import { findLetters, sendLetters } from "./dead_letters.ts";
@@ -28,6 +34,9 @@ const LETTERS_RETRY_MS_MAX = 5000;
 const SEND_BACK_MS = 500;
 /** Workers in a report. */
 const WORKERS_MAX = 100;
+
+/** `deadlineMs`: nothing is taken after this time, by the steady clock. */
+type WantedInTime = Wanted & { readonly deadlineMs: number };
 
 /** See the top of this file. Calls throw `NotLeaderError` or `SegmentClosedError` if they have done nothing. */
 export class LedQueue {
@@ -68,13 +77,13 @@ export class LedQueue {
   }
 
   /** Gives messages to a worker. It writes nothing. */
-  take(wanted: Wanted): Promise<TakenMessages[]> {
+  take(wanted: WantedInTime): Promise<TakenMessages[]> {
     const taken = this.#taking.then(() => this.#take(wanted));
     this.#taking = taken.catch(() => {});
     return taken;
   }
 
-  async #take(wanted: Wanted): Promise<TakenMessages[]> {
+  async #take(wanted: WantedInTime): Promise<TakenMessages[]> {
     const all: TakenMessages[] = [];
     let { bytesMax, count } = wanted;
     try {
@@ -94,15 +103,21 @@ export class LedQueue {
   }
 
   /** One read. `null`: there is nothing to read. */
-  async #takeSome(wanted: Wanted, offsets: number): Promise<TakenMessages | null> {
+  async #takeSome(wanted: WantedInTime, offsets: number): Promise<TakenMessages | null> {
     const partition = this.#partition, state = this.#state, policy = this.#settings;
     const { at: before, end } = this.#update();
     const next = state.nextToRead(end, before, policy);
     if (next === null) return null;
-    const read = await readSpan(partition.parts.routes, partition.name, {
+    const leftMs = wanted.deadlineMs - before.nowMs;
+    const reading = leftMs > 0 && readSpan(partition.parts.routes, partition.name, {
       ...{ first: next.first, end: Math.min(next.end, next.first + offsets) },
       ...{ bytesMax: Math.min(wanted.bytesMax, READ_BYTES_MAX), dateMs: before.dateMs },
     });
+    // ⛔ After that the worker's node gives up. What is taken then would be with nobody until its lease ends.
+    if (!reading || !await withLimit(partition.parts.clock, leftMs, reading)) {
+      throw new UnavailableError(`${partition.name} can't be read in time`);
+    }
+    const read = await reading;
     try {
       partition.mustLead();
       const at = partition.now();

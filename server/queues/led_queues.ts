@@ -168,12 +168,12 @@ export class LedQueues {
     const ready = this.#readyOf(info);
     const { version } = ready;
     const names = this.#toVisit(ready, { ...request, info });
-    const deadlineMs = clock.nowMs() + TAKE_MS;
+    const startMs = clock.nowMs(), deadlineMs = startMs + REQUEST_TIMEOUT_MS / 2;
     const taken: TakenMessages[] = [];
     let { bytesMax, count } = request;
     let isCut = names.length === VISITS_MAX, problem: string | null = null;
     for (const name of names) {
-      if (count <= 0 || bytesMax <= 0 || clock.nowMs() > deadlineMs) {
+      if (count <= 0 || bytesMax <= 0 || clock.nowMs() > startMs + TAKE_MS) {
         isCut = true;
         break;
       }
@@ -182,7 +182,7 @@ export class LedQueues {
         const partition = this.#partitionOf(name);
         const queue = partition &&
           (partition.opened(info.id) ?? await this.#openSoon(partition, info));
-        for (const some of await queue?.take({ ...request, bytesMax, count }) ?? []) {
+        for (const some of await queue?.take({ ...request, bytesMax, count, deadlineMs }) ?? []) {
           taken.push(some);
           for (const { end, first } of some.spans) count -= end - first;
           bytesMax -= some.sizeBytes;

@@ -21,9 +21,10 @@ import {
   type PartitionInfo,
   type QueueInfo,
   segmentOf,
+  topicOfPartition,
 } from "../metadata/mod.ts";
 import { isNotLeading, routeOffsetAt } from "../partitions/mod.ts";
-import { earliestWallMs, type OpenSegment } from "../replication/mod.ts";
+import { earliestWallMs, LOST_QUEUES, type OpenSegment } from "../replication/mod.ts";
 import type { DeadLetterParts } from "./dead_letters.ts";
 import { LedQueue } from "./led_queue.ts";
 import { decodeQueues, encodeQueues } from "./queue_record.ts";
@@ -182,9 +183,18 @@ export class PartitionQueues {
 
   async #load(): Promise<void> {
     const record = await this.mustLead().queues.read();
+    if (record[0] === LOST_QUEUES) return this.#beginAnew();
     const stored = [...decodeQueues(record, this.now())];
     this.#states = new Map(stored.map(([id, queue]) => [id, new QueueState(queue)]));
     this.#forgetDeleted();
+  }
+
+  /** ⛔ At the first message, also queues that once began at the end: they would skip all that waits. */
+  #beginAnew(): void {
+    const { first } = this.mustFindEnds();
+    const queues = this.parts.metadata.state.queues.of(topicOfPartition(this.name));
+    this.#states = new Map(queues.values().map(({ id }) => [id, QueueState.at(first)]));
+    this.changed();
   }
 
   async #startAt(fromMs: number | null): Promise<number> {

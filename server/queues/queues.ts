@@ -124,6 +124,11 @@ export class Queues {
     this.#parts = parts;
   }
 
+  /** Who the caller is, if it may work on the queues of this name. Nobody, where no rights are checked. */
+  workerOf(_queue: string): string {
+    return "";
+  }
+
   /** A holder that no other take has, in any queue: 16 characters. */
   newHolder(): string {
     const part = () => this.#parts.random.nextU32().toString(16).padStart(8, "0");

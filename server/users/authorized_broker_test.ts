@@ -244,6 +244,30 @@ Deno.test("authorizedBroker() lets a producer use only its transactional ids, an
   assert.deepEqual(await broker.transactions.addPartitions(PRODUCER, ["logs"]), [null]);
 });
 
+Deno.test("authorizedBroker() lets nobody send a queue's dead letters where it has no rights", async () => {
+  const queues = {
+    list: () => Promise.resolve([{ topic: "logs" }]),
+    configure: () => Promise.resolve(),
+  };
+  const inner = new Proxy(recording([]), {
+    get: (target, name: keyof Broker) => name === "queues" ? queues : target[name],
+  });
+  const all = [
+    rightTo("alter", "billing", "group"),
+    rightTo("read", "logs"),
+    rightTo("write", "dlq.a"),
+  ];
+  const configure = (rights: Right[]) =>
+    authorizedBroker(inner, callerWith(rights)).queues
+      .configure("billing", { "errors.deadletterqueue.topic.name": "dlq.a" });
+  for (const missing of all) {
+    await assert.rejects(configure(all.filter((right) => right !== missing)), ForbiddenError);
+  }
+  await configure(all);
+  const watcher = authorizedBroker(inner, callerWith([rightTo("describe", "billing", "group")]));
+  assert.throws(() => watcher.queues.workerOf("billing"), ForbiddenError);
+});
+
 Deno.test("authorizedBroker() commits offsets of those topics only that the caller may read", async () => {
   const rights = [rightTo("read", "logs"), rightTo("read", "billing", "group")];
   const broker = authorizedBroker(recording([]), callerWith(rights));

@@ -33,7 +33,7 @@ import {
 import { errorOf } from "../groups/mod.ts";
 import { topicOfPartition } from "../metadata/mod.ts";
 import { isReservedId, type TransactionReport } from "../transactions/mod.ts";
-import type { QueueName } from "../queues/mod.ts";
+import { QUEUE_SETTINGS, type QueueName } from "../queues/mod.ts";
 import type { RightsCheck } from "./rights_check.ts";
 
 /** What the audit log says about a call. */
@@ -465,6 +465,12 @@ export const QUEUE_RULES: Rules<QueueCalls> = {
     },
   },
   newHolder: { by: (check) => () => check.mustBeServed().queues.newHolder() },
+  workerOf: {
+    by: (check) => (queue) => {
+      check.must("read", "group", queue);
+      return check.caller.name;
+    },
+  },
   acknowledge: { needs: worker },
   releaseAll: { needs: worker },
   create: { needs: worker, passes: owned(1) },
@@ -482,7 +488,14 @@ export const QUEUE_RULES: Rules<QueueCalls> = {
   },
   givenSettings: { needs: group("describe") },
   configure: {
-    needs: group("alter"),
+    // ⛔ The settings say where the messages of these topics are copied to, and when they are dropped.
+    async needs(check, [name, changes]) {
+      check.must("alter", "group", name);
+      const letters = changes[QUEUE_SETTINGS.deadLetterTopic.kafka];
+      if (letters) check.must("write", "topic", letters);
+      const queues = await check.broker.queues.list({ queue: name });
+      for (const { topic } of queues) check.must("read", "topic", topic);
+    },
     passes: owned(2),
     audit: ([name, changes]) => audited("change queue", name, textOf(changes)),
   },

@@ -7,8 +7,10 @@ import { ERROR_CODES } from "../../server/sessions/kafka/codec/mod.ts";
 import { crc32cByTables } from "../../storage/mod.ts";
 import { sleep } from "../../world/mod.ts";
 import { ENTRIES_PER_SEGMENT, startedCluster, STEP_MS_MAX } from "./directed_cluster.ts";
+import { DiskCorruption } from "./disk_corruption.ts";
 import { SimKafkaClient } from "./kafka_client.ts";
 import { simulate } from "./simulation.ts";
+import { SeededRandom } from "./world/mod.ts";
 
 const QUEUE = { queue: "q", topic: "t" };
 const HOUR_MS = 3_600_000;
@@ -123,6 +125,29 @@ Deno.test("A queue that begins at the end keeps that place, though its leader di
   await wait(3000);
   assert.deepEqual(await take("a"), [2]);
   finish();
+});
+
+Deno.test("A queue whose last record is lost everywhere skips nothing", async () => {
+  const { configure, leader, machines, put, say, take, wait } = await setUp("lost record");
+  const holder = "a holder that only the record names";
+  await configure("start", "latest");
+  await take(holder);
+  await put(ENTRIES_PER_SEGMENT - 1);
+  await take(holder, 1);
+  assert.ok(await say(holder, "extend", 0));
+  await put(3);
+  await wait(5000);
+  for (const machine of machines) {
+    const corruption = new DiskCorruption(new SeededRandom("rot"));
+    assert.ok(corruption.flipIn(machine, new TextEncoder().encode(holder)));
+  }
+  leader().kill();
+  await wait(3000);
+  leader().kill();
+  for (const machine of machines) machine.start();
+  await wait(5000);
+  assert.deepEqual(await take("b", 1), [0]);
+  for (const machine of machines) machine.kill();
 });
 
 Deno.test("A queue is forgotten with its topic or by a command, and the next one begins anew", async () => {

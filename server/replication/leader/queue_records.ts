@@ -16,6 +16,9 @@ import { readInherited } from "./inherited.ts";
 import type { SegmentContext } from "./open_segment.ts";
 import type { SegmentWriter } from "./segment_writer.ts";
 
+/** A record with only this byte stands for one whose replicas are all lost. No other one begins with it. */
+export const LOST_QUEUES = 0;
+
 /** For one open segment. */
 export class QueueRecords {
   readonly #context: SegmentContext;
@@ -29,7 +32,7 @@ export class QueueRecords {
   }
 
   /**
-   * Returns what the partition's last record has; no bytes if there is none.
+   * Returns what the partition's last record has; no bytes if there is none, or {@link LOST_QUEUES}.
    *
    * @throws {NotLeaderError | SegmentClosedError | UnavailableError}
    */
@@ -51,14 +54,16 @@ export class QueueRecords {
   }
 
   async #inherited(): Promise<Uint8Array> {
-    const { link } = this.#context;
+    const { link, metadata } = this.#context;
     const found = await readInherited(this.#context, this.#target, {
       what: "queues",
       segmentIn: ({ queuesSegment }) => queuesSegment,
       here: (log, { length }) => readSealedQueues(log, length),
       there: (node, target, { length }) => link.queues(node, target, length),
     });
-    return found ?? new Uint8Array(0);
+    if (found !== null) return found;
+    const { queuesSegment = null } = metadata.state.partitions.get(this.#target.partition) ?? {};
+    return queuesSegment === null ? new Uint8Array(0) : Uint8Array.of(LOST_QUEUES);
   }
 
   /** Appends a record before it returns. Resolves when that is committed. @throws like `SegmentWriter.append`. */

@@ -96,11 +96,12 @@ export const shareFetch = api({
       throw new KafkaError("INVALID_REQUEST", "a new session has nothing to acknowledge");
     }
     const session = call.shareSessions().mustFind(request, call.broker);
+    const sizeBefore = session.size;
     for (const { partitions, topicId } of topics) {
       session.add(topicId, partitions.map(({ partitionIndex }) => partitionIndex));
     }
     for (const { partitions, topicId } of forgottenTopicsData) session.forget(topicId, partitions);
-    session.mustBeSmall();
+    if (session.size > sizeBefore) call.shareSessions().mustHaveRoomFor(session);
     const answers = new Answers();
     // The next messages are read while the acknowledgements go to the disks.
     await Promise.all([
@@ -305,10 +306,17 @@ async function topicsOf({ answers, call: { broker }, session }: Context) {
 
 /** Clients expect batches and ranges in the order of their offsets, and each batch once. */
 function recordsOf(taken: readonly Taken[]) {
-  const acquiredRecords = taken.flatMap(({ spans }) => spans).sort((a, b) => a.first - b.first)
-    .map(({ attempt, end, first }) => (
-      { firstOffset: first, lastOffset: end - 1, deliveryCount: attempt }
-    ));
+  const acquiredRecords: { firstOffset: number; lastOffset: number; deliveryCount: number }[] = [];
+  for (const span of taken.flatMap(({ spans }) => spans).sort((a, b) => a.first - b.first)) {
+    const last = acquiredRecords.at(-1), lastOffset = span.end - 1;
+    if (last?.lastOffset === span.first - 1 && last.deliveryCount === span.attempt) {
+      last.lastOffset = lastOffset;
+    } else {acquiredRecords.push({
+        firstOffset: span.first,
+        lastOffset,
+        deliveryCount: span.attempt,
+      });}
+  }
   const pieces = taken.map((some) => kafkaRecordsOf(some, some.leaderEpoch).records);
   if (pieces.length === 1) return { records: pieces[0]!, acquiredRecords };
   const batches = new Map(

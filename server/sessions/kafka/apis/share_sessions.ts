@@ -11,8 +11,11 @@ import { KafkaError } from "./api.ts";
 /** Sessions of a node, as in Kafka, and of one connection. Clients have one on each. */
 export const SHARE_SESSIONS_MAX = 2000;
 const CONNECTION_SESSIONS_MAX = 4;
-/** Partitions of a session. A cluster has fewer. */
-const PARTITIONS_MAX = 100_000;
+/** Partitions in all sessions of a node. Clients name them, so they needn't exist. A topic takes as much memory as 20. */
+const PARTITIONS_MAX = 2_000_000;
+const TOPIC_PARTITIONS = 20;
+/** A session with more than this gets room only while half of the node's is free. So a few can't take all. */
+const SMALL_PARTITIONS = PARTITIONS_MAX / 2 / SHARE_SESSIONS_MAX;
 /** Kafka's clients make ids of at most 36 characters. */
 const MEMBER_CHARS_MAX = 255;
 const EPOCH_MAX = 0x7fff_ffff;
@@ -45,12 +48,9 @@ export class ShareSession {
     for (const index of indexes) known.add(index);
   }
 
-  /** Call it after {@link add}. @throws {KafkaError} */
-  mustBeSmall(): void {
-    const size = this.partitions.values().reduce((sum, { size }) => sum + Math.max(size, 1), 0);
-    if (size <= PARTITIONS_MAX) return;
-    this.partitions.clear();
-    throw new KafkaError("INVALID_REQUEST", `a session has at most ${PARTITIONS_MAX} partitions`);
+  /** Its memory, in partitions. */
+  get size(): number {
+    return this.partitions.values().reduce((sum, { size }) => sum + size + TOPIC_PARTITIONS, 0);
   }
 
   forget(topicId: string, indexes: readonly number[]): void {
@@ -100,9 +100,8 @@ export class ShareSessions {
     if (!groupId || !memberId || memberId.length > MEMBER_CHARS_MAX) {
       throw new KafkaError("INVALID_REQUEST", "the request must name its group and its member");
     }
-    // ⛔ Without a right to the group, nobody may open a session in it, or close somebody else's.
-    broker.queues.settings({ queue: groupId, topic: "" }, { isShareGroup: true });
-    const key = `${memberId.length} ${memberId} ${groupId}`;
+    // ⛔ Nobody may take over another user's session: at its end that user's messages would lose an attempt.
+    const key = JSON.stringify([broker.queues.workerOf(groupId), groupId, memberId]);
     const known = this.#all.get(key);
     if (epoch === OPENS) {
       return this.#open(key, known?.session ?? new ShareSession(groupId, memberId, broker));
@@ -119,6 +118,19 @@ export class ShareSessions {
       );}
     session.broker = broker;
     return session;
+  }
+
+  /** Call it when the session has grown. @throws {KafkaError} Then the member must open it again. */
+  mustHaveRoomFor(session: ShareSession): void {
+    if (session.size <= SMALL_PARTITIONS) return;
+    const all = this.#all.values().reduce((sum, known) => sum + known.session.size, 0);
+    if (all <= PARTITIONS_MAX / 2) return;
+    session.partitions.clear();
+    session.epoch = OPENS;
+    throw new KafkaError(
+      "SHARE_SESSION_LIMIT_REACHED",
+      "this node's sessions have too many partitions",
+    );
   }
 
   #open(key: string, session: ShareSession): ShareSession {
