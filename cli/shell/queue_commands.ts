@@ -78,7 +78,7 @@ function setCommand(parts: ShellParts): Command {
     name: "set",
     summary: "Create a queue, or change its settings.",
     note: "Queues of the same name on other topics have the same settings.",
-    examples: ["queues set mails senders attempts=10 lease_ms=60000"],
+    examples: ["queues set mails senders", "queues set mails senders attempts=10"],
   }).argument("<topic>").argument("<queue>").argument("[settings...]", "name=value")
     .action((topic: string, queue: string, words: string[]) =>
       parts.withClient(async (client) => {
@@ -98,7 +98,7 @@ function sendBackCommand(parts: ShellParts): Command {
     name: "send-back",
     summary: "Let the messages of dead letters wait again.",
     note: "Only this queue gets them, with all their attempts.",
-    examples: ["queues send-back mails senders"],
+    examples: ["queues send-back mails senders", "queues send-back mails senders --json"],
   }).argument("<topic>").argument("<queue>")
     .option("--json", "print JSON")
     .action((topic: string, queue: string, { json }: { json?: boolean }) =>
@@ -121,7 +121,7 @@ function deleteCommand(parts: ShellParts): Command {
     summary: "Delete a queue. The topic keeps its messages.",
     note: "The next worker creates it again, and gets all messages of the topic once more.\n" +
       "If standard input is a terminal, it asks for confirmation first.",
-    examples: ["queues delete mails senders --yes"],
+    examples: ["queues delete mails senders", "queues delete mails senders --yes"],
   }).argument("<topic>").argument("<queue>")
     .option("-y, --yes", "don't ask for confirmation")
     .action((topic: string, queue: string, { yes }: { yes?: boolean }) =>

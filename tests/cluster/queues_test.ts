@@ -101,6 +101,7 @@ Deno.test("Workers that fail, hang and answer late finish each job, while nodes 
     await working;
     assert.equal(done.size, sent);
     const again = [...done.values()].filter((times) => times > 1).length;
+    // deno-lint-ignore no-console
     console.log(`${sent} jobs are done, ${again} of them more than once`);
   });
 });
