@@ -44,7 +44,7 @@ interface ShellFlags extends AccessFlags {
 /** Makes the command. `onExitCode` is called with a command's exit code. */
 export function makeShellCommand(output: Output, onExitCode: (code: number) => void): Command {
   const shell = new Command("cli")
-    .addOption(addressOption("client addresses of nodes"))
+    .addOption(addressOption("nodes to ask"))
     .option(
       "--timeout <ms>",
       "time limit for each request",

@@ -57,7 +57,7 @@ export function userCommands(parts: ShellParts): Command[] {
 function usersCommand(parts: ShellParts): Command {
   const users = shellCommand(parts, {
     name: "users",
-    summary: "List users and their rights, add and remove them.",
+    summary: "List, add and remove users.",
     note: `Without a command it lists all users. "${ANONYMOUS}" stands for clients that\n` +
       "don't log in; all users have its rights, too.",
     examples: ["users", "users add alice"],

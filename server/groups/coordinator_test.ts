@@ -10,7 +10,13 @@ import {
   SegmentClosedError,
 } from "../common/mod.ts";
 import { type Cursors, CURSORS_TOPIC, CursorTable, POSITION_BYTES } from "../cursors/mod.ts";
-import { METADATA_FORMAT, type SegmentInfo, type TopicInfo, UserTable } from "../metadata/mod.ts";
+import {
+  METADATA_FORMAT,
+  QueueTable,
+  type SegmentInfo,
+  type TopicInfo,
+  UserTable,
+} from "../metadata/mod.ts";
 import type { Attempt, Routes } from "../partitions/mod.ts";
 import { RemoteError } from "../rpc/mod.ts";
 import type { JoinRequest } from "./classic_group.ts";
@@ -35,7 +41,12 @@ const TOPIC = { name: "t", partitions: [{}] } as unknown as TopicInfo;
 class Pair {
   readonly clock = new SimClock();
   readonly metadata = {
-    state: { topics: new Map([["t", TOPIC]]), format: METADATA_FORMAT, users: new UserTable() },
+    state: {
+      topics: new Map([["t", TOPIC]]),
+      format: METADATA_FORMAT,
+      users: new UserTable(),
+      queues: new QueueTable(),
+    },
     topicsVersion: 1,
   };
   readonly #log: Uint8Array[] = [];
