@@ -483,6 +483,8 @@ export class WalrusClient {
    * If another program has moved the group meanwhile, nothing is written, and `work` is called again. So it should have no
    * other effects. Programs that work side by side should read different partitions. A lost answer is asked for again.
    *
+   * Each commit has an `Idempotency-Key`, which takes memory in the cluster (spec/HTTP.md). So let it have many messages.
+   *
    * @param work Reads and writes with its argument. If it throws, nothing is written.
    * @returns What `work` has returned.
    * @throws {PositionMovedError} if others came first ten times.

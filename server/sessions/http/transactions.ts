@@ -220,7 +220,9 @@ async function batchesOf(
   const batches = new Map<string, { writer: BatchWriter; first: number; count: number }>();
   for (const [index, { time, topic, ...json }] of messages.entries()) {
     const { headers, key, partition, value } = messageOf(json);
-    const name = await partitionFor(parts, topic, { key, partition });
+    // To look a partition up takes as long as its topic has partitions.
+    const named = partition === undefined ? "" : partitionName(topic, partition);
+    const name = batches.has(named) ? named : await partitionFor(parts, topic, { key, partition });
     const batch = batches.get(name) ?? { writer: new BatchWriter(), first: index, count: 0 };
     if (batches.set(name, batch).size > PARTITIONS_MAX) {
       throw new TooLargeError(`a request writes to at most ${PARTITIONS_MAX} partitions`);
