@@ -21,7 +21,7 @@ public class Copier {
     var consumer = new KafkaConsumer<>(
         Map.<String, Object>of("bootstrap.servers", args[0], "group.id", "copiers", "isolation.level", "read_committed",
             "auto.offset.reset", "earliest", "enable.auto.commit", "false", "session.timeout.ms", "6000",
-            "heartbeat.interval.ms", "1000"),
+            "heartbeat.interval.ms", "1000", "max.poll.interval.ms", "30000"),
         new StringDeserializer(), new StringDeserializer());
     try {
       repeated(producer::initTransactions);

@@ -2,7 +2,7 @@
 copier.py BOOTSTRAP copy ID TIMEOUT_MS      copies `input` to `left` and `right`, and aborts some transactions
 copier.py BOOTSTRAP abandon ID TIMEOUT_MS   writes to both, and ends without a commit or an abort
 copier.py BOOTSTRAP read                    prints their committed messages"""
-import os, random, sys, time, uuid
+import os, random, sys, threading, time, uuid
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaException, Producer, TopicPartition
 
 OUTPUTS = ["left", "right"]
@@ -11,6 +11,9 @@ ABORTED_SHARE = 0.2
 COLLECT_S = 0.1
 MESSAGES_MAX = 500
 SESSION_MS = 6000
+POLL_MS_MAX = 30_000  # a rebalance waits so long for a member that is busy
+STUCK_S = 20
+sending_since = float("inf")
 bootstrap, role, *rest = sys.argv[1:]
 common = {"bootstrap.servers": bootstrap, "log_level": 0, "reconnect.backoff.max.ms": 1000}
 reading = {**common, "isolation.level": "read_committed", "auto.offset.reset": "earliest", "enable.auto.commit": False}
@@ -35,9 +38,20 @@ def new_producer(name, timeout_ms):
     return producer
 
 
+def end_if_stuck():
+    """librdkafka 2.16 never returns from send_offsets_to_transaction() if the coordinator that it knows has left the list of
+    brokers meanwhile (spec/KAFKA.md). Its supervisor starts it again."""
+    while time.monotonic() - sending_since < STUCK_S:
+        time.sleep(1)
+    tell("ended", "stuck")
+    os._exit(0)
+
+
 def copy(name, timeout_ms):
+    threading.Thread(target=end_if_stuck, daemon=True).start()
     producer = new_producer(name, timeout_ms)
-    consumer = Consumer({**reading, "group.id": "copiers", "session.timeout.ms": SESSION_MS, "heartbeat.interval.ms": 1000})
+    consumer = Consumer({**reading, "group.id": "copiers", "session.timeout.ms": SESSION_MS, "heartbeat.interval.ms": 1000,
+                         "max.poll.interval.ms": POLL_MS_MAX})
     messages = []
     consumer.subscribe(["input"], on_revoke=lambda *_: messages.clear())
     while True:
@@ -54,6 +68,7 @@ def copy(name, timeout_ms):
 
 
 def transact(producer, consumer, messages):
+    global sending_since
     fate = "abort" if random.random() < ABORTED_SHARE else "commit"
     attempt = uuid.uuid4().hex[:8]
     try:
@@ -63,7 +78,11 @@ def transact(producer, consumer, messages):
                 value = f"{message.partition()}/{message.offset()} {attempt} {fate}"
                 producer.produce(topic, value, partition=message.offset() % PARTITIONS)
         ends = [TopicPartition("input", *end) for end in {m.partition(): m.offset() + 1 for m in messages}.items()]
-        repeated(lambda: producer.send_offsets_to_transaction(ends, consumer.consumer_group_metadata()))
+        sending_since = time.monotonic()
+        try:
+            repeated(lambda: producer.send_offsets_to_transaction(ends, consumer.consumer_group_metadata()))
+        finally:
+            sending_since = float("inf")
         producer.flush()
         if fate == "commit":
             repeated(producer.commit_transaction)
