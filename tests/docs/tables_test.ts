@@ -135,6 +135,11 @@ const LIMITS: Readonly<Record<string, string>> = {
   "wrong or new passwords that are being checked": "server/users/password_checks.ts WAITING_MAX",
   "idempotent producers that are remembered":
     "server/replication/segment/producer_table.ts PRODUCERS_MAX",
+  "memory of transactional ids": "server/transactions/id_table.ts ID_MEMORY_BYTES_MAX",
+  "time of a transaction": "server/common/config.ts TRANSACTION_TIMEOUT_MS_MAX_DEFAULT",
+  "partitions, and offsets, of a transaction":
+    "server/transactions/transactional_id.ts TRANSACTION_PARTS_MAX",
+  "open transactions": "server/replication/segment/producer_table.ts OPEN_TRANSACTIONS_MAX",
   "connections of nodes that haven't proved themselves":
     "server/rpc/rpc_server.ts MAX_PENDING_CONNECTIONS",
 };
