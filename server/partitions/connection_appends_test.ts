@@ -3,7 +3,7 @@ import { gzipSync } from "node:zlib";
 import { crc32cByTables, RecordReader } from "../../storage/mod.ts";
 import { concatBytes, decodeField, encodeField, sleep } from "../../world/mod.ts";
 import { SimClock } from "../../tests/sim/world/mod.ts";
-import { errorCodeOf, OutOfOrderSequenceError } from "../common/mod.ts";
+import { errorCodeOf, OutOfOrderSequenceError, TransactionEndingError } from "../common/mod.ts";
 import { type RecordBatchError, Unpacking } from "../messages/mod.ts";
 import { encodeBatch, producedBatch } from "../../tests/helpers/messages/mod.ts";
 import type { SegmentInfo } from "../metadata/mod.ts";
@@ -174,6 +174,32 @@ Deno.test("ConnectionAppends.append() doesn't let others wait for what idempoten
   const sequenced = producedBatch({ producerId: 7n });
   await settled([connect().append("t", sequenced), connect().append("t", batchOf("b", 2))]);
   assert.deepEqual(flights, ["t/1: 1", "t/1: 2"]);
+});
+
+const WRITE = { transactionalId: "one", mayAdd: true };
+const transactional = (messages: number, epoch = 0) =>
+  producedBatch({ values: Array(messages).fill("x"), producerId: 7n, epoch, isTransactional: true });
+
+Deno.test("ConnectionAppends.append() sends the batches of a transaction without any others", async () => {
+  const { appends, connect, flights, settled } = setUp((_, messages) => messages.map(() => 0));
+  const answers = await settled([
+    appends.append("t", transactional(1), WRITE),
+    connect().append("t", producedBatch({ values: ["a", "b"], producerId: 8n })),
+    appends.append("t", transactional(3), WRITE),
+    appends.append("t", transactional(4, 1), WRITE),
+    appends.append("t", transactional(5)),
+  ]);
+  assert.deepEqual(flights, ["t/1: 1 3", "t/1: 2", "t/1: 4"]);
+  assert.equal(errorCodeOf(answers[4]), "invalidTransactionState");
+});
+
+Deno.test("ConnectionAppends.append() gives up what waits behind a batch whose join fails", async () => {
+  const replies = [new TransactionEndingError("no coordinator"), [0]];
+  const { appends, settled } = setUp(() => replies.shift()!);
+  const first = appends.append("t", transactional(1), WRITE);
+  await leave();
+  const given = await settled([first, appends.append("t", transactional(2), WRITE)]);
+  assert.deepEqual(given.map(errorCodeOf), ["transactionEnding", "unavailable"]);
 });
 
 Deno.test("ConnectionAppends.append() refuses a batch that is larger than its topic takes", async () => {

@@ -395,9 +395,12 @@ export const SCENARIOS = {
     settings: [""],
     recreated: null,
     producers: 0,
-    maxSegmentEntries: 20,
-    monitorCheckMs: 300,
+    maxSegmentEntries: 30,
+    maxSegmentBytes: 1024 * 1024,
+    thinkMsMax: 100,
+    monitorCheckMs: 1000,
     trimEveryMs: 0,
+    isEmptied: false,
     faults: {
       ...GROUP_LOAD.faults,
       crashAll: 1,
@@ -406,7 +409,8 @@ export const SCENARIOS = {
       stopGracefully: 1,
       fillDisk: 1,
     },
-    faultPhaseMs: 8000,
+    faultPhaseMs: 6000,
+    faultEveryMs: 500,
   },
   /** Workers take jobs, and fail in all ways, while leaders die, stop and are cut off. */
   queues: {

@@ -119,7 +119,7 @@ export class TransactionLoad {
       const isAgain = partition !== BRIEF_TOPIC && random.chance(0.3);
       const to = await read(partition, isAgain ? random.below(place + 1) : place);
       if (!isAgain) places.set(partition, to);
-      await sleep(this.#parts.clock, random.between(0, this.#parts.thinkMsMax));
+      await sleep(this.#parts.clock, random.between(0, 2 * this.#parts.thinkMsMax));
     }
   }
 
@@ -192,7 +192,7 @@ export class TransactionLoad {
       }).catch((error) => {
         if (error.code !== ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION) throw error;
       });
-      await sleep(this.#parts.clock, random.between(0, 2 * PAUSE_MS));
+      await sleep(this.#parts.clock, random.between(0, 5 * PAUSE_MS));
     }
     caller.close("any");
   }

@@ -1,0 +1,139 @@
+/**
+ * The planted bugs (`planted_bugs.ts`) of the rules about transactions. The names of the rules are those of
+ * spec/DESIGN.md, "Transactions in TLA+".
+ *
+ * @module
+ */
+
+import type { Edit, PlantedBug } from "./planted_bugs.ts";
+
+const APPENDER = "server/replication/leader/batch_appender.ts";
+const TABLE = "server/replication/segment/producer_table.ts";
+const COORDINATOR = "server/transactions/transaction_coordinator.ts";
+
+/** A bug that the scenario `transactions` finds. */
+function simulated(rule: string, edit: Edit): PlantedBug {
+  return { rule, edits: [edit], scenario: "transactions", seedsMax: 30 };
+}
+
+/** A bug whose schedule random faults rarely bring about. A test plays it: by default one beside the edited file. */
+function tested(rule: string, { name, of, ...edit }: Edit & { name: string; of?: string }): PlantedBug {
+  const test = [(of ?? edit.file).replace(/\.ts$/, "_test.ts"), name] as const;
+  return { rule, edits: [edit], scenario: "test", test, seedsMax: 1 };
+}
+
+/** By name. */
+export const PLANTED_TRANSACTION_BUGS: Readonly<Record<string, PlantedBug>> = {
+  beginNotReplayed: simulated("S1: what is open follows from the log alone", {
+    file: "server/replication/segment/read_producers.ts",
+    from: "if (step !== null) {",
+    to: "if (step !== null && !step.isBegin) {",
+  }),
+  beginApartFromBatch: tested("S2: a beginning and its batch are one append", {
+    name: "first batch together",
+    file: APPENDER,
+    from: "writer.appendStep(record, batches);",
+    to: "(writer.appendStep(record, null), writer.appendWhole(batches));",
+  }),
+  tableTrimmed: tested("S3: the last table stays until the open segment has its own", {
+    name: "retention deletes its beginning",
+    of: "tests/sim/transactions.ts",
+    file: APPENDER,
+    from: "(this.#table!.size > 0 || isUrgent) &&",
+    to: "false &&",
+  }),
+  shorterReplicaBelieved: tested("S4: only a replica of the sealed length knows what is open", {
+    name: "what is undecided",
+    file: "server/replication/recovery/recovery.ts",
+    from: "length === longest.length && transactions !== null",
+    to: "transactions !== null",
+  }),
+  takenBackStaysOpen: tested("S5: the table is read anew when the log takes records back", {
+    name: "whose beginning the log",
+    file: APPENDER,
+    from: "if (takenBack !== this.#takenBack) this.#table = this.#recentAborts = null;",
+    to: "",
+  }),
+  openForgotten: tested("S6: a producer with an open transaction is never forgotten", {
+    name: "never forgets",
+    of: APPENDER,
+    file: TABLE,
+    from: "if (this.#open?.has(producer)) continue;",
+    to: "",
+  }),
+  answerBeforeDecision: tested("T1: a decision is committed before anybody hears of it", {
+    name: "tells nobody of a decision",
+    file: COORDINATOR,
+    from: "      term.writing.set(name, id);\n",
+    to: "      term.writing.set(name, id);\n      if (id.isEnding) answers.forEach((answer) => answer());\n",
+  }),
+  unknownOutcomeForgotten: tested("T2: after an unknown outcome the coordinator says nothing", {
+    name: "unknown outcome",
+    file: COORDINATOR,
+    from: "if (!isCertain && term === this.#term) this.#log.release();",
+    to: "",
+  }),
+  endWithoutNumber: tested("T3: an end names its transaction", {
+    name: "leaves a later transaction open",
+    file: APPENDER,
+    from: "const hasEnded = known !== null &&",
+    to: "const hasEnded = known !== null && openFrom === null &&",
+  }),
+  doneFromMemory: tested("T4: a partition is done when a record that says so is committed", {
+    name: "is done when a record is committed",
+    file: APPENDER,
+    from: "if (hasEnded) return await writer.allCommitted();",
+    to: "if (hasEnded || openFrom === null) return;",
+  }),
+  endedOpensAgain: tested("T5: a batch opens only a newer transaction than the last that ended", {
+    name: "ends while the coordinator answers",
+    of: APPENDER,
+    file: TABLE,
+    from: "if (known !== null && transaction <= known.number) {",
+    to: "if (false) {",
+  }),
+  nextBeginsEarly: tested("T6: the next transaction begins when all partitions are done", {
+    name: "only when the last one has ended everywhere",
+    file: "server/transactions/transactional_id.ts",
+    from: "    if (!this.isEnding) return;\n",
+    to: "    return;\n",
+  }),
+  nextEpochContinues: tested("a batch continues the open transaction only with the same epoch", {
+    name: "leaves a later transaction open",
+    of: APPENDER,
+    file: TABLE,
+    from: "transaction.epoch !== batch.producerEpoch;",
+    to: "false;",
+  }),
+  stableEndAtAppend: simulated("T7: the stable end belongs to the committed end", {
+    file: "server/replication/leader/open_segment.ts",
+    from: "    return this.writer.committed.control.transactions;",
+    to: "    const { undecidedFrom } = this.writer.control.transactions;\n" +
+      "    const known = this.writer.committed.control.transactions;\n" +
+      "    return undecidedFrom === null ? { ...known, undecidedFrom } : known;",
+  }),
+  offsetsInSecondAppend: tested("T8: a decision and its offsets are one append", {
+    name: "has an offset pending",
+    file: COORDINATOR,
+    from: "for (const { entry } of id.committedOffsets) own.push(entry);",
+    to: "const later = id.committedOffsets.map(({ entry }) => entry);\n" +
+      "      if (later.length > 0) answers.push(() => void this.#log.append(later));",
+  }),
+  pendingNotSeen: simulated("T9: nobody gets a position that a transaction may yet change", {
+    file: COORDINATOR,
+    from: "if (each.groupId === groupId) partitions.add(each.partition);",
+    to: "",
+  }),
+  abortsOfOneSegment: simulated("T10: a read looks for aborts in later segments, too", {
+    file: "server/partitions/committed_reads.ts",
+    from: "    const info = segmentOf(partition, segment);\n",
+    to: "    const info = segmentOf(partition, segment);\n    if (info && info.baseOffset > start) continue;\n",
+  }),
+  failedJoinOvertaken: tested("T11: if a join fails, what was sent behind the batch is given up", {
+    name: "whose join fails",
+    of: "server/partitions/connection_appends.ts",
+    file: "server/partitions/appends.ts",
+    from: "for (const then of this.#onEnd) then(error);",
+    to: "for (const then of this.#onEnd) then(this.producer === null ? error : undefined);",
+  }),
+};
