@@ -6,7 +6,12 @@
  * @module
  */
 
-import { messagesOf } from "../server/messages/mod.ts";
+import {
+  isAbortMarker,
+  isTransactionalBatch,
+  messagesOf,
+  producerIdOf,
+} from "../server/messages/mod.ts";
 import { parsePartitionName } from "../server/metadata/mod.ts";
 import {
   logNameOf as replicaLogNameOf,
@@ -14,7 +19,12 @@ import {
   type SegmentTarget,
 } from "../server/replication/segment/mod.ts";
 import { logNameOf } from "../storage/library/mod.ts";
-import { type VerifyReport, verifyStore } from "../storage/mod.ts";
+import {
+  type EntryTaker,
+  type TakenEntry,
+  type VerifyReport,
+  verifyStore,
+} from "../storage/mod.ts";
 import { openDisk } from "../storage/disk/mod.ts";
 import { RealClock } from "../world/real/mod.ts";
 import { EXIT, FailureError, type Output, type Paint, type SegmentRange } from "./common/mod.ts";
@@ -43,31 +53,82 @@ export async function runDump(topic: string, flags: DumpFlags, output: Output): 
   const disk = await openDisk({ directory: dataDir, isReadOnly: true });
   const buffered = new BufferedOutput(output);
   const print = messagePrinter(buffered, flags);
-  let count = 0, unreadable = 0;
+  const counts = { count: 0, unreadable: 0, aborted: 0, undecided: 0 };
+  const outcomes = new Outcomes();
+  const printAll = (log: string, firstOffset: number, entry: TakenEntry) => {
+    const outcome = outcomes.of(log, entry);
+    if (outcome !== "committed") counts[outcome] += entry.positions;
+    if (outcome === "aborted") return;
+    const record = { bytes: entry.bytes.subarray(entry.recordStart, entry.end), firstOffset };
+    const onUnreadable = (messages: number) => void (counts.unreadable += messages);
+    for (const { headers, key, timestampMs, value } of messagesOf(record, { onUnreadable })) {
+      counts.count++;
+      // Offsets are left out: `put` would give other ones.
+      print({ headers, key, timestampMs: timestampMs < 0 ? null : timestampMs, value });
+    }
+  };
+  const read = (take: EntryTaker["take"]) =>
+    verifyStore({ disk, clock: new RealClock(), crc: disk.crc32c }, {
+      choose: (names) => logsOf(topic, names, flags.segments),
+      take,
+    });
   let report: VerifyReport | null;
   try {
-    report = await verifyStore({ disk, clock: new RealClock(), crc: disk.crc32c }, {
-      choose: (names) => logsOf(topic, names, flags.segments),
-      take: (_log, firstOffset, { bytes, recordStart, end }) => {
-        const record = { bytes: bytes.subarray(recordStart, end), firstOffset };
-        const onUnreadable = (messages: number) => void (unreadable += messages);
-        for (const message of messagesOf(record, { onUnreadable })) {
-          count++;
-          const { headers, key, timestampMs, value } = message;
-          // Offsets are left out: `put` would give other ones.
-          print({ headers, key, timestampMs: timestampMs < 0 ? null : timestampMs, value });
-        }
-      },
+    // From the first transaction on it only looks for markers, and reads that part again then.
+    let printed = 0, hasTransactions = false;
+    report = await read((log, offset, entry) => {
+      hasTransactions ||= producerOf(log, entry) !== null;
+      if (hasTransactions) return outcomes.note(log, entry);
+      printed++;
+      printAll(log, offset, entry);
     });
+    if (hasTransactions) await read((...taken) => --printed < 0 && printAll(...taken));
     buffered.flush();
   } finally {
     await disk.close();
   }
   if (report === null) throw new FailureError(`${dataDir} holds no Walrus data.`);
-  output.error(`${describe(topic, { count, unreadable }, report)}\n`);
-  const isWhole = unreadable === 0 && report.missing.length === 0 &&
+  output.error(`${describe(topic, counts, report)}\n`);
+  const isWhole = counts.unreadable === 0 && report.missing.length === 0 &&
     report.bad.every(({ kind }) => kind === "torn");
   return !isWhole ? EXIT.failure : report.logs.length === 0 ? EXIT.empty : EXIT.ok;
+}
+
+/** Names the producer and partition of a transactional batch or a marker; `null`: it is another record. */
+function producerOf(
+  log: string,
+  { bytes, end, isBatch, isBlank, start }: TakenEntry,
+): string | null {
+  const isInside = (isBatch || isBlank) && start < end && isTransactionalBatch(bytes, start);
+  return isInside ? `${producerIdOf(bytes, start)} ${parseSegmentLogName(log)?.partition}` : null;
+}
+
+/** How transactions have ended. A batch belongs to the next marker of its producer. */
+class Outcomes {
+  /** By {@link producerOf}: whether each marker aborts, and how many of them the second reading has passed. */
+  readonly #markers: Map<string, { areAborts: boolean[]; passed: number }> = new Map();
+
+  /** For each record of the first reading. */
+  note(log: string, entry: TakenEntry): void {
+    const producer = entry.isBlank ? producerOf(log, entry) : null;
+    if (producer === null) return;
+    const markers = this.#markers.get(producer) ?? { areAborts: [], passed: 0 };
+    this.#markers.set(producer, markers);
+    markers.areAborts.push(isAbortMarker(entry.bytes, entry.start));
+  }
+
+  /** For each record of the second one. */
+  of(log: string, entry: TakenEntry): "aborted" | "committed" | "undecided" {
+    const producer = producerOf(log, entry);
+    if (producer === null) return "committed";
+    const markers = this.#markers.get(producer);
+    if (entry.isBlank) {
+      markers!.passed++;
+      return "committed";
+    }
+    const isAbort = markers?.areAborts[markers.passed];
+    return isAbort === undefined ? "undecided" : isAbort ? "aborted" : "committed";
+  }
 }
 
 /**
@@ -96,7 +157,10 @@ function logsOf(
 
 function describe(
   topic: string,
-  { count, unreadable }: { count: number; unreadable: number },
+  { aborted, count, undecided, unreadable }: Record<
+    "aborted" | "count" | "undecided" | "unreadable",
+    number
+  >,
   { logs, bad, missing }: VerifyReport,
 ): string {
   const absent = missing.map((text) => `\n${text}: there may be more messages`).join("");
@@ -114,6 +178,12 @@ function describe(
       `\n${log}: positions ${firstPosition} to ${endPosition - 1} can't be read`
     );
   if (unreadable > 0) lost.push(`\n${unreadable} more are in batches that can't be unpacked`);
+  if (aborted > 0) lost.push(`\n${aborted} more were aborted`);
+  if (undecided > 0) {
+    lost.push(
+      `\n${undecided} of them are in transactions whose end isn't here: they may be aborted`,
+    );
+  }
   return `${count} messages${places}${lost.join("")}${absent}`;
 }
 

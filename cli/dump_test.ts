@@ -1,9 +1,15 @@
 import assert from "node:assert/strict";
 import { Walrus } from "../storage/library/mod.ts";
 import { openDisk } from "../storage/disk/mod.ts";
-import { batchOf, openLogStore, RecordBatchBuilder } from "../storage/mod.ts";
+import { encodeMarker } from "../server/messages/mod.ts";
+import {
+  batchOf,
+  crc32cByTables as crc32c,
+  openLogStore,
+  RecordBatchBuilder,
+} from "../storage/mod.ts";
 import { RealClock, RealRandom } from "../world/real/mod.ts";
-import { addValues, encodeBatch } from "../tests/helpers/messages/mod.ts";
+import { addValues, encodeBatch, producedBatch } from "../tests/helpers/messages/mod.ts";
 import { type DumpFlags, runDump } from "./dump.ts";
 import { painterFor, segmentRange } from "./common/mod.ts";
 
@@ -144,5 +150,36 @@ Deno.test("runDump() reads a backup without the empty lock file", async () => {
   await Deno.remove(`${dataDir}/LOCK`);
   const { code, out } = await dump("logs", { dataDir, segments: segmentRange("7-7") });
   assert.deepEqual([code, out], [0, "entry 7\nentry 7\n"]);
+  await Deno.remove(dataDir, { recursive: true });
+});
+
+Deno.test("runDump() leaves out aborted messages, and counts those whose transaction has no end", async () => {
+  const dataDir = await Deno.makeTempDir();
+  const disk = await openDisk({ directory: dataDir });
+  const store = await openLogStore({ disk, clock: new RealClock(), random: new RealRandom() });
+  const segments = [["plain -1", "lost 1", "kept 2", "commit 2"], [
+    "abort 1",
+    "next 1",
+    "open 2",
+    "commit 1",
+  ]];
+  for (const [index, words] of segments.entries()) {
+    const records = new RecordBatchBuilder();
+    for (const [word, id] of words.map((each) => each.split(" "))) {
+      const producerId = BigInt(id!);
+      const isBlank = word === "commit" || word === "abort";
+      const end = { producerId, producerEpoch: 0, transaction: 1n, isCommit: word === "commit" };
+      const batch = isBlank
+        ? encodeMarker(end, { offset: 0, timestampMs: 0, leaderEpoch: 0, crc32c })
+        : producedBatch({ values: [word!], producerId, isTransactional: true });
+      records.addBatch(batch, { messages: 1, timestampMs: 0, isBlank });
+    }
+    await store.create(`segment/logs/${index + 1}`).append(records);
+  }
+  await store.close();
+  await disk.close();
+  const { error, out } = await dump("logs", { dataDir });
+  assert.equal(out, "plain\nkept\nnext\nopen\n");
+  assert.match(error, /^4 messages .*\n1 more were aborted\n1 of them are in transactions/);
   await Deno.remove(dataDir, { recursive: true });
 });

@@ -18,6 +18,7 @@ export * from "./common/types.ts";
 export {
   type BadFrame,
   type EntryTaker,
+  type TakenEntry,
   type VerifiedLog,
   type VerifyReport,
   verifyStore,

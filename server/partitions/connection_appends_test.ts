@@ -178,7 +178,12 @@ Deno.test("ConnectionAppends.append() doesn't let others wait for what idempoten
 
 const WRITE = { transactionalId: "one", mayAdd: true };
 const transactional = (messages: number, epoch = 0) =>
-  producedBatch({ values: Array(messages).fill("x"), producerId: 7n, epoch, isTransactional: true });
+  producedBatch({
+    values: Array(messages).fill("x"),
+    producerId: 7n,
+    epoch,
+    isTransactional: true,
+  });
 
 Deno.test("ConnectionAppends.append() sends the batches of a transaction without any others", async () => {
   const { appends, connect, flights, settled } = setUp((_, messages) => messages.map(() => 0));

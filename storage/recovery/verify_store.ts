@@ -74,7 +74,7 @@ export interface VerifyReport {
 /** A whole record that was read: an entry, or several messages. */
 export type TakenEntry = Pick<
   RecordReader,
-  "bytes" | "recordStart" | "start" | "end" | "positions"
+  "bytes" | "recordStart" | "start" | "end" | "positions" | "isBatch" | "isBlank"
 >;
 
 /** Receives the entries that verification reads. */

@@ -1,6 +1,6 @@
 /**
- * A cluster with gaps among its messages, and with the ends of transactions: offsets that have no message. Nothing in the
- * product writes them yet, so the test appends them where a leader would. All kinds of clients must pass them.
+ * A cluster with gaps among its messages, and with the ends of transactions: offsets that have no message. The test
+ * appends them itself, so that they come in any order. All kinds of clients must pass them.
  *
  * `gaps.ts FROM COUNT` runs seeds.
  *

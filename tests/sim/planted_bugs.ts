@@ -757,6 +757,10 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
       file: "server/messages/kafka_records.ts",
       from: "&& reader.start < reader.end) {",
       to: "&& reader.start <= reader.end) {",
+    }, {
+      file: "server/messages/kafka_records.ts",
+      from: "if (reader.isBlank && !isControlBatch(bytes, at)) {",
+      to: "if (false) {",
     }],
     scenario: "gaps",
     seedsMax: 20,

@@ -17,7 +17,10 @@ function simulated(rule: string, edit: Edit): PlantedBug {
 }
 
 /** A bug whose schedule random faults rarely bring about. A test plays it: by default one beside the edited file. */
-function tested(rule: string, { name, of, ...edit }: Edit & { name: string; of?: string }): PlantedBug {
+function tested(
+  rule: string,
+  { name, of, ...edit }: Edit & { name: string; of?: string },
+): PlantedBug {
   const test = [(of ?? edit.file).replace(/\.ts$/, "_test.ts"), name] as const;
   return { rule, edits: [edit], scenario: "test", test, seedsMax: 1 };
 }
@@ -65,7 +68,8 @@ export const PLANTED_TRANSACTION_BUGS: Readonly<Record<string, PlantedBug>> = {
     name: "tells nobody of a decision",
     file: COORDINATOR,
     from: "      term.writing.set(name, id);\n",
-    to: "      term.writing.set(name, id);\n      if (id.isEnding) answers.forEach((answer) => answer());\n",
+    to:
+      "      term.writing.set(name, id);\n      if (id.isEnding) answers.forEach((answer) => answer());\n",
   }),
   unknownOutcomeForgotten: tested("T2: after an unknown outcome the coordinator says nothing", {
     name: "unknown outcome",
@@ -127,7 +131,8 @@ export const PLANTED_TRANSACTION_BUGS: Readonly<Record<string, PlantedBug>> = {
   abortsOfOneSegment: simulated("T10: a read looks for aborts in later segments, too", {
     file: "server/partitions/committed_reads.ts",
     from: "    const info = segmentOf(partition, segment);\n",
-    to: "    const info = segmentOf(partition, segment);\n    if (info && info.baseOffset > start) continue;\n",
+    to:
+      "    const info = segmentOf(partition, segment);\n    if (info && info.baseOffset > start) continue;\n",
   }),
   failedJoinOvertaken: tested("T11: if a join fails, what was sent behind the batch is given up", {
     name: "whose join fails",

@@ -1,8 +1,17 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { OutOfOrderSequenceError, ProducerFencedError } from "../../common/mod.ts";
+import {
+  OutOfOrderSequenceError,
+  ProducerFencedError,
+  UnavailableError,
+} from "../../common/mod.ts";
 import { ByteReader, ByteWriter, MalformedError } from "../../../world/mod.ts";
-import { KNOWN_BATCHES, PRODUCERS_KEPT, ProducerTable } from "./producer_table.ts";
+import {
+  KNOWN_BATCHES,
+  OPEN_TRANSACTIONS_MAX,
+  PRODUCERS_KEPT,
+  ProducerTable,
+} from "./producer_table.ts";
 
 const HOUR_MS = 3600 * 1000;
 
@@ -180,4 +189,20 @@ Deno.test("ProducerTable decides like a search through the whole log", () => {
       if (isReread) table = reread(table);
     }
   }));
+});
+
+Deno.test("ProducerTable has only so many open transactions, and names the oldest", () => {
+  const table = new ProducerTable();
+  const of = (id: number) => ({ producerId: BigInt(id), producerEpoch: 3, transaction: 9n });
+  for (let id = 0; id < OPEN_TRANSACTIONS_MAX; id++) {
+    table.noteTransaction(of(id), { openFrom: 100 + id, nowMs: id });
+  }
+  assert.throws(() => table.mustBeAbleToBegin(of(OPEN_TRANSACTIONS_MAX)), UnavailableError);
+  table.noteTransaction(of(0), { openFrom: null, nowMs: 20_000 });
+  table.mustBeAbleToBegin(of(OPEN_TRANSACTIONS_MAX));
+  const writer = new ByteWriter();
+  table.write(writer, 20_000);
+  const { openFrom, openMs, producerId } = ProducerTable.read(new ByteReader(writer.view), 0)
+    .describeOldest(5)!;
+  assert.deepEqual([producerId, openFrom, openMs], [1n, 101, 20_004]);
 });

@@ -42,7 +42,7 @@ export async function readAborts(log: Log, wanted: WantedAborts): Promise<AbortL
 
 async function lastListOf(log: Log, length: number): Promise<number | null> {
   // What is on its way to the disk can't be read yet.
-  await log.sync();
+  if (log.durablePosition < length) await log.sync();
   const isAligned = () => log.endPosition === length && log.durablePosition === length;
   const last = isAligned() ? await log.lastControl() : null;
   if (!isAligned()) throw new UnavailableError(`this node's replica doesn't end at ${length} yet`);
