@@ -3,6 +3,7 @@ import { readFetched } from "../../client/offset_requests.ts";
 import type { ClusterBroker } from "../../server/broker/mod.ts";
 import { producedBatch } from "../helpers/messages/mod.ts";
 import { SimClient } from "./client.ts";
+import { SimKafkaClient } from "./kafka_client.ts";
 import { ENTRIES_PER_SEGMENT, startedCluster, STEP_MS_MAX } from "./directed_cluster.ts";
 
 const OK_BYTES = 3;
@@ -108,5 +109,32 @@ Deno.test("A transaction stays open when retention deletes its beginning, and it
   assert.equal(known?.openFrom, 0);
   await end(false);
   assert.deepEqual(await readAll(host, baseOffset), ["plain15", "plain16"]);
+  finish();
+});
+
+Deno.test("Readers pass many aborted messages, and get none before its marker", async () => {
+  const { ask, begin, clock, fetch, finish, network, partition, readAll } = await setUp(
+    "many aborted",
+  );
+  const count = 70 * ENTRIES_PER_SEGMENT;
+  const endLost = await begin("lost", ...many("lost", count));
+  const endKept = await begin("kept", "kept");
+  await endLost(false);
+  // One answer doesn't pass all of them, and says how far it came.
+  const { next, values } = await clock.settle(fetch("n1", 0));
+  assert.ok(values.length === 0 && next > 0 && next < count, `it goes on at ${next}`);
+  const host = `n${partition().segments.at(-1)!.leader}`;
+  const client = await clock.settle(SimKafkaClient.connect({ clock, network }, "kafka", host));
+  const { responses } = await clock.settle(client.ask("Fetch", 12, {
+    ...{ maxWaitMs: 0, minBytes: 1, isolationLevel: 1 },
+    topics: [{
+      topic: "t",
+      partitions: [{ partition: 0, fetchOffset: next, partitionMaxBytes: 1000 }],
+    }],
+  }));
+  const { lastStableOffset, records } = responses[0]!.partitions[0]!;
+  assert.deepEqual([records!.length, lastStableOffset], [0, next]);
+  await endKept(true);
+  assert.deepEqual([await readAll("n2"), await ask("GET t")], [["kept"], "OK kept"]);
   finish();
 });

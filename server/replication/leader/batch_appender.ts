@@ -161,8 +161,12 @@ export class BatchAppender {
     const hasEnded = known !== null &&
       (known.number > end.transaction || (known.number === end.transaction && openFrom === null));
     if (hasEnded) return await writer.allCommitted();
-    const refused = this.#isTableDue ? this.#writeTable({ isUrgent: true }) : null;
+    // A seal has lost the end of an earlier one. It stays open for an administrator: its outcome may be another one.
+    const isHanging = known !== null && openFrom !== null && known.number < end.transaction &&
+      known.epoch < end.producerEpoch;
+    const refused = isHanging || this.#isTableDue ? this.#writeTable({ isUrgent: true }) : null;
     if (refused !== null) await refused; // throws
+    if (isHanging) return await writer.allCommitted();
     const ended = { ...end, producerEpoch: Math.max(end.producerEpoch, known?.epoch ?? 0) };
     const position = writer.log.endPosition;
     const committed = this.#appendEnd(ended, openFrom);

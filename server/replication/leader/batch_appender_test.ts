@@ -346,3 +346,12 @@ Deno.test("BatchAppender keeps what is open and what was aborted in the log, als
     { numRuns: 30 },
   );
 });
+
+Deno.test("BatchAppender.end() doesn't decide an earlier transaction whose own end was lost", async () => {
+  const { batches, clock, writer } = await setUp();
+  await clock.settle(batches.appendInTransaction(inside(0), joins(5n)));
+  const { position } = writer.committed;
+  await clock.settle(batches.end({ ...endOf(6n), producerEpoch: 2, isCommit: false }));
+  assert.equal(undecidedAt(writer), BASE);
+  assert.ok(writer.committed.position > position, "a committed record shows that it still leads");
+});

@@ -49,6 +49,12 @@ const SILENT_MS_MAX = 24 * 3600 * 1000;
 export const PRODUCERS_KEPT = 10_000;
 /** But not before they were silent for so long, milliseconds. */
 export const PRODUCER_SILENT_MS_MIN: number = 3600 * 1000;
+/**
+ * Above this number, producers with nothing to repeat are forgotten after so many milliseconds. Each transaction over HTTP
+ * may have a producer of its own. No answer of the coordinator is on its way for so long.
+ */
+const SPENT_KEPT = 1000;
+const SPENT_MS_MAX = 300_000;
 /** Above this number, memory counts more: the producers that were silent for longest are forgotten. */
 const PRODUCERS_MAX = 100_000;
 /** Silent producers are looked for after so many new ones. */
@@ -342,12 +348,19 @@ export class ProducerTable {
   }
 
   #forgetSilent(nowMs: number, silentMs: number): void {
+    const isMany = this.size > SPENT_KEPT;
     for (const producer of this.#producers.values()) {
       // ⛔ Never one with an open transaction: its messages would be read, and an abort would find nothing to hide.
       if (this.#open?.has(producer)) continue;
-      if (nowMs - producer.heardMs >= silentMs) this.#producers.delete(producer.id);
+      const limitMs = isMany && isSpent(producer) ? Math.min(silentMs, SPENT_MS_MAX) : silentMs;
+      if (nowMs - producer.heardMs >= limitMs) this.#producers.delete(producer.id);
     }
   }
+}
+
+/** Its transaction has ended with a higher epoch than its batches have, so none of them can come again. */
+function isSpent({ last, transaction }: Producer): boolean {
+  return transaction !== null && transaction.epoch > (last?.epoch ?? -1);
 }
 
 /** The newest epoch that is known of the producer. */

@@ -206,3 +206,16 @@ Deno.test("ProducerTable has only so many open transactions, and names the oldes
     .describeOldest(5)!;
   assert.deepEqual([producerId, openFrom, openMs], [1n, 101, 20_004]);
 });
+
+Deno.test("ProducerTable.forget() soon drops many producers whose transactions have fenced all their batches", () => {
+  const table = new ProducerTable();
+  for (let id = 0n; id < 2000n; id++) {
+    table.found(batchOf(0, 1, { id }), { offset: 0, nowMs: 0 });
+    const ended = { producerId: id, producerEpoch: id < 10n ? 0 : 1, transaction: 9n };
+    table.noteTransaction(ended, { openFrom: null, nowMs: 0 });
+  }
+  table.forget(60_000);
+  assert.equal(table.size, 2000);
+  table.forget(HOUR_MS / 6);
+  assert.equal(table.size, 10);
+});

@@ -26,6 +26,8 @@ const CHUNK_MESSAGES_MIN = 10;
 const CHUNK_MESSAGES = 100;
 /** The same where a filter leaves few of them. */
 const FILTERED_CHUNK_MESSAGES = 5000;
+/** Reads in a row that find only aborted messages, before the caller has its turn. */
+const EMPTY_READS_MAX = 8;
 /** To look for a text in a message takes so many times as long as to unpack it. */
 const FILTER_COST = 4;
 
@@ -157,8 +159,8 @@ class PartitionSource {
   async fill(): Promise<boolean> {
     const { filter, isBackward, turns } = this.#options;
     const most = filter === null ? CHUNK_MESSAGES : FILTERED_CHUNK_MESSAGES;
-    for (;;) {
-      const count = Math.min(this.#chunkMessages, most);
+    for (let reads = 1;; reads++) {
+      const count = reads === 1 ? Math.min(this.#chunkMessages, most) : FILTERED_CHUNK_MESSAGES;
       if (turns.isTimeUp) await turns.next();
       const before = this.place;
       if (isBackward) await this.#readBefore(count);
@@ -167,6 +169,15 @@ class PartitionSource {
       if (this.isAtEnd) return false;
       // There may be messages behind those that can't be read.
       if (this.#ready.length > 0) return true;
+      if (reads < EMPTY_READS_MAX) continue;
+      // As for messages that a filter leaves out, the caller decides how long to go on.
+      const passed = {
+        offset: this.place,
+        endOffset: this.place,
+        timestampMs: isBackward ? Infinity : -Infinity,
+      };
+      this.#ready = [{ ...passed, sizeBytes: 0, found: null, unreadable: null, isLong: false }];
+      return true;
     }
   }
 

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { encodeBatch } from "../../../tests/helpers/messages/mod.ts";
 import fc from "fast-check";
-import { crc32cByTables, RecordReader } from "../../../storage/mod.ts";
+import { crc32cByTables, RecordBatchBuilder, RecordReader } from "../../../storage/mod.ts";
 import { RealClock } from "../../../world/real/mod.ts";
 import { Unpacking } from "../../messages/mod.ts";
 import { partitionName } from "../../metadata/mod.ts";
@@ -69,6 +69,29 @@ const TIMES = fc.array(
   }),
   { minLength: 1, maxLength: 4 },
 );
+
+Deno.test("MergedReader lets its caller stop among many aborted messages", async () => {
+  const gap = new RecordBatchBuilder();
+  gap.addBatch(new Uint8Array(0), { messages: 1, timestampMs: 0, isBlank: true });
+  const broker = {
+    fetch: (_: string, { offset }: { offset: number }) =>
+      Promise.resolve({ bytes: gap.bytes, count: 1, firstOffset: offset }),
+    offsets: () => assert.fail("it reads forwards"),
+  };
+  const clock = new RealClock();
+  const { longMessages, turns } = testBudgets(clock);
+  const reader = new MergedReader({
+    ...{ broker, topic: { name: "t", topicId: "" }, places: new Map([[0, 0]]), isBackward: false },
+    ...{
+      filter: null,
+      long: new LongMessages(longMessages),
+      turns,
+      unpacking: new Unpacking(clock),
+    },
+  });
+  assert.equal((await reader.next())!.found, null);
+  assert.ok(reader.places.get(0)! > 0);
+});
 
 Deno.test("MergedReader reads each partition in its order, and the earliest message first", async () => {
   await fc.assert(fc.asyncProperty(TIMES, async (times) => {

@@ -475,7 +475,7 @@ export class ClientSession implements Session {
       entries = await this.#awaitEntries(() => look(true), { partition, waitMs, ...wanted });
       topicId = this.#learnedIds.learn(topic, requestedId, entries.topicId) ?? topicId;
     }
-    await this.#responses.entries({ ...entries, topicId });
+    await this.#responses.entries({ ...entries, topicId, hasPassed: entries.firstOffset > offset });
   }
 
   /** Looks again when the partition has grown, until there are entries, the time is up, or the client has left. */

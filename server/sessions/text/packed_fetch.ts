@@ -9,6 +9,9 @@ import { MessageReader, packMessages, packValues, type Unpacking } from "../../m
 import type { FetchSpec, FoundEntries } from "../../partitions/mod.ts";
 import { END_LOOK_MS_MIN } from "../../replication/mod.ts";
 
+/** ⛔ Behind gigabytes of aborted messages a client would give up before the answer, and begin at the same offset again. */
+const EMPTY_READS_MAX = 64;
+
 /** How a client wants its messages. */
 export interface Packing {
   /** With everything that belongs to them, and not only their values. */
@@ -39,17 +42,24 @@ export async function findEnd(
   return topicId === null || topicId === nothing?.topicId ? nothing as PackedEntries | null : null;
 }
 
-/** Fetches messages: none only at the partition's end. Rejects like `Broker.fetch`. */
+/**
+ * Fetches messages: none at the partition's end, or after {@link EMPTY_READS_MAX} reads without any. Then `firstOffset` says
+ * where to go on. Rejects like `Broker.fetch`.
+ */
 export async function fetchPacked(
   broker: Broker,
   topic: string,
   { packing, ...spec }: FetchSpec & { packing: Packing },
 ): Promise<PackedEntries> {
-  for (let { offset } = spec;;) {
+  for (let { offset } = spec, reads = 1;; reads++) {
     const wanted = { ...spec, offset };
-    const found = await broker.fetch(topic, wanted);
+    // Many aborted messages may follow. The client's count is for those that it gets.
+    const found = await broker.fetch(
+      topic,
+      reads === 1 ? wanted : { ...wanted, count: Number.MAX_SAFE_INTEGER },
+    );
     const packed = await packFound(found, wanted, packing);
-    if (packed.count > 0 || found.count === 0) return packed;
+    if (packed.count > 0 || found.count === 0 || reads === EMPTY_READS_MAX) return packed;
     packed.release?.();
     offset = packed.firstOffset;
   }

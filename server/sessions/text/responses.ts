@@ -19,6 +19,8 @@ export interface FetchedEntries extends EntriesHead {
   release?: (() => void) | undefined;
   /** So many bytes before them, in the same memory, may be overwritten. Default: 0. */
   roomBefore?: number;
+  /** Offsets without a message were passed: also without entries, the client must hear where to go on. */
+  hasPassed?: boolean;
 }
 
 /** One per connection. Its calls don't overlap. */
@@ -45,9 +47,11 @@ export class Responses {
   }
 
   /** Adds the response to a `FETCH`. A long one is sent at once, with those before it. */
-  async entries({ bytes, release, roomBefore = 0, ...head }: FetchedEntries): Promise<void> {
+  async entries(
+    { bytes, hasPassed, release, roomBefore = 0, ...head }: FetchedEntries,
+  ): Promise<void> {
     const { writer } = this;
-    const isEmpty = head.count === 0 && !head.topicId;
+    const isEmpty = head.count === 0 && !head.topicId && !hasPassed;
     try {
       if (isEmpty) return writer.empty();
       if (bytes.length < OWN_WRITE_BYTES) return writer.okEntries(head, bytes);

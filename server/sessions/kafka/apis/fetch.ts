@@ -313,7 +313,7 @@ class FetchRound implements Look {
   async #find(
     partition: string,
     request: PartitionRequest,
-    hiddenReads = 0,
+    { askedOffset, hiddenReads } = { askedOffset: request.fetchOffset, hiddenReads: 0 },
   ): Promise<Omit<PartitionResult, "partitionIndex">> {
     const { currentLeaderEpoch, fetchOffset: offset, partitionMaxBytes } = request;
     const { broker, client: { isSarama } } = this.#call;
@@ -352,8 +352,14 @@ class FetchRound implements Look {
     if (isPassed && offset < next && next < visibleEnd) {
       // ⛔ A gap. The client would ask for the same offset again and again.
       release?.();
-      return await this.#find(partition, { ...request, fetchOffset: next }, hiddenReads + 1);
+      return await this.#find(partition, { ...request, fetchOffset: next }, {
+        askedOffset,
+        hiddenReads: hiddenReads + 1,
+      });
     }
+    // The marker comes when the stable end moves. Until then the client stays where it is, and takes that for the end.
+    const isHeldBack = isHidden && next >= visibleEnd;
+    if (isHeldBack) records = NO_RECORDS;
     const { buffer } = found.bytes;
     if (records.buffer === buffer) {
       const isLong = records.length >= OWN_BUFFER_BYTES_MIN;
@@ -374,8 +380,8 @@ class FetchRound implements Look {
     return {
       errorCode: ERROR_CODES.NONE,
       highWatermark: end,
-      lastStableOffset: stableEnd,
-      abortedTransactions: isUncommitted ? [] : aborted,
+      lastStableOffset: isHeldBack ? askedOffset : stableEnd,
+      abortedTransactions: isUncommitted || isHeldBack ? [] : aborted,
       logStartOffset: startOffset,
       records,
     };
