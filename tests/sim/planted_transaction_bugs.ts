@@ -123,10 +123,11 @@ export const PLANTED_TRANSACTION_BUGS: Readonly<Record<string, PlantedBug>> = {
     to: "const later = id.committedOffsets.map(({ entry }) => entry);\n" +
       "      if (later.length > 0) answers.push(() => void this.#log.append(later));",
   }),
-  pendingNotSeen: simulated("T9: nobody gets a position that a transaction may yet change", {
+  pendingNotSeen: tested("T9: an offset is pending from the turn in which it is appended", {
+    name: "has an offset pending",
     file: COORDINATOR,
-    from: "if (each.groupId === groupId) partitions.add(each.partition);",
-    to: "",
+    from: "for (const id of [...ids.unfinished, ...writing.values()]) {",
+    to: "for (const id of ids.unfinished) {",
   }),
   abortsOfOneSegment: simulated("T10: a read looks for aborts in later segments, too", {
     file: "server/partitions/committed_reads.ts",
