@@ -21,8 +21,8 @@ function tested(
   rule: string,
   { name, of, ...edit }: Edit & { name: string; of?: string },
 ): PlantedBug {
-  const test = [(of ?? edit.file).replace(/\.ts$/, "_test.ts"), name] as const;
-  return { rule, edits: [edit], scenario: "test", test, seedsMax: 1 };
+  const test = { file: (of ?? edit.file).replace(/\.ts$/, "_test.ts"), filter: name };
+  return { rule, edits: [edit], scenario: "transactions", test, seedsMax: 1 };
 }
 
 /** By name. */
