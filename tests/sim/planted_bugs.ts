@@ -12,6 +12,7 @@ import type { SituationName } from "./failovers.ts";
 import { PLANTED_FAILOVER_BUGS } from "./planted_failover_bugs.ts";
 import { PLANTED_COMPACTION_BUGS } from "./planted_compaction_bugs.ts";
 import { PLANTED_TRANSACTION_BUGS } from "./planted_transaction_bugs.ts";
+import { PLANTED_QUEUE_BUGS } from "./planted_queue_bugs.ts";
 import type { ScenarioName } from "./simulation.ts";
 
 /** One planted bug. */
@@ -76,6 +77,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
   ...PLANTED_FAILOVER_BUGS,
   ...PLANTED_COMPACTION_BUGS,
   ...PLANTED_TRANSACTION_BUGS,
+  ...PLANTED_QUEUE_BUGS,
   fenceNotDurable: {
     rule: "a replica makes the fence durable before it answers",
     edits: [{

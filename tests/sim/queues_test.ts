@@ -20,7 +20,7 @@ async function setUp(seed: string, settings = "") {
   const cluster = await startedCluster(seed, { shape: { monitorCheckMs: 300 } });
   const { clock, machines } = cluster;
   assert.equal(await cluster.ask(`REGISTER t ${settings}`.trim()), "OK");
-  const node = () => machines.find(({ state }) => state === "up")!.node!;
+  const node = () => machines.find(({ isPaused, state }) => state === "up" && !isPaused)!.node!;
   const call = <T>(ask: (broker: Broker) => Promise<T>) => clock.settle(ask(node().broker));
   const partition = () => node().inspect().metadata.partitions.get("t")!;
   let keys = 0;
@@ -112,6 +112,37 @@ Deno.test("A lease goes on through rollovers and a graceful stop, and an extende
     await say("slow", "accept", 0),
   ];
   assert.deepEqual(done, [false, true, true]);
+  finish();
+});
+
+Deno.test("An acknowledgement is not confirmed while no majority has its record", async () => {
+  const { leader, machines, put, say, take } = await setUp("no majority");
+  await put(1);
+  assert.deepEqual(await take("a"), [0]);
+  const alone = leader();
+  for (const machine of machines) if (machine !== alone) machine.kill();
+  await assert.rejects(say("a", "accept", 0), { name: "OutcomeUnknownError" });
+  alone.kill();
+});
+
+Deno.test("A node that leads a partition again forgets what it knew of its queues", async () => {
+  const { finish, leader, put, say, take, wait } = await setUp("leads again");
+  await put(2);
+  assert.deepEqual(await take("a", 1), [0]);
+  const first = leader();
+  first.pause();
+  await wait(6000);
+  first.resume();
+  await wait(3000);
+  assert.deepEqual(await take("b"), [0, 1]);
+  assert.ok(await say("b", "accept", 0, 2));
+  for (let other = leader(); other !== first; other = leader()) {
+    other.kill();
+    await wait(3000);
+    other.start();
+    await wait(3000);
+  }
+  assert.deepEqual(await take("c"), []);
   finish();
 });
 
