@@ -60,8 +60,8 @@ export interface TailOptions {
    */
   onTrimmed?: (trimmed: TrimmedEntries) => void;
   /**
-   * Called when no node can unpack entries: a Kafka client has sent them damaged, or with more than 32 MiB. The tail skips
-   * them.
+   * Called when the tail skips offsets that have no message for it. Mostly that is normal: they are the end of a transaction,
+   * aborted, or compacted. But it also happens when no node can unpack a batch, which `METRICS` counts.
    */
   onUnreadable?: (skipped: TrimmedEntries) => void;
   /** Id of the topic that `from` belongs to; see `FetchOptions.topicId`. */

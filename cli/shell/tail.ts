@@ -30,6 +30,8 @@ interface TailFlags extends FormatFlags {
 const END: TailStart = { kind: "last", count: 0 };
 /** Why messages are missing. */
 const TRIMMED = "trimmed before they were read";
+const GAPS = "Some offsets have no message to show: transactions and compaction leave gaps, " +
+  "and so does a damaged batch.";
 
 /** Parses `beginning`, `end`, an offset, or `-n` for the last n. @throws {InvalidArgumentError} */
 export function tailStart(text: string): TailStart {
@@ -177,18 +179,25 @@ export async function tail(
     nowMs: () => performance.now(),
     tell,
   });
-  const skip = (why: string) => (skipped: TrimmedEntries) => {
-    tell(skippedText(skipped, why));
-    end.reach(skipped.partition, skipped.offset + skipped.count);
-  };
+  // Without this, a tail that ends at the end would wait for them forever.
+  const pass = ({ count, offset, partition }: TrimmedEntries) =>
+    end.reach(partition, offset + count);
+  let hasGaps = false;
   const options = {
     from,
     signal: AbortSignal.any([signal, end.signal]),
     onRetry: (error: Error) => patience.retry(error),
     onAnswer: () => patience.reset(),
-    onTrimmed: skip(TRIMMED),
-    // Without this, a tail that ends at the end would wait for them forever.
-    onUnreadable: skip("they can't be unpacked"),
+    onTrimmed: (skipped: TrimmedEntries) => {
+      tell(skippedText(skipped, TRIMMED));
+      pass(skipped);
+    },
+    // A node doesn't say why an offset has no message, and each transaction leaves one.
+    onUnreadable: (skipped: TrimmedEntries) => {
+      if (!hasGaps) tell(GAPS);
+      hasGaps = true;
+      pass(skipped);
+    },
   };
   const show = (message: Message) => {
     print(message);
