@@ -81,7 +81,7 @@ Deno.test({
             "--header",
             `Authorization: Basic ${btoa(":secret")}`,
           ],
-          // Live messages never end, and a removed node could not be tested.
+          // Live messages never end, a take waits for long, and a removed node could not be tested.
           ...["--exclude-path-regex", "/live$|/nodes/"],
           `http://127.0.0.1:${port}/openapi.json`,
         ], folder); // where it keeps what it has found

@@ -21,7 +21,13 @@ import { creation, registration } from "../../../tests/helpers/metadata/mod.ts";
 const DELETE: Command = { kind: "deleteTopic", topic: "t", bornSegment: 1 };
 const NEVER = () => Promise.reject(new Error("no node answers"));
 
-const NO_LINK: ReplicaLink = { connected: NEVER, probe: NEVER, send: NEVER, producers: NEVER };
+const NO_LINK: ReplicaLink = {
+  connected: NEVER,
+  probe: NEVER,
+  send: NEVER,
+  producers: NEVER,
+  queues: NEVER,
+};
 
 /** Node 1, which leads all partitions and has the only replicas of `t`. */
 class Lone {

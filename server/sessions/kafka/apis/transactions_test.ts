@@ -66,6 +66,7 @@ Deno.test("ApiVersions announces the new protocol of transactions, with the vers
     assert.equal(features.finalizedFeaturesEpoch, 0);
     assert.deepEqual(features.finalizedFeatures, [
       { name: "transaction.version", minVersionLevel: 2, maxVersionLevel: 2 },
+      { name: "share.version", minVersionLevel: 2, maxVersionLevel: 2 },
     ]);
     // Produce, EndTxn and TxnOffsetCommit.
     for (const [key, version] of [[0, 12], [26, 5], [28, 5]] as const) {
