@@ -232,6 +232,10 @@ export class Copier {
             unanswered.map((records, at) => send(client, records, at)),
           )
         ) {
+          // What the old protocol has added to the transaction may be a topic that was deleted since.
+          const isRecreated = partition === BRIEF_TOPIC &&
+            answer.errorCode === ERROR_CODES.INVALID_TXN_STATE;
+          if (isRecreated) return { errorCode: ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION };
           if (answer.errorCode !== ERROR_CODES.NONE) return answer;
           unanswered.shift();
         }

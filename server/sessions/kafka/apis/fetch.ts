@@ -348,8 +348,11 @@ class FetchRound implements Look {
     );
     let { records } = sent;
     const next = Math.max(offset, firstOffset + found.count);
-    const isPassed = records.length === 0 || (isHidden && hiddenReads < HIDDEN_READS_MAX);
-    if (isPassed && offset < next && next < visibleEnd) {
+    // ⛔ Also at the stable end that this node knows: the leader may know a later one, and the marker before it.
+    const isPassed = isHidden
+      ? hiddenReads < HIDDEN_READS_MAX
+      : records.length === 0 && offset < next && next < visibleEnd;
+    if (isPassed) {
       // ⛔ A gap. The client would ask for the same offset again and again.
       release?.();
       return await this.#find(partition, { ...request, fetchOffset: next }, {
@@ -358,8 +361,7 @@ class FetchRound implements Look {
       });
     }
     // The marker comes when the stable end moves. Until then the client stays where it is, and takes that for the end.
-    const isHeldBack = isHidden && next >= visibleEnd;
-    if (isHeldBack) records = NO_RECORDS;
+    const isHeldBack = !isUncommitted && hiddenReads > 0 && records.length === 0 && !isSkipped;
     const { buffer } = found.bytes;
     if (records.buffer === buffer) {
       const isLong = records.length >= OWN_BUFFER_BYTES_MIN;
@@ -381,7 +383,7 @@ class FetchRound implements Look {
       errorCode: ERROR_CODES.NONE,
       highWatermark: end,
       lastStableOffset: isHeldBack ? askedOffset : stableEnd,
-      abortedTransactions: isUncommitted || isHeldBack ? [] : aborted,
+      abortedTransactions: isUncommitted ? [] : aborted,
       logStartOffset: startOffset,
       records,
     };
