@@ -32,7 +32,11 @@ public class Rates {
     try (var producer = new KafkaProducer<>(settings, new ByteArraySerializer(), new ByteArraySerializer())) {
       if (isTransactional) producer.initTransactions();
       var record = new ProducerRecord<byte[], byte[]>(topic, VALUE);
-      producer.partitionsFor(topic);
+      // Kafka may refuse the first batch for a new partition, and take the next one. Then the producer is stuck.
+      if (isTransactional) producer.beginTransaction();
+      int partitions = producer.partitionsFor(topic).size();
+      for (int p = 0; p < partitions; p++) producer.send(new ProducerRecord<>(topic, p, null, VALUE)).get();
+      if (isTransactional) producer.commitTransaction();
       long count = 0, start = System.nanoTime();
       java.util.concurrent.Future<RecordMetadata> last = null;
       while (System.nanoTime() - start < seconds * 1e9) {
