@@ -23,8 +23,8 @@ export function queuesCommand(parts: ShellParts): Command {
   return shellCommand(parts, {
     name: "queues",
     summary: "Show queues: what waits, and who works on what.",
-    note: '"retried" and "lost" count since the queue began. "lost" was deleted from the topic\n' +
-      "before a worker had finished it.",
+    note: '"retried" and "lost" count since the queue began. "lost" was deleted\n' +
+      "from the topic before a worker had finished it.",
     examples: ["queues", "queues mails senders"],
   }).argument("[topic]", "only its queues")
     .argument("[queue]", "show its workers and settings")
