@@ -53,6 +53,7 @@ function topic(name: string, more: Partial<Topic> = {}): Topic {
     underReplicatedSegments: 0,
     lossySegments: 0,
     isRecovering: false,
+    isCompacted: false,
     ...more,
   };
 }
