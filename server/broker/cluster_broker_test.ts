@@ -68,6 +68,7 @@ class Behind {
         isLost: () => false,
         raft: { status: { config: { voters: this.voters } } },
       },
+      takeovers: { isListed: () => false },
       routes: {
         topicIds: IDS,
         segments: { led: () => undefined },

@@ -30,6 +30,7 @@ Deno.test("Cursors.refresh() ends if a recovery loses moves after their end was 
     partitionNow: (topic: string) => state.partitions.get(topic),
     mustFindPartition: (topic: string) => Promise.resolve(state.partitions.get(topic)),
     topicIds: { of: () => "" },
+    mayMissTombstones: () => false,
     segments: {
       led: () => undefined,
       replicas: { committedEntries: () => 0, transactionsOf: () => null },
