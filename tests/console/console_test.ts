@@ -1,3 +1,5 @@
+/// <reference lib="dom" />
+
 /**
  * The web console in a real browser, on a real cluster: what people do with it every day.
  */
@@ -243,6 +245,9 @@ async function useConsole(
     await button.click();
     await dialog.getByRole("button", { name: "Send them back" }).click();
     await button.waitFor({ state: "detached" });
+    // Later steps look for the one topic with "orders" in its name.
+    const letters = `http://127.0.0.1:${clientPorts[0]}/v1/topics/dlq.orders.packers`;
+    assert.equal((await fetch(letters, { method: "DELETE" })).status, 204);
     await page.getByRole("link", { name: "Transactions" }).click();
   });
 
