@@ -556,14 +556,16 @@ export class ClusterBroker {
    */
   async removeNode(id: number, { acceptLoss }: { acceptLoss: boolean }): Promise<void> {
     const { metadata, metrics } = this.#parts;
-    if (acceptLoss && metrics.isLive(id)) {
-      throw new RefusedError(
-        `node ${id} is still running and knows what it has stored: ` +
-          `stop it for good first, or remove it without accept-loss`,
-      );
-    }
     const kind = acceptLoss ? "giveUpNode" as const : "drainNode" as const;
     try {
+      // A node that has just stood still hears nobody. That says nothing about the others.
+      if (acceptLoss) await metadata.refresh({ timeoutMs: REQUEST_TIMEOUT_MS });
+      if (acceptLoss && metrics.isLive(id)) {
+        throw new RefusedError(
+          `node ${id} is still running and knows what it has stored: ` +
+            `stop it for good first, or remove it without accept-loss`,
+        );
+      }
       await metadata.propose({ kind, id }, { timeoutMs: REQUEST_TIMEOUT_MS });
     } catch (error) {
       if (error instanceof UnavailableError) this.#mustHearMajority(id);

@@ -137,6 +137,14 @@ Deno.test("ClusterBroker.removeNode() refuses to give up a running node", async 
   assert.deepEqual(node.proposed, ["drainNode", "giveUpNode"]);
 });
 
+Deno.test("ClusterBroker.removeNode() hears a majority before it takes a node for gone", async () => {
+  const node = new Behind();
+  node.heard = [1];
+  const removal = node.broker.removeNode(3, { acceptLoss: true });
+  node.heard = [1, 2, 3];
+  await assert.rejects(removal, /node 3 is still running/);
+});
+
 Deno.test("ClusterBroker.removeNode() says what to do when a majority is gone", async () => {
   const node = new Behind();
   node.voters.pop();
