@@ -637,8 +637,11 @@ testBackends(
         const file = await disk.open("a", { create: false });
         await disk.reload([file]);
         const read = readOf(file, 0, lengthBytes);
-        await disk.read([read]);
-        assertBytes(read.buffer, bytes(0));
+        // The lost bytes are never shown. Linux 6.18 has zeroes there, and 7.3 refuses the read until they are written again.
+        await disk.read([read]).then(
+          () => assertBytes(read.buffer, bytes(0)),
+          (error) => assert.ok(isDiskError({ op: "read", code: "Io", file: "a" })(error)),
+        );
         await disk.commit([writeOf(file, 0, bytes(2))], [file]);
         volume.cutPower();
       });

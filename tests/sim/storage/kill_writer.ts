@@ -9,6 +9,7 @@
 import { setTimeout as delay } from "node:timers/promises";
 import { openDisk } from "../../../storage/disk/mod.ts";
 import { DiskFullError, openLogStore, RecordBatchBuilder } from "../../../storage/mod.ts";
+import { DiskError } from "../../../world/mod.ts";
 import { RealClock, RealRandom } from "../../../world/real/mod.ts";
 
 const TOPICS = 5;
@@ -17,6 +18,7 @@ const BATCH_MAX = 4;
 const RECORDS_MAX = 10_000;
 const FULL_RETRY_MS = 5;
 
+const encoder = new TextEncoder();
 const [directory, backend] = Deno.args;
 const disk = await openDisk({ directory: directory!, disableUring: backend === "file" });
 const world = { disk, clock: new RealClock(), random: new RealRandom(), crc: disk.crc32c };
@@ -27,8 +29,17 @@ const store = await openLogStore(world, {
     extentWriteBytesMin: 8192,
     checkpointEveryJournalBytesMin: 65536,
   },
+}).catch((error) => {
+  // Linux 7.3 refuses to read where a write was lost, until the file system is mounted again (spec/DECISIONS.md, 15).
+  if (!(error instanceof DiskError && error.op === "read" && error.code === "Io")) throw error;
+  return reportFailure();
 });
-const encoder = new TextEncoder();
+
+/** As a node does, the process lives on: what is in flight goes on, too. */
+function reportFailure(): Promise<never> {
+  Deno.stdout.writeSync(encoder.encode("failed\n"));
+  return new Promise(() => setInterval(() => {}, 1000));
+}
 
 async function write(topic: number): Promise<never> {
   const log = store.get(`t${topic}`) ?? store.create(`t${topic}`);
@@ -54,7 +65,5 @@ async function write(topic: number): Promise<never> {
 
 await Promise.all(Array.from({ length: TOPICS }, (_, topic) => write(topic))).catch((error) => {
   if (store.failure === null) throw error;
-  Deno.stdout.writeSync(encoder.encode("failed\n"));
-  // As a node does, it lives on: what is in flight goes on, too.
-  setInterval(() => {}, 1000);
+  return reportFailure();
 });
