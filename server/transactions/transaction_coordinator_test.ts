@@ -16,7 +16,7 @@ import {
 } from "../common/mod.ts";
 import { type Cursors, CursorTable } from "../cursors/mod.ts";
 import { GroupCoordinator, NOBODY } from "../groups/mod.ts";
-import { METADATA_FORMAT, UserTable } from "../metadata/mod.ts";
+import { MetadataState } from "../metadata/mod.ts";
 import type { Routes } from "../partitions/mod.ts";
 import { type Producer, TransactionCoordinator } from "./transaction_coordinator.ts";
 
@@ -82,7 +82,7 @@ class World {
       },
     } as unknown as Cursors;
     const parts = { clock, cursors, routes, logger: silentLogger };
-    const state = { topics: new Map(), format: METADATA_FORMAT, users: new UserTable() };
+    const state = new MetadataState();
     this.groups = new GroupCoordinator({
       ...parts,
       random: new SeededRandom("1"),

@@ -32,6 +32,7 @@ import {
   UnavailableError,
   UnknownLeaderEpochError,
   UnknownProducerError,
+  UnknownQueueError,
   UnknownTopicError,
 } from "../../../common/mod.ts";
 import { GroupError } from "../../../groups/mod.ts";
@@ -98,6 +99,7 @@ const SAMPLES: Readonly<Record<ErrorCode, readonly [passes: boolean, Error]>> = 
   unauthenticated: [false, new UnauthenticatedError("")],
   forbidden: [false, new ForbiddenError("topic", "")],
   shareFull: [false, new ShareFullError("")],
+  unknownQueue: [false, new UnknownQueueError("")],
 };
 
 function nameOf(error: Error, side: Side): ErrorName {
