@@ -107,7 +107,7 @@ const CRASH_SCENARIO_LIST = {
   "steps:failover": {
     shape: { consumers: 0, maxSegmentEntries: 1000 },
     opensAt: "fence",
-    windowMs: 40,
+    windowMs: 80,
     run: async (crasher, { clock, machines }) => {
       const leader = leaderOf(machines);
       leader.kill();
@@ -120,7 +120,7 @@ const CRASH_SCENARIO_LIST = {
   "steps:repair": {
     shape: { nodes: 4, maxSegmentEntries: 30, producers: 1, consumers: 0, thinkMsMax: 40 },
     opensAt: "completeReplica",
-    windowMs: 60,
+    windowMs: 120,
     run: async (crasher, { clock, machines }) => {
       const leader = leaderOf(machines);
       const follower = machines.find((machine) => machine !== leader)!;
