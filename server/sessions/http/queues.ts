@@ -156,7 +156,7 @@ const putQueue = createRoute({
       required: true,
       ...contentOf(only({
         settings: z.record(z.string(), z.union([z.string(), z.int(), z.boolean()]).nullable())
-          .default({}).describe("Those that change. null: back to the default"),
+          .describe("Those that change. null: back to the default"),
       })),
     },
   },
