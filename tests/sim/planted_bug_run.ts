@@ -61,7 +61,7 @@ export async function findPlantedBug(
     for (const edit of bug.edits) await plant(edit, copy);
     if (bug.test !== undefined) return await findByTest(name, copy, bug.test);
     if (bug.scenario === "store" || bug.scenario === "raft" || bug.scenario === "gaps") {
-      return await findInPart(name, copy, PARTS[bug.scenario](bug.seedsMax));
+      return await findInPart(name, copy, PARTS[bug.scenario](bug.seedsMax, bug.firstSeed));
     }
     if (bug.scenario === "failovers") {
       const program = ["tests/sim/failovers.ts", bug.situation!, `${bug.seedsMax}`];
@@ -97,7 +97,10 @@ export async function findPlantedBug(
 /** The simulations of single parts, and their arguments for so many seeds. */
 const PARTS = {
   store: (seeds: number) => ["tests/sim/storage/main.ts", "1", `${seeds}`, "--failing-disk"],
-  raft: (seeds: number) => ["tests/sim/raft/main.ts", "--seeds", `${seeds}`],
+  raft: (
+    seeds: number,
+    first = 0,
+  ) => ["tests/sim/raft/main.ts", `--from=${first}`, `--seeds=${seeds}`],
   gaps: (seeds: number) => ["tests/sim/gaps.ts", "1", `${seeds}`],
 };
 

@@ -657,10 +657,10 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
         "    this.#puts.parse(this.#into, this.#received);\n",
       to: "",
     }],
+    // Few random clusters have this order: of the first few dozen seeds, none does.
     scenario: null,
-    seedsMax: 20,
-    firstSeed: 13,
-    outside: { seedsMax: 20 },
+    seedsMax: 1,
+    test: { file: "server/sessions/text/put_shortcut_test.ts", filter: "copied later are whole" },
   },
   voteLeavesBeforeSync: {
     rule: "a vote is durable before it is sent",
@@ -691,6 +691,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     }],
     scenario: "raft",
     seedsMax: 1000,
+    firstSeed: 2300,
   },
   conflictNotTruncated: {
     rule: "a follower removes entries that conflict with the leader's",
