@@ -17,7 +17,8 @@ import { integer, TopicPath } from "./schemas.ts";
 const WAIT_MS_MAX = 60_000;
 /** Each row of a page is a read of its own. */
 const PAGE_ROWS_MAX = 200;
-const KEY_CHARS_MAX = 10_000;
+/** In a URL, also in Base64. The whole head of a request has at most 16 KiB. */
+const KEY_CHARS_MAX = 4000;
 /** What a client that knows of no value has seen. */
 const NOTHING_SEEN = "none";
 const ENCODER = new TextEncoder();
