@@ -102,7 +102,7 @@ export class Liveness {
   }
 
   /**
-   * How long until others take over from a node though it is heard, milliseconds. Negative: they should have done so.
+   * How long until others take over from a node whose messages still arrive, milliseconds. Negative: they should have done so.
    * (`FailureDetector` decides about silent nodes.)
    *
    * They do if its messages arrive, but this node, the Raft leader, can't connect to it (a firewall, an expired
