@@ -119,6 +119,13 @@ export class NativeConnection implements Connection, DirectConnection {
   }
 
   readonly #onReady = (events: number): void => {
+    const isEnd = !this.#hasEnded && (events & ~(WRITABLE | READABLE)) !== 0;
+    const turn = isEnd ? this.#reactor.ends.take() : undefined;
+    if (turn === undefined) this.#handle(events);
+    else turn.then(this.#handle.bind(this, events));
+  };
+
+  #handle(events: number): void {
     // An error or the end of the stream makes it readable, too.
     if ((events & ~WRITABLE) !== 0) {
       this.#isReadable = true;
@@ -126,7 +133,7 @@ export class NativeConnection implements Connection, DirectConnection {
       if (this.#read !== null) this.#receive();
     }
     if (this.#write !== null && (events & ~READABLE) !== 0) this.#continue();
-  };
+  }
 
   readonly #receive = (): void => {
     const read = this.#read;

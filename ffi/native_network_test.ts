@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import type { Clock } from "../world/mod.ts";
+import { type Clock, type Connection, sleep } from "../world/mod.ts";
 import { skippable } from "../tests/helpers/world/mod.ts";
 import { testNetwork } from "../tests/helpers/world/network_cases.ts";
 import { KEEP_ALIVE_MS, RealClock } from "../world/real/mod.ts";
@@ -95,4 +95,51 @@ Deno.test({
     listener.close();
     reactor.close();
   },
+});
+
+/** Runs `use` with so many accepted connections, and their clients. */
+async function withConnections(
+  count: number,
+  use: (reactor: Reactor, accepted: Connection[], clients: Deno.Conn[]) => Promise<void>,
+): Promise<void> {
+  assert(built.ok);
+  const reactor = Reactor.open(built.path, clock);
+  const network = new NativeNetwork(reactor, { clock, keepAliveMs: KEEP_ALIVE_MS });
+  const listener = await network.listen({ host: "127.0.0.1", port: 0 });
+  const accepted: Connection[] = [];
+  const clients: Deno.Conn[] = [];
+  try {
+    while (clients.length < count) {
+      clients.push(await Deno.connect({ hostname: "127.0.0.1", port: listener.address.port }));
+      accepted.push((await listener.accept())!);
+    }
+    await use(reactor, accepted, clients);
+  } finally {
+    for (const each of [...accepted, ...clients, listener, reactor]) each.close();
+  }
+}
+
+Deno.test({
+  ...skippable("NativeNetwork spreads the ends of many connections over several turns", whyNot),
+  fn: () =>
+    withConnections(100, async (reactor, accepted, clients) => {
+      const turns = accepted.map((each) => each.read(new Uint8Array(1)).then(() => reactor.turns));
+      for (const client of clients.splice(0)) client.close();
+      const used = new Set(await Promise.all(turns)).size;
+      assert(used >= 6, `${used} turns`);
+    }),
+});
+
+Deno.test({
+  ...skippable("NativeNetwork leaves the system little for a client that reads nothing", whyNot),
+  fn: () =>
+    withConnections(1, async (_reactor, [connection]) => {
+      const piece = new Uint8Array(64 * 1024);
+      let taken = 0;
+      for (let round = 0; round < 5; round++) {
+        for (let sent; (sent = connection!.direct!.send(piece)) > 0;) taken += sent;
+        await sleep(clock, 10);
+      }
+      assert(taken < 1024 * 1024, `${taken} bytes`);
+    }),
 });

@@ -21,7 +21,7 @@
  */
 
 import { Socket } from "node:net";
-import { assert, type Clock } from "../world/mod.ts";
+import { assert, type Clock, TurnBudget } from "../world/mod.ts";
 import { errnoName } from "./shim.ts";
 
 /** A turn that has nothing else to do blocks for so long, milliseconds. */
@@ -30,6 +30,8 @@ const WAIT_MS = 1;
 const QUIET_MS = 2;
 /** The shim returns at most so many events at once (EVENTS_MAX). */
 const EVENTS_MAX = 256;
+/** Connections that are told of their end in one turn. Each takes up to 0.3 ms, and a thousand end with their client. */
+const ENDS_PER_TURN = 8;
 /** Stand for the runtime's epoll set, and for the eventfd with which the runtime's threads report results. */
 const RUNTIME = 0xffffffff;
 const RUNTIME_THREADS = 0xfffffffe;
@@ -81,6 +83,8 @@ export type ReadyHandler = (events: number) => void;
 
 /** One per process, since it belongs to the event loop. */
 export class Reactor {
+  /** For sockets whose other side has ended. */
+  readonly ends: TurnBudget = new TurnBudget({ soon: (task) => this.soon(task) }, ENDS_PER_TURN);
   readonly #clock: Clock;
   readonly #library: Library;
   readonly #pointer: Deno.PointerValue;

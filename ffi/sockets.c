@@ -15,6 +15,9 @@
 
 #define EXPORT __attribute__((visibility("default")))
 #define BACKLOG 4096
+/* The system takes no more while so many bytes wait for the other side to have room. Without this it holds 4 MB for each
+ * client that reads nothing, which counts as memory of the node's container. Bytes in flight don't count (tcp(7)). */
+#define UNSENT_BYTES_MAX (256 * 1024)
 /* getaddrinfo's errors are returned as this plus the error, which is negative, too. */
 #define UNKNOWN_HOST (-10000)
 
@@ -48,7 +51,8 @@ static void write_address(const struct sockaddr_storage *address, char *text) {
 
 /* Accepted connections inherit these options on Linux. */
 static void set_options(int fd, int32_t keep_alive_seconds) {
-  int on = 1;
+  int on = 1, unsent = UNSENT_BYTES_MAX;
+  setsockopt(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &unsent, sizeof unsent);
   setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
   setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &on, sizeof on);
   if (keep_alive_seconds > 0) {

@@ -44,6 +44,8 @@ export class ClientConnection implements Connection {
   readonly remote: string;
   /** Number of writes that the client has taken. */
   writes = 0;
+  /** Whether a write has failed. The client gets nothing any more. */
+  isBroken = false;
   readonly #connection: Connection;
   readonly #quota: ConnectionQuota | null;
   /** Bytes to read once more. */
@@ -178,6 +180,7 @@ export class ClientConnection implements Connection {
 
   readonly #onFailed = (error: unknown): never => {
     this.#waiting--;
+    this.isBroken = true;
     throw error;
   };
 

@@ -416,6 +416,8 @@ export class ClientSession implements Session {
           unreachable(kind);
       }
     } catch (error) {
+      // The requests behind this one would be served for nobody.
+      if (this.#connection.isBroken) throw error;
       this.#responses.writer.error(wireMessage(error));
     }
   }

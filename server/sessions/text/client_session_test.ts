@@ -434,6 +434,17 @@ Deno.test("ClientSession holds no read buffer for which there is no budget while
   }
 });
 
+Deno.test("ClientSession reads nothing for the other fetches of a client that has left", async () => {
+  const broker = new FakeBroker();
+  broker.topics_.set("a", ["x".repeat(40_000)]);
+  const { ended } = await serve((connection) => {
+    connection.write = () => Promise.reject(new Error("it is reset"));
+    connection.requests("FETCH a 0", "FETCH a 0", "FETCH a 0");
+  }, broker);
+  await ended;
+  assert.equal(broker.calls.length, 1);
+});
+
 Deno.test("ClientSession takes budget for a waiting fetch when it wakes up, and always releases it", async () => {
   const broker = new FakeBroker();
   const fetchSizes: number[] = [];
