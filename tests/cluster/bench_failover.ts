@@ -1,15 +1,18 @@
 /**
- * `deno run -A tests/cluster/bench_failover.ts [NAME …] [--json]`: measures three nodes on this machine: how long a
+ * `deno run -A tests/cluster/bench_failover.ts [NAME …] [--json] [--other FILE]`: measures three nodes on this machine: how long a
  * topic is unavailable when its leader dies, is cut off (`cuts`, as root) or its segment is full, and the rates with three
- * nodes, with two, and of empty polls.
+ * nodes, with two, and of empty polls. `--other` compares these polls with those of another version: its `main.ts`.
  *
  * @module
  */
 
 import assert from "node:assert/strict";
+import { resolve } from "node:path";
+import { parseArgs } from "node:util";
 import { type BenchPlan, runBench } from "../../cli/bench/bench.ts";
 import type { KafkaConnection } from "../../server/sessions/kafka/client/mod.ts";
 import { RealClock, RealNetwork } from "../../world/real/mod.ts";
+import { median } from "../peers/wire/median.ts";
 import { processorUsOf, residentBytesOf } from "../process_usage.ts";
 import {
   askOnce,
@@ -25,6 +28,12 @@ import {
   until,
   withCluster,
 } from "./mod.ts";
+
+const { positionals: wished, values: options } = parseArgs({
+  args: Deno.args,
+  allowPositionals: true,
+  options: { json: { type: "boolean" }, other: { type: "string" } },
+});
 
 const KILLS = 20;
 const COORDINATOR_KILLS = 12;
@@ -51,7 +60,9 @@ const CUT_RETRY_MS = 25;
 const ANSWER_TIMEOUT_MS = 30_000;
 const SETTLE_MS = 2000;
 const POLLERS = 64;
-const POLL_SECONDS = 2;
+const POLL_SECONDS = 0.4;
+const POLL_ROUNDS = 11;
+const POLL_WARM_ROUNDS = 3;
 
 type Report = Record<string, unknown>;
 
@@ -331,25 +342,58 @@ async function measureDegraded(running: RunningCluster): Promise<Report> {
   return { rounds, ratio_percent: summary(rounds.map(({ ratio }) => 100 * ratio)) };
 }
 
-/** Measures how often {@link POLLERS} clients are told that there is nothing new, at each node's own partition. */
+/** Connects a client that asks for news at the end of an empty partition. */
+type Poller = () => Promise<{ poll: () => Promise<void>; close: () => void }>;
+
+/**
+ * Measures how often {@link POLLERS} clients are told that there is nothing new. With `--other`, a cluster of that version
+ * stands beside this one, and they take turns.
+ */
 async function measurePolls(running: RunningCluster): Promise<Report> {
+  const versions = [await pollersOf(running)];
+  const report: Report = {};
+  const measure = async () => {
+    for (const name of Object.keys(versions[0]!)) {
+      const rates = versions.map((): number[] => []);
+      for (let round = 0; round < POLL_WARM_ROUNDS + POLL_ROUNDS; round++) {
+        for (const [at, pollers] of versions.entries()) {
+          rates[at]!.push(await rateOf(pollers[name]!));
+        }
+      }
+      const [own, other] = rates.map((all) => all.slice(POLL_WARM_ROUNDS));
+      const ratios = other?.map((rate, round) => own![round]! / rate);
+      report[name] = { per_second: median(own!), ratio: ratios && median(ratios).toFixed(2) };
+    }
+  };
+  if (options.other === undefined) await measure();
+  else {
+    await withCluster({ WALRUS_LOG: "warn" }, async (other) => {
+      versions.push(await pollersOf(other));
+      await measure();
+    }, { script: resolve(options.other) });
+  }
+  return report;
+}
+
+/** By both protocols, each at a partition's leader that leads Raft, and at one that follows. */
+async function pollersOf(running: RunningCluster): Promise<Record<string, Poller>> {
   const ports = running.clientPorts;
   const topics = Array.from({ length: 2 * ports.length }, (_, i) => `polls-${i}`);
   await registerTopics(ports[0]!, topics);
   const { current_leader: raftLeader } = await metricsOf(ports[0]!);
   const states = await Promise.all(topics.map((topic) => stateOf(ports[0]!, topic)));
-  const report: Report = {};
+  const pollers: Record<string, Poller> = {};
   for (const role of ["leads", "follows"]) {
     const at = states.findIndex(({ leader_node: id }) =>
       (id === raftLeader) === (role === "leads")
     );
     const [topic, port] = [topics[at]!, ports[states[at]!.leader_node - 1]!];
-    report[`text_${role}_raft`] = await rateOf(async () => {
+    pollers[`text_${role}_raft`] = async () => {
       const client = await RawClient.connect(port);
       const poll = async () => assert.equal(await client.ask(`FETCH ${topic} 0`), "EMPTY");
       return { poll, close: () => client.close() };
-    });
-    report[`kafka_${role}_raft`] = await rateOf(async () => {
+    };
+    pollers[`kafka_${role}_raft`] = async () => {
       const client = await connectKafka(port);
       const partitions = [{ partition: 0, fetchOffset: 0, partitionMaxBytes: 1024 }];
       const request = { maxWaitMs: 0, minBytes: 1, topics: [{ topic, partitions }] };
@@ -358,17 +402,15 @@ async function measurePolls(running: RunningCluster): Promise<Report> {
         assert.equal(responses[0]!.partitions[0]!.highWatermark, 0);
       };
       return { poll, close: () => client.close() };
-    });
+    };
   }
-  return report;
+  return pollers;
 }
 
-/** Polls in a second, after a second of warming up. Each client has one request on its way. */
-async function rateOf(
-  connect: () => Promise<{ poll: () => Promise<void>; close: () => void }>,
-): Promise<number> {
+/** Polls in a second. Each client has one request on its way. */
+async function rateOf(connect: Poller): Promise<number> {
   const clients = await Promise.all(Array.from({ length: POLLERS }, connect));
-  const startMs = performance.now() + 1000;
+  const startMs = performance.now() + 100;
   const endMs = startMs + 1000 * POLL_SECONDS;
   let polls = 0;
   await Promise.all(clients.map(async ({ close, poll }) => {
@@ -414,8 +456,6 @@ async function measured(
 }
 
 if (import.meta.main) {
-  const isJson = Deno.args.includes("--json");
-  const wished = Deno.args.filter((arg) => !arg.startsWith("--"));
   const names = wished.length > 0 ? wished : Object.keys(MEASURES);
   const report: Report = {};
   const out = (text: string) => Deno.stdout.writeSync(new TextEncoder().encode(`${text}\n`));
@@ -423,7 +463,7 @@ if (import.meta.main) {
     const measure = MEASURES[name];
     if (!measure) throw new Error(`${name} is none of ${Object.keys(MEASURES).join(", ")}`);
     report[name] = await measure();
-    if (!isJson) out(`${name} ${JSON.stringify(report[name], null, 2)}`);
+    if (!options.json) out(`${name} ${JSON.stringify(report[name], null, 2)}`);
   }
-  if (isJson) out(JSON.stringify(report));
+  if (options.json) out(JSON.stringify(report));
 }
