@@ -61,7 +61,7 @@ const ANSWER_TIMEOUT_MS = 30_000;
 const SETTLE_MS = 2000;
 const POLLERS = 64;
 const POLL_SECONDS = 0.4;
-const POLL_ROUNDS = 11;
+const POLL_ROUNDS = 15;
 const POLL_WARM_ROUNDS = 3;
 
 type Report = Record<string, unknown>;

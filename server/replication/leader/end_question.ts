@@ -15,6 +15,14 @@ export const END_LOOK_MS_MIN = 10;
 /** The longest time between two looks, milliseconds. */
 export const END_LOOK_MS_MAX = 250;
 
+/**
+ * A question takes the processor time of several empty polls. So after one that {@link SHARED_BY_MIN} clients have shared,
+ * the next one waits until {@link SHARED_BY_ENOUGH} want it, for at most so long, milliseconds.
+ */
+const PAUSE_MS = 1;
+const SHARED_BY_MIN = 4;
+const SHARED_BY_ENOUGH = 24;
+
 /** One question. It serves all partitions of this node, and all clients that have asked before it was sent. */
 export interface EndQuestion {
   /** Whether this node's metadata has everything that was committed when the question was asked. */
@@ -44,6 +52,9 @@ export class EndQuestions {
   /** ⛔ It has not been sent yet. The answer to one that has may be older than a seal that the client knows of. */
   #next: OpenQuestion | null = null;
   #unanswered = 0;
+  /** How many want the next question. */
+  #askers = 0;
+  #pause: Timer | null = null;
 
   constructor(parts: EndQuestionsParts) {
     this.#parts = parts;
@@ -51,12 +62,16 @@ export class EndQuestions {
 
   /** Returns a question that is sent after this call. */
   ask(): EndQuestion {
-    if (this.#next !== null) return this.#next;
     const { clock, isAlone } = this.#parts;
+    if (this.#next !== null) {
+      if (++this.#askers === SHARED_BY_ENOUGH && this.#pause !== null) clock.soon(this.#endPause);
+      return this.#next;
+    }
     if (isAlone()) return ANSWERED;
     // The question before it may be lost, or the network slow: it doesn't wait for that one beyond its first look.
     const question: OpenQuestion = new OpenQuestion(clock, () => this.#send(question));
-    if (this.#unanswered === 0) clock.soon(() => this.#send(question));
+    if (this.#unanswered === 0 && this.#pause === null) clock.soon(() => this.#send(question));
+    this.#askers = 1;
     return this.#next = question;
   }
 
@@ -64,13 +79,25 @@ export class EndQuestions {
     if (question === null || question !== this.#next) return;
     this.#next = null;
     this.#unanswered++;
+    const isShared = this.#askers >= SHARED_BY_MIN;
+    this.#askers = 0;
     const end = (isAnswered: boolean) => {
       this.#unanswered--;
       question.end(isAnswered);
+      if (isShared && this.#askers < SHARED_BY_ENOUGH) {
+        this.#pause ??= this.#parts.clock.after(PAUSE_MS, this.#endPause);
+        return;
+      }
       this.#send(this.#next);
     };
     this.#parts.readIndex().then(() => end(true), () => end(false));
   }
+
+  readonly #endPause = (): void => {
+    this.#pause?.cancel();
+    this.#pause = null;
+    this.#send(this.#next);
+  };
 }
 
 class OpenQuestion implements EndQuestion {

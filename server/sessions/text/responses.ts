@@ -47,9 +47,8 @@ export class Responses {
   }
 
   /** Adds the response to a `FETCH`. A long one is sent at once, with those before it. */
-  async entries(
-    { bytes, hasPassed, release, roomBefore = 0, ...head }: FetchedEntries,
-  ): Promise<void> {
+  async entries(head: FetchedEntries): Promise<void> {
+    const { bytes, hasPassed, release, roomBefore = 0 } = head;
     const { writer } = this;
     const isEmpty = head.count === 0 && !head.topicId && !hasPassed;
     try {

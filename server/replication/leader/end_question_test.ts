@@ -1,0 +1,32 @@
+import assert from "node:assert/strict";
+import { SimClock } from "../../../tests/sim/world/mod.ts";
+import { sleep } from "../../../world/mod.ts";
+import { EndQuestions } from "./end_question.ts";
+
+const ROUND_TRIP_MS = 0.25;
+
+/** When each question is sent, if so many ask at once, and so many more while the first one is on its way. */
+async function sentMs(first: number, later: number): Promise<number[]> {
+  const clock = new SimClock();
+  const times: number[] = [];
+  const readIndex = () => {
+    times.push(clock.nowMs());
+    return sleep(clock, ROUND_TRIP_MS);
+  };
+  const questions = new EndQuestions({ clock, readIndex, isAlone: () => false });
+  const asked = Array.from({ length: first }, () => questions.ask());
+  await clock.runFor(ROUND_TRIP_MS / 2);
+  asked.push(...Array.from({ length: later }, () => questions.ask()));
+  await clock.runFor(5);
+  assert(asked.every(({ isAnswered }) => isAnswered));
+  return times;
+}
+
+Deno.test("EndQuestions asks again at once for a few clients, and for very many", async () => {
+  assert.deepEqual(await sentMs(2, 2), [0, ROUND_TRIP_MS]);
+  assert.deepEqual(await sentMs(30, 30), [0, ROUND_TRIP_MS]);
+});
+
+Deno.test("EndQuestions waits a moment for more clients after a question that many have shared", async () => {
+  assert.deepEqual(await sentMs(30, 2), [0, ROUND_TRIP_MS + 1]);
+});
