@@ -6,7 +6,7 @@
  * @module
  */
 
-import { errorCodeOf, READ_BYTES_MAX, REQUEST_TIMEOUT_MS } from "../common/mod.ts";
+import { errorCodeOf, REQUEST_TIMEOUT_MS } from "../common/mod.ts";
 import { packed } from "../coordination/mod.ts";
 import { MessageReader } from "../messages/mod.ts";
 import { firstOffsetOf, type Metadata, type PartitionInfo, segmentAt } from "../metadata/mod.ts";
@@ -18,6 +18,8 @@ export const CURSORS_TOPIC = "$cursors";
 /** The topic of cursors isn't compacted while it has fewer entries. Tests use a lower number. */
 const COPIED_MOVES_MIN = 1000;
 const COPY_BATCH_BYTES = 256 * 1024;
+/** Bytes of one read. Clients wait while its moves are decoded, 40 ms for a megabyte. */
+const READ_BYTES = 128 * 1024;
 
 /** The position of one cursor. */
 export interface CursorPlace {
@@ -178,7 +180,7 @@ export class Cursors {
 
   async #readSome(end: number): Promise<void> {
     const table = this.table;
-    const spec = { offset: table.end, count: end - table.end, maxBytes: READ_BYTES_MAX };
+    const spec = { offset: table.end, count: end - table.end, maxBytes: READ_BYTES };
     const entries = await routeFetch(this.#parts.routes, CURSORS_TOPIC, spec);
     const reader = new MessageReader({ firstOffset: spec.offset, ...entries }, spec);
     while (reader.next()) table.read(reader.bytes.subarray(reader.start, reader.end));
