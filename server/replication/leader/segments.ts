@@ -65,7 +65,7 @@ const MAINTAINED_MAX = 1024;
  * Segments that are opened in one turn of the event loop. A node may be given thousands at once, and others would take
  * it for dead if it answered nothing before it has opened them all.
  */
-const OPENED_PER_TURN = 128;
+const OPENED_PER_TURN = 32;
 /** Segments that the regular check looks at in one turn of the event loop. That takes about a millisecond. */
 const CHECKED_PER_TURN = 128;
 /**
