@@ -20,7 +20,7 @@
  */
 
 import { type AppendWaiter, type RecordBatch, RecordBatchBuilder } from "../../storage/mod.ts";
-import type { Clock } from "../../world/mod.ts";
+import type { Clock, Timer } from "../../world/mod.ts";
 import {
   InvalidTransactionStateError,
   RefusedError,
@@ -106,7 +106,7 @@ export class ConnectionAppends {
     let producer: GroupProducer | null = null;
     try {
       if (isTransactionalBatch(batch, 0)) producer = producerOf(batch, write);
-      this.#partitions.get(partition)?.mustNotOvertake();
+      this.#partitions.get(partition)?.mustNotOvertake(batch);
       const topic = this.#routes.partitionNow(partition)?.topic; // an unknown one is refused later
       if (topic) this.#checks.check(batch, topic, () => this.postpone(partition)());
     } catch (error) {
@@ -166,6 +166,8 @@ class PartitionAppends {
   readonly #behind: BatchGroup[] = [];
   /** Number of batches that the client will send again, and may not have heard of yet. */
   #postponed = 0;
+  /** The idempotent batch that would follow one that was just refused; `null`: none. */
+  #follower: { key: string; timer: Timer } | null = null;
 
   /** `onIdle`: called when nothing is on its way any more. */
   constructor(
@@ -178,10 +180,32 @@ class PartitionAppends {
     this.#onIdle = onIdle;
   }
 
-  /** @throws {UnavailableError} */
-  mustNotOvertake(): void {
-    if (this.#postponed === 0) return;
+  /**
+   * ⛔ What it refuses must not be overtaken either. The time of refusals may end between a producer's first batch and its
+   * second. A partition that doesn't know the producer would take the second, and then never the first.
+   *
+   * @throws {UnavailableError}
+   */
+  mustNotOvertake(batch: Uint8Array): void {
+    const follower = this.#follower;
+    if (this.#postponed === 0 && follower === null) return;
+    const { baseSequence, producerEpoch, producerId, recordCount } = decodeBatchHeader(batch);
+    const keyOf = (sequence: number) => `${producerId} ${producerEpoch} ${sequence % 2 ** 31}`;
+    if (this.#postponed === 0 && follower?.key !== keyOf(baseSequence)) return this.#forget();
+    if (producerId >= 0n) {
+      follower?.timer.cancel();
+      const timer = this.#clock.after(GIVEN_UP_MS, () => {
+        this.#forget();
+        this.#maybeIdle();
+      });
+      this.#follower = { key: keyOf(baseSequence + recordCount), timer };
+    }
     throw new UnavailableError("a batch before it was refused for now: send it again");
+  }
+
+  #forget(): void {
+    this.#follower?.timer.cancel();
+    this.#follower = null;
   }
 
   postpone(): () => void {
@@ -194,7 +218,7 @@ class PartitionAppends {
   }
 
   #maybeIdle(): void {
-    if (this.#sent === null && this.#postponed === 0) this.#onIdle();
+    if (this.#sent === null && this.#postponed === 0 && this.#follower === null) this.#onIdle();
   }
 
   add(batch: Uint8Array, waiter: AppendWaiter, producer: GroupProducer | null): void {

@@ -111,6 +111,20 @@ Deno.test("ConnectionAppends.append() gives up what waits behind a batch that it
   assert.deepEqual(await settled([appends.append("t", batchOf("d"))]), [2]);
 });
 
+Deno.test("ConnectionAppends.append() refuses the batch behind one that it has refused a moment ago", async () => {
+  let end = 0;
+  const { appends, clock, settled } = setUp((_, messages) => messages.map(() => end++));
+  const send = (sequence: number) =>
+    settled([appends.append("t", producedBatch({ producerId: 7n, sequence }))]);
+  appends.postpone("t")();
+  await clock.runFor(49);
+  assert.deepEqual((await send(0)).map(errorCodeOf), ["unavailable"]);
+  await clock.runFor(2);
+  assert.deepEqual((await send(1)).map(errorCodeOf), ["unavailable"]);
+  // A producer that repeats them at once doesn't keep itself out.
+  assert.deepEqual([await send(0), await send(1), await send(2)], [[0], [1], [2]]);
+});
+
 Deno.test("ConnectionAppends.append() answers each batch of a flight by itself", async () => {
   const replies = [[0, 1, new OutOfOrderSequenceError("a gap"), 2]];
   const { appends, settled } = setUp(() => replies.shift()!);
