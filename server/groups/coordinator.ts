@@ -181,7 +181,7 @@ export class GroupCoordinator {
     mustBeNames(groupId, [memberId, clientId, instanceId ?? "", ...request.topics ?? []]);
     const known = this.#groups.get(groupId)?.group;
     const patterns = known?.kind === "consumer" ? known.patterns : [];
-    await this.#topics.prepare(pattern ? [...patterns, pattern] : patterns);
+    await this.#topics.prepare(pattern ? [...patterns, pattern] : patterns, caller);
     return await this.#ask<"consumer", HeartbeatAnswer>(
       { groupId, kind: "consumer", caller, mayMake: epoch === JOINS, segment },
       (group, reply, nowMs) => group.heartbeat(request, reply, nowMs),

@@ -11,6 +11,7 @@
 import { RE2JS } from "re2js";
 import { type Clock, nextTurn } from "../../world/mod.ts";
 import { isInternal, type PartitionInfo, partitionName, type TopicInfo } from "../metadata/mod.ts";
+import { Shares } from "../quotas/mod.ts";
 import {
   parsePartitionId,
   type PartitionId,
@@ -32,7 +33,7 @@ const PATTERN_SIZE_MAX = 500;
 const PATTERN_WORK_MAX = 5000;
 /** What a class such as `\pL` costs in characters: it has hundreds of ranges. */
 const CLASS_CHARS = 100;
-/** Expressions in use on one node. */
+/** Expressions in use on one node. Each is part of the share of the user that named it first. */
 const PATTERNS_MAX = 1000;
 /** An expression without a member can be dropped after so long, milliseconds. */
 const UNUSED_MS = 10 * 60_000;
@@ -48,6 +49,7 @@ export interface TopicSource {
 
 interface Pattern {
   readonly regex: RE2JS;
+  readonly owner: string;
   /** `null`: they aren't known yet. */
   matching: readonly string[] | null;
   /** Names up to this number were looked at. */
@@ -62,6 +64,7 @@ export class TopicCatalog implements GroupTopics {
   readonly #idOf: (topic: TopicInfo) => string;
   readonly #clock: Clock;
   readonly #patterns: Map<string, Pattern> = new Map();
+  readonly #shares = new Shares(PATTERNS_MAX);
   /** The names of topics by their ids. */
   #names: { version: number; names: ReadonlyMap<string, string> } = {
     version: -1,
@@ -123,35 +126,45 @@ export class TopicCatalog implements GroupTopics {
   /**
    * Brings the matches of these expressions up to date. Returns nothing if they are.
    *
-   * @throws {GroupError} if one is wrong or too large.
+   * @param caller The user that asks. Default: nobody.
+   * @throws {GroupError} if one is wrong or too large, or the caller's share is full.
    */
-  prepare(patterns: Iterable<string>): Promise<void> | undefined {
+  prepare(patterns: Iterable<string>, caller: string = ""): Promise<void> | undefined {
     const outdated: Pattern[] = [];
     for (const text of patterns) {
-      const pattern = this.#patterns.get(text) ?? this.#add(text);
+      const pattern = this.#patterns.get(text) ?? this.#add(text, caller);
       pattern.usedMs = this.#clock.nowMs();
       if (pattern.version !== this.#source.topicsVersion) outdated.push(pattern);
     }
     return outdated.length === 0 ? undefined : this.#match(outdated);
   }
 
-  #add(text: string): Pattern {
-    if (this.#patterns.size >= PATTERNS_MAX) this.#dropUnused();
-    if (this.#patterns.size >= PATTERNS_MAX) {
-      throw new GroupError("full", `${PATTERNS_MAX} regular expressions are in use`);
+  #add(text: string, owner: string): Pattern {
+    const shares = this.#shares;
+    if (shares.roomFor(owner) < 1) this.#dropUnused();
+    if (shares.roomFor(owner) < 1) {
+      throw new GroupError(
+        "full",
+        `${shares.total} of at most ${PATTERNS_MAX} regular expressions are in use, ${
+          shares.usedBy(owner)
+        } of them by this user: name the topics, or let groups use the same expression`,
+      );
     }
     const pattern = {
-      ...{ regex: compilePattern(text), matching: null, lastNumber: 0 },
+      ...{ regex: compilePattern(text), owner, matching: null, lastNumber: 0 },
       ...{ version: -1, usedMs: this.#clock.nowMs() },
     };
     this.#patterns.set(text, pattern);
+    shares.add(owner, 1);
     return pattern;
   }
 
   #dropUnused(): void {
     const beforeMs = this.#clock.nowMs() - UNUSED_MS;
-    for (const [text, { usedMs }] of this.#patterns) {
-      if (usedMs < beforeMs) this.#patterns.delete(text);
+    for (const [text, { owner, usedMs }] of this.#patterns) {
+      if (usedMs >= beforeMs) continue;
+      this.#patterns.delete(text);
+      this.#shares.add(owner, -1);
     }
   }
 

@@ -94,3 +94,15 @@ Deno.test("TopicCatalog doesn't even compile an expression for which that takes 
     RE2JS.compile = compile;
   }
 });
+
+Deno.test("TopicCatalog lets no user take all expressions, and forgets those that nobody uses", async () => {
+  const { catalog, clock } = scene([]);
+  let count = 0;
+  const add = (user: string) => void catalog.prepare([`p${count++}`], user);
+  assert.throws(() => {
+    while (count < 2000) add("mallory");
+  }, /666 of at most 1000 .* 666 of them by this user/);
+  add("alice");
+  await clock.runFor(11 * 60_000);
+  add("mallory");
+});
