@@ -148,6 +148,31 @@ Deno.test("TransactionalId gets another producer id when the epochs run out", ()
   assert.throws(() => it.write(last), ProducerFencedError);
 });
 
+Deno.test("TransactionalId fences a producer of the old protocol in the last epoch, by a start or a timeout", () => {
+  for (const isTimeout of [false, true]) {
+    const it = new Started();
+    let last = it.first;
+    while (last.epoch < EPOCH_MAX) last = it.start(last);
+    it.write(last);
+    if (isTimeout) assert(it.id.abort(it.now));
+    else assert.throws(() => it.start(), TransactionEndingError);
+    const markers = it.id.ends().map((
+      { producerEpoch, producerId },
+    ) => [producerId, producerEpoch]);
+    assert.deepEqual(markers, [[1n, 32_767]]);
+    it.endEverywhere();
+    assert.equal(it.start().producerId, 2n);
+    assert.throws(() => it.id.end(last, OLD_COMMIT, it.now));
+  }
+});
+
+Deno.test("TransactionalId.start() answers the same again when the epochs have run out", () => {
+  const it = new Started();
+  let last = it.first;
+  while (last.epoch < EPOCH_MAX) last = it.start(last);
+  assert.deepEqual([it.start(last), it.start(last)], [epoch(0, 2n), epoch(0, 2n)]);
+});
+
 Deno.test("TransactionalId keeps the result of a commit, and not that of an abort", () => {
   const it = new Started();
   const once = () => it.id.start({ timeoutMs: 1000, isOnce: true }, it.now);

@@ -10,6 +10,9 @@ import type { Edit, PlantedBug } from "./planted_bugs.ts";
 const APPENDER = "server/replication/leader/batch_appender.ts";
 const TABLE = "server/replication/segment/producer_table.ts";
 const COORDINATOR = "server/transactions/transaction_coordinator.ts";
+const ASK_PENDING =
+  "const pending = new Set(requireStable ? await broker.transactionCalls.pendingOf(groupId) : []);";
+const READ_OFFSETS = "const found = await broker.groups.positionsOf(groupId, names ?? null);";
 
 /** A bug that the scenario `transactions` finds. */
 function simulated(rule: string, edit: Edit): PlantedBug {
@@ -128,6 +131,13 @@ export const PLANTED_TRANSACTION_BUGS: Readonly<Record<string, PlantedBug>> = {
     file: COORDINATOR,
     from: "for (const id of [...ids.unfinished, ...writing.values()]) {",
     to: "for (const id of ids.unfinished) {",
+  }),
+  pendingAskedLast: tested("T9: pending offsets are looked for before offsets are read", {
+    name: "if a commit comes while it looks",
+    of: "server/sessions/kafka/apis/transactions.ts",
+    file: "server/sessions/kafka/apis/offset_fetch.ts",
+    from: `    ${ASK_PENDING}\n    ${READ_OFFSETS}\n`,
+    to: `    ${READ_OFFSETS}\n    ${ASK_PENDING}\n`,
   }),
   abortsOfOneSegment: simulated("T10: a read looks for aborts in later segments, too", {
     file: "server/partitions/committed_reads.ts",

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { startTestNode } from "../../../../tests/helpers/test_node.ts";
 import { RealNetwork } from "../../../../world/real/mod.ts";
+import type { Broker, ClusterBroker } from "../../../broker/mod.ts";
 import { KafkaConnection } from "../client/mod.ts";
 import { ERROR_CODES } from "../codec/mod.ts";
 
@@ -19,7 +20,7 @@ function nameOf({ errorCode }: { errorCode: number }): string | undefined {
 
 /** Calls `use` with a connection to a node that has the topic `t`, and with a producer that has started. */
 async function withProducer(
-  use: (kafka: KafkaConnection, producer: Producer) => Promise<void>,
+  use: (kafka: KafkaConnection, producer: Producer, broker: Broker) => Promise<void>,
 ): Promise<void> {
   await using started = await startTestNode({ groupInitialDelayMs: 0 });
   const kafka = new KafkaConnection(
@@ -29,7 +30,7 @@ async function withProducer(
     await kafka.ask("Metadata", 12, { topics: [{ name: "t" }], allowAutoTopicCreation: true });
     await kafka.ask("FindCoordinator", 2, { key: transactionalId, keyType: 1 });
     const { producerEpoch, producerId } = await kafka.ask("InitProducerId", 5, START);
-    await use(kafka, { transactionalId, producerId, producerEpoch });
+    await use(kafka, { transactionalId, producerId, producerEpoch }, started.node.broker);
   } finally {
     kafka.close();
   }
@@ -142,6 +143,21 @@ Deno.test("OffsetFetch says that an offset is pending only to who asks for stabl
     const ended = await kafka.ask("EndTxn", 5, { ...producer, committed: true });
     assert.equal(ended.producerEpoch, producer.producerEpoch + 1);
     assert.deepEqual(await position(true), ["NONE", 5]);
+  }));
+
+Deno.test("OffsetFetch returns no old offset if a commit comes while it looks", () =>
+  withProducer(async (kafka, producer, broker) => {
+    const calls = (broker as ClusterBroker).transactionCalls;
+    assert.equal(await commitOffset(kafka, 5, producer), "NONE");
+    const pendingOf = calls.pendingOf.bind(calls);
+    calls.pendingOf = async (groupId) => {
+      const ending = { ...producer, epoch: producer.producerEpoch };
+      await calls.end(ending, { isCommit: true, isAwaited: true });
+      return await pendingOf(groupId);
+    };
+    const topics = [{ name: "t", partitionIndexes: [0] }];
+    const found = await kafka.ask("OffsetFetch", 7, { groupId: "g", topics, requireStable: true });
+    assert.equal(found.topics[0]!.partitions[0]!.committedOffset, 5);
   }));
 
 Deno.test("TxnOffsetCommit tells a member of KIP-848 with another epoch a code that producers know", () =>
