@@ -200,6 +200,11 @@ export const HANDOVER_TIMEOUT_MS = 2000;
 export const TRANSFER_TIMEOUT_MS = 1000;
 /** Step 4: how long it waits for a pause in the requests of Kafka's producers, milliseconds. */
 export const DISMISS_TIMEOUT_MS = 200;
+/**
+ * Then they get so long to connect elsewhere, milliseconds. This node's end gives the others work, which would delay their
+ * first answers.
+ */
+export const CLIENTS_MOVE_MS = 100;
 /** Then: how long it waits until its clients have their responses, milliseconds. */
 export const DRAIN_TIMEOUT_MS = 1000;
 /** Step 5: how long it waits until segments that it got meanwhile are handed over, milliseconds. */
@@ -242,7 +247,7 @@ export function checkConfig(config: NodeConfig): void {
     "a request lasts longer than the lease that it may wait for",
   );
   const stopMs = SET_AVAILABILITY_TIMEOUT_MS + HANDOVER_TIMEOUT_MS + TRANSFER_TIMEOUT_MS +
-    DISMISS_TIMEOUT_MS + DRAIN_TIMEOUT_MS +
+    DISMISS_TIMEOUT_MS + CLIENTS_MOVE_MS + DRAIN_TIMEOUT_MS +
     LAST_HANDOVER_TIMEOUT_MS + AWAIT_DRAINED_TIMEOUT_MS;
   assert(stopMs < STOP_MS_MAX, "a graceful shutdown ends before a supervisor kills the process");
 }

@@ -22,6 +22,7 @@ import {
 } from "../../world/mod.ts";
 import type { Access } from "../users/mod.ts";
 import {
+  CLIENTS_MOVE_MS,
   errorCodeOf,
   TurnScheduler,
   UnavailableError,
@@ -55,11 +56,6 @@ const LONG_MESSAGE_BYTES_MAX = 64 * 1024 * 1024;
 export const SWEEP_MS = 30_000;
 /** How long clients have to disconnect by themselves before the node stops, milliseconds. */
 const DISCONNECT_GRACE_MS = 150;
-/**
- * Dismissed clients get so long to connect elsewhere, milliseconds. This node's end gives the others work, which would delay
- * their first answers.
- */
-const MOVE_MS = 100;
 /** Where clients must log in, a connection that hasn't is closed after so long, milliseconds. */
 export const LOGIN_TIMEOUT_MS = 10_000;
 /** Such connections at the same time. */
@@ -170,7 +166,7 @@ export class ClientListener {
       limitMs,
       Promise.all(dismissed.map(([, { ended }]) => ended)),
     );
-    if (dismissed.length > 0) await sleep(this.#parts.clock, MOVE_MS);
+    if (dismissed.length > 0) await sleep(this.#parts.clock, CLIENTS_MOVE_MS);
   }
 
   #stopAccepting(): void {

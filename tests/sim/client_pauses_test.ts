@@ -7,6 +7,7 @@
 
 import assert from "node:assert/strict";
 import { WalrusClient } from "../../client/mod.ts";
+import { CLIENTS_MOVE_MS } from "../../server/common/mod.ts";
 import { CURSORS_TOPIC } from "../../server/cursors/mod.ts";
 import { openSegmentOf } from "../../server/metadata/mod.ts";
 import {
@@ -123,6 +124,8 @@ Deno.test("A node that stops closes a Kafka producer's connection between two re
   assert.deepEqual(new Set(await clock.settle(Promise.all(answers))), new Set([ERROR_CODES.NONE]));
   await clock.runFor(1);
   await assert.rejects(clock.settle(produce()));
+  await clock.runFor(CLIENTS_MOVE_MS / 2);
+  assert.notEqual(stopping.node, null, "it stays while its clients move");
   const other = await connect(cluster, machines.find((machine) => machine !== stopping)!);
   const { topics } = await clock.settle(other.ask("Metadata", 12, { topics: [{ name: "t" }] }));
   const { nodeId } = await clock.settle(other.ask("FindCoordinator", 3, { key: "g" }));

@@ -16,7 +16,7 @@ export const END_LOOK_MS_MIN = 10;
 export const END_LOOK_MS_MAX = 250;
 
 /**
- * A question takes the processor time of several empty polls. So after one that {@link SHARED_BY_MIN} clients have shared,
+ * A question takes the processor time of several empty polls. So after one that {@link SHARED_BY_MIN} reads have shared,
  * the next one waits until {@link SHARED_BY_ENOUGH} want it, for at most so long, milliseconds.
  */
 const PAUSE_MS = 1;
