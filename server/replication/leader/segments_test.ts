@@ -281,7 +281,7 @@ Deno.test("Segments.handOver() seals some at a time, and those that get stuck do
   let isDone = false;
   segments.handOver().then(() => isDone = true);
   assert.equal(
-    segments.led("many-999")!.writer.mustWait(),
+    segments.led("many-500")!.writer.mustWait(),
     null,
     "it takes appends until its turn",
   );
@@ -296,7 +296,7 @@ Deno.test("Segments.handOver() for the last time closes what can't be sealed any
   lone.isStuck = () => true;
   segments.handOver();
   await clock.runFor(100);
-  const { writer } = segments.led("many-999")!;
+  const { writer } = segments.led("many-500")!;
   assert.equal(writer.mustWait(), null);
   segments.handOver({ isLast: true });
   assert.throws(() => writer.mustWait(), /is closed/);
