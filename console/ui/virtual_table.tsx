@@ -100,7 +100,9 @@ export function VirtualTable(props: VirtualTableProps): JSX.Element {
   });
 
   const onScroll = () => {
-    const element = scroller.current!;
+    const element = scroller.current;
+    // The event comes with the next frame. The page may have been left by then.
+    if (element === null) return;
     const isByUser = Math.abs(element.scrollTop - last.current.top) >= 1;
     measure();
     const left = element.scrollHeight - element.scrollTop - element.clientHeight;
