@@ -374,6 +374,18 @@ Deno.test("GroupCoordinator goes on with members whose partitions it assigns", a
   assert.deepEqual([...deleted], ["t"]);
 });
 
+Deno.test("GroupCoordinator counts a regular expression in the share of who sends it", async () => {
+  const { clock, nodes: [node] } = new Pair();
+  const subscribe = (user: string, name: string) => {
+    const beat = { ...FIRST_BEAT, pattern: `${name}.*` };
+    return clock.settle(node!.coordinator.consumerHeartbeat(name, beat, user));
+  };
+  await assert.rejects(async () => {
+    for (let i = 0; i < 1000; i++) await subscribe("mallory", `m${i}`);
+  }, /regular expressions are in use/);
+  await subscribe("alice", "a");
+});
+
 Deno.test("GroupCoordinator lets a group change its protocol while it has no members", async () => {
   const pair = new Pair();
   const [{ coordinator }] = pair.nodes as [Pair["nodes"][number]];

@@ -297,6 +297,9 @@ export type BatchProducer =
   & Pick<BatchHeader, "producerId" | "producerEpoch" | "baseSequence">
   & Partial<Pick<BatchHeader, "isTransactional" | "isControl">>;
 
+/** Sequence numbers begin at 0 again after 2^31 − 1. */
+export const SEQUENCES: number = 2 ** 31;
+
 /** Who writes batches that nobody recognizes when they are sent again. */
 export const NO_PRODUCER: Readonly<BatchProducer> = {
   producerId: -1n,

@@ -35,6 +35,7 @@ import {
   isTransactionalBatch,
   maxTimestampOf,
   recordCountOf,
+  SEQUENCES,
 } from "../messages/mod.ts";
 import { firstOffsetOf, isCompacted, openSegmentOf, type SegmentInfo } from "../metadata/mod.ts";
 import type { BatchAnswer } from "../replication/mod.ts";
@@ -166,8 +167,8 @@ class PartitionAppends {
   readonly #behind: BatchGroup[] = [];
   /** Number of batches that the client will send again, and may not have heard of yet. */
   #postponed = 0;
-  /** The idempotent batch that would follow one that was just refused; `null`: none. */
-  #follower: { key: string; timer: Timer } | null = null;
+  /** The idempotent batch behind one that was just refused. It is refused, too. `null`: there is none. */
+  #nextRefused: { key: string; timer: Timer } | null = null;
 
   /** `onIdle`: called when nothing is on its way any more. */
   constructor(
@@ -181,31 +182,31 @@ class PartitionAppends {
   }
 
   /**
-   * ⛔ What it refuses must not be overtaken either. The time of refusals may end between a producer's first batch and its
+   * ⛔ A batch that is refused here must not be overtaken either. Refusals may end between a producer's first batch and its
    * second. A partition that doesn't know the producer would take the second, and then never the first.
    *
    * @throws {UnavailableError}
    */
   mustNotOvertake(batch: Uint8Array): void {
-    const follower = this.#follower;
-    if (this.#postponed === 0 && follower === null) return;
+    const next = this.#nextRefused;
+    if (this.#postponed === 0 && next === null) return;
     const { baseSequence, producerEpoch, producerId, recordCount } = decodeBatchHeader(batch);
-    const keyOf = (sequence: number) => `${producerId} ${producerEpoch} ${sequence % 2 ** 31}`;
-    if (this.#postponed === 0 && follower?.key !== keyOf(baseSequence)) return this.#forget();
+    const keyOf = (sequence: number) => `${producerId} ${producerEpoch} ${sequence % SEQUENCES}`;
+    if (this.#postponed === 0 && next?.key !== keyOf(baseSequence)) return this.#forgetNext();
     if (producerId >= 0n) {
-      follower?.timer.cancel();
+      next?.timer.cancel();
       const timer = this.#clock.after(GIVEN_UP_MS, () => {
-        this.#forget();
+        this.#forgetNext();
         this.#maybeIdle();
       });
-      this.#follower = { key: keyOf(baseSequence + recordCount), timer };
+      this.#nextRefused = { key: keyOf(baseSequence + recordCount), timer };
     }
     throw new UnavailableError("a batch before it was refused for now: send it again");
   }
 
-  #forget(): void {
-    this.#follower?.timer.cancel();
-    this.#follower = null;
+  #forgetNext(): void {
+    this.#nextRefused?.timer.cancel();
+    this.#nextRefused = null;
   }
 
   postpone(): () => void {
@@ -218,7 +219,7 @@ class PartitionAppends {
   }
 
   #maybeIdle(): void {
-    if (this.#sent === null && this.#postponed === 0 && this.#follower === null) this.#onIdle();
+    if (this.#sent === null && this.#postponed === 0 && this.#nextRefused === null) this.#onIdle();
   }
 
   add(batch: Uint8Array, waiter: AppendWaiter, producer: GroupProducer | null): void {

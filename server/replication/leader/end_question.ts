@@ -16,8 +16,8 @@ export const END_LOOK_MS_MIN = 10;
 export const END_LOOK_MS_MAX = 250;
 
 /**
- * A question takes the processor time of several empty polls. So after one that {@link SHARED_BY_MIN} reads have shared,
- * the next one waits until {@link SHARED_BY_ENOUGH} want it, for at most so long, milliseconds.
+ * A question takes the processor time of several empty polls. So if {@link SHARED_BY_MIN} reads have shared a question, the
+ * next question waits for so long, milliseconds. It is sent earlier when {@link SHARED_BY_ENOUGH} reads want it.
  */
 const PAUSE_MS = 1;
 const SHARED_BY_MIN = 4;

@@ -5,8 +5,12 @@ import { EndQuestions } from "./end_question.ts";
 
 const ROUND_TRIP_MS = 0.25;
 
-/** When each question is sent, if so many ask at once, and so many more while the first one is on its way. */
-async function sentMs(first: number, later: number): Promise<number[]> {
+/** When each question is sent, if so many ask at once, and so many more after `laterMs`. */
+async function sentMs(
+  first: number,
+  later: number,
+  laterMs = ROUND_TRIP_MS / 2,
+): Promise<number[]> {
   const clock = new SimClock();
   const times: number[] = [];
   const readIndex = () => {
@@ -15,7 +19,7 @@ async function sentMs(first: number, later: number): Promise<number[]> {
   };
   const questions = new EndQuestions({ clock, readIndex, isAlone: () => false });
   const asked = Array.from({ length: first }, () => questions.ask());
-  await clock.runFor(ROUND_TRIP_MS / 2);
+  await clock.runFor(laterMs);
   asked.push(...Array.from({ length: later }, () => questions.ask()));
   await clock.runFor(5);
   assert(asked.every(({ isAnswered }) => isAnswered));
@@ -29,4 +33,9 @@ Deno.test("EndQuestions asks again at once for a few clients, and for very many"
 
 Deno.test("EndQuestions waits a moment for more clients after a question that many have shared", async () => {
   assert.deepEqual(await sentMs(30, 2), [0, ROUND_TRIP_MS + 1]);
+});
+
+Deno.test("EndQuestions ends that pause when enough clients wait", async () => {
+  assert.deepEqual(await sentMs(30, 2, 0.5), [0, ROUND_TRIP_MS + 1]);
+  assert.deepEqual(await sentMs(30, 30, 0.5), [0, 0.5]);
 });

@@ -40,6 +40,7 @@ import {
   type TransactionNumber,
   UnavailableError,
 } from "../../common/mod.ts";
+import { SEQUENCES } from "../../messages/mod.ts";
 
 /** How many batches of each producer are known. Clients of Kafka have at most so many without an answer. */
 export const KNOWN_BATCHES = 5;
@@ -64,8 +65,6 @@ const SWEEP_EVERY = 10_000;
  * thousands of quiet partitions the old ones would fill the memory within months.
  */
 const SWEEP_MS = 3600 * 1000;
-/** Sequence numbers begin at 0 again after 2^31 − 1. */
-const SEQUENCES = 2 ** 31;
 /** Open transactions of a partition. */
 export const OPEN_TRANSACTIONS_MAX = 10_000;
 /** Added to the number of batches. */
