@@ -66,7 +66,7 @@ const NO_FAULTS: Shape = {
   kafkaProducers: 0,
   groupMembers: 0,
   groupProtocol: "classic",
-  hasTable: false,
+  tombstoneMs: null,
   keyBytes: 1024,
   hasTransactions: false,
   hasQueues: false,

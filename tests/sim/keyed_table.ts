@@ -38,9 +38,8 @@ import type { SeededRandom, SimClock, SimDrive, SimNetwork } from "./world/mod.t
 /** The compacted topic. */
 export const TABLE_TOPIC = "table";
 
-const TOMBSTONE_MS = 3000;
-/** Half of that, and what the clocks of the machines may differ. */
-const STALE_MS_MAX = 1650;
+/** What the clocks of the machines may differ in the time for which old metadata is used. */
+const DRIFT_MS_MAX = 150;
 const RETRY_MS = 150;
 const PROBLEMS_SHOWN_MAX = 8;
 const ENCODER = new TextEncoder();
@@ -54,6 +53,8 @@ export interface KeyedTableParts {
   transcript: Transcript;
   machines: readonly Machine[];
   groundTruth: GroundTruth;
+  /** The topic's `delete_retention_ms`. */
+  tombstoneMs: number;
   onFailure: (message: string) => void;
 }
 
@@ -102,10 +103,10 @@ export class KeyedTable {
   }
 
   async register(): Promise<void> {
-    const { clock, machines, random } = this.#parts;
+    const { clock, machines, random, tombstoneMs } = this.#parts;
     const settings = {
       cleanup_policy: "compact",
-      delete_retention_ms: `${TOMBSTONE_MS}`,
+      delete_retention_ms: `${tombstoneMs}`,
       min_cleanable_dirty_ratio: random.pick(["0", "0.3"]),
       max_compaction_lag_ms: "1000",
       min_compaction_lag_ms: random.pick(["0", "0", "400"]),
@@ -170,19 +171,19 @@ export class KeyedTable {
 
   /** After the faults: compaction must come to its end, and readers must have got the right messages. */
   async finish(): Promise<void> {
-    const { clock, machines, onFailure } = this.#parts;
+    const { clock, machines, onFailure, tombstoneMs } = this.#parts;
     const random = this.#parts.random.fork("last");
     // The partition ends with a tombstone, in a segment that is sealed by its age.
     const last = this.#newBatch(random, { isIdempotent: false, last: { key: "k0", value: null } });
     await this.#send(random, last, {});
-    await sleep(clock, 2 * TOMBSTONE_MS);
+    await sleep(clock, 2 * tombstoneMs);
     let pass: Pass;
     do {
-      await sleep(clock, TOMBSTONE_MS);
+      await sleep(clock, tombstoneMs / 3);
       pass = await this.#readAll(random, { pauseMs: 0, isOver: () => false });
     } while (!this.#isClean(pass));
     const written = this.#written();
-    const promises = { tombstoneMs: TOMBSTONE_MS, staleMsMax: STALE_MS_MAX };
+    const promises = { tombstoneMs, staleMsMax: tombstoneMs / 2 + DRIFT_MS_MAX };
     const problems = judgePasses(written, this.#passes, promises)
       .concat(judgeLookups(written, this.#lookups));
     if (pass.at(-1)!.end !== written.length) problems.push("a reader doesn't reach the end");

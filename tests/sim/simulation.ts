@@ -249,9 +249,10 @@ class Simulation {
       onAnswer: (name, text) => transcript.add(name, text),
       onFailure,
     });
-    this.#table = shape.hasTable
-      ? new KeyedTable({ ...of, random: random.fork("table"), machines, groundTruth })
-      : null;
+    const { tombstoneMs } = shape;
+    this.#table = tombstoneMs === null
+      ? null
+      : new KeyedTable({ ...of, random: random.fork("table"), machines, groundTruth, tombstoneMs });
     const onAnswer = (name: string, text: string) => transcript.add(name, text);
     this.#transactions = shape.hasTransactions
       ? new TransactionLoad(
