@@ -14,12 +14,11 @@
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 import { readLines } from "../../../world/mod.ts";
-import { print } from "../../../world/real/mod.ts";
-import { connectKafka, stateOf, until } from "../../cluster/mod.ts";
+import { connectKafka, stateOf } from "../../cluster/mod.ts";
 import { processorUsOf } from "../../process_usage.ts";
-import { median } from "../wire/median.ts";
-import { processorUs, type Server } from "../wire/server.ts";
-import { KAFKA, type ServerKind, walrus, WALRUS_CLUSTER } from "../wire/servers.ts";
+import { compare, inTurn, type Samples, showRatio, withTopic } from "../comparison.ts";
+import { processorUs } from "../wire/server.ts";
+import { KAFKA, walrus, WALRUS_CLUSTER } from "../wire/servers.ts";
 import { findTools } from "../wire/tools.ts";
 import { coordinatorPort, runSmallLoad } from "./small_transactions.ts";
 
@@ -43,76 +42,7 @@ const ROLLOVERS = { valueBytes: 4096, segmentBytes: 1024 * 1024 };
 const { missing, tools } = await findTools(new Set(what === "rollovers" ? [] : ["kafka"]));
 if (missing.has("kafka")) throw new Error(`There is no Kafka: ${missing.get("kafka")}`);
 
-/** The values of all rounds, by what they are of. */
-type Samples = Map<string, number[]>;
-
-type Keep = (name: string, value: number) => void;
-
-/** Starts the servers, and calls `round` for each in turn. Then prints the median, lowest and highest of each value. */
-async function compare(
-  kinds: Readonly<Record<string, ServerKind>>,
-  round: (server: Server, given: { name: string; number: number; keep: Keep }) => Promise<void>,
-): Promise<Samples> {
-  const samples: Samples = new Map();
-  await Deno.mkdir(values.dir, { recursive: true });
-  const servers: [string, Server][] = [];
-  try {
-    for (const [name, kind] of Object.entries(kinds)) {
-      const folder = await Deno.realPath(await Deno.makeTempDir({ dir: values.dir }));
-      servers.push([name, await kind.start({ folder, tools })]);
-    }
-    for (let number = 0; number <= Number(values.rounds); number++) {
-      for (const [name, server] of inTurn(servers, number)) {
-        const keep: Keep = (of, value) => {
-          const key = `${name}: ${of}`;
-          if (number > 0) samples.set(key, [...samples.get(key) ?? [], value]);
-        };
-        await round(server, { name, number, keep });
-      }
-    }
-  } finally {
-    for (const [, server] of servers) await server.stop();
-  }
-  for (const key of [...samples.keys()].sort()) show(key, samples.get(key)!);
-  return samples;
-}
-
-/** Who comes first changes from round to round. */
-function inTurn<T>(items: readonly T[], round: number): readonly T[] {
-  return round % 2 === 0 ? items : items.toReversed();
-}
-
-function show(name: string, all: readonly number[]): void {
-  const text = (value: number) => value.toLocaleString("en", { maximumSignificantDigits: 3 });
-  const range = `${text(Math.min(...all))} to ${text(Math.max(...all))}`;
-  print(`${name.padEnd(76)} ${text(median(all)).padStart(9)}  (${range})`);
-}
-
-/** Shows the ratio of two values, round by round. */
-function showRatio(samples: Samples, [above, below]: readonly [string, string]): void {
-  const [a, b] = [samples.get(above), samples.get(below)];
-  if (a && b) show(`${above} ÷ ${below}`, a.map((value, i) => value / b[i]!));
-}
-
-/** Calls `work` with a new topic, and deletes it. */
-async function withTopic<T>(
-  { ports: [port] }: Server,
-  { partitions, segmentBytes }: { partitions: number; segmentBytes?: number | undefined },
-  work: (topic: string) => Promise<T>,
-): Promise<T> {
-  const name = `bench-${crypto.randomUUID()}`;
-  const kafka = await connectKafka(port!);
-  const configs = segmentBytes ? [{ name: "segment.bytes", value: `${segmentBytes}` }] : [];
-  const topics = [{ name, numPartitions: partitions, replicationFactor: -1, configs }];
-  await until("a topic is created", async () => {
-    const created = await kafka.ask("CreateTopics", 4, { topics, timeoutMs: 60_000 });
-    return created.topics[0]!.errorCode === 0;
-  });
-  const result = await work(name);
-  await kafka.ask("DeleteTopics", 3, { topicNames: [name], timeoutMs: 60_000 });
-  kafka.close();
-  return result;
-}
+const setup = { dir: values.dir, rounds: Number(values.rounds), tools };
 
 async function rates(): Promise<void> {
   const source = fileURLToPath(new URL("Rates.java", import.meta.url));
@@ -125,7 +55,7 @@ async function rates(): Promise<void> {
     ...values.other && { Other: walrus(`${values.other}/main.ts`) },
     Kafka: KAFKA,
   };
-  const samples = await compare(kinds, async (server, { keep, name, number }) => {
+  const samples = await compare(setup, kinds, async (server, { keep, name, number }) => {
     const load = async (topic: string, mode: string, amount: number) => {
       const beforeUs = processorUs(server);
       const line = `127.0.0.1:${server.ports[0]} ${topic} ${mode} ${amount}\n`;
@@ -158,6 +88,7 @@ async function rates(): Promise<void> {
 function small(): Promise<Samples> {
   const kinds = { "Walrus": walrus(), "Walrus, three nodes": WALRUS_CLUSTER, Kafka: KAFKA };
   return compare(
+    setup,
     kinds,
     (server, { keep }) =>
       withTopic(server, { partitions: 1 }, async (topic) => {
@@ -181,11 +112,12 @@ function small(): Promise<Samples> {
 }
 
 function rollovers(): Promise<Samples> {
-  return compare({ Walrus: WALRUS_CLUSTER }, async (server, { keep, number }) => {
+  return compare(setup, { Walrus: WALRUS_CLUSTER }, async (server, { keep, number }) => {
     const p99Ms = new Map<string, number>();
     for (const kind of ["plain", "transactions"]) {
       for (const segmentBytes of inTurn([undefined, ROLLOVERS.segmentBytes], number)) {
-        await withTopic(server, { partitions: 1, segmentBytes }, async (topic) => {
+        const settings = segmentBytes ? { "segment.bytes": `${segmentBytes}` } : {};
+        await withTopic(server, { partitions: 1, settings }, async (topic) => {
           const timesMs = await runSmallLoad({
             ...{ topic, port: server.ports[0]!, producers: PRODUCERS, seconds: SECONDS },
             ...{ isTransactional: kind !== "plain", valueBytes: ROLLOVERS.valueBytes },
