@@ -48,7 +48,7 @@ import {
   routingHandlers,
   Takeovers,
 } from "./partitions/mod.ts";
-import { LedQueues, QueueMeter, Queues } from "./queues/mod.ts";
+import { LedQueues, NodeLists, QueueMeter, Queues } from "./queues/mod.ts";
 import type { NodeHandlers } from "./rpc_handlers.ts";
 import { transactionHandlers } from "./transactions/mod.ts";
 import { Housekeeping, Repair, Scrub } from "./repair/mod.ts";
@@ -226,6 +226,7 @@ export class Services {
     const queueParts = { clock, logger, metadata, routes, random: world.random };
     const led = this.#queues = new LedQueues({
       ...queueParts,
+      lists: new NodeLists(config.bounds?.lists),
       crc32c: world.crc32c ?? crc32cByTables,
       broker: () => this.broker,
     });

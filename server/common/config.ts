@@ -136,6 +136,17 @@ export interface NodeBounds {
   keyBytes?: number;
   /** Memory for the keys of all tables, bytes. */
   tableBytes?: number;
+  lists?: ListBounds;
+}
+
+/** The sizes of the lists in which queues keep delayed messages (queues/queue_lists.ts). */
+export interface ListBounds {
+  /** More delayed messages than these become a list. */
+  readonly runsDelayed: number;
+  /** The longest control record of a list. */
+  readonly partBytes: number;
+  /** So many lists of a size become one: 2 to 36. */
+  readonly merged: number;
 }
 
 /** Largest node id. */

@@ -154,7 +154,13 @@ export class Compactor {
     if (partition === undefined || !isCompacted(partition.topic)) return null;
     const led = routes.segments.led(name);
     if (led === undefined) return null;
-    return planOf(partition, { wallMs: earliestWallMs(clock), stableEnd: led.stableEnd });
+    const hasQueues = this.#parts.metadata.state.queues.of(partition.topic.name).size > 0;
+    const listsFrom = hasQueues ? partition.listsFrom : null;
+    return planOf(partition, {
+      wallMs: earliestWallMs(clock),
+      stableEnd: led.stableEnd,
+      listsFrom,
+    });
   }
 
   /** Ends a run in metadata that nobody works on, so that the nodes delete the log that it has begun. */

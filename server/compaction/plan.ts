@@ -21,6 +21,8 @@ export interface PlanView {
   readonly wallMs: number;
   /** The offset before which readers of committed messages may read. */
   readonly stableEnd: number;
+  /** `PartitionInfo.listsFrom`, if the topic has queues. */
+  readonly listsFrom?: number | null;
 }
 
 /** What a run would do. */
@@ -41,7 +43,7 @@ export interface Plan {
 }
 
 /** Plans the next run of a partition of a compacted topic. */
-export function planOf(partition: PartitionInfo, { stableEnd, wallMs }: PlanView): Plan {
+export function planOf(partition: PartitionInfo, { listsFrom, stableEnd, wallMs }: PlanView): Plan {
   const { compaction, topic } = partition;
   const { dirtyRatioMin, lagMsMax, lagMsMin, tombstoneMs } = compactionSettingsOf(topic);
   const sealed = partition.segments.slice(0, -1);
@@ -51,7 +53,9 @@ export function planOf(partition: PartitionInfo, { stableEnd, wallMs }: PlanView
   const decidedBefore = Math.min(stableEnd, openSegmentOf(partition).baseOffset);
   const readBefore = Math.min(decidedBefore, lastOld === undefined ? 0 : endOf(lastOld));
   // ⛔ The last offset that can be read never becomes a gap. A client would stand before it, and never reach the end.
-  const cleanable = sealed.filter((s) => endOf(s) <= readBefore && endOf(s) < stableEnd);
+  const cleanable = sealed.filter((s) => endOf(s) <= readBefore && endOf(s) < stableEnd)
+    // ⛔ A new log has no control records, and delayed messages are listed in those.
+    .filter(({ number }) => number < (listsFrom ?? Infinity));
   const cleanBefore = cleanable.length === 0 ? 0 : endOf(cleanable.at(-1)!);
   const isDirty = (segment: SegmentInfo) => endOf(segment) > compaction.cleanedBefore;
   const dirtyRatio = bytesOf(cleanable.filter(isDirty)) / Math.max(1, bytesOf(cleanable));

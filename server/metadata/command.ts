@@ -277,6 +277,8 @@ const COMMANDS = {
     hasProducers: bool,
     /** Whether the segment has a record with the queues: `PartitionInfo.queuesSegment`. */
     hasQueues: bool,
+    /** With queues: `PartitionInfo.listsFrom`. */
+    listsFrom: orNull(u32),
     /** With producers: first offset of the oldest transaction that is open at the segment's end; `null`: none is. */
     undecidedFrom: orNull(u64),
     /** With producers: first offset of the oldest transaction that was aborted in the segment; `null`: none was. */

@@ -160,6 +160,7 @@ function writeTopic(
     writer.u64(cursor).u64(hiddenBefore).u32(producersSegment ?? 0).u32(
       partition.queuesSegment ?? 0,
     );
+    writer.u32(partition.listsFrom ?? 0);
     TRANSACTIONS.write(writer, partition);
     writer.u64(segments[0]!.baseOffset).u32(segments.length);
     for (const segment of segments) writeSegment(writer, segment, epochs);
@@ -244,6 +245,7 @@ function readTopic(reader: ByteReader, context: Context): void {
       hiddenBefore: reader.u64(),
       producersSegment: reader.u32() || null,
       queuesSegment: reader.u32() || null,
+      listsFrom: reader.u32() || null,
       ...TRANSACTIONS.read(reader),
       segments: readSegments(reader, context),
       compaction: COMPACTION.read(reader) ?? NEVER_COMPACTED,

@@ -90,6 +90,8 @@ export interface PartitionInfo {
   producersSegment: number | null;
   /** The same for the last one with a record of the queues. */
   queuesSegment: number | null;
+  /** The oldest segment with a list of delayed messages that this record names; `null`: it names none. */
+  listsFrom: number | null;
   /** The shared cursor at the end of the last sealed segment. */
   cursor: number;
   /** First offset of the oldest transaction that was open there; `null`: none was. All before it is decided. */
@@ -335,6 +337,7 @@ export class MetadataState {
         hiddenBefore: 0,
         producersSegment: null,
         queuesSegment: null,
+        listsFrom: null,
         cursor: 0,
         undecidedFrom: null,
         aborted: NOTHING_ABORTED,
@@ -385,7 +388,7 @@ export class MetadataState {
     segment.sealedMs = command.sealedMs;
     segment.timestampMsMax = command.timestampMsMax;
     if (command.hasProducers) noteProducers(partition, command, segment.baseOffset);
-    const isDropped = command.hasQueues && noteQueues(partition, segment.number);
+    const isDropped = command.hasQueues && noteQueues(partition, command);
     // Entries that were hidden may be lost now. What takes their offsets is new.
     const baseOffset = segment.baseOffset + command.count;
     partition.hiddenBefore = Math.min(partition.hiddenBefore, baseOffset);
@@ -635,13 +638,20 @@ function noteProducers(
   }];
 }
 
-/** A segment with the queues is sealed. Returns whether the one before is dropped, since it had nothing else. */
-function noteQueues(partition: PartitionInfo, segment: number): boolean {
-  const before = segmentOf(partition, partition.queuesSegment ?? 0);
+/** A segment with the queues is sealed. Returns whether earlier ones are dropped, since they had nothing else. */
+function noteQueues(
+  partition: PartitionInfo,
+  { listsFrom, segment }: CommandOf<"sealSegment">,
+): boolean {
+  const { segments } = partition, { length } = segments;
+  const from = indexFrom(partition, partition.listsFrom ?? partition.queuesSegment ?? segment);
   partition.queuesSegment = segment;
-  if (before === undefined || !isNeedless(partition, before)) return false;
-  partition.segments.splice(partition.segments.indexOf(before), 1);
-  return true;
+  partition.listsFrom = listsFrom;
+  // ⛔ A segment without entries stays while a list in it may be in use.
+  for (let index = indexFrom(partition, listsFrom ?? segment) - 1; index >= from; index--) {
+    if (isNeedless(partition, segments[index]!)) segments.splice(index, 1);
+  }
+  return segments.length < length;
 }
 
 /** Why the seal doesn't fit the segment's present state. */

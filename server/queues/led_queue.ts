@@ -15,6 +15,7 @@ import {
 import type { QueueInfo } from "../metadata/mod.ts";
 import { isNotLeading } from "../partitions/mod.ts";
 import { findLetters, sendLetters } from "./dead_letters.ts";
+import { LedLists } from "./led_lists.ts";
 import type { PartitionQueues } from "./partition_queues.ts";
 import type { PartitionQueueReport, SentBack, TakenMessages, Wanted } from "./queue_messages.ts";
 import { readMessages, readSpan, recordsWith } from "./queue_reads.ts";
@@ -43,6 +44,7 @@ export class LedQueue {
   readonly #partition: PartitionQueues;
   readonly #info: QueueInfo;
   readonly #state: QueueState;
+  readonly #lists: LedLists;
   /** The last take. Two at a time would read the same messages. */
   #taking: Promise<unknown> = Promise.resolve();
   #timer: { timer: Timer; atMs: number } | null = null;
@@ -58,12 +60,19 @@ export class LedQueue {
     this.#partition = partition;
     this.#info = info;
     this.#state = state;
+    this.#lists = new LedLists(partition, { state, onChange: () => this.#tick() });
     this.#tick();
   }
 
   end(): void {
     this.#hasEnded = true;
     this.#timer?.timer.cancel();
+    this.#lists.end();
+  }
+
+  /** A record is about to be encoded. */
+  beforeRecord(at: Moment): void {
+    this.#lists.beforeRecord(at);
   }
 
   get #settings(): QueueSettings {
@@ -72,8 +81,8 @@ export class LedQueue {
 
   /** Whether a worker may get something now. */
   hasWork(): boolean {
-    const partition = this.#partition;
-    return this.#state.hasWork(partition.mustFindEnds().end, partition.now(), this.#settings);
+    const { end } = this.#partition.mustFindEnds(), at = this.#partition.now();
+    return this.#state.hasWork(end, at, this.#settings) || this.#lists.isBusy(at);
   }
 
   /** Gives messages to a worker. It writes nothing. */
@@ -132,7 +141,7 @@ export class LedQueue {
         partition.parts.onLost(count);
       }
       if (spans.length > 0) this.#expiresMs = Math.min(this.#expiresMs, untilMs);
-      let ms = this.#expiresMs - at.nowMs;
+      let ms = Math.min(this.#expiresMs - at.nowMs, this.#lists.tend(at));
       for (const { dateMs } of read.messages) if (dateMs > 0) ms = Math.min(ms, dateMs - at.dateMs);
       this.#arm(at, ms);
       const span = { first: spans[0]?.first ?? 0, end: spans.at(-1)?.end ?? 0 };
@@ -194,10 +203,12 @@ export class LedQueue {
   #update(): { at: Moment; end: number } {
     const { end, first } = this.#partition.mustFindEnds();
     const at = this.#partition.now();
+    if (this.#state.stored.lists.length > 0) this.#arm(at, this.#lists.tend(at));
     const lost = this.#state.skipTo(first);
     if (lost > 0) {
       this.#partition.parts.onLost(lost);
       this.#partition.changed();
+      this.#arm(at, 0); // more may leave the lists now
     }
     if (at.nowMs >= this.#expiresMs) {
       if (this.#state.expire(at, this.#settings)) this.#partition.changed();
@@ -210,7 +221,7 @@ export class LedQueue {
   #review(at: Moment): void {
     const { runs } = this.#state.stored;
     this.#expiresMs = runs.reduce((ms, { lease }) => Math.min(ms, lease?.untilMs ?? ms), Infinity);
-    this.#arm(at, this.#state.msUntilChange(at));
+    this.#arm(at, Math.min(this.#lists.tend(at), this.#state.msUntilChange(at)));
     if (!this.#isBurying && runs.some(({ cause }) => cause !== null)) this.#buryAll();
     this.#offerWork();
   }
@@ -235,6 +246,8 @@ export class LedQueue {
   }
 
   #tick(): void {
+    if (this.#hasEnded) return;
+    this.#timer?.timer.cancel();
     this.#timer = null;
     this.#expiresMs = 0;
     try {
@@ -256,7 +269,8 @@ export class LedQueue {
       } catch (error) {
         if (retryMs === LETTERS_RETRY_MS_MAX && this.#problem === null) {
           const about = { queue: this.#info.name, partition: this.#partition.name };
-          const reason = this.#problem = wireMessage(error);
+          const reason = wireMessage(error);
+          this.#problem = `dead letters can't be written: ${reason}`;
           logger.log("warn", "dead letters can't be written, trying again", { ...about, reason });
         }
         await sleep(clock, retryMs);
@@ -347,7 +361,7 @@ export class LedQueue {
     const partition = this.#partition, state = this.#state;
     const { at, end } = this.#update();
     const { dead, letters, lost, next, retried, runs } = state.stored;
-    const { due, ...counts } = state.counts(at);
+    const { delayed, due, ...counts } = state.counts(at), inLists = this.#lists.counts(at);
     const workers = new Map<string, number>();
     for (const { end, first, lease } of runs) {
       if (lease === null || (workers.size >= WORKERS_MAX && !workers.has(lease.worker))) continue;
@@ -356,8 +370,11 @@ export class LedQueue {
     const oldest = runs.find((run) => isDue(run, at))?.first ?? next;
     return {
       ...{ id: this.#info.id, partition: partition.index, start: state.start, end },
-      ...{ waiting: due + Math.max(0, end - next), ...counts, retried, dead, lost },
-      ...{ deadLetters: letters?.count ?? 0, isFull: state.room === 0, problem: this.#problem },
+      waiting: due + inLists.due + Math.max(0, end - next),
+      ...{ delayed: delayed + inLists.delayed, ...counts, retried, dead, lost },
+      deadLetters: letters?.count ?? 0,
+      isFull: state.room === 0 && !this.#lists.wantsList(at),
+      problem: this.#problem ?? this.#lists.problem,
       workers: [...workers].map(([worker, taken]) => ({ worker, taken })),
       oldestMs: oldest < end ? await this.#timeOf(oldest) : null,
     };

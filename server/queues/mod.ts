@@ -2,6 +2,7 @@
  * Queues: workers take single messages of a topic for a time, and say what became of each.
  *
  * - `queue_state.ts` is one queue in one partition, pure. `queue_record.ts` encodes all of a partition.
+ * - `queue_lists.ts` keeps its delayed messages out of memory, in records of `list_part.ts`. `led_lists.ts` reads and merges them.
  * - At the partition's leader: `led_queue.ts` runs one queue, with `queue_reads.ts` and `dead_letters.ts`;
  *   `partition_queues.ts` writes the records; `led_queues.ts` has all partitions of the node.
  * - At any node: `queues.ts` is what clients call. `queue_messages.ts` is what it asks the leaders.
@@ -12,7 +13,9 @@
  * @module
  */
 
+export * from "./led_lists.ts";
 export * from "./led_queues.ts";
+export * from "./queue_lists.ts";
 export * from "./queue_messages.ts";
 export * from "./queue_metrics.ts";
 export * from "./queue_record.ts";

@@ -26,7 +26,9 @@ import {
 import { isNotLeading, routeOffsetAt } from "../partitions/mod.ts";
 import { earliestWallMs, LOST_QUEUES, type OpenSegment } from "../replication/mod.ts";
 import type { DeadLetterParts } from "./dead_letters.ts";
+import type { NodeLists } from "./led_lists.ts";
 import { LedQueue } from "./led_queue.ts";
+import type { StoredList } from "./queue_lists.ts";
 import { decodeQueues, encodeQueues } from "./queue_record.ts";
 import type { QueueSettings } from "./queue_settings.ts";
 import { type Moment, QueueState } from "./queue_state.ts";
@@ -44,6 +46,7 @@ const COMMIT_MS_MAX = 0.8 * REQUEST_TIMEOUT_MS;
 export interface QueueParts extends DeadLetterParts {
   readonly metadata: Pick<Metadata, "state">;
   readonly logger: Logger;
+  readonly lists: NodeLists;
   readonly settingsOf: (queue: QueueInfo) => QueueSettings;
   /** So many messages were deleted, or can't be read, and weren't finished. */
   readonly onLost: (count: number) => void;
@@ -103,6 +106,8 @@ export class PartitionQueues {
     for (const id of this.#states?.keys() ?? []) {
       // ⛔ After a restart this node's metadata may be older than its log.
       if (id > lastId || byId.has(id)) continue;
+      // The last record keeps the segments of its lists.
+      if (this.#states!.get(id)!.stored.lists.length > 0) this.changed();
       this.#states!.delete(id);
       this.#queues.get(id)?.end();
       this.#queues.delete(id);
@@ -140,6 +145,27 @@ export class PartitionQueues {
     const { readableEnd, stableEnd } = this.mustLead();
     const first = firstOffsetOf(this.parts.routes.partitionNow(this.name)!);
     return { first, end: Math.min(readableEnd, stableEnd) };
+  }
+
+  /** The number of the oldest segment. */
+  get firstSegment(): number {
+    return this.parts.routes.partitionNow(this.name)?.segments[0]?.number ?? 0;
+  }
+
+  /** Whether the disks have room for lists. */
+  hasDiskSpace(): boolean {
+    return this.parts.routes.segments.led(this.name)?.queues.hasDiskSpace ?? true;
+  }
+
+  /** Whether the next record brings lists along. */
+  get hasUnsavedLists(): boolean {
+    return this.#lists().some(({ unsaved }) => unsaved !== null);
+  }
+
+  #lists(): StoredList[] {
+    const all: StoredList[] = [];
+    for (const { stored } of this.#states!.values()) all.push(...stored.lists);
+    return all;
   }
 
   #notLeading(): NotLeaderError {
@@ -259,10 +285,25 @@ export class PartitionQueues {
     const waiting = this.#next!;
     this.#next = null;
     try {
-      const { queues } = this.mustLead();
+      const { number, queues } = this.mustLead(), at = this.now();
+      for (const queue of this.#queues.values()) queue.beforeRecord(at);
+      // ⛔ A list and the first record that names it are one append. If that fails, the next one has the list again.
+      const lists = this.#lists(), unsaved = lists.filter((list) => list.unsaved !== null);
+      const parts: Uint8Array[] = [];
+      for (const list of unsaved) {
+        list.segment = number;
+        list.position = queues.nextPosition() + parts.length;
+        parts.push(...list.unsaved!);
+      }
+      const places = unsaved.map(({ position }) => position);
       const stored = this.#states!.entries().map(([id, { stored }]) => [id, stored] as const);
-      const record = encodeQueues(stored, this.now());
-      await queues.append(record);
+      const record = encodeQueues(stored, at);
+      const oldest = lists.reduce((least, { segment }) => Math.min(least, segment), number);
+      await queues.append(record, { parts, listsFrom: lists.length > 0 ? oldest : null });
+      // `handOver()` may have given them another place meanwhile, which isn't committed yet.
+      for (const [index, list] of unsaved.entries()) {
+        if (list.segment === number && list.position === places[index]) list.unsaved = null;
+      }
       waiting.resolve();
       return record.length;
     } catch (error) {

@@ -7,6 +7,9 @@
  * | ----- | - |
  * | id, `next`, retried, dead, lost | see `StoredQueue` |
  * | number of dead letters | if it isn't 0: their topic, and where they begin |
+ * | number of lists | if it isn't 0: date and offset of the mark |
+ * | for each list: segment, position, parts | of what the mark hasn't passed |
+ * | left, date and offset of the head, last date, lowest offset | see `StoredList` |
  * | for each run: length | 0: there are no more |
  * | distance from the run before | the first one: from 0 |
  * | 4 × attempts + kind | 0 due, 1 delayed, 2 taken, 3 dying |
@@ -24,7 +27,8 @@ import type { Moment, Run, StoredQueue } from "./queue_state.ts";
 const DUE = 0, DELAYED = 1, TAKEN = 2, DYING = 3;
 /** Causes of a queue that are written out. If dead letters can't be stored, thousands of messages may be dying. */
 const CAUSES_MAX = 64;
-const NUMBER_BYTES_MAX = 8;
+/** The longest number, bytes. */
+export const NUMBER_BYTES_MAX = 8;
 
 /** @param queues By their ids. */
 export function encodeQueues(
@@ -32,12 +36,41 @@ export function encodeQueues(
   at: Moment,
 ): Uint8Array {
   const writer = new ByteWriter();
-  for (const [id, { dead, letters, lost, next, retried, runs }] of queues) {
-    for (const value of [id, next, retried, dead, lost, letters?.count ?? 0]) write(writer, value);
-    if (letters?.count) write(writer.string(letters.topic), letters.from);
+  for (const [id, { dead, letters, lists, lost, mark, next, retried, runs }] of queues) {
+    for (const value of [id, next, retried, dead, lost, letters?.count ?? 0]) {
+      writeNumber(writer, value);
+    }
+    if (letters?.count) writeNumber(writer.string(letters.topic), letters.from);
+    writeLists(writer, { lists, mark });
     writeRuns(writer, runs, at);
   }
   return writer.view;
+}
+
+function writeLists(
+  writer: ByteWriter,
+  { lists, mark }: Pick<StoredQueue, "lists" | "mark">,
+): void {
+  writeNumber(writer, lists.length);
+  if (lists.length === 0) return;
+  for (const value of [mark.dateMs, mark.first]) writeNumber(writer, value);
+  for (const { head, lastMs, left, lowestOffset, part, parts, position, segment } of lists) {
+    for (const value of [segment, position + part, parts - part]) writeNumber(writer, value);
+    for (const value of [left, head.dateMs, head.first, lastMs, lowestOffset]) {
+      writeNumber(writer, value);
+    }
+  }
+}
+
+function readLists(reader: ByteReader): Pick<StoredQueue, "lists" | "mark"> {
+  const next = () => readNumber(reader);
+  const length = next();
+  const mark = length === 0 ? { dateMs: 0, first: 0 } : { dateMs: next(), first: next() };
+  const lists = Array.from({ length }, () => ({
+    ...{ segment: next(), position: next(), parts: next(), part: 0, unsaved: null, left: next() },
+    ...{ head: { dateMs: next(), first: next() }, lastMs: next(), lowestOffset: next() },
+  }));
+  return { lists, mark };
 }
 
 function writeRuns(writer: ByteWriter, runs: readonly Run[], at: Moment): void {
@@ -51,17 +84,17 @@ function writeRuns(writer: ByteWriter, runs: readonly Run[], at: Moment): void {
       if (next.attempts !== run.attempts || kindOf(next, at) !== DUE) break;
       end = next.end;
     }
-    write(writer, end - run.first);
-    write(writer, run.first - after);
-    write(writer, 4 * run.attempts + kind);
+    writeNumber(writer, end - run.first);
+    writeNumber(writer, run.first - after);
+    writeNumber(writer, 4 * run.attempts + kind);
     after = end;
     if (kind === TAKEN) {
-      write(writer, Math.max(0, Math.ceil(at.dateMs + run.lease!.untilMs - at.nowMs)));
+      writeNumber(writer, Math.max(0, Math.ceil(at.dateMs + run.lease!.untilMs - at.nowMs)));
       writer.string(run.lease!.holder);
-    } else if (kind !== DUE) write(writer, run.dateMs);
+    } else if (kind !== DUE) writeNumber(writer, run.dateMs);
     if (kind === DYING) writer.string(causes++ < CAUSES_MAX ? run.cause! : "");
   }
-  write(writer, 0);
+  writeNumber(writer, 0);
 }
 
 function kindOf({ cause, dateMs, lease }: Run, at: Moment): number {
@@ -74,23 +107,29 @@ export function decodeQueues(bytes: Uint8Array, at: Moment): Map<number, StoredQ
   const reader = new ByteReader(bytes);
   const queues = new Map<number, StoredQueue>();
   while (reader.remainingBytes > 0) {
-    const id = read(reader), next = read(reader);
-    const totals = { retried: read(reader), dead: read(reader), lost: read(reader) };
-    const count = read(reader);
-    const letters = count === 0 ? null : { count, topic: reader.string(), from: read(reader) };
-    queues.set(id, { next, ...totals, letters, runs: readRuns(reader, at) });
+    const id = readNumber(reader), next = readNumber(reader);
+    const totals = {
+      retried: readNumber(reader),
+      dead: readNumber(reader),
+      lost: readNumber(reader),
+    };
+    const count = readNumber(reader);
+    const letters = count === 0
+      ? null
+      : { count, topic: reader.string(), from: readNumber(reader) };
+    queues.set(id, { next, ...totals, letters, ...readLists(reader), runs: readRuns(reader, at) });
   }
   return queues;
 }
 
 function readRuns(reader: ByteReader, at: Moment): Run[] {
   const runs: Run[] = [];
-  for (let length, after = 0; (length = read(reader)) > 0;) {
-    const first = after + read(reader);
+  for (let length, after = 0; (length = readNumber(reader)) > 0;) {
+    const first = after + readNumber(reader);
     const end = after = first + length;
-    const both = read(reader);
+    const both = readNumber(reader);
     const kind = both % 4;
-    const dateMs = kind === DUE ? 0 : read(reader);
+    const dateMs = kind === DUE ? 0 : readNumber(reader);
     const run = { first, end, attempts: (both - kind) / 4, dateMs, lease: null, cause: null };
     if (kind === TAKEN) {
       const untilMs = at.nowMs + dateMs - at.dateMs;
@@ -107,13 +146,15 @@ function readRuns(reader: ByteReader, at: Moment): Run[] {
   return runs;
 }
 
-function write(writer: ByteWriter, value: number): void {
+/** In groups of 7 bits. */
+export function writeNumber(writer: ByteWriter, value: number): void {
   let rest = value;
   for (; rest >= 128; rest = Math.floor(rest / 128)) writer.u8(rest % 128 + 128);
   writer.u8(rest);
 }
 
-function read(reader: ByteReader): number {
+/** @throws {MalformedError} */
+export function readNumber(reader: ByteReader): number {
   for (let bytes = 0, unit = 1, value = 0; bytes < NUMBER_BYTES_MAX; bytes++, unit *= 128) {
     const byte = reader.u8();
     value += (byte & 0x7f) * unit;

@@ -3,7 +3,7 @@
  *
  * The queue has looked at all offsets before `next`. Those that aren't finished are listed, as runs of adjacent offsets
  * in the same state. All others before `next` are finished. So a job that takes hours is one entry of the list, and
- * holds nobody up (spec/DECISIONS.md, 59).
+ * holds nobody up (spec/DECISIONS.md, 59). Only where many are delayed, these are in `queue_lists.ts` instead.
  *
  * ```text
  *            take                accept
@@ -15,6 +15,9 @@
  *
  * @module
  */
+
+import type { ListKey } from "./list_part.ts";
+import type { StoredList } from "./queue_lists.ts";
 
 /** Messages that may wait in the list, beside those that are taken. At this bound the queue looks at no new ones. */
 export const WAITING_MAX = 4000;
@@ -103,6 +106,9 @@ export interface StoredQueue {
   next: number;
   /** In the order of their offsets. */
   runs: Run[];
+  lists: StoredList[];
+  /** What is before this key has left the lists. */
+  mark: ListKey;
   /** Totals since the queue began: attempts that failed and were repeated, and messages that died. */
   retried: number;
   dead: number;
@@ -136,17 +142,26 @@ export class QueueState {
 
   /** A queue whose first message is at this offset. */
   static at(next: number): QueueState {
-    return new QueueState({ next, runs: [], retried: 0, dead: 0, lost: 0, letters: null });
+    return new QueueState({
+      ...{ next, runs: [], lists: [], mark: { dateMs: 0, first: 0 } },
+      ...{ retried: 0, dead: 0, lost: 0, letters: null },
+    });
   }
 
   /** All messages before this offset are finished. */
   get start(): number {
-    return this.stored.runs[0]?.first ?? this.stored.next;
+    const { lists, next, runs } = this.stored;
+    return Math.min(runs[0]?.first ?? next, ...lists.map(({ lowestOffset }) => lowestOffset));
+  }
+
+  /** Messages in runs that no worker has. */
+  get untaken(): number {
+    return this.#listed - this.#taken;
   }
 
   /** How many more messages may enter the list. */
   get room(): number {
-    return Math.max(0, WAITING_MAX - (this.#listed - this.#taken));
+    return Math.max(0, WAITING_MAX - this.untaken);
   }
 
   counts({ dateMs }: Moment): QueueCounts {
@@ -316,8 +331,8 @@ export class QueueState {
 
   /** The partition has no messages before this offset any more. Returns how many unfinished ones are lost. */
   skipTo(firstOffset: number): number {
-    if (firstOffset <= this.start) return 0;
     const { stored } = this;
+    if (firstOffset <= (stored.runs[0]?.first ?? stored.next)) return 0;
     const before = stored.lost;
     this.#change({ first: 0, end: firstOffset }, (run) => {
       if (!isWaiting(run)) return [run];
@@ -335,10 +350,31 @@ export class QueueState {
     return run !== undefined && run.first <= offset ? run : undefined;
   }
 
-  /** Forgets all runs, and goes on at this offset. */
+  /** Removes the delayed runs, and returns them. ⛔ No others: a list would bring back what a worker accepts meanwhile. */
+  removeDelayed({ dateMs }: Moment): Run[] {
+    const delayed: Run[] = [];
+    this.#change({ first: 0, end: Infinity }, (run) => {
+      if (!isWaiting(run) || run.dateMs <= dateMs) return [run];
+      delayed.push(run);
+      return [];
+    });
+    return delayed;
+  }
+
+  /** Adds a run that has left a list. Some of it may be here already, if a dead letter was sent back twice. */
+  admit(run: Run): void {
+    for (let { first } = run; first < run.end;) {
+      const index = this.#indexOf(first), other = this.stored.runs[index];
+      const end = Math.min(run.end, other?.first ?? Infinity);
+      if (first < end) this.#insert(index, { ...run, first, end });
+      first = other?.end ?? run.end;
+    }
+  }
+
+  /** Forgets all runs and lists, and goes on at this offset. */
   reset(next: number): void {
     this.#change({ first: 0, end: Infinity }, () => []);
-    this.stored.next = next;
+    Object.assign(this.stored, { next, lists: [], mark: { dateMs: 0, first: 0 } });
   }
 
   /**

@@ -10,7 +10,7 @@
  * | 11 copyRecords | {@link copyRequest} | position (8), packed records |
  * | 12 digest | {@link logTarget} | {@link segmentDigest} |
  * | 20 producers | {@link producersRequest} | table (segment/producer_table.ts) |
- * | 54 queues | {@link segmentTarget}, its sealed length (8) | what its last record with queues has |
+ * | 54 queues | {@link segmentTarget}, {@link SealedQueues} | what that record has |
  *
  * @module
  */
@@ -61,6 +61,7 @@ import {
   readSealedQueues,
   readWholeBatches,
   type SealedEnd,
+  type SealedQueues,
   type SegmentTarget,
   targetOf,
   transactionSummary,
@@ -109,6 +110,7 @@ const fenceAnswer: Field<FenceAnswer> = struct({
   cursor: orNull(u64),
   hasProducers: bool,
   hasQueues: bool,
+  listsFrom: orNull(u32),
   transactions: orNull(transactionSummary),
 });
 
@@ -167,9 +169,9 @@ function producersCall(clock: Clock): NodeCall<ProducersRequest, ProducerTable> 
   return { method: "producers", request: producersRequest, reply };
 }
 
-const QUEUES: NodeCall<{ target: SegmentTarget; length: number }, Uint8Array> = {
+const QUEUES: NodeCall<{ target: SegmentTarget } & SealedQueues, Uint8Array> = {
   method: "queues",
-  request: struct({ target: segmentTarget, length: u64 }),
+  request: struct({ target: segmentTarget, length: u64, position: orNull(u64) }),
   reply: bytes,
 };
 
@@ -209,7 +211,7 @@ export function replicaHandlers(
     }),
     queues: answering(
       QUEUES,
-      ({ length, target }) => readSealedQueues(segments.mustHold(target), length),
+      (wanted) => readSealedQueues(segments.mustHold(wanted.target), wanted),
     ),
     digest: answering(DIGEST, (target) => replicas.digest(target)),
   };
@@ -262,8 +264,8 @@ export class ReplicaCalls implements ReplicaLink {
     return ask(this.#peers, node, producersCall(this.#clock), { target, sealed });
   }
 
-  queues(node: number, target: SegmentTarget, length: number): Promise<Uint8Array> {
-    return ask(this.#peers, node, QUEUES, { target, length });
+  queues(node: number, target: SegmentTarget, wanted: SealedQueues): Promise<Uint8Array> {
+    return ask(this.#peers, node, QUEUES, { target, ...wanted });
   }
 
   fence(node: number, target: SegmentTarget): Promise<FenceAnswer> {

@@ -179,7 +179,7 @@ export function queueProblems({ queues }: NodeMetrics): ClusterProblem[] {
   return (queues?.led ?? []).flatMap(
     ({ is_full: isFull, problem, queue, topic }): ClusterProblem[] => {
       if (problem !== null) {
-        const text = `${topic}: queue ${queue} can't write its dead letters: ${problem}`;
+        const text = `${topic}: queue ${queue}: ${problem}`;
         return [{
           severity: "note",
           text,

@@ -267,6 +267,7 @@ export class Machine {
         messageBytes: shape.messageBytes,
         producersEveryBytes: shape.producersEveryBytes,
         cursorMoves: 20,
+        lists: { runsDelayed: 2, partBytes: 48, merged: 2 },
         keyBytes: shape.keyBytes,
         tableBytes: 10 * shape.keyBytes,
       },

@@ -239,7 +239,7 @@ Deno.test("A dead letter waits for a topic that takes it, and is sent back once"
   const { dying, problem } = await report();
   assert.deepEqual([dying, problem], [
     1,
-    "topic dlq.t.q takes no dead letters: set its dead_letters to true",
+    "dead letters can't be written: topic dlq.t.q takes no dead letters: set its dead_letters to true",
   ]);
   assert.equal((await call((broker) => broker.offsets("dlq.t.q"))).next, 0);
   assert.equal(await ask("REGISTER dlq.t.q dead_letters=true"), "OK");

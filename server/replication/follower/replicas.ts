@@ -94,6 +94,8 @@ export interface FenceAnswer {
   hasProducers: boolean;
   /** The same for a record with the queues. */
   hasQueues: boolean;
+  /** As its last control record says, if `cursor` is known. */
+  listsFrom: number | null;
   /** What the last control record says of transactions, if there is one that can be read. */
   transactions: TransactionSummary | null;
 }
@@ -251,6 +253,7 @@ export class Replicas {
         cursor: control && control.cursor,
         hasProducers: control === null ? mayHaveAny : control.tableAt !== null,
         hasQueues: control === null ? mayHaveAny : control.queuesAt !== null,
+        listsFrom: control && control.listsFrom,
         transactions: control && control.transactions,
       };
       emit?.({

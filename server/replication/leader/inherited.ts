@@ -1,5 +1,5 @@
 /**
- * Finds what a segment inherits from the sealed one that has it last: the table of producers, or the queues.
+ * Finds what a segment inherits from the sealed one that has it last: the table of producers, the queues, or their lists.
  *
  * @module
  */
@@ -24,7 +24,7 @@ export type InheritedParts = Pick<
 /** What to look for. */
 export interface Inheritance<T> {
   /** For messages. */
-  readonly what: "producers" | "queues";
+  readonly what: "producers" | "queues" | "delayed messages";
   readonly segmentIn: (partition: PartitionInfo) => number | null;
   /** Reads this node's replica. */
   readonly here: (log: Log | undefined, sealed: SealedEnd) => Promise<T>;

@@ -29,6 +29,7 @@ import {
   NO_CONTROL,
   type ProducerTable,
   type SealedEnd,
+  type SealedQueues,
   type SegmentEmitter,
   type SegmentEvents,
   type SegmentTarget,
@@ -68,7 +69,7 @@ export interface ReplicaLink {
     onAnswer: ReplicateListener,
   ) => void;
   producers: (node: number, target: SegmentTarget, sealed: SealedEnd) => Promise<ProducerTable>;
-  queues: (node: number, target: SegmentTarget, length: number) => Promise<Uint8Array>;
+  queues: (node: number, target: SegmentTarget, wanted: SealedQueues) => Promise<Uint8Array>;
 }
 
 /** The nodes of a segment: its leader, and all that hold a replica. */
@@ -92,7 +93,7 @@ export interface SegmentContext {
   logger: Logger;
   meter: AppendMeter;
   /** Learns which appends found no room. */
-  room: Pick<DiskSpace, "mayFit" | "refused" | "refusedElsewhere" | "taken">;
+  room: Pick<DiskSpace, "isFull" | "mayFit" | "refused" | "refusedElsewhere" | "taken">;
   values: ValueBatches;
   warnings: SegmentWarnings;
   /** For the streams to other replicas. */
@@ -405,6 +406,7 @@ export class OpenSegment {
       nextReplicas: next.replicas,
       hasProducers: control.tableAt !== null,
       hasQueues: control.queuesAt !== null,
+      listsFrom: control.listsFrom,
       undecidedFrom: control.transactions.undecidedFrom,
       abortedFrom: control.transactions.abortedFrom,
       sealedMs: wallStamp(clock),

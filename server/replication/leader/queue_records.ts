@@ -5,9 +5,10 @@
  * @module
  */
 
-import { topicOfPartition } from "../../metadata/mod.ts";
+import { type PartitionInfo, segmentOf, topicOfPartition } from "../../metadata/mod.ts";
 import {
-  encodeQueuesRecord,
+  encodeQueuesRecords,
+  type NamedLists,
   readQueues,
   readSealedQueues,
   type SegmentTarget,
@@ -54,22 +55,57 @@ export class QueueRecords {
   }
 
   async #inherited(): Promise<Uint8Array> {
-    const { link, metadata } = this.#context;
-    const found = await readInherited(this.#context, this.#target, {
-      what: "queues",
-      segmentIn: ({ queuesSegment }) => queuesSegment,
-      here: (log, { length }) => readSealedQueues(log, length),
-      there: (node, target, { length }) => link.queues(node, target, length),
-    });
+    const { metadata } = this.#context;
+    const found = await this.#sealed(({ queuesSegment }) => queuesSegment, null);
     if (found !== null) return found;
     const { queuesSegment = null } = metadata.state.partitions.get(this.#target.partition) ?? {};
     return queuesSegment === null ? new Uint8Array(0) : Uint8Array.of(LOST_QUEUES);
   }
 
+  #sealed(
+    segmentIn: (partition: PartitionInfo) => number | null,
+    position: number | null,
+  ): Promise<Uint8Array | null> {
+    const { link } = this.#context;
+    return readInherited(this.#context, this.#target, {
+      what: position === null ? "queues" : "delayed messages",
+      segmentIn,
+      here: (log, { length }) => readSealedQueues(log, { length, position }),
+      there: (node, target, { length }) => link.queues(node, target, { length, position }),
+    });
+  }
+
+  /**
+   * Returns a committed part of a list. `null`: its segment was trimmed, or all replicas are lost.
+   *
+   * @throws {UnavailableError | CorruptionError}
+   */
+  readPart(
+    { position, segment }: { segment: number; position: number },
+  ): Promise<Uint8Array | null> {
+    if (segment === this.#target.segment) return readQueues(this.#writer.log, position);
+    // A compacted log has other records at these positions.
+    return this.#sealed(
+      (info) => segmentOf(info, segment)?.generation === 0 ? segment : null,
+      position,
+    );
+  }
+
+  /** Whether neither this node's disk is full, nor that of most nodes. */
+  get hasDiskSpace(): boolean {
+    return !this.#context.room.isFull && !this.#writer.isFullEverywhere;
+  }
+
+  /** Where {@link append} would put the first part now. @throws {SegmentClosedError} */
+  nextPosition(): number {
+    this.#writer.noteTakenBack();
+    return this.#writer.log.endPosition;
+  }
+
   /** Appends a record before it returns. Resolves when that is committed. @throws like `SegmentWriter.append`. */
-  async append(queues: Uint8Array): Promise<void> {
+  async append(queues: Uint8Array, lists: NamedLists): Promise<void> {
     await this.#writer.appendControl((before, position) =>
-      encodeQueuesRecord(before, { queues, position })
+      encodeQueuesRecords(before, { ...lists, queues, position })
     );
   }
 
@@ -79,7 +115,9 @@ export class QueueRecords {
     const topic = topicOfPartition(this.#target.partition);
     if (this.#context.metadata.state.queues.of(topic).size === 0) return;
     const queues = writer.control.queuesAt === null ? await this.read() : null;
-    if (queues !== null && writer.control.queuesAt === null) await this.append(queues);
-    else await writer.allCommitted();
+    if (queues === null || writer.control.queuesAt !== null) return await writer.allCommitted();
+    const { listsFrom = null } =
+      this.#context.metadata.state.partitions.get(this.#target.partition) ?? {};
+    await this.append(queues, { parts: [], listsFrom });
   }
 }

@@ -11,7 +11,9 @@ import {
   DiskFullError,
   hasMessages,
   type Log,
+  RECORD_HEADER_BYTES,
   type RecordBatch,
+  RecordBatchBuilder,
   StoreFailedError,
   TooLargeError,
 } from "../../../storage/mod.ts";
@@ -380,7 +382,7 @@ export class SegmentWriter {
   }
 
   /** Whether too few nodes have free disk space for this segment, or the next one, to take anything. */
-  get #isFullEverywhere(): boolean {
+  get isFullEverywhere(): boolean {
     return this.#context.isFullEverywhere(this.#parts.replicas.length);
   }
 
@@ -390,7 +392,7 @@ export class SegmentWriter {
    */
   mustHaveRoomFor(lengthBytes: number): void {
     const isAlone = this.#parts.replicas.length === 1;
-    if (isAlone || this.#context.room.mayFit(lengthBytes) || !this.#isFullEverywhere) return;
+    if (isAlone || this.#context.room.mayFit(lengthBytes) || !this.isFullEverywhere) return;
     throw new DiskFullError(
       "Too few nodes have room on their disks. Nothing was appended; make room and try again.",
     );
@@ -421,7 +423,7 @@ export class SegmentWriter {
 
   /** Appends a move of the shared cursor. A full segment still takes it while it is open. */
   moveCursor(offset: number): Promise<void> {
-    return this.appendControl((before) => encodeMove(before, offset));
+    return this.appendControl((before) => [encodeMove(before, offset)]);
   }
 
   /** Appends a table of producers. It repeats where the cursor is. `isUrgent`: also if the disks are full. */
@@ -432,7 +434,7 @@ export class SegmentWriter {
     return this.appendControl((before, position) => {
       const record = encodeTable(before, { table, position, nowMs });
       if (!isUrgent) this.mustHaveRoomFor(record.length);
-      return record;
+      return [record];
     });
   }
 
@@ -455,15 +457,20 @@ export class SegmentWriter {
     return caller.promise;
   }
 
-  /** Appends a control record before it returns. `encode` gets what the one before it says, and its position. */
-  async appendControl(encode: (before: Control, position: number) => Uint8Array): Promise<void> {
+  /** Appends control records at once, before it returns. `encode` gets what the one before them says, and their position. */
+  async appendControl(
+    encode: (before: Control, position: number) => readonly Uint8Array[],
+  ): Promise<void> {
     this.mustAccept();
     this.noteTakenBack();
-    const payload = encode(this.control, this.log.endPosition);
+    const payloads = encode(this.control, this.log.endPosition);
+    const bytes = payloads.reduce((sum, { length }) => sum + RECORD_HEADER_BYTES + length, 0);
+    const batch = new RecordBatchBuilder(bytes);
+    for (const payload of payloads) batch.add(payload, 0, payload.length, "control");
     const caller = Promise.withResolvers<number>();
     const nowMs = this.#context.coarseClock.nowMs();
-    const control = decodeControl(payload, this.control.transactions);
-    this.#append(batchOf(payload, "control"), caller, nowMs, control);
+    const control = decodeControl(payloads.at(-1)!, this.control.transactions);
+    this.#append(batch, caller, nowMs, control);
     await caller.promise;
   }
 
@@ -635,7 +642,7 @@ export class SegmentWriter {
    */
   #noteStalled(): void {
     const first = this.#tracker.done.next;
-    if (first && this.#isFullEverywhere) {
+    if (first && this.isFullEverywhere) {
       this.#context.room.refusedElsewhere(first.lengthBytes);
     }
   }
@@ -743,7 +750,7 @@ export class SegmentWriter {
     const isOnly = this.#parts.replicas.length === 1;
     if (!isOnly && nowMs - this.#fullSinceMs < DISK_FULL_GRACE_MS) return;
     room.refused(lengthBytes);
-    if (!isOnly && !this.#isFullEverywhere) this.abandon("this node's disk is full");
+    if (!isOnly && !this.isFullEverywhere) this.abandon("this node's disk is full");
   }
 
   #closeNow(): void {

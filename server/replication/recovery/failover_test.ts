@@ -38,6 +38,7 @@ function setUp({
     cursor: null,
     hasProducers: false,
     hasQueues: false,
+    listsFrom: null,
     transactions: null,
   };
   const failover = new Failover({

@@ -146,6 +146,7 @@ const NOTHING = {
     cursor: null,
     hasProducers: false,
     hasQueues: false,
+    listsFrom: null,
     transactions: null,
   },
   mayHaveLost: false,
@@ -337,6 +338,7 @@ async function seal(
     mayHaveLost: decision.mayHaveLost,
     hasProducers: knows(decision, "hasProducers"),
     hasQueues: knows(decision, "hasQueues"),
+    listsFrom: listsFromAtEnd(decision, partition),
     ...transactionsAtEnd(decision, partition),
     nextLeader: next.leader,
     nextReplicas: next.replicas,
@@ -378,6 +380,15 @@ function knows(
     answer.length === longest.length && (answer.cursor !== null || !answer[what])
   );
   return (sure.length > 0 ? sure : answers).some((answer) => answer[what]);
+}
+
+/** ⛔ Only a replica of the sealed length knows which lists are in use. If none can read that, all may be. */
+function listsFromAtEnd(
+  { answers, longest }: Pick<SealDecision, "longest"> & { answers: readonly Answer[] },
+  partition: PartitionInfo,
+): number | null {
+  const known = answers.find(({ cursor, length }) => length === longest.length && cursor !== null);
+  return known ? known.listsFrom : partition.listsFrom ?? openSegmentOf(partition).number;
 }
 
 /**

@@ -25,6 +25,7 @@ function answer(node: number, length: number, isCertain = true) {
     cursor: null,
     hasProducers: false,
     hasQueues: false,
+    listsFrom: null,
     transactions: null,
   };
 }

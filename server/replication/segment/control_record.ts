@@ -4,14 +4,16 @@
  *
  * | bytes | field |
  * | ----- | ----- |
- * | 1 | kind: 1 cursor; 2 cursor and producers; 3 a transaction begins; 4 a transaction has ended; 5 queues |
+ * | 1 | kind: 1 cursor; 2 cursor and producers; 3 a transaction begins; 4 a transaction has ended; 5 queues; 6 a part of a queue's list |
  * | 8 | the shared cursor: offset of the entry that the next `GET` returns. Kind 1 ends here |
  * | 8 | 1 + position of the last record with a table of producers; 0: none. It may be this one |
  * | 8 | the same for the last record with the queues |
+ * | 4 | if that isn't 0: the oldest segment with a list that it names; 0: none |
  * | 8 | by how much the control records before this one are longer than records of kind 1, bytes |
  * | 1… | {@link transactionSummary} |
  * | … | kind 2, if the position is its own: the table (`producer_table.ts`) |
  * | … | kind 5: the queues (`queues/queue_record.ts`) |
+ * | … | kind 6: the part (`queues/list_part.ts`) |
  * | 8, 4, 8 | kinds 3, 4: producer id, epoch, the transaction's number |
  * | 1… | kinds 3, 4: whether it aborts messages, and then an {@link abortList} |
  *
@@ -42,6 +44,7 @@ const KIND_PRODUCERS = 2;
 const KIND_BEGINS = 3;
 const KIND_ENDED = 4;
 const KIND_QUEUES = 5;
+const KIND_LIST_PART = 6;
 
 /** What readers must know of transactions, at some place in a segment. Offsets are those of the partition. */
 export interface TransactionSummary {
@@ -122,6 +125,8 @@ export interface Control {
   readonly tableAt: number | null;
   /** The same for the last record with the queues. */
   readonly queuesAt: number | null;
+  /** The oldest segment with a list that this record with the queues names; `null`: it names none. */
+  readonly listsFrom: number | null;
   /** By how much the control records up to this one are longer than {@link CURSOR_RECORD_BYTES} each. */
   readonly extraBytes: number;
   /** Until the segment has a table, it is as at the end of the segment before. */
@@ -133,6 +138,7 @@ export const NO_CONTROL: Control = {
   cursor: 0,
   tableAt: null,
   queuesAt: null,
+  listsFrom: null,
   extraBytes: 0,
   transactions: NO_TRANSACTIONS,
 };
@@ -168,17 +174,33 @@ export function encodeStep(
   return writer.view;
 }
 
-/** The bytes of the record that follows `before`, at `position`, and has the queues. */
-export function encodeQueuesRecord(
+/** The lists of a record with the queues. */
+export interface NamedLists {
+  /** Those of the lists that are new. */
+  readonly parts: readonly Uint8Array[];
+  /** See {@link Control}. */
+  readonly listsFrom: number | null;
+}
+
+/** The bytes of the records that follow `before`, from `position` on: the parts, and then the queues. */
+export function encodeQueuesRecords(
   before: Control,
-  { position, queues }: { queues: Uint8Array; position: number },
-): Uint8Array {
-  return beginRecord(KIND_QUEUES, { ...before, queuesAt: position }).raw(queues).view;
+  { listsFrom, parts, position, queues }: NamedLists & { queues: Uint8Array; position: number },
+): Uint8Array[] {
+  let last = before;
+  const records = parts.map((part) => {
+    const record = beginRecord(KIND_LIST_PART, last).raw(part).view;
+    last = decodeControl(record);
+    return record;
+  });
+  const control = { ...last, queuesAt: position + parts.length, listsFrom };
+  return [...records, beginRecord(KIND_QUEUES, control).raw(queues).view];
 }
 
 function beginRecord(kind: number, control: Control): ByteWriter {
   const writer = new ByteWriter(96).u8(kind).u64(control.cursor);
   writer.u64((control.tableAt ?? -1) + 1).u64((control.queuesAt ?? -1) + 1);
+  if (control.queuesAt !== null) writer.u32(control.listsFrom ?? 0);
   transactionSummary.write(writer.u64(control.extraBytes), control.transactions);
   return writer;
 }
@@ -194,7 +216,7 @@ export function decodeControl(
   return readControl(new ByteReader(payload), inherited);
 }
 
-/** Returns a reader of the table, or the queues, in a record that has them. @throws {MalformedError} */
+/** Returns a reader of the table, the queues or the part in a record that has them. @throws {MalformedError} */
 export function tableIn(payload: Uint8Array): ByteReader {
   const reader = new ByteReader(payload);
   readControl(reader, NO_TRANSACTIONS);
@@ -214,11 +236,13 @@ function readControl(reader: ByteReader, inherited: TransactionSummary): Control
   if (kind === 0) throw new MalformedError("A control record has no kind.");
   const cursor = reader.u64();
   if (kind === KIND_CURSOR) {
-    return { cursor, tableAt: null, queuesAt: null, extraBytes: 0, transactions: inherited };
+    return { ...NO_CONTROL, cursor, transactions: inherited };
   }
   const tableAt = positionOf(reader.u64()), queuesAt = positionOf(reader.u64());
+  const listsFrom = queuesAt === null ? null : reader.u32() || null;
   const extraBytes = reader.u64() + lengthBytes - CURSOR_RECORD_BYTES;
-  return { cursor, tableAt, queuesAt, extraBytes, transactions: transactionSummary.read(reader) };
+  const transactions = transactionSummary.read(reader);
+  return { cursor, tableAt, queuesAt, listsFrom, extraBytes, transactions };
 }
 
 function positionOf(stored: number): number | null {

@@ -43,6 +43,11 @@ export class DiskSpace {
     this.#parts = parts;
   }
 
+  /** Whether an append has found no room here, and no trial has since. */
+  get isFull(): boolean {
+    return this.#isFull;
+  }
+
   /** Whether an append may fit: none of this length or less has failed. */
   mayFit(lengthBytes: number): boolean {
     return lengthBytes < this.#tooLongBytes;

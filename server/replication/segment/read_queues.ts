@@ -1,5 +1,5 @@
 /**
- * Reads the record with a partition's queues.
+ * Reads the record with a partition's queues, and the parts of their lists.
  *
  * @module
  */
@@ -17,16 +17,25 @@ export async function readQueues(log: Log, position: number): Promise<Uint8Array
   return tableIn(reader.payload()).rest().slice();
 }
 
+/** A record in a sealed segment of this length. `position`: `null` for the last one with the queues. */
+export interface SealedQueues {
+  readonly length: number;
+  readonly position: number | null;
+}
+
 /**
- * The same for the last one of a sealed segment. No bytes: it has none.
+ * The same for a sealed segment. No bytes: it has no queues.
  *
  * @throws {UnavailableError} ⛔ This replica isn't aligned with the seal yet. A shorter one lacks acknowledgements.
  */
-export async function readSealedQueues(log: Log | undefined, length: number): Promise<Uint8Array> {
+export async function readSealedQueues(
+  log: Log | undefined,
+  { length, position }: SealedQueues,
+): Promise<Uint8Array> {
   await log?.sync();
   const isAligned = () => log?.endPosition === length && log.durablePosition === length;
-  const last = isAligned() ? await log!.lastControl() : null;
+  const last = isAligned() && position === null ? await log!.lastControl() : null;
   if (!isAligned()) throw new UnavailableError(`this node's replica doesn't end at ${length} yet`);
-  const queuesAt = last && decodeControl(last.payload).queuesAt;
+  const queuesAt = position ?? (last && decodeControl(last.payload).queuesAt);
   return queuesAt === null ? new Uint8Array(0) : await readQueues(log!, queuesAt);
 }

@@ -310,11 +310,15 @@ function sealSegment(
   if (seal.mayHaveLost) partition.hasLost = true;
   if (command.hasProducers) partition.producersSegment = segment!.number;
   if (command.hasQueues) {
-    const before = partition.segments.find(({ number }) => number === partition.queuesSegment);
-    const isEmpty = before?.seal?.count === 0 && !before.seal.mayHaveLost;
-    if (isEmpty && before.number !== partition.producersSegment) {
-      before.goneAt = Math.min(before.goneAt, index);
+    const from = partition.listsFrom ?? partition.queuesSegment;
+    for (const before of partition.segments) {
+      if (before.number < from || before.number >= (command.listsFrom ?? segment!.number)) continue;
+      const isEmpty = before.seal?.count === 0 && !before.seal.mayHaveLost;
+      if (isEmpty && before.number !== partition.producersSegment) {
+        before.goneAt = Math.min(before.goneAt, index);
+      }
     }
+    partition.listsFrom = command.listsFrom;
     partition.queuesSegment = segment!.number;
   }
   checkSeal(model, segment!);

@@ -246,6 +246,8 @@ export class PartitionModel {
   producersSegment = Infinity;
   /** The same for the queues. */
   queuesSegment = Infinity;
+  /** The oldest segment with one of their lists. */
+  listsFrom: number | null = null;
   /** Entries before this offset are hidden. */
   hiddenBefore = 0;
 

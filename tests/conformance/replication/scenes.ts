@@ -133,6 +133,7 @@ export function sealing(
     timestampMsMax: -1,
     hasProducers: false,
     hasQueues: false,
+    listsFrom: null,
     undecidedFrom: null,
     abortedFrom: null,
     cursor,

@@ -104,8 +104,9 @@ export function append(model: Model, event: EventOf<"append">): void {
 function mustBeTake(segment: SegmentModel, { records, position }: EventOf<"append">): void {
   const cursor = segment.cursorAfter(position);
   const to = -records[0]! - 1;
-  // It only repeats the cursor: a table of producers, or a transaction's beginning or end with what belongs to that.
-  if (to === cursor && !records.slice(1).some(isMove)) return;
+  // It only repeats the cursor: a table of producers, or a transaction's beginning or end with what belongs to that,
+  // or the queues with their new lists.
+  if (to === cursor && records.every((record) => !isMove(record) || record === records[0])) return;
   need(records.length === 1, "Take", "a move is appended alone");
   const { unawaited } = segment;
   const settled = segment.cursorAfter(Math.max(segment.committed, unawaited?.length ?? 0));

@@ -1,0 +1,204 @@
+/**
+ * The lists of a queue in a partition that this node leads: reads their parts when these are due, and merges them.
+ *
+ * @module
+ */
+
+import { nextTurn, sleep } from "../../world/mod.ts";
+import { type ListBounds, wireMessage } from "../common/mod.ts";
+import { isNotLeading } from "../partitions/mod.ts";
+import { PartReader } from "./list_part.ts";
+import type { PartitionQueues } from "./partition_queues.ts";
+import { LIST_BOUNDS, mergeLists, QueueLists, type StoredList } from "./queue_lists.ts";
+import type { Moment, QueueState } from "./queue_state.ts";
+
+/** Memory of a node for the parts that messages are leaving, bytes. A merge takes up to 9 MB more. */
+export const LIST_MEMORY_BYTES_MAX: number = 16 * 1024 * 1024;
+/** How long workers are told to ask again while a part is read or a list is written, milliseconds. */
+const BUSY_MS_MAX = 200;
+/** The wait after a failure doubles from the first to the second, milliseconds. */
+const RETRY_MS_MIN = 10;
+const RETRY_MS_MAX = 1000;
+
+/** A part that was read. `reader`: `null` if it is lost. */
+interface HeldPart {
+  readonly part: number;
+  readonly reader: PartReader | null;
+}
+
+/** What the lists of a node share. */
+export class NodeLists {
+  readonly bounds: ListBounds;
+  readonly #held: Map<StoredList, HeldPart> = new Map();
+  #merging: Promise<unknown> = Promise.resolve();
+
+  constructor(bounds: ListBounds = LIST_BOUNDS) {
+    this.bounds = bounds;
+  }
+
+  /** The list's present part, if it is in memory. */
+  held(list: StoredList): HeldPart | undefined {
+    const held = this.#held.get(list);
+    return held?.part === list.part ? held : undefined;
+  }
+
+  /** Keeps a part. The one that was read longest ago makes room. */
+  hold(list: StoredList, held: HeldPart): void {
+    this.#held.delete(list);
+    this.#held.set(list, held);
+    if (this.#held.size * this.bounds.partBytes <= LIST_MEMORY_BYTES_MAX) return;
+    this.#held.delete(this.#held.keys().next().value!);
+  }
+
+  /** Runs one merge after the other. */
+  inTurn(merge: () => Promise<void>): Promise<void> {
+    const done = this.#merging.then(merge);
+    this.#merging = done.catch(() => {});
+    return done;
+  }
+}
+
+/** One per `LedQueue`. */
+export class LedLists {
+  /** Why nothing leaves the lists. */
+  problem: string | null = null;
+  readonly #partition: PartitionQueues;
+  readonly #state: QueueState;
+  readonly #lists: QueueLists;
+  readonly #onChange: () => void;
+  #isReading = false;
+  #isMerging = false;
+  #isListWanted = false;
+  #busyUntilMs = 0;
+  #hasEnded = false;
+
+  /** @param own `onChange`: {@link tend} has more to do, or there is room for runs again. */
+  constructor(partition: PartitionQueues, own: { state: QueueState; onChange: () => void }) {
+    this.#partition = partition;
+    this.#state = own.state;
+    this.#lists = new QueueLists(own.state, partition.parts.lists.bounds);
+    this.#onChange = own.onChange;
+  }
+
+  end(): void {
+    this.#hasEnded = true;
+  }
+
+  /** Whether there may be work in a moment. */
+  isBusy({ nowMs }: Moment): boolean {
+    const isAwaited = this.#isReading || (this.#isListWanted && this.#state.room === 0);
+    return isAwaited && nowMs < this.#busyUntilMs;
+  }
+
+  /** Whether the next record makes room for runs. ⛔ Not on a full disk: control records may use its reserve. */
+  wantsList(at: Moment): boolean {
+    return this.#lists.wantsList(at) && this.#partition.hasDiskSpace();
+  }
+
+  counts(at: Moment): { due: number; delayed: number } {
+    return this.#lists.counts(at);
+  }
+
+  /** Call it before a record is encoded. */
+  beforeRecord(at: Moment): void {
+    this.#isListWanted = false;
+    if (!this.wantsList(at)) return;
+    this.#lists.addList(at);
+    this.#partition.parts.clock.soon(this.#onChange);
+  }
+
+  /** Does what is due after a change of the runs, or of the time. Returns when to call it again at the latest, milliseconds. */
+  tend(at: Moment): number {
+    const lists = this.#lists, { stored } = this.#state;
+    if (!this.#isListWanted && this.wantsList(at)) {
+      this.#isListWanted = true;
+      this.#busyUntilMs = at.nowMs + BUSY_MS_MAX;
+      this.#partition.changed();
+    }
+    if (stored.lists.length === 0) return Infinity;
+    const { lists: before, lost } = stored;
+    // A list is younger than its messages. So they were trimmed, too.
+    const { firstSegment } = this.#partition;
+    for (const list of before) if (!list.unsaved && list.segment < firstSegment) lists.drop(list);
+    const ms = this.#pull(at);
+    if (stored.lost > lost) this.#partition.parts.onLost(stored.lost - lost);
+    // Otherwise the list's segment would be kept from compaction until a worker says something.
+    if (stored.lists !== before) this.#partition.changed();
+    if (!this.#isMerging && lists.toMerge().length > 0) this.#mergeAll();
+    return ms;
+  }
+
+  #pull(at: Moment): number {
+    const lists = this.#lists;
+    for (let wanted: number | undefined, list; (list = lists.next) !== undefined;) {
+      if (list.head.dateMs > at.dateMs) return list.head.dateMs - at.dateMs;
+      if ((wanted ??= lists.wanted) === 0) break;
+      const held = this.#partition.parts.lists.held(list);
+      if (held === undefined) {
+        if (!this.#isReading) this.#readNext(list, at);
+        break;
+      }
+      wanted -= lists.pull(list, held.reader, wanted);
+    }
+    return Infinity;
+  }
+
+  /** Reads the list's present part, however long that takes. */
+  async #readNext(list: StoredList, { nowMs }: Moment): Promise<void> {
+    const { name, parts: { clock, lists, logger } } = this.#partition;
+    const { part } = list;
+    this.#isReading = true;
+    this.#busyUntilMs = nowMs + BUSY_MS_MAX;
+    for (let retryMs = RETRY_MS_MIN; !this.#hasEnded && this.#state.stored.lists.includes(list);) {
+      try {
+        lists.hold(list, { part, reader: await this.#read(list, part) });
+        break;
+      } catch (error) {
+        if (this.problem === null && !isNotLeading(error)) {
+          const reason = this.problem = `delayed messages can't be read: ${wireMessage(error)}`;
+          logger.log("warn", "a queue's delayed messages are late", { partition: name, reason });
+        }
+        await sleep(clock, retryMs);
+        retryMs = Math.min(2 * retryMs, RETRY_MS_MAX);
+      }
+    }
+    this.#isReading = false;
+    this.problem = null;
+    this.#onChange();
+  }
+
+  async #read(list: StoredList, part: number): Promise<PartReader | null> {
+    const { position, segment, unsaved } = list;
+    const bytes = unsaved?.[part] ??
+      await this.#partition.mustLead().queues.readPart({ segment, position: position + part });
+    return bytes && new PartReader(bytes);
+  }
+
+  async #mergeAll(): Promise<void> {
+    const partition = this.#partition, { clock, lists } = partition.parts;
+    this.#isMerging = true;
+    for (let retryMs = RETRY_MS_MIN; !this.#hasEnded && this.#lists.toMerge().length > 0;) {
+      // What can't be read is reported when it is due. Until then nothing is lost without a merge.
+      const isDone = partition.hasDiskSpace() &&
+        await lists.inTurn(() => this.#merge()).then(() => true, () => false);
+      if (!isDone) await sleep(clock, retryMs);
+      retryMs = isDone ? RETRY_MS_MIN : Math.min(2 * retryMs, RETRY_MS_MAX);
+    }
+    this.#isMerging = false;
+  }
+
+  async #merge(): Promise<void> {
+    const partition = this.#partition, lists = this.#lists;
+    // So no append has two merged lists.
+    if (partition.hasUnsavedLists) await partition.commit();
+    const sources = lists.toMerge(), writer = lists.newWriter();
+    const read = (list: StoredList, part: number) =>
+      nextTurn(partition.parts.clock).then(() => this.#read(list, part));
+    await mergeLists(sources, { mark: this.#state.stored.mark, read, writer });
+    const { lost } = this.#state.stored;
+    lists.replace(sources, writer);
+    partition.parts.onLost(this.#state.stored.lost - lost);
+    this.#onChange();
+    await partition.commit();
+  }
+}
