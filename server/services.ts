@@ -17,7 +17,12 @@ import {
 } from "./common/mod.ts";
 import { ClusterClock } from "./membership/cluster_clock.ts";
 import { ClusterBroker } from "./broker/mod.ts";
-import { Cleaner, Compactor, mustHaveRoomToCompact } from "./compaction/mod.ts";
+import {
+  Cleaner,
+  Compactor,
+  type CompactorParts,
+  mustHaveRoomToCompact,
+} from "./compaction/mod.ts";
 import { CURSORS_TOPIC } from "./cursors/mod.ts";
 import { groupHandlers } from "./groups/mod.ts";
 import type { Identity } from "./membership/identity.ts";
@@ -106,6 +111,7 @@ export class Services {
   readonly #repair: Repair;
   readonly #scrub: Scrub;
   readonly #compactor: Compactor;
+  readonly #cursorsCompactor: Compactor;
   readonly #housekeeping: Housekeeping;
   #isStopped = false;
   readonly liveness: Liveness;
@@ -165,8 +171,10 @@ export class Services {
     const meter = new AppendMeter();
     const room = new DiskSpace({ store, clock, availability: this.availability, logger });
     const calls = new ReplicaCalls({ clock, peers });
-    const mustHaveRoom = async () =>
-      mustHaveRoomToCompact(nodeId, (await world.freeBytes?.() ?? Infinity) + store.unusedBytes);
+    const mustHaveRoom = async (partition: string) => {
+      const freeBytes = (await world.freeBytes?.() ?? Infinity) + store.unusedBytes;
+      mustHaveRoomToCompact(partition, { nodeId, freeBytes });
+    };
     const replicas = new Replicas({
       nodeId,
       store,
@@ -266,7 +274,8 @@ export class Services {
       },
       onCorruption: () => segments.replicas.repairCorrupt(),
     });
-    this.#compactor = new Compactor({
+    const compaction: CompactorParts = {
+      partitions: () => state().partitions.keys().filter((name) => name !== CURSORS_TOPIC),
       ...{ nodeId, metadata, store, link, routes, liveness, placer, clock, logger, mustHaveRoom },
       nodeEpoch: self.nodeEpoch,
       random: world.random,
@@ -275,6 +284,13 @@ export class Services {
       everyMs: config.monitorCheckMs,
       bytesPerSecond: config.compactionBytesPerSecond ?? COMPACTION_BYTES_PER_SECOND_DEFAULT,
       keyBytesMax: config.bounds?.keyBytes,
+    };
+    this.#compactor = new Compactor(compaction);
+    // No setting stops it: each new coordinator would read more.
+    this.#cursorsCompactor = new Compactor({
+      ...compaction,
+      partitions: () => [CURSORS_TOPIC],
+      bytesPerSecond: COMPACTION_BYTES_PER_SECOND_DEFAULT,
     });
     this.membership = new Membership({
       raft,
@@ -316,7 +332,6 @@ export class Services {
       metadata,
       queues: new Queues({ ...queueParts, led, isLive: (node) => liveness.isLive(node) }),
       placeFirst: (wanted) => placer.placeFirst(wanted),
-      copiedMovesMin: config.bounds?.cursorMoves,
       metrics: {
         config,
         identity,
@@ -327,7 +342,13 @@ export class Services {
         store,
         repair: () => this.#repair.progress,
         scrub: () => this.#scrub.progress,
-        compaction: () => this.#compactor.report,
+        compaction: () => {
+          const { report } = this.#compactor;
+          return {
+            ...report,
+            waiting: [...this.#cursorsCompactor.report.waiting, ...report.waiting],
+          };
+        },
         isLost: (node) => liveness.isLost(node),
         isLive: (node) => liveness.isLive(node),
         meter,
@@ -343,10 +364,9 @@ export class Services {
     this.#housekeeping = new Housekeeping({
       ...{ metadata, segments, liveness, placer, logger },
       clock: world.clock,
-      compactCursors: async () => {
+      expireCursors: async () => {
         await this.broker.groups.expire();
         await this.broker.transactions.expire();
-        await this.broker.cursors.compact();
       },
       meter,
       everyMs: config.monitorCheckMs,
@@ -364,8 +384,9 @@ export class Services {
       if (change === null) this.#restored();
       else if (change.kind === "partition") {
         this.segments.partitionChanged(change.partition, change.segment);
-        this.#compactor.partitionChanged(change.partition);
-        if (change.partition === CURSORS_TOPIC) this.broker.transactions.check();
+        const isCursors = change.partition === CURSORS_TOPIC;
+        (isCursors ? this.#cursorsCompactor : this.#compactor).partitionChanged(change.partition);
+        if (isCursors) this.broker.transactions.check();
       } else if (change.kind === "gone") this.segments.replicas.segmentsRemoved(change.partition);
       else if (change.kind === "node") this.#housekeeping.checkSegments();
       this.#takeovers.changed();
@@ -383,6 +404,7 @@ export class Services {
     this.#repair.start();
     this.#scrub.start();
     this.#compactor.start();
+    this.#cursorsCompactor.start();
     this.membership.start();
     this.#housekeeping.start();
     this.#takePart();
@@ -421,6 +443,7 @@ export class Services {
     this.#repair.stop();
     this.#scrub.stop();
     this.#compactor.stop();
+    this.#cursorsCompactor.stop();
     this.#failover.stop();
     this.detector.stop();
     this.#queues.stop();

@@ -23,7 +23,7 @@ import {
   UnavailableError,
   UnknownTopicError,
 } from "../common/mod.ts";
-import { type CursorPlace, Cursors, CURSORS_TOPIC } from "../cursors/mod.ts";
+import { type CursorPlace, Cursors, CURSORS_TOPIC, cursorsSettingsOf } from "../cursors/mod.ts";
 import {
   type CursorMove,
   type DescribedGroup,
@@ -130,8 +130,6 @@ import type {
 const ALL = () => true;
 /** How long topic ids are computed without a pause, milliseconds. */
 const IDS_MS = 2;
-/** Segments of the topic of cursors. A new coordinator of groups reads at least the last one. */
-const CURSORS_SEGMENT_BYTES = 4 * 1024 * 1024;
 
 /** What the broker needs. */
 export interface BrokerParts {
@@ -148,8 +146,6 @@ export interface BrokerParts {
   /** See `Placer`. */
   placeFirst: TopicAdminParts["placeFirst"];
   metrics: MetricsParts;
-  /** See `NodeBounds.cursorMoves`. */
-  copiedMovesMin?: number | undefined;
 }
 
 /** One per node, shared by all client sessions. */
@@ -254,12 +250,8 @@ export class ClusterBroker {
   }
 
   #registerCursors(): Promise<void> {
-    const { maxSegmentBytes } = this.#parts.metrics.config;
-    const segmentBytes = Math.min(CURSORS_SEGMENT_BYTES, maxSegmentBytes);
-    return this.register(CURSORS_TOPIC, {
-      partitions: 1,
-      settings: { segment_bytes: `${segmentBytes}` },
-    });
+    const settings = cursorsSettingsOf(this.#parts.metrics.config);
+    return this.register(CURSORS_TOPIC, { partitions: 1, settings });
   }
 
   /** A text client joins a group, leaves it, or says that it is there. The answer says what it may read. */

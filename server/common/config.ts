@@ -130,8 +130,8 @@ export interface NodeBounds {
   messageBytes?: number;
   /** After so many payload bytes a segment's log gets a new table of producers (leader/batch_appender.ts). */
   producersEveryBytes?: number;
-  /** After so many moves of named cursors, all cursors are copied and the older moves are trimmed. */
-  cursorMoves?: number;
+  /** How long the topic of cursors keeps tombstones, milliseconds. */
+  cursorTombstoneMs?: number;
   /** Memory for the keys in a run of compaction, bytes. */
   keyBytes?: number;
   /** Memory for the keys of all tables, bytes. */

@@ -10,7 +10,13 @@ import { RecordBatchBuilder } from "../../storage/mod.ts";
 import { type Logger, sleep, type Timer, visitInTurns } from "../../world/mod.ts";
 import { REQUEST_TIMEOUT_MS, UnavailableError } from "../common/mod.ts";
 import type { StoredRecords } from "../messages/mod.ts";
-import { copiesNeeded, firstOffsetOf, isCompacted, type PartitionInfo } from "../metadata/mod.ts";
+import {
+  copiesNeeded,
+  firstOffsetOf,
+  isCompacted,
+  isInternal,
+  type PartitionInfo,
+} from "../metadata/mod.ts";
 import { routeFetch, type Routes } from "../partitions/mod.ts";
 import type { Liveness, Placer } from "../placement/mod.ts";
 import { earliestWallMs, type SegmentClock } from "../replication/mod.ts";
@@ -44,6 +50,8 @@ export interface CompactorParts
   placer: Pick<Placer, "placeNext">;
   logger: Logger;
   startCleaner: () => CleanerThread;
+  /** The names of those that it looks after. */
+  partitions: () => Iterable<string>;
   /** See `NodeConfig.monitorCheckMs`. */
   everyMs: number;
   /** How much is read; 0: nothing is compacted. */
@@ -58,7 +66,7 @@ interface Failure {
   readonly retryAtMs: number;
 }
 
-/** One per node. */
+/** A node has one for the topic of cursors, and one for all others, whose runs may take hours. */
 export class Compactor {
   readonly #parts: CompactorParts;
   readonly #stop = new AbortController();
@@ -132,9 +140,9 @@ export class Compactor {
   }
 
   async #check(): Promise<void> {
-    const { clock, metadata } = this.#parts;
+    const { clock, partitions } = this.#parts;
     const plans = new Map<string, Plan>();
-    await visitInTurns(clock, metadata.state.partitions.keys(), {
+    await visitInTurns(clock, partitions(), {
       perTurn: CHECKED_PER_TURN,
       visit: (name) => {
         this.#maybeWithdraw(name);
@@ -309,11 +317,17 @@ function gapOf(firstOffset: number, end: number): StoredRecords {
 
 /** What a disk must have free for compaction to go on, bytes. Clients need the room more. */
 const ROOM_BYTES_MIN = 256 * 1024 * 1024;
+/** The same for the topic of cursors. Its new logs are short, and without them it would take the rest of the disk. */
+const INTERNAL_ROOM_BYTES_MIN = 8 * 1024 * 1024;
 
 /** @throws {UnavailableError} if the node's disk has too little room for more of a new log. */
-export function mustHaveRoomToCompact(nodeId: number, freeBytes: number): void {
-  if (freeBytes >= ROOM_BYTES_MIN) return;
+export function mustHaveRoomToCompact(
+  partition: string,
+  { freeBytes, nodeId }: { nodeId: number; freeBytes: number },
+): void {
+  const neededBytes = isInternal(partition) ? INTERNAL_ROOM_BYTES_MIN : ROOM_BYTES_MIN;
+  if (freeBytes >= neededBytes) return;
   throw new UnavailableError(
-    `the disk of node ${nodeId} has ${freeBytes} bytes free, and compaction needs ${ROOM_BYTES_MIN}`,
+    `the disk of node ${nodeId} has ${freeBytes} bytes free, and compaction needs ${neededBytes}`,
   );
 }

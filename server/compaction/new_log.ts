@@ -19,7 +19,7 @@ export interface NewLogParts {
   store: LogStore;
   link: RepairLink;
   /** Rejects if this node's disk has too little room for more. */
-  mustHaveRoom: () => Promise<void>;
+  mustHaveRoom: (partition: string) => Promise<void>;
 }
 
 /** ⛔ Create it only when metadata has given its generation to this node. */
@@ -62,7 +62,7 @@ export class NewLog {
 
   async append(records: RecordBatch): Promise<void> {
     if (records.count === 0) return;
-    if (this.#uncopiedBytes === 0) await this.#parts.mustHaveRoom();
+    if (this.#uncopiedBytes === 0) await this.#parts.mustHaveRoom(this.#target.partition);
     await this.#log.append(records);
     this.#uncopiedBytes += records.bytes.length;
     if (this.#uncopiedBytes >= COPIED_BYTES) await this.#copy();

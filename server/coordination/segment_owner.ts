@@ -12,9 +12,9 @@
  * @module
  */
 
-import { type RecordBatch, RecordBatchBuilder } from "../../storage/mod.ts";
+import type { RecordBatch } from "../../storage/mod.ts";
 import type { Clock } from "../../world/mod.ts";
-import { NotLeaderError, SegmentClosedError } from "../common/mod.ts";
+import { errorCodeOf, NotLeaderError, SegmentClosedError } from "../common/mod.ts";
 import { openSegmentOf } from "../metadata/mod.ts";
 import { isNotLeading, type Routes } from "../partitions/mod.ts";
 
@@ -83,11 +83,10 @@ export class SegmentOwner {
    *
    * @throws {NotLeaderError} if another node is the owner. Nothing was appended.
    */
-  async append(entries: readonly Uint8Array[]): Promise<void> {
-    if (entries.length === 0) return;
+  async append(batch: RecordBatch): Promise<void> {
+    if (batch.count === 0) return;
     const led = this.#parts.routes.segments.led(this.#parts.topic);
     if (led?.number !== this.#segment) throw this.notOwner();
-    const batch = packed(entries);
     this.#writes++;
     try {
       await led.writer.append(batch);
@@ -197,9 +196,7 @@ export class SegmentOwner {
   }
 }
 
-/** Packs entries, to append them together. */
-export function packed(entries: readonly Uint8Array[]): RecordBatch {
-  const batch = new RecordBatchBuilder(256);
-  for (const entry of entries) batch.add(entry);
-  return batch;
+/** Whether nothing is kept of an append that has failed with this error. */
+export function isRefusal(error: unknown): boolean {
+  return ["notLeader", "diskFull", "tooLarge"].includes(errorCodeOf(error));
 }

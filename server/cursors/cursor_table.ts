@@ -1,43 +1,20 @@
 /**
- * The positions of all named cursors, and the states of all groups of consumers, as the entries of one topic tell them. Each
- * entry is about one cursor, or about the group of that name:
- *
- * | bytes | field |
- * | ----- | ----- |
- * | 1 | 0 forgotten, 1 moved, 2 committed by a Kafka client, or about a group |
- * | 8 | 0 for a move. For the copy of a move: that move's offset in this topic, plus 1 |
- * | 4 | number of the topic's very first segment. A later topic of the same name has a higher one |
- * | 4, n | the partition's name; empty: it is about the group itself |
- * | 4, n | the cursor's name |
- * | 4, n | the owner: whose share all cursors of this name are part of. Empty: the same as before |
- * | | unless it is forgotten: |
- * | 8 | the cursor's position: offset of the next message to read |
- * | | only if committed: |
- * | 4 | the leader epoch that the client named, plus 1; 0: none |
- * | 8 | when, milliseconds since 1970 |
- * | 4, n | the client's own text. Of a group: its state as JSON |
- *
- * An entry about a transactional id has its whole state:
- *
- * | bytes | field |
- * | ----- | ----- |
- * | 1 | 3 |
- * | 8 | as above |
- * | 4, n | the id |
- * | … | its state (transactions/transactional_id.ts). Nothing: it is forgotten |
- *
- * Now and then all positions are copied to the end, so that older segments can be trimmed. ⛔ A copy may stand after a
- * later move of the same cursor. So the cursor's newest move counts, not the entry that is read last.
+ * The positions of all named cursors, the states of all groups, and the transactional ids, as the entries of one topic tell
+ * them (`cursor_entry.ts`).
  *
  * @module
  */
 
-import { ByteReader, ByteWriter } from "../../world/mod.ts";
-import { APPEND_BYTES_MAX } from "../common/mod.ts";
-import type { PartitionInfo } from "../metadata/mod.ts";
+import type { Message } from "../messages/mod.ts";
 import { Shares } from "../quotas/mod.ts";
-
-const KIND = { forgotten: 0, moved: 1, committed: 2, transactionalId: 3 } as const;
+import {
+  type CommitNote,
+  type CursorKey,
+  decodeEntry,
+  GROUP_ITSELF,
+  type Move,
+  type PartitionIdentity,
+} from "./cursor_entry.ts";
 
 /**
  * Memory of all groups and cursors of a cluster, bytes. Each node keeps their positions, and one of them the members. The
@@ -47,42 +24,22 @@ export const GROUP_MEMORY_BYTES_MAX = 192 * 1024 * 1024;
 /** What a position or a saved group takes in each node, without its texts, bytes. */
 export const POSITION_BYTES = 400;
 
-/** Names a partition. After its topic was deleted and created again it is a different one. */
-export type PartitionIdentity = Pick<PartitionInfo, "name" | "bornSegment">;
-
-/** Instead of a partition: the entry is about the group itself. */
-export const GROUP_ITSELF: PartitionIdentity = { name: "", bornSegment: 0 };
-
-/** What a Kafka client adds to a position. */
-export interface CommitNote {
-  /** −1: it knew none. */
-  readonly leaderEpoch: number;
-  readonly committedMs: number;
-  /** The client's own text. Of a group itself: its state. */
-  readonly metadata: string;
-}
-
 interface Place {
-  /** `null`: the cursor is forgotten. */
-  readonly offset: number | null;
+  readonly offset: number;
   /** `null`: a text client has moved it. */
   readonly note: CommitNote | null;
-  /** Offset of the original move. */
-  readonly movedAt: number;
+  /** See {@link Move.storedAt}. */
+  readonly storedAt: number;
 }
 
 /** Where a cursor is in one partition. */
-export interface CursorPosition extends Place {
-  readonly partition: PartitionIdentity;
-  readonly cursor: string;
-  readonly offset: number;
-}
+export interface CursorPosition extends CursorKey, Place {}
 
-/** A move of a cursor. `movedAt`: the offset of the move that this one copies, or up to which it forgets the cursor. */
-export type Move = Omit<CursorPosition, "movedAt" | "offset"> & {
-  readonly offset: number | null;
-  readonly movedAt?: number | null;
-};
+/** The cursors of one partition, by their names. */
+interface PartitionCursors {
+  readonly partition: PartitionIdentity;
+  readonly places: Map<string, Place>;
+}
 
 /** All cursors of one name, and the group of that name. */
 export interface NamedCursors {
@@ -94,136 +51,61 @@ export interface NamedCursors {
   usedAt: number;
 }
 
-/** Encodes a move. `owner`: "" if it is the owner of this name already. */
-export function encodeMove(
-  { cursor, movedAt = null, note, offset, partition: { bornSegment, name } }: Move,
-  owner: string = "",
-): Uint8Array {
-  const writer = new ByteWriter(64)
-    .u8(offset === null ? KIND.forgotten : note === null ? KIND.moved : KIND.committed)
-    .u64(movedAt === null ? 0 : movedAt + 1)
-    .u32(bornSegment).string(name).string(cursor).string(owner);
-  if (offset === null) return writer.copy();
-  writer.u64(offset);
-  if (note !== null) {
-    writer.u32(note.leaderEpoch + 1).u64(note.committedMs).string(note.metadata);
-  }
-  return writer.copy();
-}
-
-/** Encodes the state of a transactional id; `null`: it is forgotten. `movedAt`: as in a {@link Move}. */
-export function encodeTransactionalId(
-  name: string,
-  state: Uint8Array | null,
-  movedAt: number | null = null,
-): Uint8Array {
-  const writer = new ByteWriter(32 + name.length + (state?.length ?? 0))
-    .u8(KIND.transactionalId).u64(movedAt === null ? 0 : movedAt + 1).string(name);
-  return (state === null ? writer : writer.raw(state)).view;
-}
-
-/** The last entry about a transactional id. */
-export interface SavedId {
-  /** `null`: it is forgotten. */
-  readonly state: Uint8Array | null;
-  readonly movedAt: number;
-}
-
-/** Decodes an entry that {@link encodeMove} has made. @throws {MalformedError} */
-export function decodeMove(entry: Uint8Array): Move & { owner: string } {
-  const reader = new ByteReader(entry);
-  const kind = reader.u8();
-  const copiedFrom = reader.u64();
-  const bornSegment = reader.u32();
-  const move = {
-    movedAt: copiedFrom === 0 ? null : copiedFrom - 1,
-    partition: { name: reader.string(), bornSegment },
-    cursor: reader.string(),
-    owner: reader.string(),
-    offset: kind === KIND.forgotten ? null : reader.u64(),
-    note: kind !== KIND.committed ? null : {
-      leaderEpoch: reader.u32() - 1,
-      committedMs: reader.u64(),
-      metadata: reader.string(APPEND_BYTES_MAX),
-    },
-  };
-  reader.end();
-  return move;
-}
-
-/** Says which partitions don't exist any more. */
-type IsDeleted = (partition: PartitionIdentity) => boolean;
-
-/** The positions after all entries before `end`. */
+/** What all entries before `end` say. */
 export class CursorTable {
-  #end = 0;
-  #restarts = 0;
-  readonly #partitions: Map<string, { bornSegment: number; places: Map<string, Place> }> =
-    new Map();
+  /** The offset to read on from. */
+  end = 0;
+  /** By {@link idOf}. A deleted topic's cursors stay until their tombstones come. */
+  readonly #partitions: Map<string, PartitionCursors> = new Map();
   /** By the name of the cursors. */
   readonly #names: Map<string, NamedCursors> = new Map();
-  readonly #transactionalIds: Map<string, SavedId> = new Map();
+  readonly #transactionalIds: Map<string, Uint8Array> = new Map();
   /** What the owners have of {@link GROUP_MEMORY_BYTES_MAX}. The coordinator adds what only it knows. */
   readonly shares: Shares = new Shares(GROUP_MEMORY_BYTES_MAX);
 
-  /** Offset of the next entry to read. */
-  get end(): number {
-    return this.#end;
-  }
-
-  /** How many times it has lost all positions, to read them again. */
-  get restarts(): number {
-    return this.#restarts;
-  }
-
-  /**
-   * Starts again at a later entry, after those before it were trimmed. The entries that are left have all positions.
-   */
-  restart(offset: number): void {
+  /** Forgets everything, to read the topic from its beginning. */
+  restart(): void {
     this.#partitions.clear();
     for (const { bytes, owner } of this.#names.values()) this.shares.add(owner, -bytes);
     this.#names.clear();
     this.#transactionalIds.clear();
-    this.#end = offset;
-    this.#restarts++;
+    this.end = 0;
   }
 
   /** Applies the next entry. @throws {MalformedError} */
-  read(entry: Uint8Array): void {
-    if (entry[0] === KIND.transactionalId) return this.#readTransactionalId(entry);
-    const { cursor, note, offset, owner, partition, ...move } = decodeMove(entry);
-    const movedAt = move.movedAt ?? this.#end;
-    this.#end++;
-    const places = this.#placesOf(partition);
-    if (places === null) return;
-    const known = places.get(cursor);
-    // Later moves needn't say who owns the cursor.
-    if (movedAt < (known?.movedAt ?? 0)) {
-      if (this.#names.has(cursor)) this.#count(cursor, { growth: 0, owner, usedAt: movedAt });
-      return;
+  read(message: Pick<Message, "key" | "offset" | "value">): void {
+    const entry = decodeEntry(message);
+    this.end = message.offset + 1;
+    if (entry.kind === "move") this.#move(entry, message.offset);
+    else if (entry.state === null) this.#transactionalIds.delete(entry.name);
+    else this.#transactionalIds.set(entry.name, entry.state.slice());
+  }
+
+  #move(move: Move & { owner: string }, at: number): void {
+    const { cursor, note, offset, owner, partition, storedAt = at } = move;
+    const id = idOf(partition);
+    const places = this.#partitions.get(id)?.places ?? new Map<string, Place>();
+    if (places.size === 0) this.#partitions.set(id, { partition, places });
+    const growth = bytesOf(cursor, move) - bytesOf(cursor, places.get(cursor));
+    if (offset === null) places.delete(cursor);
+    else places.set(cursor, { offset, note, storedAt });
+    if (places.size === 0) this.#partitions.delete(id);
+
+    const named = this.#names.get(cursor) ?? { owner, bytes: 0, usedAt: at };
+    if (owner !== "" && owner !== named.owner) {
+      this.shares.add(named.owner, -named.bytes);
+      this.shares.add(owner, named.bytes);
+      named.owner = owner;
     }
-    const place = { offset, note, movedAt };
-    places.set(cursor, place);
-    this.#count(cursor, {
-      growth: bytesOf(cursor, place) - bytesOf(cursor, known),
-      owner,
-      usedAt: movedAt,
-    });
+    named.bytes += growth;
+    if (offset !== null) named.usedAt = at;
+    this.shares.add(named.owner, growth);
+    if (named.bytes === 0) this.#names.delete(cursor);
+    else this.#names.set(cursor, named);
   }
 
-  #readTransactionalId(entry: Uint8Array): void {
-    const reader = new ByteReader(entry.subarray(1));
-    const copiedFrom = reader.u64();
-    const name = reader.string();
-    const state = reader.rest();
-    const movedAt = copiedFrom === 0 ? this.#end : copiedFrom - 1;
-    this.#end++;
-    if (movedAt < (this.#transactionalIds.get(name)?.movedAt ?? 0)) return;
-    this.#transactionalIds.set(name, { state: state.length === 0 ? null : state.slice(), movedAt });
-  }
-
-  /** The transactional ids, by their names. */
-  get transactionalIds(): ReadonlyMap<string, SavedId> {
+  /** The states of the transactional ids, by their names. */
+  get transactionalIds(): ReadonlyMap<string, Uint8Array> {
     return this.#transactionalIds;
   }
 
@@ -235,79 +117,25 @@ export class CursorTable {
     }, 0);
   }
 
-  /** Something of this name has another size. `owner`: "" if the entry doesn't say it. */
-  #count(
-    name: string,
-    { growth, owner, usedAt }: { growth: number; owner: string; usedAt: number },
-  ): void {
-    const known = this.#names.get(name) ?? { owner, bytes: 0, usedAt };
-    // ⛔ The newest entry with an owner counts. A copy may stand behind it.
-    const isNewest = known.owner === "" || usedAt >= known.usedAt;
-    if (owner !== "" && owner !== known.owner && isNewest) {
-      this.shares.add(known.owner, -known.bytes);
-      this.shares.add(owner, known.bytes);
-      known.owner = owner;
-    }
-    known.bytes += growth;
-    known.usedAt = Math.max(known.usedAt, usedAt);
-    this.shares.add(known.owner, growth);
-    if (known.bytes === 0) this.#names.delete(name);
-    else this.#names.set(name, known);
-  }
-
-  #forgetPartition(name: string): void {
-    for (const [cursor, place] of this.#partitions.get(name)?.places ?? []) {
-      this.#count(cursor, { growth: -bytesOf(cursor, place), owner: "", usedAt: 0 });
-    }
-    this.#partitions.delete(name);
-  }
-
   /** All names that have a position or a saved group. */
   get names(): ReadonlyMap<string, Readonly<NamedCursors>> {
     return this.#names;
   }
 
-  /** `null`: the entry belongs to an earlier topic of that name. */
-  #placesOf({ name, bornSegment }: PartitionIdentity): Map<string, Place> | null {
-    const known = this.#partitions.get(name);
-    if (known !== undefined && known.bornSegment > bornSegment) return null;
-    if (known?.bornSegment === bornSegment) return known.places;
-    this.#forgetPartition(name);
-    const places = new Map<string, Place>();
-    this.#partitions.set(name, { bornSegment, places });
-    return places;
-  }
-
-  /** The positions of the partition's cursors, by name. */
-  cursorsOf({ name, bornSegment }: PartitionIdentity): Map<string, number> {
-    const known = this.#partitions.get(name);
-    const cursors = new Map<string, number>();
-    if (known?.bornSegment !== bornSegment) return cursors;
-    for (const [cursor, { offset }] of known.places) {
-      if (offset !== null) cursors.set(cursor, offset);
-    }
-    return cursors;
+  /** The partition's cursors, by name. Those of {@link GROUP_ITSELF} have the states of the groups as their notes. */
+  cursorsOf(partition: PartitionIdentity): ReadonlyMap<string, Place> {
+    return this.#partitions.get(idOf(partition))?.places ?? new Map();
   }
 
   /** The position of one cursor, with what a Kafka client has added to it. */
-  placeOf(
-    { name, bornSegment }: PartitionIdentity,
-    cursor: string,
-  ): { offset: number; note: CommitNote | null } | undefined {
-    const known = this.#partitions.get(name);
-    const { note = null, offset = null } =
-      (known?.bornSegment === bornSegment && known.places.get(cursor)) || {};
-    return offset === null ? undefined : { offset, note };
+  placeOf(partition: PartitionIdentity, cursor: string): Place | undefined {
+    return this.#partitions.get(idOf(partition))?.places.get(cursor);
   }
 
-  /** The names of all cursors of those partitions that exist. */
-  cursors(exists: (partition: PartitionIdentity) => boolean): Set<string> {
-    const names = new Set<string>();
-    for (const [name, { bornSegment, places }] of this.#partitions) {
-      if (!exists({ name, bornSegment })) continue;
-      for (const [cursor, { offset }] of places) if (offset !== null) names.add(cursor);
-    }
-    return names;
+  /** The partitions with cursors. Some may have been deleted. */
+  get partitions(): PartitionIdentity[] {
+    return Array.from(this.#partitions.values(), ({ partition }) => partition)
+      .filter(({ name }) => name !== GROUP_ITSELF.name);
   }
 
   /** The positions of all cursors, or of one. */
@@ -319,83 +147,23 @@ export class CursorTable {
 
   /** The same with the states of groups, whose partition is {@link GROUP_ITSELF}. */
   *places(wanted: string | null = null): Iterable<CursorPosition> {
-    for (const [name, { bornSegment, places }] of this.#partitions) {
-      const partition = { name, bornSegment };
+    for (const { partition, places } of this.#partitions.values()) {
       for (const cursor of wanted === null ? places.keys() : [wanted]) {
-        const { movedAt = 0, note = null, offset = null } = places.get(cursor) ?? {};
-        if (offset !== null) yield { partition, cursor, offset, note, movedAt };
+        const place = places.get(cursor);
+        if (place !== undefined) yield { partition, cursor, ...place };
       }
-    }
-  }
-
-  /** The states of groups, by their names. Without a note a group is forgotten. */
-  get groups(): ReadonlyMap<string, Pick<Place, "note">> {
-    return this.#partitions.get(GROUP_ITSELF.name)?.places ?? new Map();
-  }
-
-  /** The names of the partitions with cursors. Some may have been deleted. */
-  get partitions(): Iterable<string> {
-    return this.#partitions.keys();
-  }
-
-  /**
-   * Removes the cursors of deleted topics from memory, and cursors that were forgotten by entries before `first`, which
-   * are trimmed.
-   */
-  drop({ first, isDeleted }: { first: number; isDeleted: IsDeleted }): void {
-    for (const [name, { bornSegment, places }] of this.#partitions) {
-      if (isGone({ name, bornSegment }, isDeleted)) this.#forgetPartition(name);
-      for (const [cursor, { offset, movedAt }] of places) {
-        if (offset === null && movedAt < first) places.delete(cursor);
-      }
-    }
-    for (const [name, { movedAt, state }] of this.#transactionalIds) {
-      if (state === null && movedAt < first) this.#transactionalIds.delete(name);
-    }
-  }
-
-  /** How many cursors, groups and transactional ids {@link copies} keeps, without those that were forgotten. */
-  keptCount(isDeleted: IsDeleted): number {
-    let count = 0;
-    for (const [name, { bornSegment, places }] of this.#partitions) {
-      if (isGone({ name, bornSegment }, isDeleted)) continue;
-      for (const { offset } of places.values()) if (offset !== null) count++;
-    }
-    for (const { state } of this.#transactionalIds.values()) if (state !== null) count++;
-    return count;
-  }
-
-  /**
-   * Encodes one copy for each group and transactional id, and each cursor of a partition that still exists. ⛔ Also for those that were
-   * forgotten by entries from `first` on. Otherwise an older copy may stand after such an entry, outlive it, and bring
-   * the cursor back.
-   *
-   * Each is encoded when it is taken, as there may be a million. What is read between two of them does no harm, except
-   * {@link restarts}.
-   */
-  *copies({ first, isDeleted }: { first: number; isDeleted: IsDeleted }): Iterable<Uint8Array> {
-    for (const [name, { bornSegment, places }] of this.#partitions) {
-      const partition = { name, bornSegment };
-      if (isGone(partition, isDeleted)) continue;
-      for (const [cursor, place] of places) {
-        if (place.offset === null && place.movedAt < first) continue;
-        yield encodeMove({ partition, cursor, ...place }, this.#names.get(cursor)?.owner);
-      }
-    }
-    for (const [name, { movedAt, state }] of this.#transactionalIds) {
-      if (state !== null || movedAt >= first) yield encodeTransactionalId(name, state, movedAt);
     }
   }
 }
 
-function isGone(partition: PartitionIdentity, isDeleted: IsDeleted): boolean {
-  return partition.name !== GROUP_ITSELF.name && isDeleted(partition);
+function idOf({ bornSegment, name }: PartitionIdentity): string {
+  return `${bornSegment} ${name}`;
 }
 
-/** What a position takes of its owner's share. ⛔ A forgotten one takes nothing: it stays until entries are trimmed. */
+/** What a position takes of its owner's share. */
 export function bytesOf(
   cursor: string,
-  { note, offset }: Pick<Place, "note" | "offset"> = { note: null, offset: null },
+  { note, offset }: Pick<Move, "note" | "offset"> = { note: null, offset: null },
 ): number {
   return offset === null ? 0 : POSITION_BYTES + cursor.length + (note?.metadata.length ?? 0);
 }

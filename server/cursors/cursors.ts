@@ -1,25 +1,41 @@
 /**
  * Reads the log of named cursors at any node, as clients do with any topic. So cursors are as durable and available as
- * messages (spec/DECISIONS.md, 30). Only the coordinator of groups moves them (groups/coordinator.ts). The node that leads the
- * log shortens it.
+ * messages (spec/DECISIONS.md, 30). Only the coordinator of groups moves them (`cursor_writer.ts`), and the ordinary
+ * compaction shortens the log.
  *
  * @module
  */
 
-import { errorCodeOf, REQUEST_TIMEOUT_MS } from "../common/mod.ts";
-import { packed } from "../coordination/mod.ts";
+import { errorCodeOf, type NodeConfig } from "../common/mod.ts";
 import { MessageReader } from "../messages/mod.ts";
-import { firstOffsetOf, type Metadata, type PartitionInfo, segmentAt } from "../metadata/mod.ts";
-import { appendTo, routeEnd, routeFetch, type Routes } from "../partitions/mod.ts";
-import { type CommitNote, CursorTable, type PartitionIdentity } from "./cursor_table.ts";
+import {
+  compactionSettingsOf,
+  firstOffsetOf,
+  openSegmentOf,
+  type PartitionInfo,
+  segmentAt,
+} from "../metadata/mod.ts";
+import { routeEnd, routeFetch, type Routes } from "../partitions/mod.ts";
+import type { CommitNote } from "./cursor_entry.ts";
+import { CursorTable } from "./cursor_table.ts";
 
 /** The topic that keeps them. No client can use this name. */
 export const CURSORS_TOPIC = "$cursors";
-/** The topic of cursors isn't compacted while it has fewer entries. Tests use a lower number. */
-const COPIED_MOVES_MIN = 1000;
-const COPY_BATCH_BYTES = 256 * 1024;
 /** Bytes of one read. Clients wait while its moves are decoded, 40 ms for a megabyte. */
 const READ_BYTES = 128 * 1024;
+
+/** The open segment isn't compacted, and each new coordinator reads it. */
+const SEGMENT_BYTES = 2 * 1024 * 1024;
+
+/** The settings of that topic. It has about a quarter more than its newest entries, and its open segment. */
+export function cursorsSettingsOf({ bounds, maxSegmentBytes }: NodeConfig): Record<string, string> {
+  return {
+    cleanup_policy: "compact",
+    segment_bytes: `${Math.min(SEGMENT_BYTES, maxSegmentBytes)}`,
+    min_cleanable_dirty_ratio: "0.2",
+    ...(bounds?.cursorTombstoneMs && { delete_retention_ms: `${bounds.cursorTombstoneMs}` }),
+  };
+}
 
 /** The position of one cursor. */
 export interface CursorPlace {
@@ -41,9 +57,6 @@ export interface CommittedPosition {
 /** What they are made from. */
 export interface CursorsParts {
   routes: Routes;
-  metadata: Metadata;
-  /** Replaces {@link COPIED_MOVES_MIN}, for tests. */
-  copiedMovesMin?: number | undefined;
 }
 
 /** One per node. */
@@ -54,14 +67,10 @@ export class Cursors {
   /** The current refresh, and the next one, which hasn't begun. */
   #refreshing: Promise<void> = Promise.resolve();
   #nextRefresh: Promise<void> | null = null;
-  #isCopying = false;
-  /** The first offset of the topic of cursors when the table last dropped what was trimmed. */
-  #droppedBefore = 0;
-  /**
-   * The last segment of that topic that may have lost moves which were read here. Other moves have taken their
-   * offsets.
-   */
-  #lastLossy = 0;
+  /** When the table was empty or complete last, by the node's clock. */
+  #completeMs = 0;
+  /** The open segment of the topic of cursors when the table was last checked for lost entries. */
+  #checkedSegment = 0;
 
   constructor(parts: CursorsParts) {
     this.#parts = parts;
@@ -74,7 +83,7 @@ export class Cursors {
   of(partition: PartitionInfo): Map<string, number> {
     const first = firstOffsetOf(partition);
     const cursors = [...this.table.cursorsOf(partition)].sort(([a], [b]) => a < b ? -1 : 1);
-    return new Map(cursors.map(([name, offset]) => [name, Math.max(offset, first)]));
+    return new Map(cursors.map(([name, { offset }]) => [name, Math.max(offset, first)]));
   }
 
   /**
@@ -106,7 +115,7 @@ export class Cursors {
   ): Promise<Map<string, CommittedPosition>> {
     await this.refresh();
     const found = new Map<string, CommittedPosition>();
-    for (const name of partitions ?? this.table.partitions) {
+    for (const name of partitions ?? this.table.partitions.map(({ name }) => name)) {
       const known = this.#parts.routes.partitionNow(name);
       const position = known && this.table.placeOf(known, cursor);
       if (position !== undefined) found.set(name, position);
@@ -124,124 +133,65 @@ export class Cursors {
   }
 
   async #readNewMoves(): Promise<void> {
-    const table = this.table;
+    const { routes } = this.#parts;
+    const startMs = routes.nowMs();
+    if (this.table.end === 0) this.#completeMs = startMs;
     let end = await this.#endOfMoves();
-    this.#maybeReload();
-    while (table.end < end) {
-      const first = firstOffsetOf(await this.#parts.routes.mustFindPartition(CURSORS_TOPIC));
-      if (table.end < first) {
-        table.restart(first);
-        // ⛔ The trimmed moves have copies, which may stand after the end that was read before.
-        end = await this.#endOfMoves();
-      }
-      const from = table.end;
-      await this.#readSome(end).catch((error) => {
-        // The entries were trimmed meanwhile. Those that are left have all positions.
-        if (errorCodeOf(error) !== "offsetOutOfRange") throw error;
-      });
-      if (table.end > from) continue;
-      // A recovery may have lost entries: then the topic ends before the end that was read above.
-      end = await this.#endOfMoves();
-      this.#maybeReload();
+    while (this.table.end < end) {
+      const from = this.table.end;
+      const isCompacted = await this.#readSome(end);
+      // ⛔ An entry may be gone because of a later one behind the end that was read above. That is in a sealed segment.
+      if (isCompacted) end = Math.max(end, openSegmentOf(this.#topic!).baseOffset);
+      // A recovery may have lost entries: then the topic ends before that end.
+      else if (this.table.end === from) end = await this.#endOfMoves();
     }
-    this.#maybeDrop();
+    this.#completeMs = Math.max(this.#completeMs, startMs);
   }
 
-  #maybeReload(): void {
-    const topic = this.#parts.routes.partitionNow(CURSORS_TOPIC);
-    const lossy = topic?.segments.findLast((segment) => segment.mayHaveLost)?.number ?? 0;
-    if (lossy <= this.#lastLossy) return;
-    this.#lastLossy = lossy;
-    this.table.restart(firstOffsetOf(topic!));
+  get #topic(): PartitionInfo | undefined {
+    return this.#parts.routes.partitionNow(CURSORS_TOPIC);
   }
 
-  /** After a trim, removes from memory what only the trimmed entries said. */
-  #maybeDrop(): void {
-    const topic = this.#parts.routes.partitionNow(CURSORS_TOPIC);
-    const first = topic === undefined ? 0 : firstOffsetOf(topic);
-    if (first === this.#droppedBefore) return;
-    this.#droppedBefore = first;
-    this.table.drop({ first, isDeleted: (partition) => this.#isDeleted(partition) });
+  #restart(): void {
+    this.table.restart();
+    this.#completeMs = this.#parts.routes.nowMs();
   }
 
-  /** ⛔ Only if this is certain: a topic whose cursors already move may be missing in this node's metadata. */
-  #isDeleted({ name, bornSegment }: PartitionIdentity): boolean {
-    return this.#parts.metadata.state.bornSegmentOf(name) > bornSegment;
-  }
-
+  /** Also empties the table if it may have entries that were lost. Other moves have taken their offsets. */
   async #endOfMoves(): Promise<number> {
-    try {
-      return await routeEnd(this.#parts.routes, CURSORS_TOPIC);
-    } catch (error) {
+    const end = await routeEnd(this.#parts.routes, CURSORS_TOPIC).catch((error) => {
       if (errorCodeOf(error) === "unknownTopic") return 0; // no cursor has moved yet
       throw error;
-    }
+    });
+    const segments = this.#topic?.segments ?? [];
+    // ⛔ By the next segment's number: a segment that compaction has joined has the number of its first part.
+    const afterLoss = segments[segments.findLastIndex(({ mayHaveLost }) => mayHaveLost) + 1];
+    if (afterLoss !== segments[0] && afterLoss!.number > this.#checkedSegment) this.#restart();
+    this.#checkedSegment = segments.at(-1)?.number ?? 0;
+    return end;
   }
 
-  async #readSome(end: number): Promise<void> {
-    const table = this.table;
-    const spec = { offset: table.end, count: end - table.end, maxBytes: READ_BYTES };
-    const entries = await routeFetch(this.#parts.routes, CURSORS_TOPIC, spec);
-    const reader = new MessageReader({ firstOffset: spec.offset, ...entries }, spec);
-    while (reader.next()) table.read(reader.bytes.subarray(reader.start, reader.end));
-    entries.release?.();
-  }
-
-  /**
-   * Called regularly. If this node leads the topic of cursors, and most of its entries are outdated, copies all
-   * positions to its end, and trims what is before them. If that fails, the next call tries again.
-   */
-  async compact(): Promise<void> {
+  /** Returns whether it may have read a compacted log. */
+  async #readSome(end: number): Promise<boolean> {
     const { routes } = this.#parts;
-    const topic = routes.partitionNow(CURSORS_TOPIC);
-    if (topic === undefined || this.#isCopying || !routes.segments.led(CURSORS_TOPIC)) return;
-    if (topic.segments.length === 1) return;
-    this.#isCopying = true;
-    try {
-      await this.refresh();
-      await this.#maybeCopy();
-    } finally {
-      this.#isCopying = false;
+    const { table } = this;
+    const spec = { offset: table.end, count: end - table.end, maxBytes: READ_BYTES };
+    const entries = await routeFetch(routes, CURSORS_TOPIC, spec).catch((error) => {
+      if (errorCodeOf(error) === "offsetOutOfRange") return null; // entries were lost
+      throw error;
+    });
+    if (entries === null) return false;
+    const topic = this.#topic!;
+    const isCompacted = segmentAt(topic, spec.offset).generation > 0;
+    const { tombstoneMs } = compactionSettingsOf(topic.topic);
+    // ⛔ C7. Otherwise a group that was forgotten meanwhile stays here: its tombstone may be gone, too.
+    if (isCompacted && routes.nowMs() - this.#completeMs > tombstoneMs / 2) this.#restart();
+    else {
+      const reader = new MessageReader({ firstOffset: spec.offset, ...entries }, spec);
+      while (reader.next()) table.read(reader.message());
+      table.end = Math.max(table.end, reader.endOffset);
     }
+    entries.release?.();
+    return isCompacted;
   }
-
-  async #maybeCopy(): Promise<void> {
-    const { copiedMovesMin = COPIED_MOVES_MIN, metadata, routes } = this.#parts;
-    const first = firstOffsetOf(routes.partitionNow(CURSORS_TOPIC)!);
-    const isDeleted = (partition: PartitionIdentity) => this.#isDeleted(partition);
-    const { end, restarts } = this.table;
-    if (end - first < Math.max(copiedMovesMin, 2 * this.table.keptCount(isDeleted))) return;
-    for (const some of inBatches(this.table.copies({ first, isDeleted }))) {
-      await appendTo(routes, CURSORS_TOPIC, packed(some));
-      // ⛔ The rest of the positions may not be in memory now.
-      if (this.table.restarts !== restarts) return;
-    }
-    // ⛔ Trim only what was read before the copies were made. Later moves are in no copy.
-    const topic = routes.partitionNow(CURSORS_TOPIC)!;
-    const firstSegment = segmentAt(topic, end).number;
-    if (firstSegment === topic.segments[0]!.number) return;
-    const trim = {
-      kind: "trimPartition" as const,
-      partition: CURSORS_TOPIC,
-      firstSegment,
-      firstOffset: 0,
-    };
-    await metadata.propose(trim, { timeoutMs: REQUEST_TIMEOUT_MS });
-  }
-}
-
-/** ⛔ A long entry comes alone: with others, that of a large group would be longer than an append can be. */
-export function* inBatches(entries: Iterable<Uint8Array>): Iterable<Uint8Array[]> {
-  let batch: Uint8Array[] = [];
-  let bytes = 0;
-  for (const entry of entries) {
-    if (bytes > 0 && bytes + entry.length > COPY_BATCH_BYTES) {
-      yield batch;
-      batch = [];
-      bytes = 0;
-    }
-    batch.push(entry);
-    bytes += entry.length;
-  }
-  if (batch.length > 0) yield batch;
 }

@@ -1,9 +1,11 @@
 /**
  * Named cursors: positions in partitions that consumers choose, and the cluster keeps in a log. (The shared cursor of `GET`
- * is in replication/leader/shared_cursor.ts.) Any node reads them here, and `groups/` moves them. Uses metadata and partitions.
+ * is in replication/leader/shared_cursor.ts.) Any node reads them here, and `groups/` moves them. Uses coordination, messages, metadata and partitions.
  *
  * @module
  */
 
+export * from "./cursor_entry.ts";
 export * from "./cursor_table.ts";
+export * from "./cursor_writer.ts";
 export * from "./cursors.ts";

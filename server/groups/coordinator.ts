@@ -13,7 +13,7 @@ import {
   type CommittedPosition,
   type Cursors,
   CURSORS_TOPIC,
-  encodeMove,
+  CursorWriter,
   GROUP_ITSELF,
   type Move,
 } from "../cursors/mod.ts";
@@ -56,13 +56,13 @@ const METADATA_CHARS_MAX = 4096;
 /** A group without members is forgotten after seven days. As in Kafka. */
 const FORGET_MS = 7 * 24 * 3600 * 1000;
 const EXPIRY_CHECK_MS = 3600 * 1000;
-/** An append that forgets groups ends with the one that reaches so many entries. */
-const FORGOTTEN_TOGETHER = 1000;
 /** A message to another node about groups ends with the one that reaches this length, characters of JSON. */
 const REPORTED_CHARS = 256 * 1024;
 /** How often the coordinator checks whether it still is one while members wait for an answer, milliseconds. */
 const CHECK_MS = 1000;
 
+/** What a tombstone says. */
+const FORGOTTEN = { offset: null, note: null } as const;
 /** In a list, the queues of a name are a share group. */
 const UNUSED_QUEUE = { kind: "share", protocolType: "share", state: "empty" } as const;
 
@@ -127,8 +127,9 @@ export class GroupCoordinator {
   readonly #groups: Map<string, Coordinated> = new Map();
   readonly #topics: TopicCatalog;
   readonly #shares: GroupShares;
-  /** The coordinator of transactions shares it. */
+  /** The coordinator of transactions shares these two. */
   readonly log: SegmentOwner;
+  readonly writer: CursorWriter;
   /** When {@link expire} last looked at all groups. */
   #expiredMs = -Infinity;
 
@@ -138,6 +139,7 @@ export class GroupCoordinator {
     this.#topics = new TopicCatalog({ source, clock, idOf: (topic) => routes.topicIds.of(topic) });
     this.log = new SegmentOwner({ topic: CURSORS_TOPIC, clock, routes });
     this.log.keep({ load: () => this.#load(), release: () => this.#release() });
+    this.writer = new CursorWriter(this.log, parts.cursors.table);
     this.#shares = new GroupShares({
       ...parts,
       metadata: () => source.state,
@@ -322,7 +324,7 @@ export class GroupCoordinator {
     }
     const move = { cursor, partition: { bornSegment, name } };
     // ⛔ A negative offset means that there is none. KafkaJS commits it after its place was deleted, and ends if that fails.
-    if (offset < 0) return { ...move, offset: null, note: null };
+    if (offset < 0) return { ...move, ...FORGOTTEN };
     const note = { leaderEpoch: Math.max(-1, leaderEpoch), metadata, committedMs };
     return { ...move, offset, note };
   }
@@ -357,7 +359,8 @@ export class GroupCoordinator {
   ): Promise<(unknown | null)[]> {
     return this.#serveInShare(groupId, caller, async (nowMs, owner) => {
       const errors = this.#refusalsOf({ groupId, member }, moves, nowMs);
-      await this.#move(owner, moves.filter((_, i) => errors[i] === null));
+      const allowed = moves.filter((_, i) => errors[i] === null);
+      await this.#shares.write(owner, allowed, () => this.writer.appendMoves(allowed, owner));
       return errors;
     }, segment);
   }
@@ -397,20 +400,6 @@ export class GroupCoordinator {
     return this.#shares.within(
       owner,
       () => this.log.serve((nowMs) => task(nowMs, owner()), segment),
-    );
-  }
-
-  #move(owner: string, moves: readonly Move[]): Promise<void> {
-    const { names } = this.#parts.cursors.table;
-    return this.#shares.write(
-      owner,
-      moves,
-      () =>
-        this.log.append(
-          moves.map((move) =>
-            encodeMove(move, names.get(move.cursor)?.owner === owner ? "" : owner)
-          ),
-        ),
     );
   }
 
@@ -461,8 +450,10 @@ export class GroupCoordinator {
         const { cursors, metadata, routes } = this.#parts;
         await cursors.refresh();
         // What is left of a deleted topic's offsets can't be described or deleted.
-        const positioned = cursors.table.cursors(({ bornSegment, name }) =>
-          routes.partitionNow(name)?.bornSegment === bornSegment
+        const positioned = new Set(
+          cursors.table.partitions.values().filter(({ bornSegment, name }) =>
+            routes.partitionNow(name)?.bornSegment === bornSegment
+          ).flatMap((partition) => cursors.table.cursorsOf(partition).keys()),
         );
         const queues = new Set(metadata.state.queues.byId.values().map(({ name }) => name));
         for (const name of positioned) queues.delete(name);
@@ -501,12 +492,12 @@ export class GroupCoordinator {
       }
       const moves = this.#forgetting(groupId, positions.keys());
       if (known !== undefined) {
-        moves.push({ partition: GROUP_ITSELF, cursor: groupId, offset: null, note: null });
+        moves.push({ partition: GROUP_ITSELF, cursor: groupId, ...FORGOTTEN });
       }
       // ⛔ In memory first: who joins from here on makes a new group, whose state comes later. Otherwise it would wait in a group
       // that nobody knows any more.
       this.#remove(groupId);
-      await this.log.append(moves.map((move) => encodeMove(move)));
+      await this.writer.appendMoves(moves);
     }, segment);
   }
 
@@ -524,24 +515,38 @@ export class GroupCoordinator {
       const free = partitions.filter((name) =>
         !topics.has(topicOfPartition(name)) && positions.has(name)
       );
-      await this.log.append(this.#forgetting(groupId, free).map((move) => encodeMove(move)));
+      await this.writer.appendMoves(this.#forgetting(groupId, free));
       return [...topics];
     }, segment);
   }
 
   /**
-   * Called regularly. Forgets groups that have had no members for {@link FORGET_MS}, with what Kafka clients have
+   * Called regularly. Forgets the cursors of deleted topics, and groups that have had no members for {@link FORGET_MS}, with what Kafka clients have
    * committed in them. What text clients have moved stays.
    */
   async expire(): Promise<void> {
     const { clock, cursors, routes } = this.#parts;
-    const isDue = clock.nowMs() - this.#expiredMs >= EXPIRY_CHECK_MS;
-    if (!isDue || routes.segments.led(CURSORS_TOPIC) === undefined) return;
+    const led = routes.segments.led(CURSORS_TOPIC);
+    if (led === undefined) return;
+    if (cursors.table.end < led.committedEnd) await this.log.serve(() => this.#shares.refresh());
+    this.writer.trim();
+    await this.#forgetDeleted();
+    if (clock.nowMs() - this.#expiredMs < EXPIRY_CHECK_MS) return;
     this.#expiredMs = clock.nowMs();
-    await this.log.serve(() => cursors.refresh());
     const beforeMs = earliestWallMs(clock) - FORGET_MS;
     const isOld = (_: string, usedMs: number | null) => usedMs !== null && usedMs < beforeMs;
     await this.#forgetUnused(await findUnused(clock, cursors.table, isOld), beforeMs);
+  }
+
+  /** ⛔ Only if that is certain: a topic whose cursors already move may be missing in this node's metadata. */
+  async #forgetDeleted(): Promise<void> {
+    const { cursors: { table }, routes } = this.#parts;
+    const left = table.partitions.values()
+      .filter(({ bornSegment, name }) => routes.isDeleted({ partition: name, bornSegment }))
+      .flatMap((partition) =>
+        table.cursorsOf(partition).keys().map((cursor) => ({ partition, cursor, ...FORGOTTEN }))
+      );
+    await this.writer.appendEach(left, (append, move) => append.move(move));
   }
 
   #remove(groupId: string): void {
@@ -556,21 +561,13 @@ export class GroupCoordinator {
    * Forgets those that have no members then, many with one append. ⛔ Not what the last member has left behind since
    * `beforeMs`: its entry may be on its way yet.
    */
-  async #forgetUnused(groups: Forgetting, beforeMs: number = Infinity): Promise<void> {
-    const left = [...groups];
-    while (left.length > 0) {
-      await this.log.serve(() => {
-        const entries: Uint8Array[] = [];
-        while (left.length > 0 && entries.length < FORGOTTEN_TOGETHER) {
-          const [name, moves] = left.pop()!;
-          const known = this.#groups.get(name);
-          if (known !== undefined && !(known.group.isUnused && known.savedMs < beforeMs)) continue;
-          this.#remove(name);
-          for (const move of moves) entries.push(encodeMove(move));
-        }
-        return this.log.append(entries);
-      });
-    }
+  #forgetUnused(groups: Forgetting, beforeMs: number = Infinity): Promise<void> {
+    return this.writer.appendEach(groups.entries(), (append, [name, positions]) => {
+      const known = this.#groups.get(name);
+      if (known !== undefined && !(known.group.isUnused && known.savedMs < beforeMs)) return;
+      this.#remove(name);
+      for (const position of positions) append.forget(position);
+    });
   }
 
   /** Lets go of all groups if another node may coordinate them. Called regularly while members wait. */
@@ -593,7 +590,7 @@ export class GroupCoordinator {
   #forgetting(cursor: string, partitions: Iterable<string>): Move[] {
     return [...partitions].flatMap((name) => {
       const partition = this.#parts.routes.partitionNow(name);
-      return partition === undefined ? [] : [{ partition, cursor, offset: null, note: null }];
+      return partition === undefined ? [] : [{ partition, cursor, ...FORGOTTEN }];
     });
   }
 
@@ -708,10 +705,9 @@ export class GroupCoordinator {
     const committedMs = coordinated.savedMs = this.#wallMs;
     const note = { leaderEpoch: -1, committedMs, metadata: state };
     const move = { partition: GROUP_ITSELF, cursor: groupId, offset: 0, note };
-    const entry = encodeMove(move, coordinated.owner);
     await this.log.serve(() => {
       if (this.#groups.get(groupId) !== coordinated) throw this.log.notOwner();
-      return this.log.append([entry]);
+      return this.writer.appendMoves([move], coordinated.owner);
     });
   }
 
@@ -743,7 +739,7 @@ export class GroupCoordinator {
   async #load(): Promise<void> {
     const { clock, cursors: { table } } = this.#parts;
     await this.#shares.refresh();
-    for (const [groupId, { note }] of table.groups) {
+    for (const [groupId, { note }] of table.cursorsOf(GROUP_ITSELF)) {
       if (note === null) continue;
       const state: SavedClassic | SavedConsumers = JSON.parse(note.metadata);
       const parts = this.#partsOf(groupId);

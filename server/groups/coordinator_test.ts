@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
-import { type RecordBatch, RecordReader } from "../../storage/mod.ts";
+import type { RecordBatch } from "../../storage/mod.ts";
+import { type KeyedMessage, keyedMessagesOf } from "../../tests/helpers/keyed_messages.ts";
 import { silentLogger } from "../../world/mod.ts";
 import { SeededRandom, SimClock } from "../../tests/sim/world/mod.ts";
 import {
@@ -49,7 +50,9 @@ class Pair {
     },
     topicsVersion: 1,
   };
-  readonly #log: Uint8Array[] = [];
+  readonly #log: KeyedMessage[] = [];
+  /** With the appends that are on their way. */
+  readonly #accepted = { endOffset: 0 };
   /** The first segment of the topic `t`: a later one after it was deleted and created again. */
   bornSegment = 1;
   /** The open segment, and the node that leads it. */
@@ -85,6 +88,7 @@ class Pair {
     const routes = {
       nodeId,
       partitionNow,
+      isDeleted: ({ bornSegment }: { bornSegment: number }) => bornSegment < this.bornSegment,
       topicIds: { of: () => TOPIC_ID },
       mustFindPartition: (name: string) => Promise.resolve(partitionNow(name)),
       changeOf: () => new Promise<void>((resolve) => this.clock.after(20, resolve)),
@@ -107,7 +111,8 @@ class Pair {
         led: () => {
           if (this.#open.leader !== nodeId) return undefined;
           const { number } = this.#open;
-          return { number, writer: this.#writer(number, node) };
+          const writer = this.#writer(number, node);
+          return { number, baseOffset: 0, committedEnd: this.#log.length, writer };
         },
       },
     } as unknown as Routes;
@@ -145,13 +150,13 @@ class Pair {
 
   #writer(number: number, node: { awaits: Promise<void> }) {
     return {
+      log: this.#accepted,
       hasLease: true,
       allCommitted: () => Promise.resolve(),
       mustWait: () => null,
       append: async (batch: RecordBatch) => {
-        const entries: Uint8Array[] = [];
-        const reader = new RecordReader(batch.bytes.slice());
-        while (reader.next()) entries.push(reader.payload().slice());
+        const entries = keyedMessagesOf(batch, this.#accepted.endOffset);
+        this.#accepted.endOffset += entries.length;
         await node.awaits;
         if (this.#open.number !== number) throw new SegmentClosedError("sealed");
         this.#log.push(...entries);
@@ -162,6 +167,7 @@ class Pair {
   moveTo(leader: number): void {
     this.#open = { number: this.#open.number + 1, leader, count: null };
     this.#segments.push(this.#open);
+    this.#accepted.endOffset = this.#log.length;
     for (const { coordinator } of this.nodes) coordinator.check();
   }
 
@@ -253,6 +259,29 @@ Deno.test("GroupCoordinator forgets groups that had no members for seven days", 
     await pair.clock.settle(coordinator.expire());
     assert.equal(await pair.clock.settle(pair.committed(1)), offset);
   }
+});
+
+Deno.test("GroupCoordinator forgets no old commit that a new one is about to replace", async () => {
+  const pair = new Pair();
+  const node = pair.nodes[0]!;
+  await pair.clock.settle(pair.commit(1, 5));
+  await pair.clock.runFor(8 * DAY_MS);
+  node.awaits = new Promise((resolve) => pair.clock.after(100, resolve));
+  const committed = pair.commit(1, 6);
+  await pair.clock.runFor(1);
+  await pair.clock.settle(Promise.all([committed, node.coordinator.expire()]));
+  assert.equal(await pair.clock.settle(pair.committed(1)), 6);
+});
+
+Deno.test("GroupCoordinator writes tombstones for the cursors of a deleted topic, and not of the next one", async () => {
+  const pair = new Pair();
+  const [{ coordinator, table }] = pair.nodes as [Pair["nodes"][number]];
+  await pair.clock.settle(pair.commit(1, 5));
+  pair.bornSegment++;
+  await pair.clock.settle(pair.commit(1, 6));
+  await pair.clock.settle(coordinator.expire());
+  assert.equal(await pair.clock.settle(pair.committed(1)), 6);
+  assert.deepEqual(table.partitions, [{ name: "t", bornSegment: 2 }]);
 });
 
 Deno.test("GroupCoordinator lets others have their turn while it looks for old commits", async () => {

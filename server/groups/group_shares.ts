@@ -10,7 +10,14 @@
  */
 
 import { type Clock, type Logger, visitInTurns } from "../../world/mod.ts";
-import { bytesOf, type Cursors, type CursorTable, type Move } from "../cursors/mod.ts";
+import {
+  bytesOf,
+  type CursorPosition,
+  type Cursors,
+  type CursorTable,
+  GROUP_ITSELF,
+  type Move,
+} from "../cursors/mod.ts";
 import { ANONYMOUS, type MetadataState } from "../metadata/mod.ts";
 import type { HeldRequest } from "./classic_group.ts";
 import { GroupError } from "./group_error.ts";
@@ -34,27 +41,28 @@ const LOGGED_MS = 60_000;
 /** Positions that are looked at in one turn of the event loop: there may be a million. */
 const POSITIONS_PER_TURN = 1000;
 
-/** What forgets each group, by its name. */
-export type Forgetting = ReadonlyMap<string, readonly Move[]>;
+/** The positions and saved states to forget, by the names of their groups. */
+export type Forgetting = ReadonlyMap<string, readonly CursorPosition[]>;
 
 /**
  * Finds what is to be forgotten. `isMeant` gets the name, and when a Kafka client has used it last; `null`: a text client has
- * moved this cursor. ⛔ What is committed from here on stays: each move says up to which other one it counts.
+ * moved this cursor. ⛔ What is committed from here on stays: see `CursorAppend.forget()`.
  */
 export async function findUnused(
   clock: Clock,
   table: CursorTable,
   isMeant: (name: string, usedMs: number | null) => boolean,
 ): Promise<Forgetting> {
-  const found = new Map<string, Move[]>();
+  const found = new Map<string, CursorPosition[]>();
   await visitInTurns(clock, table.places(), {
     perTurn: POSITIONS_PER_TURN,
-    visit: ({ cursor, movedAt, note, partition }) => {
-      const savedMs = table.groups.get(cursor)?.note?.committedMs ?? 0;
+    visit: (position) => {
+      const { cursor, note } = position;
+      const savedMs = table.placeOf(GROUP_ITSELF, cursor)?.note?.committedMs ?? 0;
       if (!isMeant(cursor, note && Math.max(note.committedMs, savedMs))) return;
-      const moves = found.get(cursor) ?? [];
-      moves.push({ partition, cursor, offset: null, note: null, movedAt });
-      found.set(cursor, moves);
+      const positions = found.get(cursor) ?? [];
+      positions.push(position);
+      found.set(cursor, positions);
     },
   });
   return found;

@@ -1,6 +1,7 @@
 /**
  * Packs what text clients send into record batches with the broker's time, so that the log has one form of messages. The
- * layout is in record_batch.ts and records.ts: each message has a value, and neither key nor headers.
+ * layout is in record_batch.ts and records.ts: each message has a value, no headers, and no key unless it is one of
+ * {@link KeyedEntries}.
  *
  * @module
  */
@@ -11,7 +12,7 @@ import {
   type RecordBatch,
   RecordBatchBuilder,
 } from "../../storage/mod.ts";
-import { type Clock, getU32 } from "../../world/mod.ts";
+import { ByteWriter, type Clock, getU32 } from "../../world/mod.ts";
 import { BATCH_HEADER_BYTES, encodeBatchHeader, finishBatch, NO_PRODUCER } from "./record_batch.ts";
 
 /** Longer appends get several batches: a read of one message must read a whole one. */
@@ -20,12 +21,27 @@ const BATCH_BYTES_MAX = 16 * 1024;
 const KEPT_BYTES_MAX = 2 * 1024 * 1024;
 /** The most bytes of a message besides its value: 5 for each of two lengths, 3 for its offset, 4 others. */
 const MESSAGE_HEAD_BYTES_MAX = 17;
-/** Attributes, the timestamp's difference, no key, and no headers: a byte for each. */
-const FIXED_BYTES = 4;
-/** The signed number −1: there is no key. */
-const NO_KEY = 1;
+/** Attributes, the timestamp's difference, and no headers: a byte for each. */
+const FIXED_BYTES = 3;
+/** The signed number −1: there is no key, or no value. */
+const ABSENT = 1;
 /** How long a date is used again, milliseconds. To find one, the clocks of all nodes are compared. */
 const DATE_MS = 1;
+
+/** Messages with keys that the cluster writes itself. Each entry has the key and the value as a record has them. */
+export class KeyedEntries extends RecordBatchBuilder {
+  /** `value`: `null` for a tombstone. */
+  addMessage(key: Uint8Array, value: Uint8Array | null): void {
+    const fields = new ByteWriter(MESSAGE_HEAD_BYTES_MAX + key.length + (value?.length ?? 0));
+    for (const field of [key, value]) {
+      let rest = field === null ? ABSENT : 2 * field.length;
+      for (; rest >= 128; rest >>>= 7) fields.u8(rest & 127 | 128);
+      fields.u8(rest);
+      if (field !== null) fields.raw(field);
+    }
+    this.add(fields.view);
+  }
+}
 
 /** The buffer is used again. So one is enough for a node. */
 export class ValueBatches {
@@ -64,7 +80,9 @@ export class ValueBatches {
    *
    * @param largestMs The largest timestamp of the segment up to and including these.
    */
-  pack({ bytes }: RecordBatch, timestampMs: number, largestMs: number): RecordBatch {
+  pack(entries: RecordBatch, timestampMs: number, largestMs: number): RecordBatch {
+    const { bytes } = entries;
+    const hasKeys = entries instanceof KeyedEntries;
     if (this.#records.capacityBytes > KEPT_BYTES_MAX) this.#records = new RecordBatchBuilder();
     const records = this.#records;
     records.clear();
@@ -81,14 +99,16 @@ export class ValueBatches {
       while (at < bytes.length) {
         const valueBytes = getU32(bytes, at);
         if (to + MESSAGE_HEAD_BYTES_MAX + valueBytes > start + lengthMax) break;
-        const bodyBytes = FIXED_BYTES + numberBytes(messages) + numberBytes(valueBytes) +
-          valueBytes;
+        const bodyBytes = FIXED_BYTES + numberBytes(messages) + valueBytes +
+          (hasKeys ? 0 : 1 + numberBytes(valueBytes));
         to = putNumber(buffer, to, bodyBytes);
         buffer[to++] = 0;
         buffer[to++] = 0;
         to = putNumber(buffer, to, messages++);
-        buffer[to++] = NO_KEY;
-        to = putNumber(buffer, to, valueBytes);
+        if (!hasKeys) {
+          buffer[to++] = ABSENT;
+          to = putNumber(buffer, to, valueBytes);
+        }
         at += RECORD_HEADER_BYTES;
         buffer.set(bytes.subarray(at, at + valueBytes), to);
         at += valueBytes;

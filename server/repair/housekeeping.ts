@@ -1,7 +1,7 @@
 /**
  * The regular work of a node for the segments that it leads and holds: it rolls over segments on the wrong nodes, and
- * some of them if it leads too many. It deletes replicas that other nodes hold now, replaces corrupt ones, and shortens
- * the topic of named cursors.
+ * some of them if it leads too many. It deletes replicas that other nodes hold now, replaces corrupt ones, and has
+ * unused cursors, groups and transactional ids forgotten.
  *
  * @module
  */
@@ -20,7 +20,7 @@ export interface HousekeepingParts {
   liveness: Pick<Liveness, "isLost" | "isLongUnavailable" | "availableNodes">;
   placer: Pick<Placer, "placeNext">;
   balancer: Pick<LeaderBalancer, "plan">;
-  compactCursors: () => Promise<void>;
+  expireCursors: () => Promise<void>;
   meter: Pick<AppendMeter, "remember">;
   clock: Clock;
   logger: Logger;
@@ -47,7 +47,7 @@ export class Housekeeping {
       this.checkSegments();
       this.#collectGarbage();
       segments.replicas.repairCorrupt();
-      this.#compactCursors();
+      this.#expireCursors();
       this.start();
     });
   }
@@ -124,12 +124,12 @@ export class Housekeeping {
     }
   }
 
-  async #compactCursors(): Promise<void> {
+  async #expireCursors(): Promise<void> {
     try {
-      await this.#parts.compactCursors();
+      await this.#parts.expireCursors();
     } catch (error) {
       const reason = (error as Error).message;
-      this.#parts.logger.log("debug", "could not compact the topic of named cursors yet", {
+      this.#parts.logger.log("debug", "could not forget unused cursors and ids yet", {
         reason,
       });
     }

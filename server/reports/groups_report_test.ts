@@ -21,7 +21,7 @@ function view({ ends = {} as Record<string, number> } = {}) {
 
 function position(cursor: string, name: string, offset: number): CursorPosition {
   const { bornSegment } = view().partitionNow(name) ?? { bornSegment: 1 };
-  return { cursor, partition: { name, bornSegment }, offset, note: null, movedAt: 0 };
+  return { cursor, partition: { name, bornSegment }, offset, note: null, storedAt: 0 };
 }
 
 const MEMBER = { id: "m", client: "app", host: "::1" };

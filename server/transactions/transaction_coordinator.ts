@@ -14,7 +14,6 @@
 import { type Clock, type Logger, type Timer, visitInTurns } from "../../world/mod.ts";
 import {
   type BornPartition,
-  errorCodeOf,
   InvalidTimeoutError,
   NotLeaderError,
   OffsetPendingError,
@@ -29,8 +28,14 @@ import {
   type TransactionPartitions,
   withLimit,
 } from "../common/mod.ts";
-import type { SegmentOwner } from "../coordination/mod.ts";
-import { type Cursors, encodeMove, encodeTransactionalId, type Move } from "../cursors/mod.ts";
+import { isRefusal, type SegmentOwner } from "../coordination/mod.ts";
+import {
+  type CursorAppend,
+  type Cursors,
+  type CursorWriter,
+  encodePosition,
+  type Move,
+} from "../cursors/mod.ts";
 import {
   type GroupCoordinator,
   type MemberOfGeneration,
@@ -104,7 +109,10 @@ export interface TransactionCoordinatorParts {
   readonly logger: Logger;
   readonly routes: Pick<Routes, "mustFindPartition">;
   readonly cursors: Pick<Cursors, "positionsOf" | "table">;
-  readonly groups: Pick<GroupCoordinator, "log" | "prepareMoves" | "refusalsInTransaction">;
+  readonly groups: Pick<
+    GroupCoordinator,
+    "log" | "prepareMoves" | "refusalsInTransaction" | "writer"
+  >;
   readonly partitions: Pick<TransactionPartitions, "end">;
   readonly newProducerId: () => bigint;
   /** The longest timeout that a producer may ask for. */
@@ -154,6 +162,7 @@ class Term {
 export class TransactionCoordinator {
   readonly #parts: TransactionCoordinatorParts;
   readonly #log: SegmentOwner;
+  readonly #writer: CursorWriter;
   #term: Term;
   /** What waits to be decided, by the names of the ids. */
   readonly #asked: Map<string, Asked[]> = new Map();
@@ -165,6 +174,7 @@ export class TransactionCoordinator {
     this.#parts = parts;
     this.#term = new Term(parts.memoryBytesMax);
     this.#log = parts.groups.log;
+    this.#writer = parts.groups.writer;
     this.#log.keep({ load: () => this.#load(), release: () => this.#release() });
   }
 
@@ -244,8 +254,10 @@ export class TransactionCoordinator {
       const pending = moves.filter((_, i) => !errors[i]).map((move) => {
         // Only Kafka's clients name no condition, and only what they commit is forgotten after a while.
         const note = conditions.length > 0 ? null : move.note;
-        const entry = encodeMove({ ...move, note, movedAt: moment.offset }, owner);
-        return { groupId, partition: move.partition.name, entry };
+        const { bornSegment, name: partition } = move.partition;
+        const storedAt = moment.offset;
+        const value = encodePosition({ ...move, note, storedAt }, owner);
+        return { groupId, partition, bornSegment, storedAt, value };
       });
       id.add(producer, { offsets: pending }, moment);
       return errors;
@@ -426,17 +438,15 @@ export class TransactionCoordinator {
   /** Decides what is asked, and begins to append it. */
   #decide(): void {
     const term = this.#term;
-    const { baseOffset, index, segment } = this.#log.next;
+    const { baseOffset, segment } = this.#log.next;
     const { clock, newProducerId } = this.#parts;
     const wallMs = Math.max(0, Math.round(clock.wallMs()));
-    const entries: Uint8Array[] = [];
+    const append = this.#writer.begin();
     const writes: Write[] = [];
-    let lengthBytes = 0;
     for (const [name, asked] of this.#asked) {
       if (term.writing.has(name)) continue;
-      const at = index + entries.length;
-      const transaction = transactionNumber(segment, at);
-      const moment = { wallMs, transaction, newProducerId, offset: baseOffset + at };
+      const transaction = transactionNumber(segment, append.end - baseOffset);
+      const moment = { wallMs, transaction, newProducerId, offset: append.end };
       const id = term.ids.get(name)?.copy() ?? TransactionalId.unknown(name);
       const answers = asked.map((each) => this.#apply(each, id, moment));
       this.#asked.delete(name);
@@ -445,7 +455,7 @@ export class TransactionCoordinator {
         continue;
       }
       const growthBytes = term.ids.growthBy(id);
-      if (!this.#makeRoom(id, growthBytes, entries)) {
+      if (!this.#makeRoom(id, growthBytes, append)) {
         for (const { reject } of asked) reject(this.#full(id));
         continue;
       }
@@ -453,14 +463,15 @@ export class TransactionCoordinator {
       term.writing.set(name, id);
       writes.push({ id, growthBytes, asked, answers });
       // ⛔ One append. If this node died between a decision and its offsets, the group would do committed work again.
-      const own = [encodeTransactionalId(name, id.encode())];
-      for (const { entry } of id.committedOffsets) own.push(entry);
-      for (const entry of own) lengthBytes += entries[entries.push(entry) - 1]!.length;
-      if (lengthBytes < APPEND_BYTES) continue;
+      append.saveId(name, id.encode());
+      for (const { bornSegment, groupId: cursor, partition, ...pending } of id.committedOffsets) {
+        append.commit({ partition: { name: partition, bornSegment }, cursor, ...pending });
+      }
+      if (append.entries.lengthBytes < APPEND_BYTES) continue;
       this.#schedule();
       break;
     }
-    if (entries.length > 0) void this.#write(term, entries, writes);
+    if (append.entries.count > 0) void this.#write(term, append, writes);
   }
 
   /** Returns what tells the outcome. */
@@ -479,10 +490,9 @@ export class TransactionCoordinator {
     }
   }
 
-  async #write(term: Term, entries: Uint8Array[], writes: readonly Write[]): Promise<void> {
-    const failure = await this.#log.append(entries).then(() => null, (error) => ({ error }));
-    const isCertain = failure === null ||
-      ["notLeader", "diskFull", "tooLarge"].includes(errorCodeOf(failure.error));
+  async #write(term: Term, append: CursorAppend, writes: readonly Write[]): Promise<void> {
+    const failure = await this.#writer.append(append).then(() => null, (error) => ({ error }));
+    const isCertain = failure === null || isRefusal(failure.error);
     // ⛔ The append may be committed later. Until the log has been read again, nothing is said about any id: a client that
     // hears "no commit" would abort.
     if (!isCertain && term === this.#term) this.#log.release();
@@ -498,25 +508,25 @@ export class TransactionCoordinator {
     this.#schedule();
   }
 
-  /** Forgets idle ids of the same owner, by adding to `entries`, until this one has room. Returns whether it may be written. */
-  #makeRoom(id: TransactionalId, growthBytes: number, entries: Uint8Array[]): boolean {
+  /** Forgets idle ids of the same owner, by adding to `append`, until this one has room. Returns whether it may be written. */
+  #makeRoom(id: TransactionalId, growthBytes: number, append: CursorAppend): boolean {
     const { ids, writing } = this.#term;
     const { saved: { state }, share } = id;
     const hasRoom = () => growthBytes <= 0 || ids.shares.roomFor(share) >= growthBytes;
     if (hasRoom()) return true;
     for (const { name } of ids.idle.get(share) ?? []) {
-      if (name !== id.name && !writing.has(name)) entries.push(this.#forget(name));
+      if (name !== id.name && !writing.has(name)) this.#forget(name, append);
       if (hasRoom()) return true;
     }
     // What has begun can always end.
     return state !== "empty" && state !== "open";
   }
 
-  /** Returns the entry that says so. If that is lost, the next coordinator knows an id too many. */
-  #forget(name: string): Uint8Array {
+  /** If the tombstone is lost, the next coordinator knows an id too many. */
+  #forget(name: string, append: CursorAppend): void {
     this.#term.ids.remove(name);
     this.#term.unsaved.delete(name);
-    return encodeTransactionalId(name, null);
+    append.saveId(name, null);
   }
 
   #full({ saved: { owner }, share }: TransactionalId): ShareFullError {
@@ -609,14 +619,14 @@ export class TransactionCoordinator {
     await this.#log.serve(() => {
       const { ids, writing } = this.#term;
       const beforeMs = earliestWallMs(this.#parts.clock) - FORGET_MS;
-      const entries: Uint8Array[] = [];
+      const append = this.#writer.begin();
       for (const idle of ids.idle.values()) {
         for (const { name, saved } of idle) {
-          if (saved.usedMs >= beforeMs || entries.length === FORGOTTEN_TOGETHER) break;
-          if (!writing.has(name)) entries.push(this.#forget(name));
+          if (saved.usedMs >= beforeMs || append.entries.count === FORGOTTEN_TOGETHER) break;
+          if (!writing.has(name)) this.#forget(name, append);
         }
       }
-      return this.#log.append(entries);
+      return this.#writer.append(append);
     });
   }
 
@@ -628,8 +638,8 @@ export class TransactionCoordinator {
   /** The coordinator of groups has read the log. */
   async #load(): Promise<void> {
     const ids: TransactionalId[] = [];
-    await this.#inTurns([...this.#parts.cursors.table.transactionalIds], ([name, { state }]) => {
-      if (state !== null) ids.push(TransactionalId.decode(name, state));
+    await this.#inTurns([...this.#parts.cursors.table.transactionalIds], ([name, state]) => {
+      ids.push(TransactionalId.decode(name, state));
     });
     await this.#inTurns(ids.sort((a, b) => a.saved.usedMs - b.saved.usedMs), (id) => this.#put(id));
   }

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
-import { DiskFullError, type RecordBatch, RecordReader } from "../../storage/mod.ts";
+import { DiskFullError, type RecordBatch } from "../../storage/mod.ts";
+import { type KeyedMessage, keyedMessagesOf } from "../../tests/helpers/keyed_messages.ts";
 import { SeededRandom, SimClock } from "../../tests/sim/world/mod.ts";
 import { silentLogger, sleep } from "../../world/mod.ts";
 import {
@@ -28,7 +29,7 @@ const PARTITION = { name: "t", bornSegment: 1 };
 class World {
   readonly clock = new SimClock();
   /** The appends that are committed. */
-  readonly appends: Uint8Array[][] = [];
+  readonly appends: KeyedMessage[][] = [];
   readonly ends: TransactionEnd[] = [];
   /** An append is committed when this resolves. */
   committing: Promise<void> = Promise.resolve();
@@ -110,14 +111,17 @@ class World {
 
   #append(batch: RecordBatch): Promise<unknown> {
     if (this.failure instanceof DiskFullError) return Promise.reject(this.failure);
-    const entries: Uint8Array[] = [];
-    for (const reader = new RecordReader(batch.bytes); reader.next();) {
-      entries.push(reader.payload().slice());
-    }
+    const entries = keyedMessagesOf(batch, this.#log.endOffset);
     this.#log.endOffset += entries.length;
     this.#lastAppend = Promise.all([this.#lastAppend, this.committing])
       .then(() => this.appends.push(entries));
     return this.failure === null ? this.#lastAppend : Promise.reject(this.failure);
+  }
+
+  /** The log ends where it is committed, and takes appends again. */
+  takeBack(): void {
+    this.#log.endOffset = this.appends.flat().length;
+    this.#lastAppend = this.committing = Promise.resolve();
   }
 
   #readInto(table: CursorTable): CursorTable {
@@ -297,6 +301,63 @@ Deno.test("TransactionCoordinator lets the offset count that was stored last, an
   await world.end(c, false);
   await world.end(b);
   assert.equal(world.position, 30);
+});
+
+Deno.test("TransactionCoordinator appends no offset behind one that was stored later", async () => {
+  const commit = (world: World) =>
+    world.groups.commit("g", NOBODY, [{
+      partition: "t",
+      offset: 30,
+      leaderEpoch: -1,
+      metadata: "",
+    }]);
+  const cases: Record<string, (world: World, a: Producer, b: Producer) => Promise<number>> = {
+    "a commit that is still on its way": async (world, a) => {
+      const release = world.hold();
+      const both = [commit(world)] as Promise<unknown>[];
+      await world.clock.runFor(1);
+      both.push(world.coordinator.end(a, { isCommit: true }));
+      await world.clock.runFor(1);
+      release();
+      return await world.clock.settle(Promise.all(both)).then(() => 30);
+    },
+    "a commit that the last coordinator has stored": async (world, a) => {
+      await world.clock.settle(commit(world));
+      world.restart();
+      return await world.end(a).then(() => 30);
+    },
+    "a commit that is refused at once": async (world, a) => {
+      world.failure = new DiskFullError("full");
+      await assert.rejects(world.clock.settle(commit(world)));
+      world.failure = null;
+      return await world.end(a).then(() => 10);
+    },
+    "a commit that the log takes back": async (world, a) => {
+      world.committing = sleep(world.clock, 1).then(() =>
+        Promise.reject(new DiskFullError("full"))
+      );
+      await assert.rejects(world.clock.settle(commit(world)));
+      world.takeBack();
+      return await world.end(a).then(() => 10);
+    },
+    "a later transaction in the same append": async (world, a, b) => {
+      const ends = [b, a].map((each) => world.coordinator.end(each, { isCommit: true }));
+      return await world.clock.settle(Promise.all(ends)).then(() => 20);
+    },
+    "an earlier transaction that ends first, at the last coordinator": async (world, a, b) => {
+      await world.end(a);
+      world.restart();
+      return await world.end(b).then(() => 20);
+    },
+  };
+  for (const [name, play] of Object.entries(cases)) {
+    const world = new World();
+    const [a, b] = [await world.init("a"), await world.init("b")];
+    await world.clock.settle(world.addOffset(a, 10));
+    await world.clock.settle(world.addOffset(b, 20));
+    const expected = await play(world, a, b);
+    assert.equal(world.position, expected, name);
+  }
 });
 
 Deno.test("TransactionCoordinator lets only one transaction move a group from a position", async () => {

@@ -72,8 +72,11 @@ export interface ProducerEpoch {
 export interface PendingOffset {
   readonly groupId: string;
   readonly partition: string;
-  /** The entry that commits it (cursors/cursor_table.ts). */
-  readonly entry: Uint8Array;
+  readonly bornSegment: number;
+  /** The offset in the coordinator's log at which it became pending. */
+  readonly storedAt: number;
+  /** Of the entry that commits it (cursors/cursor_entry.ts). */
+  readonly value: Uint8Array | null;
 }
 
 /** What a change needs to know of the world. */
@@ -138,7 +141,9 @@ export function isReservedId(transactionalId: string): boolean {
 }
 
 /** Names the position of a group in a partition. No partition has a space in its name. */
-export function offsetKey({ groupId, partition }: Omit<PendingOffset, "entry">): string {
+export function offsetKey(
+  { groupId, partition }: Pick<PendingOffset, "groupId" | "partition">,
+): string {
   return `${partition} ${groupId}`;
 }
 
@@ -159,7 +164,13 @@ const SAVED = struct<Saved>({
     ({ partition }) => partition,
   ),
   offsets: keyed(
-    struct<PendingOffset>({ groupId: string, partition: string, entry: bytes }),
+    struct<PendingOffset>({
+      groupId: string,
+      partition: string,
+      bornSegment: u32,
+      storedAt: u64,
+      value: orNull(bytes),
+    }),
     offsetKey,
   ),
 });
@@ -511,8 +522,9 @@ type Part = BornPartition | PendingOffset;
 function bytesOf(parts: Iterable<Part>): number {
   let sum = 0;
   for (const part of parts) {
-    // The entry has the names once more.
-    sum += PART_BYTES + ("entry" in part ? 2 * part.entry.length : part.partition.length);
+    const offsetBytes = "value" in part ? part.groupId.length + (part.value?.length ?? 0) : 0;
+    // An offset is kept once more, in the table's copy of the id.
+    sum += PART_BYTES + part.partition.length + 2 * offsetBytes;
   }
   return sum;
 }

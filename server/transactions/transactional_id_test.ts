@@ -194,14 +194,26 @@ Deno.test("TransactionalId refuses a transaction that is too large, and stays as
   it.write(it.first, many);
   const before = it.id.encode();
   assert.throws(() => it.write(it.first), ShareFullError);
-  const offsets = [{ groupId: "g", partition: "t", entry: new Uint8Array(3_000_000) }];
+  const offsets = [{
+    groupId: "g",
+    partition: "t",
+    bornSegment: 1,
+    storedAt: 0,
+    value: new Uint8Array(3_000_000),
+  }];
   assert.throws(() => it.id.add(it.first, { offsets }, it.now), ShareFullError);
   assert.deepEqual(it.id.encode(), before);
 });
 
 Deno.test("TransactionalId.decode() gives what was encoded, and a copy changes alone", () => {
   const it = new Started();
-  const offsets = [{ groupId: "g", partition: "t", entry: new Uint8Array([1, 2]) }];
+  const offsets = [{
+    groupId: "g",
+    partition: "t",
+    bornSegment: 1,
+    storedAt: 0,
+    value: new Uint8Array([1, 2]),
+  }];
   it.id.add(it.first, { offsets, partitions: [A, B] }, it.now);
   it.id.add(it.first, { offsets }, it.now);
   const copy = it.id.copy();

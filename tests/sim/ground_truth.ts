@@ -78,6 +78,7 @@ export class GroundTruth {
   #index = 0;
   #trimmed = 0;
   #deleted = 0;
+  #swaps = 0;
 
   constructor(options: GroundTruthOptions) {
     this.#options = options;
@@ -86,6 +87,11 @@ export class GroundTruth {
   /** How many segments were trimmed. */
   get trimmed(): number {
     return this.#trimmed;
+  }
+
+  /** How often a new log has replaced segments. */
+  get swaps(): number {
+    return this.#swaps;
   }
 
   /** How many topics were deleted. */
@@ -153,6 +159,7 @@ export class GroundTruth {
         `only one node has ${isDone ? "applied" : "rejected"} command ${index}`,
       );
     }
+    if (ok && command.kind === "replaceSegments") this.#swaps++;
     for (const change of changes) if (change.kind === "partition") this.#look(change.partition);
   }
 

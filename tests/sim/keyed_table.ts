@@ -82,7 +82,6 @@ export class KeyedTable {
   #values = 0;
   #trimmedBefore = 0;
   #index = 0;
-  #swaps = 0;
   #running = 0;
   #isStopped = false;
 
@@ -95,11 +94,6 @@ export class KeyedTable {
   /** How many clients still run. */
   get running(): number {
     return this.#running;
-  }
-
-  /** How often a new log has replaced segments. */
-  get swaps(): number {
-    return this.#swaps;
   }
 
   async register(): Promise<void> {
@@ -158,7 +152,6 @@ export class KeyedTable {
     const number = isSwap ? command.segments[0]!.number : command.segment;
     const segment = this.#partition.segments.find((each) => each.number === number);
     if (segment === undefined || segment.generation === 0) return;
-    if (isSwap) this.#swaps++;
     const name = logNameOf(targetOf(TABLE_TOPIC, segment));
     if (segment.replicas.length < 2) onFailure(`${name} has replaced three replicas by one`);
     for (const id of segment.replicas) {

@@ -266,7 +266,7 @@ export class Machine {
         raftSnapshotEntries: shape.raftSnapshotEntries,
         messageBytes: shape.messageBytes,
         producersEveryBytes: shape.producersEveryBytes,
-        cursorMoves: 20,
+        cursorTombstoneMs: 6000,
         lists: { runsDelayed: 2, partBytes: 48, merged: 2 },
         keyBytes: shape.keyBytes,
         tableBytes: 10 * shape.keyBytes,

@@ -1,5 +1,8 @@
 import assert from "node:assert/strict";
 import { CURSORS_TOPIC } from "../../server/cursors/mod.ts";
+import type { ClusterBroker } from "../../server/broker/mod.ts";
+import { NOBODY } from "../../server/groups/mod.ts";
+import { Routes } from "../../server/partitions/mod.ts";
 import { sleep } from "../../world/mod.ts";
 import { SeededRandom } from "./world/mod.ts";
 import { SimClient } from "./client.ts";
@@ -25,11 +28,11 @@ Deno.test("Named cursors are the same on each node, survive their leader, and ta
   assert.equal(await other("MOVE t audit 3"), "OK");
   assert.equal(await ask("CURSOR t"), '{"cursors":{"audit":3,"billing":7}}');
 
-  // Each move is an entry. Only the last ones count, and the others are trimmed.
+  // Each move is an entry. Only the last ones count, and compaction removes the others.
   const topic = () => machines[1]!.node!.inspect().metadata.partitions.get(CURSORS_TOPIC)!;
   for (let i = 0; i < 200; i++) assert.equal(await other(`MOVE t billing ${i % 10}`), "OK");
   await clock.runUntil(
-    () => topic().segments.length < 200 / ENTRIES_PER_SEGMENT,
+    () => topic().segments.length < 5,
     { maxMs: STEP_MS_MAX },
   );
 
@@ -47,23 +50,99 @@ Deno.test("Named cursors are the same on each node, survive their leader, and ta
   finish();
 });
 
-Deno.test("A node that reads cursors while other nodes copy and trim them reads the copies, too", async () => {
-  const { ask, connect, finish, machines } = await startedCluster("late", {
-    shape: { monitorCheckMs: 5000 },
-  });
-  assert.equal(await ask("REGISTER t"), "OK");
-  assert.equal(await ask("PUT t entry"), "OK");
-  assert.equal(await ask("MOVE t idle 1"), "OK");
+/** A cluster with 100 messages in `t`. */
+async function withMessages(name: string) {
+  const cluster = await startedCluster(name, { shape: { monitorCheckMs: 500, keyBytes: 1e6 } });
+  const { ask, clock, machines } = cluster;
+  const fill = async () => {
+    assert.equal(await ask("REGISTER t"), "OK");
+    for (let i = 0; i < 100; i++) assert.equal(await ask(`PUT t ${i}`), "OK");
+  };
+  await fill();
   const topic = () => machines[0]!.node!.inspect().metadata.partitions.get(CURSORS_TOPIC)!;
-  for (let i = 0; i < 40; i++) assert.equal(await ask(`MOVE t busy ${i % 2}`), "OK");
-  const late = machines.find(({ host, nodeId }) =>
-    host !== "n1" && nodeId !== topic().segments.at(-1)!.leader
-  )!;
-  // The node knows where the topic of cursors ends, but reads it slowly.
-  late.drive.latencyMs = { min: 800, max: 800 };
-  const asked = await connect(late.host);
-  assert.equal(await asked("CURSOR t"), '{"cursors":{"busy":1,"idle":1}}');
-  assert.ok(topic().segments[0]!.number > 5, "it was trimmed meanwhile");
+  const isLeader = ({ nodeId }: { nodeId: number }) => nodeId === topic().segments.at(-1)!.leader;
+  /** Moves another cursor until all that is there now is in sealed segments. */
+  const seal = async (moves = 2 * ENTRIES_PER_SEGMENT) => {
+    for (let i = 0; i < moves; i++) assert.equal(await ask("MOVE t busy 1"), "OK");
+  };
+  const compact = async () => {
+    await seal();
+    const end = topic().segments.at(-2)!.baseOffset;
+    await clock.runUntil(() => topic().compaction.cleanedBefore >= end, { maxMs: STEP_MS_MAX });
+  };
+  const bystander = () => machines.find((each) => each.host !== "n1" && !isLeader(each))!;
+  return { ...cluster, bystander, compact, fill, isLeader, seal, topic };
+}
+
+Deno.test("A late move in a deleted topic doesn't replace the cursor of the next topic of that name", async () => {
+  const cluster = await withMessages("late move");
+  const { administer, ask, clock, compact, connect, finish, machines } = cluster;
+  const { bornSegment } = machines[0]!.node!.inspect().metadata.partitions.get("t")!;
+  await administer((broker) => broker.deleteTopic("t"));
+  await cluster.fill();
+  assert.equal(await ask("MOVE t billing 50"), "OK");
+  const late = { partition: { name: "t", bornSegment }, cursor: "billing", offset: 7, note: null };
+  const { groups } = machines.find(cluster.isLeader)!.node!.broker as ClusterBroker;
+  await clock.settle(groups.move(null, "billing", NOBODY, [late], ""));
+  assert.equal(await ask("CURSOR t billing"), "OK 50");
+  await compact();
+  assert.equal(await (await connect(cluster.bystander().host))("CURSOR t billing"), "OK 50");
+  finish();
+});
+
+Deno.test("A node that hasn't read cursors for longer than tombstones stay reads them anew", async () => {
+  const { administer, ask, bystander, clock, compact, connect, finish, topic } = await withMessages(
+    "idle table",
+  );
+  assert.equal(await ask("REGISTER u"), "OK");
+  for (const move of ["t billing 5", "u audit 0"]) assert.equal(await ask(`MOVE ${move}`), "OK");
+  const idle = bystander();
+  const asked = await connect(idle.host);
+  assert.equal(await asked("CURSOR t"), '{"cursors":{"billing":5}}');
+  assert.equal(await ask("MOVE t billing forget"), "OK");
+  await administer((broker) => broker.deleteTopic("u"));
+  await clock.runFor(2000);
+  await compact();
+  assert.ok(topic().compaction.tombstones.length > 0);
+  await clock.runUntil(() => topic().compaction.tombstones.length === 0, { maxMs: STEP_MS_MAX });
+  assert.equal(await asked("CURSOR t"), '{"cursors":{"busy":1}}');
+  assert.deepEqual([...(idle.node!.broker as ClusterBroker).cursors.table.names.keys()], ["busy"]);
+  finish();
+});
+
+Deno.test("A node that reads cursors while they are compacted reads the later moves, too", async () => {
+  const { ask, bystander, clock, finish, seal, topic } = await withMessages("slow reader");
+  await seal(40);
+  assert.equal(await ask("MOVE t billing 1"), "OK");
+  // The node knows where the topic of cursors ends, and then it waits for long.
+  const { node, nodeId } = bystander();
+  const { cursors } = node!.broker as ClusterBroker;
+  const { promise: isCompacted, resolve } = Promise.withResolvers<void>();
+  const { mustFindPartition } = Routes.prototype;
+  Routes.prototype.mustFindPartition = async function (...all) {
+    if (this.nodeId === nodeId && cursors.table.end > 0) {
+      Routes.prototype.mustFindPartition = mustFindPartition;
+      await isCompacted;
+    }
+    return await mustFindPartition.apply(this, all);
+  };
+  const positions = cursors.positionsOf("billing", ["t"]);
+  await clock.runUntil(() => cursors.table.end > 0, { maxMs: STEP_MS_MAX });
+  await seal();
+  assert.equal(await ask("MOVE t billing 2"), "OK");
+  await seal();
+  await clock.runUntil(() => topic().compaction.readBefore > 50, { maxMs: STEP_MS_MAX });
+  resolve();
+  assert.equal((await clock.settle(positions)).get("t")?.offset, 2);
+  finish();
+});
+
+Deno.test("Cursors are compacted on disks that have too little room to compact other topics", async () => {
+  const { compact, finish, machines, seal, topic } = await withMessages("little room");
+  for (const machine of machines) machine.freeBytes = 20e6;
+  await seal(40);
+  await compact();
+  assert.ok(topic().segments.length < 5);
   finish();
 });
 
@@ -225,6 +304,6 @@ async function run(seed: number): Promise<void> {
   for (const machine of machines) machine.kill();
 }
 
-Deno.test("Named cursors lose no acknowledged move, whichever node is killed while they are copied", async () => {
+Deno.test("Named cursors lose no acknowledged move, whichever node is killed while they are compacted", async () => {
   for (let seed = 1; seed <= SEEDS; seed++) await run(seed);
 });

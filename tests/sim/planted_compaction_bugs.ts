@@ -7,6 +7,9 @@
 import type { Edit, PlantedBug } from "./planted_bugs.ts";
 
 const COMPACTOR = "server/compaction/compactor.ts";
+const CURSOR_ENTRY = "server/cursors/cursor_entry.ts";
+const CURSOR_WRITER = "server/cursors/cursor_writer.ts";
+const CURSORS = "server/cursors/cursors.ts";
 const PLAN = "server/compaction/plan.ts";
 const RUN = "server/compaction/run.ts";
 const REWRITES = "server/metadata/rewrites.ts";
@@ -21,6 +24,7 @@ function rare(rule: string, test: NonNullable<PlantedBug["test"]>, ...edits: Edi
 
 const rewrites = (filter: string) => ({ file: "server/metadata/rewrites_test.ts", filter });
 const situation = (filter: string) => ({ file: "tests/sim/compaction_test.ts", filter });
+const cursors = (filter: string) => ({ file: "tests/sim/named_cursors_test.ts", filter });
 
 /** By name. */
 export const PLANTED_COMPACTION_BUGS: Readonly<Record<string, PlantedBug>> = {
@@ -88,6 +92,45 @@ export const PLANTED_COMPACTION_BUGS: Readonly<Record<string, PlantedBug>> = {
       to: "return ageMsMax < 0;",
     },
   ),
+  keyWithoutTopicNumber: rare(
+    "K1: a cursor's key has the number of its topic",
+    cursors("late move in a deleted topic"),
+    { file: CURSOR_ENTRY, from: ".u32(partition.bornSegment)", to: ".u32(0)" },
+    {
+      file: CURSOR_ENTRY,
+      from: "{ note, offset, storedAt }: Move",
+      to: "{ note, offset, partition, storedAt }: Move",
+    },
+    {
+      file: CURSOR_ENTRY,
+      from: "return writer.view;",
+      to: "return writer.u32(partition.bornSegment).view;",
+    },
+    {
+      file: CURSOR_ENTRY,
+      from: "const bornSegment = names.u32();",
+      to:
+        "const bornSegment = names.u32() + (value ? new ByteReader(value.subarray(-4)).u32() : 0);",
+    },
+  ),
+  oldTableReadsOn: rare(
+    "C7: a table that wasn't read for long is read from the beginning",
+    cursors("longer than tombstones stay"),
+    { file: CURSORS, from: "> tombstoneMs / 2)", to: "> tombstoneMs * Infinity)" },
+  ),
+  tableEndsEarly: rare(
+    "a table is read beyond what has replaced its entries",
+    cursors("reads the later moves"),
+    { file: CURSORS, from: "openSegmentOf(this.#topic!).baseOffset", to: "0" },
+  ),
+  outdatedOffsetAppended: rare("a transaction's offset isn't appended behind a later one", {
+    file: "server/transactions/transaction_coordinator_test.ts",
+    filter: "appends no offset behind",
+  }, { file: CURSOR_WRITER, from: "(unread ?? this.#table", to: "(this.#table" }),
+  movedCursorForgotten: rare("a cursor that has moved meanwhile isn't forgotten", {
+    file: "server/groups/coordinator_test.ts",
+    filter: "about to replace",
+  }, { file: CURSOR_WRITER, from: "=== found.storedAt", to: ">= 0" }),
   lastSegmentCleaned: bug("the last segment with offsets isn't compacted", {
     file: PLAN,
     from: " && endOf(s) < stableEnd",

@@ -122,9 +122,12 @@ export const PLANTED_TRANSACTION_BUGS: Readonly<Record<string, PlantedBug>> = {
   offsetsInSecondAppend: tested("T8: a decision and its offsets are one append", {
     name: "has an offset pending",
     file: COORDINATOR,
-    from: "for (const { entry } of id.committedOffsets) own.push(entry);",
-    to: "const later = id.committedOffsets.map(({ entry }) => entry);\n" +
-      "      if (later.length > 0) answers.push(() => void this.#log.append(later));",
+    from: "append.commit({ partition: { name: partition, bornSegment }, cursor, ...pending });",
+    to: `answers.push(() => {
+        const later = this.#writer.begin();
+        later.commit({ partition: { name: partition, bornSegment }, cursor, ...pending });
+        void this.#writer.append(later);
+      });`,
   }),
   pendingNotSeen: tested("T9: an offset is pending from the turn in which it is appended", {
     name: "has an offset pending",

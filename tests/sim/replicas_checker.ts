@@ -164,9 +164,10 @@ export async function findCorruptReplica(machine: Machine): Promise<string | nul
   const { metadata, store } = machine.node.inspect();
   let corrupt: string | null = null; // reads all replicas, since reading a corrupt one starts its repair
   for (const topic of metadata.partitions.values()) {
-    for (const { length, number, replicas } of topic.segments) {
+    for (const segment of topic.segments) {
+      const { length, number, replicas } = segment;
       if (length === null || !replicas.includes(machine.nodeId)) continue;
-      const log = store.get(segmentLogName(topic.name, number));
+      const log = store.get(logNameOf(targetOf(topic.name, segment)));
       if (log === undefined) continue; // not created yet, or just being copied
       try {
         await readAll(log);

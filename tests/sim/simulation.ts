@@ -317,7 +317,7 @@ class Simulation {
         (this.#transactions?.history.commits ?? 0) + (this.#queues?.history.accepted ?? 0),
       sealed: this.#metadata.sealed,
       trimmed: this.#groundTruth.trimmed,
-      swaps: this.#table?.swaps ?? 0,
+      swaps: this.#groundTruth.swaps,
       deleted: this.#groundTruth.deleted,
       alarms: this.#metadata.alarms,
       lost: this.#lost,

@@ -5,7 +5,6 @@
  */
 
 import {
-  isInternal,
   openSegmentOf,
   parsePartitionName,
   retentionIn,
@@ -186,8 +185,6 @@ export class TopicAdmin {
 
   /** ⛔ A segment may only be trimmed by `DeleteRecords` or by the topic's retention. */
   onTrim({ topic, firstOffset, removed }: TrimmedSegments): void {
-    // The cluster trims its own topics after it has copied what counts. What it keeps there is checked by its readers.
-    if (isInternal(topic.name)) return;
     const asked = this.#asked.get(`${topic.name} ${topic.bornSegment}`) ?? 0;
     if (firstOffset <= asked) return;
     const broken = this.#brokenPromise({ topic, firstOffset, removed });

@@ -114,7 +114,7 @@ export interface ReplicasParts {
   onFenced: (partition: string, segment: number) => void;
   room: Pick<DiskSpace, "refused">;
   /** Rejects if the disk has too little room for more of a log that compaction writes. */
-  mustHaveRoomForRewrite?: () => Promise<void>;
+  mustHaveRoomForRewrite?: (partition: string) => Promise<void>;
   /** Names of logs that may use the store's reserve on a full disk: a recovery waits for the ends of these segments. */
   urgent?: Set<string>;
   clock: Clock;
@@ -286,7 +286,7 @@ export class Replicas {
         if (isSealed) return this.#copier.complete(replica, options);
         if (target.generation) {
           // ⛔ Clients need the room more than compaction does, so never with the store's reserve.
-          await this.#parts.mustHaveRoomForRewrite?.();
+          await this.#parts.mustHaveRoomForRewrite?.(target.partition);
           return this.#copier.copyUpTo(replica, options);
         }
         // Until the segment is sealed, its partition takes no appends, gives readers nothing, and can't be trimmed.

@@ -112,6 +112,8 @@ function commit(model: Model, { index, command, isDone }: EventOf<"learn">): voi
       return deleteTopic(model, command, index);
     case "trimPartition":
       return isDone ? trimPartition(model, command, index) : undefined;
+    case "replaceSegments":
+      return isDone ? replaceSegments(model, command, index) : undefined;
     case "addReplica":
     case "dropReplica":
       return isDone ? changeReplica(model, command, index) : undefined;
@@ -218,6 +220,17 @@ function trimPartition(
   for (const segment of partition.segments) {
     if (segment.number >= Math.min(firstSegment, stays) || !segment.isSealed) break;
     segment.goneAt = Math.min(segment.goneAt, index);
+    segment.isReplaced = false;
+  }
+}
+
+/** Not in this specification: `spec/Compaction.tla` has the new log. The old ones may go, as after a trim. */
+function replaceSegments(model: Model, command: CommandOf<"replaceSegments">, index: number): void {
+  for (const { number } of command.segments) {
+    const segment = model.segment({ partition: command.partition, segment: number });
+    need(segment?.isSealed ?? false, "ReplicaSetIsFixed", "only a sealed segment is replaced");
+    segment!.goneAt = Math.min(segment!.goneAt, index);
+    segment!.isReplaced = true;
   }
 }
 
@@ -352,6 +365,7 @@ function changeReplica(
 ): void {
   const segment = model.segment(command);
   need(segment?.isSealed ?? false, "ReplicaSetIsFixed", "only a sealed segment's replicas change");
+  if (segment!.isReplaced) return; // it is about the new log
   const nodes = segment!.holdersAt(Infinity);
   const others = nodes.filter((id) => id !== command.node);
   const isWhole = (id: number) =>

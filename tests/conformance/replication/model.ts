@@ -81,8 +81,10 @@ export class SegmentModel {
   readonly openedAt: number;
   begunAt = Infinity;
   sealedAt = Infinity;
-  /** The Raft index at which it was trimmed or its partition deleted. */
+  /** The Raft index at which it was trimmed or compacted, or its partition deleted. */
   goneAt = Infinity;
+  /** Its offsets are still there, in a log that compaction has written. */
+  isReplaced = false;
   seal: Proposal | null = null;
   /** The replica sets, and the node epochs that may write it, each from a Raft index on. */
   readonly holders: { index: number; nodes: readonly number[] }[];
@@ -262,7 +264,7 @@ export class PartitionModel {
 
   /** The offset of the first entry that was not trimmed. */
   get firstOffset(): number {
-    const kept = this.segments.find(({ goneAt }) => goneAt === Infinity);
+    const kept = this.segments.find(({ goneAt, isReplaced }) => goneAt === Infinity || isReplaced);
     return Math.max(this.hiddenBefore, kept?.base ?? 0);
   }
 }

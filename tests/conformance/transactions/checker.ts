@@ -5,18 +5,14 @@
  * @module
  */
 
-import { CURSORS_TOPIC, decodeMove } from "../../../server/cursors/mod.ts";
+import { type CursorEntry, CURSORS_TOPIC, decodeEntry } from "../../../server/cursors/mod.ts";
 import { decodeBatchHeader, isAbortMarker, messagesOf } from "../../../server/messages/mod.ts";
 import { type SegmentEvent, stepIn } from "../../../server/replication/segment/mod.ts";
 import { offsetKey, TransactionalId } from "../../../server/transactions/transactional_id.ts";
 import { RecordReader } from "../../../storage/mod.ts";
-import { ByteReader } from "../../../world/mod.ts";
 import type { Model, SegmentModel } from "../replication/model.ts";
 import { RefusedEventError } from "../replication/refusal.ts";
 import { type IdEntry, type Placed, type Step, TransactionRules } from "./rules.ts";
-
-/** The first byte of an entry about a transactional id (cursor_table.ts). */
-const ID_ENTRY = 3;
 
 /** A leader appends. */
 export type AppendEvent = SegmentEvent & { kind: "append" };
@@ -106,25 +102,22 @@ function stepsIn(reader: RecordReader): Step[] {
 function entriesIn({ bytes, end, isControl, recordStart }: RecordReader): Step[] {
   if (isControl) return [];
   const messages = messagesOf({ bytes: bytes.subarray(recordStart, end), firstOffset: 0 });
-  return [...messages].flatMap(({ value }) => value === null ? [] : stepsOfEntry(value));
+  return Array.from(messages, (message) => stepOfEntry(decodeEntry(message)));
 }
 
-/** Copies of older entries say nothing new. */
-function stepsOfEntry(entry: Uint8Array): Step[] {
-  if (entry[0] !== ID_ENTRY) {
-    const { cursor: groupId, partition: { name: partition } } = decodeMove(entry);
-    return [{ kind: "position", key: offsetKey({ groupId, partition }) }];
+function stepOfEntry(entry: CursorEntry): Step {
+  if (entry.kind === "move") {
+    const key = offsetKey({ groupId: entry.cursor, partition: entry.partition.name });
+    return { kind: "position", key };
   }
-  const fields = new ByteReader(entry.subarray(1));
-  const [isCopy, name, bytes] = [fields.u64() > 0, fields.string(), fields.rest()];
-  if (isCopy) return [];
-  const id = bytes.length > 0 ? TransactionalId.decode(name, bytes) : TransactionalId.unknown(name);
+  const { name, state: bytes } = entry;
+  const id = bytes === null ? TransactionalId.unknown(name) : TransactionalId.decode(name, bytes);
   const { marker, offsets, partitions, producer, state, transaction } = id.saved;
-  return [{
+  return {
     ...{ kind: "id", name, transaction, ...marker ?? producer },
     state: id.isIdle ? "idle" : state as IdEntry["state"],
     isCommit: state === "empty" || state === "open" ? null : state.startsWith("commit"),
     partitions: [...partitions.values()].map((each) => `${each.partition} ${each.bornSegment}`),
     pending: [...offsets.keys()],
-  }];
+  };
 }

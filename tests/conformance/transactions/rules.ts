@@ -60,6 +60,8 @@ export class TransactionRules {
   readonly #transactions: Map<bigint, Placed<IdEntry>[]> = new Map();
   /** By partition and producer. */
   readonly #tables: Map<string, Placed<Table>[]> = new Map();
+  /** The moves that came after a transaction had a position pending, by position and transaction. They may replace it. */
+  readonly #laterMoves: Map<string, Map<bigint, Place[]>> = new Map();
   readonly #isDeleted: (partition: string) => boolean;
 
   constructor(isDeleted: (partition: string) => boolean) {
@@ -70,6 +72,7 @@ export class TransactionRules {
   append(partition: string, steps: readonly Placed[]): void {
     for (const [i, step] of steps.entries()) {
       if (step.kind === "id") this.#entry(step, steps);
+      else if (step.kind === "position") this.#moved(step);
       else if (step.kind === "begins") this.#begins(partition, step, steps[i + 1]);
       else if (step.kind === "ended") this.#ended(partition, step, steps[i + 1]);
       else if (step.kind === "batch") {
@@ -91,6 +94,14 @@ export class TransactionRules {
     }
     push(this.#ids, name, entry);
     push(this.#transactions, transaction, entry);
+    for (const key of entry.pending) {
+      const moves = this.#laterMoves.get(key) ?? new Map();
+      this.#laterMoves.set(key, moves.set(transaction, moves.get(transaction) ?? []));
+    }
+  }
+
+  #moved(step: Placed<Step & { kind: "position" }>): void {
+    for (const moves of this.#laterMoves.get(step.key)?.values() ?? []) moves.push(step);
   }
 
   #mustFollow(entry: IdEntry, last: IdEntry, append: readonly Step[]): void {
@@ -112,7 +123,14 @@ export class TransactionRules {
     }
     for (const key of isSame && entry.isCommit === true ? last.pending : []) {
       const isMoved = append.some((step) => step.kind === "position" && step.key === key);
-      need(isMoved, "OffsetsWithDecision", `the commit of ${transaction} doesn't move ${key}`);
+      const isReplaced = this.#laterMoves.get(key)!.get(transaction)!.some(({ isInLog }) =>
+        isInLog()
+      );
+      need(
+        isMoved || isReplaced,
+        "OffsetsWithDecision",
+        `the commit of ${transaction} doesn't move ${key}`,
+      );
     }
   }
 
