@@ -16,7 +16,7 @@ import {
   SCRUB_BYTES_PER_SECOND_DEFAULT,
 } from "./common/mod.ts";
 import { ClusterClock } from "./membership/cluster_clock.ts";
-import { ClusterBroker } from "./broker/mod.ts";
+import { ClusterBroker, NodeSettings } from "./broker/mod.ts";
 import {
   Cleaner,
   Compactor,
@@ -274,6 +274,7 @@ export class Services {
       },
       onCorruption: () => segments.replicas.repairCorrupt(),
     });
+    const settings = new NodeSettings(config, metadata);
     const compaction: CompactorParts = {
       partitions: () => state().partitions.keys().filter((name) => name !== CURSORS_TOPIC),
       ...{ nodeId, metadata, store, link, routes, liveness, placer, clock, logger, mustHaveRoom },
@@ -282,7 +283,9 @@ export class Services {
       startCleaner: world.startCleaner ?? (() => new Cleaner()),
       segmentBytes: config.maxSegmentBytes,
       everyMs: config.monitorCheckMs,
-      bytesPerSecond: config.compactionBytesPerSecond ?? COMPACTION_BYTES_PER_SECOND_DEFAULT,
+      get bytesPerSecond() {
+        return settings.compactionBytesPerSecond;
+      },
       keyBytesMax: config.bounds?.keyBytes,
     };
     this.#compactor = new Compactor(compaction);
@@ -331,6 +334,7 @@ export class Services {
       takeovers: this.#takeovers,
       metadata,
       queues: new Queues({ ...queueParts, led, isLive: (node) => liveness.isLive(node) }),
+      settings,
       placeFirst: (wanted) => placer.placeFirst(wanted),
       metrics: {
         config,

@@ -6,10 +6,10 @@
  */
 
 import type { PartitionRow, TransactionalWrite } from "../common/mod.ts";
-import type { AppendWaiter } from "../../storage/mod.ts";
 import type { CommittedPosition } from "../cursors/mod.ts";
 import type { GroupCoordinator } from "../groups/mod.ts";
-import type { TopicSettings } from "../metadata/mod.ts";
+import type { Assignments, TopicSettings } from "../metadata/mod.ts";
+import type { BatchWaiter } from "../partitions/mod.ts";
 import type { TransactionCalls, TransactionCoordinator } from "../transactions/mod.ts";
 import type { Tables } from "../tables/mod.ts";
 import type { Queues } from "../queues/mod.ts";
@@ -91,6 +91,8 @@ export interface NewTopic {
   /** `null`: the default. */
   readonly partitions: number | null;
   readonly settings: SettingChanges;
+  /** The nodes that each partition should be on: see `PartitionInfo.assigned`. Default: the cluster chooses. */
+  readonly assigned?: Assignments | undefined;
 }
 
 /**
@@ -104,7 +106,12 @@ export interface OrderedAppends {
    */
   append(partition: string, batch: Uint8Array, write?: TransactionalWrite): Promise<number>;
   /** The same without a promise, for callers with many small batches. It never throws. */
-  begin(partition: string, batch: Uint8Array, waiter: AppendWaiter): void;
+  begin(
+    partition: string,
+    batch: Uint8Array,
+    waiter: BatchWaiter,
+    write?: TransactionalWrite,
+  ): void;
   /**
    * Refuses what the client sends behind a batch that was refused for now. Call what this returns when the client gets the
    * answer.

@@ -9,8 +9,6 @@ import type { NodeMetrics, TopicState } from "../../client/report_types.ts";
 import type { RecordBatch } from "../../storage/mod.ts";
 import { type Clock, type Logger, nextTurn, type Random } from "../../world/mod.ts";
 import {
-  durabilityText,
-  GROUP_INITIAL_DELAY_MS_DEFAULT,
   type GroupReport,
   type NodeReport,
   type OffsetChange,
@@ -18,7 +16,6 @@ import {
   RefusedError,
   REQUEST_TIMEOUT_MS,
   type ResetTarget,
-  TRANSACTION_TIMEOUT_MS_MAX_DEFAULT,
   type TransactionsReport,
   UnavailableError,
   UnknownTopicError,
@@ -40,20 +37,14 @@ import {
   openSegmentOf,
   parsePartitionName,
   type PartitionInfo,
-  segmentBytesOf,
   type TopicInfo,
 } from "../metadata/mod.ts";
 import type { Queues } from "../queues/mod.ts";
 import { underReplication } from "../repair/mod.ts";
 import { type ChangeOptions, TopicAdmin, type TopicAdminParts } from "./topic_admin.ts";
+import type { NodeSettings, NodeSettingValue } from "./node_settings.ts";
 import { selectNames, type TopicSelection } from "./topic_selection.ts";
-import {
-  SEGMENT_BYTES_MIN,
-  type SettingChanges,
-  settingsOf,
-  type SettingValue,
-  settingValues,
-} from "./topic_settings.ts";
+import { type SettingChanges, settingsOf, type SettingValue } from "./topic_settings.ts";
 import {
   type ClusterOverview,
   collectPositions,
@@ -143,6 +134,7 @@ export interface BrokerParts {
   endQuestions: EndQuestions;
   metadata: Metadata;
   queues: Queues;
+  settings: NodeSettings;
   /** See `Placer`. */
   placeFirst: TopicAdminParts["placeFirst"];
   metrics: MetricsParts;
@@ -194,7 +186,7 @@ export class ClusterBroker {
     this.#admin = new TopicAdmin({
       ...parts,
       topicIds: routes.topicIds,
-      config: parts.metrics.config,
+      defaults: parts.settings,
       endOf: (partition) => routeEnd(routes, partition),
     });
     this.partitions = new TopicPartitions({
@@ -220,11 +212,10 @@ export class ClusterBroker {
         awaitSuccessor: (partition) => parts.takeovers.awaitSuccessor(partition),
         assumedCoordinator: () => this.#cutOff.assumedCoordinator,
       },
-      initialDelayMs: parts.metrics.config.groupInitialDelayMs ?? GROUP_INITIAL_DELAY_MS_DEFAULT,
+      initialDelayMs: () => parts.settings.groupInitialDelayMs,
     });
     const partitions = new TransactionRouter(routes);
-    const timeoutMsMax = parts.metrics.config.transactionTimeoutMsMax ??
-      TRANSACTION_TIMEOUT_MS_MAX_DEFAULT;
+    const timeoutMsMax = () => parts.settings.transactionTimeoutMsMax;
     const coordinator = this.transactions = new TransactionCoordinator({
       ...parts,
       cursors: this.cursors,
@@ -676,21 +667,23 @@ export class ClusterBroker {
   }
 
   /** Replaces those settings that are given. */
-  changeSettings(topic: string, settings: SettingChanges): Promise<void> {
-    return this.#admin.changeSettings(topic, settings);
+  changeSettings(topic: string, settings: SettingChanges, options?: ChangeOptions): Promise<void> {
+    return this.#admin.changeSettings(topic, settings, options);
   }
 
   /** The values of all settings of a topic, with the defaults of this node. */
-  settingValues({ settings }: TopicDescription): readonly SettingValue[] {
-    const { config } = this.#parts.metrics;
-    const { segment_bytes: _, ...others } = settings;
-    const segmentBytes = segmentBytesOf({ settings: others }, config.maxSegmentBytes);
-    return settingValues(settings, {
-      rf: `${config.replicationFactor}`,
-      fsync: durabilityText(config.durability),
-      segment_bytes: `${Math.max(segmentBytes, SEGMENT_BYTES_MIN)}`,
-      max_message_bytes: `${config.maxFrameBytes}`,
-    });
+  settingValues(topic: TopicDescription): readonly SettingValue[] {
+    return this.#parts.settings.ofTopic(topic);
+  }
+
+  /** The settings of a node; 0: those of all nodes. */
+  nodeSettings(node: number): Promise<readonly NodeSettingValue[]> {
+    return this.#parts.settings.describe(node);
+  }
+
+  /** Replaces those of them that are given. */
+  changeNodeSettings(node: number, changes: SettingChanges, how?: ChangeOptions): Promise<void> {
+    return this.#parts.settings.change(node, changes, how);
   }
 
   /** Hides exactly what is before `offset`, at once. Returns the first offset that is left. */

@@ -15,6 +15,8 @@ import {
   TopicIds,
   type TopicInfo,
 } from "../metadata/mod.ts";
+import type { NodeConfig } from "../common/mod.ts";
+import { NodeSettings } from "./node_settings.ts";
 import { creation, registration, sealing } from "../../tests/helpers/metadata/mod.ts";
 import { NO_TRANSACTIONS } from "../replication/mod.ts";
 
@@ -56,14 +58,16 @@ class Behind {
         return Promise.resolve();
       },
     } as unknown as Metadata;
+    const config = { replicationFactor: 1, autoCreatePartitions, isAutoCreateForText };
     this.broker = new ClusterBroker({
+      settings: new NodeSettings(config as NodeConfig, metadata),
       clock: this.clock,
       random: new SeededRandom("behind"),
       metadata,
       placeFirst: ({ partitions }: { partitions: number }) =>
         Array.from({ length: partitions }, () => ({ leader: 1, replicas: [1] })),
       metrics: {
-        config: { replicationFactor: 1, autoCreatePartitions, isAutoCreateForText },
+        config,
         isLive: (node: number) => this.heard.includes(node),
         isLost: () => false,
         raft: { status: { config: { voters: this.voters } } },

@@ -13,3 +13,4 @@ export type { TopicSelection } from "./topic_selection.ts";
 export * from "./topic_settings.ts";
 export * from "./unavailable_broker.ts";
 export * from "./user_admin.ts";
+export * from "./node_settings.ts";

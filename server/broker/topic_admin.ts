@@ -15,7 +15,6 @@ import {
   InvalidPartitionsError,
   InvalidReplicationFactorError,
   InvalidSettingError,
-  type NodeConfig,
   OffsetOutOfRangeError,
   PARTITIONS_MAX,
   RefusedError,
@@ -26,8 +25,10 @@ import {
   UnknownTopicError,
 } from "../common/mod.ts";
 import {
+  type Assignments,
   type Command,
   type CommandOf,
+  type FirstNodes,
   firstOffsetOf,
   isInternal,
   type Metadata,
@@ -38,11 +39,12 @@ import {
   type TopicIds,
   type TopicInfo,
 } from "../metadata/mod.ts";
-import type { Placement } from "../replication/mod.ts";
 import type { NewTopic } from "./broker.ts";
+import type { NodeSettings } from "./node_settings.ts";
 import {
   changesSettings,
   mustAgree,
+  mustBeInSync,
   parseDurability,
   type SettingChanges,
   withSettings,
@@ -58,11 +60,19 @@ export interface TopicAdminParts {
   clock: Clock;
   metadata: Pick<Metadata, "propose" | "refresh" | "state">;
   topicIds: TopicIds;
-  config: Pick<NodeConfig, "autoCreatePartitions" | "replicationFactor">;
+  defaults: Pick<
+    NodeSettings,
+    "createsTopics" | "ofNewTopics" | "partitions" | "replicationFactor"
+  >;
   /** See `Placer`. */
   placeFirst: (
-    wanted: { partitions: number; replicationFactor: number; topic?: TopicInfo },
-  ) => Placement[];
+    wanted: {
+      partitions: number;
+      replicationFactor: number;
+      topic?: TopicInfo;
+      assigned?: Assignments | undefined;
+    },
+  ) => FirstNodes[];
   /** The offset after the last committed entry, from the partition's leader. */
   endOf: (partition: string) => Promise<number>;
 }
@@ -73,6 +83,8 @@ export interface ChangeOptions {
   owner?: string;
   /** Only says whether it could be done. Default: false. */
   validateOnly?: boolean;
+  /** The nodes of the partitions that are added. Default: the cluster chooses. */
+  assigned?: Assignments | undefined;
 }
 
 /** One per node. */
@@ -114,13 +126,17 @@ export class TopicAdmin {
   /** Creates a topic that doesn't exist, and returns it. @throws {TopicExistsError} */
   async create(
     topic: string,
-    { partitions, settings }: NewTopic,
+    { assigned, partitions, settings }: NewTopic,
     { owner = "", validateOnly = false }: ChangeOptions = {},
   ): Promise<TopicInfo> {
     if (await this.#asOfNow(topic) !== undefined) throw new TopicExistsError(topic);
-    const byDefault = Math.max(1, this.#parts.config.autoCreatePartitions ?? 1);
     this.#mustHaveNodes(Number(settings["rf"] ?? 1));
-    const command = this.#creation(topic, { owner, partitions: partitions ?? byDefault, settings });
+    const command = this.#creation(topic, {
+      assigned,
+      owner,
+      partitions: partitions ?? this.#parts.defaults.partitions,
+      settings,
+    });
     if (validateOnly) {
       const state = new MetadataState();
       state.firstSegmentMin = command.firstSegment;
@@ -145,8 +161,8 @@ export class TopicAdmin {
   ): Promise<TopicInfo | undefined> {
     if (isInternal(topic)) return undefined;
     const known = this.#known(topic) ?? await this.#asOfNow(topic);
-    const { autoCreatePartitions: partitions = 1 } = this.#parts.config;
-    if (known !== undefined || !create || partitions === 0) return known;
+    const { createsTopics, partitions } = this.#parts.defaults;
+    if (known !== undefined || !create || !createsTopics) return known;
     await this.#create(this.#creation(topic, { owner, partitions, settings: {} }));
     return this.#known(topic);
   }
@@ -155,7 +171,7 @@ export class TopicAdmin {
   async addPartitions(
     topic: string,
     count: number,
-    { validateOnly = false }: ChangeOptions = {},
+    { assigned, validateOnly = false }: ChangeOptions = {},
   ): Promise<void> {
     const known = await this.#mustFind(topic);
     if (count <= known.partitions.length) throw tooFew(known, count);
@@ -163,17 +179,21 @@ export class TopicAdmin {
     if (validateOnly) return this.#mustHaveRoom(known, count - known.partitions.length);
     // If another client adds some first, the command does nothing.
     for (let now: TopicInfo | undefined = known; now.partitions.length < count;) {
-      await this.#add(now, count);
+      await this.#add(now, count, assigned);
       now = this.#known(topic);
       if (now?.bornSegment !== known.bornSegment) throw new UnknownTopicError(topic);
     }
   }
 
   /** Replaces the given settings. */
-  async changeSettings(topic: string, settings: SettingChanges): Promise<void> {
+  async changeSettings(
+    topic: string,
+    settings: SettingChanges,
+    options?: ChangeOptions,
+  ): Promise<void> {
     const known = await this.#mustFind(topic);
     mustAgree(known, settings);
-    await this.#change(known, settings);
+    await this.#change(known, settings, options);
   }
 
   /** Deletes the topic with its entries. Does nothing if it doesn't exist. */
@@ -281,40 +301,45 @@ export class TopicAdmin {
 
   #creation(
     topic: string,
-    { owner, partitions, settings }: {
+    { assigned, owner, partitions, settings }: {
+      assigned?: Assignments | undefined;
       owner: string;
       partitions: number;
       settings: SettingChanges;
     },
   ): CommandOf<"createTopic"> {
-    const { config, metadata, placeFirst } = this.#parts;
-    const replicationFactor = Number(settings["rf"] ?? config.replicationFactor);
+    const { defaults, metadata, placeFirst } = this.#parts;
+    const replicationFactor = Number(settings["rf"] ?? defaults.replicationFactor);
     if (!(replicationFactor >= 1 && replicationFactor <= REPLICATION_FACTOR_MAX)) {
       throw new InvalidReplicationFactorError(
         `a topic has 1 to ${REPLICATION_FACTOR_MAX} replicas, not ${replicationFactor}`,
       );
     }
+    mustBeInSync(settings, metadata.state.replicasFor(replicationFactor));
     mustBePossible(partitions);
     if (!isInternal(topic)) mustBeNameForAll(topic);
     // Before the work: a client may ask again and again.
     this.#mustHaveRoom({ name: topic, owner }, partitions);
+    // No default may delete what the cluster keeps for itself, or dead letters.
+    const isOwn = isInternal(topic) || settings["dead_letters"] === "true";
     return {
       kind: "createTopic",
       topic,
       replicationFactor,
       durability: settings["fsync"] ? parseDurability(settings["fsync"]) : null,
-      partitions: placeFirst({ partitions, replicationFactor }),
+      partitions: placeFirst({ assigned, partitions, replicationFactor }),
       firstSegment: metadata.state.firstSegmentOf(topic),
-      settings: withSettings({}, settings),
+      settings: withSettings(isOwn ? {} : defaults.ofNewTopics, settings),
       owner,
     };
   }
 
-  async #add(topic: TopicInfo, count: number): Promise<void> {
+  async #add(topic: TopicInfo, count: number, assigned?: Assignments): Promise<void> {
     const { bornSegment, name, replicationFactor, partitions: { length: from } } = topic;
     mustBePossible(count);
     this.#mustHaveRoom(topic, count - from);
     const partitions = this.#parts.placeFirst({
+      assigned: assigned?.slice(from - count),
       partitions: count - from,
       replicationFactor,
       topic,
@@ -323,8 +348,13 @@ export class TopicAdmin {
     await this.#proposeInShare(command, topic, count - from);
   }
 
-  async #change(topic: TopicInfo, requested: SettingChanges): Promise<void> {
-    if (!changesSettings(topic.settings, requested)) return;
+  async #change(
+    topic: TopicInfo,
+    requested: SettingChanges,
+    { validateOnly }: ChangeOptions = {},
+  ): Promise<void> {
+    mustBeInSync(requested, this.#parts.metadata.state.replicasFor(topic.replicationFactor));
+    if (validateOnly || !changesSettings(topic.settings, requested)) return;
     const { bornSegment, name, settings: before } = topic;
     const settings = withSettings(before, requested);
     await this.#propose({ kind: "changeSettings", topic: name, bornSegment, before, settings });

@@ -30,7 +30,12 @@ function setUp({ autoCreatePartitions = 1, end = 10 } = {}) {
     clock,
     metadata: { state, propose, refresh: () => Promise.resolve() },
     topicIds: new TopicIds("00000000-0000-4000-8000-000000000000"),
-    config: { autoCreatePartitions, replicationFactor: 1 },
+    defaults: {
+      createsTopics: autoCreatePartitions > 0,
+      partitions: autoCreatePartitions || 1,
+      replicationFactor: 1,
+      ofNewTopics: {},
+    },
     placeFirst: ({ partitions }) => Array(partitions).fill({ leader: 1, replicas: [1] }),
     endOf: () => Promise.resolve(end),
   });

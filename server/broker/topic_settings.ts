@@ -24,6 +24,9 @@ const LONG_MAX = "9223372036854775807";
 /** The value of a limit of the retention that isn't there. */
 const NO_LIMIT = "-1";
 
+/** Kafka's name for the number of replicas that have a message before it is acknowledged. */
+export const MIN_IN_SYNC = "min.insync.replicas";
+
 /** Settings in a request, by their names in {@link TopicSettings}; `null`: back to the default. Also `rf` and `fsync`. */
 export type SettingChanges = Readonly<Record<string, string | null>>;
 
@@ -40,7 +43,7 @@ export interface TopicSetting {
   /** Whether it can't change while the topic exists. Default: false. */
   readonly isFixed?: boolean;
   /** Returns the value as it is kept; `null`: it means the default. @throws {InvalidSettingError} */
-  readonly parse: (value: string, others: SettingChanges) => string | null;
+  readonly parse: (value: string) => string | null;
 }
 
 /** Settings of Kafka where any number does, with their defaults and with what holds here. */
@@ -159,19 +162,25 @@ export const TOPIC_SETTINGS: readonly TopicSetting[] = [
     default: "producer",
     holds: (value) => /^(producer|uncompressed|gzip|snappy|lz4|zstd)$/.test(value),
   }),
-  accepted("min.insync.replicas", {
+  accepted(MIN_IN_SYNC, {
     type: "number",
     meaning: "a message is acknowledged when a majority has it: 2 of 3 replicas, 3 of 5",
     default: null,
-    holds: (value, { rf }) =>
-      /^[1-9]$/.test(value) && Number(value) <= majorityOf(Number(rf ?? REPLICATION_FACTOR_MAX)),
+    holds: (value) => /^[1-9]$/.test(value),
   }),
-  accepted("message.timestamp.type", {
+  {
+    text: "timestamp_type",
+    kafka: "message.timestamp.type",
     type: "text",
-    meaning: "messages keep the time that their producer gave them",
+    meaning:
+      "CreateTime: messages keep their producer's time; LogAppendTime: they get the leader's",
     default: "CreateTime",
-    holds: (value) => value === "CreateTime",
-  }),
+    parse: (value) => {
+      if (value === "CreateTime" || value === "LogAppendTime") return value;
+      const advice = "write CreateTime or LogAppendTime";
+      throw new InvalidSettingError(`timestamp_type=${value} is impossible: ${advice}`);
+    },
+  },
   accepted("unclean.leader.election.enable", {
     type: "truth",
     meaning:
@@ -210,7 +219,7 @@ export function parseSettings(
     if (setting !== undefined) {
       changes[keyOf(setting)] = isNone
         ? null
-        : setting.parse(isLimit && value === "0" ? "1" : value, changes);
+        : setting.parse(isLimit && value === "0" ? "1" : value);
     } else if (value !== null) {
       const known = TOPIC_SETTINGS.flatMap((row) => row[names] ?? []).join(", ");
       throw new InvalidSettingError(
@@ -232,16 +241,31 @@ export interface SettingValue {
   readonly value: string;
   /** What it would be if the topic had not been given any. */
   readonly defaultValue: string;
+  /** Whether the topic was given this value. */
+  readonly isGiven: boolean;
 }
 
-/** The values of all settings of a topic. `defaults`: the node's. */
+/** The values of all settings of a topic. `defaults`: those that the table doesn't have. */
 export function settingValues(settings: SettingChanges, defaults: TopicSettings): SettingValue[] {
-  const majority = majorityOf(Number(settings["rf"] ?? defaults["rf"]));
-  const ofNode: TopicSettings = { ...defaults, "min.insync.replicas": `${majority}` };
   return TOPIC_SETTINGS.map((setting) => {
-    const defaultValue = setting.default ?? ofNode[keyOf(setting)]!;
-    return { setting, value: settings[keyOf(setting)] ?? defaultValue, defaultValue };
+    const key = keyOf(setting);
+    const defaultValue = setting.default ?? defaults[key]!;
+    // Tools conclude from this one how many nodes may fail. So they get what holds, also if less was asked for.
+    const value = key === MIN_IN_SYNC ? defaultValue : settings[key] ?? defaultValue;
+    return { setting, value, defaultValue, isGiven: value === settings[key] };
   });
+}
+
+/** @throws {InvalidSettingError} if a request wants a message on more nodes than a majority of so many replicas. */
+export function mustBeInSync(requested: SettingChanges, replicas: number): void {
+  const wanted = Number(requested[MIN_IN_SYNC] ?? 1);
+  if (wanted <= majorityOf(replicas)) return;
+  throw new InvalidSettingError(
+    `${MIN_IN_SYNC}=${wanted} can't be done here: a message is acknowledged when a majority has ` +
+      `it, ${majorityOf(replicas)} of ${replicas} replicas. That takes ${
+        2 * wanted - 1
+      } replicas, on as many nodes`,
+  );
 }
 
 /** The settings that can change, after a request. */
@@ -316,13 +340,15 @@ function parseRatio(value: string): string {
 function accepted(
   kafka: string,
   { holds, ...row }: Pick<TopicSetting, "default" | "meaning" | "type"> & {
-    holds: (value: string, others: SettingChanges) => boolean;
+    holds: (value: string) => boolean;
   },
 ): TopicSetting {
-  const parse = (value: string, others: SettingChanges) => {
-    if (holds(value, others)) return value;
+  const parse = (value: string) => {
+    if (holds(value)) return value;
     throw new InvalidSettingError(
-      `${kafka}=${value} can't be done here: ${row.meaning}. The default is ${row.default ?? 1}`,
+      `${kafka}=${value} can't be done here: ${row.meaning}. The default is ${
+        row.default ?? "that"
+      }`,
     );
   };
   return { ...row, text: null, kafka, parse };

@@ -12,6 +12,7 @@ import {
 const DEFAULTS = {
   fsync: "each",
   rf: "3",
+  "min.insync.replicas": "2",
   segment_bytes: `${2 ** 30}`,
   max_message_bytes: `${2 ** 23}`,
 };
@@ -68,9 +69,9 @@ Deno.test("parseSettings() accepts what holds anyway, and refuses what would hav
   for (
     const entries of [
       { "dummy.doesntexist": "x" },
-      { "message.timestamp.type": "LogAppendTime" },
+      { "message.timestamp.type": "Now" },
       { "unclean.leader.election.enable": "true" },
-      { "min.insync.replicas": "3" },
+      { "min.insync.replicas": "0" },
       { "retention.ms": "-2" },
       { "min.cleanable.dirty.ratio": "1.5" },
     ]

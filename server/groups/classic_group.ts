@@ -129,7 +129,7 @@ export interface SavedMember extends Readonly<MemberInfo> {
 /** What the machine is made from. */
 export interface ClassicGroupParts extends GroupParts<SavedClassic> {
   /** How long the first members wait for others, milliseconds. */
-  readonly initialDelayMs: number;
+  readonly initialDelayMs: () => number;
 }
 
 interface Member extends MemberInfo {
@@ -348,7 +348,7 @@ export class ClassicGroup implements Group {
   /** Members that start together should get their partitions in one rebalance. */
   #waitForOthers(nowMs: number): void {
     const initial = this.#initial!;
-    const delayMs = Math.min(this.#parts.initialDelayMs, initial.leftMs);
+    const delayMs = Math.min(this.#parts.initialDelayMs(), initial.leftMs);
     this.#initial = { leftMs: initial.leftMs - delayMs, hasNew: false };
     this.#phaseEndsMs = nowMs + delayMs;
   }
@@ -426,7 +426,7 @@ export class ClassicGroup implements Group {
         member.expiresMs = nowMs + member.sessionTimeoutMs;
       }
       const limitMs = this.#rebalanceTimeoutMs;
-      const isFirst = this.#state === "empty" && this.#parts.initialDelayMs > 0;
+      const isFirst = this.#state === "empty" && this.#parts.initialDelayMs() > 0;
       this.#state = "joining";
       this.#phaseEndsMs = nowMs + limitMs;
       if (isFirst) {

@@ -31,7 +31,7 @@ class Scene {
   #parts(initialDelayMs: number): ConstructorParameters<typeof ClassicGroup>[0] {
     return {
       groupId: "g",
-      initialDelayMs,
+      initialDelayMs: () => initialDelayMs,
       newId: () => `${++this.#ids}`,
       onResize: () => {},
       save: (record, done) => {

@@ -15,6 +15,8 @@
  * @module
  */
 
+import type { TopicSettings } from "../metadata/mod.ts";
+import { QUEUE_SETTINGS, type QueueSetting } from "../queues/mod.ts";
 import {
   type Assignor,
   ASSIGNORS,
@@ -40,11 +42,7 @@ import {
 } from "./group.ts";
 import { GroupError, unsaved } from "./group_error.ts";
 
-/** A member without a heartbeat for so long is removed, milliseconds. As in Kafka. */
-export const SESSION_MS = 45_000;
-/** Time between two heartbeats, milliseconds. As in Kafka. */
-const HEARTBEAT_MS = 5000;
-/** The same for a member that waits for partitions which others give up. */
+/** The time between two heartbeats of a member that waits for partitions which others give up, milliseconds. */
 const WAITING_HEARTBEAT_MS = 500;
 
 /**
@@ -124,6 +122,8 @@ export interface SavedConsumer extends Readonly<MemberInfo> {
 /** What the machine is made from. */
 export interface ConsumerGroupParts extends GroupParts<SavedConsumers> {
   readonly topics: GroupTopics;
+  /** The settings that the group was given, if any. */
+  readonly settings?: () => TopicSettings | undefined;
 }
 
 /** What a member subscribes to. */
@@ -197,12 +197,12 @@ export class ConsumerGroup implements Group {
         partitions: new Map(partitions),
         target: new Set(partitions.map(([id]) => id)),
         ...{ isWaiting: false, told: null },
-        ...{ expiresMs: nowMs + SESSION_MS, revokeByMs: Infinity },
+        ...{ expiresMs: nowMs + group.#sessionMs, revokeByMs: Infinity },
       });
       if (pattern !== "") group.#patterns.add(pattern);
     }
     group.#wasUsed = true;
-    group.#deadlineMs = nowMs + SESSION_MS;
+    group.#deadlineMs = nowMs + group.#sessionMs;
     return group;
   }
 
@@ -292,7 +292,7 @@ export class ConsumerGroup implements Group {
     }
     const member = epoch === JOINS ? this.#join(request) : this.#members.mustFind(request);
     const isCurrent = epoch === JOINS || this.#takeEpoch(member, request);
-    member.expiresMs = nowMs + SESSION_MS;
+    member.expiresMs = nowMs + this.#sessionMs;
     this.#deadlineMs = Math.min(this.#deadlineMs, member.expiresMs);
     this.#update(member, request);
     if (this.#isOutdated) this.#maybeRetarget(nowMs);
@@ -311,7 +311,7 @@ export class ConsumerGroup implements Group {
     if (generation < 0 && this.isUnused) return;
     const member = this.#members.mustFind(identity);
     if (generation < 0 || generation > this.#epoch) throw this.#stale(member, generation);
-    member.expiresMs = Math.max(member.expiresMs, nowMs + SESSION_MS);
+    member.expiresMs = Math.max(member.expiresMs, nowMs + this.#sessionMs);
   }
 
   /**
@@ -387,7 +387,7 @@ export class ConsumerGroup implements Group {
 
   #pause(member: Member, nowMs: number): void {
     member.epoch = RESTARTS;
-    member.expiresMs = nowMs + SESSION_MS;
+    member.expiresMs = nowMs + this.#sessionMs;
     member.revokeByMs = Infinity;
     this.#isUnsaved = true;
   }
@@ -510,9 +510,22 @@ export class ConsumerGroup implements Group {
     }
   }
 
+  /** A member without a heartbeat for so long is removed. */
+  get #sessionMs(): number {
+    return this.#setting(QUEUE_SETTINGS.consumerSessionMs);
+  }
+
+  #setting({ default: usual, kafka }: QueueSetting): number {
+    return Number(this.#parts.settings?.()?.[kafka] ?? usual);
+  }
+
   #answerTo(member: Member, owned: ReadonlySet<PartitionId> | null): HeartbeatAnswer {
     const { id: memberId, epoch, isWaiting } = member;
-    const heartbeatMs = isWaiting || this.#isOutdated ? WAITING_HEARTBEAT_MS : HEARTBEAT_MS;
+    const heartbeatMs = Math.min(
+      isWaiting || this.#isOutdated ? WAITING_HEARTBEAT_MS : Infinity,
+      this.#setting(QUEUE_SETTINGS.consumerHeartbeatMs),
+      Math.floor(this.#sessionMs / 2),
+    );
     const partitions = new Set(
       [...member.partitions.keys()].filter((partition) => member.target.has(partition)),
     );

@@ -8,10 +8,10 @@ import {
   JOINS,
   LEAVES,
   RESTARTS,
-  SESSION_MS,
 } from "./consumer_group.ts";
 import { GroupError } from "./group_error.ts";
 
+const SESSION_MS = 45_000;
 const REBALANCE_MS = 10_000;
 const idOf = (number: number) => `00000000-0000-5000-8000-${String(number).padStart(12, "0")}`;
 const LOGS = idOf(1);

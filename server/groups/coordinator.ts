@@ -76,7 +76,7 @@ export interface GroupCoordinatorParts {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly random: Random;
-  readonly initialDelayMs: number;
+  readonly initialDelayMs: () => number;
   readonly isLive: (node: number) => boolean;
   /** See `Takeovers`. */
   readonly awaitSuccessor?: (partition: string) => Promise<void>;
@@ -673,10 +673,11 @@ export class GroupCoordinator {
 
   /** What groups of both kinds are made from. */
   #partsOf(groupId: string) {
-    const { initialDelayMs, random } = this.#parts;
+    const { initialDelayMs, metadata, random } = this.#parts;
     return {
       groupId,
       initialDelayMs,
+      settings: () => metadata.state.queues.settings.get(groupId)?.settings,
       topics: this.#topics,
       newId: () => random.uuid(),
       onResize: (bytes: number) => this.#resize(groupId, bytes),

@@ -132,7 +132,7 @@ class Pair {
       ...{ routes, cursors, clock: this.clock, random: new SeededRandom(`${nodeId}`) },
       logger: silentLogger,
       ...{
-        initialDelayMs: 0,
+        initialDelayMs: () => 0,
         isLive: () => true,
         assumedCoordinator: () => null,
         register: () => Promise.resolve(),

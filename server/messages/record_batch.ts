@@ -36,6 +36,7 @@ const MAGIC = 2;
 const CRC_AT = 17;
 const CRC_BEGIN = 21;
 const CODEC_AT = 22;
+const APPEND_TIME_BIT = 8;
 const TRANSACTIONAL_BIT = 16;
 const CONTROL_BIT = 32;
 const BASE_TIMESTAMP_AT = 27;
@@ -130,7 +131,7 @@ export function decodeBatchHeader(bytes: Uint8Array, at = 0): BatchHeader {
     lengthBytes,
     leaderEpoch: getInt32(bytes, at + 12),
     codec,
-    hasAppendTime: (attributes & 8) !== 0,
+    hasAppendTime: (attributes & APPEND_TIME_BIT) !== 0,
     isTransactional: (attributes & TRANSACTIONAL_BIT) !== 0,
     isControl: (attributes & CONTROL_BIT) !== 0,
     lastOffsetDelta: getInt32(bytes, at + 23),
@@ -290,6 +291,17 @@ export function assignBatch(
 ): void {
   putInt64(bytes, at, baseOffset);
   putInt32(bytes, at + LENGTH_END, leaderEpoch);
+}
+
+/** Gives all messages of the batch `bytes[at, end)` the broker's time. Only the header changes, with the checksum. */
+export function stampBatch(
+  bytes: Uint8Array,
+  { at, end, appendMs }: { at: number; end: number; appendMs: number },
+  crc32c: Crc32c,
+): void {
+  bytes[at + CODEC_AT]! |= APPEND_TIME_BIT;
+  putInt64(bytes, at + MAX_TIMESTAMP_AT, appendMs);
+  putInt32(bytes, at + CRC_AT, crc32c(bytes, at + CRC_BEGIN, end, 0));
 }
 
 /** An idempotent producer, and the number of its next message. */

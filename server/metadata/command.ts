@@ -145,6 +145,11 @@ export function numberIn(settings: TopicSettings, name: NumberSetting): number |
   return value === undefined ? null : Number(value);
 }
 
+/** Whether messages get the time at which their leader appends them, in place of their producer's. */
+export function hasAppendTime(settings: TopicSettings): boolean {
+  return settings["timestamp_type"] === "LogAppendTime";
+}
+
 /** What the settings say about retention, whatever the cleanup policy is. */
 export function retentionIn(settings: TopicSettings): Retention {
   return {
@@ -198,10 +203,26 @@ export const rights: Field<readonly Right[]> = list(struct<Right>({
 /** Numbers of nodes. */
 export const nodeIds: Field<readonly number[]> = list(u32);
 
-/** The nodes of each partition's first segment. The leader is one of the replicas. Thousands of partitions share a few. */
-const segmentNodes: Field<readonly { leader: number; replicas: readonly number[] }[]> = listOfFew(
-  struct({ leader: u32, replicas: nodeIds }),
-);
+/** For each partition, the nodes that a client wants it on: see `PartitionInfo.assigned`. */
+export type Assignments = readonly (readonly number[])[];
+
+/** The nodes of a new partition. */
+export interface FirstNodes {
+  /** Of its first segment. The leader is one of the replicas. */
+  leader: number;
+  replicas: readonly number[];
+  /** See `PartitionInfo.assigned`. */
+  assigned?: readonly number[];
+}
+
+/** Thousands of partitions share a few. */
+const segmentNodes: Field<readonly FirstNodes[]> = listOfFew(mapped(
+  struct<Required<FirstNodes>>({ leader: u32, replicas: nodeIds, assigned: nodeIds }),
+  {
+    from: (nodes: FirstNodes) => ({ assigned: [], ...nodes }),
+    to: ({ assigned, ...nodes }) => assigned.length > 0 ? { ...nodes, assigned } : nodes,
+  },
+));
 const nodeId = struct({ id: u32 });
 const repair = struct({
   partition: string,
@@ -409,6 +430,8 @@ const COMMANDS = {
     settings: topicSettings,
     before: topicSettings,
   }),
+  /** The same for the settings of a node that can change while it runs; 0: of all nodes. */
+  configureNodes: struct({ node: u32, settings: topicSettings, before: topicSettings }),
 };
 
 /** One kind of command, or several. */

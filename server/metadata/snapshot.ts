@@ -63,6 +63,7 @@ const HEAD = struct({
   givenUp: list(u32),
   /** The incarnations of removed nodes. */
   removed: list(string),
+  nodeSettings: list(struct({ node: u32, settings: topicSettings })),
 });
 
 const TOPIC: Field<Omit<TopicInfo, "leads" | "partitions">> = struct({
@@ -124,6 +125,7 @@ export function encodeSnapshot(state: MetadataState): Uint8Array {
     draining: [...state.draining],
     givenUp: [...state.givenUp],
     removed: [...state.removed],
+    nodeSettings: [...state.nodeSettings].map(([node, settings]) => ({ node, settings })),
   });
   USERS.write(writer, {
     ...{ lastVersion, secret, users: [...byName.values()] },
@@ -147,6 +149,7 @@ export function encodeSnapshot(state: MetadataState): Uint8Array {
  * | 8 | base offset of its first segment |
  * | 4, … | count of segments, and these |
  * | … | {@link COMPACTION} |
+ * | 4 + 4 n | the nodes that it is assigned to |
  */
 function writeTopic(
   writer: ByteWriter,
@@ -165,6 +168,7 @@ function writeTopic(
     writer.u64(segments[0]!.baseOffset).u32(segments.length);
     for (const segment of segments) writeSegment(writer, segment, epochs);
     COMPACTION.write(writer, compaction.generation === 0 ? null : compaction);
+    nodeIds.write(writer, partition.assigned ?? []);
   }
 }
 
@@ -208,6 +212,7 @@ export function decodeSnapshot(bytes: Uint8Array): MetadataState {
   for (const id of head.draining) state.draining.add(id);
   for (const id of head.givenUp) state.givenUp.add(id);
   for (const incarnation of head.removed) state.removed.add(incarnation);
+  for (const { node, settings } of head.nodeSettings) state.nodeSettings.set(node, settings);
   const { lastVersion, rights, secret, users } = USERS.read(reader);
   Object.assign(state.users, { lastVersion, secret });
   for (const user of users) state.users.byName.set(user.name, user);
@@ -249,8 +254,14 @@ function readTopic(reader: ByteReader, context: Context): void {
       ...TRANSACTIONS.read(reader),
       segments: readSegments(reader, context),
       compaction: COMPACTION.read(reader) ?? NEVER_COMPACTED,
+      ...readAssigned(reader, state),
     });
   }
+}
+
+function readAssigned(reader: ByteReader, state: MetadataState): Pick<PartitionInfo, "assigned"> {
+  const assigned = nodeIds.read(reader);
+  return assigned.length > 0 ? { assigned: state.shared(assigned) } : {};
 }
 
 function readSegments(reader: ByteReader, context: Context): SegmentInfo[] {

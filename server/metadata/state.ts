@@ -99,6 +99,11 @@ export interface PartitionInfo {
   /** The sealed segments in which transactions were aborted, in order. ⛔ It is replaced, and never changed: reads keep it. */
   aborted: readonly AbortedIn[];
   compaction: CompactionInfo;
+  /**
+   * The nodes that a client wants its segments on; the first one should lead. Others stand in for those that aren't
+   * available. Default: the cluster chooses.
+   */
+  readonly assigned?: readonly number[];
 }
 
 /** A segment with the marker of an aborted transaction. */
@@ -164,6 +169,8 @@ export class MetadataState {
   firstSegmentMin = 1;
   readonly users: UserTable = new UserTable();
   readonly queues: QueueTable = new QueueTable();
+  /** The settings that were changed for each node, and for all under 0 (broker/node_settings.ts). */
+  readonly nodeSettings: Map<number, TopicSettings> = new Map();
   /** The format of new commands and snapshots. Only commands and snapshots change it. */
   format = 1;
   readonly #replicaSets: Map<string, readonly number[]> = new Map();
@@ -219,9 +226,18 @@ export class MetadataState {
         if (problem === null) changes.push({ kind: "queues" });
         return problem === null ? DONE : refuse(problem);
       }
+      case "configureNodes":
+        return this.#configureNodes(command);
       default:
         return unreachable(command);
     }
+  }
+
+  #configureNodes({ before, node, settings: wanted }: CommandOf<"configureNodes">): Outcome {
+    if (node !== 0 && !this.nodes.has(node)) return refuse(`node ${node} is not in the cluster`);
+    const now = this.nodeSettings.get(node) ?? {};
+    this.nodeSettings.set(node, mergeSettings(now, { before, wanted }));
+    return DONE;
   }
 
   #raiseFormat(format: number, changes: Change[]): Outcome {
@@ -342,6 +358,7 @@ export class MetadataState {
         undecidedFrom: null,
         aborted: NOTHING_ABORTED,
         compaction: NEVER_COMPACTED,
+        ...nodes.assigned && { assigned: this.shared(nodes.assigned) },
       };
       this.addPartition(partition);
       changes.push({ kind: "partition", partition: partition.name, segment: null });
@@ -487,6 +504,11 @@ export class MetadataState {
     return replicas;
   }
 
+  /** How many replicas a new segment gets: a cluster may have fewer nodes than a topic wants. */
+  replicasFor(replicationFactor: number): number {
+    return Math.min(replicationFactor, Math.max(1, this.nodes.size - this.draining.size));
+  }
+
   /** The number for the first segment of a new topic. */
   firstSegmentOf(topic: string): number {
     return Math.max(this.deleted.get(topic) ?? 1, this.firstSegmentMin);
@@ -538,6 +560,7 @@ export class MetadataState {
     }
     this.removed.add(node.incarnation);
     this.nodes.delete(id);
+    this.nodeSettings.delete(id);
     this.draining.delete(id);
     this.givenUp.delete(id);
     changes.push({ kind: "node", id });

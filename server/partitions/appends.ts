@@ -66,6 +66,12 @@ const IDLE_PARTITIONS_MAX = 16;
 
 const VALUES = { form: "values", write: null } as const;
 
+/** Waits for a batch without a promise. */
+export interface BatchWaiter extends AppendWaiter {
+  /** `appendMs`: the time that the leader gave the batch, if the topic wants that. */
+  resolve(firstOffset: number, appendMs?: number): void;
+}
+
 /** One per connection. */
 export class ConnectionAppends {
   readonly #routes: Routes;
@@ -101,7 +107,7 @@ export class ConnectionAppends {
   begin(
     partition: string,
     batch: Uint8Array,
-    waiter: AppendWaiter,
+    waiter: BatchWaiter,
     write?: TransactionalWrite,
   ): void {
     let producer: GroupProducer | null = null;
@@ -222,7 +228,7 @@ class PartitionAppends {
     if (this.#sent === null && this.#postponed === 0 && this.#nextRefused === null) this.#onIdle();
   }
 
-  add(batch: Uint8Array, waiter: AppendWaiter, producer: GroupProducer | null): void {
+  add(batch: Uint8Array, waiter: BatchWaiter, producer: GroupProducer | null): void {
     if (this.#sent === null && producer === null) {
       this.#follow(this.#appends.add(this.#partition, batch, waiter));
     } else if (this.#sent === null) {
@@ -387,7 +393,7 @@ export class Appends {
   }
 
   /** Adds one of Kafka's batches to a group that will be sent in this turn, and returns that. */
-  add(partition: string, batch: Uint8Array, waiter: AppendWaiter): BatchGroup {
+  add(partition: string, batch: Uint8Array, waiter: BatchWaiter): BatchGroup {
     const known = this.#openFor(isSequencedBatch(batch, 0)).get(partition);
     const hasRoom = known?.hasRoomFor(batch.length) ?? false;
     const group = hasRoom ? known! : this.newBatches(partition);
@@ -474,7 +480,7 @@ export interface ValueAppend extends AppendWaiter {
 }
 
 /** Who waits for a group. */
-abstract class AppendGroup<Waiter extends AppendWaiter> {
+abstract class AppendGroup<Waiter extends BatchWaiter> {
   readonly partition: string;
   /** Others may still add something. */
   isOpen = true;
@@ -497,11 +503,11 @@ abstract class AppendGroup<Waiter extends AppendWaiter> {
     let next = 0;
     for (let i = 0; i < this.waiters.length; i++) {
       const answer = answers[i] ?? next;
-      if (typeof answer !== "number") this.waiters[i]!.reject(answer);
-      else {
+      if (typeof answer === "number") {
         next = answer + this.messages[i]!;
         this.waiters[i]!.resolve(answer);
-      }
+      } else if ("appendMs" in answer) this.waiters[i]!.resolve(answer.offset, answer.appendMs);
+      else this.waiters[i]!.reject(answer);
     }
   }
 
@@ -560,7 +566,7 @@ class ValueGroup extends AppendGroup<ValueAppend> implements AppendWaiter {
 }
 
 /** Kafka's record batches, in their order. They are copied at once. */
-class BatchGroup extends AppendGroup<AppendWaiter> {
+class BatchGroup extends AppendGroup<BatchWaiter> {
   readonly records: RecordBatchBuilder;
   /** One of the producers is idempotent. */
   isSequenced = false;
@@ -584,7 +590,7 @@ class BatchGroup extends AppendGroup<AppendWaiter> {
   }
 
   /** Copies a batch to the end. */
-  add(batch: Uint8Array, waiter: AppendWaiter): void {
+  add(batch: Uint8Array, waiter: BatchWaiter): void {
     const messages = recordCountOf(batch);
     this.records.addBatch(batch, { messages, timestampMs: maxTimestampOf(batch) });
     this.messages.push(messages);

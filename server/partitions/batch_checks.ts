@@ -16,7 +16,13 @@ import {
   recordCountOf,
   type Unpacking,
 } from "../messages/mod.ts";
-import { isCompacted, numberIn, type TopicInfo, type TopicSettings } from "../metadata/mod.ts";
+import {
+  hasAppendTime,
+  isCompacted,
+  numberIn,
+  type TopicInfo,
+  type TopicSettings,
+} from "../metadata/mod.ts";
 
 /** Longer batches are refused where their keys must be checked, if the node has used up its share for that, bytes. */
 const BUSY_BYTES_MAX = 1024 * 1024;
@@ -52,7 +58,7 @@ export class BatchChecks {
       throw new TooLargeError(text);
     }
     if (isCompacted(topic)) this.#mustHaveKeys(batch, onPostponed);
-    this.#mustHaveRightTime(batch, settings);
+    if (!hasAppendTime(settings)) this.#mustHaveRightTime(batch, settings);
     mustBeReadable(batch, this.#unpacking);
   }
 

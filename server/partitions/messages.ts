@@ -11,7 +11,8 @@
  * If the offset of the first is missing, it is the requested one.
  *
  * Form: 0 values, which have one answer together; 1 Kafka's record batches, with an answer for each. An answer is 0 (1) and
- * the offset of the first message in the partition (8), or 1 (1) and why it was refused: code (2), text string.
+ * the offset of the first message in the partition (8), or 1 (1) and why it was refused: code (2), text string,
+ * or 2 (1), the offset (8) and the time that the leader gave the batch (8).
  *
  * Replies of leaders begin with 1 (1), or are 0 (1): the node doesn't lead the segment, or it is closed. Then nothing was
  * done: call the next leader.
@@ -128,15 +129,21 @@ const newRecords: Field<RecordBatch> = {
   },
 };
 
-/** A number, or an error with its code. */
+/** An offset, an error with its code, or an offset with a time. */
 export const batchAnswer: Field<BatchAnswer> = {
   write(writer, answer) {
-    if (typeof answer === "number") return void writer.bool(false).u64(answer);
+    if (typeof answer === "number") return void writer.u8(0).u64(answer);
+    if ("appendMs" in answer) return void writer.u8(2).u64(answer.offset).u64(answer.appendMs);
     const { code, message } = refusalOf(answer);
-    writer.bool(true).u16(code).string(message);
+    writer.u8(1).u16(code).string(message);
   },
-  read: (reader) =>
-    reader.bool() ? new RemoteError(reader.u16(), reader.string(), NO_DETAIL) : reader.u64(),
+  read(reader) {
+    const form = reader.u8();
+    if (form === 0) return reader.u64();
+    if (form === 1) return new RemoteError(reader.u16(), reader.string(), NO_DETAIL);
+    if (form === 2) return { offset: reader.u64(), appendMs: reader.u64() };
+    throw new MalformedError(`an answer to an append has no form ${form}`);
+  },
 };
 
 /** A count, and records with as many messages. */

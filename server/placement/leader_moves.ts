@@ -98,6 +98,7 @@ export class LeaderMoves {
     const { isOfAllTopics, node } = this.#parts;
     // The leader of an internal topic coordinates consumer groups.
     if (this.#left === 0 || isInternal(topic.name)) return null;
+    if (partition.assigned !== undefined) return this.#returned(partition, partition.assigned);
     if (topic.partitions.length === 1 && !isOfAllTopics) return null;
     const ofTopic = this.#topics.get(topic) ?? { counts: topic.leads, hasGiven: false };
     let next = this.#receiver(ofTopic, () => true);
@@ -120,6 +121,19 @@ export class LeaderMoves {
       counts.add(node, -1);
       counts.add(next, 1);
     }
+    return this.#give(partition, next);
+  }
+
+  /** A partition returns to the nodes that a client has assigned to it, when they are available again. */
+  #returned(partition: PartitionInfo, assigned: readonly number[]): number | null {
+    const { leader, replicas } = openSegmentOf(partition);
+    const wanted = assigned.filter((id) => this.#parts.available.includes(id));
+    const [first = leader] = wanted;
+    const isThere = first === leader && wanted.every((id) => replicas.includes(id));
+    return isThere ? null : this.#give(partition, first);
+  }
+
+  #give(partition: PartitionInfo, next: number): number {
     this.#left--;
     this.#given.push({ partition, segment: openSegmentOf(partition).number, next });
     return next;

@@ -5,7 +5,13 @@
  */
 
 import { majorityOf } from "../../raft/mod.ts";
-import type { MetadataState, PartitionInfo, TopicInfo } from "../metadata/mod.ts";
+import type {
+  Assignments,
+  FirstNodes,
+  MetadataState,
+  PartitionInfo,
+  TopicInfo,
+} from "../metadata/mod.ts";
 import { isInternal, openSegmentOf } from "../metadata/mod.ts";
 import type { Placement } from "../replication/mod.ts";
 import { firstLeaders, keptLeader, leaderInTurn } from "./leader_balance.ts";
@@ -21,6 +27,8 @@ export interface Candidates {
   leaving?: readonly number[];
   /** How many replicas the partition wants. */
   replicationFactor: number;
+  /** See `PartitionInfo.assigned`. Those that are available come before all others. */
+  assigned?: readonly number[] | undefined;
   /** The zone that a node is in, if it is known. Default: none is. */
   zoneOf?: (id: number) => string | undefined;
 }
@@ -43,10 +51,11 @@ export function placeReplicas(leader: number, candidates: Candidates): number[] 
   const availableOthers = inTurn.filter((id) => available.includes(id));
   const size = Math.min(replicationFactor, 1 + inTurn.length);
   const isMajority = 1 + availableOthers.length >= majorityOf(size);
-  const chosen = [leader];
+  const assigned = candidates.assigned?.filter((id) => availableOthers.includes(id)) ?? [];
+  const chosen = [leader, ...assigned].slice(0, replicationFactor);
   for (
     const nodes of [
-      availableOthers,
+      availableOthers.filter((id) => !assigned.includes(id)),
       isMajority ? [] : leaving.filter((id) => id !== leader),
       inTurn.filter((id) => !available.includes(id)),
     ]
@@ -86,17 +95,23 @@ export class Placer {
 
   /** Chooses the nodes for the first segments of new partitions. `topic`: the one that they are added to. */
   placeFirst(
-    { partitions, replicationFactor, topic }: {
+    { assigned: all, partitions, replicationFactor, topic }: {
+      assigned?: Assignments | undefined;
       partitions: number;
       replicationFactor: number;
       topic?: TopicInfo | undefined;
     },
-  ): Placement[] {
+  ): FirstNodes[] {
     const { partitions: { size: turn } } = this.#metadata();
     const available = this.#liveness.availableNodes();
     // Partitions with the same leader have the same nodes.
     const byLeader = new Map<number, Placement>();
-    return firstLeaders(partitions, { available, leads: topic?.leads, turn }).map((leader) => {
+    return firstLeaders(partitions, { available, leads: topic?.leads, turn }).map((leader, i) => {
+      const assigned = all?.[i];
+      if (assigned !== undefined) {
+        const first = assigned.find((id) => available.includes(id)) ?? leader;
+        return { ...this.#place(first, { assigned, available, replicationFactor }), assigned };
+      }
       const placement = byLeader.get(leader) ??
         this.#place(leader, { available, replicationFactor });
       byLeader.set(leader, placement);
@@ -113,8 +128,8 @@ export class Placer {
     if (leader === null || !available.includes(leader)) {
       return this.#placeNext(partition, { available, leaders: available });
     }
-    const { topic: { replicationFactor } } = partition;
-    return this.#place(leader, { available, replicationFactor });
+    const { assigned, topic: { replicationFactor } } = partition;
+    return this.#place(leader, { assigned, available, replicationFactor });
   }
 
   /**
@@ -143,30 +158,31 @@ export class Placer {
     },
   ): Placement {
     const { leads, queues } = this.#metadata();
-    const { topic: { partitions, replicationFactor } } = partition;
+    const { assigned, topic: { partitions, replicationFactor } } = partition;
     const { leader: current } = openSegmentOf(partition);
     // Such a leader knows more than what is in the log: the members of groups, or who has taken which message.
     const knowsMore = isInternal(partition.name) || queues.of(partition.topic.name).size > 0;
     const leader = knowsMore && leaders.includes(current)
       ? current
-      : partitions.length > 1
-      ? keptLeader(partition, leaders)
-      : leaderInTurn(current, { available: leaders, leads });
-    const key = `${leader} ${replicationFactor}`;
-    const placement = known?.get(key) ?? this.#place(leader, { available, replicationFactor });
+      : assigned?.find((id) => leaders.includes(id)) ??
+        (partitions.length > 1
+          ? keptLeader(partition, leaders)
+          : leaderInTurn(current, { available: leaders, leads }));
+    const key = `${leader} ${replicationFactor} ${assigned}`;
+    const placement = known?.get(key) ??
+      this.#place(leader, { assigned, available, replicationFactor });
     known?.set(key, placement);
     return placement;
   }
 
   #place(
     leader: number,
-    { available, replicationFactor }: { available: readonly number[]; replicationFactor: number },
+    wanted: Pick<Candidates, "assigned" | "available" | "replicationFactor">,
   ): Placement {
     const { nodes, draining } = this.#metadata();
     const all = [...nodes.keys()].filter((id) => !draining.has(id));
     const leaving = [...draining].filter((id) => this.#liveness.isLive(id));
     const zoneOf = (id: number) => nodes.get(id)?.zone;
-    const candidates = { available, all, leaving, replicationFactor, zoneOf };
-    return { leader, replicas: placeReplicas(leader, candidates) };
+    return { leader, replicas: placeReplicas(leader, { ...wanted, all, leaving, zoneOf }) };
   }
 }

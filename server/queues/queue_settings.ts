@@ -1,6 +1,6 @@
 /**
  * The settings of queues: one table for HTTP and for Kafka's share groups. They belong to the queue's name, as a group's
- * do. A few defaults depend on who has created the queue: Kafka's clients get Kafka's.
+ * do, so the two of consumer groups are here, too. A few defaults depend on who has created the queue: Kafka's clients get Kafka's.
  *
  * @module
  */
@@ -27,7 +27,7 @@ const DURATION =
 
 /** One row of the table. Values are texts. */
 export interface QueueSetting {
-  /** Its name for HTTP; `null`: only share groups have it. */
+  /** Its name for HTTP; `null`: only Kafka's groups have it. */
   readonly text: string | null;
   /** Its name for Kafka's clients, and in metadata. */
   readonly kafka: string;
@@ -132,6 +132,17 @@ export const QUEUE_SETTINGS = {
     meaning: "partitions are assigned at once, whatever this says",
     ...between(0, 60_000),
   },
+  consumerSessionMs: {
+    ...{ text: null, kafka: "consumer.session.timeout.ms", default: "45000" },
+    meaning:
+      "group.protocol=consumer: a member that is silent for so long is removed, milliseconds",
+    ...between(1000, 1_800_000),
+  },
+  consumerHeartbeatMs: {
+    ...{ text: null, kafka: "consumer.heartbeat.interval.ms", default: "5000" },
+    meaning: "group.protocol=consumer: how often members send a heartbeat, milliseconds",
+    ...between(100, 60_000),
+  },
 } as const satisfies Record<string, QueueSetting>;
 
 /**
@@ -149,7 +160,8 @@ export function parseQueueSettings(
     const setting = all.find((row) => row[names] === name);
     if (setting === undefined) {
       const known = all.flatMap((row) => row[names] ?? []).join(", ");
-      throw new InvalidSettingError(`queues have no setting ${name}. They have: ${known}`);
+      const who = names === "kafka" ? "groups" : "queues";
+      throw new InvalidSettingError(`${who} have no setting ${name}. They have: ${known}`);
     }
     const [words, holds] = setting.values;
     if (value !== null && !holds(value)) {

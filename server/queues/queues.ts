@@ -358,6 +358,12 @@ export class Queues {
     return this.#parts.metadata.state.queues.settings.get(name)?.settings ?? {};
   }
 
+  /** The names that were given settings. */
+  async configured(): Promise<string[]> {
+    await this.#parts.routes.refresh("the settings may have changed");
+    return [...this.#parts.metadata.state.queues.settings.keys()];
+  }
+
   /** Changes the settings of all queues of this name. `changes`: from `parseQueueSettings()`. */
   async configure(
     name: string,

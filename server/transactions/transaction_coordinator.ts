@@ -116,7 +116,7 @@ export interface TransactionCoordinatorParts {
   readonly partitions: Pick<TransactionPartitions, "end">;
   readonly newProducerId: () => bigint;
   /** The longest timeout that a producer may ask for. */
-  readonly timeoutMsMax: number;
+  readonly timeoutMsMax: () => number;
   /** Replaces `ID_MEMORY_BYTES_MAX`, for tests. */
   readonly memoryBytesMax?: number;
 }
@@ -183,7 +183,7 @@ export class TransactionCoordinator {
     transactionalId: string,
     start: ProducerStart,
   ): Promise<Producer & { result: string | null }> {
-    const { timeoutMsMax } = this.#parts;
+    const timeoutMsMax = this.#parts.timeoutMsMax();
     const { length } = transactionalId;
     if (length === 0 || length > NAME_CHARS_MAX) {
       const text = `a transactional id has 1 to ${NAME_CHARS_MAX} characters, not ${length}`;
@@ -192,7 +192,7 @@ export class TransactionCoordinator {
     if (!(start.timeoutMs > 0 && start.timeoutMs <= timeoutMsMax)) {
       throw new InvalidTimeoutError(
         `a transaction's timeout is 1 to ${timeoutMsMax} ms, not ${start.timeoutMs}: ` +
-          `WALRUS_TRANSACTION_MS_MAX allows more`,
+          `WALRUS_TRANSACTION_MS_MAX, or transaction.max.timeout.ms of the nodes, allows more`,
       );
     }
     const started = await this.#change(transactionalId, (id, moment) => id.start(start, moment));

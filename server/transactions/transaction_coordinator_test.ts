@@ -87,7 +87,7 @@ class World {
     this.groups = new GroupCoordinator({
       ...parts,
       random: new SeededRandom("1"),
-      initialDelayMs: 0,
+      initialDelayMs: () => 0,
       isLive: () => true,
       assumedCoordinator: () => null,
       register: () => Promise.resolve(),
@@ -103,7 +103,7 @@ class World {
       groups: this.groups,
       partitions: { end },
       newProducerId: () => ++this.#producers,
-      timeoutMsMax: TIMEOUT_MS,
+      timeoutMsMax: () => TIMEOUT_MS,
       memoryBytesMax: this.#memoryBytesMax,
     });
     this.coordinator.check();

@@ -73,7 +73,7 @@ export interface WholeTransactionsParts {
   readonly clock: Clock;
   readonly calls: Pick<TransactionCalls, "addOffsets" | "end" | "init">;
   /** The longest timeout that the coordinator allows. */
-  readonly timeoutMsMax: number;
+  readonly timeoutMsMax: () => number;
   /** Resolves with the offset of the first message. */
   readonly append: (name: string, batch: Uint8Array, write: TransactionalWrite) => Promise<number>;
   /** The offset of the partition's next message. */
@@ -112,7 +112,7 @@ export class WholeTransactions {
   async #commit(id: string, transaction: WholeTransaction): Promise<string> {
     const { calls, timeoutMsMax } = this.#parts;
     const { key, owner = "" } = transaction;
-    const start = { owner, timeoutMs: Math.min(TIMEOUT_MS, timeoutMsMax), isOnce: key !== null };
+    const start = { owner, timeoutMs: Math.min(TIMEOUT_MS, timeoutMsMax()), isOnce: key !== null };
     const { result: earlier, ...producer } = await calls.init(id, start).catch((error) => {
       throw notCommitted(error);
     });

@@ -15,6 +15,7 @@ import { UserRights } from "./user_rights.ts";
 
 /** What reaches the broker for a client that has no rights at all, or isn't even logged in. */
 const FOR_EVERYBODY: readonly string[] = [
+  "queues.configured",
   "queues.list",
   "queues.newHolder",
   "askForEnds",
@@ -24,6 +25,7 @@ const FOR_EVERYBODY: readonly string[] = [
   "groups.coordinator",
   "groups.list",
   "newProducerId",
+  "nodeSettings",
   "notReadyReason",
   "openAppends",
   "overview",
@@ -69,6 +71,7 @@ const ANSWERS: Readonly<Record<string, unknown>> = {
   storedBytes: new Map([["logs/1", 1], ["secret", 1]]),
   topics: Promise.resolve([{ topic: "logs" }, { topic: "secret" }]),
   "groups.list": Promise.resolve([{ groupId: "billing" }, { groupId: "secret" }]),
+  "queues.configured": Promise.resolve(["billing", "secret"]),
   "queues.list": Promise.resolve([
     { name: "billing", topic: "logs" },
     { name: "billing", topic: "secret" },

@@ -27,6 +27,7 @@ import {
   type Operation,
   type Right,
   rightsText,
+  type TransactionalWrite,
   type TransactionsReport,
   UnknownTopicError,
 } from "../common/mod.ts";
@@ -188,7 +189,8 @@ export const BROKER_RULES: Rules<Broker> = {
   },
   changeSettings: {
     needs: topic("alter"),
-    audit: ([name, settings]) => audited("change topic", name, textOf(settings)),
+    audit: ([name, settings, options]) =>
+      options?.validateOnly ? [] : audited("change topic", name, textOf(settings)),
   },
   deleteTopic: { needs: topic("delete"), audit: ([name]) => audited("delete topic", name) },
   deleteRecords: {
@@ -235,6 +237,13 @@ export const BROKER_RULES: Rules<Broker> = {
     shows: (check, all) => all.map((metrics) => visibleMetrics(check, metrics)),
   },
   overview: { needs: served, passes: ({ seesTopic }) => [seesTopic] },
+  // Tools ask for the defaults of topics, with the rights of an application.
+  nodeSettings: { needs: served },
+  changeNodeSettings: {
+    needs: cluster("alter"),
+    audit: ([node, changes, options]) =>
+      options?.validateOnly ? [] : audited("change node", `${node || "all"}`, changesText(changes)),
+  },
   removeNode: {
     needs: cluster("alter"),
     audit: ([id, { acceptLoss }]) =>
@@ -486,6 +495,7 @@ export const QUEUE_RULES: Rules<QueueCalls> = {
       return check.broker.queues.settings(name, options);
     },
   },
+  configured: { needs: served, shows: ({ seesGroup }, names) => names.filter(seesGroup) },
   givenSettings: { needs: group("describe") },
   configure: {
     // ⛔ The settings say where the messages of these topics are copied to, and when they are dropped.
@@ -560,17 +570,19 @@ function mustExist(check: RightsCheck, name: string): Promise<void> | null {
 function openAppends(check: RightsCheck): Broker["openAppends"] {
   return () => {
     const appends = check.broker.openAppends();
+    const refusalOf = (partition: string, write?: TransactionalWrite) =>
+      check.refusalOf("write", "topic", partition) ??
+        (write === undefined ? null : errorOf(() => mustProduceAs(check, write.transactionalId)));
     return {
       append(partition, batch, write) {
-        const refused = check.refusalOf("write", "topic", partition) ??
-          (write === undefined ? null : errorOf(() => mustProduceAs(check, write.transactionalId)));
+        const refused = refusalOf(partition, write);
         return refused === null ? appends.append(partition, batch, write) : Promise.reject(refused);
       },
       postpone: (partition) => appends.postpone(partition),
       startOffset: (partition) => appends.startOffset(partition),
-      begin(partition, batch, waiter) {
-        const refused = check.refusalOf("write", "topic", partition);
-        if (refused === null) appends.begin(partition, batch, waiter);
+      begin(partition, batch, waiter, write) {
+        const refused = refusalOf(partition, write);
+        if (refused === null) appends.begin(partition, batch, waiter, write);
         else waiter.reject(refused);
       },
     };
@@ -664,6 +676,10 @@ function userText({ credentials, password, quota }: UserChange): string {
 
 function specText(spec: NewTopic | undefined): string | undefined {
   return textOf({ partitions: spec?.partitions, ...spec?.settings });
+}
+
+function changesText(changes: Readonly<Record<string, string | null>>): string {
+  return Object.entries(changes).map(([name, value]) => `${name}=${value ?? "default"}`).join(" ");
 }
 
 /** Settings as `name=value`, without those that keep their default. */

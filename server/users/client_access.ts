@@ -6,7 +6,13 @@
 
 import type { Connection } from "../../world/mod.ts";
 import type { Broker } from "../broker/mod.ts";
-import { type Right, type ScramMechanism, UnauthenticatedError } from "../common/mod.ts";
+import {
+  type Operation,
+  type Resource,
+  type Right,
+  type ScramMechanism,
+  UnauthenticatedError,
+} from "../common/mod.ts";
 import type { UserInfo } from "../metadata/mod.ts";
 import { LOCAL_OWNER, type ScramExchange } from "./access.ts";
 import { auditedBroker } from "./audit_log.ts";
@@ -47,6 +53,11 @@ export class ClientAccess {
   /** What the client may do. `alter` on the cluster includes everything else. */
   get rights(): readonly Right[] {
     return this.mustLogIn ? [] : this.#caller.rights;
+  }
+
+  /** Whether the client may do this now. Only to tell it so: the broker checks each call itself. */
+  may(operation: Operation, resource: Resource, name: string): boolean {
+    return !this.mustLogIn && this.#caller.may(operation, resource, name);
   }
 
   /**

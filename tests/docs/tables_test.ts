@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { fileURLToPath } from "node:url";
-import { TOPIC_SETTINGS } from "../../server/broker/mod.ts";
+import { NODE_SETTINGS, TOPIC_SETTINGS } from "../../server/broker/mod.ts";
 import { makeServeCommand, SERVE_VARIABLES } from "../../cli/serve_options.ts";
 import { makeApp, openApiOf } from "../../server/sessions/http/app.ts";
 import { SERVED } from "../../server/sessions/kafka/frames.ts";
@@ -71,6 +71,12 @@ Deno.test("KAFKA.md names only settings of nodes that exist", () => {
   );
   assert.ok(named.length > 10, named.join());
   assert.deepEqual(named.filter((name) => !known.includes(name)), []);
+});
+
+Deno.test("KAFKA.md lists exactly the settings of nodes that can change", () => {
+  const named = rowsIn(FROM_KAFKA, "Settings that change while nodes run")
+    .flatMap(([names]) => names!.replaceAll("`", "").split(", "));
+  assert.deepEqual(named, [...NODE_SETTINGS.keys()]);
 });
 
 /** What is missing, with an API that would be served if it were there. */

@@ -22,6 +22,7 @@ import {
   decodeBatchHeader,
   encodeMarker,
   isSequencedBatch,
+  stampBatch,
 } from "../../messages/mod.ts";
 import {
   type AbortedRange,
@@ -54,6 +55,8 @@ export interface BatchAppenderParts {
   crc32c: Crc32c;
   /** Finds what is known of producers at the end of the segment before this one. */
   inherited: () => Promise<ProducerTable>;
+  /** Whether batches get this node's time now. Default: never. */
+  hasAppendTime?: () => boolean;
   /** Default: {@link TABLE_EVERY_BYTES}. */
   tableEveryBytes?: number | undefined;
   /** Default: {@link ABORTS_TOGETHER}. */
@@ -61,7 +64,14 @@ export interface BatchAppenderParts {
 }
 
 /** The offset of a batch's first message in the partition, or why the batch was refused. */
-export type BatchAnswer = number | Error;
+export type BatchAnswer = number | StampedAnswer | Error;
+
+/** The offset, for a batch that has got the leader's time. */
+export interface StampedAnswer {
+  readonly offset: number;
+  /** Milliseconds since 1970. For a repetition that of the stored batch. */
+  readonly appendMs: number;
+}
 
 /** Asks the coordinator which transaction a producer's first batch belongs to. */
 export type AskCoordinator = (batch: SequencedBatch) => Promise<TransactionNumber>;
@@ -342,8 +352,9 @@ export class BatchAppender {
 
   /** Answers each batch, and picks those to append. They are views of `records`, unless some in between are refused. */
   #decide(records: RecordBatch): { answers: BatchAnswer[]; accepted: RecordBatch } {
-    const { baseOffset, clock, number: leaderEpoch, writer } = this.#parts;
+    const { baseOffset, clock, crc32c, hasAppendTime, number: leaderEpoch, writer } = this.#parts;
     const nowMs = clock.nowMs();
+    const appendMs = hasAppendTime?.() ? Math.round(clock.wallMs()) : -1;
     const reader = new RecordReader(records.bytes);
     const { bytes } = records;
     const answers: BatchAnswer[] = [];
@@ -351,8 +362,14 @@ export class BatchAppender {
     let count = 0, start = 0;
     while (reader.next()) {
       const offset = baseOffset + writer.log.endOffset + count;
+      if (appendMs >= 0) {
+        stampBatch(bytes, { at: reader.start, end: reader.end, appendMs }, crc32c);
+        reader.largestTimestampMs = appendMs;
+      }
       const answer = this.#decideOne(reader, { offset, nowMs });
-      answers.push(answer);
+      if (appendMs < 0 || typeof answer !== "number") answers.push(answer);
+      else if (answer === offset) answers.push({ offset, appendMs });
+      else answers.push(this.#repeated(reader, answer));
       if (answer === offset) {
         assignBatch(bytes, { baseOffset: offset, leaderEpoch, at: reader.start });
         reader.largestTimestampMs = writer.noteTimestamp(reader.largestTimestampMs);
@@ -366,7 +383,12 @@ export class BatchAppender {
     return { answers, accepted: { bytes: joinBytes(pieces), count, entryCount: count } };
   }
 
-  #decideOne(reader: RecordReader, at: { offset: number; nowMs: number }): BatchAnswer {
+  #repeated({ bytes, start }: RecordReader, offset: number): BatchAnswer {
+    const appendMs = this.#table!.appendMsOf(decodeBatchHeader(bytes, start));
+    return appendMs < 0 ? offset : { offset, appendMs };
+  }
+
+  #decideOne(reader: RecordReader, at: { offset: number; nowMs: number }): number | Error {
     if (!isSequencedBatch(reader.bytes, reader.start)) return at.offset;
     try {
       return this.#table!.accept(decodeBatchHeader(reader.bytes, reader.start), at);

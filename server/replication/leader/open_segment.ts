@@ -10,6 +10,7 @@ import { assert, type Clock, type Logger, sleep, type TurnTasks } from "../../..
 import { REQUEST_TIMEOUT_MS } from "../../common/mod.ts";
 import {
   firstOffsetOf,
+  hasAppendTime,
   type Metadata,
   openSegmentOf,
   type PartitionInfo,
@@ -210,6 +211,8 @@ export class OpenSegment {
       clock: context.clock,
       crc32c: context.crc32c,
       inherited: () => inheritedProducers(context, this.#target),
+      hasAppendTime: () =>
+        hasAppendTime(context.metadata.state.partitions.get(this.#partition)?.topic.settings ?? {}),
       tableEveryBytes: context.limits.producersEveryBytes,
     });
   }

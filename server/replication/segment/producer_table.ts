@@ -10,10 +10,11 @@
  * | 8 | producer id |
  * | 4 | how long it was silent, seconds |
  * | 2 | epoch of its batches |
- * | 1 | number of batches, the oldest first; 128 more if a transaction follows them. For each: |
+ * | 1 | number of batches, the oldest first; 128 more if a transaction follows them, 64 if they have times. For each: |
  * | 4 | sequence number of the first message |
  * | 4 | number of messages |
  * | 8 | offset of the first message in the partition |
+ * | 8 | with times: the one that the leader gave the batch, plus 1; 0: none |
  * | … | its newest transaction: {@link STORED_TRANSACTION} |
  *
  * It has ages instead of dates. So a clock that jumps makes no leader forget a producer.
@@ -69,6 +70,7 @@ const SWEEP_MS = 3600 * 1000;
 export const OPEN_TRANSACTIONS_MAX = 10_000;
 /** Added to the number of batches. */
 const HAS_TRANSACTION = 128;
+const HAS_TIMES = 64;
 
 /** What the header of a batch says of its producer. */
 export interface SequencedBatch {
@@ -80,6 +82,9 @@ export interface SequencedBatch {
   /** Number of messages. */
   readonly recordCount: number;
   readonly isTransactional?: boolean;
+  /** Whether `maxTimestampMs` is the time at which a leader appended it. */
+  readonly hasAppendTime?: boolean;
+  readonly maxTimestampMs?: number;
 }
 
 /** A transaction, and whose it is. */
@@ -114,6 +119,8 @@ interface KnownBatch {
   readonly sequence: number;
   readonly messages: number;
   readonly offset: number;
+  /** The time that a leader gave it; −1: it has its producer's. */
+  readonly appendMs: number;
   before: KnownBatch | null;
 }
 
@@ -157,6 +164,12 @@ export class ProducerTable {
     }
     this.#accepted.push(this.#add(producer, batch, { offset, nowMs }));
     return offset;
+  }
+
+  /** The time that a leader gave this batch when it came first; −1: none, or the batch isn't known. */
+  appendMsOf(batch: SequencedBatch): number {
+    const producer = this.#producers.get(batch.producerId);
+    return (producer && findRepeated(producer, batch))?.appendMs ?? -1;
   }
 
   /** The log has what was accepted. */
@@ -277,11 +290,13 @@ export class ProducerTable {
       const batches = knownBatches(last);
       bigU64.write(writer, id);
       writer.u32(Math.max(0, Math.floor((nowMs - heardMs) / 1000)));
+      const hasTimes = batches.some(({ appendMs }) => appendMs >= 0);
       writer.u16(last?.epoch ?? 0).u8(
-        batches.length + (transaction === null ? 0 : HAS_TRANSACTION),
+        batches.length + (transaction === null ? 0 : HAS_TRANSACTION) + (hasTimes ? HAS_TIMES : 0),
       );
-      for (const { sequence, messages, offset } of batches) {
+      for (const { appendMs, sequence, messages, offset } of batches) {
         writer.u32(sequence).u32(messages).u64(offset);
+        if (hasTimes) writer.u64(appendMs + 1);
       }
       if (transaction === null) continue;
       const ageMs = Math.max(0, Math.floor(nowMs - transaction.sinceMs));
@@ -302,14 +317,16 @@ export class ProducerTable {
       if (count === 0) throw new MalformedError(`Producer ${producerId} has no batch.`);
       const producer: Producer = { id: producerId, heardMs, last: null, transaction: null };
       table.#producers.set(producerId, producer);
-      for (let j = 0; j < count % HAS_TRANSACTION; j++) {
+      for (let j = 0; j < count % HAS_TIMES; j++) {
         const batch = {
           producerId,
           producerEpoch,
           baseSequence: reader.u32(),
           recordCount: reader.u32(),
         };
-        table.found(batch, { offset: reader.u64(), nowMs: heardMs });
+        const offset = reader.u64();
+        const maxTimestampMs = (count & HAS_TIMES) === 0 ? -1 : reader.u64() - 1;
+        table.found({ ...batch, hasAppendTime: true, maxTimestampMs }, { offset, nowMs: heardMs });
       }
       if (count < HAS_TRANSACTION) continue;
       const stored = STORED_TRANSACTION.read(reader);
@@ -334,6 +351,7 @@ export class ProducerTable {
       sequence: batch.baseSequence,
       messages: batch.recordCount,
       offset,
+      appendMs: batch.hasAppendTime ? batch.maxTimestampMs! : -1,
       before: producer.last,
     };
     return producer;

@@ -139,6 +139,7 @@ export class KafkaSession implements Session {
     this.#shared = {
       ...{ parts, login, listener, clock, budgets, long: this.#long, delayMs: client.delayMs },
       served: SERVED,
+      may: (...asked) => this.#client.access.may(...asked),
       appends: () => this.#orderedAppends(),
       shareSessions: () => this.#shareSessions ??= new ShareSessions(allSessions),
       holdBack: (until) => this.#heldBack = until,

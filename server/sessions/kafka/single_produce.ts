@@ -154,7 +154,9 @@ export function producedBytes({ topic, version }: ProduceHeader): number {
 export function writeProduced(
   writer: WireWriter,
   header: ProduceHeader,
-  { firstOffset, startOffset, throttleTimeMs }: {
+  { appendMs = -1, firstOffset, startOffset, throttleTimeMs }: {
+    /** The time that the leader gave the batch. Default: it has its producer's. */
+    appendMs?: number;
     firstOffset: number;
     startOffset: number;
     throttleTimeMs: number;
@@ -178,7 +180,7 @@ export function writeProduced(
   writer.int32(index);
   writer.int16(0); // no error
   writer.int64(firstOffset);
-  writer.int64(-1); // the batch has its producer's time
+  writer.int64(appendMs);
   if (version >= START_OFFSET_SINCE) writer.int64(startOffset);
   if (isFlexible) {
     writer.int32(0x01000000); // no record errors, no text, no tagged fields of the partition and the topic
@@ -217,6 +219,7 @@ export class SingleProduce extends ReservedResponse implements AppendWaiter, Pro
   #appends: OrderedAppends | null = null;
   #partition = "";
   #firstOffset = 0;
+  #appendMs = -1;
   /** Why the batch was refused; `null`: it wasn't. */
   error: unknown = null;
   /** The response then. */
@@ -245,7 +248,8 @@ export class SingleProduce extends ReservedResponse implements AppendWaiter, Pro
     appends.begin(this.#partition, batch, this);
   }
 
-  resolve(firstOffset: number): void {
+  resolve(firstOffset: number, appendMs: number = -1): void {
+    this.#appendMs = appendMs;
     this.#firstOffset = firstOffset;
     this.#parts.onDone(this);
   }
@@ -268,8 +272,8 @@ export class SingleProduce extends ReservedResponse implements AppendWaiter, Pro
   writeTo(writer: WireWriter): void {
     if (this.#refusal !== null) return this.#refusal.forEach((part) => writer.raw(part));
     const throttleTimeMs = this.#parts.delayMs(this.lengthBytes);
-    const firstOffset = this.#firstOffset;
+    const firstOffset = this.#firstOffset, appendMs = this.#appendMs;
     const startOffset = this.#appends!.startOffset(this.#partition);
-    writeProduced(writer, this, { firstOffset, startOffset, throttleTimeMs });
+    writeProduced(writer, this, { appendMs, firstOffset, startOffset, throttleTimeMs });
   }
 }

@@ -25,6 +25,8 @@ import { type Server, withGuardedCluster, withOpenNode } from "./servers.ts";
 const SCRIPTS: Readonly<Record<SuiteName, readonly string[]>> = {
   "franz-go": ["franz_go.sh", "core", "groups", "txn", "share"],
   clients: ["clients.sh"],
+  compacted: ["compacted.sh"],
+  configs: ["configs.sh"],
   logins: ["logins.sh"],
   transactions: ["transactions.sh"],
   librdkafka: ["librdkafka.sh", "quick"],

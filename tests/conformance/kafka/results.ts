@@ -9,6 +9,8 @@
 export const SUITES = [
   "franz-go",
   "clients",
+  "compacted",
+  "configs",
   "logins",
   "transactions",
   "librdkafka",
@@ -55,9 +57,10 @@ const EXPECTED: readonly Expectation[] = [
   },
   {
     suite: "librdkafka",
-    tests: ["0081:Configs"],
+    tests: ["0081:AlterConfigs"],
     verdict: "FAIL",
-    why: "changes settings of consumer groups, and those of nodes, which are flags here",
+    why:
+      "sets background.threads and a time of Kerberos. They have no effect here, so they are refused",
   },
 ];
 

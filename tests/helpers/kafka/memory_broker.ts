@@ -100,8 +100,8 @@ export class MemoryBroker implements Partial<Broker> {
 
   openAppends(): OrderedAppends {
     const appends: OrderedAppends = {
-      begin: (name, batch, waiter) => {
-        appends.append(name, batch).then(
+      begin: (name, batch, waiter, write) => {
+        appends.append(name, batch, write).then(
           (firstOffset) => waiter.resolve(firstOffset),
           (error) => waiter.reject(error),
         );
@@ -302,12 +302,17 @@ export class MemoryBroker implements Partial<Broker> {
   settingValues({ settings }: TopicDescription): readonly SettingValue[] {
     return settingValues(settings, {
       ...{ rf: "1", fsync: "each", segment_bytes: "1000000000", max_message_bytes: "1000000" },
+      "min.insync.replicas": "1",
     });
   }
 
-  async changeSettings(name: string, settings: SettingChanges): Promise<void> {
+  async changeSettings(
+    name: string,
+    settings: SettingChanges,
+    { validateOnly = false } = {},
+  ): Promise<void> {
     await Promise.resolve();
-    this.#topics.get(name)!.settings = settings;
+    if (!validateOnly) this.#topics.get(name)!.settings = settings;
   }
 
   async deleteTopic(name: string): Promise<void> {

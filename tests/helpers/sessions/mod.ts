@@ -37,6 +37,7 @@ export function testAccess(broker: Partial<Broker>, fields: Partial<Access> = {}
     user: null,
     mustLogIn: false,
     rights: [],
+    may: () => true,
     broker: () => broker as Broker,
     logIn: () => Promise.resolve(),
     logInWith: () => Promise.resolve(),

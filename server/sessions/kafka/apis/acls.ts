@@ -17,7 +17,15 @@ import { type Operation, type Resource, resourceText, type Right } from "../../.
 import { ANONYMOUS, OPERATIONS } from "../../../metadata/mod.ts";
 import type { Broker } from "../../../broker/mod.ts";
 import type { Decoded, Encodable } from "../codec/mod.ts";
-import { api, KafkaError, NO_ERROR, outcomeOf, RESULT } from "./api.ts";
+import {
+  api,
+  type Call,
+  KafkaError,
+  NO_ERROR,
+  OPERATIONS_UNKNOWN,
+  outcomeOf,
+  RESULT,
+} from "./api.ts";
 
 /** Kafka's numbers. A filter with `any` leaves that field open. */
 const ANY = 1;
@@ -32,7 +40,10 @@ const OPERATION: Readonly<Record<Operation, number>> = {
   alter: 7,
   describe: 8,
 };
-const CONFIG_OPERATIONS: readonly number[] = [10, 11];
+const CLUSTER_ACTION = 9;
+const DESCRIBE_CONFIGS = 10;
+const ALTER_CONFIGS = 11;
+const CONFIG_OPERATIONS: readonly number[] = [DESCRIBE_CONFIGS, ALTER_CONFIGS];
 const IDEMPOTENT_WRITE = 12;
 const PERMISSION = { any: ANY, deny: 2, allow: 3 } as const;
 
@@ -254,4 +265,34 @@ function keyOf<K extends string>(codes: Readonly<Record<K, number>>, code: numbe
 
 function refusal(message: string): KafkaError {
   return new KafkaError("INVALID_REQUEST", message);
+}
+
+/** The operations that Kafka has for each resource, with the right that they take here. */
+const NEEDED: Readonly<Record<"cluster" | "group" | "topic", readonly [number, Operation][]>> = {
+  topic: OPERATIONS.map((operation) => [OPERATION[operation], operation]),
+  group: [[OPERATION.read, "read"], [OPERATION.delete, "delete"], [OPERATION.describe, "describe"]],
+  cluster: [
+    [OPERATION.create, "create"],
+    [OPERATION.alter, "alter"],
+    [OPERATION.describe, "describe"],
+    [CLUSTER_ACTION, "alter"],
+    [IDEMPOTENT_WRITE, "describe"],
+  ],
+};
+
+/** The field `authorizedOperations`: a bit for each operation that the client may do, if it has asked for that. */
+export function authorizedOperations(
+  { may }: Call,
+  { isAsked, name = "", resource }: {
+    isAsked: boolean;
+    resource: keyof typeof NEEDED;
+    name?: string;
+  },
+): number {
+  if (!isAsked) return OPERATIONS_UNKNOWN;
+  if (!may("describe", resource, name)) return 0;
+  const ofSettings = 1 << DESCRIBE_CONFIGS |
+    (may("alter", resource, name) ? 1 << ALTER_CONFIGS : 0);
+  return NEEDED[resource].filter(([, operation]) => may(operation, resource, name))
+    .reduce((bits, [number]) => bits | 1 << number, ofSettings);
 }

@@ -1,10 +1,10 @@
 /**
- * AlterConfigs and IncrementalAlterConfigs: change the settings of topics, and of share groups.
+ * AlterConfigs and IncrementalAlterConfigs: change the settings of topics, nodes and groups.
  *
  * @module
  */
 
-import { parseSettings } from "../../../broker/mod.ts";
+import { NODE_SETTINGS, parseSettings } from "../../../broker/mod.ts";
 import { UnknownTopicError } from "../../../common/mod.ts";
 import { parseQueueSettings, QUEUE_SETTINGS } from "../../../queues/mod.ts";
 import type { Decoded } from "../codec/mod.ts";
@@ -13,7 +13,9 @@ import {
   CONFIG_NAMES,
   CONFIG_TYPE,
   type DescribedConfig,
+  describeNode,
   describeSettings,
+  nodeOf,
   RESOURCE,
   unknownResource,
 } from "./describe_configs.ts";
@@ -56,6 +58,8 @@ export const alterConfigs = api({
     const values = new Map(configs.map(({ name, value }) => [name, value]));
     const names = resource.resourceType === RESOURCE.group
       ? Object.values(QUEUE_SETTINGS).map(({ kafka }) => kafka)
+      : resource.resourceType === RESOURCE.broker
+      ? NODE_SETTINGS.keys()
       : CONFIG_NAMES;
     for (const name of names) values.set(name, values.get(name) ?? null);
     const changes = Array.from(values, ([name, value]) => (
@@ -94,7 +98,10 @@ function changeAll(
   return askAll(resources, budgets.turns, async ({ configs, resourceName, resourceType }) => {
     const outcome = await outcomeOf(async () => {
       if (resourceType === RESOURCE.broker) {
-        throw new KafkaError("INVALID_CONFIG", "a node's settings are flags of walrus serve");
+        const node = nodeOf(resourceName);
+        const present = describeNode(await broker.nodeSettings(node));
+        const changes = configs.map((change) => [change.name, changedValue(change, present)]);
+        return await broker.changeNodeSettings(node, Object.fromEntries(changes), { validateOnly });
       }
       if (resourceType === RESOURCE.group) {
         const given = configs.map((change) => ({
@@ -111,8 +118,7 @@ function changeAll(
       const entries = configs.map((change) => (
         { name: change.name, value: changedValue(change, present) }
       ));
-      const settings = parseSettings("kafka", entries, { rf: `${topic.replicationFactor}` });
-      if (!validateOnly) await broker.changeSettings(resourceName, settings);
+      await broker.changeSettings(resourceName, parseSettings("kafka", entries), { validateOnly });
     });
     return { resourceName, resourceType, ...outcome };
   });

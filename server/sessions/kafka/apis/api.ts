@@ -12,6 +12,7 @@ import type { Address, Clock } from "../../../../world/mod.ts";
 import type { Broker, OrderedAppends } from "../../../broker/mod.ts";
 import type { HeldRequest } from "../../../groups/mod.ts";
 import type { Growth } from "../../../partitions/mod.ts";
+import type { Access } from "../../../users/mod.ts";
 import type { LongMessages, SessionBudgets } from "../../mod.ts";
 import { type ApiSchema, type Decoded, ELEMENTS_PER_STEP, type Encodable } from "../codec/mod.ts";
 import type { SaslLogin } from "./sasl.ts";
@@ -53,6 +54,8 @@ export interface Call {
   readonly served: readonly ServedApi[];
   /** Whether the broker refuses everything until the client has logged in. */
   readonly mustLogIn: boolean;
+  /** What the client may do. */
+  readonly may: Access["may"];
   /** The way that all batches of this connection take. */
   appends(): OrderedAppends;
   shareSessions(): ShareSessions;

@@ -1,5 +1,8 @@
 import assert from "node:assert/strict";
-import { UnavailableError } from "../../../common/mod.ts";
+import { type Right, UnavailableError } from "../../../common/mod.ts";
+import { UserRights } from "../../../users/user_rights.ts";
+import type { ReceivedResponse } from "../client/mod.ts";
+import { testAccess } from "../../../../tests/helpers/sessions/mod.ts";
 import { producedBatch } from "../../../../tests/helpers/messages/mod.ts";
 import { CREATED_MAX } from "./metadata.ts";
 import { ERROR_CODES } from "../codec/mod.ts";
@@ -403,4 +406,70 @@ Deno.test("Metadata creates some topics, and the others when they are asked for 
   };
   assert.deepEqual(await missing(), [ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION]);
   assert.deepEqual(await missing(), []);
+});
+
+Deno.test("Answers say what the client may do, if it asks", async () => {
+  const broker = new MemoryBroker();
+  await broker.createTopic("t", { partitions: 1, settings: {} });
+  const numbers = (bits: number) =>
+    bits < 0 ? null : Array.from({ length: 16 }, (_, i) => i).filter((i) => bits >> i & 1).join();
+  const answers = async (rights: Right[], isAsked = true) => {
+    const compiled = new UserRights(rights);
+    const access = testAccess(broker, { may: (...asked) => compiled.may(...asked) });
+    const client = new TestClient(broker, { access });
+    const ofCluster = { includeClusterAuthorizedOperations: isAsked };
+    const ofGroup = { groups: ["g"], groupIds: ["g"], includeAuthorizedOperations: isAsked };
+    const metadata = await client.ask("Metadata", 9, {
+      ...{ ...ofCluster, topics: null, includeTopicAuthorizedOperations: isAsked },
+    });
+    const { topics: [paged] } = await client.ask("DescribeTopicPartitions", 0, {});
+    const { topicAuthorizedOperations: topic } = metadata.topics[0]!;
+    if (isAsked) assert.equal(paged!.topicAuthorizedOperations, topic);
+    const { clusterAuthorizedOperations: cluster } = await client.ask(
+      "DescribeCluster",
+      1,
+      ofCluster,
+    );
+    assert.equal(metadata.clusterAuthorizedOperations, cluster);
+    const groups = new Set([
+      await client.ask("DescribeGroups", 5, ofGroup),
+      await client.ask("ConsumerGroupDescribe", 1, ofGroup),
+      await client.ask("ShareGroupDescribe", 1, ofGroup),
+    ].map(({ groups }) => groups[0]!.authorizedOperations));
+    return [topic, cluster, ...groups].map(numbers);
+  };
+  const all: Right = { operation: "alter", resource: "cluster", name: "", isPrefix: false };
+  assert.deepEqual(await answers([all]), ["3,4,5,6,7,8,10,11", "5,7,8,9,10,11,12", "3,6,8,10,11"]);
+  assert.deepEqual(await answers([all], false), [null, null, null]);
+  const some: Right[] = [
+    { operation: "write", resource: "topic", name: "t", isPrefix: false },
+    { operation: "read", resource: "group", name: "g", isPrefix: false },
+  ];
+  assert.deepEqual(await answers(some), ["4,8,10", "", "3,8,10"]);
+});
+
+Deno.test("DescribeTopicPartitions gives each partition once, in pages of any size", async () => {
+  const broker = new MemoryBroker();
+  const client = new TestClient(broker);
+  await broker.createTopic("c", { partitions: 2, settings: {} });
+  await broker.createTopic("a", { partitions: 3, settings: {} });
+  for (const responsePartitionLimit of [1, 2, 3, 4, 100]) {
+    const seen: string[] = [];
+    const topics = ["c", "b", "a", "c"].map((name) => ({ name }));
+    let cursor: { topicName: string; partitionIndex: number } | null = null;
+    do {
+      const page: ReceivedResponse<"DescribeTopicPartitions"> = await client.ask(
+        "DescribeTopicPartitions",
+        0,
+        { topics, responsePartitionLimit, cursor },
+      );
+      const rows = page.topics.flatMap(({ errorCode, name, partitions }) =>
+        errorCode === 0 ? partitions.map((each) => `${name}${each.partitionIndex}`) : `${name}?`
+      );
+      assert.ok(rows.length <= responsePartitionLimit);
+      seen.push(...rows);
+      cursor = page.nextCursor;
+    } while (cursor !== null);
+    assert.equal(seen.join(" "), "a0 a1 a2 b? c0 c1");
+  }
 });

@@ -8,6 +8,7 @@
 import type { Broker } from "../../../broker/mod.ts";
 import type { ConsumerMember } from "../../../groups/mod.ts";
 import type { Encodable } from "../codec/mod.ts";
+import { authorizedOperations } from "./acls.ts";
 import { api, askAll, eachOnce, KafkaError, OPERATIONS_UNKNOWN, outcomeOf } from "./api.ts";
 import { GROUP_STATES } from "./describe_groups.ts";
 
@@ -51,14 +52,19 @@ export const consumerGroupDescribe = api({
       authorizedOperations: { type: "int32", default: OPERATIONS_UNKNOWN },
     }],
   },
-}, async ({ groupIds }, { broker, budgets }) => ({
+}, async ({ groupIds, includeAuthorizedOperations: isAsked }, call) => ({
   groups: await askAll(
-    await eachOnce(groupIds, budgets.turns, String),
-    budgets.turns,
+    await eachOnce(groupIds, call.budgets.turns, String),
+    call.budgets.turns,
     async (groupId) => ({
       groupId,
+      authorizedOperations: authorizedOperations(call, {
+        isAsked,
+        resource: "group",
+        name: groupId,
+      }),
       ...await outcomeOf(async () => {
-        const group = await broker.describeGroup(groupId);
+        const group = await call.broker.describeGroup(groupId);
         if (group?.kind !== "consumer") {
           throw new KafkaError("GROUP_ID_NOT_FOUND", `${groupId} is no group of this protocol`);
         }
@@ -75,8 +81,8 @@ export const consumerGroupDescribe = api({
             clientHost: member.clientHost,
             subscribedTopicNames: member.topics,
             subscribedTopicRegex: member.pattern || null,
-            assignment: await assignmentOf(member.partitions, broker),
-            targetAssignment: await assignmentOf(member.target, broker),
+            assignment: await assignmentOf(member.partitions, call.broker),
+            targetAssignment: await assignmentOf(member.target, call.broker),
             memberType: CONSUMER_MEMBER,
           }))),
         };

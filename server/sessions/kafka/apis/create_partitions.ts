@@ -4,8 +4,9 @@
  * @module
  */
 
-import { api, askAll, outcomeOf } from "./api.ts";
-import { checkAssignments } from "./create_topics.ts";
+import type { Assignments } from "../../../metadata/mod.ts";
+import { api, askAll, type Call, outcomeOf } from "./api.ts";
+import { mustBeAssignable, wrongAssignment } from "./create_topics.ts";
 
 /** All versions have the same fields. */
 export const createPartitions = api({
@@ -32,9 +33,24 @@ export const createPartitions = api({
 }, async ({ topics, validateOnly }, call) => ({
   results: await askAll(topics, call.budgets.turns, async ({ assignments, count, name }) => ({
     name,
-    ...await outcomeOf(() => {
-      checkAssignments(assignments ?? [], call);
-      return call.broker.addPartitions(name, count, { validateOnly });
+    ...await outcomeOf(async () => {
+      const assigned = assignments?.length ? assignments.map((each) => each.brokerIds) : undefined;
+      if (assigned !== undefined) await mustFit(assigned, { name, count, call });
+      await call.broker.addPartitions(name, count, { assigned, validateOnly });
     }),
   })),
 }));
+
+async function mustFit(
+  assigned: Assignments,
+  { call, count, name }: { name: string; count: number; call: Call },
+): Promise<void> {
+  const topic = await call.broker.describeTopic(name);
+  // The broker says what is wrong then.
+  if (topic === null || count <= topic.partitions.length) return;
+  const added = count - topic.partitions.length;
+  if (assigned.length !== added) {
+    throw wrongAssignment(`it has ${assigned.length} partitions, and ${added} are added`);
+  }
+  mustBeAssignable(assigned, { replicas: topic.replicationFactor, call });
+}

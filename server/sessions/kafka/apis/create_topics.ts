@@ -5,6 +5,7 @@
  */
 
 import { parseSettings, type TopicDescription } from "../../../broker/mod.ts";
+import type { Assignments } from "../../../metadata/mod.ts";
 import type { Decoded } from "../codec/mod.ts";
 import { api, askAll, type Call, KafkaError, optional, outcomeOf, RESULT } from "./api.ts";
 import { isKafkaTopicName } from "./names.ts";
@@ -78,29 +79,43 @@ async function create(
       `a topic's name is 1 to 249 of letters, digits, ".", "_" and "-", and not "${name}"`,
     );
   }
-  const isAssigned = assignments.length > 0;
-  const replicas = isAssigned ? checkAssignments(assignments, call) : replicationFactor;
-  const partitions = isAssigned ? assignments.length : numPartitions;
+  const assigned = assignments.length > 0 ? inOrder(assignments) : undefined;
+  const replicas = assigned?.[0]?.length ?? replicationFactor;
+  const partitions = assigned?.length ?? numPartitions;
+  if (assigned !== undefined) mustBeAssignable(assigned, { replicas, call });
   const spec = {
+    ...assigned && { assigned },
     partitions: partitions === DEFAULT ? null : partitions,
     settings: parseSettings("kafka", configs, { rf: replicas === DEFAULT ? null : `${replicas}` }),
   };
   return await call.broker.createTopic(name, spec, { validateOnly });
 }
 
-/**
- * The cluster chooses the nodes of each segment. So an assignment of partitions to nodes is accepted only where there is
- * no choice: each partition is on all nodes. Returns the number of replicas.
- */
-export function checkAssignments(
-  assignments: readonly { readonly brokerIds: readonly number[] }[],
-  { broker, listener }: Call,
-): number {
+function inOrder(assignments: Decoded<typeof NEW_TOPIC>["assignments"]): Assignments {
+  const sorted = assignments.toSorted((a, b) => a.partitionIndex - b.partitionIndex);
+  return sorted.map(({ brokerIds, partitionIndex }, index) => {
+    if (partitionIndex === index) return brokerIds;
+    throw wrongAssignment(`it must name the partitions 0 to ${sorted.length - 1}, each once`);
+  });
+}
+
+/** @throws {KafkaError} unless each partition has so many different nodes, which all run. */
+export function mustBeAssignable(
+  assigned: Assignments,
+  { call: { broker, listener }, replicas }: { replicas: number; call: Call },
+): void {
   const nodes = broker.describeCluster(listener).nodes.map(({ id }) => id);
-  for (const { brokerIds } of assignments) {
-    if (brokerIds.length === nodes.length && nodes.every((id) => brokerIds.includes(id))) continue;
-    const message = "the cluster chooses the nodes of each partition: leave the assignment out";
-    throw new KafkaError("INVALID_REPLICA_ASSIGNMENT", message);
+  for (const ids of assigned) {
+    const unknown = ids.find((id) => !nodes.includes(id));
+    if (unknown !== undefined) {
+      throw wrongAssignment(`it names node ${unknown}, and those that run are ${nodes.join(", ")}`);
+    }
+    if (ids.length > 0 && ids.length === replicas && new Set(ids).size === replicas) continue;
+    throw wrongAssignment(`each partition needs as many different nodes: ${replicas || 1}`);
   }
-  return nodes.length;
+}
+
+/** The error for an assignment of partitions to nodes. */
+export function wrongAssignment(why: string): KafkaError {
+  return new KafkaError("INVALID_REPLICA_ASSIGNMENT", `the assignment is impossible: ${why}`);
 }

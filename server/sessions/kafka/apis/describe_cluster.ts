@@ -4,6 +4,7 @@
  * @module
  */
 
+import { authorizedOperations } from "./acls.ts";
 import { api, ERROR_CODES, NO_ERROR, OPERATIONS_UNKNOWN } from "./api.ts";
 import { clusterFields } from "./metadata.ts";
 
@@ -34,7 +35,7 @@ export const describeCluster = api({
     }],
     clusterAuthorizedOperations: { type: "int32", default: OPERATIONS_UNKNOWN },
   },
-}, ({ endpointType }, call) => {
+}, ({ endpointType, includeClusterAuthorizedOperations: isAsked }, call) => {
   if (endpointType !== BROKERS) {
     return {
       errorCode: ERROR_CODES.UNSUPPORTED_ENDPOINT_TYPE,
@@ -47,6 +48,7 @@ export const describeCluster = api({
   return {
     ...NO_ERROR,
     ...cluster,
+    clusterAuthorizedOperations: authorizedOperations(call, { isAsked, resource: "cluster" }),
     brokers: brokers.map(({ nodeId: brokerId, ...node }) => ({ brokerId, ...node })),
   };
 });

@@ -1,10 +1,15 @@
 /**
- * DescribeConfigs: says what settings topics, nodes and share groups have.
+ * DescribeConfigs: says what settings topics, nodes and groups have.
  *
  * @module
  */
 
-import { type SettingValue, TOPIC_SETTINGS } from "../../../broker/mod.ts";
+import {
+  ALL_NODES,
+  type NodeSettingValue,
+  type SettingValue,
+  TOPIC_SETTINGS,
+} from "../../../broker/mod.ts";
 import { UnknownTopicError } from "../../../common/mod.ts";
 import { QUEUE_SETTINGS, type QueueSetting } from "../../../queues/mod.ts";
 import { api, askAll, type Call, eachOnce, KafkaError, outcomeOf, RESULT } from "./api.ts";
@@ -78,7 +83,11 @@ async function configsOf(
   { resourceName: name, resourceType }: { resourceName: string; resourceType: number },
   call: Call,
 ): Promise<readonly DescribedConfig[]> {
-  if (resourceType === RESOURCE.broker) return nodeConfigs(name, call);
+  if (resourceType === RESOURCE.broker) {
+    const values = await call.broker.nodeSettings(nodeOf(name));
+    // Of all nodes only what was changed, as in Kafka: their flags may differ.
+    return describeNode(values.filter(({ ofAll }) => name !== "" || ofAll !== undefined));
+  }
   if (resourceType === RESOURCE.group) {
     return groupConfigs(await call.broker.queues.givenSettings(name));
   }
@@ -89,14 +98,14 @@ async function configsOf(
 }
 
 function groupConfigs(given: Readonly<Record<string, string>>): DescribedConfig[] {
-  return Object.values<QueueSetting>(QUEUE_SETTINGS).map(({ kafka: name, ...setting }) => {
-    const defaultValue = setting.kafkaDefault ?? setting.default;
-    return {
-      ...{ name, value: given[name] ?? defaultValue, defaultValue, documentation: setting.meaning },
-      ...{ configType: CONFIG_TYPE[setting.type], readOnly: false, isSensitive: false },
-      configSource: name in given ? CONFIG_SOURCE.group : CONFIG_SOURCE.default,
-    };
-  });
+  return Object.values<QueueSetting>(QUEUE_SETTINGS).map(({ kafka: name, ...setting }) => ({
+    ...{ name, documentation: setting.meaning },
+    ...{ configType: CONFIG_TYPE[setting.type], readOnly: false },
+    ...valueFields(
+      [given[name], CONFIG_SOURCE.group],
+      [setting.kafkaDefault ?? setting.default, CONFIG_SOURCE.default],
+    ),
+  }));
 }
 
 /** The error for other kinds of resources. */
@@ -104,34 +113,51 @@ export function unknownResource(type: number): KafkaError {
   return new KafkaError("INVALID_REQUEST", `resources of type ${type} have no settings here`);
 }
 
-/** The value that holds, and the default if that is another one. */
-function synonymsOf({ configSource: source, defaultValue, name, value }: DescribedConfig) {
-  const own = { name, value, source };
-  if (source === CONFIG_SOURCE.default) return [own];
-  return [own, { name, value: defaultValue, source: CONFIG_SOURCE.default }];
+/** The value that holds, and those that would without it. */
+function synonymsOf({ configSource: source, name, replaced, value }: DescribedConfig) {
+  return [{ value, source }, ...replaced].map((each) => ({ name, ...each }));
 }
 
-/** The few settings of a node that tools look at. They are given by flags at its start. */
-function nodeConfigs(node: string, { broker, listener, parts }: Call): readonly DescribedConfig[] {
-  const { nodes } = broker.describeCluster(listener);
-  if (node !== "" && !nodes.some(({ id }) => String(id) === node)) {
-    throw new KafkaError("INVALID_REQUEST", `there is no node ${node}`);
-  }
-  const configOf = (name: string, value: string, documentation: string) => ({
-    ...{ name, value, documentation, defaultValue: value, configType: CONFIG_TYPE.number },
-    ...{ configSource: CONFIG_SOURCE.broker, readOnly: true, isSensitive: false as const },
-  });
-  const requestBytesMax = String(parts.maxFrameBytes);
-  return [
-    configOf("broker.id", node, "The node's id."),
-    configOf("message.max.bytes", requestBytesMax, "The largest request, with all its batches."),
-  ];
+/** The fields of a setting with these values. The first one that is there holds. */
+function valueFields(
+  ...values: (readonly [value: string | undefined, source: number])[]
+): Pick<DescribedConfig, "configSource" | "isSensitive" | "replaced" | "value"> {
+  const [first, ...replaced] = values.flatMap(([value, source]) =>
+    value === undefined ? [] : [{ value, source }]
+  );
+  return { value: first!.value, configSource: first!.source, replaced, isSensitive: false };
+}
+
+/** The node that a resource's name means; without a name, all nodes. */
+export function nodeOf(name: string): number {
+  if (name === "") return ALL_NODES;
+  if (/^[1-9]\d{0,9}$/.test(name)) return Number(name);
+  throw new KafkaError("INVALID_REQUEST", `a node is named by its id, and not "${name}"`);
+}
+
+/** Lists the settings of a node. */
+export function describeNode(values: readonly NodeSettingValue[]): DescribedConfig[] {
+  return values.map(({ isFixed, meaning, name, ofAll, own, started, type }) => ({
+    ...{ name, configType: CONFIG_TYPE[type], readOnly: isFixed, documentation: meaning },
+    ...valueFields(
+      [own, CONFIG_SOURCE.node],
+      [ofAll, CONFIG_SOURCE.allNodes],
+      [started, CONFIG_SOURCE.flag],
+    ),
+  }));
 }
 
 /** Kafka's numbers for the types of values. */
 export const CONFIG_TYPE = { truth: 1, text: 2, number: 5, list: 7 } as const;
 /** Kafka's numbers for where a value comes from. */
-export const CONFIG_SOURCE = { topic: 1, broker: 4, default: 5, group: 8 } as const;
+export const CONFIG_SOURCE = {
+  topic: 1,
+  node: 2,
+  allNodes: 3,
+  flag: 4,
+  default: 5,
+  group: 8,
+} as const;
 
 /** The names of all settings that Kafka's clients can change. */
 export const CONFIG_NAMES: readonly string[] = TOPIC_SETTINGS.flatMap(({ kafka }) => kafka ?? []);
@@ -140,7 +166,8 @@ export const CONFIG_NAMES: readonly string[] = TOPIC_SETTINGS.flatMap(({ kafka }
 export interface DescribedConfig {
   readonly name: string;
   readonly value: string;
-  readonly defaultValue: string;
+  /** The values that would hold without it, one after the other. */
+  readonly replaced: readonly { readonly value: string; readonly source: number }[];
   readonly configType: number;
   readonly configSource: number;
   readonly readOnly: boolean;
@@ -150,15 +177,15 @@ export interface DescribedConfig {
 
 /** Lists the settings of a topic that have a name for Kafka's clients. */
 export function describeSettings(values: readonly SettingValue[]): DescribedConfig[] {
-  return values.flatMap(({ defaultValue, setting, value }) =>
+  return values.flatMap(({ defaultValue, isGiven, setting, value }) =>
     setting.kafka === null ? [] : [{
       name: setting.kafka,
-      value,
-      defaultValue,
+      ...valueFields(
+        [isGiven ? value : undefined, CONFIG_SOURCE.topic],
+        [defaultValue, CONFIG_SOURCE.default],
+      ),
       configType: CONFIG_TYPE[setting.type],
-      configSource: value === defaultValue ? CONFIG_SOURCE.default : CONFIG_SOURCE.topic,
       readOnly: setting.isFixed === true,
-      isSensitive: false,
       documentation: setting.meaning,
     }]
   );

@@ -5,6 +5,7 @@
  */
 
 import type { GroupState } from "../../../groups/mod.ts";
+import { authorizedOperations } from "./acls.ts";
 import { api, askAll, eachOnce, OPERATIONS_UNKNOWN, outcomeOf } from "./api.ts";
 
 /** What Kafka calls the states. */
@@ -16,7 +17,7 @@ export const GROUP_STATES: Readonly<Record<GroupState, string>> = {
   reconciling: "Reconciling",
 };
 
-/** Version 1: throttle time. 3: what the client may do, which nobody computes here. 4: static members. */
+/** Version 1: throttle time. 3: what the client may do. 4: static members. */
 export const describeGroups = api({
   key: 15,
   versions: [0, 5],
@@ -44,14 +45,19 @@ export const describeGroups = api({
       authorizedOperations: { type: "int32", since: 3, default: OPERATIONS_UNKNOWN },
     }],
   },
-}, async ({ groups }, { broker, budgets }) => ({
+}, async ({ groups, includeAuthorizedOperations: isAsked }, call) => ({
   groups: await askAll(
-    await eachOnce(groups, budgets.turns, String),
-    budgets.turns,
+    await eachOnce(groups, call.budgets.turns, String),
+    call.budgets.turns,
     async (groupId) => ({
       groupId,
+      authorizedOperations: authorizedOperations(call, {
+        isAsked,
+        resource: "group",
+        name: groupId,
+      }),
       ...await outcomeOf(async () => {
-        const group = await broker.describeGroup(groupId);
+        const group = await call.broker.describeGroup(groupId);
         // ConsumerGroupDescribe describes the others.
         if (group?.kind !== "classic") {
           return { groupState: "Dead", protocolType: "", protocolData: "", members: [] };

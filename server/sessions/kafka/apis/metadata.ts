@@ -8,6 +8,7 @@
 import type { Broker, TopicDescription } from "../../../broker/mod.ts";
 import { DisconnectError } from "../../mod.ts";
 import type { Encodable } from "../codec/mod.ts";
+import { authorizedOperations } from "./acls.ts";
 import {
   api,
   askAll,
@@ -55,8 +56,8 @@ interface AskedTopic {
 
 /**
  * Version 1: racks, the controller; no topics means none, and null all. 2: the cluster's id. 3: throttle time. 4: topics
- * are created only if the client wants it. 5: offline replicas. 7: leader epochs. 8: what the client may do, which nobody
- * computes here. 10: topics have ids. 12: they can be asked for by id.
+ * are created only if the client wants it. 5: offline replicas. 7: leader epochs. 8: what the client may do.
+ * 10: topics have ids. 12: they can be asked for by id.
  */
 export const metadata = api({
   key: 3,
@@ -89,7 +90,7 @@ export const metadata = api({
       default: OPERATIONS_UNKNOWN,
     },
   },
-}, async ({ topics, allowAutoTopicCreation }, call) => {
+}, async ({ topics, allowAutoTopicCreation, ...wants }, call) => {
   const { broker, budgets, mustLogIn, version } = call;
   if (mustLogIn) return refuseTopics(topics, call);
   let created = 0;
@@ -107,7 +108,16 @@ export const metadata = api({
       (topic) => resultFor(broker, topic, mayCreate),
     );
   // After the topics: a new one may be on a node that was not known before.
-  return { ...clusterFields(call), topics: described };
+  return {
+    ...clusterFields(call),
+    topics: wants.includeTopicAuthorizedOperations
+      ? described.map((topic) => withOperations(topic, call))
+      : described,
+    clusterAuthorizedOperations: authorizedOperations(call, {
+      isAsked: wants.includeClusterAuthorizedOperations,
+      resource: "cluster",
+    }),
+  };
 });
 
 /**
@@ -132,6 +142,13 @@ function refuseTopics(topics: readonly AskedTopic[] | null, { listener, parts: {
   };
 }
 
+/** Adds what the client may do with the topic. */
+export function withOperations(topic: TopicResult, call: Call): TopicResult {
+  const isAsked = topic.errorCode === ERROR_CODES.NONE;
+  const asked = { isAsked, resource: "topic" as const, name: topic.name ?? "" };
+  return { ...topic, topicAuthorizedOperations: authorizedOperations(call, asked) };
+}
+
 /** The nodes and the controller. */
 export function clusterFields({ broker, listener }: Call): {
   clusterId: string;
@@ -147,7 +164,8 @@ export function clusterFields({ broker, listener }: Call): {
   };
 }
 
-async function resultFor(
+/** Describes one topic, or says why not. */
+export async function resultFor(
   broker: Broker,
   asked: AskedTopic,
   mayCreate: () => boolean,

@@ -141,7 +141,7 @@ function appendTo(
   try {
     const logStartOffset = () => options.call.appends().startOffset(partitionOf(topic, index));
     return append(topic, partition, options).then(
-      (baseOffset) => ({ index, ...NO_ERROR, baseOffset, logStartOffset: logStartOffset() }),
+      (place) => ({ index, ...NO_ERROR, ...place, logStartOffset: logStartOffset() }),
       (error) => refusal(index, errorFor(error, options.call.version)),
     );
   } catch (error) {
@@ -183,7 +183,7 @@ function append(
   topic: string,
   { index, omittedBytes, records }: PartitionData,
   { request, call }: { request: ProduceRequest; call: Call },
-): Promise<number> {
+): Promise<{ baseOffset: number; logAppendTimeMs: number }> {
   if (![-1, 0, 1].includes(request.acks)) {
     throw new KafkaError("INVALID_REQUIRED_ACKS", `acks is ${request.acks}, and not 0, 1 or all`);
   }
@@ -198,7 +198,12 @@ function append(
   const write = transactionalId === null
     ? undefined
     : { transactionalId, mayAdd: call.version >= ADDS_SINCE };
-  return call.appends().append(partitionOf(topic, index), batch, write);
+  const [appends, partition] = [call.appends(), partitionOf(topic, index)];
+  return new Promise((done, reject) => {
+    const resolve = (baseOffset: number, logAppendTimeMs = -1) =>
+      done({ baseOffset, logAppendTimeMs });
+    appends.begin(partition, batch, { resolve, reject }, write);
+  });
 }
 
 /** Refuses a batch that is damaged or too long. */

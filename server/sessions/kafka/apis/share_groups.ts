@@ -12,6 +12,7 @@ import {
   membersText,
 } from "../../../groups/mod.ts";
 import { QUEUE_SETTINGS } from "../../../queues/mod.ts";
+import { authorizedOperations } from "./acls.ts";
 import { api, askAll, eachOnce, OPERATIONS_UNKNOWN, outcomeOf } from "./api.ts";
 import { ASSIGNMENT, assignmentOf } from "./consumer_group_describe.ts";
 import { GROUP_STATES } from "./describe_groups.ts";
@@ -100,14 +101,19 @@ export const shareGroupDescribe = api({
       authorizedOperations: { type: "int32", default: OPERATIONS_UNKNOWN },
     }],
   },
-}, async ({ groupIds }, { broker, budgets }) => ({
+}, async ({ groupIds, includeAuthorizedOperations: isAsked }, call) => ({
   groups: await askAll(
-    await eachOnce(groupIds, budgets.turns, String),
-    budgets.turns,
+    await eachOnce(groupIds, call.budgets.turns, String),
+    call.budgets.turns,
     async (groupId) => ({
       groupId,
+      authorizedOperations: authorizedOperations(call, {
+        isAsked,
+        resource: "group",
+        name: groupId,
+      }),
       ...await outcomeOf(async () => {
-        const { epoch, members, state } = await mustFindShareGroup(broker, groupId);
+        const { epoch, members, state } = await mustFindShareGroup(call.broker, groupId);
         return {
           ...{ groupState: GROUP_STATES[state], assignorName: "simple" },
           ...{ groupEpoch: epoch, assignmentEpoch: epoch },
@@ -115,7 +121,7 @@ export const shareGroupDescribe = api({
             ...{ memberId: member.id, memberEpoch: member.epoch },
             ...{ clientId: member.clientId, clientHost: member.clientHost },
             subscribedTopicNames: member.topics,
-            assignment: await assignmentOf(member.partitions, broker),
+            assignment: await assignmentOf(member.partitions, call.broker),
           }))),
         };
       }, "group"),

@@ -1,0 +1,39 @@
+/**
+ * ListConfigResources (KIP-1142): names what has settings. So tools find a group that has nothing but settings yet.
+ *
+ * @module
+ */
+
+import { api, outcomeOf } from "./api.ts";
+import { RESOURCE } from "./describe_configs.ts";
+
+/** Subscriptions to the metrics of clients. There are none here. */
+const CLIENT_METRICS = 16;
+
+/** Version 0 asks only for those subscriptions. 1: for any kinds of resources; none means all. */
+export const listConfigResources = api({
+  key: 74,
+  versions: [0, 1],
+  flexible: 0,
+  request: { resourceTypes: { type: ["int8"], since: 1, default: [] } },
+  response: {
+    throttleTimeMs: { type: "int32", default: 0 },
+    errorCode: "int16",
+    configResources: [{
+      resourceName: "string",
+      resourceType: { type: "int8", since: 1, default: CLIENT_METRICS },
+    }],
+  },
+}, ({ resourceTypes }, { broker, listener, version }) =>
+  outcomeOf(async () => {
+    const named = async (resourceType: number, list: () => string[] | Promise<string[]>) => {
+      const isAsked = resourceTypes.length > 0 ? resourceTypes.includes(resourceType) : version > 0;
+      return isAsked ? (await list()).map((resourceName) => ({ resourceName, resourceType })) : [];
+    };
+    const all = await Promise.all([
+      named(RESOURCE.topic, () => broker.describeTopics().map(({ name }) => name)),
+      named(RESOURCE.broker, () => broker.describeCluster(listener).nodes.map(({ id }) => `${id}`)),
+      named(RESOURCE.group, () => broker.queues.configured()),
+    ]);
+    return { configResources: all.flat() };
+  }));

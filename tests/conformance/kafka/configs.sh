@@ -1,0 +1,50 @@
+#!/usr/bin/env bash
+# Kafka's own tools change and read settings of a running server: configs.sh BOOTSTRAP [nodes|groups|topics]…
+set -u
+. "$(dirname "$0")/lib.sh"
+bootstrap=${1:?usage: configs.sh BOOTSTRAP [nodes|groups|topics]…}
+shift
+need java mvn
+[ $# -gt 0 ] || set -- nodes groups topics
+kafka_tools "$bootstrap" || exit 2
+name=configs$(date +%s)
+
+tool() { timeout 120 $KAFKA_JAVA -XX:TieredStopAtLevel=1 "$1" --bootstrap-server "$bootstrap" "${@:2}" 2>&1; }
+configs() { tool org.apache.kafka.tools.ConfigCommand --entity-type "$@"; }
+topic() { tool org.apache.kafka.tools.TopicCommand --topic "$name" "$@"; }
+# shows PATTERN COMMAND…: its output must match
+shows() {
+  said=$("${@:2}")
+  grep -qPz "$1" <<<"$said"
+}
+
+nodes() {
+  shows Completed configs brokers --entity-default --alter --add-config log.roll.ms=7000000 &&
+    shows Completed configs brokers --entity-name 1 --alter --add-config log.roll.ms=8000000 &&
+    shows 'DYNAMIC_BROKER_CONFIG:log.roll.ms=8000000, DYNAMIC_DEFAULT_BROKER_CONFIG:log.roll.ms=7000000' configs brokers --describe &&
+    shows Completed configs brokers --entity-name 1 --alter --delete-config log.roll.ms &&
+    shows Completed configs brokers --entity-default --alter --delete-config log.roll.ms &&
+    shows 'has no effect here' configs brokers --entity-default --alter --add-config num.io.threads=9
+}
+
+groups() {
+  shows Completed configs groups --entity-name "$name" --alter --add-config consumer.session.timeout.ms=50000 &&
+    shows consumer.session.timeout.ms=50000 configs groups --entity-name "$name" --describe &&
+    shows "$name are:\\s+consumer.session.timeout.ms=50000" configs groups --describe
+}
+
+topics() {
+  shows Created topic --create --replica-assignment 1,1 --config message.timestamp.type=LogAppendTime &&
+    shows '(?s)=LogAppendTime.*Partition: 1\sLeader: 1\sReplicas: 1\s' topic --describe
+}
+
+for test; do
+  may_run "$test" || continue
+  start=$SECONDS
+  if "$test"; then
+    report PASS "$test" $((SECONDS - start))
+  else
+    report FAIL "$test" $((SECONDS - start)) "$(tr '\n' ' ' <<<"$said" | cut -c1-300)"
+  fi
+done
+finish
