@@ -14,6 +14,8 @@ import { usersBy } from "../../helpers/users.ts";
 
 /** So that consumers that start together share one rebalance, and tests needn't wait as long as by default. */
 const GROUP_DELAY_MS = 100;
+/** Some tests wait for several checks, until a topic is compacted. */
+const CHECK_MS = 1000;
 /** Other tests run beside these. */
 const READY_TIMEOUT_MS = 120_000;
 const STOP_TIMEOUT_MS = 20_000;
@@ -121,5 +123,6 @@ function settingsOf({ partitions }: ServerOptions): Record<string, string> {
   return {
     WALRUS_AUTO_CREATE_TOPICS: `${partitions}`,
     WALRUS_GROUP_INITIAL_DELAY_MS: `${GROUP_DELAY_MS}`,
+    WALRUS_MONITOR_CHECK_MS: `${CHECK_MS}`,
   };
 }
