@@ -17,6 +17,7 @@ const DOCUMENTS = [
 ];
 /** These have no commands, or a test of their own. */
 const OTHERS = [
+  "spec/GUIDES.md",
   "spec/HTTP.md",
   "spec/KAFKA.md",
   "spec/QUEUES.md",

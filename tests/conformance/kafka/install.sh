@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# Installs the clients that the quick start in the documents uses: install.sh [kcat] [java] [python] [go] [node]
-# Its test (tests/docs/quickstart_test.ts) runs without a network. Names what can't be installed, and then fails.
+# Installs what the quick start and the guides use: install.sh [kcat] [java] [python] [go] [node] [connect] [debezium]
+# Their test (tests/docs/quickstart_test.ts) runs without a network. Names what can't be installed, and then fails.
 set -u
 . "$(dirname "$0")/lib.sh"
-[ $# -gt 0 ] || set -- kcat java python go node
+[ $# -gt 0 ] || set -- kcat java python go node connect debezium
 
 # Go's own cache gets the modules, and what is compiled from them.
 franz_go_ready() {
@@ -11,6 +11,24 @@ franz_go_ready() {
   dir=$(mktemp -d)
   (cd "$dir" && printf 'package main\n\nimport _ "github.com/twmb/franz-go/pkg/kgo"\n\nfunc main() {}\n' >main.go &&
     go mod init install && go get github.com/twmb/franz-go/pkg/kgo@v1.22.4 && nice -n 10 go build -p 1 -o install .)
+}
+
+# What the guides use of Kafka's download, in the same places. The file connectors of 4.4.0 can't be had.
+connect_ready() {
+  local dir=$CACHE/guides/kafka
+  maven_jars "$dir" org.apache.kafka:{connect-runtime,connect-json,connect-file,kafka-streams}:4.3.1 \
+    org.slf4j:slf4j-simple:1.7.36 || return
+  mkdir -p "$dir/bin"
+  # shellcheck disable=SC2016
+  printf '#!/bin/sh\nexec java -Xmx700m -XX:+UseSerialGC -cp "$KAFKA_HOME/libs/*" org.apache.kafka.connect.cli.ConnectDistributed "$@"\n' \
+    >"$dir/bin/connect-distributed.sh"
+  chmod +x "$dir/bin/connect-distributed.sh" && touch "$dir/ok"
+}
+
+debezium_ready() {
+  local dir=$CACHE/guides/debezium programs=(/usr/lib/postgresql/*/bin)
+  [ -x "${programs[-1]}/initdb" ] && connect_ready && ln -sfn "${programs[-1]}" "$CACHE/guides/postgres" &&
+    maven_jars "$dir" io.debezium:debezium-connector-postgres:3.7.1.Final && touch "$dir/ok"
 }
 
 code=0
@@ -21,7 +39,9 @@ for client; do
     python) tools=python3 ready=python_ready ;;
     go) tools=go ready=franz_go_ready ;;
     node) tools='node npm' ready=node_ready ;;
-    *) echo "usage: install.sh [kcat] [java] [python] [go] [node]" && exit 2 ;;
+    connect) tools='java mvn' ready=connect_ready ;;
+    debezium) tools='java mvn psql' ready=debezium_ready ;;
+    *) echo "usage: install.sh [kcat] [java] [python] [go] [node] [connect] [debezium]" && exit 2 ;;
   esac
   # shellcheck disable=SC2086
   why=$(missing_tool $tools) || { $ready >&2 && continue || why="can't be installed here"; }

@@ -4,6 +4,7 @@
 # What is downloaded and built stays here. Worktrees share it.
 CACHE=${CACHE:-$HOME/.cache/walrus-checks}
 KAFKA=4.4.0
+NO_LOG=org.slf4j:slf4j-nop:1.7.36
 # Seconds since the start of the script after which no test is started.
 SECONDS_MAX=${SECONDS_MAX:-86400}
 # Tests that are not run, separated by spaces.
@@ -83,25 +84,24 @@ node_ready() {
     kafkajs@2.2.4 kafkajs-snappy@1.1.0 @platformatic/kafka@1.35.0 && touch ok) # the last that runs on Node 20
 }
 
-# maven_jars ARTIFACT FOLDER: one of Kafka's libraries with all that it needs, in FOLDER/libs
+# maven_jars FOLDER GROUP:ARTIFACT:VERSION…: libraries with all that they need, in FOLDER/libs
 maven_jars() {
-  [ -e "$2/downloaded" ] && return
-  mkdir -p "$2"
-  cat >"$2/pom.xml" <<POM
+  [ -e "$1/downloaded" ] && return
+  mkdir -p "$1"
+  cat >"$1/pom.xml" <<POM
 <project xmlns="http://maven.apache.org/POM/4.0.0"><modelVersion>4.0.0</modelVersion><groupId>x</groupId><artifactId>x</artifactId><version>1</version>
 <dependencies>
-<dependency><groupId>org.apache.kafka</groupId><artifactId>$1</artifactId><version>$KAFKA</version></dependency>
-<dependency><groupId>org.slf4j</groupId><artifactId>slf4j-nop</artifactId><version>1.7.36</version></dependency>
+$(printf '%s\n' "${@:2}" | sed -E 's|(.*):(.*):(.*)|<dependency><groupId>\1</groupId><artifactId>\2</artifactId><version>\3</version></dependency>|')
 </dependencies></project>
 POM
-  nice -n 10 mvn -q -B -Dstyle.color=never -f "$2/pom.xml" dependency:copy-dependencies -DoutputDirectory="$2/libs" -DincludeScope=runtime &&
-    touch "$2/downloaded"
+  nice -n 10 mvn -q -B -Dstyle.color=never -f "$1/pom.xml" dependency:copy-dependencies -DoutputDirectory="$1/libs" -DincludeScope=runtime &&
+    touch "$1/downloaded"
 }
 
 # kafka_jars: Kafka's tools and the Java client. $CACHE/kafka is the folder of this version.
 kafka_jars() {
   ln -sfn "kafka-$KAFKA" "$CACHE/kafka"
-  maven_jars kafka-tools "$CACHE/kafka-$KAFKA"
+  maven_jars "$CACHE/kafka-$KAFKA" "org.apache.kafka:kafka-tools:$KAFKA" "$NO_LOG"
 }
 
 # kafka_tools BOOTSTRAP: sets KAFKA_JAVA to the command that runs a class of Kafka's tools. An archive of loaded classes

@@ -6,7 +6,7 @@ set -u
 bootstrap=${1:?usage: streams.sh BOOTSTRAP}
 need java javac mvn
 dir=$CACHE/streams-$KAFKA
-maven_jars kafka-streams "$dir" >&2 && nice -n 10 javac -cp "$dir/libs/*" -d "$dir/classes" "$HERE/clients/Words.java" || exit 2
+maven_jars "$dir" "org.apache.kafka:kafka-streams:$KAFKA" "$NO_LOG" >&2 && nice -n 10 javac -cp "$dir/libs/*" -d "$dir/classes" "$HERE/clients/Words.java" || exit 2
 may_run streams || { finish; exit; }
 name=streams-$(date +%s%N)
 logs=$(mktemp -d)
