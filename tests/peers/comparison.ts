@@ -1,9 +1,11 @@
 /**
- * What benchmarks share that load several servers in turn. The first round is a warm-up.
+ * What benchmarks share that load several servers in turn. The first rounds are a warm-up.
  *
  * @module
  */
 
+import { fileURLToPath } from "node:url";
+import { readLines } from "../../world/mod.ts";
 import { print } from "../../world/real/mod.ts";
 import { connectKafka, until } from "../cluster/mod.ts";
 import { median } from "./wire/median.ts";
@@ -16,9 +18,21 @@ export type Samples = Map<string, number[]>;
 /** Notes one value of a round. */
 export type Keep = (name: string, value: number) => void;
 
+/** How a comparison runs. */
+export interface Plan {
+  /** The folder for the servers' data. */
+  readonly dir: string;
+  readonly tools: Tools;
+  readonly rounds: number;
+  /** Rounds before these, which don't count. Default: one. */
+  readonly warmUps?: number;
+  /** The other servers aren't started. */
+  readonly only?: string | undefined;
+}
+
 /** Starts the servers, and calls `round` for each in turn. Then prints the median, lowest and highest of each value. */
 export async function compare(
-  { dir, rounds, tools }: { dir: string; rounds: number; tools: Tools },
+  { dir, only, rounds, tools, warmUps = 1 }: Plan,
   kinds: Readonly<Record<string, ServerKind>>,
   round: (server: Server, given: { name: string; number: number; keep: Keep }) => Promise<void>,
 ): Promise<Samples> {
@@ -27,10 +41,11 @@ export async function compare(
   const servers: [string, Server][] = [];
   try {
     for (const [name, kind] of Object.entries(kinds)) {
+      if (name !== (only ?? name)) continue;
       const folder = await Deno.realPath(await Deno.makeTempDir({ dir }));
       servers.push([name, await kind.start({ folder, tools })]);
     }
-    for (let number = 0; number <= rounds; number++) {
+    for (let number = 1 - warmUps; number <= rounds; number++) {
       for (const [name, server] of inTurn(servers, number)) {
         const keep: Keep = (of, value) => {
           const key = `${name}: ${of}`;
@@ -64,13 +79,17 @@ export function showRatio(samples: Samples, [above, below]: readonly [string, st
   if (a && b) show(`${above} ÷ ${below}`, a.map((value, i) => value / b[i]!));
 }
 
-/** Calls `work` with a new topic, and deletes it. `settings` have Kafka's names. */
-export async function withTopic<T>(
+interface TopicShape {
+  readonly partitions: number;
+  /** By Kafka's names. */
+  readonly settings?: Record<string, string>;
+}
+
+/** Creates a topic with Kafka's protocol. */
+export async function createTopic(
   { ports: [port] }: Server,
-  { partitions, settings = {} }: { partitions: number; settings?: Record<string, string> },
-  work: (topic: string) => Promise<T>,
-): Promise<T> {
-  const name = `bench-${crypto.randomUUID()}`;
+  { name, partitions, settings = {} }: TopicShape & { name: string },
+): Promise<void> {
   const kafka = await connectKafka(port!);
   const configs = Object.entries(settings).map(([name, value]) => ({ name, value }));
   const topics = [{ name, numPartitions: partitions, replicationFactor: -1, configs }];
@@ -78,8 +97,41 @@ export async function withTopic<T>(
     const created = await kafka.ask("CreateTopics", 4, { topics, timeoutMs: 60_000 });
     return created.topics[0]!.errorCode === 0;
   });
+  kafka.close();
+}
+
+/** Calls `work` with a new topic, and deletes it. */
+export async function withTopic<T>(
+  server: Server,
+  shape: TopicShape,
+  work: (topic: string) => Promise<T>,
+): Promise<T> {
+  const name = `bench-${crypto.randomUUID()}`;
+  await createTopic(server, { name, ...shape });
   const result = await work(name);
+  const kafka = await connectKafka(server.ports[0]!);
   await kafka.ask("DeleteTopics", 3, { topicNames: [name], timeoutMs: 60_000 });
   kafka.close();
   return result;
+}
+
+/** A program with Kafka's clients that answers each line of its input with a line of numbers. */
+export function startJava(
+  source: URL,
+  { kafka }: Tools,
+): { pid: number; ask(line: string): Promise<number[]> } & AsyncDisposable {
+  const args = ["-Xmx512m", "-XX:+UseSerialGC", "-cp", `${kafka}/*`, fileURLToPath(source)];
+  const stdio = { stdin: "piped", stdout: "piped", stderr: "inherit" } as const;
+  const java = new Deno.Command("java", { args, ...stdio }).spawn();
+  const [input, answers] = [java.stdin.getWriter(), readLines(java.stdout)[Symbol.asyncIterator]()];
+  return {
+    pid: java.pid,
+    async ask(line) {
+      await input.write(new TextEncoder().encode(`${line}\n`));
+      const { done, value } = await answers.next();
+      if (done) throw new Error(`Java has failed at ${line}`);
+      return new TextDecoder().decode(value).split(" ").map(Number);
+    },
+    [Symbol.asyncDispose]: () => input.close(),
+  };
 }

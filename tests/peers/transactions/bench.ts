@@ -11,12 +11,10 @@
  * @module
  */
 
-import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
-import { readLines } from "../../../world/mod.ts";
 import { connectKafka, stateOf } from "../../cluster/mod.ts";
 import { processorUsOf } from "../../process_usage.ts";
-import { compare, inTurn, type Samples, showRatio, withTopic } from "../comparison.ts";
+import { compare, inTurn, type Samples, showRatio, startJava, withTopic } from "../comparison.ts";
 import { processorUs } from "../wire/server.ts";
 import { KAFKA, walrus, WALRUS_CLUSTER } from "../wire/servers.ts";
 import { findTools } from "../wire/tools.ts";
@@ -45,11 +43,7 @@ if (missing.has("kafka")) throw new Error(`There is no Kafka: ${missing.get("kaf
 const setup = { dir: values.dir, rounds: Number(values.rounds), tools };
 
 async function rates(): Promise<void> {
-  const source = fileURLToPath(new URL("Rates.java", import.meta.url));
-  const args = ["-Xmx512m", "-XX:+UseSerialGC", "-cp", `${tools.kafka}/*`, source];
-  const stdio = { stdin: "piped", stdout: "piped", stderr: "null" } as const;
-  const java = new Deno.Command("java", { args, ...stdio }).spawn();
-  const [input, answers] = [java.stdin.getWriter(), readLines(java.stdout)[Symbol.asyncIterator]()];
+  await using java = startJava(new URL("Rates.java", import.meta.url), tools);
   const kinds = {
     Walrus: walrus(),
     ...values.other && { Other: walrus(`${values.other}/main.ts`) },
@@ -58,11 +52,9 @@ async function rates(): Promise<void> {
   const samples = await compare(setup, kinds, async (server, { keep, name, number }) => {
     const load = async (topic: string, mode: string, amount: number) => {
       const beforeUs = processorUs(server);
-      const line = `127.0.0.1:${server.ports[0]} ${topic} ${mode} ${amount}\n`;
-      await input.write(new TextEncoder().encode(line));
-      const { done, value } = await answers.next();
-      if (done) throw new Error(`Java has failed at ${line}`);
-      const [count, seconds] = new TextDecoder().decode(value).split(" ").map(Number);
+      const [count, seconds] = await java.ask(
+        `127.0.0.1:${server.ports[0]} ${topic} ${mode} ${amount}`,
+      );
       keep(`${mode}/s`, count! / seconds!);
       keep(`${mode}, server's µs a message`, (processorUs(server) - beforeUs) / count!);
       return count!;
@@ -77,7 +69,7 @@ async function rates(): Promise<void> {
         }
       });
     }
-  }).finally(() => input.close());
+  });
   for (const name of ["Walrus", "Kafka"]) {
     showRatio(samples, [`${name}: transactional/s`, `${name}: idempotent/s`]);
     showRatio(samples, [`${name}: read_committed/s`, `${name}: read_uncommitted/s`]);

@@ -149,6 +149,8 @@ export const KAFKA: ServerKind = {
       "offsets.topic.replication.factor=1",
       "transaction.state.log.replication.factor=1",
       "transaction.state.log.min.isr=1",
+      "share.coordinator.state.topic.replication.factor=1",
+      "share.coordinator.state.topic.min.isr=1",
       `log.dirs=${folder}/data`,
     ];
     const file = `${folder}/server.properties`;

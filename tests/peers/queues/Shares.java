@@ -1,0 +1,113 @@
+// Kafka's share consumers as a load for bench.ts. They live for all rounds, since joining a group takes seconds. Each
+// line of the input is a round:
+//   BOOTSTRAP TOPIC RECORDS_OF_A_POLL fill MESSAGES   writes so many, while the consumers wait
+//   BOOTSTRAP TOPIC RECORDS_OF_A_POLL work MESSAGES   they take and accept them
+// The answer to `work` is messages per second. Its first and last tenth don't count: consumers fetch ahead while they
+// wait, and in the end some partitions are empty.
+
+import java.time.Duration;
+import java.util.*;
+import org.apache.kafka.clients.admin.*;
+import org.apache.kafka.clients.consumer.*;
+import org.apache.kafka.clients.producer.*;
+import org.apache.kafka.common.config.ConfigResource;
+import org.apache.kafka.common.serialization.*;
+
+public class Shares {
+  static final byte[] VALUE = new byte[726];
+  static final int ROUND_MS_MAX = 15_000;
+  static final int CONSUMERS = 20;
+  /** The default of max.poll.records. */
+  static final int USUAL_POLL = 500;
+
+  final String bootstrap, topic;
+  final KafkaProducer<byte[], byte[]> producer;
+  long wanted, accepted, firstCount, firstNs;
+  double perSecond;
+
+  public static void main(String[] args) throws Exception {
+    new Random(1).nextBytes(VALUE);
+    Thread.setDefaultUncaughtExceptionHandler((thread, error) -> {
+      error.printStackTrace();
+      Runtime.getRuntime().halt(1);
+    });
+    var groups = new HashMap<String, Shares>();
+    for (var lines = new Scanner(System.in); lines.hasNextLine();) {
+      var words = lines.nextLine().split(" ");
+      var key = words[0] + words[1];
+      if (!groups.containsKey(key)) groups.put(key, new Shares(words[0], words[1], Integer.parseInt(words[2])));
+      long count = Long.parseLong(words[4]);
+      System.out.println(words[3].equals("fill") ? groups.get(key).fill(count) : groups.get(key).work(count));
+    }
+    Runtime.getRuntime().halt(0);
+  }
+
+  Shares(String bootstrap, String topic, int pollRecords) throws Exception {
+    this.bootstrap = bootstrap;
+    this.topic = topic;
+    try (var admin = Admin.create(Map.<String, Object>of("bootstrap.servers", bootstrap))) {
+      var earliest = new AlterConfigOp(new ConfigEntry("share.auto.offset.reset", "earliest"), AlterConfigOp.OpType.SET);
+      admin.incrementalAlterConfigs(Map.of(new ConfigResource(ConfigResource.Type.GROUP, topic), List.of(earliest))).all().get();
+    }
+    producer = new KafkaProducer<>(Map.of("bootstrap.servers", bootstrap), new ByteArraySerializer(), new ByteArraySerializer());
+    var settings = new HashMap<String, Object>(
+        Map.of("bootstrap.servers", bootstrap, "group.id", topic, "max.poll.records", pollRecords));
+    // Otherwise Kafka gives out whole batches, and so more than was asked for.
+    if (pollRecords != USUAL_POLL) settings.put("share.acquire.mode", "record_limit");
+    for (int i = 0; i < CONSUMERS; i++) new Thread(() -> consume(settings)).start();
+  }
+
+  double fill(long count) throws Exception {
+    int partitions = producer.partitionsFor(topic).size();
+    for (int i = 0; i < count; i++) {
+      var sent = producer.send(new ProducerRecord<>(topic, i % partitions, null, VALUE));
+      // Kafka may refuse the first batch for a new partition, and take the next one. Then the producer is stuck.
+      if (i < partitions || i >= count - partitions) sent.get();
+    }
+    return count;
+  }
+
+  synchronized double work(long count) throws InterruptedException {
+    accepted -= wanted; // a poll of the round before may have got some of these
+    wanted = count;
+    firstCount = 0;
+    perSecond = 0;
+    notifyAll();
+    for (long endMs = System.currentTimeMillis() + ROUND_MS_MAX; accepted < wanted; wait(1000)) {
+      if (System.currentTimeMillis() > endMs) throw new IllegalStateException("Only " + accepted + " of " + wanted + " came.");
+    }
+    return perSecond;
+  }
+
+  void consume(Map<String, Object> settings) {
+    var consumer = new KafkaShareConsumer<>(settings, new ByteArrayDeserializer(), new ByteArrayDeserializer());
+    consumer.subscribe(List.of(topic));
+    for (int count = 0;;) {
+      note(count);
+      count = 0;
+      for (var record : consumer.poll(Duration.ofMillis(100))) {
+        if (record.value().length != VALUE.length || record.deliveryCount().get() != 1) throw new IllegalStateException("" + record);
+        count++;
+      }
+      if (count == 0) continue;
+      for (var error : consumer.commitSync().values()) if (error.isPresent()) throw error.get();
+    }
+  }
+
+  /** Counts what the server has confirmed as accepted. Returns when there is more to do. */
+  synchronized void note(int count) {
+    accepted += count;
+    if (firstCount == 0 && count > 0 && accepted >= 0.1 * wanted) {
+      firstCount = accepted;
+      firstNs = System.nanoTime();
+    } else if (perSecond == 0 && count > 0 && accepted >= 0.9 * wanted) {
+      perSecond = (accepted - firstCount) * 1e9 / (System.nanoTime() - firstNs);
+    }
+    if (count > 0 && accepted >= wanted) notifyAll();
+    try {
+      while (accepted >= wanted) wait();
+    } catch (InterruptedException error) {
+      throw new IllegalStateException(error);
+    }
+  }
+}
