@@ -5,7 +5,7 @@
  */
 
 import { Duplex } from "node:stream";
-import { type Clock, hostOf } from "../../../world/mod.ts";
+import { type Clock, hostOf, joinBytes } from "../../../world/mod.ts";
 import type { TurnScheduler } from "../../common/mod.ts";
 import type { AcceptedClient, ClientConnection } from "../mod.ts";
 
@@ -13,6 +13,9 @@ import type { AcceptedClient, ClientConnection } from "../mod.ts";
 const READ_BYTES_MIN = 4 * 1024;
 /** The same while a client sends much. */
 const READ_BYTES_MAX = 64 * 1024;
+
+/** Longer responses aren't copied for one write, bytes. */
+const JOINED_BYTES_MAX = 128 * 1024;
 
 /** How long a client may go on sending a request that is answered already, milliseconds. */
 const LINGER_MS = 2000;
@@ -66,6 +69,16 @@ export class ConnectionStream extends Duplex {
 
   override _write(bytes: Uint8Array, _encoding: string, done: (error?: Error) => void): void {
     this.#connection.write(bytes).then(() => done(), done);
+  }
+
+  /** The head of a response and its body are one write: each costs a system call, and wakes the client. */
+  override _writev(chunks: { chunk: Uint8Array }[], done: (error?: Error) => void): void {
+    this.#writeAll(chunks.map(({ chunk }) => chunk)).then(() => done(), done);
+  }
+
+  async #writeAll(parts: readonly Uint8Array[]): Promise<void> {
+    const isShort = parts.reduce((sum, { length }) => sum + length, 0) <= JOINED_BYTES_MAX;
+    for (const part of isShort ? [joinBytes(parts)] : parts) await this.#connection.write(part);
   }
 
   override _final(done: () => void): void {

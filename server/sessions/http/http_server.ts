@@ -22,6 +22,9 @@ const BYTES_TYPE = "application/octet-stream";
 /** The type of responses that go on while the client wants them. */
 const EVENT_STREAM = "text/event-stream";
 
+/** Why a request's signal is aborted. Otherwise each request would make an error, with a trace. */
+const GONE = Object.freeze(new DOMException("The request is over.", "AbortError"));
+
 /** One per node. */
 export class HttpServer implements SessionServer {
   readonly #server: Server;
@@ -84,7 +87,7 @@ export class HttpServer implements SessionServer {
     const body = new RequestBody(incoming, session, this.#bodyBytesMax);
     // It may have happened already, while the request waited for its turn.
     closed.then(() => {
-      gone.abort();
+      gone.abort(GONE);
       body.release();
     });
     const request = requestOf(incoming, { body: body.stream, signal: gone.signal });
