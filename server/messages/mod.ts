@@ -9,7 +9,7 @@
  * - `packed_values.ts` packs their values for text clients, `packed_messages.ts` everything that belongs to them.
  * - `batch_contents.ts` refuses what no reader could read, `unpacked_size.ts` tells how much a batch unpacks to.
  * - `unpacking.ts` shares that work between all that the node does.
- * - `thinned_batch.ts` makes a batch of the messages that compaction keeps.
+ * - `thinned_batch.ts` makes a batch of the messages that compaction keeps, or that a worker takes.
  * - `kafka_records.ts` makes batches of them, for Kafka's consumers. `marker.ts` is the batch that ends a transaction.
  *
  * Whatever bytes arrive, the result is messages or a typed error.
@@ -30,5 +30,6 @@ export * from "./packed_messages.ts";
 export * from "./packed_values.ts";
 export * from "./record_batch.ts";
 export * from "./records.ts";
+export * from "./thinned_batch.ts";
 export * from "./unpacking.ts";
 export * from "./value_batches.ts";

@@ -18,7 +18,7 @@ import { findLetters, sendLetters } from "./dead_letters.ts";
 import { LedLists } from "./led_lists.ts";
 import type { PartitionQueues } from "./partition_queues.ts";
 import type { PartitionQueueReport, SentBack, TakenMessages, Wanted } from "./queue_messages.ts";
-import { readMessages, readSpan, recordsWith } from "./queue_reads.ts";
+import { messagesWith, readMessages, recordsWith } from "./queue_reads.ts";
 import type { QueueSettings } from "./queue_settings.ts";
 import { type Acknowledgement, isDue, type Moment, type QueueState } from "./queue_state.ts";
 
@@ -98,7 +98,8 @@ export class LedQueue {
     try {
       for (let reads = 0; reads < READS_MAX && count > 0 && bytesMax > 0; reads++) {
         const offsets = reads > 0 && all.length === 0 ? Math.max(count, SKIPPED_OFFSETS) : count;
-        const taken = await this.#takeSome({ ...wanted, bytesMax, count }, offsets);
+        const hasSome = wanted.hasSome || all.length > 0;
+        const taken = await this.#takeSome({ ...wanted, bytesMax, count, hasSome }, offsets);
         if (taken === null) break;
         if (taken.spans.length === 0) continue;
         all.push(taken);
@@ -111,14 +112,15 @@ export class LedQueue {
     return all;
   }
 
-  /** One read. `null`: there is nothing to read. */
+  /** One read. `null`: there is nothing to read, or it doesn't fit. */
   async #takeSome(wanted: WantedInTime, offsets: number): Promise<TakenMessages | null> {
     const partition = this.#partition, state = this.#state, policy = this.#settings;
     const { at: before, end } = this.#update();
     const next = state.nextToRead(end, before, policy);
     if (next === null) return null;
     const leftMs = wanted.deadlineMs - before.nowMs;
-    const reading = leftMs > 0 && readSpan(partition.parts.routes, partition.name, {
+    const reading = leftMs > 0 && partition.parts.reads.read(this, partition.name, {
+      ...{ aheadEnd: next.end, hasSome: wanted.hasSome },
       ...{ first: next.first, end: Math.min(next.end, next.first + offsets) },
       ...{ bytesMax: Math.min(wanted.bytesMax, READ_BYTES_MAX), dateMs: before.dateMs },
     });
@@ -128,6 +130,7 @@ export class LedQueue {
     }
     const read = await reading;
     try {
+      if (wanted.hasSome && read.end <= read.first) return null;
       partition.mustLead();
       const at = partition.now();
       const { holder, isPortable, worker } = wanted;
@@ -145,7 +148,9 @@ export class LedQueue {
       for (const { dateMs } of read.messages) if (dateMs > 0) ms = Math.min(ms, dateMs - at.dateMs);
       this.#arm(at, ms);
       const span = { first: spans[0]?.first ?? 0, end: spans.at(-1)?.end ?? 0 };
-      const records = recordsWith(read, span);
+      const records = isPortable
+        ? messagesWith(read, span, partition.parts.crc32c)
+        : recordsWith(read, span);
       const sizeBytes = Math.max(records.bytes.length, read.sizeBytes);
       return {
         partition: partition.index,

@@ -35,6 +35,7 @@ import {
   type TakenHere,
   type TakenMessages,
 } from "./queue_messages.ts";
+import { QueueReads } from "./queue_reads.ts";
 import { QueueSettings } from "./queue_settings.ts";
 
 /** Partitions that one take looks at, and that a report asks in one turn of the event loop. */
@@ -72,10 +73,13 @@ export class LedQueues {
   readonly #settings: WeakMap<QueueInfo, QueueSettings> = new WeakMap();
   #isStopped = false;
 
-  constructor(parts: Omit<QueueParts, "onLost" | "onWork" | "settingsOf"> & { random: Random }) {
+  constructor(
+    parts: Omit<QueueParts, "onLost" | "onWork" | "reads" | "settingsOf"> & { random: Random },
+  ) {
     this.#random = parts.random;
     this.#parts = {
       ...parts,
+      reads: new QueueReads(parts),
       settingsOf: (queue) => this.settingsOf(queue),
       onLost: (count) => this.lost += count,
       onWork: (id, partition) => this.#ready.get(id)?.add(partition),
@@ -149,6 +153,7 @@ export class LedQueues {
 
   stop(): void {
     this.#isStopped = true;
+    this.#parts.reads.stop();
     for (const partition of this.#partitions.values()) partition.end();
     for (const ready of this.#ready.values()) ready.wake();
   }
@@ -182,13 +187,19 @@ export class LedQueues {
         const partition = this.#partitionOf(name);
         const queue = partition &&
           (partition.opened(info.id) ?? await this.#openSoon(partition, info));
-        for (const some of await queue?.take({ ...request, bytesMax, count, deadlineMs }) ?? []) {
+        const hasSome = request.hasSome || taken.length > 0;
+        for (
+          const some of await queue?.take({ ...request, bytesMax, count, deadlineMs, hasSome }) ??
+            []
+        ) {
           taken.push(some);
           for (const { end, first } of some.spans) count -= end - first;
           bytesMax -= some.sizeBytes;
         }
         mayHaveMore = queue?.hasWork() ?? false;
         isCut ||= mayHaveMore;
+        // Its next batch doesn't fit. Those of the other partitions would be read in vain, too.
+        if (mayHaveMore && (hasSome || taken.length > 0)) bytesMax = 0;
       } catch (error) {
         problem ??= wireMessage(error);
       }

@@ -29,6 +29,7 @@ import type { DeadLetterParts } from "./dead_letters.ts";
 import type { NodeLists } from "./led_lists.ts";
 import { LedQueue } from "./led_queue.ts";
 import type { StoredList } from "./queue_lists.ts";
+import type { QueueReads } from "./queue_reads.ts";
 import { decodeQueues, encodeQueues } from "./queue_record.ts";
 import type { QueueSettings } from "./queue_settings.ts";
 import { type Moment, QueueState } from "./queue_state.ts";
@@ -47,6 +48,7 @@ export interface QueueParts extends DeadLetterParts {
   readonly metadata: Pick<Metadata, "state">;
   readonly logger: Logger;
   readonly lists: NodeLists;
+  readonly reads: QueueReads;
   readonly settingsOf: (queue: QueueInfo) => QueueSettings;
   /** So many messages were deleted, or can't be read, and weren't finished. */
   readonly onLost: (count: number) => void;

@@ -30,8 +30,10 @@ import type { Acknowledgement, Lease, TakenSpan } from "./queue_state.ts";
 /** What a worker asks for. */
 export interface Wanted extends Pick<Lease, "holder" | "isPortable" | "worker"> {
   readonly count: number;
-  /** The last batch may exceed it. */
+  /** Only the first batch that the worker gets may exceed it: clients drop a connection with a longer answer. */
   readonly bytesMax: number;
+  /** It has got that batch already. */
+  readonly hasSome: boolean;
   /** `null`: as the queue's settings say. */
   readonly leaseMs: number | null;
 }

@@ -4,15 +4,37 @@
  * @module
  */
 
-import { RecordReader } from "../../storage/mod.ts";
+import { type Crc32c, RecordBatchBuilder, RecordReader } from "../../storage/mod.ts";
+import type { Clock, Timer } from "../../world/mod.ts";
 import { READ_BYTES_MAX } from "../common/mod.ts";
-import { type Message, MessageReader, type StoredRecords } from "../messages/mod.ts";
+import {
+  type BatchReader,
+  decodeBatchHeader,
+  type Message,
+  MessageReader,
+  RecordBatchError,
+  type StoredRecords,
+  thinBatch,
+  type Unpacking,
+} from "../messages/mod.ts";
 import { routeFetch, type Routes } from "../partitions/mod.ts";
+import type { Wanted } from "./queue_messages.ts";
 import { DELAY_MS_MAX } from "./queue_settings.ts";
 import type { FoundMessages, Span } from "./queue_state.ts";
 
 /** No queue gives out a message before the time in this header: milliseconds since 1970, or ISO 8601 with a zone. */
 export const DELIVER_AFTER = "deliver-after";
+
+/** Reads whose rest a node keeps, each of about a megabyte. Further queues read only what a worker wants. */
+const RESTS_MAX = 16;
+/** A rest is dropped between once and twice this time after its read, milliseconds. */
+const REST_MS = 1000;
+/** What is read for each wanted message, bytes. Longer messages take several reads. */
+const USUAL_BYTES = 4096;
+/** A shorter batch is copied faster than it is cut, bytes. */
+const LONG_BATCH_BYTES = 32 * 1024;
+/** More than a record needs besides its batch. */
+const RECORD_ROOM_BYTES = 32;
 
 const DELIVER_AFTER_BYTES = new TextEncoder().encode(DELIVER_AFTER);
 const DECODER = new TextDecoder();
@@ -31,21 +53,115 @@ export interface ReadSpan extends Span, StoredRecords {
   readonly release: () => void;
 }
 
-/** Reads from the beginning of `wanted`, which is before the stable end. It may end earlier. */
-export async function readSpan(
-  routes: Routes,
-  partition: string,
-  wanted: Span & { bytesMax: number; dateMs: number },
-): Promise<ReadSpan> {
+type WantedSpan = Span & Pick<Wanted, "bytesMax" | "hasSome"> & { readonly dateMs: number };
+
+/** What is left of a read. */
+interface Rest extends StoredRecords {
+  readonly leaderEpoch: number;
+  readonly release: () => void;
+  /** When it was read, by the steady clock. */
+  readonly readMs: number;
+}
+
+/**
+ * The reads of a node's queues. A read of the log costs as much as hundreds of messages, and a worker may want only one. So
+ * new messages are read ahead, and the next worker gets the rest. Messages before the stable end never change.
+ */
+export class QueueReads {
+  readonly #routes: Routes;
+  readonly #clock: Clock;
+  /** By their queues, the oldest first. ⛔ A read takes its rest out: only what is in here may be released. */
+  readonly #rests: Map<object, Rest> = new Map();
+  #timer: Timer | null = null;
+
+  constructor({ clock, routes }: { clock: Clock; routes: Routes }) {
+    this.#routes = routes;
+    this.#clock = clock;
+  }
+
+  /**
+   * Reads from the beginning of `wanted`, which is before the stable end. It may end earlier.
+   *
+   * @param queue Stands for one queue in this partition, for as long as this node leads it.
+   * @param wanted `aheadEnd`: the queue will want all up to there.
+   */
+  async read(
+    queue: object,
+    partition: string,
+    wanted: WantedSpan & { aheadEnd: number },
+  ): Promise<ReadSpan> {
+    const { aheadEnd, bytesMax, end, first } = wanted;
+    let rest = this.#restAt(queue, first);
+    const isAhead = rest !== null ||
+      (aheadEnd > end && (this.#rests.size < RESTS_MAX || this.#rests.has(queue)));
+    if (rest === null) {
+      const maxBytes = isAhead ? READ_BYTES_MAX : Math.min(bytesMax, (end - first) * USUAL_BYTES);
+      const spec = { offset: first, count: (isAhead ? aheadEnd : end) - first, maxBytes };
+      const found = await routeFetch(this.#routes, partition, spec);
+      const { bytes, firstOffset = first, leaderEpoch = 0, release = () => {} } = found;
+      rest = { bytes, firstOffset, leaderEpoch, release, readMs: this.#clock.nowMs() };
+    }
+    const { unpacking } = this.#routes, read = rest;
+    if (unpacking.isSpent) await unpacking.next();
+    const release = isAhead ? () => this.#keep(queue, read) : read.release;
+    return { ...read, ...spanOf(fitting(read, wanted), wanted, unpacking), release };
+  }
+
+  /** Takes the queue's rest out, from the record with this offset on. `null`: it doesn't have that. */
+  #restAt(queue: object, offset: number): Rest | null {
+    const rest = this.#rests.get(queue);
+    if (rest === undefined || offset < rest.firstOffset) return null;
+    const reader = new RecordReader(rest.bytes);
+    for (let { firstOffset } = rest; reader.next(); firstOffset += reader.offsets) {
+      if (firstOffset + reader.offsets <= offset) continue;
+      this.#rests.delete(queue);
+      return { ...rest, bytes: rest.bytes.subarray(reader.recordStart), firstOffset };
+    }
+    this.#drop(queue); // the next read can use its memory
+    return null;
+  }
+
+  #keep(queue: object, rest: Rest): void {
+    this.#drop(queue);
+    if (this.#rests.size >= RESTS_MAX) return rest.release();
+    this.#rests.set(queue, rest);
+    this.#timer ??= this.#clock.after(REST_MS, () => this.#dropOld());
+  }
+
+  #drop(queue: object): void {
+    this.#rests.get(queue)?.release();
+    this.#rests.delete(queue);
+  }
+
+  #dropOld(): void {
+    const oldMs = this.#clock.nowMs() - REST_MS;
+    for (const [queue, { readMs }] of this.#rests) if (readMs <= oldMs) this.#drop(queue);
+    this.#timer = this.#rests.size === 0 ? null : this.#clock.after(REST_MS, () => this.#dropOld());
+  }
+
+  stop(): void {
+    this.#timer?.cancel();
+  }
+}
+
+/** The first records, as far as they fit. */
+function fitting(
+  { bytes, firstOffset }: StoredRecords,
+  { bytesMax, hasSome }: WantedSpan,
+): StoredRecords {
+  if (bytes.length <= bytesMax) return { bytes, firstOffset };
+  const reader = new RecordReader(bytes);
+  let end = 0;
+  while (reader.next() && (reader.end <= bytesMax || (end === 0 && !hasSome))) end = reader.end;
+  return { bytes: bytes.subarray(0, end), firstOffset };
+}
+
+function spanOf(
+  records: StoredRecords,
+  wanted: WantedSpan,
+  unpacking: Unpacking,
+): Pick<ReadSpan, "end" | "first" | "messages" | "sizeBytes" | "unreadable"> {
   const { bytesMax: maxBytes, first: offset } = wanted;
-  const { unpacking } = routes;
-  const found = await routeFetch(routes, partition, {
-    offset,
-    count: wanted.end - offset,
-    maxBytes,
-  });
-  if (unpacking.isSpent) await unpacking.next();
-  const records = { bytes: found.bytes, firstOffset: found.firstOffset ?? offset };
   const messages: { first: number; end: number; dateMs: number }[] = [];
   const unreadable: Span[] = [];
   const onUnreadable = (count: number, first: number) =>
@@ -60,11 +176,7 @@ export async function readSpan(
     sizeBytes += reader.sizeBytes;
     if (last.end >= wanted.end || sizeBytes >= maxBytes) end = last.end;
   }
-  return {
-    ...{ ...records, first: offset, end: end ?? reader.endOffset, messages, unreadable, sizeBytes },
-    leaderEpoch: found.leaderEpoch ?? 0,
-    release: found.release ?? (() => {}),
-  };
+  return { first: offset, end: end ?? reader.endOffset, messages, unreadable, sizeBytes };
 }
 
 /** Returns 0 unless the fields have a time that is ahead. One that is more than a year ahead is a mistake. */
@@ -93,6 +205,33 @@ export function recordsWith({ bytes, firstOffset }: StoredRecords, span: Span): 
     first = offset + reader.offsets;
   }
   return { bytes: bytes.slice(start, end), firstOffset: first };
+}
+
+/**
+ * The same for workers that get single messages. Of a long batch only theirs are copied: `PUT`s are joined to batches of up
+ * to a megabyte. Kafka's clients get batches as they were sent.
+ */
+export function messagesWith(records: StoredRecords, span: Span, crc32c: Crc32c): StoredRecords {
+  const reader = new RecordReader(records.bytes);
+  let base = records.firstOffset;
+  while (reader.next() && base + reader.offsets <= span.first) base += reader.offsets;
+  const isPart = span.first < span.end && span.end <= base + reader.offsets &&
+    2 * (span.end - span.first) < reader.offsets;
+  if (!isPart || !reader.isBatch || reader.end - reader.start < LONG_BATCH_BYTES) {
+    return recordsWith(records, span);
+  }
+  try {
+    const batch = reader.payload();
+    const stays = ({ place }: BatchReader) => place >= span.first - base && place < span.end - base;
+    const part = decodeBatchHeader(batch).codec === "none" && thinBatch(batch, { crc32c, stays });
+    if (!part || part.isWhole) return recordsWith(records, span);
+    const builder = new RecordBatchBuilder(part.bytes.length + RECORD_ROOM_BYTES);
+    builder.addBatch(part.bytes, { messages: part.end - part.start, timestampMs: 0 });
+    return { bytes: builder.bytes, firstOffset: base + part.start };
+  } catch (error) {
+    if (!(error instanceof RecordBatchError)) throw error;
+    return recordsWith(records, span); // the batch is broken behind these messages
+  }
 }
 
 /** Reads some committed messages from an offset on. `end`: where to go on. */

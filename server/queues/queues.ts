@@ -72,7 +72,7 @@ export interface QueuePartition extends QueueName {
 }
 
 /** What a worker asks for. A queue that doesn't exist is created. */
-export interface TakeRequest extends Omit<Wanted, "bytesMax">, Owned {
+export interface TakeRequest extends Omit<Wanted, "bytesMax" | "hasSome">, Owned {
   readonly queue: string;
   /** Is asked again after each wait: memory may be short by then. */
   readonly bytesMax: () => number;
@@ -180,7 +180,7 @@ export class Queues {
       const { info: { id, topic }, node, partitions } = asked[(turn + i) % asked.length]!;
       const wanted = { id, partitions, holder, isPortable, worker, leaseMs, count, bytesMax };
       try {
-        const answer = await this.#takeAt(node, wanted);
+        const answer = await this.#takeAt(node, { ...wanted, hasSome: round.taken.length > 0 });
         for (const some of answer.taken) {
           round.taken.push({ ...some, topic });
           for (const { end, first } of some.spans) count -= end - first;
