@@ -21,6 +21,7 @@ const OTHERS = [
   "spec/HTTP.md",
   "spec/KAFKA.md",
   "spec/QUEUES.md",
+  "spec/WORKERS.md",
   "spec/CONCEPTS.md",
   "spec/DESIGN.md",
 ];

@@ -4,23 +4,37 @@ import { runBlocks, whyNoDocs } from "./doc_run.ts";
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
 
-const missing = await whyNoDocs() ?? await whyNoCurl();
-
-async function whyNoCurl(): Promise<string | null> {
+/** What a program prints; `null`: it isn't installed. */
+async function outputOf(program: string, ...args: string[]): Promise<string | null> {
   try {
-    const { success } = await new Deno.Command("curl", { args: ["--version"] }).output();
-    if (success) return null;
+    const { stdout, success } = await new Deno.Command(program, { args }).output();
+    return success ? new TextDecoder().decode(stdout).trim() : null;
   } catch {
-    // none
+    return null;
   }
-  return "curl is not installed";
 }
 
-for (const name of ["HTTP.md", "QUEUES.md"]) {
+const found = {
+  curl: await outputOf("curl", "--version"),
+  python3: await outputOf("python3", "--version"),
+  // The script has another home folder. Without this cache Go would compile its whole library.
+  go: await outputOf("go", "env", "GOCACHE"),
+};
+const noDocs = await whyNoDocs();
+const NEEDS = {
+  "HTTP.md": ["curl"],
+  "QUEUES.md": ["curl"],
+  "WORKERS.md": ["curl", "python3", "go"],
+} as const;
+
+for (const [name, programs] of Object.entries(NEEDS)) {
   const text = await Deno.readTextFile(`${ROOT}spec/${name}`);
+  const lacking = programs.find((program) => found[program] === null);
+  const missing = noDocs ?? (lacking === undefined ? null : `${lacking} is not installed`);
+  const environment = { GOCACHE: found.go ?? "" };
   Deno.test({
     name: missing === null ? `All commands in ${name} work` : `${name} (skipped: ${missing})`,
     ignore: missing !== null,
-    fn: () => runBlocks(blocksOf(text), { executable: null }),
+    fn: () => runBlocks(blocksOf(text), { executable: null, environment }),
   });
 }

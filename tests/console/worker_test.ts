@@ -1,0 +1,34 @@
+import assert from "node:assert/strict";
+import { WalrusClient } from "../../client/mod.ts";
+import type { QueueDetails } from "../../server/sessions/http/api.ts";
+import { withCluster } from "../cluster/mod.ts";
+import { blocksOf } from "../docs/doc_blocks.ts";
+import { PATIENT } from "../helpers/client/mod.ts";
+import { BROWSER_PATH, WHY_SKIPPED, withBrowser } from "./browser.ts";
+
+const DOCUMENT = new URL("../../spec/WORKERS.md", import.meta.url);
+
+Deno.test({
+  name: `The worker in WORKERS.md finishes jobs in a browser${WHY_SKIPPED}`,
+  ignore: BROWSER_PATH === null,
+  // The browser's driver keeps its process and timers for a moment.
+  sanitizeOps: false,
+  sanitizeResources: false,
+  fn: () =>
+    withCluster({}, async ({ clientPorts: [port] }) => {
+      await using client = await WalrusClient.connect(`127.0.0.1:${port}`, PATIENT);
+      await client.register("mails");
+      await client.appendBatch("mails", ["ada@example.com", "nobody"]);
+      const blocks = blocksOf(await Deno.readTextFile(DOCUMENT));
+      const { text } = blocks.find(({ language }) => language === "js")!;
+      await withBrowser(async (browser) => {
+        const page = await browser.open(`http://127.0.0.1:${port}/`);
+        await page.evaluate(`(async () => {${text}})()`);
+        assert.deepEqual(browser.problems, []);
+      });
+      const { partitions, retried } = await client.http<QueueDetails>(
+        "GET /v1/topics/mails/queues/browser",
+      );
+      assert.deepEqual({ retried, start: partitions[0]!.start }, { retried: 2, start: 2 });
+    }, { nodes: 1 }),
+});
