@@ -1,18 +1,17 @@
 /**
- * The TypeScript client's workers, on real nodes. `WALRUS_TEST_EFFORT=30` kills nodes for ten minutes.
+ * The TypeScript client's workers, on real nodes.
  *
  * @module
  */
 
 import assert from "node:assert/strict";
 import { type Job, WalrusClient } from "../../client/mod.ts";
-import type { QueueDetails, SentBack } from "../../server/sessions/http/api.ts";
+import type { JobResults, Jobs, QueueDetails, SentBack } from "../../server/sessions/http/api.ts";
 import { PATIENT } from "../helpers/client/mod.ts";
-import { withinTime } from "../helpers/world/mod.ts";
 import { pause, until, withCluster } from "./mod.ts";
 
 const PATH = "/v1/topics/mails/queues/senders";
-const WORKERS = 50;
+const WORKERS = 20;
 const JOBS_PER_KILL = 100;
 
 const textOf = ({ value }: Job) => new TextDecoder().decode(value!);
@@ -50,45 +49,33 @@ Deno.test("client.queue() accepts, extends, and releases what has failed", async
   }, { nodes: 1 });
 });
 
-Deno.test("Workers that fail, hang and answer late finish each job, while nodes are killed", async () => {
+Deno.test("client.queue().each() finishes each job, while nodes are killed", async () => {
   await withCluster({}, async ({ clientPorts, nodes, restart }) => {
     await using client = await connect(clientPorts);
     await client.register("mails", { partitions: 3 });
     await client.http(`PUT ${PATH}`, {
       settings: { attempts: 2, backoff_ms: 100, lease_ms: 2000 },
     });
-    const done = new Map<string, number>();
+    const done = new Set<string>();
     const ending = new AbortController();
     let turn = 0, sent = 0;
     const working = client.queue("mails", "senders", { signal: ending.signal }).each(
       async (job) => {
         if (++turn % 7 === 0) throw new Error("it fails");
         if (turn % 11 === 0) return await job.reject();
-        done.set(textOf(job), (done.get(textOf(job)) ?? 0) + 1);
+        done.add(textOf(job));
       },
       { concurrency: WORKERS },
     );
-    // This one takes jobs, and answers after its lease, or never.
-    const hang = async () => {
-      const { jobs } = await client.http<{ jobs: { receipt: string }[] }>(
-        `POST ${PATH}/take?count=3&leaseMs=50`,
-      );
-      await pause(100);
-      await client.http(`POST ${PATH}/release`, {
-        receipts: jobs.slice(1).map(({ receipt }) => receipt),
-      });
-    };
-    const kills = Array.from({ length: 1000 }, (_, kill) => kill);
-    for (const kill of withinTime(kills, { what: "kills", atLeast: 2, seconds: 20 })) {
+    for (const victim of nodes.slice(0, 2)) {
       for (let partition = 0; partition < 3; partition++) {
         const values = Array.from({ length: JOBS_PER_KILL / 2 }, () => `${sent++}`);
         await until(
           "jobs are written",
           () => client.appendBatch(`mails/${partition}`, values).then(() => true),
         );
-        hang().catch(() => {});
       }
-      await nodes[kill % nodes.length]!.kill();
+      await victim.kill();
       await restart();
     }
     await until("all jobs are finished", async () => {
@@ -100,8 +87,33 @@ Deno.test("Workers that fail, hang and answer late finish each job, while nodes 
     ending.abort();
     await working;
     assert.equal(done.size, sent);
-    const again = [...done.values()].filter((times) => times > 1).length;
-    // deno-lint-ignore no-console
-    console.log(`${sent} jobs are done, ${again} of them more than once`);
   });
+});
+
+Deno.test("One worker holds a job while 100,000 others are finished", async () => {
+  await withCluster({ WALRUS_MAX_SEGMENT_ENTRIES: "30000" }, async ({ clientPorts }) => {
+    await using client = await connect(clientPorts);
+    await client.register("mails");
+    const take = (count: number) =>
+      client.http<Jobs>(`POST ${PATH}/take?count=${count}&leaseMs=3600000`);
+    const accept = async ({ jobs }: Jobs) => {
+      const receipts = jobs.map(({ receipt }) => receipt);
+      const { results } = await client.http<JobResults>(`POST ${PATH}/accept`, { receipts });
+      return results.filter(({ code }) => code === "done").length;
+    };
+    const stateNow = async () => {
+      const { start, taken, waiting } = (await client.http<QueueDetails>(`GET ${PATH}`))
+        .partitions[0]!;
+      return { start, taken, waiting };
+    };
+    await client.appendBatch("mails", ["long"]);
+    const long = await take(1);
+    for (let finished = 0; finished < 100_000; finished += 1000) {
+      await client.appendBatch("mails", Array(1000).fill("short"));
+      assert.equal(await accept(await take(1000)), 1000);
+    }
+    assert.deepEqual(await stateNow(), { start: 0, taken: 1, waiting: 0 });
+    assert.equal(await accept(long), 1);
+    assert.deepEqual(await stateNow(), { start: 100_001, taken: 0, waiting: 0 });
+  }, { nodes: 1 });
 });

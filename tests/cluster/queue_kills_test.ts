@@ -1,0 +1,263 @@
+/**
+ * Fifty workers take jobs over HTTP. They fail, die, hang and answer late, while nodes are killed or restarted in order.
+ * `WALRUS_TEST_EFFORT=30` makes it ten minutes.
+ *
+ * @module
+ */
+
+import assert from "node:assert/strict";
+import { WalrusClient } from "../../client/mod.ts";
+import type { JobResults, Jobs, QueueDetails } from "../../server/sessions/http/api.ts";
+import { type Hold, JobHistory } from "../checkers/jobs.ts";
+import { PATIENT } from "../helpers/client/mod.ts";
+import { seedsFrom, withinTime } from "../helpers/world/mod.ts";
+import {
+  pause,
+  type RunningCluster,
+  stateOf,
+  stepsOf,
+  STOP_TIMEOUT_MS,
+  until,
+  withCluster,
+} from "./mod.ts";
+
+const PATH = "/v1/topics/mails/queues/senders";
+const PARTITIONS = ["mails", "mails/1", "mails/2"];
+const WORKERS = 50;
+const LEASE_MS = 3000;
+const TAKE = `POST ${PATH}/take?count=8&waitMs=1000` as const;
+/** An answer is late by this, so that small differences of the nodes' dates don't matter. */
+const LATE_MS = 500;
+/** Before each fault every partition gets so many jobs. One gets delayed ones, too: more than stay out of lists. */
+const FEED = { jobs: 80, delayed: 400, delayMsMax: 8000 };
+/** Every so many jobs, one fails each time, until its dead letter is sent back. */
+const POISON_EVERY = 40;
+/** How many takes end between two faults, at least. */
+const BETWEEN_FAULTS = 30;
+/** Every so many faults, one is a restart in order. That may give no job to a second worker. */
+const ORDERLY_EVERY = 4;
+const DOWN_MS_MAX = 3000;
+/** A leader that stands still on a busy machine counts as dead, too. It says so when it goes on, at most so much later. */
+const STALLED = { line: "was not heard for too long", msMax: 10_000 };
+/** Rollovers happen all the time: segments are small, and a node that returns soon gets its share to lead. */
+const ENVIRONMENT = {
+  WALRUS_MAX_SEGMENT_ENTRIES: "1000",
+  WALRUS_MONITOR_CHECK_MS: "500",
+  WALRUS_BALANCE_AFTER_MS: "1000",
+};
+
+/** What a worker does with the jobs of a take, and how often in twenty times. */
+const FATES = Object.entries({
+  accepts: 12,
+  isSlow: 2,
+  releases: 2,
+  rejects: 1,
+  dies: 1,
+  isLate: 2,
+})
+  .flatMap(([fate, times]) => Array<string>(times).fill(fate));
+
+const nowMs = () => performance.now();
+const isPoison = ({ job }: Hold) => Number(job) % POISON_EVERY === 0;
+
+/** The producer and the workers. */
+class Clients {
+  readonly history = new JobHistory();
+  /** From now on workers accept all that they get. */
+  isFixed = false;
+  takes = 0;
+  readonly #addresses: readonly string[];
+  readonly #ending = new AbortController();
+  readonly #working: Promise<unknown>;
+  #lastJob = 0;
+
+  constructor(ports: readonly number[]) {
+    this.#addresses = ports.map((port) => `127.0.0.1:${port}`);
+    this.#working = Promise.all(Array.from({ length: WORKERS }, (_, index) => this.#work(index)));
+  }
+
+  /** A job whose append has an unknown outcome may come, and needn't. */
+  async feed(client: WalrusClient, round: number): Promise<void> {
+    for (const partition of PARTITIONS.keys()) {
+      const length = FEED.jobs + (partition === round % PARTITIONS.length ? FEED.delayed : 0);
+      const jobs = Array.from({ length }, (_, index) => ({
+        job: `${++this.#lastJob}`,
+        dateMs: index < FEED.jobs ? 0 : Date.now() + Math.ceil(Math.random() * FEED.delayMsMax),
+      }));
+      const messages = jobs.map(({ dateMs, job }) => (
+        { partition, value: job, headers: [{ name: "deliver-after", value: `${dateMs}` }] }
+      ));
+      const isStored = await client.http("POST /v1/topics/mails/messages", messages)
+        .then(() => true, () => false);
+      for (const { dateMs, job } of jobs) this.history.sent(job, { dateMs, isStored });
+    }
+  }
+
+  async #work(index: number): Promise<void> {
+    const { signal } = this.#ending;
+    const first = index % this.#addresses.length;
+    const addresses = [...this.#addresses.slice(first), ...this.#addresses.slice(0, first)];
+    await using client = await WalrusClient.connect(addresses.join(), PATIENT);
+    while (!signal.aborted) {
+      const askedMs = nowMs();
+      const taken = await client.http<Jobs>(TAKE, undefined, { signal }).catch(() => pause(100));
+      if (!taken || taken.jobs.length === 0) continue;
+      const holds = taken.jobs.map(({ partition, receipt, value }) =>
+        this.history.taken({
+          ...{ job: `${value}`, partition, receipt, askedMs, gotMs: nowMs(), dateMs: Date.now() },
+          untilMs: askedMs + LEASE_MS,
+        })
+      );
+      await this.#handle(client, holds);
+      this.takes++;
+    }
+  }
+
+  async #handle(client: WalrusClient, holds: readonly Hold[]): Promise<void> {
+    const say = async (action: string, some = holds, { isLate = false } = {}) => {
+      if (some.length === 0) return;
+      const askedMs = nowMs(), receipts = some.map(({ receipt }) => receipt);
+      const answer = await client.http<JobResults>(`POST ${PATH}/${action}`, { receipts })
+        .catch(() => null);
+      for (const [index, hold] of some.entries()) {
+        const code = answer?.results[index]!.code ?? "unknown";
+        const times = { askedMs, answeredMs: nowMs(), leaseMs: LEASE_MS };
+        this.history.said(hold, { action, code, isLate, ...times });
+      }
+    };
+    if (this.isFixed) return await say("accept");
+    const fate = FATES[Math.floor(Math.random() * FATES.length)]!;
+    this.history.count(`takes whose worker ${fate}`);
+    if (fate === "dies") return;
+    if (fate === "releases") return await say("release");
+    if (fate === "rejects") return await say("reject");
+    if (fate === "isLate") {
+      await pause(LEASE_MS + LATE_MS);
+      return await say("accept", holds, { isLate: true });
+    }
+    for (let parts = fate === "isSlow" ? 5 : 0; parts > 0; parts--) {
+      await pause(LEASE_MS / 3);
+      await say("extend");
+    }
+    await pause(Math.random() * LEASE_MS / 2);
+    await say("release", holds.filter(isPoison));
+    await say("accept", holds.filter((hold) => !isPoison(hold)));
+  }
+
+  async stop(): Promise<void> {
+    this.#ending.abort();
+    await this.#working;
+  }
+}
+
+/** Kills a node, and notes which partitions have lost their leader by that. */
+async function kill({ clientPorts, nodes }: RunningCluster, victim: number, history: JobHistory) {
+  const states = async () => {
+    const port = clientPorts[victim % nodes.length]!;
+    let all: Awaited<ReturnType<typeof stateOf>>[] = [];
+    await until("the leaders are known", async () => {
+      all = await Promise.all(PARTITIONS.map((name) => stateOf(port, name)));
+      return true;
+    });
+    return all;
+  };
+  const before = await states(), fromMs = nowMs();
+  await nodes[victim - 1]!.kill();
+  const toMs = nowMs();
+  for (const [partition, { segment_leaders: leaders }] of (await states()).entries()) {
+    const hasLed = Object.entries(leaders).some(([segment, leader]) =>
+      leader === victim && Number(segment) >= before[partition]!.current_segment
+    );
+    if (hasLed) history.leaderDied({ partition, fromMs, toMs });
+  }
+}
+
+/** Notes leaders that have stood still, until the result is disposed. */
+function watchStalls({ logOf, nodes }: RunningCluster, history: JobHistory): Disposable {
+  const read = nodes.map(() => 0);
+  const timer = setInterval(() => {
+    for (const index of nodes.keys()) {
+      const lines = logOf(index + 1).slice(read[index]);
+      read[index]! += lines.length;
+      if (!lines.some((line) => line.includes(STALLED.line))) continue;
+      history.count("leaders that stood still");
+      for (const partition of PARTITIONS.keys()) {
+        history.leaderDied({ partition, fromMs: nowMs() - STALLED.msMax, toMs: nowMs() });
+      }
+    }
+  }, 100);
+  return { [Symbol.dispose]: () => clearInterval(timer) };
+}
+
+async function injectFaults(running: RunningCluster, clients: Clients, client: WalrusClient) {
+  const { history } = clients;
+  const budget = { what: "faults", atLeast: ORDERLY_EVERY, seconds: 20 };
+  for (const round of withinTime(seedsFrom(1), budget)) {
+    await clients.feed(client, round);
+    const goal = clients.takes + BETWEEN_FAULTS;
+    await until("workers go on", () => clients.takes >= goal);
+    const victim = 1 + Math.floor(Math.random() * running.nodes.length);
+    const isOrderly = round % ORDERLY_EVERY === 0;
+    history.count(isOrderly ? "restarts in order" : "kills");
+    if (isOrderly) await running.nodes[victim - 1]!.stop({ timeoutMs: STOP_TIMEOUT_MS });
+    else await kill(running, victim, history);
+    await pause(Math.random() * DOWN_MS_MAX);
+    await running.restart();
+  }
+}
+
+async function untilEmpty(client: WalrusClient): Promise<QueueDetails> {
+  let queue: QueueDetails | undefined;
+  await until("no job waits", async () => {
+    await pause(200);
+    queue = await client.http<QueueDetails>(`GET ${PATH}`);
+    const { delayed, dying, taken, unavailablePartitions, waiting } = queue;
+    return waiting + taken + delayed + dying + unavailablePartitions === 0;
+  });
+  return queue!;
+}
+
+async function deadLetters(client: WalrusClient): Promise<string[]> {
+  const topic = "dlq.mails.senders", jobs: string[] = [];
+  const [{ next }] = await client.partitions(topic) as unknown as [{ next: number }];
+  for await (const { offset, value } of client.tail(topic)) {
+    jobs.push(new TextDecoder().decode(value!));
+    if (offset === next - 1) break;
+  }
+  return jobs;
+}
+
+Deno.test("Workers that die, hang and answer late finish each job, while nodes are killed", (t) =>
+  withCluster(ENVIRONMENT, async (running) => {
+    const step = stepsOf(t);
+    await using client = await WalrusClient.connect(running.cluster.addresses, PATIENT);
+    await client.register("mails", { partitions: PARTITIONS.length });
+    const settings = { attempts: 3, backoff_ms: 200, lease_ms: LEASE_MS };
+    await client.http(`PUT ${PATH}`, { settings });
+    const clients = new Clients(running.clientPorts), { history } = clients;
+    using _ = watchStalls(running, history);
+    try {
+      await injectFaults(running, clients, client);
+      const { deadLetters: counted, lost } = await untilEmpty(client);
+      await step("Each job was accepted, or has a dead letter", async () => {
+        const letters = await deadLetters(client);
+        history.count("dead letters", letters.length);
+        assert.deepEqual(history.unfinished(new Set(letters)).slice(0, 10), []);
+        assert.deepEqual({ counted, lost }, { counted: new Set(letters).size, lost: 0 });
+      });
+      clients.isFixed = true;
+      history.sendsBack(nowMs());
+      await until("all dead letters are sent back", async () => {
+        await client.http(`POST ${PATH}/send-back`);
+        return (await untilEmpty(client)).deadLetters === 0;
+      });
+    } finally {
+      await clients.stop();
+    }
+    await step("Each job was accepted in the end", () => {
+      return Promise.resolve(assert.deepEqual(history.unfinished(null).slice(0, 10), []));
+    });
+    const failures = history.check();
+    await t.step(history.summary, () => {});
+    assert.deepEqual(failures.slice(0, 10), []);
+  }));
