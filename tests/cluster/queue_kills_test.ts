@@ -120,7 +120,7 @@ class Clients {
       const answer = await client.http<JobResults>(`POST ${PATH}/${action}`, { receipts })
         .catch(() => null);
       for (const [index, hold] of some.entries()) {
-        const code = answer?.results[index]!.code ?? "unknown";
+        const code = answer?.results[index]?.code ?? "unknown";
         const times = { askedMs, answeredMs: nowMs(), leaseMs: LEASE_MS };
         this.history.said(hold, { action, code, isLate, ...times });
       }
@@ -219,7 +219,7 @@ async function untilEmpty(client: WalrusClient): Promise<QueueDetails> {
 
 async function deadLetters(client: WalrusClient): Promise<string[]> {
   const topic = "dlq.mails.senders", jobs: string[] = [];
-  const [{ next }] = await client.partitions(topic) as unknown as [{ next: number }];
+  const { next } = await client.offsets(topic);
   for await (const { offset, value } of client.tail(topic)) {
     jobs.push(new TextDecoder().decode(value!));
     if (offset === next - 1) break;

@@ -218,11 +218,12 @@ Deno.test("Compaction replaces the segment with the last queues, and nothing fin
 });
 
 Deno.test("What is deleted before it is finished counts as lost", async () => {
-  const { call, finish, put, report, say, take } = await setUp("trimmed");
+  const { call, finish, put, report, say, take, wait } = await setUp("trimmed");
   await put(6);
   assert.deepEqual(await take("a", 2), [0, 1]);
   assert.ok(await say("a", "accept", 0));
   await call((broker) => broker.deleteRecords("t", 5));
+  await wait(100); // the leader is another node, which learns of it a moment later
   assert.deepEqual(await take("a"), [5]);
   assert.ok(await say("a", "accept", 1));
   assert.equal((await report()).lost, 3);
