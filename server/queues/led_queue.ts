@@ -81,7 +81,7 @@ export class LedQueue {
 
   /** Whether a worker may get something now. */
   hasWork(): boolean {
-    const { end } = this.#partition.mustFindEnds(), at = this.#partition.now();
+    const { end } = this.#partition.mustFindEnds(this.#settings), at = this.#partition.now();
     return this.#state.hasWork(end, at, this.#settings) || this.#lists.isBusy(at);
   }
 
@@ -121,6 +121,8 @@ export class LedQueue {
     const leftMs = wanted.deadlineMs - before.nowMs;
     const reading = leftMs > 0 && partition.parts.reads.read(this, partition.name, {
       ...{ aheadEnd: next.end, hasSome: wanted.hasSome },
+      // A message behind the end was given out while the queue had another isolation.
+      isUncommitted: policy.isUncommitted || next.first >= end,
       ...{ first: next.first, end: Math.min(next.end, next.first + offsets) },
       ...{ bytesMax: Math.min(wanted.bytesMax, READ_BYTES_MAX), dateMs: before.dateMs },
     });
@@ -196,7 +198,7 @@ export class LedQueue {
 
   /** Forgets all that isn't finished, and goes on at an offset. Returns that, within what the partition has. */
   async reset(offset: number): Promise<number> {
-    const { end, first } = this.#partition.mustFindEnds();
+    const { end, first } = this.#partition.mustFindEnds(this.#settings);
     const next = Math.max(first, Math.min(offset, end));
     this.#state.reset(next);
     this.#offerWork();
@@ -206,7 +208,7 @@ export class LedQueue {
 
   /** Ends leases that are over, and passes what was deleted. */
   #update(): { at: Moment; end: number } {
-    const { end, first } = this.#partition.mustFindEnds();
+    const { end, first } = this.#partition.mustFindEnds(this.#settings);
     const at = this.#partition.now();
     if (this.#state.stored.lists.length > 0) this.#arm(at, this.#lists.tend(at));
     const lost = this.#state.skipTo(first);

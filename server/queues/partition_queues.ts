@@ -143,10 +143,10 @@ export class PartitionQueues {
   }
 
   /** The offsets that can be read now. @throws like {@link mustLead}. */
-  mustFindEnds(): { first: number; end: number } {
-    const { readableEnd, stableEnd } = this.mustLead();
+  mustFindEnds({ isUncommitted = false } = {}): { first: number; end: number } {
+    const { committedEnd, readableEnd, stableEnd } = this.mustLead();
     const first = firstOffsetOf(this.parts.routes.partitionNow(this.name)!);
-    return { first, end: Math.min(readableEnd, stableEnd) };
+    return { first, end: Math.min(readableEnd, isUncommitted ? committedEnd : stableEnd) };
   }
 
   /** The number of the oldest segment. */

@@ -53,19 +53,23 @@ export interface ReadSpan extends Span, StoredRecords {
   readonly release: () => void;
 }
 
-type WantedSpan = Span & Pick<Wanted, "bytesMax" | "hasSome"> & { readonly dateMs: number };
+type WantedSpan = Span & Pick<Wanted, "bytesMax" | "hasSome"> & {
+  readonly dateMs: number;
+  readonly isUncommitted: boolean;
+};
 
 /** What is left of a read. */
 interface Rest extends StoredRecords {
   readonly leaderEpoch: number;
   readonly release: () => void;
+  readonly isUncommitted: boolean;
   /** When it was read, by the steady clock. */
   readonly readMs: number;
 }
 
 /**
  * The reads of a node's queues. A read of the log costs as much as hundreds of messages, and a worker may want only one. So
- * new messages are read ahead, and the next worker gets the rest. Messages before the stable end never change.
+ * new messages are read ahead, and the next worker gets the rest. What was read never changes.
  */
 export class QueueReads {
   readonly #routes: Routes;
@@ -80,7 +84,7 @@ export class QueueReads {
   }
 
   /**
-   * Reads from the beginning of `wanted`, which is before the stable end. It may end earlier.
+   * Reads from the beginning of `wanted`, which is before the queue's end. It may end earlier.
    *
    * @param queue Stands for one queue in this partition, for as long as this node leads it.
    * @param wanted `aheadEnd`: the queue will want all up to there.
@@ -90,16 +94,23 @@ export class QueueReads {
     partition: string,
     wanted: WantedSpan & { aheadEnd: number },
   ): Promise<ReadSpan> {
-    const { aheadEnd, bytesMax, end, first } = wanted;
-    let rest = this.#restAt(queue, first);
+    const { aheadEnd, bytesMax, end, first, isUncommitted } = wanted;
+    let rest = this.#restAt(queue, wanted);
     const isAhead = rest !== null ||
       (aheadEnd > end && (this.#rests.size < RESTS_MAX || this.#rests.has(queue)));
     if (rest === null) {
       const maxBytes = isAhead ? READ_BYTES_MAX : Math.min(bytesMax, (end - first) * USUAL_BYTES);
       const spec = { offset: first, count: (isAhead ? aheadEnd : end) - first, maxBytes };
-      const found = await routeFetch(this.#routes, partition, spec);
+      const found = await routeFetch(this.#routes, partition, { ...spec, isUncommitted });
       const { bytes, firstOffset = first, leaderEpoch = 0, release = () => {} } = found;
-      rest = { bytes, firstOffset, leaderEpoch, release, readMs: this.#clock.nowMs() };
+      rest = {
+        bytes,
+        firstOffset,
+        leaderEpoch,
+        release,
+        isUncommitted,
+        readMs: this.#clock.nowMs(),
+      };
     }
     const { unpacking } = this.#routes, read = rest;
     if (unpacking.isSpent) await unpacking.next();
@@ -107,10 +118,10 @@ export class QueueReads {
     return { ...read, ...spanOf(fitting(read, wanted), wanted, unpacking), release };
   }
 
-  /** Takes the queue's rest out, from the record with this offset on. `null`: it doesn't have that. */
-  #restAt(queue: object, offset: number): Rest | null {
+  /** Takes the queue's rest out, from the record with the first wanted offset on. `null`: it doesn't have that. */
+  #restAt(queue: object, { first: offset, isUncommitted }: WantedSpan): Rest | null {
     const rest = this.#rests.get(queue);
-    if (rest === undefined || offset < rest.firstOffset) return null;
+    if (rest?.isUncommitted !== isUncommitted || offset < rest.firstOffset) return null;
     const reader = new RecordReader(rest.bytes);
     for (let { firstOffset } = rest; reader.next(); firstOffset += reader.offsets) {
       if (firstOffset + reader.offsets <= offset) continue;
@@ -234,14 +245,19 @@ export function messagesWith(records: StoredRecords, span: Span, crc32c: Crc32c)
   }
 }
 
-/** Reads some committed messages from an offset on. `end`: where to go on. */
+/** Reads some messages from an offset on, also undecided and aborted ones: a queue may have given them out. `end`: where to go on. */
 export async function readMessages(
   routes: Routes,
   partition: string,
   { count, offset }: { offset: number; count: number },
 ): Promise<{ messages: Message[]; end: number }> {
   const { unpacking } = routes;
-  const found = await routeFetch(routes, partition, { offset, count, maxBytes: READ_BYTES_MAX });
+  const found = await routeFetch(routes, partition, {
+    offset,
+    count,
+    maxBytes: READ_BYTES_MAX,
+    isUncommitted: true,
+  });
   const records = { bytes: found.bytes.slice(), firstOffset: found.firstOffset ?? offset };
   found.release?.();
   if (unpacking.isSpent) await unpacking.next();

@@ -124,7 +124,7 @@ export const QUEUE_SETTINGS = {
   },
   isolation: {
     ...{ text: null, kafka: "share.isolation.level", default: "read_committed" },
-    meaning: "queues give out committed messages only, whatever this says",
+    meaning: "whether messages of open and aborted transactions are given out, too",
     ...oneOf("read_committed", "read_uncommitted"),
   },
   assignmentMs: {
@@ -179,6 +179,8 @@ export class QueueSettings implements QueuePolicy {
   readonly takenMax: number;
   readonly leaseMs: number;
   readonly hasDeadLetters: boolean;
+  /** Messages of open and aborted transactions are given out, too. */
+  readonly isUncommitted: boolean;
   readonly #queue: Pick<QueueInfo, "isShareGroup" | "name" | "topic">;
   readonly #random: Pick<Random, "nextU32">;
 
@@ -193,6 +195,7 @@ export class QueueSettings implements QueuePolicy {
     this.takenMax = Number(this.valueOf(QUEUE_SETTINGS.takenMax));
     this.leaseMs = Number(this.valueOf(QUEUE_SETTINGS.leaseMs));
     this.hasDeadLetters = this.#written(QUEUE_SETTINGS.deadLetterTopic) !== "";
+    this.isUncommitted = this.valueOf(QUEUE_SETTINGS.isolation) === "read_uncommitted";
   }
 
   valueOf(setting: QueueSetting): string {
