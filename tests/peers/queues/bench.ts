@@ -283,7 +283,7 @@ async function unused(): Promise<void> {
   }
 }
 
-const comparisons = new Map(Object.entries({ shares, http, partitions, backlog, unused }));
-const comparison = comparisons.get(what);
-if (comparison === undefined) throw new Error(`Choose ${[...comparisons.keys()]}, not ${what}.`);
+const comparisons = { shares, http, partitions, backlog, unused } as const;
+const comparison = new Map(Object.entries(comparisons)).get(what);
+if (comparison === undefined) throw new Error(`Choose ${Object.keys(comparisons)}, not ${what}.`);
 await comparison();
