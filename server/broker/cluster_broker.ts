@@ -20,7 +20,13 @@ import {
   UnavailableError,
   UnknownTopicError,
 } from "../common/mod.ts";
-import { type CursorPlace, Cursors, CURSORS_TOPIC, cursorsSettingsOf } from "../cursors/mod.ts";
+import {
+  type CursorKey,
+  type CursorPlace,
+  Cursors,
+  CURSORS_TOPIC,
+  cursorsSettingsOf,
+} from "../cursors/mod.ts";
 import {
   type CursorMove,
   type DescribedGroup,
@@ -38,6 +44,7 @@ import {
   parsePartitionName,
   type PartitionInfo,
   type TopicInfo,
+  topicOfPartition,
 } from "../metadata/mod.ts";
 import type { Queues } from "../queues/mod.ts";
 import { underReplication } from "../repair/mod.ts";
@@ -602,6 +609,12 @@ export class ClusterBroker {
   describeOffsetsTopic(): TopicDescription | null {
     const topic = this.#parts.metadata.state.topics.get(CURSORS_TOPIC);
     return topic === undefined ? null : this.#description(topic);
+  }
+
+  /** Whether readers of that topic get the cursor's entries. ⛔ Not if its topic has a successor: they can't tell the two apart. */
+  showsCursor({ partition: { bornSegment, name } }: CursorKey): boolean {
+    return (this.#parts.metadata.state.topics.get(topicOfPartition(name))?.bornSegment ?? 0) <=
+      bornSegment;
   }
 
   #description(topic: TopicInfo): TopicDescription {

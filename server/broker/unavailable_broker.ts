@@ -65,6 +65,7 @@ const LOCAL_READS = [
   "nodes",
   "notReadyReason",
   "overview",
+  "showsCursor",
   "state",
   "topicName",
   "topics",

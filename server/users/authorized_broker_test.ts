@@ -107,6 +107,7 @@ const QUEUE = { queue: "billing", topic: "logs" };
 /** The arguments of calls where two names don't fit. */
 const ARGUMENTS: Readonly<Record<string, unknown[]>> = {
   commitTransaction: [{ batches: [{ partition: "logs" }], group: null }],
+  showsCursor: [{ cursor: "billing", partition: { name: "logs" } }],
   growth: [[{ partition: "logs", offset: 0 }], 1],
   "groups.commit": ["billing", {}, [{ partition: "secret" }, { partition: "logs" }]],
   "groups.positionsOf": ["billing", ["logs"]],
@@ -184,7 +185,7 @@ Deno.test("authorizedBroker() lets a client without rights, or without a login, 
         const result = await call(...ARGUMENTS[name] ?? ANY_ARGUMENTS);
         assert.doesNotMatch(JSON.stringify(result) ?? "", /logs|secret|billing/, name);
         const isHarmless = FOR_EVERYBODY.includes(name) ||
-          ["appendNow", "describeOffsetsTopic", "growth", "nothingFrom"].includes(
+          ["appendNow", "describeOffsetsTopic", "growth", "nothingFrom", "showsCursor"].includes(
             name,
           );
         assert.ok(isHarmless, `${name} is not refused`);
@@ -224,6 +225,23 @@ Deno.test("authorizedBroker() leaves out of lists what the caller may not descri
     assert.doesNotMatch(JSON.stringify(list), /secret/);
     assert.match(JSON.stringify(list), /logs|billing/);
   }
+});
+
+Deno.test("authorizedBroker() shows in __consumer_offsets only groups and topics that the caller may describe", async () => {
+  const rights = [rightTo("read", "logs"), rightTo("read", "billing", "group")];
+  const brokerWith = (...more: Right[]) =>
+    authorizedBroker(recording([]), callerWith([...rights, ...more]));
+  const spec = { offset: 0, count: 1, maxBytes: 1 };
+  await assert.rejects(brokerWith().fetch("$cursors", spec), /read topic __consumer_offsets/);
+  const broker = brokerWith(rightTo("read", "__consumer_offsets"));
+  await broker.fetch("$cursors", spec);
+  const shown = ["billing logs", "billing ", "billing secret", "secret logs", "secret "].filter(
+    (names) => {
+      const [cursor, name] = names.split(" ") as [string, string];
+      return broker.showsCursor({ cursor, partition: { name, bornSegment: 0 } });
+    },
+  );
+  assert.deepEqual(shown, ["billing logs", "billing "]);
 });
 
 Deno.test("authorizedBroker() lets a producer use only its transactional ids, and only for its topics", async () => {

@@ -12,6 +12,7 @@ import {
   type Broker,
   changesSettings,
   type Groups,
+  KAFKA_OFFSETS_TOPIC,
   type NewTopic,
   type PartitionChooser,
   type QueueCalls,
@@ -31,6 +32,7 @@ import {
   type TransactionsReport,
   UnknownTopicError,
 } from "../common/mod.ts";
+import { GROUP_ITSELF } from "../cursors/mod.ts";
 import { errorOf } from "../groups/mod.ts";
 import { topicOfPartition } from "../metadata/mod.ts";
 import { isReservedId, type TransactionReport } from "../transactions/mod.ts";
@@ -220,7 +222,13 @@ export const BROKER_RULES: Rules<Broker> = {
   },
   describeOffsetsTopic: {
     by: (check) => () =>
-      check.may("describe", "cluster", "") ? check.broker.describeOffsetsTopic() : null,
+      check.seesTopic(KAFKA_OFFSETS_TOPIC) ? check.broker.describeOffsetsTopic() : null,
+  },
+  showsCursor: {
+    by: ({ broker, seesGroup, seesTopic }) => (key) =>
+      seesGroup(key.cursor) &&
+      (key.partition.name === GROUP_ITSELF.name || seesTopic(key.partition.name)) &&
+      broker.showsCursor(key),
   },
   storedBytes: {
     by: ({ broker, seesTopic }) => () =>

@@ -4,13 +4,14 @@
  * @module
  */
 
-import type { Broker } from "../broker/mod.ts";
+import { type Broker, KAFKA_OFFSETS_TOPIC } from "../broker/mod.ts";
 import {
   ForbiddenError,
   type Operation,
   type Resource,
   UnauthenticatedError,
 } from "../common/mod.ts";
+import { CURSORS_TOPIC } from "../cursors/mod.ts";
 import { topicOfPartition } from "../metadata/mod.ts";
 
 /** Who calls the broker, and what it may do at the moment. */
@@ -36,13 +37,13 @@ export class RightsCheck {
   constructor(readonly broker: Broker, readonly caller: Caller) {}
 
   may(operation: Operation, resource: Resource, name: string): boolean {
-    return !this.caller.mustLogIn && this.caller.may(operation, resource, name);
+    return !this.caller.mustLogIn && this.caller.may(operation, resource, known(resource, name));
   }
 
   /** @throws {ForbiddenError | UnauthenticatedError} */
   must(operation: Operation, resource: Resource, name: string): void {
     this.mustBeServed();
-    if (this.caller.may(operation, resource, name)) return;
+    if (this.may(operation, resource, name)) return;
     const { name: who } = this.caller;
     const what = resource === "cluster" ? "the cluster" : `${resource} ${nameOf(resource, name)}`;
     const pattern = resource === "cluster" ? "" : ` ${nameOf(resource, name)}`;
@@ -84,6 +85,11 @@ export class RightsCheck {
   }
 }
 
+/** The topic of cursors has the rights of the name under which Kafka's clients read it. */
+function known(resource: Resource, name: string): string {
+  return resource === "topic" && name === CURSORS_TOPIC ? KAFKA_OFFSETS_TOPIC : name;
+}
+
 function nameOf(resource: Resource, name: string): string {
-  return resource === "topic" ? topicOfPartition(name) : name;
+  return resource === "topic" ? topicOfPartition(known(resource, name)) : name;
 }

@@ -231,6 +231,10 @@ export class MemoryBroker implements Partial<Broker> {
     return this.describeTopics().find((topic) => topic.topicId === topicId)?.name ?? null;
   }
 
+  showsCursor(): boolean {
+    return true;
+  }
+
   describeOffsetsTopic(): TopicDescription | null {
     return null;
   }

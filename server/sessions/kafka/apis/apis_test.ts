@@ -86,7 +86,7 @@ Deno.test("DeleteTopics deletes by name what has the name now, not what this nod
   assert.deepEqual(ids, [null, topicId]);
 });
 
-Deno.test("Metadata shows the topic of the groups' offsets as internal, and nobody can use it", async () => {
+Deno.test("Metadata shows the topic of the groups' offsets as internal, and nobody can create it", async () => {
   const broker = new MemoryBroker();
   const client = new TestClient(broker);
   const kept = await broker.createTopic("kept", { partitions: 1, settings: {} });
@@ -99,14 +99,6 @@ Deno.test("Metadata shows the topic of the groups' offsets as internal, and nobo
     const answer = await client.ask("Metadata", 12, { topics: asked });
     assert.equal(answer.topics.find((topic) => topic.name === name)?.isInternal, true);
   }
-  const partitions = [0, 1].map((partitionIndex) => (
-    { partitionIndex, currentLeaderEpoch: -1, timestamp: -1 }
-  ));
-  const listed = await client.ask("ListOffsets", 7, { topics: [{ name, partitions }] });
-  assert.deepEqual(
-    listed.topics[0]!.partitions.map(({ errorCode, offset }) => [nameOf(errorCode), offset]),
-    [["NONE", 0], ["UNKNOWN_TOPIC_OR_PARTITION", -1]],
-  );
   const created = await client.ask("CreateTopics", 7, { topics: [newTopic(name)] });
   assert.equal(nameOf(created.topics[0]!.errorCode), "INVALID_TOPIC_EXCEPTION");
 });

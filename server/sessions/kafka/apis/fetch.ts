@@ -5,6 +5,7 @@
  */
 
 import { NotLeaderError, READ_BYTES_MAX } from "../../../common/mod.ts";
+import { CURSORS_TOPIC } from "../../../cursors/mod.ts";
 import { kafkaRecordsOf } from "../../../messages/mod.ts";
 import { partitionName } from "../../../metadata/mod.ts";
 import { END_LOOK_MS_MAX, END_LOOK_MS_MIN, type EndQuestion } from "../../../replication/mod.ts";
@@ -27,7 +28,8 @@ import {
   type Look,
   mayKeepBuffer,
 } from "../../../partitions/mod.ts";
-import { isKafkaTopicName, partitionOf } from "./names.ts";
+import { OFFSETS_READ_MAX, offsetsRecordsOf } from "./consumer_offsets.ts";
+import { isKafkaTopicName, readablePartitionOf } from "./names.ts";
 
 /** Bytes in one response, however many partitions a client asks for. One long batch may exceed it. */
 const RESPONSE_BYTES_MAX = 4 * READ_BYTES_MAX;
@@ -52,6 +54,7 @@ const QUICK_PARTITIONS = 16;
 const HIDDEN_READS_MAX = 64;
 /** The isolation level of those who read committed messages only. */
 export const READ_COMMITTED = 1;
+const NO_LIMITS = { bytes: Infinity, count: Number.MAX_SAFE_INTEGER } as const;
 const NO_RECORDS = new Uint8Array(0);
 
 /** A topic's id. It can also be a name. */
@@ -287,7 +290,7 @@ class FetchRound implements Look {
     try {
       return {
         partitionIndex,
-        ...await this.#find(partitionOf(topic, partitionIndex), partition),
+        ...await this.#find(readablePartitionOf(topic, partitionIndex), partition),
       };
     } catch (error) {
       this.hasError = true;
@@ -322,8 +325,10 @@ class FetchRound implements Look {
     const leftBytes = this.#limitBytes - this.bytes;
     // One batch always comes, also if it is longer than the limit. But not one from each partition.
     const isFull = leftBytes <= 0 && this.bytes > 0;
-    const maxBytes = Math.max(1, Math.min(partitionMaxBytes, leftBytes));
-    const all = { offset, count: Number.MAX_SAFE_INTEGER, maxBytes, ...this.#isolation };
+    const isOffsets = partition === CURSORS_TOPIC;
+    const { bytes, count } = isOffsets ? OFFSETS_READ_MAX : NO_LIMITS;
+    const maxBytes = Math.max(1, Math.min(partitionMaxBytes, leftBytes, bytes));
+    const all = { offset, count, maxBytes, ...this.#isolation };
     const batches = isFull ? null : await this.#readBatches(() => broker.fetch(partition, all));
     const isSkipped = batches === null;
     const found = batches ?? await broker.fetch(partition, { ...all, count: 0 });
@@ -342,10 +347,10 @@ class FetchRound implements Look {
       isSkipped && !isUncommitted ? offset + 1 : 0,
     );
     const visibleEnd = isUncommitted ? end : stableEnd;
-    const { aborted, isHidden, ...sent } = kafkaRecordsOf(
-      { bytes: found.bytes, firstOffset },
-      leaderEpoch,
-    );
+    const stored = { bytes: found.bytes, firstOffset };
+    const { aborted, isHidden, ...sent } = isOffsets
+      ? offsetsRecordsOf(stored, { call: this.#call, leaderEpoch, offset })
+      : kafkaRecordsOf(stored, leaderEpoch);
     let { records } = sent;
     const next = Math.max(offset, firstOffset + found.count);
     // ⛔ Also at the stable end that this node knows: the leader may know a later one, and the marker before it.

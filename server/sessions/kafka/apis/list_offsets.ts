@@ -4,10 +4,9 @@
  * @module
  */
 
-import { UnknownTopicError } from "../../../common/mod.ts";
 import { api, askPartitions, type Call, checkEpoch, KafkaError, outcomeOf } from "./api.ts";
 import { READ_COMMITTED } from "./fetch.ts";
-import { findTopic, isInternalTopic, partitionOf } from "./names.ts";
+import { readablePartitionOf } from "./names.ts";
 
 /** What a client may ask for instead of a time. */
 const LATEST = -1;
@@ -64,14 +63,7 @@ async function placeOf(
   call: Call,
 ): Promise<{ offset?: number; timestamp?: number }> {
   const { broker } = call;
-  if (isInternalTopic(topic)) {
-    // It looks empty. Consoles ask for the offsets of all topics that they see, and Java's clients go on asking for one
-    // that is unknown until their time is up.
-    const known = await findTopic(broker, topic);
-    if (known?.partitions[partitionIndex] === undefined) throw new UnknownTopicError(topic);
-    return { offset: timestamp === LATEST || timestamp === EARLIEST ? 0 : -1 };
-  }
-  const name = partitionOf(topic, partitionIndex);
+  const name = readablePartitionOf(topic, partitionIndex);
   await checkEpoch(call, name, currentLeaderEpoch);
   const isCommitted = isolationLevel === READ_COMMITTED;
   if (timestamp === LATEST) {

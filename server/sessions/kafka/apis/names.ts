@@ -10,6 +10,7 @@ import {
   type TopicDescription,
 } from "../../../broker/mod.ts";
 import { UnknownTopicError } from "../../../common/mod.ts";
+import { CURSORS_TOPIC } from "../../../cursors/mod.ts";
 import { isInternal, partitionName } from "../../../metadata/mod.ts";
 import type { Broker } from "../../../broker/mod.ts";
 
@@ -33,8 +34,10 @@ export async function findTopic(
   name: string,
   options: { create?: boolean } = {},
 ): Promise<TopicDescription | null> {
-  if (name === OFFSETS_TOPIC) return offsetsTopic(broker)[0] ?? null;
-  return await broker.describeTopic(name, options);
+  if (name !== OFFSETS_TOPIC) return await broker.describeTopic(name, options);
+  // The first search for the coordinator creates it. Burrow ends if it starts before that, and finds no such topic.
+  if (options.create) await broker.groups.coordinator();
+  return offsetsTopic(broker)[0] ?? null;
 }
 
 /** Describes all topics. */
@@ -53,8 +56,8 @@ export function isInternalTopic(name: string): boolean {
 }
 
 /**
- * Clients look for Kafka's topic with the offsets of groups, in order to leave it out. They are shown the topic that
- * keeps the offsets here, under that name. They can't read or change it.
+ * Clients look for Kafka's topic with the offsets of groups. They are shown the topic that keeps the offsets here, under
+ * that name. They can read it (`consumer_offsets.ts`), but not change it.
  */
 function offsetsTopic(broker: Broker): TopicDescription[] {
   const topic = broker.describeOffsetsTopic();
@@ -70,6 +73,11 @@ function offsetsTopic(broker: Broker): TopicDescription[] {
 export function partitionOf(topic: string, index: number): string {
   if (!isKafkaTopicName(topic) || index < 0) throw new UnknownTopicError(`${topic}/${index}`);
   return partitionName(topic, index);
+}
+
+/** Like {@link partitionOf}, for calls that only read. */
+export function readablePartitionOf(topic: string, index: number): string {
+  return topic === OFFSETS_TOPIC && index === 0 ? CURSORS_TOPIC : partitionOf(topic, index);
 }
 
 /** Partitions with a higher index aren't remembered. */

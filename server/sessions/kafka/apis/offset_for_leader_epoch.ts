@@ -6,7 +6,7 @@
  */
 
 import { api, askPartitions, checkEpoch, outcomeOf } from "./api.ts";
-import { partitionOf } from "./names.ts";
+import { readablePartitionOf } from "./names.ts";
 
 /** Version 3: who asks. */
 export const offsetForLeaderEpoch = api({
@@ -41,7 +41,7 @@ export const offsetForLeaderEpoch = api({
     partition: asked.partition,
     ...await outcomeOf(async () => {
       const { currentLeaderEpoch, leaderEpoch, partition } = asked;
-      const name = partitionOf(topic, partition);
+      const name = readablePartitionOf(topic, partition);
       await checkEpoch(call, name, currentLeaderEpoch);
       return await call.broker.epochEnd(name, leaderEpoch);
     }, "read"),

@@ -1,0 +1,82 @@
+import assert from "node:assert/strict";
+import { CURSORS_TOPIC } from "../../server/cursors/mod.ts";
+import { readMessages } from "../../server/messages/mod.ts";
+import { ERROR_CODES } from "../../server/sessions/kafka/codec/mod.ts";
+import { startedCluster, STEP_MS_MAX } from "./directed_cluster.ts";
+import { SimKafkaClient } from "./kafka_client.ts";
+
+const NAME = "__consumer_offsets";
+
+/** A client of node 1, and ten messages in `t`. */
+async function setUp() {
+  const cluster = await startedCluster("offsets", {
+    shape: { monitorCheckMs: 500, keyBytes: 1e6 },
+  });
+  const { ask, clock, machines } = cluster;
+  const fill = async () => {
+    assert.equal(await ask("REGISTER t"), "OK");
+    for (let i = 0; i < 10; i++) assert.equal(await ask(`PUT t ${i}`), "OK");
+  };
+  await fill();
+  const client = await clock.settle(SimKafkaClient.connect(cluster, "client", "n1"));
+  const kafka: typeof client.ask = (...all) => clock.settle(client.ask(...all));
+  /** Reads up to the end that ListOffsets names. Keys and values are hexadecimal. */
+  const read = async () => {
+    const latest = [{ name: NAME, partitions: [{ partitionIndex: 0, timestamp: -1 }] }];
+    const { topics } = await kafka("ListOffsets", 7, { replicaId: -1, topics: latest });
+    const found: { key: string; value: string | undefined; ms: number }[] = [];
+    for (let fetchOffset = 0; fetchOffset < topics[0]!.partitions[0]!.offset;) {
+      const partitions = [{ partition: 0, fetchOffset, partitionMaxBytes: 1e6 }];
+      const request = { maxWaitMs: 0, minBytes: 1, topics: [{ topic: NAME, partitions }] };
+      const { records } = (await kafka("Fetch", 12, request)).responses[0]!.partitions[0]!;
+      assert.ok(records!.length > 0, `nothing comes at ${fetchOffset}`);
+      for (const { key, offset, timestampMs: ms, value } of readMessages(records!)) {
+        found.push({ key: key!.toHex(), value: value?.toHex(), ms });
+        fetchOffset = offset + 1;
+      }
+    }
+    return found;
+  };
+  const topic = () => machines[0]!.node!.inspect().metadata.partitions.get(CURSORS_TOPIC)!;
+  return { ...cluster, fill, kafka, read, topic };
+}
+
+/** Version 1, the group `g`, the topic `t`, partition 0. */
+const KEY = "0001" + "000167" + "000174" + "00000000";
+const NOBODYS_KEY = "0001" + "0000" + "0000" + "ffffffff";
+
+Deno.test("__consumer_offsets has positions and tombstones in Kafka's form, also when it is compacted", async () => {
+  const { ask, clock, finish, kafka, read, topic } = await setUp();
+  // A monitor may come before the first group.
+  const asked = { topics: [{ name: NAME }], allowAutoTopicCreation: true };
+  assert.equal((await kafka("Metadata", 9, asked)).topics[0]!.errorCode, ERROR_CODES.NONE);
+  assert.deepEqual(await read(), []);
+  for (let i = 1; i <= 9; i++) assert.equal(await ask(`MOVE t g ${i}`), "OK");
+  await clock.runUntil(() => topic().compaction.cleanedBefore === 8, { maxMs: STEP_MS_MAX });
+  assert.equal(await ask("MOVE t g forget"), "OK");
+  const found = await read();
+  // Version 3, the offset, no leader epoch, no text, the time.
+  const valueOf = (i: number) =>
+    "0003" + `${8 + i}`.padStart(16, "0") + "ffffffff" + "0000" +
+    found[i]!.ms.toString(16).padStart(16, "0");
+  assert.deepEqual(
+    found.map(({ key, value }) => [key, value]),
+    [[KEY, valueOf(0)], [KEY, valueOf(1)], [KEY, undefined]],
+  );
+  finish();
+});
+
+Deno.test("__consumer_offsets ends with a message, and has nothing of ids or of an earlier topic of a name", async () => {
+  const { administer, ask, clock, fill, finish, machines, read, topic } = await setUp();
+  assert.equal(await ask("MOVE t g 1"), "OK");
+  await administer((broker) => broker.deleteTopic("t"));
+  await fill();
+  assert.equal(await ask("MOVE t g 2"), "OK");
+  await clock.runFor(1000); // the tombstone of the first position
+  const { host } = machines[topic().segments.at(-1)!.leader - 1]!;
+  await administer((broker) => broker.transactions.init("id", { timeoutMs: 1000 }), host);
+  const found = await read();
+  assert.deepEqual(found.map(({ key }) => key), [KEY, NOBODYS_KEY]);
+  assert.equal(found[0]!.value!.slice(4, 20), "2".padStart(16, "0"));
+  finish();
+});
