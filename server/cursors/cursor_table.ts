@@ -5,12 +5,11 @@
  * @module
  */
 
-import type { Message } from "../messages/mod.ts";
 import { Shares } from "../quotas/mod.ts";
 import {
   type CommitNote,
+  type CursorEntry,
   type CursorKey,
-  decodeEntry,
   GROUP_ITSELF,
   type Move,
   type PartitionIdentity,
@@ -55,6 +54,8 @@ export interface NamedCursors {
 export class CursorTable {
   /** The offset to read on from. */
   end = 0;
+  /** It has no entry that the seal of an earlier segment than this one has lost. */
+  checkedSegment = 0;
   /** By {@link idOf}. A deleted topic's cursors stay until their tombstones come. */
   readonly #partitions: Map<string, PartitionCursors> = new Map();
   /** By the name of the cursors. */
@@ -72,11 +73,10 @@ export class CursorTable {
     this.end = 0;
   }
 
-  /** Applies the next entry. @throws {MalformedError} */
-  read(message: Pick<Message, "key" | "offset" | "value">): void {
-    const entry = decodeEntry(message);
-    this.end = message.offset + 1;
-    if (entry.kind === "move") this.#move(entry, message.offset);
+  /** Applies the next entry, which has this offset. */
+  apply(entry: CursorEntry, offset: number): void {
+    this.end = offset + 1;
+    if (entry.kind === "move") this.#move(entry, offset);
     else if (entry.state === null) this.#transactionalIds.delete(entry.name);
     else this.#transactionalIds.set(entry.name, entry.state.slice());
   }

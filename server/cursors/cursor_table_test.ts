@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import { type KeyedMessage, keyedMessagesOf } from "../../tests/helpers/keyed_messages.ts";
-import { GROUP_ITSELF } from "./cursor_entry.ts";
+import { decodeEntry, GROUP_ITSELF } from "./cursor_entry.ts";
 import { CursorTable, POSITION_BYTES } from "./cursor_table.ts";
 import { CursorAppend } from "./cursor_writer.ts";
 
@@ -66,7 +66,7 @@ Deno.test("CursorTable has the last entry of each key, wherever it goes on in a 
       ];
       for (const messages of readers) {
         const table = new CursorTable();
-        for (const message of messages) table.read(message);
+        for (const message of messages) table.apply(decodeEntry(message), message.offset);
         assert.deepEqual(contentsOf(table), expected);
       }
     }),
@@ -77,7 +77,7 @@ Deno.test("CursorTable has the last entry of each key, wherever it goes on in a 
 Deno.test("CursorTable counts for each owner what its cursors and groups take, whatever happened before", () => {
   fc.assert(fc.property(steps, (steps) => {
     const table = new CursorTable();
-    for (const message of written(steps).log) table.read(message);
+    for (const message of written(steps).log) table.apply(decodeEntry(message), message.offset);
     const byOwner = new Map<string, number>();
     for (const { cursor, note } of table.places()) {
       const { owner } = table.names.get(cursor)!;

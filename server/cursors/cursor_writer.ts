@@ -1,9 +1,10 @@
 /**
- * Appends entries to the topic of cursors, at the node that owns it.
+ * Appends entries to the topic of cursors, at the node that owns it. Its table gets them when they are committed, and needn't
+ * read them back.
  *
  * ⛔ The last entry of a key counts, and compaction removes the others. So a move that is outdated must not be appended: a
  * transaction's offset that a later commit has replaced, or the tombstone of a cursor that has moved since it was found
- * unused. The table can't tell alone, since it reads the log later. This remembers what was appended meanwhile.
+ * unused. Appends that are still on their way count for that, too.
  *
  * @module
  */
@@ -11,7 +12,9 @@
 import { isRefusal, type SegmentOwner } from "../coordination/mod.ts";
 import { KeyedEntries } from "../messages/mod.ts";
 import {
+  type CursorEntry,
   type CursorKey,
+  decodeEntry,
   encodeCursorKey,
   encodeIdKey,
   encodePosition,
@@ -24,55 +27,49 @@ const ENTRIES_TOGETHER = 1000;
 /** Where a cursor was stored that isn't there. */
 const NOWHERE = -1;
 
-/** A cursor's last entry. */
-interface Unread {
-  readonly storedAt: number;
-  /** The offset after its append. */
-  readonly end: number;
-  /** Until it is committed: what counts again if it is refused. */
-  before: Unread | undefined;
-  isRefused: boolean;
-}
-
 /** One per coordinator. Use it within `SegmentOwner.serve()`. */
 export class CursorWriter {
   readonly #log: SegmentOwner;
   readonly #table: CursorTable;
-  /** By {@link idOf}. */
-  readonly #unread: Map<string, Unread> = new Map();
+  /** What the log has taken and the table doesn't have yet, in the log's order. */
+  #unread: CursorAppend[] = [];
 
   constructor(log: SegmentOwner, table: CursorTable) {
     this.#log = log;
     this.#table = table;
-    log.keep({ load: () => {}, release: () => this.#unread.clear() });
+    log.keep({ load: () => {}, release: () => this.#unread = [] });
   }
 
   /** Begins an append. ⛔ Pass it to {@link append} in the same turn. */
   begin(): CursorAppend {
     const { baseOffset, index } = this.#log.next;
-    return new CursorAppend(baseOffset + index, (key, id) => {
-      let unread = this.#unread.get(id);
-      while (unread?.isRefused) unread = unread.before;
-      return (unread ?? this.#table.placeOf(key.partition, key.cursor))?.storedAt ?? NOWHERE;
-    });
+    return new CursorAppend(baseOffset + index, this.#storedAt);
   }
 
+  readonly #storedAt = ({ cursor, partition }: CursorKey, id: string): number =>
+    this.#unread.findLast(({ stored }) => stored.has(id))?.stored.get(id) ??
+      this.#table.placeOf(partition, cursor)?.storedAt ?? NOWHERE;
+
   /** See `SegmentOwner.append()`. */
-  async append({ end, entries, stored }: CursorAppend): Promise<void> {
-    const committed = this.#log.append(entries);
-    const { baseOffset, index } = this.#log.next;
-    const own: Unread[] = [];
+  async append(append: CursorAppend): Promise<void> {
+    if (append.entries.count === 0) return;
+    const committed = this.#log.append(append.entries);
+    const { baseOffset, index, segment } = this.#log.next;
+    const unread = this.#unread, table = this.#table;
     // The log may have refused it at once.
-    for (const [id, storedAt] of baseOffset + index === end ? stored : []) {
-      own.push({ storedAt, end, before: this.#unread.get(id), isRefused: false });
-      this.#unread.set(id, own.at(-1)!);
-    }
+    if (baseOffset + index === append.end) unread.push(append);
     try {
       await committed;
-      for (const unread of own) unread.before = undefined;
     } catch (error) {
-      for (const unread of own) unread.isRefused = isRefusal(error);
+      // After an unknown outcome it stays: it is committed if a later one is.
+      if (isRefusal(error) && unread.includes(append)) unread.splice(unread.indexOf(append), 1);
       throw error;
+    }
+    // The table may be ahead, since it has read the log, or behind, since it reads it anew.
+    while (unread.length > 0 && unread[0]!.end <= append.end && unread[0]!.start <= table.end) {
+      const { end, said, start } = unread.shift()!;
+      while (table.end < end) table.apply(said[table.end - start]!, table.end);
+      table.checkedSegment = Math.max(table.checkedSegment, segment);
     }
   }
 
@@ -98,55 +95,79 @@ export class CursorWriter {
       });
     }
   }
-
-  /** Frees the memory of what the table has read. */
-  trim(): void {
-    for (const [id, { end }] of this.#unread) if (end <= this.#table.end) this.#unread.delete(id);
-  }
 }
 
 /** Entries that are appended together, all or none. */
 export class CursorAppend {
-  readonly entries: KeyedEntries = new KeyedEntries(256);
-  /** Where its cursors count as stored, by {@link idOf}. */
-  readonly stored: Map<string, number> = new Map();
-  readonly #firstOffset: number;
-  readonly #storedAt: (key: CursorKey, id: string) => number;
+  readonly entries: KeyedEntries = new KeyedEntries();
+  /** What each of them says. */
+  readonly said: CursorEntry[] = [];
+  /** The offset of the first one. */
+  readonly start: number;
+  readonly #storedBefore: (key: CursorKey, id: string) => number;
+  #stored: Map<string, number> | null = null;
+  /** So many entries are in `#stored`. */
+  #indexed = 0;
 
-  constructor(firstOffset: number, storedAt: (key: CursorKey, id: string) => number) {
-    this.#firstOffset = firstOffset;
-    this.#storedAt = (key, id) => this.stored.get(id) ?? storedAt(key, id);
+  constructor(start: number, storedBefore: (key: CursorKey, id: string) => number) {
+    this.start = start;
+    this.#storedBefore = storedBefore;
   }
 
   /** The offset that the next entry gets. */
   get end(): number {
-    return this.#firstOffset + this.entries.count;
+    return this.start + this.said.length;
+  }
+
+  /** Where its cursors count as stored, by {@link idOf}. Plain commits never ask, so it is made when somebody does. */
+  get stored(): ReadonlyMap<string, number> {
+    const stored = this.#stored ??= new Map();
+    for (; this.#indexed < this.said.length; this.#indexed++) {
+      const entry = this.said[this.#indexed]!;
+      if (entry.kind !== "move") continue;
+      const { offset, storedAt = this.start + this.#indexed } = entry;
+      stored.set(idOf(entry), offset === null ? NOWHERE : storedAt);
+    }
+    return stored;
   }
 
   /** Adds a move. `owner`: whose share the cursor is part of. */
-  move(move: Move, owner: string = ""): void {
-    this.#add(move, encodePosition(move, owner), this.end);
+  move({ cursor, note, offset, partition }: Move, owner: string = ""): void {
+    const entry = {
+      kind: "move",
+      partition,
+      cursor,
+      owner,
+      offset,
+      storedAt: undefined,
+      note,
+    } as const;
+    this.entries.addMessage(encodeCursorKey(entry), encodePosition(entry, owner));
+    this.said.push(entry);
   }
 
   /** Adds a transaction's offset, unless the cursor has a position that was stored later. */
   commit(pending: CursorKey & { storedAt: number; value: Uint8Array | null }): void {
-    const { storedAt, value } = pending;
-    if (this.#storedAt(pending, idOf(pending)) < storedAt) this.#add(pending, value, storedAt);
+    if (this.#storedAt(pending) > pending.storedAt) return;
+    const key = encodeCursorKey(pending), { value } = pending;
+    this.entries.addMessage(key, value);
+    this.said.push(decodeEntry({ key, value }));
   }
 
   /** Adds the tombstone of a position that was found in the table, unless the cursor has moved since. */
   forget(found: CursorPosition): void {
-    if (this.#storedAt(found, idOf(found)) === found.storedAt) this.#add(found, null, NOWHERE);
+    if (this.#storedAt(found) === found.storedAt) this.move({ ...found, offset: null, note: null });
   }
 
   /** Adds the state of a transactional id; `null`: it is forgotten. */
   saveId(name: string, state: Uint8Array | null): void {
     this.entries.addMessage(encodeIdKey(name), state);
+    this.said.push({ kind: "id", name, state });
   }
 
-  #add(key: CursorKey, value: Uint8Array | null, storedAt: number): void {
-    this.stored.set(idOf(key), value === null ? NOWHERE : storedAt);
-    this.entries.addMessage(encodeCursorKey(key), value);
+  #storedAt(key: CursorKey): number {
+    const id = idOf(key);
+    return this.stored.get(id) ?? this.#storedBefore(key, id);
   }
 }
 

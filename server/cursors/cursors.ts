@@ -16,7 +16,7 @@ import {
   segmentAt,
 } from "../metadata/mod.ts";
 import { routeEnd, routeFetch, type Routes } from "../partitions/mod.ts";
-import type { CommitNote } from "./cursor_entry.ts";
+import { type CommitNote, decodeEntry } from "./cursor_entry.ts";
 import { CursorTable } from "./cursor_table.ts";
 
 /** The topic that keeps them. No client can use this name. */
@@ -69,8 +69,6 @@ export class Cursors {
   #nextRefresh: Promise<void> | null = null;
   /** When the table was empty or complete last, by the node's clock. */
   #completeMs = 0;
-  /** The open segment of the topic of cursors when the table was last checked for lost entries. */
-  #checkedSegment = 0;
 
   constructor(parts: CursorsParts) {
     this.#parts = parts;
@@ -166,8 +164,8 @@ export class Cursors {
     const segments = this.#topic?.segments ?? [];
     // ⛔ By the next segment's number: a segment that compaction has joined has the number of its first part.
     const afterLoss = segments[segments.findLastIndex(({ mayHaveLost }) => mayHaveLost) + 1];
-    if (afterLoss !== segments[0] && afterLoss!.number > this.#checkedSegment) this.#restart();
-    this.#checkedSegment = segments.at(-1)?.number ?? 0;
+    if (afterLoss !== segments[0] && afterLoss!.number > this.table.checkedSegment) this.#restart();
+    this.table.checkedSegment = segments.at(-1)?.number ?? 0;
     return end;
   }
 
@@ -187,8 +185,11 @@ export class Cursors {
     // ⛔ C7. Otherwise a group that was forgotten meanwhile stays here: its tombstone may be gone, too.
     if (isCompacted && routes.nowMs() - this.#completeMs > tombstoneMs / 2) this.#restart();
     else {
-      const reader = new MessageReader({ firstOffset: spec.offset, ...entries }, spec);
-      while (reader.next()) table.read(reader.message());
+      // The coordinator's own appends may have moved the table on meanwhile.
+      const reader = new MessageReader({ firstOffset: spec.offset, ...entries }, {
+        offset: table.end,
+      });
+      while (reader.next()) table.apply(decodeEntry(reader.message()), reader.offset);
       table.end = Math.max(table.end, reader.endOffset);
     }
     entries.release?.();

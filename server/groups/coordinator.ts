@@ -526,10 +526,8 @@ export class GroupCoordinator {
    */
   async expire(): Promise<void> {
     const { clock, cursors, routes } = this.#parts;
-    const led = routes.segments.led(CURSORS_TOPIC);
-    if (led === undefined) return;
-    if (cursors.table.end < led.committedEnd) await this.log.serve(() => this.#shares.refresh());
-    this.writer.trim();
+    if (routes.segments.led(CURSORS_TOPIC) === undefined) return;
+    await this.log.serve(() => {}); // loads the table
     await this.#forgetDeleted();
     if (clock.nowMs() - this.#expiredMs < EXPIRY_CHECK_MS) return;
     this.#expiredMs = clock.nowMs();
@@ -738,8 +736,8 @@ export class GroupCoordinator {
   }
 
   async #load(): Promise<void> {
-    const { clock, cursors: { table } } = this.#parts;
-    await this.#shares.refresh();
+    const { clock, cursors, cursors: { table } } = this.#parts;
+    await cursors.refresh();
     for (const [groupId, { note }] of table.cursorsOf(GROUP_ITSELF)) {
       if (note === null) continue;
       const state: SavedClassic | SavedConsumers = JSON.parse(note.metadata);

@@ -10,7 +10,13 @@ import {
   refusalOf,
   SegmentClosedError,
 } from "../common/mod.ts";
-import { type Cursors, CURSORS_TOPIC, CursorTable, POSITION_BYTES } from "../cursors/mod.ts";
+import {
+  type Cursors,
+  CURSORS_TOPIC,
+  CursorTable,
+  decodeEntry,
+  POSITION_BYTES,
+} from "../cursors/mod.ts";
 import {
   METADATA_FORMAT,
   QueueTable,
@@ -112,7 +118,7 @@ class Pair {
           if (this.#open.leader !== nodeId) return undefined;
           const { number } = this.#open;
           const writer = this.#writer(number, node);
-          return { number, baseOffset: 0, committedEnd: this.#log.length, writer };
+          return { number, baseOffset: 0, writer };
         },
       },
     } as unknown as Routes;
@@ -120,7 +126,9 @@ class Pair {
       table,
       refresh: async () => {
         await Promise.resolve();
-        while (table.end < this.#log.length) table.read(this.#log[table.end]!);
+        while (table.end < this.#log.length) {
+          table.apply(decodeEntry(this.#log[table.end]!), table.end);
+        }
       },
       positionsOf: async (cursor: string) => {
         await cursors.refresh();

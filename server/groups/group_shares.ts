@@ -3,8 +3,8 @@
  * {@link GROUP_MEMORY_BYTES_MAX}. Who has no room left loses its oldest groups and cursors without members first, and only
  * then is refused.
  *
- * The table of cursors counts what has been read from the log. Two things are added here: what groups keep in the
- * coordinator's memory, and what was written since the log was read.
+ * The table of cursors counts what is committed. Two things are added here: what groups keep in the
+ * coordinator's memory, and what is being written.
  *
  * @module
  */
@@ -80,7 +80,7 @@ export class GroupShareError extends GroupError {
 export interface GroupSharesParts {
   readonly clock: Clock;
   readonly logger: Logger;
-  readonly cursors: Pick<Cursors, "refresh" | "table">;
+  readonly cursors: Pick<Cursors, "table">;
   readonly metadata: () => Pick<MetadataState, "format" | "users">;
   /** The owner of a group in the coordinator's memory. */
   readonly liveOwnerOf: (name: string) => string | undefined;
@@ -93,8 +93,6 @@ export interface GroupSharesParts {
 /** One per coordinator. */
 export class GroupShares {
   readonly #parts: GroupSharesParts;
-  /** What each owner has written since the log was read, bytes. Maybe less of it is new. */
-  #unread: Map<string, number> = new Map();
   /** Searches for room, by their owners. Those that found nothing stay for {@link FULL_MS}. */
   readonly #searches: Map<string, Promise<boolean>> = new Map();
   #loggedMs = -Infinity;
@@ -184,7 +182,7 @@ export class GroupShares {
     write: () => Promise<void>,
   ): Promise<void> {
     let bytes = moves.reduce((sum, move) => sum + bytesOf(move.cursor, move), 0);
-    // Most moves are of cursors that exist. To find out which, takes longer than to write them: that is left for later.
+    // Most moves are of cursors that exist. That is looked up only if it matters.
     if (this.#roomFor(owner) < bytes) {
       bytes = Math.max(0, this.#parts.cursors.table.growthBy(moves));
       this.mustHaveRoom(owner, bytes);
@@ -193,19 +191,7 @@ export class GroupShares {
     try {
       await write();
     } finally {
-      if (bytes > 0) this.#unread.set(owner, (this.#unread.get(owner) ?? 0) + bytes);
-    }
-  }
-
-  /** Reads the log. What was counted before it was read is counted by the table now. */
-  async refresh(): Promise<void> {
-    const read = this.#unread;
-    this.#unread = new Map();
-    const { cursors } = this.#parts;
-    try {
-      await cursors.refresh();
-    } finally {
-      for (const [owner, bytes] of read) this.add(owner, -bytes);
+      this.add(owner, -bytes);
     }
   }
 
@@ -234,7 +220,6 @@ export class GroupShares {
 
   async #makeRoom(owner: string, bytes: number): Promise<boolean> {
     const { clock, cursors: { table }, forget } = this.#parts;
-    await this.refresh();
     const missing = bytes - this.#roomFor(owner);
     if (missing <= 0) return true;
     const wanted = Math.max(missing, table.shares.usedBy(owner) * FORGOTTEN_PART);
@@ -243,7 +228,6 @@ export class GroupShares {
     this.#log(owner, names);
     const oldest = new Set(names);
     await forget(await findUnused(clock, table, (name) => oldest.has(name)));
-    await this.refresh();
     return true;
   }
 

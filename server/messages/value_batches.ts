@@ -29,17 +29,32 @@ const ABSENT = 1;
 const DATE_MS = 1;
 
 /** Messages with keys that the cluster writes itself. Each entry has the key and the value as a record has them. */
-export class KeyedEntries extends RecordBatchBuilder {
+export class KeyedEntries implements RecordBatch {
+  count = 0;
+  readonly #writer = new ByteWriter(256);
+
+  get entryCount(): number {
+    return this.count;
+  }
+
+  get bytes(): Uint8Array {
+    return this.#writer.view;
+  }
+
   /** `value`: `null` for a tombstone. */
   addMessage(key: Uint8Array, value: Uint8Array | null): void {
-    const fields = new ByteWriter(MESSAGE_HEAD_BYTES_MAX + key.length + (value?.length ?? 0));
-    for (const field of [key, value]) {
-      let rest = field === null ? ABSENT : 2 * field.length;
-      for (; rest >= 128; rest >>>= 7) fields.u8(rest & 127 | 128);
-      fields.u8(rest);
-      if (field !== null) fields.raw(field);
-    }
-    this.add(fields.view);
+    const valueBytes = value === null ? 1 : numberBytes(value.length) + value.length;
+    this.#writer.u32(numberBytes(key.length) + key.length + valueBytes);
+    this.#addField(key);
+    if (value === null) this.#writer.u8(ABSENT);
+    else this.#addField(value);
+    this.count++;
+  }
+
+  #addField(field: Uint8Array): void {
+    let rest = 2 * field.length;
+    for (; rest >= 128; rest >>>= 7) this.#writer.u8(rest & 127 | 128);
+    this.#writer.u8(rest).raw(field);
   }
 }
 

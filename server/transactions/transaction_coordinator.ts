@@ -467,7 +467,7 @@ export class TransactionCoordinator {
       for (const { bornSegment, groupId: cursor, partition, ...pending } of id.committedOffsets) {
         append.commit({ partition: { name: partition, bornSegment }, cursor, ...pending });
       }
-      if (append.entries.lengthBytes < APPEND_BYTES) continue;
+      if (append.entries.bytes.length < APPEND_BYTES) continue;
       this.#schedule();
       break;
     }

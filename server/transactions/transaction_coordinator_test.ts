@@ -15,7 +15,7 @@ import {
   TransactionEndingError,
   UnavailableError,
 } from "../common/mod.ts";
-import { type Cursors, CursorTable } from "../cursors/mod.ts";
+import { type Cursors, CursorTable, decodeEntry } from "../cursors/mod.ts";
 import { GroupCoordinator, NOBODY } from "../groups/mod.ts";
 import { MetadataState } from "../metadata/mod.ts";
 import type { Routes } from "../partitions/mod.ts";
@@ -125,7 +125,9 @@ class World {
   }
 
   #readInto(table: CursorTable): CursorTable {
-    for (const entry of this.appends.flat().slice(table.end)) table.read(entry);
+    for (const entry of this.appends.flat().slice(table.end)) {
+      table.apply(decodeEntry(entry), entry.offset);
+    }
     return table;
   }
 

@@ -126,7 +126,7 @@ export const PLANTED_COMPACTION_BUGS: Readonly<Record<string, PlantedBug>> = {
   outdatedOffsetAppended: rare("a transaction's offset isn't appended behind a later one", {
     file: "server/transactions/transaction_coordinator_test.ts",
     filter: "appends no offset behind",
-  }, { file: CURSOR_WRITER, from: "(unread ?? this.#table", to: "(this.#table" }),
+  }, { file: CURSOR_WRITER, from: "stored.has(id))?", to: "stored.size < 0)?" }),
   movedCursorForgotten: rare("a cursor that has moved meanwhile isn't forgotten", {
     file: "server/groups/coordinator_test.ts",
     filter: "about to replace",
