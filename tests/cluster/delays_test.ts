@@ -1,0 +1,101 @@
+/**
+ * Many delayed messages, on real nodes. It prints the leader's memory, and how late jobs come. `WALRUS_TEST_EFFORT=50`
+ * delays a million.
+ *
+ * @module
+ */
+
+import assert from "node:assert/strict";
+import { WalrusClient } from "../../client/mod.ts";
+import type { Jobs, QueueDetails } from "../../server/sessions/http/api.ts";
+import { PATIENT } from "../helpers/client/mod.ts";
+import { testEffort } from "../helpers/world/mod.ts";
+import { memoryMiB, pause, until, withCluster } from "./mod.ts";
+
+const PATH = "/v1/topics/mails/queues/senders";
+const BATCH = 100;
+const DAY_MS = 86_400_000;
+/** Jobs that are due while the test runs, and over how long, milliseconds. The leader is killed in the middle. */
+const SOON = 1000;
+const SOON_MS = 10_000;
+
+function percentiles(lateMs: number[]): string {
+  const sorted = lateMs.toSorted((a, b) => a - b);
+  const at = (part: number) => sorted[Math.floor(part * (sorted.length - 1))];
+  return `${sorted.length} jobs are late by ${at(0.5)} ms (p50), ${at(0.99)} ms (p99), at most ${
+    at(1)
+  } ms`;
+}
+
+Deno.test("Delayed messages hold nobody up, are never early, and outlive the leader", async () => {
+  await withCluster({}, async ({ clientPorts, nodes }) => {
+    const addresses = clientPorts.map((port) => `127.0.0.1:${port}`).join();
+    await using client = await WalrusClient.connect(addresses, PATIENT);
+    await client.register("mails");
+    const put = (duesMs: number[]) =>
+      client.appendBatch(
+        "mails",
+        duesMs.map((ms) => ({
+          value: `${ms}`,
+          headers: [{ name: "deliver-after", value: `${ms}` }],
+        })),
+      );
+    const take = async () =>
+      (await client.http<Jobs>(`POST ${PATH}/take?count=100&waitMs=1000`)).jobs;
+    const accept = (jobs: Jobs["jobs"]) =>
+      client.http(`POST ${PATH}/accept`, { receipts: jobs.map(({ receipt }) => receipt) });
+    const inWeeks = () => Date.now() + Math.floor(DAY_MS * (1 + 27 * Math.random()));
+
+    let later = 0;
+    while (later < 20_000 * testEffort()) {
+      await Promise.all(
+        Array.from({ length: 20 }, () => put(Array.from({ length: BATCH }, inWeeks))),
+      );
+      later += 20 * BATCH;
+    }
+    await put([0]);
+    const leader = nodes[(await client.state("mails")).leader_node - 1]!;
+    const beforeMiB = await memoryMiB(leader, "VmRSS"), startMs = Date.now();
+    let first: Jobs["jobs"] = [];
+    while (first.length === 0) first = await take();
+    const passedMs = Date.now() - startMs, afterMiB = await memoryMiB(leader, "VmRSS");
+    assert.deepEqual(first.map(({ offset }) => offset), [later]);
+    await accept(first);
+
+    // In one list with some for later, so that the next leader finds them there.
+    const fromMs = Date.now() + 2000, killMs = fromMs + SOON_MS / 2;
+    const soon = () => fromMs + Math.floor(Math.random() * SOON_MS);
+    for (let count = 0; count < SOON; count += BATCH / 2, later += BATCH / 2) {
+      await put(Array.from({ length: BATCH }, (_, at) => at % 2 === 0 ? soon() : inWeeks()));
+    }
+    const got = new Map<number, { dueMs: number; lateMs: number }>();
+    const work = async () => {
+      while (got.size < SOON) {
+        const jobs = await take().catch(() => []);
+        for (const { offset, value } of jobs) {
+          const dueMs = Number(value);
+          if (!got.has(offset)) got.set(offset, { dueMs, lateMs: Date.now() - dueMs });
+        }
+        if (jobs.length > 0) await accept(jobs).catch(() => {});
+      }
+    };
+    const kill = pause(Math.max(0, killMs - Date.now())).then(() => leader.kill());
+    await Promise.all([kill, work(), work(), work(), work()]);
+    const lateIn = (from: number, to: number) =>
+      [...got.values()].filter(({ dueMs }) => from <= dueMs && dueMs < to).map(({ lateMs }) =>
+        lateMs
+      );
+    assert.ok(lateIn(0, Infinity).every((ms) => ms >= 0), "none is early");
+    await until("the rest is still delayed", async () => {
+      const { delayed, lost } = await client.http<QueueDetails>(`GET ${PATH}`);
+      return delayed === later && lost === 0;
+    });
+    // deno-lint-ignore no-console
+    console.log([
+      `${later} are delayed. The job behind them came after ${passedMs} ms`,
+      `the leader's memory: ${beforeMiB.toFixed(0)} MiB before, ${afterMiB.toFixed(0)} MiB after`,
+      `before the kill: ${percentiles(lateIn(0, killMs - 100))}`,
+      `after it: ${percentiles(lateIn(killMs - 100, Infinity))}`,
+    ].join("\n"));
+  });
+});
