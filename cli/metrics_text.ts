@@ -297,6 +297,12 @@ function* queueMetrics({ queues }: NodeMetrics): Iterable<Metric> {
     "Messages that wait for their time.",
     of((row) => row.delayed),
   ];
+  yield ["walrus_queue_workers", "Workers that have messages.", of((row) => row.workers)];
+  yield [
+    "walrus_queue_retried_attempts",
+    "Attempts that have failed and were repeated. The sum over all nodes only grows.",
+    of((row) => row.retried),
+  ];
   yield [
     "walrus_queue_dead_messages",
     "Dead messages that were not sent back.",
@@ -309,7 +315,7 @@ function* queueMetrics({ queues }: NodeMetrics): Iterable<Metric> {
   ];
   yield [
     "walrus_queue_stuck",
-    "Whether too many messages are delayed, or dead letters can't be written.",
+    "Whether it is full, can't write dead letters, or its delayed messages are in danger.",
     of((row) => Number(row.is_full || row.problem !== null)),
   ];
   yield [

@@ -112,12 +112,16 @@ export interface QueueRow {
   waiting: number;
   taken: number;
   delayed: number;
+  /** Attempts that have failed and were repeated, since the queue began. */
+  retried: number;
+  /** Workers that have messages; at most 100 are counted. */
+  workers: number;
   dead_letters: number;
   /** The age of the first waiting message; 0: none waits. */
   oldest_ms: number;
   /** So many messages are delayed that it gives out no newer ones. */
   is_full: boolean;
-  /** Why dead letters can't be written. */
+  /** Why dead letters can't be written, or delayed messages will be late or lost. */
   problem: string | null;
 }
 

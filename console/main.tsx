@@ -15,7 +15,7 @@ import { ClusterPage, useClusterHistory } from "./cluster/mod.ts";
 import { GroupPage, GroupsPage } from "./groups/mod.ts";
 import { LoginPage, Shell } from "./shell/mod.ts";
 import { TopicPage, TopicsPage } from "./topics/mod.ts";
-import { QueuesPage } from "./queues/mod.ts";
+import { QueuePage, QueuesPage } from "./queues/mod.ts";
 import { TransactionsPage } from "./transactions/mod.ts";
 import { UserPage, UsersPage } from "./users/mod.ts";
 import { Empty, linkTo, usePlace } from "./ui/mod.ts";
@@ -82,7 +82,9 @@ function Page(
         ? <GroupsPage seesAll={seesAll} />
         : <GroupPage key={name} name={name} />;
     case "queues":
-      return <QueuesPage />;
+      return name === undefined
+        ? <QueuesPage />
+        : <QueuePage key={`${name}/${part}`} topic={name} name={part} />;
     case "transactions":
       return <TransactionsPage />;
     case "cluster":

@@ -54,7 +54,11 @@ function queuesTable(queues: readonly Queue[]): string[] {
       queue.name,
       ...[waiting, taken, delayed, retried, deadLetters + dying, lost].map(grouped),
       oldestTime === null ? "-" : timeText(Date.parse(oldestTime)),
-      silent > 0 ? `without ${counted(silent, "partition")}` : queue.isFull ? "full" : "",
+      silent > 0
+        ? `without ${counted(silent, "partition")}`
+        : queue.isFull
+        ? "full"
+        : queue.problem ?? "",
     ];
   });
   return alignedTable(["topic", "queue", ...COUNTS, "oldest", "note"], rows, { right: COUNTS });

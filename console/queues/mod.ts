@@ -4,4 +4,5 @@
  * @module
  */
 
+export * from "./queue_page.tsx";
 export * from "./queues_page.tsx";

@@ -86,8 +86,8 @@ function columnsOf(choose: (choice: Choice) => void): Column<Queue>[] {
   return [
     ["Queue", (queue) => (
       <>
-        {queue.name}
-        <span class="quiet">{remarkOf(queue)}</span>
+        <a href={linkTo(["queues", queue.topic, queue.name])}>{queue.name}</a>
+        <span class="quiet">{remarksOf(queue).map((text) => ` · ${text}`)}</span>
       </>
     )],
     ["Topic", ({ topic }) => <a href={linkTo(["topics", topic])}>{topic}</a>],
@@ -106,13 +106,16 @@ function columnsOf(choose: (choice: Choice) => void): Column<Queue>[] {
   ];
 }
 
-function remarkOf({ isFull, lost, problem, unavailablePartitions: silent }: Queue): string {
+/** What is wrong with the queue. */
+export function remarksOf(
+  { isFull, lost, problem, unavailablePartitions: silent }: Queue,
+): string[] {
   return [
     silent > 0 && `without ${counted(silent, "partition")}`,
     isFull && "too many are delayed: newer messages wait",
     lost > 0 && `${count(lost)} deleted unfinished`,
     problem,
-  ].filter(Boolean).map((text) => ` · ${text}`).join("");
+  ].flatMap((text) => text || []);
 }
 
 interface DialogProps {

@@ -152,7 +152,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "Queue {{ $labels.queue }} of {{ $labels.topic }} is full, or can't write dead letters"
+          summary: "Queue {{ $labels.queue }} of {{ $labels.topic }} is full, or has a problem with dead letters or delays"
           description: "`walrus cli check` says which, and why."
           runbook: "OPERATIONS.md: Jobs wait in a queue"
 

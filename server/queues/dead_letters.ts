@@ -17,7 +17,7 @@ import {
   type TopicSettings,
 } from "../metadata/mod.ts";
 import type { Routes } from "../partitions/mod.ts";
-import { readMessages } from "./queue_reads.ts";
+import { DELIVER_AFTER, ONLY_FOR, readMessages } from "./queue_reads.ts";
 import { QUEUE_SETTINGS, type QueueSettings, TAKES_DEAD_LETTERS } from "./queue_settings.ts";
 import type { Run } from "./queue_state.ts";
 
@@ -55,6 +55,11 @@ export interface LetterSource {
 export interface PlacedLetter {
   readonly offset: number;
   readonly letterOffset: number;
+}
+
+/** A letter that was read. `copy`: key, value and headers of its message, if it has any of these. */
+export interface FoundLetter extends PlacedLetter {
+  readonly copy: Pick<Message, "headers" | "key" | "value"> | null;
 }
 
 /** Writes the letters for the first messages of a dying run. Resolves when they are committed. */
@@ -106,7 +111,7 @@ async function mustTakeLetters(
 }
 
 function letterOf(
-  { clock, crc32c }: DeadLetterParts,
+  parts: DeadLetterParts,
   { index, offset, queue, run }: LetterSource & { run: Run; offset: number },
   copied: Message | null,
 ): Uint8Array {
@@ -114,16 +119,36 @@ function letterOf(
     ...{ topic: queue.topic, partition: index, offset, group: queue.name },
     ...{ "delivery.count": run.attempts, message: run.cause, "queue.id": queue.id },
   }).map(([name, value]) => ({ name: HEADER + name, value: ENCODER.encode(`${value}`) }));
+  const { headers = [], key = null, value = null } = copied ?? {};
+  // ⛔ With the date of the death: a message that was sent back may die again, and that letter is no repetition.
+  const id = `letter ${queue.id} ${index} ${offset} ${run.dateMs}`;
+  return batchOnce(parts, id, { key, value, headers: [...own, ...headers] });
+}
+
+/** Appends the message of a letter to its partition again, for this queue only. Resolves when that is committed. */
+export async function appendAgain(
+  parts: DeadLetterParts,
+  { index, queue }: LetterSource,
+  { copy, letterOffset, offset }: FoundLetter,
+): Promise<void> {
+  const headers = [
+    { name: ONLY_FOR, value: ENCODER.encode(queue.name) },
+    ...copy!.headers.filter(({ name }) => name !== ONLY_FOR && name !== DELIVER_AFTER),
+  ];
+  const id = `again ${queue.id} ${index} ${offset} ${letterOffset}`;
+  const batch = batchOnce(parts, id, { ...copy!, headers });
+  await parts.broker().openAppends().append(partitionName(queue.topic, index), batch);
+}
+
+/** A batch with one message. The next leader makes the same producer of the id, so the topic recognizes its repetition. */
+function batchOnce(
+  { clock, crc32c }: DeadLetterParts,
+  id: string,
+  message: NonNullable<FoundLetter["copy"]>,
+): Uint8Array {
   const writer = new BatchWriter();
-  writer.add({
-    ...{ offset: 0, timestampMs: Math.round(clock.wallMs()) },
-    ...{ key: copied?.key ?? null, value: copied?.value ?? null },
-    headers: [...own, ...copied?.headers ?? []],
-  });
-  // The next leader makes the same id, so the topic recognizes its repetition. ⛔ With the date of the death: a message that
-  // was sent back may die again, and that letter is no repetition.
-  const hash = createHash("sha256").update(`letter ${queue.id} ${index} ${offset} ${run.dateMs}`);
-  const producerId = hash.digest().readBigUInt64BE() >> 1n;
+  writer.add({ ...message, offset: 0, timestampMs: Math.round(clock.wallMs()) });
+  const producerId = createHash("sha256").update(id).digest().readBigUInt64BE() >> 1n;
   const producer = { producerId, producerEpoch: 0, baseSequence: 0 };
   return writer.finish({ leaderEpoch: 0, crc32c, producer });
 }
@@ -133,9 +158,9 @@ export async function findLetters(
   { routes }: DeadLetterParts,
   { index, queue }: LetterSource,
   { offset, topic }: { topic: string; offset: number },
-): Promise<{ letters: PlacedLetter[]; end: number }> {
+): Promise<{ letters: FoundLetter[]; end: number }> {
   const { end, messages } = await readMessages(routes, topic, { offset, count: LETTERS_MAX });
-  const letters = messages.flatMap(({ headers, offset: letterOffset }) => {
+  const letters = messages.flatMap(({ headers, key, offset: letterOffset, value }) => {
     const numberOf = (name: string) => {
       const value = headers.find((header) => header.name === HEADER + name)?.value;
       const text = value ? DECODER.decode(value) : "";
@@ -143,7 +168,9 @@ export async function findLetters(
     };
     const offset = numberOf("offset");
     const isOwn = numberOf("queue.id") === queue.id && numberOf("partition") === index;
-    return isOwn && offset !== null ? [{ offset, letterOffset }] : [];
+    const copied = headers.filter(({ name }) => !name.startsWith(HEADER));
+    const copy = key || value || copied.length > 0 ? { key, value, headers: copied } : null;
+    return isOwn && offset !== null ? [{ offset, letterOffset, copy }] : [];
   });
   return { letters, end };
 }

@@ -7,17 +7,25 @@
 import { sleep, type Timer } from "../../world/mod.ts";
 import {
   errorCodeOf,
+  ForbiddenError,
   READ_BYTES_MAX,
   UnavailableError,
   wireMessage,
   withLimit,
 } from "../common/mod.ts";
-import type { QueueInfo } from "../metadata/mod.ts";
+import { isCompacted, type QueueInfo, retentionOf } from "../metadata/mod.ts";
 import { isNotLeading } from "../partitions/mod.ts";
-import { findLetters, sendLetters } from "./dead_letters.ts";
+import { appendAgain, findLetters, sendLetters } from "./dead_letters.ts";
 import { LedLists } from "./led_lists.ts";
 import type { PartitionQueues } from "./partition_queues.ts";
-import type { PartitionQueueReport, SentBack, TakenMessages, Wanted } from "./queue_messages.ts";
+import { unfinishedJobs } from "./queue_jobs.ts";
+import type {
+  PartitionQueueReport,
+  SentBack,
+  TakenMessages,
+  UnfinishedJob,
+  Wanted,
+} from "./queue_messages.ts";
 import { messagesWith, readMessages, recordsWith } from "./queue_reads.ts";
 import type { QueueSettings } from "./queue_settings.ts";
 import { type Acknowledgement, isDue, type Moment, type QueueState } from "./queue_state.ts";
@@ -33,6 +41,8 @@ const LETTERS_RETRY_MS_MIN = 50;
 const LETTERS_RETRY_MS_MAX = 5000;
 /** How long one call sends dead letters back, milliseconds. */
 const SEND_BACK_MS = 500;
+/** How long reports tell of an impossible `deliver-after`, milliseconds. */
+const TOO_LATE_SHOWN_MS = 3_600_000;
 /** Workers in a report. */
 const WORKERS_MAX = 100;
 
@@ -54,6 +64,8 @@ export class LedQueue {
   /** Why dead letters can't be written. */
   #problem: string | null = null;
   #oldest = { offset: -1, timestampMs: -1 };
+  /** When a `deliver-after` was last found to be more than a year ahead, and what it said. */
+  #tooLate = { atMs: -Infinity, dateMs: 0 };
   #hasEnded = false;
 
   constructor(partition: PartitionQueues, { info, state }: { info: QueueInfo; state: QueueState }) {
@@ -125,6 +137,7 @@ export class LedQueue {
       isUncommitted: policy.isUncommitted || next.first >= end,
       ...{ first: next.first, end: Math.min(next.end, next.first + offsets) },
       ...{ bytesMax: Math.min(wanted.bytesMax, READ_BYTES_MAX), dateMs: before.dateMs },
+      queue: this.#info.name,
     });
     // ⛔ After that the worker's node gives up. What is taken then would be with nobody until its lease ends.
     if (!reading || !await withLimit(partition.parts.clock, leftMs, reading)) {
@@ -145,6 +158,7 @@ export class LedQueue {
         state.stored.lost += count;
         partition.parts.onLost(count);
       }
+      if (read.tooLateMs > 0) this.#tooLate = { atMs: at.nowMs, dateMs: read.tooLateMs };
       if (spans.length > 0) this.#expiresMs = Math.min(this.#expiresMs, untilMs);
       let ms = Math.min(this.#expiresMs - at.nowMs, this.#lists.tend(at));
       for (const { dateMs } of read.messages) if (dateMs > 0) ms = Math.min(ms, dateMs - at.dateMs);
@@ -194,6 +208,29 @@ export class LedQueue {
     if (!this.#state.expire(at, this.#settings, holder)) return;
     this.#review(at);
     await this.#partition.commit();
+  }
+
+  /** See `queue_jobs.ts`. */
+  async unfinished(): Promise<UnfinishedJob[]> {
+    this.#update();
+    const jobs = await unfinishedJobs(this.#partition, {
+      queue: this.#info.name,
+      state: this.#state,
+      isUncommitted: this.#settings.isUncommitted,
+    });
+    this.#review(this.#partition.now());
+    return jobs;
+  }
+
+  /** Does what an operator says about one of these. Resolves when that is committed; with false, if it is none of them. */
+  async decide(offset: number, action: "release" | "reject"): Promise<boolean> {
+    // Another leader may have shown it.
+    if (offset >= this.#state.stored.next) await this.unfinished();
+    const { at } = this.#update();
+    if (!this.#state.decide(offset, action, { at, policy: this.#settings })) return false;
+    this.#review(at);
+    await this.#partition.commit();
+    return true;
   }
 
   /** Forgets all that isn't finished, and goes on at an offset. Returns that, within what the partition has. */
@@ -314,14 +351,14 @@ export class LedQueue {
   }
 
   /** Lets the messages of some dead letters wait again. How far that has come is in the same record, so each comes once. */
-  async sendBack(): Promise<SentBack> {
+  async sendBack({ mayAppend }: { mayAppend: boolean }): Promise<SentBack> {
     const partition = this.#partition, { stored } = this.#state;
     const { clock } = partition.parts;
     const result = { sent: 0, deleted: 0, left: 0 };
     const deadlineMs = clock.nowMs() + SEND_BACK_MS;
     try {
       while (stored.letters !== null && clock.nowMs() < deadlineMs) {
-        if (!await this.#sendSomeBack(result)) break;
+        if (!await this.#sendSomeBack(result, mayAppend)) break;
       }
     } catch (error) {
       if (result.sent + result.deleted === 0) throw error;
@@ -332,7 +369,10 @@ export class LedQueue {
   }
 
   /** Returns whether it can go on. */
-  async #sendSomeBack(result: { sent: number; deleted: number }): Promise<boolean> {
+  async #sendSomeBack(
+    result: { sent: number; deleted: number },
+    mayAppend: boolean,
+  ): Promise<boolean> {
     const partition = this.#partition, state = this.#state, { parts } = partition;
     const known = state.stored.letters!, { topic } = known;
     const { first, stable } = await parts.broker().offsets(topic).catch((error) => {
@@ -340,16 +380,32 @@ export class LedQueue {
       return { first: 0, stable: 0 };
     });
     const offset = Math.max(known.from, first);
+    const source = { queue: this.#info, index: partition.index };
     const { end, letters } = offset < stable
-      ? await findLetters(parts, { queue: this.#info, index: partition.index }, { topic, offset })
+      ? await findLetters(parts, source, { topic, offset })
       : { letters: [], end: offset };
     const ends = partition.mustFindEnds();
-    // Another call has sent them back, or more have died.
-    if (state.stored.letters !== known) return true;
+    // ⛔ In a compacted topic the old value would replace a newer one.
+    const mayReturn = !isCompacted(partition.topic);
+    const appended = letters.filter(({ copy, offset }) => offset < ends.first && copy && mayReturn);
+    if (appended.length > 0 && !mayAppend) {
+      throw new ForbiddenError(
+        "topic",
+        `messages of dead letters are no longer in ${this.#info.topic}: ` +
+          `only a user who may write to it can send them back`,
+      );
+    }
+    await Promise.all(appended.map((letter) => appendAgain(parts, source, letter)));
+    // Another call has sent them back, more have died, or more were deleted.
+    if (state.stored.letters !== known || partition.mustFindEnds().first > ends.first) return true;
     if (end === offset && offset < stable) throw new UnavailableError(`${topic} can't be read now`);
     let { count } = known, from = end;
     for (const letter of letters) {
-      const outcome = letter.offset < ends.first ? "deleted" : state.revive(letter.offset);
+      const outcome = letter.offset >= ends.first
+        ? state.revive(letter.offset)
+        : appended.includes(letter)
+        ? "done"
+        : "deleted";
       if (outcome === "later") {
         from = letter.letterOffset;
         break;
@@ -381,10 +437,26 @@ export class LedQueue {
       ...{ delayed: delayed + inLists.delayed, ...counts, retried, dead, lost },
       deadLetters: letters?.count ?? 0,
       isFull: state.room === 0 && !this.#lists.wantsList(at),
-      problem: this.#problem ?? this.#lists.problem,
+      problem: this.#problem ?? this.#lists.problem ?? this.#problemOfDates(at),
       workers: [...workers].map(([worker, taken]) => ({ worker, taken })),
       oldestMs: oldest < end ? await this.#timeOf(oldest) : null,
     };
+  }
+
+  #problemOfDates({ dateMs, nowMs }: Moment): string | null {
+    const { lists, runs } = this.#state.stored;
+    const { ms } = retentionOf(this.#partition.topic);
+    const latestMs = Math.max(
+      ...lists.map(({ lastMs }) => lastMs),
+      ...runs.map((run) => run.dateMs),
+    );
+    if (ms !== null && latestMs > dateMs + ms) {
+      return `messages are delayed until ${new Date(latestMs).toISOString()}, ` +
+        `and retention_ms=${ms} lets them be deleted before that`;
+    }
+    if (nowMs - this.#tooLate.atMs > TOO_LATE_SHOWN_MS) return null;
+    return `deliver-after=${this.#tooLate.dateMs} is more than a year ahead, and was ignored: ` +
+      `give milliseconds since 1970`;
   }
 
   async #timeOf(offset: number): Promise<number | null> {

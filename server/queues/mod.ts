@@ -3,7 +3,7 @@
  *
  * - `queue_state.ts` is one queue in one partition, pure. `queue_record.ts` encodes all of a partition.
  * - `queue_lists.ts` keeps its delayed messages out of memory, in records of `list_part.ts`. `led_lists.ts` reads and merges them.
- * - At the partition's leader: `led_queue.ts` runs one queue, with `queue_reads.ts` and `dead_letters.ts`;
+ * - At the partition's leader: `led_queue.ts` runs one queue, with `queue_reads.ts`, `dead_letters.ts` and `queue_jobs.ts`;
  *   `partition_queues.ts` writes the records; `led_queues.ts` has all partitions of the node.
  * - At any node: `queues.ts` is what clients call. `queue_messages.ts` is what it asks the leaders.
  * - `queue_settings.ts` has the settings, `queue_reports.ts` the sums, `queue_metrics.ts` a node's part of them.
@@ -18,6 +18,7 @@ export * from "./led_queues.ts";
 export * from "./queue_lists.ts";
 export * from "./queue_messages.ts";
 export * from "./queue_metrics.ts";
+export { DELIVER_AFTER } from "./queue_reads.ts";
 export * from "./queue_record.ts";
 export * from "./queue_reports.ts";
 export * from "./queue_settings.ts";

@@ -21,6 +21,7 @@ import {
   type PartitionInfo,
   type QueueInfo,
   segmentOf,
+  type TopicInfo,
   topicOfPartition,
 } from "../metadata/mod.ts";
 import { isNotLeading, routeOffsetAt } from "../partitions/mod.ts";
@@ -147,6 +148,11 @@ export class PartitionQueues {
     const { committedEnd, readableEnd, stableEnd } = this.mustLead();
     const first = firstOffsetOf(this.parts.routes.partitionNow(this.name)!);
     return { first, end: Math.min(readableEnd, isUncommitted ? committedEnd : stableEnd) };
+  }
+
+  /** As metadata has it now. Call it while {@link mustLead} holds. */
+  get topic(): TopicInfo {
+    return this.parts.routes.partitionNow(this.name)!.topic;
   }
 
   /** The number of the oldest segment. */

@@ -69,10 +69,26 @@ export interface TakenHere {
 export interface SentBack {
   /** Their messages wait again. */
   readonly sent: number;
-  /** The message, or its letter, is no longer in its topic. */
+  /** Neither the topic nor a letter has the message any more. */
   readonly deleted: number;
   /** They need another call. */
   readonly left: number;
+}
+
+/** A message that isn't finished. */
+export interface UnfinishedJob {
+  readonly partition: number;
+  readonly offset: number;
+  readonly state: "waiting" | "delayed" | "taken";
+  /** Attempts that have ended. */
+  readonly attempts: number;
+  /** When a delayed one is due, milliseconds since 1970. */
+  readonly dueMs: number | null;
+  /** Who has a taken one. */
+  readonly worker: string | null;
+  readonly timestampMs: number;
+  /** The beginning of its value. */
+  readonly preview: string | null;
 }
 
 /** The calls that change a queue in one partition, with their results. */
@@ -80,7 +96,9 @@ export interface QueueChanges {
   acknowledge(said: readonly Acknowledgement[], options: { isAllOrNothing: boolean }): boolean[];
   releaseAll(holder: string): void;
   reset(offset: number): number;
-  sendBack(): SentBack;
+  sendBack(options: { mayAppend: boolean }): SentBack;
+  unfinished(): UnfinishedJob[];
+  decide(offset: number, action: "release" | "reject"): boolean;
 }
 
 /** One of these calls. */
@@ -109,7 +127,7 @@ export interface QueueNumbers {
   readonly oldestMs: number | null;
   /** So many messages are delayed or dying that no new ones are given out. */
   readonly isFull: boolean;
-  /** Why dead letters can't be written. */
+  /** Why dead letters can't be written, or delayed messages will be late or lost. */
   readonly problem: string | null;
   readonly workers: readonly { readonly worker: string; readonly taken: number }[];
 }

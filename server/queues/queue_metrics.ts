@@ -58,12 +58,14 @@ export class QueueMeter {
         oldestMs,
         problem,
         queue,
+        retried,
         taken,
         topic,
         waiting,
+        workers,
       } = queueReport(byId.get(id)!, { reports, count: 0 });
       return {
-        ...{ queue, topic, waiting, taken, delayed, problem },
+        ...{ queue, topic, waiting, taken, delayed, retried, problem, workers: workers.length },
         ...{ dead_letters: deadLetters + dying, is_full: isFull },
         oldest_ms: oldestMs === null ? 0 : Math.max(0, Math.round(clock.wallMs() - oldestMs)),
       };

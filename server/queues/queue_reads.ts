@@ -25,6 +25,9 @@ import type { FoundMessages, Span } from "./queue_state.ts";
 /** No queue gives out a message before the time in this header: milliseconds since 1970, or ISO 8601 with a zone. */
 export const DELIVER_AFTER = "deliver-after";
 
+/** A message whose first header has this name is for the queue that it names. All others pass it. */
+export const ONLY_FOR = "__dlq.queue";
+
 /** Reads whose rest a node keeps, each of about a megabyte. Further queues read only what a worker wants. */
 const RESTS_MAX = 16;
 /** A rest is dropped between once and twice this time after its read, milliseconds. */
@@ -48,6 +51,8 @@ export interface ReadSpan extends Span, StoredRecords {
   readonly unreadable: Span[];
   /** The size of its messages, unpacked. */
   readonly sizeBytes: number;
+  /** A date in it that is more than a year ahead. That is a mistake, and delays nothing. 0: there is none. */
+  readonly tooLateMs: number;
   readonly leaderEpoch: number;
   /** The bytes are invalid after this. */
   readonly release: () => void;
@@ -55,6 +60,8 @@ export interface ReadSpan extends Span, StoredRecords {
 
 type WantedSpan = Span & Pick<Wanted, "bytesMax" | "hasSome"> & {
   readonly dateMs: number;
+  /** The queue's name. */
+  readonly queue: string;
   readonly isUncommitted: boolean;
 };
 
@@ -171,26 +178,43 @@ function spanOf(
   records: StoredRecords,
   wanted: WantedSpan,
   unpacking: Unpacking,
-): Pick<ReadSpan, "end" | "first" | "messages" | "sizeBytes" | "unreadable"> {
+): Pick<ReadSpan, "end" | "first" | "messages" | "sizeBytes" | "tooLateMs" | "unreadable"> {
   const { bytesMax: maxBytes, first: offset } = wanted;
   const messages: { first: number; end: number; dateMs: number }[] = [];
   const unreadable: Span[] = [];
   const onUnreadable = (count: number, first: number) =>
     unreadable.push({ first, end: first + count });
   const reader = new MessageReader(records, { offset, onUnreadable, unpacking });
-  let sizeBytes = 0, end: number | null = null;
+  let sizeBytes = 0, tooLateMs = 0, end: number | null = null;
   while (end === null && reader.next()) {
-    let last = messages.at(-1);
-    const dateMs = reader.hasHeaders ? deliverAfterIn(reader.fields(), wanted.dateMs) : 0;
+    let last = messages.at(-1), dateMs = 0;
+    if (reader.hasHeaders) {
+      const fields = reader.fields();
+      if (isForOther(fields, wanted.queue)) continue;
+      dateMs = deliverAfterIn(fields, wanted.dateMs);
+      if (dateMs > wanted.dateMs + DELAY_MS_MAX) [dateMs, tooLateMs] = [0, dateMs];
+    }
     if (last?.end === reader.offset && last.dateMs === dateMs) last.end++;
     else messages.push(last = { first: reader.offset, end: reader.offset + 1, dateMs });
     sizeBytes += reader.sizeBytes;
     if (last.end >= wanted.end || sizeBytes >= maxBytes) end = last.end;
   }
-  return { first: offset, end: end ?? reader.endOffset, messages, unreadable, sizeBytes };
+  return {
+    first: offset,
+    end: end ?? reader.endOffset,
+    messages,
+    unreadable,
+    sizeBytes,
+    tooLateMs,
+  };
 }
 
-/** Returns 0 unless the fields have a time that is ahead. One that is more than a year ahead is a mistake. */
+function isForOther([, , name, value]: readonly (Uint8Array | null)[], queue: string): boolean {
+  return name?.length === ONLY_FOR.length && DECODER.decode(name) === ONLY_FOR &&
+    !!value && DECODER.decode(value) !== queue;
+}
+
+/** Returns 0 unless the fields have a time that is ahead. */
 function deliverAfterIn(fields: readonly (Uint8Array | null)[], nowMs: number): number {
   for (let index = 2; index < fields.length; index += 2) {
     const name = fields[index]!, value = fields[index + 1];
@@ -200,7 +224,7 @@ function deliverAfterIn(fields: readonly (Uint8Array | null)[], nowMs: number): 
     if (!name.every((byte, at) => byte === DELIVER_AFTER_BYTES[at])) continue;
     const text = DECODER.decode(value);
     const ms = /^\d+$/.test(text) ? Number(text) : ISO_TIME.test(text) ? Date.parse(text) : 0;
-    return ms > nowMs && ms <= nowMs + DELAY_MS_MAX ? ms : 0;
+    return ms > nowMs ? ms : 0;
   }
   return 0;
 }

@@ -15,6 +15,7 @@
  * | 4 × attempts + kind | 0 due, 1 delayed, 2 taken, 3 dying |
  * | kinds 1 to 3: date | when it is due, its lease ends, or it has died |
  * | kinds 2, 3: text | the holder, or the cause |
+ * | kind 2: text | the worker |
  *
  * A lease that isn't kept is written as due: the next leader gives these messages out again.
  *
@@ -25,8 +26,8 @@ import { ByteReader, ByteWriter, MalformedError } from "../../world/mod.ts";
 import type { Moment, Run, StoredQueue } from "./queue_state.ts";
 
 const DUE = 0, DELAYED = 1, TAKEN = 2, DYING = 3;
-/** Causes of a queue that are written out. If dead letters can't be stored, thousands of messages may be dying. */
-const CAUSES_MAX = 64;
+/** Causes, and names of workers, of a queue that are written out. Thousands of messages may be dying, or taken for long. */
+const TEXTS_MAX = 64;
 /** The longest number, bytes. */
 export const NUMBER_BYTES_MAX = 8;
 
@@ -74,7 +75,7 @@ function readLists(reader: ByteReader): Pick<StoredQueue, "lists" | "mark"> {
 }
 
 function writeRuns(writer: ByteWriter, runs: readonly Run[], at: Moment): void {
-  let after = 0, causes = 0;
+  let after = 0, causes = 0, workers = 0;
   for (let index = 0; index < runs.length; index++) {
     const run = runs[index]!;
     const kind = kindOf(run, at);
@@ -90,9 +91,9 @@ function writeRuns(writer: ByteWriter, runs: readonly Run[], at: Moment): void {
     after = end;
     if (kind === TAKEN) {
       writeNumber(writer, Math.max(0, Math.ceil(at.dateMs + run.lease!.untilMs - at.nowMs)));
-      writer.string(run.lease!.holder);
+      writer.string(run.lease!.holder).string(workers++ < TEXTS_MAX ? run.lease!.worker : "");
     } else if (kind !== DUE) writeNumber(writer, run.dateMs);
-    if (kind === DYING) writer.string(causes++ < CAUSES_MAX ? run.cause! : "");
+    if (kind === DYING) writer.string(causes++ < TEXTS_MAX ? run.cause! : "");
   }
   writeNumber(writer, 0);
 }
@@ -135,7 +136,7 @@ function readRuns(reader: ByteReader, at: Moment): Run[] {
       const untilMs = at.nowMs + dateMs - at.dateMs;
       const lease = {
         holder: reader.string(),
-        worker: "",
+        worker: reader.string(),
         untilMs,
         isPortable: true,
         isKept: true,

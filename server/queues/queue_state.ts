@@ -272,6 +272,33 @@ export class QueueState {
     return true;
   }
 
+  /** Does what an operator says, who needs no lease. Returns false if the message is in no run, or is dying. */
+  decide(
+    offset: number,
+    action: "release" | "reject",
+    now: { at: Moment; policy: QueuePolicy },
+  ): boolean {
+    if (this.runAt(offset)?.cause !== null) return false;
+    const isLast = action === "reject";
+    const cause = isLast ? "an operator has put it aside" : "an operator has released it";
+    this.#change({ first: offset, end: offset + 1 }, (run) => {
+      if (run.lease === null && !isLast) return [{ ...run, dateMs: 0 }];
+      // No attempt ends unless a worker has it.
+      const attempts = run.attempts - Number(run.lease === null);
+      return this.#failed({ ...run, attempts }, { ...now, cause, isLast, ms: 0 });
+    });
+    return true;
+  }
+
+  /** Lets the new messages that were read wait as runs, if there is room for all of them. */
+  pass(read: Span & { readonly messages: readonly FoundMessages[] }): void {
+    const { stored } = this;
+    const count = read.messages.reduce((sum, { end, first }) => sum + end - first, 0);
+    if (read.first !== stored.next || count > this.room) return;
+    for (const found of read.messages) this.admit({ ...NO_RUN, ...found });
+    stored.next = read.end;
+  }
+
   /** Ends the leases whose time is over, or all of a holder who has left. Returns whether there were any. */
   expire(at: Moment, policy: QueuePolicy, holder?: string): boolean {
     if (this.#taken === 0) return false;

@@ -38,6 +38,7 @@ import {
   type TakeHere,
   type TakenHere,
   type TakenMessages,
+  type UnfinishedJob,
   type Wanted,
 } from "./queue_messages.ts";
 import { type QueueReport, queueReport } from "./queue_reports.ts";
@@ -54,6 +55,8 @@ const PATIENCE_MS = REQUEST_TIMEOUT_MS;
 const RETRY_MS_MAX = 250;
 /** Partitions that one call changes at a time. */
 const CHANGED_TOGETHER = 64;
+/** Partitions whose unfinished messages are shown together. */
+const SHOWN_PARTITIONS_MAX = 4;
 
 /** Whose share something new is part of. Default: nobody's. */
 interface Owned {
@@ -264,8 +267,8 @@ export class Queues {
     return this.#change(place, "reset", [offset]);
   }
 
-  /** Lets the messages of dead letters wait again, in this queue only. */
-  async sendBack(name: QueueName): Promise<SentBack> {
+  /** Lets the messages of dead letters wait again, in this queue only. `mayAppend`: the caller may write to the topic. */
+  async sendBack(name: QueueName, { mayAppend = true } = {}): Promise<SentBack> {
     const [report] = await this.#reportsOf([await this.#mustFind(name)]);
     if (report!.unavailable > 0) {
       throw new UnavailableError(`${report!.unavailable} partitions of ${name.topic} don't answer`);
@@ -274,12 +277,28 @@ export class Queues {
     const partitions = report!.partitions.filter(({ deadLetters }) => deadLetters > 0).values();
     const sendInTurn = async () => {
       for (const { partition } of partitions) {
-        const some = await this.#change({ ...name, partition }, "sendBack", []);
+        const some = await this.#change({ ...name, partition }, "sendBack", [{ mayAppend }]);
         for (const key of ["sent", "deleted", "left"] as const) all[key] += some[key];
       }
     };
     await Promise.all(Array.from({ length: CHANGED_TOGETHER }, sendInTurn));
     return all;
+  }
+
+  /** The first messages that wait, are delayed, and are taken: of one partition, or of the first few that have any. */
+  async unfinished(name: QueueName, partition: number | null): Promise<UnfinishedJob[]> {
+    const [report] = await this.#reportsOf([await this.#mustFind(name)]);
+    const asked = report!.partitions
+      .filter((each) => each.partition === (partition ?? each.partition))
+      .filter(({ delayed, taken, waiting }) => waiting + delayed + taken > 0)
+      .slice(0, SHOWN_PARTITIONS_MAX)
+      .map(({ partition }) => this.#change({ ...name, partition }, "unfinished", []));
+    return (await Promise.all(asked)).flat();
+  }
+
+  /** Lets one of these be due at once, or die, whoever has it. Returns false if it isn't one of these any more. */
+  decide(place: QueuePartition, offset: number, action: "release" | "reject"): Promise<boolean> {
+    return this.#change(place, "decide", [offset, action]);
   }
 
   async #change<Name extends keyof QueueChanges>(

@@ -180,11 +180,7 @@ export function queueProblems({ queues }: NodeMetrics): ClusterProblem[] {
     ({ is_full: isFull, problem, queue, topic }): ClusterProblem[] => {
       if (problem !== null) {
         const text = `${topic}: queue ${queue}: ${problem}`;
-        return [{
-          severity: "note",
-          text,
-          advice: "They are kept, and written when that is fixed",
-        }];
+        return [{ severity: "note", text, advice: 'See "Jobs wait in a queue" in OPERATIONS.md' }];
       }
       const text =
         `${topic}: queue ${queue} has too many delayed messages, and gives out no newer ones`;

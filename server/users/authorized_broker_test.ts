@@ -120,7 +120,17 @@ const ARGUMENTS: Readonly<Record<string, unknown[]>> = {
   "queues.take": [{ queue: "billing", topics: [{ topic: "logs" }] }],
   "queues.reports": [[QUEUE]],
   ...Object.fromEntries(
-    ["acknowledge", "create", "delete", "releaseAll", "reset", "sendBack", "settings"]
+    [
+      "acknowledge",
+      "create",
+      "decide",
+      "delete",
+      "releaseAll",
+      "reset",
+      "sendBack",
+      "settings",
+      "unfinished",
+    ]
       .map((name) => [`queues.${name}`, [QUEUE]]),
   ),
 };

@@ -496,7 +496,18 @@ export const QUEUE_RULES: Rules<QueueCalls> = {
     audit: ([place, offset]) =>
       auditedQueue("move queue", place, `partition=${place.partition} offset=${offset}`),
   },
-  sendBack: { needs: worker, audit: ([name]) => auditedQueue("send dead letters back", name) },
+  sendBack: {
+    needs: worker,
+    // ⛔ Whoever can write a letter could otherwise write to the topic.
+    passes: (check, [name]) => [name, { mayAppend: check.may("write", "topic", name.topic) }],
+    audit: ([name]) => auditedQueue("send dead letters back", name),
+  },
+  unfinished: { needs: worker },
+  decide: {
+    needs: worker,
+    audit: ([place, offset, action]) =>
+      auditedQueue(`${action} job`, place, `partition=${place.partition} offset=${offset}`),
+  },
   settings: {
     by: (check) => (name, options) => {
       check.must("describe", "group", name.queue);

@@ -23,6 +23,7 @@ const PAGES = [
   "groups",
   "groups/billing",
   "queues",
+  "queues/orders/packers",
   "transactions",
   "cluster",
   "users",
@@ -231,7 +232,7 @@ async function useConsole(
     await row(/importer.*orders · 1 message held for billing/).waitFor();
   });
 
-  await step("shows a queue, and sends its dead letter back", async () => {
+  await step("sends a dead letter back, releases a job, and puts one aside", async () => {
     const post = async (action: string, body: object) => {
       const url = `http://127.0.0.1:${clientPorts[0]}/v1/topics/orders/queues/packers/${action}`;
       const headers = { "content-type": "application/json" };
@@ -245,6 +246,15 @@ async function useConsole(
     await button.click();
     await dialog.getByRole("button", { name: "Send them back" }).click();
     await button.waitFor({ state: "detached" });
+    await post("take?waitMs=5000&worker=Ada", {});
+    await page.getByRole("link", { name: "packers" }).click();
+    await row("taken by Ada").getByRole("button", { name: "Release…" }).click();
+    await dialog.getByRole("button", { name: "Release it" }).click();
+    await row("Ada").first().waitFor({ state: "detached" });
+    await row("waiting").getByRole("button", { name: "Put aside…" }).first().click();
+    await dialog.getByRole("button", { name: "Put it aside" }).click();
+    await page.getByRole("navigation").getByRole("link", { name: "Queues" }).click();
+    await button.waitFor();
     // Later steps look for the one topic with "orders" in its name.
     const letters = `http://127.0.0.1:${clientPorts[0]}/v1/topics/dlq.orders.packers`;
     assert.equal((await fetch(letters, { method: "DELETE" })).status, 204);

@@ -55,6 +55,8 @@ async function metricsOfNode(): Promise<Map<string, string[]>> {
           waiting: 1,
           taken: 1,
           delayed: 1,
+          retried: 1,
+          workers: 1,
           dead_letters: 1,
           oldest_ms: 1,
         }],

@@ -1,6 +1,5 @@
 /**
- * The planted bugs (`planted_bugs.ts`) of the rules of queues. Random faults seldom hit the moment between an
- * acknowledgement and its commit, or a leader that comes back: `queues_test.ts` has these situations.
+ * The planted bugs (`planted_bugs.ts`) of the rules of queues. Their names are those of `spec/Queue.tla`.
  *
  * @module
  */
@@ -10,47 +9,168 @@ import type { Edit, PlantedBug } from "./planted_bugs.ts";
 const STATE = "server/queues/queue_state.ts";
 const QUEUE = "server/queues/led_queue.ts";
 const PARTITION = "server/queues/partition_queues.ts";
+const LISTS = "server/queues/queue_lists.ts";
+const LISTS_TEST = "tests/sim/queue_lists_test.ts";
+const WITH_MODEL = {
+  name: "gives each message once",
+  of: "server/queues/queue_lists_test.ts",
+  file: LISTS,
+};
 
+/** A bug whose schedule random faults rarely bring about. A test plays it. */
+function tested(
+  rule: string,
+  { name, of = "tests/sim/queues_test.ts", ...edit }: Edit & { name: string; of?: string },
+): PlantedBug {
+  return { ...bug(rule, edit), test: { file: of, filter: name }, seedsMax: 1 };
+}
+
+/** A bug that the scenario `queues` finds. */
 function bug(rule: string, ...edits: Edit[]): PlantedBug {
   return { rule, edits, scenario: "queues", seedsMax: 30 };
 }
 
 /** By name. */
 export const PLANTED_QUEUE_BUGS: Readonly<Record<string, PlantedBug>> = {
-  takenNotRecorded: bug("a record has all that isn't finished", {
+  takenNotRecorded: bug("Q2: a record has all that isn't finished", {
     file: "server/queues/queue_record.ts",
     from: "    writeRuns(writer, runs, at);",
     to: "    writeRuns(writer, runs.filter(({ lease }) => lease === null), at);",
   }),
-  leasesEndAtRollover: bug("a leader that stays keeps its leases", {
+  leasesEndAtRollover: bug("Q8: a leader that stays keeps its leases", {
     file: PARTITION,
     from: "?.mayHaveLost) this.#segment++;",
     to: "?.mayHaveLost) this.#segment += 0;",
   }),
-  finishedBeforeLetter: bug("a dead letter is committed before its message is finished", {
+  finishedBeforeLetter: bug("Q6: a dead letter is committed before its message is finished", {
     file: QUEUE,
     from: "    await partition.commit();\n    if (settings.hasDeadLetters) {",
     to:
       "    for (const run of dying) state.bury(run.first, run, null);\n    if (settings.hasDeadLetters) {",
   }),
-  letterWithoutDate: bug("a message that dies again gets another letter", {
+  letterWithoutDate: bug("Q6: a message that dies again gets another letter", {
     file: "server/queues/dead_letters.ts",
     from: " ${offset} ${run.dateMs}`",
     to: " ${offset}`",
   }),
-  delayNotStored: bug("the dates of delays outlive the leader", {
+  delayNotStored: bug("Q14: the dates of delays outlive the leader", {
     file: "server/queues/queue_record.ts",
     from: "DYING : dateMs > at.dateMs ? DELAYED : DUE;",
     to: "DYING : DUE;",
   }),
-  delayedSkipped: bug("a queue passes a message only as that enters its list", {
+  delayedSkipped: bug("Q2: a queue passes a message only as that enters its list", {
     file: STATE,
     from: "        this.#insert(stored.runs.length,",
     to: "        if (!isLater) this.#insert(stored.runs.length,",
   }),
-  queuesTrimmed: bug("the segment with the last queues stays until a later one has them", {
+  queuesTrimmed: bug("Q16: the segment with the last queues stays until a later one has them", {
     file: "server/replication/leader/segments.ts",
     from: "await segment.queues.carryOver();",
     to: "await undefined;",
+  }),
+  acknowledgedAtOnce: tested("Q1: an acknowledgement is answered when its record is committed", {
+    name: "no majority has its record",
+    file: QUEUE,
+    from: "if (done.includes(true)) await this.#partition.commit();",
+    to: "if (done.includes(true)) this.#partition.changed();",
+  }),
+  takenWithoutLease: tested("Q3: a segment that takes nothing gives out nothing", {
+    name: "cut off gives out nothing",
+    file: PARTITION,
+    from: "    led.writer.mustAccept();\n",
+    to: "",
+  }),
+  memoryOutlivesLeader: tested("Q3: memory holds only while one node leads", {
+    name: "leads a partition again",
+    file: PARTITION,
+    from: "    const isNext = isMine &&",
+    to:
+      "    if (open !== null) return this.#segment = open.number, true;\n    const isNext = isMine &&",
+  }),
+  leavingIsNoAttempt: tested("Q4: an attempt counts however it ends", {
+    name: "a closed connection ends its attempt",
+    file: STATE,
+    from: "      if (!isOver(run)) return [run];\n",
+    to:
+      "      if (!isOver(run)) return [run];\n      if (holder) return [{ ...run, lease: null }];\n",
+  }),
+  queueOutlivesTopic: tested("Q5: a queue belongs to one topic, and not to its name", {
+    name: "forgotten with its topic",
+    file: "server/metadata/state.ts",
+    from: "if (this.queues.deleteAllOf(topic.name))",
+    to: "if (false)",
+  }),
+  listInLaterRecord: bug("Q7: a message leaves the runs and enters a list in one record", {
+    file: "server/queues/queue_record.ts",
+    from: "writeLists(writer, { lists, mark });",
+    to: "writeLists(writer, { lists: lists.filter(({ unsaved }) => !unsaved), mark });",
+  }),
+  takenEntersList: bug("Q9: what is taken never enters a list", {
+    file: STATE,
+    from: "      if (!isWaiting(run) || run.dateMs <= dateMs) return [run];\n",
+    to: "      if (run.lease !== null) delayed.push(run);\n" +
+      "      if (!isWaiting(run) || run.dateMs <= dateMs) return [run];\n",
+  }),
+  listNotWrittenAgain: tested("Q10: a list and the record that first names it are one append", {
+    name: "a full disk has refused",
+    of: LISTS_TEST,
+    file: PARTITION,
+    from: "        parts.push(...list.unsaved!);\n",
+    to: "        parts.push(...list.unsaved!);\n        list.unsaved = null;\n",
+  }),
+  listsInAnyOrder: bug("Q11: messages leave all lists in one order", {
+    file: LISTS,
+    from: "compareKeys(list.head, next.head) < 0",
+    to: "list.position > next.position",
+  }),
+  markForgottenAtMerge: tested("Q11: the mark holds for a merged list, too", {
+    ...WITH_MODEL,
+    from: "    this.#add(merged, left);\n",
+    to: "    this.#add(merged, left);\n    stored.mark = NO_MARK;\n",
+  }),
+  dateBeforeMark: tested("Q12: what enters a list gets a date behind the mark", {
+    ...WITH_MODEL,
+    from: "const earliestMs = stored.mark.dateMs + 1;",
+    to: "const earliestMs = 0;",
+  }),
+  listsSegmentDropped: tested("Q13: a segment without messages stays while its list is in use", {
+    name: "without messages stays",
+    of: LISTS_TEST,
+    file: "server/metadata/state.ts",
+    from: "indexFrom(partition, listsFrom ?? segment) - 1",
+    to: "indexFrom(partition, segment) - 1",
+  }),
+  recoveryForgetsLists: tested("Q13: the seal of a recovery keeps it, too", {
+    name: "without messages stays",
+    of: LISTS_TEST,
+    file: "server/replication/recovery/recovery.ts",
+    from: "listsFrom: listsFromAtEnd(decision, partition),",
+    to: "listsFrom: null,",
+  }),
+  listCompacted: tested("Q13: compaction ends before a list that is in use", {
+    name: "Compaction ends before",
+    of: LISTS_TEST,
+    file: "server/compaction/plan.ts",
+    from: "(listsFrom ?? Infinity)",
+    to: "Infinity",
+  }),
+  sentBackWhileDying: tested("Q15: a letter is sent back only when its message is finished", {
+    name: "until a dying message is finished",
+    of: "server/queues/queue_state_test.ts",
+    file: STATE,
+    from: '    if (run !== undefined && run.cause !== null) return "later";\n',
+    to: "",
+  }),
+  startNotCommitted: tested("Q16: where a queue begins is committed before it gives out anything", {
+    name: "begins at the end",
+    file: PARTITION,
+    from: "    if (fromMs !== 0) await this.commit();\n",
+    to: "",
+  }),
+  leasesNotHandedOver: tested("Q17: a planned change of the leader keeps the leases", {
+    name: "A lease goes on",
+    file: PARTITION,
+    from: "(state) => state.keepLeases()",
+    to: "() => false",
   }),
 };

@@ -1,89 +1,12 @@
 import assert from "node:assert/strict";
-import type { Broker } from "../../server/broker/mod.ts";
-import { BatchWriter } from "../../server/messages/mod.ts";
-import { openSegmentOf } from "../../server/metadata/mod.ts";
-import { type Acknowledgement, parseQueueSettings } from "../../server/queues/mod.ts";
+import { openSegmentOf, TOPIC_QUEUES_MAX } from "../../server/metadata/mod.ts";
 import { ERROR_CODES } from "../../server/sessions/kafka/codec/mod.ts";
-import { crc32cByTables } from "../../storage/mod.ts";
-import { sleep } from "../../world/mod.ts";
-import { ENTRIES_PER_SEGMENT, startedCluster, STEP_MS_MAX } from "./directed_cluster.ts";
+import { ENTRIES_PER_SEGMENT, STEP_MS_MAX } from "./directed_cluster.ts";
 import { DiskCorruption } from "./disk_corruption.ts";
 import { SimKafkaClient } from "./kafka_client.ts";
+import { QUEUE, setUp } from "./queues/directed.ts";
 import { simulate } from "./simulation.ts";
 import { SeededRandom } from "./world/mod.ts";
-
-const QUEUE = { queue: "q", topic: "t" };
-const HOUR_MS = 3_600_000;
-
-/** A cluster with the topic `t`, and workers that use the brokers' own calls. */
-async function setUp(seed: string, settings = "") {
-  const cluster = await startedCluster(seed, { shape: { monitorCheckMs: 300 } });
-  const { clock, machines } = cluster;
-  assert.equal(await cluster.ask(`REGISTER t ${settings}`.trim()), "OK");
-  const node = () => machines.find(({ isPaused, state }) => state === "up" && !isPaused)!.node!;
-  const call = <T>(ask: (broker: Broker) => Promise<T>) => clock.settle(ask(node().broker));
-  const partition = () => node().inspect().metadata.partitions.get("t")!;
-  let keys = 0;
-  return {
-    ...{ ...cluster, call, partition },
-    leader: () => machines[openSegmentOf(partition()).leader - 1]!,
-    wait: (ms: number) => clock.settle(sleep(clock, ms)),
-    /** Each has a key of its own. */
-    put: async (count: number) => {
-      for (let left = count; left > 0; left--) {
-        const writer = new BatchWriter();
-        const key = new TextEncoder().encode(`${keys++}`);
-        writer.add({
-          offset: 0,
-          timestampMs: Math.round(clock.wallMs()),
-          key,
-          value: key,
-          headers: [],
-        });
-        const batch = writer.finish({ leaderEpoch: 0, crc32c: crc32cByTables });
-        await call((broker) => broker.openAppends().append("t", batch));
-      }
-    },
-    /** Returns the offsets. */
-    take: async (holder: string, count = 100) => {
-      const taken = await call(({ queues }) =>
-        queues.take({
-          ...{
-            queue: "q",
-            topics: [{ topic: "t", partitions: null }],
-            holder,
-            count,
-            worker: holder,
-          },
-          ...{
-            isPortable: true,
-            bytesMax: () => 100_000,
-            leaseMs: HOUR_MS,
-            waitMs: 0,
-            signals: [],
-          },
-        })
-      );
-      return taken.flatMap(({ spans }) => spans)
-        .flatMap(({ end, first }) => Array.from({ length: end - first }, (_, at) => first + at));
-    },
-    say: async (
-      holder: string,
-      action: Acknowledgement["action"],
-      first: number,
-      end = first + 1,
-    ) => {
-      const said = [{ holder, action, first, end }];
-      const options = { isAllOrNothing: true };
-      return (await call(({ queues }) =>
-        queues.acknowledge({ ...QUEUE, partition: 0 }, said, options)
-      ))[0];
-    },
-    report: async () => (await call(({ queues }) => queues.reports([QUEUE])))[0]!,
-    configure: (name: string, value: string) =>
-      call(({ queues }) => queues.configure("q", parseQueueSettings("text", [{ name, value }]))),
-  };
-}
 
 Deno.test("A lease goes on through rollovers and a graceful stop, and an extended one through a kill", async () => {
   const { clock, finish, leader, put, say, take, wait } = await setUp("long jobs");
@@ -123,6 +46,17 @@ Deno.test("An acknowledgement is not confirmed while no majority has its record"
   for (const machine of machines) if (machine !== alone) machine.kill();
   await assert.rejects(say("a", "accept", 0), { name: "OutcomeUnknownError" });
   alone.kill();
+});
+
+Deno.test("A leader that is cut off gives out nothing once its lease is over", async () => {
+  const { leader, machines, put, take, wait } = await setUp("cut off");
+  await put(2);
+  assert.deepEqual(await take("a", 1), [0]);
+  const alone = leader();
+  for (const machine of machines) if (machine !== alone) machine.pause();
+  await wait(3000);
+  await assert.rejects(take("b"), { name: "UnavailableError" });
+  for (const machine of machines) machine.kill();
 });
 
 Deno.test("A node that leads a partition again forgets what it knew of its queues", async () => {
@@ -250,6 +184,78 @@ Deno.test("A dead letter waits for a topic that takes it, and is sent back once"
   assert.deepEqual(await take("b"), [0]);
   assert.ok(await say("b", "accept", 0));
   assert.deepEqual([(await sendBack()).sent, await take("c")], [0, []]);
+  finish();
+});
+
+Deno.test("A dead letter whose message was deleted is appended again, for its queue only", async () => {
+  const { call, finish, put, report, say, take, wait } = await setUp("deleted and dead");
+  await put(2);
+  assert.deepEqual([await take("a"), await take("a", 9, "other")], [[0, 1], [0, 1]]);
+  assert.ok(await say("a", "reject", 0, 2));
+  await wait(1000);
+  await call((broker) => broker.deleteRecords("t", 1));
+  const sendBack = (mayAppend: boolean) =>
+    call(({ queues }) => queues.sendBack(QUEUE, { mayAppend }));
+  await assert.rejects(sendBack(false), /only a user who may write/);
+  assert.deepEqual(await sendBack(true), { sent: 2, deleted: 0, left: 0 });
+  await put(1);
+  assert.deepEqual([(await take("b")).sort(), await take("b", 9, "other")], [[1, 2, 3], [3]]);
+  assert.equal((await report()).lost, 0);
+  finish();
+});
+
+Deno.test("An operator sees the first jobs, releases them, and puts them aside", async () => {
+  const { call, delay, finish, leader, report, say, take, wait } = await setUp("operator");
+  await delay(0, 0, 60_000, 0, 0);
+  assert.deepEqual(await take("Ada", 2), [0, 1]);
+  const jobs = await call(({ queues }) => queues.unfinished(QUEUE, null));
+  assert.deepEqual(jobs.map(({ preview, state, worker }) => `${preview} ${worker ?? state}`), [
+    ...["0 Ada", "1 Ada", "2 delayed", "3 waiting", "4 waiting"],
+  ]);
+  const decide = (offset: number, action: "release" | "reject") =>
+    call(({ queues }) => queues.decide({ ...QUEUE, partition: 0 }, offset, action));
+  assert.ok(await decide(0, "release") && await decide(2, "release") && await decide(3, "reject"));
+  assert.deepEqual([await say("Ada", "accept", 0), await say("Ada", "extend", 1)], [false, true]);
+  assert.deepEqual([await decide(3, "release"), await decide(5, "reject")], [false, false]);
+  leader().kill();
+  await wait(3000);
+  const { deadLetters, workers } = await report();
+  assert.deepEqual([deadLetters, workers], [1, [{ worker: "Ada", taken: 1 }]]);
+  assert.deepEqual(await take("b"), [0, 2, 4]);
+  finish();
+});
+
+Deno.test("What compaction replaces counts as finished, whatever its state", async () => {
+  const { call, clock, configure, finish, partition, put, report, say, take, wait } = await setUp(
+    "replaced",
+    "cleanup_policy=compact min_cleanable_dirty_ratio=0",
+  );
+  await configure("backoff", "off");
+  await put(3, "key");
+  assert.deepEqual(await take("a"), [0, 1, 2]);
+  assert.ok(await say("a", "release", 0) && await say("a", "reject", 1));
+  await put(6, "key");
+  await put(2 * ENTRIES_PER_SEGMENT);
+  await clock.runUntil(() => partition().compaction.cleanedBefore > 8, { maxMs: STEP_MS_MAX });
+  await call(({ queues }) => queues.sendBack(QUEUE));
+  assert.deepEqual((await take("b")).sort((a, b) => a - b), [8, 9, 10, 11, 12, 13, 14, 15, 16]);
+  assert.ok(await say("a", "reject", 2) && await say("b", "accept", 8, 17));
+  await wait(1000);
+  // The old value of its letter must not replace the new one.
+  await call((broker) => broker.deleteRecords("t", 8)).catch(() => {});
+  await call(({ queues }) => queues.sendBack(QUEUE));
+  assert.deepEqual(await take("c"), []);
+  const { deadLetters, dying, lost, partitions, waiting } = await report();
+  assert.deepEqual([waiting, dying, deadLetters, lost, partitions[0]!.end], [0, 0, 0, 0, 17]);
+  finish();
+});
+
+Deno.test("A topic takes only so many queues", async () => {
+  const { call, finish } = await setUp("many queues");
+  const create = (queue: string) =>
+    call(({ queues }) => queues.create({ queue, topic: "t" }, { isShareGroup: false }));
+  for (let index = 0; index < TOPIC_QUEUES_MAX; index++) await create(`q${index}`);
+  await assert.rejects(create("more"), /t has 50 queues, which is the limit/);
   finish();
 });
 

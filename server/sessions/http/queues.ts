@@ -35,6 +35,7 @@ import {
   page,
   pageOf,
   PageQuery,
+  PARTITION_MAX,
   time,
   TopicName,
 } from "./schemas.ts";
@@ -86,7 +87,9 @@ const numbers = {
   lost: count.describe("Messages that were deleted before they were finished, ever"),
   oldestTime: time.nullable().describe("The time of the first waiting message"),
   isFull: z.boolean().describe("So many are delayed or dying that no new messages are given out"),
-  problem: z.string().nullable().describe("Why dead letters can't be written"),
+  problem: z.string().nullable().describe(
+    "What is wrong with its dead letters or delayed messages",
+  ),
 };
 
 /** A queue in a list. */
@@ -118,10 +121,27 @@ export type QueuePage = z.infer<typeof QueuePage>;
 /** What happened to dead letters. */
 export const SentBack = z.object({
   sent: count.describe("Their messages wait again"),
-  deleted: count.describe("The message, or its letter, is no longer in its topic"),
+  deleted: count.describe("Neither the topic nor a letter has the message any more"),
   left: count.describe("Repeat the request for these, when workers have made room"),
 }).openapi("SentBack");
 export type SentBack = z.infer<typeof SentBack>;
+
+/** A message that isn't finished. */
+export const UnfinishedJob = z.object({
+  partition: count,
+  offset: count,
+  state: z.enum(["waiting", "delayed", "taken"]),
+  attempts: count.describe("Attempts that have ended"),
+  dueTime: time.nullable().describe("When a delayed one is due"),
+  worker: z.string().nullable().describe("Who has a taken one"),
+  time: time.nullable().describe("The time of the message"),
+  preview: z.string().nullable().describe("The beginning of its value"),
+}).openapi("UnfinishedJob");
+export type UnfinishedJob = z.infer<typeof UnfinishedJob>;
+
+/** The first of them. */
+export const UnfinishedJobs = z.object({ jobs: z.array(UnfinishedJob) }).openapi("UnfinishedJobs");
+export type UnfinishedJobs = z.infer<typeof UnfinishedJobs>;
 
 const params = z.object({
   topic: TopicName,
@@ -217,9 +237,37 @@ const extend = acknowledgeRoute("extend", {
 const sendBack = createRoute({
   ...{ tags, method: "post", path: `${path}/send-back` },
   summary: "Send dead letters back",
-  description: "Their messages wait again, in this queue only.",
+  description:
+    "Their messages wait again, in this queue only. One that was deleted is appended again.",
   request: { params },
   responses: { 200: jsonOf(SentBack, "What has happened"), ...PROBLEMS },
+});
+
+const listJobs = createRoute({
+  ...{ tags, method: "get", path: `${path}/jobs`, summary: "Show jobs that aren't finished" },
+  description: "The first ten of each state. Of hundreds of delayed ones, most are only counted.",
+  request: {
+    params,
+    query: z.object({
+      partition: integer(0, PARTITION_MAX).optional().describe("Default: the first four with jobs"),
+    }),
+  },
+  responses: { 200: jsonOf(UnfinishedJobs, "The jobs"), ...PROBLEMS },
+});
+
+const decide = createRoute({
+  ...{ tags, method: "post", path: `${path}/jobs/{partition}/{offset}/{action}` },
+  summary: "Release such a job, or put it aside",
+  description:
+    "Needs no receipt. `release`: it is due at once. `reject`: it goes to the dead letters.",
+  request: {
+    params: params.extend({
+      partition: integer(0, PARTITION_MAX),
+      offset: integer(0, Number.MAX_SAFE_INTEGER),
+      action: z.enum(["release", "reject"]),
+    }),
+  },
+  responses: { 204: { description: "It is on disk" }, ...PROBLEMS },
 });
 
 /** Makes the routes. */
@@ -256,6 +304,22 @@ export function queueRoutes(): App {
   app.openapi(sendBack, async (context) => {
     const { queues } = context.var.access.broker();
     return context.json(await queues.sendBack(context.req.valid("param")), 200);
+  });
+  app.openapi(listJobs, async (context) => {
+    const { queues } = context.var.access.broker();
+    const { partition = null } = context.req.valid("query");
+    const found = await queues.unfinished(context.req.valid("param"), partition);
+    const jobs = found.map(({ dueMs, timestampMs, ...job }) => (
+      { ...job, dueTime: timeText(dueMs ?? -1), time: timeText(timestampMs) }
+    ));
+    return context.json({ jobs }, 200);
+  });
+  app.openapi(decide, async (context) => {
+    const { action, offset, ...place } = context.req.valid("param");
+    const { queues } = context.var.access.broker();
+    if (await queues.decide(place, offset, action)) return context.body(null, 204);
+    const text = `message ${offset} is finished, dead, or not among the jobs that are shown`;
+    throw new HttpError(409, "leaseLost", text);
   });
   addWorkerRoutes(app);
   return app;

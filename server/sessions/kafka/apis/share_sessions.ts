@@ -6,6 +6,7 @@
  */
 
 import type { Broker } from "../../../broker/mod.ts";
+import { Shares } from "../../../quotas/mod.ts";
 import { KafkaError } from "./api.ts";
 
 /** Sessions of a node, as in Kafka, and of one connection. Clients have one on each. */
@@ -77,7 +78,10 @@ export class ShareSession {
 }
 
 /** The sessions of a node, by group and member. */
-export type NodeShareSessions = Map<string, { session: ShareSession; owner: ShareSessions }>;
+export type NodeShareSessions = Map<
+  string,
+  { session: ShareSession; owner: ShareSessions; user: string }
+>;
 
 /** One per connection that uses share groups. */
 export class ShareSessions {
@@ -101,10 +105,14 @@ export class ShareSessions {
       throw new KafkaError("INVALID_REQUEST", "the request must name its group and its member");
     }
     // ⛔ Nobody may take over another user's session: at its end that user's messages would lose an attempt.
-    const key = JSON.stringify([broker.queues.workerOf(groupId), groupId, memberId]);
+    const user = broker.queues.workerOf(groupId);
+    const key = JSON.stringify([user, groupId, memberId]);
     const known = this.#all.get(key);
     if (epoch === OPENS) {
-      return this.#open(key, known?.session ?? new ShareSession(groupId, memberId, broker));
+      return this.#open(
+        { key, user },
+        known?.session ?? new ShareSession(groupId, memberId, broker),
+      );
     }
     if (known === undefined) {
       throw new KafkaError("SHARE_SESSION_NOT_FOUND", `${memberId} has no session at this node`);
@@ -133,16 +141,22 @@ export class ShareSessions {
     );
   }
 
-  #open(key: string, session: ShareSession): ShareSession {
+  #open({ key, user }: { key: string; user: string }, session: ShareSession): ShareSession {
     this.#remove(key);
     if (this.#all.size >= SHARE_SESSIONS_MAX || this.#own.size >= CONNECTION_SESSIONS_MAX) {
       const text =
         `a node has at most ${SHARE_SESSIONS_MAX} sessions, and a connection ${CONNECTION_SESSIONS_MAX}`;
       throw new KafkaError("SHARE_SESSION_LIMIT_REACHED", text);
     }
+    const shares = new Shares(SHARE_SESSIONS_MAX);
+    for (const known of this.#all.values()) shares.add(known.user, 1);
+    if (user !== "" && shares.roomFor(user) <= 0) {
+      const text = `${user} has ${shares.usedBy(user)} sessions at this node, which is its share`;
+      throw new KafkaError("SHARE_SESSION_LIMIT_REACHED", text);
+    }
     session.epoch = 1;
     session.partitions.clear();
-    this.#all.set(key, { session, owner: this });
+    this.#all.set(key, { session, owner: this, user });
     this.#own.add(key);
     return session;
   }

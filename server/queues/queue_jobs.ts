@@ -1,0 +1,68 @@
+/**
+ * Single messages of a queue in one partition, for an operator: which aren't finished, and what is in them.
+ *
+ * @module
+ */
+
+import { READ_BYTES_MAX } from "../common/mod.ts";
+import type { PartitionQueues } from "./partition_queues.ts";
+import type { UnfinishedJob } from "./queue_messages.ts";
+import { readMessages } from "./queue_reads.ts";
+import type { QueueState, Run } from "./queue_state.ts";
+
+/** Messages of each state that are shown. */
+export const SHOWN_MAX = 10;
+/** How much of a value is shown, bytes. */
+const PREVIEW_BYTES = 200;
+/** Reads that look for new messages to show. */
+const READS_MAX = 4;
+const DECODER = new TextDecoder();
+
+/**
+ * Returns the first messages that wait, are delayed, and are taken. Those in lists are left out.
+ *
+ * New ones become runs for that, so that the operator can decide on them. A worker gets them as before.
+ */
+export async function unfinishedJobs(
+  partition: PartitionQueues,
+  { isUncommitted, queue, state }: { queue: string; state: QueueState; isUncommitted: boolean },
+): Promise<UnfinishedJob[]> {
+  const { index, name, parts: { reads, routes } } = partition;
+  for (let turn = 0; turn < READS_MAX; turn++) {
+    const { next: first } = state.stored, at = partition.now();
+    const count = Math.min(SHOWN_MAX - state.counts(at).due, state.room);
+    const end = Math.min(partition.mustFindEnds({ isUncommitted }).end, first + count);
+    if (end <= first) break;
+    const wanted = { first, end, queue, bytesMax: READ_BYTES_MAX, dateMs: at.dateMs };
+    const read = await reads.read(state, name, {
+      ...wanted,
+      aheadEnd: end,
+      hasSome: false,
+      isUncommitted,
+    });
+    read.release();
+    if (read.unreadable.length > 0) break; // a take counts these as lost
+    state.pass(read);
+  }
+  const { dateMs } = partition.now();
+  const stateOf = (run: Run): UnfinishedJob["state"] =>
+    run.lease ? "taken" : run.dateMs > dateMs ? "delayed" : "waiting";
+  const byState = Map.groupBy(state.stored.runs.filter(({ cause }) => cause === null), stateOf);
+  const shown = [...byState].flatMap(([state, runs]) =>
+    runs.values().flatMap(function* ({ attempts, dateMs, end, first, lease }) {
+      const job = { partition: index, state, attempts, worker: lease?.worker ?? null };
+      const dueMs = state === "delayed" ? dateMs : null;
+      for (let offset = first; offset < end; offset++) yield { ...job, offset, dueMs };
+    }).take(SHOWN_MAX).toArray()
+  );
+  const jobs: UnfinishedJob[] = [];
+  for (const job of shown) {
+    const { offset } = job;
+    if (offset < partition.mustFindEnds().first) continue;
+    const { messages: [message] } = await readMessages(routes, name, { offset, count: 1 });
+    if (message?.offset !== offset) continue; // compaction has replaced it
+    const preview = message.value && DECODER.decode(message.value.subarray(0, PREVIEW_BYTES));
+    jobs.push({ ...job, timestampMs: message.timestampMs, preview });
+  }
+  return jobs;
+}

@@ -1,0 +1,93 @@
+/**
+ * What the tests of one situation of queues share.
+ *
+ * @module
+ */
+
+import assert from "node:assert/strict";
+import type { Broker } from "../../../server/broker/mod.ts";
+import { BatchWriter } from "../../../server/messages/mod.ts";
+import { openSegmentOf } from "../../../server/metadata/mod.ts";
+import {
+  type Acknowledgement,
+  DELIVER_AFTER,
+  parseQueueSettings,
+} from "../../../server/queues/mod.ts";
+import { crc32cByTables } from "../../../storage/mod.ts";
+import { sleep } from "../../../world/mod.ts";
+import { startedCluster } from "../directed_cluster.ts";
+
+/** The queue of these tests. */
+export const QUEUE = { queue: "q", topic: "t" };
+const HOUR_MS = 3_600_000;
+const ENCODER = new TextEncoder();
+
+/** A cluster with the topic `t`, and workers that use the brokers' own calls. */
+export async function setUp(seed: string, settings = "", nodes = 3) {
+  const cluster = await startedCluster(seed, { nodes, shape: { monitorCheckMs: 300 } });
+  const { clock, machines } = cluster;
+  assert.equal(await cluster.ask(`REGISTER t ${settings}`.trim()), "OK");
+  const node = () => machines.find(({ isPaused, state }) => state === "up" && !isPaused)!.node!;
+  const call = <T>(ask: (broker: Broker) => Promise<T>) => clock.settle(ask(node().broker));
+  const partition = () => node().inspect().metadata.partitions.get("t")!;
+  let keys = 0;
+  const append = (delaysMs: readonly number[], given?: string) => {
+    const writer = new BatchWriter(), timestampMs = Math.round(clock.wallMs());
+    for (const [offset, ms] of delaysMs.entries()) {
+      const key = ENCODER.encode(given ?? `${keys++}`);
+      const after = { name: DELIVER_AFTER, value: ENCODER.encode(`${timestampMs + ms}`) };
+      writer.add({ offset, timestampMs, key, value: key, headers: ms > 0 ? [after] : [] });
+    }
+    const batch = writer.finish({ leaderEpoch: 0, crc32c: crc32cByTables });
+    return call((broker) => broker.openAppends().append("t", batch));
+  };
+  return {
+    ...{ ...cluster, call, partition },
+    leader: () => machines[openSegmentOf(partition()).leader - 1]!,
+    wait: (ms: number) => clock.settle(sleep(clock, ms)),
+    /** Each has a key of its own, unless one is given. */
+    put: async (count: number, key?: string) => {
+      for (let left = count; left > 0; left--) await append([0], key);
+    },
+    /** One batch of messages that are due after these times, milliseconds. */
+    delay: (...delaysMs: number[]) => append(delaysMs),
+    /** Returns the offsets. */
+    take: async (holder: string, count = 100, queue = "q") => {
+      const taken = await call(({ queues }) =>
+        queues.take({
+          ...{
+            queue,
+            topics: [{ topic: "t", partitions: null }],
+            holder,
+            count,
+            worker: holder,
+          },
+          ...{
+            isPortable: true,
+            bytesMax: () => 100_000,
+            leaseMs: HOUR_MS,
+            waitMs: 0,
+            signals: [],
+          },
+        })
+      );
+      return taken.flatMap(({ spans }) => spans)
+        .flatMap(({ end, first }) => Array.from({ length: end - first }, (_, at) => first + at));
+    },
+    say: async (
+      holder: string,
+      action: Acknowledgement["action"],
+      first: number,
+      end = first + 1,
+    ) => {
+      const said = [{ holder, action, first, end }];
+      const options = { isAllOrNothing: true };
+      return (await call(({ queues }) =>
+        queues.acknowledge({ ...QUEUE, partition: 0 }, said, options)
+      ))[0];
+    },
+    report: async () => (await call(({ queues }) => queues.reports([QUEUE])))[0]!,
+    configure: (name: string, value: string) =>
+      call(({ queues }) => queues.configure("q", parseQueueSettings("text", [{ name, value }]))),
+  };
+}
