@@ -5,26 +5,37 @@
 (* of the rest. Each record has the whole state, so the log is the last    *)
 (* committed record and one that is on its way.                            *)
 (*                                                                         *)
-(* Leases and delays end at any moment. What a worker says may arrive at   *)
-(* any later time. Each name in Broken switches one rule off.              *)
+(* Leases and delays end at any moment, so clocks may jump. What a worker  *)
+(* says may arrive at any later time. Each name in Broken switches one     *)
+(* rule off.                                                               *)
 (***************************************************************************)
 EXTENDS Naturals, FiniteSets
 
-CONSTANTS Jobs, Workers, MaxAttempts, MaxChanges, MaxSendBacks, BeginsAtEnd, Broken
+CONSTANTS Jobs, Workers, MaxAttempts, MaxChanges, MaxSendBacks, BeginsAtEnd, Broken,
+          Failures,  \* how an attempt may fail: some of "left", "delay", "reject"
+          Dates,     \* what a delay may end at. With lists, each message begins with one
+          HasLists, MaxTrimmed
 
 Offsets == 1..Jobs
 Keeps(rule) == rule \notin Broken
 Nobody == "nobody"
 
-(* What the queue knows of one message. A dying one has the number of its  *)
-(* death, which stands for the date.                                       *)
-Entry(state, attempts, holder, death) ==
-  [state |-> state, attempts |-> attempts, holder |-> holder, death |-> death]
+(* What the runs say of one message: "finished" if it is in none. A dying  *)
+(* one has the number of its death, which stands for the date.             *)
+Entry(state, attempts, holder, date) ==
+  [state |-> state, attempts |-> attempts, holder |-> holder, date |-> date]
 Plain(state) == Entry(state, 0, Nobody, 0)
 Fresh(from) ==
-  [begun |-> TRUE, sentBack |-> {},
+  [begun |-> TRUE, sentBack |-> {}, lists |-> {}, mark |-> 0, lost |-> {},
    of |-> [o \in Offsets |-> Plain(IF o < from THEN "finished" ELSE "waiting")]]
 NoRecord == [Fresh(1) EXCEPT !.begun = FALSE]
+
+(* A list is a set of items. Their keys are in the order of date and       *)
+(* offset, and the mark is such a key.                                     *)
+Item(o, date, attempts) == [offset |-> o, key |-> date * (Jobs + 1) + o, attempts |-> attempts]
+Left(list, mark) == {item \in list : item.key > mark}
+Listed(record) == {item.offset : item \in Left(UNION record.lists, record.mark)}
+NoMerge == [sources |-> {}, items |-> {}]
 
 VARIABLES
   end,        \* messages in the log
@@ -35,6 +46,9 @@ VARIABLES
   letters,    \* dead letters that are committed: <<offset, death>>
   changes,    \* how often the leader has changed
   inherited,  \* the last record is in a sealed segment
+  trimmed,    \* messages that were deleted
+  merge,      \* the list that the leader is making, and those that it replaces
+  unwritten,  \* lists that a committed record names, and the log lacks
   \* The rest is history, for the properties.
   holding,    \* <<worker, offset>>: leases that workers rely on
   told,       \* messages whose worker was told that they are finished
@@ -44,22 +58,26 @@ VARIABLES
   later,      \* messages whose committed delay isn't over
   first       \* the first message that any worker has got; 0: none
 
-vars == <<end, memory, committed, flying, answers, letters, changes, inherited,
+vars == <<end, memory, committed, flying, answers, letters, changes, inherited, trimmed, merge, unwritten,
           holding, told, accepted, deaths, failures, later, first>>
+aside == <<trimmed, merge, unwritten>>
 history == <<holding, told, accepted, deaths, failures, later, first>>
 
 Init ==
   /\ end = 1 /\ memory = NoRecord /\ committed = NoRecord /\ flying = NoRecord
   /\ answers = <<{}, {}>> /\ letters = {} /\ changes = 0 /\ inherited = FALSE
+  /\ trimmed = 0 /\ merge = NoMerge /\ unwritten = {}
   /\ holding = {} /\ told = {} /\ accepted = {} /\ later = {} /\ first = 0
   /\ deaths = [o \in Offsets |-> 0] /\ failures = [o \in Offsets |-> 0]
 
 StateOf(o) == memory.of[o].state
+IsFinished(o) == StateOf(o) = "finished" /\ o \notin Listed(memory)
 Set(o, entry) == memory' = [memory EXCEPT !.of[o] = entry]
 
 (* A record has no leases, unless the leader hands over.                   *)
 Stored(withLeases) ==
-  [memory EXCEPT !.of = [o \in Offsets |->
+  [memory EXCEPT !.lists = IF Keeps("MoveIsOneRecord") THEN @ ELSE @ \cap committed.lists,
+                 !.of = [o \in Offsets |->
     LET e == memory.of[o] IN
     CASE e.state = "taken" /\ ~withLeases ->
            IF Keeps("TakenIsRecorded") THEN Entry("waiting", e.attempts, Nobody, 0) ELSE Plain("finished")
@@ -68,20 +86,23 @@ Stored(withLeases) ==
 
 Produce ==
   /\ end < Jobs /\ end' = end + 1
-  /\ UNCHANGED <<memory, committed, flying, answers, letters, changes, inherited, history>>
+  /\ UNCHANGED <<memory, committed, flying, answers, letters, changes, inherited, aside, history>>
 
 Begin ==
   /\ ~memory.begun
-  /\ memory' = Fresh(IF BeginsAtEnd THEN end + 1 ELSE 1)
-  /\ UNCHANGED <<end, committed, flying, answers, letters, changes, inherited, history>>
+  /\ IF HasLists
+       THEN \E dates \in [Offsets -> Dates] :
+              memory' = [Fresh(1) EXCEPT !.of = [o \in Offsets |-> Entry("delayed", 0, Nobody, dates[o])]]
+       ELSE memory' = Fresh(IF BeginsAtEnd THEN end + 1 ELSE 1)
+  /\ UNCHANGED <<end, committed, flying, answers, letters, changes, inherited, aside, history>>
 
 Take(w, o) ==
-  /\ memory.begun /\ o <= end /\ StateOf(o) = "waiting"
+  /\ memory.begun /\ o \in (trimmed + 1)..end /\ StateOf(o) = "waiting"
   /\ BeginsAtEnd /\ Keeps("StartIsCommitted") => committed.begun
   /\ Set(o, [memory.of[o] EXCEPT !.state = "taken", !.holder = w])
   /\ holding' = holding \cup {<<w, o>>}
   /\ first' = IF first = 0 THEN o ELSE first
-  /\ UNCHANGED <<end, committed, flying, answers, letters, changes, inherited,
+  /\ UNCHANGED <<end, committed, flying, answers, letters, changes, inherited, aside,
                  told, accepted, deaths, failures, later>>
 
 Holds(w, o) == StateOf(o) = "taken" /\ memory.of[o].holder = w
@@ -92,41 +113,107 @@ Accept(w, o) ==
   /\ IF Keeps("AnswerAfterCommit")
        THEN answers' = <<answers[1] \cup {o}, answers[2]>> /\ told' = told
        ELSE answers' = answers /\ told' = told \cup {o}
-  /\ UNCHANGED <<end, committed, flying, letters, changes, inherited, deaths, failures, later, first>>
+  /\ UNCHANGED <<end, committed, flying, letters, changes, inherited, aside,
+                 deaths, failures, later, first>>
 
 (* A release, a reject, the end of the lease, or a worker that has left.   *)
-Fail(w, o, how) ==
+Fail(w, o, how, date) ==
   /\ Holds(w, o)
   /\ LET counts == how # "left" \/ Keeps("EveryEndCounts")
          attempts == memory.of[o].attempts + IF counts THEN 1 ELSE 0
          dies == how = "reject" \/ attempts >= MaxAttempts
      IN /\ Set(o, IF dies THEN Entry("dying", 0, Nobody, deaths[o] + 1)
-                  ELSE Entry(IF how = "delay" THEN "delayed" ELSE "waiting", attempts, Nobody, 0))
+                  ELSE IF how = "delay" THEN Entry("delayed", attempts, Nobody, date)
+                  ELSE Entry("waiting", attempts, Nobody, 0))
         /\ deaths' = [deaths EXCEPT ![o] = IF dies THEN @ + 1 ELSE @]
   /\ failures' = [failures EXCEPT ![o] = @ + 1]
   /\ holding' = holding \ {<<w, o>>}
-  /\ UNCHANGED <<end, committed, flying, answers, letters, changes, inherited, told, accepted, later, first>>
+  /\ UNCHANGED <<end, committed, flying, answers, letters, changes, inherited, aside,
+                 told, accepted, later, first>>
 
 Due(o) ==
-  /\ StateOf(o) = "delayed" /\ Set(o, [memory.of[o] EXCEPT !.state = "waiting"])
+  /\ StateOf(o) = "delayed" /\ Set(o, [memory.of[o] EXCEPT !.state = "waiting", !.date = 0])
   /\ later' = later \ {o}
-  /\ UNCHANGED <<end, committed, flying, answers, letters, changes, inherited,
+  /\ UNCHANGED <<end, committed, flying, answers, letters, changes, inherited, aside,
                  holding, told, accepted, deaths, failures, first>>
+
+(* The delayed runs become a list.                                         *)
+AddList ==
+  LET delayed == {o \in 1..end : StateOf(o) = "delayed"}
+      taken == {o \in Offsets : StateOf(o) = "taken"}
+      earliest == IF Keeps("DateBehindMark") THEN memory.mark \div (Jobs + 1) + 1 ELSE 0
+      dateOf(o) == IF memory.of[o].date < earliest THEN earliest ELSE memory.of[o].date
+      list == {Item(o, dateOf(o), memory.of[o].attempts) :
+                 o \in delayed \cup IF Keeps("TakenIsInNoList") THEN {} ELSE taken}
+      runs == [o \in Offsets |->
+                 IF o \in delayed THEN Plain("finished")
+                 ELSE IF o \in taken /\ ~Keeps("LeasesStay") THEN Plain("waiting") ELSE memory.of[o]]
+  IN /\ HasLists /\ memory.begun /\ delayed # {}
+     /\ memory' = [memory EXCEPT !.of = runs, !.lists = @ \cup {list}]
+     /\ UNCHANGED <<end, committed, flying, answers, letters, changes, inherited, aside, history>>
+
+(* A queue without lists has no mark.                                      *)
+WithLists(record, lists) == [record EXCEPT !.lists = lists, !.mark = IF lists = {} THEN 0 ELSE @]
+
+(* The first item that is left becomes a run, and the mark passes it.      *)
+Pull(list, item) ==
+  LET o == item.offset
+      lists == {other \in memory.lists : Left(other, item.key) # {}}
+      rivals == IF Keeps("ListsHaveOneOrder") THEN UNION memory.lists ELSE list
+      run == IF StateOf(o) = "finished" THEN Entry("waiting", item.attempts, Nobody, 0) ELSE memory.of[o]
+      sources == merge.sources \cap lists
+  IN /\ \A other \in Left(rivals, memory.mark) : item.key <= other.key
+     /\ memory' = WithLists([memory EXCEPT !.of[o] = run, !.mark = item.key], lists)
+     /\ merge' = IF sources = {} THEN NoMerge ELSE [merge EXCEPT !.sources = sources]
+     /\ later' = later \ {o}
+     /\ UNCHANGED <<end, committed, flying, answers, letters, changes, inherited, trimmed, unwritten,
+                    holding, told, accepted, deaths, failures, first>>
+
+BeginMerge ==
+  /\ merge = NoMerge /\ Cardinality(memory.lists) > 1
+  /\ merge' = [sources |-> memory.lists, items |-> Left(UNION memory.lists, memory.mark)]
+  /\ UNCHANGED <<end, memory, committed, flying, answers, letters, changes, inherited, trimmed, unwritten, history>>
+
+EndMerge ==
+  /\ merge # NoMerge /\ merge' = NoMerge
+  /\ memory' = [memory EXCEPT !.lists = (@ \ merge.sources) \cup {merge.items},
+                              !.mark = IF Keeps("OneMarkForAll") THEN @ ELSE 0]
+  /\ UNCHANGED <<end, committed, flying, answers, letters, changes, inherited, trimmed, unwritten, history>>
+
+(* Retention deletes the oldest message.                                   *)
+Delete ==
+  /\ trimmed < MaxTrimmed /\ trimmed < end /\ trimmed' = trimmed + 1
+  /\ UNCHANGED <<end, memory, committed, flying, answers, letters, changes, inherited, merge, unwritten, history>>
+
+Skip(o) ==
+  /\ memory.begun /\ o <= trimmed /\ StateOf(o) \in {"waiting", "delayed"}
+  /\ memory' = [memory EXCEPT !.of[o] = Plain("finished"), !.lost = @ \cup {o}]
+  /\ UNCHANGED <<end, committed, flying, answers, letters, changes, inherited, aside, history>>
+
+(* The segment of a list is gone. A trim has taken its messages before. A  *)
+(* sealed segment without messages must not go by itself.                  *)
+DropList(list) ==
+  LET offsets == {item.offset : item \in Left(list, memory.mark)} IN
+  /\ list \in committed.lists
+  /\ offsets \subseteq 1..trimmed \/ (inherited /\ ~Keeps("ListsAreKept"))
+  /\ memory' = WithLists([memory EXCEPT !.lost = @ \cup offsets], memory.lists \ {list})
+  /\ merge' = IF list \in merge.sources THEN NoMerge ELSE merge
+  /\ UNCHANGED <<end, committed, flying, answers, letters, changes, inherited, trimmed, unwritten, history>>
 
 (* The topic of the letters takes a second one with the same id for a      *)
 (* repetition.                                                             *)
-LetterOf(o) == <<o, IF Keeps("LetterHasDate") THEN memory.of[o].death ELSE 1>>
+LetterOf(o) == <<o, IF Keeps("LetterHasDate") THEN memory.of[o].date ELSE 1>>
 
 SendLetter(o) ==
   /\ StateOf(o) = "dying" /\ committed.of[o] = memory.of[o]
   /\ letters' = letters \cup {LetterOf(o)}
-  /\ UNCHANGED <<end, memory, committed, flying, answers, changes, inherited, history>>
+  /\ UNCHANGED <<end, memory, committed, flying, answers, changes, inherited, aside, history>>
 
 Bury(o) ==
   /\ StateOf(o) = "dying"
   /\ Keeps("LetterComesFirst") => LetterOf(o) \in letters
   /\ Set(o, Plain("finished"))
-  /\ UNCHANGED <<end, committed, flying, answers, letters, changes, inherited, history>>
+  /\ UNCHANGED <<end, committed, flying, answers, letters, changes, inherited, aside, history>>
 
 SendBack(letter) ==
   LET o == letter[1] IN
@@ -136,26 +223,29 @@ SendBack(letter) ==
   /\ memory' = [memory EXCEPT !.sentBack = @ \cup {letter},
                               !.of[o] = IF @.state = "finished" THEN Plain("waiting") ELSE @]
   /\ failures' = [failures EXCEPT ![o] = IF StateOf(o) = "finished" THEN 0 ELSE @]
-  /\ UNCHANGED <<end, committed, flying, answers, letters, changes, inherited,
+  /\ UNCHANGED <<end, committed, flying, answers, letters, changes, inherited, aside,
                  holding, told, accepted, deaths, later, first>>
 
 Write ==
   /\ memory.begun /\ ~flying.begun /\ (Stored(FALSE) # committed \/ answers[1] # {} \/ inherited)
   /\ flying' = Stored(FALSE) /\ answers' = <<{}, answers[1]>>
-  /\ UNCHANGED <<end, memory, committed, letters, changes, inherited, history>>
+  /\ UNCHANGED <<end, memory, committed, letters, changes, inherited, aside, history>>
 
 Commit ==
   /\ flying.begun /\ committed' = flying /\ flying' = NoRecord /\ inherited' = FALSE
   /\ told' = told \cup answers[2] /\ answers' = <<answers[1], {}>>
   /\ later' = {o \in Offsets : StateOf(o) = "delayed" /\ flying.of[o] = Stored(FALSE).of[o]}
-  /\ UNCHANGED <<end, memory, letters, changes, holding, accepted, deaths, failures, first>>
+                \cup (Listed(memory) \cap Listed(flying))
+  /\ unwritten' = IF Keeps("ListIsInOneAppend") THEN {} ELSE flying.lists \ committed.lists
+  /\ UNCHANGED <<end, memory, letters, changes, trimmed, merge, holding, accepted, deaths, failures, first>>
 
 NextLeader(record) ==
   /\ changes < MaxChanges /\ changes' = changes + 1
-  /\ memory' = record /\ committed' = record /\ flying' = NoRecord /\ inherited' = record.begun
+  /\ memory' = [record EXCEPT !.lists = @ \ unwritten] /\ merge' = NoMerge /\ unwritten' = {}
+  /\ committed' = record /\ flying' = NoRecord /\ inherited' = record.begun
   /\ answers' = <<{}, {}>> /\ failures' = [o \in Offsets |-> 0]
-  /\ later' = {o \in later : record = committed \/ record.of[o].state = "delayed"}
-  /\ UNCHANGED <<end, letters, told, accepted, deaths, first>>
+  /\ later' = {o \in later : record = committed \/ record.of[o].state = "delayed" \/ o \in Listed(record)}
+  /\ UNCHANGED <<end, letters, trimmed, told, accepted, deaths, first>>
 
 (* The seal may keep the record that was on its way.                       *)
 Failover ==
@@ -166,19 +256,37 @@ Failover ==
 HandOver ==
   /\ memory.begun /\ NextLeader(Stored(Keeps("LeasesAreHandedOver"))) /\ UNCHANGED holding
 
+(* The old leader gives out what waited when it closed its segment.        *)
+TakeFromClosed(w, o) ==
+  /\ ~Keeps("ClosedGivesNothing") /\ inherited /\ o <= end /\ committed.of[o].state = "waiting"
+  /\ holding' = holding \cup {<<w, o>>}
+  /\ UNCHANGED <<end, memory, committed, flying, answers, letters, changes, inherited, aside,
+                 told, accepted, deaths, failures, later, first>>
+
+(* The topic is deleted, and created again with other messages. With the   *)
+(* rule, that is Init: the new queue has another id, and finds no record.  *)
+Recreate ==
+  /\ ~Keeps("IdIsNew") /\ accepted' = {} /\ told' = {} /\ holding' = {}
+  /\ UNCHANGED <<end, memory, committed, flying, answers, letters, changes, inherited, aside,
+                 deaths, failures, later, first>>
+
 (* Retention or compaction removes the sealed segment with the last record. *)
 Trim ==
   /\ inherited /\ ~Keeps("RecordIsKept")
   /\ committed' = NoRecord /\ inherited' = FALSE
-  /\ UNCHANGED <<end, memory, flying, answers, letters, changes, history>>
+  /\ UNCHANGED <<end, memory, flying, answers, letters, changes, aside, history>>
 
 Serve ==
-  \/ Begin \/ Write \/ Commit
-  \/ \E o \in Offsets : Due(o) \/ SendLetter(o) \/ Bury(o)
+  \/ Begin \/ Write \/ Commit \/ AddList \/ BeginMerge \/ EndMerge
+  \/ \E o \in Offsets : Due(o) \/ SendLetter(o) \/ Bury(o) \/ Skip(o)
+  \/ \E list \in memory.lists : DropList(list) \/ \E item \in Left(list, memory.mark) : Pull(list, item)
   \/ \E w \in Workers, o \in Offsets :
-       Take(w, o) \/ Accept(w, o) \/ \E how \in {"left", "delay", "reject"} : Fail(w, o, how)
+       Take(w, o) \/ Accept(w, o) \/ \E how \in Failures, date \in Dates : Fail(w, o, how, date)
 
-Next == Serve \/ Produce \/ Failover \/ HandOver \/ Trim \/ \E letter \in letters : SendBack(letter)
+Next ==
+  \/ Serve \/ Produce \/ Failover \/ HandOver \/ Trim \/ Delete \/ Recreate
+  \/ \E letter \in letters : SendBack(letter)
+  \/ \E w \in Workers, o \in Offsets : TakeFromClosed(w, o)
 
 Spec == Init /\ [][Next]_vars /\ WF_vars(Serve)
 
@@ -187,17 +295,18 @@ OneWorkerAtATime == \A a, b \in holding : a[2] = b[2] => a = b
 
 AcceptedStaysFinished == \A lease \in holding : lease[2] \notin told
 
-(* What the queue calls finished was done, or has a letter that can still  *)
-(* be sent back. A queue that begins at the end answers for all from the   *)
-(* first one that it gives out.                                            *)
+(* What the queue calls finished was done, has a letter that can still be  *)
+(* sent back, or was deleted and is counted. A queue that begins at the    *)
+(* end answers for all from the first one that it gives out.               *)
 NothingIsLost ==
   \A o \in Offsets :
-    memory.begun /\ StateOf(o) = "finished" /\ (BeginsAtEnd => first # 0 /\ o >= first) =>
-      o \in accepted \/ \E letter \in letters \ memory.sentBack : letter[1] = o
+    memory.begun /\ IsFinished(o) /\ (BeginsAtEnd => first # 0 /\ o >= first) =>
+      \/ o \in accepted \/ (o <= trimmed /\ o \in memory.lost)
+      \/ \E letter \in letters \ memory.sentBack : letter[1] = o
 
 NeverEarly == \A lease \in holding : lease[2] \notin later
 
 AttemptsAreBounded == \A o \in Offsets : failures[o] <= MaxAttempts
 
-AllAreFinished == <>[](memory.begun /\ \A o \in 1..end : StateOf(o) = "finished")
+AllAreFinished == <>[](memory.begun /\ \A o \in 1..end : IsFinished(o))
 =============================================================================

@@ -23,6 +23,7 @@ const HOUR_MS = 3_600_000;
 const ENCODER = new TextEncoder();
 
 /** A cluster with the topic `t`, and workers that use the brokers' own calls. */
+// deno-lint-ignore explicit-module-boundary-types -- the type would repeat each call
 export async function setUp(seed: string, settings = "", nodes = 3) {
   const cluster = await startedCluster(seed, { nodes, shape: { monitorCheckMs: 300 } });
   const { clock, machines } = cluster;
