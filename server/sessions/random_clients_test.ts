@@ -68,6 +68,7 @@ class Users {
         return caller.mustLogIn;
       },
       rights: [],
+      may: () => true,
       broker: () => caller.view(broker),
       logIn: (_name, password) => logIn(textOf(password)),
       logInWith: (secret) => logIn(textOf(secret)),
