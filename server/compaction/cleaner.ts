@@ -12,7 +12,8 @@ import {
   RecordBatchBuilder,
   RecordReader,
 } from "../../storage/common/record_batch.ts";
-import type { StoredRecords } from "../messages/message_reader.ts";
+import { BatchWriter } from "../messages/batch_writer.ts";
+import { messagesOf, type StoredRecords } from "../messages/message_reader.ts";
 import { decodeBatchHeader, maxTimestampOf, RecordBatchError } from "../messages/record_batch.ts";
 import { BatchReader } from "../messages/records.ts";
 import { plainBatch, thinBatch, type ThinnedBatch } from "../messages/thinned_batch.ts";
@@ -20,6 +21,8 @@ import { KeyMap } from "./key_map.ts";
 
 /** No further batch is added to so many bytes of a new log. A batch may be longer when it is packed anew. */
 const CLEANED_BYTES_MAX = 512 * 1024;
+/** About so long is a batch that is joined from others, bytes. A longer message stays alone. */
+const JOINED_BYTES_MAX = 16 * 1024;
 const NO_BYTES = new Uint8Array(0);
 
 /** The end of a new log. */
@@ -113,9 +116,13 @@ export class Cleaner {
     }
   }
 
-  /** The second pass. Tombstones before the offset `purgeBefore` go. */
+  /** The second pass. Tombstones before the offset `purgeBefore` go. `joinsBatches`: see {@link joined}. */
   clean(
-    { bytes, end, firstOffset, purgeBefore }: StoredRecords & { end: LogEnd; purgeBefore: number },
+    { bytes, end, firstOffset, joinsBatches, purgeBefore }: StoredRecords & {
+      end: LogEnd;
+      purgeBefore: number;
+      joinsBatches?: boolean;
+    },
   ): Cleaned {
     const records = new RecordReader(bytes);
     const out = new RecordBatchBuilder();
@@ -144,7 +151,8 @@ export class Cleaner {
       out.addBatch(left.bytes, { messages: left.end - left.start, timestampMs });
       gap = offsets - left.end;
     }
-    const cleaned = { bytes: out.bytes, count: out.count, entryCount: out.entryCount };
+    const left = joinsBatches ? joined(out, end.timestampMs) : out;
+    const cleaned = { bytes: left.bytes, count: left.count, entryCount: left.entryCount };
     return {
       records: cleaned,
       end: { gap, timestampMs },
@@ -154,6 +162,28 @@ export class Cleaner {
       keyless,
     };
   }
+}
+
+/**
+ * Packs the messages into few batches, without compression. For the topic of cursors, where mostly one entry of a batch is
+ * left: its header and its gap would take more than it does. `timestampMs`: the largest one before them.
+ */
+function joined({ bytes }: RecordBatch, timestampMs: number): RecordBatch {
+  const out = new RecordBatchBuilder();
+  const messages = [...messagesOf({ bytes, firstOffset: 0 })];
+  for (let i = 0; i < messages.length;) {
+    const { offset: first } = messages[i]!;
+    addGap(out, { gap: first - out.count, timestampMs });
+    const batch = new BatchWriter();
+    const fits = ({ offset, value }: (typeof messages)[number]) =>
+      batch.lengthBytes + (value?.length ?? 0) <= JOINED_BYTES_MAX &&
+      offset - first < BATCH_MESSAGES_MAX;
+    do batch.add(messages[i++]!); while (i < messages.length && fits(messages[i]!));
+    const packed = batch.finish({ leaderEpoch: 0, crc32c: crc32cByTables });
+    timestampMs = Math.max(timestampMs, maxTimestampOf(packed));
+    out.addBatch(packed, { messages: messages[i - 1]!.offset - first + 1, timestampMs });
+  }
+  return out;
 }
 
 /** A batch that can't be read stays whole. */

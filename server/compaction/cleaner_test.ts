@@ -26,12 +26,12 @@ function logOf(batches: readonly (Uint8Array | number)[]): Uint8Array {
   return records.bytes;
 }
 
-function compacted(bytes: Uint8Array, purgeBefore = 0): Uint8Array {
+function compacted(bytes: Uint8Array, purgeBefore = 0, joinsBatches = false): Uint8Array {
   const cleaner = new Cleaner();
   cleaner.begin({ keyBytesMax: Infinity, seed: 1 });
   cleaner.note({ bytes, firstOffset: FIRST });
   const stored = { bytes: bytes.slice(), firstOffset: FIRST };
-  const { end, records } = cleaner.clean({ ...stored, end: EMPTY_LOG, purgeBefore });
+  const { end, records } = cleaner.clean({ ...stored, end: EMPTY_LOG, purgeBefore, joinsBatches });
   const all = new RecordBatchBuilder();
   all.addPacked(records.bytes, 0, records.bytes.length, records.count);
   addGap(all, end);
@@ -71,6 +71,19 @@ function mustBeWellFormed(bytes: Uint8Array, old: Uint8Array): number {
   }
   return offset - FIRST;
 }
+
+Deno.test("Cleaner joins what is left of small batches, with the same messages and offsets", () => {
+  const rowsOf = (i: number) => [{ key: `${i % 500}`, value: "v".repeat(40), timestampMs: i % 77 }];
+  const batches = Array.from({ length: 1000 }, (_, i) => [keyedBatch(rowsOf(i)), i % 3]).flat();
+  const old = logOf(batches);
+  const [apart, joined] = [compacted(old), compacted(old, 0, true)];
+  assert.deepEqual(messagesIn(joined), messagesIn(apart));
+  assert.equal(mustBeWellFormed(joined, old), 1999);
+  assert.ok(joined.length < apart.length / 2, `${joined.length} of ${apart.length} bytes`);
+  // No record has so many offsets.
+  const far = logOf([batches[0]!, 2 ** 20, batches[2]!]);
+  assert.deepEqual(messagesIn(compacted(far, 0, true)), messagesIn(far));
+});
 
 Deno.test("Cleaner keeps exactly the newest message of each key, in plain batches of the same codec", () => {
   const row = fc.record({

@@ -12,6 +12,7 @@ import type { StoredRecords } from "../messages/mod.ts";
 import {
   type Command,
   copiesNeeded,
+  isInternal,
   type Metadata,
   type PartitionInfo,
   segmentBytesOf,
@@ -173,10 +174,11 @@ export class CompactionRun {
   async *#cleaned(segment: SegmentInfo, end: LogEnd): AsyncGenerator<Cleaned> {
     const { cleaner, read } = this.#parts;
     const { purgeBefore } = this.#plan;
+    const joinsBatches = isInternal(this.#partition.name);
     for (let offset = segment.baseOffset; offset < endOf(segment);) {
       const records = await read({ offset, end: endOf(segment) });
       if (records.firstOffset !== offset) throw new Error(`the log at ${offset} has changed`);
-      const cleaned = await cleaner.clean({ ...records, end, purgeBefore });
+      const cleaned = await cleaner.clean({ ...records, end, purgeBefore, joinsBatches });
       ({ end, endOffset: offset } = cleaned);
       yield cleaned;
     }

@@ -79,7 +79,7 @@ const samples = await compare(
         const pauseMs = 1000 * CLIENTS * offsets / OFFSETS_PER_SECOND;
         const load = commit(server, { topic, groups, offsets, pauseMs });
         const kafka = await connectKafka(server.ports[0]!);
-        for (let ms = 0; ms < SECONDS * 1000; ms += SIZE_EVERY_MS) {
+        for (const endMs = performance.now() + SECONDS * 1000; performance.now() < endMs;) {
           await pause(SIZE_EVERY_MS);
           const { results } = await kafka.ask("DescribeLogDirs", 2, { topics: null });
           const found = results[0]!.topics.find(({ name }) => name === "__consumer_offsets");
