@@ -302,7 +302,7 @@ export class LedQueue {
     }
   }
 
-  /** Writes the dead letters. A message stays in the list until it has one, however long that takes. */
+  /** Writes the dead letters. A message stays in its run until it has one, however long that takes. */
   async #buryAll(): Promise<void> {
     const { clock, logger } = this.#partition.parts;
     this.#isBurying = true;

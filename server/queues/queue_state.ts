@@ -1,8 +1,8 @@
 /**
  * One queue in one partition. Pure: time and settings are passed in.
  *
- * The queue has looked at all offsets before `next`. Those that aren't finished are listed, as runs of adjacent offsets
- * in the same state. All others before `next` are finished. So a job that takes hours is one entry of the list, and
+ * The queue has looked at all offsets before `next`. Those that aren't finished are kept as runs of adjacent offsets
+ * in the same state. All others before `next` are finished. So a job that takes hours is one run, and
  * holds nobody up (spec/DECISIONS.md, 59). Only where many are delayed, these are in `queue_lists.ts` instead.
  *
  * ```text
@@ -19,7 +19,7 @@
 import type { ListKey } from "./list_part.ts";
 import type { StoredList } from "./queue_lists.ts";
 
-/** Messages that may wait in the list, beside those that are taken. At this bound the queue looks at no new ones. */
+/** Messages that may wait in runs, beside those that are taken. At this bound the queue looks at no new ones. */
 export const WAITING_MAX = 4000;
 
 /** Due messages with at most so many offsets between them are read together. */
@@ -159,7 +159,7 @@ export class QueueState {
     return this.#listed - this.#taken;
   }
 
-  /** How many more messages may enter the list. */
+  /** How many more messages may enter the runs. */
   get room(): number {
     return Math.max(0, WAITING_MAX - this.untaken);
   }
@@ -227,7 +227,7 @@ export class QueueState {
       this.#change({ first, end }, give);
       after = end;
     }
-    // ⛔ `next` passes a message only as that enters the list. And it passes only what was read.
+    // ⛔ `next` passes a message only as that enters the runs. And it passes only what was read.
     if (stored.next < read.first) return taken;
     for (const found of read.messages) {
       if (found.end <= stored.next) continue;
@@ -423,7 +423,7 @@ export class QueueState {
   }
 
   /**
-   * Lets a finished message wait again, with all its attempts. "later": the list is full, or the message is still dying.
+   * Lets a finished message wait again, with all its attempts. "later": there is no room, or the message is still dying.
    * ⛔ Then it would be finished right after this, and the job would be lost.
    */
   revive(offset: number): "done" | "needless" | "later" {

@@ -421,3 +421,18 @@ Deno.test("authorizedBroker() commits a whole transaction only with the right fo
     await assert.rejects(commit(rights.toSpliced(i, 1)), ForbiddenError);
   }
 });
+
+Deno.test("authorizedBroker() lets a dead letter's message be appended again only with the right to write", async () => {
+  const asked: unknown[] = [];
+  const queues = {
+    sendBack: (_: unknown, options: unknown) => Promise.resolve(asked.push(options)),
+  };
+  const inner = new Proxy(recording([]), {
+    get: (target, name: keyof Broker) => name === "queues" ? queues : target[name],
+  });
+  const worker = [rightTo("read", "billing", "group"), rightTo("read", "logs")];
+  for (const rights of [worker, [...worker, rightTo("write", "logs")]]) {
+    await authorizedBroker(inner, callerWith(rights)).queues.sendBack(QUEUE, { mayAppend: true });
+  }
+  assert.deepEqual(asked, [{ mayAppend: false }, { mayAppend: true }]);
+});

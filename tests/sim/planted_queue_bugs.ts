@@ -58,7 +58,7 @@ export const PLANTED_QUEUE_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "DYING : dateMs > at.dateMs ? DELAYED : DUE;",
     to: "DYING : DUE;",
   }),
-  delayedSkipped: bug("Q2: a queue passes a message only as that enters its list", {
+  delayedSkipped: bug("Q2: a queue passes a message only as that enters its runs", {
     file: STATE,
     from: "        this.#insert(stored.runs.length,",
     to: "        if (!isLater) this.#insert(stored.runs.length,",

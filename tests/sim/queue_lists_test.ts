@@ -127,9 +127,11 @@ Deno.test("A list that a full disk has refused is written again, and no other on
     1,
   );
   await call(({ queues }) => queues.create(QUEUE, { isShareGroup: false }));
-  // Their lists are longer than what the store's files have free.
+  // Their lists are longer than what the store's files have free. Each has one that is due soon.
   const count = 4 * WAITING_MAX;
-  await delay(...Array.from({ length: count }, (_, at) => LATER_MS + at));
+  await delay(
+    ...Array.from({ length: count }, (_, at) => at % 1000 === 0 ? LATER_MS : 10 * LATER_MS + at),
+  );
   await wait(100);
   machine!.drive.capacityBytes = 0;
   assert.deepEqual(await take("a"), []);
@@ -144,9 +146,10 @@ Deno.test("A list that a full disk has refused is written again, and no other on
   machine!.kill();
   machine!.start();
   await wait(LATER_MS);
-  const got = [...await take("b", 1), ...await take("b", 1)],
-    { delayed, lost, taken, waiting } = await report();
-  assert.deepEqual([got.includes(0), delayed + taken + waiting, lost], [true, count + 1, 0]);
+  const got: number[] = [];
+  for (let some; (some = await take("b")).length > 0; await wait(10)) got.push(...some);
+  const soon = Array.from({ length: count / 1000 + 1 }, (_, at) => 1000 * at);
+  assert.deepEqual([got.sort((a, b) => a - b), (await report()).lost], [soon, 0]);
   finish();
 });
 
