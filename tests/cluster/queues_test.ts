@@ -45,6 +45,7 @@ Deno.test("client.queue() accepts, extends, and releases what has failed", async
       taken: 0,
       waiting: 0,
     });
+    await assert.rejects(client.http(`POST ${PATH}/take`, { waitMs: 5 }), /take has no body/);
     await assert.rejects(client.queue("nothing", "senders").each(() => {}), /unknown topic/);
   }, { nodes: 1 });
 });

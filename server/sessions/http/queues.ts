@@ -327,6 +327,11 @@ export function queueRoutes(): App {
 
 function addWorkerRoutes(app: App): void {
   app.openapi(take, async (context) => {
+    // The other calls of a worker have a body. Here it would be ignored, and the worker would never wait.
+    if (Number(context.req.header("content-length")) > "{}".length) {
+      const detail = "take has no body: write its parameters as in take?count=10&waitMs=5000";
+      throw new HttpError(400, "invalidRequest", detail);
+    }
     const { session } = context.env;
     const { client } = session;
     const name = context.req.valid("param");
