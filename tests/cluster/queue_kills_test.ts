@@ -11,15 +11,7 @@ import type { JobResults, Jobs, QueueDetails } from "../../server/sessions/http/
 import { type Hold, JobHistory } from "../checkers/jobs.ts";
 import { PATIENT } from "../helpers/client/mod.ts";
 import { seedsFrom, withinTime } from "../helpers/world/mod.ts";
-import {
-  pause,
-  type RunningCluster,
-  stateOf,
-  stepsOf,
-  STOP_TIMEOUT_MS,
-  until,
-  withCluster,
-} from "./mod.ts";
+import { pause, type RunningCluster, stateOf, STOP_TIMEOUT_MS, until, withCluster } from "./mod.ts";
 
 const PATH = "/v1/topics/mails/queues/senders";
 const PARTITIONS = ["mails", "mails/1", "mails/2"];
@@ -229,7 +221,6 @@ async function deadLetters(client: WalrusClient): Promise<string[]> {
 
 Deno.test("Workers that die, hang and answer late finish each job, while nodes are killed", (t) =>
   withCluster(ENVIRONMENT, async (running) => {
-    const step = stepsOf(t);
     await using client = await WalrusClient.connect(running.cluster.addresses, PATIENT);
     await client.register("mails", { partitions: PARTITIONS.length });
     const settings = { attempts: 3, backoff_ms: 200, lease_ms: LEASE_MS };
@@ -239,7 +230,7 @@ Deno.test("Workers that die, hang and answer late finish each job, while nodes a
     try {
       await injectFaults(running, clients, client);
       const { deadLetters: counted, lost } = await untilEmpty(client);
-      await step("Each job was accepted, or has a dead letter", async () => {
+      await t.step("Each job was accepted, or has a dead letter", async () => {
         const letters = await deadLetters(client);
         history.count("dead letters", letters.length);
         assert.deepEqual(history.unfinished(new Set(letters)).slice(0, 10), []);
@@ -254,10 +245,9 @@ Deno.test("Workers that die, hang and answer late finish each job, while nodes a
     } finally {
       await clients.stop();
     }
-    await step("Each job was accepted in the end", () => {
-      return Promise.resolve(assert.deepEqual(history.unfinished(null).slice(0, 10), []));
+    await t.step("Each job was accepted in the end", () => {
+      assert.deepEqual(history.unfinished(null).slice(0, 10), []);
     });
     const failures = history.check();
-    await t.step(history.summary, () => {});
-    assert.deepEqual(failures.slice(0, 10), []);
+    await t.step(history.summary, () => assert.deepEqual(failures.slice(0, 10), []));
   }));
