@@ -11,7 +11,8 @@
  * | `backlog` | a million waiting messages and a thousand |
  * | `unused` | `PUT` without queues: this node, and that of `--other` |
  *
- * `--each`: messages in a request. `--only`: one server, such as `Walrus`. `--other`: adds a node of another copy of the source.
+ * `--each`: messages in a request. `--accept commit`: share consumers accept with `commitSync()`, and not with their next
+ * poll. `--only`: one server, such as `Walrus`. `--other`: adds a node of another copy of the source.
  *
  * @module
  */
@@ -38,6 +39,7 @@ const { positionals: [what = "shares"], values } = parseArgs({
     rounds: { type: "string", default: "7" },
     "warm-ups": { type: "string", default: "4" },
     each: { type: "string" },
+    accept: { type: "string", default: "poll" },
     only: { type: "string" },
     other: { type: "string" },
     dir: { type: "string", default: ".cache/bench" },
@@ -134,14 +136,14 @@ async function workersOf<T extends Worker>(open: () => Promise<T>): Promise<T[] 
 async function shares(): Promise<void> {
   const plan = await planWith("kafka");
   await using java = startJava(new URL("Shares.java", import.meta.url), plan.tools);
-  const counts = new Counts(), sizes = eachOf("500,10");
+  const counts = new Counts(), sizes = eachOf("500");
   const kinds = { ...NODES, Kafka: KAFKA };
   const samples = await compare(plan, kinds, async (server, { keep, name }) => {
     for (const each of sizes) {
       const topic = `${name}-${each}`, count = counts.of(topic);
       if (!counts.has(topic)) await createTopic(server, { name: topic, partitions: PARTITIONS });
       const ask = (step: string) =>
-        java.ask(`127.0.0.1:${server.ports[0]} ${topic} ${each} ${step} ${count}`);
+        java.ask(`127.0.0.1:${server.ports[0]} ${topic} ${each} ${values.accept} ${step} ${count}`);
       await ask("fill");
       await runProgram("sync", []); // otherwise Kafka's messages go to the disk while something is measured
       const meter = new Meter(server);
