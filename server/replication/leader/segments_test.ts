@@ -52,6 +52,7 @@ class Lone {
     const store = await clock.settle(openLogStore({ disk, clock, random }));
     const fences = await clock.settle(Fences.open(store));
     const room = {
+      isFull: false,
       mayFit: () => true,
       taken: () => {},
       refused: async () => {},

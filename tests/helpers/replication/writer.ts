@@ -59,6 +59,7 @@ export async function openWriter(
     coarseClock: clock,
     meter: { add: () => {} } as unknown as AppendMeter,
     room: {
+      isFull: false,
       mayFit,
       taken: () => {},
       refused: (lengthBytes: number) => {
