@@ -224,9 +224,14 @@ export class Tables {
     const left = [...indexes].values();
     const readSome = async () => {
       for (const index of left) {
-        // Not until nothing is new: a busy partition always has more.
-        const end = stableEndOf(await routeCommittedEnd(routes, index.partition));
-        for (; index.next < end; this.#mustFit(table)) await index.readOn();
+        const generationOf = () => routes.partitionNow(index.partition)?.compaction.generation;
+        // ⛔ Again if compaction has begun a log meanwhile: it may have removed a value for one behind this end.
+        for (let generation; generation !== generationOf();) {
+          generation = generationOf();
+          // Not until nothing is new: a busy partition always has more.
+          const end = stableEndOf(await routeCommittedEnd(routes, index.partition));
+          for (; index.next < end; this.#mustFit(table)) await index.readOn();
+        }
       }
     };
     const results = await Promise.allSettled(Array.from({ length: READS_MAX }, readSome));

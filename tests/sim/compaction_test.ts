@@ -5,6 +5,7 @@ import { messagesOf, Unpacking } from "../../server/messages/mod.ts";
 import { compactionProblems } from "../../server/reports/mod.ts";
 import { MergedReader } from "../../server/sessions/http/merged_reader.ts";
 import type { LongMessages } from "../../server/sessions/mod.ts";
+import { KeyIndex } from "../../server/tables/key_index.ts";
 import { keyedBatch } from "../helpers/messages/mod.ts";
 import { startedCluster } from "./directed_cluster.ts";
 
@@ -213,4 +214,24 @@ Deno.test("A table whose keys don't fit into memory is refused, and so is a topi
     assert.equal(DECODER.decode((await ask()).row!.message.value!), value);
   }
   cluster.finish();
+});
+
+Deno.test("A table has a key whose value is replaced and removed while the topic is read", async () => {
+  const { clock, finish, machines, read, write } = await setUp();
+  await write("a=1 b=1 c=1 k=1");
+  const { readOn } = KeyIndex.prototype;
+  const slow = Promise.withResolvers<void>();
+  KeyIndex.prototype.readOn = function () {
+    KeyIndex.prototype.readOn = readOn;
+    return slow.promise;
+  };
+  const answer = machines[0]!.node!.broker.tables.newest("t", ENCODER.encode("k"));
+  await clock.runFor(500);
+  await write("k=2 d=1 e=1 f=1");
+  await clock.runFor(3000);
+  assert.equal(await read(), "a=1 b=1 c=1 k=2 d=1 e=1 f=1");
+  slow.resolve();
+  const { row } = await clock.settle(answer, { maxMs: 1000 });
+  assert.equal(DECODER.decode(row?.message.value ?? undefined), "2");
+  finish();
 });
