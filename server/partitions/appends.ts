@@ -37,7 +37,13 @@ import {
   recordCountOf,
   SEQUENCES,
 } from "../messages/mod.ts";
-import { firstOffsetOf, isCompacted, openSegmentOf, type SegmentInfo } from "../metadata/mod.ts";
+import {
+  firstOffsetOf,
+  isCompacted,
+  openSegmentOf,
+  segmentBytesOf,
+  type SegmentInfo,
+} from "../metadata/mod.ts";
 import type { BatchAnswer } from "../replication/mod.ts";
 import { ask } from "../rpc/mod.ts";
 import { BatchChecks } from "./batch_checks.ts";
@@ -52,6 +58,8 @@ const NAMES_MAX = 32 * 1024;
 
 /** What would make a group longer belongs to the next one. */
 const GROUP_BYTES_MAX = 512 * 1024;
+/** A segment takes its last group whole. So that it isn't much longer than the topic wants, it has at least so many. */
+const GROUPS_PER_SEGMENT_MIN = 16;
 /** Bytes that all buffers may have that are kept while nobody appends, and the largest of them. */
 const IDLE_BYTES_MAX = 32 * 1024 * 1024;
 const CAPACITY_BYTES_MAX = 2 * 1024 * 1024;
@@ -385,7 +393,11 @@ export class Appends {
 
   /** Returns an empty group. Fill it, and {@link send} or {@link drop} it. */
   newBatches(partition: string, producer: GroupProducer | null = null): BatchGroup {
-    return new BatchGroup(partition, this.#buffers.take(), producer);
+    const topic = this.#routes.partitionNow(partition)?.topic;
+    const group = new BatchGroup(partition, this.#buffers.take(), producer);
+    const segmentBytes = topic === undefined ? Infinity : segmentBytesOf(topic, Infinity);
+    group.bytesMax = Math.min(group.bytesMax, segmentBytes / GROUPS_PER_SEGMENT_MIN);
+    return group;
   }
 
   drop({ records }: BatchGroup): void {
@@ -484,6 +496,7 @@ abstract class AppendGroup<Waiter extends BatchWaiter> {
   readonly partition: string;
   /** Others may still add something. */
   isOpen = true;
+  bytesMax = GROUP_BYTES_MAX;
   abstract readonly lengthBytes: number;
   protected readonly waiters: Waiter[];
   /** How many messages each of them has, unless there is only one. */
@@ -495,7 +508,7 @@ abstract class AppendGroup<Waiter extends BatchWaiter> {
   }
 
   hasRoomFor(lengthBytes: number): boolean {
-    return this.isOpen && this.lengthBytes + lengthBytes <= GROUP_BYTES_MAX;
+    return this.isOpen && this.lengthBytes + lengthBytes <= this.bytesMax;
   }
 
   /** Tells each one its answer. Who has none is right behind the one before. */

@@ -151,6 +151,12 @@ Deno.test("ConnectionAppends.append() joins what several connections send in the
   assert.deepEqual(offsets, [0, 2, 3]);
 });
 
+Deno.test("ConnectionAppends.append() joins little where segments are small", async () => {
+  const { appends, flights, settled } = setUp(() => [0], { segment_bytes: "1048576" });
+  await settled([1, 2, 3].map(() => appends.append("t", batchOf("a".repeat(30_000)))));
+  assert.deepEqual(flights, ["t/1: 1 1", "t/1: 1"]);
+});
+
 Deno.test("ConnectionAppends.append() joins small flights that waited at the same time", async () => {
   let end = 0;
   const { connect, flights, settled } = setUp((_, messages) =>
