@@ -78,6 +78,11 @@ export const PLANTED_COMPACTION_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "    while (left.length > 0) left.splice",
     to: "    left.shift();\n    while (left.length > 0) left.splice",
   }),
+  newestFirst: bug("a run replaces the oldest segment first", {
+    file: RUN,
+    from: "    while (left.length > 0) left.splice(0, await this.#cleanFirst(left));",
+    to: "    while (left.length > 0) await this.#cleanFirst([left.pop()!]);",
+  }),
   tombstoneGoesAtOnce: bug("a tombstone stays for delete.retention.ms", {
     file: PLAN,
     from: "dates.findLast(({ ms }) => isOlder(ms, tombstoneMs))",
@@ -142,6 +147,14 @@ export const PLANTED_COMPACTION_BUGS: Readonly<Record<string, PlantedBug>> = {
     to:
       "    (known.segments.find((next) => next.number > number)?.number ?? 0) - 1 <= leaderEpoch &&\n" +
       "    (count ?? 0) > 0",
+  }),
+  producerKept: rare("batches of a compacted log have no producer and no transaction", {
+    file: "server/compaction/cleaner_test.ts",
+    filter: "in plain batches",
+  }, {
+    file: "server/messages/thinned_batch.ts",
+    from: "  makePlain(batch);\n",
+    to: "",
   }),
   batchEndsWithGap: bug("a batch of a compacted log ends with a message", {
     file: "server/messages/thinned_batch.ts",

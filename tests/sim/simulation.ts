@@ -598,8 +598,7 @@ class Simulation {
     this.#groundTruth.onEvent(event);
     this.#table?.onEvent(event);
     this.#queues?.onEvent(event);
-    // The specification has no corrupt disks, and no compaction.
-    if (this.#table !== null) return;
+    // The specification has no corrupt disks.
     if (this.#problems.length > 0 || this.#refusal !== null || this.#nemesis.hasCorrupted) return;
     const refusal = this.#conformance.accept(event);
     if (refusal === null) return;
@@ -609,7 +608,6 @@ class Simulation {
 
   /** The same with spec/Transactions.tla. */
   #onAppend(event: AppendEvent): void {
-    if (this.#table !== null) return; // it needs the model, which gets no events then
     if (this.#problems.length > 0 || this.#refusal !== null || this.#nemesis.hasCorrupted) return;
     try {
       this.#refusal = this.#transactionRules.accept(event);

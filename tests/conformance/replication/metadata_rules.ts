@@ -231,6 +231,9 @@ function replaceSegments(model: Model, command: CommandOf<"replaceSegments">, in
     need(segment?.isSealed ?? false, "ReplicaSetIsFixed", "only a sealed segment is replaced");
     segment!.goneAt = Math.min(segment!.goneAt, index);
     segment!.isReplaced = true;
+    const partition = model.partitions.get(command.partition)!;
+    if (partition.producersSegment === number) partition.producersSegment = Infinity;
+    if (partition.queuesSegment === number) partition.queuesSegment = Infinity;
   }
 }
 
