@@ -226,7 +226,8 @@ export class Tables {
       for (const index of left) {
         const generationOf = () => routes.partitionNow(index.partition)?.compaction.generation;
         // ⛔ Again if compaction has begun a log meanwhile: it may have removed a value for one behind this end.
-        for (let generation; generation !== generationOf();) {
+        let generation: number | undefined = -1;
+        while (generation !== generationOf()) {
           generation = generationOf();
           // Not until nothing is new: a busy partition always has more.
           const end = stableEndOf(await routeCommittedEnd(routes, index.partition));
