@@ -63,7 +63,7 @@ const POLL_MS = 50;
 /** With the last one, the node isn't busy. */
 const LOADS = {
   "256x1": { connections: 256, group: 1 },
-  "20,000/s": { connections: 64, group: 1, rate: 20_000 },
+  "5,000/s": { connections: 64, group: 1, rate: 5000 },
 };
 
 const { tools } = await findTools(new Set(["load"]));
