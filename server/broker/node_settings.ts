@@ -102,8 +102,7 @@ const OWN_SETTINGS = {
   "log.cleaner.io.max.bytes.per.second": {
     meaning: "how many bytes compaction reads per second",
     started: (config) => config.compactionBytesPerSecond ?? COMPACTION_BYTES_PER_SECOND_DEFAULT,
-    // A run waits after each read. With less it would take minutes to notice the next change.
-    ...between(100_000),
+    ...between(1),
   },
 } as const satisfies Record<string, NodeSetting>;
 

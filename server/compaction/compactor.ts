@@ -28,6 +28,8 @@ import { CompactionRun, type RunParts } from "./run.ts";
 const READ_BYTES = 256 * 1024;
 /** The least that a read counts for, since small segments cost time too. */
 const CHARGED_BYTES_MIN = 16 * 1024;
+/** After so long a run looks at the rate again, milliseconds. */
+const PAUSE_MS_MAX = 1000;
 /** Memory for the keys of a run, bytes. */
 const KEY_BYTES_MAX = 128 * 1024 * 1024;
 /** Partitions that are looked at in one turn of the event loop. */
@@ -40,6 +42,7 @@ const BACKOFF_FAILURES_MAX = 5;
 const IDLE_MS = 30_000;
 /** Partitions that a report names. */
 const NAMED_MAX = 20;
+const SWITCHED_OFF = "WALRUS_COMPACTION_MBPS is 0";
 
 /** What a compactor is made from. */
 export interface CompactorParts
@@ -78,8 +81,7 @@ export class Compactor {
   #isWorking = false;
   #cleaner: CleanerThread | null = null;
   #lastRunMs = 0;
-  /** When the next read may begin. */
-  #nextReadMs = 0;
+  #lastRead = { startMs: 0, bytes: 0 };
   #timer: Timer | null = null;
   #checkAtMs = Infinity;
 
@@ -134,7 +136,7 @@ export class Compactor {
   }
 
   #reasonToWait(partition: string, { isDue, isHeldBack }: Plan): string | null {
-    if (isDue && this.#parts.bytesPerSecond === 0) return "WALRUS_COMPACTION_MBPS is 0";
+    if (isDue && this.#parts.bytesPerSecond === 0) return SWITCHED_OFF;
     const failure = isDue ? this.#failures.get(partition) : undefined;
     return failure?.reason ?? (isHeldBack ? "a transaction is open in a sealed segment" : null);
   }
@@ -282,12 +284,11 @@ export class Compactor {
     partition: PartitionInfo,
     { end, offset }: { offset: number; end: number },
   ): Promise<StoredRecords> {
-    const { bytesPerSecond, clock, routes } = this.#parts;
+    const { routes } = this.#parts;
     this.#stop.signal.throwIfAborted();
     const from = Math.max(offset, firstOffsetOf(routes.partitionNow(partition.name) ?? partition));
     if (from >= end) return gapOf(offset, end);
-    const startMs = Math.max(this.#nextReadMs, clock.nowMs());
-    if (startMs > clock.nowMs()) await sleep(clock, startMs - clock.nowMs(), this.#stop.signal);
+    const startMs = await this.#untilNextRead();
     const { bytes, count, firstOffset, release } = await routeFetch(routes, partition.name, {
       offset: from,
       count: end - from,
@@ -298,8 +299,20 @@ export class Compactor {
     release?.();
     if (count === 0) throw new UnavailableError(`offset ${from} is not decided`);
     this.#totals.read_bytes += bytes.length;
-    this.#nextReadMs = startMs + Math.max(bytes.length, CHARGED_BYTES_MIN) / bytesPerSecond * 1000;
+    this.#lastRead = { startMs, bytes: Math.max(bytes.length, CHARGED_BYTES_MIN) };
     return records.firstOffset > offset ? gapOf(offset, records.firstOffset) : records;
+  }
+
+  /** Returns when it was due. An administrator may change the rate meanwhile. */
+  async #untilNextRead(): Promise<number> {
+    for (const { bytes, startMs } = this.#lastRead;;) {
+      const { bytesPerSecond, clock } = this.#parts;
+      if (bytesPerSecond === 0) throw new UnavailableError(SWITCHED_OFF);
+      const nowMs = clock.nowMs();
+      const leftMs = Math.max(0, startMs + bytes / bytesPerSecond * 1000 - nowMs);
+      if (leftMs > 0) await sleep(clock, Math.min(leftMs, PAUSE_MS_MAX), this.#stop.signal);
+      if (leftMs <= PAUSE_MS_MAX) return nowMs + leftMs;
+    }
   }
 
   #closeCleaner(): void {

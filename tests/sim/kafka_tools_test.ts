@@ -228,7 +228,7 @@ Deno.test("Settings of nodes take effect while they run: a node's own, then thos
 
 Deno.test("Compaction reads as fast as the nodes' setting says", async () => {
   const { administer, alter, clock, create, finish, produce } = await setUp();
-  await alter(NODE, "", { "log.cleaner.io.max.bytes.per.second": "100000" });
+  await alter(NODE, "", { "log.cleaner.io.max.bytes.per.second": "1" });
   await create("t", { "cleanup.policy": "compact", "min.cleanable.dirty.ratio": "0" });
   const row = { key: "k", value: "v".repeat(10_000) };
   for (let i = 0; i < 20; i++) await produce(keyedBatch([row, row, row, row]));
