@@ -44,6 +44,9 @@ const RETRY_MS_MAX = 250;
 /** How long a caller waits for its record, milliseconds. It gets an answer before its own time limit. */
 const COMMIT_MS_MAX = 0.8 * REQUEST_TIMEOUT_MS;
 
+/** A delay is longer by how far the nodes' dates differ, up to this, milliseconds. One wrong clock must not delay for a year. */
+const DOUBT_MS_MAX = 1000;
+
 /** What the queues of a node share. */
 export interface QueueParts extends DeadLetterParts {
   readonly metadata: Pick<Metadata, "state">;
@@ -132,8 +135,13 @@ export class PartitionQueues {
 
   now(): Moment {
     const { clock } = this.parts;
-    return { nowMs: clock.nowMs(), dateMs: earliestWallMs(clock) };
+    return { nowMs: clock.nowMs(), dateMs: earliestWallMs(clock), doubtMs: this.#doubtMs };
   }
+
+  readonly #doubtMs = (): number => {
+    const { clock } = this.parts;
+    return Math.min(Math.max(0, clock.wallMs() - earliestWallMs(clock)), DOUBT_MS_MAX);
+  };
 
   /** ⛔ A closed segment gives out nothing: the next leader may have begun. @throws {NotLeaderError | SegmentClosedError} */
   mustLead(): OpenSegment {

@@ -23,7 +23,7 @@
  */
 
 import { ByteReader, ByteWriter, MalformedError } from "../../world/mod.ts";
-import type { Moment, Run, StoredQueue } from "./queue_state.ts";
+import { dateAfter, type Moment, type Run, type StoredQueue } from "./queue_state.ts";
 
 const DUE = 0, DELAYED = 1, TAKEN = 2, DYING = 3;
 /** Causes, and names of workers, of a queue that are written out. Thousands of messages may be dying, or taken for long. */
@@ -90,7 +90,7 @@ function writeRuns(writer: ByteWriter, runs: readonly Run[], at: Moment): void {
     writeNumber(writer, 4 * run.attempts + kind);
     after = end;
     if (kind === TAKEN) {
-      writeNumber(writer, Math.max(0, Math.ceil(at.dateMs + run.lease!.untilMs - at.nowMs)));
+      writeNumber(writer, Math.max(0, dateAfter(at, run.lease!.untilMs - at.nowMs)));
       writer.string(run.lease!.holder).string(workers++ < TEXTS_MAX ? run.lease!.worker : "");
     } else if (kind !== DUE) writeNumber(writer, run.dateMs);
     if (kind === DYING) writer.string(causes++ < TEXTS_MAX ? run.cause! : "");

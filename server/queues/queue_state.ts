@@ -28,8 +28,15 @@ const NEAR_OFFSETS = 32;
 /** A moment. Leases follow the steady clock. Delays are dates, since they outlive the leader. */
 export interface Moment {
   readonly nowMs: number;
-  /** Milliseconds since 1970. */
+  /** The earliest that the date may be, milliseconds since 1970. */
   readonly dateMs: number;
+  /** How much later it may be, milliseconds. Absent: it is exact. */
+  readonly doubtMs?: () => number;
+}
+
+/** The date after so long. ⛔ From the latest that it may be now: the next leader may know better, and would be early. */
+export function dateAfter({ dateMs, doubtMs }: Moment, ms: number): number {
+  return Math.ceil(dateMs + (doubtMs?.() ?? 0) + ms);
 }
 
 /** What the queue's settings say. */
@@ -329,7 +336,7 @@ export class QueueState {
     if (!isLast && attempts < policy.attemptsMax) {
       this.stored.retried += run.end - run.first;
       const delayMs = ms ?? policy.delayMs(attempts);
-      return [{ ...failed, dateMs: delayMs > 0 ? Math.ceil(at.dateMs + delayMs) : 0 }];
+      return [{ ...failed, dateMs: delayMs > 0 ? dateAfter(at, delayMs) : 0 }];
     }
     this.stored.dead += run.end - run.first;
     return policy.hasDeadLetters ? [{ ...failed, dateMs: Math.ceil(at.dateMs), cause }] : [];

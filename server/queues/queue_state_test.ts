@@ -184,3 +184,11 @@ Deno.test("QueueState.revive() waits until a dying message is finished", () => {
   ]);
   assert.equal(state.runAt(0)!.attempts, 0);
 });
+
+Deno.test("QueueState counts a delay from the latest that the date may be", () => {
+  const state = QueueState.at(0);
+  takeFrom(state, 1);
+  const said = { first: 0, end: 1, holder: "a", action: "release", ms: 3000 } as const;
+  state.acknowledge(said, { ...momentAt(0), doubtMs: () => 220 }, POLICY);
+  assert.equal(state.runAt(0)!.dateMs, DATE_MS + 3220);
+});
