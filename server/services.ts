@@ -408,7 +408,8 @@ export class Services {
     this.#repair.start();
     this.#scrub.start();
     this.#compactor.start();
-    this.#cursorsCompactor.start();
+    // It starts when there is such a topic: an idle node has no timer for it.
+    this.#cursorsCompactor.partitionChanged(CURSORS_TOPIC);
     this.membership.start();
     this.#housekeeping.start();
     this.#takePart();
@@ -418,6 +419,7 @@ export class Services {
   #restored(): void {
     this.segments.metadataChanged();
     this.segments.replicas.segmentsRemoved(null);
+    this.#cursorsCompactor.partitionChanged(CURSORS_TOPIC);
     this.broker.transactions.check();
   }
 

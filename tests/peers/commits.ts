@@ -5,7 +5,7 @@
  * | | measures |
  * | - | ------ |
  * | `rates` | 100 clients that commit 1 or 10 offsets, and 100 producers with one message in each transaction |
- * | `size` | what a new coordinator would read, while random ones of `--groups` commit `--offsets` offsets each |
+ * | `size` | what a new coordinator would read, while random ones of `--groups` commit `--offsets` offsets each, `--commits` times in all. The first third isn't counted |
  *
  * @module
  */
@@ -26,6 +26,7 @@ const { positionals: [what = "rates"], values } = parseArgs({
     rounds: { type: "string", default: "7" },
     groups: { type: "string", default: "1000" },
     offsets: { type: "string", default: "10" },
+    commits: { type: "string", default: "20000" },
     other: { type: "string" },
     dir: { type: "string", default: ".cache/bench" },
   },
@@ -34,24 +35,26 @@ const SECONDS = Number(values.seconds);
 const CLIENTS = 100;
 /** With `size`: what all clients commit in a second. */
 const OFFSETS_PER_SECOND = 5000;
-const SIZE_EVERY_MS = 250;
+const SIZE_SAMPLES = 60;
 
-/** Commits until the time is up, and returns how often. `pauseMs`: after each commit of a client. */
+/** Commits until the time is up, or `countMax` times, and returns how often. `pauseMs`: after each commit of a client. */
 async function commit(
   { ports: [port] }: Server,
-  { groups, offsets, pauseMs = 0, topic }: {
+  { countMax, groups, offsets, pauseMs = 0, topic }: {
+    countMax?: number;
     topic: string;
     groups: number;
     offsets: number;
     pauseMs?: number;
   },
 ): Promise<number> {
-  const endMs = performance.now() + SECONDS * 1000;
+  const endMs = countMax === undefined ? performance.now() + SECONDS * 1000 : Infinity;
   let count = 0;
   await Promise.all(Array.from({ length: CLIENTS }, async () => {
     const kafka = await connectKafka(port!);
     await coordinatorPort(kafka, "any");
-    for (; performance.now() < endMs; count++) {
+    while (performance.now() < endMs && count !== countMax) {
+      count++;
       const partitions = Array.from({ length: offsets }, (_, partitionIndex) => (
         { partitionIndex, committedOffset: count, committedMetadata: "" }
       ));
@@ -67,26 +70,26 @@ async function commit(
 }
 
 const { tools } = await findTools(new Set());
-const setup = { dir: values.dir, rounds: Number(values.rounds), tools };
+const setup = { dir: values.dir, rounds: what === "size" ? 1 : Number(values.rounds), tools };
 const kinds = { Walrus: walrus(), Other: walrus(`${values.other}/main.ts`) };
 const samples = await compare(
   setup,
   kinds,
-  (server, { keep }) =>
+  (server, { keep, number }) =>
     withTopic(server, { partitions: Math.max(10, Number(values.offsets)) }, async (topic) => {
       if (what === "size") {
         const [groups, offsets] = [Number(values.groups), Number(values.offsets)];
         const pauseMs = 1000 * CLIENTS * offsets / OFFSETS_PER_SECOND;
-        const load = commit(server, { topic, groups, offsets, pauseMs });
+        const countMax = Math.ceil(Number(values.commits) / SIZE_SAMPLES);
         const kafka = await connectKafka(server.ports[0]!);
-        for (const endMs = performance.now() + SECONDS * 1000; performance.now() < endMs;) {
-          await pause(SIZE_EVERY_MS);
+        for (let i = 0; number > 0 && i < SIZE_SAMPLES; i++) {
+          await commit(server, { topic, groups, offsets, pauseMs, countMax });
+          if (i < SIZE_SAMPLES / 3) continue;
           const { results } = await kafka.ask("DescribeLogDirs", 2, { topics: null });
           const found = results[0]!.topics.find(({ name }) => name === "__consumer_offsets");
           keep("MB", (found?.partitions[0]?.partitionSize ?? 0) / 1e6);
         }
-        kafka.close();
-        return void await load;
+        return kafka.close();
       }
       const measure = async (name: string, load: () => Promise<number>) => {
         const beforeUs = processorUs(server);
