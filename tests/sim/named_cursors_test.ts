@@ -90,6 +90,26 @@ Deno.test("A late move in a deleted topic doesn't replace the cursor of the next
   finish();
 });
 
+Deno.test("A coordinator that was cut off appends nothing behind the next one's move", async () => {
+  const cluster = await withMessages("old coordinator");
+  const { ask, clock, connect, finish, machines, network } = cluster;
+  assert.equal(await ask("MOVE t billing 1"), "OK");
+  const old = machines.find(cluster.isLeader)!;
+  const others = machines.filter((machine) => machine !== old).map(({ host }) => host);
+  const other = await connect(others[0]!);
+  network.partition([old.host], others);
+  const { groups } = old.node!.broker as ClusterBroker;
+  const partition = old.node!.inspect().metadata.partitions.get("t")!;
+  const move = { partition, cursor: "billing", offset: 7, note: null };
+  const late = groups.move(null, "billing", NOBODY, [move], "").catch(() => {});
+  await clock.runFor(2000);
+  assert.equal(await other("MOVE t billing 50"), "OK");
+  network.healAll();
+  await clock.settle(late);
+  assert.equal(await other("CURSOR t billing"), "OK 50");
+  finish();
+});
+
 Deno.test("A node that hasn't read cursors for longer than tombstones stay reads them anew", async () => {
   const { administer, ask, bystander, clock, compact, connect, finish, topic } = await withMessages(
     "idle table",

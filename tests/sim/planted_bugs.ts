@@ -573,13 +573,17 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
       from: "await led.writer.append(batch);",
       to: `await led.writer.append(batch).catch(async () => {
         const { appendTo } = await import("../partitions/mod.ts");
-        await appendTo(this.#parts.routes, this.#parts.topic, batch);
+        const { ValueBatches } = await import("../messages/mod.ts");
+        const { crc32cByTables: crc32c } = await import("../../storage/mod.ts");
+        const { clock, routes, topic } = this.#parts;
+        const packed = new ValueBatches({ clock, crc32c }).pack(batch, 0, 0);
+        await appendTo(routes, topic, packed, { form: "batches", write: null });
       });`,
     }],
-    scenario: "groups",
-    // A seal must refuse a commit whose coordinator then reaches the next one: that is rare.
-    seedsMax: 150,
-    firstSeed: 71,
+    // A seal must refuse a commit whose coordinator then reaches the next one: random faults rarely do that.
+    scenario: null,
+    seedsMax: 1,
+    test: { file: "tests/sim/named_cursors_test.ts", filter: "coordinator that was cut off" },
   },
   commitNotDurable: {
     rule: "a committed offset is as durable as a message, and is answered only then",
