@@ -11,8 +11,9 @@
  * | `backlog` | a million waiting messages and a thousand |
  * | `unused` | `PUT` without queues: this node, and that of `--other` |
  *
- * `--each`: messages in a request. `--accept commit`: share consumers accept with `commitSync()`, and not with their next
- * poll. `--only`: one server, such as `Walrus`. `--other`: adds a node of another copy of the source.
+ * `--each`: messages in a request. `--accept poll`: share consumers accept with their next poll, and not with `commitSync()`.
+ * That needs long rounds: the last confirmations wait for a fetch that finds nothing.
+ * `--only`: one server, such as `Walrus`. `--other`: adds a node of another copy of the source.
  *
  * @module
  */
@@ -39,7 +40,7 @@ const { positionals: [what = "shares"], values } = parseArgs({
     rounds: { type: "string", default: "7" },
     "warm-ups": { type: "string", default: "4" },
     each: { type: "string" },
-    accept: { type: "string", default: "poll" },
+    accept: { type: "string", default: "commit" },
     only: { type: "string" },
     other: { type: "string" },
     dir: { type: "string", default: ".cache/bench" },
