@@ -7,7 +7,14 @@
 import "./queues.css";
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
-import { apiPath, type Queue, type QueuePage, request, usePolled } from "../api/mod.ts";
+import {
+  apiPath,
+  type Queue,
+  type QueuePage,
+  request,
+  type SentBack,
+  usePolled,
+} from "../api/mod.ts";
 import {
   type Column,
   count,
@@ -126,18 +133,29 @@ interface DialogProps {
 function SendBackDialog(
   { onClose, queue: { deadLetters, name, topic } }: DialogProps,
 ): JSX.Element {
+  const [rest, setRest] = useState<SentBack | null>(null);
   const send = async () => {
-    await request(apiPath(["topics", topic, "queues", name, "send-back"]), { method: "POST" });
-    onClose();
+    const path = apiPath(["topics", topic, "queues", name, "send-back"]);
+    const result = await request<SentBack>(path, { method: "POST" });
+    if (result.left + result.deleted === 0) onClose();
+    else setRest(result);
   };
   return (
     <Dialog
       title={`Send ${counted(deadLetters, "dead letter")} back to ${name}?`}
       action="Send them back"
+      isDone={rest !== null}
+      isDisabled={rest?.left === 0}
       onClose={onClose}
       onSubmit={send}
     >
       <p>Their messages wait again, with all their attempts. Other queues don't get them again.</p>
+      {rest !== null && (
+        <p role="status">
+          {count(rest.sent)} were sent back, and {count(rest.deleted)} can't be any more.
+          {rest.left > 0 && ` ${count(rest.left)} are left: send them when workers have made room.`}
+        </p>
+      )}
     </Dialog>
   );
 }

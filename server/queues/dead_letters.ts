@@ -40,7 +40,7 @@ export interface DeadLetterParts {
       spec: { partitions: number; settings: TopicSettings },
       options: { owner: string },
     ): Promise<{ settings: TopicSettings }>;
-    offsets(partition: string): Promise<{ first: number; stable: number }>;
+    offsets(partition: string): Promise<{ first: number; next: number; stable: number }>;
     openAppends(): { append(partition: string, batch: Uint8Array): Promise<number> };
   };
 }
@@ -88,7 +88,7 @@ export async function sendLetters(
       return { offset, letterOffset: await append(message) };
     } catch (error) {
       // The topic would never take it. The letter still says where the message is.
-      if (errorCodeOf(error) !== "tooLarge" && !(error instanceof RecordBatchError)) throw error;
+      if (!isNeverTaken(error)) throw error;
       return { offset, letterOffset: await append(null) };
     }
   };
@@ -125,19 +125,29 @@ function letterOf(
   return batchOnce(parts, id, { key, value, headers: [...own, ...headers] });
 }
 
-/** Appends the message of a letter to its partition again, for this queue only. Resolves when that is committed. */
+/** Appends the message of a letter to its partition again, for this queue only. Resolves when that is committed; with false, if the topic never takes it. */
 export async function appendAgain(
   parts: DeadLetterParts,
   { index, queue }: LetterSource,
   { copy, letterOffset, offset }: FoundLetter,
-): Promise<void> {
+): Promise<boolean> {
   const headers = [
     { name: ONLY_FOR, value: ENCODER.encode(queue.name) },
     ...copy!.headers.filter(({ name }) => name !== ONLY_FOR && name !== DELIVER_AFTER),
   ];
   const id = `again ${queue.id} ${index} ${offset} ${letterOffset}`;
   const batch = batchOnce(parts, id, { ...copy!, headers });
-  await parts.broker().openAppends().append(partitionName(queue.topic, index), batch);
+  try {
+    await parts.broker().openAppends().append(partitionName(queue.topic, index), batch);
+    return true;
+  } catch (error) {
+    if (isNeverTaken(error)) return false;
+    throw error;
+  }
+}
+
+function isNeverTaken(error: unknown): boolean {
+  return errorCodeOf(error) === "tooLarge" || error instanceof RecordBatchError;
 }
 
 /** A batch with one message. The next leader makes the same producer of the id, so the topic recognizes its repetition. */

@@ -12,7 +12,7 @@ import type { PartitionQueues } from "./partition_queues.ts";
 import { LIST_BOUNDS, mergeLists, QueueLists, type StoredList } from "./queue_lists.ts";
 import type { Moment, QueueState } from "./queue_state.ts";
 
-/** Memory of a node for the parts that messages are leaving, bytes. A merge takes up to 9 MB more. */
+/** Memory of a node for the parts that messages are leaving, bytes. A merge takes up to 13 MB more. */
 export const LIST_MEMORY_BYTES_MAX: number = 16 * 1024 * 1024;
 /** How long workers are told to ask again while a part is read or a list is written, milliseconds. */
 const BUSY_MS_MAX = 200;

@@ -28,7 +28,13 @@ import type {
 } from "./queue_messages.ts";
 import { messagesWith, readMessages, recordsWith } from "./queue_reads.ts";
 import type { QueueSettings } from "./queue_settings.ts";
-import { type Acknowledgement, isDue, type Moment, type QueueState } from "./queue_state.ts";
+import {
+  type Acknowledgement,
+  isDue,
+  type Moment,
+  type QueueState,
+  type Run,
+} from "./queue_state.ts";
 
 /** Reads for one worker. Then others have their turn. */
 const READS_MAX = 32;
@@ -61,6 +67,8 @@ export class LedQueue {
   /** No lease ends before this time. */
   #expiresMs = 0;
   #isBurying = false;
+  /** Another attempt to write their letters needs no record. */
+  #committedDying: readonly Run[] = [];
   /** Why dead letters can't be written. */
   #problem: string | null = null;
   #oldest = { offset: -1, timestampMs: -1 };
@@ -148,9 +156,9 @@ export class LedQueue {
       if (wanted.hasSome && read.end <= read.first) return null;
       partition.mustLead();
       const at = partition.now();
-      const { holder, isPortable, worker } = wanted;
+      const { holder, isPortable, session, worker } = wanted;
       const untilMs = at.nowMs + (wanted.leaseMs ?? policy.leaseMs);
-      const lease = { holder, worker, untilMs, isPortable, isKept: false };
+      const lease = { holder, session, worker, untilMs, isPortable, isKept: false };
       const { next: from } = state.stored;
       const spans = state.take(read, { count: wanted.count, lease }, { at, policy });
       for (const { end, first } of read.unreadable) {
@@ -331,7 +339,8 @@ export class LedQueue {
     const dying = state.stored.runs.filter(({ cause }) => cause !== null).slice(0, READS_MAX);
     if (dying.length === 0) return false;
     // ⛔ The date of the death comes first. With another one, the next leader's letter wouldn't count as a repetition.
-    await partition.commit();
+    if (!dying.every((run) => this.#committedDying.includes(run))) await partition.commit();
+    this.#committedDying = dying;
     if (settings.hasDeadLetters) {
       const source = { queue: this.#info, index: partition.index, settings };
       const sent = await Promise.all(dying.map((run) => sendLetters(partition.parts, source, run)));
@@ -346,7 +355,7 @@ export class LedQueue {
       }
     }
     partition.changed();
-    this.#offerWork();
+    this.#review(partition.now()); // lists may have waited for room
     return true;
   }
 
@@ -357,7 +366,7 @@ export class LedQueue {
     const result = { sent: 0, deleted: 0, left: 0 };
     const deadlineMs = clock.nowMs() + SEND_BACK_MS;
     try {
-      while (stored.letters !== null && clock.nowMs() < deadlineMs) {
+      while (stored.letters.length > 0 && clock.nowMs() < deadlineMs) {
         if (!await this.#sendSomeBack(result, mayAppend)) break;
       }
     } catch (error) {
@@ -365,7 +374,7 @@ export class LedQueue {
     }
     this.#offerWork();
     await partition.commit();
-    return { ...result, left: stored.letters?.count ?? 0 };
+    return { ...result, left: countOf(stored.letters) };
   }
 
   /** Returns whether it can go on. */
@@ -374,10 +383,10 @@ export class LedQueue {
     mayAppend: boolean,
   ): Promise<boolean> {
     const partition = this.#partition, state = this.#state, { parts } = partition;
-    const known = state.stored.letters!, { topic } = known;
-    const { first, stable } = await parts.broker().offsets(topic).catch((error) => {
+    const all = state.stored.letters, known = all[0]!, { topic } = known;
+    const { first, next, stable } = await parts.broker().offsets(topic).catch((error) => {
       if (errorCodeOf(error) !== "unknownTopic") throw error;
-      return { first: 0, stable: 0 };
+      return { first: 0, next: 0, stable: 0 };
     });
     const offset = Math.max(known.from, first);
     const source = { queue: this.#info, index: partition.index };
@@ -395,15 +404,15 @@ export class LedQueue {
           `only a user who may write to it can send them back`,
       );
     }
-    await Promise.all(appended.map((letter) => appendAgain(parts, source, letter)));
+    const fits = await Promise.all(appended.map((letter) => appendAgain(parts, source, letter)));
     // Another call has sent them back, more have died, or more were deleted.
-    if (state.stored.letters !== known || partition.mustFindEnds().first > ends.first) return true;
+    if (state.stored.letters !== all || partition.mustFindEnds().first > ends.first) return true;
     if (end === offset && offset < stable) throw new UnavailableError(`${topic} can't be read now`);
     let { count } = known, from = end;
     for (const letter of letters) {
       const outcome = letter.offset >= ends.first
         ? state.revive(letter.offset)
-        : appended.includes(letter)
+        : fits[appended.indexOf(letter)]
         ? "done"
         : "deleted";
       if (outcome === "later") {
@@ -414,10 +423,12 @@ export class LedQueue {
       count = Math.max(0, count - 1);
     }
     // A letter may be there twice, or not any more. So only the topic's end says that none is left.
-    if (from >= stable) result.deleted += count;
-    state.stored.letters = from >= stable ? null : { topic, from, count: Math.max(count, 1) };
+    const isAtEnd = from >= next;
+    if (isAtEnd) result.deleted += count;
+    const rest = isAtEnd ? [] : [{ topic, from, count: Math.max(count, 1) }];
+    state.stored.letters = [...rest, ...all.slice(1)];
     partition.changed();
-    return from === end;
+    return isAtEnd || (from === end && from < stable);
   }
 
   async report(): Promise<PartitionQueueReport> {
@@ -435,7 +446,7 @@ export class LedQueue {
       ...{ id: this.#info.id, partition: partition.index, start: state.start, end },
       waiting: due + inLists.due + Math.max(0, end - next),
       ...{ delayed: delayed + inLists.delayed, ...counts, retried, dead, lost },
-      deadLetters: letters?.count ?? 0,
+      deadLetters: countOf(letters),
       isFull: state.room === 0 && !this.#lists.wantsList(at),
       problem: this.#problem ?? this.#lists.problem ?? this.#problemOfDates(at),
       workers: [...workers].map(([worker, taken]) => ({ worker, taken })),
@@ -468,4 +479,8 @@ export class LedQueue {
     }
     return this.#oldest.timestampMs < 0 ? null : this.#oldest.timestampMs;
   }
+}
+
+function countOf(letters: readonly { count: number }[]): number {
+  return letters.reduce((sum, { count }) => sum + count, 0);
 }

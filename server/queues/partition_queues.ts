@@ -213,6 +213,8 @@ export class PartitionQueues {
     }
     const fromMs = this.index < info.partitions ? info.fromMs : 0;
     const state = this.#states!.get(info.id) ?? QueueState.at(await this.#startAt(fromMs));
+    // Without a record, the next leader wouldn't count what retention deletes until then.
+    if (fromMs === 0 && !this.#states!.has(info.id)) this.changed();
     this.#states!.set(info.id, state);
     // ⛔ The next leader would find a later end, and skip what has come in between.
     if (fromMs !== 0) await this.commit();

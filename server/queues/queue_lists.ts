@@ -22,9 +22,9 @@ import type { Moment, QueueState } from "./queue_state.ts";
 /** Delayed messages in the lists of one queue and partition. At this bound they stay among the runs. */
 export const DELAYED_MAX = 16_000_000;
 /** The same for the number of these lists. */
-export const LISTS_MAX = 100;
+export const LISTS_MAX = 128;
 /** A longer list isn't merged. So a merge is one append: in several, it would never end where segments are short. */
-const MERGED_PARTS_MAX = 64;
+const MERGED_PARTS_MAX = 96;
 
 /** See `ListBounds`. */
 export const LIST_BOUNDS: ListBounds = { runsDelayed: 256, partBytes: 16 * 1024, merged: 8 };

@@ -28,7 +28,7 @@ import type { NodeCall } from "../rpc/mod.ts";
 import type { Acknowledgement, Lease, TakenSpan } from "./queue_state.ts";
 
 /** What a worker asks for. */
-export interface Wanted extends Pick<Lease, "holder" | "isPortable" | "worker"> {
+export interface Wanted extends Pick<Lease, "holder" | "isPortable" | "session" | "worker"> {
   readonly count: number;
   /** Only the first batch that the worker gets may exceed it: clients drop a connection with a longer answer. */
   readonly bytesMax: number;

@@ -6,7 +6,7 @@
  * | field | |
  * | ----- | - |
  * | id, `next`, retried, dead, lost | see `StoredQueue` |
- * | number of dead letters | if it isn't 0: their topic, and where they begin |
+ * | number of topics with dead letters | for each: its name, their number, and where they begin |
  * | number of lists | if it isn't 0: date and offset of the mark |
  * | for each list: segment, position, parts | of what the mark hasn't passed |
  * | left, date and offset of the head, last date, lowest offset | see `StoredList` |
@@ -38,10 +38,13 @@ export function encodeQueues(
 ): Uint8Array {
   const writer = new ByteWriter();
   for (const [id, { dead, letters, lists, lost, mark, next, retried, runs }] of queues) {
-    for (const value of [id, next, retried, dead, lost, letters?.count ?? 0]) {
+    for (const value of [id, next, retried, dead, lost, letters.length]) {
       writeNumber(writer, value);
     }
-    if (letters?.count) writeNumber(writer.string(letters.topic), letters.from);
+    for (const { count, from, topic } of letters) {
+      writeNumber(writer.string(topic), count);
+      writeNumber(writer, from);
+    }
     writeLists(writer, { lists, mark });
     writeRuns(writer, runs, at);
   }
@@ -114,10 +117,10 @@ export function decodeQueues(bytes: Uint8Array, at: Moment): Map<number, StoredQ
       dead: readNumber(reader),
       lost: readNumber(reader),
     };
-    const count = readNumber(reader);
-    const letters = count === 0
-      ? null
-      : { count, topic: reader.string(), from: readNumber(reader) };
+    const letters = Array.from(
+      { length: readNumber(reader) },
+      () => ({ topic: reader.string(), count: readNumber(reader), from: readNumber(reader) }),
+    );
     queues.set(id, { next, ...totals, letters, ...readLists(reader), runs: readRuns(reader, at) });
   }
   return queues;

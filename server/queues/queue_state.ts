@@ -22,6 +22,9 @@ import type { StoredList } from "./queue_lists.ts";
 /** Messages that may wait in runs, beside those that are taken. At this bound the queue looks at no new ones. */
 export const WAITING_MAX = 4000;
 
+/** Topics whose dead letters a queue can send back: the last ones that its settings have named. */
+const LETTER_TOPICS_MAX = 8;
+
 /** Due messages with at most so many offsets between them are read together. */
 const NEAR_OFFSETS = 32;
 
@@ -62,6 +65,8 @@ export interface Lease {
   readonly holder: string;
   /** For reports. */
   readonly worker: string;
+  /** The share session that it came through. A member has one at each node. */
+  readonly session?: string | undefined;
   /** By the steady clock. */
   readonly untilMs: number;
   /** Its holder can name it to another leader. Kafka's clients don't. */
@@ -121,7 +126,8 @@ export interface StoredQueue {
   dead: number;
   /** The same for messages that were deleted, or couldn't be read, before they were finished. */
   lost: number;
-  letters: Letters | null;
+  /** One for each topic that they went to. */
+  letters: Letters[];
 }
 
 /** How many messages before `next` are in each state. */
@@ -151,7 +157,7 @@ export class QueueState {
   static at(next: number): QueueState {
     return new QueueState({
       ...{ next, runs: [], lists: [], mark: { dateMs: 0, first: 0 } },
-      ...{ retried: 0, dead: 0, lost: 0, letters: null },
+      ...{ retried: 0, dead: 0, lost: 0, letters: [] },
     });
   }
 
@@ -306,15 +312,15 @@ export class QueueState {
     stored.next = read.end;
   }
 
-  /** Ends the leases whose time is over, or all of a holder who has left. Returns whether there were any. */
+  /** Ends the leases whose time is over, or all of a holder or session that has left. Returns whether there were any. */
   expire(at: Moment, policy: QueuePolicy, holder?: string): boolean {
     if (this.#taken === 0) return false;
     const isOver = ({ lease }: Run) =>
-      lease !== null && (lease.untilMs <= at.nowMs || lease.holder === holder);
+      lease !== null && (lease.untilMs <= at.nowMs || (lease.session ?? lease.holder) === holder);
     if (!this.stored.runs.some(isOver)) return false;
     this.#change({ first: 0, end: Infinity }, (run) => {
       if (!isOver(run)) return [run];
-      const cause = run.lease!.holder === holder ? "its worker has left" : "its lease has ended";
+      const cause = run.lease!.untilMs > at.nowMs ? "its worker has left" : "its lease has ended";
       return this.#failed(run, { at, policy, cause, isLast: false });
     });
     return true;
@@ -421,12 +427,15 @@ export class QueueState {
     if (run === undefined || run.cause === null || run.dateMs !== dying.dateMs) return;
     this.#change({ first: offset, end: offset + 1 }, () => []);
     if (letter === null) return;
-    const known = this.stored.letters?.topic === letter.topic ? this.stored.letters : null;
-    this.stored.letters = {
+    const known = this.stored.letters.find(({ topic }) => topic === letter.topic);
+    const others = this.stored.letters.filter((each) => each !== known).slice(
+      1 - LETTER_TOPICS_MAX,
+    );
+    this.stored.letters = [...others, {
       topic: letter.topic,
       from: Math.min(letter.offset, known?.from ?? Infinity),
       count: (known?.count ?? 0) + 1,
-    };
+    }];
   }
 
   /**

@@ -168,7 +168,7 @@ export class Queues {
 
   /** Asks one leader after the other, until the worker has enough. */
   async #takeOnce(request: TakeRequest) {
-    const { holder, isPortable, leaseMs, owner = "", queue, worker } = request;
+    const { holder, isPortable, leaseMs, owner = "", queue, session, worker } = request;
     const asked: { node: number; info: QueueInfo; partitions: readonly number[] | null }[] = [];
     for (const { partitions, topic } of request.topics) {
       const info = this.#find({ queue, topic }) ??
@@ -181,7 +181,17 @@ export class Queues {
     const turn = this.#turn++;
     for (let i = 0; i < asked.length && count > 0 && bytesMax > 0; i++) {
       const { info: { id, topic }, node, partitions } = asked[(turn + i) % asked.length]!;
-      const wanted = { id, partitions, holder, isPortable, worker, leaseMs, count, bytesMax };
+      const wanted = {
+        id,
+        partitions,
+        holder,
+        isPortable,
+        session,
+        worker,
+        leaseMs,
+        count,
+        bytesMax,
+      };
       try {
         const answer = await this.#takeAt(node, { ...wanted, hasSome: round.taken.length > 0 });
         for (const some of answer.taken) {
@@ -257,7 +267,7 @@ export class Queues {
     return this.#change(place, "acknowledge", [said, options]);
   }
 
-  /** Ends all leases of a holder who has left. Each counts as an attempt. */
+  /** Ends all leases of a holder or session that has left. Each counts as an attempt. */
   releaseAll(place: QueuePartition, holder: string): Promise<void> {
     return this.#change(place, "releaseAll", [holder]);
   }
@@ -325,7 +335,16 @@ export class Queues {
     { isShareGroup, owner = "" }: { isShareGroup: boolean } & Owned,
   ): Promise<void> {
     await this.#parts.routes.refresh("the queue may have been deleted");
-    if (this.#find(name) === undefined) await this.#create(name, { isShareGroup, owner });
+    const info = this.#find(name) ?? await this.#create(name, { isShareGroup, owner });
+    if (isShareGroup || info.fromMs !== null) return;
+    // ⛔ The caller relies on it that all later messages are jobs. A leader that hasn't heard of the queue would skip some.
+    const [report] = await this.#reportsOf([info]);
+    if (report!.unavailable === 0) return;
+    throw new UnavailableError(
+      `${
+        report!.unavailable
+      } partitions of ${name.topic} don't answer: the queue may not have begun there`,
+    );
   }
 
   async #create(

@@ -44,7 +44,7 @@ export const PLANTED_QUEUE_BUGS: Readonly<Record<string, PlantedBug>> = {
   }),
   finishedBeforeLetter: bug("Q6: a dead letter is committed before its message is finished", {
     file: QUEUE,
-    from: "    await partition.commit();\n    if (settings.hasDeadLetters) {",
+    from: "    this.#committedDying = dying;\n    if (settings.hasDeadLetters) {",
     to:
       "    for (const run of dying) state.bury(run.first, run, null);\n    if (settings.hasDeadLetters) {",
   }),

@@ -48,7 +48,8 @@ Deno.test("A segment without messages stays while a list in it is in use, and no
   assert.equal(partition().listsFrom, 2);
   assert.deepEqual([await take("a"), (await report()).delayed], [[], 4]);
   await wait(LATER_MS);
-  assert.deepEqual(await take("a"), [0, 1, 2, 3]);
+  // A take that has some doesn't wait for the next part.
+  assert.deepEqual([...await take("a"), ...await take("a")], [0, 1, 2, 3]);
   assert.ok(await say("a", "accept", 0, 4));
   await changeLeader(cluster, "stop");
   assert.deepEqual([partition().listsFrom, partition().segments.length], [null, 3]);

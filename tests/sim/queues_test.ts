@@ -204,6 +204,60 @@ Deno.test("A dead letter whose message was deleted is appended again, for its qu
   finish();
 });
 
+Deno.test("Dead letters come back from an earlier topic, too, and one that is too long holds nobody up", async () => {
+  const { ask, call, configure, finish, put, say, take, wait } = await setUp("two topics");
+  await put(1, "k".repeat(600));
+  await put(2);
+  await take("a");
+  assert.ok(await say("a", "reject", 0, 2));
+  await wait(1000);
+  await configure("dead_letter_topic", "dlq.other");
+  assert.ok(await say("a", "reject", 2));
+  await wait(1000);
+  await call((broker) => broker.deleteRecords("t", 1));
+  assert.equal(await ask("REGISTER t max_message_bytes=1000"), "OK");
+  await wait(500);
+  const result = await call(({ queues }) => queues.sendBack(QUEUE));
+  assert.deepEqual([result, await take("b")], [{ sent: 2, deleted: 1, left: 0 }, [1, 2]]);
+  finish();
+});
+
+Deno.test("A queue that no worker has used counts what is deleted, also under the next leader", async () => {
+  const { call, finish, leader, put, report, wait } = await setUp("unused");
+  await put(2);
+  await call(({ queues }) => queues.create(QUEUE, { isShareGroup: false }));
+  await report();
+  await wait(100);
+  leader().kill();
+  await wait(3000);
+  await call((broker) => broker.deleteRecords("t", 2));
+  await wait(100);
+  assert.equal((await report()).lost, 2);
+  finish();
+});
+
+Deno.test("A member's session that ends releases only what came through it", async () => {
+  const cluster = await setUp("two sessions");
+  const { call, clock, configure, finish, put, take, wait } = cluster;
+  await configure("backoff", "off");
+  assert.deepEqual(await take("http"), []);
+  const { topicId } = (await call((broker) => broker.describeTopic("t")))!;
+  const clients = [];
+  for (const host of ["n1", "n2"]) {
+    await put(1);
+    const kafka = await clock.settle(SimKafkaClient.connect(cluster, `to-${host}`, host));
+    await clock.settle(kafka.ask("ShareFetch", 2, {
+      ...{ groupId: "q", memberId: "m", shareSessionEpoch: 0, maxRecords: 10, maxWaitMs: 10 },
+      topics: [{ topicId, partitions: [{ partitionIndex: 0, acknowledgementBatches: [] }] }],
+    }));
+    clients.push(kafka);
+  }
+  clients[0]!.close();
+  await wait(500);
+  assert.deepEqual(await take("http"), [0]);
+  finish();
+});
+
 Deno.test("An operator sees the first jobs, releases them, and puts them aside", async () => {
   const { call, delay, finish, leader, report, say, take, wait } = await setUp("operator");
   await delay(0, 0, 60_000, 0, 0);

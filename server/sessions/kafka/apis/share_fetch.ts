@@ -261,6 +261,7 @@ async function take(
   const left = new AbortController();
   const taking = call.broker.queues.take({
     ...{ queue: session.groupId, topics, holder: session.memberId, isPortable: false },
+    session: session.id,
     ...{ count: maxRecords, leaseMs: null, waitMs: Math.min(maxWaitMs, WAIT_MS_MAX) },
     worker: `${call.client.id} at ${call.client.host}`.slice(-100),
     bytesMax: () =>

@@ -40,8 +40,15 @@ export class ShareSession {
   /** By topic name: the partitions in which it may hold messages. */
   readonly #held: Map<string, Set<number>> = new Map();
 
+  #id: string | null = null;
+
   /** @param broker That of its last request. */
   constructor(readonly groupId: string, readonly memberId: string, public broker: Broker) {}
+
+  /** ⛔ Its leases have this. The member may have others through another node, which outlive this session. */
+  get id(): string {
+    return this.#id ??= this.broker.queues.newHolder();
+  }
 
   add(topicId: string, indexes: readonly number[]): void {
     const known = this.partitions.get(topicId) ?? new Set();
@@ -66,11 +73,11 @@ export class ShareSession {
 
   /** Never rejects: what isn't released now is when its lease ends. */
   async releaseAll(): Promise<void> {
-    const { broker, groupId: queue, memberId } = this;
+    const { broker, groupId: queue } = this;
     await Promise.allSettled(
       [...this.#held].flatMap(([topic, indexes]) =>
         [...indexes].map(async (partition) =>
-          await broker.queues.releaseAll({ queue, topic, partition }, memberId)
+          await broker.queues.releaseAll({ queue, topic, partition }, this.id)
         )
       ),
     );
