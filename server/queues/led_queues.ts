@@ -172,16 +172,25 @@ export class LedQueues {
     const info = metadata.state.queues.byId.get(request.id) ?? await this.#mustFind(request.id);
     const ready = this.#readyOf(info);
     const { version } = ready;
-    const names = this.#toVisit(ready, { ...request, info });
+    const all = metadata.state.topics.get(info.topic)?.partitions ?? [];
+    const wanted = request.partitions &&
+      new Set(request.partitions.map((index) => all[index]?.name));
+    const visited = new Set<string>();
     const startMs = clock.nowMs(), deadlineMs = startMs + REQUEST_TIMEOUT_MS / 2;
     const taken: TakenMessages[] = [];
     let { bytesMax, count } = request;
-    let isCut = names.length === VISITS_MAX, problem: string | null = null;
-    for (const name of names) {
-      if (count <= 0 || bytesMax <= 0 || clock.nowMs() > startMs + TAKE_MS) {
+    let isCut = false, problem: string | null = null;
+    for (const name of ready.partitions) {
+      if (visited.has(name) || wanted?.has(name) === false) continue;
+      const isDone = count <= 0 || bytesMax <= 0 || visited.size === VISITS_MAX;
+      if (isDone || clock.nowMs() > startMs + TAKE_MS) {
         isCut = true;
         break;
       }
+      visited.add(name);
+      // To the end at once. Otherwise all workers would follow each other through the same partitions.
+      ready.partitions.delete(name);
+      ready.partitions.add(name);
       let mayHaveMore = true;
       try {
         const partition = this.#partitionOf(name);
@@ -203,20 +212,10 @@ export class LedQueues {
       } catch (error) {
         problem ??= wireMessage(error);
       }
-      ready.partitions.delete(name);
       if (mayHaveMore) ready.partitions.add(name);
+      else ready.partitions.delete(name);
     }
     return { taken, version, isCut, problem };
-  }
-
-  #toVisit(
-    ready: ReadyPartitions,
-    { info, partitions }: Pick<TakeHere, "partitions"> & { info: QueueInfo },
-  ): string[] {
-    const all = this.#parts.metadata.state.topics.get(info.topic)?.partitions ?? [];
-    const wanted = partitions && new Set(partitions.map((index) => all[index]?.name));
-    return ready.partitions.values().filter((name) => wanted?.has(name) ?? true)
-      .take(VISITS_MAX).toArray();
   }
 
   #readyOf(info: QueueInfo): ReadyPartitions {
