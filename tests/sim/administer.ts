@@ -19,7 +19,8 @@ export async function administer<T>(
   call: (broker: Broker) => Promise<T>,
 ): Promise<T> {
   if (machine.node === null) throw new Error("no node runs there");
+  const answer = call(machine.node.broker); // if it throws, nobody would wait for the timer
   const isLate = new Error("no answer came in time");
   const late = sleep(clock, ANSWER_TIMEOUT_MS).then(() => Promise.reject(isLate));
-  return await Promise.race([call(machine.node.broker), late]);
+  return await Promise.race([answer, late]);
 }

@@ -221,6 +221,7 @@ function trimPartition(
     if (segment.number >= Math.min(firstSegment, stays) || !segment.isSealed) break;
     segment.goneAt = Math.min(segment.goneAt, index);
     segment.isReplaced = false;
+    forgetStateIn(partition, segment.number);
   }
 }
 
@@ -231,10 +232,14 @@ function replaceSegments(model: Model, command: CommandOf<"replaceSegments">, in
     need(segment?.isSealed ?? false, "ReplicaSetIsFixed", "only a sealed segment is replaced");
     segment!.goneAt = Math.min(segment!.goneAt, index);
     segment!.isReplaced = true;
-    const partition = model.partitions.get(command.partition)!;
-    if (partition.producersSegment === number) partition.producersSegment = Infinity;
-    if (partition.queuesSegment === number) partition.queuesSegment = Infinity;
+    forgetStateIn(segment!.partition, number);
   }
+}
+
+/** The segment's control records are gone, so it no longer holds a trim back. */
+function forgetStateIn(partition: PartitionModel, segment: number): void {
+  if (partition.producersSegment === segment) partition.producersSegment = Infinity;
+  if (partition.queuesSegment === segment) partition.queuesSegment = Infinity;
 }
 
 function open(
