@@ -80,3 +80,18 @@ Deno.test("__consumer_offsets ends with a message, and has nothing of ids or of 
   assert.equal(found[0]!.value!.slice(4, 20), "2".padStart(16, "0"));
   finish();
 });
+
+Deno.test("__consumer_offsets is found by its id, and may only be read", async () => {
+  const { ask, finish, kafka } = await setUp();
+  assert.equal(await ask("MOVE t g 1"), "OK");
+  const describe = async (topic: { name: string | null; topicId?: string }) =>
+    (await kafka("Metadata", 12, { topics: [topic], includeTopicAuthorizedOperations: true }))
+      .topics[0]!;
+  const { topicAuthorizedOperations, topicId } = await describe({ name: NAME });
+  // Read, Describe and DescribeConfigs.
+  assert.equal(topicAuthorizedOperations, 1 << 3 | 1 << 8 | 1 << 10);
+  assert.equal((await describe({ name: null, topicId })).name, NAME);
+  await kafka("DeleteTopics", 6, { topics: [{ name: null, topicId }], timeoutMs: 1000 });
+  assert.equal((await describe({ name: NAME })).topicId, topicId);
+  finish();
+});

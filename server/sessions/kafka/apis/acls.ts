@@ -26,6 +26,7 @@ import {
   outcomeOf,
   RESULT,
 } from "./api.ts";
+import { isInternalTopic } from "./names.ts";
 
 /** Kafka's numbers. A filter with `any` leaves that field open. */
 const ANY = 1;
@@ -291,8 +292,11 @@ export function authorizedOperations(
 ): number {
   if (!isAsked) return OPERATIONS_UNKNOWN;
   if (!may("describe", resource, name)) return 0;
-  const ofSettings = 1 << DESCRIBE_CONFIGS |
-    (may("alter", resource, name) ? 1 << ALTER_CONFIGS : 0);
-  return NEEDED[resource].filter(([, operation]) => may(operation, resource, name))
+  const isReadOnly = resource === "topic" && isInternalTopic(name);
+  const can = (operation: Operation) =>
+    (!isReadOnly || operation === "read" || operation === "describe") &&
+    may(operation, resource, name);
+  const ofSettings = 1 << DESCRIBE_CONFIGS | (can("alter") ? 1 << ALTER_CONFIGS : 0);
+  return NEEDED[resource].filter(([, operation]) => can(operation))
     .reduce((bits, [number]) => bits | 1 << number, ofSettings);
 }

@@ -29,7 +29,7 @@ import {
   mayKeepBuffer,
 } from "../../../partitions/mod.ts";
 import { OFFSETS_READ_MAX, offsetsRecordsOf } from "./consumer_offsets.ts";
-import { isKafkaTopicName, readablePartitionOf } from "./names.ts";
+import { isKafkaTopicName, nameOfId, readablePartitionOf } from "./names.ts";
 
 /** Bytes in one response, however many partitions a client asks for. One long batch may exceed it. */
 const RESPONSE_BYTES_MAX = 4 * READ_BYTES_MAX;
@@ -249,7 +249,7 @@ class FetchRound implements Look {
     for (const { partitions, topic } of this.#request.topics) {
       const results: PartitionResult[] = [];
       // @platformatic/kafka sends a topic's id in place of its name, unless a server has a version with ids.
-      const name = (UUID.test(topic) ? await this.#call.broker.topicName(topic) : null) ?? topic;
+      const name = (UUID.test(topic) ? await nameOfId(this.#call.broker, topic) : null) ?? topic;
       for (const partition of partitions) {
         const nothing = this.#nothingIn(name, partition);
         results.push(nothing ?? await this.#readPartition(name, partition));

@@ -97,12 +97,18 @@ export class PartitionNames {
   }
 }
 
+/** The name by which clients know the topic with this id. `null`: this node knows none. */
+export async function nameOfId(broker: Broker, topicId: string): Promise<string | null> {
+  return await broker.topicName(topicId) ??
+    (broker.describeOffsetsTopic()?.topicId === topicId ? OFFSETS_TOPIC : null);
+}
+
 /** Describes the topic with this id. `null`: this node knows none. */
 export async function findTopicById(
   broker: Broker,
   topicId: string,
 ): Promise<TopicDescription | null> {
-  const name = await broker.topicName(topicId);
-  const topic = name === null ? null : await broker.describeTopic(name);
+  const name = await nameOfId(broker, topicId);
+  const topic = name === null ? null : await findTopic(broker, name);
   return topic !== null && topic.topicId === topicId ? topic : null;
 }
