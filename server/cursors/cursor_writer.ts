@@ -22,8 +22,8 @@ import {
 } from "./cursor_entry.ts";
 import type { CursorPosition, CursorTable } from "./cursor_table.ts";
 
-/** An append of many items ends with the one that reaches so many entries. */
-const ENTRIES_TOGETHER = 1000;
+/** An append of many items ends with the one that reaches so many entries. Twice as many of the longest keys fit into one. */
+export const ENTRIES_TOGETHER = 1000;
 /** Where a cursor was stored that isn't there. */
 const NOWHERE = -1;
 

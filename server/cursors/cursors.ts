@@ -26,6 +26,8 @@ const READ_BYTES = 128 * 1024;
 
 /** The open segment isn't compacted, and each new coordinator reads it. */
 const SEGMENT_BYTES = 2 * 1024 * 1024;
+/** Each `Idempotency-Key` and each checkpoint of Flink leaves a tombstone, and a new coordinator reads them, too. */
+const TOMBSTONE_MS = 300_000;
 
 /** The settings of that topic. It has about a quarter more than its newest entries, and its open segment. */
 export function cursorsSettingsOf({ bounds, maxSegmentBytes }: NodeConfig): Record<string, string> {
@@ -33,7 +35,7 @@ export function cursorsSettingsOf({ bounds, maxSegmentBytes }: NodeConfig): Reco
     cleanup_policy: "compact",
     segment_bytes: `${Math.min(SEGMENT_BYTES, maxSegmentBytes)}`,
     min_cleanable_dirty_ratio: "0.2",
-    ...(bounds?.cursorTombstoneMs && { delete_retention_ms: `${bounds.cursorTombstoneMs}` }),
+    delete_retention_ms: `${bounds?.cursorTombstoneMs ?? TOMBSTONE_MS}`,
   };
 }
 

@@ -14,6 +14,7 @@ import {
   type Cursors,
   CURSORS_TOPIC,
   CursorWriter,
+  ENTRIES_TOGETHER,
   GROUP_ITSELF,
   type Move,
 } from "../cursors/mod.ts";
@@ -490,7 +491,7 @@ export class GroupCoordinator {
       if (known !== undefined && !known.group.isUnused) {
         throw new GroupError("notEmpty", membersText(this.#membersOf(known.group)));
       }
-      const moves = this.#forgetting(groupId, positions.keys());
+      const moves = this.#forgetting(groupId, positions.keys().take(ENTRIES_TOGETHER));
       if (known !== undefined) {
         moves.push({ partition: GROUP_ITSELF, cursor: groupId, ...FORGOTTEN });
       }
@@ -499,6 +500,8 @@ export class GroupCoordinator {
       this.#remove(groupId);
       await this.writer.appendMoves(moves);
     }, segment);
+    // One append can't hold the tombstones of a large group with a long name.
+    if (positions.size > ENTRIES_TOGETHER) await this.delete(null, groupId);
   }
 
   /** Forgets offsets of partitions that no member consumes. Returns the topics that members subscribe to. */
@@ -560,7 +563,13 @@ export class GroupCoordinator {
    * `beforeMs`: its entry may be on its way yet.
    */
   #forgetUnused(groups: Forgetting, beforeMs: number = Infinity): Promise<void> {
-    return this.writer.appendEach(groups.entries(), (append, [name, positions]) => {
+    const parts = groups.entries().flatMap(function* ([name, all]) {
+      let start = 0;
+      do yield [name, all.slice(start, start += ENTRIES_TOGETHER)] as const; while (
+        start < all.length
+      );
+    });
+    return this.writer.appendEach(parts, (append, [name, positions]) => {
       const known = this.#groups.get(name);
       if (known !== undefined && !(known.group.isUnused && known.savedMs < beforeMs)) return;
       this.#remove(name);

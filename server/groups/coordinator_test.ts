@@ -57,6 +57,8 @@ class Pair {
     topicsVersion: 1,
   };
   readonly #log: KeyedMessage[] = [];
+  /** The number of entries in each append. */
+  readonly appended: number[] = [];
   /** With the appends that are on their way. */
   readonly #accepted = { endOffset: 0 };
   /** The first segment of the topic `t`: a later one after it was deleted and created again. */
@@ -132,8 +134,9 @@ class Pair {
       },
       positionsOf: async (cursor: string) => {
         await cursors.refresh();
-        const place = table.placeOf({ name: "t", bornSegment: this.bornSegment }, cursor);
-        return new Map(place === undefined ? [] : [["t", place]]);
+        const living = [...table.positions(cursor)]
+          .filter(({ partition }) => partition.bornSegment === this.bornSegment);
+        return new Map(living.map((place) => [place.partition.name, place]));
       },
     } as unknown as Cursors;
     const coordinator: GroupCoordinator = new GroupCoordinator({
@@ -165,6 +168,7 @@ class Pair {
       append: async (batch: RecordBatch) => {
         const entries = keyedMessagesOf(batch, this.#accepted.endOffset);
         this.#accepted.endOffset += entries.length;
+        this.appended.push(entries.length);
         await node.awaits;
         if (this.#open.number !== number) throw new SegmentClosedError("sealed");
         this.#log.push(...entries);
@@ -266,6 +270,22 @@ Deno.test("GroupCoordinator forgets groups that had no members for seven days", 
     await pair.clock.runFor(days * DAY_MS);
     await pair.clock.settle(coordinator.expire());
     assert.equal(await pair.clock.settle(pair.committed(1)), offset);
+  }
+});
+
+Deno.test("GroupCoordinator forgets a large group in several appends", async () => {
+  const pair = new Pair();
+  const [{ coordinator, table }] = pair.nodes as [Pair["nodes"][number]];
+  const moves = Array.from({ length: 2500 }, (_, i) => ({
+    ...{ cursor: "g", partition: { bornSegment: 1, name: `t/${i + 1}` }, offset: 1 },
+    note: { leaderEpoch: -1, metadata: "", committedMs: pair.clock.wallMs() },
+  }));
+  for (const forget of [() => coordinator.delete(null, "g"), () => coordinator.expire()]) {
+    await pair.clock.settle(coordinator.move(null, "g", NOBODY, moves, ""));
+    await pair.clock.runFor(8 * DAY_MS);
+    pair.appended.length = 0;
+    await pair.clock.settle(forget());
+    assert.deepEqual([pair.appended, [...table.positions()]], [[1000, 1000, 500], []]);
   }
 });
 

@@ -56,8 +56,8 @@ import {
 
 /** An id that nobody uses is forgotten after seven days. As in Kafka. */
 const FORGET_MS = 7 * 24 * 3600 * 1000;
-/** Ids that are forgotten for their age with one append. */
-const FORGOTTEN_TOGETHER = 10_000;
+/** Ids that are forgotten for their age with one append. So many of the longest names fit into it. */
+const FORGOTTEN_TOGETHER = 4000;
 /** How long a request waits for the id's last transaction to end, milliseconds. Clients would pause before they ask again. */
 const ENDING_WAIT_MS = 2000;
 /** How often timeouts are checked, and ends that have failed are sent again, milliseconds. */
