@@ -18,13 +18,18 @@ export function workerInSource(): Promise<string> {
 export function startCleanerThread(source: WorkerSource): CleanerThread {
   let waiting: PromiseWithResolvers<any> | null = null;
   let failure: Error | null = null;
+  /** Goes to the worker and back. New memory for each call would make the node's thread collect garbage all the time. */
+  let memory = new ArrayBuffer(0);
   const fail = (error: Error) => {
     failure ??= error;
     waiting?.reject(failure);
   };
   const started = source().then((address) => {
     const worker = new Worker(address, { type: "module" });
-    worker.onmessage = ({ data }) => waiting?.resolve(data);
+    worker.onmessage = ({ data }) => {
+      memory = data.memory ?? memory;
+      waiting?.resolve(data.reply);
+    };
     worker.onerror = (event) => {
       event.preventDefault(); // otherwise it would end the node
       fail(new Error(`the thread of compaction has failed: ${event.message}`));
@@ -35,8 +40,13 @@ export function startCleanerThread(source: WorkerSource): CleanerThread {
     const worker = await started;
     if (failure !== null) throw failure;
     waiting = Promise.withResolvers();
-    const moved = "bytes" in request ? [(request.bytes as Uint8Array<ArrayBuffer>).buffer] : [];
-    worker.postMessage({ name, request }, moved);
+    if ("bytes" in request && request.bytes instanceof Uint8Array) {
+      const { length } = request.bytes;
+      if (memory.byteLength < length) memory = new ArrayBuffer(2 * length);
+      const bytes = new Uint8Array(memory, 0, length);
+      bytes.set(request.bytes);
+      worker.postMessage({ name, request: { ...request, bytes } }, [memory]);
+    } else worker.postMessage({ name, request });
     return await waiting.promise;
   };
   started.catch(fail);

@@ -12,7 +12,7 @@ const NICENESS = 10;
 
 /** What a worker has of its own. */
 interface WorkerScope {
-  onmessage: (event: { data: { name: keyof Cleaner; request: never } }) => void;
+  onmessage: (event: { data: { name: keyof Cleaner; request: { bytes?: Uint8Array } } }) => void;
   postMessage: (reply: unknown, transfer: ArrayBufferLike[]) => void;
 }
 
@@ -20,8 +20,10 @@ function serveCalls(scope: WorkerScope): void {
   const cleaner = new Cleaner();
   // An error ends the worker, and its owner hears of that.
   scope.onmessage = ({ data: { name, request } }) => {
-    const reply = cleaner[name](request);
-    scope.postMessage(reply, reply && "records" in reply ? [reply.records.bytes.buffer] : []);
+    const reply = cleaner[name](request as never);
+    const memory = request.bytes?.buffer;
+    const moved = reply && "records" in reply ? [reply.records.bytes.buffer] : [];
+    scope.postMessage({ memory, reply }, memory ? [memory, ...moved] : moved);
   };
 }
 

@@ -61,7 +61,7 @@ export interface Cleaned {
   readonly keyless: number;
 }
 
-/** A {@link Cleaner} that may be on another thread. The bytes that it is given belong to it. */
+/** A {@link Cleaner} that may be on another thread. It may change the bytes that it is given, and keeps none of them. */
 export type CleanerThread =
   & {
     [Name in keyof Cleaner]: (

@@ -7,7 +7,7 @@
 
 import type { CompactionReport } from "../../client/report_types.ts";
 import { RecordBatchBuilder } from "../../storage/mod.ts";
-import { type Logger, sleep, type Timer, visitInTurns } from "../../world/mod.ts";
+import { type Logger, nextTurn, sleep, type Timer, visitInTurns } from "../../world/mod.ts";
 import { REQUEST_TIMEOUT_MS, UnavailableError } from "../common/mod.ts";
 import type { StoredRecords } from "../messages/mod.ts";
 import {
@@ -25,7 +25,9 @@ import { type Plan, planOf } from "./plan.ts";
 import { CompactionRun, type RunParts } from "./run.ts";
 
 /** Bytes of one read. Clients wait while the node's thread handles it. */
-const READ_BYTES = 256 * 1024;
+const READ_BYTES = 128 * 1024;
+/** Turns of the event loop. They take no time at a node that has some to spare, and slow a run down where clients need it all. */
+const TURNS_BETWEEN_READS = 8;
 /** The least that a read counts for, since small segments cost time too. */
 const CHARGED_BYTES_MIN = 16 * 1024;
 /** After so long a run looks at the rate again, milliseconds. */
@@ -81,6 +83,8 @@ export class Compactor {
   #isWorking = false;
   #cleaner: CleanerThread | null = null;
   #lastRunMs = 0;
+  /** Gives the memory of the last read back. */
+  #release: (() => void) | undefined;
   #lastRead = { startMs: 0, bytes: 0 };
   #timer: Timer | null = null;
   #checkAtMs = Infinity;
@@ -242,6 +246,7 @@ export class Compactor {
       this.#failed(name, (error as Error).message);
     }
     this.#totals.removed_bytes += Math.max(0, run?.removedBytes ?? 0);
+    this.#releaseRead();
     this.#running = null;
     this.#lastRunMs = clock.nowMs();
     if (!this.#stop.signal.aborted) this.#maybeWithdraw(name);
@@ -288,15 +293,17 @@ export class Compactor {
     this.#stop.signal.throwIfAborted();
     const from = Math.max(offset, firstOffsetOf(routes.partitionNow(partition.name) ?? partition));
     if (from >= end) return gapOf(offset, end);
+    this.#releaseRead();
     const startMs = await this.#untilNextRead();
+    for (let turn = 0; turn < TURNS_BETWEEN_READS; turn++) await nextTurn(this.#parts.clock);
     const { bytes, count, firstOffset, release } = await routeFetch(routes, partition.name, {
       offset: from,
       count: end - from,
       maxBytes: READ_BYTES,
       topicId: routes.topicIds.of(partition.topic),
     });
-    const records = { bytes: bytes.slice(), firstOffset: firstOffset! };
-    release?.();
+    const records = { bytes, firstOffset: firstOffset! };
+    this.#release = release;
     if (count === 0) throw new UnavailableError(`offset ${from} is not decided`);
     this.#totals.read_bytes += bytes.length;
     this.#lastRead = { startMs, bytes: Math.max(bytes.length, CHARGED_BYTES_MIN) };
@@ -313,6 +320,11 @@ export class Compactor {
       if (leftMs > 0) await sleep(clock, Math.min(leftMs, PAUSE_MS_MAX), this.#stop.signal);
       if (leftMs <= PAUSE_MS_MAX) return nowMs + leftMs;
     }
+  }
+
+  #releaseRead(): void {
+    this.#release?.();
+    this.#release = undefined;
   }
 
   #closeCleaner(): void {

@@ -36,7 +36,7 @@ export interface RunParts extends NewLogParts {
   keyBytesMax: number;
   /**
    * Reads some records of a sealed segment, from the one with that offset of the partition up to `end`, at the pace of
-   * compaction. What isn't a committed message is a blank.
+   * compaction. What isn't a committed message is a blank. The bytes are valid until the next call.
    */
   read: (range: { offset: number; end: number }) => Promise<StoredRecords>;
   /** Resolves when the open segment knows the partition's producers. */

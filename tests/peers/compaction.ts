@@ -180,8 +180,8 @@ function size(own: Record<string, string>): Promise<void> {
 
 async function load(): Promise<void> {
   const seconds = Number(values.seconds);
-  // Enough for all loads of a round: both passes read it, and the second one keeps a third.
-  const backlog = [...batchesOf(1_500_000 * seconds, anyOf(500_000 * seconds))];
+  // Enough for all loads of a round. They meet the first pass, and with more `--seconds` the second one.
+  const backlog = [...batchesOf(1_000_000 * seconds, anyOf(200_000 * seconds))];
   const dialects = { PUT: new WalrusDialect("put"), Produce: new KafkaDialect("produce") };
   const names = Object.keys(dialects).flatMap((by) =>
     Object.keys(LOADS).map((of) => `${by} ${of}`)
@@ -210,7 +210,8 @@ async function load(): Promise<void> {
       for (const dialect of Object.values(dialects)) await dialect.prepare(server.ports[0]!);
       await withTopic(server, { partitions: 1, settings: BACKLOG }, async (topic) => {
         await fill(server, topic, backlog);
-        await (state === "alone" ? pause(1000) : beginToCompact(server, topic));
+        if (state === "beside") await beginToCompact(server, topic);
+        await pause(1000); // the thread starts, and compiles its code
         await measure(server, state, keep);
       });
     }
