@@ -7,7 +7,7 @@
  * | `size` | ten million messages with 100,000 keys: what is left, and how long kcat reads it. Segments have 1 MiB |
  * | `defaults` | the same with the default settings |
  * | `load` | `PUT` and Produce while another topic is compacted, and while none is |
- * | `keys` | ten million keys, each twice: the node's memory, and the number of runs |
+ * | `keys` | how many keys fit into memory, and what a node takes for a topic with more |
  *
  * @module
  */
@@ -15,6 +15,7 @@
 import { parseArgs } from "node:util";
 import type { CompactionReport, TopicState } from "../../client/report_types.ts";
 import { WalrusClient } from "../../client/mod.ts";
+import { KeyMap } from "../../server/compaction/mod.ts";
 import { BatchWriter } from "../../server/messages/mod.ts";
 import { crc32cByTables as crc32c } from "../../storage/mod.ts";
 import { askOnce, connectKafka, pause } from "../cluster/mod.ts";
@@ -57,8 +58,8 @@ const SMALL_SEGMENTS = { "segment.bytes": "1048576", "min.cleanable.dirty.ratio"
 const BACKLOG = { "segment.bytes": `${32 * MIB}`, "min.cleanable.dirty.ratio": "0.01" };
 const LOAD_BYTES = 726;
 const WARM_UP_SECONDS = 0.2;
-/** A run begins within a second of a seal. */
-const QUIET_MS = 2500;
+/** A node looks for work every ten seconds. */
+const QUIET_MS = 11_000;
 const POLL_MS = 50;
 /** With the last one, the node isn't busy. */
 const LOADS = {
@@ -224,15 +225,18 @@ async function load(): Promise<void> {
 }
 
 function keys(): Promise<void> {
+  const map = new KeyMap(1), key = new Uint8Array(KEY_BYTES), view = new DataView(key.buffer);
+  for (const mib of [128, 256]) {
+    for (; map.usedBytes < mib * MIB; map.set(key, 0, KEY_BYTES, 0)) view.setUint32(0, map.size);
+    show(`keys in ${mib} MiB`, [map.size]);
+  }
   return withNode((server) =>
     withTopic(server, { partitions: 1, settings: BACKLOG }, async (topic) => {
-      await fill(server, topic, batchesOf(2 * MESSAGES, (index) => index % MESSAGES));
-      const pid = server.pids[0]!;
-      show("memory before, MiB", [residentBytesOf(pid) / MIB]);
+      await fill(server, topic, batchesOf(MESSAGES, (index) => index));
+      show("the node's memory before, MiB", [residentBytesOf(server.pids[0]!) / MIB]);
       await beginToCompact(server, topic);
-      show("seconds", [await untilCompacted(server)]);
-      show("most memory, MiB", [peakBytesOf(pid) / MIB]);
-      show("runs", [(await reportOf(server)).runs]);
+      while ((await reportOf(server)).runs === 0) await pause(POLL_MS);
+      show("its most memory in the first run, MiB", [peakBytesOf(server.pids[0]!) / MIB]);
     })
   );
 }
