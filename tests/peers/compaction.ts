@@ -181,7 +181,7 @@ function size(own: Record<string, string>): Promise<void> {
 
 async function load(): Promise<void> {
   const seconds = Number(values.seconds);
-  // Enough for all loads of a round. They meet the first pass, and with more `--seconds` the second one.
+  // Enough for all loads of a round. They mostly meet the first pass.
   const backlog = [...batchesOf(1_000_000 * seconds, anyOf(200_000 * seconds))];
   const dialects = { PUT: new WalrusDialect("put"), Produce: new KafkaDialect("produce") };
   const names = Object.keys(dialects).flatMap((by) =>
