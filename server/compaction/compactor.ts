@@ -26,7 +26,7 @@ import { CompactionRun, type RunParts } from "./run.ts";
 
 /** Bytes of one read. Clients wait while the node's thread handles it. */
 const READ_BYTES = 128 * 1024;
-/** Turns of the event loop. They take no time at a node that has some to spare, and slow a run down where clients need it all. */
+/** Turns of the event loop. They are longer at a busy node, so a run slows down there, and clients go first. */
 const TURNS_BETWEEN_READS = 8;
 /** The least that a read counts for, since small segments cost time too. */
 const CHARGED_BYTES_MIN = 16 * 1024;
@@ -310,7 +310,7 @@ export class Compactor {
     return records.firstOffset > offset ? gapOf(offset, records.firstOffset) : records;
   }
 
-  /** Returns when it was due. An administrator may change the rate meanwhile. */
+  /** Resolves with the time at which the read was due. An administrator may change the rate meanwhile. */
   async #untilNextRead(): Promise<number> {
     for (const { bytes, startMs } = this.#lastRead;;) {
       const { bytesPerSecond, clock } = this.#parts;

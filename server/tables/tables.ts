@@ -225,7 +225,7 @@ export class Tables {
     const readSome = async () => {
       for (const index of left) {
         const generationOf = () => routes.partitionNow(index.partition)?.compaction.generation;
-        // ⛔ Again if compaction has begun a log meanwhile: it may have removed a value for one behind this end.
+        // ⛔ Again if compaction has begun a log meanwhile: it may have removed a value whose successor is behind this end.
         let generation: number | undefined = -1;
         while (generation !== generationOf()) {
           generation = generationOf();
