@@ -129,6 +129,8 @@ export type TopicSettings = Readonly<Record<string, string>>;
 /** The settings that a node itself looks at, and that are numbers. */
 type NumberSetting =
   | "delete_retention_ms"
+  | "local_retention_bytes"
+  | "local_retention_ms"
   | "max_compaction_lag_ms"
   | "max_message_bytes"
   | "min_cleanable_dirty_ratio"
@@ -237,6 +239,9 @@ const repair = struct({
 
 /** Names a log that compaction writes. */
 const REWRITE = { partition: string, bornSegment: u32, generation: u32 };
+
+/** Names the logs of sealed segments. */
+const logs = list(struct({ partition: string, segment: u32, generation: u32 }));
 
 /** The fields of each command. ⛔ Add a new one at the end: its place is its number. */
 const COMMANDS = {
@@ -432,6 +437,16 @@ const COMMANDS = {
   }),
   /** The same for the settings of a node that can change while it runs; 0: of all nodes. */
   configureNodes: struct({ node: u32, settings: topicSettings, before: topicSettings }),
+  /**
+   * The bucket has the objects of these segments, in the folder of the cluster with this id. `null`: they are missing there,
+   * and are to be uploaded again.
+   */
+  storeSegments: struct({ folder: orNull(string), segments: logs }),
+  /**
+   * Empties the replica sets of segments that are stored in this folder: the nodes delete their logs. ⛔ The proposer has just
+   * compared each object with a replica.
+   */
+  releaseSegments: struct({ folder: string, segments: logs }),
 };
 
 /** One kind of command, or several. */

@@ -1,6 +1,6 @@
 /**
  * Metadata: nodes, partitions, segments, leaders, sealed counts and users, replicated by Raft. `state.ts` is the pure
- * state machine, `command.ts` has its commands, `rewrites.ts` applies those of compaction,
+ * state machine, `command.ts` has its commands, `rewrites.ts` applies those of compaction and `stored.ts` those of the bucket,
  * `snapshot.ts` encodes it, `machine.ts` connects it to Raft, and the other parts
  * of a node use `metadata.ts`. Uses `raft/` and `server/rpc/`; knows nothing of segments' data.
  *
@@ -18,5 +18,6 @@ export * from "./rewrites.ts";
 export * from "./queues.ts";
 export * from "./snapshot.ts";
 export * from "./state.ts";
+export * from "./stored.ts";
 export * from "./topic_id.ts";
 export * from "./users.ts";

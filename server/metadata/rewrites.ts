@@ -165,6 +165,8 @@ function replace(
     ...first,
     generation,
     replicas: state.shared(holders),
+    // ⛔ The bucket has only the old logs. Otherwise the new one could be released without ever being uploaded.
+    stored: null,
     count,
     length: count,
     bytes: command.bytes,

@@ -56,7 +56,7 @@ const HEAD = struct({
   /** Deleted topics, with the numbers of their next first segments. */
   deleted: list(struct({ topic: string, next: u32 })),
   firstSegmentMin: u32,
-  /** The node epochs that segments refer to. */
+  /** The node epochs and the folders of the bucket that segments refer to. */
   epochs: list(string),
   nodes: list(nodeInfo),
   draining: list(u32),
@@ -185,6 +185,7 @@ function writeTopic(
  * | 8 | when it was sealed |
  * | 4 | how often repair has changed its replicas |
  * | 8 | largest timestamp |
+ * | 4 | 0, or 1 + the index of its folder in the list of all |
  */
 function writeSegment(
   writer: ByteWriter,
@@ -198,6 +199,7 @@ function writeSegment(
   writer.u64(segment.bytes ?? 0).bool(segment.mayHaveLost);
   writer.u64(segment.sealedMs).u32(segment.replicaChanges);
   timestamp.write(writer, segment.timestampMsMax);
+  writer.u32(segment.stored === null ? 0 : 1 + epochs.get(segment.stored)!);
 }
 
 /** @throws {MalformedError} for an unknown format, or incomplete bytes. */
@@ -290,6 +292,7 @@ function readSegment(
   const sealedMs = reader.u64();
   const replicaChanges = reader.u32();
   const timestampMsMax = timestamp.read(reader);
+  const folder = reader.u32();
   const isSealed = state === STATE_SEALED;
   return {
     number,
@@ -297,6 +300,7 @@ function readSegment(
     leader,
     leaderNodeEpoch,
     replicas,
+    stored: folder === 0 ? null : nodeEpochAt(epochs, folder - 1),
     baseOffset,
     isSealing: state === STATE_SEALING,
     count: isSealed ? count : null,
@@ -309,12 +313,13 @@ function readSegment(
   };
 }
 
-/** Each node epoch once: thousands of segments share a few. */
+/** Each node epoch and folder once: thousands of segments share a few. */
 function nodeEpochsOf(state: MetadataState): Map<string, number> {
   const epochs: Map<string, number> = new Map();
   for (const { partitions } of state.topics.values()) {
-    for (const { leaderNodeEpoch } of partitions.flatMap(({ segments }) => segments)) {
+    for (const { leaderNodeEpoch, stored } of partitions.flatMap(({ segments }) => segments)) {
       if (!epochs.has(leaderNodeEpoch)) epochs.set(leaderNodeEpoch, epochs.size);
+      if (stored !== null && !epochs.has(stored)) epochs.set(stored, epochs.size);
     }
   }
   return epochs;

@@ -22,6 +22,7 @@ import { LeaderCounts } from "./leader_counts.ts";
 import { isInternal, partitionName, topicOfPartition } from "./partition_name.ts";
 import { applyRewrite, type CompactionInfo, isPassed, NEVER_COMPACTED } from "./rewrites.ts";
 import { QueueTable } from "./queues.ts";
+import { applyStored } from "./stored.ts";
 import { UserTable } from "./users.ts";
 
 /** One segment of a partition. */
@@ -33,8 +34,10 @@ export interface SegmentInfo {
   readonly leader: number;
   /** The leader's node epoch that may write, or wrote. ⛔ No other epoch of that node may (spec/DESIGN.md §6). */
   leaderNodeEpoch: string;
-  /** Its replica set. Only repair changes it, after the segment is sealed. */
+  /** Its replica set. Only repair changes it, after the segment is sealed. Empty: only the bucket has it. */
   replicas: readonly number[];
+  /** The id of the cluster whose folder of the bucket has this generation's object (`stored.ts`); `null`: none has. */
+  stored: string | null;
   /** Offset of its first entry in the partition. */
   readonly baseOffset: number;
   /** Whether a recovery has begun to seal it: then its leader must stop. */
@@ -228,6 +231,15 @@ export class MetadataState {
       }
       case "configureNodes":
         return this.#configureNodes(command);
+      case "storeSegments":
+      case "releaseSegments":
+        for (const { generation, partition: name, segment: number } of command.segments) {
+          const partition = this.partitions.get(name);
+          const segment = partition && segmentOf(partition, number);
+          if (!segment || !applyStored(command, { partition, segment, generation })) continue;
+          changes.push({ kind: "partition", partition: name, segment: number });
+        }
+        return DONE;
       default:
         return unreachable(command);
     }
@@ -619,6 +631,7 @@ export class MetadataState {
       leader: parts.leader,
       leaderNodeEpoch: this.nodes.get(parts.leader)?.nodeEpoch ?? "",
       replicas: parts.replicas,
+      stored: null,
       baseOffset: parts.baseOffset,
       isSealing: false,
       count: null,

@@ -52,7 +52,7 @@ function isAside({ kind }: Command): boolean {
   return kind === "addReplica" || kind === "dropReplica" || kind === "drainNode" ||
     kind === "giveUpNode" || kind === "removeNode" || kind === "raiseFormat" ||
     kind === "changeSettings" || kind === "beginRewrite" || kind === "replaceSegments" ||
-    kind === "endCompaction";
+    kind === "endCompaction" || kind === "storeSegments" || kind === "releaseSegments";
 }
 
 function learnAside(model: Model, event: EventOf<"learn">): void {

@@ -1,0 +1,81 @@
+/**
+ * What metadata knows of the bucket: which sealed segments it has, and which of them have left the disks. Pure.
+ *
+ * | `stored` | `replicas` | the segment is |
+ * | -------- | ---------- | -------------- |
+ * | `null` | some | only on disks |
+ * | an id | some | on disks, and in that cluster's folder of the bucket |
+ * | an id | none | *released*: only in the bucket |
+ * | `null` | none | nowhere: a restore has missed its object |
+ *
+ * The id is the cluster's own, except after a restore: then it is the old one, until the object is copied.
+ *
+ * @module
+ */
+
+import { type CommandOf, KEEP_ALL, numberIn, type Retention } from "./command.ts";
+import { isInternal } from "./partition_name.ts";
+import type { PartitionInfo, SegmentInfo, TopicInfo } from "./state.ts";
+
+/** Whether the topic goes to the bucket, if the cluster has one: `remote.storage.enable`. */
+export function isBackedUp({ settings }: Pick<TopicInfo, "settings">): boolean {
+  return settings["remote_storage_enable"] !== "false";
+}
+
+/** Whether only the bucket has the segment. */
+export function isReleased(
+  { replicas, stored }: Pick<SegmentInfo, "replicas" | "stored">,
+): boolean {
+  return replicas.length === 0 && stored !== null;
+}
+
+/** What the disks keep at least of a topic; `null`: all that the topic has, so released segments come back. */
+export function localRetentionOf(topic: Pick<TopicInfo, "name" | "settings">): Retention | null {
+  const bytes = numberIn(topic.settings, "local_retention_bytes");
+  const ms = numberIn(topic.settings, "local_retention_ms");
+  const isLimited = (bytes !== null || ms !== null) && isBackedUp(topic) && !isInternal(topic.name);
+  return isLimited ? { ...KEEP_ALL, bytes, ms } : null;
+}
+
+/**
+ * ⛔ Whether a sealed segment stays on the disks in any case: appends never need the bucket. The next leader reads the
+ * producers, the open transactions and the queues there. Once this is false for a segment, it stays false.
+ */
+export function isPinned(partition: PartitionInfo, segment: SegmentInfo): boolean {
+  const { producersSegment, queuesSegment, segments, undecidedFrom } = partition;
+  return segment.number >= segments.at(-2)!.number ||
+    segment.number === producersSegment || segment.number === queuesSegment ||
+    segment.baseOffset + segment.count! > (undecidedFrom ?? Infinity);
+}
+
+/** Applies a command to one of the logs that it names. Returns whether that has changed anything. */
+export function applyStored(
+  command: CommandOf<"storeSegments" | "releaseSegments">,
+  log: { partition: PartitionInfo; segment: SegmentInfo; generation: number },
+): boolean {
+  const { generation, partition, segment } = log;
+  // ⛔ The object of another generation has other records, and perhaps fewer offsets.
+  if (segment.generation !== generation || segment.count === null) return false;
+  return command.kind === "storeSegments"
+    ? store(segment, command.folder)
+    : release(partition, segment, command.folder);
+}
+
+function store(segment: SegmentInfo, folder: string | null): boolean {
+  // Without replicas there is nothing to upload again. The object may come back, from an older version or an archive.
+  if (segment.stored === folder || (folder === null && isReleased(segment))) return false;
+  segment.stored = folder;
+  return true;
+}
+
+function release(partition: PartitionInfo, segment: SegmentInfo, folder: string): boolean {
+  // ⛔ Since the proposer looked, the sweep may have missed the object, or a user may have ended the local retention.
+  if (segment.stored !== folder || localRetentionOf(partition.topic) === null) return false;
+  if (isReleased(segment) || isPinned(partition, segment)) return false;
+  segment.replicas = NO_REPLICAS;
+  // ⛔ A repair that is under way must not register its copy, or drop one: it relies on replicas that go now.
+  segment.replicaChanges++;
+  return true;
+}
+
+const NO_REPLICAS: readonly number[] = [];

@@ -1,0 +1,91 @@
+import assert from "node:assert/strict";
+import { creation, registration, sealing, stateAfter } from "../../tests/helpers/metadata/mod.ts";
+import { type Command, type CommandOf, decodeCommand, encodeCommand } from "./command.ts";
+import { decodeSnapshot, encodeSnapshot } from "./snapshot.ts";
+import { isReleased } from "./stored.ts";
+
+const SETTINGS = { cleanup_policy: "compact", local_retention_bytes: "0" };
+
+function logs(generation = 0) {
+  return [1, 2, 3, 4, 5].map((segment) => ({ partition: "t", segment, generation }));
+}
+
+function store(folder: string | null = "a", generation = 0): Command {
+  return { kind: "storeSegments", folder, segments: logs(generation) };
+}
+
+function release(folder = "a", generation = 0): Command {
+  return { kind: "releaseSegments", folder, segments: logs(generation) };
+}
+
+/** Four sealed segments of ten offsets. `seals`: what differs in each. */
+function setUp(seals: Partial<CommandOf<"sealSegment">>[] = []) {
+  const seal = { expectedNodeEpoch: "r1", nextReplicas: [1, 2, 3] };
+  const state = stateAfter([
+    ...[1, 2, 3].map((id) => registration(id)),
+    creation([1, 2, 3], { settings: SETTINGS }),
+    ...[1, 2, 3, 4].map((number) => sealing(number, 10, { ...seal, ...seals[number - 1] })),
+  ]);
+  const { segments } = state.partitions.get("t")!;
+  /** Returns the numbers of the released segments. */
+  const apply = (...commands: Command[]) => {
+    for (const command of commands) state.apply(decodeCommand(encodeCommand(command)), []);
+    assert.deepEqual(decodeSnapshot(encodeSnapshot(state)).partitions, state.partitions);
+    return segments.filter(isReleased).map(({ number }) => number);
+  };
+  return { apply, stored: () => segments.map(({ stored }) => stored) };
+}
+
+Deno.test("releaseSegments empties only what is stored in that folder, and never the last sealed segment", () => {
+  const { apply, stored } = setUp();
+  assert.deepEqual(apply(release()), []);
+  assert.deepEqual(apply(store("a", 1), release()), []);
+  assert.deepEqual(apply(store("old"), release()), []);
+  assert.deepEqual(apply(store(), store(null), release()), []);
+  assert.deepEqual(apply(store(), release()), [1, 2, 3]);
+  assert.deepEqual(stored(), ["a", "a", "a", "a", null]);
+  apply(store(null));
+  assert.deepEqual(stored(), ["a", "a", "a", null, null]);
+});
+
+Deno.test("releaseSegments keeps the producers, open transactions and the queues on the disks", () => {
+  const releasedWith = (seal: Partial<CommandOf<"sealSegment">>) =>
+    setUp([{}, seal]).apply(store(), release());
+  assert.deepEqual(releasedWith({ hasProducers: true }), [1, 3]);
+  assert.deepEqual(releasedWith({ hasQueues: true }), [1, 3]);
+  assert.deepEqual(releasedWith({ hasProducers: true, undecidedFrom: 10 }), [1]);
+  assert.deepEqual(releasedWith({ hasProducers: true, undecidedFrom: 9 }), []);
+});
+
+Deno.test("releaseSegments does nothing after the local retention or the backup has ended", () => {
+  for (const settings of [{}, { ...SETTINGS, remote_storage_enable: "false" }]) {
+    const change = { topic: "t", bornSegment: 1, before: SETTINGS, settings };
+    assert.deepEqual(setUp().apply(store(), { kind: "changeSettings", ...change }, release()), []);
+  }
+});
+
+Deno.test("releaseSegments ends a repair that began before it", () => {
+  const { apply } = setUp();
+  const copy = { kind: "addReplica", partition: "t", segment: 1, node: 1 } as const;
+  assert.deepEqual(apply(store(), release(), { ...copy, expectedChanges: 0 }), [1, 2, 3]);
+  assert.deepEqual(apply({ ...copy, expectedChanges: 1 }), [2, 3]);
+});
+
+Deno.test("a log of compaction is not stored, whatever the segments before it were", () => {
+  const { apply, stored } = setUp();
+  const names = { partition: "t", bornSegment: 1, generation: 1 };
+  apply(store(), release(), {
+    kind: "beginRewrite",
+    ...names,
+    segment: 1,
+    node: 1,
+    nodeEpoch: "r1",
+  }, {
+    ...{ kind: "replaceSegments", ...names, count: 20, bytes: 5, timestampMsMax: 7 },
+    segments: [1, 2].map((number) => ({ number, generation: 0 })),
+    ...{ replicas: [1, 2], carriedOver: 0 },
+  });
+  assert.deepEqual(apply(store(), release(), release("a", 1)), [3]);
+  assert.deepEqual(stored(), [null, "a", "a", null]);
+  assert.deepEqual(apply(store("a", 1), release("a", 1)), [1, 3]);
+});
