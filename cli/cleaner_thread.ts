@@ -5,14 +5,7 @@
  */
 
 import type { CleanerThread } from "../server/compaction/mod.ts";
-
-/** Returns the address of the worker's program. */
-export type WorkerSource = () => Promise<string>;
-
-/** Where the program runs from its source. The executable has the worker as a text. */
-export function workerInSource(): Promise<string> {
-  return Promise.resolve(new URL("./cleaner_worker.ts", import.meta.url).href);
-}
+import type { WorkerSource } from "./workers.ts";
 
 /** Starts a worker. It takes one call at a time. After an error, or `close()`, all calls are rejected. */
 export function startCleanerThread(source: WorkerSource): CleanerThread {
@@ -24,7 +17,7 @@ export function startCleanerThread(source: WorkerSource): CleanerThread {
     failure ??= error;
     waiting?.reject(failure);
   };
-  const started = source().then((address) => {
+  const started = source("cleaner").then((address) => {
     const worker = new Worker(address, { type: "module" });
     worker.onmessage = ({ data }) => {
       memory = data.memory ?? memory;

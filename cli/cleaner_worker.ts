@@ -4,11 +4,8 @@
  * @module
  */
 
-import { setPriority } from "node:os";
 import { Cleaner } from "../server/compaction/cleaner.ts";
-
-/** As for `nice`. On Linux it belongs to the thread. */
-const NICENESS = 10;
+import { lowerPriority } from "./worker_priority.ts";
 
 /** What a worker has of its own. */
 interface WorkerScope {
@@ -27,9 +24,5 @@ function serveCalls(scope: WorkerScope): void {
   };
 }
 
-try {
-  if (Deno.build.os === "linux") setPriority(NICENESS);
-} catch {
-  // The process is nicer already.
-}
+lowerPriority();
 serveCalls(self as unknown as WorkerScope);

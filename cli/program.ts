@@ -22,7 +22,7 @@ import {
 } from "./common/mod.ts";
 import { addFormatFlags } from "./shell/message_format.ts";
 import type { ServeFlags } from "./serve_options.ts";
-import { workerInSource, type WorkerSource } from "./cleaner_thread.ts";
+import { workerInSource, type WorkerSource } from "./workers.ts";
 import { completionsFor, SHELLS } from "./completions.ts";
 import { type BuildInfo, describeVersion } from "./version.ts";
 

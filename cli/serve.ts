@@ -26,7 +26,7 @@ import {
   unblockedStderrSink,
 } from "../world/real/mod.ts";
 import { CertificateWatch, identityIn, warnOfEnd } from "./certificate.ts";
-import { startCleanerThread, type WorkerSource } from "./cleaner_thread.ts";
+import { startCleanerThread } from "./cleaner_thread.ts";
 import {
   describeError,
   EXIT,
@@ -45,6 +45,7 @@ import { openSockets } from "./sockets.ts";
 import { traceInto } from "./segment_trace_file.ts";
 import type { ServePlan, TlsFiles } from "./serve_options.ts";
 import { VERSION } from "./version.ts";
+import type { WorkerSource } from "./workers.ts";
 
 const DEV_DATA_PREFIX = "walrus-dev-";
 
@@ -131,6 +132,8 @@ async function serveFrom(
     ...(shimPath && { shimPath }),
   });
   await hideFromOthers(dataDir, logger);
+  const objectStore = plan.bucket &&
+    (await import("./bucket_thread.ts")).openBucket(plan.bucket.url, worker, plan.bucket);
   const world: NodeWorld = {
     clock,
     random: new RealRandom(),
@@ -140,6 +143,7 @@ async function serveFrom(
     crc32c: disk.crc32c,
     bootId: bootId(),
     startCleaner: () => startCleanerThread(worker),
+    ...(objectStore && { objectStore }),
     freeBytes: async () => (await volumeOf(dataDir))?.freeBytes ?? Infinity,
     ...(auditLog !== null && { auditLogger: auditLoggerTo(auditLog) }),
     ...(traceFolder !== null && { segmentEvents: traceInto(traceFolder, plan.config.nodeId) }),
@@ -195,6 +199,7 @@ async function serveFrom(
     throw error;
   } finally {
     certificateWatch.stop();
+    objectStore?.close();
     await disk.close();
     reactor?.close();
   }

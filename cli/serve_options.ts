@@ -10,6 +10,7 @@ import {
   BALANCE_AFTER_MS_DEFAULT,
   BOOTSTRAP_WAIT_LOOPBACK_MS,
   BOOTSTRAP_WAIT_MS,
+  type BucketConfig,
   type ClientListenerConfig,
   COMPACTION_BYTES_PER_SECOND_DEFAULT,
   FAILOVER_MS_DEFAULT,
@@ -28,9 +29,11 @@ import { type LogThreshold, TrustedProxies } from "../world/real/mod.ts";
 import { type Address, isLoopback, LOG_LEVELS } from "../world/mod.ts";
 import {
   address,
+  bucketUrl,
   durability,
   host,
   integerBetween,
+  parseDuration,
   passwordFileOption,
   port,
   tlsCaOption,
@@ -67,6 +70,7 @@ export interface ServeFlags {
   clientAdvertisePort?: number;
   clientListener?: OtherListener[];
   zone?: string;
+  bucket?: string;
   autoCreateTopics: number;
   publicMetrics?: boolean;
   trustedProxy?: TrustedProxies;
@@ -96,6 +100,8 @@ export interface ServePlan {
   config: NodeConfig;
   /** `null`: a temporary directory, which is removed when the node stops. */
   dataDir: string | null;
+  /** `null`: there is no backup. `bytesPerSecond` limits uploads; 0: nothing does. */
+  bucket: { url: string; bytesPerSecond: number } | null;
   /** Proxies that may name their clients; `null`: there are none. */
   proxies: TrustedProxies | null;
   /** `null`: all connections are plain TCP. */
@@ -134,6 +140,9 @@ export const SERVE_VARIABLES = [
   ["WALRUS_TRANSACTION_MS_MAX", TRANSACTION_TIMEOUT_MS_MAX_DEFAULT, "longest transaction"],
   ["WALRUS_SCRUB_MBPS", SCRUB_MBPS_DEFAULT, "MB per second read to find corrupt data"],
   ["WALRUS_COMPACTION_MBPS", COMPACTION_MBPS_DEFAULT, "MB per second read by compaction"],
+  ["WALRUS_BUCKET_SECONDS", 60, "interval of the backup"],
+  ["WALRUS_BUCKET_KEEP", "7d", "how long the bucket keeps what was deleted"],
+  ["WALRUS_BUCKET_MBPS", 0, "MB per second sent to the bucket; 0: no limit"],
   ["WALRUS_DISABLE_IO_URING", 0, "1: plain file calls, and the runtime's sockets"],
   ["WALRUS_LOG", "info", "debug, info, warn, error or off"],
 ] as const;
@@ -153,6 +162,7 @@ export function makeServeCommand(): Command {
     .option("--join <host:port>", "raft addresses of nodes of its cluster", raftAddresses)
     .option("--join-token <token>", "lets a new node join a cluster with users", joinToken)
     .option("--zone <name>", "rack or data centre, to spread replicas over", zone)
+    .option("--bucket <url>", "back up to s3://name/folder or file:///path", bucketUrl)
     .option("--client-port <port>", "port for clients", port, CLIENT_PORT_DEFAULT)
     .option("--client-host <host>", "listen address", host, LOOPBACK)
     .option("--client-advertise-host <host>", "host that clients are told to use", host)
@@ -306,11 +316,15 @@ export function planServe(flags: ServeFlags, environment: Environment): ServePla
         SCRUB_BYTES_PER_SECOND_DEFAULT,
       compactionBytesPerSecond: rateIn(environment, "WALRUS_COMPACTION_MBPS") ??
         COMPACTION_BYTES_PER_SECOND_DEFAULT,
+      ...(flags.bucket !== undefined && { bucket: bucketConfig(environment) }),
       maxFrameBytes: flags.maxFrameBytes,
       hasPublicMetrics: flags.publicMetrics === true,
       version: VERSION,
     },
     dataDir: isDev ? null : flags.dataDir ?? DATA_DIR_DEFAULT,
+    bucket: flags.bucket === undefined
+      ? null
+      : { url: flags.bucket, bytesPerSecond: rateIn(environment, "WALRUS_BUCKET_MBPS") ?? 0 },
     proxies: flags.trustedProxy ?? null,
     tls: tlsFiles(flags),
     passwordFile: flags.passwordFile || null,
@@ -366,6 +380,16 @@ function otherNodes(
   const others = join.filter((one) => !isOwn(one));
   const first = isFirst ? null : others.shift()!;
   return { join: first, ...(others.length > 0 && { otherMembers: others }) };
+}
+
+/** @throws {UsageError} */
+function bucketConfig(environment: Environment): BucketConfig {
+  const keep = environment("WALRUS_BUCKET_KEEP") || String(defaultOf("WALRUS_BUCKET_KEEP"));
+  const keepMs = parseDuration(keep);
+  if (keepMs === null) {
+    throw new UsageError(`WALRUS_BUCKET_KEEP=${keep} is not usable: set a time such as 12h or 7d.`);
+  }
+  return { everyMs: 1000 * numberIn(environment, "WALRUS_BUCKET_SECONDS"), keepMs };
 }
 
 /** With `--dev` there is no other node. */
@@ -428,14 +452,16 @@ function checkPorts(flags: ServeFlags): void {
   }
 }
 
+type Variable = typeof SERVE_VARIABLES[number][0];
+
+function defaultOf(name: Variable): string | number {
+  return SERVE_VARIABLES.find(([known]) => known === name)![1];
+}
+
 /** Returns a setting without a flag. @throws {UsageError} */
-function numberIn(
-  environment: Environment,
-  name: typeof SERVE_VARIABLES[number][0],
-  min = 1,
-): number {
+function numberIn(environment: Environment, name: Variable, min = 1): number {
   const text = environment(name);
-  if (!text) return Number(SERVE_VARIABLES.find(([known]) => known === name)![1]);
+  if (!text) return Number(defaultOf(name));
   try {
     return integerBetween(min, Number.MAX_SAFE_INTEGER)(text);
   } catch (error) {

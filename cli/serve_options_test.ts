@@ -224,3 +224,26 @@ Deno.test("planServe() needs the certificate and the key together", () => {
   const { tls } = plan(["--node-id", "1", "--tls-cert", "/c", "--tls-key", "/k"]);
   deepStrictEqual(tls, { certificate: "/c", key: "/k", authority: null });
 });
+
+Deno.test("planServe() reads the bucket and its settings", () => {
+  const bucketOf = (url: string, environment = {}) => {
+    const { bucket, config } = plan(["--node-id", "1", "--bucket", url], environment);
+    return { ...bucket, ...config.bucket };
+  };
+  deepStrictEqual(bucketOf("s3://backups/prod/"), {
+    url: "s3://backups/prod",
+    bytesPerSecond: 0,
+    everyMs: 60_000,
+    keepMs: 7 * 86_400_000,
+  });
+  const set = { WALRUS_BUCKET_SECONDS: "2", WALRUS_BUCKET_KEEP: "1h", WALRUS_BUCKET_MBPS: "3" };
+  deepStrictEqual(bucketOf("file:///mnt/nas", set), {
+    url: "file:///mnt/nas",
+    bytesPerSecond: 3_000_000,
+    everyMs: 2000,
+    keepMs: 3_600_000,
+  });
+  throws(() => bucketOf("/mnt/a"), /or file:\/\/\/mnt\/a\./);
+  throws(() => bucketOf("s3://backups/../a"), /like s3:\/\/backups\/prod/);
+  throws(() => bucketOf("s3://backups", { WALRUS_BUCKET_KEEP: "7" }), /such as 12h or 7d/);
+});

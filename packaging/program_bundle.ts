@@ -5,13 +5,14 @@
  */
 
 import type { BuildInfo } from "../cli/version.ts";
+import { type WorkerName, WORKERS } from "../cli/workers.ts";
 import { loadConsole } from "../console/mod.ts";
-import { BuildError, DIST, firstLine, ROOT, run } from "./tools.ts";
+import { BuildError, DIST, firstLine, run } from "./tools.ts";
 
 const BUNDLE_TIMEOUT_MS = 120_000;
 /** In the folder of the build. */
 const CONSOLE = "console.json";
-const WORKER = "worker.json";
+const WORKER_NAMES = Object.keys(WORKERS) as readonly WorkerName[];
 
 /** One file of the bundled program. */
 export interface ProgramFile {
@@ -36,7 +37,7 @@ export async function bundleProgram(
   await Deno.remove(output, { recursive: true }).catch(() => {});
   await writeConsole(`${folder}/${CONSOLE}`);
   await Deno.writeTextFile(`${folder}/walrus.ts`, entryText(build, options.shimBeside));
-  await writeWorker(folder);
+  for (const name of WORKER_NAMES) await writeWorker(folder, name);
   await bundle(["--code-splitting", "--outdir", output, `${folder}/walrus.ts`]);
   return await readProgram(output);
 }
@@ -51,12 +52,12 @@ async function bundle(args: readonly string[]): Promise<void> {
   }
 }
 
-/** Writes the worker of compaction as a text, so that it can be in the bundle. */
-async function writeWorker(folder: string): Promise<void> {
-  await bundle(["-o", `${folder}/worker.js`, `${ROOT}cli/cleaner_worker.ts`]);
+/** Writes a worker as a text, so that it can be in the bundle. */
+async function writeWorker(folder: string, name: WorkerName): Promise<void> {
+  await bundle(["-o", `${folder}/worker.js`, WORKERS[name].href]);
   const text = withoutPaths(await Deno.readTextFile(`${folder}/worker.js`));
   mustBeWhole(text);
-  await Deno.writeTextFile(`${folder}/${WORKER}`, JSON.stringify({ text }));
+  await Deno.writeTextFile(`${folder}/${name}.json`, JSON.stringify({ text }));
 }
 
 function withoutPaths(text: string): string {
@@ -71,10 +72,15 @@ function entryText(build: BuildInfo, shimBeside: string | undefined): string {
     `  const { default: texts } = await import("./${CONSOLE}", { with: { type: "json" } });`,
     `  return Object.fromEntries(Object.entries(texts).map(decode));`,
     `};`,
-    `let address;`,
-    `const worker = async () => {`,
-    `  const { default: { text } } = await import("./${WORKER}", { with: { type: "json" } });`,
-    `  return address ??= URL.createObjectURL(new Blob([text], { type: "text/javascript" }));`,
+    `const workers = {`,
+    ...WORKER_NAMES.map((name) =>
+      `  ${name}: () => import("./${name}.json", { with: { type: "json" } }),`
+    ),
+    `};`,
+    `const addresses = {};`,
+    `const worker = async (name) => {`,
+    `  const { default: { text } } = await workers[name]();`,
+    `  return addresses[name] ??= URL.createObjectURL(new Blob([text], { type: "text/javascript" }));`,
     `};`,
   ];
   if (shimBeside !== undefined) {

@@ -6,7 +6,7 @@
 
 import type { RaftStatus } from "../raft/mod.ts";
 import type { LogStore } from "../storage/mod.ts";
-import type { Address, Logger, World } from "../world/mod.ts";
+import type { Address, Logger, ObjectStore, World } from "../world/mod.ts";
 import type { Broker } from "./broker/mod.ts";
 import type { CleanerThread } from "./compaction/mod.ts";
 import type { MetadataState } from "./metadata/mod.ts";
@@ -40,6 +40,8 @@ export interface NodeWorld extends World {
   auditLogger?: Logger;
   /** Starts a thread for compaction. Default: it runs on the node's own. */
   startCleaner?: () => CleanerThread;
+  /** The bucket of `config.bucket`. Default: there is none. */
+  objectStore?: ObjectStore;
   /** How much room the file system of the disk has. Default: enough. */
   freeBytes?: () => Promise<number>;
 }

@@ -18,6 +18,7 @@ export * from "./exact_json.ts";
 export * from "./lines.ts";
 export * from "./logger.ts";
 export * from "./network.ts";
+export * from "./object_store.ts";
 export * from "./once_per_turn.ts";
 export * from "./printable.ts";
 export * from "./random.ts";

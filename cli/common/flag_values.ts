@@ -43,6 +43,14 @@ export function addresses(text: string): Address[] {
   return parts.map((part) => address(part));
 }
 
+/** Parses `s3://BUCKET`, `s3://BUCKET/FOLDER` or `file:///PATH`. Returns it without a slash at the end. */
+export function bucketUrl(text: string): string {
+  const url = text.replace(/\/+$/, "");
+  if (/^(s3:\/\/[\w.-]{3,255}(\/[\w=+@-][\w=+@.-]*)*|file:\/\/\/.+)$/.test(url)) return url;
+  const meant = text.startsWith("/") ? `file://${text}` : "file:///mnt/nas/walrus";
+  throw new InvalidArgumentError(`It must be like s3://backups/prod or ${meant}.`);
+}
+
 /** A range of segment numbers, both ends included. */
 export interface SegmentRange {
   first: number;

@@ -11,6 +11,12 @@ const UNITS_MS: Readonly<Record<string, number>> = {
   d: 86_400_000,
 };
 
+/** Parses `90s`, `10m`, `12h` or `7d`. Returns milliseconds, or `null` if it is none of these. */
+export function parseDuration(text: string): number | null {
+  const [, count, unit] = /^(\d{1,6})([smhd])$/.exec(text) ?? [];
+  return count === undefined ? null : Number(count) * UNITS_MS[unit!]!;
+}
+
 /** The forms that {@link parseTime} understands, for help texts. */
 export const TIME_FORMS = "2h (ago), 10:30, 2026-12-20 or 2026-12-20T10:30Z";
 
@@ -21,8 +27,8 @@ export const TIME_FORMS = "2h (ago), 10:30, 2026-12-20 or 2026-12-20T10:30Z";
  * @returns Milliseconds since 1970, or `null` if it is no time, or one in the future.
  */
 export function parseTime(text: string, nowMs: number): number | null {
-  const [, count, unit] = /^(\d{1,6})([smhd])(?: ago)?$/.exec(text) ?? [];
-  if (count !== undefined) return Math.max(0, nowMs - Number(count) * UNITS_MS[unit!]!);
+  const agoMs = parseDuration(text.replace(/ ago$/, ""));
+  if (agoMs !== null) return Math.max(0, nowMs - agoMs);
   const clock = /^\d{1,2}:\d{2}(:\d{2})?$/.test(text);
   const [, day, time = "00:00"] = clock
     ? ["", localDay(nowMs), text.replace(/^\d:/, "0$&")]

@@ -72,6 +72,8 @@ export interface NodeConfig {
   scrubBytesPerSecond?: number;
   /** How many bytes compaction reads per second; 0: no compaction. Default: {@link COMPACTION_BYTES_PER_SECOND_DEFAULT}. */
   compactionBytesPerSecond?: number;
+  /** What the node does with the `objectStore` of its world. Default: it has none. */
+  bucket?: BucketConfig;
   /** Largest frame that a client may send, bytes. */
   maxFrameBytes: number;
   /** The passwords that clients and other nodes must give. They may change while the node runs. Default: none. */
@@ -92,6 +94,14 @@ export interface NodeConfig {
   version: string;
   /** Bounds without a flag. Simulations make them so small that they reach each of them. */
   bounds?: NodeBounds;
+}
+
+/** See {@link NodeConfig.bucket}. */
+export interface BucketConfig {
+  /** From one round of the backup to the next, milliseconds. */
+  everyMs: number;
+  /** How long the bucket keeps what was deleted in the cluster, milliseconds. */
+  keepMs: number;
 }
 
 /** The addresses at `--join`, without the node's own. */
