@@ -7,7 +7,7 @@
 import assert from "node:assert/strict";
 import type { Broker } from "../../server/broker/mod.ts";
 import { BALANCE_AFTER_MS_DEFAULT } from "../../server/common/mod.ts";
-import { SeededRandom, SimClock, SimNetwork } from "./world/mod.ts";
+import { SeededRandom, SimBucket, SimClock, SimNetwork } from "./world/mod.ts";
 import { SimClient } from "./client.ts";
 import { Machine, type MachineEnvironment, RAFT_PORT } from "./machine.ts";
 import { drawShape, type Shape } from "./shape.ts";
@@ -25,6 +25,8 @@ export interface DirectedCluster {
   readonly machines: readonly Machine[];
   /** The nodes' settings. A change counts from the next start of a node. */
   readonly shape: Shape;
+  /** The nodes use it if `shape.bucket` is set. */
+  readonly bucket: SimBucket;
   /** Violations that the simulation found. */
   readonly failures: readonly string[];
   /** Starts all machines, and waits until all of them are voters. */
@@ -73,7 +75,9 @@ export function directedCluster(
     ...(options.diskLatencyMs && { diskLatencyMs: options.diskLatencyMs }),
   };
   const failures: string[] = [];
+  const bucket = new SimBucket({ clock, random: random.fork("bucket") });
   const environment = {
+    bucket,
     clock,
     network,
     random,
@@ -97,6 +101,7 @@ export function directedCluster(
     network,
     machines,
     shape,
+    bucket,
     failures,
     start: async () => {
       for (const machine of machines) machine.start();

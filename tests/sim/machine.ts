@@ -14,8 +14,14 @@ import { dataFileNumber } from "../../storage/layout/mod.ts";
 import { DiskFullError, MissingFileError, StoreFailedError } from "../../storage/mod.ts";
 import { type Address, DiskError } from "../../world/mod.ts";
 import type { AppendEvent } from "../conformance/transactions/checker.ts";
-import { type SeededRandom, type SimClock, SimDrive, type SimNetwork } from "./world/mod.ts";
-import { Gate, ProcessClock, ProcessDisk, ProcessNetwork } from "./process_world.ts";
+import {
+  type SeededRandom,
+  type SimBucket,
+  type SimClock,
+  SimDrive,
+  type SimNetwork,
+} from "./world/mod.ts";
+import { Gate, ProcessClock, ProcessDisk, ProcessNetwork, processStore } from "./process_world.ts";
 import type { Shape } from "./shape.ts";
 import { type Transcript, TranscriptLogger } from "./transcript.ts";
 
@@ -33,6 +39,8 @@ export interface MachineEnvironment {
   readonly random: SeededRandom;
   readonly shape: Shape;
   readonly transcript: Transcript;
+  /** Nodes use it if the shape has settings for it. */
+  readonly bucket?: SimBucket;
   /** Called when a node does something that it must never do. */
   readonly onFailure: (message: string) => void;
   /** Called with the nodes' trace events, in the specification's terms. */
@@ -113,7 +121,7 @@ export class Machine {
   start(): void {
     if (this.state === "stopping") this.#isStartedAgain = true;
     if (this.state !== "off") return;
-    const { clock, network, random, shape, transcript } = this.#in;
+    const { bucket, clock, network, random, shape, transcript } = this.#in;
     const gate = this.#gate = new Gate(clock);
     const start = ++this.#starts;
     this.state = "starting";
@@ -136,6 +144,7 @@ export class Machine {
       logger: new TranscriptLogger(transcript, this.host, (level, message, fields) => {
         if (level === "error") this.#onError(message, fields);
       }),
+      ...(bucket && shape.bucket && { objectStore: processStore(bucket.store(this.host), gate) }),
       freeBytes: () => Promise.resolve(this.freeBytes),
       bootId: `${this.host} boot ${this.#boots}`,
       segmentEvents: {
@@ -260,6 +269,7 @@ export class Machine {
       balanceAfterMs: shape.balanceAfterMs,
       maxFrameBytes: 1024 * 1024,
       version: "simulated",
+      ...(shape.bucket && { bucket: shape.bucket }),
       bounds: {
         storage: shape.storage,
         ...(shape.reserve && { reserve: shape.reserve }),

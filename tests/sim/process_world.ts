@@ -20,6 +20,7 @@ import type {
   DiskWrite,
   Listener,
   Network,
+  ObjectStore,
   OpenOptions,
   Timer,
 } from "../../world/mod.ts";
@@ -262,6 +263,18 @@ export class ProcessNetwork implements Network {
       close: () => gate.isDead || connection.close(),
     };
   }
+}
+
+/** A bucket behind a gate. What a process has sent before its end still arrives. */
+export function processStore(base: ObjectStore, gate: Gate): ObjectStore {
+  const gated =
+    <Args extends unknown[], T>(call: (...args: Args) => Promise<T>) =>
+    (...args: Args): Promise<T> => gate.isDead ? new Promise(() => {}) : gate.answer(call(...args));
+  return {
+    ...{ url: base.url, put: gated(base.put), get: gated(base.get), head: gated(base.head) },
+    ...{ list: gated(base.list), folders: gated(base.folders), delete: gated(base.delete) },
+    ...{ copy: gated(base.copy), nowMs: gated(base.nowMs) },
+  };
 }
 
 /** A disk behind a gate. `onChange` is called before each change. */

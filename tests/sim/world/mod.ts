@@ -9,5 +9,6 @@ export * from "./clock.ts";
 export * from "./event_heap.ts";
 export * from "./network.ts";
 export * from "./random.ts";
+export * from "./sim_bucket.ts";
 export type { DiskFault, FaultyOp } from "./sim_disk.ts";
 export * from "./sim_drive.ts";
