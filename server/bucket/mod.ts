@@ -1,0 +1,10 @@
+/**
+ * The backup in a bucket. `names.ts` has the names of all objects, `data_object.ts` the format of those with records, and
+ * `moment.ts` that of moments and metadata. Uses metadata and replication. A node loads this part only if it has a bucket.
+ *
+ * @module
+ */
+
+export * from "./data_object.ts";
+export * from "./moment.ts";
+export * from "./names.ts";

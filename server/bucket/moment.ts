@@ -1,0 +1,228 @@
+/**
+ * A moment: how far each partition was, and the metadata of that time. It needs one snapshot of metadata, and has the commands
+ * since then itself. Both kinds of objects begin with the format (1 byte), and end with a CRC-32C of all before it.
+ *
+ * | bytes of a moment | field |
+ * | ----------------- | ----- |
+ * | … | {@link HEAD} |
+ * | 4 | count of partitions. For each, with numbers in groups of 7 bits: |
+ * | 1, 4 + n | flags: 1 it is silent; 2 its name and first segment number follow. Otherwise it is the next one of its topic |
+ * | … | the second answer: segment, position, offset; its bytes; `firstSegment` |
+ * | … | flag 4, if the first answer is another one: segment, position, offset |
+ *
+ * @module
+ */
+
+import type { Crc32c } from "../../storage/mod.ts";
+import {
+  ByteReader,
+  bytes,
+  ByteWriter,
+  getU32,
+  list,
+  listObjects,
+  MalformedError,
+  type ObjectStore,
+  readList,
+  string,
+  struct,
+  u64,
+} from "../../world/mod.ts";
+import {
+  decodeCommand,
+  decodeSnapshot,
+  type MetadataState,
+  parsePartitionName,
+  partitionName,
+} from "../metadata/mod.ts";
+import { BUCKET_FORMAT, mustKnowFormat, type ObjectSource } from "./data_object.ts";
+import { type MomentName, parseMomentName, snapshotObjectName } from "./names.ts";
+
+const IS_SILENT = 1;
+const HAS_NAME = 2;
+const HAS_FIRST = 4;
+
+/** A committed end of a partition, where an append ended. Position and offset count from the segment's beginning. */
+export interface Answer {
+  readonly segment: number;
+  readonly position: number;
+  readonly offset: number;
+}
+
+/** One partition in a moment. */
+export interface MomentPartition {
+  readonly name: string;
+  readonly bornSegment: number;
+  /** Of step 1. For a partition that was created later: its beginning. */
+  readonly first: Answer;
+  /** Of step 3. `$cursors` has that of step 2 as both. */
+  readonly second: Answer;
+  /** Payload bytes of the second answer's segment up to there. */
+  readonly bytes: number;
+  /** The segments before this number were deleted before their upload, and are left out. 0: none is. */
+  readonly firstSegment: number;
+  /** It didn't answer, or couldn't be uploaded. It ends where the bucket ends, which may be at the end of a sealed segment. */
+  readonly isSilent: boolean;
+}
+
+/** A command of metadata, as it is in Raft's log. */
+export interface IndexedCommand {
+  readonly index: number;
+  readonly bytes: Uint8Array;
+}
+
+/**
+ * ⛔ When a moment is written, the bucket has for each partition: the segments of `indexBefore` in the generation that they had
+ * then, and generation 0 of those that began since, up to the second answer. Each is there as its own object, or in pieces.
+ * Not there are segments that were damaged on all nodes, and those that were dropped at their seal for having no entries.
+ */
+export interface Moment {
+  /** The bucket's time after the last answer, milliseconds since 1970. The moment has nothing later. */
+  readonly timeMs: number;
+  /** The bucket's time before the first question. The moment has all that was acknowledged then. */
+  readonly startMs: number;
+  /** Raft indexes: of its snapshot, of metadata before step 1, and after step 3. */
+  readonly snapshotIndex: number;
+  readonly indexBefore: number;
+  readonly indexAfter: number;
+  /** All that follow the snapshot, up to `indexAfter`. */
+  readonly commands: IndexedCommand[];
+  /** The tail objects since the moment before, without the folder. A list of the bucket may not have them yet. */
+  readonly tails: string[];
+  /** Those of `indexAfter`, except for topics that are not backed up. */
+  readonly partitions: MomentPartition[];
+}
+
+const HEAD = struct<Omit<Moment, "partitions">>({
+  ...{ timeMs: u64, startMs: u64, snapshotIndex: u64, indexBefore: u64, indexAfter: u64 },
+  commands: list(struct<IndexedCommand>({ index: u64, bytes })),
+  tails: list(string),
+});
+
+/** The bytes of a moment's object. */
+export function encodeMoment(moment: Moment, crc32c: Crc32c): Uint8Array {
+  const writer = new ByteWriter().u8(BUCKET_FORMAT);
+  HEAD.write(writer, moment);
+  writer.u32(moment.partitions.length);
+  let next = "";
+  for (const partition of moment.partitions) {
+    const { bornSegment, first, isSilent, name, second } = partition;
+    const hasName = name !== next, hasFirst = !isSameAnswer(first, second);
+    writer.u8((isSilent ? IS_SILENT : 0) | (hasName ? HAS_NAME : 0) | (hasFirst ? HAS_FIRST : 0));
+    if (hasName) writer.string(name).u32(bornSegment);
+    writeAnswer(writer, second);
+    writeNumber(writer, partition.bytes);
+    writeNumber(writer, partition.firstSegment);
+    if (hasFirst) writeAnswer(writer, first);
+    next = nameAfter(name);
+  }
+  return withChecksum(writer, crc32c);
+}
+
+/** Reads the object with this name. @throws {ObjectStoreError | MalformedError} */
+export async function readMoment(source: ObjectSource, objectName: string): Promise<Moment> {
+  const reader = await readChecked(source, objectName);
+  let name = "", bornSegment = 0;
+  return {
+    ...HEAD.read(reader),
+    partitions: readList(reader, () => {
+      const flags = reader.u8();
+      name = flags & HAS_NAME ? reader.string() : nameAfter(name);
+      if (flags & HAS_NAME) bornSegment = reader.u32();
+      const second = readAnswer(reader);
+      const bytes = readNumber(reader), firstSegment = readNumber(reader);
+      const first = flags & HAS_FIRST ? readAnswer(reader) : second;
+      const isSilent = (flags & IS_SILENT) !== 0;
+      return { name, bornSegment, first, second, bytes, firstSegment, isSilent };
+    }),
+  };
+}
+
+/** A moment in the list of a folder. */
+export interface ListedMoment extends MomentName {
+  /** Of its object. */
+  readonly name: string;
+}
+
+/** The moments of a cluster, the oldest first. */
+export async function listMoments(
+  store: Pick<ObjectStore, "list">,
+  folder: string,
+): Promise<ListedMoment[]> {
+  const moments: ListedMoment[] = [];
+  for await (const { name } of listObjects(store, `${folder}/moments/`)) {
+    const parsed = parseMomentName(name);
+    if (parsed !== null) moments.push({ ...parsed, name });
+  }
+  return moments;
+}
+
+/** The bytes of the object for what `encodeSnapshot()` has returned. */
+export function encodeSnapshotObject(snapshot: Uint8Array, crc32c: Crc32c): Uint8Array {
+  const writer = new ByteWriter(snapshot.length + 5);
+  return withChecksum(writer.u8(BUCKET_FORMAT).raw(snapshot), crc32c);
+}
+
+/**
+ * Reads metadata as it was before the moment's step 1. The moment's commands behind `indexBefore` take it to step 3.
+ *
+ * @throws {ObjectStoreError | MalformedError}
+ */
+export async function readStateBefore(
+  source: ObjectSource,
+  { folder, moment }: { folder: string; moment: Moment },
+): Promise<MetadataState> {
+  const reader = await readChecked(source, snapshotObjectName(folder, moment.snapshotIndex));
+  const state = decodeSnapshot(reader.rest());
+  for (const { bytes, index } of moment.commands) {
+    if (index <= moment.indexBefore) state.apply(decodeCommand(bytes), []);
+  }
+  return state;
+}
+
+/** Whether both name the same place. */
+export function isSameAnswer(a: Answer, b: Answer): boolean {
+  return a.segment === b.segment && a.position === b.position;
+}
+
+function withChecksum(writer: ByteWriter, crc32c: Crc32c): Uint8Array {
+  return writer.u32(crc32c(writer.view, 0, writer.lengthBytes, 0)).view;
+}
+
+async function readChecked({ crc32c, store }: ObjectSource, name: string): Promise<ByteReader> {
+  const { bytes } = await store.get(name);
+  const end = bytes.length - 4;
+  if (end < 1 || crc32c(bytes, 0, end, 0) !== getU32(bytes, end)) {
+    throw new MalformedError(`The object ${name} is damaged: it has a wrong checksum.`);
+  }
+  mustKnowFormat(bytes[0]!);
+  return new ByteReader(bytes.subarray(1, end));
+}
+
+function nameAfter(name: string): string {
+  const { index, topic } = parsePartitionName(name);
+  return partitionName(topic, index + 1);
+}
+
+function writeAnswer(writer: ByteWriter, { offset, position, segment }: Answer): void {
+  writeNumber(writer, segment);
+  writeNumber(writer, position);
+  writeNumber(writer, offset);
+}
+
+function readAnswer(reader: ByteReader): Answer {
+  return { segment: readNumber(reader), position: readNumber(reader), offset: readNumber(reader) };
+}
+
+function writeNumber(writer: ByteWriter, value: number): void {
+  for (; value >= 128; value = Math.floor(value / 128)) writer.u8(128 + value % 128);
+  writer.u8(value);
+}
+
+function readNumber(reader: ByteReader): number {
+  for (let value = 0, unit = 1;; unit *= 128) {
+    const byte = reader.u8();
+    value += byte % 128 * unit;
+    if (byte < 128) return value;
+  }
+}

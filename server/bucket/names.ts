@@ -1,0 +1,169 @@
+/**
+ * The names of a cluster's objects. All begin with the cluster's id, its _folder_. Numbers have leading zeros, so a list
+ * returns them in order.
+ *
+ * | name in the folder | object |
+ * | ------------------ | ------ |
+ * | `cluster.json` | format, cluster id and time. It is created once |
+ * | `segments/orders~1/3/0000000057-4711000-0` | a sealed segment: topic~first segment, partition, number-base offset-generation |
+ * | `tail/minutes/2026-12-22/100107000-n2-6f3a91c0-481` | what many segments got between two moments |
+ * | `tail/days/2026-12-22/100107000-n2-6f3a91c0-482` | the same once more, for a day |
+ * | `tail/pieces/orders~1/3/0000000057-900-950` | a long piece of one segment: number, first position, end |
+ * | `meta/0000000000918000` | a snapshot of metadata at this Raft index |
+ * | `moments/2026-12-22/100107000-918273-918000-n2-6f3a91c0` | a moment: time, index before step 1, snapshot, node epoch |
+ * | `sweeps/2026-12-22/100107000` | empty: the last sweep that found nothing missing |
+ *
+ * The cluster's own topics are under `internal/`, without their `$`. ⛔ A name has one content: it follows from what the
+ * object holds, or only one node epoch can make it.
+ *
+ * @module
+ */
+
+import { isInternal, parsePartitionName, partitionName } from "../metadata/mod.ts";
+
+/** A partition, as opposed to a deleted one of the same name. */
+export interface PartitionId {
+  readonly partition: string;
+  /** See `TopicInfo.bornSegment`. */
+  readonly bornSegment: number;
+}
+
+/** One log of a segment. */
+export interface SegmentId extends PartitionId {
+  readonly segment: number;
+  readonly baseOffset: number;
+  readonly generation: number;
+}
+
+/** The records between two positions of a segment's log of generation 0. */
+export interface PieceId extends PartitionId {
+  readonly segment: number;
+  readonly from: number;
+  readonly to: number;
+}
+
+/** What the name of a tail object says. */
+export type TailName = { kind: "minutes" | "days" } | { kind: "pieces"; piece: PieceId };
+
+/** What the name of a moment says. */
+export interface MomentName {
+  /** See `Moment`. */
+  readonly timeMs: number;
+  readonly indexBefore: number;
+  readonly snapshotIndex: number;
+  /** See {@link writerOf}. */
+  readonly writer: string;
+  /** Whether all partitions have answered. The names of others end with `-partial`. */
+  readonly isWhole: boolean;
+}
+
+const PARTITION = String.raw`(internal/)?([^/~]+)~(\d+)/(\d+)/(\d+)-(\d+)-(\d+)$`;
+const SEGMENT_NAME = new RegExp(`^[^/]+/segments/${PARTITION}`);
+const PIECE_NAME = new RegExp(`^[^/]+/tail/pieces/${PARTITION}`);
+const TIME = /^[^/]+\/\w+\/(\d{4}-\d\d-\d\d)\/(\d\d)(\d\d)(\d\d)(\d{3})/;
+const MOMENT_NAME = /^[^/]+\/moments\/[^/]+\/\d{9}-(\d+)-(\d+)-(n\d+-[0-9a-f]+)(-partial)?$/;
+
+/** The object that says whose folder this is. */
+export function clusterObjectName(folder: string): string {
+  return `${folder}/cluster.json`;
+}
+
+/** The object of a sealed segment. */
+export function segmentObjectName(folder: string, id: SegmentId): string {
+  return `${folder}/segments/${segmentPath(id)}-${id.baseOffset}-${id.generation}`;
+}
+
+/** The inverse of {@link segmentObjectName}; `null` for any other name. */
+export function parseSegmentObjectName(name: string): SegmentId | null {
+  const parsed = parseSegmentPath(SEGMENT_NAME.exec(name));
+  return parsed && { ...parsed.id, baseOffset: parsed.a, generation: parsed.b };
+}
+
+/** What names the object of one of a partition's segments. */
+export function segmentIdOf(
+  { bornSegment, name }: { name: string; bornSegment: number },
+  { baseOffset, generation, number }: { number: number; baseOffset: number; generation: number },
+): SegmentId {
+  return { partition: name, bornSegment, segment: number, baseOffset, generation };
+}
+
+/** A tail object with one piece. */
+export function pieceObjectName(folder: string, id: PieceId): string {
+  return `${folder}/tail/pieces/${segmentPath(id)}-${id.from}-${id.to}`;
+}
+
+/** A tail object that many partitions share. `sequence`: a number that the writer uses once. */
+export function sharedTailName(
+  folder: string,
+  name: { kind: "minutes" | "days"; timeMs: number; writer: string; sequence: number },
+): string {
+  return `${folder}/tail/${name.kind}/${timePath(name.timeMs)}-${name.writer}-${name.sequence}`;
+}
+
+/** `null`: it is no tail object. */
+export function parseTailName(name: string): TailName | null {
+  const kind = /^[^/]+\/tail\/(minutes|days)\//.exec(name)?.[1];
+  if (kind === "minutes" || kind === "days") return { kind };
+  const parsed = parseSegmentPath(PIECE_NAME.exec(name));
+  return parsed && { kind: "pieces", piece: { ...parsed.id, from: parsed.a, to: parsed.b } };
+}
+
+/** The snapshot of metadata after the command with this Raft index. */
+export function snapshotObjectName(folder: string, index: number): string {
+  return `${folder}/meta/${`${index}`.padStart(16, "0")}`;
+}
+
+/** The object of a moment. */
+export function momentObjectName(folder: string, name: MomentName): string {
+  const { indexBefore, isWhole, snapshotIndex, timeMs, writer } = name;
+  const last = isWhole ? writer : `${writer}-partial`;
+  return `${folder}/moments/${timePath(timeMs)}-${indexBefore}-${snapshotIndex}-${last}`;
+}
+
+/** The inverse of {@link momentObjectName}; `null` for any other name. */
+export function parseMomentName(name: string): MomentName | null {
+  const [, index, snapshot, writer, partial] = MOMENT_NAME.exec(name) ?? [];
+  const timeMs = timeInName(name);
+  if (writer === undefined || Number.isNaN(timeMs)) return null;
+  const indexes = { indexBefore: Number(index), snapshotIndex: Number(snapshot) };
+  return { timeMs, ...indexes, writer, isWhole: partial === undefined };
+}
+
+/** The object that a sweep leaves. */
+export function sweepObjectName(folder: string, timeMs: number): string {
+  return `${folder}/sweeps/${timePath(timeMs)}`;
+}
+
+/** The time in the name of a moment or a sweep, milliseconds since 1970; NaN: it has none. */
+export function timeInName(name: string): number {
+  const [, day, hours, minutes, seconds, ms] = TIME.exec(name) ?? [];
+  return day === undefined ? NaN : Date.parse(`${day}T${hours}:${minutes}:${seconds}.${ms}Z`);
+}
+
+/** How names call a node epoch. */
+export function writerOf({ id, nodeEpoch }: { id: number; nodeEpoch: string }): string {
+  return `n${id}-${nodeEpoch.slice(0, 8)}`;
+}
+
+function timePath(timeMs: number): string {
+  return new Date(timeMs).toISOString().replace("T", "/").replace(/[:.Z]/g, "");
+}
+
+function segmentPath(id: PartitionId & { segment: number }): string {
+  const { index, topic } = parsePartitionName(id.partition);
+  const name = isInternal(topic) ? `internal/${topic.slice(1)}` : topic;
+  // A store may take a name that begins with a dot for one of its own.
+  const shown = name.replace(/^\./, "=");
+  return `${shown}~${id.bornSegment}/${index}/${`${id.segment}`.padStart(10, "0")}`;
+}
+
+function parseSegmentPath(
+  match: RegExpExecArray | null,
+): { id: PartitionId & { segment: number }; a: number; b: number } | null {
+  if (match === null) return null;
+  const [, internal, name, born, index, segment, a, b] = match;
+  const topic = internal ? `$${name}` : name!.replace(/^=/, ".");
+  const partition = partitionName(topic, Number(index));
+  const id = { partition, bornSegment: Number(born), segment: Number(segment) };
+  return { id, a: Number(a), b: Number(b) };
+}
