@@ -4,10 +4,13 @@
  * @module
  */
 
-import { sleep } from "../world/clock.ts";
+import { openShim } from "../ffi/shim.ts";
+import { crc32cByTables } from "../storage/common/crc32c.ts";
+import { type Clock, sleep } from "../world/clock.ts";
 import { type ObjectBytes, type ObjectStore, ObjectStoreError } from "../world/object_store.ts";
 import { RealClock } from "../world/real/clock.ts";
 import { DirectoryStore } from "../world/real/directory_store.ts";
+import { S3Store } from "../world/real/s3/mod.ts";
 import type { BucketMethod, BucketSettings, FromBucket, ToBucket } from "./bucket_thread.ts";
 import { lowerPriority } from "./worker_priority.ts";
 
@@ -38,7 +41,7 @@ class BucketWorker {
   constructor(scope: WorkerScope, { bytesPerSecond, url }: BucketSettings) {
     this.#scope = scope;
     this.#bytesPerMs = bytesPerSecond / 1000;
-    this.#store = Promise.resolve(new DirectoryStore(url.slice("file://".length)));
+    this.#store = openStore(url, this.#clock);
   }
 
   async handle(message: ToBucket): Promise<void> {
@@ -87,6 +90,13 @@ class BucketWorker {
     this.#nextPieceMs = nowMs + waitMs + lengthBytes / this.#bytesPerMs;
     await sleep(this.#clock, waitMs);
   }
+}
+
+async function openStore(url: string, clock: Clock): Promise<ObjectStore> {
+  if (url.startsWith("file://")) return new DirectoryStore(url.slice("file://".length));
+  const opened = await openShim();
+  const crc32c = opened.ok ? opened.shim.crc32c : crc32cByTables;
+  return new S3Store(url, { clock, crc32c, environment: (name) => Deno.env.get(name) });
 }
 
 function serveCalls(scope: WorkerScope): void {

@@ -121,6 +121,17 @@ export function checkObjectName(name: string): void {
   assert(isGood, "an object's name has parts in ASCII, and none begins with a dot");
 }
 
+/** Where a range is in an object of this length. Without a range: all of it. */
+export function placeOf(
+  range: ObjectRange | undefined,
+  lengthBytes: number,
+): { start: number; end: number } {
+  if (range === undefined) return { start: 0, end: lengthBytes };
+  if ("last" in range) return { start: Math.max(0, lengthBytes - range.last), end: lengthBytes };
+  const start = Math.min(range.start, lengthBytes);
+  return { start, end: Math.min(start + range.length, lengthBytes) };
+}
+
 /** Lists all objects whose names begin with `prefix` and come after `after`, in order. */
 export async function* listObjects(
   store: Pick<ObjectStore, "list">,

@@ -18,6 +18,7 @@ import {
   type ObjectStore,
   ObjectStoreError,
   PAGE_OBJECTS_MAX,
+  placeOf,
 } from "../object_store.ts";
 
 const UNFINISHED = ".unfinished";
@@ -67,10 +68,8 @@ export class DirectoryStore implements ObjectStore {
     return this.#doing("read", name, async () => {
       using file = await Deno.open(path);
       const { size } = await file.stat();
-      const { start, length } = range === undefined || "last" in range
-        ? { start: Math.max(0, size - (range?.last ?? size)), length: size }
-        : range;
-      const bytes = new Uint8Array(Math.max(0, Math.min(length, size - start)));
+      const { start, end } = placeOf(range, size);
+      const bytes = new Uint8Array(end - start);
       if (bytes.length > 0) await file.seek(start, Deno.SeekMode.Start);
       for (let at = 0; at < bytes.length;) {
         const count = await file.read(bytes.subarray(at));

@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# Installs what the quick start and the guides use: install.sh [kcat] [java] [python] [go] [node] [connect] [debezium]
+# Installs what the quick start and the guides use: install.sh [kcat] [java] [python] [go] [node] [connect] [debezium] [s3] [versitygw]
 # Their test (tests/docs/quickstart_test.ts) runs without a network. Names what can't be installed, and then fails.
 set -u
 . "$(dirname "$0")/lib.sh"
-[ $# -gt 0 ] || set -- kcat java python go node connect debezium
+[ $# -gt 0 ] || set -- kcat java python go node connect debezium s3
 
 # Go's own cache gets the modules, and what is compiled from them.
 franz_go_ready() {
@@ -31,6 +31,10 @@ debezium_ready() {
     maven_jars "$dir" io.debezium:debezium-connector-postgres:3.7.1.Final && touch "$dir/ok"
 }
 
+# A server for the tests of the bucket. The other one, versitygw, takes minutes to build: it is installed only if it is named.
+s3_ready() { [ -x "$CACHE/s3/gofakes3" ] || GOBIN=$CACHE/s3 nice -n 10 go install github.com/johannesboyne/gofakes3/cmd/gofakes3@v1.2.0; }
+versitygw_ready() { [ -x "$CACHE/s3/versitygw" ] || GOBIN=$CACHE/s3 nice -n 10 go install github.com/versity/versitygw/cmd/versitygw@v1.8.0; }
+
 code=0
 for client; do
   case $client in
@@ -41,7 +45,9 @@ for client; do
     node) tools='node npm' ready=node_ready ;;
     connect) tools='java mvn' ready=connect_ready ;;
     debezium) tools='java mvn psql' ready=debezium_ready ;;
-    *) echo "usage: install.sh [kcat] [java] [python] [go] [node] [connect] [debezium]" && exit 2 ;;
+    s3) tools=go ready=s3_ready ;;
+    versitygw) tools=go ready=versitygw_ready ;;
+    *) echo "usage: install.sh [kcat] [java] [python] [go] [node] [connect] [debezium] [s3] [versitygw]" && exit 2 ;;
   esac
   # shellcheck disable=SC2086
   why=$(missing_tool $tools) || { $ready >&2 && continue || why="can't be installed here"; }

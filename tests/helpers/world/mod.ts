@@ -9,3 +9,4 @@ export * from "./faulty_volume.ts";
 export * from "./skippable.ts";
 export * from "./time_budget.ts";
 export * from "./temporary_folder.ts";
+export * from "./s3_server.ts";

@@ -8,11 +8,13 @@ import assert from "node:assert/strict";
 import { crc32cByTables } from "../../../storage/common/crc32c.ts";
 import { listObjects, type ObjectStore, PAGE_OBJECTS_MAX } from "../../../world/mod.ts";
 
+export { crc32cByTables };
+
 /** How a store differs from the others. */
 export interface ContractOptions {
   /** The length of a large object: more than two parts. */
   largeBytes?: number;
-  /** Whether `head` tells checksums. */
+  /** Whether `head` must tell checksums. */
   hasChecksums?: boolean;
   /** Whether it ignores `isCreateOnly` for objects in parts. */
   replacesLarge?: boolean;
@@ -54,8 +56,10 @@ export async function checkObjectStore(
   };
   const names = async (prefix: string, after?: string) =>
     (await Array.fromAsync(listObjects(store, prefix, after))).map(({ name }) => name);
-  const checksumOf = (bytes: Uint8Array) =>
-    has.hasChecksums ? crc32cByTables(bytes, 0, bytes.length, 0) : null;
+  const checkChecksum = (crc32c: number | null, bytes: Uint8Array) => {
+    if (crc32c === null && !has.hasChecksums) return;
+    assert.equal(crc32c, crc32cByTables(bytes, 0, bytes.length, 0));
+  };
 
   await t.step("reads what was written: all of it, a range, the end", async () => {
     const name = "a/$cursors~1/x+y=z&%41";
@@ -75,9 +79,9 @@ export async function checkObjectStore(
   await t.step("tells length, checksum and time", async () => {
     const beforeMs = await store.nowMs();
     await store.put("b/one", text("hello"));
-    const { modifiedMs, ...head } = (await store.head("b/one"))!;
-    const crc32c = checksumOf(text("hello"));
-    assert.deepEqual(head, { name: "b/one", lengthBytes: 5, isArchived: false, crc32c });
+    const { crc32c, modifiedMs, ...head } = (await store.head("b/one"))!;
+    checkChecksum(crc32c, text("hello"));
+    assert.deepEqual(head, { name: "b/one", lengthBytes: 5, isArchived: false });
     const [listed] = (await store.list("b/")).objects;
     assert.equal(listed!.lengthBytes, 5);
     const afterMs = await store.nowMs();
@@ -117,7 +121,7 @@ export async function checkObjectStore(
       const other = inPieces(bytes.subarray(1));
       await assert.rejects(store.put("e/large", other, { isCreateOnly: true }), { kind: "exists" });
     }
-    assert.equal((await store.head("e/large"))!.crc32c, checksumOf(bytes));
+    checkChecksum((await store.head("e/large"))!.crc32c, bytes);
     await store.copy("e/large", "e/$copy");
     await store.copy("e/$copy", "e/again");
     assert.deepEqual((await store.get("e/again")).bytes, bytes);

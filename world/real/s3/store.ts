@@ -1,0 +1,228 @@
+/**
+ * The calls of an `ObjectStore` as requests of S3.
+ *
+ * @module
+ */
+
+import {
+  checkObjectName,
+  type ObjectBody,
+  type ObjectBytes,
+  type ObjectHead,
+  type ObjectPage,
+  type ObjectRange,
+  type ObjectStore,
+  ObjectStoreError,
+  placeOf,
+} from "../../object_store.ts";
+import { encodeKey, type S3Answer, S3Client, type S3ClientParts, S3Error } from "./client.ts";
+import { Uploader, type UploadParts } from "./uploader.ts";
+import { elementsIn, textIn } from "./xml.ts";
+
+/** Storage classes from which an object must be restored before it can be read. */
+const ARCHIVES: readonly string[] = ["GLACIER", "DEEP_ARCHIVE"];
+/** The time that a server gets to copy an object, milliseconds. */
+const COPY_MS = 200_000;
+/** So long after a sign of the bucket, 404 to HEAD means that the object is missing. Milliseconds. */
+const BUCKET_SEEN_MS = 600_000;
+
+/** A folder in a bucket. */
+export class S3Store implements ObjectStore {
+  readonly url: string;
+  readonly #bucket: string;
+  /** Empty, or with a slash at its end. */
+  readonly #folder: string;
+  readonly #parts: S3ClientParts;
+  readonly #client: S3Client;
+  readonly #uploader: Uploader;
+  #bucketSeenMs = -Infinity;
+
+  /** @param url `s3://BUCKET` or `s3://BUCKET/FOLDER`. */
+  constructor(url: string, parts: S3ClientParts & UploadParts) {
+    const [bucket, ...folders] = url.slice("s3://".length).split("/");
+    this.url = url;
+    this.#bucket = bucket!;
+    this.#folder = folders.map((name) => `${name}/`).join("");
+    this.#parts = parts;
+    this.#client = new S3Client(this.#bucket, parts);
+    this.#uploader = new Uploader(this.#client, parts);
+  }
+
+  async put(name: string, body: ObjectBody, { isCreateOnly = false } = {}): Promise<void> {
+    const head = () => this.head(name);
+    await this.#uploader.put({ key: this.#keyOf(name), isCreateOnly, head }, body);
+  }
+
+  async get(name: string, range?: ObjectRange): Promise<ObjectBytes> {
+    const key = this.#keyOf(name);
+    const asked = range &&
+      ("last" in range ? `-${range.last}` : `${range.start}-${range.start + range.length - 1}`);
+    const headers = asked ? { range: `bytes=${asked}` } : {};
+    const answer = await this.#client.send({ method: "GET", key, headers }).catch((error) => {
+      if (error instanceof S3Error && error.status === 416) return null;
+      throw error;
+    });
+    if (answer === null) return await this.#getOutside(name, range!);
+    const [, first, all] = /(\d+)-\d+\/(\d+)/.exec(answer.headers.get("content-range") ?? "") ?? [];
+    // A server may ignore the range, and send all.
+    const lengthBytes = Number(all ?? answer.bytes.length);
+    const { start, end } = placeOf(range, lengthBytes);
+    const skipped = start - Number(first ?? 0);
+    const bytes = answer.bytes.subarray(skipped, skipped + end - start);
+    if (skipped >= 0 && bytes.length === end - start) return { bytes, lengthBytes };
+    throw new ObjectStoreError(
+      "unavailable",
+      `GET ${this.url}/${name}: other bytes than asked for`,
+    );
+  }
+
+  async head(name: string): Promise<ObjectHead | null> {
+    const asked = this.#uploader.hasChecksums ? { "x-amz-checksum-mode": "ENABLED" } : {};
+    let headers: Headers;
+    try {
+      const key = this.#keyOf(name);
+      ({ headers } = await this.#client.send({ method: "HEAD", key, headers: asked }));
+    } catch (error) {
+      if (!(error instanceof S3Error) || error.status >= 500) throw error;
+      // The answer has no body that says what is wrong. That to a list has.
+      const isSeen = this.#parts.clock.nowMs() - this.#bucketSeenMs < BUCKET_SEEN_MS;
+      if (error.status !== 404 || !isSeen) await this.#page({ prefix: name, "max-keys": "1" });
+      if (error.status === 404) return null;
+      throw error;
+    }
+    // That of an object in parts may be a checksum of checksums, with `-` and their number.
+    const checksum = /^[\w+/]{6}==$/.exec(headers.get("x-amz-checksum-crc32c") ?? "")?.[0];
+    const isRestored = headers.get("x-amz-restore")?.includes('ongoing-request="false"');
+    return {
+      name,
+      lengthBytes: Number(headers.get("content-length")),
+      modifiedMs: Date.parse(headers.get("last-modified") ?? ""),
+      isArchived: headers.has("x-amz-archive-status") ||
+        (ARCHIVES.includes(headers.get("x-amz-storage-class")!) && !isRestored),
+      crc32c: checksum ? new DataView(Uint8Array.fromBase64(checksum).buffer).getUint32(0) : null,
+    };
+  }
+
+  async list(prefix: string, { after }: { after?: string } = {}): Promise<ObjectPage> {
+    const query = { prefix, ...(after && { "start-after": this.#folder + after }) };
+    // A page may be empty although more follow.
+    for await (const xml of this.#pages(query)) {
+      const objects = elementsIn(xml, "Contents").map((one) => ({
+        name: textIn(one, "Key").slice(this.#folder.length),
+        lengthBytes: Number(textIn(one, "Size")),
+        modifiedMs: Date.parse(textIn(one, "LastModified")),
+        isArchived: ARCHIVES.includes(textIn(one, "StorageClass")),
+      })).filter(({ name }) => /[^/]$/.test(name)); // some tools make an object for each folder
+      if (objects.length > 0) return { objects, hasMore: textIn(xml, "IsTruncated") === "true" };
+    }
+    return { objects: [], hasMore: false };
+  }
+
+  async folders(folder: string): Promise<string[]> {
+    const pages = await Array.fromAsync(this.#pages({ prefix: folder, delimiter: "/" }));
+    return pages.flatMap((xml) => elementsIn(xml, "CommonPrefixes"))
+      .map((one) => textIn(one, "Prefix").slice(this.#folder.length + folder.length, -1));
+  }
+
+  async delete(name: string): Promise<void> {
+    await this.#client.send({ method: "DELETE", key: this.#keyOf(name) }).catch((error) => {
+      if (error.kind !== "missing") throw error;
+    });
+  }
+
+  /** S3 copies up to 5 GiB. */
+  async copy(from: string, to: string): Promise<void> {
+    const headers = { "x-amz-copy-source": `/${this.#bucket}/${encodeKey(this.#keyOf(from))}` };
+    await this.#client.send({ method: "PUT", key: this.#keyOf(to), headers, workMs: COPY_MS });
+    // ⛔ The status 200 comes before the work is done, and the body may be cut.
+    const [source, copy] = await Promise.all([this.head(from), this.head(to)]);
+    if (copy !== null && copy.lengthBytes === source?.lengthBytes) return;
+    throw new ObjectStoreError("unavailable", `the copy ${this.url}/${to} is not whole`);
+  }
+
+  async nowMs(): Promise<number> {
+    const { headers } = await this.#client.send({ method: "HEAD", key: "" }).catch((error) => {
+      // Who has rights only for a folder is refused, but is told the time.
+      if (error instanceof S3Error && error.status === 403) return error;
+      if (error.status !== 404) throw error;
+      throw new ObjectStoreError("noBucket", `there is no bucket s3://${this.#bucket}`);
+    });
+    const nowMs = Date.parse(headers.get("date") ?? "");
+    if (nowMs > 0) return nowMs;
+    throw new ObjectStoreError("unavailable", `the answers of ${this.url} have no Date header`);
+  }
+
+  async lifecycleRules(prefix: string): Promise<string[]> {
+    const request = { method: "GET", key: "", query: { lifecycle: "" } } as const;
+    const answer = await this.#client.send(request).catch((error) => {
+      if (error instanceof S3Error && (error.status < 500 || error.status === 501)) return null;
+      throw error;
+    });
+    const rules = answer === null ? [] : elementsIn(textOf(answer), "Rule");
+    return rules.flatMap((rule) => describeRule(rule, this.#folder + prefix) ?? []);
+  }
+
+  /** Closes the connections. */
+  close(): Promise<void> {
+    return this.#client.close();
+  }
+
+  #keyOf(name: string): string {
+    checkObjectName(name);
+    return this.#folder + name;
+  }
+
+  /** The server says that the range is outside the object. Some do so if the object is shorter than `last`. */
+  async #getOutside(name: string, range: ObjectRange): Promise<ObjectBytes> {
+    const head = await this.head(name);
+    if (head === null) throw new ObjectStoreError("missing", `${this.url}/${name} is gone`);
+    const { start, end } = placeOf(range, head.lengthBytes);
+    if (start === end) return { bytes: new Uint8Array(0), lengthBytes: head.lengthBytes };
+    const { bytes, lengthBytes } = await this.get(name);
+    return { bytes: bytes.subarray(start, end), lengthBytes };
+  }
+
+  async #page(query: { prefix: string } & Record<string, string>): Promise<S3Answer> {
+    const all = { "list-type": "2", ...query, prefix: this.#folder + query.prefix };
+    const answer = await this.#client.send({ method: "GET", key: "", query: all });
+    // A proxy's page, or another service at that address, must not look like an empty bucket.
+    if (!textOf(answer).includes("</ListBucketResult>")) {
+      throw new ObjectStoreError("unavailable", `the server of ${this.url} doesn't answer like S3`);
+    }
+    this.#bucketSeenMs = this.#parts.clock.nowMs();
+    return answer;
+  }
+
+  async *#pages(query: { prefix: string } & Record<string, string>): AsyncGenerator<string> {
+    for (let token = "";;) {
+      const next = token === "" ? {} : { "continuation-token": token };
+      const xml = textOf(await this.#page({ ...query, ...next }));
+      yield xml;
+      token = textIn(xml, "NextContinuationToken");
+      if (token === "" || textIn(xml, "IsTruncated") !== "true") return;
+    }
+  }
+}
+
+function textOf({ bytes }: S3Answer): string {
+  return new TextDecoder().decode(bytes);
+}
+
+/** What a lifecycle rule does to objects under `prefix`; `null`: no harm. */
+function describeRule(rule: string, prefix: string): string | null {
+  const own = textIn(rule, "Prefix");
+  const overlaps = own.startsWith(prefix) || prefix.startsWith(own);
+  // Our objects have no tags.
+  if (!overlaps || textIn(rule, "Status") !== "Enabled" || rule.includes("<Tag>")) return null;
+  const when = (xml: string) =>
+    textIn(xml, "Days") ? `after ${textIn(xml, "Days")} days` : `on ${textIn(xml, "Date")}`;
+  const effects = [
+    ...elementsIn(rule, "Transition").filter((xml) =>
+      ARCHIVES.includes(textIn(xml, "StorageClass"))
+    )
+      .map((xml) => `archives objects ${when(xml)}`),
+    ...elementsIn(rule, "Expiration").filter((xml) => /<(Days|Date)>/.test(xml))
+      .map((xml) => `deletes objects ${when(xml)}`),
+  ];
+  return effects.length === 0 ? null : `"${textIn(rule, "ID")}" ${effects.join(" and ")}`;
+}

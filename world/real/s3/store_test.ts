@@ -1,0 +1,242 @@
+import assert from "node:assert/strict";
+import {
+  s3Environment,
+  skippable,
+  startS3Server,
+  whyNoS3Server,
+} from "../../../tests/helpers/world/mod.ts";
+import {
+  checkObjectStore,
+  crc32cByTables,
+} from "../../../tests/helpers/world/object_store_contract.ts";
+import type { Clock } from "../../clock.ts";
+import { RealClock } from "../clock.ts";
+import { S3Store } from "./store.ts";
+
+const MIB = 1024 * 1024;
+const ONE = new Uint8Array([1]);
+
+/** Its pauses are short, and its date may be wrong. */
+class HastyClock extends RealClock {
+  aheadMs = 0;
+  /** Lets the latest limit for an answer pass. */
+  endLimit = () => {};
+
+  override wallMs(): number {
+    return super.wallMs() + this.aheadMs;
+  }
+
+  override after(delayMs: number, task: () => void) {
+    if (delayMs < 10_000) return super.after(delayMs / 100, task);
+    this.endLimit = task;
+    return super.after(delayMs, task);
+  }
+}
+
+function open(
+  variables: Record<string, string>,
+  { clock = new HastyClock() as Clock, partBytes = 5 * MIB, url = "s3://backups/prod/a" } = {},
+): S3Store & AsyncDisposable {
+  const environment = (name: string) => variables[name];
+  const store = new S3Store(url, { clock, crc32c: crc32cByTables, environment, partBytes });
+  return Object.assign(store, { [Symbol.asyncDispose]: () => store.close() });
+}
+
+for (const name of ["gofakes3", "versitygw"] as const) {
+  Deno.test({
+    ...skippable(`S3Store is an ObjectStore with ${name}`, whyNoS3Server(name)),
+    async fn(t) {
+      await using server = await startS3Server(name);
+      await using store = open(server.environment);
+      const isStrict = name === "versitygw";
+      const has = { largeBytes: 11 * MIB, hasChecksums: isStrict, replacesLarge: !isStrict };
+      await checkObjectStore(t, store, has);
+      assert.deepEqual(await store.lifecycleRules(""), []);
+
+      await using mistyped = open(server.environment, { url: "s3://bakcups" });
+      await assert.rejects(mistyped.head("a"), { kind: "noBucket" });
+      await assert.rejects(mistyped.put("a", ONE), { kind: "noBucket" });
+      await assert.rejects(mistyped.nowMs(), { kind: "noBucket" });
+    },
+  });
+}
+
+Deno.test({
+  ...skippable("S3Store signs for the server's time and region", whyNoS3Server("versitygw")),
+  async fn() {
+    await using server = await startS3Server("versitygw");
+    const clock = Object.assign(new HastyClock(), { aheadMs: 3_600_000 });
+    await using store = open({ ...server.environment, AWS_REGION: "eu-west-1" }, { clock });
+    await store.put("a", ONE);
+    clock.aheadMs = -3_600_000;
+    assert.equal((await store.head("a"))?.lengthBytes, 1);
+    assert.ok(Math.abs(await store.nowMs() - Date.now()) < 60_000);
+
+    await using wrong = open({ ...server.environment, AWS_SECRET_ACCESS_KEY: "guessed" });
+    await assert.rejects(wrong.head("a"), { kind: "denied", message: /SignatureDoesNotMatch/ });
+  },
+});
+
+type Answer = (request: Request) => Response | Promise<Response>;
+
+/** A server that gives these answers in turn, and a store for it. */
+function scripted(answers: Answer[], options: Parameters<typeof open>[1] = {}) {
+  const requests: Request[] = [];
+  const server = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, async (request) => {
+    const { headers, method, url } = request;
+    requests.push(new Request(url, { headers, method }));
+    await request.bytes();
+    return await (answers.shift() ?? refusal(400, "NotInTheScript"))(request);
+  });
+  const store = open(s3Environment(`http://127.0.0.1:${server.addr.port}`), options);
+  const dispose = async () => {
+    await store.close();
+    await server.shutdown();
+    assert.equal(answers.length, 0, "answers that nobody has asked for");
+  };
+  return { requests, store, [Symbol.asyncDispose]: dispose };
+}
+
+const good = (body = "", init: ResponseInit = {}): Answer => () => new Response(body, init);
+function refusal(status: number, code: string, message = ""): Answer {
+  return good(`<Error><Code>${code}</Code><Message>${message}</Message></Error>`, { status });
+}
+const page = (xml: string) => good(`<ListBucketResult xmlns="x">${xml}</ListBucketResult>`);
+const sized = (length: number, headers = {}) => good("x".repeat(length), { headers });
+const BEGUN = good("<R><UploadId>id</UploadId></R>");
+
+Deno.test("S3Store repeats what may pass, and gives up after four attempts", async () => {
+  const busy = refusal(503, "SlowDown");
+  await using s3 = scripted([
+    ...[busy, refusal(409, "ConditionalRequestConflict"), refusal(400, "BadDigest"), good()],
+    ...[busy, busy, busy, busy],
+    refusal(403, "AccessDenied", "Ask &quot;them&#34;"),
+  ]);
+  await s3.store.put("a", ONE);
+  await assert.rejects(s3.store.put("a", ONE), { kind: "unavailable", message: /503 SlowDown/ });
+  await assert.rejects(s3.store.put("a", ONE), {
+    kind: "denied",
+    message: 'PUT s3://backups/prod/a/a: 403 AccessDenied Ask "them"',
+  });
+});
+
+Deno.test("S3Store asks again after silence, and after a body that was cut", async () => {
+  const clock = new HastyClock();
+  const never = Promise.withResolvers<void>();
+  const cut = () => {
+    const body = new ReadableStream({
+      start: (stream) => stream.enqueue(ONE),
+      pull: (stream) => stream.close(),
+    });
+    return new Response(body, { headers: { "content-length": "5" } });
+  };
+  const silent = async () => {
+    clock.endLimit();
+    await never.promise;
+    return new Response();
+  };
+  await using s3 = scripted([silent, cut, sized(5)], { clock });
+  assert.equal((await s3.store.get("a").finally(never.resolve)).bytes.length, 5);
+});
+
+Deno.test("S3Store says where nobody answers", async () => {
+  await using store = open(s3Environment("http://127.0.0.1:2"));
+  await assert.rejects(store.get("a"), {
+    kind: "unavailable",
+    message: /^GET s3:\/\/backups\/prod\/a\/a: 127.0.0.1:2: .{0,30}Connection refused/,
+  });
+});
+
+Deno.test("S3Store doesn't take the status 200 for a success (rule 11)", async () => {
+  const failed = refusal(200, "InvalidPart");
+  await using s3 = scripted([
+    ...[BEGUN, good(), good(), failed, good()],
+    ...[BEGUN, good(), good(), good("  "), sized(2), good()],
+    failed,
+    ...[good("  "), sized(3), sized(2)],
+  ], { partBytes: 2 });
+  await assert.rejects(s3.store.put("a", new Uint8Array(3)), /200 InvalidPart/);
+  assert.match(`${s3.requests[4]!.method} ${s3.requests[4]!.url}`, /^DELETE .*uploadId=id$/);
+  await assert.rejects(s3.store.put("a", new Uint8Array(3)), /not what was uploaded/);
+  await assert.rejects(s3.store.copy("a", "b"), /200 InvalidPart/);
+  await assert.rejects(s3.store.copy("a", "b"), /not whole/);
+});
+
+Deno.test("S3Store does without the headers that a server refuses", async () => {
+  await using s3 = scripted([
+    refusal(501, "NotImplemented", "Header 'x-amz-checksum-crc32c' not implemented"),
+    refusal(501, "NotImplemented", "A header implies what is not implemented"),
+    ...[good("", { status: 404 }), page(""), good()],
+    sized(1),
+  ]);
+  await s3.store.put("a", ONE, { isCreateOnly: true });
+  const names = ["x-amz-checksum-crc32c", "content-md5", "if-none-match"];
+  const sent = s3.requests.filter(({ method }) => method === "PUT")
+    .map(({ headers }) => names.map((name) => headers.get(name)));
+  const md5 = "VaVACK0bpYmqIQ0mKcHfQQ==";
+  assert.deepEqual(sent, [["oBbQUg==", null, "*"], [null, md5, "*"], [null, md5, null]]);
+  await assert.rejects(s3.store.put("a", ONE, { isCreateOnly: true }), { kind: "exists" });
+});
+
+Deno.test("S3Store takes from an answer only the range, and all of it", async () => {
+  const part = good("12", { status: 206, headers: { "content-range": "bytes 1-2/10" } });
+  await using s3 = scripted([good("0123456789"), part]);
+  const range = { start: 1, length: 3 };
+  const bytes = new TextEncoder().encode("123");
+  assert.deepEqual(await s3.store.get("a", range), { bytes, lengthBytes: 10 });
+  await assert.rejects(s3.store.get("a", range), /other bytes/);
+});
+
+Deno.test("S3Store goes on behind an empty page, and believes only S3's lists", async () => {
+  const more = "<IsTruncated>true</IsTruncated><NextContinuationToken>t</NextContinuationToken>";
+  const object = "<Key>prod/a/b</Key><Size>3</Size><StorageClass>GLACIER</StorageClass>" +
+    "<LastModified>1970-01-01T00:00:01.000Z</LastModified>";
+  await using s3 = scripted([
+    page(`${more}<Contents><Key>prod/a/</Key></Contents>`),
+    page(`<Contents>${object}</Contents>`),
+    good("<html>Welcome</html>"),
+  ]);
+  assert.deepEqual(await s3.store.list(""), {
+    objects: [{ name: "b", lengthBytes: 3, modifiedMs: 1000, isArchived: true }],
+    hasMore: false,
+  });
+  assert.match(s3.requests[1]!.url, /continuation-token=t/);
+  await assert.rejects(s3.store.list(""), /doesn't answer like S3/);
+});
+
+Deno.test("S3Store knows objects in an archive", async () => {
+  const inClass = (name: string, more = {}) => sized(1, { "x-amz-storage-class": name, ...more });
+  await using s3 = scripted([
+    inClass("DEEP_ARCHIVE"),
+    inClass("GLACIER_IR"),
+    inClass("GLACIER", { "x-amz-restore": 'ongoing-request="false"' }),
+    inClass("INTELLIGENT_TIERING", { "x-amz-archive-status": "ARCHIVE_ACCESS" }),
+    refusal(403, "InvalidObjectState"),
+  ]);
+  for (const is of [true, false, false, true]) {
+    assert.equal((await s3.store.head("a"))!.isArchived, is);
+  }
+  await assert.rejects(s3.store.get("a"), { kind: "archived" });
+});
+
+Deno.test("S3Store names the lifecycle rules that harm its objects", async () => {
+  const expire = "<Expiration><Days>30</Days></Expiration>";
+  const move = (to: string) =>
+    `<Transition><Days>7</Days><StorageClass>${to}</StorageClass></Transition>`;
+  const rules = Object.entries({
+    all: `<Filter/>${expire}`,
+    inside: `<Filter><Prefix>prod/a/id/tail</Prefix></Filter>${move("GLACIER")}`,
+    beside: `<Filter><Prefix>logs/</Prefix></Filter>${expire}`,
+    off: `<Status>Disabled</Status>${expire}`,
+    tagged: `<Filter><Tag><Key>k</Key></Tag></Filter>${expire}`,
+    cheaper: move("STANDARD_IA"),
+    versions: "<NoncurrentVersionExpiration><NoncurrentDays>1</NoncurrentDays>" +
+      "</NoncurrentVersionExpiration><Expiration><ExpiredObjectDeleteMarker/></Expiration>",
+  }).map(([id, xml]) => `<Rule><ID>${id}</ID>${xml}<Status>Enabled</Status></Rule>`);
+  await using s3 = scripted([good(rules.join("")), refusal(403, "AccessDenied")]);
+  assert.deepEqual(await s3.store.lifecycleRules("id/"), [
+    '"all" deletes objects after 30 days',
+    '"inside" archives objects after 7 days',
+  ]);
+  assert.deepEqual(await s3.store.lifecycleRules("id/"), []);
+});

@@ -1,0 +1,218 @@
+/**
+ * Writes objects to S3: a small one with one request, a large one in parts. One part is sent while the next is filled.
+ *
+ * Each request has a CRC-32C, which the server checks. A server that refuses that header gets MD5 from then on, which costs
+ * 2 s of processor time for a GiB. One that refuses `If-None-Match` is asked for the object before.
+ *
+ * @module
+ */
+
+import { createHash } from "node:crypto";
+import { type ObjectBody, type ObjectHead, ObjectStoreError } from "../../object_store.ts";
+import { type S3Answer, type S3Client, S3Error, type S3Request } from "./client.ts";
+import { textIn } from "./xml.ts";
+
+const PART_BYTES = 16 * 1024 * 1024;
+/** Memory for so many parts is kept between uploads. */
+const SPARE_PARTS_MAX = 2;
+/** The time that a server gets to join the parts, milliseconds. */
+const COMPLETE_MS = 120_000;
+
+/** What uploads need. */
+export interface UploadParts {
+  /** As in `World`. */
+  crc32c: (bytes: Uint8Array, start: number, end: number, seed: number) => number;
+  /** S3 wants at least 5 MiB. Default: 16 MiB. */
+  partBytes?: number;
+}
+
+/** The object to write. */
+export interface UploadTarget {
+  key: string;
+  isCreateOnly: boolean;
+  head: () => Promise<ObjectHead | null>;
+}
+
+/** An object that is being written in parts. */
+interface Upload {
+  key: string;
+  uploadId: string;
+  hasChecksums: boolean;
+  /** An element of XML for each part that the server has. */
+  parts: string[];
+  lengthBytes: number;
+  crc: number;
+}
+
+/** One for each bucket. */
+export class Uploader {
+  readonly #client: S3Client;
+  readonly #crc32c: UploadParts["crc32c"];
+  readonly #partBytes: number;
+  readonly #spare: Uint8Array[] = [];
+  #hasChecksums = true;
+  #hasConditions = true;
+
+  constructor(client: S3Client, { crc32c, partBytes = PART_BYTES }: UploadParts) {
+    this.#client = client;
+    this.#crc32c = crc32c;
+    this.#partBytes = partBytes;
+  }
+
+  /** Whether the server takes CRC-32C, as far as is known. */
+  get hasChecksums(): boolean {
+    return this.#hasChecksums;
+  }
+
+  /** See `ObjectStore.put`. */
+  async put(target: UploadTarget, body: ObjectBody): Promise<void> {
+    const memories = [this.#takeMemory()];
+    let upload: Upload | null = null;
+    let sending = Promise.resolve();
+    let length = 0;
+    try {
+      for await (let piece of body instanceof Uint8Array ? [body] : body) {
+        while (piece.length > 0) {
+          if (length === this.#partBytes) {
+            await sending;
+            upload ??= await this.#begin(target.key);
+            sending = this.#sendPart(upload, memories[0]!);
+            sending.catch(() => {}); // it is awaited later
+            memories.unshift(memories.length === 1 ? this.#takeMemory() : memories.pop()!);
+            length = 0;
+          }
+          const taken = piece.subarray(0, this.#partBytes - length);
+          memories[0]!.set(taken, length);
+          length += taken.length;
+          piece = piece.subarray(taken.length);
+        }
+      }
+      const rest = memories[0]!.subarray(0, length);
+      if (upload === null) return await this.#putWhole(target, rest);
+      await sending;
+      await this.#sendPart(upload, rest);
+      await this.#complete(upload, target);
+    } catch (error) {
+      await sending.catch(() => {});
+      if (upload !== null) await this.#abort(upload);
+      throw error;
+    } finally {
+      this.#spare.push(...memories.slice(0, SPARE_PARTS_MAX - this.#spare.length));
+    }
+  }
+
+  #takeMemory(): Uint8Array {
+    return this.#spare.pop() ?? new Uint8Array(this.#partBytes);
+  }
+
+  async #putWhole(target: UploadTarget, body: Uint8Array): Promise<void> {
+    await this.#sendAdapting(async () => {
+      const checksum = this.#checksumOf(body, this.#hasChecksums);
+      const headers = { ...checksum, ...await this.#conditionFor(target) };
+      return { method: "PUT", key: target.key, headers, body };
+    });
+  }
+
+  async #begin(key: string): Promise<Upload> {
+    let hasChecksums = false;
+    const { bytes } = await this.#sendAdapting(() => {
+      hasChecksums = this.#hasChecksums;
+      const headers = hasChecksums
+        ? { "x-amz-checksum-algorithm": "CRC32C", "x-amz-checksum-type": "FULL_OBJECT" }
+        : {};
+      return { method: "POST", key, query: { uploads: "" }, headers };
+    });
+    const uploadId = textIn(new TextDecoder().decode(bytes), "UploadId");
+    if (uploadId === "") {
+      throw new ObjectStoreError("unavailable", `no id for the upload of ${key}`);
+    }
+    return { key, uploadId, hasChecksums, parts: [], lengthBytes: 0, crc: 0 };
+  }
+
+  async #sendPart(upload: Upload, body: Uint8Array): Promise<void> {
+    const { hasChecksums, key, parts, uploadId } = upload;
+    const query = { partNumber: String(parts.length + 1), uploadId };
+    const headers = this.#checksumOf(body, hasChecksums);
+    upload.lengthBytes += body.length;
+    if (hasChecksums) upload.crc = this.#crc32c(body, 0, body.length, upload.crc);
+    const request = { method: "PUT", key, query, headers, body } as const;
+    const answer = await this.#client.send(request).catch((error) => {
+      this.#adapt(error, request); // for the caller's next attempt
+      throw error;
+    });
+    const crc = headers["x-amz-checksum-crc32c"];
+    parts.push(
+      `<Part><PartNumber>${query.partNumber}</PartNumber><ETag>${
+        answer.headers.get("etag")
+      }</ETag>` +
+        `${crc === undefined ? "" : `<ChecksumCRC32C>${crc}</ChecksumCRC32C>`}</Part>`,
+    );
+  }
+
+  async #complete(upload: Upload, target: UploadTarget): Promise<void> {
+    const { crc, hasChecksums, key, lengthBytes, parts, uploadId } = upload;
+    const xml = `<CompleteMultipartUpload>${parts.join("")}</CompleteMultipartUpload>`;
+    await this.#sendAdapting(async () => {
+      const checksum = hasChecksums && this.#hasChecksums &&
+        { "x-amz-checksum-crc32c": crcText(crc), "x-amz-checksum-type": "FULL_OBJECT" };
+      const headers = { ...checksum, ...await this.#conditionFor(target) };
+      const body = new TextEncoder().encode(xml);
+      return { method: "POST", key, query: { uploadId }, headers, body, workMs: COMPLETE_MS };
+    });
+    // ⛔ The status 200 comes before the work is done, and the body may be cut.
+    const head = await target.head();
+    if (head?.lengthBytes === lengthBytes && (!hasChecksums || (head.crc32c ?? crc) === crc)) {
+      return;
+    }
+    throw new ObjectStoreError("unavailable", `${key} is not what was uploaded`);
+  }
+
+  /** Parts cost money until their upload is aborted. If this fails, only a lifecycle rule removes them. */
+  async #abort({ key, uploadId }: Upload): Promise<void> {
+    await this.#client.send({ method: "DELETE", key, query: { uploadId } }).catch(() => {});
+  }
+
+  #checksumOf(body: Uint8Array, isCrc: boolean): Record<string, string> {
+    return isCrc
+      ? { "x-amz-checksum-crc32c": crcText(this.#crc32c(body, 0, body.length, 0)) }
+      : { "content-md5": createHash("md5").update(body).digest("base64") };
+  }
+
+  async #conditionFor({ head, isCreateOnly, key }: UploadTarget): Promise<Record<string, string>> {
+    if (!isCreateOnly) return {};
+    if (this.#hasConditions) return { "if-none-match": "*" };
+    if (await head() === null) return {};
+    throw new ObjectStoreError("exists", `${key} exists`);
+  }
+
+  /** Sends a request, and makes it anew without a header that the server doesn't know. */
+  async #sendAdapting(make: () => S3Request | Promise<S3Request>): Promise<S3Answer> {
+    for (;;) {
+      const request = await make();
+      try {
+        return await this.#client.send(request);
+      } catch (error) {
+        if (!this.#adapt(error, request)) throw error;
+      }
+    }
+  }
+
+  /** Returns whether later requests will lack a header of this one. */
+  #adapt(error: unknown, { headers = {} }: S3Request): boolean {
+    if (!(error instanceof S3Error) || error.code === "BadDigest") return false;
+    const { message, status } = error;
+    const reason = message.slice(message.indexOf(": ")); // without the key
+    const blamesCondition = /if-none-match|condition/i.test(reason);
+    const blamesChecksum = /checksum/i.test(reason);
+    if (status !== 501 && !(status === 400 && (blamesChecksum || blamesCondition))) return false;
+    const hasChecksum = Object.keys(headers).some((name) => name.startsWith("x-amz-checksum"));
+    if (hasChecksum && !blamesCondition) this.#hasChecksums = false;
+    else if ("if-none-match" in headers) this.#hasConditions = false;
+    else return false;
+    return true;
+  }
+}
+
+function crcText(crc: number): string {
+  return Uint8Array.of(crc >>> 24, crc >>> 16, crc >>> 8, crc).toBase64();
+}
