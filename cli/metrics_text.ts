@@ -82,6 +82,12 @@ const NODE_NUMBERS: readonly [name: string, help: string, path: string][] = [
     "compaction.waiting.length",
   ],
   [
+    "released_segments",
+    "Segments of the cluster that only the bucket has.",
+    "old_data.released_segments",
+  ],
+  ["released_bytes", "Payload bytes in these segments.", "old_data.released_bytes"],
+  [
     "wrong_passwords_total",
     "Wrong passwords that clients and nodes have sent.",
     "wrong_passwords",

@@ -81,6 +81,7 @@ export interface NodeMetrics {
   groups?: GroupLagList | null;
   /** Compaction of the partitions that this node leads. */
   compaction?: CompactionReport;
+  old_data?: OldDataReport;
   /** The partitions led here whose readers wait for a transaction: the 100 that have waited longest. */
   open_transactions?: readonly WaitingPartition[];
   queues?: QueueMetrics;
@@ -184,6 +185,12 @@ export interface TopicSettings {
   retentionMs?: number;
   /** Keeps at least so many messages, and deletes older segments. 0 removes the limit. */
   retentionEntries?: number;
+  /** With a bucket: older segments leave the disks, milliseconds. −2 removes the limit. */
+  localRetentionMs?: number;
+  /** The same for all before the last so many bytes of each partition. */
+  localRetentionBytes?: number;
+  /** `false` leaves the topic out of the cluster's bucket. */
+  remoteStorageEnable?: boolean;
   /** `compact` keeps the newest message of each key, `delete` follows the retention, `compact,delete` does both. */
   cleanupPolicy?: string;
   /** Seals a segment with so many stored bytes, and begins the next one. Default: that of the nodes. */
@@ -200,6 +207,9 @@ const SETTING_WORDS: Readonly<Record<string, keyof TopicSettings>> = {
   retention_bytes: "retentionBytes",
   retention_ms: "retentionMs",
   retention_entries: "retentionEntries",
+  local_retention_ms: "localRetentionMs",
+  local_retention_bytes: "localRetentionBytes",
+  remote_storage_enable: "remoteStorageEnable",
   cleanup_policy: "cleanupPolicy",
   segment_bytes: "segmentBytes",
   max_message_bytes: "maxMessageBytes",
@@ -210,4 +220,19 @@ export function settingsText(settings: TopicSettings): string {
   return Object.entries(SETTING_WORDS)
     .filter(([, key]) => settings[key] !== undefined)
     .map(([word, key]) => `${word}=${settings[key]}`).join(" ");
+}
+
+/** What only the bucket has, in the whole cluster. */
+export interface OldDataReport {
+  /** Whether this node has one. */
+  has_bucket: boolean;
+  /** The segments without a replica, and their payload. */
+  released_segments: number;
+  released_bytes: number;
+  /** Those of them that are to be copied to the disks: their topic has no local retention. */
+  returning_segments: number;
+  /** After a restore: by the id of an earlier cluster, how many segments are still in its folder. */
+  in_other_folders: Record<string, number>;
+  /** What this node can't do now, and why. */
+  waiting: string[];
 }

@@ -17,6 +17,7 @@ import {
 } from "./common/mod.ts";
 import { ClusterClock } from "./membership/cluster_clock.ts";
 import { ClusterBroker, NodeSettings } from "./broker/mod.ts";
+import type { Tiers } from "./bucket/mod.ts";
 import {
   Cleaner,
   Compactor,
@@ -109,6 +110,7 @@ export class Services {
   readonly #leases: Leases;
   readonly #failover: Failover;
   readonly #repair: Repair;
+  readonly #tiers: Tiers | undefined;
   readonly #scrub: Scrub;
   readonly #compactor: Compactor;
   readonly #cursorsCompactor: Compactor;
@@ -127,10 +129,12 @@ export class Services {
     const { fenced, uncertain } = fences;
     const isCertain = fences.isCertain && !fences.hasUnclearedPowerLoss;
     parts.events?.emit({ kind: "remember", fenced, uncertain, isCertain });
-    return new Services(parts, fences);
+    const { bucketCode, objectStore } = parts.world;
+    const code = objectStore && (bucketCode ?? await import("./bucket/mod.ts"));
+    return new Services(parts, fences, code);
   }
 
-  private constructor(parts: ServicesParts, fences: Fences) {
+  private constructor(parts: ServicesParts, fences: Fences, bucket: NodeWorld["bucketCode"]) {
     this.#parts = parts;
     this.#fences = fences;
     const { config, events, identity, logger, machine, peers, raft, self, store, world } = parts;
@@ -170,11 +174,12 @@ export class Services {
     });
     const meter = new AppendMeter();
     const room = new DiskSpace({ store, clock, availability: this.availability, logger });
-    const calls = new ReplicaCalls({ clock, peers });
-    const mustHaveRoom = async (partition: string) => {
-      const freeBytes = (await world.freeBytes?.() ?? Infinity) + store.unusedBytes;
-      mustHaveRoomToCompact(partition, { nodeId, freeBytes });
-    };
+    const objects = { store: world.objectStore!, crc32c: world.crc32c ?? crc32cByTables };
+    const storedLogs = bucket?.storedLogsOf({ ...objects, metadata: state, clock, logger });
+    const calls = new ReplicaCalls({ clock, peers, storedLogs });
+    const freeBytes = async () => (await world.freeBytes?.() ?? Infinity) + store.unusedBytes;
+    const mustHaveRoom = async (partition: string) =>
+      mustHaveRoomToCompact(partition, { nodeId, freeBytes: await freeBytes() });
     const replicas = new Replicas({
       nodeId,
       store,
@@ -182,6 +187,8 @@ export class Services {
       metadata: state,
       isEnded: (target) => machine.isPermanentlyEnded(target),
       others: calls,
+      storedLogs,
+      freeBytes,
       crc32c: world.crc32c ?? crc32cByTables,
       onFenced: (partition, segment) => this.segments.fenced(partition, segment),
       room,
@@ -210,6 +217,7 @@ export class Services {
         producersEveryBytes: config.bounds?.producersEveryBytes,
       },
       link: calls,
+      storedLogs,
       placeNext: (partition, leader) => placer.placeNext(partition, leader),
       isFullEverywhere: (replicas) => liveness.isFullEverywhere(replicas),
       sourceOf: (partition) => new PartitionReader(routes, partition),
@@ -261,6 +269,14 @@ export class Services {
       // from.
       isLive: (node) => liveness.isLive(node),
       isLost: (node) => liveness.isLost(node),
+    });
+    this.#tiers = bucket && new bucket.Tiers({
+      ...{ ...objects, clusterId, metadata, segments, clock, logger },
+      digest: link.digest,
+      isLive: (node) => liveness.isLive(node),
+      isRaftLeader: () => raft.isLeader,
+      sharingProblem: () => null,
+      everyMs: config.monitorCheckMs,
     });
     this.#scrub = new Scrub({
       store,
@@ -345,6 +361,7 @@ export class Services {
         segments,
         store,
         repair: () => this.#repair.progress,
+        tiers: () => this.#tiers?.problems ?? null,
         scrub: () => this.#scrub.progress,
         compaction: () => {
           const { report } = this.#compactor;
@@ -406,6 +423,7 @@ export class Services {
     this.segments.start();
     this.#failover.start();
     this.#repair.start();
+    this.#tiers?.start();
     this.#scrub.start();
     this.#compactor.start();
     // It starts when there is such a topic: an idle node has no timer for it.
@@ -447,6 +465,7 @@ export class Services {
     this.#parts.rollbackDetector.stop();
     this.membership.stop();
     this.#repair.stop();
+    this.#tiers?.stop();
     this.#scrub.stop();
     this.#compactor.stop();
     this.#cursorsCompactor.stop();

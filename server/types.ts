@@ -8,6 +8,7 @@ import type { RaftStatus } from "../raft/mod.ts";
 import type { LogStore } from "../storage/mod.ts";
 import type { Address, Logger, ObjectStore, World } from "../world/mod.ts";
 import type { Broker } from "./broker/mod.ts";
+import type * as BucketCode from "./bucket/mod.ts";
 import type { CleanerThread } from "./compaction/mod.ts";
 import type { MetadataState } from "./metadata/mod.ts";
 import type { SegmentEvents, Segments } from "./replication/mod.ts";
@@ -40,6 +41,8 @@ export interface NodeWorld extends World {
   auditLogger?: Logger;
   /** Starts a thread for compaction. Default: it runs on the node's own. */
   startCleaner?: () => CleanerThread;
+  /** The code for a bucket, for a simulation: it can't wait for an import. Default: it is loaded if there is one. */
+  bucketCode?: typeof BucketCode;
   /** The bucket of `config.bucket`. Default: there is none. */
   objectStore?: ObjectStore;
   /** How much room the file system of the disk has. Default: enough. */

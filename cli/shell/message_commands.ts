@@ -61,6 +61,9 @@ function registerCommand(parts: ShellParts): Command {
     .option("--retention-bytes <n>", "keep at least the last n bytes of messages", retention)
     .option("--retention-ms <n>", "keep messages for at least n milliseconds", retention)
     .option("--retention-entries <n>", "keep at least the last n messages", retention)
+    .option("--local-retention-ms <n>", "keep older ones only in the bucket; -2: no limit", local)
+    .option("--local-retention-bytes <n>", "the same for all before the last n bytes", local)
+    .option("--remote-storage-enable <bool>", "false: leave the topic out of the bucket")
     .option("--cleanup-policy <policy>", "compact: keep the newest message of each key")
     .option("--segment-bytes <n>", "begin a new segment after n bytes", positive)
     .option("--max-message-bytes <n>", "largest batch of a Kafka producer", positive)
@@ -75,6 +78,7 @@ function registerCommand(parts: ShellParts): Command {
 const partitions = integerBetween(1, PARTITIONS_MAX);
 const positive = integerBetween(1, Number.MAX_SAFE_INTEGER);
 const retention = integerBetween(0, Number.MAX_SAFE_INTEGER);
+const local = (text: string) => text === "-2" ? -2 : retention(text);
 const replicationFactor = integerBetween(1, REPLICATION_FACTOR_MAX);
 
 /** Checks the value as `serve --fsync` does, but returns it as it was typed. */

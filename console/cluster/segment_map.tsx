@@ -81,7 +81,7 @@ function Lanes(
           {nodes.map(({ id }, lane) => (
             <rect
               key={id}
-              class={id === segment.leader
+              class={id === segment.leader && segment.replicas.length > 0
                 ? "leads"
                 : segment.replicas.includes(id)
                 ? "holds"
@@ -105,7 +105,11 @@ function titleOf(
 ): string {
   return [
     `Segment ${number}, ${state}`,
-    `led by node ${leader}, on ${replicas.length === 1 ? "node" : "nodes"} ${replicas.join(", ")}`,
+    replicas.length === 0
+      ? `led by node ${leader}, now on no disk`
+      : `led by node ${leader}, on ${replicas.length === 1 ? "node" : "nodes"} ${
+        replicas.join(", ")
+      }`,
     ...(messages === null ? [] : [`${count(messages)} messages`]),
   ].join("\n");
 }

@@ -96,6 +96,24 @@ export const TOPIC_SETTINGS: readonly TopicSetting[] = [
     null,
     "of each partition, at least the last so many messages are kept",
   ),
+  localLimit("local.retention.ms", "with a bucket, older segments leave the disks, milliseconds"),
+  localLimit(
+    "local.retention.bytes",
+    "with a bucket, the disks keep only the last so many bytes of each partition",
+  ),
+  {
+    text: "remote_storage_enable",
+    kafka: "remote.storage.enable",
+    type: "truth",
+    meaning: "the topic is in the cluster's bucket, if that has one",
+    default: "true",
+    parse: (value) => {
+      if (value === "true" || value === "false") return value;
+      throw new InvalidSettingError(
+        `remote_storage_enable=${value} is impossible: write true or false`,
+      );
+    },
+  },
   {
     text: "cleanup_policy",
     kafka: "cleanup.policy",
@@ -308,6 +326,22 @@ function limit(text: string, kafka: string | null, meaning: string): TopicSettin
     meaning: `${meaning} (no limit: 0, or −1 in Kafka's tools)`,
     default: NO_LIMIT,
     parse: (value) => parseNumber(text, value, 0) === 0 ? null : `${Number(value)}`,
+  };
+}
+
+/** A limit of what the disks keep. It is reported as it was given. */
+function localLimit(kafka: string, meaning: string): TopicSetting {
+  const text = kafka.replaceAll(".", "_");
+  return {
+    text,
+    kafka,
+    type: "number",
+    meaning: `${meaning} (−2 or −1: they keep all that the topic has)`,
+    default: "-2",
+    parse: (value) => {
+      if (isLong(value) || value === "-2" || value === NO_LIMIT) return value;
+      throw new InvalidSettingError(`${text}=${value} is not a number from -2 to ${LONG_MAX}`);
+    },
   };
 }
 

@@ -79,8 +79,8 @@ Deno.test("parseSettings() accepts what holds anyway, and refuses what would hav
 });
 
 Deno.test("parseSettings() takes any setting back to its default", () => {
-  assert.deepEqual(kafka({ "remote.storage.enable": null }), {});
-  assert.throws(() => kafka({ "remote.storage.enable": "true" }), InvalidSettingError);
+  assert.deepEqual(kafka({ "remote.log.copy.disable": null }), {});
+  assert.throws(() => kafka({ "remote.log.copy.disable": "true" }), InvalidSettingError);
 });
 
 Deno.test("parseSettings() tells Kafka's limits: -1 is none, 0 the smallest", () => {

@@ -22,7 +22,7 @@ import { LeaderCounts } from "./leader_counts.ts";
 import { isInternal, partitionName, topicOfPartition } from "./partition_name.ts";
 import { applyRewrite, type CompactionInfo, isPassed, NEVER_COMPACTED } from "./rewrites.ts";
 import { QueueTable } from "./queues.ts";
-import { applyStored } from "./stored.ts";
+import { applyStored, isReleased } from "./stored.ts";
 import { UserTable } from "./users.ts";
 
 /** One segment of a partition. */
@@ -503,7 +503,11 @@ export class MetadataState {
     if (topic?.bornSegment !== command.bornSegment) return DONE;
     const { before, settings: wanted } = command;
     topic.settings = mergeSettings(topic.settings, { before, wanted });
-    changes.push({ kind: "partition", partition: topic.name, segment: null });
+    for (const { index, name, segments } of topic.partitions) {
+      // Released segments may have to come back now.
+      if (index > 0 && !segments.some(isReleased)) continue;
+      changes.push({ kind: "partition", partition: name, segment: null });
+    }
     return DONE;
   }
 

@@ -31,8 +31,10 @@ export function isReleased(
 
 /** What the disks keep at least of a topic; `null`: all that the topic has, so released segments come back. */
 export function localRetentionOf(topic: Pick<TopicInfo, "name" | "settings">): Retention | null {
-  const bytes = numberIn(topic.settings, "local_retention_bytes");
-  const ms = numberIn(topic.settings, "local_retention_ms");
+  // Kafka's clients write −2 for the topic's own retention, and −1 for none.
+  const limitOf = (value: number | null) => value !== null && value >= 0 ? value : null;
+  const bytes = limitOf(numberIn(topic.settings, "local_retention_bytes"));
+  const ms = limitOf(numberIn(topic.settings, "local_retention_ms"));
   const isLimited = (bytes !== null || ms !== null) && isBackedUp(topic) && !isInternal(topic.name);
   return isLimited ? { ...KEEP_ALL, bytes, ms } : null;
 }
@@ -46,6 +48,18 @@ export function isPinned(partition: PartitionInfo, segment: SegmentInfo): boolea
   return segment.number >= segments.at(-2)!.number ||
     segment.number === producersSegment || segment.number === queuesSegment ||
     segment.baseOffset + segment.count! > (undecidedFrom ?? Infinity);
+}
+
+/** The offset from which on the disks have all entries of the partition, unless these were trimmed. */
+export function releasedEndOf({ segments }: PartitionInfo): number {
+  const last = segments.findLast(isReleased);
+  return last === undefined ? 0 : last.baseOffset + last.count!;
+}
+
+/** The offset after the last segment that the bucket has; 0: it has none. */
+export function storedEndOf({ segments }: PartitionInfo): number {
+  const last = segments.findLast(({ stored }) => stored !== null);
+  return last === undefined ? 0 : last.baseOffset + last.count!;
 }
 
 /** Applies a command to one of the logs that it names. Returns whether that has changed anything. */

@@ -1,5 +1,5 @@
 /**
- * The transactions that were aborted in a segment, from any of its replicas. A node keeps the lists that its readers need.
+ * The transactions that were aborted in a segment, from any of its replicas or the bucket. A node keeps the lists that its readers need.
  *
  * | method | request | reply |
  * | ------ | ------- | ----- |
@@ -14,11 +14,15 @@ import {
   type AbortedRange,
   type AbortList,
   abortList,
+  BUCKET,
+  mustBeStored,
+  NotYetError,
   readAborts,
   type SegmentTarget,
   type WantedAborts,
 } from "../replication/mod.ts";
 import { ask, type NodeCall } from "../rpc/mod.ts";
+import type { Patience } from "./messages.ts";
 import type { Routes } from "./routes.ts";
 
 /** Ranges that a node keeps: about 16 MiB. One longer list is kept alone. */
@@ -40,7 +44,7 @@ export const ABORTS: Readonly<NodeCall<SegmentTarget & WantedAborts, AbortList>>
 };
 
 /** A segment, and up to where its aborts are wanted. */
-export interface AbortSource extends SegmentTarget, Omit<WantedAborts, "knownBefore"> {
+export interface AbortSource extends SegmentTarget, Omit<WantedAborts, "knownBefore">, Patience {
   readonly replicas: readonly number[];
 }
 
@@ -102,7 +106,14 @@ export class AbortLists {
     const key = `${source.partition}/${source.segment} ${source.isLength}`;
     const known = this.#use(key);
     while (known.knownBefore <= source.position) {
-      await (known.reading ??= readNew(routes, source, known).finally(() => known.reading = null));
+      const reading = known.reading ??= readNew(routes, source, known).finally(() =>
+        known.reading = null
+      );
+      // The bucket may need hundreds of requests, one after the other. They go on without this reader.
+      const isLeft = source.isImpatient && source.replicas.length === 0 &&
+        await Promise.race([reading, routes.nextTurn().then(() => true)]);
+      if (isLeft) throw new NotYetError(reading.catch(() => {}));
+      await reading;
     }
     if (this.#segments.get(key) === known) this.#count(known);
     return known.within(start, end);
@@ -142,15 +153,20 @@ async function readNew(routes: Routes, source: AbortSource, known: SegmentAborts
   known.knownBefore = source.position + 1;
 }
 
-/** Asks this node's replica first, then those of connected nodes. */
+/** Asks this node's replica first, then those of connected nodes, and the bucket last. */
 async function readAnywhere(
   { nodeId, peers, segments }: Routes,
   wanted: AbortSource & WantedAborts,
 ): Promise<AbortList> {
   const rank = (node: number) => node === nodeId ? 0 : peers.isConnected(node) ? 1 : 2;
   let failure: unknown;
-  for (const node of wanted.replicas.toSorted((a, b) => rank(a) - rank(b))) {
+  const sources = wanted.replicas.toSorted((a, b) => rank(a) - rank(b));
+  if (sources.length === 0 || segments.storedLogs?.(wanted)) sources.push(BUCKET);
+  for (const node of sources) {
     try {
+      if (node === BUCKET) {
+        return await readAborts(mustBeStored(segments.storedLogs, wanted), wanted);
+      }
       if (node === nodeId) return await readAborts(segments.mustHold(wanted), wanted);
       return await ask(peers, node, ABORTS, wanted);
     } catch (error) {

@@ -16,14 +16,14 @@ import {
 } from "../metadata/mod.ts";
 import { type AbortedRange, inheritedTransactions } from "../replication/mod.ts";
 import type { AbortSource } from "./abort_lists.ts";
-import type { CommittedEnd, Isolation, PlacedEntries } from "./messages.ts";
+import type { CommittedEnd, Isolation, Patience, PlacedEntries } from "./messages.ts";
 import type { Routes } from "./routes.ts";
 
 /**
  * All that is known of a partition's transactions at one moment. ⛔ Take it before the read: a trim or a compaction may
  * remove the segments that say what was aborted, and the read may still bring the messages.
  */
-export interface PartitionView extends CommittedEnd {
+export interface PartitionView extends CommittedEnd, Patience {
   readonly partition: PartitionInfo;
   readonly open: SegmentInfo;
   /** Of the segments before the open one. */
@@ -107,7 +107,7 @@ async function hideSome(
 
 /** The segments that may have aborted some of these offsets, in order. ⛔ A transaction may end in any later segment. */
 function sourcesOf(
-  { aborted, open, partition, transactions }: PartitionView,
+  { aborted, isImpatient, open, partition, transactions }: PartitionView,
   { end, start }: { start: number; end: number },
 ): AbortSource[] {
   const sources: AbortSource[] = [];
@@ -124,6 +124,7 @@ function sourcesOf(
       partition: name,
       segment,
       replicas: info.replicas,
+      isImpatient,
       position: info.length!,
       isLength: true,
     });

@@ -1,6 +1,6 @@
 /**
- * Fetches committed entries by offset, at any node. Sealed segments are read from a local replica, or from another
- * node. The open segment is read from a local replica up to where it is known to be committed, otherwise from its
+ * Fetches committed entries by offset, at any node. Sealed segments are read from a local replica, another node, or
+ * the bucket. The open segment is read from a local replica up to where it is known to be committed, otherwise from its
  * leader.
  * Unless a reader asks for all, it gets committed messages only (`committed_reads.ts`). `GET`s are routed here, too.
  *
@@ -27,6 +27,7 @@ import {
   END_LOOK_MS_MAX,
   type EndQuestion,
   type Entries,
+  NotYetError,
   type OpenSegment,
 } from "../replication/mod.ts";
 import {
@@ -35,6 +36,7 @@ import {
   type ConsumeRequest,
   type Isolation,
   type OpenEntries,
+  type Patience,
   type PlacedEntries,
   type ReadOpenRequest,
   readOpenRequest,
@@ -46,7 +48,7 @@ import { readEntries, readReplica, readSegment } from "./partition_reader.ts";
 import type { PartitionEndWatcher } from "./partition_end_watcher.ts";
 
 /** What to fetch. At least one record is returned if there is one, even if it exceeds `count` or `maxBytes`. */
-export interface FetchSpec extends Isolation {
+export interface FetchSpec extends Isolation, Patience {
   offset: number;
   /** 0: only say where the partition begins and ends, as far as this node knows. */
   count: number;
@@ -207,7 +209,7 @@ async function fetchFrom(
   try {
     const hidden = spec.isUncommitted
       ? undefined
-      : hideAborted(routes, { ...view, end, transactions }, found);
+      : hideAborted(routes, { ...view, end, transactions, isImpatient: spec.isImpatient }, found);
     if (hidden !== undefined) await hidden;
   } catch (error) {
     found.release?.();
@@ -369,10 +371,12 @@ async function fetchSealed(
     offset,
     count: Math.min(spec.count, segment.count! - offset),
     maxBytes: spec.maxBytes,
+    isImpatient: spec.isImpatient,
   };
   try {
     return await readSegment(routes, segment, request);
   } catch (error) {
+    if (error instanceof NotYetError) throw error;
     if (await routes.isReplaced(known, segment)) return null;
     // If the entry was trimmed during the read, report that instead.
     const now = routes.partitionNow(partition);

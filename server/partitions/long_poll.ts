@@ -87,6 +87,12 @@ export async function longPoll<Found extends Look>(
   }
 }
 
+/** The same wait, which also ends when one of the promises resolves. */
+export function orArrival(growth: Growth, arrivals: Iterable<Promise<void>>): Growth {
+  for (const arrival of arrivals) arrival.then(() => growth.cancel());
+  return growth;
+}
+
 /** A wait for nothing but the time. */
 function pause(clock: Clock, ms: number): Growth {
   const { promise: done, resolve } = Promise.withResolvers<void>();

@@ -245,3 +245,9 @@ export function readReadOpenReply(
   const committed = { end: reader.u64(), transactions: transactionSummary.read(reader) };
   return { ...committed, ...readReadReply(body, request, reader) };
 }
+
+/** Whether a reader waits for the bucket. */
+export interface Patience {
+  /** It doesn't: it gets a `NotYetError`, and the records are fetched for its next attempt. Default: false. */
+  isImpatient?: boolean | undefined;
+}

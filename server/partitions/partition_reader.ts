@@ -15,8 +15,19 @@ import {
 import { segmentAt } from "../metadata/mod.ts";
 import { METHOD, type ReplyMemory } from "../rpc/mod.ts";
 import { packValues } from "../messages/mod.ts";
-import type { EntrySource, Segments, SourceValues } from "../replication/mod.ts";
-import { type PlacedEntries, readReadReply, type ReadRequest, readRequest } from "./messages.ts";
+import {
+  type EntrySource,
+  mustBeStored,
+  type Segments,
+  type SourceValues,
+} from "../replication/mod.ts";
+import {
+  type Patience,
+  type PlacedEntries,
+  readReadReply,
+  type ReadRequest,
+  readRequest,
+} from "./messages.ts";
 import { hideAborted, stableEndOf, viewOf } from "./committed_reads.ts";
 import type { ReadBuffers } from "./read_memory.ts";
 import type { Routes } from "./routes.ts";
@@ -116,13 +127,35 @@ export interface HeldSegment {
   readonly replicas: readonly number[];
   /** Number of entries, if it is sealed. */
   readonly count?: number | null;
+  /** See `SegmentInfo`. */
+  readonly stored?: string | null;
 }
 
 /**
- * Reads committed entries of a segment from this node's replica. If that fails, it tries the other replicas in turn.
- * What is read of a sealed one there is kept for other consumers.
+ * Reads committed entries of a segment from this node's replica. If that fails, it tries the other replicas in turn, and
+ * then the bucket. What is read of a sealed one there is kept for other consumers.
  */
 export async function readSegment(
+  routes: Routes,
+  segment: HeldSegment,
+  { isImpatient, ...request }: ReadRequest & Patience,
+): Promise<PlacedEntries> {
+  try {
+    if (segment.replicas.length > 0 || !segment.stored) {
+      return await readHeld(routes, segment, request);
+    }
+  } catch (error) {
+    // It may have been released meanwhile.
+    if (!segment.stored || routes.segments.storedLogs === undefined) throw error;
+  }
+  const log = mustBeStored(routes.segments.storedLogs, request, { isImpatient });
+  const { count, offset } = request, maxBytes = Math.min(request.maxBytes, READ_BYTES_MAX);
+  const read = await log.readFromOffset(offset, { maxBytes, maxRecords: count });
+  const { bytes, ...memory } = routes.buffers.copyOf(read.bytes);
+  return { ...messagesIn({ ...read, bytes }, offset + count), ...memory };
+}
+
+async function readHeld(
   routes: Routes,
   segment: HeldSegment,
   request: ReadRequest,

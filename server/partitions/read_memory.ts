@@ -17,6 +17,8 @@ const READ_BYTES_MAX = 1024 * 1024;
 const COPIED_BYTES_MAX = 32 * 1024;
 /** Other reads below this size would block a large buffer until they are sent: they allocate their own. */
 const READ_BYTES_MIN = 128 * 1024;
+/** What is left free before a copy, for the header of a response. */
+const ROOM_BYTES = 64;
 /** Buffers that are kept while there are no reads. */
 const IDLE_BUFFERS_MAX = 16;
 /** Concurrent reads. Each one loads whole frames, however little it returns. Further ones wait. */
@@ -94,6 +96,14 @@ export class ReadBuffers {
   takeFor(bytes: number): Uint8Array {
     if (bytes < READ_BYTES_MIN || bytes > BUFFER_BYTES) return new Uint8Array(bytes);
     return this.#idle.pop() ?? new Uint8Array(BUFFER_BYTES);
+  }
+
+  /** Copies shared records to memory that the reader may change, and may keep until it releases it. */
+  copyOf(shared: Uint8Array): { bytes: Uint8Array; roomBefore: number; release: () => void } {
+    const memory = this.takeFor(ROOM_BYTES + shared.length);
+    memory.set(shared, ROOM_BYTES);
+    const bytes = memory.subarray(ROOM_BYTES, ROOM_BYTES + shared.length);
+    return { bytes, roomBefore: ROOM_BYTES, release: () => this.give(memory) };
   }
 
   /** Returns memory that is no longer used. */

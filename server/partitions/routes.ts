@@ -5,7 +5,7 @@
  * @module
  */
 
-import type { Clock } from "../../world/mod.ts";
+import { type Clock, nextTurn } from "../../world/mod.ts";
 import {
   type BornPartition,
   type JoinTransaction,
@@ -151,6 +151,11 @@ export class Routes {
 
   nowMs(): number {
     return this.#clock.nowMs();
+  }
+
+  /** Resolves when others have had their turn. */
+  nextTurn(): Promise<void> {
+    return nextTurn(this.#clock);
   }
 
   /** The partition in this node's present metadata. */

@@ -24,8 +24,6 @@ const WINDOW_BYTES_MIN = 64 * 1024;
  * that wants a single message doesn't cost a megabyte.
  */
 const GROWTH = 8;
-/** What is left free before the entries, for the header of a response. */
-const ROOM_BYTES = 64;
 
 /** A sealed segment that other nodes hold. */
 export interface SealedSource {
@@ -132,7 +130,8 @@ export class SealedWindows {
       this.#windows.delete(window);
       this.#windows.set(window, segment);
       if (window.continues) this.#fetchAhead(segment, { ...request, offset: window.end }, source);
-      return this.#copy(window.read(request));
+      const found = window.read(request);
+      return { ...found, ...this.#buffers.copyOf(found.bytes) };
     } finally {
       this.#leave(window);
     }
@@ -191,15 +190,6 @@ export class SealedWindows {
     } finally {
       this.#leave(window);
     }
-  }
-
-  /** Returns entries in memory that the reader may change, and may keep longer than the window. */
-  #copy({ bytes: found, count, firstOffset }: PlacedEntries): PlacedEntries {
-    const memory = this.#buffers.takeFor(ROOM_BYTES + found.length);
-    memory.set(found, ROOM_BYTES);
-    const bytes = memory.subarray(ROOM_BYTES, ROOM_BYTES + found.length);
-    const release = () => this.#buffers.give(memory);
-    return { bytes, count, firstOffset, roomBefore: ROOM_BYTES, release };
   }
 
   #leave(window: SealedWindow): void {

@@ -11,11 +11,13 @@ import { READ_BYTES_MAX } from "../common/mod.ts";
 import { MessageReader, type StoredRecords } from "../messages/mod.ts";
 import {
   firstOffsetOf,
+  isReleased,
   openSegmentOf,
   type PartitionInfo,
   type SegmentInfo,
 } from "../metadata/mod.ts";
 import { RecordReader } from "../../storage/mod.ts";
+import { targetOf } from "../replication/mod.ts";
 import { type FoundEntries, routeEnd, routeFetch } from "./fetch_router.ts";
 import type { Routes } from "./routes.ts";
 
@@ -72,12 +74,13 @@ async function findOffsetAt(
   const { known, openEnd, segments } = await segmentsNow(routes, partition);
   const topicId = routes.topicIds.of(known.topic);
   const first = firstOffsetOf(known);
-  for (const { baseOffset, count, timestampMsMax } of segments) {
+  for (const segment of segments) {
+    const { baseOffset, count, timestampMsMax } = segment;
     const isOlder = timestampMsMax >= 0 && timestampMsMax < timestampMs;
     if (count !== null && isOlder) continue;
     const end = count === null ? openEnd : baseOffset + count;
     const lookup = new TimeLookup(routes, { partition, topicId, timestampMs });
-    const found = await lookup.find({ start: Math.max(first, baseOffset), end });
+    const found = await lookup.find({ start: Math.max(first, baseOffset), end }, segment);
     if (found !== null) return found;
   }
   return null;
@@ -138,11 +141,13 @@ class TimeLookup {
     this.#timestampMs = wanted.timestampMs;
   }
 
-  async find(messages: Range): Promise<TimedOffset | null> {
-    let { start } = messages;
-    if (start >= messages.end) return null;
+  async find(messages: Range, segment: SegmentInfo): Promise<TimedOffset | null> {
+    if (messages.start >= messages.end) return null;
+    const likely = isReleased(segment) ? await this.#blockIn(segment) : messages;
+    if (likely === null) return null;
+    let start = Math.max(messages.start, likely.start);
     // Most segments without a time in metadata have none in their log, either.
-    const last = await this.recordAt(messages.end - 1);
+    const last = await this.recordAt(Math.max(start, likely.end - 1));
     if (last.largestMs < this.#timestampMs) return null;
     for (let end = last.start; start < end;) {
       const record = await this.recordAt(Math.floor((start + end) / 2));
@@ -150,6 +155,16 @@ class TimeLookup {
       else start = record.end;
     }
     return await this.#scan({ start, end: messages.end });
+  }
+
+  /** The object's index knows the block. A search in the whole segment would be a request for each step. */
+  async #blockIn(segment: SegmentInfo): Promise<Range | null> {
+    const { baseOffset, count } = segment;
+    const log = this.#routes.segments.storedLogs?.(targetOf(this.#partition, segment));
+    // It was compacted or deleted meanwhile, or the reads will say why it can't be read.
+    if (!log) return { start: baseOffset, end: baseOffset + count! };
+    const block = await log.offsetsAt(this.#timestampMs);
+    return block && { start: baseOffset + block.start, end: baseOffset + block.end };
   }
 
   /** The first record mostly has the message. If not, trimmed messages had reached the time before. */

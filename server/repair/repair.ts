@@ -10,7 +10,13 @@ import { assert, type Clock, type Logger, type Timer } from "../../world/mod.ts"
 import { REQUEST_TIMEOUT_MS } from "../common/mod.ts";
 import { type Change, type Metadata, segmentOf } from "../metadata/mod.ts";
 import { CallTimeoutError } from "../rpc/mod.ts";
-import { type Digest, isSameDigest, type SegmentTarget, targetOf } from "../replication/mod.ts";
+import {
+  BUCKET,
+  type Digest,
+  isSameDigest,
+  type SegmentTarget,
+  targetOf,
+} from "../replication/mod.ts";
 import { hasSealed, RepairList } from "./repair_list.ts";
 import type { RepairStep, RepairView } from "./repair_plan.ts";
 
@@ -166,7 +172,11 @@ export class Repair {
     const command = { kind: "addReplica" as const, ...target, node: step.node, expectedChanges };
     await metadata.propose(command, { timeoutMs: REQUEST_TIMEOUT_MS });
     this.#progress.copied++;
-    logger.log("info", "segment copied", { ...target, from: step.from, to: step.node });
+    logger.log("info", "segment copied", {
+      ...target,
+      from: step.from === BUCKET ? "bucket" : step.from,
+      to: step.node,
+    });
   }
 
   /**

@@ -4,7 +4,14 @@
  * @module
  */
 
-import type { MetadataState, PartitionInfo, SegmentInfo } from "../metadata/mod.ts";
+import {
+  isReleased,
+  localRetentionOf,
+  type MetadataState,
+  type PartitionInfo,
+  type SegmentInfo,
+} from "../metadata/mod.ts";
+import { BUCKET } from "../replication/mod.ts";
 
 /** What the plan needs to know besides metadata. */
 export interface RepairView {
@@ -34,7 +41,8 @@ export function wantedReplicas(
 
 /**
  * Returns a test for many segments of a partition: whether too few nodes hold the segment, without those that are lost
- * or being drained. A lost node counts as missing until it is removed, even if there is no other to copy to.
+ * or being drained. A lost node counts as missing until it is removed, even if there is no other to copy to. A
+ * released segment needs no replica.
  */
 export function underReplication(
   state: MetadataState,
@@ -48,9 +56,10 @@ export function underReplication(
   const staying = new Set(
     [...state.nodes.keys()].filter((id) => !state.draining.has(id) && !view.isLost(id)),
   );
-  return ({ replicas }) => {
+  return (segment) => {
+    if (isReleased(segment)) return false;
     let keepers = 0;
-    for (const id of replicas) if (staying.has(id)) keepers++;
+    for (const id of segment.replicas) if (staying.has(id)) keepers++;
     return keepers < wanted;
   };
 }
@@ -75,16 +84,21 @@ export function stepFor(
   // Mostly nothing is to be done. After a failover that is so for thousands of segments.
   const isKept = (id: number) => state.nodes.has(id) && !state.draining.has(id) && !view.isLost(id);
   if (segment.replicas.length === wanted && segment.replicas.every(isKept)) return null;
+  // ⛔ Otherwise it would be copied and released in turn. Without a local retention, this is its way back.
+  if (isReleased(segment) && localRetentionOf(partition.topic) !== null) return null;
   const target = { partition: partition.name, segment: segment.number };
   const keepers = remainingReplicas(state, segment, view);
   if (keepers.length < wanted) {
     const sources = segment.replicas.filter(view.isLive);
-    const from = sources[attempt % sources.length];
+    if (segment.stored !== null) sources.push(BUCKET);
     const round = Math.floor(attempt / Math.max(1, sources.length));
     const node = candidateFor(state, { segment, round }, view);
-    return node === undefined || from === undefined
-      ? null
-      : { kind: "copy", ...target, node, from };
+    if (node === undefined || sources.length === 0) return null;
+    // Traffic between zones costs money, and that with a bucket in the same region doesn't.
+    const zoneOf = (id: number) => state.nodes.get(id)?.zone;
+    const costOf = (id: number) => id === BUCKET ? 1 : zoneOf(id) === zoneOf(node) ? 0 : 2;
+    const from = sources.sort((a, b) => costOf(a) - costOf(b))[attempt % sources.length]!;
+    return { kind: "copy", ...target, node, from };
   }
   const node = replicaToDrop(state, { partition, segment, keepers }, view);
   if (node === undefined) return null;

@@ -34,6 +34,7 @@ import {
 import {
   COMPLETE_TIMEOUT_MS,
   errorCodeOf,
+  READ_BYTES_MAX,
   RemoteCorruptionError,
   REQUEST_TIMEOUT_MS,
 } from "../common/mod.ts";
@@ -55,7 +56,9 @@ import type {
 import type { ReplicaLink, ReplicateListener, Segments } from "./leader/mod.ts";
 import { FENCE_TIMEOUT_MS, type RecoveryLink } from "./recovery/mod.ts";
 import {
+  BUCKET,
   type Digest,
+  mustBeStored,
   ProducerTable,
   readSealedProducers,
   readSealedQueues,
@@ -63,6 +66,7 @@ import {
   type SealedEnd,
   type SealedQueues,
   type SegmentTarget,
+  type StoredLogs,
   targetOf,
   transactionSummary,
 } from "./segment/mod.ts";
@@ -240,16 +244,18 @@ async function takeAll(replicas: Replicas, from: number, body: Uint8Array): Prom
   return writer.view;
 }
 
-/** Asks the replicas on other nodes. One per node. */
+/** Asks the replicas on other nodes, and for copies also the {@link BUCKET}. One per node. */
 export class ReplicaCalls implements ReplicaLink {
   readonly #peers: Peers;
   readonly #clock: Clock;
+  readonly #storedLogs: StoredLogs | undefined;
   /** What waits for the end of the current microtask, by node. */
   readonly #outgoing: Map<number, Outgoing> = new Map();
 
-  constructor({ clock, peers }: { clock: Clock; peers: Peers }) {
-    this.#peers = peers;
-    this.#clock = clock;
+  constructor(parts: { clock: Clock; peers: Peers; storedLogs?: StoredLogs | undefined }) {
+    this.#peers = parts.peers;
+    this.#clock = parts.clock;
+    this.#storedLogs = parts.storedLogs;
   }
 
   connected(node: number): Promise<void> | null {
@@ -281,16 +287,22 @@ export class ReplicaCalls implements ReplicaLink {
   }
 
   /** @throws {RemoteCorruptionError} The replica is corrupt there. */
-  digest(node: number, target: SegmentTarget): Promise<Digest> {
-    return ask(this.#peers, node, DIGEST, target, COMPLETE_TIMEOUT_MS).catch(failRead);
+  async digest(node: number, target: SegmentTarget): Promise<Digest> {
+    if (node === BUCKET) return await mustBeStored(this.#storedLogs, target).digest();
+    return await ask(this.#peers, node, DIGEST, target, COMPLETE_TIMEOUT_MS).catch(failRead);
   }
 
   /** Copies records that this node lacks. @throws {RemoteCorruptionError} They are corrupt there. */
-  copy(
+  async copy(
     node: number,
     { end, position, ...target }: SegmentTarget & { position: number; end: number },
   ): Promise<PlacedBatch> {
-    return ask(this.#peers, node, COPY, { target, position, end }).catch(failRead);
+    if (node !== BUCKET) {
+      return await ask(this.#peers, node, COPY, { target, position, end }).catch(failRead);
+    }
+    const limits = { maxBytes: READ_BYTES_MAX, maxRecords: end - position };
+    const batch = await mustBeStored(this.#storedLogs, target).read(position, limits);
+    return { position: batch.firstPosition, batch };
   }
 
   /**

@@ -6,6 +6,7 @@
 
 import type { NodeMetrics } from "../../client/report_types.ts";
 import type { NodeReport, PartitionRow } from "../common/mod.ts";
+import { oldDataProblems } from "./old_data_report.ts";
 
 /** A cluster has at most so many voters. Further nodes stay learners. */
 const VOTERS_MAX = 7;
@@ -53,6 +54,7 @@ export function problemsOf({ asked, metrics, nodes, partitions }: ClusterView): 
     ...replicaProblems(all),
     ...all.flatMap(partitionProblems),
     ...[asked, ...others].flatMap(compactionProblems),
+    ...[asked, ...others].flatMap(oldDataProblems),
     ...[asked, ...others].flatMap(queueProblems),
   ];
 }

@@ -10,6 +10,7 @@ export * from "./groups_report.ts";
 export * from "./metrics_report.ts";
 export * from "./node_metrics_calls.ts";
 export * from "./nodes_report.ts";
+export * from "./old_data_report.ts";
 export * from "./overview_report.ts";
 export * from "./report_queue.ts";
 export * from "./state_report.ts";

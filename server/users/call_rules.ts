@@ -144,6 +144,7 @@ export const BROKER_RULES: Rules<Broker> = {
   consume: { needs: topic("read") },
   offsets: { needs: topic("describe") },
   firstOffset: { needs: topic("describe") },
+  tierOffsets: { needs: topic("describe") },
   offsetAt: { needs: topic("describe") },
   checkLeaderEpoch: { needs: topic("describe") },
   epochEnd: { needs: topic("describe") },

@@ -67,3 +67,23 @@ export function crc32cByTables(
   for (; at < end; at++) crc = (crc >>> 8) ^ tables[(crc ^ bytes[at]!) & 255]!;
   return ~crc >>> 0;
 }
+
+/** The checksum of two runs of bytes, one after the other, from the checksum of each and the length of the second. */
+export function joinCrc32c(first: number, second: number, secondBytes: number): number {
+  // Each byte of the second run multiplies the first checksum by x^8. The highest bit stands for x^0.
+  for (let power = 0x00800000; secondBytes > 0; secondBytes = Math.floor(secondBytes / 2)) {
+    if (secondBytes % 2 === 1) first = productOf(first, power);
+    power = productOf(power, power);
+  }
+  return (first ^ second) >>> 0;
+}
+
+/** Multiplies two polynomials, modulo that of the checksum. */
+function productOf(a: number, b: number): number {
+  let product = 0;
+  for (; a !== 0; a <<= 1) {
+    if (a & 0x80000000) product ^= b;
+    b = b & 1 ? (b >>> 1) ^ POLYNOMIAL : b >>> 1;
+  }
+  return product;
+}

@@ -4,6 +4,7 @@
  * @module
  */
 
+import * as bucketCode from "../../server/bucket/mod.ts";
 import { BOOTSTRAP_WAIT_MS, type Node, type NodeConfig, startNode } from "../../server/mod.ts";
 import {
   type SegmentEvent,
@@ -144,7 +145,8 @@ export class Machine {
       logger: new TranscriptLogger(transcript, this.host, (level, message, fields) => {
         if (level === "error") this.#onError(message, fields);
       }),
-      ...(bucket && shape.bucket && { objectStore: processStore(bucket.store(this.host), gate) }),
+      ...(bucket && shape.bucket &&
+        { bucketCode, objectStore: processStore(bucket.store(this.host), gate) }),
       freeBytes: () => Promise.resolve(this.freeBytes),
       bootId: `${this.host} boot ${this.#boots}`,
       segmentEvents: {

@@ -9,6 +9,7 @@ import { type Crc32c, DiskFullError, type LogStore } from "../../../storage/mod.
 import { type Clock, type Logger, sleep, visitInTurns } from "../../../world/mod.ts";
 import { COMPLETE_TIMEOUT_MS, REQUEST_TIMEOUT_MS, UnavailableError } from "../../common/mod.ts";
 import {
+  isReleased,
   type MetadataState,
   openSegmentOf,
   type PartitionInfo,
@@ -16,6 +17,7 @@ import {
   segmentOf,
 } from "../../metadata/mod.ts";
 import {
+  BUCKET,
   type Digest,
   type DiskSpace,
   emitterOf,
@@ -28,6 +30,7 @@ import {
   segmentLogName,
   type SegmentTarget,
   SharedDigests,
+  type StoredLogs,
   targetOf,
   type TransactionSummary,
 } from "../segment/mod.ts";
@@ -59,6 +62,9 @@ const CHECKED_PER_TURN = 256;
 
 /** Logs of trimmed segments and deleted topics are looked for at most so often, milliseconds. */
 const REMOVAL_EVERY_MS = 250;
+
+/** What a disk keeps free when released segments come back, bytes. */
+const RETURN_ROOM_BYTES = 2 * 1024 ** 3;
 
 /** Logs that are deleted at the same time. */
 const DELETES_MAX = 256;
@@ -109,12 +115,16 @@ export interface ReplicasParts {
   /** Whether no node will ever follow a writer of the segment again, as every later process of this node knows, too. */
   isEnded: (target: SegmentTarget) => boolean;
   others: OtherReplicas;
+  /** Absent on a node without a bucket. */
+  storedLogs?: StoredLogs | undefined;
   crc32c: Crc32c;
   /** ⛔ Called at once, before the fence is durable: this node's own writer of the segment must stop. */
   onFenced: (partition: string, segment: number) => void;
   room: Pick<DiskSpace, "refused">;
   /** Rejects if the disk has too little room for more of a log that compaction writes. */
   mustHaveRoomForRewrite?: (partition: string) => Promise<void>;
+  /** The room that the disk has. Default: enough. */
+  freeBytes?: () => Promise<number>;
   /** Names of logs that may use the store's reserve on a full disk: a recovery waits for the ends of these segments. */
   urgent?: Set<string>;
   clock: Clock;
@@ -273,8 +283,9 @@ export class Replicas {
     target: SegmentTarget,
     options: { from: number; end: number },
   ): Promise<void> {
-    mustNotBeDeleted(this.#parts.metadata(), target);
     const name = logNameOf(target);
+    if (options.from === BUCKET) await this.#mustHaveRoomToReturn(target);
+    mustNotBeDeleted(this.#parts.metadata(), target);
     const endCopy = this.#unregisteredCopies.begin(name);
     try {
       await this.#deletions.get(name)?.catch(() => {}); // a log that is being deleted takes no copy
@@ -301,6 +312,19 @@ export class Replicas {
       endCopy();
       this.#maybeAlignWithSeal(target);
     }
+  }
+
+  /** ⛔ The bucket may have far more than fits on the disks. The way back must leave room for appends. */
+  async #mustHaveRoomToReturn(target: SegmentTarget): Promise<void> {
+    const info = this.#infoOf(target);
+    if (info === undefined || !isReleased(info)) return;
+    const neededBytes = info.bytes! + RETURN_ROOM_BYTES;
+    const freeBytes = await this.#parts.freeBytes?.() ?? Infinity;
+    if (freeBytes >= neededBytes) return;
+    throw new UnavailableError(
+      `the disk of node ${this.#parts.nodeId} has ${freeBytes} bytes free, and a segment comes back from the ` +
+        `bucket only with ${neededBytes}`,
+    );
   }
 
   /**
@@ -516,6 +540,7 @@ export class Replicas {
       return;
     }
     const others = info.replicas.filter((id) => id !== nodeId);
+    if (this.#parts.storedLogs?.(target)) others.push(BUCKET);
     // Stop when another object, or none, stands in `#live`: then the segment went to other nodes.
     for (let attempt = 0; !this.#isStopped && this.#live.get(name) === replica; attempt++) {
       try {

@@ -4,11 +4,16 @@
  * @module
  */
 
-import type { Log } from "../../../storage/mod.ts";
 import { sleep } from "../../../world/mod.ts";
 import { errorCodeOf, REQUEST_TIMEOUT_MS, UnavailableError } from "../../common/mod.ts";
-import { type PartitionInfo, type SegmentInfo, segmentOf } from "../../metadata/mod.ts";
-import { type SealedEnd, segmentLogName, type SegmentTarget } from "../segment/mod.ts";
+import { isReleased, type PartitionInfo, type SegmentInfo, segmentOf } from "../../metadata/mod.ts";
+import {
+  mustBeStored,
+  type SealedEnd,
+  type SealedLog,
+  segmentLogName,
+  type SegmentTarget,
+} from "../segment/mod.ts";
 import type { SegmentContext } from "./open_segment.ts";
 
 /** How long to wait before the replicas are asked again, milliseconds. It doubles from the first value to the second. */
@@ -18,7 +23,7 @@ const RETRY_MS_MAX = 200;
 /** What the search needs. */
 export type InheritedParts = Pick<
   SegmentContext,
-  "clock" | "link" | "logger" | "metadata" | "nodeId" | "store"
+  "clock" | "link" | "logger" | "metadata" | "nodeId" | "store" | "storedLogs"
 >;
 
 /** What to look for. */
@@ -26,8 +31,8 @@ export interface Inheritance<T> {
   /** For messages. */
   readonly what: "producers" | "queues" | "delayed messages";
   readonly segmentIn: (partition: PartitionInfo) => number | null;
-  /** Reads this node's replica. */
-  readonly here: (log: Log | undefined, sealed: SealedEnd) => Promise<T>;
+  /** Reads this node's replica, or the log in the bucket. */
+  readonly here: (log: SealedLog | undefined, sealed: SealedEnd) => Promise<T>;
   readonly there: (node: number, target: SegmentTarget, sealed: SealedEnd) => Promise<T>;
 }
 
@@ -58,16 +63,17 @@ export async function readInherited<T>(
   }
 }
 
-/** Asks this node's replica first. Returns `undefined` if another attempt may succeed. */
+/** Asks this node's replica first, and the bucket last. Returns `undefined` if another attempt may succeed. */
 async function readFromAnyReplica<T>(
-  { logger, metadata, nodeId, store }: InheritedParts,
+  { logger, metadata, nodeId, store, storedLogs }: InheritedParts,
   { partition, sealed }: { partition: string; sealed: SegmentInfo },
   { here, there, what }: Inheritance<T>,
 ): Promise<T | null | undefined> {
   const target = { partition, segment: sealed.number };
   const end = { length: sealed.length!, baseOffset: sealed.baseOffset };
   const isOwn = (id: number) => Number(id === nodeId);
-  let isLost = true;
+  // ⛔ A released segment is never taken for lost: the bucket's name may be wrong, or its directory not mounted.
+  let isLost = !isReleased(sealed);
   for (const node of [...sealed.replicas].sort((a, b) => isOwn(b) - isOwn(a))) {
     try {
       if (node !== nodeId) return await there(node, target, end);
@@ -75,6 +81,13 @@ async function readFromAnyReplica<T>(
     } catch (error) {
       const isGone = metadata.state.givenUp.has(node) || !metadata.state.nodes.has(node);
       isLost &&= isGone || errorCodeOf(error) === "corrupt";
+    }
+  }
+  if (sealed.stored !== null && (isLost || isReleased(sealed))) {
+    try {
+      return await here(mustBeStored(storedLogs, target), end);
+    } catch {
+      // The reader has logged why. Where all replicas are lost, appends don't wait for the bucket.
     }
   }
   if (!isLost) return undefined;

@@ -34,6 +34,7 @@ import {
   type SegmentEmitter,
   type SegmentEvents,
   type SegmentTarget,
+  type StoredLogs,
   type TransactionSummary,
 } from "../segment/mod.ts";
 import type { EntrySource } from "./shared_cursor.ts";
@@ -111,6 +112,8 @@ export interface SegmentContext {
     producersEveryBytes?: number | undefined;
   };
   link: ReplicaLink;
+  /** Absent on a node without a bucket. */
+  storedLogs?: StoredLogs | undefined;
   /**
    * Chooses the leader and the replica set of the partition's next segment. `leader`: it should be this one; `null`: any.
    */

@@ -7,6 +7,8 @@
 import {
   compactionSettingsOf,
   isCompacted,
+  KEEP_ALL,
+  localRetentionOf,
   openSegmentOf,
   type PartitionInfo,
   type Retention,
@@ -34,6 +36,8 @@ export interface OpenPart {
 export interface RetentionView extends OpenPart {
   /** Milliseconds since 1970. */
   wallMs: number;
+  /** Default: the topic's. */
+  retention?: Retention;
 }
 
 /**
@@ -52,7 +56,7 @@ export function entryBytesOf(
  * as new until the next one is old enough.
  */
 export function firstKept(partition: PartitionInfo, view: RetentionView): number {
-  const { bytes, ms, entries } = retentionOf(partition.topic);
+  const { bytes, ms, entries } = view.retention ?? retentionOf(partition.topic);
   const open = openSegmentOf(partition);
   const oldest = firstVisible(partition);
   if (bytes === null && ms === null && entries === null) return oldest;
@@ -72,6 +76,15 @@ export function firstKept(partition: PartitionInfo, view: RetentionView): number
     entriesLeft += count!;
   }
   return Math.max(first, oldest);
+}
+
+/** The number of the first segment that stays on the disks. As in Kafka, each limit of the local retention counts alone. */
+export function firstKeptLocally(partition: PartitionInfo, view: RetentionView): number {
+  const { bytes, ms } = localRetentionOf(partition.topic) ?? KEEP_ALL;
+  return Math.max(
+    firstKept(partition, { ...view, retention: { ...KEEP_ALL, bytes } }),
+    firstKept(partition, { ...view, retention: { ...KEEP_ALL, ms } }),
+  );
 }
 
 /** The number of the first segment with an entry that isn't hidden, or of the open one. */

@@ -45,6 +45,7 @@ import {
   type SegmentEmitter,
   segmentLogName,
   type SegmentTarget,
+  type StoredLogs,
   SummedLog,
   type SummedText,
 } from "../segment/mod.ts";
@@ -219,6 +220,11 @@ export class Segments {
     const log = this.#context.store.get(logNameOf(target));
     if (log) return log;
     throw new UnavailableError(`no replica of ${target.partition}/${target.segment} is held here`);
+  }
+
+  /** Opens the logs in the bucket. Absent on a node without one. */
+  get storedLogs(): StoredLogs | undefined {
+    return this.#context.storedLogs;
   }
 
   /** Reports what happens to a segment, for those who read its replica here. Absent without a listener. */
@@ -551,7 +557,7 @@ export class Segments {
 }
 
 /** ⛔ Only committed entries count: older ones must not be deleted for the sake of entries that may still be lost. */
-function openPartOf({ writer }: OpenSegment): OpenPart {
+export function openPartOf({ writer }: OpenSegment): OpenPart {
   const { offset: count, position: length } = writer.committed;
   const bytes = writer.committed.bytes - writer.control.extraBytes;
   return { openBytes: entryBytesOf({ bytes, length, count }), openEntries: count };

@@ -5,9 +5,10 @@
  * @module
  */
 
-import { type Log, RecordReader } from "../../../storage/mod.ts";
+import { RecordReader } from "../../../storage/mod.ts";
 import { UnavailableError } from "../../common/mod.ts";
 import { type AbortedRange, type AbortList, decodeControl, stepIn } from "./control_record.ts";
+import type { SealedLog } from "./stored_log.ts";
 
 /** With so many ranges a result ends, and names where to go on. It may have those of one more record. */
 const RANGES_MAX = 16 * 1024;
@@ -28,7 +29,7 @@ export interface WantedAborts {
  * @throws {UnavailableError} This replica lacks the records, or isn't aligned with the seal yet.
  * @throws {CorruptionError | MalformedError}
  */
-export async function readAborts(log: Log, wanted: WantedAborts): Promise<AbortList> {
+export async function readAborts(log: SealedLog, wanted: WantedAborts): Promise<AbortList> {
   let at = wanted.isLength ? await lastListOf(log, wanted.position) : wanted.position;
   const lists: (readonly AbortedRange[])[] = [];
   for (let count = 0; at !== null && at >= wanted.knownBefore && count < RANGES_MAX;) {
@@ -40,7 +41,7 @@ export async function readAborts(log: Log, wanted: WantedAborts): Promise<AbortL
   return { ranges: lists.reverse().flat(), beforeAt: at };
 }
 
-async function lastListOf(log: Log, length: number): Promise<number | null> {
+async function lastListOf(log: SealedLog, length: number): Promise<number | null> {
   // What is on its way to the disk can't be read yet.
   if (log.durablePosition < length) await log.sync();
   const isAligned = () => log.endPosition === length && log.durablePosition === length;
@@ -49,7 +50,7 @@ async function lastListOf(log: Log, length: number): Promise<number | null> {
   return last && decodeControl(last.payload).transactions.abortsAt;
 }
 
-async function listAt(log: Log, position: number): Promise<AbortList> {
+async function listAt(log: SealedLog, position: number): Promise<AbortList> {
   if (position < log.endPosition) {
     const { bytes } = await log.read(position, { maxBytes: 1, maxRecords: 1 });
     const reader = new RecordReader(bytes);

@@ -4,12 +4,13 @@
  * @module
  */
 
-import { type Log, RecordReader } from "../../../storage/mod.ts";
+import { RecordReader } from "../../../storage/mod.ts";
 import { assert } from "../../../world/mod.ts";
 import { READ_BYTES_MAX, UnavailableError } from "../../common/mod.ts";
 import { decodeBatchHeader } from "../../messages/mod.ts";
 import { decodeControl, stepIn, tableIn } from "./control_record.ts";
 import { ProducerTable } from "./producer_table.ts";
+import type { SealedLog } from "./stored_log.ts";
 
 /** A sealed segment whose producers are asked for. */
 export interface SealedEnd {
@@ -25,7 +26,7 @@ export interface SealedEnd {
  * cut off.
  */
 export function readSealedProducers(
-  log: Log | undefined,
+  log: SealedLog | undefined,
   { length, baseOffset, nowMs }: SealedEnd & { nowMs: number },
 ): Promise<ProducerTable> {
   if (log?.endPosition === length) return readProducers(log, { baseOffset, nowMs });
@@ -39,7 +40,7 @@ export function readSealedProducers(
  * @throws {CorruptionError | MalformedError}
  */
 export async function readProducers(
-  log: Log,
+  log: SealedLog,
   { baseOffset, nowMs }: { baseOffset: number; nowMs: number },
 ): Promise<ProducerTable> {
   // What is on its way to the disk can't be read yet.

@@ -4,13 +4,14 @@
  * @module
  */
 
-import { type Log, RecordReader } from "../../../storage/mod.ts";
+import { RecordReader } from "../../../storage/mod.ts";
 import { assert } from "../../../world/mod.ts";
 import { UnavailableError } from "../../common/mod.ts";
 import { decodeControl, tableIn } from "./control_record.ts";
+import type { SealedLog } from "./stored_log.ts";
 
 /** Returns what the record at this position has. It is durable here. @throws {CorruptionError | MalformedError} */
-export async function readQueues(log: Log, position: number): Promise<Uint8Array> {
+export async function readQueues(log: SealedLog, position: number): Promise<Uint8Array> {
   const { bytes } = await log.read(position, { maxBytes: 1, maxRecords: 1 });
   const reader = new RecordReader(bytes);
   assert(reader.next() && reader.isControl, "the log has the queues that a control record names");
@@ -29,7 +30,7 @@ export interface SealedQueues {
  * @throws {UnavailableError} ⛔ This replica isn't aligned with the seal yet. A shorter one lacks acknowledgements.
  */
 export async function readSealedQueues(
-  log: Log | undefined,
+  log: SealedLog | undefined,
   { length, position }: SealedQueues,
 ): Promise<Uint8Array> {
   await log?.sync();

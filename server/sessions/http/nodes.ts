@@ -11,6 +11,7 @@ import type { AppendReport } from "../../replication/mod.ts";
 import {
   type ClusterOverview,
   OLD_TRANSACTION_MS,
+  oldDataLines,
   problemsOf,
   transactionProblems,
 } from "../../reports/mod.ts";
@@ -86,6 +87,7 @@ export const Cluster = z.object({
   partitionCount: count,
   segmentCount: count,
   problems: z.array(ClusterProblem),
+  oldData: z.array(z.string()).describe("With a bucket: what the cluster needs of it, in words"),
   segments: z.array(z.object({
     topic: z.string(),
     partition: count,
@@ -159,6 +161,7 @@ export function nodeRoutes(): App {
       answeredBy: asked.id,
       nodes: nodes.map((node) => nodeOf(node, metrics.get(node.id))),
       ...{ topicCount: topics, partitionCount: partitions, segmentCount: segments, problems },
+      oldData: oldDataLines(asked),
       segments: recent.map(segmentsOf),
     }, 200);
   });

@@ -8,7 +8,12 @@ import { NotLeaderError, READ_BYTES_MAX } from "../../../common/mod.ts";
 import { CURSORS_TOPIC } from "../../../cursors/mod.ts";
 import { kafkaRecordsOf } from "../../../messages/mod.ts";
 import { partitionName } from "../../../metadata/mod.ts";
-import { END_LOOK_MS_MAX, END_LOOK_MS_MIN, type EndQuestion } from "../../../replication/mod.ts";
+import {
+  END_LOOK_MS_MAX,
+  END_LOOK_MS_MIN,
+  type EndQuestion,
+  NotYetError,
+} from "../../../replication/mod.ts";
 import type { ApiSchema } from "../codec/mod.ts";
 import {
   api,
@@ -27,6 +32,7 @@ import {
   longPoll,
   type Look,
   mayKeepBuffer,
+  orArrival,
 } from "../../../partitions/mod.ts";
 import { OFFSETS_READ_MAX, offsetsRecordsOf } from "./consumer_offsets.ts";
 import { isKafkaTopicName, nameOfId, readablePartitionOf } from "./names.ts";
@@ -128,10 +134,12 @@ export const fetchMessages = api(FETCH, async (request, call) => {
   // One question serves all partitions and all looks. Mostly its answer comes while the request waits.
   let question: EndQuestion | null = null;
   const ask = () => question ??= call.broker.askForEnds();
-  const round = await longPoll(() => FetchRound.read(request, call, ask), {
+  let last: FetchRound;
+  const round = await longPoll(async () => last = await FetchRound.read(request, call, ask), {
     clock: call.clock,
     waitMs: Math.min(request.maxWaitMs, WAIT_MS_MAX),
-    growth: (places, waitMs) => call.broker.growth(places, waitMs, { followsLeaders: true }),
+    growth: (places, waitMs) =>
+      orArrival(call.broker.growth(places, waitMs, { followsLeaders: true }), last.arrivals),
     wait: call.wait,
     isOver: call.isFinishing,
   });
@@ -159,6 +167,8 @@ class FetchRound implements Look {
   hasMore = false;
   /** Where new messages would be. */
   readonly places: GrowthWait[] = [];
+  /** For partitions whose messages are on their way from the bucket. All of these requests run together. */
+  readonly arrivals: Set<Promise<void>> = new Set();
   readonly #isolation: Isolation;
   readonly #request: FetchRequest;
   readonly #call: Call;
@@ -196,7 +206,7 @@ class FetchRound implements Look {
 
   get isEnough(): boolean {
     return this.bytes >= this.#request.minBytes || this.hasError || this.hasMore ||
-      this.places.length === 0;
+      this.places.length + this.arrivals.size === 0;
   }
 
   get isSome(): boolean {
@@ -301,10 +311,16 @@ class FetchRound implements Look {
   }
 
   /** Returns `null` if there is no room now for a long batch. */
-  async #readBatches(read: () => Promise<FoundEntries>): Promise<FoundEntries | null> {
+  async #readBatches(read: () => Promise<FoundEntries>): Promise<FoundEntries | "notYet" | null> {
     const { long } = this.#call;
-    // ⛔ Who holds batches must not wait for the room of a long one: two clients could wait for each other.
-    return this.bytes === 0 ? await long.read(read) : long.fitting(await read());
+    try {
+      // ⛔ Who holds batches must not wait for the room of a long one: two clients could wait for each other.
+      return this.bytes === 0 ? await long.read(read) : long.fitting(await read());
+    } catch (error) {
+      if (!(error instanceof NotYetError)) throw error;
+      this.arrivals.add(error.arrival);
+      return "notYet";
+    }
   }
 
   /**
@@ -328,10 +344,11 @@ class FetchRound implements Look {
     const isOffsets = partition === CURSORS_TOPIC;
     const { bytes, count } = isOffsets ? OFFSETS_READ_MAX : NO_LIMITS;
     const maxBytes = Math.max(1, Math.min(partitionMaxBytes, leftBytes, bytes));
-    const all = { offset, count, maxBytes, ...this.#isolation };
+    // ⛔ Behind aborted batches it waits for the bucket. The next look would begin before them, and may never get further.
+    const all = { offset, count, maxBytes, isImpatient: hiddenReads === 0, ...this.#isolation };
     const batches = isFull ? null : await this.#readBatches(() => broker.fetch(partition, all));
-    const isSkipped = batches === null;
-    const found = batches ?? await broker.fetch(partition, { ...all, count: 0 });
+    const isSkipped = batches === null || batches === "notYet";
+    const found = !isSkipped ? batches : await broker.fetch(partition, { ...all, count: 0 });
     const { firstOffset = offset, leaderEpoch = 0, release, startOffset = -1 } = found;
     const isUnknown = currentLeaderEpoch >= 0 && leaderEpoch > currentLeaderEpoch;
     if (found.count > 0 && isUnknown && !isSarama) {
@@ -382,8 +399,8 @@ class FetchRound implements Look {
       else release();
     }
     this.bytes += records.length;
-    this.hasMore ||= isSkipped || (found.count > 0 && next < visibleEnd);
-    this.places.push({ partition, offset: next, isUncommitted });
+    this.hasMore ||= batches === null || (found.count > 0 && next < visibleEnd);
+    if (batches !== "notYet") this.places.push({ partition, offset: next, isUncommitted });
     return {
       errorCode: ERROR_CODES.NONE,
       highWatermark: end,

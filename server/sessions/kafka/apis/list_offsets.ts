@@ -12,11 +12,13 @@ import { readablePartitionOf } from "./names.ts";
 const LATEST = -1;
 const EARLIEST = -2;
 const LARGEST_TIMESTAMP = -3;
+const EARLIEST_LOCAL = -4;
+const LATEST_TIERED = -5;
 
-/** Version 2: isolation, throttle time. 4: leader epochs. 7: the largest time. */
+/** Version 2: isolation, throttle time. 4: leader epochs. 7: the largest time. 8: the first offset on disks. 9: the last one in the bucket. */
 export const listOffsets = api({
   key: 2,
-  versions: [1, 7],
+  versions: [1, 9],
   flexible: 6,
   request: {
     replicaId: "int32",
@@ -71,7 +73,9 @@ async function placeOf(
   }
   // Without the leader: so a consumer can read what there is, when most nodes are down.
   if (timestamp === EARLIEST) return { offset: await broker.firstOffset(name) };
-  if (timestamp < LARGEST_TIMESTAMP) {
+  if (timestamp === EARLIEST_LOCAL) return { offset: (await broker.tierOffsets(name)).firstLocal };
+  if (timestamp === LATEST_TIERED) return { offset: (await broker.tierOffsets(name)).lastStored };
+  if (timestamp < LATEST_TIERED) {
     throw new KafkaError("UNSUPPORTED_VERSION", `there is no special time ${timestamp}`);
   }
   const time = timestamp === LARGEST_TIMESTAMP ? "largest" : timestamp;

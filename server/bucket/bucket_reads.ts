@@ -1,0 +1,274 @@
+/**
+ * Reads sealed segments from the bucket, as if they were logs. A request takes 30 to 100 ms, so for a reader that goes on,
+ * several windows are on their way, also those of the next segments. One that wants a single message costs one block.
+ *
+ * @module
+ */
+
+import { type ReadLimits, type ReadResult, RecordReader } from "../../storage/mod.ts";
+import { assert, type Clock, type Logger } from "../../world/mod.ts";
+import { UnavailableError } from "../common/mod.ts";
+import {
+  firstOffsetOf,
+  isReleased,
+  type MetadataState,
+  type PartitionInfo,
+  segmentAt,
+  type SegmentInfo,
+  segmentOf,
+} from "../metadata/mod.ts";
+import { type Digest, NotYetError, type StoredLog, type StoredLogs } from "../replication/mod.ts";
+import type { Block, ObjectSource } from "./data_object.ts";
+import { segmentIdOf, segmentObjectName } from "./names.ts";
+import {
+  type CachedObject,
+  ObjectCache,
+  WAIT_MS_MAX,
+  type Window,
+  WINDOW_BYTES,
+  WINDOW_BYTES_MIN,
+} from "./object_cache.ts";
+
+/** So many times what a reader has read in order is read ahead for it, up to {@link AHEAD_BYTES_MAX}. */
+const GROWTH = 8;
+const AHEAD_BYTES_MAX = 4 * WINDOW_BYTES;
+/** Ends of reads that are remembered. */
+const READ_ENDS_MAX = 4096;
+/** Failures are logged at most this often, milliseconds. */
+const WARNING_MS = 30_000;
+
+/** What the reads are made from. */
+export interface BucketReadsParts extends ObjectSource {
+  metadata: () => MetadataState;
+  clock: Clock;
+  logger: Logger;
+}
+
+/** A segment that the bucket has. */
+interface Stored {
+  readonly partition: PartitionInfo;
+  readonly segment: SegmentInfo;
+}
+
+/** What the logs of a node share. */
+interface Shared extends BucketReadsParts {
+  readonly cache: ObjectCache;
+  /** By partition and offset: how many bytes a reader has read in order before it. The oldest comes first. */
+  readonly readEnds: Map<string, number>;
+  warnedMs: number;
+}
+
+/** Returns what opens the logs in the bucket. One per node. */
+export function storedLogsOf(parts: BucketReadsParts): StoredLogs {
+  const cache = new ObjectCache(parts, parts.clock);
+  const shared: Shared = { ...parts, cache, readEnds: new Map(), warnedMs: -Infinity };
+  return ({ generation = 0, partition: name, segment: number }, { isImpatient = false } = {}) => {
+    const partition = parts.metadata().partitions.get(name);
+    const segment = partition && segmentOf(partition, number);
+    if (segment?.generation !== generation || segment.stored === null) return null;
+    return new BucketLog(shared, { partition: partition!, segment, isImpatient });
+  };
+}
+
+/** The name of the object that metadata says the bucket has. */
+export function storedNameOf({ partition, segment }: Stored): string {
+  return segmentObjectName(segment.stored!, segmentIdOf(partition, segment));
+}
+
+/** ⛔ Throws unless the digest is that of the whole segment. Otherwise a reader would take other offsets for its own. */
+export function mustFit({ entries, length }: Digest, segment: SegmentInfo): void {
+  if (length === segment.length && entries === segment.count) return;
+  throw new UnavailableError(
+    `its object has ${entries} entries in ${length} records, not ${segment.count} in ${segment.length}`,
+  );
+}
+
+class BucketLog implements StoredLog {
+  readonly endPosition: number;
+  readonly durablePosition: number;
+  readonly #shared: Shared;
+  readonly #stored: Stored;
+  readonly #name: string;
+  readonly #isImpatient: boolean;
+
+  constructor(shared: Shared, { isImpatient, ...stored }: Stored & { isImpatient: boolean }) {
+    this.#shared = shared;
+    this.#stored = stored;
+    this.#name = storedNameOf(stored);
+    this.#isImpatient = isImpatient;
+    this.endPosition = this.durablePosition = stored.segment.length!;
+  }
+
+  sync(): Promise<void> {
+    return Promise.resolve();
+  }
+
+  digest(): Promise<Digest> {
+    return this.#attempt(({ digest }) => digest);
+  }
+
+  offsetsAt(timestampMs: number): Promise<{ start: number; end: number } | null> {
+    return this.#attempt(({ blocks }) => {
+      const block = blocks.find(({ timestampMsMax }) => timestampMsMax >= timestampMs);
+      return block ? { start: block.offset, end: block.offset + block.entryCount } : null;
+    });
+  }
+
+  read(position: number, limits: ReadLimits): Promise<ReadResult> {
+    return this.#attempt((object) => this.#read(object, { by: "position", at: position }, limits));
+  }
+
+  readFromOffset(offset: number, limits: ReadLimits): Promise<ReadResult> {
+    return this.#attempt((object) => this.#read(object, { by: "offset", at: offset }, limits));
+  }
+
+  lastControl(): Promise<{ position: number; payload: Uint8Array } | null> {
+    return this.#attempt((object) => {
+      const number = object.blocks.findLastIndex(({ count, entryCount }) => count > entryCount);
+      if (number < 0) return null;
+      const { first, load } = this.#window(object, number);
+      const { bytes, firstPosition } = load.take()[number - first]!;
+      const reader = new RecordReader(bytes);
+      let last = null;
+      for (let position = firstPosition; reader.next(); position += reader.positions) {
+        if (reader.isControl) last = { position, payload: reader.payload() };
+      }
+      return last;
+    });
+  }
+
+  /** Calls `use` until the cache has all that it needs. */
+  async #attempt<T>(use: (object: CachedObject) => T): Promise<T> {
+    const { cache, clock } = this.#shared;
+    for (const deadlineMs = clock.nowMs() + WAIT_MS_MAX;;) {
+      try {
+        const object = cache.index(this.#name)?.take();
+        if (object === undefined) throw cache.noRoom();
+        mustFit(object.digest, this.#stored.segment);
+        return use(object);
+      } catch (error) {
+        if (!(error instanceof UnavailableError)) throw error;
+        if (!(error instanceof NotYetError)) throw this.#failed(error.message);
+        if (this.#isImpatient) throw error;
+        const leftMs = deadlineMs - clock.nowMs();
+        if (leftMs <= 0) throw this.#failed(`no answer has come within ${WAIT_MS_MAX} ms`);
+        const { promise: timeout, resolve } = Promise.withResolvers<void>();
+        const timer = clock.after(leftMs, resolve);
+        await Promise.race([error.arrival, timeout]);
+        timer.cancel();
+      }
+    }
+  }
+
+  #failed(reason: string): UnavailableError {
+    const shared = this.#shared, { partition: { name }, segment: { number } } = this.#stored;
+    if (shared.clock.nowMs() - shared.warnedMs >= WARNING_MS) {
+      shared.warnedMs = shared.clock.nowMs();
+      shared.logger.log("warn", "a segment can't be read from the bucket", {
+        object: this.#name,
+        reason,
+      });
+    }
+    return new UnavailableError(
+      `segment ${number} of ${name} can't be read from the bucket now: ${reason}`,
+    );
+  }
+
+  #window(object: CachedObject, block: number): Window {
+    const { cache } = this.#shared;
+    const window = cache.window(object, block, this.#isImpatient ? "impatient" : "patient");
+    if (window === null) throw cache.noRoom();
+    return window;
+  }
+
+  #read(object: CachedObject, place: Place, limits: ReadLimits): ReadResult {
+    const number = blockAt(object.blocks, place);
+    const window = this.#window(object, number);
+    const blocks = window.load.take();
+    const from = blocks[number - window.first]!, { bytes: last } = blocks.at(-1)!;
+    const { buffer, byteOffset } = from.bytes, endAt = last.byteOffset + last.length;
+    const bytes = new Uint8Array(buffer, byteOffset, endAt - byteOffset);
+    const read = recordsAt({ ...from, bytes }, place, limits);
+    // Who reads single records reads no second one there, mostly.
+    window.isSpent = limits.maxBytes === 1 || read.firstOffset + read.entryCount ===
+        blocks.at(-1)!.firstOffset + blocks.at(-1)!.entryCount;
+    this.#readAhead(read, { block: number, goesOn: place.by === "offset" });
+    return read;
+  }
+
+  /**
+   * Notes a read in this block, and begins the requests that a reader in order will need. `goesOn`: also in the next segments.
+   */
+  #readAhead(
+    { bytes, entryCount, firstOffset }: ReadResult,
+    { block, goesOn }: { block: number; goesOn: boolean },
+  ): void {
+    const { cache, readEnds } = this.#shared;
+    let { segment } = this.#stored;
+    const { partition } = this.#stored, start = segment.baseOffset + firstOffset;
+    const beforeBytes = readEnds.get(`${partition.name} ${start}`) ?? 0;
+    readEnds.set(`${partition.name} ${start + entryCount}`, beforeBytes + bytes.length);
+    if (readEnds.size > READ_ENDS_MAX) readEnds.delete(readEnds.keys().next().value!);
+    let leftBytes = Math.min(GROWTH * beforeBytes, AHEAD_BYTES_MAX);
+    for (; leftBytes > 0 && segment.stored !== null; block = 0) {
+      const index = cache.index(storedNameOf({ partition, segment })), object = index?.value;
+      if (!object) {
+        index?.arrival.then(() => index.value?.blocks[0] && cache.window(index.value, 0, "ahead"));
+        leftBytes -= segment.bytes!;
+      }
+      for (; object && block < object.blocks.length && leftBytes > 0; block++) {
+        if (cache.window(object, block, "ahead") === null) return;
+        leftBytes -= object.blocks[block]!.lengthBytes;
+      }
+      leftBytes -= WINDOW_BYTES_MIN;
+      const end = segment.baseOffset + segment.count!;
+      if (!goesOn || end < firstOffsetOf(partition)) return;
+      segment = segmentAt(partition, end);
+      if (!isReleased(segment)) return;
+    }
+  }
+}
+
+/** A position or an offset in a segment. */
+interface Place {
+  readonly by: "position" | "offset";
+  readonly at: number;
+}
+
+/** The number of the block with the place. One without entries has the offset of the next: the search ends behind it. */
+function blockAt(blocks: readonly Block[], { at, by }: Place): number {
+  let low = 0;
+  for (let high = blocks.length - 1; low < high;) {
+    const middle = (low + high + 1) >> 1;
+    if (blocks[middle]![by] <= at) low = middle;
+    else high = middle - 1;
+  }
+  return low;
+}
+
+/** A view of the records from the one with the place on: at least that one, otherwise within the limits. */
+function recordsAt(
+  { bytes, firstOffset, firstPosition }: ReadResult,
+  { at, by }: Place,
+  { maxBytes, maxRecords = Infinity }: ReadLimits,
+): ReadResult {
+  const reader = new RecordReader(bytes), isByOffset = by === "offset";
+  let next = isByOffset ? firstOffset : firstPosition;
+  let startAt = 0, endAt = 0, count = 0, entryCount = 0;
+  while (reader.next()) {
+    next += isByOffset ? reader.offsets : reader.positions;
+    if (next <= at) {
+      startAt = reader.end;
+      firstPosition += reader.positions;
+      firstOffset += reader.offsets;
+      continue;
+    }
+    if (count > 0 && (next > at + maxRecords || reader.end - startAt > maxBytes)) break;
+    endAt = reader.end;
+    count += reader.positions;
+    entryCount += reader.offsets;
+  }
+  assert(count > 0, "a read begins inside the segment");
+  const place = { firstPosition, firstOffset, isContinued: false };
+  return { bytes: bytes.subarray(startAt, endAt), count, entryCount, ...place };
+}

@@ -1,0 +1,322 @@
+/**
+ * Moves the last copy of a segment: each leader releases what the local retention of its partitions no longer keeps on the
+ * disks, and after a restore the Raft leader's node has the bucket copy the old cluster's objects to this one's folder.
+ * The way back to the disks is a repair.
+ *
+ * @module
+ */
+
+import {
+  isObjectStoreError,
+  type Logger,
+  type ObjectStore,
+  ObjectStoreError,
+  type Timer,
+  visitInTurns,
+} from "../../world/mod.ts";
+import { REQUEST_TIMEOUT_MS } from "../common/mod.ts";
+import {
+  isPinned,
+  isReleased,
+  localRetentionOf,
+  type Metadata,
+  type PartitionInfo,
+  type SegmentInfo,
+} from "../metadata/mod.ts";
+import {
+  type Digest,
+  earliestWallMs,
+  firstKeptLocally,
+  isSameDigest,
+  openPartOf,
+  type SegmentClock,
+  type Segments,
+  type SegmentTarget,
+  targetOf,
+} from "../replication/mod.ts";
+import { mustFit } from "./bucket_reads.ts";
+import { segmentIdOf, segmentObjectName } from "./names.ts";
+import { checkedDigestOf, type CheckSource, mustBeReadable } from "./object_check.ts";
+
+/** Segments that are released, or copied, at the same time. */
+const RUNNING_MAX = 4;
+/** Partitions that are looked at in one turn of the event loop. */
+const CHECKED_PER_TURN = 256;
+/** After so many failures in a row a segment is tried at every 2^n-th check, and no rarer. A try may read it whole. */
+const BACKOFF_FAILURES_MAX = 8;
+/** ⛔ A look at an object that is older than this releases nothing, milliseconds: the process may have stood still. */
+const LOOK_AGE_MS_MAX = 30_000;
+/** Failures are logged at most this often, milliseconds. */
+const WARNING_MS = 30_000;
+
+/** The bucket lacks the object: the backup is to upload it again. */
+const MISSING = { kind: "storeSegments", folder: null } as const;
+
+/** What the tiers are made from. */
+export interface TiersParts extends CheckSource {
+  store: Pick<ObjectStore, "copy" | "get" | "head">;
+  clusterId: string;
+  metadata: Pick<Metadata, "propose" | "refresh" | "state">;
+  segments: Pick<Segments, "led">;
+  /** That of a node's replica. */
+  digest: (node: number, target: SegmentTarget) => Promise<Digest>;
+  isLive: (node: number) => boolean;
+  isRaftLeader: () => boolean;
+  /** Why not all nodes may be able to read what this one finds in the bucket; `null`: they are. */
+  sharingProblem: () => string | null;
+  clock: SegmentClock;
+  logger: Logger;
+  /** See `NodeConfig.monitorCheckMs`. */
+  everyMs: number;
+}
+
+/** A segment that something is to be done for. */
+interface Due {
+  readonly partition: PartitionInfo;
+  readonly segment: SegmentInfo;
+}
+
+/** A regular pass over segments. */
+interface Job {
+  /** For the report. */
+  readonly what: string;
+  readonly find: () => Promise<Due[]>;
+  readonly work: (due: Due) => Promise<void>;
+  /** Why its last pass has left something. */
+  problem: string | null;
+  timer: Timer | null;
+}
+
+/** One per node that has a bucket. */
+export class Tiers {
+  readonly #parts: TiersParts;
+  readonly #jobs: readonly Job[];
+  readonly #failures: WeakMap<SegmentInfo, { count: number; retryAtMs: number; why: string }> =
+    new WeakMap();
+  /** Only a restore leaves objects in another folder. So once there are none, there will be none. */
+  #mayHaveOthers = true;
+  #warnedMs = -Infinity;
+  #isStopped = false;
+
+  constructor(parts: TiersParts) {
+    this.#parts = parts;
+    this.#jobs = [{
+      what: "segments stay on the disks",
+      find: () => this.#findExpired(),
+      work: (due: Due) => this.#release(due),
+    }, {
+      what: "objects stay in the folder that the cluster was restored from",
+      find: () => this.#findInOtherFolders(),
+      work: (due: Due) => this.#copy(due),
+    }].map((job) => ({ ...job, problem: null, timer: null }));
+  }
+
+  start(): void {
+    for (const job of this.#jobs) this.#schedule(job);
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    for (const { timer } of this.#jobs) timer?.cancel();
+  }
+
+  /** What this node can't do now, and why. It names no topic. */
+  get problems(): string[] {
+    return this.#jobs.flatMap(({ problem, what }) => problem === null ? [] : `${what}: ${problem}`);
+  }
+
+  #schedule(job: Job): void {
+    if (this.#isStopped) return;
+    job.timer = this.#parts.clock.after(this.#parts.everyMs, async () => {
+      await this.#pass(job);
+      this.#schedule(job);
+    });
+  }
+
+  async #pass(job: Job): Promise<void> {
+    const { clock, everyMs } = this.#parts;
+    const all = (await job.find()).values();
+    let problem: string | null = null, isDown = false;
+    const workOn = async () => {
+      for (const due of all) {
+        if (this.#isStopped || isDown) return;
+        const last = this.#failures.get(due.segment);
+        if (last !== undefined && clock.nowMs() < last.retryAtMs) {
+          problem ??= last.count > 1 ? last.why : null;
+          continue;
+        }
+        try {
+          await job.work(due);
+          this.#failures.delete(due.segment);
+        } catch (error) {
+          const count = (last?.count ?? 0) + 1, why = reasonOf(error);
+          // Then all others would fail, too, and none is to blame.
+          isDown ||= isObjectStoreError(error, "unavailable");
+          const checks = isDown ? 0 : 2 ** Math.min(count - 1, BACKOFF_FAILURES_MAX) - 1;
+          this.#failures.set(due.segment, {
+            count,
+            why,
+            retryAtMs: clock.nowMs() + everyMs * checks,
+          });
+          // A single failure is usual when nodes come and go.
+          if (count > 1) problem = job.problem = why;
+          this.#logFailure(job, due, { count, error });
+        }
+      }
+    };
+    await Promise.all(Array.from({ length: RUNNING_MAX }, workOn));
+    job.problem = problem;
+  }
+
+  #logFailure(job: Job, due: Due, { count, error }: { count: number; error: unknown }): void {
+    const { clock, logger } = this.#parts;
+    const isWarning = count > 1 && clock.nowMs() - this.#warnedMs >= WARNING_MS;
+    if (isWarning) this.#warnedMs = clock.nowMs();
+    logger.log(isWarning ? "warn" : "debug", `${job.what} for now`, {
+      ...targetOf(due.partition.name, due.segment),
+      reason: (error as Error).message,
+    });
+  }
+
+  /** The stored segments of the partitions led here that the disks need not keep. */
+  async #findExpired(): Promise<Due[]> {
+    const { clock, clusterId, metadata, segments } = this.#parts;
+    const topics = metadata.state.topics.values().filter((topic) =>
+      localRetentionOf(topic) !== null
+    );
+    const found: Due[] = [];
+    await visitInTurns(clock, topics.flatMap(({ partitions }) => partitions), {
+      perTurn: CHECKED_PER_TURN,
+      visit: (partition) => {
+        const led = segments.led(partition.name);
+        if (led === undefined) return;
+        const view = { ...openPartOf(led), wallMs: earliestWallMs(clock) };
+        const first = firstKeptLocally(partition, view);
+        for (const segment of partition.segments) {
+          if (segment.number >= first) break;
+          const mayGo = segment.stored === clusterId && !isPinned(partition, segment);
+          if (mayGo && !isReleased(segment)) found.push({ partition, segment });
+        }
+      },
+    });
+    return found.sort((a, b) => a.segment.sealedMs - b.segment.sealedMs);
+  }
+
+  /**
+   * ⛔ Releases a segment only after a fresh look at its object. That it is `stored` may be months old:
+   * 1. The segment is uploaded in March.
+   * 2. In April somebody sets "expire after 30 days" for the bucket.
+   * 3. In June the local retention ends, and the last replicas would go.
+   */
+  async #release(due: Due): Promise<void> {
+    const { clock, clusterId: folder, logger, metadata, sharingProblem } = this.#parts;
+    const { partition, segment } = due;
+    const target = targetOf(partition.name, segment);
+    if (isReleased(segment) || segment.stored !== folder || metadata.state.isGone(target)) return;
+    const problem = sharingProblem();
+    if (problem !== null) throw new ReportedError(problem);
+    const name = segmentObjectName(folder, segmentIdOf(partition, segment));
+    const digest = await checkedDigestOf(this.#parts, name).catch(async (error) => {
+      if (isObjectStoreError(error, "missing")) await this.#propose(MISSING, due);
+      throw error;
+    });
+    mustFit(digest, segment);
+    await this.#mustEqualReplicas(due, digest);
+    // Those reads may have taken long.
+    const lookedMs = clock.nowMs();
+    await mustBeReadable(this.#parts, name);
+    if (clock.nowMs() - lookedMs > LOOK_AGE_MS_MAX) throw new ReportedError("the bucket is slow");
+    await this.#propose({ kind: "releaseSegments", folder }, due);
+    logger.log("debug", "a segment has left the disks", { ...target });
+  }
+
+  /** ⛔ With two replicas, if two are there: one of them may be the uploader's, which is equal in any case. */
+  async #mustEqualReplicas({ partition, segment }: Due, digest: Digest): Promise<void> {
+    const { digest: digestAt, isLive } = this.#parts;
+    const live = segment.replicas.filter(isLive), needed = Math.max(1, Math.min(2, live.length));
+    let equal = 0;
+    for (const node of live) {
+      const theirs = await digestAt(node, targetOf(partition.name, segment)).catch(() => null);
+      if (theirs?.length !== segment.length) continue;
+      if (!isSameDigest(theirs, digest)) {
+        throw new ReportedError(`an object in the bucket differs from the replica of node ${node}`);
+      }
+      if (++equal === needed) return;
+    }
+    if (!isReleased(segment)) {
+      throw new ReportedError("too few replicas can be compared with the bucket");
+    }
+  }
+
+  /** The segments whose objects are in the folder of the cluster that this one was restored from. */
+  async #findInOtherFolders(): Promise<Due[]> {
+    const { clock, clusterId, isRaftLeader, metadata } = this.#parts;
+    if (!this.#mayHaveOthers || !isRaftLeader()) return [];
+    // A new Raft leader may have applied little.
+    const isFresh = await metadata.refresh({ timeoutMs: REQUEST_TIMEOUT_MS }).then(
+      () => true,
+      () => false,
+    );
+    if (!isFresh) return [];
+    const found: Due[] = [];
+    await visitInTurns(clock, metadata.state.partitions.values(), {
+      perTurn: CHECKED_PER_TURN,
+      visit: (partition) => {
+        for (const segment of partition.segments) {
+          if ((segment.stored ?? clusterId) !== clusterId) found.push({ partition, segment });
+        }
+      },
+    });
+    this.#mayHaveOthers = found.length > 0;
+    // Those without replicas first: the old cluster may still run, and delete them.
+    return found.sort((a, b) => a.segment.replicas.length - b.segment.replicas.length);
+  }
+
+  /** ⛔ After this the old folder may be deleted. So the copy is checked as before a release. */
+  async #copy(due: Due): Promise<void> {
+    const { clusterId, isRaftLeader, metadata, store } = this.#parts;
+    const { partition, segment } = due,
+      id = segmentIdOf(partition, segment),
+      folder = segment.stored;
+    if (!isRaftLeader() || folder === null || folder === clusterId) return;
+    if (metadata.state.isGone(id)) return;
+    const name = segmentObjectName(clusterId, id);
+    try {
+      await store.copy(segmentObjectName(folder, id), name);
+    } catch (error) {
+      const isLost = isObjectStoreError(error, "missing") || isObjectStoreError(error, "archived");
+      if (!isLost) throw error;
+      // The backup uploads a replica. Otherwise an earlier attempt may have copied it.
+      if (!isReleased(segment)) return await this.#propose(MISSING, due);
+    }
+    mustFit(await checkedDigestOf(this.#parts, name), segment);
+    await this.#propose({ kind: "storeSegments", folder: clusterId }, due);
+  }
+
+  #propose(
+    command: typeof MISSING | { kind: "releaseSegments" | "storeSegments"; folder: string },
+    { partition, segment: { generation, number } }: Due,
+  ): Promise<void> {
+    const segments = [{ partition: partition.name, segment: number, generation }];
+    return this.#parts.metadata.propose({ ...command, segments }, {
+      timeoutMs: REQUEST_TIMEOUT_MS,
+    });
+  }
+}
+
+/** Its message names no topic, so everybody who may ask `check` may see it. */
+class ReportedError extends Error {}
+
+function reasonOf(error: unknown): string {
+  if (error instanceof ReportedError) return error.message;
+  return error instanceof ObjectStoreError ? STORE_REASONS[error.kind] : "the node's log says why";
+}
+
+const STORE_REASONS: Readonly<Record<ObjectStoreError["kind"], string>> = {
+  missing: "an object is missing in the bucket",
+  exists: "an object exists already",
+  archived: "an object is in an archive's storage class",
+  denied: "the bucket refuses the node's credentials",
+  noBucket: "the bucket doesn't exist",
+  unavailable: "the bucket doesn't answer",
+};

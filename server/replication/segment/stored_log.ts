@@ -1,0 +1,62 @@
+/**
+ * A sealed segment's log in the bucket, as its readers see it. `server/bucket/` implements this, on nodes that have a bucket.
+ *
+ * @module
+ */
+
+import type { Log } from "../../../storage/mod.ts";
+import { UnavailableError } from "../../common/mod.ts";
+import type { Digest } from "./digest.ts";
+import type { SegmentTarget } from "./segment_name.ts";
+
+/** Stands for the bucket where a node is the source of a copy. No node has this id. ⛔ It counts for no majority. */
+export const BUCKET = 0;
+
+/** What readers of a sealed segment need of its log. */
+export type SealedLog = Pick<
+  Log,
+  "durablePosition" | "endPosition" | "lastControl" | "read" | "sync"
+>;
+
+/**
+ * ⛔ What a read returns is shared with other readers: nobody may change the bytes. Each call fails with an
+ * {@link UnavailableError} if the bucket doesn't give the records within some seconds.
+ */
+export interface StoredLog extends SealedLog {
+  /** `maxRecords` counts offsets here. */
+  readFromOffset: Log["readFromOffset"];
+  /** As the object's index has it. */
+  digest(): Promise<Digest>;
+  /** The offsets in the segment among which its largest timestamp reaches this time; `null`: it never does. */
+  offsetsAt(timestampMs: number): Promise<{ start: number; end: number } | null>;
+}
+
+/**
+ * Opens a log; `null`: metadata doesn't say that the bucket has it. With `isImpatient` a call that would have to wait fails at
+ * once, with a {@link NotYetError}.
+ */
+export type StoredLogs = (
+  target: SegmentTarget,
+  options?: { isImpatient?: boolean | undefined },
+) => StoredLog | null;
+
+/** The records are on their way from the bucket. */
+export class NotYetError extends UnavailableError {
+  /** @param arrival Resolves when another attempt may succeed. */
+  constructor(readonly arrival: Promise<void>) {
+    super("the messages are on their way from the bucket");
+  }
+}
+
+/** Opens a log that the bucket must have. `logs`: `undefined` on a node without one. @throws {UnavailableError} */
+export function mustBeStored(
+  logs: StoredLogs | undefined,
+  ...[target, options]: Parameters<StoredLogs>
+): StoredLog {
+  const log = logs?.(target, options);
+  if (log) return log;
+  const why = logs ? "has no such log" : "is unknown to this node: start it with --bucket";
+  throw new UnavailableError(
+    `segment ${target.segment} of ${target.partition} is to be read from the bucket, which ${why}`,
+  );
+}

@@ -1,0 +1,70 @@
+/**
+ * How much only the bucket has, and what keeps segments from going there or coming back.
+ *
+ * @module
+ */
+
+import type { NodeMetrics, OldDataReport } from "../../client/report_types.ts";
+import { isReleased, localRetentionOf, type MetadataState } from "../metadata/mod.ts";
+import type { ClusterProblem } from "./cluster_problems.ts";
+
+/** `waiting`: see `Tiers.problems`; `null` on a node without a bucket. */
+export function oldDataReport(
+  state: MetadataState,
+  { clusterId, waiting }: { clusterId: string | null; waiting: string[] | null },
+): OldDataReport {
+  const counts = { released_segments: 0, released_bytes: 0, returning_segments: 0 };
+  const others: Record<string, number> = {};
+  for (const topic of state.topics.values()) {
+    const isReturning = localRetentionOf(topic) === null;
+    for (const { segments } of topic.partitions) {
+      for (const segment of segments) {
+        const { stored } = segment;
+        if (stored !== null && stored !== clusterId) others[stored] = (others[stored] ?? 0) + 1;
+        if (!isReleased(segment)) continue;
+        counts.released_segments++;
+        counts.released_bytes += segment.bytes!;
+        if (isReturning) counts.returning_segments++;
+      }
+    }
+  }
+  return {
+    has_bucket: waiting !== null,
+    ...counts,
+    in_other_folders: others,
+    waiting: waiting ?? [],
+  };
+}
+
+/** Returns what a node can't do for old data. */
+export function oldDataProblems({ id, old_data: report }: NodeMetrics): ClusterProblem[] {
+  if (report?.has_bucket === false && report.released_segments > 0) {
+    return [{
+      severity: "error",
+      text: `node ${id} has no bucket, and ${report.released_segments} segments are only in one`,
+      advice: "Start it with --bucket. Until then it can't read them",
+    }];
+  }
+  return (report?.waiting ?? []).map((problem) => ({
+    severity: "note",
+    text: `node ${id}: ${problem}`,
+    advice: 'It tries again by itself. See "Old data" in OPERATIONS.md',
+  }));
+}
+
+/** Says in some sentences whether the cluster needs its bucket, and which other folders in it. None without a bucket. */
+export function oldDataLines({ old_data: report }: NodeMetrics): string[] {
+  if (!report?.has_bucket) return [];
+  const { released_segments: released, returning_segments: returning } = report;
+  const gigabytes = (report.released_bytes / 1e9).toFixed(1);
+  const others = Object.entries(report.in_other_folders).map(([folder, count]) =>
+    `keep the folder ${folder}: ${count} of its segments are not yet copied to this cluster's`
+  );
+  return [
+    released === 0
+      ? "all segments are on the disks: the bucket is needed only as a backup"
+      : `${released} segments (${gigabytes} GB) are only in the bucket` +
+        (returning > 0 ? `, and ${returning} of them are on their way back to the disks` : ""),
+    ...others.length > 0 ? others : ["the cluster needs no folder of the bucket but its own"],
+  ];
+}
