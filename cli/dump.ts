@@ -199,7 +199,7 @@ function rangesOf(numbers: readonly number[]): string {
 }
 
 /** Collects many messages into one write. */
-class BufferedOutput implements Output {
+export class BufferedOutput implements Output {
   readonly isTerminal: boolean;
   readonly paint: Paint;
   readonly paintError: Paint;

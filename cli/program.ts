@@ -21,6 +21,12 @@ import {
   withSubcommands,
 } from "./common/mod.ts";
 import { addFormatFlags } from "./shell/message_format.ts";
+import {
+  addBackupOptions,
+  type BackupFlags,
+  makeRestoreCommand,
+  namesBackup,
+} from "./restore_command.ts";
 import type { ServeFlags } from "./serve_options.ts";
 import { workerInSource, type WorkerSource } from "./workers.ts";
 import { completionsFor, SHELLS } from "./completions.ts";
@@ -127,7 +133,7 @@ export async function makeProgram(
   parts: ProgramParts,
   isNeeded: (name: string) => boolean = () => true,
 ): Promise<Command> {
-  const { build, onExitCode, output } = parts;
+  const { build, output } = parts;
   const program = new Command("walrus")
     .description("A distributed log: append messages to topics, read them back in order.")
     .option("-V, --version", "print the version")
@@ -136,8 +142,11 @@ export async function makeProgram(
     const command = isNeeded(name) ? await load(parts) : new Command(name);
     program.addCommand(command.description(summary));
   }
-  program.addCommand(makeVerifyCommand(output, onExitCode));
-  program.addCommand(makeDumpCommand(output, onExitCode));
+  program.addCommand(
+    makeRestoreCommand(parts).description("Bring a cluster or a topic back from its backup."),
+  );
+  program.addCommand(makeVerifyCommand(parts));
+  program.addCommand(makeDumpCommand(parts));
   program.addCommand(makeJoinTokenCommand(output));
   program.command("version")
     .description("Print the version, the disk backend and how this program was built.")
@@ -160,26 +169,38 @@ function taskCommand(): string {
   return isNpx ? `npx -y deno@${Deno.version.deno} task` : "deno task";
 }
 
-function makeVerifyCommand(output: Output, onExitCode: (code: number) => void): Command {
-  return new Command("verify")
-    .description("Check all data of a stopped node, and report what is damaged.")
+function makeVerifyCommand(parts: ProgramParts): Command {
+  const { onExitCode, output } = parts;
+  const command = new Command("verify")
+    .description("Check all data of a stopped node or of a backup, and report what is damaged.")
     .option("--data-dir <path>", "the node's data directory", "./data")
     .option("--json", "print the report as JSON")
-    .addHelpText("after", VERIFY_HELP)
-    .action(async (flags: { dataDir: string; json?: boolean }) => {
+    .addHelpText("after", VERIFY_HELP);
+  return addBackupOptions(command, "check the backup in this bucket")
+    .action(async (flags: Partial<BackupFlags> & { dataDir: string; json?: boolean }) => {
+      if (namesBackup(flags, command)) {
+        const { verifyBackup } = await import("./backup_inspection.ts");
+        return onExitCode(await verifyBackup(flags, parts));
+      }
       const { runVerify } = await import("./verify.ts");
       onExitCode(await runVerify({ dataDir: flags.dataDir, json: flags.json ?? false }, output));
     });
 }
 
-function makeDumpCommand(output: Output, onExitCode: (code: number) => void): Command {
+function makeDumpCommand(parts: ProgramParts): Command {
+  const { onExitCode, output } = parts;
   const command = new Command("dump")
-    .description("Print a topic's messages from the disk of a stopped node.")
+    .description("Print a topic's messages from the disk of a stopped node, or from a backup.")
     .argument("<topic>", "a topic, or one partition: logs/3")
     .option("--data-dir <path>", "the node's data directory", "./data")
     .option("--segments <from-to>", "print only these segments: 4, 4-9 or 4-", segmentRange)
     .addHelpText("after", DUMP_HELP);
-  return addFormatFlags(command).action(async (topic: string, flags: DumpFlags) => {
+  addFormatFlags(addBackupOptions(command, "read the backup in this bucket"));
+  return command.action(async (topic: string, flags: DumpFlags & Partial<BackupFlags>) => {
+    if (namesBackup(flags, command)) {
+      const { dumpBackup } = await import("./backup_inspection.ts");
+      return onExitCode(await dumpBackup(topic, flags, parts));
+    }
     const { runDump } = await import("./dump.ts");
     onExitCode(await runDump(topic, flags, output));
   });
@@ -213,14 +234,16 @@ Exit codes: 0 everything was read, 1 something can't be read, 3 nothing found.
 
 Examples:
   walrus dump logs --data-dir ./data/1
-  walrus dump logs --data-dir ./data/1 --null | walrus cli --addr db4:8080 put logs --null -`;
+  walrus dump logs --data-dir ./data/1 --null | walrus cli --addr db4:8080 put logs --null -
+  walrus dump logs --from s3://backups/prod --at 2h`;
 
 const VERIFY_HELP = `
 Exit codes: 0 all data is good, 1 something is damaged or can't be checked.
 
 Examples:
   walrus verify --data-dir ./data/1
-  walrus verify --data-dir ./data/1 --json`;
+  walrus verify --data-dir ./data/1 --json
+  walrus verify --from s3://backups/prod`;
 
 const VERSION_HELP = `
 Examples:

@@ -588,7 +588,7 @@ export class WalrusClient {
    * Sends a request of the HTTP API, with this client's login. It administers the cluster: topics, groups, users and nodes.
    * `spec/HTTP.md` lists all requests, and `/openapi.json` of a node has their types.
    *
-   * @param body Sent as JSON.
+   * @param body Sent as JSON, unless it is a `Uint8Array`.
    * @returns The JSON of the answer; `undefined` if it has none.
    * @throws {OutcomeUnknownError} if the answer was lost, unless the request only reads.
    *

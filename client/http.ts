@@ -5,6 +5,7 @@
  * @module
  */
 
+import { concatBytes } from "../world/bytes.ts";
 import type { Clock } from "../world/clock.ts";
 import { type Address, type Connection, formatAddress, type Network } from "../world/network.ts";
 import { OutcomeUnknownError, ProtocolError, RequestTimeoutError } from "./errors.ts";
@@ -99,17 +100,18 @@ function encode(
   body: unknown,
   headers: Readonly<Record<string, string>>,
 ): Uint8Array {
-  const content = body === undefined ? "" : JSON.stringify(body);
+  const isBytes = body instanceof Uint8Array;
+  const content = isBytes ? body : new TextEncoder().encode(JSON.stringify(body));
   const all = {
     // A node in an open cluster answers browsers only if it knows the name. This one is always known.
     host: "localhost",
     connection: "close",
-    "content-type": "application/json",
-    "content-length": `${new TextEncoder().encode(content).length}`,
+    "content-type": isBytes ? "application/octet-stream" : "application/json",
+    "content-length": `${content.length}`,
     ...headers,
   };
   const lines = Object.entries(all).map(([name, value]) => `${name}: ${value}\r\n`).join("");
-  return new TextEncoder().encode(`${request} HTTP/1.1\r\n${lines}\r\n${content}`);
+  return concatBytes([new TextEncoder().encode(`${request} HTTP/1.1\r\n${lines}\r\n`), content]);
 }
 
 /** Returns `null` if the answer isn't whole. */

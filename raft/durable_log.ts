@@ -38,9 +38,9 @@ import {
   RecordBatchBuilder,
   RecordReader,
 } from "../storage/common/mod.ts";
-import type { RestoredState } from "./core_state.ts";
+import { NO_NODE, type RestoredState } from "./core_state.ts";
 import { RaftLogCorruptError } from "./errors.ts";
-import { CONFIGURATION } from "./membership.ts";
+import { CONFIGURATION, configurationOf } from "./membership.ts";
 import { ENTRY_KINDS } from "./message_codec.ts";
 import type { Entry, HardState, Persist, Snapshot } from "./messages.ts";
 
@@ -331,6 +331,27 @@ export class DurableRaftLog {
     }
     return state;
   }
+}
+
+/** Writes the log of a new group with one voter, whose state machine begins with `snapshot`. The store has no Raft log yet. */
+export async function beginWithSnapshot(
+  store: LogStore,
+  { id, snapshot: data, ...parts }: {
+    id: number;
+    snapshot: Uint8Array;
+    clock: Clock;
+    logger: Logger;
+  },
+): Promise<void> {
+  const { log, state } = await DurableRaftLog.open(store, parts);
+  assert(state === null, "a new group's log is empty");
+  const snapshot = { index: 1, term: 1, config: configurationOf([id]), data };
+  await log.persist({
+    hardState: { term: 1, vote: NO_NODE, committed: 1 },
+    entries: [],
+    snapshot: { snapshot, installed: true, keepFrom: 2 },
+    completion: { term: 1, index: 1, indexTerm: 1 },
+  });
 }
 
 /** Rebuilds a Raft node's state from the records of its log, in order. */

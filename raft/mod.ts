@@ -34,7 +34,7 @@
 
 export { bootstrapState, type CoreOptions, EMPTY_STATE, type Proposal, RaftCore } from "./core.ts";
 export type { CoreState, RestoredState, Role } from "./core_state.ts";
-export { RAFT_LOG_NAME } from "./durable_log.ts";
+export { beginWithSnapshot, RAFT_LOG_NAME } from "./durable_log.ts";
 export * from "./errors.ts";
 export {
   type CoreLimits,

@@ -16,7 +16,7 @@ import {
   SCRUB_BYTES_PER_SECOND_DEFAULT,
 } from "./common/mod.ts";
 import { ClusterClock } from "./membership/cluster_clock.ts";
-import { ClusterBroker, NodeSettings } from "./broker/mod.ts";
+import { ClusterBroker, NodeSettings, TopicImports } from "./broker/mod.ts";
 import type { Tiers } from "./bucket/mod.ts";
 import {
   Cleaner,
@@ -350,6 +350,11 @@ export class Services {
       takeovers: this.#takeovers,
       metadata,
       queues: new Queues({ ...queueParts, led, isLive: (node) => liveness.isLive(node) }),
+      imports: (admin) =>
+        new TopicImports({
+          ...{ nodeId, admin, metadata, store, clock, random: world.random },
+          ...{ crc32c: world.crc32c ?? crc32cByTables, segmentBytes: config.maxSegmentBytes },
+        }),
       settings,
       placeFirst: (wanted) => placer.placeFirst(wanted),
       metrics: {
@@ -462,6 +467,7 @@ export class Services {
     this.#housekeeping.stop();
     this.broker.transactions.stop();
     this.broker.groups.stop();
+    this.broker.imports.stop();
     this.#parts.rollbackDetector.stop();
     this.membership.stop();
     this.#repair.stop();
@@ -509,6 +515,7 @@ export class Services {
     events?.emit({ kind: "ready", uncertain: fences.uncertain });
     this.segments.replicas.start();
     this.availability.announceDiskFree();
+    this.broker.imports.deleteLeftovers();
     const isRemoved = (incarnation: string) => machine.state.removed.has(incarnation);
     rollbackDetector.start({ clock, logger, peers, isRemoved });
     // Segments without other replicas had to wait until now.

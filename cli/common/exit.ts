@@ -45,6 +45,7 @@ const EXPLAINED_NAMES: ReadonlySet<string> = new Set([
   "NodeIdentityError",
   "RaftLogCorruptError",
   "RefusedError",
+  "RestoreError",
   "StoreFailedError",
   "UnavailableError",
   "UnstableDiskError",

@@ -14,6 +14,7 @@ import type { TransactionCalls, TransactionCoordinator } from "../transactions/m
 import type { Tables } from "../tables/mod.ts";
 import type { Queues } from "../queues/mod.ts";
 import type { ClusterBroker } from "./cluster_broker.ts";
+import type { TopicImports } from "./topic_imports.ts";
 import type { UserAdmin } from "./user_admin.ts";
 import type { SettingChanges } from "./topic_settings.ts";
 
@@ -159,6 +160,9 @@ export type TransactionQuestions = Pick<
 /** Compacted topics as tables. */
 export type TableCalls = Pick<Tables, keyof Tables>;
 
+/** Topics whose messages have given offsets. */
+export type ImportCalls = Pick<TopicImports, "append" | "begin" | "finish">;
+
 /** What workers and operators do with queues. */
 export type QueueCalls = Pick<Queues, keyof Queues>;
 
@@ -175,6 +179,7 @@ export interface Broker extends
     ClusterBroker,
     | "cursors"
     | "groups"
+    | "imports"
     | "isAway"
     | "queues"
     | "tables"
@@ -191,6 +196,7 @@ export interface Broker extends
   readonly transactions: Transactions;
   readonly transactionCalls: TransactionQuestions;
   readonly tables: TableCalls;
+  readonly imports: ImportCalls;
   readonly queues: QueueCalls;
   readonly users: Users;
 }

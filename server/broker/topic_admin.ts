@@ -110,7 +110,7 @@ export class TopicAdmin {
     for (let known = await this.#asOfNow(topic);; known = this.#known(topic)) {
       if (known === undefined) {
         // Another client may create it first, with other settings, or delete it again. So look at it once more.
-        await this.#create(this.#creation(topic, { owner, partitions: partitions ?? 1, settings }));
+        await this.#create(this.creation(topic, { owner, partitions: partitions ?? 1, settings }));
         continue;
       }
       mustAgree(known, settings);
@@ -131,7 +131,7 @@ export class TopicAdmin {
   ): Promise<TopicInfo> {
     if (await this.#asOfNow(topic) !== undefined) throw new TopicExistsError(topic);
     this.#mustHaveNodes(Number(settings["rf"] ?? 1));
-    const command = this.#creation(topic, {
+    const command = this.creation(topic, {
       assigned,
       owner,
       partitions: partitions ?? this.#parts.defaults.partitions,
@@ -163,7 +163,7 @@ export class TopicAdmin {
     const known = this.#known(topic) ?? await this.#asOfNow(topic);
     const { createsTopics, partitions } = this.#parts.defaults;
     if (known !== undefined || !create || !createsTopics) return known;
-    await this.#create(this.#creation(topic, { owner, partitions, settings: {} }));
+    await this.#create(this.creation(topic, { owner, partitions, settings: {} }));
     return this.#known(topic);
   }
 
@@ -299,7 +299,8 @@ export class TopicAdmin {
     return this.#parts.metadata.propose(command, { timeoutMs: REQUEST_TIMEOUT_MS });
   }
 
-  #creation(
+  /** The command that would create the topic. @throws if that isn't possible. */
+  creation(
     topic: string,
     { assigned, owner, partitions, settings }: {
       assigned?: Assignments | undefined;

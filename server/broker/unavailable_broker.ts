@@ -18,6 +18,7 @@ export function unavailableBroker(reason: string): Broker {
     transactions: refusing(error),
     transactionCalls: refusing(error),
     tables: refusing(error),
+    imports: refusing(error),
     queues: refusing(error),
     users: refusing(error),
     // The call that uses the partition refuses.

@@ -4,6 +4,13 @@
  * @module
  */
 
+import type { Random } from "../../world/mod.ts";
+
+/** A random id for a producer: 63 bits. */
+export function newProducerId(random: Random): bigint {
+  return BigInt(random.nextU32() >>> 1) << 32n | BigInt(random.nextU32());
+}
+
 /**
  * Names a transaction: the number of the coordinator's segment, and a running number in it. ⛔ It only grows, and is never
  * 0. With the old protocol all transactions of a producer have the same epoch, so a late message could hit the next one.

@@ -7,7 +7,7 @@
 
 import { type Clock, formatAddress, type Logger, type Random, sleep } from "../../world/mod.ts";
 import type { NodeConfig } from "../common/mod.ts";
-import type { Identity } from "./identity.ts";
+import { foundCluster, type Identity } from "./identity.ts";
 import { type Hello, NO_CLUSTER } from "../rpc/mod.ts";
 
 /**
@@ -19,8 +19,6 @@ const WAITS = 20;
 const CALLERS_MAX = 100;
 /** A call counts for so long, milliseconds. The nodes of a cluster repeat it every few seconds. */
 export const CALL_COUNTS_MS = 60_000;
-/** Length of the secret that the members will share. */
-const SECRET_BYTES = 32;
 
 /** One per node. */
 export class BootstrapGuard {
@@ -82,9 +80,7 @@ export class BootstrapGuard {
       loggedMs = this.#clock.nowMs();
       logger.log("warn", claimText(nodeId, claimant));
     }
-    identity.clusterId = random.uuid();
-    identity.secret = Uint8Array.from({ length: SECRET_BYTES }, () => random.below(256)).toHex();
-    identity.isFounder = true;
+    foundCluster(identity, random);
     logger.log("info", "made a new cluster", { cluster: identity.clusterId });
   }
 }

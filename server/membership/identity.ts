@@ -14,6 +14,7 @@
  * | `runs` | the directory's past node epochs (rpc/node_epochs.ts) |
  * | `hadUsers` | whether the cluster has users. After a start, the node serves nobody without a login until it has heard that there are none. Missing: false |
  * | `unfit` | why no process may use the directory any more; usually missing |
+ * | `restoring` | the cluster and the moment that `walrus restore` is writing here; missing when it has finished |
  * | `crc` | CRC-32C of this object's JSON without this key: a corrupt id must not look like another cluster's |
  *
  * @module
@@ -38,6 +39,8 @@ const RESTORE_TEXT =
   `data, or print the messages (walrus dump) and put them into a new node`;
 /** Raise it when a key changes its meaning. */
 const IDENTITY_FORMAT = 1;
+/** Length of the secret that the members share. */
+const SECRET_BYTES = 32;
 
 /** The last known address of another node. */
 export interface PeerAddress {
@@ -78,6 +81,7 @@ export interface Identity {
   runs: PastNodeEpochs;
   hadUsers?: boolean;
   unfit?: string;
+  restoring?: string;
 }
 
 /**
@@ -97,7 +101,14 @@ export async function openIdentity(
     mustBeUsable(found, nodeId);
     return new IdentityFile(disk, found);
   }
-  const identity: Identity = {
+  const identity = newIdentity(nodeId, random);
+  await saveIdentity(disk, identity);
+  return new IdentityFile(disk, identity);
+}
+
+/** The identity of a directory that belongs to no cluster yet. */
+export function newIdentity(nodeId: number, random: Random): Identity {
+  return {
     format: IDENTITY_FORMAT,
     nodeId,
     incarnation: random.uuid(),
@@ -106,12 +117,17 @@ export async function openIdentity(
     peers: [],
     runs: NO_PAST_NODE_EPOCHS,
   };
-  await saveIdentity(disk, identity);
-  return new IdentityFile(disk, identity);
+}
+
+/** Makes the node the first one of a new cluster. */
+export function foundCluster(identity: Identity, random: Random): void {
+  identity.clusterId = random.uuid();
+  identity.secret = Uint8Array.from({ length: SECRET_BYTES }, () => random.below(256)).toHex();
+  identity.isFounder = true;
 }
 
 /** Reads the files; `null` in a new directory. @throws {ForeignDirectoryError} */
-async function readIdentity(disk: Disk): Promise<Identity | null> {
+export async function readIdentity(disk: Disk): Promise<Identity | null> {
   const whole: Identity[] = [];
   let damage: ForeignDirectoryError | null = null;
   for (const name of IDENTITY_FILES) {
@@ -201,6 +217,13 @@ function decode(bytes: Uint8Array | null, name: string): Identity | ForeignDirec
 
 /** @throws {ForeignDirectoryError} if the directory belongs to another node, or must not be used. */
 function mustBeUsable(identity: Identity, nodeId: number): void {
+  // ⛔ It would serve a part of the data, and give the offsets of the rest to new messages.
+  if (identity.restoring !== undefined) {
+    throw new ForeignDirectoryError(
+      "a restore into the data directory has not finished: run the same walrus restore again. " +
+        "It keeps what it has downloaded",
+    );
+  }
   if (identity.nodeId !== nodeId) {
     throw new ForeignDirectoryError(
       `the data directory belongs to node ${identity.nodeId}, not ${nodeId}: ` +

@@ -243,6 +243,22 @@ const REWRITE = { partition: string, bornSegment: u32, generation: u32 };
 /** Names the logs of sealed segments. */
 const logs = list(struct({ partition: string, segment: u32, generation: u32 }));
 
+const NEW_TOPIC = {
+  topic: string,
+  replicationFactor: u32,
+  /** When an append is durable on a replica. */
+  durability,
+  partitions: segmentNodes,
+  /**
+   * 1, or, after a topic of that name was deleted, a number after all segments of all its partitions. With any other
+   * number the command does nothing. ⛔ A number is never used twice: old records and fences may still be on some disk.
+   */
+  firstSegment: u32,
+  settings: topicSettings,
+  /** Whose share its partitions are part of: a user, or another caller's name. "": the cluster itself, or unknown. */
+  owner: string,
+};
+
 /** The fields of each command. ⛔ Add a new one at the end: its place is its number. */
 const COMMANDS = {
   /** Registers a node, or its new addresses and node epoch. Refused for another incarnation. */
@@ -251,21 +267,7 @@ const COMMANDS = {
    * Creates a topic with the first segments of its partitions. Does nothing if the topic exists. Refused if the owner
    * can't have so many partitions.
    */
-  createTopic: struct({
-    topic: string,
-    replicationFactor: u32,
-    /** When an append is durable on a replica. */
-    durability,
-    partitions: segmentNodes,
-    /**
-     * 1, or, after a topic of that name was deleted, a number after all segments of all its partitions. With any other
-     * number the command does nothing. ⛔ A number is never used twice: old records and fences may still be on some disk.
-     */
-    firstSegment: u32,
-    settings: topicSettings,
-    /** Whose share its partitions are part of: a user, or another caller's name. "": the cluster itself, or unknown. */
-    owner: string,
-  }),
+  createTopic: struct(NEW_TOPIC),
   /**
    * ⛔ Seals exactly this segment at exactly `count` entries, if it is in the expected state, and opens the next one. The
    * same command twice has one effect.
@@ -447,6 +449,18 @@ const COMMANDS = {
    * compared each object with a replica.
    */
   releaseSegments: struct({ folder: string, segments: logs }),
+  /**
+   * Creates a topic with sealed segments. `node` holds their logs, which have this generation. Refused if the topic exists, or
+   * the node has another epoch.
+   */
+  importTopic: struct({
+    ...{ ...NEW_TOPIC, generation: u32, node: u32, nodeEpoch: string, sealedMs: u64 },
+    /** One for each partition. */
+    imported: list(struct({
+      baseOffset: u64,
+      segments: list(struct({ count: u64, bytes: u64, timestampMsMax: timestamp })),
+    })),
+  }),
 };
 
 /** One kind of command, or several. */

@@ -18,6 +18,7 @@ import {
   retentionIn,
   type TopicSettings,
 } from "./command.ts";
+import { applyImport } from "./imports.ts";
 import { LeaderCounts } from "./leader_counts.ts";
 import { isInternal, partitionName, topicOfPartition } from "./partition_name.ts";
 import { applyRewrite, type CompactionInfo, isPassed, NEVER_COMPACTED } from "./rewrites.ts";
@@ -218,16 +219,16 @@ export class MetadataState {
         return this.users.apply(command, changes);
       case "beginRewrite":
       case "replaceSegments":
-      case "endCompaction": {
-        const problem = applyRewrite(this, command, changes);
-        return problem === null ? DONE : refuse(problem);
-      }
+      case "endCompaction":
+        return outcomeOf(applyRewrite(this, command, changes));
+      case "importTopic":
+        return outcomeOf(applyImport(this, command, changes));
       case "createQueue":
       case "deleteQueue":
       case "configureQueue": {
         const problem = this.queues.apply(command, this);
         if (problem === null) changes.push({ kind: "queues" });
-        return problem === null ? DONE : refuse(problem);
+        return outcomeOf(problem);
       }
       case "configureNodes":
         return this.#configureNodes(command);
@@ -710,6 +711,10 @@ function problemWith(partitions: CommandOf<"createTopic">["partitions"]): string
   if (partitions.length === 0) return "a topic has at least one partition";
   const isGood = partitions.every(({ leader, replicas }) => replicas.includes(leader));
   return isGood ? null : LEADER_NOT_REPLICA;
+}
+
+function outcomeOf(problem: string | null): Outcome {
+  return problem === null ? DONE : refuse(problem);
 }
 
 function refuse(reason: string): Outcome {

@@ -5,6 +5,7 @@
  * | -------- | ---------- | -------------- |
  * | `null` | some | only on disks |
  * | an id | some | on disks, and in that cluster's folder of the bucket |
+ * | `null` | none | a *hole*: the backup from which the cluster was restored lacked it |
  * | an id | none | *released*: only in the bucket |
  * | `null` | none | nowhere: a restore has missed its object |
  *
@@ -27,6 +28,11 @@ export function isReleased(
   { replicas, stored }: Pick<SegmentInfo, "replicas" | "stored">,
 ): boolean {
   return replicas.length === 0 && stored !== null;
+}
+
+/** Whether the segment is nowhere. */
+export function isHole({ replicas, stored }: Pick<SegmentInfo, "replicas" | "stored">): boolean {
+  return replicas.length === 0 && stored === null;
 }
 
 /** What the disks keep at least of a topic; `null`: all that the topic has, so released segments come back. */

@@ -9,6 +9,7 @@ import { assert, encodeField } from "../../world/mod.ts";
 import {
   NotLeaderError,
   READ_BYTES_MAX,
+  RemoteCorruptionError,
   REQUEST_TIMEOUT_MS,
   UnavailableError,
 } from "../common/mod.ts";
@@ -186,6 +187,12 @@ async function readElsewhere(
   },
   request: ReadRequest,
 ): Promise<PlacedEntries> {
+  if (segment.replicas.length === 0) {
+    throw new RemoteCorruptionError(
+      `segment ${segment.number} of ${request.partition} is lost: the backup from which the cluster was ` +
+        `restored lacked it. Go on behind it: walrus cli state ${request.partition} shows its offsets`,
+    );
+  }
   // Connected nodes first: a host that is switched off would cost a whole timeout.
   const others = segment.replicas.filter((id) => id !== nodeId)
     .sort((a, b) => Number(peers.isConnected(b)) - Number(peers.isConnected(a)));

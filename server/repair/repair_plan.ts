@@ -42,7 +42,7 @@ export function wantedReplicas(
 /**
  * Returns a test for many segments of a partition: whether too few nodes hold the segment, without those that are lost
  * or being drained. A lost node counts as missing until it is removed, even if there is no other to copy to. A
- * released segment needs no replica.
+ * released segment needs no replica, and a hole can't get one.
  */
 export function underReplication(
   state: MetadataState,
@@ -57,7 +57,7 @@ export function underReplication(
     [...state.nodes.keys()].filter((id) => !state.draining.has(id) && !view.isLost(id)),
   );
   return (segment) => {
-    if (isReleased(segment)) return false;
+    if (segment.replicas.length === 0) return false;
     let keepers = 0;
     for (const id of segment.replicas) if (staying.has(id)) keepers++;
     return keepers < wanted;

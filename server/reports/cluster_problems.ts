@@ -26,10 +26,10 @@ export function problemLine({ advice, text }: ClusterProblem): string {
   return `${text.replace(/\.$/, "")}. ${advice}`;
 }
 
-/** What of a partition can be a problem. `name`: what requests call it. */
+/** What of a partition can be a problem. `name`: what requests call it. `holes`: segments that are nowhere. */
 export type PartitionHealth =
   & Pick<PartitionRow, "under_replicated_segments" | "lossy_segments" | "recovering">
-  & { readonly name: string };
+  & { readonly name: string; readonly holes?: number };
 
 /** What the problems are found in. */
 export interface ClusterView {
@@ -53,6 +53,7 @@ export function problemsOf({ asked, metrics, nodes, partitions }: ClusterView): 
     ...diskProblems(others),
     ...replicaProblems(all),
     ...all.flatMap(partitionProblems),
+    ...lossProblems(all),
     ...[asked, ...others].flatMap(compactionProblems),
     ...[asked, ...others].flatMap(oldDataProblems),
     ...[asked, ...others].flatMap(queueProblems),
@@ -140,7 +141,7 @@ export function replicaProblems(partitions: readonly PartitionHealth[]): Cluster
 
 /** Returns the other problems of a partition's segments. */
 export function partitionProblems(partition: PartitionHealth): ClusterProblem[] {
-  const { lossy_segments: lossy, name, recovering } = partition;
+  const { holes = 0, name, recovering } = partition;
   const problems: ClusterProblem[] = [];
   if (recovering) {
     problems.push({
@@ -149,14 +150,31 @@ export function partitionProblems(partition: PartitionHealth): ClusterProblem[] 
       advice: "This takes seconds. If it stays, too few replicas are there: start their nodes",
     });
   }
-  if (lossy > 0) {
+  if (holes > 0) {
     problems.push({
       severity: "note",
-      text: `${name}: ${segments(lossy)} may have lost acknowledged messages`,
-      advice: "A leader was lost together with other replicas. Compare with your producers",
+      text: `${name}: the backup that was restored lacked ${segments(holes)}, and reads fail there`,
+      advice: `Move readers behind it, or trim it: walrus cli state ${name} shows the offsets`,
     });
   }
   return problems;
+}
+
+/** Returns one problem for all partitions that may have lost messages. After a restore, all have. */
+export function lossProblems(partitions: readonly PartitionHealth[]): ClusterProblem[] {
+  const lossy = partitions.filter((partition) => partition.lossy_segments > 0);
+  if (lossy.length === 0) return [];
+  const count = lossy.reduce((sum, partition) => sum + partition.lossy_segments, 0);
+  const names = lossy.slice(0, NAMED_MAX).map(({ name }) => name).join(", ");
+  const isMore = lossy.length > NAMED_MAX;
+  return [{
+    severity: "note",
+    text: `${names}${isMore ? " and more" : ""}: ${
+      isMore ? "segments" : segments(count)
+    } may have lost acknowledged messages`,
+    advice: "The cluster was restored, or a leader was lost together with other replicas. " +
+      "Compare with your producers",
+  }];
 }
 
 /** Returns what keeps the compacted partitions that a node leads from shrinking. */

@@ -1,6 +1,11 @@
 import { deepStrictEqual, match, strictEqual } from "node:assert/strict";
 import type { NodeReport } from "../common/mod.ts";
-import { nodeProblems, partitionProblems, replicaProblems } from "./cluster_problems.ts";
+import {
+  lossProblems,
+  nodeProblems,
+  partitionProblems,
+  replicaProblems,
+} from "./cluster_problems.ts";
 
 function node(
   id: number,
@@ -37,11 +42,22 @@ Deno.test("nodeProblems() finds nodes that are down, being removed, or still joi
 Deno.test("partitionProblems() tells what is wrong with a partition's segments", () => {
   const well = { under_replicated_segments: 0, lossy_segments: 0, recovering: false };
   deepStrictEqual(partitionProblems({ name: "logs", ...well }), []);
-  const ill = { under_replicated_segments: 2, lossy_segments: 1, recovering: true };
+  const ill = { under_replicated_segments: 2, lossy_segments: 1, recovering: true, holes: 1 };
   const problems = partitionProblems({ name: "logs/3", ...ill });
   deepStrictEqual(problems.map(({ severity, text }) => `${severity} ${text}`), [
     "error logs/3: takes no messages until its open segment is recovered",
-    "note logs/3: 1 segment may have lost acknowledged messages",
+    "note logs/3: the backup that was restored lacked 1 segment, and reads fail there",
+  ]);
+});
+
+Deno.test("lossProblems() makes one note of all partitions that may have lost messages", () => {
+  const lossy = { under_replicated_segments: 0, lossy_segments: 1, recovering: false };
+  const textsOf = (...names: string[]) =>
+    lossProblems(names.map((name) => ({ name, ...lossy }))).map(({ text }) => text);
+  deepStrictEqual(textsOf(), []);
+  deepStrictEqual(textsOf("logs/3"), ["logs/3: 1 segment may have lost acknowledged messages"]);
+  deepStrictEqual(textsOf("a", "b", "c", "d"), [
+    "a, b, c and more: segments may have lost acknowledged messages",
   ]);
 });
 

@@ -6,6 +6,7 @@
  */
 
 import {
+  isHole,
   isInternal,
   type MetadataState,
   openSegmentOf,
@@ -66,7 +67,12 @@ export async function overviewReport(
     const { lossy_segments, recovering, under_replicated_segments } = health;
     if (recovering || under_replicated_segments > 0) {
       if (urgentCount++ < TROUBLED_MAX) urgent.push(health);
-    } else if (lossy_segments > 0 && lossyCount++ < TROUBLED_MAX) lossy.push(health);
+    } else if (lossy_segments > 0) {
+      // After a restore all partitions may have lost something, and few have holes.
+      if (health.holes) lossy.unshift(health);
+      else if (lossyCount < TROUBLED_MAX) lossy.push(health);
+      lossyCount++;
+    }
     // Clients know nothing of the cluster's own topics, except that something is wrong with them.
     if (isInternal(partition.topic.name)) continue;
     topics.add(partition.topic.name);
@@ -98,15 +104,17 @@ function healthOf(
   { isLive, underReplication }: OverviewInput,
 ): PartitionHealth {
   const isUnderReplicated = underReplication(partition);
-  let short = 0, lossy = 0;
+  let short = 0, lossy = 0, holes = 0;
   for (const segment of partition.segments) {
     if (isUnderReplicated(segment)) short++;
     if (segment.mayHaveLost) lossy++;
+    if (isHole(segment)) holes++;
   }
   return {
     name: partition.name,
     under_replicated_segments: short,
     lossy_segments: lossy,
+    ...holes > 0 && { holes },
     recovering: isBlocked(openSegmentOf(partition), isLive),
   };
 }

@@ -412,6 +412,21 @@ export class TransactionalId {
     this.#maybeFinish();
   }
 
+  /**
+   * For a restore, which has ended all transactions in their partitions. ⛔ The id gets another producer (M9). Otherwise the
+   * next one gets an epoch that the lost cluster has given already, and an old process writes into its transaction.
+   */
+  restore(moment: Pick<Moment, "newProducerId" | "wallMs">): void {
+    const saved = this.#saved;
+    saved.offsets.clear();
+    saved.partitions.clear();
+    this.#partsBytes = 0;
+    if (!this.isIdle) this.#maybeFinish();
+    saved.producer = { producerId: moment.newProducerId(), epoch: 0 };
+    saved.previous = null;
+    this.#touch(moment);
+  }
+
   /** Its entry is committed, and so are its {@link committedOffsets}. */
   onWritten(): void {
     this.#isChanged = false;
@@ -466,7 +481,7 @@ export class TransactionalId {
     saved.marker = null;
   }
 
-  #touch({ wallMs }: Moment): void {
+  #touch({ wallMs }: Pick<Moment, "wallMs">): void {
     this.#saved.usedMs = wallMs;
     this.#isChanged = true;
   }

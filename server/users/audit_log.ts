@@ -28,6 +28,7 @@ import { ANONYMOUS } from "../metadata/mod.ts";
 import {
   type AuditedChange,
   BROKER_RULES,
+  IMPORT_RULES,
   QUEUE_RULES,
   type Rule,
   TRANSACTION_QUESTION_RULES,
@@ -128,6 +129,7 @@ export function auditedBroker(broker: Broker, client: AuditedClient): Broker {
       ...broker.transactionCalls,
       ...audited(broker.transactionCalls, TRANSACTION_AUDITS, { broker, client }),
     },
+    imports: { ...broker.imports, ...audited(broker.imports, IMPORT_AUDITS, { broker, client }) },
     queues: { ...broker.queues, ...audited(broker.queues, QUEUE_AUDITS, { broker, client }) },
     users: { ...broker.users, ...audited(broker.users, USER_AUDITS, { broker, client }) },
   };
@@ -139,6 +141,7 @@ type Audits =
 
 const BROKER_AUDITS = auditsIn(BROKER_RULES);
 const TRANSACTION_AUDITS = auditsIn(TRANSACTION_QUESTION_RULES);
+const IMPORT_AUDITS = auditsIn(IMPORT_RULES);
 const QUEUE_AUDITS = auditsIn(QUEUE_RULES);
 const USER_AUDITS = auditsIn(USER_RULES);
 

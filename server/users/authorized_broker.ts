@@ -12,6 +12,7 @@ import type { Broker } from "../broker/mod.ts";
 import {
   BROKER_RULES,
   GROUP_RULES,
+  IMPORT_RULES,
   PARTITION_RULES,
   QUEUE_RULES,
   type Rule,
@@ -34,6 +35,7 @@ export function authorizedBroker(broker: Broker, caller: Caller): Broker {
     transactions: checked(broker.transactions, TRANSACTION_RULES, check),
     transactionCalls: checked(broker.transactionCalls, TRANSACTION_QUESTION_RULES, check),
     tables: checked(broker.tables, TABLE_RULES, check),
+    imports: checked(broker.imports, IMPORT_RULES, check),
     queues: checked(broker.queues, QUEUE_RULES, check),
     users: checked(broker.users, USER_RULES, check),
   };

@@ -138,6 +138,7 @@ const ANY_ARGUMENTS = ["logs", { topic: "logs", topics: ["logs"], cursor: "billi
 
 const PARTS = [
   "groups",
+  "imports",
   "partitions",
   "tables",
   "queues",

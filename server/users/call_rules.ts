@@ -12,6 +12,7 @@ import {
   type Broker,
   changesSettings,
   type Groups,
+  type ImportCalls,
   KAFKA_OFFSETS_TOPIC,
   type NewTopic,
   type PartitionChooser,
@@ -309,6 +310,17 @@ export const TABLE_RULES: Rules<TableCalls> = {
   newest: { needs: topic("read") },
   changed: { needs: topic("read") },
   page: { needs: topic("read") },
+};
+
+/** `broker.imports`. The batches pass none of the checks and quotas that producers have. */
+export const IMPORT_RULES: Rules<ImportCalls> = {
+  begin: {
+    needs: cluster("alter"),
+    passes: owned(2),
+    audit: ([name, spec]) => audited("import topic", name, specText(spec)),
+  },
+  append: { needs: cluster("alter") },
+  finish: { needs: cluster("alter") },
 };
 
 /** `broker.partitions`. */

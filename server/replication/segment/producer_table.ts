@@ -10,7 +10,7 @@
  * | 8 | producer id |
  * | 4 | how long it was silent, seconds |
  * | 2 | epoch of its batches |
- * | 1 | number of batches, the oldest first; 128 more if a transaction follows them, 64 if they have times. For each: |
+ * | 1 | number of batches, the oldest first; 128 more if a transaction follows them, 64 if they have times, 32 if a gap may follow. For each: |
  * | 4 | sequence number of the first message |
  * | 4 | number of messages |
  * | 8 | offset of the first message in the partition |
@@ -71,6 +71,7 @@ export const OPEN_TRANSACTIONS_MAX = 10_000;
 /** Added to the number of batches. */
 const HAS_TRANSACTION = 128;
 const HAS_TIMES = 64;
+const MAY_LEAVE_GAP = 32;
 
 /** What the header of a batch says of its producer. */
 export interface SequencedBatch {
@@ -121,6 +122,8 @@ interface KnownBatch {
   readonly offset: number;
   /** The time that a leader gave it; −1: it has its producer's. */
   readonly appendMs: number;
+  /** See {@link ProducerTable.allowGaps}. */
+  mayLeaveGap: boolean;
   before: KnownBatch | null;
 }
 
@@ -254,6 +257,22 @@ export class ProducerTable {
     return null;
   }
 
+  /** The open transactions, the oldest first. */
+  *openTransactions(): Iterable<ProducerTransaction & { readonly openFrom: number }> {
+    for (const { id: producerId, transaction: known } of this.#open ?? []) {
+      const { epoch: producerEpoch, number: transaction, openFrom } = known!;
+      yield { producerId, producerEpoch, transaction, openFrom: openFrom! };
+    }
+  }
+
+  /**
+   * ⛔ After a restore (M9): the next batch of each producer may have a later sequence number than the one that follows.
+   * Otherwise a program that lived on sends 501, the log ends at 450, and it is refused from then on.
+   */
+  allowGaps(): void {
+    for (const { last } of this.#producers.values()) if (last !== null) last.mayLeaveGap = true;
+  }
+
   /** All producers. */
   describe(nowMs: number): ProducerDescription[] {
     return this.#producers.values().map((producer) => describe(producer, nowMs)).toArray();
@@ -292,7 +311,8 @@ export class ProducerTable {
       writer.u32(Math.max(0, Math.floor((nowMs - heardMs) / 1000)));
       const hasTimes = batches.some(({ appendMs }) => appendMs >= 0);
       writer.u16(last?.epoch ?? 0).u8(
-        batches.length + (transaction === null ? 0 : HAS_TRANSACTION) + (hasTimes ? HAS_TIMES : 0),
+        batches.length + (transaction === null ? 0 : HAS_TRANSACTION) + (hasTimes ? HAS_TIMES : 0) +
+          (last?.mayLeaveGap ? MAY_LEAVE_GAP : 0),
       );
       for (const { appendMs, sequence, messages, offset } of batches) {
         writer.u32(sequence).u32(messages).u64(offset);
@@ -317,7 +337,7 @@ export class ProducerTable {
       if (count === 0) throw new MalformedError(`Producer ${producerId} has no batch.`);
       const producer: Producer = { id: producerId, heardMs, last: null, transaction: null };
       table.#producers.set(producerId, producer);
-      for (let j = 0; j < count % HAS_TIMES; j++) {
+      for (let j = 0; j < count % MAY_LEAVE_GAP; j++) {
         const batch = {
           producerId,
           producerEpoch,
@@ -328,6 +348,7 @@ export class ProducerTable {
         const maxTimestampMs = (count & HAS_TIMES) === 0 ? -1 : reader.u64() - 1;
         table.found({ ...batch, hasAppendTime: true, maxTimestampMs }, { offset, nowMs: heardMs });
       }
+      if (producer.last !== null) producer.last.mayLeaveGap = (count & MAY_LEAVE_GAP) !== 0;
       if (count < HAS_TRANSACTION) continue;
       const stored = STORED_TRANSACTION.read(reader);
       producer.transaction = { ...stored, sinceMs: nowMs - stored.sinceMs };
@@ -352,6 +373,7 @@ export class ProducerTable {
       messages: batch.recordCount,
       offset,
       appendMs: batch.hasAppendTime ? batch.maxTimestampMs! : -1,
+      mayLeaveGap: false,
       before: producer.last,
     };
     return producer;
@@ -429,6 +451,8 @@ function mustFollow({ id, last, transaction }: Producer, batch: SequencedBatch):
   if (last === null) return;
   const expected = epoch > last.epoch ? 0 : (last.sequence + last.messages) % SEQUENCES;
   if (sequence === expected) return;
+  const ahead = (sequence - expected + SEQUENCES) % SEQUENCES;
+  if (last.mayLeaveGap && (ahead < SEQUENCES / 2 || epoch > last.epoch)) return;
   throw new OutOfOrderSequenceError(
     `producer ${id} sent sequence number ${sequence}, and ${expected} comes next`,
   );

@@ -219,3 +219,18 @@ Deno.test("ProducerTable.forget() soon drops many producers whose transactions h
   table.forget(HOUR_MS / 6);
   assert.equal(table.size, 10);
 });
+
+Deno.test("ProducerTable.allowGaps() lets each known producer skip sequence numbers, once", () => {
+  const log = new Appended();
+  log.append(batchOf(440, 10));
+  assert.throws(() => log.append(batchOf(501)), OutOfOrderSequenceError);
+  log.table.allowGaps();
+  log.table = reread(log.table);
+  assert.equal(log.append(batchOf(440, 10)), 100);
+  assert.throws(() => log.append(batchOf(430, 10)), OutOfOrderSequenceError);
+  log.table.accept(batchOf(501), { offset: 110, nowMs: 0 });
+  log.table.undo();
+  assert.equal(log.append(batchOf(501)), 110);
+  assert.throws(() => log.append(batchOf(600)), OutOfOrderSequenceError);
+  assert.equal(log.append(batchOf(502)), 111);
+});

@@ -5,6 +5,7 @@
  */
 
 export type * from "./groups.ts";
+export type * from "./imports.ts";
 export type * from "./keys.ts";
 export type * from "./message_json.ts";
 export type * from "./messages.ts";

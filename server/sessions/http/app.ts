@@ -10,6 +10,7 @@ import { UnauthenticatedError } from "../../common/mod.ts";
 import { consoleRoutes } from "./console.ts";
 import { groupRoutes } from "./groups.ts";
 import { healthRoutes } from "./health.ts";
+import { importRoutes } from "./imports.ts";
 import { accessOf, loginOriginOf } from "./logins.ts";
 import { refusalOfJson } from "./json_limit.ts";
 import { keyRoutes } from "./keys.ts";
@@ -105,6 +106,7 @@ export function makeApp(parts: HttpParts): App {
     return response;
   });
   app.route("/", topicRoutes());
+  app.route("/", importRoutes());
   const longPlace = longPlaces();
   app.route("/", messageRoutes(parts, longPlace));
   app.route("/", keyRoutes(longPlace));

@@ -117,7 +117,7 @@ const SettingValues = z.record(
 ).describe("By their names, which a topic's `settings` tell. null: back to the default");
 
 /** A topic to create. */
-const NewTopic = only({
+export const NewTopic = only({
   name: TopicName,
   partitions: z.int().min(1).max(PARTITION_MAX).optional(),
   settings: SettingValues.optional(),
@@ -265,7 +265,9 @@ async function detailsOf(broker: Broker, name: string): Promise<TopicDetails> {
 }
 
 /** @throws {InvalidSettingError} */
-function settingsOf(values: Readonly<Record<string, string | number | null>> = {}): SettingChanges {
+export function settingsOf(
+  values: Readonly<Record<string, string | number | null>> = {},
+): SettingChanges {
   const texts = Object.entries(values).map(([name, value]) => (
     { name, value: value === null ? null : `${value}` }
   ));

@@ -79,6 +79,7 @@ export class MemoryBroker implements Partial<Broker> {
   describeGroup: Broker["describeGroup"] = () => Promise.resolve(null);
   deleteGroup: Broker["deleteGroup"] = () => Promise.resolve();
   deleteGroupOffsets: Broker["deleteGroupOffsets"] = () => Promise.resolve([]);
+  readonly imports = unavailableBroker("there are no imports in memory").imports;
   readonly tables = unavailableBroker("there are no tables in memory").tables;
   readonly queues = unavailableBroker("there are no queues in memory").queues;
   readonly users = unavailableBroker("there are no users in memory").users;

@@ -1,0 +1,153 @@
+/**
+ * The commands that only read a backup: `restore --dry-run`, `dump --from` and `verify --from`.
+ *
+ * @module
+ */
+
+import { messagesOf } from "../server/messages/mod.ts";
+import { parsePartitionName } from "../server/metadata/mod.ts";
+import {
+  bytesOf,
+  type CommittedRecords,
+  type Hole,
+  isoText,
+  type PlannedPartition,
+  readCommitted,
+  type RestorePlan,
+  wantedOf,
+  type WantedSegment,
+} from "../server/restore/mod.ts";
+import { EXIT } from "./common/mod.ts";
+import { BufferedOutput } from "./dump.ts";
+import { alignedTable, counted, grouped } from "./shell/cluster_view.ts";
+import { type FormatFlags, messagePrinter } from "./shell/message_format.ts";
+import type { BackupFlags, RestoreFlags, RestoreParts } from "./restore_command.ts";
+import { bytesText, lossesOf, momentLine, notesOf, withPlan } from "./opened_backup.ts";
+import { withProgress } from "./download_progress.ts";
+
+/** Says what a restore would bring back. It reads lists and indexes, and no messages. Returns the exit code. */
+export function describeBackup(flags: RestoreFlags, parts: RestoreParts): Promise<number> {
+  return withPlan(flags, parts, async (plan) => {
+    const { backup: { moments }, coordinator, partitions, records, state } = plan;
+    const rows = [...Map.groupBy(partitions, ({ info }) => info.topic.name)].map(([name, all]) => {
+      const sum = (of: (planned: PlannedPartition) => number) =>
+        all.map(of).reduce((a, b) => a + b);
+      const offsets = sum(({ endOffset: end, info: { hiddenBefore, segments: [first] } }) =>
+        Math.max(0, end - Math.max(first?.baseOffset ?? end, hiddenBefore))
+      );
+      return [name, grouped(all.length), grouped(offsets), bytesText(sum(bytesOf))];
+    }).sort(([a], [b]) => a! < b! ? -1 : 1);
+    const head = ["topic", "partitions", "offsets", "size"];
+    parts.output.out([
+      momentLine(plan),
+      ...alignedTable(head, rows, { right: head.slice(1) }).map((line) => `${line}\n`),
+      `${counted(coordinator.groupCount, "group")}, ${counted(state.queues.byId.size, "queue")}, `,
+      `${counted(state.users.byName.size, "user")}\n`,
+      `--at can choose among ${counted(moments.length, "moment")}, `,
+      `from ${isoText(moments[0]!.timeMs)} to ${isoText(moments.at(-1)!.timeMs)}\n`,
+      ...notesOf(plan),
+    ].join(""));
+    const missing = await records.findMissing(partitions.flatMap(wantedOf));
+    const losses = lossesOf(plan, missing.map(holeOf), { isInPart: true });
+    parts.output.out(losses.join(""));
+    return losses.length > 0 ? EXIT.failure : EXIT.ok;
+  });
+}
+
+/** Reads all records of a moment, and compares their checksums. Returns the exit code. */
+export function verifyBackup(
+  flags: BackupFlags & { json?: boolean },
+  parts: RestoreParts,
+): Promise<number> {
+  const { output } = parts;
+  return withPlan(flags, parts, async (plan) => {
+    const { backup: { clusterId }, bytes, lostCursorSegments, moment, records } = plan;
+    const all = plan.partitions.flatMap(wantedOf);
+    let done = 0;
+    await withProgress(
+      { output, totalBytes: bytes },
+      (onProgress) =>
+        records.read(all, ({ end, segment }, { count }) => {
+          onProgress(done += segment.bytes! * count / end);
+        }),
+    );
+    const holes = all.filter(({ end, position }) => position < end).map(holeOf);
+    const losses = lossesOf(plan, holes, { isInPart: true });
+    const damaged = [...records.lostObjects], time = isoText(moment.timeMs);
+    const report = { clusterId, time, bytes, holes, lostCursorSegments, damaged };
+    const lines = [
+      momentLine(plan),
+      ...notesOf(plan),
+      ...damaged.map((name) => `NOTE ${name} is damaged, or was deleted\n`),
+      ...losses.length > 0 ? losses : ["All good: all of it can be read.\n"],
+    ];
+    output.out(flags.json ? `${JSON.stringify(report, null, 2)}\n` : lines.join(""));
+    return losses.length > 0 ? EXIT.failure : EXIT.ok;
+  });
+}
+
+/** Prints the committed messages of a topic, or of one partition. Returns the exit code, as `runDump` does. */
+export function dumpBackup(
+  name: string,
+  flags: BackupFlags & FormatFlags,
+  parts: RestoreParts,
+): Promise<number> {
+  const { index, topic } = parsePartitionName(name), { output } = parts;
+  return withPlan({ ...flags, topic }, parts, async (plan) => {
+    const buffered = new BufferedOutput(output), print = messagePrinter(buffered, flags);
+    const partitions = plan.partitions.filter(({ info }) => name === topic || info.index === index);
+    let count = 0, unreadable = 0;
+    const onUnreadable = (messages: number) => void (unreadable += messages);
+    const holes = await readPartitions({ ...plan, partitions }, {
+      take({ info }, records) {
+        for (const message of messagesOf(records, { onUnreadable })) {
+          count++;
+          const timestampMs = message.timestampMs < 0 ? null : message.timestampMs;
+          print({ ...message, partition: info.index, timestampMs });
+        }
+      },
+    });
+    buffered.flush();
+    const losses = lossesOf(plan, holes);
+    if (unreadable > 0) losses.push(`${unreadable} more are in batches that can't be unpacked\n`);
+    const summary = `${count} messages as of ${isoText(plan.moment.timeMs)}\n`;
+    output.error([summary, ...notesOf(plan), ...losses].join(""));
+    return losses.length > 0 ? EXIT.failure : count === 0 ? EXIT.empty : EXIT.ok;
+  });
+}
+
+/** Reads the committed messages of one partition after the other. Returns what the backup lacks. */
+export async function readPartitions(
+  plan: RestorePlan,
+  { onProgress, take }: {
+    take: (planned: PlannedPartition, records: CommittedRecords) => void | Promise<void>;
+    onProgress?: (bytes: number) => void;
+  },
+): Promise<Hole[]> {
+  const holes: Hole[] = [];
+  let done = 0;
+  for (const planned of plan.partitions) {
+    const { endOffset, info: { hiddenBefore, name: partition, segments } } = planned;
+    const start = segments[0]?.baseOffset ?? endOffset, bytes = bytesOf(planned);
+    let end = start;
+    const skipTo = (offset: number) => {
+      if (offset > Math.max(end, hiddenBefore)) {
+        holes.push({ partition, firstOffset: end, endOffset: offset });
+      }
+    };
+    await readCommitted(plan, { segments: wantedOf(planned), hiddenBefore }, async (records) => {
+      skipTo(records.firstOffset);
+      end = records.firstOffset + records.count;
+      await take(planned, records);
+      onProgress?.(done + bytes * (end - start) / (endOffset - start));
+    });
+    skipTo(endOffset);
+    done += bytes;
+  }
+  return holes;
+}
+
+function holeOf({ id, segment }: WantedSegment): Hole {
+  const { baseOffset: firstOffset, partition } = id;
+  return { partition, firstOffset, endOffset: firstOffset + segment.count! };
+}

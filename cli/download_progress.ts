@@ -1,0 +1,50 @@
+/**
+ * Shows on stderr how far a download is: a bar on a terminal, and now and then a line elsewhere.
+ *
+ * @module
+ */
+
+import type { Output } from "./common/mod.ts";
+import { bytesText, durationText } from "./opened_backup.ts";
+
+const BAR_CHARS = 24;
+const TERMINAL_EVERY_MS = 200;
+const LINE_EVERY_MS = 10_000;
+const CLEAR_LINE = "\r\x1b[K";
+
+/** Runs `work`, which tells the bytes that are done so far. The first number that it tells costs it no time. */
+export async function withProgress<T>(
+  { output, totalBytes }: { output: Output; totalBytes: number },
+  work: (onProgress: (bytes: number) => void) => Promise<T>,
+): Promise<T> {
+  const startMs = performance.now();
+  let first: number | undefined, done = 0;
+  const show = () => {
+    const rate = (done - (first ?? 0)) / (performance.now() - startMs);
+    const text = progressText({ done, totalBytes, bytesPerMs: rate });
+    output.error(output.isTerminal ? `${CLEAR_LINE}${text}` : `${text}\n`);
+  };
+  const timer = setInterval(show, output.isTerminal ? TERMINAL_EVERY_MS : LINE_EVERY_MS);
+  try {
+    return await work((bytes) => {
+      first ??= bytes;
+      done = bytes;
+    });
+  } finally {
+    clearInterval(timer);
+    if (output.isTerminal) output.error(CLEAR_LINE);
+  }
+}
+
+/** `[######                  ]  25 %  1.0 GB of 4.0 GB, 200 MB/s, 15 s left`. */
+export function progressText(
+  { bytesPerMs, done, totalBytes }: { done: number; totalBytes: number; bytesPerMs: number },
+): string {
+  const share = Math.min(1, done / Math.max(1, totalBytes));
+  const bar = "#".repeat(Math.floor(share * BAR_CHARS)).padEnd(BAR_CHARS);
+  const pace = bytesPerMs > 0
+    ? `, ${bytesText(bytesPerMs * 1000)}/s, ${durationText((totalBytes - done) / bytesPerMs)} left`
+    : "";
+  const percent = `${Math.floor(100 * share)}`.padStart(3);
+  return `[${bar}] ${percent} %  ${bytesText(done)} of ${bytesText(totalBytes)}${pace}`;
+}

@@ -1,0 +1,117 @@
+/**
+ * Opens the moment that the flags name, and says what it has and what it lacks.
+ *
+ * @module
+ */
+
+import { openShim } from "../ffi/mod.ts";
+import {
+  Backup,
+  type Hole,
+  isoText,
+  planRestore,
+  type RestorePlan,
+} from "../server/restore/mod.ts";
+import { crc32cByTables } from "../storage/mod.ts";
+import { ObjectStoreError, printableText } from "../world/mod.ts";
+import { RealClock } from "../world/real/mod.ts";
+import { openBucket } from "./bucket_thread.ts";
+import { FailureError } from "./common/mod.ts";
+import { counted, grouped } from "./shell/cluster_view.ts";
+import type { BackupFlags, RestoreParts } from "./restore_command.ts";
+
+/** Lines of one kind of warning. */
+const WARNINGS_MAX = 10;
+/** A failing bucket is mentioned so often at most, milliseconds. */
+const RETRY_NOTE_MS = 10_000;
+
+/** Plans the restore, and closes the bucket when `use` has ended. */
+export async function withPlan<T>(
+  { at, cluster, from, topic }: BackupFlags & { topic?: string | undefined },
+  { output, worker }: RestoreParts,
+  use: (plan: RestorePlan) => Promise<T>,
+): Promise<T> {
+  const opened = await openShim({}), clock = new RealClock();
+  const crc32c = opened.ok ? opened.shim.crc32c : crc32cByTables;
+  const store = openBucket(from, worker);
+  let notedMs = -Infinity;
+  const onRetry = ({ message }: Error) => {
+    if (clock.nowMs() - notedMs < RETRY_NOTE_MS) return;
+    notedMs = clock.nowMs();
+    output.error(`Trying again: ${printableText(message)}\n`);
+  };
+  try {
+    const backup = await Backup.open({ store, clock, crc32c, onRetry }, { clusterId: cluster });
+    return await use(await planRestore(backup, { atMs: at, topic }));
+  } catch (error) {
+    if (!(error instanceof ObjectStoreError)) throw error;
+    const advice = error.kind === "archived" ? " Have the bucket make it readable first." : "";
+    throw new FailureError(`Can't read ${from}: ${error.message.replace(/\.$/, "")}.${advice}`);
+  } finally {
+    store.close();
+    if (opened.ok) opened.shim.close();
+  }
+}
+
+/** One line: which moment it is, and how much it has. */
+export function momentLine({ backup, bytes, moment, partitions }: RestorePlan): string {
+  const topics = new Set(partitions.map(({ info }) => info.topic.name)).size;
+  return `Cluster ${backup.clusterId} as of ${isoText(moment.timeMs)} ` +
+    `(${durationText(Date.now() - moment.timeMs)} ago): ${counted(topics, "topic")}, ` +
+    `${counted(partitions.length, "partition")}, ${bytesText(bytes)}\n`;
+}
+
+/** What is known before a download: partitions that aren't as of the moment. */
+export function notesOf({ cursors, partitions }: RestorePlan): string[] {
+  const all = cursors === null ? partitions : [cursors, ...partitions];
+  const silent = all.filter(({ status }) => status === "silent");
+  const excluded = all.filter(({ info, status }) => status === "excluded" && info.index === 0);
+  return [
+    ...few(silent, ({ info }) => `${info.name} did not answer for this moment, and is older`),
+    ...few(excluded, ({ info }) => `${info.name} is empty: it has remote.storage.enable=false`),
+  ].map((text) => `NOTE ${text}\n`);
+}
+
+/** What the backup lacks. `isInPart`: only some of each range may be missing. */
+export function lossesOf(
+  { lostCursorSegments }: RestorePlan,
+  holes: readonly Hole[],
+  { isInPart = false } = {},
+): string[] {
+  const texts = few(holes, ({ endOffset, firstOffset, partition }) => {
+    if (endOffset === firstOffset) {
+      return `${partition}: the backup lacks the state of producers or queues at offset ${firstOffset}`;
+    }
+    const offsets = `offsets ${firstOffset} to ${endOffset - 1}`;
+    return `${partition}: the backup lacks ${isInPart ? "some or all of the " : ""}${offsets}`;
+  });
+  if (lostCursorSegments > 0) {
+    texts.push("the backup lacks some commits: groups may be further back than they were");
+  }
+  return texts.map((text) => `BAD  ${text}\n`);
+}
+
+function few<T>(items: readonly T[], textOf: (item: T) => string): string[] {
+  const more = items.length - WARNINGS_MAX;
+  const texts = items.slice(0, WARNINGS_MAX).map(textOf);
+  return more > 0 ? [...texts, `and ${grouped(more)} more like these`] : texts;
+}
+
+/** `1.2 GB`. */
+export function bytesText(bytes: number): string {
+  const unit = Math.min(4, Math.floor(Math.log10(Math.max(1, bytes)) / 3));
+  const number = bytes / 1000 ** unit;
+  return `${number.toFixed(unit > 0 && number < 10 ? 1 : 0)} ${
+    ["B", "kB", "MB", "GB", "TB"][unit]
+  }`;
+}
+
+/** `40 s`, `12 min`, `5 h`, `3 days`. */
+export function durationText(ms: number): string {
+  const seconds = Math.max(0, ms / 1000);
+  if (seconds < 120) return `${Math.round(seconds)} s`;
+  if (seconds < 7200) return `${Math.round(seconds / 60)} min`;
+  return seconds < 172_800
+    ? `${Math.round(seconds / 3600)} h`
+    : `${Math.round(seconds / 86_400)} days`;
+}

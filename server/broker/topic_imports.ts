@@ -1,0 +1,243 @@
+/**
+ * Creates topics whose messages have given offsets, for `walrus restore --as`.
+ *
+ * The node that is asked writes sealed segments of a topic that doesn't exist yet, with plain batches and gaps as compaction
+ * does. One command then creates the topic with them, so clients see all of it or nothing. Repair copies the segments to
+ * other nodes.
+ *
+ * ⛔ The logs of an import have a random generation. So they never have the name of a log of another import, or of a topic
+ * that a client creates meanwhile.
+ *
+ * @module
+ */
+
+import {
+  countRecords,
+  type Crc32c,
+  type Log,
+  type LogStore,
+  RecordBatchBuilder,
+  RecordReader,
+} from "../../storage/mod.ts";
+import { type Clock, type Random, sleep, type Timer } from "../../world/mod.ts";
+import {
+  OutcomeUnknownError,
+  RefusedError,
+  REQUEST_TIMEOUT_MS,
+  TopicExistsError,
+} from "../common/mod.ts";
+import { addGap } from "../compaction/cleaner.ts";
+import { decodeBatchHeader, plainBatch } from "../messages/mod.ts";
+import {
+  type CommandOf,
+  isInternal,
+  type Metadata,
+  partitionName,
+  segmentBytesOf,
+} from "../metadata/mod.ts";
+import { openSegmentLog, parseSegmentLogName, wallStamp } from "../replication/mod.ts";
+import type { NewTopic, Owned } from "./broker.ts";
+import type { TopicAdmin } from "./topic_admin.ts";
+
+/** Generations of imports are between this and its double. Compaction counts from 1. */
+const GENERATION_MIN = 2 ** 30;
+/** Imports of a node at the same time. */
+const IMPORTS_MAX = 16;
+/** Segments of an import: they must fit into one command. */
+const SEGMENTS_MAX = 25_000;
+/** An import without a request for so long is deleted, milliseconds. */
+const IDLE_MS_MAX = 600_000;
+const RETRY_MS = 500;
+
+/** What imports need. */
+export interface TopicImportsParts {
+  readonly nodeId: number;
+  readonly admin: Pick<TopicAdmin, "creation">;
+  readonly metadata: Pick<Metadata, "propose" | "refresh" | "state">;
+  readonly store: LogStore;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly crc32c: Crc32c;
+  /** Of topics without a setting of their own. */
+  readonly segmentBytes: number;
+}
+
+/** Stored records without control records, and their place. Blanks and skipped offsets become gaps. */
+export interface ImportedRecords {
+  readonly partition: number;
+  readonly offset: number;
+  readonly bytes: Uint8Array;
+}
+
+interface Import {
+  readonly creation: CommandOf<"createTopic">;
+  readonly nodeEpoch: string;
+  readonly partitions: { baseOffset: number; logs: { log: Log; timestampMsMax: number }[] }[];
+  segmentCount: number;
+  /** `null`: it is being finished. */
+  timer: Timer | null;
+}
+
+/** One per node. An import's id is its generation. */
+export class TopicImports {
+  readonly #parts: TopicImportsParts;
+  readonly #imports: Map<number, Import> = new Map();
+  /** Logs of imports that an earlier process has written. */
+  readonly #found: string[];
+  #isStopped = false;
+
+  constructor(parts: TopicImportsParts) {
+    this.#parts = parts;
+    this.#found = parts.store.list().map(({ name }) => name)
+      .filter((name) => (parseSegmentLogName(name)?.generation ?? 0) >= GENERATION_MIN);
+  }
+
+  /** Returns the id. @throws {TopicExistsError | RefusedError} */
+  async begin(topic: string, spec: NewTopic, { owner = "" }: Owned = {}): Promise<number> {
+    const { admin, clock, metadata, nodeId, random } = this.#parts;
+    await metadata.refresh({ timeoutMs: REQUEST_TIMEOUT_MS });
+    if (metadata.state.topics.has(topic) || isInternal(topic)) throw new TopicExistsError(topic);
+    if (this.#imports.size >= IMPORTS_MAX) {
+      throw new RefusedError(`node ${nodeId} has ${IMPORTS_MAX} imports: wait, or ask another one`);
+    }
+    const creation = admin.creation(topic, { ...spec, owner, partitions: spec.partitions ?? 1 });
+    const id = GENERATION_MIN + random.below(GENERATION_MIN);
+    this.#imports.set(id, {
+      creation,
+      nodeEpoch: metadata.state.nodes.get(nodeId)?.nodeEpoch ?? "",
+      partitions: creation.partitions.map(() => ({ baseOffset: 0, logs: [] })),
+      segmentCount: 0,
+      timer: clock.after(IDLE_MS_MAX, () => this.#delete(id)),
+    });
+    return id;
+  }
+
+  /**
+   * Adds records behind those before. A partition begins at its first message and ends with its last one: clients would
+   * stand before a gap at the end. Without any message, it ends behind its last records. A failure ends the import.
+   *
+   * @throws {RefusedError | DiskFullError}
+   */
+  async append(id: number, records: ImportedRecords): Promise<void> {
+    const running = this.#mustFind(id);
+    running.timer!.cancel();
+    running.timer = this.#parts.clock.after(IDLE_MS_MAX, () => this.#delete(id));
+    try {
+      await this.#append(id, running, records);
+    } catch (error) {
+      await this.#delete(id);
+      throw error;
+    }
+  }
+
+  async #append(
+    id: number,
+    running: Import,
+    { bytes, offset, partition: index }: ImportedRecords,
+  ): Promise<void> {
+    const { creation } = running, partition = running.partitions[index];
+    const counts = countRecords(bytes);
+    if (partition === undefined || counts === null) {
+      throw new RefusedError(`these are no records for a partition of ${creation.topic}`);
+    }
+    const { crc32c, segmentBytes, store } = this.#parts, { logs } = partition;
+    const out = new RecordBatchBuilder(bytes.length), reader = new RecordReader(bytes);
+    const isFull = logs.length === 0 ||
+      logs.at(-1)!.log.payloadBytes >= segmentBytesOf(creation, segmentBytes);
+    let timestampMs = isFull ? -1 : logs.at(-1)!.timestampMsMax;
+    let end = logs.reduce((sum, { log }) => sum + log.endOffset, partition.baseOffset);
+    for (; reader.next(); offset += reader.offsets) {
+      if (reader.isBlank) continue;
+      const header = decodeBatchHeader(reader.payload());
+      const isRight = reader.isBatch && header.lastOffsetDelta + 1 === reader.offsets &&
+        header.lengthBytes === reader.end - reader.start && !header.isControl;
+      if (!isRight || offset < end) throw new RefusedError(`the batch at ${offset} doesn't fit`);
+      if (logs.length === 0 && out.count === 0) end = partition.baseOffset = offset;
+      addGap(out, { gap: offset - end, timestampMs });
+      timestampMs = Math.max(timestampMs, header.maxTimestampMs);
+      out.addBatch(plainBatch(reader.payload(), crc32c), { messages: reader.offsets, timestampMs });
+      end = offset + reader.offsets;
+    }
+    if (out.count === 0) return void (logs.length === 0 && (partition.baseOffset = offset));
+    if (isFull) {
+      if (++running.segmentCount > SEGMENTS_MAX) {
+        throw new RefusedError(`an import has at most ${SEGMENTS_MAX} segments: make them longer`);
+      }
+      const name = partitionName(creation.topic, index);
+      const segment = creation.firstSegment + logs.length;
+      const target = { partition: name, segment, generation: id };
+      logs.push({ log: openSegmentLog(store, target, creation.durability), timestampMsMax: -1 });
+    }
+    logs.at(-1)!.timestampMsMax = timestampMs;
+    await logs.at(-1)!.log.append(out);
+  }
+
+  /** Creates the topic. @throws {RefusedError} */
+  async finish(id: number): Promise<void> {
+    const { clock, metadata, nodeId: node } = this.#parts;
+    const running = this.#mustFind(id), { creation, nodeEpoch, partitions } = running;
+    running.timer!.cancel();
+    running.timer = null;
+    try {
+      await Promise.all(partitions.flatMap(({ logs }) => logs.map(({ log }) => log.sync())));
+      const command: CommandOf<"importTopic"> = {
+        ...{ ...creation, kind: "importTopic", generation: id, node, nodeEpoch },
+        sealedMs: wallStamp(clock),
+        imported: partitions.map(({ baseOffset, logs }) => ({
+          baseOffset,
+          segments: logs.map(({ log, timestampMsMax }) => (
+            { count: log.endOffset, bytes: log.payloadBytes, timestampMsMax }
+          )),
+        })),
+      };
+      // ⛔ Until the outcome is known: the logs may be deleted only if the command was refused.
+      while (!this.#isStopped) {
+        try {
+          await metadata.propose(command, { timeoutMs: REQUEST_TIMEOUT_MS });
+          return void this.#imports.delete(id);
+        } catch (error) {
+          if (error instanceof RefusedError) throw error;
+          await sleep(clock, RETRY_MS);
+        }
+      }
+    } catch (error) {
+      await this.#delete(id);
+      throw error;
+    }
+    throw new OutcomeUnknownError(`node ${node} has stopped: ${creation.topic} may exist, or not`);
+  }
+
+  /** Deletes what unfinished imports of earlier processes have left. ⛔ Only when metadata has this node epoch. */
+  async deleteLeftovers(): Promise<void> {
+    await Promise.all(this.#found.splice(0).map((name) => this.#deleteUnlessUsed(name)));
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    for (const { timer } of this.#imports.values()) timer?.cancel();
+  }
+
+  #mustFind(id: number): Import {
+    const running = this.#imports.get(id);
+    if (running !== undefined && running.timer !== null) return running;
+    throw new RefusedError(
+      `node ${this.#parts.nodeId} has no import ${id}: begin again, and send all requests to one node`,
+    );
+  }
+
+  async #delete(id: number): Promise<void> {
+    const { partitions = [], timer } = this.#imports.get(id) ?? {};
+    timer?.cancel();
+    this.#imports.delete(id);
+    const logs = partitions.flatMap(({ logs }) => logs);
+    await Promise.all(logs.map(({ log }) => this.#deleteUnlessUsed(log.name)));
+  }
+
+  /** If that fails, the next process tries again. */
+  async #deleteUnlessUsed(name: string): Promise<void> {
+    const { metadata, store } = this.#parts;
+    const { generation, partition } = parseSegmentLogName(name)!;
+    const known = metadata.state.partitions.get(partition)?.compaction.generation ?? 0;
+    if (known < generation! && store.get(name)) await store.delete(name).catch(() => {});
+  }
+}

@@ -1,0 +1,41 @@
+/**
+ * Applies the command that creates a topic with messages (broker/topic_imports.ts). Pure.
+ *
+ * @module
+ */
+
+import type { CommandOf } from "./command.ts";
+import type { Change, MetadataState } from "./state.ts";
+
+/** Returns why the command is refused, or `null`. */
+export function applyImport(
+  state: MetadataState,
+  { generation, imported, node, nodeEpoch, sealedMs, ...creation }: CommandOf<"importTopic">,
+  changes: Change[],
+): string | null {
+  const { firstSegment, topic: name } = creation;
+  const known = state.topics.get(name);
+  if (known?.partitions[0]?.compaction.generation === generation) return null; // a repetition
+  if (known !== undefined || state.firstSegmentOf(name) !== firstSegment) {
+    return `another topic ${name} was created meanwhile`;
+  }
+  // ⛔ The node's next process deletes the logs of imports that metadata doesn't have.
+  if (state.nodes.get(node)?.nodeEpoch !== nodeEpoch) return `node ${node} has started again`;
+  const outcome = state.apply({ ...creation, kind: "createTopic" }, changes);
+  if (!outcome.ok) return outcome.reason;
+  for (const partition of state.topics.get(name)!.partitions) {
+    const { segments } = partition, open = segments.pop()!;
+    let { baseOffset, segments: logs } = imported[partition.index]!;
+    partition.cursor = baseOffset;
+    partition.compaction = { ...partition.compaction, generation };
+    for (const log of logs) {
+      segments.push({
+        ...{ ...open, ...log, length: log.count, generation, baseOffset, sealedMs },
+        ...{ number: firstSegment + segments.length, replicas: state.shared([node]) },
+      });
+      baseOffset += log.count;
+    }
+    segments.push({ ...open, number: firstSegment + segments.length, baseOffset });
+  }
+  return null;
+}

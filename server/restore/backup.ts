@@ -1,0 +1,136 @@
+/**
+ * Finds a cluster's backup in a bucket, and chooses a moment of it. It only reads (rule 8).
+ *
+ * @module
+ */
+
+import type { Crc32c } from "../../storage/mod.ts";
+import { type Clock, isObjectStoreError, type ObjectStore, sleep } from "../../world/mod.ts";
+import { type ListedMoment, listMoments } from "../bucket/moment.ts";
+
+/** A request that gets no answer is repeated after these pauses, milliseconds. */
+const PAUSES_MS: readonly number[] = [100, 200, 500, 1000, 2000, 4000, 8000, 15_000, 30_000];
+
+/** A restore can't be done as asked. The message says what to do. */
+export class RestoreError extends Error {
+  override readonly name = "RestoreError";
+}
+
+/** All that a restore does with a bucket. */
+export type ReadOnlyStore = Pick<ObjectStore, "folders" | "get" | "list" | "url">;
+
+/** What a backup is read with. */
+export interface BackupParts {
+  readonly store: ReadOnlyStore;
+  readonly clock: Clock;
+  readonly crc32c: Crc32c;
+  /** Called when a request has failed, and will be repeated. */
+  readonly onRetry?: (error: Error) => void;
+}
+
+/** The backup of one cluster. */
+export class Backup {
+  /** It repeats requests. */
+  readonly store: ReadOnlyStore;
+  readonly crc32c: Crc32c;
+  readonly clusterId: string;
+  /** The oldest first. There is at least one. */
+  readonly moments: readonly ListedMoment[];
+
+  private constructor(parts: BackupParts, { clusterId, moments }: FoundCluster) {
+    this.store = parts.store;
+    this.crc32c = parts.crc32c;
+    this.clusterId = clusterId;
+    this.moments = moments;
+  }
+
+  /**
+   * ⛔ It never chooses among several clusters. The newest backup may be that of a node which has started with an empty disk.
+   *
+   * @param options.clusterId The id, or its beginning.
+   * @throws {RestoreError | ObjectStoreError}
+   */
+  static async open(
+    parts: BackupParts,
+    { clusterId: wanted = "" }: { clusterId?: string | undefined } = {},
+  ): Promise<Backup> {
+    // The first request isn't repeated: a wrong address is more likely than a short outage.
+    const folders = await parts.store.folders("");
+    const store = repeating(parts), found: FoundCluster[] = [];
+    for (const clusterId of folders.filter((name) => name.startsWith(wanted))) {
+      const moments = await listMoments(store, clusterId);
+      if (moments.length > 0) found.push({ clusterId, moments });
+    }
+    if (found.length === 1) return new Backup({ ...parts, store }, found[0]!);
+    if (found.length > 1) {
+      const all = found.map(({ clusterId, moments }) =>
+        `--cluster ${clusterId} (${isoText(moments[0]!.timeMs)} to ${
+          isoText(moments.at(-1)!.timeMs)
+        })`
+      );
+      throw new RestoreError(
+        `${store.url} has the backups of ${found.length} clusters. Choose one: ${all.join(", ")}`,
+      );
+    }
+    const has = folders.length === 0 ? "It is empty" : `It has ${folders.slice(0, 5).join(", ")}`;
+    throw new RestoreError(
+      `${store.url} has no finished backup${wanted && ` of a cluster ${wanted}`}. ${has}. ` +
+        "Give the same address as the nodes had in --bucket",
+    );
+  }
+
+  /**
+   * The newest moment, or the newest one at `atMs` by the bucket's clock.
+   *
+   * @throws {RestoreError} There is none. Or `atMs` is missing, and the newest one lacks partitions.
+   */
+  momentAt(atMs: number | undefined): ListedMoment {
+    const { moments } = this;
+    const found = moments.findLast(({ timeMs }) => timeMs <= (atMs ?? Infinity));
+    if (found === undefined) {
+      throw new RestoreError(
+        `the backup has nothing of ${isoText(atMs!)}: its oldest moment is --at ${
+          isoText(moments[0]!.timeMs)
+        }`,
+      );
+    }
+    if (found.isWhole || atMs !== undefined) return found;
+    const whole = moments.findLast(({ isWhole }) => isWhole);
+    throw new RestoreError(
+      "some partitions did not answer for the newest moment: they are older than the rest, so " +
+        `transactions may be back in part. Choose the newest, --at ${isoText(found.timeMs)}` +
+        (whole === undefined ? "" : `, or the last whole one, --at ${isoText(whole.timeMs)}`),
+    );
+  }
+}
+
+interface FoundCluster {
+  readonly clusterId: string;
+  readonly moments: readonly ListedMoment[];
+}
+
+/** A time as `--at` takes it. */
+export function isoText(ms: number): string {
+  return new Date(ms).toISOString();
+}
+
+function repeating({ clock, onRetry, store }: BackupParts): ReadOnlyStore {
+  const repeat = async <T>(request: () => Promise<T>): Promise<T> => {
+    for (const pauseMs of PAUSES_MS) {
+      try {
+        return await request();
+      } catch (error) {
+        if (!isObjectStoreError(error, "unavailable")) throw error;
+        onRetry?.(error as Error);
+        await sleep(clock, pauseMs);
+      }
+    }
+    return await request();
+  };
+  return {
+    url: store.url,
+    folders: (folder) => repeat(() => store.folders(folder)),
+    get: (name, range) => repeat(() => store.get(name, range)),
+    list: (prefix, options) => repeat(() => store.list(prefix, options)),
+  };
+}

@@ -1,0 +1,309 @@
+/**
+ * Reads the records of segments from a backup: from a segment's own object, or else from pieces of tail objects.
+ *
+ * Thousands of segments share a tail object. So many segments are read together, one object after the other.
+ *
+ * ⛔ Only an object that is missing, or has a wrong checksum twice, counts as lost. Any other failure ends the read: a short
+ * outage must not leave a hole.
+ *
+ * @module
+ */
+
+import { type RecordBatch, RecordReader } from "../../storage/mod.ts";
+import { isObjectStoreError, listObjects, MalformedError } from "../../world/mod.ts";
+import { type Block, readBlocks, readSegmentIndex, readTailIndex } from "../bucket/data_object.ts";
+import { parseTailName, type SegmentId, segmentObjectName } from "../bucket/names.ts";
+import type { Backup } from "./backup.ts";
+
+/** A request ends before the block that would take it beyond this length, bytes. */
+const REQUEST_BYTES = 4 * 1024 * 1024;
+/** Requests at the same time. */
+const REQUESTS_MAX = 32;
+/** So many long segments share them. */
+const SEGMENTS_TOGETHER = 4;
+
+/** The records of a segment between two positions. */
+export interface Wanted {
+  readonly id: SegmentId;
+  /** See `SegmentInfo.stored`. */
+  readonly stored: string | null;
+  /** It grows while records are read. If it is less than `end` after that, the backup lacks the record there. */
+  position: number;
+  readonly end: number;
+}
+
+/** Adjacent records, and where they begin in their segment. */
+export interface PlacedRecords extends RecordBatch {
+  readonly firstPosition: number;
+  readonly firstOffset: number;
+}
+
+/** Gets the records of each segment in order. It may keep them, and change their bytes. */
+export type TakeRecords<W> = (wanted: W, records: PlacedRecords) => void | Promise<void>;
+
+/** Positions of a segment that a tail object has. Without a block, the object has nothing else. */
+interface Span {
+  readonly object: string;
+  readonly from: number;
+  readonly to: number;
+  readonly block: Block | null;
+}
+
+/** A block that is to be read. */
+interface Part<W> {
+  readonly wanted: W;
+  readonly object: string;
+  readonly block: Block;
+}
+
+/** One per restore. */
+export class BackupRecords {
+  /** Objects that are damaged, or were listed and are missing. */
+  readonly lostObjects: Set<string> = new Set();
+  readonly #backup: Backup;
+  readonly #tails: readonly string[];
+  readonly #isNeeded: (partition: string) => boolean;
+  /** The order in which the tail objects were written. */
+  readonly #ranks: Map<string, number> = new Map();
+  /** By {@link keyOf}. */
+  readonly #spans: Map<string, Span[]> = new Map();
+  #isListed = false;
+
+  /** @param options.tails Names of tail objects that a list may lack. */
+  constructor(
+    backup: Backup,
+    { isNeeded, tails }: { tails: readonly string[]; isNeeded: (partition: string) => boolean },
+  ) {
+    this.#backup = backup;
+    this.#tails = tails;
+    this.#isNeeded = isNeeded;
+  }
+
+  /** Reads as far as the backup has the records without a gap. @throws {ObjectStoreError} or what `take` throws. */
+  async read<W extends Wanted>(all: readonly W[], take: TakeRecords<W>): Promise<void> {
+    const unread = () => all.filter(({ end, position }) => position < end);
+    // The cluster may still run. Its sweep deletes pieces that it has put into other objects.
+    for (let wasListed = this.#isListed, lost = this.lostObjects.size;; wasListed = false) {
+      const long: (() => Promise<void>)[] = [];
+      await eachAtOnce(unread(), REQUESTS_MAX, async (wanted) => {
+        const parts = await this.#partsInObject(wanted);
+        const read = () => this.#readParts(parts, take, REQUESTS_MAX / SEGMENTS_TOGETHER);
+        if (requestsFor(parts).length > 1) long.push(read);
+        else await read();
+      });
+      await eachAtOnce(long, SEGMENTS_TOGETHER, (read) => read());
+      const rest = unread().filter(({ id }) => id.generation === 0);
+      if (rest.length === 0) return;
+      if (!this.#isListed) await this.#listTails();
+      await this.#readParts(await this.#partsInTails(rest), take, REQUESTS_MAX);
+      if (unread().length === 0 || (!wasListed && lost === this.lostObjects.size)) return;
+      lost = this.lostObjects.size;
+      this.#isListed = false;
+    }
+  }
+
+  /** Reads all that the backup has of one segment, also behind gaps. Returns whether there were none. */
+  async readAroundGaps<W extends Wanted>(wanted: W, take: TakeRecords<W>): Promise<boolean> {
+    for (let isWhole = true;; isWhole = false) {
+      await this.read([wanted], take);
+      if (wanted.position >= wanted.end) return isWhole;
+      const next = this.#spansOf(wanted.id).find(({ from }) => from > wanted.position);
+      wanted.position = next?.from ?? wanted.end;
+    }
+  }
+
+  /** Returns those of which the backup lacks something, by its list and the indexes of the tail. */
+  async findMissing<W extends Wanted>(all: readonly W[]): Promise<W[]> {
+    const { clusterId, store } = this.#backup, listed = new Set<string>(), missing: W[] = [];
+    for (const folder of new Set([clusterId, ...all.flatMap(({ stored }) => stored ?? [])])) {
+      for await (const { name } of listObjects(store, `${folder}/segments/`)) listed.add(name);
+    }
+    if (!this.#isListed) await this.#listTails();
+    await eachAtOnce(all, REQUESTS_MAX, async (wanted) => {
+      if (this.#objectsOf(wanted).some((name) => listed.has(name))) return;
+      if ((this.#cover(wanted).at(-1)?.to ?? 0) >= wanted.end) return;
+      if ((await this.#partsInObject(wanted)).length === 0) missing.push(wanted);
+    });
+    return missing;
+  }
+
+  #objectsOf({ id, stored }: Wanted): string[] {
+    const folders = new Set([stored ?? this.#backup.clusterId, this.#backup.clusterId]);
+    return [...folders].map((folder) => segmentObjectName(folder, id));
+  }
+
+  async #partsInObject<W extends Wanted>(wanted: W): Promise<Part<W>[]> {
+    for (const object of this.#objectsOf(wanted)) {
+      const read = () => readSegmentIndex(this.#backup, object);
+      const index = await this.#unlessLost(object, read, { mayBeMissing: true });
+      if (index !== null) return partsOf(wanted, object, index.blocks);
+    }
+    return [];
+  }
+
+  /** In the order of the objects, as far as that keeps the order of each segment. */
+  async #partsInTails<W extends Wanted>(all: readonly W[]): Promise<Part<W>[]> {
+    const covers = all.map((wanted) => this.#cover(wanted));
+    const indexes = new Map<string, readonly Block[]>();
+    const alone = covers.flat().filter(({ block }) => block === null);
+    await eachAtOnce(alone, REQUESTS_MAX, async ({ object }) => {
+      const blocks = await this.#unlessLost(object, () => readTailIndex(this.#backup, object));
+      indexes.set(object, blocks ?? []);
+    });
+    const parts = all.flatMap((wanted, index) => {
+      let rank = 0;
+      return covers[index]!.flatMap(({ block, object }) => {
+        const own = this.#ranks.get(object)!;
+        rank = own >= rank ? own : Math.floor(rank) + 0.5;
+        const blocks = block === null ? indexes.get(object)! : [block];
+        return partsOf(wanted, object, blocks).map((part) => ({ ...part, rank }));
+      });
+    });
+    return parts.sort((a, b) => a.rank - b.rank || (a.rank % 1 ? 0 : a.block.at - b.block.at));
+  }
+
+  /** Few spans that follow each other without a gap. */
+  #cover({ end, id, position }: Wanted): Span[] {
+    const spans = this.#spansOf(id), chosen: Span[] = [];
+    for (let at = 0; position < end; position = chosen.at(-1)!.to) {
+      let best: Span | undefined;
+      for (; at < spans.length && spans[at]!.from <= position; at++) {
+        if (spans[at]!.to > (best?.to ?? position)) best = spans[at];
+      }
+      if (best === undefined) break;
+      chosen.push(best);
+    }
+    return chosen;
+  }
+
+  #spansOf(id: SegmentId): Span[] {
+    const spans = id.generation > 0 ? [] : this.#spans.get(keyOf(id)) ?? [];
+    return spans.filter(({ object }) => !this.lostObjects.has(object))
+      .sort((a, b) => a.from - b.from);
+  }
+
+  /** Adds the tail objects that aren't known yet. */
+  async #listTails(): Promise<void> {
+    const { clusterId, store } = this.#backup, ranks = this.#ranks;
+    const listed = await Array.fromAsync(listObjects(store, `${clusterId}/tail/`));
+    listed.sort((a, b) => a.modifiedMs - b.modifiedMs);
+    const names = new Set([...listed.map(({ name }) => name), ...this.#tails]);
+    const added = [...names].filter((name) => !ranks.has(name));
+    const add = (id: Pick<SegmentId, "partition" | "segment">, span: Span) => {
+      if (!this.#isNeeded(id.partition)) return;
+      const spans = this.#spans.get(keyOf(id));
+      if (spans === undefined) this.#spans.set(keyOf(id), [span]);
+      else spans.push(span);
+    };
+    await eachAtOnce(added, REQUESTS_MAX, async (object) => {
+      ranks.set(object, ranks.size);
+      const name = parseTailName(object);
+      if (name === null) return;
+      if (name.kind === "pieces") return add(name.piece, { ...name.piece, object, block: null });
+      const pieces = await this.#unlessLost(object, () => readTailIndex(this.#backup, object));
+      for (const block of pieces ?? []) {
+        add(block, { object, block, from: block.position, to: block.position + block.count });
+      }
+    });
+    this.#isListed = true;
+  }
+
+  async #readParts<W extends Wanted>(
+    parts: readonly Part<W>[],
+    take: TakeRecords<W>,
+    requestsMax: number,
+  ): Promise<void> {
+    const requests = requestsFor(parts), ahead: Promise<PlacedRecords[] | null>[] = [];
+    for (const [index, request] of requests.entries()) {
+      for (const next of requests.slice(index + ahead.length, index + requestsMax)) {
+        const { object } = next[0]!, blocks = next.map(({ block }) => block);
+        ahead.push(this.#unlessLost(object, () => readBlocks(this.#backup, object, blocks)));
+        ahead.at(-1)!.catch(() => {});
+      }
+      for (const [at, records] of (await ahead.shift() ?? []).entries()) {
+        const { wanted } = request[at]!, next = nextRecords(wanted, records);
+        if (next === null) continue;
+        wanted.position += next.count;
+        await take(wanted, next);
+      }
+    }
+  }
+
+  async #unlessLost<T>(
+    object: string,
+    read: () => Promise<T>,
+    { mayBeMissing = false } = {},
+  ): Promise<T | null> {
+    for (let isRepeated = false; !this.lostObjects.has(object); isRepeated = true) {
+      try {
+        return await read();
+      } catch (error) {
+        const isMissing = isObjectStoreError(error, "missing");
+        if (!isMissing && !(error instanceof MalformedError)) throw error;
+        if (isMissing && mayBeMissing) break;
+        if (isMissing || isRepeated) this.lostObjects.add(object);
+      }
+    }
+    return null;
+  }
+}
+
+/** Numbers of segments are never used twice for a name. */
+function keyOf({ partition, segment }: Pick<SegmentId, "partition" | "segment">): string {
+  return `${partition} ${segment}`;
+}
+
+function partsOf<W extends Wanted>(wanted: W, object: string, blocks: readonly Block[]): Part<W>[] {
+  return blocks
+    .filter(({ count, position }) => position < wanted.end && position + count > wanted.position)
+    .map((block) => ({ wanted, object, block }));
+}
+
+/** Joins parts that are near each other in one object. */
+function requestsFor<W>(parts: readonly Part<W>[]): Part<W>[][] {
+  const requests: Part<W>[][] = [];
+  for (const part of parts) {
+    const last = requests.at(-1), { at, lengthBytes } = part.block;
+    const fits = last?.[0]?.object === part.object && at > last.at(-1)!.block.at &&
+      at + lengthBytes - last[0]!.block.at <= REQUEST_BYTES;
+    if (fits) last.push(part);
+    else requests.push([part]);
+  }
+  return requests;
+}
+
+/** The whole records of a block that are wanted next; `null`: it has none. */
+function nextRecords({ end, position }: Wanted, block: PlacedRecords): PlacedRecords | null {
+  if (block.firstPosition === position && position + block.count <= end) return block;
+  const reader = new RecordReader(block.bytes);
+  let { firstOffset, firstPosition } = block, count = 0, entryCount = 0;
+  while (firstPosition < position && reader.next()) {
+    firstPosition += reader.positions;
+    firstOffset += reader.offsets;
+  }
+  if (firstPosition !== position) return null;
+  const start = reader.end;
+  let last = start;
+  for (; reader.next() && position + count + reader.positions <= end; last = reader.end) {
+    count += reader.positions;
+    entryCount += reader.offsets;
+  }
+  const bytes = block.bytes.subarray(start, last);
+  return count === 0 ? null : { bytes, count, entryCount, firstOffset, firstPosition };
+}
+
+/** Visits so many items at the same time. After a failure it begins no more, and throws when the others have ended. */
+export async function eachAtOnce<T>(
+  items: readonly T[],
+  count: number,
+  visit: (item: T) => Promise<void>,
+): Promise<void> {
+  const errors: unknown[] = [];
+  let next = 0;
+  await Promise.all(Array.from({ length: Math.min(count, items.length) }, async () => {
+    while (next < items.length && errors.length === 0) {
+      await visit(items[next++]!).catch((error) => void errors.push(error));
+    }
+  }));
+  if (errors.length > 0) throw errors[0];
+}

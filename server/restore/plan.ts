@@ -1,0 +1,327 @@
+/**
+ * Works out what a moment brings back: which segments of each partition, and where the last one ends. It only reads.
+ *
+ * @module
+ */
+
+import { RecordReader } from "../../storage/mod.ts";
+import { isObjectStoreError, MalformedError } from "../../world/mod.ts";
+import {
+  type Answer,
+  type Moment,
+  type MomentPartition,
+  readMoment,
+  readStateBefore,
+} from "../bucket/moment.ts";
+import { segmentIdOf } from "../bucket/names.ts";
+import { transactionNumber } from "../common/mod.ts";
+import { CURSORS_TOPIC, CursorTable, decodeEntry } from "../cursors/mod.ts";
+import { messagesOf } from "../messages/mod.ts";
+import {
+  type Change,
+  type CommandOf,
+  decodeCommand,
+  isInternal,
+  type MetadataState,
+  openSegmentOf,
+  type PartitionInfo,
+  type SegmentInfo,
+} from "../metadata/mod.ts";
+import { stepIn } from "../replication/segment/mod.ts";
+import { type Backup, isoText, RestoreError } from "./backup.ts";
+import { BackupRecords, type Wanted } from "./backup_records.ts";
+import { CoordinatorState } from "./coordinator_state.ts";
+
+/**
+ * ⛔ Rule 8. New segments skip so many numbers. Otherwise a client knows the leader epoch 58, is told 57, and keeps asking
+ * the dead leader.
+ */
+export const SKIPPED_SEGMENTS = 1000;
+
+/** What comes back of one partition. */
+export interface PlannedPartition {
+  /**
+   * As metadata had it before step 1, with the segments that have begun since. All of them are sealed, the last one where the
+   * moment ends. What only that one's records can tell is missing. `cursor` and `queuesSegment` are as before the segment
+   * of the first answer.
+   */
+  readonly info: PartitionInfo;
+  /** The offset after its last message. */
+  endOffset: number;
+  /** Up to here its queues and its shared cursor count. */
+  readonly first: Answer;
+  /** The number of its first new segment. */
+  readonly nextSegment: number;
+  /** `silent`: it is older than the rest. `excluded`: its topic is not backed up, and comes back empty. */
+  readonly status: "whole" | "silent" | "excluded";
+}
+
+/** What a restore will do. Use it once. */
+export interface RestorePlan {
+  readonly backup: Backup;
+  readonly moment: Moment;
+  readonly records: BackupRecords;
+  /** Topics, users and settings. Its partitions are replaced by those below. */
+  readonly state: MetadataState;
+  /** Without the topic of cursors. */
+  readonly partitions: readonly PlannedPartition[];
+  /** The topic of cursors; `null`: there is none. */
+  readonly cursors: PlannedPartition | null;
+  readonly coordinator: CoordinatorState;
+  /** Segments of the topic of cursors that the backup lacks in part. Positions may be older, and transactions aborted. */
+  readonly lostCursorSegments: number;
+  /** Payload bytes of all segments, about. */
+  readonly bytes: number;
+}
+
+/**
+ * Reads a moment, its metadata, and the topic of cursors.
+ *
+ * @param options.atMs See {@link Backup.momentAt}.
+ * @param options.topic Only this one comes back.
+ * @throws {RestoreError | ObjectStoreError}
+ */
+export async function planRestore(
+  backup: Backup,
+  { atMs, topic }: { atMs?: number | undefined; topic?: string | undefined } = {},
+): Promise<RestorePlan> {
+  const { moment, state } = await readMetadata(backup, atMs);
+  const round = replayRound(state, moment);
+  if (topic !== undefined) keepOnly(state, { topic, moment });
+  const newest = await newestSegments(backup, moment);
+  const answers = new Map(moment.partitions.map((answered) => [answered.name, answered]));
+  const all = [...state.partitions.values()].map((now) => {
+    const last = Math.max(openSegmentOf(now).number, newest.get(now.name) ?? 0);
+    const planned = planPartition(now, { round, answered: answers.get(now.name), moment });
+    return { ...planned, nextSegment: last + SKIPPED_SEGMENTS };
+  });
+  const records = new BackupRecords(backup, {
+    tails: moment.tails.map((name) => `${backup.clusterId}/${name}`),
+    isNeeded: (name) => state.partitions.has(name),
+  });
+  const cursors = all.find(({ info }) => info.name === CURSORS_TOPIC) ?? null;
+  const partitions = all.filter((planned) => planned !== cursors);
+  const { coordinator, lostCursorSegments } = await readCoordinator(records, cursors);
+  await cutUnknownCommits(partitions, { coordinator, records });
+  const bytes = partitions.reduce((sum, planned) => sum + bytesOf(planned), 0);
+  return {
+    ...{ backup, moment, records, state, partitions },
+    ...{ cursors, coordinator, lostCursorSegments, bytes },
+  };
+}
+
+/** Payload bytes of a partition, about. */
+export function bytesOf({ info }: PlannedPartition): number {
+  return info.segments.reduce((sum, { bytes }) => sum + bytes!, 0);
+}
+
+/** A segment of a plan, for {@link BackupRecords.read}. */
+export interface WantedSegment extends Wanted {
+  readonly planned: PlannedPartition;
+  readonly segment: SegmentInfo;
+}
+
+/** All records of the partition's segments. */
+export function wantedOf(planned: PlannedPartition): WantedSegment[] {
+  return planned.info.segments.map((segment) => ({
+    ...{ planned, segment, id: segmentIdOf(planned.info, segment), stored: segment.stored },
+    ...{ position: 0, end: segment.length! },
+  }));
+}
+
+async function readMetadata(
+  backup: Backup,
+  atMs: number | undefined,
+): Promise<{ moment: Moment; state: MetadataState }> {
+  const { name, timeMs } = backup.momentAt(atMs);
+  try {
+    const moment = await readMoment(backup, name);
+    return { moment, state: await readStateBefore(backup, { folder: backup.clusterId, moment }) };
+  } catch (error) {
+    if (!(error instanceof MalformedError) && !isObjectStoreError(error, "missing")) throw error;
+    const older = backup.moments.findLast((other) => other.timeMs < timeMs && other.isWhole);
+    throw new RestoreError(
+      `the moment of ${isoText(timeMs)} can't be read: ${(error as Error).message}` +
+        (older === undefined ? "" : ` Try the one before: --at ${isoText(older.timeMs)}`),
+    );
+  }
+}
+
+/** What metadata said of segments during the round. Both are by {@link keyOf}. */
+interface Round {
+  /** Each partition before step 1, or when it was created. */
+  readonly before: Map<string, PartitionInfo>;
+  readonly seals: Map<string, CommandOf<"sealSegment">>;
+}
+
+function keyOf(partition: string, segment: number): string {
+  return `${partition} ${segment}`;
+}
+
+/** Takes the state from before step 1 to step 3. */
+function replayRound(state: MetadataState, { commands, indexBefore }: Moment): Round {
+  const round: Round = { before: new Map(), seals: new Map() };
+  const note = (partition: PartitionInfo | undefined) => {
+    const key = partition && keyOf(partition.name, partition.bornSegment);
+    if (key === undefined || round.before.has(key)) return;
+    const segments = partition!.segments.map((segment) => ({ ...segment }));
+    round.before.set(key, { ...partition!, segments });
+  };
+  state.partitions.forEach(note);
+  for (const { bytes } of commands.filter(({ index }) => index > indexBefore)) {
+    const command = decodeCommand(bytes), changes: Change[] = [];
+    if (state.apply(command, changes).ok && command.kind === "sealSegment") {
+      round.seals.set(keyOf(command.partition, command.segment), command);
+    }
+    for (const change of changes) {
+      if (change.kind === "partition") note(state.partitions.get(change.partition));
+    }
+  }
+  return round;
+}
+
+function keepOnly(
+  state: MetadataState,
+  { moment, topic }: { topic: string; moment: Moment },
+): void {
+  if (!state.topics.has(topic) || isInternal(topic)) {
+    throw new RestoreError(
+      `there was no topic ${topic} at ${isoText(moment.timeMs)}. If it was deleted, ` +
+        "give a time before that with --at. --dry-run lists the topics",
+    );
+  }
+  for (const { bornSegment, name } of [...state.topics.values()]) {
+    if (name === topic || isInternal(name)) continue;
+    state.apply({ kind: "deleteTopic", topic: name, bornSegment }, []);
+  }
+}
+
+/** The last segment of each partition that the backup knows: clients may know it, too. */
+async function newestSegments(backup: Backup, moment: Moment): Promise<Map<string, number>> {
+  const { name, timeMs } = backup.moments.at(-1)!;
+  // It may be damaged, and the reason for `--at`.
+  const newest = timeMs === moment.timeMs ? null : await readMoment(backup, name).catch(() => null);
+  return new Map(newest?.partitions.map(({ name, second }) => [name, second.segment]));
+}
+
+/**
+ * ⛔ M6. The segments are those from before step 1, and those that began since. Otherwise:
+ *
+ * 1. The topic of cursors is asked.
+ * 2. `billing` commits 200, and compaction removes its 100.
+ * 3. Step 3 reads metadata. Restored: neither of them.
+ */
+function planPartition(
+  now: PartitionInfo,
+  { answered, moment, round }: {
+    answered: MomentPartition | undefined;
+    moment: Moment;
+    round: Round;
+  },
+): Omit<PlannedPartition, "nextSegment"> {
+  const info = round.before.get(keyOf(now.name, now.bornSegment))!;
+  if (answered === undefined) {
+    const { baseOffset: endOffset, number: segment } = openSegmentOf(now);
+    const first = { segment, position: 0, offset: 0 };
+    const empty = { ...info, segments: [], producersSegment: null, queuesSegment: null };
+    return { info: empty, endOffset, first, status: "excluded" };
+  }
+  const { first, firstSegment, second } = answered, { segments } = info;
+  for (let open = segments.at(-1)!; open.number < second.segment; open = segments.at(-1)!) {
+    const seal = round.seals.get(keyOf(info.name, open.number))!;
+    const { abortedFrom, bytes, count, length, mayHaveLost, sealedMs, timestampMsMax } = seal;
+    const endOffset = open.baseOffset + count;
+    segments.push({ ...open, number: open.number + 1, baseOffset: endOffset });
+    Object.assign(open, { bytes, count, length, mayHaveLost, sealedMs, timestampMsMax });
+    if (seal.hasProducers) info.producersSegment = open.number;
+    if (seal.hasProducers && abortedFrom !== null && count > 0) {
+      info.aborted = [...info.aborted, { segment: open.number, abortedFrom, endOffset }];
+    }
+    if (open.number < first.segment) {
+      info.cursor = seal.cursor;
+      if (seal.hasQueues) info.queuesSegment = open.number;
+    }
+    if (count === 0 && !seal.hasProducers && !seal.hasQueues) segments.splice(-2, 1);
+  }
+  // A silent partition may end in a segment that was sealed before the round.
+  const at = segments.findIndex(({ number }) => number >= second.segment);
+  const last = segments[at]!, isCut = last.number === second.segment;
+  segments.length = at + 1;
+  const planned = {
+    info,
+    endOffset: 0,
+    first,
+    status: answered.isSilent ? "silent" : "whole",
+  } as const;
+  Object.assign(last, {
+    generation: 0,
+    bytes: isCut ? answered.bytes : 0,
+    sealedMs: moment.timeMs,
+  });
+  endAt(planned, isCut ? second : { segment: last.number, position: 0, offset: 0 });
+  segments.splice(0, segments.filter(({ number }) => number < firstSegment).length);
+  return planned;
+}
+
+/** Lets the partition end here, in one of its segments. */
+function endAt(planned: Omit<PlannedPartition, "nextSegment">, end: Answer): void {
+  const { info, info: { segments } } = planned;
+  segments.length = segments.findIndex(({ number }) => number === end.segment) + 1;
+  const last = segments.at(-1)!;
+  Object.assign(last, { count: end.offset, length: end.position, mayHaveLost: true });
+  planned.endOffset = last.baseOffset + end.offset;
+  info.aborted = info.aborted.filter(({ segment }) => segment < end.segment);
+}
+
+/** Reads each segment after the one before, since the last entry of a key counts. */
+async function readCoordinator(
+  records: BackupRecords,
+  cursors: PlannedPartition | null,
+): Promise<Pick<RestorePlan, "coordinator" | "lostCursorSegments">> {
+  const all = cursors === null ? [] : wantedOf(cursors);
+  const { offset = 0, segment = 0 } = cursors?.first ?? {};
+  const table = new CursorTable();
+  let lostCursorSegments = 0;
+  for (const wanted of all) {
+    const isWhole = await records.readAroundGaps(wanted, (_, { bytes, firstOffset }) => {
+      const some = { bytes, firstOffset: wanted.id.baseOffset + firstOffset };
+      for (const message of messagesOf(some)) table.apply(decodeEntry(message), message.offset);
+    });
+    if (!isWhole) lostCursorSegments++;
+  }
+  const coordinator = new CoordinatorState(table, transactionNumber(segment, offset));
+  return { coordinator, lostCursorSegments };
+}
+
+/**
+ * ⛔ M3. Behind its first answer, a partition ends before the first commit that the topic of cursors doesn't know. Otherwise:
+ *
+ * 1. T is committed after step 2.
+ * 2. In step 3 its marker is in `a`, and not yet in `b`.
+ * 3. The restore aborts it in `b`: half of T is back.
+ */
+async function cutUnknownCommits(
+  partitions: readonly PlannedPartition[],
+  { coordinator, records }: Pick<RestorePlan, "coordinator" | "records">,
+): Promise<void> {
+  const late = partitions.flatMap((planned) => {
+    const { first } = planned;
+    return wantedOf(planned).filter(({ id }) => id.segment >= first.segment).map((wanted) => {
+      const position = wanted.id.segment === first.segment ? first.position : 0;
+      /** `step`: the last record, if it ends an unknown transaction and aborts nothing. `cut`: its marker has followed. */
+      return { ...wanted, position, step: null as Answer | null, cut: null as Answer | null };
+    });
+  });
+  await records.read(late, (wanted, { bytes, firstOffset: offset, firstPosition: position }) => {
+    const reader = new RecordReader(bytes), { segment } = wanted.id;
+    for (; wanted.cut === null && reader.next(); position += reader.positions) {
+      if (reader.isBlank) wanted.cut = wanted.step;
+      const step = reader.isControl ? stepIn(reader.payload()) : null;
+      const isUnknown = step !== null && !step.isBegin && step.aborts === null &&
+        !coordinator.isDecided(step.transaction);
+      wanted.step = isUnknown ? { segment, position, offset } : null;
+      offset += reader.offsets;
+    }
+  });
+  for (const { cut, planned } of late.toReversed()) if (cut !== null) endAt(planned, cut);
+}

@@ -1,0 +1,66 @@
+/**
+ * Routes by which `walrus restore --as` creates a topic whose messages keep their offsets.
+ *
+ * @module
+ */
+
+import { createRoute, z } from "@hono/zod-openapi";
+import { type App, contentOf, jsonOf, newApp, PROBLEMS } from "./routes.ts";
+import { count, integer, PARTITION_MAX } from "./schemas.ts";
+import { NewTopic, settingsOf } from "./topics.ts";
+
+/** An import that has begun. Only the node that has answered knows it. */
+export const Import = z.object({ id: count }).openapi("Import");
+export type Import = z.infer<typeof Import>;
+
+const ImportPath = z.object({ id: integer(0, 2 ** 32) });
+const RecordsQuery = z.object({
+  partition: integer(0, PARTITION_MAX),
+  offset: integer(0, Number.MAX_SAFE_INTEGER).describe("Of the first record"),
+});
+
+const common = { tags: ["Topics"], method: "post" as const };
+
+const begin = createRoute({
+  ...{ ...common, path: "/v1/imports", summary: "Begin a topic with given offsets" },
+  request: { body: { required: true, ...contentOf(NewTopic) } },
+  responses: { 201: jsonOf(Import, "The import"), ...PROBLEMS },
+});
+
+const append = createRoute({
+  ...{ ...common, path: "/v1/imports/{id}/records", summary: "Add records as a backup has them" },
+  request: {
+    params: ImportPath,
+    query: RecordsQuery,
+    body: {
+      content: { "application/octet-stream": { schema: { type: "string", format: "binary" } } },
+    },
+  },
+  responses: { 204: { description: "This node has them" }, ...PROBLEMS },
+});
+
+const finish = createRoute({
+  ...{ ...common, path: "/v1/imports/{id}/finish", summary: "Create the topic of an import" },
+  request: { params: ImportPath },
+  responses: { 204: { description: "Clients see the topic" }, ...PROBLEMS },
+});
+
+/** Makes the routes. */
+export function importRoutes(): App {
+  const app = newApp();
+  app.openapi(begin, async (context) => {
+    const { name, partitions = null, settings } = context.req.valid("json");
+    const spec = { partitions, settings: settingsOf(settings) };
+    return context.json({ id: await context.var.access.broker().imports.begin(name, spec) }, 201);
+  });
+  app.openapi(append, async ({ body, req, var: { access } }) => {
+    const records = { ...req.valid("query"), bytes: new Uint8Array(await req.arrayBuffer()) };
+    await access.broker().imports.append(req.valid("param").id, records);
+    return body(null, 204);
+  });
+  app.openapi(finish, async (context) => {
+    await context.var.access.broker().imports.finish(context.req.valid("param").id);
+    return context.body(null, 204);
+  });
+  return app;
+}
