@@ -284,6 +284,9 @@ class RunningNode implements Node {
       get segments() {
         return services!.segments;
       },
+      get backup() {
+        return services!.backupStatus;
+      },
       get raft() {
         return raft!.status;
       },

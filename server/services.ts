@@ -12,12 +12,13 @@ import {
   COMPACTION_BYTES_PER_SECOND_DEFAULT,
   membersOf,
   type NodeConfig,
+  RefusedError,
   REQUEST_TIMEOUT_MS,
   SCRUB_BYTES_PER_SECOND_DEFAULT,
 } from "./common/mod.ts";
 import { ClusterClock } from "./membership/cluster_clock.ts";
 import { ClusterBroker, NodeSettings, TopicImports } from "./broker/mod.ts";
-import type { Tiers } from "./bucket/mod.ts";
+import type { Backup, BackupStatus, Tiers } from "./bucket/mod.ts";
 import {
   Cleaner,
   Compactor,
@@ -110,6 +111,7 @@ export class Services {
   readonly #leases: Leases;
   readonly #failover: Failover;
   readonly #repair: Repair;
+  readonly #backup: Backup | undefined;
   readonly #tiers: Tiers | undefined;
   readonly #scrub: Scrub;
   readonly #compactor: Compactor;
@@ -193,6 +195,7 @@ export class Services {
       onFenced: (partition, segment) => this.segments.fenced(partition, segment),
       room,
       mustHaveRoomForRewrite: mustHaveRoom,
+      isWithheld: (name) => this.#backup?.isWithheld(name) ?? false,
       urgent: parts.urgent,
       clock,
       logger,
@@ -270,6 +273,13 @@ export class Services {
       isLive: (node) => liveness.isLive(node),
       isLost: (node) => liveness.isLost(node),
     });
+    this.#backup = bucket && new bucket.Backup({
+      ...{ ...objects, nodeId, raft, peers, machine, metadata, segments, clock, logger },
+      ...{ config: config.bucket!, bounds: config.bounds?.bucket },
+      ...{ folder: clusterId, nodeEpoch: self.nodeEpoch, logs: store },
+      isLive: (node) => liveness.isLive(node),
+      isDiskFull: () => this.availability.isDiskFull,
+    });
     this.#tiers = bucket && new bucket.Tiers({
       ...{ ...objects, clusterId, metadata, segments, clock, logger },
       digest: link.digest,
@@ -338,6 +348,8 @@ export class Services {
       ...transactionHandlers(() => this.broker.transactionCalls),
       ...led.handlers(),
       ...metricsHandlers(() => this.broker.metrics()),
+      backup: this.#backup?.handler ??
+        (() => Promise.reject(new RefusedError(`node ${nodeId} was started without --bucket`))),
     };
     this.broker = new ClusterBroker({
       clock,
@@ -403,6 +415,11 @@ export class Services {
     });
   }
 
+  /** `undefined`: the node has no bucket. */
+  get backupStatus(): BackupStatus | undefined {
+    return this.#backup?.status;
+  }
+
   start(): void {
     const { machine } = this.#parts;
     machine.subscribe((change) => {
@@ -428,6 +445,7 @@ export class Services {
     this.segments.start();
     this.#failover.start();
     this.#repair.start();
+    this.#backup?.start();
     this.#tiers?.start();
     this.#scrub.start();
     this.#compactor.start();
@@ -471,6 +489,7 @@ export class Services {
     this.#parts.rollbackDetector.stop();
     this.membership.stop();
     this.#repair.stop();
+    this.#backup?.stop();
     this.#tiers?.stop();
     this.#scrub.stop();
     this.#compactor.stop();

@@ -57,4 +57,6 @@ export interface NodeInspection {
   /** Ids of Raft's voters. During a configuration change, those of both configurations. */
   voters: readonly number[];
   readonly raft: RaftStatus;
+  /** `undefined`: the node has no bucket. */
+  readonly backup: BucketCode.BackupStatus | undefined;
 }

@@ -151,7 +151,7 @@ export const TOPIC_SETTINGS: readonly TopicSetting[] = [
     },
   },
   duration("segment.ms", {
-    meaning: "compact: a segment is sealed when its first message is so old",
+    meaning: "a segment is sealed when its first message is so old",
     defaultMs: COMPACTION_DEFAULTS.segmentMs,
   }),
   duration("delete.retention.ms", {

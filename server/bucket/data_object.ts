@@ -112,6 +112,7 @@ export class DataObjectWriter {
   /** The bytes before the first record. */
   readonly start: Uint8Array;
   readonly #crc32c: Crc32c;
+  readonly #blockBytes: number;
   #at: number;
   #blocks: Block[] = [];
   readonly #pieces: Piece[] = [];
@@ -119,7 +120,8 @@ export class DataObjectWriter {
   readonly #isSegment: boolean;
 
   /** `header`: `null` for a tail object. */
-  constructor(header: SegmentHeader | null, crc32c: Crc32c) {
+  constructor(header: SegmentHeader | null, crc32c: Crc32c, blockBytes: number = BLOCK_BYTES) {
+    this.#blockBytes = blockBytes;
     const json = JSON.stringify(header ?? {}, Object.keys(header ?? {}).sort());
     this.start = new ByteWriter().u32(MAGIC).u8(BUCKET_FORMAT).u8(0).string(json).view;
     this.#crc32c = crc32c;
@@ -133,7 +135,7 @@ export class DataObjectWriter {
     let position = firstPosition, offset = firstOffset;
     while (reader.end < bytes.length) {
       const block = this.#openBlock(position, offset), start = reader.end;
-      while (block.lengthBytes + reader.end - start < BLOCK_BYTES && reader.next()) {
+      while (block.lengthBytes + reader.end - start < this.#blockBytes && reader.next()) {
         position += reader.positions;
         offset += reader.offsets;
         block.timestampMsMax = Math.max(block.timestampMsMax, reader.largestTimestampMs);
@@ -168,7 +170,7 @@ export class DataObjectWriter {
 
   #openBlock(position: number, offset: number): Block {
     const last = this.#blocks.at(-1);
-    if (last !== undefined && last.lengthBytes < BLOCK_BYTES) return last;
+    if (last !== undefined && last.lengthBytes < this.#blockBytes) return last;
     const timestampMsMax = last?.timestampMsMax ?? -1;
     const empty = { count: 0, entryCount: 0, lengthBytes: 0, checksum: 0 };
     this.#blocks.push({ position, offset, at: this.#at, timestampMsMax, ...empty });

@@ -45,7 +45,7 @@ function segmentObject(positionsPerRead: number): { object: Uint8Array; records:
     crc32c,
   );
   for (let at = 0; at < 24; at += positionsPerRead) {
-    const { before } = splitRecords(splitRecords(records, at).after, positionsPerRead);
+    const { before } = splitRecords(splitRecords(records.copy(), at).after, positionsPerRead);
     writer.add({ ...before, firstPosition: at, firstOffset: at / 3 * 2 });
   }
   const object = concatBytes([writer.start, records.bytes, writer.end()]);

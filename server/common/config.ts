@@ -147,6 +147,21 @@ export interface NodeBounds {
   /** Memory for the keys of all tables, bytes. */
   tableBytes?: number;
   lists?: ListBounds;
+  bucket?: Partial<BucketBounds>;
+}
+
+/** The times and sizes of the backup (bucket/backup.ts has their defaults). */
+export interface BucketBounds {
+  /** ⛔ A longer round leaves no moment, milliseconds. The sweep relies on that. */
+  readonly roundMsMax: number;
+  readonly sweepEveryMs: number;
+  /** After so long without an answer or upload of a partition, moments go on without it, milliseconds. */
+  readonly silentMs: number;
+  /** A piece of so many bytes gets an object of its own. */
+  readonly pieceBytes: number;
+  /** A tail object that partitions share has about so many bytes at most. */
+  readonly sharedBytes: number;
+  readonly blockBytes: number;
 }
 
 /** The sizes of the lists in which queues keep delayed messages (queues/queue_lists.ts). */

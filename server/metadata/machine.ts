@@ -13,6 +13,13 @@ import { topicOfPartition } from "./partition_name.ts";
 /** Called for each change by a command. `null` after a snapshot: everything may have changed. */
 export type ChangeListener = (change: Change | null) => void;
 
+/** A command as it is in Raft's log, and what it has changed. */
+export interface AppliedCommand {
+  readonly index: number;
+  readonly bytes: Uint8Array;
+  readonly changes: readonly Change[];
+}
+
 /** Called for each applied command, before the listeners. */
 export interface MachineWatch {
   onApplied: (index: number, command: Command, outcome: Outcome) => void;
@@ -34,6 +41,7 @@ interface Ended {
 export class MetadataMachine implements StateMachine {
   #state = new MetadataState();
   #listeners: ChangeListener[] = [];
+  readonly #followers: Set<(applied: AppliedCommand | null) => void> = new Set();
   readonly #watch: MachineWatch | undefined;
   /** The last command that was applied. */
   #index = 0;
@@ -67,12 +75,24 @@ export class MetadataMachine implements StateMachine {
     this.#listeners.push(listener);
   }
 
+  /** The Raft index of {@link state}. */
+  get index(): number {
+    return this.#index;
+  }
+
+  /** Tells `follower` each command from now on; `null`: a snapshot has replaced the state. Call the result to end that. */
+  follow(follower: (applied: AppliedCommand | null) => void): () => void {
+    this.#followers.add(follower);
+    return () => void this.#followers.delete(follower);
+  }
+
   apply(index: number, bytes: Uint8Array): Outcome {
     const changes: Change[] = [];
     const command = decodeCommand(bytes);
     this.#index = index;
     const outcome = this.#state.apply(command, changes);
     this.#watch?.onApplied(index, command, outcome);
+    for (const follower of this.#followers) follower({ index, bytes, changes });
     for (const change of changes) this.#notify(change);
     return outcome;
   }
@@ -87,6 +107,7 @@ export class MetadataMachine implements StateMachine {
     this.#index = index;
     this.#pending = { index, ended: endedBy(this.#state) };
     this.#watch?.onRestored(index, this.#state);
+    for (const follower of this.#followers) follower(null);
     this.#notify(null);
   }
 

@@ -16,6 +16,7 @@
  * | 29 aborts | partitions/abort_lists.ts |
  * | 40 has sign | placement/failure_detector.ts |
  * | 50 take from queue, 51 await work, 52 change queue, 53 report queues | queues/queue_messages.ts |
+ * | 60 backup | bucket/backup_calls.ts |
  * | 17 rollback counter, one-way | rollback_detection/rollback_detector.ts |
  *
  * Strings and byte arrays in bodies begin with their length (world/bytes.ts).
@@ -59,6 +60,7 @@ export const METHOD = {
   changeQueue: 52,
   reportQueues: 53,
   queues: 54,
+  backup: 60,
 } as const;
 
 /** The methods by name. */

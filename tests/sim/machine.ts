@@ -282,6 +282,7 @@ export class Machine {
         lists: { runsDelayed: 2, partBytes: 48, merged: 2 },
         keyBytes: shape.keyBytes,
         tableBytes: 10 * shape.keyBytes,
+        ...(shape.bucketBounds && { bucket: shape.bucketBounds }),
       },
     };
   }

@@ -125,6 +125,8 @@ export interface ReplicasParts {
   mustHaveRoomForRewrite?: (partition: string) => Promise<void>;
   /** The room that the disk has. Default: enough. */
   freeBytes?: () => Promise<number>;
+  /** Whether a log that is gone stays a little longer. Whoever says so calls `segmentsRemoved()` later. */
+  isWithheld?: (name: string) => boolean;
   /** Names of logs that may use the store's reserve on a full disk: a recovery waits for the ends of these segments. */
   urgent?: Set<string>;
   clock: Clock;
@@ -394,9 +396,9 @@ export class Replicas {
 
   /** `partition`: for the log; `null`: these are logs of several ones. */
   async #deleteGone(names: readonly string[], partition: string | null): Promise<void> {
-    const { logger, store } = this.#parts;
+    const { isWithheld, logger, store } = this.#parts;
     for (const name of names) this.#live.delete(name);
-    const held = names.filter((name) => store.get(name) !== undefined);
+    const held = names.filter((name) => store.get(name) !== undefined && !isWithheld?.(name));
     try {
       // Deletions at the same time share syncs.
       for (let i = 0; i < held.length; i += DELETES_MAX) {
@@ -459,7 +461,7 @@ export class Replicas {
     if (replaced !== null) return !this.#live.has(replaced);
     const target = parseSegmentLogName(name);
     if (target === null) return false;
-    if (this.#parts.metadata().isGone(target)) return true;
+    if (this.#parts.metadata().isGone(target)) return !this.#parts.isWithheld?.(name);
     return !this.#live.has(name) && !this.#unregisteredCopies.has(name) &&
       this.#isHeldElsewhere(target);
   }

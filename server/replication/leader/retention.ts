@@ -6,9 +6,11 @@
 
 import {
   compactionSettingsOf,
+  isBackedUp,
   isCompacted,
   KEEP_ALL,
   localRetentionOf,
+  numberIn,
   openSegmentOf,
   type PartitionInfo,
   type Retention,
@@ -107,11 +109,15 @@ export function isSealedByAge(retention: Retention, { openBytes, openEntries }: 
   return openEntries >= (entries ?? 0) && openBytes >= (bytes ?? 0);
 }
 
-/** How old the first entry of an open segment may get, milliseconds. Only sealed segments are compacted. */
-export function dirtyAgeMsMax(topic: TopicInfo): number {
-  if (!isCompacted(topic)) return Infinity;
+/**
+ * How old the first entry of an open segment may get, milliseconds. Only sealed segments are compacted, and only they get an
+ * object in the bucket. Without either, the default of `segment.ms` would only fill metadata with short segments.
+ */
+export function openAgeMsMax(topic: TopicInfo, { hasBucket }: { hasBucket: boolean }): number {
   const { lagMsMax, segmentMs } = compactionSettingsOf(topic);
-  return Math.min(lagMsMax, segmentMs);
+  if (isCompacted(topic)) return Math.min(lagMsMax, segmentMs);
+  if (hasBucket && isBackedUp(topic)) return segmentMs;
+  return numberIn(topic.settings, "segment_ms") ?? Infinity;
 }
 
 /**

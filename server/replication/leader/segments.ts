@@ -30,11 +30,11 @@ import {
   type SegmentContext,
 } from "./open_segment.ts";
 import {
-  dirtyAgeMsMax,
   entryBytesOf,
   firstKept,
   isSealedByAge,
   isSealedBySize,
+  openAgeMsMax,
   type OpenPart,
 } from "./retention.ts";
 import {
@@ -331,8 +331,9 @@ export class Segments {
     const isOld = segment.isOlderThan(retention.ms ?? Infinity, dateMs) &&
       isSealedByAge(retention, openPartOf(segment));
     const isLong = isSealedBySize(partition, openPartOf(segment));
-    const isDirty = segment.isOlderThan(dirtyAgeMsMax(partition.topic), dateMs);
-    if (isOld || isLong || isDirty || advice.isMisplaced(partition, segment.replicas)) {
+    const hasBucket = this.#context.storedLogs !== undefined;
+    const isDue = segment.isOlderThan(openAgeMsMax(partition.topic, { hasBucket }), dateMs);
+    if (isOld || isLong || isDue || advice.isMisplaced(partition, segment.replicas)) {
       segment.seal();
     }
     // Ask this also for a segment that is being sealed: metadata still counts it as led here.

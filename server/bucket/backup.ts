@@ -1,0 +1,209 @@
+/**
+ * A node's part in the backup. Each node answers questions and uploads. Raft's leader appoints the planner: itself, or the next
+ * node if that doesn't reach the bucket.
+ *
+ * @module
+ */
+
+import type { RaftNode } from "../../raft/mod.ts";
+import type { Timer } from "../../world/mod.ts";
+import { type BucketBounds, type BucketConfig, RefusedError } from "../common/mod.ts";
+import type { Segments } from "../replication/mod.ts";
+import type { MethodHandler, Peers } from "../rpc/mod.ts";
+import {
+  type BackupCalls,
+  type BackupContext,
+  type BackupStatus,
+  callerOf,
+  handlerOf,
+  type ToldStatus,
+} from "./backup_calls.ts";
+import { BLOCK_BYTES } from "./data_object.ts";
+import { writerOf } from "./names.ts";
+import { Planner } from "./planner.ts";
+import { Uploader } from "./uploader.ts";
+
+/** How often Raft's leader calls the nodes, if rounds aren't more frequent, milliseconds. */
+const APPOINT_MS = 2000;
+/** A planner stops when it wasn't appointed again for so long, milliseconds. */
+const TENURE_MS = 15_000;
+
+const BOUNDS: BucketBounds = {
+  roundMsMax: 3_600_000,
+  sweepEveryMs: 86_400_000,
+  silentMs: 60_000,
+  pieceBytes: 1024 * 1024,
+  sharedBytes: 16 * 1024 * 1024,
+  blockBytes: BLOCK_BYTES,
+};
+
+const UNKNOWN: Omit<ToldStatus, "behindMs"> = {
+  ...{ momentMs: null, pendingBytes: 0, error: null, isCopy: false },
+  ...{ silent: [], missing: [], sweepError: null },
+};
+
+/** What the backup is made from. */
+export interface BackupParts
+  extends Omit<BackupContext, keyof BucketBounds | keyof BucketConfig | "call" | "writer"> {
+  config: BucketConfig;
+  bounds?: Partial<BucketBounds> | undefined;
+  nodeEpoch: string;
+  raft: Pick<RaftNode, "isLeader" | "status">;
+  peers: Pick<Peers, "call">;
+  segments: Pick<Segments, "led" | "replicas">;
+  isDiskFull: () => boolean;
+}
+
+/** One per node that has a bucket. */
+export class Backup {
+  /** Answers the other nodes. */
+  readonly handler: MethodHandler;
+  readonly #parts: BackupParts;
+  readonly #context: BackupContext;
+  readonly #stop = new AbortController();
+  readonly #uploader: Uploader;
+  readonly #startedMs: number;
+  #timer: Timer | null = null;
+  #planning: { planner: Planner; tenure: string; end: Timer | null } | null = null;
+  /** On Raft's leader: whom it has appointed, and how many before. */
+  #appointed = { node: 0, term: 0, count: 0 };
+  #status = UNKNOWN;
+  /** By this node's clock: the bucket has all that was acknowledged before. */
+  #currentMs: number | null = null;
+  /** Logs that are gone, and stay until the end of the round. `null`: there is no round. */
+  #withheld: { names: Set<string>; end: Timer } | null = null;
+  /** Those of earlier rounds, until they are deleted. */
+  readonly #released: Set<string> = new Set();
+
+  constructor(parts: BackupParts) {
+    const { bounds, config, nodeEpoch, nodeId, segments } = parts;
+    const calls: BackupCalls = {
+      appoint: (told) => Promise.resolve(this.#onAppoint(told)),
+      ends: (asked) =>
+        Promise.resolve(asked.map(([partition, number]) => {
+          const led = segments.led(partition);
+          if (led?.number !== number) return null;
+          // ⛔ Rule 2. What only some disks have may never be part of the segment.
+          const { bytes, offset, position } = led.writer.committed;
+          return { position, offset, bytes };
+        })),
+      withhold: (ms) => Promise.resolve(this.#withhold(ms)),
+      upload: (job) => this.#uploader.upload(job),
+    };
+    this.#parts = parts;
+    this.#context = {
+      ...{ ...parts, ...config, ...BOUNDS, ...bounds },
+      writer: writerOf({ id: nodeId, nodeEpoch }),
+      call: callerOf(parts, calls),
+    };
+    this.#uploader = new Uploader(this.#context, this.#stop.signal);
+    this.#startedMs = parts.clock.nowMs();
+    this.handler = handlerOf(calls);
+  }
+
+  start(): void {
+    const { clock, everyMs } = this.#context;
+    this.#timer = clock.after(Math.min(APPOINT_MS, everyMs / 2), async () => {
+      if (this.#parts.raft.isLeader) await this.#appoint();
+      if (!this.#stop.signal.aborted) this.start();
+    });
+  }
+
+  stop(): void {
+    this.#stop.abort(new RefusedError("this node stops"));
+    this.#timer?.cancel();
+    this.#withheld?.end.cancel();
+    this.#endPlanning();
+  }
+
+  /** As Raft's leader has told it last. */
+  get status(): BackupStatus {
+    const behindMs = this.#context.clock.nowMs() - (this.#currentMs ?? this.#startedMs);
+    return { ...this.#status, behindMs: Math.round(behindMs) };
+  }
+
+  /** Whether a log that is gone stays for the round in progress. Clients need the room more than the backup does. */
+  isWithheld(name: string): boolean {
+    if (this.#released.has(name) || this.#parts.isDiskFull()) return false;
+    return this.#withheld?.names.add(name) !== undefined;
+  }
+
+  #withhold(ms: number): null {
+    const { clock, segments } = this.#parts;
+    const names = [...this.#withheld?.names ?? []];
+    this.#withheld?.end.cancel();
+    if (this.#stop.signal.aborted) return null;
+    this.#withheld = ms > 0
+      ? { names: new Set(), end: clock.after(ms, () => this.#withhold(0)) }
+      : null;
+    if (names.length === 0) return null;
+    for (const name of names) this.#released.add(name);
+    segments.replicas.segmentsRemoved(null)
+      .then(() => names.forEach((name) => this.#released.delete(name)));
+    return null;
+  }
+
+  async #appoint(): Promise<void> {
+    const { call, clock, isLive, logger, metadata, nodeId } = this.#context;
+    const { term } = this.#parts.raft.status;
+    if (term !== this.#appointed.term) this.#appointed = { node: nodeId, term, count: 0 };
+    const { count, node } = this.#appointed;
+    const behindMs = this.#currentMs === null ? null : clock.nowMs() - this.#currentMs;
+    const told = {
+      ...{ planner: this.#status.isCopy ? 0 : node, tenure: `${term} ${count}` },
+      status: { ...this.#status, behindMs },
+    };
+    const nodes = [...metadata.state.nodes.keys()].filter(isLive);
+    const replies = await Promise.all(
+      nodes.map((id) => call(id, "appoint", told).catch(() => null)),
+    );
+    const conflict = replies.find((reply) => reply?.conflict)?.conflict ?? null;
+    const planned = replies[nodes.indexOf(node)]?.planned;
+    if (conflict !== null) {
+      if (!this.#status.isCopy) logger.log("error", `the backup has stopped: ${conflict}`);
+      this.#status = { ...this.#status, pendingBytes: 0, error: conflict, isCopy: true };
+      return;
+    }
+    if (planned) {
+      const { isCutOff: _, ...status } = planned;
+      // A new planner knows less than the last one did.
+      const isNew = status.behindMs === null && status.error === null;
+      this.#learn(isNew ? { ...told.status, pendingBytes: status.pendingBytes } : status);
+    }
+    this.#status = { ...this.#status, isCopy: false };
+    if (planned?.isCutOff === false) return;
+    const next = nodes[(nodes.indexOf(node) + 1) % nodes.length] ?? nodeId;
+    if (next !== node) this.#appointed = { node: next, term, count: count + 1 };
+  }
+
+  #learn({ behindMs, ...status }: ToldStatus): void {
+    this.#status = { ...status, momentMs: status.momentMs ?? this.#status.momentMs };
+    if (behindMs === null) return;
+    const currentMs = this.#context.clock.nowMs() - behindMs;
+    this.#currentMs = Math.max(this.#currentMs ?? -Infinity, currentMs);
+  }
+
+  #onAppoint(
+    { planner, status, tenure }: Parameters<BackupCalls["appoint"]>[0],
+  ): Awaited<ReturnType<BackupCalls["appoint"]>> {
+    const { clock, nodeId, raft } = this.#parts, uploader = this.#uploader;
+    if (!raft.isLeader) this.#learn(status);
+    const { conflict } = uploader;
+    const isAppointed = planner === nodeId && conflict === null && !this.#stop.signal.aborted;
+    if (!isAppointed || this.#planning?.tenure !== tenure) this.#endPlanning();
+    if (!isAppointed) return { conflict, planned: null };
+    const planning = this.#planning ??= {
+      planner: new Planner(this.#context, { uploader, applied: () => raft.status.applied }),
+      ...{ tenure, end: null },
+    };
+    planning.end?.cancel();
+    planning.end = clock.after(TENURE_MS, () => this.#endPlanning());
+    return { conflict, planned: planning.planner.status };
+  }
+
+  #endPlanning(): void {
+    this.#planning?.planner.stop();
+    this.#planning?.end?.cancel();
+    this.#planning = null;
+  }
+}

@@ -1,0 +1,148 @@
+/**
+ * What the nodes ask each other for the backup. A request is JSON, `[name of the call, its argument]`, and so is the reply.
+ *
+ * @module
+ */
+
+import type { Crc32c, LogStore } from "../../storage/mod.ts";
+import type { Clock, Logger, ObjectStore } from "../../world/mod.ts";
+import {
+  type BucketBounds,
+  type BucketConfig,
+  CallTimeoutError,
+  REQUEST_TIMEOUT_MS,
+  withLimit,
+} from "../common/mod.ts";
+import type { Metadata, MetadataMachine } from "../metadata/mod.ts";
+import { METHOD, type MethodHandler, type Peers } from "../rpc/mod.ts";
+import type { SegmentHeader } from "./data_object.ts";
+import type { SegmentId } from "./names.ts";
+
+/** How the backup is doing. All nodes know it. */
+export interface BackupStatus {
+  /** The age of the newest moment, or of the last round that found nothing new. Without any: how long the node has run. */
+  behindMs: number;
+  /** The time of the newest moment, by the bucket's clock; `null`: none is known. */
+  momentMs: number | null;
+  /** About what the present round has yet to upload. */
+  pendingBytes: number;
+  /** Why the last round has left no moment; `null`: it has. */
+  error: string | null;
+  /** Another cluster with this id writes to the bucket, so this one has stopped. `error` says how that was found. */
+  isCopy: boolean;
+  /** The first partitions that the newest moment is without. */
+  silent: string[];
+  /** The first objects that are missing or archived, and can't be uploaded again. */
+  missing: string[];
+  /** Why the last sweep failed; `null`: it didn't. */
+  sweepError: string | null;
+}
+
+/** The same between nodes. `behindMs`: `null` if it isn't known. */
+export type ToldStatus = Omit<BackupStatus, "behindMs"> & { behindMs: number | null };
+
+/** A committed end of a segment's log. */
+export interface LogEnd {
+  readonly position: number;
+  readonly offset: number;
+  /** Of payloads. */
+  readonly bytes: number;
+}
+
+/** The records between two positions of a log. ⛔ They are committed. */
+export interface LogRange extends SegmentId {
+  readonly from: number;
+  readonly to: number;
+}
+
+/** One object to write. Only `minutes` and `days` have several ranges. */
+export interface UploadJob {
+  readonly object:
+    | { kind: "segment"; header: SegmentHeader }
+    | { kind: "piece" }
+    | { kind: "minutes" | "days"; timeMs: number };
+  readonly ranges: readonly LogRange[];
+  /** Only find the checksum that the object would have. */
+  readonly isDry: boolean;
+  /** All jobs with this key read so fast together. */
+  readonly pace: { key: string; bytesPerSecond: number };
+}
+
+/** The object is in the bucket, with all ranges but those that failed. If that is its only one, there is no object. */
+export interface UploadResult {
+  readonly name: string;
+  readonly checksum: number;
+  readonly failures: { range: number; isDamaged: boolean; reason: string }[];
+}
+
+/** What a node does for the backup. */
+export interface BackupCalls {
+  /** From Raft's leader: who plans (0: nobody), since when, and how the backup is doing. */
+  appoint(
+    told: { planner: number; tenure: string; status: ToldStatus },
+  ): Promise<{ conflict: string | null; planned: (ToldStatus & { isCutOff: boolean }) | null }>;
+  /** How far these open segments are committed; `null`: the node doesn't lead it. */
+  ends(segments: readonly (readonly [string, number])[]): Promise<(LogEnd | null)[]>;
+  /** Deletes the logs that were withheld so far, and withholds those that go within the next milliseconds. */
+  withhold(ms: number): Promise<null>;
+  upload(job: UploadJob): Promise<UploadResult>;
+}
+
+/** Calls any node, also this one. */
+export type CallNode = <Name extends keyof BackupCalls>(
+  node: number,
+  name: Name,
+  request: Parameters<BackupCalls[Name]>[0],
+  timeoutMs?: number,
+) => ReturnType<BackupCalls[Name]>;
+
+/** What all parts of a node's backup share. */
+export interface BackupContext extends BucketConfig, BucketBounds {
+  readonly nodeId: number;
+  /** The cluster's id. ⛔ Nothing is written or deleted elsewhere. */
+  readonly folder: string;
+  /** See `writerOf()`. */
+  readonly writer: string;
+  readonly store: ObjectStore;
+  readonly logs: Pick<LogStore, "get">;
+  readonly machine: Pick<MetadataMachine, "follow" | "index">;
+  readonly metadata: Pick<Metadata, "propose" | "refresh" | "state">;
+  readonly isLive: (node: number) => boolean;
+  readonly call: CallNode;
+  readonly clock: Clock;
+  readonly crc32c: Crc32c;
+  readonly logger: Logger;
+}
+
+/** Returns what calls the nodes. */
+export function callerOf(
+  { clock, nodeId, peers }: { clock: Clock; nodeId: number; peers: Pick<Peers, "call"> },
+  own: BackupCalls,
+): CallNode {
+  const call = async (node: number, name: string, request: never, timeoutMs: number) => {
+    if (node !== nodeId) {
+      return decode(await peers.call(node, METHOD.backup, encode([name, request]), { timeoutMs }));
+    }
+    const reply = own[name as keyof BackupCalls](request);
+    if (await withLimit(clock, timeoutMs, reply)) return await reply;
+    throw new CallTimeoutError(`node ${node} did not end "${name}" within ${timeoutMs} ms`);
+  };
+  return ((node, name, request, timeoutMs = REQUEST_TIMEOUT_MS) =>
+    call(node, name, request as never, timeoutMs)) as CallNode;
+}
+
+/** Returns what answers the other nodes. */
+export function handlerOf(own: BackupCalls): MethodHandler {
+  return async (body) => {
+    const [name, request] = decode(body) as [keyof BackupCalls, never];
+    return encode(await own[name](request));
+  };
+}
+
+function encode(value: unknown): Uint8Array {
+  return new TextEncoder().encode(JSON.stringify(value));
+}
+
+function decode(bytes: Uint8Array): unknown {
+  return JSON.parse(new TextDecoder().decode(bytes));
+}

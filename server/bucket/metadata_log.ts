@@ -1,0 +1,72 @@
+/**
+ * The metadata that moments need: a snapshot, and the committed commands since then.
+ *
+ * @module
+ */
+
+import { UnavailableError } from "../common/mod.ts";
+import { encodeSnapshot } from "../metadata/mod.ts";
+import type { BackupContext } from "./backup_calls.ts";
+import { encodeSnapshotObject, type IndexedCommand } from "./moment.ts";
+
+/** Moments repeat at least so many bytes of commands before a new snapshot is worth its request. */
+const REPEATED_BYTES_MIN = 64 * 1024;
+/** While no moment is written, at most so many bytes of commands are collected. */
+const COMMAND_BYTES_MAX = 16 * 1024 * 1024;
+
+/** See {@link MetadataLog}. */
+export interface Snapshot {
+  readonly index: number;
+  /** The bytes of its object; `null`: the bucket has it. */
+  object: Uint8Array | null;
+  /** The bucket's time of the last round that has made it, or written a moment with it. */
+  usedMs: number;
+  /** How many more bytes of commands the moments may repeat. */
+  budgetBytes: number;
+  readonly commands: IndexedCommand[];
+  commandBytes: number;
+}
+
+/** One per planner. */
+export class MetadataLog {
+  /** Ends the collection. */
+  readonly close: () => void;
+  readonly #context: BackupContext;
+  #snapshot: Snapshot | null = null;
+
+  constructor(context: BackupContext) {
+    this.#context = context;
+    this.close = context.machine.follow((applied) => {
+      const snapshot = this.#snapshot;
+      if (snapshot === null) return;
+      snapshot.commandBytes += applied?.bytes.length ?? Infinity;
+      if (snapshot.commandBytes > COMMAND_BYTES_MAX) this.#snapshot = null;
+      else snapshot.commands.push({ index: applied!.index, bytes: applied!.bytes.slice() });
+    });
+  }
+
+  /** Returns the snapshot for a round that began at this time of the bucket. It is not newer than the present state. */
+  begin(startMs: number): Snapshot {
+    const { crc32c, machine, metadata, roundMsMax } = this.#context;
+    const known = this.#snapshot;
+    // ⛔ The sweep deletes a snapshot with the last moment that names it.
+    if (known && known.budgetBytes > 0 && startMs - known.usedMs <= roundMsMax) return known;
+    const object = encodeSnapshotObject(encodeSnapshot(metadata.state), crc32c);
+    return this.#snapshot = {
+      ...{ index: machine.index, object, usedMs: startMs, commands: [], commandBytes: 0 },
+      budgetBytes: Math.max(object.length, REPEATED_BYTES_MIN),
+    };
+  }
+
+  /** Returns the commands from the snapshot up to the present state. @throws {UnavailableError} if some are missing. */
+  commandsSince(snapshot: Snapshot): IndexedCommand[] {
+    if (snapshot !== this.#snapshot) throw new UnavailableError("metadata has changed too much");
+    snapshot.budgetBytes -= snapshot.commandBytes;
+    return [...snapshot.commands];
+  }
+
+  /** The next round makes a new snapshot. */
+  renew(): void {
+    if (this.#snapshot !== null) this.#snapshot.budgetBytes = 0;
+  }
+}

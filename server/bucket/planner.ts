@@ -1,0 +1,467 @@
+/**
+ * Plans the backup: in each round it asks how far the partitions are, has the rest uploaded, and writes a moment. It knows
+ * nothing that it can't learn again from metadata and the newest moment, and two planners at a time do no harm.
+ *
+ * @module
+ */
+
+import {
+  MalformedError,
+  nextTurn,
+  ObjectStoreError,
+  sleep,
+  visitInTurns,
+} from "../../world/mod.ts";
+import { REQUEST_TIMEOUT_MS, UnavailableError } from "../common/mod.ts";
+import { type SegmentInfo, segmentOf } from "../metadata/mod.ts";
+import type { BackupContext, LogEnd, ToldStatus } from "./backup_calls.ts";
+import { MetadataLog, type Snapshot } from "./metadata_log.ts";
+import {
+  encodeMoment,
+  isSameAnswer,
+  listMoments,
+  type Moment,
+  type MomentPartition,
+  readMoment,
+} from "./moment.ts";
+import { momentObjectName, snapshotObjectName } from "./names.ts";
+import { type FailingSince, NO_END, Survey, type Surveyed } from "./survey.ts";
+import { Sweeper } from "./sweep.ts";
+import type { Uploader } from "./uploader.ts";
+import { bytesOf, Upload, Uploads } from "./uploads.ts";
+
+/** The pause after a failed round doubles from this up to a quarter of the time between rounds, milliseconds. */
+const RETRY_MS_MIN = 100;
+/** After so many rounds in which the bucket didn't answer this node, another one should plan. */
+const CUT_OFF_ROUNDS = 3;
+/** For so many rounds' time at most, nodes keep the logs that a round may need. */
+const WITHHELD_ROUNDS = 5;
+/** Names in the status, and tail objects that a moment names. */
+const SHOWN_MAX = 10;
+const TAILS_MAX = 1000;
+const PARTITIONS_PER_TURN = 512;
+const WARNING_MS = 30_000;
+
+/** What a planner needs besides. */
+export interface PlannerParts {
+  readonly uploader: Uploader;
+  /** The index of the last entry of Raft that this node has applied. */
+  readonly applied: () => number;
+}
+
+/** What the questions of a round have found. */
+interface Asked extends Pick<Moment, "commands" | "indexAfter" | "indexBefore" | "startMs"> {
+  readonly snapshot: Snapshot;
+  readonly partitions: readonly Surveyed[];
+}
+
+/** The newest moment. */
+interface Newest extends Pick<Moment, "indexAfter" | "indexBefore" | "timeMs"> {
+  readonly partitions: ReadonlyMap<string, MomentPartition>;
+}
+
+/** Runs from its creation until {@link stop}. */
+export class Planner {
+  readonly #context: BackupContext;
+  readonly #parts: PlannerParts;
+  readonly #stop = new AbortController();
+  readonly #uploads: Uploads;
+  readonly #log: MetadataLog;
+  readonly #sweeper: Sweeper;
+  readonly #silentSinceMs: FailingSince = new Map();
+  #failingSinceMs: FailingSince = new Map();
+  /** ⛔ Rule 3. How far the pieces in the bucket go without a gap, by {@link keyOf}. */
+  #covered: Map<string, LogEnd> = new Map();
+  /** `undefined`: the bucket wasn't asked yet. */
+  #newest: Newest | null | undefined;
+  /** By the node's clock: the bucket has all that was acknowledged before. */
+  #currentMs: number | null = null;
+  /** The same by the moment of an earlier planner. It isn't shown at once, since nothing may have changed for days. */
+  #inherited: { currentMs: number; shownFromMs: number } | null = null;
+  #isIdle = true;
+  #isMomentDue = false;
+  #isStoring = false;
+  #running: readonly Upload[] = [];
+  #lost: string[] = [];
+  #silent: string[] = [];
+  #error: string | null = null;
+  #unanswered = 0;
+  #warnedMs = -Infinity;
+
+  constructor(context: BackupContext, parts: PlannerParts) {
+    this.#context = context;
+    this.#parts = parts;
+    this.#uploads = new Uploads(context, this.#stop.signal);
+    this.#log = new MetadataLog(context);
+    this.#sweeper = new Sweeper(context, {
+      ...{ uploads: this.#uploads, signal: this.#stop.signal },
+      coveredOf: (partition, segment) => this.#coveredOf(partition, segment),
+      // A rule of the bucket may have deleted or archived the newest moment, or its snapshot.
+      onListed: () => {
+        this.#isMomentDue = true;
+        this.#log.renew();
+      },
+    });
+    this.#run();
+  }
+
+  stop(): void {
+    this.#stop.abort(new UnavailableError("this node no longer plans the backup"));
+    this.#log.close();
+  }
+
+  /** `isCutOff`: this node doesn't reach the bucket. */
+  get status(): ToldStatus & { isCutOff: boolean } {
+    const nowMs = this.#context.clock.nowMs(), old = this.#inherited;
+    const currentMs = this.#currentMs ?? (old && nowMs >= old.shownFromMs ? old.currentMs : null);
+    return {
+      behindMs: currentMs === null ? null : nowMs - currentMs,
+      momentMs: this.#newest?.timeMs ?? null,
+      pendingBytes: bytesOf(this.#running.filter(({ isDone }) => !isDone)),
+      error: this.#error,
+      isCopy: false,
+      silent: this.#silent,
+      missing: [...this.#sweeper.missing, ...this.#lost].slice(0, SHOWN_MAX),
+      sweepError: this.#sweeper.error,
+      isCutOff: this.#unanswered >= CUT_OFF_ROUNDS,
+    };
+  }
+
+  async #run(): Promise<void> {
+    const { clock, everyMs } = this.#context, { signal } = this.#stop;
+    for (let failures = 0; !signal.aborted;) {
+      const beganMs = clock.nowMs();
+      // The objects of segments take turns with the rounds, unless a round is long.
+      const timer = clock.after(everyMs, () => this.#storeSegments());
+      const cancel = () => timer.cancel();
+      signal.addEventListener("abort", cancel);
+      try {
+        await this.#round();
+        [this.#currentMs, this.#error, this.#unanswered, failures] = [beganMs, null, 0, 0];
+        this.#sweeper.maybeSweep();
+      } catch (error) {
+        failures++;
+        if (!signal.aborted) this.#onFailed(error as Error, failures);
+      }
+      signal.removeEventListener("abort", cancel);
+      cancel();
+      this.#storeSegments();
+      const pauseMs = failures === 0
+        ? beganMs + everyMs - clock.nowMs()
+        : Math.min(RETRY_MS_MIN * 2 ** (failures - 1), everyMs / 4);
+      await sleep(clock, Math.max(0, pauseMs), signal).catch(() => {});
+    }
+  }
+
+  #onFailed(error: Error, failures: number): void {
+    const { clock, logger } = this.#context;
+    this.#error = error.message;
+    if (error instanceof ObjectStoreError) {
+      this.#unanswered++;
+      // It wasn't their fault.
+      this.#failingSinceMs.clear();
+    }
+    // Most failovers cost a round or two.
+    const isDue = failures >= CUT_OFF_ROUNDS && clock.nowMs() - this.#warnedMs >= WARNING_MS;
+    if (isDue) this.#warnedMs = clock.nowMs();
+    const text = "a round of the backup failed, the next one tries again";
+    logger.log(isDue ? "warn" : "debug", text, { reason: error.message });
+  }
+
+  async #storeSegments(): Promise<void> {
+    const isWanted = this.#newest !== undefined && this.#unanswered === 0;
+    if (!isWanted || this.#isStoring || this.#stop.signal.aborted) return;
+    this.#isStoring = true;
+    try {
+      this.#lost = await this.#uploads.storeSegments();
+    } catch (error) {
+      if (error !== this.#stop.signal.reason) throw error;
+    } finally {
+      this.#isStoring = false;
+    }
+  }
+
+  async #round(): Promise<void> {
+    const { everyMs, store } = this.#context;
+    if (this.#newest === undefined) await this.#takeOver();
+    // An idle cluster sends nothing to the bucket.
+    if (this.#isIdle && !this.#isMomentDue && await this.#isStillIdle()) return;
+    const startMs = Math.floor(await store.nowMs());
+    this.#unanswered = 0;
+    await this.#withhold(Math.max(WITHHELD_ROUNDS * everyMs, REQUEST_TIMEOUT_MS));
+    try {
+      const asked = await this.#ask(startMs);
+      this.#isIdle = this.#isUnchanged(asked);
+      if (!this.#isIdle || this.#isMomentDue) await this.#writeMoment(asked);
+    } finally {
+      this.#running = [];
+      if (!this.#stop.signal.aborted) await this.#withhold(0);
+    }
+  }
+
+  /** Learns from the newest moment how far the bucket is. From an older one, it would only upload something twice. */
+  async #takeOver(): Promise<void> {
+    const { clock, everyMs, folder, metadata, store } = this.#context;
+    const listed = (await listMoments(store, folder)).at(-1);
+    const moment = listed && await readMoment(this.#context, listed.name).catch((error) => {
+      const isGone = error.kind === "missing" || error.kind === "archived";
+      if (!isGone && !(error instanceof MalformedError)) throw error;
+    });
+    if (!moment) return void (this.#newest = null);
+    const currentMs = clock.nowMs() - Math.max(0, await store.nowMs() - moment.startMs);
+    await this.#confirm();
+    let isAhead = moment.indexAfter > this.#parts.applied();
+    await visitInTurns(clock, moment.partitions, {
+      perTurn: PARTITIONS_PER_TURN,
+      visit: ({ bytes, name, second }) => {
+        const info = metadata.state.partitions.get(name);
+        for (const segment of info?.segments ?? []) {
+          if (segment.number > second.segment || segment.generation > 0) continue;
+          const end = segment.number === second.segment ? { ...second, bytes } : endOf(segment);
+          if (segment.count !== null && !segment.mayHaveLost) {
+            isAhead ||= segment.length! < end.position;
+          } else isAhead ||= segment.count === null && segment.number < second.segment;
+          if (segment.stored === null) this.#covered.set(keyOf(name, segment.number), end);
+        }
+      },
+    });
+    if (isAhead) throw this.#parts.uploader.foundCopy(`${listed!.name} is ahead of this cluster`);
+    this.#inherited = { currentMs, shownFromMs: clock.nowMs() + everyMs };
+    await this.#remember(moment);
+  }
+
+  async #remember({ indexAfter, indexBefore, partitions: all, timeMs }: Moment): Promise<void> {
+    await nextTurn(this.#context.clock);
+    const partitions = new Map(all.map((partition) => [partition.name, partition]));
+    this.#newest = { indexAfter, indexBefore, timeMs, partitions };
+    this.#silent = all.filter(({ isSilent }) => isSilent).slice(0, SHOWN_MAX).map(({ name }) =>
+      name
+    );
+  }
+
+  /** Without a majority no partition can answer, and none is silent for that. */
+  async #confirm(): Promise<void> {
+    await this.#context.metadata.refresh({ timeoutMs: REQUEST_TIMEOUT_MS }).catch((error) => {
+      this.#silentSinceMs.clear();
+      throw error;
+    });
+  }
+
+  #survey(): Survey {
+    const own = { silentSinceMs: this.#silentSinceMs, signal: this.#stop.signal };
+    return new Survey(this.#context, own);
+  }
+
+  async #isStillIdle(): Promise<boolean> {
+    const { machine } = this.#context;
+    await this.#confirm();
+    if (machine.index !== this.#newest?.indexBefore) return false;
+    const survey = this.#survey();
+    await survey.askFirst().finally(survey.close);
+    const partitions = survey.result();
+    for (const partition of partitions) partition.second = partition.first;
+    const indexes = { indexBefore: survey.indexBefore, indexAfter: machine.index };
+    return this.#isUnchanged({ ...indexes, partitions });
+  }
+
+  #isUnchanged(asked: Pick<Asked, "indexAfter" | "indexBefore" | "partitions">): boolean {
+    const newest = this.#newest;
+    if (newest?.indexBefore !== asked.indexBefore || newest.indexAfter !== asked.indexAfter) {
+      return false;
+    }
+    return asked.partitions.every(({ first, info, isSilent, second }) => {
+      const old = newest.partitions.get(info.name);
+      if (old?.isSilent !== isSilent) return false;
+      return isSilent || (isSameAnswer(old.first, first) && isSameAnswer(old.second, second));
+    });
+  }
+
+  /**
+   * Compaction may replace a segment within a second, and retention delete it. If the nodes didn't keep its log until the end
+   * of the round, a busy `$cursors` alone would spoil each round.
+   */
+  async #withhold(ms: number): Promise<void> {
+    const { call, isLive, metadata } = this.#context;
+    const nodes = [...metadata.state.nodes.keys()].filter(isLive);
+    await Promise.allSettled(nodes.map((node) => call(node, "withhold", ms)));
+  }
+
+  async #ask(startMs: number): Promise<Asked> {
+    await this.#confirm();
+    const snapshot = this.#log.begin(startMs);
+    const survey = this.#survey();
+    try {
+      await nextTurn(this.#context.clock);
+      await survey.askFirst();
+      await survey.askAgain();
+      return {
+        ...{ startMs, snapshot, indexBefore: survey.indexBefore, partitions: survey.result() },
+        ...{ indexAfter: this.#context.machine.index, commands: this.#log.commandsSince(snapshot) },
+      };
+    } finally {
+      survey.close();
+    }
+  }
+
+  async #writeMoment({ snapshot, partitions: surveyed, ...asked }: Asked): Promise<void> {
+    const { clock, crc32c, folder, store, writer } = this.#context;
+    const { uploader } = this.#parts;
+    // ⛔ M7. No node's clock counts. A store that tells whole seconds may mean the end of that second.
+    const toldMs = Math.floor(await store.nowMs());
+    const latestMs = toldMs % 1000 === 0 ? toldMs + 999 : toldMs;
+    const timeMs = Math.max(latestMs, (this.#newest?.timeMs ?? 0) + 1);
+    const wasDue = this.#isMomentDue;
+    // ⛔ M4. All that the moment names is in the bucket before it.
+    const partitions = await this.#upload(surveyed, timeMs);
+    if (snapshot.object !== null) {
+      const name = snapshotObjectName(folder, snapshot.index);
+      await uploader.put(name, snapshot.object, { looksFirst: true });
+      snapshot.object = null;
+    }
+    const tails = this.#uploads.tails.slice(-TAILS_MAX).map((name) =>
+      name.slice(folder.length + 1)
+    );
+    const moment = { ...asked, timeMs, snapshotIndex: snapshot.index, tails, partitions };
+    const isWhole = !partitions.some(({ isSilent }) => isSilent);
+    const name = momentObjectName(folder, { ...moment, writer, isWhole });
+    if (await this.#isLate(asked)) throw tooLong();
+    this.#stop.signal.throwIfAborted();
+    await nextTurn(clock);
+    const failure = await uploader.put(name, encodeMoment(moment, crc32c), { looksFirst: false })
+      .then(() => null, (error: Error) => error);
+    if (await this.#isLate(asked)) {
+      await store.delete(name);
+      throw tooLong();
+    }
+    if (failure !== null) throw failure;
+    snapshot.usedMs = asked.startMs;
+    this.#uploads.tails.length = 0;
+    if (wasDue && snapshot.budgetBytes > 0) this.#isMomentDue = false;
+    await this.#remember(moment);
+  }
+
+  /** ⛔ M5. Otherwise a planner stands still for eight days, and then writes a moment whose segments the sweep has deleted. */
+  async #isLate({ startMs }: { startMs: number }): Promise<boolean> {
+    return await this.#context.store.nowMs() - startMs > this.#context.roundMsMax;
+  }
+
+  /** Uploads what the bucket lacks up to the second answers, and returns the partitions as the moment has them. */
+  async #upload(surveyed: readonly Surveyed[], timeMs: number): Promise<MomentPartition[]> {
+    const { clock, everyMs } = this.#context, perTurn = PARTITIONS_PER_TURN;
+    const covered = new Map<string, LogEnd>();
+    const planned: { partition: Surveyed; uploads: Upload[] }[] = [];
+    await visitInTurns(clock, surveyed, {
+      perTurn,
+      visit: (partition) =>
+        void planned.push({ partition, uploads: this.#plan(partition, covered) }),
+    });
+    this.#covered = covered;
+    this.#running = planned.flatMap(({ uploads }) => uploads);
+    await this.#uploads.run(this.#running, { kind: "minutes", timeMs, spreadMs: everyMs / 2 });
+    this.#uploads.tails.splice(0, this.#uploads.tails.length - TAILS_MAX);
+    const failingSinceMs: FailingSince = new Map(), partitions: MomentPartition[] = [];
+    let problem: string | undefined;
+    await visitInTurns(clock, planned, {
+      perTurn,
+      visit: ({ partition, uploads }) => {
+        const result = this.#conclude(partition, uploads, failingSinceMs);
+        if (typeof result === "string") problem ??= result;
+        else partitions.push(result);
+      },
+    });
+    this.#failingSinceMs = failingSinceMs;
+    if (problem !== undefined) throw new UnavailableError(problem);
+    return partitions;
+  }
+
+  /** Returns what is to be uploaded of a partition. `covered` gets what is still of use. */
+  #plan(partition: Surveyed, covered: Map<string, LogEnd>): Upload[] {
+    const { info, segments } = partition, uploads: Upload[] = [];
+    if (partition.isSilent) partition.second = this.#standing(partition, segments.at(-1)!);
+    for (const segment of segments) {
+      const from = this.#coveredOf(info.name, segment);
+      if (from !== NO_END) covered.set(keyOf(info.name, segment.number), from);
+      if (segment.number > partition.second.segment) continue;
+      // Without replicas it is a hole that a restore has left.
+      if (this.#uploads.hasObject(segment) || segment.replicas.length === 0) continue;
+      const to = endIn(partition, segment), bytes = to.bytes - from.bytes;
+      if (to.position < from.position && segment.count === null) {
+        throw this.#parts.uploader.foundCopy(`it has more of ${info.name} than this cluster`);
+      }
+      if (to.position <= from.position) continue;
+      // Its object is needed anyway. If most of it would be in the tail, too, only the object is written.
+      const isObject = segment.generation > 0 || (segment.count !== null &&
+        bytes >= Math.max(this.#context.pieceBytes, segment.bytes! / 2));
+      const part = isObject ? null : { from: from.position, to: to.position, bytes };
+      uploads.push(new Upload(info, segment, part));
+    }
+    return uploads;
+  }
+
+  /** Notes what was uploaded of a partition. Returns its place in the moment, or why there can be no moment. */
+  #conclude(
+    partition: Surveyed,
+    uploads: readonly Upload[],
+    failingSinceMs: FailingSince,
+  ): MomentPartition | string {
+    const { clock, metadata, silentMs } = this.#context;
+    const { bornSegment, name } = partition.info, now = metadata.state.partitions.get(name);
+    let firstSegment = 0, failed: Upload | undefined;
+    for (const upload of uploads) {
+      const { isDone, isObject, segment } = upload;
+      if (isDone) {
+        if (!isObject) this.#covered.set(keyOf(name, segment.number), endIn(partition, segment));
+      } else if (now?.bornSegment === bornSegment && segment.number < now.segments[0]!.number) {
+        // It was trimmed before its upload. With a retention of seconds there would hardly be any moment otherwise.
+        [firstSegment, failed] = [segment.number + 1, undefined];
+      } else if (!this.#uploads.isLost(upload)) failed ??= upload;
+    }
+    let { first, isSilent, second } = partition;
+    if (failed !== undefined) {
+      const problem = `${name} could not be uploaded: ${failed.reason}`;
+      // The next round has its new form, or is without the deleted topic.
+      if (
+        now?.bornSegment !== bornSegment || segmentOf(now, failed.segment.number) !== failed.segment
+      ) {
+        return problem;
+      }
+      failingSinceMs.set(name, this.#failingSinceMs.get(name) ?? clock.nowMs());
+      if (clock.nowMs() - failingSinceMs.get(name)! < silentMs) return problem;
+      [isSilent, second] = [true, this.#standing(partition, failed.segment)];
+    }
+    const old = this.#newest?.partitions.get(name)?.first;
+    const isOldGood = old?.segment === second.segment && old.position <= second.position;
+    const { bytes } = second;
+    if (isSilent) first = { ...(isOldGood ? old : second), bytes };
+    return { name, bornSegment, first, second, bytes, firstSegment, isSilent };
+  }
+
+  /** Where the bucket ends in this segment. */
+  #standing({ info }: Surveyed, segment: SegmentInfo): Surveyed["second"] {
+    const covered = this.#coveredOf(info.name, segment);
+    const isCut = segment.count !== null && covered.position > segment.length!;
+    return { ...isCut ? endOf(segment) : covered, segment: segment.number };
+  }
+
+  #coveredOf(partition: string, { generation, number }: SegmentInfo): LogEnd {
+    return generation > 0 ? NO_END : this.#covered.get(keyOf(partition, number)) ?? NO_END;
+  }
+}
+
+/** A partition never has a number twice, not even after its topic was deleted. */
+function keyOf(partition: string, segment: number): string {
+  return `${segment} ${partition}`;
+}
+
+/** How much of a segment the moment names. ⛔ Rule 2: a leader's answer and a seal have only committed records. */
+function endIn({ second }: Surveyed, segment: SegmentInfo): LogEnd {
+  return segment.number === second.segment ? second : endOf(segment);
+}
+
+function endOf({ bytes, count, length }: SegmentInfo): LogEnd {
+  return { position: length ?? 0, offset: count ?? 0, bytes: bytes ?? 0 };
+}
+
+function tooLong(): UnavailableError {
+  return new UnavailableError("the round took too long for a moment: the next one has less to do");
+}

@@ -1,0 +1,303 @@
+/**
+ * Gets ranges of logs into the bucket, for the planner: chooses the nodes, puts short ranges into shared objects, and asks the
+ * next holder after a failure. It also has each sealed segment uploaded as an object, and records that in metadata.
+ *
+ * @module
+ */
+
+import { visitInTurns } from "../../world/mod.ts";
+import { REQUEST_TIMEOUT_MS } from "../common/mod.ts";
+import {
+  isBackedUp,
+  isCompacted,
+  type PartitionInfo,
+  type SegmentInfo,
+  segmentOf,
+} from "../metadata/mod.ts";
+import type { BackupContext, LogRange, UploadJob, UploadResult } from "./backup_calls.ts";
+import { segmentIdOf, segmentObjectName } from "./names.ts";
+
+/** Objects that a node writes at a time for one purpose. Each takes a request, or some tens of milliseconds. */
+const JOBS_MAX = 4;
+/** What the store holds of one object, bytes. Those that a node writes at a time for one purpose hold twice as much at most. */
+const HELD_BYTES = 16 * 1024 * 1024;
+/** Ranges in a shared object. Its job and its index are encoded in one turn of the event loop. */
+const SHARED_RANGES_MAX = 4096;
+/** Nothing is read more slowly. */
+const BYTES_PER_SECOND_MIN = 4_000_000;
+/** An upload that is slower is given to the next holder. */
+const SLOWEST_BYTES_PER_MS = 250;
+/** For so many rounds after a failure, a node is asked last. */
+const AVOIDED_ROUNDS = 5;
+/** Segments in one pass of {@link Uploads.storeSegments}, and in one command. */
+const PASS_SEGMENTS_MAX = 20_000;
+const COMMAND_SEGMENTS_MAX = 500;
+const PARTITIONS_PER_TURN = 256;
+
+/** A range that is to be in the bucket. */
+export class Upload {
+  readonly range: LogRange;
+  readonly segment: SegmentInfo;
+  /** An estimate. */
+  readonly bytes: number;
+  /** It is the whole sealed segment, and becomes that one's object. */
+  readonly isObject: boolean;
+  readonly isCompacted: boolean;
+  /** ⛔ Only after a good answer. */
+  isDone = false;
+  /** The nodes that were asked. True: the node's replica is damaged. */
+  readonly tried: Map<number, boolean> = new Map();
+  reason = "none of its nodes answers";
+
+  constructor(
+    partition: PartitionInfo,
+    segment: SegmentInfo,
+    part: { from: number; to: number; bytes: number } | null,
+  ) {
+    const { bytes, from, to } = part ?? { from: 0, to: segment.length!, bytes: segment.bytes! };
+    this.range = { ...segmentIdOf(partition, segment), from, to };
+    this.segment = segment;
+    this.bytes = Math.max(0, bytes);
+    this.isObject = part === null;
+    this.isCompacted = isCompacted(partition.topic);
+  }
+}
+
+/** Why something is uploaded. */
+interface Purpose {
+  /** `segments`: only objects of segments, which are compared with a second replica. */
+  readonly kind: "minutes" | "days" | "segments";
+  /** The bucket's time, for names. */
+  readonly timeMs: number;
+  /** The reads are spread over so many milliseconds. */
+  readonly spreadMs: number;
+}
+
+/** One per planner. */
+export class Uploads {
+  /** The tail objects that were written. The planner empties this. */
+  readonly tails: string[] = [];
+  readonly #context: BackupContext;
+  readonly #signal: AbortSignal;
+  /** The objects of segments that metadata doesn't know yet. */
+  readonly #uploaded: WeakMap<SegmentInfo, { node: number; checksum: number }> = new WeakMap();
+  readonly #failedMs: Map<number, number> = new Map();
+  #unrecorded: Upload[] = [];
+  #recordedMs = 0;
+
+  constructor(context: BackupContext, signal: AbortSignal) {
+    this.#context = context;
+    this.#signal = signal;
+  }
+
+  /** Whether the bucket has the segment's object. */
+  hasObject(segment: SegmentInfo): boolean {
+    return segment.stored !== null || this.#uploaded.has(segment);
+  }
+
+  /** Whether a sealed segment failed because no node will ever be able to read it. */
+  isLost({ segment, tried }: Upload): boolean {
+    const { givenUp } = this.#context.metadata.state;
+    return segment.count !== null &&
+      segment.replicas.every((node) => tried.get(node) || givenUp.has(node));
+  }
+
+  /** Resolves when each one is done, or all its holders were asked. */
+  async run(uploads: readonly Upload[], purpose: Purpose): Promise<void> {
+    for (let left = uploads, { spreadMs } = purpose; left.length > 0; spreadMs /= 8) {
+      const byNode = new Map<number, Upload[]>();
+      await visitInTurns(this.#context.clock, left, {
+        perTurn: 4 * PARTITIONS_PER_TURN,
+        visit: (upload) => {
+          const node = this.#holderOf(upload.segment, upload.tried);
+          if (node === undefined) return;
+          upload.tried.set(node, false);
+          byNode.get(node)?.push(upload) ?? byNode.set(node, [upload]);
+        },
+      });
+      const wave = { ...purpose, spreadMs };
+      await Promise.all([...byNode].map(([node, own]) => this.#runAt(node, own, wave)));
+      this.#signal.throwIfAborted();
+      left = [...byNode.values()].flat().filter(({ isDone }) => !isDone);
+    }
+  }
+
+  /** Uploads the sealed segments that have no object, the oldest first. Returns the names of those that are lost. */
+  async storeSegments(): Promise<string[]> {
+    const { clock, everyMs, folder, metadata } = this.#context;
+    const uploads: Upload[] = [];
+    await visitInTurns(clock, metadata.state.partitions.values(), {
+      perTurn: PARTITIONS_PER_TURN,
+      visit: (partition) => {
+        for (const segment of isBackedUp(partition.topic) ? partition.segments : []) {
+          const isDue = segment.stored === null && segment.count !== null &&
+            segment.replicas.length > 0 && uploads.length < PASS_SEGMENTS_MAX;
+          if (isDue) uploads.push(new Upload(partition, segment, null));
+        }
+      },
+    });
+    uploads.sort((a, b) => a.segment.sealedMs - b.segment.sealedMs);
+    this.#recordedMs = clock.nowMs();
+    await this.run(uploads, { kind: "segments", timeMs: 0, spreadMs: everyMs / 2 });
+    await this.#record();
+    return uploads.filter((upload) => !upload.isDone && this.isLost(upload))
+      .map(({ range }) => segmentObjectName(folder, range));
+  }
+
+  /** The one that led the segment comes first: it has it in its page cache. */
+  #holderOf(segment: SegmentInfo, except: { has(node: number): boolean }): number | undefined {
+    const { clock, everyMs, isLive } = this.#context;
+    const sinceMs = clock.nowMs() - AVOIDED_ROUNDS * everyMs;
+    const rankOf = (node: number) =>
+      (this.#failedMs.get(node) ?? -Infinity) > sinceMs ? 2 : Number(node !== segment.leader);
+    return segment.replicas.filter((node) => !except.has(node) && isLive(node))
+      .sort((a, b) => rankOf(a) - rankOf(b))[0];
+  }
+
+  /** After the first failure of the node or its way to the bucket, it gets no more of them. */
+  async #runAt(node: number, uploads: Upload[], purpose: Purpose): Promise<void> {
+    const bytesPerSecond = Math.max(
+      BYTES_PER_SECOND_MIN,
+      1000 * bytesOf(uploads) / purpose.spreadMs,
+    );
+    const pace = { key: `${purpose.kind} ${node}`, bytesPerSecond };
+    const running = new Set<Promise<void>>();
+    let heldBytes = 0, failure: string | null = null;
+    for (const group of this.#grouped(uploads)) {
+      const bytes = Math.min(bytesOf(group), HELD_BYTES);
+      while (running.size >= JOBS_MAX || heldBytes + bytes > 2 * HELD_BYTES) {
+        await Promise.race(running);
+      }
+      if (failure !== null || this.#signal.aborted) break;
+      heldBytes += bytes;
+      const job = this.#runJob(node, group, { ...purpose, pace }).catch((error) => {
+        failure = `node ${node}: ${(error as Error).message}`;
+        this.#failedMs.set(node, this.#context.clock.nowMs());
+      }).finally(() => {
+        heldBytes -= bytes;
+        running.delete(job);
+      });
+      running.add(job);
+    }
+    await Promise.all(running);
+    if (failure !== null) { for (const upload of uploads) upload.reason = failure; }
+  }
+
+  /**
+   * Compacted topics share objects only with each other. Their segments often go before they have an object, and then the
+   * pieces stay for as long as their moments.
+   */
+  *#grouped(uploads: readonly Upload[]): Generator<Upload[]> {
+    const { pieceBytes, sharedBytes } = this.#context;
+    for (const isCompacted of [true, false]) {
+      let shared: Upload[] = [], bytes = 0;
+      for (const upload of uploads) {
+        if (upload.isCompacted !== isCompacted) continue;
+        if (upload.isObject || upload.bytes >= pieceBytes) {
+          yield [upload];
+          continue;
+        }
+        if (bytes + upload.bytes > sharedBytes || shared.length === SHARED_RANGES_MAX) {
+          if (shared.length > 0) yield shared;
+          [shared, bytes] = [[], 0];
+        }
+        shared.push(upload);
+        bytes += upload.bytes;
+      }
+      if (shared.length > 0) yield shared;
+    }
+  }
+
+  async #runJob(
+    node: number,
+    group: Upload[],
+    { kind, pace, timeMs }: Purpose & Pick<UploadJob, "pace">,
+  ): Promise<void> {
+    const first = group[0]!;
+    if (kind === "segments") return await this.#store(node, first, pace);
+    if (first.isObject) return void (first.isDone = await this.#putObject(node, first, pace));
+    const isShared = first.bytes < this.#context.pieceBytes;
+    const object = isShared ? { kind, timeMs } : { kind: "piece" as const };
+    const { failures, name } = await this.#send(node, group, { object, pace, isDry: false });
+    const failed = new Set(failures.map(({ range }) => range));
+    for (const [at, upload] of group.entries()) upload.isDone = !failed.has(at);
+    if (failed.size < group.length && kind === "minutes") this.tails.push(name);
+  }
+
+  /** Returns whether the bucket has the segment's object now. */
+  async #putObject(node: number, upload: Upload, pace: UploadJob["pace"]): Promise<boolean> {
+    if (this.hasObject(upload.segment)) return true;
+    const job = { object: objectOf(upload), pace, isDry: false };
+    const { checksum, failures } = await this.#send(node, [upload], job);
+    if (failures.length === 0) this.#uploaded.set(upload.segment, { node, checksum });
+    return failures.length === 0;
+  }
+
+  /** ⛔ All replicas may be deleted for the object's sake. So it must be what a second one has, if another one can be read. */
+  async #store(node: number, upload: Upload, pace: UploadJob["pace"]): Promise<void> {
+    const { clock, everyMs, logger, metadata } = this.#context;
+    const { range, segment } = upload;
+    const partition = metadata.state.partitions.get(range.partition);
+    const isCurrent = partition && segmentOf(partition, range.segment) === segment;
+    if (!isCurrent || segment.stored !== null) return void (upload.isDone = true);
+    const other = this.#holderOf(segment, new Set([this.#uploaded.get(segment)?.node ?? node]));
+    const dry = { object: objectOf(upload), pace: { ...pace, key: `dry ${node}` }, isDry: true };
+    const second = other === undefined ? null : this.#send(other, [upload], dry).catch(() => null);
+    if (!await this.#putObject(node, upload, pace)) return;
+    const compared = await second, first = this.#uploaded.get(segment);
+    upload.isDone = true;
+    if (first === undefined) return;
+    if (compared?.failures.length === 0 && compared.checksum !== first.checksum) {
+      const fields = { object: compared.name, nodes: `${first.node}, ${other}` };
+      return logger.log("error", "two replicas of a segment differ: it stays on the disks", fields);
+    }
+    const isFull = this.#unrecorded.push(upload) >= COMMAND_SEGMENTS_MAX;
+    if (isFull || clock.nowMs() - this.#recordedMs > everyMs / 4) await this.#record();
+  }
+
+  /** After a failure the next pass finds them again. */
+  async #record(): Promise<void> {
+    const { clock, folder, logger, metadata } = this.#context;
+    const uploads = this.#unrecorded;
+    this.#unrecorded = [];
+    this.#recordedMs = clock.nowMs();
+    if (uploads.length === 0) return;
+    const segments = uploads.map(({ range }) => range);
+    try {
+      const command = { kind: "storeSegments" as const, folder, segments };
+      await metadata.propose(command, { timeoutMs: REQUEST_TIMEOUT_MS });
+    } catch (error) {
+      logger.log("debug", "uploads are not recorded yet", { reason: (error as Error).message });
+    }
+    // ⛔ Also after a failure: the command may be applied, and a sweep may then find that the object has vanished.
+    for (const { segment } of uploads) this.#uploaded.delete(segment);
+  }
+
+  async #send(
+    node: number,
+    group: readonly Upload[],
+    job: Omit<UploadJob, "ranges">,
+  ): Promise<UploadResult> {
+    const { call, silentMs } = this.#context;
+    const timeoutMs = Math.max(silentMs, REQUEST_TIMEOUT_MS) +
+      Math.ceil(bytesOf(group) / SLOWEST_BYTES_PER_MS);
+    const ranges = group.map(({ range }) => range);
+    const result = await call(node, "upload", { ...job, ranges }, timeoutMs);
+    for (const { isDamaged, range, reason } of job.isDry ? [] : result.failures) {
+      group[range]!.tried.set(node, isDamaged);
+      group[range]!.reason = reason;
+    }
+    return result;
+  }
+}
+
+/** The sum of their estimates. */
+export function bytesOf(uploads: readonly Upload[]): number {
+  return uploads.reduce((sum, { bytes }) => sum + bytes, 0);
+}
+
+function objectOf({ range, segment }: Upload): UploadJob["object"] {
+  const { from: _, to: length, ...id } = range;
+  const { count, timestampMsMax } = segment;
+  return { kind: "segment", header: { ...id, count: count!, length, timestampMsMax } };
+}

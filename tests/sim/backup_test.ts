@@ -1,0 +1,370 @@
+/**
+ * The backup in single situations: what is in the bucket when. Segments have four messages, and a round is due each second.
+ *
+ * @module
+ */
+
+import assert from "node:assert/strict";
+import {
+  type ListedMoment,
+  listMoments,
+  readBlocks,
+  readMoment,
+  readSegmentIndex,
+  readStateBefore,
+  readTailIndex,
+  segmentIdOf,
+  segmentObjectName,
+} from "../../server/bucket/mod.ts";
+import type { BucketBounds } from "../../server/common/mod.ts";
+import { messagesOf } from "../../server/messages/mod.ts";
+import { decodeCommand, openSegmentOf } from "../../server/metadata/mod.ts";
+import { crc32cByTables as crc32c, type ReadResult } from "../../storage/mod.ts";
+import { keyedBatch } from "../helpers/messages/mod.ts";
+import { startedCluster, STEP_MS_MAX } from "./directed_cluster.ts";
+import type { SimBucket } from "./world/mod.ts";
+
+const EVERY_MS = 1000;
+const KEEP_MS = 20_000;
+const SWEEPS = { roundMsMax: 10_000, sweepEveryMs: 5000 };
+
+async function setUp(seed: string, settings = "", bounds: Partial<BucketBounds> = {}) {
+  const cluster = await startedCluster(seed, {
+    shape: {
+      ...{ bucket: { everyMs: EVERY_MS, keepMs: KEEP_MS }, monitorCheckMs: 300, keyBytes: 1e6 },
+      bucketBounds: { silentMs: 8000, blockBytes: 200, ...bounds },
+    },
+  });
+  const { bucket, clock, machines } = cluster;
+  assert.equal(await cluster.ask(`REGISTER t ${settings}`.trim()), "OK");
+  const running = () => machines.filter(({ state }) => state === "up");
+  const inspect = () => running()[0]!.node!.inspect();
+  const until = (isDone: () => boolean) => clock.runUntil(isDone, { maxMs: STEP_MS_MAX });
+  let written = 0;
+  return {
+    ...{ ...cluster, inspect, until },
+    raftLeader: () => running().find(({ node }) => node!.inspect().raft.role === "leader")!,
+    open: (name = "t") => openSegmentOf(inspect().metadata.partitions.get(name)!),
+    names: (part: string) => bucket.names().filter((name) => name.includes(`/${part}`)),
+    /** The values count from 0. */
+    write: async (count: number, { key = "", name = "t" } = {}) => {
+      for (const end = written + count; written < end; written++) {
+        const batch = keyedBatch([{ key: key || `${written}`, value: `${written}` }]);
+        await cluster.administer((b) => b.openAppends().append(name, batch), running()[0]!.host);
+      }
+    },
+    /** Waits for a round that began after the call. */
+    backedUp: async () => {
+      const sinceMs = clock.nowMs();
+      await until(() => inspect().backup!.behindMs < clock.nowMs() - sinceMs - 10);
+    },
+    newest: async (name = "t") => (await contentsOf(bucket, name)).at(-1),
+  };
+}
+
+/** For each moment, the partition's values in the bucket. A `?` stands for what is missing. */
+async function contentsOf(original: SimBucket, name = "t"): Promise<string[]> {
+  const bucket = original.copy(), folder = bucket.names()[0]?.split("/")[0] ?? "none";
+  const contents: string[] = [];
+  for (const listed of await listMoments(bucket.store(), folder)) {
+    contents.push(await valuesOf(bucket, { folder, listed, name }));
+  }
+  return contents;
+}
+
+async function valuesOf(
+  bucket: SimBucket,
+  { folder, listed, name }: { folder: string; listed: ListedMoment; name: string },
+): Promise<string> {
+  const source = { store: bucket.store(), crc32c };
+  const moment = await readMoment(source, listed.name);
+  const place = moment.partitions.find((partition) => partition.name === name);
+  if (place === undefined) return "none";
+  const state = await readStateBefore(source, { folder, moment });
+  const segments = new Set(state.partitions.get(name)?.segments);
+  for (const { bytes } of moment.commands.filter(({ index }) => index > moment.indexBefore)) {
+    state.apply(decodeCommand(bytes), []);
+    const partition = state.partitions.get(name);
+    if (partition !== undefined) segments.add(openSegmentOf(partition));
+  }
+  const values: string[] = [];
+  for (const segment of segments) {
+    const { baseOffset, generation, length, number } = segment;
+    if (number < place.firstSegment || number > place.second.segment) continue;
+    const reads: ReadResult[] = [], own = segmentObjectName(folder, segmentIdOf(place, segment));
+    if (bucket.objects.has(own)) {
+      for (const block of (await readSegmentIndex(source, own)).blocks) {
+        reads.push(...await readBlocks(source, own, [block]));
+      }
+    }
+    for (const tail of generation === 0 ? bucket.names(`${folder}/tail/`) : []) {
+      for (const piece of await readTailIndex(source, tail)) {
+        if (piece.partition !== name || piece.segment !== number) continue;
+        reads.push(...await readBlocks(source, tail, [piece]));
+      }
+    }
+    const end = number === place.second.segment ? place.second : null;
+    const endOffset = baseOffset + (end?.offset ?? segment.count!);
+    let position = 0, offset = baseOffset;
+    for (const read of reads.sort((a, b) => a.firstPosition - b.firstPosition)) {
+      if (read.firstPosition > position) break;
+      const records = { bytes: read.bytes, firstOffset: baseOffset + read.firstOffset };
+      for (const message of messagesOf(records, { offset })) {
+        if (message.offset < endOffset) values.push(new TextDecoder().decode(message.value!));
+      }
+      position = Math.max(position, read.firstPosition + read.count);
+      offset = Math.max(offset, records.firstOffset + read.entryCount);
+    }
+    if (position < (end?.position ?? length!)) values.push("?");
+  }
+  return `${listed.isWhole ? "" : "partial "}${values.join(" ")}`;
+}
+
+const upTo = (count: number) => Array.from({ length: count }, (_, at) => at).join(" ");
+
+async function mustAllBeComplete(bucket: SimBucket, name = "t"): Promise<void> {
+  assert.deepEqual((await contentsOf(bucket, name)).filter((values) => values.includes("?")), []);
+}
+
+Deno.test("Backup: a moment has all that was acknowledged, and an idle cluster sends nothing", async () => {
+  const cluster = await setUp("plain");
+  const { backedUp, bucket, clock, inspect, names, newest, write } = cluster;
+  for (const count of [2, 3, 9]) {
+    await write(count);
+    await backedUp();
+  }
+  assert.equal(await newest(), upTo(14));
+  await mustAllBeComplete(bucket);
+  await clock.runFor(5 * EVERY_MS);
+  const { segments } = inspect().metadata.partitions.get("t")!;
+  assert.deepEqual(segments.map(({ stored }) => stored !== null), [true, true, true, false]);
+  assert.equal(names("segments/").length, 3);
+  const requests: string[] = [];
+  bucket.intercept = ({ kind, name }) => void (name.includes("probes/") || requests.push(kind));
+  await clock.runFor(20 * EVERY_MS);
+  assert.deepEqual(requests, []);
+  for (const { node } of cluster.machines) {
+    assert.ok(node!.inspect().backup!.behindMs < 3 * EVERY_MS);
+  }
+  cluster.finish();
+});
+
+Deno.test("Backup: a node's partitions share an object, and a long piece has its own", async () => {
+  const { ask, backedUp, finish, names, newest, write } = await setUp("shared", "partitions=30", {
+    pieceBytes: 2000,
+  });
+  assert.equal(await ask("REGISTER off remote_storage_enable=false"), "OK");
+  await backedUp();
+  for (let at = 1; at < 30; at++) await write(1, { name: `t/${at}` });
+  await write(1, { key: "k".repeat(3000) });
+  await write(5, { name: "off" });
+  await backedUp();
+  assert.ok(names("tail/minutes/").length <= 6);
+  assert.deepEqual([names("tail/pieces/t~1/0/").length, names("segments/")], [1, []]);
+  assert.deepEqual([await newest(), await newest("t/7"), await newest("off")], ["29", "6", "none"]);
+  finish();
+});
+
+Deno.test("Backup: no moment is written while an upload fails, and nothing is skipped", async () => {
+  const { backedUp, bucket, clock, finish, inspect, newest, write } = await setUp("outage");
+  await write(1);
+  await backedUp();
+  bucket.intercept = ({ kind, name }) =>
+    kind === "put" && name.includes("/tail/") ? "refused" : undefined;
+  await write(2);
+  await clock.runFor(5 * EVERY_MS);
+  assert.equal(await newest(), upTo(1));
+  assert.match(inspect().backup!.error!, /t could not be uploaded: node \d: .*refused/);
+  bucket.intercept = () => "refused";
+  await write(7);
+  await clock.runFor(30 * EVERY_MS);
+  assert.ok(inspect().backup!.behindMs > 35 * EVERY_MS);
+  // Each write is done, and nobody hears of it.
+  bucket.intercept = ({ kind }) => kind === "put" ? "lost" : undefined;
+  await backedUp();
+  assert.deepEqual([await newest(), inspect().backup!.error], [upTo(10), null]);
+  await mustAllBeComplete(bucket);
+  finish();
+});
+
+Deno.test("Backup: others plan and upload for nodes that don't reach the bucket", async () => {
+  const { backedUp, bucket, finish, newest, open, raftLeader, write } = await setUp("cut off");
+  await write(1);
+  const cutOff = [raftLeader().host, `n${open().leader}`];
+  bucket.intercept = ({ from }) => cutOff.includes(from) ? "refused" : undefined;
+  await write(9);
+  await backedUp();
+  assert.equal(await newest(), upTo(10));
+  finish();
+});
+
+Deno.test("Backup: the next planner goes on where the newest moment ends", async () => {
+  const cluster = await setUp("next planner", "partitions=3");
+  const { backedUp, bucket, names, newest, open, raftLeader, write } = cluster;
+  const name = ["t", "t/1", "t/2"].find((each) => open(each).leader !== raftLeader().nodeId)!;
+  await write(2, { name });
+  await backedUp();
+  const before = names("tail/");
+  raftLeader().kill();
+  await cluster.clock.runFor(5000);
+  await write(1, { name });
+  await backedUp();
+  assert.equal(await newest(name), upTo(3));
+  const source = { store: bucket.copy().store(), crc32c };
+  const added = names("tail/").filter((each) => !before.includes(each));
+  const pieces = (await Promise.all(added.map((each) => readTailIndex(source, each)))).flat();
+  assert.equal(pieces.reduce((sum, { entryCount }) => sum + entryCount, 0), 1);
+  cluster.finish();
+});
+
+Deno.test("Backup: moments go on without a partition whose only replica is down, and say so", async () => {
+  const cluster = await setUp("silent", "partitions=3 rf=1");
+  const { backedUp, inspect, machines, newest, open, until, write } = cluster;
+  const [lost, other] = [3, 1].map((id) => ["t", "t/1", "t/2"].find((n) => open(n).leader === id)!);
+  await write(1, { name: lost! });
+  await backedUp();
+  machines[2]!.kill();
+  await write(1, { name: other! });
+  await until(() => inspect().backup!.silent.length > 0);
+  assert.deepEqual(inspect().backup!.silent, [lost]);
+  assert.deepEqual([await newest(lost), await newest(other)], ["partial 0", "partial 1"]);
+  machines[2]!.start();
+  await until(() => inspect().backup!.silent.length === 0);
+  assert.equal(await newest(lost), "0");
+  cluster.finish();
+});
+
+for (
+  const settings of ["cleanup_policy=compact min_cleanable_dirty_ratio=0", "retention_entries=1"]
+) {
+  Deno.test(`Backup: logs that go during a slow round are in its moment: ${settings}`, async () => {
+    const { backedUp, bucket, clock, finish, inspect, write } = await setUp("withheld", settings);
+    await backedUp();
+    bucket.latencyMs = { min: 200, max: 200 };
+    const before = (await contentsOf(bucket)).length;
+    for (let left = 60; left > 0; left--) {
+      await write(4, { key: "k" });
+      await clock.runFor(250);
+    }
+    const contents = (await contentsOf(bucket)).slice(before + 1);
+    assert.ok(contents.length >= 3 && !contents.includes(""), contents.join("\n"));
+    await mustAllBeComplete(bucket);
+    await backedUp();
+    await clock.runFor(5000);
+    const logs = inspect().store.list().filter(({ name }) => name.startsWith("segment/t/"));
+    assert.ok(logs.length <= inspect().metadata.partitions.get("t")!.segments.length);
+    finish();
+  });
+}
+
+Deno.test("Backup: a round that stood still for too long leaves no moment", async () => {
+  const { backedUp, bucket, clock, finish, names, until, write } = await setUp("late", "", SWEEPS);
+  await backedUp();
+  let held: string | undefined;
+  bucket.intercept = ({ kind, name }) => {
+    if (held !== undefined || kind !== "put" || !name.includes("/moments/")) return;
+    held = name;
+    return new Promise((resolve) => clock.after(SWEEPS.roundMsMax, () => resolve(undefined)));
+  };
+  await write(1);
+  await until(() => held !== undefined);
+  await backedUp();
+  assert.ok(!names("moments/").includes(held!));
+  finish();
+});
+
+Deno.test("Sweep: it rewrites the tail, and deletes a topic only with its last moment", async () => {
+  const cluster = await setUp("sweep", "", SWEEPS);
+  const { ask, backedUp, bucket, clock, names, newest, write } = cluster;
+  assert.equal(await ask("REGISTER u"), "OK");
+  for (let left = 7; left > 0; left--) {
+    await write(1);
+    await backedUp();
+  }
+  await write(5, { name: "u" });
+  await clock.runFor(2 * SWEEPS.sweepEveryMs);
+  assert.deepEqual([names("tail/minutes/"), await newest()], [[], upTo(7)]);
+  await cluster.administer((broker) => broker.deleteTopic("u"));
+  const deletedMs = clock.nowMs();
+  while (names("segments/u~").length > 0) {
+    assert.ok(clock.nowMs() - deletedMs < 3 * KEEP_MS);
+    for (const name of ["t", "u"]) await mustAllBeComplete(bucket, name);
+    const hasIt = (await contentsOf(bucket, "u")).includes("7 8 9 10 11");
+    assert.ok(hasIt || clock.nowMs() - deletedMs > KEEP_MS);
+    await clock.runFor(2000);
+  }
+  await write(1);
+  await clock.runFor(3 * KEEP_MS);
+  assert.deepEqual([names("tail/"), names("meta/").length, names("sweeps/").length], [[], 1, 1]);
+  assert.equal(await newest(), `${upTo(7)} 12`);
+  cluster.finish();
+});
+
+Deno.test("Sweep: what has vanished or is archived is uploaded again, or reported", async () => {
+  const cluster = await setUp("vanished", "local_retention_ms=3600000", SWEEPS);
+  const { administer, bucket, clock, inspect, names, newest, until, write } = cluster;
+  await write(14);
+  await clock.runFor(2 * SWEEPS.sweepEveryMs);
+  for (const harm of [(name: string) => bucket.objects.delete(name), bucket.archive.bind(bucket)]) {
+    for (const part of ["segments/", "tail/", "meta/", "moments/"]) names(part).forEach(harm);
+    await clock.runFor(2 * SWEEPS.sweepEveryMs);
+    for (const [name, { isArchived }] of bucket.objects) {
+      if (isArchived && /\/(moments|days)\//.test(name)) bucket.objects.delete(name);
+    }
+    assert.deepEqual([await newest(), inspect().backup!.missing], [upTo(14), []]);
+  }
+  await administer((broker) => broker.changeSettings("t", { local_retention_ms: "1" }));
+  await until(() => inspect().metadata.partitions.get("t")!.segments[0]!.replicas.length === 0);
+  const [first] = names("segments/");
+  bucket.objects.delete(first!);
+  await until(() => inspect().backup!.missing.length > 0);
+  assert.deepEqual(inspect().backup!.missing, [first]);
+  cluster.finish();
+});
+
+Deno.test("Backup: a cluster stops when a name of its own has other bytes", async () => {
+  const { backedUp, bucket, clock, finish, inspect, names, until, write } = await setUp("copy");
+  await write(5);
+  await until(() => names("segments/").length > 0);
+  const [first] = names("segments/");
+  const other = bucket.objects.get(first!)!, second = first!.replace("1-0-0", "2-4-0");
+  bucket.objects.set(second, other);
+  bucket.hasCreateOnly = false;
+  await write(4);
+  await until(() => inspect().backup!.isCopy);
+  assert.match(inspect().backup!.error!, /another cluster with this id .*2-4-0 has other bytes/);
+  await clock.runFor(2 * EVERY_MS);
+  const before = names("moments/");
+  await write(1);
+  await assert.rejects(backedUp());
+  assert.deepEqual([names("moments/"), bucket.objects.get(second)], [before, other]);
+  finish();
+});
+
+Deno.test("Backup: a copy of all machines finds that the bucket is ahead, before it writes", async () => {
+  const [original, copy] = [await setUp("twins"), await setUp("twins")];
+  await original.write(10);
+  await original.backedUp();
+  await copy.write(2);
+  for (const machine of copy.machines) machine.kill();
+  copy.bucket.objects.clear();
+  for (const [name, object] of original.bucket.objects) copy.bucket.objects.set(name, object);
+  for (const machine of copy.machines) machine.start();
+  await copy.until(() => copy.machines.every(({ node }) => node?.inspect().backup?.isCopy));
+  assert.match(copy.inspect().backup!.error!, /is ahead of this cluster/);
+  for (const part of ["moments/", "segments/", "tail/", "meta/"]) {
+    assert.deepEqual(copy.names(part), original.names(part));
+  }
+  original.finish();
+  copy.finish();
+});
+
+Deno.test("segment.ms seals a quiet segment of any topic", async () => {
+  const { clock, finish, names, open, write } = await setUp("segment.ms", "segment_ms=5000");
+  await write(1);
+  await clock.runFor(4000);
+  assert.equal(open().number, 1);
+  await clock.runFor(20_000);
+  assert.deepEqual([open().number, names("segments/").length], [2, 1]);
+  finish();
+});
