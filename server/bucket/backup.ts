@@ -35,6 +35,7 @@ const BOUNDS: BucketBounds = {
   pieceBytes: 1024 * 1024,
   sharedBytes: 16 * 1024 * 1024,
   blockBytes: BLOCK_BYTES,
+  sealedUploadsMax: 50_000,
 };
 
 const UNKNOWN: Omit<ToldStatus, "behindMs"> = {

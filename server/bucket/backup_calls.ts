@@ -18,6 +18,9 @@ import { METHOD, type MethodHandler, type Peers } from "../rpc/mod.ts";
 import type { SegmentHeader } from "./data_object.ts";
 import type { SegmentId } from "./names.ts";
 
+/** For the pace, a range counts as so many bytes more: finding and reading even a short one takes a tenth of a millisecond. */
+export const RANGE_COST_BYTES = 16 * 1024;
+
 /** How the backup is doing. All nodes know it. */
 export interface BackupStatus {
   /** The age of the newest moment, or of the last round that found nothing new. Without any: how long the node has run. */

@@ -99,10 +99,10 @@ const SEGMENT_INDEX: Field<SegmentIndex> = struct<SegmentIndex>({
   digest: struct<Digest>({ length: u64, entries: u64, checksum: u32 }),
   blocks: list(struct<Block>(BLOCK_FIELDS)),
 });
-const TAIL_INDEX: Field<Piece[]> = list(struct<Piece>({
+const PIECE: Field<Piece> = struct<Piece>({
   ...{ partition: string, bornSegment: u32, segment: u32, baseOffset: u64 },
   ...BLOCK_FIELDS,
-}));
+});
 
 /**
  * Makes the beginning and the end of one object. Between them the caller writes the records that it passes to {@link add}.
@@ -115,7 +115,9 @@ export class DataObjectWriter {
   readonly #blockBytes: number;
   #at: number;
   #blocks: Block[] = [];
-  readonly #pieces: Piece[] = [];
+  /** Thousands would take a long turn of the event loop if they were encoded at the end. */
+  readonly #pieces: ByteWriter = new ByteWriter();
+  #pieceCount = 0;
   readonly #digest: Digest = { length: 0, entries: 0, checksum: 0 };
   readonly #isSegment: boolean;
 
@@ -154,15 +156,16 @@ export class DataObjectWriter {
   /** In a tail object: the records since the last call were of this segment. */
   endPiece({ baseOffset, bornSegment, partition, segment }: Omit<SegmentId, "generation">): void {
     for (const block of this.#blocks) {
-      this.#pieces.push({ partition, bornSegment, segment, baseOffset, ...block });
+      PIECE.write(this.#pieces, { partition, bornSegment, segment, baseOffset, ...block });
     }
+    this.#pieceCount += this.#blocks.length;
     this.#blocks = [];
   }
 
   /** The bytes after the last record. The last eight have a checksum of all records and their places. */
   end(): Uint8Array {
     const writer = new ByteWriter();
-    if (!this.#isSegment) TAIL_INDEX.write(writer, this.#pieces);
+    if (!this.#isSegment) writer.u32(this.#pieceCount).raw(this.#pieces.view);
     else SEGMENT_INDEX.write(writer, { digest: this.#digest, blocks: this.#blocks });
     const index = writer.view;
     return writer.u32(index.length).u32(this.#crc32c(index, 0, index.length, 0)).view;
@@ -185,7 +188,7 @@ export async function readSegmentIndex(source: ObjectSource, name: string): Prom
 
 /** The same for a tail object of any kind. A long piece is there as several adjacent ones. */
 export async function readTailIndex(source: ObjectSource, name: string): Promise<Piece[]> {
-  return decodeField(TAIL_INDEX, await readIndex(source, name));
+  return decodeField(list(PIECE), await readIndex(source, name));
 }
 
 async function readIndex({ crc32c, store }: ObjectSource, name: string): Promise<Uint8Array> {

@@ -140,9 +140,9 @@ export function timeInName(name: string): number {
   return day === undefined ? NaN : Date.parse(`${day}T${hours}:${minutes}:${seconds}.${ms}Z`);
 }
 
-/** How names call a node epoch. */
+/** How names call a node epoch. Its end is random. */
 export function writerOf({ id, nodeEpoch }: { id: number; nodeEpoch: string }): string {
-  return `n${id}-${nodeEpoch.slice(0, 8)}`;
+  return `n${id}-${nodeEpoch.slice(-8)}`;
 }
 
 function timePath(timeMs: number): string {

@@ -82,6 +82,8 @@ export class Planner {
   #isMomentDue = false;
   #isStoring = false;
   #running: readonly Upload[] = [];
+  /** What the last round would have uploaded, if that was too much for it. */
+  #backlogBytes = 0;
   #lost: string[] = [];
   #silent: string[] = [];
   #error: string | null = null;
@@ -117,7 +119,7 @@ export class Planner {
     return {
       behindMs: currentMs === null ? null : nowMs - currentMs,
       momentMs: this.#newest?.timeMs ?? null,
-      pendingBytes: bytesOf(this.#running.filter(({ isDone }) => !isDone)),
+      pendingBytes: this.#backlogBytes + bytesOf(this.#running.filter(({ isDone }) => !isDone)),
       error: this.#error,
       isCopy: false,
       silent: this.#silent,
@@ -347,15 +349,22 @@ export class Planner {
 
   /** Uploads what the bucket lacks up to the second answers, and returns the partitions as the moment has them. */
   async #upload(surveyed: readonly Surveyed[], timeMs: number): Promise<MomentPartition[]> {
-    const { clock, everyMs } = this.#context, perTurn = PARTITIONS_PER_TURN;
+    const { clock, everyMs, sealedUploadsMax } = this.#context, perTurn = PARTITIONS_PER_TURN;
+    const uploadsMax = surveyed.length + sealedUploadsMax;
     const covered = new Map<string, LogEnd>();
     const planned: { partition: Surveyed; uploads: Upload[] }[] = [];
+    let count = 0, bytes = 0;
     await visitInTurns(clock, surveyed, {
       perTurn,
-      visit: (partition) =>
-        void planned.push({ partition, uploads: this.#plan(partition, covered) }),
+      visit: (partition) => {
+        const uploads = this.#plan(partition, covered);
+        bytes += bytesOf(uploads);
+        if ((count += uploads.length) <= uploadsMax) planned.push({ partition, uploads });
+      },
     });
     this.#covered = covered;
+    this.#backlogBytes = count > uploadsMax ? bytes : 0;
+    if (count > uploadsMax) throw new UnavailableError(`${count} segments wait for their upload`);
     this.#running = planned.flatMap(({ uploads }) => uploads);
     await this.#uploads.run(this.#running, { kind: "minutes", timeMs, spreadMs: everyMs / 2 });
     this.#uploads.tails.splice(0, this.#uploads.tails.length - TAILS_MAX);

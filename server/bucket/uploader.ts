@@ -8,7 +8,13 @@ import type { ReadResult } from "../../storage/mod.ts";
 import { getU32, isObjectStoreError, nextTurn, sleep } from "../../world/mod.ts";
 import { errorCodeOf, RefusedError } from "../common/mod.ts";
 import { logNameOf } from "../replication/mod.ts";
-import type { BackupContext, LogRange, UploadJob, UploadResult } from "./backup_calls.ts";
+import {
+  type BackupContext,
+  type LogRange,
+  RANGE_COST_BYTES,
+  type UploadJob,
+  type UploadResult,
+} from "./backup_calls.ts";
 import { DataObjectWriter } from "./data_object.ts";
 import { pieceObjectName, segmentObjectName, sharedTailName } from "./names.ts";
 
@@ -136,6 +142,7 @@ export class Uploader {
     const window = new Uint8Array(2 * Math.min(READ_BYTES, blockBytes));
     yield writer.start;
     for (const [at, range] of ranges.entries()) {
+      if (at > 0) await this.#pause(pace, RANGE_COST_BYTES);
       for (let position = range.from; position < range.to;) {
         const read = await this.#read(range, { position, window }).catch((error) => {
           const isDamaged = errorCodeOf(error) === "corrupt";

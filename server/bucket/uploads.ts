@@ -14,7 +14,13 @@ import {
   type SegmentInfo,
   segmentOf,
 } from "../metadata/mod.ts";
-import type { BackupContext, LogRange, UploadJob, UploadResult } from "./backup_calls.ts";
+import {
+  type BackupContext,
+  type LogRange,
+  RANGE_COST_BYTES,
+  type UploadJob,
+  type UploadResult,
+} from "./backup_calls.ts";
 import { segmentIdOf, segmentObjectName } from "./names.ts";
 
 /** Objects that a node writes at a time for one purpose. Each takes a request, or some tens of milliseconds. */
@@ -158,7 +164,7 @@ export class Uploads {
   async #runAt(node: number, uploads: Upload[], purpose: Purpose): Promise<void> {
     const bytesPerSecond = Math.max(
       BYTES_PER_SECOND_MIN,
-      1000 * bytesOf(uploads) / purpose.spreadMs,
+      1000 * costOf(uploads) / purpose.spreadMs,
     );
     const pace = { key: `${purpose.kind} ${node}`, bytesPerSecond };
     const running = new Set<Promise<void>>();
@@ -280,7 +286,7 @@ export class Uploads {
   ): Promise<UploadResult> {
     const { call, silentMs } = this.#context;
     const timeoutMs = Math.max(silentMs, REQUEST_TIMEOUT_MS) +
-      Math.ceil(bytesOf(group) / SLOWEST_BYTES_PER_MS);
+      Math.ceil(costOf(group) / SLOWEST_BYTES_PER_MS);
     const ranges = group.map(({ range }) => range);
     const result = await call(node, "upload", { ...job, ranges }, timeoutMs);
     for (const { isDamaged, range, reason } of job.isDry ? [] : result.failures) {
@@ -294,6 +300,10 @@ export class Uploads {
 /** The sum of their estimates. */
 export function bytesOf(uploads: readonly Upload[]): number {
   return uploads.reduce((sum, { bytes }) => sum + bytes, 0);
+}
+
+function costOf(uploads: readonly Upload[]): number {
+  return bytesOf(uploads) + RANGE_COST_BYTES * uploads.length;
 }
 
 function objectOf({ range, segment }: Upload): UploadJob["object"] {

@@ -162,6 +162,8 @@ export interface BucketBounds {
   /** A tail object that partitions share has about so many bytes at most. */
   readonly sharedBytes: number;
   readonly blockBytes: number;
+  /** A round that would upload more sealed segments waits until fewer lack their objects. */
+  readonly sealedUploadsMax: number;
 }
 
 /** The sizes of the lists in which queues keep delayed messages (queues/queue_lists.ts). */

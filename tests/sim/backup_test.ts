@@ -16,7 +16,7 @@ import {
   segmentIdOf,
   segmentObjectName,
 } from "../../server/bucket/mod.ts";
-import type { BucketBounds } from "../../server/common/mod.ts";
+import { type BucketBounds, RemoteCorruptionError } from "../../server/common/mod.ts";
 import { messagesOf } from "../../server/messages/mod.ts";
 import { decodeCommand, openSegmentOf } from "../../server/metadata/mod.ts";
 import { crc32cByTables as crc32c, type ReadResult } from "../../storage/mod.ts";
@@ -185,6 +185,39 @@ Deno.test("Backup: no moment is written while an upload fails, and nothing is sk
   assert.deepEqual([await newest(), inspect().backup!.error], [upTo(10), null]);
   await mustAllBeComplete(bucket);
   finish();
+});
+
+Deno.test("Backup: with too many segments for a round, their objects come first", async () => {
+  const cluster = await setUp("backlog", "", { sealedUploadsMax: 2 });
+  const { backedUp, bucket, inspect, names, newest, until, write } = cluster;
+  await backedUp();
+  bucket.intercept = () => "refused";
+  await write(41);
+  bucket.intercept = ({ name }) => name.includes("/segments/") ? "refused" : undefined;
+  await until(() => inspect().backup!.error === "11 segments wait for their upload");
+  assert.ok(inspect().backup!.pendingBytes > 41 * 60);
+  bucket.intercept = () => undefined;
+  await backedUp();
+  assert.deepEqual([await newest(), names("tail/").length], [upTo(41), 1]);
+  cluster.finish();
+});
+
+Deno.test("Backup: a segment that is damaged on all nodes is a hole, and moments go on", async () => {
+  const cluster = await setUp("damaged", "rf=1");
+  const { backedUp, bucket, inspect, machines, names, newest, open, until, write } = cluster;
+  await backedUp();
+  bucket.intercept = () => "refused";
+  const holder = machines[open().leader - 1]!;
+  await write(9);
+  const log = holder.node!.inspect().store.get("segment/t/1")!;
+  log.read = () => Promise.reject(new RemoteCorruptionError("a frame is corrupt"));
+  bucket.intercept = () => undefined;
+  await backedUp();
+  assert.equal(await newest(), "? 4 5 6 7 8");
+  await until(() => inspect().backup!.missing.length > 0);
+  assert.match(inspect().backup!.missing.join(), /segments\/t~1\/0\/0+1-0-0$/);
+  assert.equal(names("segments/").length, 1);
+  cluster.finish();
 });
 
 Deno.test("Backup: others plan and upload for nodes that don't reach the bucket", async () => {
