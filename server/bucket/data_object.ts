@@ -38,7 +38,7 @@ import type { SegmentId } from "./names.ts";
 
 /** The format of all objects. */
 export const BUCKET_FORMAT = 1;
-/** A block ends when it has so many bytes. */
+/** A block ends when it has so many bytes. ⛔ Part of the format: all nodes must make the same object of a segment. */
 export const BLOCK_BYTES = 1024 * 1024;
 /** The first read of an index takes so many bytes. They have that of a segment of 1 GiB. */
 const LAST_BYTES = 64 * 1024;

@@ -144,13 +144,14 @@ export interface ListedMoment extends MomentName {
   readonly name: string;
 }
 
-/** The moments of a cluster, the oldest first. */
+/** The moments of a cluster, the oldest first. `day`: only those of that date, such as `2026-12-22`. */
 export async function listMoments(
   store: Pick<ObjectStore, "list">,
   folder: string,
+  day = "",
 ): Promise<ListedMoment[]> {
   const moments: ListedMoment[] = [];
-  for await (const { name } of listObjects(store, `${folder}/moments/`)) {
+  for await (const { name } of listObjects(store, `${folder}/moments/${day}`)) {
     const parsed = parseMomentName(name);
     if (parsed !== null) moments.push({ ...parsed, name });
   }

@@ -19,6 +19,7 @@ import { MetadataLog, type Snapshot } from "./metadata_log.ts";
 import {
   encodeMoment,
   isSameAnswer,
+  type ListedMoment,
   listMoments,
   type Moment,
   type MomentPartition,
@@ -204,7 +205,11 @@ export class Planner {
   /** Learns from the newest moment how far the bucket is. From an older one, it would only upload something twice. */
   async #takeOver(): Promise<void> {
     const { clock, everyMs, folder, metadata, store } = this.#context;
-    const listed = (await listMoments(store, folder)).at(-1);
+    let listed: ListedMoment | undefined;
+    // A bucket that allows no deletions has years of them.
+    for (const day of (await store.folders(`${folder}/moments/`)).reverse()) {
+      listed ??= (await listMoments(store, folder, day)).at(-1);
+    }
     const moment = listed && await readMoment(this.#context, listed.name).catch((error) => {
       const isGone = error.kind === "missing" || error.kind === "archived";
       if (!isGone && !(error instanceof MalformedError)) throw error;
@@ -418,6 +423,7 @@ export class Planner {
     let firstSegment = 0, failed: Upload | undefined;
     for (const upload of uploads) {
       const { isDone, isObject, segment } = upload;
+      if (this.#uploads.hasObject(segment)) continue;
       if (isDone) {
         if (!isObject) this.#covered.set(keyOf(name, segment.number), endIn(partition, segment));
       } else if (now?.bornSegment === bornSegment && segment.number < now.segments[0]!.number) {

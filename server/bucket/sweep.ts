@@ -114,6 +114,8 @@ export class Sweeper {
     const isRewritten = await this.#rewrite(nowMs);
     await this.#findMissing();
     this.#parts.onListed();
+    // If the bucket allows no deletions, the sweep ends here, and doesn't list the moments of years.
+    await store.delete(sweepObjectName(folder, 0));
     const oldest = await this.#expireMoments(nowMs);
     await this.#deleteTails(oldest);
     if (oldest !== null) await this.#deleteSegments(oldest);

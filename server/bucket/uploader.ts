@@ -71,7 +71,7 @@ export class Uploader {
   /** Notes a {@link conflict}, and returns the error to throw. */
   foundCopy(evidence: string): RefusedError {
     this.conflict ??= `another cluster with this id writes to the bucket: ${evidence}. ` +
-      `If these machines are copies of others, start them without --bucket`;
+      `If these machines are copies of others, start them without --bucket, or with another one`;
     return new RefusedError(this.conflict);
   }
 
