@@ -1,8 +1,9 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import type { MetadataState } from "../metadata/mod.ts";
+import { BUCKET } from "../replication/mod.ts";
 import { RepairList } from "./repair_list.ts";
-import { type RepairView, underReplication, wantedReplicas } from "./repair_plan.ts";
+import { type RepairView, stepFor, underReplication, wantedReplicas } from "./repair_plan.ts";
 import {
   creation,
   registration,
@@ -48,6 +49,17 @@ Deno.test("stepFor() copies from a live node to another when a replica is lost",
   assert.deepEqual(repairPlan(state, viewOf({ lost: [1] }), 9), [
     { kind: "copy", partition: "t", segment: 1, node: 4, from: 2 },
   ]);
+});
+
+Deno.test("stepFor() copies from the same zone, then from the bucket, then from another zone", () => {
+  const state = stateWith({ nodes: 4, replicas: [1, 2, 3], factor: 3 });
+  const partition = state.partitions.get("t")!, segment = partition.segments[0]!;
+  for (const [id, zone] of [..."abcc"].entries()) state.nodes.get(id + 1)!.zone = zone;
+  segment.stored = "cluster";
+  const sources = [0, 1, 2].map((attempt) =>
+    stepFor(state, { partition, segment, wanted: 3, attempt }, viewOf({ lost: [1] }))
+  ).map((step) => step?.kind === "copy" && step.from);
+  assert.deepEqual(sources, [3, BUCKET, 2]);
 });
 
 Deno.test("stepFor() does nothing while there is no node to copy from or to", () => {

@@ -125,7 +125,7 @@ Deno.test("A list that a full disk has refused is written again, and no other on
   const { call, delay, finish, machines: [machine], put, report, take, wait } = await setUp(
     "lists full",
     "",
-    1,
+    { nodes: 1 },
   );
   await call(({ queues }) => queues.create(QUEUE, { isShareGroup: false }));
   // Their lists are longer than what the store's files have free. Each has one that is due soon.

@@ -16,6 +16,7 @@ import {
 import { crc32cByTables } from "../../../storage/mod.ts";
 import { sleep } from "../../../world/mod.ts";
 import { startedCluster } from "../directed_cluster.ts";
+import type { Shape } from "../shape.ts";
 
 /** The queue of these tests. */
 export const QUEUE = { queue: "q", topic: "t" };
@@ -24,8 +25,9 @@ const ENCODER = new TextEncoder();
 
 /** A cluster with the topic `t`, and workers that use the brokers' own calls. */
 // deno-lint-ignore explicit-module-boundary-types -- the type would repeat each call
-export async function setUp(seed: string, settings = "", nodes = 3) {
-  const cluster = await startedCluster(seed, { nodes, shape: { monitorCheckMs: 300 } });
+export async function setUp(seed: string, settings = "", shape: Partial<Shape> = {}) {
+  const { nodes = 3 } = shape;
+  const cluster = await startedCluster(seed, { nodes, shape: { monitorCheckMs: 300, ...shape } });
   const { clock, machines } = cluster;
   assert.equal(await cluster.ask(`REGISTER t ${settings}`.trim()), "OK");
   const node = () => machines.find(({ isPaused, state }) => state === "up" && !isPaused)!.node!;

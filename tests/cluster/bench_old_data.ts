@@ -1,0 +1,74 @@
+/**
+ * `deno run -A tests/cluster/bench_old_data.ts [ROUNDS] [MEGABYTES] [DELAY_MS]`: kcat reads a partition from offset 0, in turn
+ * one on the disk and one that only the bucket has. The bucket is an S3 server behind a proxy that delays each request.
+ *
+ * @module
+ */
+
+// deno-lint-ignore-file no-console
+import { createConnection, createServer } from "node:net";
+import { startS3Server, whyNoS3Server } from "../helpers/world/mod.ts";
+import { processorUsOf } from "../process_usage.ts";
+import { kcat } from "./kcat.ts";
+import { askOnce, pause, stateOf, withCluster } from "./mod.ts";
+
+const [rounds = 3, megabytes = 512, delayMs = 50] = Deno.args.map(Number);
+const MESSAGE_BYTES = 1000;
+const SEGMENT_BYTES = 128_000_000;
+const LINES: string[] = Array(8000).fill("x".repeat(MESSAGE_BYTES));
+/** By default librdkafka pauses for a second whenever it has 100,000 messages or 64 MiB in hand. */
+const UNPAUSED = ["queued.min.messages=10000000", "queued.max.messages.kbytes=1000000"];
+
+await using s3 = await startS3Server(whyNoS3Server("versitygw") ? "gofakes3" : "versitygw");
+let requests = 0;
+const proxy = createServer((client) => {
+  const server = createConnection(Number(new URL(s3.endpoint).port), "127.0.0.1");
+  let sent: Promise<unknown> = Promise.resolve();
+  client.on("data", (bytes: Uint8Array) => {
+    const isRead = new TextDecoder().decode(bytes.subarray(0, 4)) === "GET ";
+    requests += Number(isRead);
+    sent = sent.then(() => isRead && pause(delayMs)).then(() => server.write(bytes));
+  });
+  server.pipe(client);
+  for (const [one, other] of [[client, server], [server, client]] as const) {
+    one.setNoDelay().on("error", () => {}).on("close", () => other.destroy());
+  }
+}).listen(0, "127.0.0.1").unref();
+await new Promise((resolve) => proxy.once("listening", resolve));
+
+const environment = {
+  ...s3.environment,
+  AWS_ENDPOINT_URL_S3: `http://127.0.0.1:${(proxy.address() as { port: number }).port}`,
+  ...{ WALRUS_BUCKET: "s3://backups", WALRUS_BUCKET_SECONDS: "5", WALRUS_MONITOR_CHECK_MS: "500" },
+};
+await withCluster(environment, async ({ clientPorts: [port], nodes: [node] }) => {
+  const topics = { disk: "remote_storage_enable=false", bucket: "local_retention_bytes=0" };
+  const count = megabytes * 1e6 / MESSAGE_BYTES;
+  for (const [topic, setting] of Object.entries(topics)) {
+    await askOnce(port!, `REGISTER ${topic} segment_bytes=${SEGMENT_BYTES} ${setting}`);
+    // The last sealed segment stays on the disk.
+    for (let left = count + 2.2 * SEGMENT_BYTES / MESSAGE_BYTES; left > 0; left -= LINES.length) {
+      await kcat(port!, ["-P", "-t", topic], LINES);
+    }
+  }
+  const isReleased = async () => {
+    const { sealed_segments: counts, segment_replicas: replicas } = await stateOf(port!, "bucket");
+    const released = Object.keys(counts).filter((number) => replicas[number]!.length === 0);
+    return released.reduce((sum, number) => sum + counts[number]!, 0) >= count;
+  };
+  while (!await isReleased()) await pause(500);
+  await pause(6000); // until the backup is idle
+  for (let round = 0; round < rounds; round++) {
+    for (const topic of Object.keys(topics)) {
+      const before = { ms: performance.now(), us: processorUsOf(node!.pid!), requests };
+      const options = UNPAUSED.flatMap((option) => ["-X", option]);
+      await kcat(port!, ["-C", "-t", topic, "-o", "0", "-c", `${count}`, "-q", "-f", "", ...options]);
+      const rate = megabytes / (performance.now() - before.ms) * 1000;
+      const seconds = (processorUsOf(node!.pid!) - before.us) / megabytes / 1000;
+      console.log(
+        `${topic.padEnd(6)} ${rate.toFixed(0).padStart(5)} MB/s, ${requests - before.requests} requests, ` +
+          `${seconds.toFixed(1)} s of the node's processor for a GB`,
+      );
+    }
+  }
+}, { nodes: 1 });

@@ -1,0 +1,32 @@
+/**
+ * kcat, which is librdkafka, as a client of nodes on this machine.
+ *
+ * @module
+ */
+
+import assert from "node:assert/strict";
+
+/** Why a test with kcat is skipped; `null`: it is there. */
+export function whyNoKcat(): Promise<string | null> {
+  return kcat(0, ["-V"]).then(() => null, () => "kcat is not installed");
+}
+
+/** Runs it with these lines as its input. Returns the lines that it has printed. */
+export async function kcat(
+  port: number,
+  args: readonly string[],
+  input: readonly string[] = [],
+): Promise<string[]> {
+  const child = new Deno.Command("kcat", {
+    args: ["-b", `127.0.0.1:${port}`, ...args],
+    ...{ stdin: "piped", stdout: "piped", stderr: "piped" },
+  }).spawn();
+  const text = new Blob(input.map((line) => `${line}\n`));
+  const [{ stderr, stdout, success }] = await Promise.all([
+    child.output(),
+    text.stream().pipeTo(child.stdin),
+  ]);
+  const decoder = new TextDecoder();
+  assert.ok(success, decoder.decode(stderr));
+  return decoder.decode(stdout).split("\n").slice(0, -1);
+}

@@ -1,0 +1,102 @@
+/**
+ * Old data with real processes and a real client: it leaves the disks, is read from the bucket, and comes back.
+ *
+ * @module
+ */
+
+import assert from "node:assert/strict";
+import type { Cluster } from "../../server/sessions/http/api.ts";
+import { skippable, startS3Server, whyNoS3Server } from "../helpers/world/mod.ts";
+import { kcat, whyNoKcat } from "./kcat.ts";
+import {
+  askHttp,
+  askOnce,
+  killAll,
+  type RunningCluster,
+  stateOf,
+  stepsOf,
+  until,
+  withCluster,
+} from "./mod.ts";
+
+const QUICK = { WALRUS_BUCKET_SECONDS: "1", WALRUS_MONITOR_CHECK_MS: "500" };
+const PARTITIONS = 3;
+/** Four segments and more of each partition. */
+const LINES = Array.from({ length: 7000 }, (_, at) => `${at} `.padEnd(1000, `${at % 7}`));
+const noKcat = await whyNoKcat();
+
+async function oldDataOf({ clientPorts }: RunningCluster): Promise<string> {
+  return (await askHttp<Cluster>(clientPorts[0]!, "GET /v1/cluster")).oldData.join("\n");
+}
+
+async function mustReadAll(port: number): Promise<void> {
+  const lines = await kcat(port, ["-C", "-t", "old", "-o", "0", "-e", "-q", "-f", "%p %o %s\n"]);
+  for (let partition = 0; partition < PARTITIONS; partition++) {
+    const own = lines.filter((line) => line.startsWith(`${partition} `));
+    const wrong = LINES.findIndex((line, at) => own[at] !== `${partition} ${at} ${line}`);
+    assert.deepEqual({ count: own.length, wrong }, { count: LINES.length, wrong: -1 });
+  }
+}
+
+async function thereAndBack(t: Deno.TestContext, running: RunningCluster): Promise<void> {
+  const step = stepsOf(t), [port, second, third] = running.clientPorts as [number, number, number];
+  let middleMs = 0;
+  await step("segments leave the disks", async () => {
+    const settings = `partitions=${PARTITIONS} segment_bytes=1500000 local_retention_bytes=0`;
+    assert.equal(await askOnce(port, `REGISTER old ${settings}`), "OK");
+    for (const lines of [LINES.slice(0, 1000), LINES.slice(1000)]) {
+      middleMs = Date.now();
+      for (let partition = 0; partition < PARTITIONS; partition++) {
+        const options = ["-X", "batch.size=100000", "-X", "enable.idempotence=true"];
+        await kcat(port, ["-P", "-t", "old", "-p", `${partition}`, ...options], lines);
+      }
+    }
+    await until("all but the last sealed segments are released", async () => {
+      const names = ["old", "old/1", "old/2"];
+      const states = await Promise.all(names.map((name) => stateOf(port, name)));
+      return states.every(({ segment_replicas: all }) =>
+        Object.values(all).length > 4 && Object.values(all).filter(({ length }) => length > 0).length === 2
+      );
+    });
+    assert.match(await oldDataOf(running), /segments .* are only in the bucket/);
+    await killAll(running.nodes);
+    await running.restart();
+  });
+  await step("kcat reads from offset 0, and finds a time", async () => {
+    await mustReadAll(second);
+    assert.deepEqual(await kcat(port, ["-Q", "-t", `old:1:${middleMs}`]), ["old [1] offset 1000"]);
+  });
+  await step("so do text clients and HTTP", async () => {
+    assert.equal(await askOnce(third, "GET old/2"), `OK ${LINES[0]}`);
+    const request = "GET /v1/topics/old/messages?partition=1&from=1234&limit=1";
+    const { messages } = await askHttp<{ messages: { value: string }[] }>(port, request);
+    assert.equal(messages[0]!.value, LINES[1234]);
+  });
+  await step("without the limit they come back", async () => {
+    assert.equal(await askOnce(port, "REGISTER old local_retention_bytes=-2"), "OK");
+    await until("check says so", async () => /^all segments are on the disks/.test(await oldDataOf(running)));
+  });
+}
+
+Deno.test({
+  ...skippable("Old data goes to a directory, and comes back", noKcat),
+  fn: async (t) => {
+    const folder = await Deno.makeTempDir({ prefix: "walrus-bucket-" });
+    await withCluster({ ...QUICK, WALRUS_BUCKET: `file://${folder}` }, async (running) => {
+      await thereAndBack(t, running);
+      await killAll(running.nodes);
+      await Deno.remove(folder, { recursive: true });
+      await running.restart();
+      await mustReadAll(running.clientPorts[0]!);
+    }).finally(() => Deno.remove(folder, { recursive: true }).catch(() => {}));
+  },
+});
+
+Deno.test({
+  ...skippable("Old data goes to S3, and comes back", noKcat ?? whyNoS3Server()),
+  fn: async (t) => {
+    await using s3 = await startS3Server();
+    const environment = { ...QUICK, ...s3.environment, WALRUS_BUCKET: "s3://backups/old" };
+    await withCluster(environment, (running) => thereAndBack(t, running));
+  },
+});
