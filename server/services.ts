@@ -266,6 +266,7 @@ export class Services {
       raft,
       metadata,
       link,
+      hasBucket: bucket !== undefined,
       clock,
       logger,
       // Not `availableNodes`: a node that is shutting down gets nothing new, but may hold the only replica to copy

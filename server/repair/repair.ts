@@ -46,6 +46,7 @@ export interface RepairParts extends RepairView {
   raft: RaftNode;
   metadata: Metadata;
   link: RepairLink;
+  hasBucket?: boolean;
   clock: Clock;
   logger: Logger;
 }
@@ -61,7 +62,8 @@ export interface RepairProgress {
 /** One per node. It acts only on the Raft leader's node. */
 export class Repair {
   readonly #parts: RepairParts;
-  readonly #list = new RepairList();
+  /** ⛔ The way back from the bucket comes last: it may take days, and the replicas of a lost node must not wait for that. */
+  readonly #lists = [new RepairList()];
   readonly #running: Set<string> = new Set();
   /** When a failure was last logged, by the nodes that it was between. */
   readonly #warnedMs: Map<string, number> = new Map();
@@ -72,6 +74,7 @@ export class Repair {
 
   constructor(parts: RepairParts) {
     this.#parts = parts;
+    if (parts.hasBucket) this.#lists.push(new RepairList({ isOfReleased: true }));
   }
 
   start(): void {
@@ -97,7 +100,7 @@ export class Repair {
       // Only sealed segments are repaired. Thousands of partitions without any may be created or deleted at once.
       if (!hasSealed(metadata.state.partitions.get(change.partition))) return;
     }
-    this.#list.changed(change);
+    for (const list of this.#lists) list.changed(change);
   }
 
   get progress(): RepairProgress {
@@ -111,12 +114,14 @@ export class Repair {
 
   #repair(): void {
     const limits = { limit: REPAIRS_MAX, nowMs: this.#parts.clock.nowMs() };
-    for (const step of this.#list.steps(this.#parts.metadata.state, this.#parts, limits)) {
-      if (this.#running.size < REPAIRS_MAX) this.#run(step);
+    for (const list of this.#lists) {
+      for (const step of list.steps(this.#parts.metadata.state, this.#parts, limits)) {
+        if (this.#running.size < REPAIRS_MAX) this.#run(step, list);
+      }
     }
   }
 
-  async #run(step: RepairStep): Promise<void> {
+  async #run(step: RepairStep, list: RepairList): Promise<void> {
     const name = `${step.partition}/${step.segment}`;
     if (this.#running.has(name)) return;
     this.#running.add(name);
@@ -125,10 +130,10 @@ export class Repair {
       if (step.kind === "copy") await this.#copy(step);
       else await this.#drop(step);
       isDone = true;
-      this.#list.done(step);
+      list.done(step);
     } catch (error) {
       const isSlow = error instanceof CallTimeoutError;
-      this.#list.failed(step, { nowMs: this.#parts.clock.nowMs(), isSlow });
+      list.failed(step, { nowMs: this.#parts.clock.nowMs(), isSlow });
       this.#progress.failed++;
       this.#logFailure(step, (error as Error).message);
     } finally {

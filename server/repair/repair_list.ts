@@ -5,7 +5,13 @@
  * @module
  */
 
-import { type Change, type MetadataState, type PartitionInfo, segmentOf } from "../metadata/mod.ts";
+import {
+  type Change,
+  isReleased,
+  type MetadataState,
+  type PartitionInfo,
+  segmentOf,
+} from "../metadata/mod.ts";
 import { type RepairStep, type RepairView, stepFor, wantedReplicas } from "./repair_plan.ts";
 
 /** Segments that are checked at a time. The rest waits for the next check, so that clients needn't wait. */
@@ -43,6 +49,12 @@ export class RepairList {
   #isAll = true;
   /** The state of the nodes when the list was last used. */
   #nodes = "";
+  readonly #isOfReleased: boolean;
+
+  /** @param options `isOfReleased`: it has only the segments that are on no disk, and otherwise none of them. */
+  constructor({ isOfReleased = false }: { isOfReleased?: boolean } = {}) {
+    this.#isOfReleased = isOfReleased;
+  }
 
   /** Metadata changed; `null`: anything may have. */
   changed(change: Change | null): void {
@@ -106,7 +118,9 @@ export class RepairList {
         const segment = segmentOf(partition!, number);
         const failure = suspects.failures.get(number);
         const attempt = failure?.attempts ?? 0;
-        const step = stepFor(state, { partition: partition!, segment, wanted, attempt }, view);
+        const step = segment && isReleased(segment) === this.#isOfReleased
+          ? stepFor(state, { partition: partition!, segment, wanted, attempt }, view)
+          : null;
         if (step === null) {
           suspects.single.delete(number);
           suspects.failures.delete(number);

@@ -62,11 +62,25 @@ await withCluster(environment, async ({ clientPorts: [port], nodes: [node] }) =>
     for (const topic of Object.keys(topics)) {
       const before = { ms: performance.now(), us: processorUsOf(node!.pid!), requests };
       const options = UNPAUSED.flatMap((option) => ["-X", option]);
-      await kcat(port!, ["-C", "-t", topic, "-o", "0", "-c", `${count}`, "-q", "-f", "", ...options]);
+      await kcat(port!, [
+        "-C",
+        "-t",
+        topic,
+        "-o",
+        "0",
+        "-c",
+        `${count}`,
+        "-q",
+        "-f",
+        "",
+        ...options,
+      ]);
       const rate = megabytes / (performance.now() - before.ms) * 1000;
       const seconds = (processorUsOf(node!.pid!) - before.us) / megabytes / 1000;
       console.log(
-        `${topic.padEnd(6)} ${rate.toFixed(0).padStart(5)} MB/s, ${requests - before.requests} requests, ` +
+        `${topic.padEnd(6)} ${rate.toFixed(0).padStart(5)} MB/s, ${
+          requests - before.requests
+        } requests, ` +
           `${seconds.toFixed(1)} s of the node's processor for a GB`,
       );
     }

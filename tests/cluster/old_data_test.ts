@@ -55,7 +55,8 @@ async function thereAndBack(t: Deno.TestContext, running: RunningCluster): Promi
       const names = ["old", "old/1", "old/2"];
       const states = await Promise.all(names.map((name) => stateOf(port, name)));
       return states.every(({ segment_replicas: all }) =>
-        Object.values(all).length > 4 && Object.values(all).filter(({ length }) => length > 0).length === 2
+        Object.values(all).length > 4 &&
+        Object.values(all).filter(({ length }) => length > 0).length === 2
       );
     });
     assert.match(await oldDataOf(running), /segments .* are only in the bucket/);
@@ -68,13 +69,16 @@ async function thereAndBack(t: Deno.TestContext, running: RunningCluster): Promi
   });
   await step("so do text clients and HTTP", async () => {
     assert.equal(await askOnce(third, "GET old/2"), `OK ${LINES[0]}`);
-    const request = "GET /v1/topics/old/messages?partition=1&from=1234&limit=1";
+    const request = "GET /v1/topics/old/messages?partition=1&offset=1234&count=1";
     const { messages } = await askHttp<{ messages: { value: string }[] }>(port, request);
     assert.equal(messages[0]!.value, LINES[1234]);
   });
   await step("without the limit they come back", async () => {
     assert.equal(await askOnce(port, "REGISTER old local_retention_bytes=-2"), "OK");
-    await until("check says so", async () => /^all segments are on the disks/.test(await oldDataOf(running)));
+    await until(
+      "check says so",
+      async () => /^all segments are on the disks/.test(await oldDataOf(running)),
+    );
   });
 }
 

@@ -59,7 +59,8 @@ async function setUp(seed: string, settings = LOCAL, nodes = 3) {
       call((broker) => broker.changeSettings("t", settings)),
     check: async () => {
       const all = await call((broker) => broker.allMetrics());
-      return [...all.flatMap(oldDataProblems).map(({ text }) => text), ...oldDataLines(all[0]!)].join("\n");
+      return [...all.flatMap(oldDataProblems).map(({ text }) => text), ...oldDataLines(all[0]!)]
+        .join("\n");
     },
   };
 }
@@ -152,11 +153,16 @@ Deno.test("Without the bucket only old data fails: appends go on after a failove
   const { host } = cluster.machines.find(({ state }) => state === "up")!;
   const kafka = await clock.settle(SimKafkaClient.connect(cluster, "client", host));
   const fetch = async (...offsets: number[]) => {
-    const partitions = offsets.map((fetchOffset, partition) => ({ partition, fetchOffset, partitionMaxBytes: 1e6 }));
+    const partitions = offsets.map((fetchOffset, partition) => ({
+      partition,
+      fetchOffset,
+      partitionMaxBytes: 1e6,
+    }));
     const request = { minBytes: 1, maxWaitMs: 500, topics: [{ topic: "t", partitions }] };
     const { responses } = await clock.settle(kafka.ask("Fetch", 11, request));
     return responses[0]!.partitions.map(({ errorCode, highWatermark, records }, at) =>
-      errorCode || (records!.length > 0 ? "messages" : highWatermark > offsets[at]! ? "later" : "end")
+      errorCode ||
+      (records!.length > 0 ? "messages" : highWatermark > offsets[at]! ? "later" : "end")
     );
   };
   const old = 4 * (released()[0]! - 1), startMs = clock.nowMs();
@@ -178,7 +184,11 @@ Deno.test("One Fetch waits for the old data of many partitions together", async 
   await until(() => all.every(({ segments }) => isReleased(segments[0]!)));
   bucket.latencyMs = { min: 25, max: 25 };
   const kafka = await clock.settle(SimKafkaClient.connect(cluster, "client", "n1"));
-  const partitions = all.map(({ index }) => ({ partition: index, fetchOffset: 0, partitionMaxBytes: 1e6 }));
+  const partitions = all.map(({ index }) => ({
+    partition: index,
+    fetchOffset: 0,
+    partitionMaxBytes: 1e6,
+  }));
   const request = { minBytes: 1, maxWaitMs: 5000, topics: [{ topic: "t", partitions }] };
   const startMs = clock.nowMs();
   const { responses } = await clock.settle(kafka.ask("Fetch", 11, request));
@@ -195,7 +205,9 @@ Deno.test("An open transaction stays on the disks, and an aborted one stays hidd
   const run = async (transactionalId: string, isCommit: boolean, between: () => Promise<void>) => {
     const producer = await call((broker) => calls(broker).init(transactionalId, start));
     const batch = producedBatch({ ...producer, values: [transactionalId], isTransactional: true });
-    await call((broker) => broker.openAppends().append("t", batch, { transactionalId, mayAdd: true }));
+    await call((broker) =>
+      broker.openAppends().append("t", batch, { transactionalId, mayAdd: true })
+    );
     await between();
     await call((broker) => calls(broker).end(producer, { isCommit, isAwaited: true }));
   };
@@ -212,9 +224,13 @@ Deno.test("An open transaction stays on the disks, and an aborted one stays hidd
   // This node knows nothing of the abort yet.
   cluster.bucket.latencyMs = { min: 25, max: 25 };
   const kafka = await clock.settle(SimKafkaClient.connect(cluster, "client", "n2"));
-  const topics = [{ topic: "t", partitions: [{ partition: 0, fetchOffset: 4, partitionMaxBytes: 1e6 }] }];
+  const topics = [{
+    topic: "t",
+    partitions: [{ partition: 0, fetchOffset: 4, partitionMaxBytes: 1e6 }],
+  }];
   const request = { minBytes: 1, maxWaitMs: 5000, isolationLevel: 1, topics };
-  const { records } = (await clock.settle(kafka.ask("Fetch", 11, request))).responses[0]!.partitions[0]!;
+  const { records } = (await clock.settle(kafka.ask("Fetch", 11, request))).responses[0]!
+    .partitions[0]!;
   assert.ok(records!.length > 0);
   assert.doesNotMatch(DECODER.decode(records as Uint8Array), /lost/);
   finish();
@@ -244,11 +260,18 @@ Deno.test("A queue waits for a list that only the bucket has, and loses nothing"
 });
 
 Deno.test("A compacted topic is cleaned from the bucket, and its new logs are released", async () => {
-  const cluster = await setUp("compacted", `${LOCAL} cleanup_policy=compact min_cleanable_dirty_ratio=0`);
+  const cluster = await setUp(
+    "compacted",
+    `${LOCAL} cleanup_policy=compact min_cleanable_dirty_ratio=0`,
+  );
   const { call, finish, partition, read, until } = cluster;
   const write = async (...texts: string[]) => {
     for (const text of texts) {
-      const rows = text.split(" ").map((row) => ({ key: row[0]!, value: row[1] ? row : null, timestampMs: 0 }));
+      const rows = text.split(" ").map((row) => ({
+        key: row[0]!,
+        value: row[1] ? row : null,
+        timestampMs: 0,
+      }));
       await call((broker) => broker.openAppends().append("t", keyedBatch(rows)));
     }
   };
@@ -271,7 +294,9 @@ Deno.test("The bucket replaces the only replica, if its node is removed", async 
   await cluster.write(17);
   await until(() => partition().segments[3]!.stored !== null);
   const holderOf = (index: number) => machines[partition().segments[index]!.replicas[0]! - 1]!;
-  const lost = [0, 1, 2, 3].map(holderOf).find((machine) => machine.nodeId > 1 && machine !== cluster.leader())!;
+  const lost = [0, 1, 2, 3].map(holderOf).find((machine) =>
+    machine.nodeId > 1 && machine !== cluster.leader()
+  )!;
   lost.kill();
   await clock.runFor(3000);
   assert.equal(await cluster.read(), upTo(17));

@@ -9,7 +9,7 @@ import { type Crc32c, DiskFullError, type LogStore } from "../../../storage/mod.
 import { type Clock, type Logger, sleep, visitInTurns } from "../../../world/mod.ts";
 import { COMPLETE_TIMEOUT_MS, REQUEST_TIMEOUT_MS, UnavailableError } from "../../common/mod.ts";
 import {
-  isReleased,
+  isPinned,
   type MetadataState,
   openSegmentOf,
   type PartitionInfo,
@@ -63,8 +63,8 @@ const CHECKED_PER_TURN = 256;
 /** Logs of trimmed segments and deleted topics are looked for at most so often, milliseconds. */
 const REMOVAL_EVERY_MS = 250;
 
-/** What a disk keeps free when released segments come back, bytes. */
-const RETURN_ROOM_BYTES = 2 * 1024 ** 3;
+/** What a disk keeps free when released segments come back: so many bytes, and this share of what it holds. */
+const RETURN_ROOM = { bytes: 1024 ** 3, share: 0.1 } as const;
 
 /** Logs that are deleted at the same time. */
 const DELETES_MAX = 256;
@@ -286,7 +286,7 @@ export class Replicas {
     options: { from: number; end: number },
   ): Promise<void> {
     const name = logNameOf(target);
-    if (options.from === BUCKET) await this.#mustHaveRoomToReturn(target);
+    if (this.#isReturning(target)) await this.#mustHaveRoomFor(this.#infoOf(target)!.bytes!);
     mustNotBeDeleted(this.#parts.metadata(), target);
     const endCopy = this.#unregisteredCopies.begin(name);
     try {
@@ -316,16 +316,23 @@ export class Replicas {
     }
   }
 
-  /** ⛔ The bucket may have far more than fits on the disks. The way back must leave room for appends. */
-  async #mustHaveRoomToReturn(target: SegmentTarget): Promise<void> {
+  /** Whether the bucket has the segment, and it gets more replicas than it has, as opposed to other ones. */
+  #isReturning(target: SegmentTarget): boolean {
     const info = this.#infoOf(target);
-    if (info === undefined || !isReleased(info)) return;
-    const neededBytes = info.bytes! + RETURN_ROOM_BYTES;
-    const freeBytes = await this.#parts.freeBytes?.() ?? Infinity;
-    if (freeBytes >= neededBytes) return;
+    if (!info?.stored) return false;
+    const partition = this.#parts.metadata().partitions.get(target.partition)!;
+    return info.replicas.length < partition.topic.replicationFactor && !isPinned(partition, info);
+  }
+
+  /** ⛔ The bucket may have far more than fits on the disks. The way back must leave room for appends. */
+  async #mustHaveRoomFor(bytes: number): Promise<void> {
+    const { freeBytes, nodeId, store } = this.#parts;
+    const free = await freeBytes?.() ?? Infinity;
+    const usedBytes = store.stats.fileBytes - store.unusedBytes;
+    const needed = bytes + Math.max(RETURN_ROOM.bytes, Math.ceil(RETURN_ROOM.share * usedBytes));
+    if (free >= needed) return;
     throw new UnavailableError(
-      `the disk of node ${this.#parts.nodeId} has ${freeBytes} bytes free, and a segment comes back from the ` +
-        `bucket only with ${neededBytes}`,
+      `the disk of node ${nodeId} has ${free} bytes free, and takes a segment that the bucket has only with ${needed}`,
     );
   }
 
