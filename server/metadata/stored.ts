@@ -7,7 +7,6 @@
  * | an id | some | on disks, and in that cluster's folder of the bucket |
  * | `null` | none | a *hole*: the backup from which the cluster was restored lacked it |
  * | an id | none | *released*: only in the bucket |
- * | `null` | none | nowhere: a restore has missed its object |
  *
  * The id is the cluster's own, except after a restore: then it is the old one, until the object is copied.
  *

@@ -6,7 +6,6 @@
 
 import type { NodeMetrics } from "../../client/report_types.ts";
 import type { NodeReport, PartitionRow } from "../common/mod.ts";
-import { oldDataProblems } from "./old_data_report.ts";
 
 /** A cluster has at most so many voters. Further nodes stay learners. */
 const VOTERS_MAX = 7;
@@ -192,6 +191,22 @@ export function compactionProblems({ compaction }: NodeMetrics): ClusterProblem[
       advice: "If nobody needs them, trim the partition",
     })),
   ];
+}
+
+/** Returns what a node can't do for old data. */
+export function oldDataProblems({ id, old_data: report }: NodeMetrics): ClusterProblem[] {
+  if (report?.has_bucket === false && report.released_segments > 0) {
+    return [{
+      severity: "error",
+      text: `node ${id} has no bucket, and ${report.released_segments} segments are only in one`,
+      advice: "Start it with --bucket. Until then it can't read them",
+    }];
+  }
+  return (report?.waiting ?? []).map((problem) => ({
+    severity: "note",
+    text: `node ${id}: ${problem}`,
+    advice: 'It tries again by itself. See "Old data" in OPERATIONS.md',
+  }));
 }
 
 /** Returns what stops the queues of the partitions that a node leads. */

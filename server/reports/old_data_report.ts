@@ -6,7 +6,6 @@
 
 import type { NodeMetrics, OldDataReport } from "../../client/report_types.ts";
 import { isReleased, localRetentionOf, type MetadataState } from "../metadata/mod.ts";
-import type { ClusterProblem } from "./cluster_problems.ts";
 
 /** `waiting`: see `Tiers.problems`; `null` on a node without a bucket. */
 export function oldDataReport(
@@ -34,22 +33,6 @@ export function oldDataReport(
     in_other_folders: others,
     waiting: waiting ?? [],
   };
-}
-
-/** Returns what a node can't do for old data. */
-export function oldDataProblems({ id, old_data: report }: NodeMetrics): ClusterProblem[] {
-  if (report?.has_bucket === false && report.released_segments > 0) {
-    return [{
-      severity: "error",
-      text: `node ${id} has no bucket, and ${report.released_segments} segments are only in one`,
-      advice: "Start it with --bucket. Until then it can't read them",
-    }];
-  }
-  return (report?.waiting ?? []).map((problem) => ({
-    severity: "note",
-    text: `node ${id}: ${problem}`,
-    advice: 'It tries again by itself. See "Old data" in OPERATIONS.md',
-  }));
 }
 
 /** Says in some sentences whether the cluster needs its bucket, and which other folders in it. None without a bucket. */
