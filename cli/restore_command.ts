@@ -6,7 +6,7 @@
  * @module
  */
 
-import { Command, InvalidArgumentError } from "commander";
+import { Command, InvalidArgumentError, Option } from "commander";
 import { NODE_ID_MAX } from "../server/common/config.ts";
 import type { Address } from "../world/mod.ts";
 import {
@@ -34,6 +34,7 @@ export interface BackupFlags {
 export interface RestoreFlags extends BackupFlags, AccessFlags {
   nodeId: number;
   dryRun?: boolean;
+  download?: "all" | "needed";
   topic?: string;
   as?: string;
   addr: Address[];
@@ -76,6 +77,12 @@ export function makeRestoreCommand(
     .option("--dry-run", "only say what is there, and up to when")
     .option("--data-dir <path>", "an empty directory (default: ./data)")
     .option("--node-id <n>", "the node that will use it", integerBetween(1, NODE_ID_MAX), 1)
+    .addOption(
+      new Option("--download <what>", "needed: old segments stay in the bucket").choices([
+        "all",
+        "needed",
+      ]),
+    )
     .option("--topic <name>", "only this topic")
     .option("--as <name>", "write it into a running cluster, as this new topic")
     .addOption(addressOption("with --as: nodes to ask"))
@@ -108,7 +115,8 @@ function time(text: string): number {
 
 const HELP = `
 The directory becomes the first node of a new cluster. The others join it with
-empty disks. After an interruption, run the same command again.
+empty disks. After an interruption, run the same command again. Without
+--download, it downloads all if that is at most 16 GB and the disk has the room.
 
 Exit codes: 0 all is back, 1 it has failed, or the backup lacks something.
 

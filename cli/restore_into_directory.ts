@@ -4,7 +4,7 @@
  * @module
  */
 
-import { mustBeFree, restore, type RestorePlan } from "../server/restore/mod.ts";
+import { leavingInBucket, mustBeFree, restore, type RestorePlan } from "../server/restore/mod.ts";
 import { openDisk, type RealDisk } from "../storage/disk/mod.ts";
 import { RealClock, RealRandom } from "../world/real/mod.ts";
 import { describeError, EXIT, FailureError } from "./common/mod.ts";
@@ -20,6 +20,9 @@ import {
 } from "./opened_backup.ts";
 import { withProgress } from "./download_progress.ts";
 
+/** By default, a backup of up to so many bytes is downloaded whole: that takes minutes, and the nodes need no bucket. */
+const DOWNLOADED_BYTES_MAX = 16e9;
+
 /** Returns the exit code. @throws {FailureError | RestoreError | DiskError} */
 export async function restoreIntoDirectory(
   flags: RestoreFlags,
@@ -28,12 +31,16 @@ export async function restoreIntoDirectory(
   const { dataDir = "./data", from, nodeId } = flags, { output } = parts;
   const startMs = performance.now();
   await prepareDataDirectory(dataDir, []);
-  return await withPlan(flags, parts, async (plan) => {
+  return await withPlan(flags, parts, async (whole) => {
     const disk = await openDisk({ directory: dataDir });
     try {
       await mustBeFree(disk);
-      output.out([momentLine(plan), ...notesOf(plan)].join(""));
-      await mustHaveRoom(plan, { dataDir, disk });
+      output.out([momentLine(whole), ...notesOf(whole)].join(""));
+      const room = await roomOf(dataDir, disk);
+      const isQuick = whole.bytes <= Math.min(room, DOWNLOADED_BYTES_MAX);
+      const isAll = flags.download === undefined ? isQuick : flags.download === "all";
+      const plan = isAll ? whole : await leavingInBucket(whole);
+      mustHaveRoom(plan, { dataDir, room });
       const world = { disk, clock: new RealClock(), random: new RealRandom(), crc32c: disk.crc32c };
       const { holes } = await withProgress(
         { output, totalBytes: plan.bytes },
@@ -47,6 +54,14 @@ export async function restoreIntoDirectory(
       });
       const losses = lossesOf(plan, holes);
       const how = losses.length > 0 ? "Restored all the rest" : "Restored";
+      if (plan.inBucket?.size) {
+        output.out(
+          `${
+            bytesText(whole.bytes - plan.bytes)
+          } of older messages stay in the bucket, and the nodes read them ` +
+            `there: each needs this --bucket. Keep all in it until walrus cli check says otherwise.\n`,
+        );
+      }
       output.out(
         `${losses.join("")}${how} in ${durationText(performance.now() - startMs)}. ` +
           `Start this node, and let the others join it with empty disks:\n` +
@@ -59,13 +74,17 @@ export async function restoreIntoDirectory(
   });
 }
 
-/** It would take hours to find that out by trying. */
-async function mustHaveRoom(
-  { bytes }: RestorePlan,
-  { dataDir, disk }: { dataDir: string; disk: RealDisk },
-): Promise<void> {
+/** What an interrupted restore has written counts, too. */
+async function roomOf(dataDir: string, disk: RealDisk): Promise<number> {
   const { freeBytes = Infinity } = await volumeOf(dataDir) ?? {};
-  const room = (await disk.list()).reduce((sum, { sizeBytes }) => sum + sizeBytes, freeBytes);
+  return (await disk.list()).reduce((sum, { sizeBytes }) => sum + sizeBytes, freeBytes);
+}
+
+/** It would take hours to find that out by trying. */
+function mustHaveRoom(
+  { bytes }: RestorePlan,
+  { dataDir, room }: { dataDir: string; room: number },
+): void {
   if (bytes <= room) return;
   throw new FailureError(
     `The restore needs ${bytesText(bytes)}, and the disk of ${dataDir} has ${bytesText(room)}. ` +

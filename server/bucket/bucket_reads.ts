@@ -7,7 +7,7 @@
 
 import { type ReadLimits, type ReadResult, RecordReader } from "../../storage/mod.ts";
 import { assert, type Clock, type Logger } from "../../world/mod.ts";
-import { UnavailableError } from "../common/mod.ts";
+import { REQUEST_TIMEOUT_MS, UnavailableError } from "../common/mod.ts";
 import {
   firstOffsetOf,
   isReleased,
@@ -23,7 +23,6 @@ import { segmentIdOf, segmentObjectName } from "./names.ts";
 import {
   type CachedObject,
   ObjectCache,
-  WAIT_MS_MAX,
   type Window,
   WINDOW_BYTES,
   WINDOW_BYTES_MIN,
@@ -32,6 +31,8 @@ import {
 /** So many times what a reader has read in order is read ahead for it, up to {@link AHEAD_BYTES_MAX}. */
 const GROWTH = 8;
 const AHEAD_BYTES_MAX = 4 * WINDOW_BYTES;
+/** After so long without an answer readers get an error, milliseconds. That is before another node gives up on its call. */
+const WAIT_MS_MAX = REQUEST_TIMEOUT_MS - 1000;
 /** Ends of reads that are remembered. */
 const READ_ENDS_MAX = 4096;
 /** Failures are logged at most this often, milliseconds. */
@@ -39,9 +40,11 @@ const WARNING_MS = 30_000;
 
 /** What the reads are made from. */
 export interface BucketReadsParts extends ObjectSource {
-  metadata: () => MetadataState;
+  metadata: () => Pick<MetadataState, "partitions">;
   clock: Clock;
   logger: Logger;
+  /** Default: {@link WAIT_MS_MAX}. */
+  waitMsMax?: number;
 }
 
 /** A segment that the bucket has. */
@@ -51,7 +54,7 @@ interface Stored {
 }
 
 /** What the logs of a node share. */
-interface Shared extends BucketReadsParts {
+interface Shared extends Required<BucketReadsParts> {
   readonly cache: ObjectCache;
   /** By partition and offset: how many bytes a reader has read in order before it. The oldest comes first. */
   readonly readEnds: Map<string, number>;
@@ -61,7 +64,13 @@ interface Shared extends BucketReadsParts {
 /** Returns what opens the logs in the bucket. One per node. */
 export function storedLogsOf(parts: BucketReadsParts): StoredLogs {
   const cache = new ObjectCache(parts, parts.clock);
-  const shared: Shared = { ...parts, cache, readEnds: new Map(), warnedMs: -Infinity };
+  const shared: Shared = {
+    waitMsMax: WAIT_MS_MAX,
+    ...parts,
+    cache,
+    readEnds: new Map(),
+    warnedMs: -Infinity,
+  };
   return ({ generation = 0, partition: name, segment: number }, { isImpatient = false } = {}) => {
     const partition = parts.metadata().partitions.get(name);
     const segment = partition && segmentOf(partition, number);
@@ -127,7 +136,7 @@ class BucketLog implements StoredLog {
       const number = object.blocks.findLastIndex(({ count, entryCount }) => count > entryCount);
       if (number < 0) return null;
       const { first, load } = this.#window(object, number);
-      const { bytes, firstPosition } = load.take()[number - first]!;
+      const { bytes, firstPosition } = load.take(this.#shared.waitMsMax)[number - first]!;
       const reader = new RecordReader(bytes);
       let last = null;
       for (let position = firstPosition; reader.next(); position += reader.positions) {
@@ -139,10 +148,10 @@ class BucketLog implements StoredLog {
 
   /** Calls `use` until the cache has all that it needs. */
   async #attempt<T>(use: (object: CachedObject) => T): Promise<T> {
-    const { cache, clock } = this.#shared;
-    for (const deadlineMs = clock.nowMs() + WAIT_MS_MAX;;) {
+    const { cache, clock, waitMsMax } = this.#shared;
+    for (const deadlineMs = clock.nowMs() + waitMsMax;;) {
       try {
-        const object = cache.index(this.#name)?.take();
+        const object = cache.index(this.#name)?.take(this.#shared.waitMsMax);
         if (object === undefined) throw cache.noRoom();
         mustFit(object.digest, this.#stored.segment);
         return use(object);
@@ -151,7 +160,7 @@ class BucketLog implements StoredLog {
         if (!(error instanceof NotYetError)) throw this.#failed(error.message);
         if (this.#isImpatient) throw error;
         const leftMs = deadlineMs - clock.nowMs();
-        if (leftMs <= 0) throw this.#failed(`no answer has come within ${WAIT_MS_MAX} ms`);
+        if (leftMs <= 0) throw this.#failed(`no answer has come within ${waitMsMax} ms`);
         const { promise: timeout, resolve } = Promise.withResolvers<void>();
         const timer = clock.after(leftMs, resolve);
         await Promise.race([error.arrival, timeout]);
@@ -184,7 +193,7 @@ class BucketLog implements StoredLog {
   #read(object: CachedObject, place: Place, limits: ReadLimits): ReadResult {
     const number = blockAt(object.blocks, place);
     const window = this.#window(object, number);
-    const blocks = window.load.take();
+    const blocks = window.load.take(this.#shared.waitMsMax);
     const from = blocks[number - window.first]!, { bytes: last } = blocks.at(-1)!;
     const { buffer, byteOffset } = from.bytes, endAt = last.byteOffset + last.length;
     const bytes = new Uint8Array(buffer, byteOffset, endAt - byteOffset);

@@ -7,7 +7,7 @@
 
 import type { ReadResult } from "../../storage/mod.ts";
 import { type Clock, sleep } from "../../world/mod.ts";
-import { REQUEST_TIMEOUT_MS, UnavailableError } from "../common/mod.ts";
+import { UnavailableError } from "../common/mod.ts";
 import { NotYetError } from "../replication/mod.ts";
 import {
   type ObjectSource,
@@ -16,8 +16,6 @@ import {
   type SegmentIndex,
 } from "./data_object.ts";
 
-/** After so long without an answer readers get an error, milliseconds. That is before another node gives up on its call. */
-export const WAIT_MS_MAX: number = REQUEST_TIMEOUT_MS - 1000;
 /** A window that is read ahead ends with the block that takes it to so many bytes. */
 export const WINDOW_BYTES = 4 * 1024 * 1024;
 /** The least that a window counts, bytes. It bounds their number, too. */
@@ -69,13 +67,13 @@ class Load<T> {
     return this.#failure !== null && this.clock.nowMs() - this.usedMs >= FAILED_MS;
   }
 
-  /** @throws {NotYetError | UnavailableError} */
-  take(): T {
+  /** @throws {NotYetError | UnavailableError} the latter also if it has been on its way for `waitMsMax`. */
+  take(waitMsMax: number): T {
     if (this.#failure !== null) throw new UnavailableError(this.#failure.message);
     const nowMs = this.clock.nowMs();
     if (this.value === null) {
-      if (nowMs - this.usedMs < WAIT_MS_MAX) throw new NotYetError(this.arrival);
-      throw new UnavailableError(`no answer has come within ${WAIT_MS_MAX} ms`);
+      if (nowMs - this.usedMs < waitMsMax) throw new NotYetError(this.arrival);
+      throw new UnavailableError(`no answer has come within ${waitMsMax} ms`);
     }
     this.usedMs = nowMs;
     return this.value;

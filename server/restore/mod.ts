@@ -4,6 +4,7 @@
  * - `backup.ts` finds the cluster and the moment, `backup_records.ts` reads the records of segments.
  * - `plan.ts` works out what comes back. `coordinator_state.ts` has the groups, and decides the transactions.
  * - `restore.ts` writes a data directory, with `restored_partition.ts`, `closing_segment.ts` and `restored_logs.ts`.
+ * - `left_in_bucket.ts` leaves the sealed segments out of the download.
  * - `committed_records.ts` reads only the committed messages, for `walrus dump` and `walrus restore --as`.
  *
  * Uses `bucket/` and the formats of most other parts. No node loads it.
@@ -13,6 +14,7 @@
 
 export * from "./backup.ts";
 export * from "./committed_records.ts";
+export { leavingInBucket } from "./left_in_bucket.ts";
 export * from "./plan.ts";
 export * from "./restore.ts";
 export type { Hole } from "./restored_partition.ts";

@@ -70,7 +70,9 @@ export interface RestorePlan {
   readonly coordinator: CoordinatorState;
   /** Segments of the topic of cursors that the backup lacks in part. Positions may be older, and transactions aborted. */
   readonly lostCursorSegments: number;
-  /** Payload bytes of all segments, about. */
+  /** The segments that are not downloaded, with the folders of their objects: see `left_in_bucket.ts`. Default: none. */
+  readonly inBucket?: ReadonlyMap<SegmentInfo, string>;
+  /** Payload bytes of all other segments, about. */
   readonly bytes: number;
 }
 

@@ -1,5 +1,6 @@
 /**
- * Writes a planned restore into a data directory. Its node is the only one of a new cluster, and holds all segments.
+ * Writes a planned restore into a data directory. Its node is the only one of a new cluster, and holds all segments that
+ * the plan doesn't leave in the bucket.
  *
  * ⛔ The identity is written first and last. Until then it says that a restore is in progress, and no node starts with it.
  *
@@ -25,6 +26,7 @@ import {
 import { encodeSnapshot, type MetadataState } from "../metadata/mod.ts";
 import { RestoreError } from "./backup.ts";
 import { eachAtOnce } from "./backup_records.ts";
+import { logsLeftInBucket } from "./left_in_bucket.ts";
 import { type RestorePlan, SKIPPED_SEGMENTS } from "./plan.ts";
 import { RestoredLogs } from "./restored_logs.ts";
 import { type Hole, RestoredPartition } from "./restored_partition.ts";
@@ -79,7 +81,8 @@ export async function restore(
   const store = await openLogStore({ ...world, crc: crc32c }, { limits });
   try {
     const logs = new RestoredLogs(store);
-    const parts = { plan, logs, crc32c, nodeId, wallMs: Math.round(clock.wallMs()) };
+    const storedLogs = logsLeftInBucket(plan, clock);
+    const parts = { plan, logs, storedLogs, crc32c, nodeId, wallMs: Math.round(clock.wallMs()) };
     const partitions = plan.partitions.map((planned) => new RestoredPartition(parts, planned));
     await deleteUnfinished(store, earlier === restoring ? partitions : [], logs);
     await save({ restoring });

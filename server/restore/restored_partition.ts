@@ -11,8 +11,9 @@
  * @module
  */
 
-import { type Crc32c, type Log, type RecordBatch, RecordReader } from "../../storage/mod.ts";
+import { type Crc32c, type RecordBatch, RecordReader } from "../../storage/mod.ts";
 import {
+  isHole,
   type MetadataState,
   NEVER_COMPACTED,
   type PartitionInfo,
@@ -27,6 +28,9 @@ import {
   ProducerTable,
   readProducers,
   readQueues,
+  type SealedLog,
+  type StoredLogs,
+  targetOf,
 } from "../replication/segment/mod.ts";
 import type { PlacedRecords } from "./backup_records.ts";
 import { type Closing, encodeClosing, restoredQueues } from "./closing_segment.ts";
@@ -45,6 +49,7 @@ export interface Hole {
 export interface PartitionParts {
   readonly plan: RestorePlan;
   readonly logs: RestoredLogs;
+  readonly storedLogs: StoredLogs;
   readonly crc32c: Crc32c;
   readonly nodeId: number;
   readonly wallMs: number;
@@ -64,13 +69,17 @@ export class RestoredPartition {
     this.#parts = parts;
     this.#planned = planned;
     this.#info = planned.info;
-    this.wanted = wantedOf(planned);
+    const { inBucket } = parts.plan;
+    this.wanted = wantedOf(planned).filter(({ segment }) => !inBucket?.has(segment));
     const replicas = parts.plan.state.shared([parts.nodeId]);
     // ⛔ M8. Ages stand still. Otherwise retention would delete at once what has come back from last week.
     const later = (ms: number) =>
       ms && Math.min(parts.wallMs, ms + Math.max(0, parts.wallMs - parts.plan.moment.timeMs));
     for (const segment of this.#info.segments) {
       Object.assign(segment, { leader: parts.nodeId, leaderNodeEpoch: "", replicas, stored: null });
+      if (inBucket?.has(segment)) {
+        Object.assign(segment, { replicas: [], stored: inBucket.get(segment) });
+      }
       Object.assign(segment, { isSealing: false, sealedMs: later(segment.sealedMs) });
     }
     const { compaction } = this.#info;
@@ -108,7 +117,7 @@ export class RestoredPartition {
         this.#makeHole(wanted.segment);
       }
     }
-    const isEmpty = ({ length, replicas }: SegmentInfo) => length === 0 || replicas.length === 0;
+    const isEmpty = (segment: SegmentInfo) => segment.length === 0 || isHole(segment);
     while (segments.length > 0 && isEmpty(segments[0]!)) segments.shift();
   }
 
@@ -235,14 +244,16 @@ export class RestoredPartition {
   async #lastWith(
     kind: "tableAt" | "queuesAt",
     { before, known }: { before: number; known: number | null },
-  ): Promise<{ log: Log; control: Control; segment: SegmentInfo } | "lost" | null> {
+  ): Promise<{ log: SealedLog; control: Control; segment: SegmentInfo } | "lost" | null> {
     if (known === null) return null;
     const info = this.#info;
     const candidates = info.segments.filter(({ number }) =>
       known < before ? number === known : number < before
     );
     for (const segment of candidates.reverse()) {
-      const log = this.#parts.logs.get(info, segment), control = await lastControlOf(log);
+      const { logs, storedLogs } = this.#parts;
+      const log = storedLogs(targetOf(info.name, segment)) ?? logs.get(info, segment);
+      const control = await lastControlOf(log);
       if (control !== null && control[kind] !== null) return { log: log!, control, segment };
     }
     return known < before ? "lost" : null;

@@ -253,7 +253,9 @@ function positionOf(stored: number): number | null {
  * What the last control record says. `null` if there is none, or it can't be read: a segment that can't be sealed would
  * block its partition. If it is corrupt, the log has noted that, so this replica isn't certain.
  */
-export async function lastControlOf(log: Log | undefined): Promise<Control | null> {
+export async function lastControlOf(
+  log: Pick<Log, "lastControl"> | undefined,
+): Promise<Control | null> {
   // Each control record has a position, and no offset.
   if (log === undefined || log.endPosition === log.endOffset) return null;
   try {

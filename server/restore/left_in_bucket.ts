@@ -1,0 +1,64 @@
+/**
+ * A restore that serves before its data is copied: sealed segments stay where they are, as released ones. The new cluster
+ * reads them in the old one's folder, and has the bucket copy them to its own (`bucket/tiers.ts`).
+ *
+ * @module
+ */
+
+import { type Clock, listObjects, silentLogger } from "../../world/mod.ts";
+import { storedLogsOf } from "../bucket/bucket_reads.ts";
+import { segmentIdOf, segmentObjectName } from "../bucket/names.ts";
+import { isInternal, type SegmentInfo } from "../metadata/mod.ts";
+import type { StoredLogs } from "../replication/mod.ts";
+import type { RestorePlan } from "./plan.ts";
+
+/** The backup repeats its requests by itself, and gives up before this time, milliseconds. */
+const WAIT_MS_MAX = 3_600_000;
+
+/**
+ * Returns a plan that downloads only the segments from each partition's first answer on, and those without an object.
+ *
+ * ⛔ Only a listed object counts. What metadata says is `stored` may have expired since. Then the restore must look for pieces,
+ * or say that there is a hole.
+ *
+ * @throws {ObjectStoreError}
+ */
+export async function leavingInBucket(plan: RestorePlan): Promise<RestorePlan> {
+  const { backup: { clusterId, store }, partitions } = plan;
+  const folders = new Set([clusterId]), listed = new Set<string>();
+  for (const { info } of partitions) {
+    for (const { stored } of info.segments) folders.add(stored ?? clusterId);
+  }
+  for (const folder of folders) {
+    for await (const { isArchived, name } of listObjects(store, `${folder}/segments/`)) {
+      if (!isArchived) listed.add(name);
+    }
+  }
+  const inBucket = new Map<SegmentInfo, string>();
+  let { bytes } = plan;
+  for (const { first, info } of partitions) {
+    // ⛔ The last one is cut at the moment's end, and its object is longer.
+    for (const segment of isInternal(info.name) ? [] : info.segments.slice(0, -1)) {
+      if (segment.number >= first.segment) break;
+      // An earlier cluster's folder may be deleted as soon as its objects are copied.
+      const folder = [clusterId, segment.stored ?? clusterId].find((folder) =>
+        listed.has(segmentObjectName(folder, segmentIdOf(info, segment)))
+      );
+      if (folder === undefined) continue;
+      inBucket.set(segment, folder);
+      bytes -= segment.bytes!;
+    }
+  }
+  return { ...plan, bytes, inBucket };
+}
+
+/** Opens the logs that are left in the bucket. They may know the producers and the queues. */
+export function logsLeftInBucket({ backup, partitions }: RestorePlan, clock: Clock): StoredLogs {
+  const state = { partitions: new Map(partitions.map(({ info }) => [info.name, info])) };
+  const { crc32c, store } = backup;
+  return storedLogsOf({
+    ...{ store, crc32c, clock, logger: silentLogger },
+    metadata: () => state,
+    waitMsMax: WAIT_MS_MAX,
+  });
+}
