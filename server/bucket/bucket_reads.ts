@@ -93,6 +93,7 @@ export function mustFit({ entries, length }: Digest, segment: SegmentInfo): void
 }
 
 class BucketLog implements StoredLog {
+  readonly endOffset: number;
   readonly endPosition: number;
   readonly durablePosition: number;
   readonly #shared: Shared;
@@ -105,6 +106,7 @@ class BucketLog implements StoredLog {
     this.#stored = stored;
     this.#name = storedNameOf(stored);
     this.#isImpatient = isImpatient;
+    this.endOffset = stored.segment.count!;
     this.endPosition = this.durablePosition = stored.segment.length!;
   }
 

@@ -27,7 +27,7 @@ const proxy = createServer((client) => {
   client.on("data", (bytes: Uint8Array) => {
     const isRead = new TextDecoder().decode(bytes.subarray(0, 4)) === "GET ";
     requests += Number(isRead);
-    sent = sent.then(() => isRead && pause(delayMs)).then(() => server.write(bytes));
+    sent = sent.then(() => isRead ? pause(delayMs) : undefined).then(() => server.write(bytes));
   });
   server.pipe(client);
   for (const [one, other] of [[client, server], [server, client]] as const) {

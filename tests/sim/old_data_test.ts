@@ -169,7 +169,7 @@ Deno.test("Without the bucket only old data fails: appends go on after a failove
   assert.deepEqual(await fetch(old, 0), ["later", "messages"]);
   assert.ok(clock.nowMs() - startMs < 100);
   await clock.runFor(5000);
-  assert.deepEqual(await fetch(old, 0), [ERROR_CODES.KAFKA_STORAGE_ERROR, "messages"]);
+  assert.deepEqual(await fetch(old, 0), [ERROR_CODES.NOT_LEADER_OR_FOLLOWER, "messages"]);
   bucket.intercept = () => undefined;
   await clock.runFor(bucket.longMs.max + 2000);
   assert.deepEqual(await fetch(old), ["messages"]);
@@ -251,7 +251,7 @@ Deno.test("A queue waits for a list that only the bucket has, and loses nothing"
   const objects = new Map(bucket.objects);
   for (const segment of released()) bucket.objects.delete(cluster.objectOf(segment));
   leader().kill();
-  await cluster.wait(70_000);
+  await cluster.clock.runFor(70_000);
   assert.deepEqual([await take("a"), (await report()).lost], [[], 0]);
   for (const [name, object] of objects) bucket.objects.set(name, object);
   await cluster.wait(5000);

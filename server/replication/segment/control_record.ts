@@ -254,7 +254,7 @@ function positionOf(stored: number): number | null {
  * block its partition. If it is corrupt, the log has noted that, so this replica isn't certain.
  */
 export async function lastControlOf(
-  log: Pick<Log, "lastControl"> | undefined,
+  log: Pick<Log, "endOffset" | "endPosition" | "lastControl"> | undefined,
 ): Promise<Control | null> {
   // Each control record has a position, and no offset.
   if (log === undefined || log.endPosition === log.endOffset) return null;

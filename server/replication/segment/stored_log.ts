@@ -15,7 +15,7 @@ export const BUCKET = 0;
 /** What readers of a sealed segment need of its log. */
 export type SealedLog = Pick<
   Log,
-  "durablePosition" | "endPosition" | "lastControl" | "read" | "sync"
+  "durablePosition" | "endOffset" | "endPosition" | "lastControl" | "read" | "sync"
 >;
 
 /**
