@@ -10,38 +10,57 @@ import { createConnection, createServer } from "node:net";
 import { startS3Server, whyNoS3Server } from "../helpers/world/mod.ts";
 import { processorUsOf } from "../process_usage.ts";
 import { kcat } from "./kcat.ts";
-import { askOnce, pause, stateOf, withCluster } from "./mod.ts";
+import { askOnce, pause, type RunningCluster, stateOf, withCluster } from "./mod.ts";
 
-const [rounds = 3, megabytes = 512, delayMs = 50] = Deno.args.map(Number);
-const MESSAGE_BYTES = 1000;
-const SEGMENT_BYTES = 128_000_000;
-const LINES: string[] = Array(8000).fill("x".repeat(MESSAGE_BYTES));
+const [rounds = 3, megabytes = 320, delayMs = 50] = Deno.args.map(Number);
+const MESSAGE_BYTES = 10_000;
+const SEGMENT_BYTES = 64_000_000;
+const LINES: readonly string[] = Array(3200).fill("x".repeat(MESSAGE_BYTES));
 /** By default librdkafka pauses for a second whenever it has 100,000 messages or 64 MiB in hand. */
 const UNPAUSED = ["queued.min.messages=10000000", "queued.max.messages.kbytes=1000000"];
 
-await using s3 = await startS3Server(whyNoS3Server("versitygw") ? "gofakes3" : "versitygw");
-let requests = 0;
-const proxy = createServer((client) => {
-  const server = createConnection(Number(new URL(s3.endpoint).port), "127.0.0.1");
-  let sent: Promise<unknown> = Promise.resolve();
-  client.on("data", (bytes: Uint8Array) => {
-    const isRead = new TextDecoder().decode(bytes.subarray(0, 4)) === "GET ";
-    requests += Number(isRead);
-    sent = sent.then(() => isRead ? pause(delayMs) : undefined).then(() => server.write(bytes));
-  });
-  server.pipe(client);
-  for (const [one, other] of [[client, server], [server, client]] as const) {
-    one.setNoDelay().on("error", () => {}).on("close", () => other.destroy());
-  }
-}).listen(0, "127.0.0.1").unref();
-await new Promise((resolve) => proxy.once("listening", resolve));
+await main();
 
-const environment = {
-  ...s3.environment,
-  AWS_ENDPOINT_URL_S3: `http://127.0.0.1:${(proxy.address() as { port: number }).port}`,
-  ...{ WALRUS_BUCKET: "s3://backups", WALRUS_BUCKET_SECONDS: "5", WALRUS_MONITOR_CHECK_MS: "500" },
-};
-await withCluster(environment, async ({ clientPorts: [port], nodes: [node] }) => {
+async function main(): Promise<void> {
+  await using s3 = await startS3Server(whyNoS3Server("versitygw") ? "gofakes3" : "versitygw");
+  const proxy = await startProxy(Number(new URL(s3.endpoint).port));
+  const environment = {
+    ...s3.environment,
+    AWS_ENDPOINT_URL_S3: `http://127.0.0.1:${proxy.port}`,
+    ...{
+      WALRUS_BUCKET: "s3://backups",
+      WALRUS_BUCKET_SECONDS: "5",
+      WALRUS_MONITOR_CHECK_MS: "500",
+    },
+  };
+  await withCluster(environment, (running) => measure(running, proxy), { nodes: 1 });
+}
+
+/** Delays each GET, and counts them. */
+async function startProxy(serverPort: number): Promise<{ port: number; requests: number }> {
+  const state = { port: 0, requests: 0 };
+  const proxy = createServer((client) => {
+    const server = createConnection(serverPort, "127.0.0.1");
+    let sent: Promise<unknown> = Promise.resolve();
+    client.on("data", (bytes: Uint8Array) => {
+      const isRead = new TextDecoder().decode(bytes.subarray(0, 4)) === "GET ";
+      state.requests += Number(isRead);
+      sent = sent.then(() => isRead ? pause(delayMs) : undefined).then(() => server.write(bytes));
+    });
+    server.pipe(client);
+    for (const [one, other] of [[client, server], [server, client]] as const) {
+      one.setNoDelay().on("error", () => {}).on("close", () => other.destroy());
+    }
+  }).listen(0, "127.0.0.1").unref();
+  await new Promise((resolve) => proxy.once("listening", resolve));
+
+  return Object.assign(state, { port: (proxy.address() as { port: number }).port });
+}
+
+async function measure(
+  { clientPorts: [port], nodes: [node] }: RunningCluster,
+  proxy: { requests: number },
+): Promise<void> {
   const topics = { disk: "remote_storage_enable=false", bucket: "local_retention_bytes=0" };
   const count = megabytes * 1e6 / MESSAGE_BYTES;
   for (const [topic, setting] of Object.entries(topics)) {
@@ -60,7 +79,11 @@ await withCluster(environment, async ({ clientPorts: [port], nodes: [node] }) =>
   await pause(6000); // until the backup is idle
   for (let round = 0; round < rounds; round++) {
     for (const topic of Object.keys(topics)) {
-      const before = { ms: performance.now(), us: processorUsOf(node!.pid!), requests };
+      const before = {
+        ms: performance.now(),
+        us: processorUsOf(node!.pid!),
+        requests: proxy.requests,
+      };
       const options = UNPAUSED.flatMap((option) => ["-X", option]);
       await kcat(port!, [
         "-C",
@@ -79,10 +102,10 @@ await withCluster(environment, async ({ clientPorts: [port], nodes: [node] }) =>
       const seconds = (processorUsOf(node!.pid!) - before.us) / megabytes / 1000;
       console.log(
         `${topic.padEnd(6)} ${rate.toFixed(0).padStart(5)} MB/s, ${
-          requests - before.requests
+          proxy.requests - before.requests
         } requests, ` +
           `${seconds.toFixed(1)} s of the node's processor for a GB`,
       );
     }
   }
-}, { nodes: 1 });
+}
