@@ -280,6 +280,7 @@ export class Machine {
         producersEveryBytes: shape.producersEveryBytes,
         cursorTombstoneMs: 6000,
         lists: { runsDelayed: 2, partBytes: 48, merged: 2 },
+        ...(shape.bucketBounds && { bucket: shape.bucketBounds }),
         keyBytes: shape.keyBytes,
         tableBytes: 10 * shape.keyBytes,
         ...(shape.bucketBounds && { bucket: shape.bucketBounds }),

@@ -15,14 +15,15 @@ import {
   runSeedsInParallel,
   type SeedFailure,
 } from "./parallel_seeds.ts";
-import { CRASH_SCENARIOS, isCrashScenario } from "./crash_steps.ts";
+import { BUCKET_SCENARIOS } from "./bucket/mod.ts";
+import { CRASH_SCENARIOS } from "./crash_steps.ts";
 import { SCENARIOS } from "./shape.ts";
 import { type ScenarioName, simulate } from "./simulation.ts";
 
 const PROBLEMS_SHOWN_MAX = 12;
 const WORKERS_MAX = 256;
 
-const SCENARIO_NAMES = [...Object.keys(SCENARIOS), ...Object.keys(CRASH_SCENARIOS)];
+const SCENARIO_NAMES = Object.keys({ ...SCENARIOS, ...BUCKET_SCENARIOS, ...CRASH_SCENARIOS });
 
 const USAGE = `deno task sim [options]: simulates a cluster for each seed
 
@@ -42,7 +43,7 @@ const USAGE = `deno task sim [options]: simulates a cluster for each seed
 
 A negative number needs an equals sign: --seed=-12.
 
-Scenarios: ${Object.keys(SCENARIOS).join(", ")}
+Scenarios: ${Object.keys({ ...SCENARIOS, ...BUCKET_SCENARIOS }).join(", ")}
 Scenarios that crash a node at step N for seed N (a kill instead of a power loss, or the other way
 round, for seed -N): ${Object.keys(CRASH_SCENARIOS).join(", ")}
 Planted bugs: ${Object.keys(PLANTED_BUGS).join(", ")}
@@ -56,7 +57,7 @@ if (values.help) {
 if (values.bug !== undefined) Deno.exit(await findPlantedBugs(values.bug));
 if (
   values.scenario !== undefined &&
-  !(values.scenario in SCENARIOS || isCrashScenario(values.scenario))
+  !SCENARIO_NAMES.includes(values.scenario)
 ) {
   exitWith(`unknown scenario ${values.scenario}; known: ${SCENARIO_NAMES.join(", ")}`);
 }

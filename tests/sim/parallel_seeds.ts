@@ -58,7 +58,7 @@ export function replayCommand(
 
 /** Adds a result's numbers to `totals`. */
 export function addTotals(totals: Record<string, number>, result: SimResult): void {
-  for (const [key, value] of Object.entries({ ...result, ...result.faults })) {
+  for (const [key, value] of Object.entries({ ...result, ...result.faults, ...result.reached })) {
     if (typeof value !== "number" || key === "seed") continue;
     if (key === "recoveryMs") totals.recoveryMsMax = Math.max(totals.recoveryMsMax ?? 0, value);
     else totals[key] = (totals[key] ?? 0) + value;

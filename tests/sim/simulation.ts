@@ -10,6 +10,7 @@ import { SeededRandom, SimClock, SimNetwork, SimStalledError } from "./world/mod
 import type { TraceEvent } from "../../server/replication/segment/mod.ts";
 import { ConformanceChecker } from "../conformance/replication/checker.ts";
 import { type AppendEvent, TransactionChecker } from "../conformance/transactions/checker.ts";
+import { type BucketScenarioName, isBucketScenario, simulateBucket } from "./bucket/mod.ts";
 import { GroundTruth } from "./ground_truth.ts";
 import { SimClient } from "./client.ts";
 import { SimKafkaClient } from "./kafka_client.ts";
@@ -70,8 +71,8 @@ const PROBLEMS_SHOWN_MAX = 8;
 /** A simulation with so many events never ends, and fails. The longest normal one has a fiftieth of that. */
 const STEPS_MAX = 5_000_000;
 
-/** A scenario with one frequent kind of fault, or one that is crashed at the step which the seed names. */
-export type ScenarioName = FaultScenarioName | CrashScenarioName;
+/** A scenario with one frequent kind of fault, one that is crashed at the step which the seed names, or one with a bucket. */
+export type ScenarioName = FaultScenarioName | CrashScenarioName | BucketScenarioName;
 
 /** What to simulate. */
 export interface SimOptions {
@@ -89,7 +90,7 @@ export interface SimOptions {
   onSpecEvent?: (event: TraceEvent) => void;
 }
 
-/** The result of a simulation. */
+/** The result of a simulation. One with a bucket lacks most of the counts. */
 export interface SimResult {
   seed: number | string;
   /** Everything that went wrong. Empty if the seed succeeded. */
@@ -99,16 +100,16 @@ export interface SimResult {
   /** A hash of everything that happened. The same seed always has the same digest. */
   digest: string;
   simulatedMs: number;
-  recoveryMs: number;
-  puts: number;
+  recoveryMs?: number;
+  puts?: number;
   acknowledged: number;
-  taken: number;
+  taken?: number;
   /** How many responses to `FETCH` had entries. */
-  fetched: number;
-  batches: number;
+  fetched?: number;
+  batches?: number;
   /** How many commits of a consumer group, of transactions, or of jobs were acknowledged. */
-  commits: number;
-  sealed: number;
+  commits?: number;
+  sealed?: number;
   /** How many segments were trimmed. */
   trimmed: number;
   /** How often compaction has replaced segments. */
@@ -116,18 +117,22 @@ export interface SimResult {
   /** How many topics were deleted. */
   deleted: number;
   /** How many seals report a possible loss. */
-  alarms: number;
+  alarms?: number;
   /** How many acknowledged entries are lost, as a seal reports. Always 0 if the cluster must survive the faults. */
-  lost: number;
+  lost?: number;
   faults: Record<string, number>;
+  /** Its own counts. */
+  reached?: Record<string, number>;
   /** The number of steps, in a scenario that is crashed at every step. */
-  steps: number;
+  steps?: number;
   /** The last lines of the transcript. */
   lines: readonly string[];
 }
 
 /** Runs one seed to its end. It doesn't reject if a node does something wrong: see {@link SimResult.problems}. */
 export async function simulate(options: SimOptions): Promise<SimResult> {
+  const { scenario } = options;
+  if (scenario && isBucketScenario(scenario)) return await simulateBucket(scenario, options);
   const simulation = new Simulation(options);
   const onRejection = (event: PromiseRejectionEvent) => {
     event.preventDefault();

@@ -101,7 +101,7 @@ Deno.test("Simulated clusters with more faults than they can survive report ever
 
 for (const scenario of Object.keys(CRASH_SCENARIOS) as CrashScenarioName[]) {
   Deno.test(`Simulated clusters survive a crash at every step: ${scenario}`, async () => {
-    const { steps, problems } = await simulate({ seed: 0, scenario });
+    const { steps = 0, problems } = await simulate({ seed: 0, scenario });
     assert.deepEqual(problems, []);
     assert.ok(steps >= STEPS_MIN, `only ${steps} steps`);
     await mustHold(rangesOf(scenario, { to: steps }), { atLeast: 1, seconds: 3 });

@@ -1,0 +1,231 @@
+/**
+ * The first cluster of a simulation, with its clients and their history. It notes each change of its bucket, so that it can
+ * be restored as if it had burnt down at any time.
+ *
+ * @module
+ */
+
+import {
+  listMoments,
+  type Moment,
+  parseMomentName,
+  parseSegmentObjectName,
+  readMoment,
+} from "../../../server/bucket/mod.ts";
+import { crc32cByTables as crc32c } from "../../../storage/mod.ts";
+import { sleep } from "../../../world/mod.ts";
+import type { BucketRequest, SimObject } from "../world/mod.ts";
+import { checkNothingLacks, checkRestored, checkTruth, type Seen } from "./checks.ts";
+import { Clients } from "./clients.ts";
+import { BucketHistory } from "./history.ts";
+import { look } from "./look.ts";
+import { RestoredSite } from "./restored_site.ts";
+import { Site, type SiteOptions } from "./site.ts";
+
+/** Without faults, a whole moment comes within this simulated time. */
+const MOMENT_MS_MAX = 30_000;
+
+/** One change of the bucket. */
+export interface BucketChange {
+  readonly name: string;
+  /** `undefined`: it is deleted. */
+  readonly object: SimObject | undefined;
+  /** Whether somebody else has deleted it. */
+  readonly isVanished: boolean;
+}
+
+/** See {@link BackedUpSite.restore}. */
+export interface RestoreOptions {
+  /** The cluster is lost after so many changes of the bucket. Default: now. */
+  readonly changes?: number;
+  /** Chooses the time of `--at` from those of the moments that the bucket offers then. Default: the newest whole one. */
+  readonly at?: ((timesMs: readonly number[]) => number) | undefined;
+  /** So long after now, in milliseconds. Default: 0. */
+  readonly laterMs?: number;
+  /** All that was acknowledged before this time must be back. Default: the time that the moment says. */
+  readonly sinceMs?: number;
+  /** Default: 1. */
+  readonly nodes?: number;
+  /** What else is done with the new cluster, if it is whole. */
+  readonly use?: (site: RestoredSite, seen: Seen) => Promise<void>;
+}
+
+/** See above. */
+export class BackedUpSite extends Site {
+  readonly history: BucketHistory;
+  readonly clients: Clients;
+  readonly changes: BucketChange[] = [];
+  /** How many restores were compared, and how many of them could lack something. */
+  readonly restores = { whole: 0, partial: 0 };
+  readonly #onLine: SiteOptions["onLine"];
+  /** What each name has had. */
+  readonly #contents: Map<string, Uint8Array> = new Map();
+  #folder = "";
+
+  constructor(options: SiteOptions) {
+    super({
+      ...options,
+      onSpecEvent: (event) => history.onEvent(event),
+      onAppend: (event) => history.onAppend(event),
+    });
+    const history = new BucketHistory(() => this.clock.nowMs(), (message) => this.fail(message));
+    this.history = history;
+    this.clients = new Clients(this, history);
+    this.#onLine = options.onLine;
+    this.bucket.onChange = (request) => this.#onChange(request);
+  }
+
+  /** The cluster's id. */
+  get folder(): string {
+    return this.#folder;
+  }
+
+  /** Starts the nodes, and creates what the clients use. */
+  async begin(topics: { hasLocalRetention: boolean }): Promise<void> {
+    await this.start();
+    this.#folder = this.broker.describeCluster(0).clusterId;
+    await this.settle("topics are created", this.clients.register(topics));
+  }
+
+  /** Deletes an object, as a lifecycle rule does. */
+  vanish(name: string): void {
+    this.transcript.add("bucket", `${name} vanishes`);
+    this.bucket.objects.delete(name);
+    this.changes.push({ name, object: undefined, isVanished: true });
+  }
+
+  /** Waits until an object whose name has this text is written, and returns its name. Meanwhile a client writes keys. */
+  async awaitObject(text: string): Promise<string> {
+    let looked = this.changes.length, found: string | undefined;
+    const write = async () => {
+      for (const random = this.random.fork(`keys ${looked}`); found === undefined;) {
+        await this.clients.writeKeys(random).catch(() => {});
+        await sleep(this.clock, this.shape.bucket!.everyMs);
+      }
+    };
+    write();
+    await this.until(`an object with ${text} is written`, () => {
+      for (; found === undefined && looked < this.changes.length; looked++) {
+        const { name, object } = this.changes[looked]!;
+        if (object !== undefined && name.includes(text)) found = name;
+      }
+      return found !== undefined;
+    });
+    return found!;
+  }
+
+  /** The same for a whole moment whose round begins after now. */
+  async awaitMoment(): Promise<Moment> {
+    for (const sinceMs = this.bucket.nowMs;;) {
+      const name = await this.awaitObject("/moments/");
+      const moment = await readMoment({ store: this.bucket.copy().store(), crc32c }, name);
+      if (moment.startMs > sinceMs && parseMomentName(name)!.isWhole) return moment;
+      if (this.bucket.nowMs > sinceMs + MOMENT_MS_MAX) this.fail("no whole moment is written");
+    }
+  }
+
+  /** Waits until the objects that have vanished are back, unless their segments are gone. */
+  awaitUploadedAgain(): Promise<void> {
+    const { bucket, changes, history: { truth } } = this;
+    const names = changes.filter(({ isVanished }) => isVanished).map(({ name }) => name);
+    const isMissing = (name: string) =>
+      !bucket.objects.has(name) && !truth.state.isGone(parseSegmentObjectName(name)!);
+    return this.until(
+      () => `${names.filter(isMissing)} is uploaded again`,
+      () => !names.some(isMissing),
+    );
+  }
+
+  /** Reads this cluster itself: also what has left its disks must be there. */
+  async checkOwnMessages(): Promise<void> {
+    const { clock, history } = this, startMs = clock.nowMs();
+    const { partitions } = await look(this, history, { isQueueAsked: false });
+    const round = { startMs, endMs: clock.nowMs(), writtenMs: clock.nowMs(), isWhole: true };
+    for (const [name, seen] of partitions) {
+      // What is behind an open transaction can't be read yet.
+      const lacking = seen.stable < seen.next ? [] : checkNothingLacks(history, name, seen, round);
+      for (const problem of [...checkTruth(history, name, seen, round), ...lacking]) {
+        this.fail(problem);
+      }
+    }
+  }
+
+  /** Restores a cluster in another world, and compares it with the history. Returns false if there is no moment. */
+  async restore(options: RestoreOptions = {}): Promise<boolean> {
+    const { changes = this.changes.length, laterMs = 0, nodes = 1 } = options;
+    const objects = new Map<string, SimObject>(), vanished = new Set<string>();
+    for (const { isVanished, name, object } of this.changes.slice(0, changes)) {
+      if (object === undefined) objects.delete(name);
+      else objects.set(name, object);
+      if (isVanished) vanished.add(name);
+      else if (object !== undefined) vanished.delete(name);
+    }
+    const { dateErrorMs } = this.bucket, { folder, history } = this;
+    const site = new RestoredSite({
+      random: this.random.fork(`restore ${this.restores.whole + this.restores.partial}`),
+      shape: { ...this.shape, nodes },
+      ...{ history, onLine: this.#onLine && ((line) => this.#onLine!(`restored: ${line}`)) },
+    }, { objects, folder, dateErrorMs, wallMs: this.clock.wallMs() + laterMs });
+    try {
+      return await this.#restoreAt(site, options, vanished);
+    } finally {
+      site.end();
+      this.transcript.add("restore", `after ${changes} changes: ${site.transcript.digest}`);
+      for (const problem of site.problems) this.fail(`restored: ${problem}`);
+    }
+  }
+
+  async #restoreAt(
+    site: RestoredSite,
+    { at, sinceMs = 0, use }: RestoreOptions,
+    vanished: ReadonlySet<string>,
+  ): Promise<boolean> {
+    const offered = await listMoments(site.bucket.store(), this.folder);
+    const whole = offered.filter(({ isWhole }) => isWhole);
+    if (whole.length === 0) return false;
+    const atMs = at?.(offered.map(({ timeMs }) => timeMs)) ??
+      (offered.at(-1)!.isWhole ? undefined : whole.at(-1)!.timeMs);
+    const plan = await site.plan(atMs), { moment } = plan;
+    const wanted = offered.findLast(({ timeMs }) => timeMs <= (atMs ?? Infinity))!;
+    if (moment.timeMs !== wanted.timeMs) {
+      site.fail(`--at ${atMs} takes the moment of ${moment.timeMs}, not of ${wanted.timeMs}`);
+    }
+    site.transcript.add("restore", wanted.name);
+    const holes = await site.restore(plan);
+    const mayHaveHoles = vanished.size > 0 && sinceMs === 0;
+    if (holes > 0 && !mayHaveHoles) site.fail(`${wanted.name} has ${holes} holes`);
+    const isWhole = !moment.partitions.some(({ isSilent }) => isSilent) && !mayHaveHoles;
+    const seen = await look(site, this.history, { mayHaveHoles });
+    // The bucket's clock tells the beginning of its present step.
+    const { dateStepMs } = this.bucket, { modifiedMs } = site.bucket.objects.get(wanted.name)!;
+    const timeOf = (ms: number, plusMs: number) =>
+      Math.max(sinceMs, this.#simulatedMs(ms) + plusMs);
+    const round = {
+      startMs: timeOf(moment.startMs, 0),
+      endMs: timeOf(Math.min(moment.timeMs, modifiedMs), dateStepMs),
+      writtenMs: timeOf(modifiedMs, dateStepMs),
+      isWhole,
+    };
+    for (const problem of checkRestored(this.history, seen, round)) site.fail(problem);
+    this.restores[isWhole ? "whole" : "partial"]++;
+    if (isWhole && seen.queue !== null && site.problems.length === 0) await use?.(site, seen);
+    await site.wait(0);
+    return true;
+  }
+
+  #simulatedMs(bucketMs: number): number {
+    const { bucket, clock } = this;
+    return bucketMs - bucket.dateErrorMs - (clock.wallMs() - Math.floor(clock.nowMs()));
+  }
+
+  #onChange({ from, kind, name }: BucketRequest): void {
+    const object = this.bucket.objects.get(name);
+    this.transcript.add(from, `${kind} ${name}`);
+    this.changes.push({ name, object, isVanished: false });
+    if (object === undefined || name.includes("/probes/")) return;
+    if (name.endsWith("/cluster.json") && !this.bucket.hasCreateOnly) return;
+    const before = this.#contents.get(name) ?? object.bytes;
+    this.#contents.set(name, before);
+    if (`${before}` !== `${object.bytes}`) this.fail(`${name} gets a second content`);
+  }
+}

@@ -1,0 +1,333 @@
+/**
+ * The clients of a cluster with a bucket. They call the brokers of any nodes, and note in a history what they are told.
+ *
+ * | topic | has | for |
+ * | ----- | --- | --- |
+ * | `orders` | batches of an idempotent producer, some of them delayed; local retention | a group, a queue, `GET`, a job, a reader |
+ * | `copies` | what job `a` copies from `orders` in transactions; a retention of a day | job `b` |
+ * | `copies/1` | what both jobs copy, and what the group and the queue's workers make of each order | |
+ * | `table` | few keys, with tombstones; compaction and local retention | |
+ * | `brief` | a retention of few messages; it is deleted and created again | |
+ *
+ * @module
+ */
+
+import type { ClusterBroker } from "../../../server/broker/mod.ts";
+import { errorCodeOf } from "../../../server/common/mod.ts";
+import { NOBODY } from "../../../server/groups/mod.ts";
+import { type Message, MessageReader } from "../../../server/messages/mod.ts";
+import { parseQueueSettings } from "../../../server/queues/mod.ts";
+import type { Producer } from "../../../server/transactions/mod.ts";
+import { sleep } from "../../../world/mod.ts";
+import type { SeededRandom } from "../world/mod.ts";
+import { type BucketHistory, type Content, type Sent, textOf } from "./history.ts";
+import type { Site } from "./site.ts";
+
+/** See above. */
+export const ORDERS = "orders";
+export const OUTPUTS = "copies/1";
+export const TABLE = "table";
+export const BRIEF = "brief";
+export const QUEUE = { queue: "work", topic: ORDERS, partition: 0 } as const;
+/** Jobs that copy exactly once. Each is a transactional id and a group. */
+export const JOBS = [
+  { name: "a", source: ORDERS, outputs: ["copies", OUTPUTS] },
+  { name: "b", source: "copies", outputs: [OUTPUTS] },
+] as const;
+/** The group that commits without transactions. */
+export const BILLING = "billing";
+export const DAY_MS = 86_400_000;
+/** Delayed orders are due after this time. */
+export const DELAY_MS: number = 30 * DAY_MS;
+/** Of the producer of orders. */
+export const PRODUCER_ID = 7n;
+
+const BRIEF_TOPIC = { partitions: 1, settings: { retention_entries: "4" } };
+const LEASE_MS = 3_600_000;
+
+/** Each step of a client ends, and may fail. */
+export class Clients {
+  /** The batches of orders, in order. */
+  readonly orders: { messages: Sent[]; batch: Uint8Array }[] = [];
+  /** All that coordinators have given to jobs. */
+  readonly producers: Producer[] = [];
+  readonly #site: Site;
+  readonly #history: BucketHistory;
+  readonly #producerOf: Map<string, Producer> = new Map();
+  #running = 0;
+  /** Whether clients behave: they abort nothing, and leave no job unfinished. */
+  isCalm = false;
+  #isOver = false;
+
+  constructor(site: Site, history: BucketHistory) {
+    this.#site = site;
+    this.#history = history;
+  }
+
+  /** How many of them still run. */
+  get running(): number {
+    return this.#running;
+  }
+
+  /** Creates the topics and the queue. */
+  async register({ hasLocalRetention }: { hasLocalRetention: boolean }): Promise<void> {
+    const { broker } = this.#site;
+    const local = hasLocalRetention ? { local_retention_bytes: "0" } : {};
+    const compact = { cleanup_policy: "compact", delete_retention_ms: "2000" };
+    const attempts = parseQueueSettings("text", [{ name: "attempts", value: "1000" }]);
+    await Promise.all([
+      broker.register(ORDERS, { partitions: 1, settings: local }),
+      broker.register("copies", {
+        partitions: 2,
+        settings: { retention_ms: `${DAY_MS}`, ...local },
+      }),
+      broker.register(TABLE, {
+        partitions: 1,
+        settings: { ...compact, min_cleanable_dirty_ratio: "0", ...local },
+      }),
+      broker.register(BRIEF, BRIEF_TOPIC),
+      broker.queues.configure(QUEUE.queue, attempts),
+    ]);
+    await broker.queues.create(QUEUE, { isShareGroup: false });
+  }
+
+  /** Starts all clients. Between two steps each waits for a multiple of the shape's `thinkMsMax` at most. */
+  start(): void {
+    this.#repeat("orders", 1, (random) => this.order(random));
+    this.#repeat(BILLING, 2, (random) => this.bill(random));
+    this.#repeat("worker", 2, (random) => this.work(random));
+    for (const job of JOBS) this.#repeat(job.name, 2, (random) => this.copy(job, random));
+    this.#repeat("keys", 1.5, (random) => this.writeKeys(random));
+    this.#repeat(BRIEF, 2, (random) => this.writeBrief(random));
+    this.#repeat("GET", 5, (random) => this.consume(random));
+    this.#repeat("reader", 4, (random) => this.#readOldOrders(random));
+    this.#repeat("admin", 6, (random) => this.#administer(random));
+  }
+
+  /** Each ends after its present step. */
+  stop(): void {
+    this.#isOver = true;
+  }
+
+  async #repeat(
+    name: string,
+    pauses: number,
+    step: (random: SeededRandom) => Promise<unknown>,
+  ): Promise<void> {
+    const site = this.#site, random = site.random.fork(name);
+    for (;;) {
+      await sleep(site.clock, random.between(0, pauses * site.shape.thinkMsMax));
+      if (this.#isOver) return;
+      this.#running++;
+      await step(random).catch((error) => {
+        if (error instanceof TypeError) site.fail(`${name}: ${error.stack}`);
+        else site.transcript.add(name, error.message);
+      });
+      this.#running--;
+    }
+  }
+
+  /** Sends a batch until it is acknowledged. */
+  async order(random: SeededRandom): Promise<void> {
+    const timestampMs = this.#site.clock.wallMs();
+    const contents = Array.from({ length: 1 + random.below(3) }, () => (
+      { writer: "order", dueMs: random.chance(0.2) ? timestampMs + DELAY_MS : undefined }
+    ));
+    const baseSequence = this.orders.reduce((sum, { messages }) => sum + messages.length, 0);
+    const producer = { producerId: PRODUCER_ID, producerEpoch: 0, baseSequence };
+    const { batch, messages } = this.#history.pack(contents, { timestampMs, producer });
+    this.orders.push({ batch, messages });
+    await this.#site.insist(random, (broker) => broker.openAppends().append(ORDERS, batch));
+    this.#done(ORDERS, messages);
+  }
+
+  /** Reads orders, writes an invoice for each, and then commits. Returns whether there were any. */
+  async bill(random: SeededRandom): Promise<boolean> {
+    const { messages, next } = await this.#readOn({ name: BILLING, source: ORDERS }, random);
+    if (messages.length === 0) return false;
+    const invoices = messages.map(({ offset }) => ({ writer: BILLING, input: offset }));
+    await this.append(OUTPUTS, invoices, random);
+    const move = this.#history.move(BILLING, next);
+    await this.#site.call(
+      random,
+      (broker) => broker.moveCursor(ORDERS, { cursor: BILLING, offset: next }),
+    );
+    move.doneMs = this.#site.clock.nowMs();
+    return true;
+  }
+
+  /** Takes orders from the queue, writes a result for each, and then accepts them. It may keep them instead. */
+  async work(random: SeededRandom): Promise<void> {
+    const site = this.#site, holder = `worker ${site.clock.nowMs()}`;
+    const offsets = await site.call(random, (broker) => take(broker, { holder, count: 4 }));
+    if (offsets.length === 0 || (!this.isCalm && random.chance(0.15))) return;
+    await this.append(OUTPUTS, offsets.map((input) => ({ writer: "worker", input })), random);
+    const said = offsets.map((first) => (
+      { first, end: first + 1, holder, action: "accept" as const }
+    ));
+    const done = await site.call(
+      random,
+      ({ queues }) => queues.acknowledge(QUEUE, said, { isAllOrNothing: false }),
+    );
+    for (const offset of offsets.filter((_, at) => done[at])) {
+      this.#history.finishedMs.set(offset, site.clock.nowMs());
+    }
+  }
+
+  /** One transaction of a job. After any error the job fences itself. Returns whether it had anything to copy. */
+  async copy(job: typeof JOBS[number], random: SeededRandom): Promise<boolean> {
+    const site = this.#site, { name, source } = job;
+    const call = <T>(ask: (calls: ClusterBroker["transactionCalls"]) => Promise<T>) =>
+      site.call(random, ({ transactionCalls }) => ask(transactionCalls));
+    const producer = this.#producerOf.get(name) ??
+      await call((calls) => calls.init(name, { timeoutMs: 10_000 }));
+    this.#become(producer);
+    const { from, messages, next } = await this.#readOn(job, random);
+    if (messages.length === 0) return false;
+    this.#producerOf.delete(name);
+    const transaction = { sentMs: Infinity, doneMs: Infinity };
+    const copies = messages.map(({ offset }) => ({ writer: name, input: offset, transaction }));
+    const offsets = [{ partition: source, from, offset: next, leaderEpoch: -1, metadata: "" }];
+    await call((calls) => calls.addOffsets(producer, { groupId: name, member: NOBODY, offsets }));
+    await Promise.all(job.outputs.map((output) => this.append(output, copies, random, producer)));
+    if (!this.isCalm) await sleep(site.clock, random.between(0, site.shape.thinkMsMax));
+    const isCommit = this.isCalm || random.chance(0.8);
+    const move = isCommit ? this.#history.move(name, next) : null;
+    if (move !== null) transaction.sentMs = move.sentMs;
+    this.#become(await call((calls) => calls.end(producer, { isCommit })));
+    if (move !== null) transaction.doneMs = move.doneMs = site.clock.nowMs();
+    site.transcript.add(name, `${isCommit ? "commits" : "aborts"} up to ${next}`);
+    return true;
+  }
+
+  #become(producer: Producer): void {
+    this.#producerOf.set(producer.transactionalId, producer);
+    if (!this.producers.includes(producer)) this.producers.push(producer);
+  }
+
+  writeKeys(random: SeededRandom): Promise<void> {
+    const rows = Array.from({ length: 1 + random.below(4) }, () => (
+      { writer: "keys", key: `k${random.below(6)}`, isTombstone: random.chance(0.3) }
+    ));
+    return this.append(TABLE, rows, random);
+  }
+
+  writeBrief(random: SeededRandom): Promise<void> {
+    return this.append(BRIEF, Array(1 + random.below(5)).fill({ writer: BRIEF }), random);
+  }
+
+  /** Moves the shared cursor. The offset of such a move is by how much. */
+  async consume(random: SeededRandom): Promise<void> {
+    const move = this.#history.move("GET", 1);
+    const { count } = await this.#site.call(random, (broker) => broker.consume(ORDERS, 1));
+    if (count > 0) move.doneMs = this.#site.clock.nowMs();
+  }
+
+  /** Sends one batch once. */
+  async append(
+    partition: string,
+    contents: readonly Content[],
+    random: SeededRandom,
+    by?: Producer,
+  ): Promise<void> {
+    const producer = by &&
+      {
+        producerId: by.producerId,
+        producerEpoch: by.epoch,
+        baseSequence: 0,
+        isTransactional: true,
+      };
+    const timestampMs = this.#site.clock.wallMs();
+    const { batch, messages } = this.#history.pack(contents, { timestampMs, producer });
+    const write = by && { transactionalId: by.transactionalId, mayAdd: true };
+    await this.#site.call(random, (broker) => broker.openAppends().append(partition, batch, write));
+    this.#done(partition, messages);
+  }
+
+  #done(partition: string, messages: readonly Sent[]): void {
+    for (const message of messages) message.doneMs = this.#site.clock.nowMs();
+    this.#site.transcript.add("client", `${partition} has ${messages.map(({ number }) => number)}`);
+  }
+
+  /** Reads some committed messages behind a group's position. */
+  #readOn({ name, source }: { name: string; source: string }, random: SeededRandom) {
+    return this.#site.call(random, async (broker) => {
+      const from = (await broker.findCursor(source, name))?.savedOffset ?? null;
+      for (let offset = from ?? 0;;) {
+        const { messages, next } = await read(broker, source, offset);
+        if (messages.length > 0 || next === offset) return { from, messages, next };
+        offset = next;
+      }
+    });
+  }
+
+  /** What has left the disks comes from the bucket, or fails for now. */
+  async #readOldOrders(random: SeededRandom): Promise<void> {
+    const site = this.#site, history = this.#history;
+    const offset = random.below(1 + history.truth.committedEndOf(ORDERS));
+    const { messages } = await site.call(
+      random,
+      (broker) =>
+        read(broker, ORDERS, offset).catch((error) => {
+          if (errorCodeOf(error) === "corrupt") {
+            site.fail(`order ${offset} is lost: ${error.message}`);
+          }
+          throw error;
+        }),
+    );
+    const log = history.logOf(ORDERS, 1);
+    messages.forEach((message, at) => {
+      if (textOf(message) === log.get(offset + at)?.text) return;
+      site.fail(`a reader gets "${textOf(message)}" as order ${offset + at}`);
+    });
+  }
+
+  #administer(random: SeededRandom): Promise<unknown> {
+    const number = this.#history.sent.length, choice = random.below(5);
+    return this.#site.call(random, async (broker) => {
+      if (choice === 0) return await broker.deleteTopic(BRIEF);
+      await broker.register(BRIEF, BRIEF_TOPIC);
+      if (choice === 1) {
+        await broker.changeSettings(ORDERS, { max_message_bytes: `${9000 + number}` });
+      }
+      if (choice === 2) await broker.deleteRecords(BRIEF, (await broker.offsets(BRIEF)).next);
+      if (choice !== 3) return;
+      const right = {
+        operation: "read",
+        resource: "topic",
+        name: `t${number}`,
+        isPrefix: false,
+      } as const;
+      await broker.users.changeRights("ann", { add: [right] });
+    });
+  }
+}
+
+/** Reads committed messages once. `next`: where to go on. */
+export async function read(
+  broker: ClusterBroker,
+  partition: string,
+  offset: number,
+): Promise<{ messages: Message[]; next: number }> {
+  const found = await broker.fetch(partition, { offset, count: 1000, maxBytes: 100_000 });
+  const records = { firstOffset: found.firstOffset ?? offset, bytes: found.bytes.slice() };
+  found.release?.();
+  const reader = new MessageReader(records, { offset });
+  const messages: Message[] = [];
+  while (reader.next()) messages.push(reader.message());
+  return { messages, next: Math.max(offset, reader.endOffset) };
+}
+
+/** Takes orders from the queue for an hour, and returns their offsets. */
+export async function take(
+  { queues }: ClusterBroker,
+  { count, holder }: { holder: string; count: number },
+): Promise<number[]> {
+  const taken = await queues.take({
+    ...{ queue: QUEUE.queue, topics: [{ topic: ORDERS, partitions: null }], holder, worker: "" },
+    ...{ count, isPortable: true, bytesMax: () => 100_000, leaseMs: LEASE_MS },
+    ...{ waitMs: 0, signals: [] },
+  });
+  return taken.flatMap(({ spans }) => spans)
+    .flatMap(({ end, first }) => Array.from({ length: end - first }, (_, at) => first + at));
+}

@@ -1,0 +1,114 @@
+/**
+ * The faults of a simulated bucket: how it differs from S3, what happens to single requests, outages, and objects that vanish.
+ *
+ * @module
+ */
+
+import { parseSegmentObjectName } from "../../../server/bucket/mod.ts";
+import { segmentOf } from "../../../server/metadata/mod.ts";
+import { sleep } from "../../../world/mod.ts";
+import type { BucketRequest, Fate, SeededRandom } from "../world/mod.ts";
+import type { BackedUpSite } from "./backed_up_site.ts";
+
+const HOUR_MS = 3_600_000;
+const FATES: readonly Fate[] = [
+  "refused",
+  "denied",
+  "lost",
+  "cut",
+  "slow",
+  "slowAnswer",
+  "late",
+  "repeated",
+];
+/** The part of all requests that have a fate, besides those of an outage. */
+const FATE_SHARES: readonly number[] = [0, 0.02, 0.06, 0.12];
+
+/** One per simulation. Make it before the nodes start. */
+export class BucketFaults {
+  /** How often each has happened. */
+  readonly counts: Record<string, number> = {};
+  readonly #site: BackedUpSite;
+  readonly #random: SeededRandom;
+  /** Objects that were looked at for a release. If one vanishes after that, no rule can save it. */
+  readonly #looked: Set<string> = new Set();
+  #outage: ((request: BucketRequest) => Fate | undefined) | null = null;
+  #isRunning = false;
+
+  constructor(site: BackedUpSite) {
+    const { bucket, machines, shape } = this.#site = site;
+    const random = this.#random = site.random.fork("bucket faults");
+    const wrongMs = () => random.pick([0, 0, HOUR_MS, -HOUR_MS]);
+    bucket.latencyMs = { min: 0.5, max: random.pick([2, 10]) };
+    // A request may take most of the time that a round may take.
+    bucket.longMs = { min: 50, max: shape.bucketBounds!.roundMsMax! };
+    bucket.listLagMs = random.pick([0, 0, 300]);
+    bucket.pageObjectsMax = random.pick([7, 1000, 1000]);
+    bucket.hasCreateOnly = random.chance(0.7);
+    bucket.hasChecksums = random.chance(0.7);
+    bucket.dateErrorMs = wrongMs();
+    for (const machine of machines) machine.dateErrorMs = wrongMs();
+    bucket.intercept = (request) => {
+      if (request.kind === "head") this.#looked.add(request.name);
+      return this.#outage?.(request);
+    };
+    const { onFate } = bucket;
+    bucket.onFate = (request, fate) => {
+      this.#count(fate);
+      onFate(request, fate);
+    };
+  }
+
+  /** Injects faults until {@link end}. */
+  async run(): Promise<void> {
+    const { bucket, clock, shape } = this.#site, random = this.#random;
+    const share = random.pick(FATE_SHARES), mayVanish = random.chance(0.25);
+    bucket.chances = Object.fromEntries(FATES.map((fate) => [fate, share / FATES.length]));
+    this.#isRunning = true;
+    for (;;) {
+      await sleep(clock, random.between(0, 2 * shape.faultEveryMs));
+      if (!this.#isRunning) return;
+      if (mayVanish) this.#vanish();
+      if (random.chance(0.4)) await this.#failForSome();
+    }
+  }
+
+  /** What is under way still arrives. */
+  end(): void {
+    this.#isRunning = false;
+    this.#outage = null;
+    this.#site.bucket.chances = {};
+  }
+
+  /** All requests, or all of one kind, of one node or of all, have one fate for a while. */
+  async #failForSome(): Promise<void> {
+    const { clock, machines, transcript } = this.#site, random = this.#random;
+    const host = random.chance(0.6) ? random.pick(machines).host : null;
+    const only = random.pick([null, null, "put", "put", "get", "delete"]);
+    const fate = random.pick(FATES);
+    this.#count("outage");
+    transcript.add("nemesis", `${only ?? "all"} of ${host ?? "all"}: ${fate}`);
+    this.#outage = ({ from, kind }) =>
+      from === (host ?? from) && kind === (only ?? kind) ? fate : undefined;
+    await sleep(clock, random.between(50, 800));
+    this.#outage = null;
+  }
+
+  /** Deletes the object of a segment that is still on disks. */
+  #vanish(): void {
+    const { bucket, history: { truth: { state } } } = this.#site;
+    const names = bucket.names().filter((name) => {
+      const id = parseSegmentObjectName(name);
+      const partition = id && state.partitions.get(id.partition);
+      const segment = partition && segmentOf(partition, id.segment);
+      return segment && segment.replicas.length > 0 && !this.#looked.has(name);
+    });
+    if (names.length === 0) return;
+    this.#count("vanished");
+    this.#site.vanish(this.#random.pick(names));
+  }
+
+  #count(what: string): void {
+    this.counts[what] = (this.counts[what] ?? 0) + 1;
+  }
+}

@@ -1,0 +1,86 @@
+/**
+ * Reads all that clients can find in a cluster.
+ *
+ * @module
+ */
+
+import { errorCodeOf } from "../../../server/common/mod.ts";
+import { isInternal, openSegmentOf, type PartitionInfo } from "../../../server/metadata/mod.ts";
+import { sleep } from "../../../world/mod.ts";
+import type { Seen, SeenMessage, SeenPartition } from "./checks.ts";
+import { BILLING, JOBS, ORDERS, QUEUE, read, take } from "./clients.ts";
+import { type BucketHistory, catalogOf, textOf } from "./history.ts";
+import type { Site } from "./site.ts";
+
+const PAUSE_MS = 10;
+
+/** `mayHaveHoles`: segments that can't be read are passed over. `isQueueAsked`: all free orders are taken. */
+export function look(
+  site: Site,
+  history: BucketHistory,
+  { isQueueAsked = true, mayHaveHoles = false }: { isQueueAsked?: boolean; mayHaveHoles?: boolean },
+): Promise<Seen> {
+  const { metadata, random } = site;
+  const readAll = async (): Promise<Seen> => {
+    const catalog = catalogOf(metadata);
+    const all = [...metadata.partitions.values()].filter(({ name }) => !isInternal(name));
+    const cursor = metadata.partitions.get(ORDERS)?.cursor ?? 0;
+    const found = await Promise.all(
+      all.map((each) => readPartition(site, each, { history, mayHaveHoles })),
+    );
+    const partitions = new Map(found.map((each, at) => [all[at]!.name, each]));
+    const positions = new Map<string, number>();
+    for (const { name, source } of [...JOBS, { name: BILLING, source: ORDERS }]) {
+      if (!partitions.has(source)) continue;
+      const place = await site.insist(random, (broker) => broker.findCursor(source, name));
+      positions.set(name, place?.savedOffset ?? 0);
+    }
+    const hasQueue = isQueueAsked && !mayHaveHoles && metadata.queues.byId.size > 0;
+    return { catalog, cursor, partitions, positions, queue: hasQueue ? await drain(site) : null };
+  };
+  return site.settle("everything is read", readAll());
+}
+
+async function readPartition(
+  site: Site,
+  partition: PartitionInfo,
+  { history, mayHaveHoles }: { history: BucketHistory; mayHaveHoles: boolean },
+): Promise<SeenPartition> {
+  const { bornSegment, name, segments } = partition, { random } = site;
+  const offsets = await site.insist(random, (broker) => broker.offsets(name));
+  const messages = new Map<number, SeenMessage>();
+  for (let offset = offsets.first; offset < offsets.stable;) {
+    const found = await site.insist(
+      random,
+      (broker) =>
+        read(broker, name, offset).catch((error) => {
+          if (errorCodeOf(error) === "offsetOutOfRange") return null;
+          if (errorCodeOf(error) !== "corrupt") throw error;
+          if (!mayHaveHoles) site.fail(`${name} can't be read at ${offset}: ${error.message}`);
+          const behind = segments.find(({ baseOffset }) => baseOffset > offset)!;
+          return { messages: [], next: behind.baseOffset };
+        }),
+    );
+    // Retention has trimmed it meanwhile.
+    if (found === null) return await readPartition(site, partition, { history, mayHaveHoles });
+    for (const message of found.messages) {
+      messages.set(message.offset, { text: textOf(message), sent: history.find(message) });
+    }
+    if (found.next === offset) await sleep(site.clock, PAUSE_MS);
+    offset = found.next;
+  }
+  return { ...offsets, bornSegment, leaderEpoch: openSegmentOf(partition).number, messages };
+}
+
+/** Takes all that the queue gives out. */
+export async function drain(site: Site): Promise<NonNullable<Seen["queue"]>> {
+  const wanted = { holder: "checker", count: 1000 };
+  for (const free: number[] = [];;) {
+    const taken = await site.insist(site.random, (broker) => take(broker, wanted));
+    free.push(...taken);
+    if (taken.length > 0) continue;
+    const [report] = await site.insist(site.random, ({ queues }) => queues.reports([QUEUE]));
+    if (report!.waiting + report!.unavailable === 0) return { free, delayed: report!.delayed };
+    await sleep(site.clock, PAUSE_MS);
+  }
+}

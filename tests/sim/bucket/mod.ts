@@ -1,0 +1,145 @@
+/**
+ * The scenarios `bucket` and `briefBucket`. A cluster with a bucket serves clients while nodes and bucket fail. Then it is
+ * restored, as if it had burnt down at random times and at the end, and each result is compared with what clients were told.
+ *
+ * - `site.ts` is a cluster; `backed_up_site.ts` the first one, and `restored_site.ts` one that is restored.
+ * - `clients.ts` has the load, `history.ts` what it was told, and `checks.ts` the promises.
+ * - `shape.ts` and `faults.ts` have what a seed decides.
+ *
+ * @module
+ */
+
+import { isReleased } from "../../../server/metadata/mod.ts";
+import { Nemesis } from "../nemesis.ts";
+import { Operator } from "../operator.ts";
+import { findPartialReplica } from "../replicas_checker.ts";
+import type { SimOptions, SimResult } from "../simulation.ts";
+import { SeededRandom } from "../world/mod.ts";
+import { BackedUpSite } from "./backed_up_site.ts";
+import { DAY_MS } from "./clients.ts";
+import { BucketFaults } from "./faults.ts";
+import { BUCKET_SCENARIOS, type BucketScenarioName, drawBucketShape } from "./shape.ts";
+import { BrokenPromiseError } from "./site.ts";
+
+export { BUCKET_SCENARIOS, type BucketScenarioName, isBucketScenario } from "./shape.ts";
+
+/** Without faults, all that was acknowledged is in a moment after the time of so many rounds. */
+const WINDOW_ROUNDS = 2;
+
+/** Runs one seed to its end. */
+export async function simulateBucket(
+  scenario: BucketScenarioName,
+  { onLine, seed }: SimOptions,
+): Promise<SimResult> {
+  const random = new SeededRandom(`walrus bucket ${seed}`);
+  const shape = drawBucketShape(random.fork("shape"), scenario);
+  const site = new BackedUpSite({ random, shape, onLine });
+  const { clock, history, machines, network, transcript } = site;
+  const onFailure = (message: string) => site.fail(message);
+  const operator = new Operator({ clock, transcript, machines, onFailure });
+  const nemesis = new Nemesis({
+    ...{ clock, network, random: random.fork("faults"), shape, transcript, machines, operator },
+    isWhole: () => findPartialReplica(machines) === null,
+  });
+  site.onMessage = (method, from, to) => nemesis.onMessage(method, from, to);
+  const faults = new BucketFaults(site);
+  const onRejection = (event: PromiseRejectionEvent) => {
+    event.preventDefault();
+    site.fail(`unhandled rejection: ${event.reason?.stack ?? event.reason}`);
+  };
+  transcript.add("shape", JSON.stringify(shape));
+  globalThis.addEventListener("unhandledrejection", onRejection);
+  try {
+    await site.begin({ hasLocalRetention: random.chance(0.75) });
+    site.clients.start();
+    faults.run();
+    nemesis.run();
+    await site.wait(shape.faultPhaseMs);
+    nemesis.end();
+    faults.end();
+    await site.until("all nodes run", () => nemesis.isSettled && !operator.isBusy);
+    await restoreAll(site, { scenario, sinceMs: await calmDown(site) });
+  } catch (error) {
+    if (!(error instanceof BrokenPromiseError)) site.fail(`uncaught: ${(error as Error).stack}`);
+  } finally {
+    globalThis.removeEventListener("unhandledrejection", onRejection);
+    site.end();
+  }
+  return {
+    ...{ seed, problems: site.problems, refusal: null, digest: transcript.digest },
+    simulatedMs: clock.nowMs(),
+    acknowledged: history.sent.filter(({ doneMs }) => doneMs < Infinity).length,
+    ...{ swaps: history.truth.swaps, trimmed: history.truth.trimmed },
+    deleted: history.truth.deleted,
+    faults: { ...Object.fromEntries(nemesis.counts), ...faults.counts },
+    reached: reachedBy(site),
+    lines: transcript.lines,
+  };
+}
+
+/** After the faults, the backup must catch up. Returns when the clients have ended. */
+async function calmDown(site: BackedUpSite): Promise<number> {
+  const { bucket, clients, clock, shape } = site;
+  clients.isCalm = true;
+  clients.stop();
+  await site.until("all clients end", () => clients.running === 0);
+  await site.awaitUploadedAgain();
+  await site.awaitMoment();
+  // The last one has no moment yet. A backup that takes the cluster for idle would never write one.
+  await site.settle("the last order", clients.order(site.random.fork("last")));
+  const sinceMs = clock.nowMs() + 1;
+  await site.wait(WINDOW_ROUNDS * shape.bucket!.everyMs + 40 * bucket.latencyMs.max);
+  await site.checkOwnMessages();
+  return sinceMs;
+}
+
+async function restoreAll(
+  site: BackedUpSite,
+  { scenario, sinceMs }: { scenario: BucketScenarioName; sinceMs: number },
+): Promise<void> {
+  const { isBrief, restores } = BUCKET_SCENARIOS[scenario];
+  const random = site.random.fork("restores");
+  const first = 1 + site.changes.findIndex(({ name }) => name.includes("/moments/"));
+  const goesOnAt = random.below(restores + 1);
+  for (let count = 0; count <= restores && site.problems.length === 0; count++) {
+    const isLast = count === restores;
+    const changes = first + random.below(site.changes.length - first + 1);
+    const at = random.pick([
+      undefined,
+      (timesMs: readonly number[]) => timesMs[0]!,
+      (timesMs: readonly number[]) => Math.floor(random.between(timesMs[0]!, timesMs.at(-1)!)),
+    ]);
+    await site.restore({
+      ...isLast ? { sinceMs } : { changes, at },
+      laterMs: random.pick([0, 8 * DAY_MS]),
+      nodes: isBrief || count !== goesOnAt ? 1 : 3,
+      use: async (restored, seen) => {
+        if (count !== goesOnAt) return;
+        await restored.goOn(site.clients, seen);
+        if (!isBrief) await restored.restoreInTurn();
+        await restored.awaitDelayed(seen);
+      },
+    });
+  }
+}
+
+/** What shows that a run gets to all parts of the backup. */
+function reachedBy({ changes, history, restores }: BackedUpSite): Record<string, number> {
+  const count = (text: string, isWritten: boolean) =>
+    changes.filter(({ isVanished, name, object }) =>
+      name.includes(text) && isWritten === (object !== undefined) && !isVanished
+    ).length;
+  const segments = [...history.truth.state.partitions.values()].flatMap((each) => each.segments);
+  return {
+    moments: count("/moments/", true),
+    partialMoments: count("-partial", true),
+    sweeps: count("/sweeps/", true),
+    sweptMoments: count("/moments/", false),
+    sweptSegments: count("/segments/", false),
+    sweptTails: count("/tail/", false),
+    released: segments.filter(isReleased).length,
+    transactions: new Set(history.sent.map(({ transaction }) => transaction)).size - 1,
+    restores: restores.whole,
+    partialRestores: restores.partial,
+  };
+}

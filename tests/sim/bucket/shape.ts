@@ -1,0 +1,52 @@
+/**
+ * What a seed decides about a cluster with a bucket. A minute between two rounds is a fraction of a second here, and so are the
+ * hour of a round, the day between two sweeps and the week of the backup.
+ *
+ * @module
+ */
+
+import { drawShape, LIGHT_STORAGE, type Shape } from "../shape.ts";
+import type { SeededRandom } from "../world/mod.ts";
+
+const MIB = 1024 * 1024;
+
+/** `restores`: how many there are at random times, besides the last one. */
+export const BUCKET_SCENARIOS = {
+  /** The restored cluster has three nodes, and is restored in its turn. */
+  bucket: { faultPhaseMs: 8000, restores: 6, isBrief: false },
+  /** Short, so that thousands can be run. */
+  briefBucket: { faultPhaseMs: 1500, restores: 1, isBrief: true },
+} as const;
+
+/** One of {@link BUCKET_SCENARIOS}. */
+export type BucketScenarioName = keyof typeof BUCKET_SCENARIOS;
+
+/** Whether it is one of them. */
+export function isBucketScenario(name: string): name is BucketScenarioName {
+  return name in BUCKET_SCENARIOS;
+}
+
+/** Draws the cluster and the faults of its nodes. */
+export function drawBucketShape(random: SeededRandom, scenario: BucketScenarioName): Shape {
+  const { faultPhaseMs, isBrief } = BUCKET_SCENARIOS[scenario];
+  const drawn = drawShape(random, { scenario: "briefTransactions" });
+  const nodes = isBrief ? 3 : random.pick([3, 3, 4]);
+  return {
+    ...{ ...drawn, nodes, faultPhaseMs, storage: LIGHT_STORAGE },
+    maxSegmentEntries: random.pick([6, 10, 25]),
+    monitorCheckMs: 300,
+    thinkMsMax: 200,
+    diskLatencyMs: { min: 0.2, max: 3 },
+    faultEveryMs: random.pick(isBrief ? [400, 800] : [600, 1500]),
+    faults: { ...drawn.faults, blockRaft: 2, ...(nodes > 3 && { replaceNode: 2 }) },
+    bucket: { everyMs: random.pick([150, 250]), keepMs: random.pick([400, isBrief ? 600 : 3000]) },
+    bucketBounds: {
+      roundMsMax: isBrief ? 400 : random.pick([400, 1500]),
+      sweepEveryMs: random.pick([400, isBrief ? 700 : 2000]),
+      silentMs: random.pick([500, 60_000]),
+      pieceBytes: random.pick([400, MIB]),
+      sharedBytes: random.pick([1000, MIB]),
+      blockBytes: random.pick([300, 20_000]),
+    },
+  };
+}

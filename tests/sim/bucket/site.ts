@@ -1,0 +1,170 @@
+/**
+ * A simulated cluster with a bucket, in a world of its own: the first one, or one that is restored from its bucket.
+ *
+ * @module
+ */
+
+import type { ClusterBroker } from "../../../server/broker/mod.ts";
+import { withLimit } from "../../../server/common/mod.ts";
+import type { MetadataState } from "../../../server/metadata/mod.ts";
+import type { Node } from "../../../server/mod.ts";
+import type { MethodName } from "../../../server/rpc/mod.ts";
+import { sleep } from "../../../world/mod.ts";
+import { Machine, type MachineEnvironment, RAFT_PORT } from "../machine.ts";
+import { framesIn, joinFrames } from "../rpc_tap.ts";
+import type { Shape } from "../shape.ts";
+import { Transcript } from "../transcript.ts";
+import {
+  type SeededRandom,
+  SimBucket,
+  SimClock,
+  SimNetwork,
+  SimStalledError,
+} from "../world/mod.ts";
+
+/** Without faults, a step takes no longer in simulated time. */
+const STEP_MS_MAX = 60_000;
+const ANSWER_MS_MAX = 1500;
+const RETRY_MS = 40;
+const STEPS_MAX = 5_000_000;
+
+/** A promise is broken. The simulation ends. */
+export class BrokenPromiseError extends Error {
+  override readonly name = "BrokenPromiseError";
+}
+
+/** See {@link Site}. */
+export interface SiteOptions extends Partial<Pick<MachineEnvironment, "onAppend" | "onSpecEvent">> {
+  readonly random: SeededRandom;
+  readonly shape: Shape;
+  readonly onLine?: ((line: string) => void) | undefined;
+}
+
+/** Its machines are not started yet. */
+export class Site {
+  readonly clock: SimClock = new SimClock({ stepsMax: STEPS_MAX });
+  readonly network: SimNetwork;
+  readonly bucket: SimBucket;
+  readonly machines: readonly Machine[];
+  readonly random: SeededRandom;
+  readonly shape: Shape;
+  readonly transcript: Transcript;
+  readonly problems: string[] = [];
+  /** Called before a node sends a request to another one. Returns whether it arrives. */
+  onMessage: (method: MethodName, from: Machine, to: Machine) => boolean = () => true;
+
+  constructor({ onLine, ...options }: SiteOptions) {
+    const { clock } = this, { random, shape } = options;
+    this.random = random;
+    this.shape = shape;
+    const transcript = this.transcript = new Transcript(() => clock.nowMs(), onLine);
+    const network = this.network = new SimNetwork(clock, random.fork("network"), {
+      latencyMsMin: shape.latencyMs.min,
+      latencyMsMax: shape.latencyMs.max,
+    });
+    const bucket = this.bucket = new SimBucket({ clock, random: random.fork("bucket") });
+    bucket.onFate = ({ from, kind, name }, fate) =>
+      transcript.add(from, `${kind} ${name}: ${fate}`);
+    const environment: MachineEnvironment = {
+      ...{ bucket, clock, network, transcript, onFailure: (message) => this.fail(message) },
+      ...{ onSpecEvent: () => {}, onBytes: (...all) => this.#onBytes(...all), onDisk: () => {} },
+      ...options,
+    };
+    this.machines = Array.from(
+      { length: shape.nodes },
+      (_, at) =>
+        new Machine(at + 1, at === 0 ? null : { host: "n1", port: RAFT_PORT }, environment),
+    );
+  }
+
+  #onBytes(from: Machine, remote: string, bytes: Uint8Array): Uint8Array {
+    const to = this.machines.find(({ host }) => remote.startsWith(`${host}:`));
+    const frames = to ? framesIn(bytes) : null;
+    if (!to || frames === null) return bytes;
+    const passing = frames.filter(({ method }) =>
+      method === null || this.onMessage(method, from, to)
+    );
+    return passing.length === frames.length ? bytes : joinFrames(passing);
+  }
+
+  /** Of any node that runs. */
+  get broker(): ClusterBroker {
+    return this.#running.broker as ClusterBroker;
+  }
+
+  /** As any node that runs knows it. */
+  get metadata(): MetadataState {
+    return this.#running.inspect().metadata;
+  }
+
+  get #running(): Node {
+    return this.machines.find(({ isPaused, state }) => state === "up" && !isPaused)!.node!;
+  }
+
+  fail(message: string): void {
+    this.transcript.add("FAILED", message);
+    this.problems.push(message);
+  }
+
+  /** Starts all machines, and waits until all of them are voters. */
+  async start(): Promise<void> {
+    const { machines } = this;
+    for (const machine of machines) machine.start();
+    await this.until(
+      () => `the cluster forms ${machines.map(({ refusal }) => refusal).join(" ")}`,
+      () => machines.every(({ node }) => node?.inspect().voters.length === machines.length),
+    );
+  }
+
+  end(): void {
+    for (const machine of this.machines) machine.kill();
+  }
+
+  /** Calls the broker of any node, as HTTP does. Rejects if none runs there, or if no answer comes in time. */
+  async call<T>(random: SeededRandom, call: (broker: ClusterBroker) => Promise<T>): Promise<T> {
+    const { host, isPaused, node } = random.pick(this.machines);
+    if (node === null || isPaused) throw new Error(`${host} doesn't run`);
+    const made = Promise.try(call, node.broker as ClusterBroker);
+    const ended = made.catch((error) => {
+      if (error instanceof TypeError || error.name === "AssertionError") this.fail(error.stack);
+    });
+    if (await withLimit(this.clock, ANSWER_MS_MAX, ended)) return await made;
+    throw new Error(`${host} doesn't answer`);
+  }
+
+  /** Calls until a node answers. */
+  async insist<T>(random: SeededRandom, call: (broker: ClusterBroker) => Promise<T>): Promise<T> {
+    for (;; await sleep(this.clock, RETRY_MS)) {
+      try {
+        return await this.call(random, call);
+      } catch (error) {
+        this.transcript.add("client", (error as Error).message);
+      }
+    }
+  }
+
+  /** Lets time pass until `condition` holds. @throws {BrokenPromiseError} if it doesn't, or if anything fails meanwhile. */
+  async until(what: string | (() => string), condition: () => boolean): Promise<void> {
+    const { clock, problems } = this;
+    try {
+      await clock.runUntil(() => problems.length > 0 || condition(), { maxMs: STEP_MS_MAX });
+    } catch (error) {
+      if (!(error instanceof SimStalledError)) throw error;
+      this.fail(`not in time: ${typeof what === "string" ? what : what()} (${error.message})`);
+    }
+    if (problems.length > 0) throw new BrokenPromiseError(problems.join("\n"));
+  }
+
+  /** The same until `work` is done. */
+  async settle<T>(what: string, work: Promise<T>): Promise<T> {
+    let isDone = false;
+    work.finally(() => isDone = true).catch(() => {});
+    await this.until(what, () => isDone);
+    return await work;
+  }
+
+  /** Lets so many milliseconds pass. */
+  wait(ms: number): Promise<void> {
+    return this.settle("time passes", sleep(this.clock, ms));
+  }
+}
