@@ -1,7 +1,7 @@
 ------------------------------- MODULE Bucket -------------------------------
 (***************************************************************************)
 (* The sealed segments of one partition, and their objects in a bucket     *)
-(* (DESIGN.md, "The bucket": rules B4, B6, B7, B8 and M5).                 *)
+(* (DESIGN.md, "The bucket": rules 4, 6, 7, 8 and M5).                     *)
 (*                                                                         *)
 (* Metadata is one sequence of states (Walrus.tla). A command is proposed  *)
 (* in one step, and committed in any later one, or never. An uploader may  *)
