@@ -62,7 +62,7 @@ async function mustHold(
   const report = await runSeedsInParallel(taken(), { workers: WORKERS });
   console.log(
     `${report.seeds} simulated clusters tried: ${report.totals.acknowledged} entries acknowledged, ` +
-      `${report.totals.sealed} segments sealed, ${report.failures.length} seeds failed`,
+      `${report.failures.length} seeds failed`,
   );
   assert.deepEqual(report.failures.map(({ seed }) => seed), [], describe(report));
   assert.equal(report.seeds, begun, "every seed that was started has a result");
@@ -97,6 +97,22 @@ Deno.test("Simulated clusters with more faults than they can survive report ever
   const ranges = rangesOf("beyondPromise", { to: LOSING_SEEDS });
   const { totals } = await mustHold(ranges, { atLeast: ranges.length, seconds: 0 });
   assert.ok(totals.lost! > 0, "something was lost, and reported");
+});
+
+Deno.test("Simulated clusters come back from their bucket, as of any moment", async () => {
+  const ranges = [
+    { from: 1, to: 1, scenario: "bucket" as const },
+    ...rangesOf("briefBucket", { to: SEEDS_MAX }),
+  ];
+  const { totals } = await mustHold(ranges, { atLeast: 6, seconds: 15 });
+  for (const count of ["restores", "sweptMoments", "sweptTails", "released", "swaps", "lost"]) {
+    assert.ok(totals[count]! > 0, `no ${count}`);
+  }
+});
+
+Deno.test("A seed replays a cluster with a bucket and its restores exactly", async () => {
+  const options = { seed: 1, scenario: "briefBucket" } as const;
+  assert.equal((await simulate(options)).digest, (await simulate(options)).digest);
 });
 
 for (const scenario of Object.keys(CRASH_SCENARIOS) as CrashScenarioName[]) {

@@ -5,6 +5,7 @@
  * @module
  */
 
+import { Buffer } from "node:buffer";
 import {
   listMoments,
   type Moment,
@@ -226,6 +227,6 @@ export class BackedUpSite extends Site {
     if (name.endsWith("/cluster.json") && !this.bucket.hasCreateOnly) return;
     const before = this.#contents.get(name) ?? object.bytes;
     this.#contents.set(name, before);
-    if (`${before}` !== `${object.bytes}`) this.fail(`${name} gets a second content`);
+    if (Buffer.compare(before, object.bytes) !== 0) this.fail(`${name} gets a second content`);
   }
 }

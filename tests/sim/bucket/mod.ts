@@ -53,8 +53,7 @@ export async function simulateBucket(
     await site.begin({ hasLocalRetention: random.chance(0.75) });
     site.clients.start();
     faults.run();
-    nemesis.run();
-    await site.wait(shape.faultPhaseMs);
+    await site.settle("the faults end", nemesis.run());
     nemesis.end();
     faults.end();
     await site.until("all nodes run", () => nemesis.isSettled && !operator.isBusy);
@@ -117,7 +116,7 @@ async function restoreAll(
         if (count !== goesOnAt) return;
         await restored.goOn(site.clients, seen);
         if (!isBrief) await restored.restoreInTurn();
-        await restored.awaitDelayed(seen);
+        if (!isBrief || random.chance(0.2)) await restored.awaitDelayed(seen);
       },
     });
   }

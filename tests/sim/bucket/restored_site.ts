@@ -10,7 +10,7 @@ import { crc32cByTables as crc32c } from "../../../storage/mod.ts";
 import { sleep } from "../../../world/mod.ts";
 import type { SimObject } from "../world/mod.ts";
 import { checkOutputs, checkSame, type Seen } from "./checks.ts";
-import { BILLING, Clients, DELAY_MS, JOBS, ORDERS, PRODUCER_ID } from "./clients.ts";
+import { BILLING, Clients, DAY_MS, DELAY_MS, JOBS, ORDERS, PRODUCER_ID } from "./clients.ts";
 import type { BucketHistory } from "./history.ts";
 import { drain, look } from "./look.ts";
 import { Site, type SiteOptions } from "./site.ts";
@@ -152,7 +152,10 @@ export class RestoredSite extends Site {
 
   /** Lets the delays end. Then the queue must give out the delayed orders of `seen`. */
   async awaitDelayed(seen: Seen): Promise<void> {
-    this.clock.jumpWall(DELAY_MS + 7_200_000);
+    // A node that runs doesn't believe such a jump.
+    this.end();
+    this.clock.jumpWall(DELAY_MS + DAY_MS);
+    await this.start();
     const { free } = await this.settle("delayed orders are given out", drain(this));
     for (const [offset, { sent }] of seen.partitions.get(ORDERS)!.messages) {
       if (sent!.dueMs === undefined || free.includes(offset)) continue;

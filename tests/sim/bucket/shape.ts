@@ -37,7 +37,7 @@ export function drawBucketShape(random: SeededRandom, scenario: BucketScenarioNa
     monitorCheckMs: 300,
     thinkMsMax: 200,
     diskLatencyMs: { min: 0.2, max: 3 },
-    faultEveryMs: random.pick(isBrief ? [400, 800] : [600, 1500]),
+    faultEveryMs: random.pick(isBrief ? [300, 600] : [600, 1500]),
     faults: { ...drawn.faults, blockRaft: 2, ...(nodes > 3 && { replaceNode: 2 }) },
     bucket: { everyMs: random.pick([150, 250]), keepMs: random.pick([400, isBrief ? 600 : 3000]) },
     bucketBounds: {
