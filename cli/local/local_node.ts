@@ -58,7 +58,7 @@ interface HowToRun {
 }
 
 /** Runs from source with this Deno, or runs the executable at `path`, with an empty `PATH` to show that it needs none. */
-function howToRun(path: string | undefined, script: string | undefined): HowToRun {
+export function howToRun(path: string | undefined, script?: string): HowToRun {
   if (path) return { program: resolve(path), args: [], env: { PATH: "" } };
   const root = new URL("../../", import.meta.url);
   const config = fileURLToPath(new URL("deno.json", root));

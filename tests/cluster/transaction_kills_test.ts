@@ -1,6 +1,7 @@
 /**
  * Copiers read, write and commit in transactions, and abort some, while nodes and copiers are killed, networks split and
  * disks hang. librdkafka speaks the old protocol, Java the new one, and the TypeScript client HTTP.
+ * After one of the faults all disks are lost, and the cluster is restored from its backup. The copiers live on.
  * `WALRUS_TEST_EFFORT=20` makes it ten minutes.
  *
  * @module
@@ -12,6 +13,7 @@ import { Copies } from "../checkers/copies.ts";
 import { PATIENT } from "../helpers/client/mod.ts";
 import {
   FaultyVolume,
+  inFolder,
   seedsFrom,
   skippable,
   testEffort,
@@ -21,11 +23,13 @@ import {
   clientSource,
   connectKafka,
   KAFKA_JARS,
+  loseAllDisks,
   mustRun,
   Namespaces,
   pause,
   type Program,
   PYTHON,
+  restoreFirstNode,
   type RunningCluster,
   startProgram,
   stateOf,
@@ -47,36 +51,46 @@ const FEED = { messages: 5, everyMs: 100 };
 const BETWEEN_FAULTS = 200;
 /** Every other fault ends after this time at the latest, while the cluster is still reacting to it. */
 const SHORT_FAULT_MS = 3000;
+/** From the first question of the backup to its last answer, also on a slow machine with faults. */
+const ROUND_MS_MAX = 30_000;
 const VOLUME_MIB = 384;
 /** Rollovers happen all the time: segments are small, and a node that returns soon gets its share to lead. */
 const ENVIRONMENT = {
   WALRUS_MAX_SEGMENT_ENTRIES: "1000",
   WALRUS_MONITOR_CHECK_MS: "500",
   WALRUS_BALANCE_AFTER_MS: "1000",
+  WALRUS_BUCKET_SECONDS: "2",
 };
 const JAVA = ["java", "-Xmx128m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"];
 
 /** Begins a fault of a node, and returns what ends it. */
 type Fault = (nodeId: number) => Promise<() => Promise<unknown>>;
 
-/** The clients, and what they tell. */
-class Clients {
-  /** What each reader has seen. */
-  readonly seen = {
+function nothingSeen() {
+  return {
     "librdkafka of Kafka's copiers": new Copies(OUTPUTS.kafka),
     "a text client of Kafka's copiers": new Copies(OUTPUTS.kafka),
     "a text client of HTTP's copiers": new Copies(OUTPUTS.http),
   };
+}
+
+/** The clients, and what they tell. */
+class Clients {
+  /** What each reader has seen. */
+  seen = nothingSeen();
   readonly outcomes = {
     kafka: new Map<string, "committed" | "aborted">(),
     http: new Map<string, "committed" | "aborted">(),
   };
   /** How often each client has told what. */
   readonly told: Map<string, number> = new Map();
+  /** When each outcome was told, milliseconds since 1970. */
+  readonly #toldMs: Map<string, number> = new Map();
   readonly #errors: string[] = [];
   readonly #addresses: string;
   readonly #copiers: Map<string, Program> = new Map();
-  readonly #reader: Program;
+  #reader!: Program;
+  #reading = new AbortController();
   readonly #feeding = new AbortController();
   readonly #ending = new AbortController();
   readonly #fed: Promise<void>;
@@ -86,19 +100,44 @@ class Clients {
   constructor(addresses: string, classes: string) {
     this.#addresses = addresses;
     this.#fed = this.#withClient((client) => this.#feed(client));
-    this.#reader = startProgram(this.#python("read"), ([what, topic, ...copy]) => {
-      if (what === "read") this.seen["librdkafka of Kafka's copiers"].add(topic!, copy.join(" "));
-      else this.#count(`reader ${what} ${topic}`);
-    });
+    this.startReaders();
     const java = [...JAVA, "-cp", `${classes}:${KAFKA_JARS}`, "Copier", addresses];
     this.#tasks.push(
       this.#keepRunning("librdkafka", this.#python("copy", "librdkafka", `${TIMEOUT_MS}`)),
       this.#keepRunning("java", [...java, "java", `${TIMEOUT_MS}`]),
       // Both read all partitions, so they come in each other's way.
       ...[1, 2].map(() => this.#withClient((client) => this.#copy(client))),
+    );
+  }
+
+  /** They read from the beginning. */
+  startReaders(): void {
+    this.#reading = new AbortController();
+    this.#reader = startProgram(this.#python("read"), ([what, topic, ...copy]) => {
+      if (what === "read") this.seen["librdkafka of Kafka's copiers"].add(topic!, copy.join(" "));
+      else this.#count(`reader ${what} ${topic}`);
+    });
+    this.#tasks.push(
       ...OUTPUTS.kafka.map((topic) => this.#read(topic, "a text client of Kafka's copiers")),
       ...OUTPUTS.http.map((topic) => this.#read(topic, "a text client of HTTP's copiers")),
     );
+  }
+
+  /** The cluster is lost. With it go the last commits, and some of what the readers have seen. */
+  async onLoss(): Promise<void> {
+    this.#reading.abort();
+    await this.#reader.kill("SIGKILL");
+    await this.untilSeen(() => 0, "before the loss");
+    this.seen = nothingSeen();
+  }
+
+  /** Commits that were told after this time may be lost. */
+  forgetCommitsAfter(ms: number): void {
+    for (const outcomes of Object.values(this.outcomes)) {
+      for (const [attempt, outcome] of outcomes) {
+        if (outcome === "committed" && this.#toldMs.get(attempt)! > ms) outcomes.delete(attempt);
+      }
+    }
   }
 
   #python(...args: string[]): string[] {
@@ -131,6 +170,7 @@ class Clients {
       const program = startProgram(command, ([what, detail]) => {
         const isOutcome = what === "committed" || what === "aborted";
         if (isOutcome) this.outcomes.kafka.set(detail!, what);
+        if (isOutcome) this.#toldMs.set(detail!, Date.now());
         this.#count(isOutcome ? `${name} ${what}` : `${name} ${what} ${detail}`);
       });
       this.#copiers.set(name, program);
@@ -160,15 +200,17 @@ class Clients {
       for (const attempt of isUnknown ? attempts.slice(0, -1) : attempts) {
         const outcome = attempt === committed ? "committed" : "aborted";
         this.outcomes.http.set(attempt, outcome);
+        this.#toldMs.set(attempt, Date.now());
         this.#count(`http ${outcome}`);
       }
     }
   }
 
   #read(topic: string, reader: keyof Clients["seen"]): Promise<void> {
+    const { signal } = this.#reading, seen = this.seen[reader];
     return this.#withClient(async (client) => {
-      for await (const { value } of client.tail(topic, { signal: this.#ending.signal })) {
-        this.seen[reader].add(topic, new TextDecoder().decode(value!));
+      for await (const { value } of client.tail(topic, { signal })) {
+        seen.add(topic, new TextDecoder().decode(value!));
       }
     });
   }
@@ -208,6 +250,7 @@ class Clients {
   async stop(): Promise<void> {
     this.#feeding.abort();
     this.#ending.abort();
+    this.#reading.abort();
     for (const program of [this.#reader, ...this.#copiers.values()]) await program.kill("SIGKILL");
     await Promise.all([this.#fed, ...this.#tasks]);
   }
@@ -236,6 +279,8 @@ async function injectFaults(
 ): Promise<void> {
   const more = (count: number) => count + BETWEEN_FAULTS;
   const budget = { what: "faults", atLeast: faults.length, seconds: 30 };
+  const lossMs = performance.now() + Math.random() * budget.seconds * testEffort() * 1000;
+  let isRestored = false;
   for (const round of withinTime(seedsFrom(0), budget)) {
     await clients.untilSeen(more, "with all nodes");
     // Each kind hits the coordinator first, and a leader the next time.
@@ -248,8 +293,20 @@ async function injectFaults(
     } finally {
       await end();
     }
+    if (!isRestored && performance.now() >= lossMs) isRestored = await restoreAll(running, clients);
     await running.restart();
   }
+  if (!isRestored) await restoreAll(running, clients);
+}
+
+async function restoreAll(running: RunningCluster, clients: Clients): Promise<true> {
+  await loseAllDisks(running);
+  await clients.onLoss();
+  const momentMs = await restoreFirstNode(running);
+  clients.forgetCommitsAfter(momentMs - ROUND_MS_MAX);
+  await running.restart();
+  clients.startReaders();
+  return true;
 }
 
 /** The last fault: a producer is gone for good, and a majority is killed. Returns how long its readers wait after that. */
@@ -360,20 +417,22 @@ const hasJava = await mustRun("javac", "-version").then(() => true, () => false)
 
 Deno.test({
   ...skippable(
-    `Transactions copy each message exactly once, in spite of ${FAULTS.join(", ")}`,
+    `Transactions copy each message exactly once, in spite of ${FAULTS.join(", ")}, and a restore`,
     hasJava ? await whyNoClient("python") ?? await whyNoClient("java") : "java is not installed",
   ),
   fn: (t) =>
-    withVolumes(canHang ? 3 : 0, (volumes) => {
-      const run = (network: Namespaces | null) =>
-        withCluster(
-          ENVIRONMENT,
-          (running) => copyUnderFaults(t, running, faultsOf(running, { network, volumes })),
-          {
-            ...network && { placeOf: network.placeOf, clientPorts: network.clientPorts },
-            ...canHang && { dataDirOf: (id: number) => `${volumes[id - 1]!.path}/node` },
-          },
-        );
-      return canSplit ? Namespaces.with(run) : run(null);
-    }),
+    inFolder((bucket) =>
+      withVolumes(canHang ? 3 : 0, (volumes) => {
+        const run = (network: Namespaces | null) =>
+          withCluster(
+            { ...ENVIRONMENT, WALRUS_BUCKET: `file://${bucket}` },
+            (running) => copyUnderFaults(t, running, faultsOf(running, { network, volumes })),
+            {
+              ...network && { placeOf: network.placeOf, clientPorts: network.clientPorts },
+              ...canHang && { dataDirOf: (id: number) => `${volumes[id - 1]!.path}/node` },
+            },
+          );
+        return canSplit ? Namespaces.with(run) : run(null);
+      })
+    ),
 });

@@ -1,0 +1,50 @@
+/**
+ * Loses all disks of a cluster of real processes, and runs the commands that bring it back.
+ *
+ * @module
+ */
+
+import assert from "node:assert/strict";
+import { howToRun } from "../../cli/local/mod.ts";
+import { killAll, type RunningCluster } from "./running_cluster.ts";
+
+/** How a command has ended. */
+export interface Ran {
+  code: number;
+  out: string;
+  error: string;
+}
+
+/** Runs `walrus` in a process of its own. */
+export async function walrus(
+  args: readonly string[],
+  environment: Record<string, string> = {},
+): Promise<Ran> {
+  const { args: first, env, program } = howToRun(Deno.env.get("WALRUS_EXECUTABLE"));
+  const options = { args: [...first, ...args], env: { ...env, ...environment } };
+  const { code, stderr, stdout } = await new Deno.Command(program, options).output();
+  const decoder = new TextDecoder();
+  return { code, out: decoder.decode(stdout), error: decoder.decode(stderr) };
+}
+
+/** Kills all nodes at once, and deletes their data. Returns when they were killed, milliseconds since 1970. */
+export async function loseAllDisks({ nodes }: RunningCluster): Promise<number> {
+  const lostMs = Date.now();
+  await killAll(nodes);
+  for (const { options } of nodes) await Deno.remove(options.dataDir, { recursive: true });
+  return lostMs;
+}
+
+/** Restores the first node with one command. Returns the time of the moment, milliseconds since 1970. */
+export async function restoreFirstNode({ nodes }: RunningCluster): Promise<number> {
+  const { dataDir, environment = {} } = nodes[0]!.options;
+  const from = environment["WALRUS_BUCKET"]!;
+  const ran = await walrus(["restore", "--from", from, "--data-dir", dataDir], environment);
+  assert.equal(ran.code, 0, ran.out + ran.error);
+  return momentMsIn(ran.out);
+}
+
+/** The time of the moment in what a command has printed; NaN: it names none. */
+export function momentMsIn(text: string): number {
+  return Date.parse(/ as of (\S+)/.exec(text)?.[1] ?? "");
+}

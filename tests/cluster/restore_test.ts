@@ -1,0 +1,240 @@
+/**
+ * Three nodes under load lose all disks, and one command brings them back. The backup runs each second. With
+ * `WALRUS_TEST_EFFORT` of 10 or more it runs each minute, as by default, and the test asserts the two minutes.
+ *
+ * @module
+ */
+
+import assert from "node:assert/strict";
+import { readOwnerToken } from "../../cli/common/mod.ts";
+import { type Message, type NewMessage, WalrusClient } from "../../client/mod.ts";
+import { PATIENT } from "../helpers/client/mod.ts";
+import { usersBy } from "../helpers/users.ts";
+import {
+  inFolder,
+  skippable,
+  startS3Server,
+  testEffort,
+  whyNoS3Server,
+} from "../helpers/world/mod.ts";
+import {
+  loseAllDisks,
+  momentMsIn,
+  openTransaction,
+  pause,
+  restoreFirstNode,
+  type RunningCluster,
+  stepsOf,
+  until,
+  walrus,
+  withCluster,
+} from "./mod.ts";
+
+const PARTITIONS = ["orders", "orders/1", "orders/2", "logs"];
+const IS_LONG = testEffort() >= 10;
+const EVERY_SECONDS = IS_LONG ? 60 : 1;
+const WINDOW_MS = 120_000;
+const ENVIRONMENT = {
+  WALRUS_BUCKET_SECONDS: `${EVERY_SECONDS}`,
+  WALRUS_MAX_SEGMENT_ENTRIES: IS_LONG ? "20000" : "300",
+  WALRUS_MONITOR_CHECK_MS: "500",
+};
+
+const textOf = (bytes: Uint8Array | null) => bytes && new TextDecoder().decode(bytes);
+
+/** All of it follows from its place. Some are long enough for an object of their own. */
+function messageAt(partition: string, offset: number): NewMessage {
+  const value = `${partition} ${offset} `.repeat(offset % 500 === 7 ? 100_000 : 1 + offset % 9);
+  const headers = [{ name: "trace", value: `${offset}` }];
+  return { value, key: `key ${offset % 7}`, headers, timestampMs: 1_700_000_000_000 + offset };
+}
+
+function assertIsAt(
+  partition: string,
+  { headers, key, offset, timestampMs, value }: Message,
+): void {
+  const texts = headers.map(({ name, value }) => ({ name, value: textOf(value) }));
+  const found = { value: textOf(value), key: textOf(key), headers: texts, timestampMs };
+  assert.deepEqual(found, messageAt(partition, offset));
+}
+
+async function readAll(client: WalrusClient, partition: string): Promise<Message[]> {
+  const all: Message[] = [];
+  for (let offset = 0;;) {
+    const { messages, nextOffset } = await client.fetch(partition, offset);
+    if (nextOffset === offset) return all;
+    all.push(...messages);
+    offset = nextOffset;
+  }
+}
+
+/** Writes each partition with one batch in flight, and moves a cursor behind it. */
+class Load {
+  /** When each batch was acknowledged, and the offset behind it. */
+  readonly ends = new Map(PARTITIONS.map((name) => [name, [{ atMs: 0, end: 0 }]]));
+  readonly #done: Promise<unknown>;
+  #isStopped = false;
+
+  constructor(client: WalrusClient) {
+    this.#done = Promise.allSettled(PARTITIONS.map(async (name) => {
+      const partition = name === "orders" ? "orders/0" : name;
+      for (let end = 0; !this.#isStopped; await pause(20)) {
+        const batch = Array.from({ length: 10 }, (_, i) => messageAt(name, end + i));
+        assert.equal((await client.appendBatch(partition, batch)).offset, end);
+        this.ends.get(name)!.push({ atMs: Date.now(), end: end += batch.length });
+        await client.cursor(partition, "billing").move(end);
+      }
+    }));
+  }
+
+  /** What was acknowledged at this time. */
+  endAt(partition: string, ms: number): number {
+    return this.ends.get(partition)!.findLast(({ atMs }) => atMs <= ms)!.end;
+  }
+
+  async stop(client: WalrusClient): Promise<void> {
+    this.#isStopped = true;
+    await client.close();
+    await this.#done;
+  }
+}
+
+function connect({ nodes: [first] }: RunningCluster, options = {}): Promise<WalrusClient> {
+  const password = readOwnerToken(first!.options.dataDir);
+  return WalrusClient.connect(first!.clientAddress, { ...PATIENT, password, ...options });
+}
+
+/** Topics of other kinds, and all that isn't a message. */
+async function prepare(client: WalrusClient, running: RunningCluster): Promise<void> {
+  await client.register("orders", { partitions: 3 });
+  await client.register("logs", { retentionMs: 86_400_000 });
+  for (const name of ["mails", "payments", "mistake"]) await client.register(name);
+  await client.appendBatch("mails", ["done", "taken", "waiting"]);
+  await client.http("PUT /v1/topics/mails/queues/senders", { settings: { lease_ms: 3_600_000 } });
+  const jobs = client.queue("mails", "senders")[Symbol.asyncIterator]();
+  await (await jobs.next()).value!.accept();
+  await jobs.return!();
+  assert.equal(textOf(await client.get("mails")), "done");
+  await client.transaction((transaction) => transaction.put("payments", "committed"));
+  const { leader_node: leader } = await client.state("payments");
+  await openTransaction(running.clientPorts[leader - 1]!, { id: "open", topic: "payments" });
+  await client.put("payments", "behind an open one");
+  await client.appendBatch("mistake", [0, 1, 2].map((offset) => messageAt("mistake", offset)));
+  await usersBy(client).setPassword("alice", "sesame");
+  await usersBy(client).grant("alice", [{ operation: "read", resource: "topic", name: "logs" }]);
+}
+
+async function loseAndRestore(t: Deno.TestContext, bucket: Record<string, string>): Promise<void> {
+  const step = stepsOf(t), from = ["--from", bucket["WALRUS_BUCKET"]!];
+  const run = (...args: string[]) => walrus([...args, ...from], bucket);
+  /** Waits for a round that has begun after this call, and returns the time of its moment. */
+  const nextMoment = async (...flags: string[]) => {
+    let momentMs = Date.now();
+    for (const _ of ["the round may have begun before", "this one has not"]) {
+      const afterMs = momentMs;
+      await pause(EVERY_SECONDS * 1000);
+      await until("the backup has a newer moment", async () => {
+        momentMs = momentMsIn((await run("restore", "--dry-run", ...flags)).out);
+        return momentMs > afterMs;
+      });
+    }
+    return momentMs;
+  };
+  await withCluster({ ...ENVIRONMENT, ...bucket }, async (running) => {
+    const old = await connect(running, { timeoutMs: 30_000 });
+    await prepare(old, running);
+    const load = new Load(old);
+    let safeMs = 0, lostMs = 0, beforeMistake: string[] = [];
+    try {
+      await step("--topic --as brings a deleted topic back into the running cluster", async () => {
+        beforeMistake = ["--at", new Date(await nextMoment()).toISOString()];
+        await old.http("DELETE /v1/topics/mistake");
+        safeMs = Date.now();
+        await nextMoment();
+        const { clientAddress, options } = running.nodes[1]!;
+        const into = ["--addr", clientAddress, "--data-dir", options.dataDir];
+        const asked = ["restore", "--topic", "mistake", "--as", "back", ...into];
+        assert.match((await run(...asked)).error, /there was no topic mistake at .* --at/);
+        const ran = await run(...asked, ...beforeMistake);
+        assert.equal(ran.code, 0, ran.error);
+        const messages = await readAll(old, "back");
+        assert.deepEqual(messages.map(({ offset }) => offset), [0, 1, 2]);
+        for (const message of messages) assertIsAt("mistake", message);
+        assert.equal((await old.appendBatch("back", ["next"])).offset, 3);
+        assert.match((await run(...asked, ...beforeMistake)).error, /back .*exists/);
+      });
+      await pause(Math.random() * EVERY_SECONDS * 1000);
+      lostMs = await loseAllDisks(running);
+    } finally {
+      await load.stop(old).catch(() => {});
+    }
+
+    await step("dump and verify read the backup without a cluster", async () => {
+      assert.equal((await run("dump", "payments")).out, "committed\nbehind an open one\n");
+      assert.match((await run("verify")).out, /All good/);
+    });
+    const momentMs = await restoreFirstNode(running);
+    const joinToken = await walrus(["join-token", "--data-dir", running.nodes[0]!.options.dataDir]);
+    running.nodes[1]!.options.environment!["WALRUS_JOIN_TOKEN"] = joinToken.out.trim();
+    await running.restart();
+    await using client = await connect(running);
+
+    await step(`Messages are back as of ${lostMs - momentMs} ms before the loss`, async () => {
+      for (const name of PARTITIONS) {
+        const partition = name === "orders" ? "orders/0" : name;
+        const messages = await readAll(client, partition), { length } = messages;
+        const promised = load.endAt(name, Math.max(safeMs, IS_LONG ? lostMs - WINDOW_MS : 0));
+        assert.ok(promised > 10 && length >= promised, `${name} has ${length} of ${promised}`);
+        for (const [offset, message] of messages.entries()) {
+          assert.equal(message.offset, offset);
+          assertIsAt(name, message);
+        }
+        const position = (await client.cursor(partition, "billing").offset())!;
+        assert.ok(position >= promised - 10 && position <= length, `${name}: cursor ${position}`);
+        assert.equal((await client.appendBatch(partition, ["next"])).offset, length);
+      }
+    });
+    await step("So are settings, queues, the shared cursor, transactions and users", async () => {
+      const logs = await client.http<{ retention: { ms: number } }>("GET /v1/topics/logs");
+      assert.equal(logs.retention.ms, 86_400_000);
+      assert.equal(textOf(await client.get("mails")), "taken");
+      const jobs = client.queue("mails", "senders")[Symbol.asyncIterator]();
+      assert.equal(textOf((await jobs.next()).value!.value), "taken");
+      await jobs.return!();
+      await client.transaction((transaction) => transaction.put("payments", "new"));
+      await until("the open transaction is aborted", async () => {
+        const values = (await readAll(client, "payments")).map(({ value }) => textOf(value));
+        assert.deepEqual(values, ["committed", "behind an open one", "new"]);
+        return true;
+      });
+      await assert.rejects(client.offsets("mistake"), /unknown topic/);
+      await using alice = await connect(running, { user: "alice", password: "sesame" });
+      assertIsAt("logs", (await alice.fetch("logs", 0)).messages[0]!);
+      await assert.rejects(alice.put("logs", "x"), /alice may not/);
+    });
+    await step("The new cluster has all replicas, and a backup of its own", async () => {
+      const { clientAddress, options: { dataDir } } = running.nodes[0]!;
+      const asked = ["cli", "--addr", clientAddress, "--data-dir", dataDir];
+      const check = await walrus([...asked, "check", "--within", "120"]);
+      assert.equal(check.code, 0, check.out + check.error);
+      assert.match(
+        check.out,
+        /NOTE .* may have lost acknowledged messages. The cluster was restored/,
+      );
+      await until("the bucket has two clusters", async () => {
+        return /backups of 2 clusters. Choose one/.test((await run("restore", "--dry-run")).error);
+      });
+    });
+  });
+}
+
+Deno.test("A cluster that has lost all disks comes back from a directory", (t) =>
+  inFolder((folder) => loseAndRestore(t, { WALRUS_BUCKET: `file://${folder}` })));
+
+Deno.test({
+  ...skippable("A cluster that has lost all disks comes back from S3", whyNoS3Server()),
+  fn: async (t) => {
+    await using s3 = await startS3Server();
+    await loseAndRestore(t, { ...s3.environment, WALRUS_BUCKET: "s3://backups/prod" });
+  },
+});
