@@ -1,0 +1,276 @@
+/**
+ * Restores in one situation each: interrupted ones, backups that lack objects, and single topics.
+ *
+ * @module
+ */
+
+import assert from "node:assert/strict";
+import type { Broker } from "../../server/broker/mod.ts";
+import { messagesOf } from "../../server/messages/mod.ts";
+import {
+  Backup,
+  planRestore,
+  readCommitted,
+  restore,
+  type RestorePlan,
+  wantedOf,
+} from "../../server/restore/mod.ts";
+import { crc32cByTables as crc32c } from "../../storage/mod.ts";
+import type { Disk } from "../../world/mod.ts";
+import { STEP_MS_MAX } from "./directed_cluster.ts";
+import { Gate, ProcessDisk } from "./process_world.ts";
+import { setUp } from "./queues/directed.ts";
+import { SeededRandom } from "./world/mod.ts";
+
+const EVERY_MS = 200;
+const DAY_MS = 86_400_000;
+
+/** One node with the topic `t`, whose segments have four messages. The key of each is its offset. */
+async function backedUp(seed: string, settings = "", nodes = 1) {
+  const bucketConfig = { everyMs: EVERY_MS, keepMs: DAY_MS };
+  const cluster = await setUp(seed, settings, { nodes, bucket: bucketConfig });
+  const { bucket, call, clock, machines, shape, wait } = cluster, first = machines[0]!;
+  const random = new SeededRandom(`restore ${seed}`), store = bucket.store("restore");
+  const plan = async (options?: Parameters<typeof planRestore>[1], clusterId?: string) =>
+    await planRestore(await Backup.open({ store, clock, crc32c }, { clusterId }), options);
+  const write = async (disk: Disk) => {
+    try {
+      return await restore(await plan(), { disk, clock, random }, {
+        nodeId: 1,
+        limits: shape.storage,
+      });
+    } finally {
+      await disk.close();
+    }
+  };
+  const start = async () => {
+    first.start();
+    await clock.runUntil(() => first.state !== "starting", { maxMs: STEP_MS_MAX });
+    return first.state === "up";
+  };
+  return {
+    ...{ ...cluster, first, plan, start, write },
+    nextMoment: () => wait(3 * EVERY_MS),
+    loseAll: () => machines.forEach((machine) => machine.wipe(machine === first ? null : "n1")),
+    /** Returns the holes. */
+    bringBack: async () => {
+      const { holes } = await clock.settle(write(first.drive.mount()), { maxMs: 600_000 });
+      assert.ok(await start(), first.refusal);
+      return holes.map(({ endOffset, firstOffset }) => [firstOffset, endOffset]);
+    },
+    keysFrom: (offset: number, topic = "t") => call((broker) => keysFrom(broker, topic, offset)),
+  };
+}
+
+/** `OFFSET` for each message whose key is its offset, up to the end or to an error. */
+async function keysFrom(broker: Broker, topic: string, offset: number): Promise<unknown[]> {
+  const keys: unknown[] = [];
+  try {
+    for (const { next } = await broker.offsets(topic); offset < next;) {
+      const found = await broker.fetch(topic, { offset, count: 100, maxBytes: 100_000 });
+      for (const message of messagesOf({ firstOffset: offset, ...found }, { offset })) {
+        const key = new TextDecoder().decode(message.key!);
+        keys.push(key === `${message.offset}` ? message.offset : `${key} at ${message.offset}`);
+      }
+      offset = (found.firstOffset ?? offset) + found.count;
+    }
+  } catch (error) {
+    keys.push(/the backup .* lacked it/.test(`${error}`) ? "hole" : error);
+  }
+  return keys;
+}
+
+const upTo = (end: number, first = 0) => Array.from({ length: end - first }, (_, at) => first + at);
+
+Deno.test("After a power cut at any step of a restore, a node serves everything or doesn't start", async () => {
+  const { bucket, clock, finish, first, keysFrom, loseAll, nextMoment, put, start, write } =
+    await backedUp("power cuts");
+  await put(18);
+  await nextMoment();
+  loseAll();
+  const objects = new Map(bucket.objects), reads: number[] = [];
+  for (let cutAt = 1, isDone = false; !isDone; cutAt++) {
+    loseAll();
+    for (const name of bucket.names()) if (!objects.has(name)) bucket.objects.delete(name);
+    const gate = new Gate(clock);
+    let steps = 0;
+    const disk = new ProcessDisk(first.drive.mount(), gate, () => ++steps === cutAt && gate.kill());
+    write(disk).then(() => isDone = true);
+    await clock.runUntil(() => isDone || gate.isDead, { maxMs: STEP_MS_MAX });
+    first.crash();
+    // Nothing was written: the directory is as empty as before.
+    if (!first.drive.names().some((name) => /^node\.(json|copy)$/.test(name))) continue;
+    if (!await start()) {
+      assert.match(first.refusal, /a restore into the data directory has not finished/);
+      const before = bucket.requests["get"]!;
+      await clock.settle(write(first.drive.mount()));
+      reads.push(bucket.requests["get"]! - before);
+      first.kill();
+      assert.ok(await start(), first.refusal);
+    }
+    assert.deepEqual(await keysFrom(0), upTo(18), `step ${cutAt}`);
+  }
+  assert.ok(
+    reads.length > 10 && Math.min(...reads) <= reads[0]! - 8,
+    `it keeps segments: ${reads}`,
+  );
+  first.kill();
+  await assert.rejects(clock.settle(write(first.drive.mount())), /has the data of node 1/);
+  finish();
+});
+
+Deno.test("What a backup lacks is a hole, except at the beginning, and the next backup has the same", async () => {
+  const cluster = await backedUp("holes");
+  const { bringBack, bucket, call, finish, keysFrom, loseAll, nextMoment, put } = cluster;
+  await put(20);
+  await nextMoment();
+  loseAll();
+  const objectOf = (segment: number) =>
+    bucket.names().find((name) => name.includes(`/segments/t~1/0/000000000${segment}-`))!;
+  for (const name of bucket.names()) if (name.includes("/tail/")) bucket.objects.delete(name);
+  bucket.objects.delete(objectOf(1));
+  const damaged = bucket.objects.get(objectOf(3))!, bytes = damaged.bytes.slice();
+  bytes[bytes.length >> 1]! ^= 1;
+  bucket.objects.set(objectOf(3), { ...damaged, bytes });
+  assert.deepEqual(await bringBack(), [[0, 4], [8, 12]]);
+  for (const isSecond of [false, true]) {
+    assert.equal((await call((broker) => broker.offsets("t"))).first, 4);
+    assert.deepEqual(await keysFrom(4), [4, 5, 6, 7, "hole"]);
+    if (!isSecond) await put(2);
+    assert.deepEqual(await keysFrom(12), upTo(22, 12));
+    if (isSecond) break;
+    const old = objectOf(2).split("/")[0];
+    await nextMoment();
+    loseAll();
+    const own = (await cluster.clock.settle(bucket.store().folders(""))).length;
+    assert.equal(own, 2);
+    await assert.rejects(cluster.clock.settle(cluster.plan()), /2 clusters. Choose one: --cluster/);
+    for (const name of bucket.names(old)) bucket.objects.delete(name);
+    assert.deepEqual(await bringBack(), [[8, 12]]);
+  }
+  finish();
+});
+
+Deno.test("A lost tail object costs only its own messages", async () => {
+  const { bringBack, bucket, finish, keysFrom, loseAll, nextMoment, put } = await backedUp("tail");
+  const tails = () => bucket.names().filter((name) => name.includes("/tail/"));
+  const added: string[][] = [];
+  for (const _ of upTo(3)) {
+    const before = tails();
+    await put(1);
+    await nextMoment();
+    added.push(tails().filter((name) => !before.includes(name)));
+  }
+  loseAll();
+  for (const name of added[1]!) bucket.objects.delete(name);
+  assert.deepEqual(await bringBack(), [[1, 2]]);
+  await put(1);
+  assert.deepEqual([await keysFrom(0), await keysFrom(2)], [[0, "hole"], [2, 3]]);
+  finish();
+});
+
+Deno.test("A bucket that fails, or has archived an object, leaves no hole", async () => {
+  const { bringBack, bucket, finish, keysFrom, loseAll, nextMoment, put } = await backedUp("fails");
+  await put(10);
+  await nextMoment();
+  loseAll();
+  const name = bucket.names().find((name) => name.includes("/segments/t~1/"))!;
+  const object = bucket.objects.get(name)!;
+  bucket.archive(name);
+  await assert.rejects(bringBack(), { kind: "archived" });
+  bucket.objects.set(name, object);
+  bucket.intercept = (request) => request.name === name ? "refused" : undefined;
+  await assert.rejects(bringBack(), { kind: "unavailable" });
+  let requests = 0;
+  bucket.intercept = ({ from }) => from === "restore" && ++requests % 2 === 0 ? "lost" : undefined;
+  assert.deepEqual(await bringBack(), []);
+  assert.deepEqual(await keysFrom(0), upTo(10));
+  finish();
+});
+
+Deno.test("After a restore, taken jobs are free, and delayed ones keep their time", async () => {
+  const { bringBack, delay, finish, loseAll, nextMoment, put, report, say, take, wait } =
+    await backedUp("queues");
+  await delay(20_000, 20_001, 20_002, 20_003);
+  await put(3);
+  assert.deepEqual(await take("a", 2), [4, 5]);
+  assert.ok(await say("a", "accept", 4));
+  await nextMoment();
+  loseAll();
+  await bringBack();
+  assert.deepEqual([(await take("b")).sort(), (await report()).delayed], [[5, 6], 4]);
+  await wait(20_000);
+  assert.deepEqual([...await take("b"), ...await take("b")], [0, 1, 2, 3]);
+  finish();
+});
+
+Deno.test("What comes back after a week is as old as it was", async () => {
+  const { bringBack, clock, finish, keysFrom, loseAll, nextMoment, put, wait } = await backedUp(
+    "ages",
+    "retention_ms=10000",
+  );
+  await put(9);
+  await nextMoment();
+  loseAll();
+  clock.jumpWall(8 * DAY_MS);
+  await bringBack();
+  await wait(5000);
+  assert.deepEqual(await keysFrom(0), upTo(9));
+  await wait(7000);
+  assert.match(`${await keysFrom(0)}`, /0 is before 9/);
+  finish();
+});
+
+/** Sends the messages of the plan's only partition. */
+async function sendAll({ imports }: Broker, plan: RestorePlan, name: string): Promise<number> {
+  const id = await imports.begin(name, { partitions: 1, settings: { segment_bytes: "200" } });
+  const [planned] = plan.partitions, { hiddenBefore } = planned!.info;
+  await readCommitted(
+    plan,
+    { segments: wantedOf(planned!), hiddenBefore },
+    ({ bytes, firstOffset: offset }) => imports.append(id, { partition: 0, offset, bytes }),
+  );
+  return id;
+}
+
+Deno.test("An imported topic appears whole, gets its replicas, and a failed import leaves nothing", async () => {
+  const cluster = await backedUp("import", "", 3);
+  const { call, clock, delay, finish, first, keysFrom, nextMoment, plan, put, start } = cluster;
+  await delay(0, 0, 0);
+  await put(8);
+  await call((broker) => broker.deleteRecords("t", 1));
+  await nextMoment();
+  const send = (name: string) => call(async (broker) => await sendAll(broker, await plan(), name));
+  const logsOf = (name: string) =>
+    first.node!.inspect().store.list().filter((log) => log.name.startsWith(`segment/${name}/`));
+
+  const id = await send("copy");
+  assert.equal(await call((broker) => broker.describeTopic("copy")), null);
+  await call(({ imports }) => imports.finish(id));
+  assert.deepEqual(await keysFrom(1, "copy"), upTo(11, 1));
+  const segments = () => first.node!.inspect().metadata.partitions.get("copy")!.segments;
+  assert.ok(segments().length > 2 && segments()[0]!.baseOffset === 1);
+  const isSafe = () => segments().every(({ replicas }) => replicas.length === 3);
+  await clock.runUntil(isSafe, { maxMs: STEP_MS_MAX });
+
+  const late = await send("taken");
+  await call((broker) => broker.register("taken"));
+  await assert.rejects(call(({ imports }) => imports.finish(late)), /was created meanwhile/);
+  assert.deepEqual(logsOf("taken").filter(({ name }) => name.includes("~")), []);
+
+  await send("cut");
+  assert.ok(logsOf("cut").length > 0);
+  first.kill();
+  await start();
+  await clock.runUntil(() => logsOf("cut").length === 0, { maxMs: STEP_MS_MAX });
+  assert.equal(
+    logsOf("copy").filter(({ name }) => name.includes("~")).length,
+    segments().filter(({ generation }) => generation > 0).length,
+  );
+
+  await nextMoment();
+  cluster.loseAll();
+  await cluster.bringBack();
+  assert.deepEqual(await keysFrom(1, "copy"), upTo(11, 1));
+  finish();
+});
