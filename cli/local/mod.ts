@@ -6,4 +6,10 @@
 
 export { findFreePorts, mustBeFree } from "./free_ports.ts";
 export { LOCAL_NODES, LocalCluster, type LocalClusterOptions } from "./local_cluster.ts";
-export { howToRun, LocalNode, type LocalNodeOptions, type NodeExit, type NodePlace } from "./local_node.ts";
+export {
+  howToRun,
+  LocalNode,
+  type LocalNodeOptions,
+  type NodeExit,
+  type NodePlace,
+} from "./local_node.ts";

@@ -41,10 +41,5 @@ export async function restoreFirstNode({ nodes }: RunningCluster): Promise<numbe
   const from = environment["WALRUS_BUCKET"]!;
   const ran = await walrus(["restore", "--from", from, "--data-dir", dataDir], environment);
   assert.equal(ran.code, 0, ran.out + ran.error);
-  return momentMsIn(ran.out);
-}
-
-/** The time of the moment in what a command has printed; NaN: it names none. */
-export function momentMsIn(text: string): number {
-  return Date.parse(/ as of (\S+)/.exec(text)?.[1] ?? "");
+  return Date.parse(/ as of (\S+)/.exec(ran.out)![1]!);
 }

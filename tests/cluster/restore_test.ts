@@ -8,6 +8,13 @@
 import assert from "node:assert/strict";
 import { readOwnerToken } from "../../cli/common/mod.ts";
 import { type Message, type NewMessage, WalrusClient } from "../../client/mod.ts";
+import { readMoment } from "../../server/bucket/mod.ts";
+import { Backup } from "../../server/restore/mod.ts";
+import { crc32cByTables as crc32c } from "../../storage/mod.ts";
+import type { ObjectStore } from "../../world/mod.ts";
+import { DirectoryStore } from "../../world/real/directory_store.ts";
+import { RealClock } from "../../world/real/mod.ts";
+import { S3Store } from "../../world/real/s3/mod.ts";
 import { PATIENT } from "../helpers/client/mod.ts";
 import { usersBy } from "../helpers/users.ts";
 import {
@@ -19,7 +26,6 @@ import {
 } from "../helpers/world/mod.ts";
 import {
   loseAllDisks,
-  momentMsIn,
   openTransaction,
   pause,
   restoreFirstNode,
@@ -124,32 +130,39 @@ async function prepare(client: WalrusClient, running: RunningCluster): Promise<v
   await usersBy(client).grant("alice", [{ operation: "read", resource: "topic", name: "logs" }]);
 }
 
-async function loseAndRestore(t: Deno.TestContext, bucket: Record<string, string>): Promise<void> {
-  const step = stepsOf(t), from = ["--from", bucket["WALRUS_BUCKET"]!];
+async function loseAndRestore(
+  t: Deno.TestContext,
+  store: ObjectStore,
+  environment: Record<string, string> = {},
+): Promise<void> {
+  const step = stepsOf(t), from = ["--from", store.url];
+  const bucket = { ...environment, WALRUS_BUCKET: store.url };
   const run = (...args: string[]) => walrus([...args, ...from], bucket);
+  const newest = async () => {
+    const backup = await Backup.open({ store, clock: new RealClock(), crc32c });
+    return await readMoment(backup, backup.moments.at(-1)!.name);
+  };
   /** Waits for a round that has begun after this call, and returns the time of its moment. */
-  const nextMoment = async (...flags: string[]) => {
-    let momentMs = Date.now();
-    for (const _ of ["the round may have begun before", "this one has not"]) {
-      const afterMs = momentMs;
-      await pause(EVERY_SECONDS * 1000);
-      await until("the backup has a newer moment", async () => {
-        momentMs = momentMsIn((await run("restore", "--dry-run", ...flags)).out);
-        return momentMs > afterMs;
-      });
-    }
-    return momentMs;
+  const nextMoment = async () => {
+    const afterMs = Date.now();
+    await pause(EVERY_SECONDS * 1000);
+    await until("the backup has a newer moment", async () => {
+      await pause(200);
+      return (await newest()).startMs > afterMs;
+    });
+    return (await newest()).timeMs;
   };
   await withCluster({ ...ENVIRONMENT, ...bucket }, async (running) => {
     const old = await connect(running, { timeoutMs: 30_000 });
     await prepare(old, running);
     const load = new Load(old);
-    let safeMs = 0, lostMs = 0, beforeMistake: string[] = [];
+    let lostMs = 0, beforeMistake: string[] = [];
     try {
       await step("--topic --as brings a deleted topic back into the running cluster", async () => {
         beforeMistake = ["--at", new Date(await nextMoment()).toISOString()];
+        // S3 tells whole seconds, so a moment may bear a time that is yet to come.
+        await pause(1000);
         await old.http("DELETE /v1/topics/mistake");
-        safeMs = Date.now();
         await nextMoment();
         const { clientAddress, options } = running.nodes[1]!;
         const into = ["--addr", clientAddress, "--data-dir", options.dataDir];
@@ -169,21 +182,23 @@ async function loseAndRestore(t: Deno.TestContext, bucket: Record<string, string
       await load.stop(old).catch(() => {});
     }
 
-    await step("dump and verify read the backup without a cluster", async () => {
+    await step("dump, verify and --dry-run read the backup without a cluster", async () => {
       assert.equal((await run("dump", "payments")).out, "committed\nbehind an open one\n");
       assert.match((await run("verify")).out, /All good/);
+      assert.match((await run("restore", "--dry-run")).out, /^orders +3 +[\d,]+ +\S+ .B$/m);
     });
-    const momentMs = await restoreFirstNode(running);
+    const { startMs, timeMs } = await newest();
+    assert.equal(await restoreFirstNode(running), timeMs);
     const joinToken = await walrus(["join-token", "--data-dir", running.nodes[0]!.options.dataDir]);
     running.nodes[1]!.options.environment!["WALRUS_JOIN_TOKEN"] = joinToken.out.trim();
     await running.restart();
     await using client = await connect(running);
 
-    await step(`Messages are back as of ${lostMs - momentMs} ms before the loss`, async () => {
+    await step(`Messages are back as of ${lostMs - startMs} ms before the loss`, async () => {
       for (const name of PARTITIONS) {
         const partition = name === "orders" ? "orders/0" : name;
         const messages = await readAll(client, partition), { length } = messages;
-        const promised = load.endAt(name, Math.max(safeMs, IS_LONG ? lostMs - WINDOW_MS : 0));
+        const promised = load.endAt(name, Math.max(startMs - 1, IS_LONG ? lostMs - WINDOW_MS : 0));
         assert.ok(promised > 10 && length >= promised, `${name} has ${length} of ${promised}`);
         for (const [offset, message] of messages.entries()) {
           assert.equal(message.offset, offset);
@@ -222,19 +237,25 @@ async function loseAndRestore(t: Deno.TestContext, bucket: Record<string, string
         /NOTE .* may have lost acknowledged messages. The cluster was restored/,
       );
       await until("the bucket has two clusters", async () => {
-        return /backups of 2 clusters. Choose one/.test((await run("restore", "--dry-run")).error);
+        await pause(200);
+        return await newest().then(() => false, ({ message }) => /of 2 clusters/.test(message));
       });
     });
   });
 }
 
 Deno.test("A cluster that has lost all disks comes back from a directory", (t) =>
-  inFolder((folder) => loseAndRestore(t, { WALRUS_BUCKET: `file://${folder}` })));
+  inFolder((folder) => loseAndRestore(t, new DirectoryStore(folder))));
 
 Deno.test({
   ...skippable("A cluster that has lost all disks comes back from S3", whyNoS3Server()),
   fn: async (t) => {
     await using s3 = await startS3Server();
-    await loseAndRestore(t, { ...s3.environment, WALRUS_BUCKET: "s3://backups/prod" });
+    const parts = {
+      clock: new RealClock(),
+      crc32c,
+      environment: (name: string) => s3.environment[name],
+    };
+    await loseAndRestore(t, new S3Store("s3://backups/prod", parts), s3.environment);
   },
 });

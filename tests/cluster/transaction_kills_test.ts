@@ -242,6 +242,15 @@ class Clients {
     assert.deepEqual(failures().slice(0, 10), []);
   }
 
+  /** Waits until each copier has committed once more. */
+  async untilCommitted(when: string): Promise<void> {
+    const commitsOf = (name: string) => this.told.get(`${name} committed`) ?? 0;
+    const before = ["java", "librdkafka", "http"].map((name) => [name, commitsOf(name)] as const);
+    for (const [name, count] of before) {
+      await until(`${name} commits ${when}`, () => commitsOf(name) > count);
+    }
+  }
+
   async stopFeeding(): Promise<void> {
     this.#feeding.abort();
     await this.#fed;
@@ -306,6 +315,7 @@ async function restoreAll(running: RunningCluster, clients: Clients): Promise<tr
   clients.forgetCommitsAfter(momentMs - ROUND_MS_MAX);
   await running.restart();
   clients.startReaders();
+  await clients.untilCommitted("after the restore");
   return true;
 }
 
@@ -363,9 +373,7 @@ async function copyUnderFaults(
   const clients = new Clients(running.cluster.addresses, classes);
   let places: string[], waitMs: number;
   try {
-    await until("both of Kafka's clients copy", () => {
-      return ["java", "librdkafka"].every((name) => clients.told.has(`${name} committed`));
-    });
+    await clients.untilCommitted("at first");
     await injectFaults(running, { clients, faults });
     await clients.stopFeeding();
     waitMs = await lastFault(running, clients);
