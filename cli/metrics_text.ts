@@ -17,6 +17,7 @@ import {
 } from "../client/mod.ts";
 import type { NodeReport, PartitionRow } from "../server/common/report_types.ts";
 import { type MetricsText, ReportQueue } from "../server/mod.ts";
+import { behindMsMaxOf } from "../server/reports/backup_problems.ts";
 import { RealClock } from "../world/real/mod.ts";
 import { volumeOf } from "./data_directory.ts";
 
@@ -263,10 +264,42 @@ function* metricsOf(source: NodeReports): Iterable<Metric> {
       { id, isLive },
     ) => [isLive ? 1 : 0, { node: id }]),
   ];
+  yield* bucketMetrics(metrics);
   yield* groupMetrics(metrics);
   yield* queueMetrics(metrics);
   yield* transactionMetrics(metrics);
   yield* topicMetrics(source);
+}
+
+/** Each node with a bucket reports these. */
+function* bucketMetrics({ bucket }: NodeMetrics): Iterable<Metric> {
+  if (!bucket) return;
+  const all: readonly Metric[] = [
+    [
+      "behind_seconds",
+      "The bucket has all that was acknowledged so long ago.",
+      bucket.behind_ms / 1000,
+    ],
+    ["behind_max_seconds", "From when on the backup is late.", behindMsMaxOf(bucket) / 1000],
+    ["pending_bytes", "What the round in progress still has to upload.", bucket.pending_bytes],
+    ["usable", "Whether the node's last probe has worked.", bucket.problem === null],
+    ["unseen_nodes", "Nodes whose probes the node doesn't find there.", bucket.unseen_nodes.length],
+    [
+      "missing_objects",
+      "Lost or archived objects that no disk has, up to 10.",
+      bucket.missing.length,
+    ],
+    [
+      "silent_partitions",
+      "Partitions that the backup leaves behind, up to 10.",
+      bucket.silent.length,
+    ],
+    ["calls_total", "Calls to the bucket. A large object takes several requests.", bucket.calls],
+    ["failed_calls_total", "Calls that failed. They are retried.", bucket.failed_calls],
+    ["uploaded_bytes_total", "Bytes sent to the bucket.", bucket.uploaded_bytes],
+    ["downloaded_bytes_total", "Bytes read from the bucket.", bucket.downloaded_bytes],
+  ];
+  for (const [name, help, value] of all) yield [`walrus_bucket_${name}`, help, value];
 }
 
 /** The coordinator of groups reports these. */

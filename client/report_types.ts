@@ -81,6 +81,8 @@ export interface NodeMetrics {
   groups?: GroupLagList | null;
   /** Compaction of the partitions that this node leads. */
   compaction?: CompactionReport;
+  /** `null`: the node has no bucket. */
+  bucket?: BucketReport | null;
   old_data?: OldDataReport;
   /** The partitions led here whose readers wait for a transaction: the 100 that have waited longest. */
   open_transactions?: readonly WaitingPartition[];
@@ -235,4 +237,39 @@ export interface OldDataReport {
   in_other_folders: Record<string, number>;
   /** What this node can't do now, and why. */
   waiting: string[];
+}
+
+/** What a node knows of its own way to the bucket. Counts begin with its start. */
+export interface BucketHealth {
+  url: string;
+  /** From one round of the backup to the next. */
+  every_ms: number;
+  /** Why the node can't use it; `null`: it can. */
+  problem: { text: string; advice: string } | null;
+  /** Settings of the bucket that do harm, but don't stop the backup. */
+  warnings: string[];
+  /** Nodes that run, and whose probes this one doesn't find there. */
+  unseen_nodes: number[];
+  calls: number;
+  failed_calls: number;
+  uploaded_bytes: number;
+  downloaded_bytes: number;
+}
+
+/** The same with the backup of the whole cluster, as the node has heard of it last. */
+export interface BucketReport extends BucketHealth {
+  /** The bucket has all that was acknowledged so long ago. */
+  behind_ms: number;
+  /** What the round in progress still has to upload. */
+  pending_bytes: number;
+  /** Why the last round has failed; `null`: it hasn't. */
+  error: string | null;
+  /** The backup has stopped, since another cluster with the same id writes to the folder. */
+  is_copy: boolean;
+  /** Some of the partitions that the newest moment has only as far as an earlier one. */
+  silent: readonly string[];
+  /** Some of the objects that are missing or archived, and that no disk has. */
+  missing: readonly string[];
+  /** Why the last sweep has failed; `null`: it hasn't. */
+  sweep_error: string | null;
 }

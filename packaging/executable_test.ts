@@ -4,7 +4,7 @@ import { readLines } from "../world/mod.ts";
 import { VERSION } from "../cli/version.ts";
 import { buildShim, exists } from "../ffi/build.ts";
 import { buildExecutable } from "./mod.ts";
-import { inFolder } from "../tests/helpers/world/mod.ts";
+import { inFolder, s3Environment } from "../tests/helpers/world/mod.ts";
 
 const START_TIMEOUT_MS = 60_000;
 const STOP_TIMEOUT_MS = 30_000;
@@ -203,6 +203,27 @@ executableTest("The executable compacts a topic on a thread of its own", async (
     await ask("/t/messages", { key: "a", value: null });
     assert.equal((await waiting).code, "unknownKey");
   } finally {
+    assert.equal((await stop(node)).code, 0);
+  }
+});
+
+executableTest("The executable signs requests to S3 on a thread of its own", async (place) => {
+  const signed = Promise.withResolvers<string | null>();
+  await using s3 = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, (request) => {
+    signed.resolve(request.headers.get("authorization"));
+    return new Response(null, { status: 403 });
+  });
+  const [raft, client] = findFreePorts(2);
+  const env = { ...place.env, ...s3Environment(`http://127.0.0.1:${s3.addr.port}`) };
+  const node = await startNode({ ...place, env }, [
+    ...["--node-id", "1", "--data-dir", `${place.folder}/data`, "--bucket", "s3://backups"],
+    ...["--raft-port", `${raft}`, "--client-port", `${client}`],
+  ]);
+  const timer = setTimeout(() => signed.resolve(node.lines.join("\n")), START_TIMEOUT_MS);
+  try {
+    assert.match(`${await signed.promise}`, /^AWS4-HMAC-SHA256 Credential=walrus\//);
+  } finally {
+    clearTimeout(timer);
     assert.equal((await stop(node)).code, 0);
   }
 });

@@ -6,7 +6,7 @@
 
 import type { RaftNode } from "../raft/mod.ts";
 import { crc32cByTables, type LogStore } from "../storage/mod.ts";
-import { type Logger, OncePerTurn } from "../world/mod.ts";
+import { type Logger, type ObjectStore, OncePerTurn } from "../world/mod.ts";
 import {
   BALANCE_AFTER_MS_DEFAULT,
   COMPACTION_BYTES_PER_SECOND_DEFAULT,
@@ -18,7 +18,7 @@ import {
 } from "./common/mod.ts";
 import { ClusterClock } from "./membership/cluster_clock.ts";
 import { ClusterBroker, NodeSettings, TopicImports } from "./broker/mod.ts";
-import type { Backup, BackupStatus, Tiers } from "./bucket/mod.ts";
+import type { Backup, BackupStatus, BucketGuard, Tiers } from "./bucket/mod.ts";
 import {
   Cleaner,
   Compactor,
@@ -29,7 +29,7 @@ import { CURSORS_TOPIC } from "./cursors/mod.ts";
 import { groupHandlers } from "./groups/mod.ts";
 import type { Identity } from "./membership/identity.ts";
 import type { Unpacking } from "./messages/mod.ts";
-import { metricsHandlers } from "./reports/mod.ts";
+import { bucketReport, metricsHandlers } from "./reports/mod.ts";
 import type { RollbackDetector } from "./rollback_detection/mod.ts";
 import { findPeers, Membership, membershipHandlers, UnavailableNodes } from "./membership/mod.ts";
 import {
@@ -111,6 +111,7 @@ export class Services {
   readonly #leases: Leases;
   readonly #failover: Failover;
   readonly #repair: Repair;
+  readonly #bucketGuard: BucketGuard | undefined;
   readonly #backup: Backup | undefined;
   readonly #tiers: Tiers | undefined;
   readonly #scrub: Scrub;
@@ -146,7 +147,7 @@ export class Services {
     store.onStalled = (resumed) => void this.availability.announceStalledDisk(resumed);
     const metadata = this.#metadata = new Metadata({ machine, raft, peers, clock });
     const state = () => metadata.state;
-    const nodeId = self.id;
+    const nodeId = self.id, clusterId = identity.clusterId!;
     const liveness = this.liveness = new Liveness({
       ...{ nodeId, metadata: state, peers, raft, unavailableNodes, clock, config },
       own: this.availability,
@@ -176,7 +177,12 @@ export class Services {
     });
     const meter = new AppendMeter();
     const room = new DiskSpace({ store, clock, availability: this.availability, logger });
-    const objects = { store: world.objectStore!, crc32c: world.crc32c ?? crc32cByTables };
+    const guard = this.#bucketGuard = bucket && new bucket.BucketGuard({
+      ...{ store: world.objectStore!, clusterId, self, metadata, clock, logger },
+      isLive: (node) => liveness.isLive(node),
+      everyMs: config.bucket!.everyMs,
+    });
+    const objects = { store: guard?.store as ObjectStore, crc32c: world.crc32c ?? crc32cByTables };
     const storedLogs = bucket?.storedLogsOf({ ...objects, metadata: state, clock, logger });
     const calls = new ReplicaCalls({ clock, peers, storedLogs });
     const freeBytes = async () => (await world.freeBytes?.() ?? Infinity) + store.unusedBytes;
@@ -231,7 +237,6 @@ export class Services {
       onSealing: (partition) => led.handOver(partition),
       events,
     }, { replicas, fences });
-    const clusterId = identity.clusterId!;
     const routes: Routes = new Routes({
       ...{ nodeId, clusterId, metadata, segments, peers, clock },
       unpacking: parts.unpacking,
@@ -286,7 +291,7 @@ export class Services {
       digest: link.digest,
       isLive: (node) => liveness.isLive(node),
       isRaftLeader: () => raft.isLeader,
-      sharingProblem: () => null,
+      sharingProblem: () => guard!.whyNotShared,
       everyMs: config.monitorCheckMs,
     });
     this.#scrub = new Scrub({
@@ -379,6 +384,7 @@ export class Services {
         segments,
         store,
         repair: () => this.#repair.progress,
+        bucket: () => guard ? bucketReport(guard.health, this.#backup!.status) : null,
         tiers: () => this.#tiers?.problems ?? null,
         scrub: () => this.#scrub.progress,
         compaction: () => {
@@ -439,6 +445,7 @@ export class Services {
       this.#repair.changed(change);
       if (change === null || change.kind === "node") {
         this.membership.nodesChanged();
+        this.#bucketGuard?.nodesChanged();
         this.#parts.rollbackDetector.nodesChanged();
       }
     });
@@ -446,6 +453,7 @@ export class Services {
     this.segments.start();
     this.#failover.start();
     this.#repair.start();
+    this.#bucketGuard?.start();
     this.#backup?.start();
     this.#tiers?.start();
     this.#scrub.start();
@@ -490,6 +498,7 @@ export class Services {
     this.#parts.rollbackDetector.stop();
     this.membership.stop();
     this.#repair.stop();
+    this.#bucketGuard?.stop();
     this.#backup?.stop();
     this.#tiers?.stop();
     this.#scrub.stop();

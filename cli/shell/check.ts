@@ -25,7 +25,7 @@ export async function checkCluster(
   client: WalrusClient,
   { endMs, output, signal }: { endMs: number; output: Output; signal: AbortSignal },
 ): Promise<number> {
-  const { nodes, oldData, problems, segmentCount, topicCount } = await checkUntil(client, {
+  const { backup, nodes, oldData, problems, segmentCount, topicCount } = await checkUntil(client, {
     endMs,
     signal,
   });
@@ -33,7 +33,8 @@ export async function checkCluster(
     const mark = isNote(problem) ? output.paint("yellow", "NOTE") : output.paint("red", "BAD ");
     output.out(`${mark} ${printableText(problemLine(problem))}\n`);
   }
-  for (const line of oldData) output.out(`     ${printableText(line)}\n`);
+  const lines = backup ? [`backup in ${backup}`, ...oldData] : [];
+  for (const line of lines) output.out(`     ${printableText(line)}\n`);
   const isGood = problems.every(isNote);
   const counts = [
     counted(nodes.length, "node"),

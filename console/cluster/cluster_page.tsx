@@ -41,10 +41,11 @@ function summaryOf({ partitionCount, segmentCount, topicCount }: Cluster): strin
 
 function Overview({ cluster }: { cluster: Cluster }): JSX.Element {
   const history = useContext(HistoryContext);
-  const { nodes, problems, segments } = cluster;
+  const { backup, nodes, oldData, problems, segments } = cluster;
   return (
     <div class="scroll cluster">
       <Problems problems={problems} />
+      {backup !== null && <Backup backup={backup} oldData={oldData} />}
       <Nodes nodes={nodes} />
       <div class="charts">
         <Chart
@@ -65,6 +66,15 @@ function Overview({ cluster }: { cluster: Cluster }): JSX.Element {
       </div>
       <SegmentMap nodes={nodes} partitions={segments} />
     </div>
+  );
+}
+
+function Backup({ backup, oldData }: Pick<Cluster, "backup" | "oldData">): JSX.Element {
+  return (
+    <details class="backup">
+      <summary>Backup in {backup}</summary>
+      <ul>{oldData.map((line) => <li key={line}>{line}</li>)}</ul>
+    </details>
   );
 }
 

@@ -97,6 +97,38 @@ groups:
             metadata log, replace the node.
           runbook: "OPERATIONS.md: Damaged data"
 
+      - alert: WalrusBackupBehind
+        # A node that is cut off knows less than the others.
+        expr: min by (job) (walrus_bucket_behind_seconds) > max by (job) (walrus_bucket_behind_max_seconds)
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "The backup is {{ $value | humanizeDuration }} behind"
+          description: "What is newer is only on the disks. `walrus cli check` says why."
+          runbook: "OPERATIONS.md: When the backup fails"
+
+      - alert: WalrusBackupIncomplete
+        expr: >-
+          walrus_bucket_usable == 0 or walrus_bucket_unseen_nodes > 0 or walrus_bucket_silent_partitions > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Node {{ $labels.instance }} finds that not all data reaches the bucket"
+          description: >-
+            It can't use the bucket, or another node writes elsewhere, or partitions don't answer. `walrus cli check`
+            says which.
+          runbook: "OPERATIONS.md: When the backup fails"
+
+      - alert: WalrusBucketLostObjects
+        expr: max by (job) (walrus_bucket_missing_objects) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "Objects that no disk has are missing in the bucket, or archived"
+          description: >-
+            Reads of these messages fail, and a restore would have holes. `walrus cli check` names objects. Look at the
+            bucket's lifecycle rules before they take more.
+          runbook: "OPERATIONS.md: When the backup fails"
+
       - alert: WalrusSlowWrites
         # The latency is that of the last thousand batches, so it counts only while there are new ones.
         expr: >-

@@ -4,7 +4,8 @@
  *
  * | name in the folder | object |
  * | ------------------ | ------ |
- * | `cluster.json` | format, cluster id and time. It is created once |
+ * | `cluster.json` | format and cluster id. It says that this is the right bucket |
+ * | `probes/n2-6f3a91c0` | a node epoch was here. The other nodes look for it |
  * | `segments/orders~1/3/0000000057-4711000-0` | a sealed segment: topic~first segment, partition, number-base offset-generation |
  * | `tail/minutes/2026-12-22/100107000-n2-6f3a91c0-481` | what many segments got between two moments |
  * | `tail/days/2026-12-22/100107000-n2-6f3a91c0-482` | the same once more, for a day |
@@ -66,6 +67,11 @@ const MOMENT_NAME = /^[^/]+\/moments\/[^/]+\/\d{9}-(\d+)-(\d+)-(n\d+-[0-9a-f]+)(
 /** The object that says whose folder this is. */
 export function clusterObjectName(folder: string): string {
   return `${folder}/cluster.json`;
+}
+
+/** The object that shows to other nodes that this one has the same bucket. */
+export function probeObjectName(folder: string, node: { id: number; nodeEpoch: string }): string {
+  return `${folder}/probes/${writerOf(node)}`;
 }
 
 /** The object of a sealed segment. */

@@ -6,6 +6,7 @@
 
 import type { NodeMetrics } from "../../client/report_types.ts";
 import type { NodeReport, PartitionRow } from "../common/mod.ts";
+import { backupProblems } from "./backup_problems.ts";
 
 /** A cluster has at most so many voters. Further nodes stay learners. */
 const VOTERS_MAX = 7;
@@ -52,6 +53,7 @@ export function problemsOf({ asked, metrics, nodes, partitions }: ClusterView): 
     ...diskProblems(others),
     ...replicaProblems(all),
     ...all.flatMap(partitionProblems),
+    ...backupProblems([asked, ...others]),
     ...lossProblems(all),
     ...[asked, ...others].flatMap(compactionProblems),
     ...[asked, ...others].flatMap(oldDataProblems),

@@ -20,6 +20,7 @@
  * | `repair` | running, copied, dropped, failed. Only the Raft leader repairs |
  * | `scrub` | passes, segments, bytes, segments_left, rotten, rotten_own: the search for corruption (repair/scrub.ts) |
  * | `compaction` | running, runs, failed, read_bytes, removed_bytes, dirty_bytes, waiting, keyless (compaction/compactor.ts) |
+ * | `bucket` | url, behind_ms, pending_bytes, problem and more (client/report_types.ts); null without one |
  * | `old_data` | has_bucket, released_segments, released_bytes, returning_segments, in_other_folders, waiting (reports/old_data_report.ts) |
  * | `disk_full` | whether the disk was full at a recent append: the node leads nothing until there is room |
  * | `storage_failure` | why the storage refuses writes until a restart; null while it works. Such a node's view of other nodes is outdated |
@@ -37,6 +38,8 @@
  */
 
 import type {
+  BucketHealth,
+  BucketReport,
   CompactionReport,
   GroupLagList,
   NodeMetrics,
@@ -45,6 +48,7 @@ import type {
 import type { RaftNode } from "../../raft/mod.ts";
 import type { LogStore } from "../../storage/mod.ts";
 import { type Clock, formatAddress, unreachable } from "../../world/mod.ts";
+import type { BackupStatus } from "../bucket/mod.ts";
 import { durabilityText, type NodeConfig, type OpenTransaction } from "../common/mod.ts";
 import type { TrimmedReport } from "../groups/mod.ts";
 import type { Identity } from "../membership/identity.ts";
@@ -74,6 +78,7 @@ export interface MetricsParts {
   repair: () => RepairProgress;
   scrub: () => ScrubProgress;
   compaction: () => CompactionReport;
+  bucket: () => BucketReport | null;
   /** See `Tiers.problems`; `null` without a bucket. */
   tiers: () => string[] | null;
   queues: { now(): Promise<QueueMetrics> };
@@ -122,6 +127,7 @@ export function metricsReport(
     repair: parts.repair(),
     scrub: parts.scrub(),
     compaction: parts.compaction(),
+    bucket: parts.bucket(),
     old_data: oldDataReport(state, { clusterId: identity.clusterId, waiting: parts.tiers() }),
     disk_full: parts.isDiskFull(),
     client_connections: parts.connections(),
@@ -134,6 +140,15 @@ export function metricsReport(
     queues,
     open_transactions: waitingPartitions(oldest),
     storage: store.stats,
+  };
+}
+
+/** The key `bucket`. */
+export function bucketReport(health: BucketHealth, status: BackupStatus): BucketReport {
+  const { behindMs, error, isCopy, missing, pendingBytes, silent, sweepError } = status;
+  return {
+    ...{ ...health, behind_ms: behindMs, pending_bytes: pendingBytes, error, is_copy: isCopy },
+    ...{ silent, missing, sweep_error: sweepError },
   };
 }
 

@@ -4,6 +4,7 @@
  * @module
  */
 
+export * from "./backup_problems.ts";
 export * from "./cluster_problems.ts";
 export * from "./group_lags.ts";
 export * from "./groups_report.ts";

@@ -9,6 +9,7 @@ import type { NodeMetrics } from "../../../client/report_types.ts";
 import type { Broker } from "../../broker/mod.ts";
 import type { AppendReport } from "../../replication/mod.ts";
 import {
+  backupLine,
   type ClusterOverview,
   OLD_TRANSACTION_MS,
   oldDataLines,
@@ -87,6 +88,7 @@ export const Cluster = z.object({
   partitionCount: count,
   segmentCount: count,
   problems: z.array(ClusterProblem),
+  backup: z.string().nullable().describe("With a bucket: where it is, and how far behind"),
   oldData: z.array(z.string()).describe("With a bucket: what the cluster needs of it, in words"),
   segments: z.array(z.object({
     topic: z.string(),
@@ -161,6 +163,7 @@ export function nodeRoutes(): App {
       answeredBy: asked.id,
       nodes: nodes.map((node) => nodeOf(node, metrics.get(node.id))),
       ...{ topicCount: topics, partitionCount: partitions, segmentCount: segments, problems },
+      backup: backupLine([...metrics.values()]),
       oldData: oldDataLines(asked),
       segments: recent.map(segmentsOf),
     }, 200);

@@ -1,0 +1,128 @@
+/**
+ * What is wrong with the backup, from what all nodes say of their buckets.
+ *
+ * @module
+ */
+
+import type { BucketReport, NodeMetrics } from "../../client/report_types.ts";
+import type { ClusterProblem } from "./cluster_problems.ts";
+
+/** The backup is late after five minutes, or after five rounds if those are longer. */
+const BEHIND_MS_MAX = 300_000;
+const BEHIND_ROUNDS_MAX = 5;
+const NAMED_MAX = 3;
+const SEE = 'See "When the backup fails" in OPERATIONS.md';
+
+/** Says how far the backup is: `s3://backups/prod: 42 s behind`. `null`: none of these nodes has a bucket. */
+export function backupLine(metrics: readonly NodeMetrics[]): string | null {
+  const report = newestOf(metrics);
+  return report && `${report.url}: ${progressText(report)}`;
+}
+
+/** Returns all problems. */
+export function backupProblems(metrics: readonly NodeMetrics[]): ClusterProblem[] {
+  const byUrl = Map.groupBy(metrics, ({ bucket }) => bucket?.url ?? "none");
+  const nodes = metrics.flatMap(({ bucket, id }) => bucket ? [{ ...bucket, id }] : []);
+  const own = nodes.flatMap(({ id, problem }): ClusterProblem[] => {
+    const text = `node ${id} can't use the bucket: ${problem?.text}`;
+    return problem ? [{ severity: "warning", text, advice: problem.advice }] : [];
+  });
+  if (byUrl.size === 1) {
+    const warnings = new Set(nodes.flatMap(({ warnings }) => warnings));
+    const notes = [...warnings].map((warning): ClusterProblem => (
+      { severity: "note", text: `in the bucket, ${warning}`, advice: SEE }
+    ));
+    return [...own, ...sharingProblems(nodes), ...progressProblems(newestOf(metrics)), ...notes];
+  }
+  const groups = [...byUrl].map(([url, alike]) =>
+    `${url} (${alike.map(({ id }) => id).join(", ")})`
+  );
+  // Only a note, and without its effects: so it is during each change of the flag, which must be able to go on.
+  return [...own, {
+    severity: "note",
+    text: `the nodes have different buckets, so the backup is not whole: ${groups.join(", ")}`,
+    advice: "Start all of them with the same --bucket",
+  }];
+}
+
+/** From when on the backup is late, milliseconds. */
+export function behindMsMaxOf({ every_ms: everyMs }: BucketReport): number {
+  return Math.max(BEHIND_MS_MAX, BEHIND_ROUNDS_MAX * everyMs);
+}
+
+/** Raft's leader tells the others, so it knows most. */
+function newestOf(metrics: readonly NodeMetrics[]): BucketReport | null {
+  return metrics.find(({ state }) => state === "Leader")?.bucket ??
+    metrics.flatMap(({ bucket }) => bucket ?? []).sort((a, b) => a.behind_ms - b.behind_ms)[0] ??
+    null;
+}
+
+/** A node that can't use its bucket has left no probe. */
+function sharingProblems(nodes: readonly (BucketReport & { id: number })[]): ClusterProblem[] {
+  const working = new Set(nodes.filter(({ problem }) => problem === null).map(({ id }) => id));
+  const pairs = nodes.flatMap(({ id, unseen_nodes: unseen }) =>
+    unseen.filter((other) => working.has(other)).map((other) => ({ id, other }))
+  );
+  if (pairs.length === 0) return [];
+  const [{ id, other }] = pairs as [typeof pairs[0]];
+  return [{
+    severity: "error",
+    text:
+      `${nodes[0]!.url} is not shared: node ${id} doesn't see what node ${other} writes there, ` +
+      "so each has only a part of the backup",
+    advice: "Mount the same directory on all nodes, or give them the same S3 server",
+  }];
+}
+
+function progressProblems(report: BucketReport | null): ClusterProblem[] {
+  if (report === null) return [];
+  const { error, missing, silent, sweep_error: sweepError } = report;
+  const problems: ClusterProblem[] = [];
+  if (report.is_copy) {
+    problems.push({
+      severity: "error",
+      text: `the backup has stopped: ${error}`,
+      advice: `If this is a copy of other machines, start it without --bucket. ${SEE}`,
+    });
+  } else if (report.behind_ms > behindMsMaxOf(report)) {
+    problems.push({
+      severity: "warning",
+      text: `the backup is ${progressText(report)}${error === null ? "" : `: ${error}`}`,
+      advice: `What is newer is only on the disks. ${SEE}`,
+    });
+  }
+  if (missing.length > 0) {
+    const text = `objects that no disk has are missing in the bucket, or archived: ${
+      some(missing)
+    }`;
+    const advice = `Bring them back from older versions or the archive. ${SEE}`;
+    problems.push({ severity: "error", text, advice });
+  }
+  if (silent.length > 0) {
+    const text = `the backup goes on without the newest messages of ${some(silent)}`;
+    problems.push({ severity: "warning", text, advice: "Start the nodes that have them" });
+  }
+  if (sweepError !== null) {
+    const text = `the daily sweep of the bucket has failed: ${sweepError}`;
+    problems.push({
+      severity: "note",
+      text,
+      advice: "It is repeated. Until then the bucket grows",
+    });
+  }
+  return problems;
+}
+
+function some(names: readonly string[]): string {
+  return names.slice(0, NAMED_MAX).join(", ") + (names.length > NAMED_MAX ? " and more" : "");
+}
+
+function progressText({ behind_ms: behindMs, pending_bytes: bytes }: BucketReport): string {
+  const pending = bytes >= 1e6 ? `, with ${Math.round(bytes / 1e6)} MB to upload` : "";
+  return `${spanText(behindMs)} behind${pending}`;
+}
+
+function spanText(ms: number): string {
+  if (ms < 120_000) return `${Math.round(ms / 1000)} s`;
+  return ms < 7_200_000 ? `${Math.round(ms / 60_000)} min` : `${Math.round(ms / 3_600_000)} h`;
+}

@@ -1,0 +1,56 @@
+import { deepStrictEqual, strictEqual } from "node:assert/strict";
+import type { BucketReport, NodeMetrics } from "../../client/report_types.ts";
+import { backupLine, backupProblems } from "./backup_problems.ts";
+
+const WELL: BucketReport = {
+  ...{ url: "s3://b", every_ms: 60_000, problem: null, warnings: [], unseen_nodes: [] },
+  ...{ calls: 0, failed_calls: 0, uploaded_bytes: 0, downloaded_bytes: 0, behind_ms: 42_000 },
+  ...{ pending_bytes: 0, error: null, is_copy: false, silent: [], missing: [], sweep_error: null },
+};
+
+/** The first one leads Raft. */
+function nodes(...buckets: (Partial<BucketReport> | null)[]): NodeMetrics[] {
+  return buckets.map((bucket, at) => {
+    const state = at === 0 ? "Leader" : "Follower";
+    return { id: at + 1, state, bucket: bucket && { ...WELL, ...bucket } } as NodeMetrics;
+  });
+}
+
+const found = (...buckets: Parameters<typeof nodes>) =>
+  backupProblems(nodes(...buckets)).map(({ severity, text }) => `${severity} ${text}`);
+
+Deno.test("backupLine() says how far the backup is, by Raft's leader", () => {
+  strictEqual(backupLine(nodes(null, null)), null);
+  strictEqual(backupLine(nodes({}, { behind_ms: 9e6 })), "s3://b: 42 s behind");
+});
+
+Deno.test("backupProblems() complains after five minutes, or five longer rounds", () => {
+  deepStrictEqual([found(null, null), found({ behind_ms: 300_000 }, {})], [[], []]);
+  deepStrictEqual(found({ behind_ms: 301_000, pending_bytes: 7e6, error: "node 2: 503" }), [
+    "warning the backup is 5 min behind, with 7 MB to upload: node 2: 503",
+  ]);
+  deepStrictEqual(found({ behind_ms: 3_000_000, every_ms: 600_000 }), []);
+});
+
+Deno.test("backupProblems() names the cause, and not its effects", () => {
+  const late = { behind_ms: 9e6, unseen_nodes: [2] };
+  deepStrictEqual(found(late, null, { url: "s3://c" }), [
+    "note the nodes have different buckets, so the backup is not whole: s3://b (1), none (2), s3://c (3)",
+  ]);
+  deepStrictEqual(found({ unseen_nodes: [2] }, { problem: { text: "403", advice: "" } }), [
+    "warning node 2 can't use the bucket: 403",
+  ]);
+  deepStrictEqual(found({ behind_ms: 9e6, is_copy: true, error: "it is ahead" }), [
+    "error the backup has stopped: it is ahead",
+  ]);
+});
+
+Deno.test("backupProblems() tells what is lost or left behind, and each warning once", () => {
+  const ill = { missing: [..."abcd"], silent: ["t"], sweep_error: "500", warnings: ["a rule"] };
+  deepStrictEqual(found(ill, ill), [
+    "error objects that no disk has are missing in the bucket, or archived: a, b, c and more",
+    "warning the backup goes on without the newest messages of t",
+    "note the daily sweep of the bucket has failed: 500",
+    "note in the bucket, a rule",
+  ]);
+});

@@ -1,0 +1,188 @@
+/**
+ * The mistakes in "When the backup fails" of OPERATIONS.md, with real nodes: what they do, and what `check` says.
+ *
+ * @module
+ */
+
+import assert from "node:assert/strict";
+import { cpSync, existsSync } from "node:fs";
+import type { LocalNode } from "../../cli/local/mod.ts";
+import type { NodeMetrics } from "../../client/mod.ts";
+import type { Cluster } from "../../server/sessions/http/api.ts";
+import { listObjects } from "../../world/mod.ts";
+import { DirectoryStore } from "../../world/real/directory_store.ts";
+import {
+  inFolder,
+  s3Environment,
+  skippable,
+  startS3Server,
+  whyNoS3Server,
+} from "../helpers/world/mod.ts";
+import {
+  askHttp,
+  askOnce,
+  type RunningCluster,
+  stepsOf,
+  STOP_TIMEOUT_MS,
+  until,
+  withCluster,
+} from "./mod.ts";
+
+const SETTINGS = { WALRUS_BUCKET_SECONDS: "1", WALRUS_MAX_SEGMENT_ENTRIES: "3" };
+
+/** What a test does at the first node. */
+function operatorOf({ clientPorts: [port], logOf }: RunningCluster) {
+  const overview = () => askHttp<Cluster>(port!, "GET /v1/cluster");
+  const report = async () => (JSON.parse(await askOnce(port!, "METRICS")) as NodeMetrics).bucket!;
+  return {
+    overview,
+    report,
+    logged: (text: RegExp) => logOf(1).filter((line) => text.test(line)),
+    /** Waits until `check` says this. */
+    told: (text: RegExp) =>
+      until(`check says ${text}`, async () => {
+        const { problems } = await overview();
+        assert.match(problems.map((one) => `${one.severity} ${one.text}`).join("\n"), text);
+        return true;
+      }),
+    put: async (count: number) => {
+      await askOnce(port!, "REGISTER t");
+      for (let n = 0; n < count; n++) assert.match(await askOnce(port!, `PUT t m${n}`), /^OK/);
+    },
+    /** Waits until the bucket has all that is acknowledged. */
+    backedUp: async () => {
+      const startMs = performance.now();
+      await until("the backup has caught up", async () => {
+        const passedMs = performance.now() - startMs;
+        return (await report()).behind_ms < passedMs;
+      });
+    },
+    scrape: async () => await (await fetch(`http://127.0.0.1:${port}/metrics`)).text(),
+  };
+}
+
+async function namesIn(path: string, pattern = /./): Promise<string[]> {
+  const all = await Array.fromAsync(listObjects(new DirectoryStore(path), ""));
+  return all.map(({ name }) => name).filter((name) => pattern.test(name));
+}
+
+Deno.test("A node with a wrong name, expired objects or a copy of its disk keeps the backup whole", (t) =>
+  inFolder(async (folder) => {
+    const [bucket, other] = [`${folder}/bucket`, `${folder}/other`];
+    for (const path of [bucket, other]) await Deno.mkdir(path);
+    await withCluster({ ...SETTINGS, WALRUS_BUCKET: `file://${bucket}` }, async (running) => {
+      const step = stepsOf(t), operator = operatorOf(running);
+      const [node] = running.nodes as [LocalNode], { dataDir, environment } = node.options;
+      const restart = async (path: string, meanwhile: () => unknown = () => {}) => {
+        await node.stop({ timeoutMs: STOP_TIMEOUT_MS });
+        await meanwhile();
+        environment!["WALRUS_BUCKET"] = `file://${path}`;
+        await running.restart();
+      };
+      const segments = () => namesIn(bucket, /\/segments\/t~/);
+
+      await step("all is well", async () => {
+        await operator.put(7);
+        await until("two segments are there", async () => (await segments()).length === 2);
+        await operator.backedUp();
+        const { backup, problems } = await operator.overview();
+        assert.deepEqual(problems, []);
+        assert.match(backup!, /^file:.*bucket: \d+ s behind$/);
+        assert.equal(operator.logged(/the bucket works/).length, 1);
+        assert.match(await operator.scrape(), /^walrus_bucket_usable 1$/m);
+      });
+
+      await step("a directory that doesn't exist, and one that isn't the right one", async () => {
+        await restart(`${folder}/typo`);
+        await operator.told(/^warning node 1 can't use the bucket: there is no directory .*typo$/m);
+        await restart(other);
+        await operator.told(/can't use the bucket: .*other lacks the folder/);
+        await operator.put(4);
+        assert.match(await operator.scrape(), /^walrus_bucket_usable 0$/m);
+        assert.equal(operator.logged(/the bucket can't be used/).length, 2);
+        assert.deepEqual([existsSync(`${folder}/typo`), await namesIn(other)], [false, []]);
+      });
+
+      await step("a rule has deleted all but the probes", async () => {
+        const before = await segments();
+        await restart(bucket, async () => {
+          cpSync(dataDir, `${folder}/copy`, { recursive: true });
+          for (const name of await namesIn(bucket, /^(?!.*\/probes\/)/)) {
+            await Deno.remove(`${bucket}/${name}`);
+          }
+        });
+        await until("they are uploaded again", async () => {
+          const now = await segments();
+          return before.every((name) => now.includes(name));
+        });
+        await operator.put(20);
+        await operator.backedUp();
+        assert.deepEqual((await operator.overview()).problems, []);
+      });
+
+      await step("a copy of the machine runs with the same bucket", async () => {
+        let before: string[] = [];
+        await restart(bucket, async () => {
+          await Deno.remove(dataDir, { recursive: true });
+          await Deno.rename(`${folder}/copy`, dataDir);
+          before = await namesIn(bucket, /^(?!.*\/probes\/)/);
+        });
+        await operator.put(4);
+        await operator.told(/^error the backup has stopped/m);
+        assert.deepEqual(await namesIn(bucket, /^(?!.*\/probes\/)/), before);
+      });
+    }, { nodes: 1 });
+  }));
+
+Deno.test("Nodes find that their directory isn't shared", () =>
+  inFolder(async (folder) => {
+    // The same path is another directory for each node.
+    const placeOf = (id: number) => {
+      Deno.mkdirSync(`${folder}/${id}/bucket`, { recursive: true });
+      return { host: "127.0.0.1", joinHost: "127.0.0.1", prefix: ["env", "-C", `${folder}/${id}`] };
+    };
+    const environment = { ...SETTINGS, WALRUS_BUCKET: "file:///proc/self/cwd/bucket" };
+    await withCluster(environment, async (running) => {
+      const operator = operatorOf(running);
+      await operator.told(/^error file:\S+ is not shared: node 1 doesn't see what node 2 writes/m);
+      assert.match(await operator.scrape(), /^walrus_bucket_unseen_nodes 1$/m);
+    }, { nodes: 2, placeOf });
+  }));
+
+Deno.test({
+  ...skippable("Appends go on without rights at S3 and in an outage", whyNoS3Server()),
+  async fn() {
+    await using s3 = await startS3Server();
+    let refusal: number | null = 403;
+    const listen = { hostname: "127.0.0.1", port: 0, onListen() {} };
+    await using proxy = Deno.serve(listen, async (request) => {
+      const { headers, method } = request, { pathname, search } = new URL(request.url);
+      const bytes = await request.bytes(), body = /PUT|POST/.test(method) ? bytes : null;
+      if (refusal === null) {
+        return fetch(s3.endpoint + pathname + search, { headers, method, body });
+      }
+      const code = refusal === 403 ? "AccessDenied" : "SlowDown";
+      return new Response(`<Error><Code>${code}</Code></Error>`, { status: refusal });
+    });
+    const environment = s3Environment(`http://127.0.0.1:${proxy.addr.port}`);
+    const bucket = { ...SETTINGS, WALRUS_BUCKET: "s3://backups/prod" };
+    await withCluster({ ...environment, ...bucket }, async (running) => {
+      const operator = operatorOf(running);
+      await operator.told(/node 1 can't use the bucket: GET s3:\/\/backups\/: 403 AccessDenied/);
+      assert.equal(operator.logged(/the bucket can't be used: .*Check its credentials/).length, 1);
+      const recover = async () => {
+        await operator.put(4);
+        refusal = null;
+        await operator.backedUp();
+        await until("the probe works", async () => (await operator.report()).problem === null);
+      };
+      await recover();
+      refusal = 503;
+      await operator.put(4);
+      await operator.told(/node 1 can't use the bucket: .*503/);
+      await until("the backup is behind", async () => (await operator.report()).behind_ms > 3000);
+      await recover();
+      await until("the log says so", () => operator.logged(/the bucket works/).length === 2);
+    }, { nodes: 1 });
+  },
+});

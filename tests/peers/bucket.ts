@@ -1,0 +1,188 @@
+/**
+ * `deno run -A tests/peers/bucket.ts latency|highest|requests [--seconds N] [--rounds N] [--mbps N]`: what `--bucket` costs, with
+ * three nodes. The bucket is `s3_sink.ts`, over plain HTTP.
+ *
+ * | | measures |
+ * | - | ------ |
+ * | `latency` | at a fixed rate, with and without a bucket in turn: p99, and how far the backup is behind |
+ * | `highest` | the same at the highest rate |
+ * | `requests` | the requests of a day, for 10, 1,000 and 10,000 partitions (`--partitions N`: only one of these) |
+ *
+ * @module
+ */
+
+import { fileURLToPath } from "node:url";
+import { parseArgs } from "node:util";
+import type { BenchResult } from "../../cli/bench/bench.ts";
+import { WalrusClient } from "../../client/mod.ts";
+import { print, RealClock } from "../../world/real/mod.ts";
+import { S3Store } from "../../world/real/s3/mod.ts";
+import { pause, type RunningCluster, startProgram, withCluster } from "../cluster/mod.ts";
+import { s3Environment } from "../helpers/world/mod.ts";
+import { peakBytesOf, processorUsOf } from "../process_usage.ts";
+import { inTurn, type Samples, show, showRatio } from "./comparison.ts";
+import { runProgram } from "./wire/tools.ts";
+
+const { positionals: [what = "latency"], values } = parseArgs({
+  args: Deno.args,
+  allowPositionals: true,
+  options: {
+    /** The length of each load. */
+    seconds: { type: "string", default: "600" },
+    rounds: { type: "string", default: "3" },
+    mbps: { type: "string", default: "50" },
+    /** `WALRUS_BUCKET_SECONDS`. A short load needs short rounds. */
+    every: { type: "string", default: "60" },
+    partitions: { type: "string" },
+  },
+});
+const MB = 1e6;
+const MIB = 1024 * 1024;
+const MESSAGE_BYTES = 726;
+const BATCH_MESSAGES = 20;
+const TOPICS = 6;
+/** The disks keep the messages of so many rounds. What goes before its upload would not count as late. */
+const KEPT_ROUNDS = 3;
+const ROUNDS_A_DAY = 1440;
+const COUNTED_ROUNDS = 4;
+/** Partitions, bytes a day, and the seconds in which this machine can write the bytes of a minute. */
+const DAYS = [[10, 1e10, 2], [1000, 1e11, 4], [10_000, 1e12, 20]] as const;
+const SEGMENT_BYTES = 1024 * MIB;
+const SEGMENT_DAYS = 7;
+
+const SINK = fileURLToPath(new URL("./s3_sink.ts", import.meta.url));
+const MAIN = fileURLToPath(new URL("../../main.ts", import.meta.url));
+
+async function withSink(work: (endpoint: string) => Promise<void>): Promise<void> {
+  const port = Promise.withResolvers<string>();
+  const command = ["nice", "-n", "10", Deno.execPath(), "run", "-A", SINK];
+  const sink = startProgram(command, ([word]) => port.resolve(word!));
+  await work(`http://127.0.0.1:${await port.promise}`).finally(() => sink.kill("SIGKILL"));
+}
+
+function bucketAt(endpoint: string, seconds: number): Record<string, string> {
+  const bucket = { WALRUS_BUCKET: "s3://backups", WALRUS_BUCKET_SECONDS: `${seconds}` };
+  return { ...s3Environment(endpoint), ...bucket };
+}
+
+/** Runs a load, and returns what it has measured. */
+async function load(
+  { cluster, nodes }: RunningCluster,
+  flags: readonly string[],
+): Promise<Record<string, number>> {
+  await using client = await WalrusClient.connect(nodes[0]!.clientAddress);
+  const retentionMs = KEPT_ROUNDS * 1000 * Number(values.every);
+  for (let n = 0; n < TOPICS; n++) await client.register(`bench-${n}`, { retentionMs });
+  await pause(3000); // the threads start, and the first moment is written
+  const usedUs = () => nodes.reduce((sum, { pid }) => sum + processorUsOf(pid!), 0);
+  const beforeUs = usedUs();
+  let isDone = false, behindMs = 0, uploadedBytes = 0;
+  const running = runProgram(Deno.execPath(), [
+    ...["run", "-A", MAIN, "bench", "--json", "--addr", cluster.addresses],
+    ...["--seconds", values.seconds, "--topics", `${TOPICS}`, "--connections", "12"],
+    ...["--size", `${MESSAGE_BYTES}`, "--batch", `${BATCH_MESSAGES}`, ...flags],
+  ]).finally(() => isDone = true);
+  for (; !isDone; await pause(1000)) {
+    behindMs = Math.max(behindMs, (await client.metrics()).bucket?.behind_ms ?? 0);
+  }
+  const result: BenchResult = JSON.parse(await running);
+  for (const node of nodes) {
+    await using asked = await WalrusClient.connect(node.clientAddress);
+    uploadedBytes += (await asked.metrics()).bucket?.uploaded_bytes ?? 0;
+  }
+  return {
+    "MB/s": result.megabytes_per_second,
+    "p50 ms": result.latency_ms.p50,
+    "p99 ms": result.latency_ms.p99,
+    "p99.9 ms": result.latency_ms.p99_9,
+    "cores of all nodes": (usedUs() - beforeUs) / 1e6 / result.seconds,
+    "most memory of a node, MiB": Math.max(...nodes.map(({ pid }) => peakBytesOf(pid!))) / MIB,
+    "furthest behind, s": behindMs / 1000,
+    "uploaded ÷ written": uploadedBytes / MB / result.seconds / result.megabytes_per_second,
+  };
+}
+
+async function compareLoads(flags: readonly string[]): Promise<void> {
+  const samples: Samples = new Map();
+  for (let round = 0; round < Number(values.rounds); round++) {
+    for (const how of inTurn(["with", "without"], round)) {
+      await withSink((endpoint) => {
+        const bucket = how === "with" ? bucketAt(endpoint, Number(values.every)) : {};
+        return withCluster(bucket, async (running) => {
+          for (const [name, value] of Object.entries(await load(running, flags))) {
+            samples.set(`${name} ${how}`, [...samples.get(`${name} ${how}`) ?? [], value]);
+          }
+        });
+      });
+    }
+  }
+  for (const [name, all] of samples) if (all.some((value) => value > 0)) show(name, all);
+  for (const name of ["MB/s", "p99 ms"]) showRatio(samples, [`${name} with`, `${name} without`]);
+}
+
+/** Returns the requests that the sink gets during `work`, by kind. */
+async function counted(endpoint: string, work: () => Promise<void>): Promise<Map<string, number>> {
+  const counts = async () => await (await fetch(`${endpoint}/counts`)).json();
+  const before = await counts();
+  await work();
+  const after = Object.entries<number>(await counts());
+  return new Map(after.map(([kind, count]) => [kind, count - (before[kind] ?? 0)]));
+}
+
+/** Writes cost twelve times as much as reads. */
+function showRequests(name: string, counts: Map<string, number>, times: number): void {
+  const sumOf = (kinds: RegExp) =>
+    times * [...counts].reduce((sum, [kind, count]) => sum + (kinds.test(kind) ? count : 0), 0);
+  show(`${name}: PUT, POST, LIST`, [sumOf(/^(PUT|POST|LIST)/)]);
+  show(`${name}: GET, HEAD`, [sumOf(/^(GET|HEAD)/)]);
+}
+
+/** Rounds with the bytes of a true minute are counted. So is one large object of each size, of which a day has many. */
+async function requests(endpoint: string, day: typeof DAYS[number]): Promise<void> {
+  const [partitions, dayBytes, seconds] = day;
+  print(`${partitions} partitions, ${dayBytes / 1e9} GB a day`);
+  await withCluster(bucketAt(endpoint, seconds), async ({ nodes }) => {
+    await using client = await WalrusClient.connect(nodes[0]!.clientAddress);
+    await client.register("t", { partitions });
+    const message = "x".repeat(dayBytes / ROUNDS_A_DAY / partitions);
+    const write = async (rounds: number) => {
+      const startMs = performance.now(), sent: Promise<unknown>[] = [];
+      for (let n = 0; n < rounds * partitions; n++) {
+        const earlyMs = startMs + n / partitions * seconds * 1000 - performance.now();
+        if (earlyMs > 0) await pause(earlyMs);
+        if (sent.push(client.put(`t/${n % partitions}`, message)) > 64) await sent.shift();
+      }
+      await Promise.all(sent);
+    };
+    await write(1);
+    const counts = await counted(endpoint, () => write(COUNTED_ROUNDS));
+    print(`  counted: ${JSON.stringify(Object.fromEntries([...counts].filter(([, n]) => n > 0)))}`);
+    showRequests("  rounds", counts, ROUNDS_A_DAY / COUNTED_ROUNDS);
+  });
+  const variables = s3Environment(endpoint), environment = (name: string) => variables[name];
+  const store = new S3Store("s3://backups", {
+    clock: new RealClock(),
+    crc32c: () => 0,
+    environment,
+  });
+  const pieceBytes = dayBytes / partitions;
+  const sizes = {
+    "daily rewriting": pieceBytes,
+    "segments": Math.min(SEGMENT_BYTES, SEGMENT_DAYS * pieceBytes),
+  };
+  for (const [name, bytes] of Object.entries(sizes)) {
+    const put = () => store.put("c/tail/x", new Uint8Array(bytes));
+    showRequests(`  ${name}`, await counted(endpoint, put), dayBytes / bytes);
+  }
+  await store.close();
+}
+
+if (what === "requests") {
+  for (const day of DAYS) {
+    if (Number(values.partitions ?? day[0]) === day[0]) await withSink((at) => requests(at, day));
+  }
+} else if (what === "latency") {
+  const rate = Math.round(Number(values.mbps) * MB / MESSAGE_BYTES / BATCH_MESSAGES);
+  await compareLoads(["--rate", `${rate}`]);
+} else if (what === "highest") await compareLoads([]);
+else throw new Error(`Choose latency, highest or requests, not ${what}.`);
