@@ -126,7 +126,10 @@ class BucketLog implements StoredLog {
   }
 
   read(position: number, limits: ReadLimits): Promise<ReadResult> {
-    return this.#attempt((object) => this.#read(object, { by: "position", at: position }, limits));
+    return this.#attempt((object) => {
+      const read = this.#read(object, { by: "position", at: position }, limits);
+      return { ...read, bytes: read.bytes.slice() };
+    });
   }
 
   readFromOffset(offset: number, limits: ReadLimits): Promise<ReadResult> {
@@ -144,7 +147,7 @@ class BucketLog implements StoredLog {
       for (let position = firstPosition; reader.next(); position += reader.positions) {
         if (reader.isControl) last = { position, payload: reader.payload() };
       }
-      return last;
+      return last && { ...last, payload: last.payload.slice() };
     });
   }
 

@@ -80,7 +80,7 @@ class Load<T> {
   }
 }
 
-/** Adjacent blocks in one buffer. */
+/** Adjacent blocks in one buffer. ⛔ A view of it is valid only in the turn of the event loop in which it was taken. */
 export interface Window {
   readonly object: CachedObject;
   /** The number of its first block, and of the one behind it. */
@@ -202,9 +202,12 @@ export class ObjectCache {
   }
 
   #dropWindow(window: Window): void {
-    const { end, first, heldBytes, object } = window;
+    const { end, first, heldBytes, load, object } = window;
     for (let block = first; block < end; block++) object.windows.delete(block);
     this.#windows.delete(window);
     this.#windowBytes -= heldBytes;
+    // Otherwise the collector would go through the whole heap for each 64 MiB that are read.
+    const buffer = load.value?.[0]!.bytes.buffer as ArrayBuffer | undefined;
+    if (buffer !== undefined) this.#clock.soon(() => buffer.transfer(0));
   }
 }

@@ -6,7 +6,6 @@
  */
 
 // deno-lint-ignore-file no-console
-import { createConnection, createServer } from "node:net";
 import { startS3Server, whyNoS3Server } from "../helpers/world/mod.ts";
 import { processorUsOf } from "../process_usage.ts";
 import { kcat } from "./kcat.ts";
@@ -23,7 +22,7 @@ await main();
 
 async function main(): Promise<void> {
   await using s3 = await startS3Server(whyNoS3Server("versitygw") ? "gofakes3" : "versitygw");
-  const proxy = await startProxy(Number(new URL(s3.endpoint).port));
+  const proxy = startProxy(Number(new URL(s3.endpoint).port));
   const environment = {
     ...s3.environment,
     AWS_ENDPOINT_URL_S3: `http://127.0.0.1:${proxy.port}`,
@@ -37,24 +36,29 @@ async function main(): Promise<void> {
 }
 
 /** Delays each GET, and counts them. */
-async function startProxy(serverPort: number): Promise<{ port: number; requests: number }> {
-  const state = { port: 0, requests: 0 };
-  const proxy = createServer((client) => {
-    const server = createConnection(serverPort, "127.0.0.1");
-    let sent: Promise<unknown> = Promise.resolve();
-    client.on("data", (bytes: Uint8Array) => {
-      const isRead = new TextDecoder().decode(bytes.subarray(0, 4)) === "GET ";
-      state.requests += Number(isRead);
-      sent = sent.then(() => isRead ? pause(delayMs) : undefined).then(() => server.write(bytes));
-    });
-    server.pipe(client);
-    for (const [one, other] of [[client, server], [server, client]] as const) {
-      one.setNoDelay().on("error", () => {}).on("close", () => other.destroy());
+function startProxy(serverPort: number): { port: number; requests: number } {
+  const listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
+  const proxy = { port: listener.addr.port, requests: 0 };
+  const pass = async (from: Deno.TcpConn, to: Deno.TcpConn, isRequest: boolean) => {
+    const memory = new Uint8Array(1024 * 1024);
+    to.setNoDelay();
+    for (let length; (length = await from.read(memory)) !== null;) {
+      if (isRequest && new TextDecoder().decode(memory.subarray(0, 4)) === "GET ") {
+        proxy.requests++;
+        await pause(delayMs);
+      }
+      for (let at = 0; at < length;) at += await to.write(memory.subarray(at, length));
     }
-  }).listen(0, "127.0.0.1").unref();
-  await new Promise((resolve) => proxy.once("listening", resolve));
-
-  return Object.assign(state, { port: (proxy.address() as { port: number }).port });
+  };
+  const serve = async (client: Deno.TcpConn) => {
+    using _ = client, server = await Deno.connect({ hostname: "127.0.0.1", port: serverPort });
+    await Promise.race([pass(client, server, true), pass(server, client, false)]);
+  };
+  listener.unref();
+  (async () => {
+    for await (const client of listener) serve(client).catch(() => {});
+  })();
+  return proxy;
 }
 
 async function measure(

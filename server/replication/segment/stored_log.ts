@@ -18,12 +18,9 @@ export type SealedLog = Pick<
   "durablePosition" | "endOffset" | "endPosition" | "lastControl" | "read" | "sync"
 >;
 
-/**
- * ⛔ What a read returns is shared with other readers: nobody may change the bytes. Each call fails with an
- * {@link UnavailableError} if the bucket doesn't give the records within some seconds.
- */
+/** Each call fails with an {@link UnavailableError} if the bucket doesn't give the records within some seconds. */
 export interface StoredLog extends SealedLog {
-  /** `maxRecords` counts offsets here. */
+  /** `maxRecords` counts offsets here. ⛔ The bytes are shared, and valid only in this turn of the event loop: copy them. */
   readFromOffset: Log["readFromOffset"];
   /** As the object's index has it. */
   digest(): Promise<Digest>;
