@@ -29,6 +29,8 @@ const REPAIRS_MAX = 2;
  * thousands of segments: two lines a second, and the log may be on that disk.
  */
 const WARNING_MS = 30_000;
+/** After a copy from the bucket has failed, other sources come first for so long, milliseconds. */
+const BUCKET_AVOIDED_MS = 60_000;
 
 /** What repair asks of all replicas, this node's own included. */
 export interface RepairLink {
@@ -41,7 +43,7 @@ export interface RepairLink {
 }
 
 /** What a repair is made from. */
-export interface RepairParts extends RepairView {
+export interface RepairParts extends Omit<RepairView, "bucket"> {
   nodeId: number;
   raft: RaftNode;
   metadata: Metadata;
@@ -68,6 +70,7 @@ export class Repair {
   /** When a failure was last logged, by the nodes that it was between. */
   readonly #warnedMs: Map<string, number> = new Map();
   readonly #progress: RepairProgress = { running: 0, copied: 0, dropped: 0, failed: 0 };
+  #bucketFailedMs = -Infinity;
   #isRemoving = false;
   #isStopped = false;
   #timer: Timer | null = null;
@@ -113,9 +116,12 @@ export class Repair {
   }
 
   #repair(): void {
-    const limits = { limit: REPAIRS_MAX, nowMs: this.#parts.clock.nowMs() };
+    const { clock, hasBucket, isLive, isLost, metadata } = this.#parts;
+    const limits = { limit: REPAIRS_MAX, nowMs: clock.nowMs() };
+    const isFailing = limits.nowMs - this.#bucketFailedMs < BUCKET_AVOIDED_MS;
+    const bucket = hasBucket ? isFailing ? "failing" : "good" : undefined;
     for (const list of this.#lists) {
-      for (const step of list.steps(this.#parts.metadata.state, this.#parts, limits)) {
+      for (const step of list.steps(metadata.state, { isLive, isLost, bucket }, limits)) {
         if (this.#running.size < REPAIRS_MAX) this.#run(step, list);
       }
     }
@@ -134,6 +140,9 @@ export class Repair {
     } catch (error) {
       const isSlow = error instanceof CallTimeoutError;
       list.failed(step, { nowMs: this.#parts.clock.nowMs(), isSlow });
+      if (step.kind === "copy" && step.from === BUCKET) {
+        this.#bucketFailedMs = this.#parts.clock.nowMs();
+      }
       this.#progress.failed++;
       this.#logFailure(step, (error as Error).message);
     } finally {

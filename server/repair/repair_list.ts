@@ -176,7 +176,11 @@ function remembered(view: RepairView): RepairView {
       return answer;
     };
   };
-  return { isLive: once((node) => view.isLive(node)), isLost: once((node) => view.isLost(node)) };
+  return {
+    bucket: view.bucket,
+    isLive: once((node) => view.isLive(node)),
+    isLost: once((node) => view.isLost(node)),
+  };
 }
 
 /** Single segments first, so that steps under way are continued before other segments are checked. */

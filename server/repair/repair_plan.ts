@@ -19,6 +19,8 @@ export interface RepairView {
   isLive: (node: number) => boolean;
   /** The node has been silent for so long that others replace it. */
   isLost: (node: number) => boolean;
+  /** `failing`: a copy from it has just failed. Default: there is none. */
+  bucket?: "good" | "failing" | undefined;
 }
 
 /** One thing to do for one segment. */
@@ -90,13 +92,15 @@ export function stepFor(
   const keepers = remainingReplicas(state, segment, view);
   if (keepers.length < wanted) {
     const sources = segment.replicas.filter(view.isLive);
-    if (segment.stored !== null) sources.push(BUCKET);
+    if (segment.stored !== null && view.bucket !== undefined) sources.push(BUCKET);
     const round = Math.floor(attempt / Math.max(1, sources.length));
     const node = candidateFor(state, { segment, round }, view);
     if (node === undefined || sources.length === 0) return null;
     // Traffic between zones costs money, and that with a bucket in the same region doesn't.
     const zoneOf = (id: number) => state.nodes.get(id)?.zone;
-    const costOf = (id: number) => id === BUCKET ? 1 : zoneOf(id) === zoneOf(node) ? 0 : 2;
+    // ⛔ While it is down, each of thousands of segments would wait for it first, before any is tried at another node.
+    const bucketCost = view.bucket === "good" ? 1 : 3;
+    const costOf = (id: number) => id === BUCKET ? bucketCost : zoneOf(id) === zoneOf(node) ? 0 : 2;
     const from = sources.sort((a, b) => costOf(a) - costOf(b))[attempt % sources.length]!;
     return { kind: "copy", ...target, node, from };
   }

@@ -56,10 +56,16 @@ Deno.test("stepFor() copies from the same zone, then from the bucket, then from 
   const partition = state.partitions.get("t")!, segment = partition.segments[0]!;
   for (const [id, zone] of [..."abcc"].entries()) state.nodes.get(id + 1)!.zone = zone;
   segment.stored = "cluster";
-  const sources = [0, 1, 2].map((attempt) =>
-    stepFor(state, { partition, segment, wanted: 3, attempt }, viewOf({ lost: [1] }))
-  ).map((step) => step?.kind === "copy" && step.from);
-  assert.deepEqual(sources, [3, BUCKET, 2]);
+  const sources = (bucket: RepairView["bucket"]) =>
+    [0, 1, 2].map((attempt) =>
+      stepFor(state, { partition, segment, wanted: 3, attempt }, {
+        ...viewOf({ lost: [1] }),
+        bucket,
+      })
+    ).map((step) => step?.kind === "copy" && step.from);
+  assert.deepEqual(sources("good"), [3, BUCKET, 2]);
+  assert.deepEqual(sources("failing"), [3, 2, BUCKET]);
+  assert.deepEqual(sources(undefined), [3, 2, 3]);
 });
 
 Deno.test("stepFor() does nothing while there is no node to copy from or to", () => {
