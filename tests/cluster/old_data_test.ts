@@ -1,5 +1,6 @@
 /**
- * Old data with real processes and a real client: it leaves the disks, is read from the bucket, and comes back.
+ * Old data with real processes and a real client: it leaves the disks, is read from the bucket, also after a restore,
+ * and comes back.
  *
  * @module
  */
@@ -12,10 +13,12 @@ import {
   askHttp,
   askOnce,
   killAll,
+  loseAllDisks,
   type RunningCluster,
   stateOf,
   stepsOf,
   until,
+  walrus,
   withCluster,
 } from "./mod.ts";
 
@@ -38,7 +41,11 @@ async function mustReadAll(port: number): Promise<void> {
   }
 }
 
-async function thereAndBack(t: Deno.TestContext, running: RunningCluster): Promise<void> {
+async function thereAndBack(
+  t: Deno.TestContext,
+  running: RunningCluster,
+  removeFolder?: (id: string) => Promise<void>,
+): Promise<void> {
   const step = stepsOf(t), [port, second, third] = running.clientPorts as [number, number, number];
   let middleMs = 0;
   await step("segments leave the disks", async () => {
@@ -60,8 +67,6 @@ async function thereAndBack(t: Deno.TestContext, running: RunningCluster): Promi
       );
     });
     assert.match(await oldDataOf(running), /segments .* are only in the bucket/);
-    await killAll(running.nodes);
-    await running.restart();
   });
   await step("kcat reads from offset 0, and finds a time", async () => {
     await mustReadAll(second);
@@ -72,6 +77,25 @@ async function thereAndBack(t: Deno.TestContext, running: RunningCluster): Promi
     const request = "GET /v1/topics/old/messages?partition=1&offset=1234&count=1";
     const { messages } = await askHttp<{ messages: { value: string }[] }>(port, request);
     assert.equal(messages[0]!.value, LINES[1234]);
+  });
+  await step("a restore serves without a download, and the old folder may go", async () => {
+    const { dataDir, environment = {} } = running.nodes[0]!.options;
+    const restore = (...flags: string[]) =>
+      walrus(["restore", "--from", environment["WALRUS_BUCKET"]!, ...flags], environment);
+    await until("the backup has all", async () => /21,000/.test((await restore("--dry-run")).out));
+    const { id } = await askHttp<Cluster>(port, "GET /v1/cluster");
+    await loseAllDisks(running);
+    const { code, error, out } = await restore("--data-dir", dataDir, "--download", "needed");
+    assert.equal(code, 0, out + error);
+    assert.match(out, /MB of older messages stay in the bucket/);
+    await running.restart();
+    await mustReadAll(third);
+    await until(
+      "the objects are copied",
+      async () => /needs no folder/.test(await oldDataOf(running)),
+    );
+    assert.match(await oldDataOf(running), /segments .* are only in the bucket/);
+    await removeFolder?.(id);
   });
   await step("without the limit they come back", async () => {
     assert.equal(await askOnce(port, "REGISTER old local_retention_bytes=-2"), "OK");
@@ -87,7 +111,7 @@ Deno.test({
   fn: async (t) => {
     const folder = await Deno.makeTempDir({ prefix: "walrus-bucket-" });
     await withCluster({ ...QUICK, WALRUS_BUCKET: `file://${folder}` }, async (running) => {
-      await thereAndBack(t, running);
+      await thereAndBack(t, running, (id) => Deno.remove(`${folder}/${id}`, { recursive: true }));
       await killAll(running.nodes);
       await Deno.remove(folder, { recursive: true });
       await running.restart();
