@@ -33,6 +33,7 @@ import { bucketReport, metricsHandlers } from "./reports/mod.ts";
 import type { RollbackDetector } from "./rollback_detection/mod.ts";
 import { findPeers, Membership, membershipHandlers, UnavailableNodes } from "./membership/mod.ts";
 import {
+  isReleased,
   Metadata,
   metadataHandlers,
   type MetadataMachine,
@@ -541,6 +542,12 @@ export class Services {
     });
     await this.membership.registered();
     if (this.#isStopped) return;
+    const needsBucket = machine.state.partitions.values().some(({ segments }) =>
+      segments.some(isReleased)
+    );
+    if (needsBucket && this.#tiers === undefined) {
+      logger.log("error", "some segments are only in a bucket: start this node with --bucket");
+    }
     events?.emit({ kind: "ready", uncertain: fences.uncertain });
     this.segments.replicas.start();
     this.availability.announceDiskFree();

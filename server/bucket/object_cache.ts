@@ -207,7 +207,7 @@ export class ObjectCache {
     this.#windows.delete(window);
     this.#windowBytes -= heldBytes;
     // Otherwise the collector would go through the whole heap for each 64 MiB that are read.
-    const buffer = load.value?.[0]!.bytes.buffer as ArrayBuffer | undefined;
+    const buffer = load.value?.[0]?.bytes.buffer as ArrayBuffer | undefined;
     if (buffer !== undefined) this.#clock.soon(() => buffer.transfer(0));
   }
 }

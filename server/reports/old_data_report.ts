@@ -39,14 +39,15 @@ export function oldDataReport(
 export function oldDataLines({ old_data: report }: NodeMetrics): string[] {
   if (!report?.has_bucket) return [];
   const { released_segments: released, returning_segments: returning } = report;
-  const gigabytes = (report.released_bytes / 1e9).toFixed(1);
+  const bytes = report.released_bytes;
+  const size = bytes < 1e10 ? `${Math.ceil(bytes / 1e6)} MB` : `${Math.round(bytes / 1e9)} GB`;
   const others = Object.entries(report.in_other_folders).map(([folder, count]) =>
     `keep the folder ${folder}: ${count} of its segments are not yet copied to this cluster's`
   );
   return [
     released === 0
       ? "all segments are on the disks: the bucket is needed only as a backup"
-      : `${released} segments (${gigabytes} GB) are only in the bucket` +
+      : `${released} segments (${size}) are only in the bucket` +
         (returning > 0 ? `, and ${returning} of them are on their way back to the disks` : ""),
     ...others.length > 0 ? others : ["the cluster needs no folder of the bucket but its own"],
   ];
