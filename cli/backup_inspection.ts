@@ -5,7 +5,7 @@
  */
 
 import { messagesOf } from "../server/messages/mod.ts";
-import { parsePartitionName } from "../server/metadata/mod.ts";
+import { isHole, parsePartitionName } from "../server/metadata/mod.ts";
 import {
   bytesOf,
   type CommittedRecords,
@@ -47,7 +47,7 @@ export function describeBackup(flags: RestoreFlags, parts: RestoreParts): Promis
       `from ${isoText(moments[0]!.timeMs)} to ${isoText(moments.at(-1)!.timeMs)}\n`,
       ...notesOf(plan),
     ].join(""));
-    const missing = await records.findMissing(partitions.flatMap(wantedOf));
+    const missing = await records.findMissing(expectedOf(plan));
     const losses = lossesOf(plan, missing.map(holeOf), { isInPart: true });
     parts.output.out(losses.join(""));
     return losses.length > 0 ? EXIT.failure : EXIT.ok;
@@ -62,7 +62,7 @@ export function verifyBackup(
   const { output } = parts;
   return withPlan(flags, parts, async (plan) => {
     const { backup: { clusterId }, bytes, lostCursorSegments, moment, records } = plan;
-    const all = plan.partitions.flatMap(wantedOf);
+    const all = expectedOf(plan);
     let done = 0;
     await withProgress(
       { output, totalBytes: bytes },
@@ -145,6 +145,11 @@ export async function readPartitions(
     done += bytes;
   }
   return holes;
+}
+
+/** A hole that the cluster had is no fault of its backup. */
+function expectedOf({ partitions }: RestorePlan): WantedSegment[] {
+  return partitions.flatMap(wantedOf).filter(({ segment }) => !isHole(segment));
 }
 
 function holeOf({ id, segment }: WantedSegment): Hole {

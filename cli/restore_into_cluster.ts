@@ -8,8 +8,10 @@ import { WalrusClient } from "../client/mod.ts";
 import { TOPIC_SETTINGS } from "../server/broker/topic_settings.ts";
 import { durabilityText } from "../server/common/mod.ts";
 import type { TopicInfo } from "../server/metadata/mod.ts";
+import type { Hole, RestorePlan } from "../server/restore/mod.ts";
 import type { Import } from "../server/sessions/http/api.ts";
-import { accessOf, EXIT, passwordPrompt } from "./common/mod.ts";
+import { RecordBatchBuilder, RecordReader } from "../storage/mod.ts";
+import { accessOf, EXIT, type Output, passwordPrompt } from "./common/mod.ts";
 import { readPartitions } from "./backup_inspection.ts";
 import type { RestoreFlags, RestoreParts } from "./restore_command.ts";
 import { lossesOf, momentLine, notesOf, withPlan } from "./opened_backup.ts";
@@ -17,6 +19,10 @@ import { withProgress } from "./download_progress.ts";
 
 /** The last request waits for thousands of logs and for metadata. Milliseconds. */
 const TIMEOUT_MS = 60_000;
+/** A node deletes an import that gets no request for ten times as long. */
+const KEEP_ALIVE_MS = 60_000;
+/** A request has so many bytes at most, or one record. */
+const REQUEST_BYTES = 1024 * 1024;
 
 /** Returns the exit code. @throws {FailureError | RestoreError | ClientError} */
 export async function restoreIntoCluster(
@@ -32,23 +38,7 @@ export async function restoreIntoCluster(
       const { partitions } = plan, settings = settingsOf(partitions[0]!.info.topic);
       const topic = { name, partitions: partitions.length, settings };
       const { id } = await client.http<Import>("POST /v1/imports", topic);
-      const send = (partition: number, offset: number, bytes: Uint8Array) =>
-        client.http<void>(
-          `POST /v1/imports/${id}/records?partition=${partition}&offset=${offset}`,
-          bytes,
-        );
-      const holes = await withProgress(
-        { output, totalBytes: plan.bytes },
-        (onProgress) =>
-          readPartitions(plan, {
-            onProgress,
-            take: ({ info }, { bytes, firstOffset }) => send(info.index, firstOffset, bytes),
-          }),
-      );
-      for (const { endOffset, info } of partitions) {
-        const isEmpty = info.segments.every(({ count }) => count === 0);
-        if (isEmpty && endOffset > 0) await send(info.index, endOffset, new Uint8Array(0));
-      }
+      const holes = await sendAll(plan, { client, id, output });
       await client.http(`POST /v1/imports/${id}/finish`);
       const losses = lossesOf(plan, holes);
       output.out(`${losses.join("")}Restored ${flags.topic} as ${name}.\n`);
@@ -56,6 +46,53 @@ export async function restoreIntoCluster(
     });
   } finally {
     await client.close();
+  }
+}
+
+async function sendAll(
+  plan: RestorePlan,
+  { client, id, output }: { client: WalrusClient; id: number; output: Output },
+): Promise<Hole[]> {
+  const post = (partition: number, offset: number, bytes = new Uint8Array(0) as Uint8Array) =>
+    client.http(`POST /v1/imports/${id}/records?partition=${partition}&offset=${offset}`, bytes);
+  const waiting = new RecordBatchBuilder();
+  let place = { partition: 0, offset: 0 };
+  const flush = async () => {
+    if (waiting.count > 0) await post(place.partition, place.offset, waiting.bytes);
+    waiting.clear();
+  };
+  // The search for the ends of transactions may take long. A failure shows with the next request.
+  const timer = setInterval(
+    () => post(0, plan.partitions[0]!.endOffset).catch(() => {}),
+    KEEP_ALIVE_MS,
+  );
+  try {
+    const holes = await withProgress(
+      { output, totalBytes: plan.bytes },
+      (onProgress) =>
+        readPartitions(plan, {
+          onProgress,
+          async take({ info: { index: partition } }, { bytes, firstOffset: offset }) {
+            if (
+              partition !== place.partition || offset !== place.offset + waiting.count
+            ) await flush();
+            for (const reader = new RecordReader(bytes); reader.next(); offset += reader.offsets) {
+              const { end, offsets, recordStart } = reader;
+              if (waiting.lengthBytes + end - recordStart > REQUEST_BYTES) await flush();
+              if (waiting.count === 0) place = { partition, offset };
+              waiting.addPacked(bytes, recordStart, end, offsets);
+            }
+          },
+        }),
+    );
+    await flush();
+    // A partition without messages goes on where it ended.
+    for (const { endOffset, info: { index, segments } } of plan.partitions) {
+      if (endOffset > 0 && segments.every(({ count }) => count === 0)) await post(index, endOffset);
+    }
+    return holes;
+  } finally {
+    clearInterval(timer);
   }
 }
 

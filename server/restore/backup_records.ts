@@ -67,7 +67,8 @@ export class BackupRecords {
   readonly #ranks: Map<string, number> = new Map();
   /** By {@link keyOf}. */
   readonly #spans: Map<string, Span[]> = new Map();
-  #isListed = false;
+  /** How often the tail was listed, and how many objects were lost when that began last. */
+  #listed = { times: 0, lost: 0 };
 
   /** @param options.tails Names of tail objects that a list may lack. */
   constructor(
@@ -82,8 +83,7 @@ export class BackupRecords {
   /** Reads as far as the backup has the records without a gap. @throws {ObjectStoreError} or what `take` throws. */
   async read<W extends Wanted>(all: readonly W[], take: TakeRecords<W>): Promise<void> {
     const unread = () => all.filter(({ end, position }) => position < end);
-    // The cluster may still run. Its sweep deletes pieces that it has put into other objects.
-    for (let wasListed = this.#isListed, lost = this.lostObjects.size;; wasListed = false) {
+    for (;;) {
       const long: (() => Promise<void>)[] = [];
       await eachAtOnce(unread(), REQUESTS_MAX, async (wanted) => {
         const parts = await this.#partsInObject(wanted);
@@ -94,11 +94,12 @@ export class BackupRecords {
       await eachAtOnce(long, SEGMENTS_TOGETHER, (read) => read());
       const rest = unread().filter(({ id }) => id.generation === 0);
       if (rest.length === 0) return;
-      if (!this.#isListed) await this.#listTails();
+      if (this.#listed.times === 0) await this.#listTails();
       await this.#readParts(await this.#partsInTails(rest), take, REQUESTS_MAX);
-      if (unread().length === 0 || (!wasListed && lost === this.lostObjects.size)) return;
-      lost = this.lostObjects.size;
-      this.#isListed = false;
+      // The cluster may still run. Its sweep deletes pieces that it has put into other objects, also during a list.
+      const { lost, times } = this.#listed;
+      if (unread().length === 0 || (times > 1 && lost === this.lostObjects.size)) return;
+      await this.#listTails();
     }
   }
 
@@ -118,7 +119,7 @@ export class BackupRecords {
     for (const folder of new Set([clusterId, ...all.flatMap(({ stored }) => stored ?? [])])) {
       for await (const { name } of listObjects(store, `${folder}/segments/`)) listed.add(name);
     }
-    if (!this.#isListed) await this.#listTails();
+    if (this.#listed.times === 0) await this.#listTails();
     await eachAtOnce(all, REQUESTS_MAX, async (wanted) => {
       if (this.#objectsOf(wanted).some((name) => listed.has(name))) return;
       if ((this.#cover(wanted).at(-1)?.to ?? 0) >= wanted.end) return;
@@ -185,9 +186,11 @@ export class BackupRecords {
   /** Adds the tail objects that aren't known yet. */
   async #listTails(): Promise<void> {
     const { clusterId, store } = this.#backup, ranks = this.#ranks;
+    this.#listed = { times: this.#listed.times + 1, lost: this.lostObjects.size };
     const listed = await Array.fromAsync(listObjects(store, `${clusterId}/tail/`));
     listed.sort((a, b) => a.modifiedMs - b.modifiedMs);
-    const names = new Set([...listed.map(({ name }) => name), ...this.#tails]);
+    const inList = new Set(listed.map(({ name }) => name));
+    const names = new Set([...inList, ...this.#tails]);
     const added = [...names].filter((name) => !ranks.has(name));
     const add = (id: Pick<SegmentId, "partition" | "segment">, span: Span) => {
       if (!this.#isNeeded(id.partition)) return;
@@ -200,12 +203,13 @@ export class BackupRecords {
       const name = parseTailName(object);
       if (name === null) return;
       if (name.kind === "pieces") return add(name.piece, { ...name.piece, object, block: null });
-      const pieces = await this.#unlessLost(object, () => readTailIndex(this.#backup, object));
+      const read = () => readTailIndex(this.#backup, object);
+      // The tails of an older moment may be in other objects by now.
+      const pieces = await this.#unlessLost(object, read, { mayBeMissing: !inList.has(object) });
       for (const block of pieces ?? []) {
         add(block, { object, block, from: block.position, to: block.position + block.count });
       }
     });
-    this.#isListed = true;
   }
 
   async #readParts<W extends Wanted>(

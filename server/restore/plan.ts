@@ -89,7 +89,10 @@ export async function planRestore(
 ): Promise<RestorePlan> {
   const { moment, state } = await readMetadata(backup, atMs);
   const round = replayRound(state, moment);
-  if (topic !== undefined) keepOnly(state, { topic, moment });
+  if (topic !== undefined && (!state.topics.has(topic) || isInternal(topic))) {
+    throw new RestoreError(await noTopicText(backup, { moment, state, topic }));
+  }
+  if (topic !== undefined) keepOnly(state, topic);
   const newest = await newestSegments(backup, moment);
   const answers = new Map(moment.partitions.map((answered) => [answered.name, answered]));
   const all = [...state.partitions.values()].map((now) => {
@@ -182,16 +185,29 @@ function replayRound(state: MetadataState, { commands, indexBefore }: Moment): R
   return round;
 }
 
-function keepOnly(
-  state: MetadataState,
-  { moment, topic }: { topic: string; moment: Moment },
-): void {
-  if (!state.topics.has(topic) || isInternal(topic)) {
-    throw new RestoreError(
-      `there was no topic ${topic} at ${isoText(moment.timeMs)}. If it was deleted, ` +
-        "give a time before that with --at. --dry-run lists the topics",
-    );
+/** Says when the topic was there last: nobody knows to the minute when it was deleted. */
+async function noTopicText(
+  backup: Backup,
+  { moment, state, topic }: { topic: string; moment: Moment; state: MetadataState },
+): Promise<string> {
+  const text = `there was no topic ${topic} at ${isoText(moment.timeMs)}`;
+  const next = state.deleted.get(topic), { moments } = backup;
+  let low = 0,
+    high = next === undefined ? 0 : moments.findIndex(({ timeMs }) => timeMs === moment.timeMs);
+  let lastMs: number | null = null;
+  while (low < high) {
+    const middle = (low + high) >> 1, { timeMs } = moments[middle]!;
+    const then = await readMetadata(backup, timeMs);
+    replayRound(then.state, then.moment);
+    if (then.state.deleted.get(topic) === next) high = middle;
+    else [low, lastMs] = [middle + 1, then.state.topics.has(topic) ? timeMs : null];
   }
+  return lastMs === null
+    ? `${text}. --dry-run lists the topics, and with --at those of another time`
+    : `${text}: it was deleted. The last moment that has it is --at ${isoText(lastMs)}`;
+}
+
+function keepOnly(state: MetadataState, topic: string): void {
   for (const { bornSegment, name } of [...state.topics.values()]) {
     if (name === topic || isInternal(name)) continue;
     state.apply({ kind: "deleteTopic", topic: name, bornSegment }, []);

@@ -167,14 +167,22 @@ async function loseAndRestore(
         const { clientAddress, options } = running.nodes[1]!;
         const into = ["--addr", clientAddress, "--data-dir", options.dataDir];
         const asked = ["restore", "--topic", "mistake", "--as", "back", ...into];
-        assert.match((await run(...asked)).error, /there was no topic mistake at .* --at/);
-        const ran = await run(...asked, ...beforeMistake);
+        const { error } = await run(...asked);
+        const [, lastTime] = /it was deleted. The last moment that has it is --at (\S+)/.exec(
+          error,
+        )!;
+        assert.ok(lastTime! >= beforeMistake[1]!, error);
+        const ran = await run(...asked, "--at", lastTime!);
         assert.equal(ran.code, 0, ran.error);
         const messages = await readAll(old, "back");
         assert.deepEqual(messages.map(({ offset }) => offset), [0, 1, 2]);
         for (const message of messages) assertIsAt("mistake", message);
         assert.equal((await old.appendBatch("back", ["next"])).offset, 3);
         assert.match((await run(...asked, ...beforeMistake)).error, /back .*exists/);
+        await run("restore", "--topic", "orders", "--as", "copy", ...into, ...beforeMistake);
+        const copied = await readAll(old, "copy/2"), atMs = Date.parse(beforeMistake[1]!);
+        assert.ok(copied.length > 0 && copied.length <= load.endAt("orders/2", atMs) + 10);
+        for (const message of copied) assertIsAt("orders/2", message);
       });
       await pause(Math.random() * EVERY_SECONDS * 1000);
       lostMs = await loseAllDisks(running);

@@ -34,6 +34,7 @@ import {
   startProgram,
   stateOf,
   until,
+  walrus,
   whyNoClient,
   withCluster,
 } from "./mod.ts";
@@ -308,9 +309,21 @@ async function injectFaults(
   if (!isRestored) await restoreAll(running, clients);
 }
 
+/** The backup shows each committed copy in both topics, and no other one. */
+async function assertWholeInBackup({ nodes }: RunningCluster): Promise<void> {
+  const from = nodes[0]!.options.environment!["WALRUS_BUCKET"]!;
+  const [left, right] = await Promise.all(OUTPUTS.kafka.map(async (topic) => {
+    return (await walrus(["dump", topic, "--from", from])).out.split("\n").slice(0, -1).sort();
+  }));
+  assert.deepEqual(left, right);
+  assert.deepEqual(left!.filter((copy) => !copy.endsWith(" commit")), []);
+  assert.equal(new Set(left!.map((copy) => copy.split(" ")[0])).size, left!.length);
+}
+
 async function restoreAll(running: RunningCluster, clients: Clients): Promise<true> {
   await loseAllDisks(running);
   await clients.onLoss();
+  await assertWholeInBackup(running);
   const momentMs = await restoreFirstNode(running);
   clients.forgetCommitsAfter(momentMs - ROUND_MS_MAX);
   await running.restart();

@@ -20,22 +20,23 @@ import type { Disk } from "../../world/mod.ts";
 import { STEP_MS_MAX } from "./directed_cluster.ts";
 import { Gate, ProcessDisk } from "./process_world.ts";
 import { setUp } from "./queues/directed.ts";
+import type { Shape } from "./shape.ts";
 import { SeededRandom } from "./world/mod.ts";
 
 const EVERY_MS = 200;
 const DAY_MS = 86_400_000;
 
 /** One node with the topic `t`, whose segments have four messages. The key of each is its offset. */
-async function backedUp(seed: string, settings = "", nodes = 1) {
+async function backedUp(seed: string, settings = "", nodes = 1, more: Partial<Shape> = {}) {
   const bucketConfig = { everyMs: EVERY_MS, keepMs: DAY_MS };
-  const cluster = await setUp(seed, settings, { nodes, bucket: bucketConfig });
+  const cluster = await setUp(seed, settings, { nodes, bucket: bucketConfig, ...more });
   const { bucket, call, clock, machines, shape, wait } = cluster, first = machines[0]!;
   const random = new SeededRandom(`restore ${seed}`), store = bucket.store("restore");
   const plan = async (options?: Parameters<typeof planRestore>[1], clusterId?: string) =>
     await planRestore(await Backup.open({ store, clock, crc32c }, { clusterId }), options);
-  const write = async (disk: Disk) => {
+  const write = async (disk: Disk, options = {}) => {
     try {
-      return await restore(await plan(), { disk, clock, random }, {
+      return await restore(await plan(options), { disk, clock, random }, {
         nodeId: 1,
         limits: shape.storage,
       });
@@ -272,5 +273,35 @@ Deno.test("An imported topic appears whole, gets its replicas, and a failed impo
   cluster.loseAll();
   await cluster.bringBack();
   assert.deepEqual(await keysFrom(1, "copy"), upTo(11, 1));
+  finish();
+});
+
+Deno.test("A moment that lacks a partition is restored only on request, and no cursor is behind its end", async () => {
+  const cluster = await backedUp("silent", "", 3, { bucketBounds: { silentMs: 2000 } });
+  const { ask, call, clock, finish, first, loseAll, machines, nextMoment, plan, start, wait } =
+    cluster;
+  const holderOf = (name: string) =>
+    first.node!.inspect().metadata.partitions.get(name)!.segments.at(-1)!.leader;
+  assert.equal(await ask("REGISTER lone partitions=3 rf=1"), "OK");
+  const name = ["lone/1", "lone/2"].find((name) => holderOf(name) !== 1)!;
+  await ask(`PUT ${name} saved`);
+  await call((broker) => broker.moveCursor(name, { cursor: "billing", offset: 1, topicId: null }));
+  await nextMoment();
+  cluster.bucket.intercept = ({ from }) => from === `n${holderOf(name)}` ? "refused" : undefined;
+  await ask(`PUT ${name} lost`);
+  await call((broker) => broker.moveCursor(name, { cursor: "billing", offset: 2, topicId: null }));
+  machines[holderOf(name) - 1]!.kill();
+  cluster.bucket.intercept = () => undefined;
+  await wait(15_000);
+  loseAll();
+  const refusal = await clock.settle(plan()).then(() => "", ({ message }) => message);
+  const [, newest, whole] = /the newest, --at (\S+), or the last whole one, --at (\S+)/.exec(
+    refusal,
+  )!;
+  assert.ok(newest! > whole!);
+  await clock.settle(cluster.write(first.drive.mount(), { atMs: Date.parse(newest!) }));
+  await start();
+  assert.equal((await call((broker) => broker.offsets(name))).next, 1);
+  assert.equal((await call((broker) => broker.cursorsOf(name))).get("billing"), 1);
   finish();
 });
