@@ -103,9 +103,9 @@ export class Uploads {
 
   /** Whether a sealed segment failed because no node will ever be able to read it. */
   isLost({ segment, tried }: Upload): boolean {
-    const { givenUp } = this.#context.metadata.state;
+    const { givenUp, nodes } = this.#context.metadata.state;
     return segment.count !== null &&
-      segment.replicas.every((node) => tried.get(node) || givenUp.has(node));
+      segment.replicas.every((node) => tried.get(node) || givenUp.has(node) || !nodes.has(node));
   }
 
   /** Resolves when each one is done, or all its holders were asked. */
