@@ -6,9 +6,12 @@
 
 import assert from "node:assert/strict";
 import type { ClusterBroker } from "../../server/broker/mod.ts";
-import { messagesOf } from "../../server/messages/mod.ts";
+import { TurnScheduler } from "../../server/common/mod.ts";
+import { messagesOf, Unpacking } from "../../server/messages/mod.ts";
 import { isReleased } from "../../server/metadata/mod.ts";
 import { oldDataLines, oldDataProblems } from "../../server/reports/mod.ts";
+import { MergedReader } from "../../server/sessions/http/merged_reader.ts";
+import type { LongMessages } from "../../server/sessions/mod.ts";
 import { ERROR_CODES } from "../../server/sessions/kafka/codec/mod.ts";
 import { keyedBatch, producedBatch } from "../helpers/messages/mod.ts";
 import { STEP_MS_MAX } from "./directed_cluster.ts";
@@ -108,6 +111,7 @@ Deno.test("Each limit of the local retention counts alone, in all partitions, an
   await clock.runFor(20_000);
   assert.equal(released(), 0);
   await until(() => released() === 2);
+  await clock.runFor(5000);
   await set({ remote_storage_enable: "false" });
   await until(() => released() === 0);
   finish();
@@ -176,7 +180,7 @@ Deno.test("Without the bucket only old data fails: appends go on after a failove
   finish();
 });
 
-Deno.test("One Fetch waits for the old data of many partitions together", async () => {
+Deno.test("One Fetch, and one reader of HTTP, wait for the old data of many partitions together", async () => {
   const cluster = await setUp("together", `partitions=20 ${LOCAL}`);
   const { bucket, clock, finish, machines, until, write } = cluster;
   const all = machines[0]!.node!.inspect().metadata.topics.get("t")!.partitions;
@@ -194,6 +198,20 @@ Deno.test("One Fetch waits for the old data of many partitions together", async 
   const { responses } = await clock.settle(kafka.ask("Fetch", 11, request));
   assert.equal(responses[0]!.partitions.filter(({ records }) => records!.length > 0).length, 20);
   assert.ok(clock.nowMs() - startMs < 200, `${clock.nowMs() - startMs} ms`);
+  await cluster.administer(async (broker) => {
+    const startMs = clock.nowMs(), turns = new TurnScheduler(clock);
+    const reader = new MergedReader({
+      ...{ broker, turns, unpacking: new Unpacking(clock), filter: null, isBackward: false },
+      topic: { name: "t", topicId: (await broker.offsets("t")).topicId },
+      places: new Map(all.map(({ index }) => [index, 0])),
+      long: { read: (read) => read() } as LongMessages,
+    });
+    assert.equal((await reader.next())!.timestampMs, 0);
+    assert.ok(clock.nowMs() - startMs < 200, `${clock.nowMs() - startMs} ms`);
+    let count = 1;
+    while (await reader.next() !== null) count++;
+    assert.equal(count, 20 * 9);
+  }, "n2");
   finish();
 });
 

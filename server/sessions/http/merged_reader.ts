@@ -15,6 +15,7 @@ import {
 import { partitionName } from "../../metadata/mod.ts";
 import { MessageReader, type StoredRecords, type Unpacking } from "../../messages/mod.ts";
 import type { FoundEntries } from "../../partitions/mod.ts";
+import { NotYetError } from "../../replication/mod.ts";
 import type { LongMessages } from "../mod.ts";
 import type { MessageFilter } from "./message_filter.ts";
 import { type Message, messageJson } from "./message_json.ts";
@@ -28,6 +29,8 @@ const CHUNK_MESSAGES = 100;
 const FILTERED_CHUNK_MESSAGES = 5000;
 /** Reads in a row that find only aborted messages, before the caller has its turn. */
 const EMPTY_READS_MAX = 8;
+/** So many partitions wait for the bucket at a time. A node keeps 64 blocks. */
+const AWAITED_TOGETHER_MAX = 32;
 /** To look for a text in a message takes so many times as long as to unpack it. */
 const FILTER_COST = 4;
 
@@ -95,11 +98,31 @@ export class MergedReader {
     // Partitions at their end are asked again only with others. For each message, that would take most of the time.
     const mustFill = this.#sources.some(({ head, isAtEnd }) => head === null && !isAtEnd) ||
       this.#sources.every(({ head }) => head === null);
+    if (mustFill) await this.#fill();
     for (const source of this.#sources) {
-      if (source.head === null && (!mustFill || !await source.fill())) continue;
+      if (source.head === null) continue;
       if (chosen === null || this.#isBefore(source.head!, chosen.head!)) chosen = source;
     }
     return chosen === null ? null : await chosen.take();
+  }
+
+  /** Partitions in the bucket are waited for together. One after the other, fifty of them would take seconds. */
+  async #fill(): Promise<void> {
+    const late: PartitionSource[] = [];
+    for (const source of this.#sources.filter(({ head }) => head === null)) {
+      source.isImpatient = this.#sources.length > 1;
+      try {
+        await source.fill();
+      } catch (error) {
+        if (!(error instanceof NotYetError)) throw error;
+        late.push(source);
+      } finally {
+        source.isImpatient = false;
+      }
+      if (late.length < AWAITED_TOGETHER_MAX) continue;
+      for (const each of late.splice(0)) await each.fill();
+    }
+    for (const source of late) await source.fill();
   }
 
   /** Drops what was read ahead. It is read again when it is wanted. Not while `next` runs. */
@@ -118,6 +141,8 @@ class PartitionSource {
   place: number;
   /** Whether there was nothing more when it was last read. */
   isAtEnd = false;
+  /** A read that would wait for the bucket is begun, and fails with a `NotYetError`. */
+  isImpatient = false;
   #chunkMessages = CHUNK_MESSAGES_MIN;
   /** The next one is the last. */
   #ready: ReadyMessage[] = [];
@@ -227,8 +252,13 @@ class PartitionSource {
   ): Promise<{ bytes: number; end: number; gapStart?: number; messages: ReadyMessage[] }> {
     const { broker, long, topic: { topicId } } = this.#options;
     const spec = { offset, count, maxBytes: this.#maxBytes, topicId };
-    const fetched = long.read(() => broker.fetch(this.#name, spec));
+    const { isImpatient } = this;
+    const fetched = long.read(() => broker.fetch(this.#name, { ...spec, isImpatient }));
     const found: FoundEntries = await fetched.catch(async (error) => {
+      // It takes two requests. Whoever comes back gets their result, or their failure.
+      if (error instanceof NotYetError) {
+        broker.fetch(this.#name, spec).then(({ release }) => release?.(), () => {});
+      }
       if (errorCodeOf(error) !== "offsetOutOfRange") throw error;
       const { first, stable } = await this.#offsets();
       // The messages were trimmed meanwhile, or there never were any.
