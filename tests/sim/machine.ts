@@ -42,6 +42,8 @@ export interface MachineEnvironment {
   readonly transcript: Transcript;
   /** Nodes use it if the shape has settings for it. */
   readonly bucket?: SimBucket;
+  /** Replaces parts of the bucket's code. */
+  readonly bucketCode?: Partial<typeof bucketCode>;
   /** Called when a node does something that it must never do. */
   readonly onFailure: (message: string) => void;
   /** Called with the nodes' trace events, in the specification's terms. */
@@ -146,7 +148,10 @@ export class Machine {
         if (level === "error") this.#onError(message, fields);
       }),
       ...(bucket && shape.bucket &&
-        { bucketCode, objectStore: processStore(bucket.store(this.host), gate) }),
+        {
+          bucketCode: { ...bucketCode, ...this.#in.bucketCode },
+          objectStore: processStore(bucket.store(this.host), gate),
+        }),
       freeBytes: () => Promise.resolve(this.freeBytes),
       bootId: `${this.host} boot ${this.#boots}`,
       segmentEvents: {

@@ -17,7 +17,7 @@ import { crc32cByTables as crc32c } from "../../../storage/mod.ts";
 import { sleep } from "../../../world/mod.ts";
 import type { BucketRequest, SimObject } from "../world/mod.ts";
 import { checkNothingLacks, checkRestored, checkTruth, type Seen } from "./checks.ts";
-import { Clients } from "./clients.ts";
+import { Clients, type Topics } from "./clients.ts";
 import { BucketHistory } from "./history.ts";
 import { look } from "./look.ts";
 import { RestoredSite } from "./restored_site.ts";
@@ -82,7 +82,7 @@ export class BackedUpSite extends Site {
   }
 
   /** Starts the nodes, and creates what the clients use. */
-  async begin(topics: { hasLocalRetention: boolean }): Promise<void> {
+  async begin(topics: Topics): Promise<void> {
     await this.start();
     this.#folder = this.broker.describeCluster(0).clusterId;
     await this.settle("topics are created", this.clients.register(topics));
@@ -142,6 +142,7 @@ export class BackedUpSite extends Site {
     const { clock, history } = this, startMs = clock.nowMs();
     const { partitions } = await look(this, history, { isQueueAsked: false });
     const round = { startMs, endMs: clock.nowMs(), writtenMs: clock.nowMs(), isWhole: true };
+    for (const { text } of history.lost()) this.fail(`"${text}" was acknowledged, and is lost`);
     for (const [name, seen] of partitions) {
       // What is behind an open transaction can't be read yet.
       const lacking = seen.stable < seen.next ? [] : checkNothingLacks(history, name, seen, round);

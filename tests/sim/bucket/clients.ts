@@ -13,7 +13,8 @@
  */
 
 import type { ClusterBroker } from "../../../server/broker/mod.ts";
-import { errorCodeOf } from "../../../server/common/mod.ts";
+import { errorCodeOf, type NodeConfig } from "../../../server/common/mod.ts";
+import { CURSORS_TOPIC, cursorsSettingsOf } from "../../../server/cursors/mod.ts";
 import { NOBODY } from "../../../server/groups/mod.ts";
 import { type Message, MessageReader } from "../../../server/messages/mod.ts";
 import { parseQueueSettings } from "../../../server/queues/mod.ts";
@@ -45,6 +46,13 @@ export const PRODUCER_ID = 7n;
 const BRIEF_TOPIC = { partitions: 1, settings: { retention_entries: "4" } };
 const LEASE_MS = 3_600_000;
 
+/** How the topics are made. */
+export interface Topics {
+  readonly hasLocalRetention: boolean;
+  /** The node that leads each topic's partitions, or `all` others. Default: the cluster chooses. */
+  readonly leaders?: Readonly<Record<string, number>>;
+}
+
 /** Each step of a client ends, and may fail. */
 export class Clients {
   /** The batches of orders, in order. */
@@ -70,22 +78,24 @@ export class Clients {
   }
 
   /** Creates the topics and the queue. */
-  async register({ hasLocalRetention }: { hasLocalRetention: boolean }): Promise<void> {
-    const { broker } = this.#site;
+  async register({ hasLocalRetention, leaders = {} }: Topics): Promise<void> {
+    const { broker, shape } = this.#site;
+    const register = (name: string, partitions: number, settings: Record<string, string>) => {
+      const leader = leaders[name] ?? leaders["all"];
+      const nodes = leader && [leader, ...[1, 2, 3].filter((node) => node !== leader)];
+      const assigned = nodes ? Array(partitions).fill(nodes) : undefined;
+      return broker.register(name, { partitions, settings, assigned });
+    };
     const local = hasLocalRetention ? { local_retention_bytes: "0" } : {};
     const compact = { cleanup_policy: "compact", delete_retention_ms: "2000" };
     const attempts = parseQueueSettings("text", [{ name: "attempts", value: "1000" }]);
+    const cursors = cursorsSettingsOf({ maxSegmentBytes: shape.maxSegmentBytes } as NodeConfig);
     await Promise.all([
-      broker.register(ORDERS, { partitions: 1, settings: local }),
-      broker.register("copies", {
-        partitions: 2,
-        settings: { retention_ms: `${DAY_MS}`, ...local },
-      }),
-      broker.register(TABLE, {
-        partitions: 1,
-        settings: { ...compact, min_cleanable_dirty_ratio: "0", ...local },
-      }),
-      broker.register(BRIEF, BRIEF_TOPIC),
+      register(ORDERS, 1, local),
+      register("copies", 2, { retention_ms: `${DAY_MS}`, ...local }),
+      register(TABLE, 1, { ...compact, min_cleanable_dirty_ratio: "0", ...local }),
+      register(BRIEF, 1, BRIEF_TOPIC.settings),
+      "all" in leaders && register(CURSORS_TOPIC, 1, cursors),
       broker.queues.configure(QUEUE.queue, attempts),
     ]);
     await broker.queues.create(QUEUE, { isShareGroup: false });
@@ -175,7 +185,11 @@ export class Clients {
   }
 
   /** One transaction of a job. After any error the job fences itself. Returns whether it had anything to copy. */
-  async copy(job: typeof JOBS[number], random: SeededRandom): Promise<boolean> {
+  async copy(
+    job: typeof JOBS[number],
+    random: SeededRandom,
+    beforeEnd?: () => Promise<unknown>,
+  ): Promise<boolean> {
     const site = this.#site, { name, source } = job;
     const call = <T>(ask: (calls: ClusterBroker["transactionCalls"]) => Promise<T>) =>
       site.call(random, ({ transactionCalls }) => ask(transactionCalls));
@@ -191,6 +205,7 @@ export class Clients {
     await call((calls) => calls.addOffsets(producer, { groupId: name, member: NOBODY, offsets }));
     await Promise.all(job.outputs.map((output) => this.append(output, copies, random, producer)));
     if (!this.isCalm) await sleep(site.clock, random.between(0, site.shape.thinkMsMax));
+    await beforeEnd?.();
     const isCommit = this.isCalm || random.chance(0.8);
     const move = isCommit ? this.#history.move(name, next) : null;
     if (move !== null) transaction.sentMs = move.sentMs;

@@ -1,5 +1,6 @@
 /**
  * The faults of a simulated bucket: how it differs from S3, what happens to single requests, outages, and objects that vanish.
+ * The planner is slow between its questions, too.
  *
  * @module
  */
@@ -64,6 +65,11 @@ export class BucketFaults {
     const { bucket, clock, shape } = this.#site, random = this.#random;
     const share = random.pick(FATE_SHARES), mayVanish = random.chance(0.25);
     bucket.chances = Object.fromEntries(FATES.map((fate) => [fate, share / FATES.length]));
+    const stepMsMax = random.pick([0, 40, 120]);
+    this.#site.onStep = ({ kind }) => {
+      const isDelayed = (kind === "refresh" || kind === "ends") && stepMsMax > 0;
+      if (isDelayed && random.chance(0.3)) return sleep(clock, random.between(0, stepMsMax));
+    };
     this.#isRunning = true;
     for (;;) {
       await sleep(clock, random.between(0, 2 * shape.faultEveryMs));
@@ -78,6 +84,7 @@ export class BucketFaults {
     this.#isRunning = false;
     this.#outage = null;
     this.#site.bucket.chances = {};
+    this.#site.onStep = () => {};
   }
 
   /** All requests, or all of one kind, of one node or of all, have one fate for a while. */

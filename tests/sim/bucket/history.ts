@@ -143,6 +143,14 @@ export class BucketHistory {
     }
   }
 
+  /** The acknowledged messages that no log has. */
+  lost(): Sent[] {
+    const names = new Set(this.#logs.keys().map((key) => key.split(" ")[0]!));
+    const lives = [...names].flatMap((name) => this.truth.livesOf(name));
+    const kept = new Set(lives.flatMap(({ born, topic }) => [...this.logOf(topic, born).values()]));
+    return this.sent.filter((sent) => sent.doneMs < Infinity && !kept.has(sent));
+  }
+
   /** The committed messages of a partition by their offsets, also those of aborted transactions. */
   logOf(partition: string, bornSegment: number): Map<number, Sent> {
     const life = this.truth.livesOf(partition).find(({ born }) => born === bornSegment);

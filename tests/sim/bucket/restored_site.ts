@@ -5,7 +5,13 @@
  */
 
 import { errorCodeOf } from "../../../server/common/mod.ts";
-import { Backup, planRestore, restore, type RestorePlan } from "../../../server/restore/mod.ts";
+import {
+  Backup,
+  leavingInBucket,
+  planRestore,
+  restore,
+  type RestorePlan,
+} from "../../../server/restore/mod.ts";
 import { crc32cByTables as crc32c } from "../../../storage/mod.ts";
 import { sleep } from "../../../world/mod.ts";
 import type { SimObject } from "../world/mod.ts";
@@ -52,11 +58,13 @@ export class RestoredSite extends Site {
     return this.settle("the restore is planned", planned);
   }
 
-  /** Restores to the first machine, and starts all. Returns the number of holes. */
+  /** Restores to the first machine, and starts all. Half of the restores download only what they must. Returns the number of holes. */
   async restore(plan: RestorePlan): Promise<number> {
     const { drive } = this.machines[0]!;
     const world = { disk: drive.mount(), clock: this.clock, random: this.random, crc32c };
-    const restored = restore(plan, world, { nodeId: 1, limits: this.shape.storage });
+    const chosen = this.random.chance(0.5) ? leavingInBucket(plan) : Promise.resolve(plan);
+    const options = { nodeId: 1, limits: this.shape.storage };
+    const restored = chosen.then((plan) => restore(plan, world, options));
     const { holes } = await this.settle("the restore ends", restored);
     // What it hasn't synced is lost.
     drive.crash("lost");

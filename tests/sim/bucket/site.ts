@@ -12,6 +12,7 @@ import type { MethodName } from "../../../server/rpc/mod.ts";
 import { sleep } from "../../../world/mod.ts";
 import { Machine, type MachineEnvironment, RAFT_PORT } from "../machine.ts";
 import { framesIn, joinFrames } from "../rpc_tap.ts";
+import { type StepListener, steppedBackup } from "./stepped_backup.ts";
 import type { Shape } from "../shape.ts";
 import { Transcript } from "../transcript.ts";
 import {
@@ -53,6 +54,9 @@ export class Site {
   /** Called before a node sends a request to another one. Returns whether it arrives. */
   onMessage: (method: MethodName, from: Machine, to: Machine) => boolean = () => true;
 
+  /** Called when the backup at a node is about to do something. It waits for a promise, and fails if that does. */
+  onStep: StepListener = () => {};
+
   constructor({ onLine, ...options }: SiteOptions) {
     const { clock } = this, { random, shape } = options;
     this.random = random;
@@ -68,6 +72,7 @@ export class Site {
     const environment: MachineEnvironment = {
       ...{ bucket, clock, network, transcript, onFailure: (message) => this.fail(message) },
       ...{ onSpecEvent: () => {}, onBytes: (...all) => this.#onBytes(...all), onDisk: () => {} },
+      bucketCode: { Backup: steppedBackup((step) => this.onStep(step)) },
       ...options,
     };
     this.machines = Array.from(

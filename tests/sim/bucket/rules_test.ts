@@ -1,0 +1,390 @@
+/**
+ * The schedules of the bucket's rules (spec/DESIGN.md, "The bucket"), played step by step. Random faults bring about most of
+ * them too rarely. The checks are those of the scenario, and each test finds a planted bug (`planted_bucket_bugs.ts`).
+ *
+ * Node 1 leads Raft and plans the backup. Unless a test says otherwise, node 2 leads all partitions.
+ *
+ * @module
+ */
+
+import assert from "node:assert/strict";
+import { parseMomentName } from "../../../server/bucket/mod.ts";
+import type { BucketBounds } from "../../../server/common/mod.ts";
+import { CURSORS_TOPIC } from "../../../server/cursors/mod.ts";
+import { isReleased } from "../../../server/metadata/mod.ts";
+import { sleep } from "../../../world/mod.ts";
+import { SeededRandom } from "../world/mod.ts";
+import { BackedUpSite, type RestoreOptions } from "./backed_up_site.ts";
+import { checkSame } from "./checks.ts";
+import { BRIEF, DAY_MS, JOBS, ORDERS, OUTPUTS, TABLE, type Topics } from "./clients.ts";
+import { look } from "./look.ts";
+import { drawBucketShape } from "./shape.ts";
+import { BrokenPromiseError } from "./site.ts";
+
+const EVERY_MS = 300;
+const NEVER_MS = 1e9;
+const SWEEPS = { roundMsMax: 600, sweepEveryMs: 600 };
+
+interface Setting extends Partial<Topics> {
+  readonly bounds?: Partial<BucketBounds>;
+  readonly dateErrorMs?: number;
+}
+
+/** A cluster that has started. The same setting gives the same cluster, with the same id. */
+class Play extends BackedUpSite {
+  readonly own: SeededRandom = new SeededRandom("play");
+
+  constructor({ bounds, dateErrorMs = 0 }: Setting) {
+    const random = new SeededRandom("rules");
+    super({
+      random,
+      shape: {
+        ...drawBucketShape(random.fork("shape"), "briefBucket"),
+        ...{ maxSegmentEntries: 8, clockRates: [], keyBytes: 1e6, raftSnapshotEntries: 10_000 },
+        bucket: { everyMs: EVERY_MS, keepMs: 600 },
+        bucketBounds: { roundMsMax: NEVER_MS, sweepEveryMs: NEVER_MS, blockBytes: 300, ...bounds },
+      },
+    });
+    this.clients.isCalm = true;
+    for (const machine of this.machines) machine.dateErrorMs = dateErrorMs;
+  }
+
+  /** Does a client's step several times. */
+  async times(count: number, step: (random: SeededRandom) => Promise<unknown>): Promise<void> {
+    for (; count > 0; count--) await this.settle("a client's step", step(this.own));
+  }
+
+  order(count: number): Promise<void> {
+    return this.times(count, (random) => this.clients.order(random));
+  }
+
+  /** An order comes, and all clients do their work with it. */
+  async process(): Promise<void> {
+    const { clients, own } = this;
+    await clients.order(own);
+    await clients.bill(own);
+    await clients.work(own);
+    for (const job of JOBS) await clients.copy(job, own);
+  }
+
+  /** In the next round, the planner waits before its step 1, 2 and 3 for `work`. Resolves when its moment is written. */
+  async slowRound(work: (step: number) => Promise<unknown>): Promise<void> {
+    await this.awaitMoment();
+    let step = 0;
+    this.onStep = ({ kind }) => kind === "refresh" && ++step <= 3 ? work(step) : undefined;
+    await this.awaitObject("/moments/");
+  }
+
+  segmentsOf(name: string) {
+    return this.history.truth.state.partitions.get(name)!.segments;
+  }
+
+  /** Restores each moment that the bucket has now. */
+  async restoreEach(options: RestoreOptions = {}): Promise<void> {
+    const times = this.bucket.names().flatMap((name) => parseMomentName(name)?.timeMs ?? []);
+    for (const timeMs of times) assert.ok(await this.restore({ ...options, at: () => timeMs }));
+  }
+
+  /** Node 1 can't reach the others, and they can't reach it. */
+  isolateFirst(): void {
+    for (const other of ["n2", "n3"]) {
+      this.network.cut("n1", other);
+      this.network.cut(other, "n1");
+    }
+  }
+}
+
+function test(name: string, setting: Setting, play: (site: Play) => Promise<void>): void {
+  Deno.test(name, async () => {
+    const site = new Play(setting);
+    try {
+      await site.begin({ hasLocalRetention: false, leaders: { all: 2 }, ...setting });
+      await play(site);
+    } catch (error) {
+      if (!(error instanceof BrokenPromiseError)) throw error;
+    }
+    site.end();
+    assert.ok(site.problems.length === 0, site.problems.join("\n"));
+  });
+}
+
+test("Rule 1: a recovery waits for a second replica, whatever the bucket has", {}, async (site) => {
+  await site.order(1);
+  await site.awaitMoment();
+  site.bucket.intercept = ({ kind }) => kind === "put" ? "refused" : undefined;
+  site.onMessage = (method, _, to) => method !== (to.nodeId === 1 ? "replicate" : "fence");
+  await site.order(1);
+  site.machines[1]!.kill();
+  await site.wait(2500);
+  site.onMessage = () => true;
+  await site.order(1);
+  await site.checkOwnMessages();
+});
+
+test("Rule 2: what only the leader has is in no moment", {}, async (site) => {
+  const append = (writer: string) => site.clients.append(OUTPUTS, [{ writer }], site.own);
+  await site.awaitMoment();
+  site.onMessage = (method) => method !== "replicate";
+  append("lost").catch(() => {});
+  await site.wait(2 * EVERY_MS);
+  site.machines[1]!.kill();
+  site.onMessage = () => true;
+  await site.settle("another message gets the offset", site.insist(site.own, () => append("kept")));
+  await site.restoreEach();
+});
+
+for (const fate of ["refused", "cut"] as const) {
+  test(
+    `Rules 3, 6 and M4: an upload that is ${fate} is repeated, before any moment`,
+    {},
+    async (site) => {
+      await site.order(1);
+      await site.awaitMoment();
+      site.bucket.intercept = ({ kind, name }) =>
+        kind === "put" && name.includes("/tail/") ? fate : undefined;
+      await site.order(1);
+      await site.wait(2 * EVERY_MS);
+      site.bucket.intercept = () => undefined;
+      await site.order(1);
+      await site.awaitMoment();
+      await site.restoreEach();
+    },
+  );
+}
+
+test("Rule 4: a segment whose object has expired stays on the disks", {}, async (site) => {
+  await site.order(14);
+  await site.until("it is stored", () => site.segmentsOf(ORDERS)[0]!.stored !== null);
+  site.vanish(site.bucket.names(`${site.folder}/segments/${ORDERS}~`)[0]!);
+  await site.settle("a change", site.broker.changeSettings(ORDERS, { local_retention_bytes: "0" }));
+  await site.until("it is released", () => isReleased(site.segmentsOf(ORDERS)[0]!));
+  await site.checkOwnMessages();
+});
+
+test(
+  "Rule 5: the next leader begins without the bucket",
+  { hasLocalRetention: true },
+  async (site) => {
+    await site.order(1);
+    await site.times(1, (random) => site.clients.work(random));
+    const plain = Array(8).fill({ writer: "order" });
+    await site.times(4, (random) => site.clients.append(ORDERS, plain, random));
+    await site.until("some are released", () => site.segmentsOf(ORDERS).some(isReleased));
+    await site.wait(4 * EVERY_MS);
+    site.bucket.intercept = () => "refused";
+    site.machines[1]!.kill();
+    await site.order(1);
+  },
+);
+
+test(
+  "Rule 6: what a copy of the cluster has uploaded is neither used nor replaced",
+  {},
+  async (site) => {
+    const copy = new Play({});
+    await copy.begin({ hasLocalRetention: false, leaders: { all: 2 } });
+    await copy.times(1, (random) => copy.clients.writeKeys(random));
+    await copy.order(6);
+    const name = await copy.awaitObject(`/segments/${ORDERS}~`);
+    copy.end();
+    site.bucket.objects.set(name, copy.bucket.objects.get(name)!);
+    await site.order(6);
+    await site.wait(4 * EVERY_MS);
+    assert.equal(site.segmentsOf(ORDERS)[0]!.stored, null, "the copy's object counts as stored");
+    assert.ok(site.machines[0]!.node!.inspect().backup!.isCopy, "the copy isn't noticed");
+  },
+);
+
+test("Rule 7 and M6: a sweep leaves what any moment needs", {
+  bounds: SWEEPS,
+  hasLocalRetention: true,
+}, async (site) => {
+  await site.wait(1500);
+  await site.order(14);
+  await site.times(8, (random) => site.clients.writeBrief(random));
+  await site.awaitMoment();
+  await site.awaitObject("/sweeps/");
+  // These pieces never get an object of their segment.
+  site.bucket.intercept = ({ kind, name }) =>
+    kind === "put" && name.includes(`/segments/${TABLE}~`) && name.endsWith("-0")
+      ? "refused"
+      : undefined;
+  await site.awaitMoment();
+  await site.times(8, (random) => site.clients.writeKeys(random));
+  await site.settle("a deletion", site.broker.deleteTopic(BRIEF));
+  await site.awaitObject("/sweeps/");
+  await site.restoreEach();
+  await site.checkOwnMessages();
+});
+
+test(
+  "Rule 8 and M9: clients go on in a cluster with a folder and epochs of its own",
+  {},
+  async (site) => {
+    await site.times(2, () => site.process());
+    await site.awaitMoment();
+    const changes = site.changes.length;
+    await site.times(10, () => site.process());
+    await site.restore({
+      changes,
+      use: async (restored, seen) => {
+        await restored.goOn(site.clients, seen);
+        await restored.restoreInTurn();
+      },
+    });
+    assert.equal(site.restores.whole, 1);
+  },
+);
+
+test("Rule 9: a compacted log is uploaded, though the one before it was", {}, async (site) => {
+  await site.settle(
+    "a change",
+    site.broker.changeSettings(TABLE, { min_compaction_lag_ms: "1500" }),
+  );
+  await site.times(12, (random) => site.clients.writeKeys(random));
+  await site.until("it is stored", () => site.segmentsOf(TABLE)[0]!.stored !== null);
+  assert.equal(site.segmentsOf(TABLE)[0]!.generation, 0);
+  await site.until("it is compacted", () => site.segmentsOf(TABLE)[0]!.generation > 0);
+  await site.awaitMoment();
+  await site.restore();
+});
+
+test("Rule 10: a position comes back inside a partition that was silent", {
+  bounds: { silentMs: 500 },
+  leaders: { all: 1, [ORDERS]: 2 },
+}, async (site) => {
+  await site.times(1, () => site.process());
+  await site.awaitMoment();
+  site.onStep = ({ to }) => to === 2 ? Promise.reject(new Error("no answer")) : undefined;
+  await site.times(1, () => site.process());
+  const { timeMs } = parseMomentName(await site.awaitObject("-partial"))!;
+  await site.restore({ at: () => timeMs });
+  assert.equal(site.restores.partial, 1);
+});
+
+test("M1 and M3: clients work between all questions of a round", {}, async (site) => {
+  await site.times(1, () => site.process());
+  await site.slowRound(() => site.process());
+  await site.restore();
+});
+
+test("M1: a queue is older than what its workers have written", {
+  leaders: { all: 1, [ORDERS]: 2 },
+}, async (site) => {
+  await site.order(4);
+  await site.awaitMoment();
+  // In step 3, node 1 has answered for the outputs when node 2 is asked for the queue.
+  let asked = 0;
+  site.onStep = ({ kind }) =>
+    kind === "ends" && ++asked === 2 ? site.clients.work(site.own) : undefined;
+  await site.awaitObject("/moments/");
+  assert.ok(site.history.finishedMs.size > 0);
+  await site.restore();
+});
+
+test(
+  "M2: a leader that was deposed gives no answer for a moment",
+  { leaders: { all: 1 } },
+  async (site) => {
+    await site.awaitMoment();
+    const { promise: resumed, resolve: resume } = Promise.withResolvers<undefined>();
+    let isHeld = false;
+    site.bucket.intercept = ({ from, kind }) => {
+      if (from !== "n1") return "refused";
+      if (kind !== "nowMs" || isHeld) return;
+      isHeld = true;
+      return resumed;
+    };
+    await site.order(1);
+    await site.until("a round begins", () => isHeld);
+    site.machines[0]!.pause();
+    site.isolateFirst();
+    await site.order(1);
+    await site.wait(10);
+    site.onStep = ({ from, to }) =>
+      from === 1 && to ? Promise.reject(new Error("cut off")) : undefined;
+    resume(undefined);
+    site.machines[0]!.resume();
+    await site.wait(EVERY_MS);
+    await site.restore();
+  },
+);
+
+test("M3: what is open is ended as the coordinator has decided", {
+  leaders: { all: 2, [CURSORS_TOPIC]: 1 },
+}, async (site) => {
+  await site.order(1);
+  await site.times(1, (random) => site.clients.copy(JOBS[0], random));
+  await site.order(1);
+  // Job b is undecided. Job a is committed, and no partition has heard of that.
+  site.clients.copy(JOBS[1], site.own, () => new Promise(() => {}));
+  await site.wait(100);
+  site.onMessage = (method) => method !== "endTransactions";
+  await site.times(1, (random) => site.clients.copy(JOBS[0], random));
+  await site.awaitMoment();
+  await site.restore({ use: (restored, seen) => restored.goOn(site.clients, seen) });
+});
+
+test(
+  "M5: a planner that stood still leaves no moment whose segments are gone",
+  { bounds: SWEEPS },
+  async (site) => {
+    const { promise: resumed, resolve: resume } = Promise.withResolvers<undefined>();
+    await site.times(2, (random) => site.clients.writeBrief(random));
+    let isHeld = false;
+    site.bucket.intercept = ({ kind, name }) => {
+      if (isHeld || kind !== "put" || !name.includes("/moments/")) return;
+      if (!site.bucket.names().some((other) => other.includes("/tail/"))) return;
+      isHeld = true;
+      site.machines[0]!.pause();
+      return resumed;
+    };
+    await site.until("a moment is on its way", () => isHeld);
+    await site.settle("a deletion", site.insist(site.own, (broker) => broker.deleteTopic(BRIEF)));
+    for (let sweeps = 0; sweeps < 4; sweeps++) await site.awaitObject("/sweeps/");
+    resume(undefined);
+    site.machines[0]!.resume();
+    await site.wait(10);
+    await site.restore({ at: ([oldest]) => oldest! });
+  },
+);
+
+test("M6: compaction replaces a position between step 2 and step 3", {}, async (site) => {
+  const step = async () => {
+    await site.clients.order(site.own);
+    await site.clients.bill(site.own);
+  };
+  await site.times(2, step);
+  await site.slowRound(async (number) => {
+    while (number === 3 && site.segmentsOf(CURSORS_TOPIC)[0]!.generation === 0) {
+      await step();
+      await sleep(site.clock, 20);
+    }
+  });
+  await site.restore();
+});
+
+test(
+  "M7: a time is the bucket's, whatever the nodes' clocks say",
+  { dateErrorMs: -300_000 },
+  async (site) => {
+    await site.awaitObject("/moments/");
+    await site.order(1);
+    await site.wait(2 * EVERY_MS);
+    await site.restoreEach();
+  },
+);
+
+test("M8: what comes back after eight days is not deleted for its age", {}, async (site) => {
+  await site.times(6, () => site.process());
+  await site.awaitMoment();
+  await site.restore({
+    laterMs: 8 * DAY_MS,
+    use: async (restored, seen) => {
+      await restored.wait(2000);
+      const later = await look(restored, site.history, { isQueueAsked: false });
+      for (const problem of checkSame(seen, later)) restored.fail(problem);
+    },
+  });
+  assert.equal(site.restores.whole, 1);
+});
