@@ -128,7 +128,8 @@ async function findByTest(
   const command = new Deno.Command(Deno.execPath(), { args, cwd: copy, env: { NO_COLOR: "1" } });
   const { stdout, stderr } = await command.output();
   const report = new TextDecoder().decode(stdout) + new TextDecoder().decode(stderr);
-  const why = /^(?:error|Caused by): (AssertionError.*)$/m.exec(report)?.[1];
+  // It is suppressed if the cleanup fails, too.
+  const why = /^(?:error|Caused by): ((?:Assertion|Suppressed)Error.*)$/m.exec(report)?.[1];
   const outside = why === undefined ? null : { seed: 0, why };
   return { name, inside: null, outside, isFound: outside !== null, report };
 }

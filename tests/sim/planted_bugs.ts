@@ -10,6 +10,7 @@
 
 import type { SituationName } from "./failovers.ts";
 import { PLANTED_FAILOVER_BUGS } from "./planted_failover_bugs.ts";
+import { PLANTED_BUCKET_BUGS } from "./planted_bucket_bugs.ts";
 import { PLANTED_COMPACTION_BUGS } from "./planted_compaction_bugs.ts";
 import { PLANTED_TRANSACTION_BUGS } from "./planted_transaction_bugs.ts";
 import { PLANTED_QUEUE_BUGS } from "./planted_queue_bugs.ts";
@@ -78,6 +79,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
   ...PLANTED_COMPACTION_BUGS,
   ...PLANTED_TRANSACTION_BUGS,
   ...PLANTED_QUEUE_BUGS,
+  ...PLANTED_BUCKET_BUGS,
   fenceNotDurable: {
     rule: "a replica makes the fence durable before it answers",
     edits: [{

@@ -13,6 +13,7 @@ import {
   parseSegmentObjectName,
   readMoment,
 } from "../../../server/bucket/mod.ts";
+import { RestoreError } from "../../../server/restore/mod.ts";
 import { crc32cByTables as crc32c } from "../../../storage/mod.ts";
 import { sleep } from "../../../world/mod.ts";
 import type { BucketRequest, SimObject } from "../world/mod.ts";
@@ -21,7 +22,7 @@ import { Clients, type Topics } from "./clients.ts";
 import { BucketHistory } from "./history.ts";
 import { look } from "./look.ts";
 import { RestoredSite } from "./restored_site.ts";
-import { Site, type SiteOptions } from "./site.ts";
+import { BrokenPromiseError, Site, type SiteOptions } from "./site.ts";
 
 /** Without faults, a whole moment comes within this simulated time. */
 const MOMENT_MS_MAX = 30_000;
@@ -170,6 +171,10 @@ export class BackedUpSite extends Site {
     }, { objects, folder, dateErrorMs, wallMs: this.clock.wallMs() + laterMs });
     try {
       return await this.#restoreAt(site, options, vanished);
+    } catch (error) {
+      if (!(error instanceof RestoreError)) throw error;
+      site.fail(error.message);
+      throw new BrokenPromiseError(error.message);
     } finally {
       site.end();
       this.transcript.add("restore", `after ${changes} changes: ${site.transcript.digest}`);

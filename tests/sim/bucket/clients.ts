@@ -84,7 +84,7 @@ export class Clients {
       const leader = leaders[name] ?? leaders["all"];
       const nodes = leader && [leader, ...[1, 2, 3].filter((node) => node !== leader)];
       const assigned = nodes ? Array(partitions).fill(nodes) : undefined;
-      return broker.register(name, { partitions, settings, assigned });
+      return broker.createTopic(name, { partitions, settings, assigned });
     };
     const local = hasLocalRetention ? { local_retention_bytes: "0" } : {};
     const compact = { cleanup_policy: "compact", delete_retention_ms: "2000" };
@@ -158,10 +158,12 @@ export class Clients {
     const invoices = messages.map(({ offset }) => ({ writer: BILLING, input: offset }));
     await this.append(OUTPUTS, invoices, random);
     const move = this.#history.move(BILLING, next);
-    await this.#site.call(
+    const offsets = [{ partition: ORDERS, offset: next, leaderEpoch: -1, metadata: "" }];
+    const [error] = await this.#site.call(
       random,
-      (broker) => broker.moveCursor(ORDERS, { cursor: BILLING, offset: next }),
+      ({ groups }) => groups.commit(BILLING, NOBODY, offsets),
     );
+    if (error !== null) throw error;
     move.doneMs = this.#site.clock.nowMs();
     return true;
   }

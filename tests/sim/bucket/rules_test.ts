@@ -67,11 +67,16 @@ class Play extends BackedUpSite {
     for (const job of JOBS) await clients.copy(job, own);
   }
 
-  /** In the next round, the planner waits before its step 1, 2 and 3 for `work`. Resolves when its moment is written. */
+  /** In the next round, the planner waits before each step for `work`. Resolves when its moment is written. */
   async slowRound(work: (step: number) => Promise<unknown>): Promise<void> {
     await this.awaitMoment();
-    let step = 0;
-    this.onStep = ({ kind }) => kind === "refresh" && ++step <= 3 ? work(step) : undefined;
+    // It tells the nodes when a round begins.
+    let step: number | null = null;
+    this.onStep = ({ kind }) => {
+      if (kind === "withhold") step = 0;
+      if (kind === "refresh" && step !== null) return work(++step);
+    };
+    await this.order(1);
     await this.awaitObject("/moments/");
   }
 
@@ -144,6 +149,7 @@ for (const fate of ["refused", "cut"] as const) {
         kind === "put" && name.includes("/tail/") ? fate : undefined;
       await site.order(1);
       await site.wait(2 * EVERY_MS);
+      await site.restore();
       site.bucket.intercept = () => undefined;
       await site.order(1);
       await site.awaitMoment();
@@ -271,13 +277,10 @@ test("M1 and M3: clients work between all questions of a round", {}, async (site
 test("M1: a queue is older than what its workers have written", {
   leaders: { all: 1, [ORDERS]: 2 },
 }, async (site) => {
-  await site.order(4);
-  await site.awaitMoment();
   // In step 3, node 1 has answered for the outputs when node 2 is asked for the queue.
-  let asked = 0;
-  site.onStep = ({ kind }) =>
-    kind === "ends" && ++asked === 2 ? site.clients.work(site.own) : undefined;
-  await site.awaitObject("/moments/");
+  const work = () => site.clients.order(site.own).then(() => site.clients.work(site.own));
+  site.onStep = ({ kind }) => kind === "ends" ? work() : undefined;
+  await site.awaitMoment();
   assert.ok(site.history.finishedMs.size > 0);
   await site.restore();
 });

@@ -1,0 +1,200 @@
+/**
+ * The planted bugs (`planted_bugs.ts`) of the rules of the bucket. Each is found by the test that plays its rule's schedule.
+ *
+ * @module
+ */
+
+import type { Edit, PlantedBug } from "./planted_bugs.ts";
+
+const PLANNER = "server/bucket/planner.ts";
+const SURVEY = "server/bucket/survey.ts";
+const SWEEP = "server/bucket/sweep.ts";
+const UPLOADER = "server/bucket/uploader.ts";
+const CLOSING = "server/restore/closing_segment.ts";
+const COORDINATOR = "server/restore/coordinator_state.ts";
+const PLAN = "server/restore/plan.ts";
+const PARTITION = "server/restore/restored_partition.ts";
+
+/** `filter`: a part of the name of the test that finds it. */
+function bug(rule: string, filter: string, ...edits: Edit[]): PlantedBug {
+  const test = { file: "tests/sim/bucket/rules_test.ts", filter };
+  return { rule, edits, scenario: "briefBucket", test, seedsMax: 1 };
+}
+
+/** By name. */
+export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
+  bucketVotes: bug("rule 1: the bucket never votes", "Rule 1:", {
+    file: "server/services.ts",
+    from: "    this.#failover = new Failover({",
+    to: `const { fence } = link;
+      link.fence = (node, target) => fence(node, target).catch(async () => {
+        const newest = (await bucket.listMoments(objects.store, clusterId)).at(-1);
+        const { partitions } = await bucket.readMoment(objects, newest.name);
+        const { bytes, second } = partitions.find(({ name }) => name === target.partition);
+        const end = { length: second.position, entries: second.offset, bytes };
+        return { ...end, isCertain: true, cursor: null, listsFrom: null, transactions: null };
+      });
+      this.#failover = new Failover({`,
+  }),
+  uncommittedUploaded: bug("rule 2: only committed records go there", "Rule 2:", {
+    file: "server/bucket/backup.ts",
+    from: "const { bytes, offset, position } = led.writer.committed;",
+    to: "const { payloadBytes: bytes, endOffset: offset, endPosition: position } = led.writer.log;",
+  }),
+  failedUploadSkipped: bug("rule 3: a piece counts only after a good answer", "that is refused", {
+    file: PLANNER,
+    from: "      if (isDone) {",
+    to: `this.#covered.set(keyOf(name, segment.number), endIn(partition, segment));
+      if (isDone) {`,
+  }),
+  releasedWithoutLook: bug("rule 4: a local copy goes only after a fresh look", "Rule 4:", {
+    file: "server/bucket/tiers.ts",
+    from: "    const problem = sharingProblem();",
+    to: `if (segment.stored) return await this.#propose({ kind: "releaseSegments", folder }, due);
+      const problem = sharingProblem();`,
+  }),
+  producersReleased: bug("rule 5: appends never need the bucket", "Rule 5:", {
+    file: "server/metadata/stored.ts",
+    from: "  return segment.number >= segments.at(-2)!.number ||",
+    to:
+      "  if (segment.count !== null) return false;\n  return segment.number >= segments.at(-2)!.number ||",
+  }),
+  timeoutCountsAsDone: bug("rule 6: after a timeout the object is compared", "that is cut", {
+    file: UPLOADER,
+    from: "found = mayBeThere ? await this.#look(name) : null;",
+    to: "found = mayBeThere ? own : null;",
+  }),
+  otherBytesAccepted: bug("rule 6: … and after a 412", "Rule 6:", {
+    file: UPLOADER,
+    from: "if (found.lengthBytes === lengthBytes && found.checksum === checksum) return found;",
+    to: "return { checksum, lengthBytes };",
+  }),
+  sweptByNewestMetadata: bug("rule 7: the sweep goes by the oldest metadata", "Rule 7", {
+    file: SWEEP,
+    from: "id !== null && oldest.isGone(id) ?",
+    to: "id !== null && this.#context.metadata.state.isGone(id) ?",
+  }),
+  tailsSweptByNewestMetadata: bug("rule 7: … for tails, too", "Rule 7", {
+    file: SWEEP,
+    from: "await this.#deleteTails(oldest);",
+    to: "await this.#deleteTails(this.#context.metadata.state);",
+  }),
+  unknownObjectsSwept: bug("rule 7: … and what that doesn't know isn't gone", "Rule 7", {
+    file: SWEEP,
+    from: "id !== null && oldest.isGone(id) ?",
+    to: "id !== null && infoOf(oldest, id) === undefined ?",
+  }),
+  sameIdAfterRestore: bug("rule 8: a restored cluster has a new id", "Rule 8", {
+    file: "server/restore/restore.ts",
+    from: "  foundCluster(identity, random);",
+    to: "  foundCluster(identity, random);\n  identity.clusterId = plan.backup.clusterId;",
+  }),
+  noNumbersSkipped: bug("rule 8: … and skips the numbers that clients may know", "Rule 8", {
+    file: PLAN,
+    from: "export const SKIPPED_SEGMENTS = 1000;",
+    to: "export const SKIPPED_SEGMENTS = 1;",
+  }),
+  compactedCountsAsStored: bug("rule 9: a log is stored only in its own generation", "Rule 9:", {
+    file: "server/metadata/rewrites.ts",
+    from: "    stored: null,",
+    to: "",
+  }),
+  cursorBehindEnd: bug("rule 10: a restored cursor never points behind the end", "Rule 10:", {
+    file: COORDINATOR,
+    from: "offset: Math.min(offset, end)",
+    to: "offset",
+  }),
+  errorInSuccessIgnored: {
+    ...bug("rule 11: a success can be an error", "", {
+      file: "world/real/s3/client.ts",
+      from: "  const isGood = status >= 200 && status < 300;",
+      to: "  const isGood = status >= 200 && status < 300;\n  if (isGood) return null;",
+    }),
+    // The simulated bucket stands in for this code.
+    test: { file: "world/real/s3/store_test.ts", filter: "(rule 11)" },
+  },
+  cursorsAskedLast: bug("M1: the topic of cursors answers before the messages", "M1 and M3", {
+    file: SURVEY,
+    from: `    await this.#ask(others, "second", LATER_STEP_MS);`,
+    to: `await this.#ask(others, "second", LATER_STEP_MS);
+      await this.#confirm();
+      if (cursors === undefined) return;
+      await this.#ask([cursors], "second", LATER_STEP_MS);
+      cursors.first = cursors.second;`,
+  }),
+  queuesBySecondAnswers: bug("M1: … and so do queues", "M1: a queue", {
+    file: PLAN,
+    from: "const { first, firstSegment, second } = answered",
+    to: "const { second: first, firstSegment, second } = answered",
+  }),
+  deposedLeaderAsked: bug("M2: metadata is confirmed before each step", "M2:", {
+    file: SURVEY,
+    from: "return this.#context.metadata.refresh({ timeoutMs: REQUEST_TIMEOUT_MS });",
+    to: "return Promise.resolve();",
+  }, {
+    file: PLANNER,
+    from: "    await this.#confirm();\n    const snapshot =",
+    to: "    const snapshot =",
+  }),
+  unknownCommitStays: bug("M3: no commit that the topic of cursors doesn't know", "M1 and M3", {
+    file: PLAN,
+    from: "  await cutUnknownCommits(partitions, { coordinator, records });",
+    to: "",
+  }),
+  decidedCommitAborted: bug("M3: … what is open ends as that says", "M3: what is open", {
+    file: CLOSING,
+    from: "isCommit: isCommitted(open.transaction)",
+    to: "isCommit: false",
+  }),
+  transactionStaysOpen: bug("M3: … and nothing stays open", "M3: what is open", {
+    file: CLOSING,
+    from: "of [...table?.openTransactions() ?? []]) {",
+    to: "of []) {",
+  }),
+  momentBeforeUploads: bug("M4: all that a moment names is in the bucket", "that is refused", {
+    file: PLANNER,
+    from: "failed ??= upload;",
+    to: "failed = undefined;",
+  }),
+  roundWithoutEnd: bug("M5: a round ends within an hour", "M5:", {
+    file: PLANNER,
+    from: "- startMs > this.#context.roundMsMax;",
+    to: "- startMs > Infinity;",
+  }),
+  newerFormRestored: bug("M6: segments come back as they were before step 1", "M6: compaction", {
+    file: PLANNER,
+    from: "snapshot, indexBefore: survey.indexBefore,",
+    to: "snapshot, indexBefore: this.#context.machine.index,",
+  }),
+  neededTailSwept: bug("M6: … and their tails stay while a moment needs them", "Rule 7", {
+    file: SWEEP,
+    from: "if (await this.#lengthOf(piece) < Math.min(piece.to, sealedLength ?? Infinity)) return;",
+    to: "",
+  }),
+  timeOfPlanner: bug("M7: times are the bucket's", "M7:", {
+    file: PLANNER,
+    from: "const toldMs = Math.floor(await store.nowMs());",
+    to: "const toldMs = Math.floor(clock.wallMs());",
+  }),
+  segmentsAgeInBucket: bug("M8: ages stand still until the restore", "M8:", {
+    file: PARTITION,
+    from: "sealedMs: later(segment.sealedMs)",
+    to: "sealedMs: segment.sealedMs",
+  }),
+  groupsAgeInBucket: bug("M8: … also those of groups", "M8:", {
+    file: COORDINATOR,
+    from: "{ ...note, committedMs: wallMs }",
+    to: "note",
+  }),
+  producerIdKept: bug("M9: transactional ids get new producer ids", "Rule 8", {
+    file: "server/transactions/transactional_id.ts",
+    from:
+      "    saved.producer = { producerId: moment.newProducerId(), epoch: 0 };\n    saved.previous = null;\n    this.#touch(moment);",
+    to: "    saved.previous = null;\n    this.#touch(moment);",
+  }),
+  gapRefused: bug("M9: … and a known producer may leave a gap", "Rule 8", {
+    file: CLOSING,
+    from: "    table.allowGaps();",
+    to: "",
+  }),
+};
