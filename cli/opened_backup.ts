@@ -45,7 +45,9 @@ export async function withPlan<T>(
     return await use(await planRestore(backup, { atMs: at, topic }));
   } catch (error) {
     if (!(error instanceof ObjectStoreError)) throw error;
-    const advice = error.kind === "archived" ? " Have the bucket make it readable first." : "";
+    const advice = error.kind === "archived"
+      ? " Have the bucket make it readable. If it is an old segment, --download needed restores without it."
+      : "";
     throw new FailureError(`Can't read ${from}: ${error.message.replace(/\.$/, "")}.${advice}`);
   } finally {
     store.close();

@@ -67,7 +67,9 @@ export class BackupRecords {
   readonly #ranks: Map<string, number> = new Map();
   /** By {@link keyOf}. */
   readonly #spans: Map<string, Span[]> = new Map();
-  /** How often the tail was listed, and how many objects were lost when that began last. */
+  /** Objects that can't be read at once. They fail a read only if nothing else has their records. */
+  readonly #archived: Map<string, unknown> = new Map();
+  /** How often the tail was listed, and how many objects were unusable when that began last. */
   #listed = { times: 0, lost: 0 };
 
   /** @param options.tails Names of tail objects that a list may lack. */
@@ -93,14 +95,15 @@ export class BackupRecords {
       });
       await eachAtOnce(long, SEGMENTS_TOGETHER, (read) => read());
       const rest = unread().filter(({ id }) => id.generation === 0);
-      if (rest.length === 0) return;
+      if (rest.length === 0) break;
       if (this.#listed.times === 0) await this.#listTails();
       await this.#readParts(await this.#partsInTails(rest), take, REQUESTS_MAX);
       // The cluster may still run. Its sweep deletes pieces that it has put into other objects, also during a list.
       const { lost, times } = this.#listed;
-      if (unread().length === 0 || (times > 1 && lost === this.lostObjects.size)) return;
+      if (unread().length === 0 || (times > 1 && lost === this.#unusable)) break;
       await this.#listTails();
     }
+    for (const wanted of unread()) this.#mustNotBeArchived(wanted);
   }
 
   /** Reads all that the backup has of one segment, also behind gaps. Returns whether there were none. */
@@ -117,15 +120,31 @@ export class BackupRecords {
   async findMissing<W extends Wanted>(all: readonly W[]): Promise<W[]> {
     const { clusterId, store } = this.#backup, listed = new Set<string>(), missing: W[] = [];
     for (const folder of new Set([clusterId, ...all.flatMap(({ stored }) => stored ?? [])])) {
-      for await (const { name } of listObjects(store, `${folder}/segments/`)) listed.add(name);
+      for await (const { isArchived, name } of listObjects(store, `${folder}/segments/`)) {
+        if (!isArchived) listed.add(name);
+      }
     }
     if (this.#listed.times === 0) await this.#listTails();
     await eachAtOnce(all, REQUESTS_MAX, async (wanted) => {
       if (this.#objectsOf(wanted).some((name) => listed.has(name))) return;
       if ((this.#cover(wanted).at(-1)?.to ?? 0) >= wanted.end) return;
-      if ((await this.#partsInObject(wanted)).length === 0) missing.push(wanted);
+      if ((await this.#partsInObject(wanted)).length > 0) return;
+      this.#mustNotBeArchived(wanted);
+      missing.push(wanted);
     });
     return missing;
+  }
+
+  get #unusable(): number {
+    return this.lostObjects.size + this.#archived.size;
+  }
+
+  #mustNotBeArchived(wanted: Wanted): void {
+    const own = this.#objectsOf(wanted).find((name) => this.#archived.has(name));
+    // Nobody knows what an archived tail object has.
+    const isInTails = wanted.stored === null && wanted.id.generation === 0;
+    const name = own ?? (isInTails ? this.#archived.keys().find(parseTailName) : undefined);
+    if (name !== undefined) throw this.#archived.get(name);
   }
 
   #objectsOf({ id, stored }: Wanted): string[] {
@@ -179,14 +198,16 @@ export class BackupRecords {
 
   #spansOf(id: SegmentId): Span[] {
     const spans = id.generation > 0 ? [] : this.#spans.get(keyOf(id)) ?? [];
-    return spans.filter(({ object }) => !this.lostObjects.has(object))
+    return spans.filter(({ object }) =>
+      !this.lostObjects.has(object) && !this.#archived.has(object)
+    )
       .sort((a, b) => a.from - b.from);
   }
 
   /** Adds the tail objects that aren't known yet. */
   async #listTails(): Promise<void> {
     const { clusterId, store } = this.#backup, ranks = this.#ranks;
-    this.#listed = { times: this.#listed.times + 1, lost: this.lostObjects.size };
+    this.#listed = { times: this.#listed.times + 1, lost: this.#unusable };
     const listed = await Array.fromAsync(listObjects(store, `${clusterId}/tail/`));
     listed.sort((a, b) => a.modifiedMs - b.modifiedMs);
     const inList = new Set(listed.map(({ name }) => name));
@@ -242,6 +263,10 @@ export class BackupRecords {
       try {
         return await read();
       } catch (error) {
+        if (isObjectStoreError(error, "archived")) {
+          this.#archived.set(object, error);
+          break;
+        }
         const isMissing = isObjectStoreError(error, "missing");
         if (!isMissing && !(error instanceof MalformedError)) throw error;
         if (isMissing && mayBeMissing) break;

@@ -25,13 +25,13 @@ const WAIT_MS_MAX = 3_600_000;
  */
 export async function leavingInBucket(plan: RestorePlan): Promise<RestorePlan> {
   const { backup: { clusterId, store }, partitions } = plan;
-  const folders = new Set([clusterId]), listed = new Set<string>();
+  const folders = new Set([clusterId]), listed = new Map<string, { isArchived: boolean }>();
   for (const { info } of partitions) {
     for (const { stored } of info.segments) folders.add(stored ?? clusterId);
   }
   for (const folder of folders) {
     for await (const { isArchived, name } of listObjects(store, `${folder}/segments/`)) {
-      if (!isArchived) listed.add(name);
+      listed.set(name, { isArchived });
     }
   }
   const inBucket = new Map<SegmentInfo, string>();
@@ -41,9 +41,11 @@ export async function leavingInBucket(plan: RestorePlan): Promise<RestorePlan> {
     for (const segment of isInternal(info.name) ? [] : info.segments.slice(0, -1)) {
       if (segment.number >= first.segment) break;
       // An earlier cluster's folder may be deleted as soon as its objects are copied.
-      const folder = [clusterId, segment.stored ?? clusterId].find((folder) =>
-        listed.has(segmentObjectName(folder, segmentIdOf(info, segment)))
-      );
+      const objectIn = (folder: string) =>
+        listed.get(segmentObjectName(folder, segmentIdOf(info, segment)));
+      const found = [clusterId, segment.stored ?? clusterId].filter(objectIn);
+      // An archive may take a day to give an object back. Only its readers wait for that.
+      const folder = found.find((folder) => !objectIn(folder)!.isArchived) ?? found[0];
       if (folder === undefined) continue;
       inBucket.set(segment, folder);
       bytes -= segment.bytes!;

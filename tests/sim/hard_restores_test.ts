@@ -9,6 +9,7 @@ import type { Broker } from "../../server/broker/mod.ts";
 import { messagesOf } from "../../server/messages/mod.ts";
 import {
   Backup,
+  leavingInBucket,
   planRestore,
   readCommitted,
   restore,
@@ -163,6 +164,8 @@ Deno.test("A lost tail object costs only its own messages", async () => {
     added.push(tails().filter((name) => !before.includes(name)));
   }
   loseAll();
+  for (const name of added[1]!) bucket.archive(name);
+  await assert.rejects(bringBack(), { kind: "archived" });
   for (const name of added[1]!) bucket.objects.delete(name);
   assert.deepEqual(await bringBack(), [[1, 2]]);
   await put(1);
@@ -171,21 +174,25 @@ Deno.test("A lost tail object costs only its own messages", async () => {
 });
 
 Deno.test("A bucket that fails, or has archived an object, leaves no hole", async () => {
-  const { bringBack, bucket, finish, keysFrom, loseAll, nextMoment, put } = await backedUp("fails");
-  await put(10);
+  const cluster = await backedUp("fails");
+  const { bringBack, bucket, finish, keysFrom, loseAll, nextMoment, put } = cluster;
+  await put(12);
   await nextMoment();
   loseAll();
+  for (const name of bucket.names()) if (name.includes("/tail/")) bucket.objects.delete(name);
   const name = bucket.names().find((name) => name.includes("/segments/t~1/"))!;
   const object = bucket.objects.get(name)!;
   bucket.archive(name);
   await assert.rejects(bringBack(), { kind: "archived" });
+  const { inBucket } = await cluster.clock.settle(cluster.plan().then(leavingInBucket));
+  assert.equal(inBucket!.size, 3, "without a download, it stays where it is");
   bucket.objects.set(name, object);
   bucket.intercept = (request) => request.name === name ? "refused" : undefined;
   await assert.rejects(bringBack(), { kind: "unavailable" });
   let requests = 0;
   bucket.intercept = ({ from }) => from === "restore" && ++requests % 2 === 0 ? "lost" : undefined;
   assert.deepEqual(await bringBack(), []);
-  assert.deepEqual(await keysFrom(0), upTo(10));
+  assert.deepEqual(await keysFrom(0), upTo(12));
   finish();
 });
 
@@ -196,6 +203,8 @@ Deno.test("After a restore, taken jobs are free, and delayed ones keep their tim
   await put(3);
   assert.deepEqual(await take("a", 2), [4, 5]);
   assert.ok(await say("a", "accept", 4));
+  // A new leader goes on with a lease that was extended.
+  assert.ok(await say("a", "extend", 5));
   await nextMoment();
   loseAll();
   await bringBack();
