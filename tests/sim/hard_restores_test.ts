@@ -5,7 +5,7 @@
  */
 
 import assert from "node:assert/strict";
-import type { Broker } from "../../server/broker/mod.ts";
+import type { Broker, ClusterBroker } from "../../server/broker/mod.ts";
 import { messagesOf } from "../../server/messages/mod.ts";
 import {
   Backup,
@@ -18,6 +18,7 @@ import {
 } from "../../server/restore/mod.ts";
 import { crc32cByTables as crc32c } from "../../storage/mod.ts";
 import type { Disk } from "../../world/mod.ts";
+import { producedBatch } from "../helpers/messages/mod.ts";
 import { STEP_MS_MAX } from "./directed_cluster.ts";
 import { Gate, ProcessDisk } from "./process_world.ts";
 import { setUp } from "./queues/directed.ts";
@@ -312,5 +313,49 @@ Deno.test("A moment that lacks a partition is restored only on request, and no c
   await start();
   assert.equal((await call((broker) => broker.offsets(name))).next, 1);
   assert.equal((await call((broker) => broker.cursorsOf(name))).get("billing"), 1);
+  finish();
+});
+
+Deno.test("A restore without a download reads only the object that knows the producers, and ends their transaction", async () => {
+  const cluster = await backedUp("no download");
+  const { bucket, call, clock, finish, first, keysFrom, partition, put, shape, wait } = cluster;
+  await put(23);
+  const transactionalId = "open", start = { timeoutMs: 600_000, owner: "" };
+  const producer = await call((broker) =>
+    (broker as ClusterBroker).transactionCalls.init(transactionalId, start)
+  );
+  const batch = producedBatch({ ...producer, isTransactional: true });
+  await call((broker) =>
+    broker.openAppends().append("t", batch, { transactionalId, mayAdd: true })
+  );
+  await wait(10 * EVERY_MS);
+  assert.deepEqual([partition().producersSegment, partition().segments.length], [6, 7]);
+  cluster.loseAll();
+  bucket.objects.delete(
+    bucket.names().find((name) => name.includes("/segments/t~1/0/0000000001-"))!,
+  );
+  for (const name of bucket.names()) if (name.includes("/tail/")) bucket.objects.delete(name);
+  const read = new Set<string>();
+  bucket.intercept = ({ kind, name }) => {
+    if (kind === "get" && bucket.objects.has(name)) {
+      read.add(/t~1\/0\/0+(\d+)-/.exec(name)?.[1] ?? "");
+    }
+    return kind === "copy" ? "refused" : undefined;
+  };
+  const plan = await clock.settle(cluster.plan().then(leavingInBucket));
+  const disk = first.drive.mount(), random = new SeededRandom("restore");
+  const { holes } = await clock.settle(
+    restore(plan, { disk, clock, random }, { nodeId: 1, limits: shape.storage }),
+  );
+  await clock.settle(disk.close());
+  assert.deepEqual([[...read].join(""), holes.map(({ endOffset }) => endOffset)], ["6", [4]]);
+  first.freeBytes = 0.5e9;
+  assert.ok(await cluster.start(), first.refusal);
+  assert.deepEqual(await keysFrom(4), upTo(23, 4));
+  assert.equal(partition().segments.filter(({ replicas }) => replicas.length === 0).length, 5);
+  first.freeBytes = Infinity;
+  await clock.runUntil(() => partition().segments.every(({ replicas }) => replicas.length > 0), {
+    maxMs: STEP_MS_MAX,
+  });
   finish();
 });
