@@ -228,6 +228,8 @@ export function settingsText(settings: TopicSettings): string {
 export interface OldDataReport {
   /** Whether this node has one. */
   has_bucket: boolean;
+  /** Whether the cluster's own folder has a moment, as far as this node has heard. */
+  has_moment: boolean;
   /** The segments without a replica, and their payload. */
   released_segments: number;
   released_bytes: number;

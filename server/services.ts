@@ -386,7 +386,10 @@ export class Services {
         store,
         repair: () => this.#repair.progress,
         bucket: () => guard ? bucketReport(guard.health, this.#backup!.status) : null,
-        tiers: () => this.#tiers?.problems ?? null,
+        tiers: () =>
+          this.#tiers
+            ? { waiting: this.#tiers.problems, hasMoment: this.#backup!.status.momentMs !== null }
+            : null,
         scrub: () => this.#scrub.progress,
         compaction: () => {
           const { report } = this.#compactor;

@@ -21,7 +21,7 @@
  * | `scrub` | passes, segments, bytes, segments_left, rotten, rotten_own: the search for corruption (repair/scrub.ts) |
  * | `compaction` | running, runs, failed, read_bytes, removed_bytes, dirty_bytes, waiting, keyless (compaction/compactor.ts) |
  * | `bucket` | url, behind_ms, pending_bytes, problem and more (client/report_types.ts); null without one |
- * | `old_data` | has_bucket, released_segments, released_bytes, returning_segments, in_other_folders, waiting (reports/old_data_report.ts) |
+ * | `old_data` | has_bucket, has_moment, released_segments, released_bytes, returning_segments, in_other_folders, waiting (reports/old_data_report.ts) |
  * | `disk_full` | whether the disk was full at a recent append: the node leads nothing until there is room |
  * | `storage_failure` | why the storage refuses writes until a restart; null while it works. Such a node's view of other nodes is outdated |
  * | `cursors` | trimmed_entries, trimmed: [{topic, cursor, entries}]: entries that were trimmed before a named cursor reached them (groups/group_calls.ts) |
@@ -56,7 +56,7 @@ import type { Unpacking } from "../messages/mod.ts";
 import type { MetadataState, NodeInfo } from "../metadata/mod.ts";
 import type { RepairProgress, ScrubProgress } from "../repair/mod.ts";
 import type { AppendMeter, Segments } from "../replication/mod.ts";
-import { oldDataReport } from "./old_data_report.ts";
+import { oldDataReport, type TiersStatus } from "./old_data_report.ts";
 import { waitingPartitions } from "./transactions_report.ts";
 
 /** What the report reads. */
@@ -79,8 +79,8 @@ export interface MetricsParts {
   scrub: () => ScrubProgress;
   compaction: () => CompactionReport;
   bucket: () => BucketReport | null;
-  /** See `Tiers.problems`; `null` without a bucket. */
-  tiers: () => string[] | null;
+  /** `null` without a bucket. */
+  tiers: () => TiersStatus | null;
   queues: { now(): Promise<QueueMetrics> };
   isLost: (node: number) => boolean;
   isLive: (node: number) => boolean;
@@ -128,7 +128,7 @@ export function metricsReport(
     scrub: parts.scrub(),
     compaction: parts.compaction(),
     bucket: parts.bucket(),
-    old_data: oldDataReport(state, { clusterId: identity.clusterId, waiting: parts.tiers() }),
+    old_data: oldDataReport(state, { clusterId: identity.clusterId, tiers: parts.tiers() }),
     disk_full: parts.isDiskFull(),
     client_connections: parts.connections(),
     wrong_passwords: parts.wrongPasswords(),

@@ -7,10 +7,17 @@
 import type { NodeMetrics, OldDataReport } from "../../client/report_types.ts";
 import { isReleased, localRetentionOf, type MetadataState } from "../metadata/mod.ts";
 
-/** `waiting`: see `Tiers.problems`; `null` on a node without a bucket. */
+/** What a node with a bucket knows besides metadata. */
+export interface TiersStatus {
+  /** See `Tiers.problems`. */
+  waiting: string[];
+  hasMoment: boolean;
+}
+
+/** `tiers`: `null` on a node without a bucket. */
 export function oldDataReport(
   state: MetadataState,
-  { clusterId, waiting }: { clusterId: string | null; waiting: string[] | null },
+  { clusterId, tiers }: { clusterId: string | null; tiers: TiersStatus | null },
 ): OldDataReport {
   const counts = { released_segments: 0, released_bytes: 0, returning_segments: 0 };
   const others: Record<string, number> = {};
@@ -28,10 +35,11 @@ export function oldDataReport(
     }
   }
   return {
-    has_bucket: waiting !== null,
+    has_bucket: tiers !== null,
+    has_moment: tiers?.hasMoment ?? false,
     ...counts,
     in_other_folders: others,
-    waiting: waiting ?? [],
+    waiting: tiers?.waiting ?? [],
   };
 }
 
@@ -44,11 +52,15 @@ export function oldDataLines({ old_data: report }: NodeMetrics): string[] {
   const others = Object.entries(report.in_other_folders).map(([folder, count]) =>
     `keep the folder ${folder}: ${count} of its segments are not yet copied to this cluster's`
   );
+  // ⛔ After a restore, the old folder is the only backup until then.
+  const own = report.has_moment
+    ? "the cluster needs no folder of the bucket but its own"
+    : "keep the other folders of the bucket: this cluster's first backup is not yet whole";
   return [
     released === 0
       ? "all segments are on the disks: the bucket is needed only as a backup"
       : `${released} segments (${size}) are only in the bucket` +
         (returning > 0 ? `, and ${returning} of them are on their way back to the disks` : ""),
-    ...others.length > 0 ? others : ["the cluster needs no folder of the bucket but its own"],
+    ...others.length > 0 ? others : [own],
   ];
 }
