@@ -44,7 +44,8 @@ export const DELAY_MS: number = 30 * DAY_MS;
 export const PRODUCER_ID = 7n;
 
 const BRIEF_TOPIC = { partitions: 1, settings: { retention_entries: "4" } };
-const LEASE_MS = 3_600_000;
+/** Longer than any clock is wrong, so that no lease ends. */
+const LEASE_MS = 36_000_000;
 
 /** How the topics are made. */
 export interface Topics {
@@ -335,7 +336,7 @@ export async function read(
   return { messages, next: Math.max(offset, reader.endOffset) };
 }
 
-/** Takes orders from the queue for an hour, and returns their offsets. */
+/** Takes orders from the queue, and returns their offsets. */
 export async function take(
   { queues }: ClusterBroker,
   { count, holder }: { holder: string; count: number },
