@@ -9,8 +9,8 @@ import type { ScenarioName, SimResult } from "./simulation.ts";
 
 /** Limits a process's memory, in case a simulation never stops allocating. */
 export const V8_FLAGS = "--v8-flags=--max-old-space-size=3000";
-/** Seeds per process. Starting a process costs about as much as one seed. */
-const BATCH_SEEDS = 50;
+/** Seeds per process: a twentieth of a range, within these bounds. Until its code is optimized, a process loses some seconds. */
+const BATCH_SEEDS = { min: 50, max: 400 };
 /** A seed usually takes less than a second. One that takes so long hangs. */
 const SEED_SECONDS_MAX = 300;
 const ROOT = new URL("../..", import.meta.url).pathname;
@@ -100,8 +100,10 @@ export async function runSeedsInParallel(
 
 function* cut(ranges: Iterable<SeedRange>): Generator<SeedRange> {
   for (const range of ranges) {
-    for (let from = range.from; from <= range.to; from += BATCH_SEEDS) {
-      yield { ...range, from, to: Math.min(range.to, from + BATCH_SEEDS - 1) };
+    const share = Math.ceil((range.to - range.from) / 20);
+    const seeds = Math.min(Math.max(share, BATCH_SEEDS.min), BATCH_SEEDS.max);
+    for (let from = range.from; from <= range.to; from += seeds) {
+      yield { ...range, from, to: Math.min(range.to, from + seeds - 1) };
     }
   }
 }

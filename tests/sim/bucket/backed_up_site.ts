@@ -8,7 +8,6 @@
 import { Buffer } from "node:buffer";
 import {
   listMoments,
-  type Moment,
   parseMomentName,
   parseSegmentObjectName,
   readMoment,
@@ -23,9 +22,6 @@ import { BucketHistory } from "./history.ts";
 import { look } from "./look.ts";
 import { RestoredSite } from "./restored_site.ts";
 import { BrokenPromiseError, Site, type SiteOptions } from "./site.ts";
-
-/** Without faults, a whole moment comes within this simulated time. */
-const MOMENT_MS_MAX = 30_000;
 
 /** One change of the bucket. */
 export interface BucketChange {
@@ -59,6 +55,8 @@ export class BackedUpSite extends Site {
   readonly changes: BucketChange[] = [];
   /** How many restores were compared, and how many of them could lack something. */
   readonly restores = { whole: 0, partial: 0 };
+  /** When the round of the last whole moment began, by the bucket's clock. */
+  newestStartMs = 0;
   readonly #onLine: SiteOptions["onLine"];
   /** What each name has had. */
   readonly #contents: Map<string, Uint8Array> = new Map();
@@ -99,14 +97,7 @@ export class BackedUpSite extends Site {
   /** Waits until an object whose name has this text is written, and returns its name. Meanwhile a client writes keys. */
   async awaitObject(text: string): Promise<string> {
     let looked = this.changes.length, found: string | undefined;
-    const write = async () => {
-      for (const random = this.random.fork(`keys ${looked}`); found === undefined;) {
-        await this.clients.writeKeys(random).catch(() => {});
-        await sleep(this.clock, this.shape.bucket!.everyMs);
-      }
-    };
-    write();
-    await this.until(`an object with ${text} is written`, () => {
+    await this.#writeUntil(`an object with ${text} is written`, () => {
       for (; found === undefined && looked < this.changes.length; looked++) {
         const { name, object } = this.changes[looked]!;
         if (object !== undefined && name.includes(text)) found = name;
@@ -117,13 +108,22 @@ export class BackedUpSite extends Site {
   }
 
   /** The same for a whole moment whose round begins after now. */
-  async awaitMoment(): Promise<Moment> {
-    for (const sinceMs = this.bucket.nowMs;;) {
-      const name = await this.awaitObject("/moments/");
-      const moment = await readMoment({ store: this.bucket.copy().store(), crc32c }, name);
-      if (moment.startMs > sinceMs && parseMomentName(name)!.isWhole) return moment;
-      if (this.bucket.nowMs > sinceMs + MOMENT_MS_MAX) this.fail("no whole moment is written");
-    }
+  awaitMoment(): Promise<void> {
+    const sinceMs = this.bucket.nowMs;
+    return this.#writeUntil("a whole moment is written", () => this.newestStartMs > sinceMs);
+  }
+
+  /** An idle cluster writes nothing to its bucket. */
+  async #writeUntil(what: string, condition: () => boolean): Promise<void> {
+    const random = this.random.fork(`keys ${this.changes.length}`);
+    let isOver = false;
+    const write = async () => {
+      for (; !isOver; await sleep(this.clock, this.shape.bucket!.everyMs)) {
+        await this.clients.writeKeys(random).catch(() => {});
+      }
+    };
+    write();
+    await this.until(what, condition).finally(() => isOver = true);
   }
 
   /** Waits until the objects that have vanished are back, unless their segments are gone. */
@@ -230,6 +230,10 @@ export class BackedUpSite extends Site {
     this.transcript.add(from, `${kind} ${name}`);
     this.changes.push({ name, object, isVanished: false });
     if (object === undefined || name.includes("/probes/")) return;
+    if (parseMomentName(name)?.isWhole) {
+      const source = { store: this.bucket.copy().store(), crc32c };
+      readMoment(source, name).then(({ startMs }) => this.newestStartMs = startMs);
+    }
     if (name.endsWith("/cluster.json") && !this.bucket.hasCreateOnly) return;
     const before = this.#contents.get(name) ?? object.bytes;
     this.#contents.set(name, before);

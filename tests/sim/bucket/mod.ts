@@ -23,8 +23,9 @@ import { BrokenPromiseError } from "./site.ts";
 
 export { BUCKET_SCENARIOS, type BucketScenarioName, isBucketScenario } from "./shape.ts";
 
-/** Without faults, all that was acknowledged is in a moment after the time of so many rounds. */
+/** Without faults, all that was acknowledged is in a moment after the time of so many rounds and requests. */
 const WINDOW_ROUNDS = 2;
+const WINDOW_REQUESTS = 40;
 
 /** Runs one seed to its end. */
 export async function simulateBucket(
@@ -87,7 +88,13 @@ async function calmDown(site: BackedUpSite): Promise<number> {
   // The last one has no moment yet. A backup that takes the cluster for idle would never write one.
   await site.settle("the last order", clients.order(site.random.fork("last")));
   const sinceMs = clock.nowMs() + 1;
-  await site.wait(WINDOW_ROUNDS * shape.bucket!.everyMs + 40 * bucket.latencyMs.max);
+  const dateMs = bucket.nowMs;
+  const endMs = sinceMs + WINDOW_ROUNDS * shape.bucket!.everyMs +
+    WINDOW_REQUESTS * bucket.latencyMs.max;
+  await site.until(
+    "the window has passed",
+    () => clock.nowMs() > endMs || site.newestStartMs > dateMs,
+  );
   await site.checkOwnMessages();
   return sinceMs;
 }
@@ -99,7 +106,7 @@ async function restoreAll(
   const { isBrief, restores } = BUCKET_SCENARIOS[scenario];
   const random = site.random.fork("restores");
   const first = 1 + site.changes.findIndex(({ name }) => name.includes("/moments/"));
-  const goesOnAt = random.below(restores + 1);
+  const goesOnAt = isBrief && random.chance(0.5) ? null : random.below(restores + 1);
   for (let count = 0; count <= restores && site.problems.length === 0; count++) {
     const isLast = count === restores;
     const changes = first + random.below(site.changes.length - first + 1);
