@@ -6,6 +6,7 @@
 
 import { joinCrc32c } from "../../storage/mod.ts";
 import {
+  isObjectStoreError,
   MalformedError,
   type ObjectHead,
   type ObjectStore,
@@ -48,6 +49,12 @@ export async function checkedDigestOf(source: CheckSource, name: string): Promis
   }
   if (digest.checksum === index.digest.checksum) return digest;
   throw new MalformedError(`The object ${name} is damaged: its blocks are not those of its index.`);
+}
+
+/** Whether a look has failed since the object is missing, archived or damaged. Another look won't help. */
+export function isUnusable(error: unknown): boolean {
+  return error instanceof MalformedError || isObjectStoreError(error, "missing") ||
+    isObjectStoreError(error, "archived");
 }
 
 /** @throws {ObjectStoreError} unless the object is there now, in a storage class that can be read at once. */

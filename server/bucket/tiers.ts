@@ -9,6 +9,7 @@
 import {
   isObjectStoreError,
   type Logger,
+  MalformedError,
   type ObjectStore,
   ObjectStoreError,
   type Timer,
@@ -36,7 +37,7 @@ import {
 } from "../replication/mod.ts";
 import { mustFit } from "./bucket_reads.ts";
 import { segmentIdOf, segmentObjectName } from "./names.ts";
-import { checkedDigestOf, type CheckSource, mustBeReadable } from "./object_check.ts";
+import { checkedDigestOf, type CheckSource, isUnusable, mustBeReadable } from "./object_check.ts";
 
 /** Segments that are released, or copied, at the same time. */
 const RUNNING_MAX = 4;
@@ -49,7 +50,7 @@ const LOOK_AGE_MS_MAX = 30_000;
 /** Failures are logged at most this often, milliseconds. */
 const WARNING_MS = 30_000;
 
-/** The bucket lacks the object: the backup is to upload it again. */
+/** The object is missing or can't be read: the backup is to upload it again. */
 const MISSING = { kind: "storeSegments", folder: null } as const;
 
 /** What the tiers are made from. */
@@ -217,10 +218,9 @@ export class Tiers {
     if (problem !== null) throw new ReportedError(problem);
     const name = segmentObjectName(folder, segmentIdOf(partition, segment));
     const digest = await checkedDigestOf(this.#parts, name).catch(async (error) => {
-      if (isObjectStoreError(error, "missing")) await this.#propose(MISSING, due);
+      if (isUnusable(error)) await this.#propose(MISSING, due);
       throw error;
     });
-    mustFit(digest, segment);
     await this.#mustEqualReplicas(due, digest);
     // Those reads may have taken long.
     const lookedMs = clock.nowMs();
@@ -281,15 +281,16 @@ export class Tiers {
     if (!isRaftLeader() || folder === null || folder === clusterId) return;
     if (metadata.state.isGone(id)) return;
     const name = segmentObjectName(clusterId, id);
+    await store.copy(segmentObjectName(folder, id), name).catch((error) => {
+      // An earlier attempt may have copied it.
+      if (!isUnusable(error)) throw error;
+    });
     try {
-      await store.copy(segmentObjectName(folder, id), name);
+      mustFit(await checkedDigestOf(this.#parts, name), segment);
     } catch (error) {
-      const isLost = isObjectStoreError(error, "missing") || isObjectStoreError(error, "archived");
-      if (!isLost) throw error;
-      // The backup uploads a replica. Otherwise an earlier attempt may have copied it.
-      if (!isReleased(segment)) return await this.#propose(MISSING, due);
+      if (!isUnusable(error) || isReleased(segment)) throw error;
+      return await this.#propose(MISSING, due);
     }
-    mustFit(await checkedDigestOf(this.#parts, name), segment);
     await this.#propose({ kind: "storeSegments", folder: clusterId }, due);
   }
 
@@ -309,6 +310,7 @@ class ReportedError extends Error {}
 
 function reasonOf(error: unknown): string {
   if (error instanceof ReportedError) return error.message;
+  if (error instanceof MalformedError) return "an object in the bucket is damaged";
   return error instanceof ObjectStoreError ? STORE_REASONS[error.kind] : "the node's log says why";
 }
 

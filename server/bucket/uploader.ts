@@ -16,7 +16,13 @@ import {
   type UploadResult,
 } from "./backup_calls.ts";
 import { DataObjectWriter } from "./data_object.ts";
-import { pieceObjectName, segmentObjectName, sharedTailName } from "./names.ts";
+import {
+  parseSegmentObjectName,
+  pieceObjectName,
+  segmentObjectName,
+  sharedTailName,
+} from "./names.ts";
+import { checkedDigestOf, isUnusable } from "./object_check.ts";
 
 /** Bytes of one read. Checking and copying them takes about a tenth of a millisecond. */
 const READ_BYTES = 256 * 1024;
@@ -104,7 +110,7 @@ export class Uploader {
     if (this.conflict !== null) throw new RefusedError(this.conflict);
     const own = { lengthBytes: -1, checksum: 0 };
     let found = options.looksFirst ? await this.#look(name) : null;
-    if (found === null || found === "archived") {
+    if (found === null || found === "unusable") {
       try {
         await this.#context.store.put(name, noting(body, own), { isCreateOnly: found === null });
         return own;
@@ -112,10 +118,10 @@ export class Uploader {
         const mayBeThere = isObjectStoreError(error, "exists") ||
           (isObjectStoreError(error, "unavailable") && own.lengthBytes >= 0);
         found = mayBeThere ? await this.#look(name) : null;
-        if (found === "archived" && !options.looksFirst) {
+        if (found === "unusable" && !options.looksFirst) {
           return await this.#putOnce(name, body, { looksFirst: true });
         }
-        if (found === null || found === "archived") throw error;
+        if (found === null || found === "unusable") throw error;
       }
     }
     const { checksum, lengthBytes } = own.lengthBytes < 0 ? await fingerprintOf(body) : own;
@@ -123,13 +129,18 @@ export class Uploader {
     throw this.foundCopy(`${name} has other bytes than this cluster has for it`);
   }
 
-  async #look(name: string): Promise<Fingerprint | "archived" | null> {
+  /**
+   * `unusable`: it is archived or damaged, and is written again. ⛔ It is never deleted for that: the request may arrive once
+   * more when the new object is the only copy.
+   */
+  async #look(name: string): Promise<Fingerprint | "unusable" | null> {
     try {
       const { bytes, lengthBytes } = await this.#context.store.get(name, { last: 4 });
+      if (parseSegmentObjectName(name) !== null) await checkedDigestOf(this.#context, name);
       return { lengthBytes, checksum: getU32(bytes, 0) };
     } catch (error) {
       if (isObjectStoreError(error, "missing")) return null;
-      if (isObjectStoreError(error, "archived")) return "archived";
+      if (isUnusable(error)) return "unusable";
       throw error;
     }
   }

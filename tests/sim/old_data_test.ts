@@ -120,22 +120,27 @@ Deno.test("Each limit of the local retention counts alone, in all partitions, an
 Deno.test("Nothing leaves the disks whose object is missing, archived, damaged or another one", async () => {
   const cluster = await setUp("bad objects", "");
   const { bucket, check, clock, finish, objectOf, partition, released, set, until } = cluster;
-  await cluster.write(25);
-  await until(() => partition().segments[5]!.stored !== null);
-  const { objects } = bucket, [one, two, three, four, five] = [1, 2, 3, 4, 5].map(objectOf);
-  objects.delete(one!);
-  bucket.archive(two!);
-  objects.get(three!)!.bytes[250]! ^= 1;
-  objects.set(four!, objects.get(five!)!);
-  bucket.intercept = ({ kind, name }) => kind === "put" && name === one ? "refused" : undefined;
+  await cluster.write(29);
+  await until(() => partition().segments[6]!.stored !== null);
+  const { objects } = bucket, names = [1, 2, 3, 4, 5, 6].map(objectOf);
+  const [missing, archived, damaged, empty, other, good] = names;
+  objects.delete(missing!);
+  bucket.archive(archived!);
+  objects.get(damaged!)!.bytes[250]! ^= 1;
+  objects.set(empty!, { ...objects.get(empty!)!, bytes: new Uint8Array(0) });
+  objects.set(other!, objects.get(good!)!);
+  bucket.intercept = ({ kind, name }) =>
+    kind === "put" && names.includes(name) ? "refused" : undefined;
   await set({ local_retention_bytes: "0" });
   await clock.runFor(20_000);
-  assert.deepEqual(released(), [5]);
-  assert.match(await check(), /^node \d: segments stay on the disks: /);
+  assert.deepEqual(released(), [6]);
+  // Only a whole object with other records needs an operator: another cluster may have written it.
   bucket.intercept = () => undefined;
-  for (const name of [two, three, four]) objects.delete(name!);
   await until(() => released().length === 5);
-  assert.equal(await cluster.read(), upTo(25));
+  assert.match(await check(), /^node \d: segments stay on the disks: an object .* differs/);
+  objects.delete(other!);
+  await until(() => released().length === 6);
+  assert.equal(await cluster.read(), upTo(29));
   await clock.runFor(1000);
   assert.doesNotMatch(await check(), /stay on the disks/);
   finish();
