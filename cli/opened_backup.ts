@@ -27,7 +27,7 @@ const RETRY_NOTE_MS = 10_000;
 
 /** Plans the restore, and closes the bucket when `use` has ended. */
 export async function withPlan<T>(
-  { at, cluster, from, topic }: BackupFlags & { topic?: string | undefined },
+  { at, cluster, from, runningId, topic }: BackupFlags & { topic?: string; runningId?: string },
   { output, worker }: RestoreParts,
   use: (plan: RestorePlan) => Promise<T>,
 ): Promise<T> {
@@ -41,7 +41,10 @@ export async function withPlan<T>(
     output.error(`Trying again: ${printableText(message)}\n`);
   };
   try {
-    const backup = await Backup.open({ store, clock, crc32c, onRetry }, { clusterId: cluster });
+    const backup = await Backup.open({ store, clock, crc32c, onRetry }, {
+      clusterId: cluster,
+      runningId,
+    });
     return await use(await planRestore(backup, { atMs: at, topic }));
   } catch (error) {
     if (!(error instanceof ObjectStoreError)) throw error;

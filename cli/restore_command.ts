@@ -97,6 +97,11 @@ export function makeRestoreCommand(
     if (flags.as === undefined && command.getOptionValueSource("addr") === "cli") {
       throw new UsageError("--addr needs --topic <name> --as <new name>.");
     }
+    if (flags.topic !== undefined && !flags.as && !flags.dryRun && flags.dataDir === undefined) {
+      throw new UsageError(
+        "--topic needs --as <new name> for a running cluster, or --data-dir <path> for a new one.",
+      );
+    }
     const run = flags.dryRun
       ? (await import("./backup_inspection.ts")).describeBackup
       : flags.as === undefined
@@ -109,8 +114,10 @@ export function makeRestoreCommand(
 /** A time with a zone may be after this machine's: the bucket has its own clock. */
 function time(text: string): number {
   const ms = parseTime(text, /\dT.*(Z|[+-]\d\d:\d\d)$/.test(text) ? Infinity : Date.now());
-  if (ms === null) throw new InvalidArgumentError(`It must be in the past, like ${TIME_FORMS}.`);
-  return ms;
+  if (ms !== null) return ms;
+  throw new InvalidArgumentError(
+    `It must be in the past, like ${TIME_FORMS}. Without a Z, it is local time.`,
+  );
 }
 
 const HELP = `

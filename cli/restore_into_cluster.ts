@@ -33,7 +33,8 @@ export async function restoreIntoCluster(
   const access = accessOf(flags, passwordPrompt(output));
   const client = await WalrusClient.connect(flags.addr, { timeoutMs: TIMEOUT_MS, ...access });
   try {
-    return await withPlan(flags, parts, async (plan) => {
+    const runningId = `${(await client.metrics())["cluster_id"]}`;
+    return await withPlan({ ...flags, runningId }, parts, async (plan) => {
       output.out([momentLine(plan), ...notesOf(plan)].join(""));
       const { partitions } = plan, settings = settingsOf(partitions[0]!.info.topic);
       const topic = { name, partitions: partitions.length, settings };

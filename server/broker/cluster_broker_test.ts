@@ -61,6 +61,7 @@ class Behind {
     const config = { replicationFactor: 1, autoCreatePartitions, isAutoCreateForText };
     this.broker = new ClusterBroker({
       settings: new NodeSettings(config as NodeConfig, metadata),
+      imports: () => null,
       clock: this.clock,
       random: new SeededRandom("behind"),
       metadata,

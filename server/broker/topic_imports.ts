@@ -145,7 +145,9 @@ export class TopicImports {
     const isFull = logs.length === 0 ||
       logs.at(-1)!.log.payloadBytes >= segmentBytesOf(creation, segmentBytes);
     let timestampMs = isFull ? -1 : logs.at(-1)!.timestampMsMax;
-    let end = logs.reduce((sum, { log }) => sum + log.endOffset, partition.baseOffset);
+    // Until its first message, a partition can begin anywhere.
+    const start = logs.length === 0 ? 0 : partition.baseOffset;
+    let end = logs.reduce((sum, { log }) => sum + log.endOffset, start);
     for (; reader.next(); offset += reader.offsets) {
       if (reader.isBlank) continue;
       const header = decodeBatchHeader(reader.payload());

@@ -6,7 +6,7 @@
 
 import type { Crc32c } from "../../storage/mod.ts";
 import { type Clock, isObjectStoreError, type ObjectStore, sleep } from "../../world/mod.ts";
-import { type ListedMoment, listMoments } from "../bucket/moment.ts";
+import { type ListedMoment, listMoments, readMoment } from "../bucket/moment.ts";
 
 /** A request that gets no answer is repeated after these pauses, milliseconds. */
 const PAUSES_MS: readonly number[] = [100, 200, 500, 1000, 2000, 4000, 8000, 15_000, 30_000];
@@ -48,11 +48,14 @@ export class Backup {
    * ⛔ It never chooses among several clusters. The newest backup may be that of a node which has started with an empty disk.
    *
    * @param options.clusterId The id, or its beginning.
+   * @param options.runningId The cluster that a topic is restored into. Of several, that one is meant.
    * @throws {RestoreError | ObjectStoreError}
    */
   static async open(
     parts: BackupParts,
-    { clusterId: wanted = "" }: { clusterId?: string | undefined } = {},
+    { clusterId: wanted = "", runningId }: Partial<
+      Record<"clusterId" | "runningId", string | undefined>
+    > = {},
   ): Promise<Backup> {
     // The first request isn't repeated: a wrong address is more likely than a short outage.
     const folders = await parts.store.folders("");
@@ -61,13 +64,10 @@ export class Backup {
       const moments = await listMoments(store, clusterId);
       if (moments.length > 0) found.push({ clusterId, moments });
     }
-    if (found.length === 1) return new Backup({ ...parts, store }, found[0]!);
+    const own = found.length === 1 ? found[0] : found.find((one) => one.clusterId === runningId);
+    if (own !== undefined) return new Backup({ ...parts, store }, own);
     if (found.length > 1) {
-      const all = found.map(({ clusterId, moments }) =>
-        `--cluster ${clusterId} (${isoText(moments[0]!.timeMs)} to ${
-          isoText(moments.at(-1)!.timeMs)
-        })`
-      );
+      const all = await Promise.all(found.map((one) => choiceText({ ...parts, store }, one)));
       throw new RestoreError(
         `${store.url} has the backups of ${found.length} clusters. Choose one: ${all.join(", ")}`,
       );
@@ -107,6 +107,16 @@ export class Backup {
 interface FoundCluster {
   readonly clusterId: string;
   readonly moments: readonly ListedMoment[];
+}
+
+async function choiceText(
+  parts: BackupParts,
+  { clusterId, moments }: FoundCluster,
+): Promise<string> {
+  const [first, last] = [moments[0]!, moments.at(-1)!];
+  const size = await readMoment(parts, last.name)
+    .then(({ partitions }) => `, ${partitions.length} partitions`, () => "");
+  return `--cluster ${clusterId} (${isoText(first.timeMs)} to ${isoText(last.timeMs)}${size})`;
 }
 
 /** A time as `--at` takes it. */

@@ -89,10 +89,10 @@ export async function planRestore(
 ): Promise<RestorePlan> {
   const { moment, state } = await readMetadata(backup, atMs);
   const round = replayRound(state, moment);
-  if (topic !== undefined && (!state.topics.has(topic) || isInternal(topic))) {
-    throw new RestoreError(await noTopicText(backup, { moment, state, topic }));
+  if (topic !== undefined) {
+    await mustBeMeant(backup, { moment, state, topic, hasTime: atMs !== undefined });
+    keepOnly(state, topic);
   }
-  if (topic !== undefined) keepOnly(state, topic);
   const newest = await newestSegments(backup, moment);
   const answers = new Map(moment.partitions.map((answered) => [answered.name, answered]));
   const all = [...state.partitions.values()].map((now) => {
@@ -185,15 +185,45 @@ function replayRound(state: MetadataState, { commands, indexBefore }: Moment): R
   return round;
 }
 
-/** Says when the topic was there last: nobody knows to the minute when it was deleted. */
-async function noTopicText(
+/**
+ * A producer that still runs creates a deleted topic again at once. So without a time, the newest topic of that name may
+ * not be the one that is meant.
+ *
+ * @throws {RestoreError}
+ */
+async function mustBeMeant(
   backup: Backup,
-  { moment, state, topic }: { topic: string; moment: Moment; state: MetadataState },
-): Promise<string> {
-  const text = `there was no topic ${topic} at ${isoText(moment.timeMs)}`;
+  { hasTime, ...asked }: AskedTopic & { hasTime: boolean },
+): Promise<void> {
+  const { moment, state, topic } = asked, time = isoText(moment.timeMs);
+  const isThere = state.topics.has(topic) && !isInternal(topic);
+  if (isThere && hasTime) return;
+  const lastMs = await beforeDeletion(backup, asked);
+  if (isThere && lastMs === null) return;
+  const last = lastMs !== null && `The last moment that has it is --at ${isoText(lastMs)}`;
+  throw new RestoreError(
+    isThere
+      ? `${topic} was deleted, and another topic has its name now. ${last}, and the new one is --at ${time}`
+      : last
+      ? `there was no topic ${topic} at ${time}: it was deleted. ${last}`
+      : `there was no topic ${topic} at ${time}. --dry-run lists the topics, also with --at`,
+  );
+}
+
+interface AskedTopic {
+  readonly topic: string;
+  readonly moment: Moment;
+  readonly state: MetadataState;
+}
+
+/** The time of the last moment with the topic of this name that was deleted last; `null`: none has it. */
+async function beforeDeletion(
+  backup: Backup,
+  { moment, state, topic }: AskedTopic,
+): Promise<number | null> {
   const next = state.deleted.get(topic), { moments } = backup;
-  let low = 0,
-    high = next === undefined ? 0 : moments.findIndex(({ timeMs }) => timeMs === moment.timeMs);
+  if (next === undefined) return null;
+  let low = 0, high = moments.findIndex(({ timeMs }) => timeMs === moment.timeMs);
   let lastMs: number | null = null;
   while (low < high) {
     const middle = (low + high) >> 1, { timeMs } = moments[middle]!;
@@ -202,9 +232,7 @@ async function noTopicText(
     if (then.state.deleted.get(topic) === next) high = middle;
     else [low, lastMs] = [middle + 1, then.state.topics.has(topic) ? timeMs : null];
   }
-  return lastMs === null
-    ? `${text}. --dry-run lists the topics, and with --at those of another time`
-    : `${text}: it was deleted. The last moment that has it is --at ${isoText(lastMs)}`;
+  return lastMs;
 }
 
 function keepOnly(state: MetadataState, topic: string): void {

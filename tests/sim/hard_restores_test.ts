@@ -236,6 +236,8 @@ Deno.test("What comes back after a week is as old as it was", async () => {
 async function sendAll({ imports }: Broker, plan: RestorePlan, name: string): Promise<number> {
   const id = await imports.begin(name, { partitions: 1, settings: { segment_bytes: "200" } });
   const [planned] = plan.partitions, { hiddenBefore } = planned!.info;
+  // As the command does to keep the import alive.
+  await imports.append(id, { partition: 0, offset: planned!.endOffset, bytes: new Uint8Array(0) });
   await readCommitted(
     plan,
     { segments: wantedOf(planned!), hiddenBefore },
@@ -357,5 +359,23 @@ Deno.test("A restore without a download reads only the object that knows the pro
   await clock.runUntil(() => partition().segments.every(({ replicas }) => replicas.length > 0), {
     maxMs: STEP_MS_MAX,
   });
+  finish();
+});
+
+Deno.test("A topic that was deleted and created again is restored only with a time", async () => {
+  const { ask, call, clock, finish, nextMoment, plan, put } = await backedUp("created again");
+  await put(3);
+  await nextMoment();
+  await call((broker) => broker.deleteTopic("t"));
+  assert.equal(await ask("REGISTER t"), "OK");
+  await put(1);
+  await nextMoment();
+  const refusal = await clock.settle(plan({ topic: "t" })).then(() => "", ({ message }) => message);
+  const times = /t was deleted.* has it is --at (\S+), and the new one is --at (\S+)/.exec(
+    refusal,
+  )!;
+  const endAt = async (time: string) =>
+    (await clock.settle(plan({ topic: "t", atMs: Date.parse(time) }))).partitions[0]!.endOffset;
+  assert.deepEqual([await endAt(times[1]!), await endAt(times[2]!)], [3, 1]);
   finish();
 });
