@@ -13,7 +13,7 @@
 
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
-import type { BenchResult } from "../../cli/bench/bench.ts";
+import { OpenLoad } from "../../cli/bench/open_load.ts";
 import { WalrusClient } from "../../client/mod.ts";
 import { print, RealClock } from "../../world/real/mod.ts";
 import { S3Store } from "../../world/real/s3/mod.ts";
@@ -21,7 +21,8 @@ import { pause, type RunningCluster, startProgram, withCluster } from "../cluste
 import { s3Environment } from "../helpers/world/mod.ts";
 import { peakBytesOf, processorUsOf } from "../process_usage.ts";
 import { inTurn, type Samples, show, showRatio } from "./comparison.ts";
-import { runProgram } from "./wire/tools.ts";
+import { withConnection } from "./wire/dialect.ts";
+import { WalrusBatchDialect } from "./wire/walrus_dialect.ts";
 
 const { positionals: [what = "latency"], values } = parseArgs({
   args: Deno.args,
@@ -39,7 +40,11 @@ const { positionals: [what = "latency"], values } = parseArgs({
 const MB = 1e6;
 const MIB = 1024 * 1024;
 const MESSAGE_BYTES = 726;
-const BATCH_MESSAGES = 20;
+const BATCH_BYTES = 100 * MESSAGE_BYTES;
+const IN_FLIGHT_MAX = 16;
+const WARM_UP_MS = 3000;
+/** More than any machine takes. */
+const HIGHEST_MBPS = 100_000;
 const TOPICS = 6;
 /** The disks keep the messages of so many rounds. What goes before its upload would not count as late. */
 const KEPT_ROUNDS = 3;
@@ -51,7 +56,6 @@ const SEGMENT_BYTES = 1024 * MIB;
 const SEGMENT_DAYS = 7;
 
 const SINK = fileURLToPath(new URL("./s3_sink.ts", import.meta.url));
-const MAIN = fileURLToPath(new URL("../../main.ts", import.meta.url));
 
 async function withSink(work: (endpoint: string) => Promise<void>): Promise<void> {
   const port = Promise.withResolvers<string>();
@@ -65,51 +69,77 @@ function bucketAt(endpoint: string, seconds: number): Record<string, string> {
   return { ...s3Environment(endpoint), ...bucket };
 }
 
+/**
+ * Sends batches at fixed times, and returns their latencies in order. `walrus bench --rate` would keep one processor busy to be
+ * punctual; a timer is up to a millisecond late.
+ */
+async function send(ports: readonly number[], mbps: number): Promise<Float64Array> {
+  const clock = new RealClock(), latencies: number[] = [];
+  const countedMs = clock.nowMs() + WARM_UP_MS, endMs = countedMs + 1000 * Number(values.seconds);
+  const sink = {
+    record: (ms: number) => {
+      if (clock.nowMs() >= countedMs && clock.nowMs() < endMs) latencies.push(ms);
+    },
+  };
+  const intervalMs = 1000 * TOPICS * BATCH_BYTES / (mbps * MB);
+  const payload = crypto.getRandomValues(new Uint8Array(MESSAGE_BYTES));
+  await Promise.all(
+    Array.from(
+      { length: TOPICS },
+      (_, n) =>
+        withConnection(ports[n % ports.length]!, async (connection) => {
+          const request = new WalrusBatchDialect(`t${n}`).request(payload);
+          const startMs = clock.nowMs() + n * intervalMs / TOPICS;
+          const times = { intervalMs, startMs, inFlightMax: IN_FLIGHT_MAX };
+          const load = new OpenLoad({ connection, clock, request, sink, ...times });
+          const timer = setInterval(() => clock.nowMs() < endMs ? load.pump() : load.stop(), 1);
+          await load.run().finally(() => clearInterval(timer));
+        }),
+    ),
+  );
+  return Float64Array.from(latencies).sort();
+}
+
 /** Runs a load, and returns what it has measured. */
 async function load(
-  { cluster, nodes }: RunningCluster,
-  flags: readonly string[],
+  { clientPorts, nodes }: RunningCluster,
+  mbps: number,
 ): Promise<Record<string, number>> {
   await using client = await WalrusClient.connect(nodes[0]!.clientAddress);
   const retentionMs = KEPT_ROUNDS * 1000 * Number(values.every);
-  for (let n = 0; n < TOPICS; n++) await client.register(`bench-${n}`, { retentionMs });
-  await pause(3000); // the threads start, and the first moment is written
+  for (let n = 0; n < TOPICS; n++) await client.register(`t${n}`, { retentionMs });
   const usedUs = () => nodes.reduce((sum, { pid }) => sum + processorUsOf(pid!), 0);
-  const beforeUs = usedUs();
+  const [beforeUs, beforeMs] = [usedUs(), performance.now()];
   let isDone = false, behindMs = 0, uploadedBytes = 0;
-  const running = runProgram(Deno.execPath(), [
-    ...["run", "-A", MAIN, "bench", "--json", "--addr", cluster.addresses],
-    ...["--seconds", values.seconds, "--topics", `${TOPICS}`, "--connections", "12"],
-    ...["--size", `${MESSAGE_BYTES}`, "--batch", `${BATCH_MESSAGES}`, ...flags],
-  ]).finally(() => isDone = true);
+  const sent = send(clientPorts, mbps).finally(() => isDone = true);
   for (; !isDone; await pause(1000)) {
     behindMs = Math.max(behindMs, (await client.metrics()).bucket?.behind_ms ?? 0);
   }
-  const result: BenchResult = JSON.parse(await running);
+  const latencies = await sent, seconds = (performance.now() - beforeMs) / 1000;
   for (const node of nodes) {
     await using asked = await WalrusClient.connect(node.clientAddress);
     uploadedBytes += (await asked.metrics()).bucket?.uploaded_bytes ?? 0;
   }
+  const quantile = (share: number) => latencies[Math.floor(share * latencies.length)]!;
+  const times = { "p50 ms": quantile(0.5), "p99 ms": quantile(0.99), "p99.9 ms": quantile(0.999) };
   return {
-    "MB/s": result.megabytes_per_second,
-    "p50 ms": result.latency_ms.p50,
-    "p99 ms": result.latency_ms.p99,
-    "p99.9 ms": result.latency_ms.p99_9,
-    "cores of all nodes": (usedUs() - beforeUs) / 1e6 / result.seconds,
+    "MB/s": latencies.length * BATCH_BYTES / MB / Number(values.seconds),
+    ...(mbps < HIGHEST_MBPS && times),
+    "cores of all nodes": (usedUs() - beforeUs) / 1e6 / seconds,
     "most memory of a node, MiB": Math.max(...nodes.map(({ pid }) => peakBytesOf(pid!))) / MIB,
     "furthest behind, s": behindMs / 1000,
-    "uploaded ÷ written": uploadedBytes / MB / result.seconds / result.megabytes_per_second,
+    "uploaded MB/s": uploadedBytes / MB / seconds,
   };
 }
 
-async function compareLoads(flags: readonly string[]): Promise<void> {
+async function compareLoads(mbps: number): Promise<void> {
   const samples: Samples = new Map();
   for (let round = 0; round < Number(values.rounds); round++) {
     for (const how of inTurn(["with", "without"], round)) {
       await withSink((endpoint) => {
         const bucket = how === "with" ? bucketAt(endpoint, Number(values.every)) : {};
         return withCluster(bucket, async (running) => {
-          for (const [name, value] of Object.entries(await load(running, flags))) {
+          for (const [name, value] of Object.entries(await load(running, mbps))) {
             samples.set(`${name} ${how}`, [...samples.get(`${name} ${how}`) ?? [], value]);
           }
         });
@@ -181,8 +211,6 @@ if (what === "requests") {
   for (const day of DAYS) {
     if (Number(values.partitions ?? day[0]) === day[0]) await withSink((at) => requests(at, day));
   }
-} else if (what === "latency") {
-  const rate = Math.round(Number(values.mbps) * MB / MESSAGE_BYTES / BATCH_MESSAGES);
-  await compareLoads(["--rate", `${rate}`]);
-} else if (what === "highest") await compareLoads([]);
+} else if (what === "latency") await compareLoads(Number(values.mbps));
+else if (what === "highest") await compareLoads(HIGHEST_MBPS);
 else throw new Error(`Choose latency, highest or requests, not ${what}.`);
