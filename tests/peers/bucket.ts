@@ -22,7 +22,7 @@ import { s3Environment } from "../helpers/world/mod.ts";
 import { peakBytesOf, processorUsOf } from "../process_usage.ts";
 import { inTurn, type Samples, show, showRatio } from "./comparison.ts";
 import { withConnection } from "./wire/dialect.ts";
-import { WalrusBatchDialect } from "./wire/walrus_dialect.ts";
+import { WalrusDialect } from "./wire/walrus_dialect.ts";
 
 const { positionals: [what = "latency"], values } = parseArgs({
   args: Deno.args,
@@ -39,9 +39,9 @@ const { positionals: [what = "latency"], values } = parseArgs({
 });
 const MB = 1e6;
 const MIB = 1024 * 1024;
-const MESSAGE_BYTES = 726;
-const BATCH_BYTES = 100 * MESSAGE_BYTES;
-const IN_FLIGHT_MAX = 16;
+/** Like a batch of Java's producer, which is one record, too. */
+const MESSAGE_BYTES = 16 * 1024;
+const IN_FLIGHT_MAX = 64;
 const WARM_UP_MS = 3000;
 /** More than any machine takes. */
 const HIGHEST_MBPS = 100_000;
@@ -70,7 +70,7 @@ function bucketAt(endpoint: string, seconds: number): Record<string, string> {
 }
 
 /**
- * Sends batches at fixed times, and returns their latencies in order. `walrus bench --rate` would keep one processor busy to be
+ * Sends messages at fixed times, and returns their latencies in order. `walrus bench --rate` would keep one processor busy to be
  * punctual; a timer is up to a millisecond late.
  */
 async function send(ports: readonly number[], mbps: number): Promise<Float64Array> {
@@ -81,14 +81,14 @@ async function send(ports: readonly number[], mbps: number): Promise<Float64Arra
       if (clock.nowMs() >= countedMs && clock.nowMs() < endMs) latencies.push(ms);
     },
   };
-  const intervalMs = 1000 * TOPICS * BATCH_BYTES / (mbps * MB);
+  const intervalMs = 1000 * TOPICS * MESSAGE_BYTES / (mbps * MB);
   const payload = crypto.getRandomValues(new Uint8Array(MESSAGE_BYTES));
   await Promise.all(
     Array.from(
       { length: TOPICS },
       (_, n) =>
         withConnection(ports[n % ports.length]!, async (connection) => {
-          const request = new WalrusBatchDialect(`t${n}`).request(payload);
+          const request = new WalrusDialect(`t${n}`).request(payload);
           const startMs = clock.nowMs() + n * intervalMs / TOPICS;
           const times = { intervalMs, startMs, inFlightMax: IN_FLIGHT_MAX };
           const load = new OpenLoad({ connection, clock, request, sink, ...times });
@@ -123,7 +123,7 @@ async function load(
   const quantile = (share: number) => latencies[Math.floor(share * latencies.length)]!;
   const times = { "p50 ms": quantile(0.5), "p99 ms": quantile(0.99), "p99.9 ms": quantile(0.999) };
   return {
-    "MB/s": latencies.length * BATCH_BYTES / MB / Number(values.seconds),
+    "MB/s": latencies.length * MESSAGE_BYTES / MB / Number(values.seconds),
     ...(mbps < HIGHEST_MBPS && times),
     "cores of all nodes": (usedUs() - beforeUs) / 1e6 / seconds,
     "most memory of a node, MiB": Math.max(...nodes.map(({ pid }) => peakBytesOf(pid!))) / MIB,

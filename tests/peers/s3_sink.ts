@@ -6,9 +6,10 @@
  * @module
  */
 
+import { concatBytes } from "../../world/mod.ts";
 import { print } from "../../world/real/mod.ts";
 
-const KEPT_BYTES = 1024 * 1024;
+const KEPT_BYTES = 128 * 1024;
 
 interface Kept {
   end: Uint8Array<ArrayBuffer>;
@@ -16,9 +17,17 @@ interface Kept {
 }
 
 async function keep(request: Request): Promise<Kept> {
-  const bytes = await request.bytes();
-  const isData = /\/(segments|tail)\//.test(request.url);
-  return { end: isData ? bytes.slice(-KEPT_BYTES) : bytes, length: bytes.length };
+  const keptBytes = /\/(segments|tail)\//.test(request.url) ? KEPT_BYTES : Infinity;
+  const chunks: Uint8Array[] = [];
+  let length = 0, droppedBytes = 0;
+  for await (const chunk of request.body ?? []) {
+    chunks.push(chunk);
+    length += chunk.length;
+    while (length - droppedBytes - chunks[0]!.length > keptBytes) {
+      droppedBytes += chunks.shift()!.length;
+    }
+  }
+  return { end: concatBytes(chunks) as Kept["end"], length };
 }
 
 function serve(): Deno.HttpServer<Deno.NetAddr> {
@@ -56,7 +65,8 @@ function serve(): Deno.HttpServer<Deno.NetAddr> {
     const range = { "content-range": `bytes ${length - end.length}-${length - 1}/${length}` };
     return new Response(end, { headers: asked.has("range") ? range : {} });
   };
-  return Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, (request) => {
+  const onError = () => new Response(null, { status: 500 }); // a node was killed in an upload
+  return Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {}, onError }, (request) => {
     const { pathname, searchParams: query } = new URL(request.url), { method } = request;
     if (pathname === "/counts") return Response.json(counts);
     const key = decodeURIComponent(pathname).split("/").slice(2).join("/");

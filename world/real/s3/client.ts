@@ -20,6 +20,7 @@ const ANSWER_MS = 15_000;
 const BYTES_PER_MS_MIN = 100;
 /** If the server's clock differs by more, requests are signed with its time. S3 accepts 15 minutes. Milliseconds. */
 const SKEW_MS_MAX = 60_000;
+const WRITE_BYTES = 256 * 1024;
 /** Errors that pass, besides those with the status 429 or 5xx. */
 const PASSING_CODES: readonly string[] = [
   "BadDigest",
@@ -87,6 +88,33 @@ interface Route {
   endpoint: string | undefined;
   region: string;
   http: Deno.HttpClient;
+}
+
+/**
+ * `fetch` would copy an array twice, which doubles its processor time and takes 160 MB more for two parts at a time. It sends a
+ * stream without `Content-Length`, which S3 refuses. Of a blob it asks the size and the stream.
+ */
+class UncopiedBody extends Blob {
+  readonly #bytes: Uint8Array<ArrayBuffer>;
+
+  constructor(bytes: Uint8Array) {
+    super();
+    this.#bytes = bytes as Uint8Array<ArrayBuffer>;
+  }
+
+  override get size(): number {
+    return this.#bytes.length;
+  }
+
+  override stream(): ReadableStream<Uint8Array<ArrayBuffer>> {
+    let at = 0;
+    return new ReadableStream({
+      pull: (stream) => {
+        if (at >= this.size) stream.close();
+        else stream.enqueue(this.#bytes.subarray(at, at += WRITE_BYTES));
+      },
+    });
+  }
 }
 
 /** One for each bucket. */
@@ -191,7 +219,7 @@ export class S3Client {
     try {
       const response = await fetch(signed.url, {
         ...{ method, headers: signed.headers, signal: abort.signal, client: route.http },
-        body: body as Uint8Array<ArrayBuffer> | null,
+        body: body && new UncopiedBody(body),
         redirect: "manual",
       });
       limit.cancel();

@@ -139,6 +139,14 @@ Deno.test("S3Store asks again after silence, and after a body that was cut", asy
   assert.equal((await s3.store.get("a").finally(never.resolve)).bytes.length, 5);
 });
 
+Deno.test("S3Store fails if the server answers before a long body is sent", async () => {
+  const listen = { hostname: "127.0.0.1", port: 0, onListen() {} };
+  await using server = Deno.serve(listen, refusal(403, "AccessDenied"));
+  await using store = open(s3Environment(`http://127.0.0.1:${server.addr.port}`));
+  // The connection may end first.
+  await assert.rejects(store.put("a", new Uint8Array(4 * MIB)), { name: "ObjectStoreError" });
+});
+
 Deno.test("S3Store says where nobody answers", async () => {
   await using store = open(s3Environment("http://127.0.0.1:2"));
   await assert.rejects(store.get("a"), {

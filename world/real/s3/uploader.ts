@@ -14,7 +14,7 @@ import { textIn } from "./xml.ts";
 
 const PART_BYTES = 16 * 1024 * 1024;
 /** Memory for so many parts is kept between uploads. */
-const SPARE_PARTS_MAX = 2;
+const SPARE_PARTS_MAX = 4;
 /** The time that a server gets to join the parts, milliseconds. */
 const COMPLETE_MS = 120_000;
 
