@@ -28,12 +28,14 @@ const APPOINT_MS = 2000;
 /** A planner stops when it wasn't appointed again for so long, milliseconds. */
 const TENURE_MS = 15_000;
 
-const BOUNDS: BucketBounds = {
+/** The defaults of `bounds`. */
+export const BUCKET_BOUNDS: Readonly<BucketBounds> = {
   roundMsMax: 3_600_000,
   sweepEveryMs: 86_400_000,
   silentMs: 60_000,
   pieceBytes: 1024 * 1024,
-  sharedBytes: 16 * 1024 * 1024,
+  // With its index it is still one request to S3, whose parts have 16 MiB.
+  sharedBytes: 15 * 1024 * 1024,
   blockBytes: BLOCK_BYTES,
   sealedUploadsMax: 50_000,
 };
@@ -93,7 +95,7 @@ export class Backup {
     };
     this.#parts = parts;
     this.#context = {
-      ...{ ...parts, ...config, ...BOUNDS, ...bounds },
+      ...{ ...parts, ...config, ...BUCKET_BOUNDS, ...bounds },
       writer: writerOf({ id: nodeId, nodeEpoch }),
       call: callerOf(parts, calls),
     };

@@ -15,11 +15,15 @@ import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 import { OpenLoad } from "../../cli/bench/open_load.ts";
 import { WalrusClient } from "../../client/mod.ts";
+import { BUCKET_BOUNDS } from "../../server/bucket/backup.ts";
+import { partitionName } from "../../server/metadata/mod.ts";
 import { print, RealClock } from "../../world/real/mod.ts";
 import { S3Store } from "../../world/real/s3/mod.ts";
 import { pause, type RunningCluster, startProgram, withCluster } from "../cluster/mod.ts";
+import { keyedBatch } from "../helpers/messages/mod.ts";
 import { s3Environment } from "../helpers/world/mod.ts";
 import { peakBytesOf, processorUsOf } from "../process_usage.ts";
+import { startedCluster } from "../sim/directed_cluster.ts";
 import { inTurn, type Samples, show, showRatio } from "./comparison.ts";
 import { withConnection } from "./wire/dialect.ts";
 import { WalrusDialect } from "./wire/walrus_dialect.ts";
@@ -49,9 +53,11 @@ const TOPICS = 6;
 /** The disks keep the messages of so many rounds. What goes before its upload would not count as late. */
 const KEPT_ROUNDS = 3;
 const ROUNDS_A_DAY = 1440;
-const COUNTED_ROUNDS = 4;
-/** Partitions, bytes a day, and the seconds in which this machine can write the bytes of a minute. */
-const DAYS = [[10, 1e10, 2], [1000, 1e11, 4], [10_000, 1e12, 20]] as const;
+const COUNTED_ROUNDS = 2;
+const SCALE = 256;
+const BATCH_OVERHEAD_BYTES = 72;
+/** Partitions, and bytes a day. */
+const DAYS = [[10, 1e10], [1000, 1e11], [10_000, 1e12]] as const;
 const SEGMENT_BYTES = 1024 * MIB;
 const SEGMENT_DAYS = 7;
 
@@ -150,66 +156,84 @@ async function compareLoads(mbps: number): Promise<void> {
   for (const name of ["MB/s", "p99 ms"]) showRatio(samples, [`${name} with`, `${name} without`]);
 }
 
-/** Returns the requests that the sink gets during `work`, by kind. */
-async function counted(endpoint: string, work: () => Promise<void>): Promise<Map<string, number>> {
-  const counts = async () => await (await fetch(`${endpoint}/counts`)).json();
-  const before = await counts();
-  await work();
-  const after = Object.entries<number>(await counts());
-  return new Map(after.map(([kind, count]) => [kind, count - (before[kind] ?? 0)]));
-}
-
-/** Writes cost twelve times as much as reads. */
-function showRequests(name: string, counts: Map<string, number>, times: number): void {
+/** Shows requests by their price: writes and lists cost twelve times as much as reads. */
+function showRequests(name: string, counts: Record<string, number>, times: number): void {
   const sumOf = (kinds: RegExp) =>
-    times * [...counts].reduce((sum, [kind, count]) => sum + (kinds.test(kind) ? count : 0), 0);
-  show(`${name}: PUT, POST, LIST`, [sumOf(/^(PUT|POST|LIST)/)]);
-  show(`${name}: GET, HEAD`, [sumOf(/^(GET|HEAD)/)]);
+    Object.entries(counts).reduce((sum, [kind, count]) => sum + (kinds.test(kind) ? count : 0), 0);
+  show(`${name}: PUT, POST, LIST`, [times * sumOf(/^(put|post|list)/i)]);
+  show(`${name}: GET, HEAD`, [times * sumOf(/^(get|head|nowMs)/i)]);
 }
 
-/** Rounds with the bytes of a true minute are counted. So is one large object of each size, of which a day has many. */
-async function requests(endpoint: string, day: typeof DAYS[number]): Promise<void> {
-  const [partitions, dayBytes, seconds] = day;
-  print(`${partitions} partitions, ${dayBytes / 1e9} GB a day`);
-  await withCluster(bucketAt(endpoint, seconds), async ({ nodes }) => {
-    await using client = await WalrusClient.connect(nodes[0]!.clientAddress);
-    await client.register("t", { partitions });
-    const message = "x".repeat(dayBytes / ROUNDS_A_DAY / partitions);
-    const write = async (rounds: number) => {
-      const startMs = performance.now(), sent: Promise<unknown>[] = [];
-      for (let n = 0; n < rounds * partitions; n++) {
-        const earlyMs = startMs + n / partitions * seconds * 1000 - performance.now();
-        if (earlyMs > 0) await pause(earlyMs);
-        if (sent.push(client.put(`t/${n % partitions}`, message)) > 64) await sent.shift();
-      }
-      await Promise.all(sent);
-    };
-    await write(1);
-    const counts = await counted(endpoint, () => write(COUNTED_ROUNDS));
-    print(`  counted: ${JSON.stringify(Object.fromEntries([...counts].filter(([, n]) => n > 0)))}`);
-    showRequests("  rounds", counts, ROUNDS_A_DAY / COUNTED_ROUNDS);
+/** Counts the calls of some rounds, in a simulated cluster whose messages and bounds are all smaller by the same factor. */
+async function callsOfRounds(
+  partitions: number,
+  dayBytes: number,
+): Promise<Record<string, number>> {
+  const { pieceBytes, sharedBytes } = BUCKET_BOUNDS, everyMs = 60_000;
+  const { administer, ask, bucket, clock, finish, machines } = await startedCluster("requests", {
+    shape: {
+      ...{ bucket: { everyMs, keepMs: 1e9 }, storage: {}, reserve: null, monitorCheckMs: 10_000 },
+      ...{
+        maxSegmentEntries: 1e6,
+        maxSegmentBytes: 1e9,
+        messageBytes: MIB,
+        raftSnapshotEntries: 1e4,
+      },
+      bucketBounds: { pieceBytes: pieceBytes / SCALE, sharedBytes: sharedBytes / SCALE },
+    },
+    diskLatencyMs: { min: 0.1, max: 0.1 },
   });
-  const variables = s3Environment(endpoint), environment = (name: string) => variables[name];
-  const store = new S3Store("s3://backups", {
-    clock: new RealClock(),
-    crc32c: () => 0,
-    environment,
-  });
-  const pieceBytes = dayBytes / partitions;
-  const sizes = {
-    "daily rewriting": pieceBytes,
-    "segments": Math.min(SEGMENT_BYTES, SEGMENT_DAYS * pieceBytes),
+  await ask(`REGISTER t partitions=${partitions}`);
+  const value = "x".repeat(dayBytes / ROUNDS_A_DAY / partitions / SCALE - BATCH_OVERHEAD_BYTES);
+  const round = async () => {
+    for (let first = 0; first < partitions; first += 500) {
+      const names = Array.from({ length: Math.min(500, partitions - first) }, (_, n) => first + n)
+        .map((index) => partitionName("t", index));
+      await administer((broker) =>
+        Promise.all(names.map((name) => {
+          return broker.openAppends().append(name, keyedBatch([{ key: "k", value }]));
+        }))
+      );
+    }
+    const sinceMs = clock.nowMs(), status = () => machines[0]!.node!.inspect().backup!;
+    await clock.runUntil(() => status().behindMs < clock.nowMs() - sinceMs, { maxMs: 3 * everyMs });
   };
-  for (const [name, bytes] of Object.entries(sizes)) {
-    const put = () => store.put("c/tail/x", new Uint8Array(bytes));
-    showRequests(`  ${name}`, await counted(endpoint, put), dayBytes / bytes);
+  await round();
+  const hasSwept = () => bucket.names().some((name) => name.includes("/sweeps/"));
+  while (!hasSwept()) await clock.runFor(1000);
+  const before = { ...bucket.requests };
+  for (let n = 0; n < COUNTED_ROUNDS; n++) await round();
+  finish();
+  const calls = Object.entries(bucket.requests);
+  return Object.fromEntries(calls.map(([kind, count]) => [kind, count - (before[kind] ?? 0)]));
+}
+
+/** Some rounds are counted, in which each call is one request. So is one large object of each size, of which a day has many. */
+async function requests([partitions, dayBytes]: typeof DAYS[number]): Promise<void> {
+  print(`${partitions} partitions, ${dayBytes / 1e9} GB a day`);
+  showRequests(
+    "  rounds",
+    await callsOfRounds(partitions, dayBytes),
+    ROUNDS_A_DAY / COUNTED_ROUNDS,
+  );
+  const pieceBytes = dayBytes / partitions;
+  const segmentBytes = Math.min(SEGMENT_BYTES, SEGMENT_DAYS * pieceBytes);
+  for (
+    const [name, bytes] of [["daily rewriting", pieceBytes], ["segments", segmentBytes]] as const
+  ) {
+    await withSink(async (endpoint) => {
+      const variables = s3Environment(endpoint), environment = (name: string) => variables[name];
+      const parts = { clock: new RealClock(), crc32c: () => 0, environment };
+      const store = new S3Store("s3://backups", parts);
+      await store.put("c/tail/x", new Uint8Array(bytes)).finally(() => store.close());
+      showRequests(`  ${name}`, await (await fetch(`${endpoint}/counts`)).json(), dayBytes / bytes);
+    });
   }
-  await store.close();
 }
 
 if (what === "requests") {
   for (const day of DAYS) {
-    if (Number(values.partitions ?? day[0]) === day[0]) await withSink((at) => requests(at, day));
+    if (Number(values.partitions ?? day[0]) === day[0]) await requests(day);
   }
 } else if (what === "latency") await compareLoads(Number(values.mbps));
 else if (what === "highest") await compareLoads(HIGHEST_MBPS);

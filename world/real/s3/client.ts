@@ -219,7 +219,7 @@ export class S3Client {
     try {
       const response = await fetch(signed.url, {
         ...{ method, headers: signed.headers, signal: abort.signal, client: route.http },
-        body: body && new UncopiedBody(body),
+        body: body?.length ? new UncopiedBody(body) : null,
         redirect: "manual",
       });
       limit.cancel();
