@@ -37,7 +37,8 @@ const OTHERS_MS = 15_000;
 
 const ADVICE: Readonly<Partial<Record<ObjectStoreErrorKind, string>>> = {
   denied: "Check its credentials, and its rights to write, read and list there",
-  noBucket: "Check the name in --bucket. Walrus creates neither a bucket nor a directory",
+  noBucket:
+    "Check the name in --bucket, or the mount. Walrus creates neither a bucket nor a directory",
 };
 const OUTAGE_ADVICE =
   "Check the network, and AWS_ENDPOINT_URL_S3 or the mount. Appends go on, and the backup catches up";

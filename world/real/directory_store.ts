@@ -37,6 +37,11 @@ const NAMING_ATTEMPTS = 5;
 export class DirectoryStore implements ObjectStore {
   readonly url: string;
   readonly #root: string;
+  /**
+   * The paths of folders at the top that have had an object. ⛔ One that vanishes is neither empty nor made again: its disk
+   * was unmounted, and what is written now would be hidden by the next mount.
+   */
+  readonly #tops = new Set<string>();
   #tidiedMs = -Infinity;
 
   constructor(path: string) {
@@ -59,6 +64,7 @@ export class DirectoryStore implements ObjectStore {
       await this.#doing("write", name, async () => {
         await file.sync();
         await this.#giveName(unfinished, { path, isCreateOnly });
+        this.#tops.add(this.#topOf(name));
       });
     });
   }
@@ -83,6 +89,7 @@ export class DirectoryStore implements ObjectStore {
   async head(name: string): Promise<ObjectHead | null> {
     checkObjectName(name);
     const info = await this.#infoOf(name);
+    if (info !== null) this.#tops.add(this.#topOf(name));
     return info && { ...info, crc32c: null };
   }
 
@@ -106,7 +113,10 @@ export class DirectoryStore implements ObjectStore {
     const path = this.#pathOf(name);
     await this.#doing("delete", name, () => Deno.remove(path)).catch(nullIfMissing);
     try {
-      for (let at = dirname(path); at !== this.#root; at = dirname(at)) await Deno.remove(at);
+      for (let at = dirname(path); at !== this.#root; at = dirname(at)) {
+        await Deno.remove(at);
+        this.#tops.delete(at);
+      }
     } catch {
       // The folder isn't empty.
     }
@@ -133,6 +143,10 @@ export class DirectoryStore implements ObjectStore {
   #pathOf(name: string): string {
     checkObjectName(name);
     return `${this.#root}/${name}`;
+  }
+
+  #topOf(name: string): string {
+    return name.includes("/") ? `${this.#root}/${name.split("/")[0]}` : this.#root;
   }
 
   /** Runs `work` with a new file, which is removed afterwards. */
@@ -173,7 +187,7 @@ export class DirectoryStore implements ObjectStore {
     for (let at = dirname(path); at !== this.#root; at = dirname(at)) folders.unshift(at);
     for (let attempt = 1;; attempt++) {
       try {
-        for (const folder of folders) await makeFolder(folder);
+        for (const folder of folders) if (!this.#tops.has(folder)) await makeFolder(folder);
         await (isCreateOnly ? link(unfinished, path) : Deno.rename(unfinished, path));
         // All of them: whoever has made one may not have synced it yet.
         for (const folder of [this.#root, ...folders]) {
@@ -220,8 +234,9 @@ export class DirectoryStore implements ObjectStore {
       const { code, message } = error as Error & { code?: string };
       const text = `can't ${verb} ${this.url}/${name}: ${message.split(" (os error")[0]}`;
       if (code === "ENOENT" || code === "ENOTDIR") {
-        if (!(await Deno.stat(this.#root).catch(() => null))?.isDirectory) {
-          throw new ObjectStoreError("noBucket", `there is no directory ${this.#root}`);
+        const needed = this.#tops.has(this.#topOf(name)) ? this.#topOf(name) : this.#root;
+        if (!(await Deno.stat(needed).catch(() => null))?.isDirectory) {
+          throw new ObjectStoreError("noBucket", `there is no directory ${needed}`);
         }
         if (verb !== "write") throw new ObjectStoreError("missing", text);
       }

@@ -36,3 +36,18 @@ Deno.test("DirectoryStore removes what a crash has left, but not what another no
     await new DirectoryStore(path).put("a", new Uint8Array(1));
     assert.deepEqual(unfinishedIn(path), ["new"]);
   }));
+
+Deno.test("DirectoryStore doesn't go on below a disk that was unmounted", () =>
+  inFolder(async (path) => {
+    const writer = new DirectoryStore(path), reader = new DirectoryStore(path);
+    await writer.put("c/first", new Uint8Array(1));
+    await reader.head("c/first");
+    await Deno.rename(`${path}/c`, `${path}/.away`);
+    for (const store of [writer, reader]) {
+      await assert.rejects(store.put("c/tail/a", new Uint8Array(1)), { kind: "noBucket" });
+      await assert.rejects(store.head("c/first"), { kind: "noBucket" });
+      await assert.rejects(store.list("c/tail/"), { kind: "noBucket" });
+    }
+    await Deno.rename(`${path}/.away`, `${path}/c`);
+    await writer.put("c/tail/a", new Uint8Array(1));
+  }));

@@ -64,6 +64,19 @@ export class AwsSettings {
     throw new ObjectStoreError("unavailable", text);
   }
 
+  /** Connections that also trust the CA in `AWS_CA_BUNDLE`. The caller closes them. */
+  async openHttp(): Promise<Deno.HttpClient> {
+    const path = this.variable("AWS_CA_BUNDLE") ?? this.profile()?.ca_bundle;
+    try {
+      const caCerts = path === undefined ? [] : [await Deno.readTextFile(path)];
+      // With HTTP/2 all uploads and reads would share one connection.
+      return Deno.createHttpClient({ caCerts, http2: false });
+    } catch (error) {
+      const text = `can't use AWS_CA_BUNDLE: ${(error as Error).message}`;
+      throw new ObjectStoreError("unavailable", text);
+    }
+  }
+
   #addProfiles(text: string): void {
     let name = "";
     for (const line of text.split(/\r?\n/)) {

@@ -5,7 +5,7 @@
  */
 
 import { AwsV4Signer } from "aws4fetch";
-import { type Clock, sleep } from "../../clock.ts";
+import { type Clock, sleep, type Timer } from "../../clock.ts";
 import { ObjectStoreError, type ObjectStoreErrorKind } from "../../object_store.ts";
 import { awsHost, AwsSettings, type Environment } from "./aws_settings.ts";
 import { CredentialCache, type Credentials } from "./credentials.ts";
@@ -15,9 +15,10 @@ import { textIn } from "./xml.ts";
 const BACKOFF_MS: readonly number[] = [100, 500, 2000];
 /** No attempt begins later than this after the first, milliseconds. */
 const ATTEMPTS_MS_MAX = 40_000;
-/** The time for an answer, milliseconds, besides that for the bytes at the slowest rate that is accepted. */
-const ANSWER_MS = 15_000;
-const BYTES_PER_MS_MIN = 100;
+/** A request fails after so long without progress, milliseconds. */
+const STALLED_MS = 15_000;
+/** What the system has taken of a body may need so much longer to arrive, on a slow line. */
+const DRAIN_MS = 45_000;
 /** If the server's clock differs by more, requests are signed with its time. S3 accepts 15 minutes. Milliseconds. */
 const SKEW_MS_MAX = 60_000;
 const WRITE_BYTES = 256 * 1024;
@@ -96,9 +97,11 @@ interface Route {
  */
 class UncopiedBody extends Blob {
   readonly #bytes: Uint8Array<ArrayBuffer>;
+  readonly #onProgress: () => void;
 
-  constructor(bytes: Uint8Array) {
+  constructor(bytes: Uint8Array, onProgress: () => void) {
     super();
+    this.#onProgress = onProgress;
     this.#bytes = bytes as Uint8Array<ArrayBuffer>;
   }
 
@@ -110,6 +113,7 @@ class UncopiedBody extends Blob {
     let at = 0;
     return new ReadableStream({
       pull: (stream) => {
+        this.#onProgress();
         if (at >= this.size) stream.close();
         else stream.enqueue(this.#bytes.subarray(at, at += WRITE_BYTES));
       },
@@ -173,16 +177,11 @@ export class S3Client {
   async #findRoute(): Promise<Route> {
     try {
       const settings = await AwsSettings.read(this.#parts.environment);
-      const path = settings.variable("AWS_CA_BUNDLE") ?? settings.profile()?.ca_bundle;
-      const caCerts = path === undefined ? [] : [await Deno.readTextFile(path)];
       const endpoint = settings.endpoint("S3");
-      // With HTTP/2 all uploads and reads would share one connection.
-      const http = Deno.createHttpClient({ caCerts, http2: false });
-      return { endpoint, region: settings.region, http };
+      return { endpoint, region: settings.region, http: await settings.openHttp() };
     } catch (error) {
       this.#route = null;
-      if (error instanceof ObjectStoreError) throw error;
-      throw new ObjectStoreError("unavailable", `can't use AWS_CA_BUNDLE: ${reasonOf(error)}`);
+      throw error;
     }
   }
 
@@ -210,23 +209,26 @@ export class S3Client {
     }).sign();
     signed.headers.set("accept-encoding", "identity");
     const abort = new AbortController();
-    const limitFor = (lengthBytes: number) => {
-      const limitMs = ANSWER_MS + workMs + lengthBytes / BYTES_PER_MS_MIN;
-      const text = `no answer within ${Math.round(limitMs / 1000)} s`;
-      return clock.after(limitMs, () => abort.abort(new Error(text)));
+    let limit: Timer | undefined;
+    const allow = (moreMs: number) => {
+      if (abort.signal.aborted) return;
+      const text = `no answer within ${(STALLED_MS + moreMs) / 1000} s`;
+      limit?.cancel();
+      limit = clock.after(STALLED_MS + moreMs, () => abort.abort(new Error(text)));
     };
-    let limit = limitFor(body?.length ?? 0);
+    const onSent = () => allow(workMs + (body!.length > WRITE_BYTES ? DRAIN_MS : 0));
     try {
+      allow(workMs);
       const response = await fetch(signed.url, {
         ...{ method, headers: signed.headers, signal: abort.signal, client: route.http },
-        body: body?.length ? new UncopiedBody(body) : null,
+        body: body?.length ? new UncopiedBody(body, onSent) : null,
         redirect: "manual",
       });
-      limit.cancel();
-      limit = limitFor(Number(response.headers.get("content-length")));
-      return { status: response.status, headers: response.headers, bytes: await response.bytes() };
+      const bytes = await bodyOf(response, () => allow(workMs));
+      return { status: response.status, headers: response.headers, bytes };
     } finally {
-      limit.cancel();
+      limit?.cancel();
+      abort.abort(); // the server may have answered before it had the whole body
     }
   }
 
@@ -243,6 +245,22 @@ export class S3Client {
 /** A key as it is in a path. */
 export function encodeKey(key: string): string {
   return key.split("/").map(encodeURIComponent).join("/");
+}
+
+/** Reads a whole body. It may take any time, as long as bytes come: many reads may share a slow line. */
+async function bodyOf(response: Response, onProgress: () => void): Promise<Uint8Array> {
+  const length = Number(response.headers.get("content-length"));
+  onProgress();
+  if (response.body === null || length <= WRITE_BYTES) return await response.bytes();
+  const reader = response.body.getReader({ mode: "byob" });
+  let memory = new ArrayBuffer(length);
+  for (let at = 0; at < length; onProgress()) {
+    const { done, value } = await reader.read(new Uint8Array(memory, at));
+    if (done) throw new Error("the answer was cut");
+    [memory, at] = [value.buffer, at + value.length];
+  }
+  await reader.read(new Uint8Array(1)); // its end frees the connection for the next request
+  return new Uint8Array(memory);
 }
 
 /** The body of an error; `null`: it is none. ⛔ Copies and the end of an upload in parts can fail with the status 200. */

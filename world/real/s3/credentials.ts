@@ -20,6 +20,8 @@ import { textIn } from "./xml.ts";
 const REFRESH_MS = 300_000;
 /** After a failure they aren't looked for more often, milliseconds. */
 const RETRY_MS = 5000;
+/** Refusals cause a reading at most so often, milliseconds. */
+const REPLACE_MS = 60_000;
 const SERVICE_TIMEOUT_MS = 10_000;
 /** Outside EC2 nobody answers at that address. */
 const INSTANCE_TIMEOUT_MS = 2000;
@@ -43,43 +45,54 @@ export interface Credentials {
 export class CredentialCache {
   readonly #environment: Environment;
   readonly #clock: Pick<Clock, "wallMs">;
-  #current: Promise<Credentials> | null = null;
+  /** The result of the latest reading. After a failure, the credentials before it for as long as they last. */
+  #current: Credentials | null = null;
+  #failure = "";
+  #reading: Promise<void> | null = null;
   #refreshMs = 0;
+  #replacedMs = -Infinity;
 
   constructor(environment: Environment, clock: Pick<Clock, "wallMs">) {
     this.#environment = environment;
     this.#clock = clock;
   }
 
-  /** @throws {ObjectStoreError} `denied` */
-  get(): Promise<Credentials> {
-    if (this.#clock.wallMs() >= this.#refreshMs) {
-      this.#refreshMs = Infinity;
-      this.#current = this.#read(this.#current);
-    }
-    return this.#current!;
+  /** Waits for a reading only if it has none that are valid. @throws {ObjectStoreError} `denied` */
+  async get(): Promise<Credentials> {
+    if (this.#clock.wallMs() >= this.#refreshMs) this.#refresh();
+    const isValid = () => this.#current !== null && !(this.#current.endMs <= this.#clock.wallMs());
+    if (!isValid()) await this.#reading;
+    if (isValid()) return this.#current!;
+    throw new ObjectStoreError("denied", `no credentials: ${this.#failure || "they have ended"}`);
   }
 
   /** The server has refused these. Returns whether there are others by now. */
   async replace(refused: Credentials): Promise<boolean> {
-    if (this.#refreshMs < Infinity) this.#refreshMs = 0;
-    const { accessKeyId, secretAccessKey, sessionToken } = await this.get();
+    // Mostly a right is missing, and new ones don't help.
+    if (this.#clock.wallMs() >= this.#replacedMs + REPLACE_MS) {
+      this.#replacedMs = this.#clock.wallMs();
+      this.#refresh();
+    }
+    await this.#reading;
+    const { accessKeyId, secretAccessKey, sessionToken } = this.#current ?? refused;
     return accessKeyId !== refused.accessKeyId || secretAccessKey !== refused.secretAccessKey ||
       sessionToken !== refused.sessionToken;
   }
 
-  async #read(before: Promise<Credentials> | null): Promise<Credentials> {
-    const nowMs = this.#clock.wallMs();
+  #refresh(): void {
+    this.#reading ??= this.#read().finally(() => this.#reading = null);
+  }
+
+  async #read(): Promise<void> {
+    let refreshMs = 0;
     try {
-      const found = await findCredentials(await AwsSettings.read(this.#environment));
-      this.#refreshMs = Math.max(found.endMs - REFRESH_MS || nowMs + REFRESH_MS, nowMs + RETRY_MS);
-      return found;
+      this.#current = await findCredentials(await AwsSettings.read(this.#environment));
+      this.#failure = "";
+      refreshMs = this.#current.endMs - REFRESH_MS || this.#clock.wallMs() + REFRESH_MS;
     } catch (error) {
-      this.#refreshMs = this.#clock.wallMs() + RETRY_MS;
-      const old = await before?.catch(() => null);
-      if (old && !(old.endMs <= nowMs)) return old;
-      throw new ObjectStoreError("denied", `no credentials: ${(error as Error).message}`);
+      this.#failure = (error as Error).message;
     }
+    this.#refreshMs = Math.max(refreshMs, this.#clock.wallMs() + RETRY_MS);
   }
 }
 
@@ -135,10 +148,19 @@ function keysOf(profile: Profile): Credentials | null {
 
 /** From the fields that all of AWS' answers have. */
 function credentialsOf(fields: Record<string, string | undefined>): Credentials {
-  const { AccessKeyId: accessKeyId, Expiration = "", SecretAccessKey: secretAccessKey } = fields;
+  const [accessKeyId, secretAccessKey, sessionToken] = [
+    fields.AccessKeyId,
+    fields.SecretAccessKey,
+    fields.SessionToken || fields.Token,
+  ].map((text) => text?.trim());
   if (!accessKeyId || !secretAccessKey) throw new Error("the answer has no keys");
-  const sessionToken = fields.SessionToken || fields.Token;
-  const endMs = Date.parse(Expiration);
+  // The runtime's error about a bad header would quote it.
+  if (/[^ -~]/.test(`${accessKeyId}${sessionToken}`)) {
+    throw new Error(
+      "the access key or the session token has a line break or another odd character",
+    );
+  }
+  const endMs = Date.parse(fields.Expiration ?? "");
   return { accessKeyId, secretAccessKey, endMs, ...(sessionToken && { sessionToken }) };
 }
 
@@ -169,7 +191,9 @@ async function assumeRole(
   const headers = { "content-type": "application/x-www-form-urlencoded" };
   const init = { method: "POST", headers, body };
   const client = signer && new AwsClient({ ...signer, service: "sts", region });
-  const xml = await ask(await client?.sign(url, init) ?? new Request(url, init));
+  const request = await client?.sign(url, init) ?? new Request(url, init);
+  using http = await settings.openHttp();
+  const xml = await ask(request, { client: http });
   const names = ["AccessKeyId", "SecretAccessKey", "SessionToken", "Expiration"];
   return credentialsOf(Object.fromEntries(names.map((name) => [name, textIn(xml, name)])));
 }
@@ -177,7 +201,11 @@ async function assumeRole(
 async function fromProcess(command: string): Promise<Credentials> {
   const signal = AbortSignal.timeout(SERVICE_TIMEOUT_MS);
   const options: Deno.CommandOptions = { args: ["-c", command], stdin: "null", signal };
-  const { code, stdout } = await new Deno.Command("sh", options).output();
+  // The signal ends only the shell. A process that it has started may keep the output open.
+  const late = new Promise<never>((_, reject) => {
+    signal.onabort = () => reject(new Error("credential_process takes too long"));
+  });
+  const { code, stdout } = await Promise.race([new Deno.Command("sh", options).output(), late]);
   if (code !== 0) throw new Error(`credential_process has ended with code ${code}`);
   return parseCredentials(new TextDecoder().decode(stdout));
 }
@@ -206,9 +234,10 @@ async function fromInstance(settings: AwsSettings): Promise<Credentials> {
   if (settings.variable("AWS_EC2_METADATA_DISABLED") === "true") throw new Error(advice);
   const agent = settings.variable("AWS_EC2_METADATA_SERVICE_ENDPOINT") ?? INSTANCE_AGENT;
   const call = (path: string, init: RequestInit) =>
-    ask(new Request(new URL(`/latest/${path}`, agent), init), INSTANCE_TIMEOUT_MS).catch(() => {
-      throw new Error(advice);
-    });
+    ask(new Request(new URL(`/latest/${path}`, agent), init), { timeoutMs: INSTANCE_TIMEOUT_MS })
+      .catch(() => {
+        throw new Error(advice);
+      });
   const lifetime = { "x-aws-ec2-metadata-token-ttl-seconds": "60" };
   const token = await call("api/token", { method: "PUT", headers: lifetime });
   const init = { headers: { "x-aws-ec2-metadata-token": token } };
@@ -217,12 +246,17 @@ async function fromInstance(settings: AwsSettings): Promise<Credentials> {
 }
 
 async function readToken(path: string): Promise<string> {
-  return (await Deno.readTextFile(path)).trim();
+  return (await Deno.readTextFile(path)).replaceAll(/\s*\n\s*/g, "").trim();
 }
 
-async function ask(request: Request, timeoutMs = SERVICE_TIMEOUT_MS): Promise<string> {
+async function ask(
+  request: Request,
+  { timeoutMs = SERVICE_TIMEOUT_MS, ...init }: { timeoutMs?: number; client?: Deno.HttpClient } =
+    {},
+): Promise<string> {
   const { host } = new URL(request.url);
-  const response = await fetch(request, { signal: AbortSignal.timeout(timeoutMs) }).catch(() => {
+  const signal = AbortSignal.timeout(timeoutMs);
+  const response = await fetch(request, { ...init, signal }).catch(() => {
     throw new Error(`${host} doesn't answer`);
   });
   const text = await response.text();

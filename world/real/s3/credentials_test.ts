@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { setTimeout as sleep } from "node:timers/promises";
 import { inFolder } from "../../../tests/helpers/world/mod.ts";
 import { AwsSettings } from "./aws_settings.ts";
 import { CredentialCache } from "./credentials.ts";
@@ -97,17 +98,24 @@ Deno.test("CredentialCache reads again before the end, and after a refusal", () 
     const first = await cache.get();
     assert.equal(await cache.replace(first), false);
     await Deno.writeTextFile(`${home}/token`, "2");
+    assert.equal(await cache.replace(first), false, "only once a minute");
+    nowMs = 60_000;
     assert.equal(await cache.replace(first), true);
     await Deno.writeTextFile(`${home}/token`, "3");
-    assert.deepEqual([await idAt(54), await idAt(56)], ["container 2", "container 3"]);
+    assert.deepEqual([await idAt(54), await idAt(56)], ["container 2", "container 2"]);
+    while (await idAt(56) !== "container 3") await sleep(5); // nobody waits for the reading
     await Deno.remove(`${home}/token`);
     assert.equal(await idAt(59), "container 3", "while they last");
-    await assert.rejects(idAt(61), { kind: "denied" });
+    await assert.rejects(idAt(61), { kind: "denied", message: /token/ });
   }));
 
 Deno.test("CredentialCache says what to do, and sends no token in the clear", async () => {
   const none = cacheOf({ AWS_EC2_METADATA_SERVICE_ENDPOINT: "http://127.0.0.1:2" });
   await assert.rejects(none.get(), { kind: "denied", message: /^no credentials: set AWS_ACC/ });
+  const keys = { AWS_ACCESS_KEY_ID: "id\n", AWS_SECRET_ACCESS_KEY: "s" };
+  assert.equal((await cacheOf(keys).get()).accessKeyId, "id");
+  const wrapped = cacheOf({ ...keys, AWS_SESSION_TOKEN: "to\nken" });
+  await assert.rejects(wrapped.get(), /has a line break or another odd character$/);
   const far = cacheOf({ AWS_CONTAINER_CREDENTIALS_FULL_URI: "http://127.0.0.1.example/" });
   await assert.rejects(far.get(), /needs https/);
 });

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { setTimeout as sleep } from "node:timers/promises";
 import {
   s3Environment,
   skippable,
@@ -8,6 +9,7 @@ import {
 import {
   checkObjectStore,
   crc32cByTables,
+  patternOf,
 } from "../../../tests/helpers/world/object_store_contract.ts";
 import type { Clock } from "../../clock.ts";
 import { RealClock } from "../clock.ts";
@@ -137,6 +139,28 @@ Deno.test("S3Store asks again after silence, and after a body that was cut", asy
   };
   await using s3 = scripted([silent, cut, sized(5)], { clock });
   assert.equal((await s3.store.get("a").finally(never.resolve)).bytes.length, 5);
+});
+
+Deno.test("S3Store waits for a slow body as long as bytes come, and keeps its connection", async () => {
+  const clock = new HastyClock(), bytes = patternOf(MIB), ports = new Set<number>();
+  const listen = { hostname: "127.0.0.1", port: 0, onListen() {} };
+  await using server = Deno.serve(listen, (_, { remoteAddr }) => {
+    ports.add(remoteAddr.port);
+    async function* slowly() {
+      const before = clock.endLimit;
+      yield bytes.slice(0, 1000);
+      while (clock.endLimit === before) await sleep(5);
+      const afterHead = clock.endLimit;
+      yield bytes.slice(1000, 2000);
+      while (clock.endLimit === afterHead) await sleep(5); // the limit begins anew
+      yield bytes.slice(2000);
+    }
+    const headers = { "content-length": `${MIB}` };
+    return new Response(ReadableStream.from(slowly()), { headers });
+  });
+  await using store = open(s3Environment(`http://127.0.0.1:${server.addr.port}`), { clock });
+  for (let n = 0; n < 4; n++) assert.deepEqual((await store.get("a")).bytes, bytes);
+  assert.ok(ports.size < 4);
 });
 
 Deno.test("S3Store fails if the server answers before a long body is sent", async () => {
