@@ -83,6 +83,8 @@ export interface NodeMetrics {
   compaction?: CompactionReport;
   /** `null`: the node has no bucket. */
   bucket?: BucketReport | null;
+  /** A restore has written its directory, and it has had no bucket since. */
+  awaits_bucket?: boolean;
   old_data?: OldDataReport;
   /** The partitions led here whose readers wait for a transaction: the 100 that have waited longest. */
   open_transactions?: readonly WaitingPartition[];

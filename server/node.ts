@@ -228,6 +228,7 @@ class RunningNode implements Node {
     await this.#listen();
     this.#startEnd.signal.throwIfAborted();
     await this.#makeOrJoinCluster();
+    await this.#remindOfBucket();
     await this.#startRaft();
     this.#services = await Services.make({
       config: this.#config,
@@ -471,6 +472,16 @@ class RunningNode implements Node {
       await joinCluster(identity, parts, { addresses, self: this.#self });
     } else await this.#bootstrapGuard.makeCluster(identity, this.#config, parts);
     await this.#identityFile.save();
+  }
+
+  /** Whoever has just needed a backup must not go on without one by mistake. */
+  async #remindOfBucket(): Promise<void> {
+    if (!this.#identity.awaitsBucket) return;
+    if (this.#config.bucket === undefined) {
+      return this.#logger.log("warn", "this cluster was restored, and has no backup: use --bucket");
+    }
+    delete this.#identity.awaitsBucket;
+    await this.#identityFile.save().catch(() => {}); // the next start tries again
   }
 
   async #startRaft(): Promise<void> {

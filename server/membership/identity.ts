@@ -15,6 +15,7 @@
  * | `hadUsers` | whether the cluster has users. After a start, the node serves nobody without a login until it has heard that there are none. Missing: false |
  * | `unfit` | why no process may use the directory any more; usually missing |
  * | `restoring` | the cluster and the moment that `walrus restore` is writing here; missing when it has finished |
+ * | `awaitsBucket` | a restore has written it, and the node was never started with a bucket since; otherwise missing |
  * | `crc` | CRC-32C of this object's JSON without this key: a corrupt id must not look like another cluster's |
  *
  * @module
@@ -82,6 +83,7 @@ export interface Identity {
   hadUsers?: boolean;
   unfit?: string;
   restoring?: string;
+  awaitsBucket?: boolean;
 }
 
 /**

@@ -27,6 +27,10 @@ export function backupProblems(metrics: readonly NodeMetrics[]): ClusterProblem[
     const text = `node ${id} can't use the bucket: ${problem?.text}`;
     return problem ? [{ severity: "warning", text, advice: problem.advice }] : [];
   });
+  if (nodes.length === 0 && metrics.some(({ awaits_bucket: awaits }) => awaits)) {
+    const text = "this cluster was restored from a backup, and has none itself";
+    return [{ severity: "note", text, advice: "Start its nodes with --bucket" }];
+  }
   if (byUrl.size === 1) {
     const warnings = new Set(nodes.flatMap(({ warnings }) => warnings));
     const notes = [...warnings].map((warning): ClusterProblem => (

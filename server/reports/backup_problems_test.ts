@@ -54,3 +54,9 @@ Deno.test("backupProblems() tells what is lost or left behind, and each warning 
     "note in the bucket, a rule",
   ]);
 });
+
+Deno.test("backupProblems() reminds a restored cluster that it has no backup", () => {
+  const [restored, other] = nodes(null, null);
+  const problems = backupProblems([other!, { ...restored!, awaits_bucket: true }]);
+  deepStrictEqual(problems.map(({ advice }) => advice), ["Start its nodes with --bucket"]);
+});

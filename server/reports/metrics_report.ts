@@ -21,6 +21,7 @@
  * | `scrub` | passes, segments, bytes, segments_left, rotten, rotten_own: the search for corruption (repair/scrub.ts) |
  * | `compaction` | running, runs, failed, read_bytes, removed_bytes, dirty_bytes, waiting, keyless (compaction/compactor.ts) |
  * | `bucket` | url, behind_ms, pending_bytes, problem and more (client/report_types.ts); null without one |
+ * | `awaits_bucket` | whether a restore has written the node's directory, and it has had no bucket since |
  * | `old_data` | has_bucket, has_moment, released_segments, released_bytes, returning_segments, in_other_folders, waiting (reports/old_data_report.ts) |
  * | `disk_full` | whether the disk was full at a recent append: the node leads nothing until there is room |
  * | `storage_failure` | why the storage refuses writes until a restart; null while it works. Such a node's view of other nodes is outdated |
@@ -128,6 +129,7 @@ export function metricsReport(
     scrub: parts.scrub(),
     compaction: parts.compaction(),
     bucket: parts.bucket(),
+    awaits_bucket: identity.awaitsBucket === true,
     old_data: oldDataReport(state, { clusterId: identity.clusterId, tiers: parts.tiers() }),
     disk_full: parts.isDiskFull(),
     client_connections: parts.connections(),

@@ -103,7 +103,7 @@ export async function restore(
     const snapshot = snapshotFor(plan.state, identity);
     await beginWithSnapshot(store, { id: nodeId, snapshot, clock, logger: silentLogger });
     await store.close();
-    await save({ hadUsers: plan.state.users.byName.size > 0 });
+    await save({ hadUsers: plan.state.users.byName.size > 0, awaitsBucket: true });
     return { clusterId: identity.clusterId!, holes: partitions.flatMap(({ holes }) => holes) };
   } catch (error) {
     await store.close().catch(() => {});
