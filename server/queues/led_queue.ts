@@ -172,14 +172,16 @@ export class LedQueue {
       for (const { dateMs } of read.messages) if (dateMs > 0) ms = Math.min(ms, dateMs - at.dateMs);
       this.#arm(at, ms);
       const span = { first: spans[0]?.first ?? 0, end: spans.at(-1)?.end ?? 0 };
+      const lent = wanted.onLent && read.lend(span, wanted.onLent);
       const records = isPortable
         ? messagesWith(read, span, partition.parts.crc32c)
-        : recordsWith(read, span);
-      const sizeBytes = Math.max(records.bytes.length, read.sizeBytes);
+        : recordsWith(read, { ...span, first: lent?.end ?? span.first });
+      const sizeBytes = Math.max(records.bytes.length + (lent?.bytes.length ?? 0), read.sizeBytes);
       return {
         partition: partition.index,
         leaderEpoch: read.leaderEpoch,
         ...records,
+        lent,
         spans,
         sizeBytes,
       };
@@ -425,7 +427,7 @@ export class LedQueue {
     // A letter may be there twice, or not any more. So only the topic's end says that none is left.
     const isAtEnd = from >= next;
     if (isAtEnd) result.deleted += count;
-    const rest = isAtEnd ? [] : [{ topic, from, count: Math.max(count, 1) }];
+    const rest = isAtEnd ? [] : [{ topic, from, count }];
     state.stored.letters = [...rest, ...all.slice(1)];
     partition.changed();
     return isAtEnd || (from === end && from < stable);
@@ -481,6 +483,7 @@ export class LedQueue {
   }
 }
 
+/** A topic that wasn't read to its end may have one more. */
 function countOf(letters: readonly { count: number }[]): number {
-  return letters.reduce((sum, { count }) => sum + count, 0);
+  return letters.reduce((sum, { count }) => sum + Math.max(count, 1), 0);
 }

@@ -36,10 +36,14 @@ export interface Wanted extends Pick<Lease, "holder" | "isPortable" | "session" 
   readonly hasSome: boolean;
   /** `null`: as the queue's settings say. */
   readonly leaseMs: number | null;
+  /** If the leader is this node, it may lend its memory then. This gets a function that must be called to give it back. */
+  readonly onLent?: ((release: () => void) => void) | undefined;
 }
 
 /** Whole batches as they are stored. The worker has only the messages of `spans`. */
 export interface TakenMessages extends StoredRecords {
+  /** Further ones, which come before those. See {@link Wanted.onLent}. */
+  readonly lent?: StoredRecords | undefined;
   readonly partition: number;
   readonly leaderEpoch: number;
   readonly spans: readonly TakenSpan[];
@@ -156,7 +160,7 @@ export const TAKE: Readonly<NodeCall<TakeHere, TakenHere>> = {
   method: "takeFromQueue",
   request: json(),
   reply: struct<TakenHere>({
-    taken: list(struct<TakenMessages>({
+    taken: list(struct<Omit<TakenMessages, "lent">>({
       ...{ partition: u32, leaderEpoch: u32, firstOffset: u64, bytes, sizeBytes: u32 },
       spans: list(struct<TakenSpan>({ first: u64, end: u64, attempt: u32 })),
     })),

@@ -32,6 +32,10 @@ export const ONLY_FOR = "__dlq.queue";
 const RESTS_MAX = 16;
 /** A rest is dropped between once and twice this time after its read, milliseconds. */
 const REST_MS = 1000;
+/** Reads of which workers may have parts, at most. A client that takes no answer keeps a megabyte for each. */
+const LENT_MAX = 16;
+/** Less is copied, bytes. */
+const LENT_BYTES_MIN = 64 * 1024;
 /** What is read for each wanted message, bytes. Longer messages take several reads. */
 const USUAL_BYTES = 4096;
 /** A shorter batch is copied faster than it is cut, bytes. */
@@ -54,8 +58,18 @@ export interface ReadSpan extends Span, StoredRecords {
   /** A date in it that is more than a year ahead. That is a mistake, and delays nothing. 0: there is none. */
   readonly tooLateMs: number;
   readonly leaderEpoch: number;
+  /**
+   * Hands over the records of a span except the last one, which the next worker may need too. They may be changed, and are
+   * valid until the function that `onLent` gets is called. `undefined`: copy them.
+   */
+  readonly lend: (span: Span, onLent: (release: () => void) => void) => LentRecords | undefined;
   /** The bytes are invalid after this. */
   readonly release: () => void;
+}
+
+/** `end`: the offset after them. */
+interface LentRecords extends StoredRecords {
+  readonly end: number;
 }
 
 type WantedSpan = Span & Pick<Wanted, "bytesMax" | "hasSome"> & {
@@ -65,10 +79,17 @@ type WantedSpan = Span & Pick<Wanted, "bytesMax" | "hasSome"> & {
   readonly isUncommitted: boolean;
 };
 
+/** The buffer of a read. Its users are the rest, and each part that is lent. */
+interface Memory {
+  users: number;
+  lent: number;
+  readonly release: () => void;
+}
+
 /** What is left of a read. */
 interface Rest extends StoredRecords {
   readonly leaderEpoch: number;
-  readonly release: () => void;
+  readonly memory: Memory;
   readonly isUncommitted: boolean;
   /** When it was read, by the steady clock. */
   readonly readMs: number;
@@ -83,6 +104,8 @@ export class QueueReads {
   readonly #clock: Clock;
   /** By their queues, the oldest first. ⛔ A read takes its rest out: only what is in here may be released. */
   readonly #rests: Map<object, Rest> = new Map();
+  /** Reads of which parts are lent. */
+  #lent = 0;
   #timer: Timer | null = null;
 
   constructor({ clock, routes }: { clock: Clock; routes: Routes }) {
@@ -114,15 +137,36 @@ export class QueueReads {
         bytes,
         firstOffset,
         leaderEpoch,
-        release,
+        memory: { users: 1, lent: 0, release },
         isUncommitted,
         readMs: this.#clock.nowMs(),
       };
     }
-    const { unpacking } = this.#routes, read = rest;
+    const { unpacking } = this.#routes, { bytes, firstOffset, leaderEpoch, memory } = rest;
     if (unpacking.isSpent) await unpacking.next();
-    const release = isAhead ? () => this.#keep(queue, read) : read.release;
-    return { ...read, ...spanOf(fitting(read, wanted), wanted, unpacking), release };
+    let left = rest;
+    return {
+      ...{ bytes, firstOffset, leaderEpoch, ...spanOf(fitting(rest, wanted), wanted, unpacking) },
+      lend: (span, onLent) => {
+        const { last, lastOffset, start, startOffset } = placesOf(left, span);
+        if (last - start < LENT_BYTES_MIN || !this.#lend(memory, onLent)) return undefined;
+        // ⛔ The worker's session writes into them, so nobody may find them in the rest.
+        left = { ...left, bytes: bytes.subarray(last), firstOffset: lastOffset };
+        return { bytes: bytes.subarray(start, last), firstOffset: startOffset, end: lastOffset };
+      },
+      release: () => isAhead ? this.#keep(queue, left) : leave(memory),
+    };
+  }
+
+  #lend(memory: Memory, onLent: (release: () => void) => void): boolean {
+    if (memory.lent === 0 && this.#lent === LENT_MAX) return false;
+    memory.users++;
+    if (memory.lent++ === 0) this.#lent++;
+    onLent(() => {
+      if (--memory.lent === 0) this.#lent--;
+      leave(memory);
+    });
+    return true;
   }
 
   /** Takes the queue's rest out, from the record with the first wanted offset on. `null`: it doesn't have that. */
@@ -141,13 +185,14 @@ export class QueueReads {
 
   #keep(queue: object, rest: Rest): void {
     this.#drop(queue);
-    if (this.#rests.size >= RESTS_MAX) return rest.release();
+    if (this.#rests.size >= RESTS_MAX) return leave(rest.memory);
     this.#rests.set(queue, rest);
     this.#timer ??= this.#clock.after(REST_MS, () => this.#dropOld());
   }
 
   #drop(queue: object): void {
-    this.#rests.get(queue)?.release();
+    const rest = this.#rests.get(queue);
+    if (rest !== undefined) leave(rest.memory);
     this.#rests.delete(queue);
   }
 
@@ -160,6 +205,10 @@ export class QueueReads {
   stop(): void {
     this.#timer?.cancel();
   }
+}
+
+function leave(memory: Memory): void {
+  if (--memory.users === 0) memory.release();
 }
 
 /** The first records, as far as they fit. */
@@ -186,8 +235,9 @@ function spanOf(
     unreadable.push({ first, end: first + count });
   const reader = new MessageReader(records, { offset, onUnreadable, unpacking });
   let sizeBytes = 0, tooLateMs = 0, end: number | null = null;
+  let last: (typeof messages)[number] | undefined;
   while (end === null && reader.next()) {
-    let last = messages.at(-1), dateMs = 0;
+    let dateMs = 0;
     if (reader.hasHeaders) {
       const fields = reader.fields();
       if (isForOther(fields, wanted.queue)) continue;
@@ -229,17 +279,25 @@ function deliverAfterIn(fields: readonly (Uint8Array | null)[], nowMs: number): 
   return 0;
 }
 
-/** Copies the records from the first to the last one that has some of these offsets. */
-export function recordsWith({ bytes, firstOffset }: StoredRecords, span: Span): StoredRecords {
+/** Where the first and the last record begin that have some of these offsets, and where the last one ends. */
+function placesOf({ bytes, firstOffset }: StoredRecords, span: Span) {
   const reader = new RecordReader(bytes);
-  let start = 0, end = 0, first = firstOffset;
+  const places = { start: 0, startOffset: firstOffset, last: 0, lastOffset: firstOffset, end: 0 };
   for (let offset = firstOffset; offset < span.end && reader.next(); offset += reader.offsets) {
-    end = reader.end;
+    places.last = places.end;
+    places.lastOffset = offset;
+    places.end = reader.end;
     if (offset + reader.offsets > span.first) continue;
-    start = end;
-    first = offset + reader.offsets;
+    places.start = reader.end;
+    places.startOffset = offset + reader.offsets;
   }
-  return { bytes: bytes.slice(start, end), firstOffset: first };
+  return places;
+}
+
+/** Copies the records from the first to the last one that has some of these offsets. */
+export function recordsWith(records: StoredRecords, span: Span): StoredRecords {
+  const { end, start, startOffset } = placesOf(records, span);
+  return { bytes: records.bytes.slice(start, end), firstOffset: startOffset };
 }
 
 /**

@@ -168,7 +168,7 @@ export class Queues {
 
   /** Asks one leader after the other, until the worker has enough. */
   async #takeOnce(request: TakeRequest) {
-    const { holder, isPortable, leaseMs, owner = "", queue, session, worker } = request;
+    const { holder, isPortable, leaseMs, onLent, owner = "", queue, session, worker } = request;
     const asked: { node: number; info: QueueInfo; partitions: readonly number[] | null }[] = [];
     for (const { partitions, topic } of request.topics) {
       const info = this.#find({ queue, topic }) ??
@@ -189,6 +189,7 @@ export class Queues {
         session,
         worker,
         leaseMs,
+        onLent,
         count,
         bytesMax,
       };

@@ -5,7 +5,6 @@
  * @module
  */
 
-import { joinBytes } from "../../../../world/mod.ts";
 import { errorCodeOf, ForbiddenError, READ_BYTES_MAX } from "../../../common/mod.ts";
 import { batchesIn, decodeBatchHeader, kafkaRecordsOf } from "../../../messages/mod.ts";
 import { partitionName } from "../../../metadata/mod.ts";
@@ -267,11 +266,13 @@ async function take(
     bytesMax: () =>
       Math.min(maxBytes, responses.has(READ_BYTES_MAX) ? maxBytes : SMALL_RESPONSE_BYTES),
     signals: [left.signal],
+    onLent: call.onSent,
   });
   await call.wait({ done: taking.then(() => {}, () => {}), cancel: () => left.abort() });
   try {
     for (const taken of await taking) {
-      const { bytes: { length }, partition, topic } = taken;
+      const { bytes, lent, partition, topic } = taken;
+      const length = bytes.length + (lent?.bytes.length ?? 0);
       session.noteHeld(topic, partition);
       answers.of(topics.find((each) => each.topic === topic)!.topicId, partition).taken.push(taken);
       if (responses.take(length)) call.onSent(() => responses.give(length));
@@ -318,12 +319,19 @@ function recordsOf(taken: readonly Taken[]) {
         deliveryCount: span.attempt,
       });}
   }
-  const pieces = taken.map((some) => kafkaRecordsOf(some, some.leaderEpoch).records);
-  if (pieces.length === 1) return { records: pieces[0]!, acquiredRecords };
+  const pieces = taken.flatMap((some) =>
+    (some.lent ? [some.lent, some] : [some]).map((stored) =>
+      kafkaRecordsOf(stored, some.leaderEpoch).records
+    )
+  );
+  const isInOrder = taken.every(({ firstOffset, lent }, index) =>
+    index === 0 || (lent?.firstOffset ?? firstOffset) >= taken[index - 1]!.spans.at(-1)!.end
+  );
+  if (isInOrder) return { records: pieces, acquiredRecords };
   const batches = new Map(
     pieces.flatMap((piece) => [...batchesIn(piece)])
       .map((batch) => [decodeBatchHeader(batch).baseOffset, batch]),
   );
   const sorted = [...batches].sort(([a], [b]) => a - b).map(([, batch]) => batch);
-  return { records: joinBytes(sorted), acquiredRecords };
+  return { records: sorted, acquiredRecords };
 }
