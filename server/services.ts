@@ -76,6 +76,7 @@ import {
   settleUncertain,
 } from "./replication/mod.ts";
 import type { NodeWorld } from "./types.ts";
+import { rightsOf } from "./users/mod.ts";
 
 /** What the services need. */
 export interface ServicesParts {
@@ -254,6 +255,7 @@ export class Services {
       lists: new NodeLists(config.bounds?.lists),
       crc32c: world.crc32c ?? crc32cByTables,
       broker: () => this.broker,
+      rightsOf: (user) => rightsOf(metadata.state.users, user),
     });
     const link = recoveryLink(self.id, calls, replicas);
     const placeMany = new OncePerTurn(clock, () => placer.placeMany());

@@ -13,6 +13,9 @@ export const TOPIC_QUEUES_MAX = 50;
 /** Queues of a cluster. The settings of a name count as one more. */
 export const CLUSTER_QUEUES_MAX = 20_000;
 
+/** The setting that names the topic for dead letters. */
+export const LETTER_TOPIC_SETTING = "errors.deadletterqueue.topic.name";
+
 /** A queue on a topic. It never changes. */
 export interface QueueInfo extends Omit<CommandOf<"createQueue">, "bornSegment" | "kind"> {
   /** ⛔ No two queues ever have the same. So one that is created again, or whose topic is, knows nothing of the old one. */
@@ -26,6 +29,8 @@ export interface QueueSettingsInfo {
   readonly name: string;
   readonly owner: string;
   readonly settings: TopicSettings;
+  /** Who has changed {@link LETTER_TOPIC_SETTING} last. */
+  readonly letterTopicBy: string;
 }
 
 /** The commands about queues. */
@@ -112,8 +117,11 @@ export class QueueTable {
     if (problem !== null) return problem;
     const settings = mergeSettings(known?.settings ?? {}, { before, wanted });
     if (known !== undefined) this.#shares.add(known.owner, -1);
+    const isSameTopic = known !== undefined &&
+      known.settings[LETTER_TOPIC_SETTING] === settings[LETTER_TOPIC_SETTING];
+    const letterTopicBy = isSameTopic ? known.letterTopicBy : owner;
     if (Object.keys(settings).length === 0) this.settings.delete(name);
-    else this.addSettings({ name, owner: known?.owner ?? owner, settings });
+    else this.addSettings({ name, owner: known?.owner ?? owner, settings, letterTopicBy });
     return null;
   }
 }

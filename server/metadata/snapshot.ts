@@ -107,7 +107,12 @@ const QUEUES = struct({
     ...{ isShareGroup: bool, fromMs: orNull(u64) },
   })),
   settings: list(
-    struct<QueueSettingsInfo>({ name: string, owner: string, settings: topicSettings }),
+    struct<QueueSettingsInfo>({
+      name: string,
+      owner: string,
+      settings: topicSettings,
+      letterTopicBy: string,
+    }),
   ),
 });
 

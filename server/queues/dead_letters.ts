@@ -8,10 +8,11 @@
 import { createHash } from "node:crypto";
 import type { Crc32c } from "../../storage/mod.ts";
 import type { Clock } from "../../world/mod.ts";
-import { errorCodeOf, RefusedError } from "../common/mod.ts";
+import { errorCodeOf, type Operation, RefusedError } from "../common/mod.ts";
 import { BatchWriter, type Message, RecordBatchError } from "../messages/mod.ts";
 import {
   firstOffsetOf,
+  type Metadata,
   partitionName,
   type QueueInfo,
   type TopicSettings,
@@ -32,6 +33,8 @@ export interface DeadLetterParts {
   readonly routes: Routes;
   readonly clock: Clock;
   readonly crc32c: Crc32c;
+  readonly metadata: Pick<Metadata, "state">;
+  readonly rightsOf: (user: string) => { may(what: Operation, on: "topic", name: string): boolean };
   /** Checks no rights. */
   readonly broker: () => {
     describeTopic(topic: string): Promise<{ settings: TopicSettings } | null>;
@@ -70,6 +73,7 @@ export async function sendLetters(
 ): Promise<{ topic: string; letters: PlacedLetter[] }> {
   const { index, queue, settings } = source;
   const topic = settings.valueOf(QUEUE_SETTINGS.deadLetterTopic);
+  mustBeAllowed(parts, topic, queue);
   await mustTakeLetters(parts, topic, queue);
   const partition = partitionName(queue.topic, index);
   const firstOffset = firstOffsetOf(await parts.routes.mustFindPartition(partition));
@@ -95,6 +99,18 @@ export async function sendLetters(
   const length = Math.min(wanted.count, end - run.first);
   const letters = await Promise.all(Array.from({ length }, (_, at) => send(run.first + at)));
   return { topic, letters };
+}
+
+/** ⛔ Settings hold for queues on topics that come later, too. Whoever has named his own topic must not get their messages. */
+function mustBeAllowed(parts: DeadLetterParts, topic: string, queue: QueueInfo): void {
+  const given = parts.metadata.state.queues.settings.get(queue.name);
+  if (given?.settings[QUEUE_SETTINGS.deadLetterTopic.kafka] !== topic) return;
+  const user = given.letterTopicBy, rights = parts.rightsOf(user);
+  if (!rights.may("write", "topic", topic) || rights.may("read", "topic", queue.topic)) return;
+  throw new RefusedError(
+    `${user} has chosen topic ${topic} for them, and may not read ${queue.topic}: ` +
+      `set another dead_letter_topic, or grant that right`,
+  );
 }
 
 /** Creates the topic if it isn't there. It is part of the share of whoever has created the queue. */

@@ -16,7 +16,6 @@ import {
 } from "../common/mod.ts";
 import {
   firstOffsetOf,
-  type Metadata,
   openSegmentOf,
   type PartitionInfo,
   type QueueInfo,
@@ -49,7 +48,6 @@ const DOUBT_MS_MAX = 1000;
 
 /** What the queues of a node share. */
 export interface QueueParts extends DeadLetterParts {
-  readonly metadata: Pick<Metadata, "state">;
   readonly logger: Logger;
   readonly lists: NodeLists;
   readonly reads: QueueReads;

@@ -7,7 +7,7 @@
 
 import type { Random } from "../../world/mod.ts";
 import { InvalidSettingError } from "../common/mod.ts";
-import type { QueueInfo, TopicSettings } from "../metadata/mod.ts";
+import { LETTER_TOPIC_SETTING, type QueueInfo, type TopicSettings } from "../metadata/mod.ts";
 import type { QueuePolicy } from "./queue_state.ts";
 
 /** The longest lease, milliseconds. It can be extended again and again. */
@@ -94,7 +94,7 @@ export const QUEUE_SETTINGS = {
     ...between(0, DELAY_MS_MAX),
   },
   deadLetterTopic: {
-    ...{ text: "dead_letter_topic", kafka: "errors.deadletterqueue.topic.name", type: "text" },
+    ...{ text: "dead_letter_topic", kafka: LETTER_TOPIC_SETTING, type: "text" },
     meaning: "the topic for dead messages; empty: they count as finished",
     ...{ default: `${DEAD_LETTER_PREFIX}{topic}.{queue}`, kafkaDefault: "" },
     values: [

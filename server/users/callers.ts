@@ -101,9 +101,17 @@ export class UserCaller extends BrokerCaller {
   }
 
   protected grants(): readonly Right[] {
-    const { rights } = this.#users();
-    return [this.name, ANONYMOUS].flatMap((name) => rights.get(name) ?? []);
+    return grantsOf(this.#users(), this.name);
   }
+}
+
+function grantsOf({ rights }: UserTable, user: string): Right[] {
+  return [user, ANONYMOUS].flatMap((name) => rights.get(name) ?? []);
+}
+
+/** What was granted to a user or to `anonymous`, for work without a caller. Other names get no rights. */
+export function rightsOf(users: UserTable, name: string): UserRights {
+  return new UserRights(name === ANONYMOUS || users.byName.has(name) ? grantsOf(users, name) : []);
 }
 
 /** What {@link AnonymousCaller} needs. */

@@ -9,5 +9,6 @@
 export * from "./access.ts";
 export * from "./access_control.ts";
 export { AuditLog } from "./audit_log.ts";
+export { rightsOf } from "./callers.ts";
 export * from "./plain.ts";
 export * from "./scram.ts";

@@ -65,16 +65,23 @@ Deno.test("Delayed messages hold nobody up, are never early, and outlive the lea
     // In one list with some for later, so that the next leader finds them there.
     const fromMs = Date.now() + 2000, killMs = fromMs + SOON_MS / 2;
     const soon = () => fromMs + Math.floor(Math.random() * SOON_MS);
-    for (let count = 0; count < SOON; count += BATCH / 2, later += BATCH / 2) {
-      await put(Array.from({ length: BATCH }, (_, at) => at % 2 === 0 ? soon() : inWeeks()));
-    }
+    await Promise.all(
+      Array.from(
+        { length: 2 * SOON / BATCH },
+        () => put(Array.from({ length: BATCH }, (_, at) => at % 2 === 0 ? soon() : inWeeks())),
+      ),
+    );
+    later += SOON;
+    // On a busy machine some jobs are due before they are written. The queue isn't to blame for that.
+    const writtenMs = Date.now();
     const got = new Map<number, { dueMs: number; lateMs: number }>();
     const work = async () => {
       while (got.size < SOON) {
         const jobs = await take().catch(() => []);
         for (const { offset, value } of jobs) {
           const dueMs = Number(value);
-          if (!got.has(offset)) got.set(offset, { dueMs, lateMs: Date.now() - dueMs });
+          const lateMs = Date.now() - Math.max(dueMs, writtenMs);
+          if (!got.has(offset)) got.set(offset, { dueMs, lateMs });
         }
         if (jobs.length > 0) await accept(jobs).catch(() => {});
       }

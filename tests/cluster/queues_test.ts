@@ -45,7 +45,12 @@ Deno.test("client.queue() accepts, extends, and releases what has failed", async
       taken: 0,
       waiting: 0,
     });
+    await client.appendBatch("mails", ["one more"]);
+    const [{ receipt }] = (await client.http<Jobs>(`POST ${PATH}/take`)).jobs as [Jobs["jobs"][0]];
     await assert.rejects(client.http(`POST ${PATH}/take`, { waitMs: 5 }), /take has no body/);
+    await assert.rejects(client.http(`POST ${PATH}/take?count=1001`), /count.*1,?000/);
+    const receipts = Array(1001).fill(receipt);
+    await assert.rejects(client.http(`POST ${PATH}/accept`, { receipts }), /at most 1000 receipts/);
     await assert.rejects(client.queue("nothing", "senders").each(() => {}), /unknown topic/);
   }, { nodes: 1 });
 });

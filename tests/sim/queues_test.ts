@@ -1,12 +1,23 @@
 import assert from "node:assert/strict";
-import { openSegmentOf, TOPIC_QUEUES_MAX } from "../../server/metadata/mod.ts";
+import type { Broker, ClusterBroker } from "../../server/broker/mod.ts";
+import { batchesIn, BatchReader, messagesOf } from "../../server/messages/mod.ts";
+import {
+  LETTER_TOPIC_SETTING,
+  openSegmentOf,
+  TOPIC_QUEUES_MAX,
+} from "../../server/metadata/mod.ts";
+import { WAITING_MAX } from "../../server/queues/mod.ts";
 import { ERROR_CODES } from "../../server/sessions/kafka/codec/mod.ts";
+import { producedBatch } from "../helpers/messages/mod.ts";
 import { ENTRIES_PER_SEGMENT, STEP_MS_MAX } from "./directed_cluster.ts";
 import { DiskCorruption } from "./disk_corruption.ts";
 import { SimKafkaClient } from "./kafka_client.ts";
 import { QUEUE, setUp } from "./queues/directed.ts";
 import { simulate } from "./simulation.ts";
 import { SeededRandom } from "./world/mod.ts";
+
+const MIB = 1024 * 1024;
+const DECODER = new TextDecoder();
 
 Deno.test("A lease goes on through rollovers and a graceful stop, and an extended one through a kill", async () => {
   const { clock, finish, leader, put, say, take, wait } = await setUp("long jobs");
@@ -187,6 +198,72 @@ Deno.test("A dead letter waits for a topic that takes it, and is sent back once"
   finish();
 });
 
+Deno.test("No dead letter goes to a topic that was chosen by a user who may not read its message", async () => {
+  const { call, configure, finish, put, report, say, take, wait } = await setUp("chosen");
+  const grant = (operation: "read" | "write", name: string) => {
+    const add = [{ operation, resource: "topic", name, isPrefix: false } as const];
+    return call(({ users }) => users.changeRights("anonymous", { add }));
+  };
+  await put(1);
+  await grant("write", "dlq.mine");
+  const changes = { [LETTER_TOPIC_SETTING]: "dlq.mine" };
+  await call(({ queues }) => queues.configure("q", changes, { owner: "anonymous" }));
+  await configure("attempts", "2");
+  await take("a");
+  assert.ok(await say("a", "reject", 0));
+  await wait(15_000);
+  assert.match((await report()).problem!, /anonymous has chosen topic dlq.mine .* may not read t/);
+  assert.equal(await call((broker) => broker.describeTopic("dlq.mine")), null);
+  await grant("read", "t");
+  await wait(6000);
+  assert.equal((await report()).deadLetters, 1);
+  finish();
+});
+
+Deno.test("Dead letters behind an open transaction are sent back after it", async () => {
+  const { ask, call, finish, put, say, take, wait } = await setUp("letters behind");
+  assert.equal(await ask("REGISTER dlq.t.q dead_letters=true"), "OK");
+  await put(2);
+  await take("a");
+  const transactions = (broker: Broker) => (broker as unknown as ClusterBroker).transactionCalls;
+  const start = { timeoutMs: STEP_MS_MAX, owner: "" };
+  const producer = await call((broker) => transactions(broker).init("x", start));
+  const batch = producedBatch({ ...producer, sequence: 0, values: ["x"], isTransactional: true });
+  const open = { transactionalId: "x", mayAdd: true };
+  await call((broker) => broker.openAppends().append("dlq.t.q", batch, open));
+  assert.ok(await say("a", "reject", 0, 2));
+  await wait(1000);
+  const sendBack = () => call(({ queues }) => queues.sendBack(QUEUE));
+  assert.deepEqual(await sendBack(), { sent: 0, deleted: 0, left: 2 });
+  await call((broker) => transactions(broker).end(producer, { isCommit: false, isAwaited: true }));
+  assert.deepEqual([await sendBack(), await take("b")], [{ sent: 2, deleted: 0, left: 0 }, [0, 1]]);
+  finish();
+});
+
+Deno.test("While dead letters can't be written the log doesn't grow, and delayed jobs come afterwards", async () => {
+  const { ask, delay, finish, leader, say, take, wait } = await setUp("no letters", "", {
+    nodes: 1,
+  });
+  assert.equal(await ask("REGISTER dlq.t.q"), "OK");
+  await delay(1000, 1001, 1002, 1003);
+  assert.deepEqual(await take("a"), []);
+  await wait(100);
+  // So many die that the delayed ones find no room when they are due.
+  await delay(...Array(WAITING_MAX).fill(0));
+  for (let first = 4; first < 4 + WAITING_MAX;) {
+    const { length } = await take("a", WAITING_MAX);
+    assert.ok(await say("a", "reject", first, first += length));
+  }
+  await wait(2000);
+  const position = () => leader().node!.inspect().segments.led("t")!.queues.nextPosition();
+  const before = position();
+  await wait(15_000);
+  assert.equal(position(), before);
+  assert.equal(await ask("REGISTER dlq.t.q dead_letters=true"), "OK");
+  assert.deepEqual(await take("b", 100, "q", 20_000), [0, 1, 2, 3]);
+  finish();
+});
+
 Deno.test("A dead letter whose message was deleted is appended again, for its queue only", async () => {
   const { call, finish, put, report, say, take, wait } = await setUp("deleted and dead");
   await put(2);
@@ -350,9 +427,93 @@ Deno.test("A share group's member and other workers share a queue, and a closed 
   finish();
 });
 
+const valueAt = (offset: number) => `${offset}`.padEnd(1000, "-");
+
+/** A thousand jobs of a kilobyte, in batches of 20. */
+async function withLongJobs(seed: string) {
+  const cluster = await setUp(seed, "", {
+    ...{ nodes: 1, maxSegmentEntries: 10_000, maxSegmentBytes: 16 * MIB },
+    storage: { extentBytesMin: 2 * MIB, fileBytesMin: 16 * MIB, zeroAheadBytes: 0 },
+  });
+  await cluster.configure("backoff", "off");
+  assert.deepEqual(await cluster.take("http"), []);
+  for (let first = 0; first < 1000; first += 20) {
+    const values = Array.from({ length: 20 }, (_, at) => valueAt(first + at));
+    await cluster.call((broker) => broker.openAppends().append("t", producedBatch({ values })));
+  }
+  return cluster;
+}
+
+Deno.test("Memory that is lent to a worker is its own until it gives it back, and only 16 reads are lent", async () => {
+  const { call, finish, say, wait } = await withLongJobs("lent memory");
+  const releases: (() => void)[] = [];
+  const borrow = async (queue: string) => {
+    const [taken] = await call(({ queues }) =>
+      queues.take({
+        ...{ queue, topics: [{ topic: "t", partitions: null }], holder: "a", worker: "a" },
+        ...{ count: 110, bytesMax: () => 1_000_000, leaseMs: null, isPortable: true },
+        ...{ waitMs: 0, signals: [], onLent: (release) => releases.push(release) },
+      })
+    );
+    return taken!.lent;
+  };
+  const overwritten = (await borrow("q"))!;
+  overwritten.bytes.fill(0);
+  assert.ok(await say("a", "release", 0, 110));
+  const lent = [(await borrow("q"))!, (await borrow("q"))!];
+  await wait(3000); // their rests are dropped, so other reads look for memory
+  let others = 0;
+  while (await borrow(`other${others}`)) others++;
+  assert.equal(others + new Set([overwritten, ...lent].map(({ bytes }) => bytes.buffer)).size, 16);
+  const messages = lent.flatMap((records) => [...messagesOf(records)]);
+  assert.deepEqual([messages.some(({ offset }) => offset === 0), messages.length], [true, 180]);
+  for (const { offset, value } of messages) assert.equal(DECODER.decode(value!), valueAt(offset));
+  for (const release of releases) release();
+  assert.ok(await borrow("again"));
+  finish();
+});
+
+Deno.test("Members get each batch once and in order, also when one of them releases its messages", async () => {
+  const cluster = await withLongJobs("members");
+  const { call, clock, finish } = cluster;
+  const { topicId } = (await call((broker) => broker.describeTopic("t")))!;
+  const seen: number[] = [];
+  const work = async (memberId: string) => {
+    const kafka = await SimKafkaClient.connect(cluster, memberId, "n1");
+    let acknowledgementBatches: object[] = [];
+    for (let shareSessionEpoch = 0;; shareSessionEpoch++) {
+      const { responses } = await kafka.ask("ShareFetch", 2, {
+        ...{ groupId: "q", memberId, shareSessionEpoch, maxRecords: 150, maxWaitMs: 10 },
+        topics: [{ topicId, partitions: [{ partitionIndex: 0, acknowledgementBatches }] }],
+      });
+      const { acquiredRecords = [], records } = responses[0]?.partitions[0] ?? {};
+      if (acquiredRecords.length === 0) return kafka.close();
+      const values = new Map<number, string>();
+      for (const batch of batchesIn(records!)) {
+        for (const reader = new BatchReader(batch); reader.next();) {
+          const { offset, value } = reader.message(reader.header.baseOffset + reader.place);
+          assert.ok(!values.has(offset), `${offset} is there once`);
+          values.set(offset, DECODER.decode(value!));
+        }
+      }
+      acknowledgementBatches = acquiredRecords.map(({ deliveryCount, firstOffset, lastOffset }) => {
+        const isReleased = memberId === "a" && deliveryCount === 1;
+        for (let offset = firstOffset; offset <= lastOffset; offset++) {
+          assert.equal(values.get(offset), valueAt(offset));
+          if (!isReleased) seen.push(offset);
+        }
+        return { firstOffset, lastOffset, acknowledgeTypes: [isReleased ? 2 : 1] };
+      });
+    }
+  };
+  await clock.settle(Promise.all(["a", "b", "c"].map(work)));
+  assert.deepEqual(seen.sort((a, b) => a - b), Array.from({ length: 1000 }, (_, at) => at));
+  finish();
+});
+
 Deno.test("Workers finish all jobs while nodes and networks fail", async () => {
   for (const seed of [1, 2]) {
-    const { commits, problems } = await simulate({ seed, scenario: "queues" });
+    const { commits = 0, problems } = await simulate({ seed, scenario: "queues" });
     assert.deepEqual(problems, [], `deno task sim --scenario queues --seed=${seed} --trace`);
     assert.ok(commits > 20, `${commits} jobs were accepted`);
   }

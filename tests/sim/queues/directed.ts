@@ -55,7 +55,7 @@ export async function setUp(seed: string, settings = "", shape: Partial<Shape> =
     /** One batch of messages that are due after these times, milliseconds. */
     delay: (...delaysMs: number[]) => append(delaysMs),
     /** Returns the offsets. */
-    take: async (holder: string, count = 100, queue = "q") => {
+    take: async (holder: string, count = 100, queue = "q", waitMs = 0) => {
       const taken = await call(({ queues }) =>
         queues.take({
           ...{
@@ -69,7 +69,7 @@ export async function setUp(seed: string, settings = "", shape: Partial<Shape> =
             isPortable: true,
             bytesMax: () => 100_000,
             leaseMs: HOUR_MS,
-            waitMs: 0,
+            waitMs,
             signals: [],
           },
         })
