@@ -9,7 +9,8 @@
  */
 
 import { bool, string, struct, u32, u64 } from "../../world/mod.ts";
-import { UnavailableError } from "../common/mod.ts";
+import { RemoteCorruptionError, UnavailableError } from "../common/mod.ts";
+import { isHole, segmentOf } from "../metadata/mod.ts";
 import {
   type AbortedRange,
   type AbortList,
@@ -155,9 +156,20 @@ async function readNew(routes: Routes, source: AbortSource, known: SegmentAborts
 
 /** Asks this node's replica first, then those of connected nodes, and the bucket last. */
 async function readAnywhere(
-  { nodeId, peers, segments }: Routes,
+  routes: Routes,
   wanted: AbortSource & WantedAborts,
 ): Promise<AbortList> {
+  const { nodeId, peers, segments } = routes, partition = routes.partitionNow(wanted.partition);
+  const info = partition && segmentOf(partition, wanted.segment);
+  // Otherwise clients would retry, and never learn why.
+  if (info !== undefined && isHole(info)) {
+    throw new RemoteCorruptionError(
+      `segment ${info.number} of ${wanted.partition} knew which transactions before it were aborted, and the backup from ` +
+        `which the cluster was restored lacked it. Go on at offset ${
+          info.baseOffset + info.count!
+        }, or read uncommitted messages`,
+    );
+  }
   const rank = (node: number) => node === nodeId ? 0 : peers.isConnected(node) ? 1 : 2;
   let failure: unknown;
   const sources = wanted.replicas.toSorted((a, b) => rank(a) - rank(b));

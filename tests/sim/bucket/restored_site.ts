@@ -58,7 +58,7 @@ export class RestoredSite extends Site {
     return this.settle("the restore is planned", planned);
   }
 
-  /** Restores to the first machine, and starts all. Half of the restores download only what they must. Returns the number of holes. */
+  /** Restores to the first machine, and starts it. Half of the restores download only what they must. Returns the number of holes. */
   async restore(plan: RestorePlan): Promise<number> {
     const { drive } = this.machines[0]!;
     const world = { disk: drive.mount(), clock: this.clock, random: this.random, crc32c };
@@ -68,12 +68,13 @@ export class RestoredSite extends Site {
     const { holes } = await this.settle("the restore ends", restored);
     // What it hasn't synced is lost.
     drive.crash("lost");
-    await this.start();
+    await this.start(1);
     return holes.length;
   }
 
   /** The old cluster's clients have lived on, and now use this one. `seen`: what it began with. */
   async goOn(old: Clients, seen: Seen): Promise<void> {
+    await this.start();
     await this.settle("the producer goes on", this.#produce(old, seen));
     const clients = new Clients(this, this.#history);
     clients.isCalm = true;

@@ -8,7 +8,7 @@
  */
 
 import assert from "node:assert/strict";
-import { parseMomentName } from "../../../server/bucket/mod.ts";
+import { parseMomentName, parseSegmentObjectName } from "../../../server/bucket/mod.ts";
 import type { BucketBounds } from "../../../server/common/mod.ts";
 import { CURSORS_TOPIC } from "../../../server/cursors/mod.ts";
 import { isReleased } from "../../../server/metadata/mod.ts";
@@ -391,3 +391,35 @@ test("M8: what comes back after eight days is not deleted for its age", {}, asyn
   });
   assert.equal(site.restores.whole, 1);
 });
+
+test(
+  "A hole with an abort: committed reads before it fail for good, and say so",
+  {},
+  async (site) => {
+    const { broker: { transactionCalls }, clients } = site;
+    const fill = () =>
+      site.times(2, (random) => clients.append(OUTPUTS, Array(8).fill({ writer: "x" }), random));
+    const producer = await site.settle(
+      "a start",
+      transactionCalls.init("x", { timeoutMs: 10_000 }),
+    );
+    const aborted = [{ writer: "x", transaction: { sentMs: Infinity, doneMs: Infinity } }];
+    await site.times(1, (random) => clients.append(OUTPUTS, aborted, random, producer));
+    await fill();
+    await site.settle(
+      "an abort",
+      transactionCalls.end(producer, { isCommit: false, isAwaited: true }),
+    );
+    await fill();
+    await site.until("all is stored", () => site.segmentsOf(OUTPUTS).at(-2)!.stored !== null);
+    await site.awaitMoment();
+    const { segment } = site.metadata.partitions.get(OUTPUTS)!.aborted[0]!;
+    for (const name of site.bucket.names()) {
+      if (name.includes("/tail/") || parseSegmentObjectName(name)?.segment === segment) {
+        site
+          .vanish(name);
+      }
+    }
+    await site.restore();
+  },
+);

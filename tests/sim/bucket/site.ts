@@ -111,9 +111,9 @@ export class Site {
     this.problems.push(message);
   }
 
-  /** Starts all machines, and waits until all of them are voters. */
-  async start(): Promise<void> {
-    const { machines } = this;
+  /** Starts the first machines, by default all, and waits until they are voters. */
+  async start(count: number = Infinity): Promise<void> {
+    const machines = this.machines.slice(0, count);
     for (const machine of machines) machine.start();
     await this.until(
       () => `the cluster forms ${machines.map(({ refusal }) => refusal).join(" ")}`,
