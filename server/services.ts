@@ -285,7 +285,8 @@ export class Services {
     this.#backup = bucket && new bucket.Backup({
       ...{ ...objects, nodeId, raft, peers, machine, metadata, segments, clock, logger },
       ...{ config: config.bucket!, bounds: config.bounds?.bucket },
-      ...{ folder: clusterId, nodeEpoch: self.nodeEpoch, logs: store },
+      ...{ folder: clusterId, nodeEpoch: self.nodeEpoch, logs: store, meter },
+      unseenNodes: () => guard!.health.unseen_nodes,
       isLive: (node) => liveness.isLive(node),
       isDiskFull: () => this.availability.isDiskFull,
     });

@@ -8,7 +8,7 @@
 import type { RaftNode } from "../../raft/mod.ts";
 import type { Timer } from "../../world/mod.ts";
 import { type BucketBounds, type BucketConfig, RefusedError } from "../common/mod.ts";
-import type { Segments } from "../replication/mod.ts";
+import type { AppendMeter, Segments } from "../replication/mod.ts";
 import type { MethodHandler, Peers } from "../rpc/mod.ts";
 import {
   type BackupCalls,
@@ -27,6 +27,9 @@ import { Uploader } from "./uploader.ts";
 const APPOINT_MS = 2000;
 /** A planner stops when it wasn't appointed again for so long, milliseconds. */
 const TENURE_MS = 15_000;
+
+/** A backlog is read so fast at most, unless clients append more than half of that. */
+const BYTES_PER_SECOND_MAX = 100_000_000;
 
 /** The defaults of `bounds`. */
 export const BUCKET_BOUNDS: Readonly<BucketBounds> = {
@@ -54,6 +57,7 @@ export interface BackupParts
   raft: Pick<RaftNode, "isLeader" | "status">;
   peers: Pick<Peers, "call">;
   segments: Pick<Segments, "led" | "replicas">;
+  meter: Pick<AppendMeter, "peakBytesPerSecond">;
   isDiskFull: () => boolean;
 }
 
@@ -69,7 +73,8 @@ export class Backup {
   #timer: Timer | null = null;
   #planning: { planner: Planner; tenure: string; end: Timer | null } | null = null;
   /** On Raft's leader: whom it has appointed, and how many before. */
-  #appointed = { node: 0, term: 0, count: 0 };
+  #appointed = { node: 0, term: 0, count: 0, sweepsAtOnce: false };
+  #wasUnshared = false;
   #status = UNKNOWN;
   /** By this node's clock: the bucket has all that was acknowledged before. */
   #currentMs: number | null = null;
@@ -91,7 +96,11 @@ export class Backup {
           return { position, offset, bytes };
         })),
       withhold: (ms) => Promise.resolve(this.#withhold(ms)),
-      upload: (job) => this.#uploader.upload(job),
+      upload: (job) => {
+        const max = Math.max(BYTES_PER_SECOND_MAX, 2 * parts.meter.peakBytesPerSecond);
+        const pace = { ...job.pace, bytesPerSecond: Math.min(job.pace.bytesPerSecond, max) };
+        return this.#uploader.upload({ ...job, pace });
+      },
     };
     this.#parts = parts;
     this.#context = {
@@ -149,12 +158,14 @@ export class Backup {
   async #appoint(): Promise<void> {
     const { call, clock, isLive, logger, metadata, nodeId } = this.#context;
     const { term } = this.#parts.raft.status;
-    if (term !== this.#appointed.term) this.#appointed = { node: nodeId, term, count: 0 };
-    const { count, node } = this.#appointed;
+    if (term !== this.#appointed.term) {
+      this.#appointed = { node: nodeId, term, count: 0, sweepsAtOnce: false };
+    }
+    const { count, node, sweepsAtOnce } = this.#appointed;
     const behindMs = this.#currentMs === null ? null : clock.nowMs() - this.#currentMs;
     const told = {
       ...{ planner: this.#status.isCopy ? 0 : node, tenure: `${term} ${count}` },
-      status: { ...this.#status, behindMs },
+      ...{ status: { ...this.#status, behindMs }, wasUnshared: this.#wasUnshared, sweepsAtOnce },
     };
     const nodes = [...metadata.state.nodes.keys()].filter(isLive);
     const replies = await Promise.all(
@@ -174,9 +185,15 @@ export class Backup {
       this.#learn(isNew ? { ...told.status, pendingBytes: status.pendingBytes } : status);
     }
     this.#status = { ...this.#status, isCopy: false };
+    const isUnshared = replies.some((reply) => reply?.isUnshared);
+    // ⛔ What went to another bucket is missing in this one. Only a sweep finds that, and has it uploaded again.
+    if (this.#wasUnshared && !isUnshared) {
+      this.#appointed = { node, term, count: count + 1, sweepsAtOnce: true };
+    }
+    this.#wasUnshared = isUnshared;
     if (planned?.isCutOff === false) return;
     const next = nodes[(nodes.indexOf(node) + 1) % nodes.length] ?? nodeId;
-    if (next !== node) this.#appointed = { node: next, term, count: count + 1 };
+    if (next !== node) this.#appointed = { ...this.#appointed, node: next, count: count + 1 };
   }
 
   #learn({ behindMs, ...status }: ToldStatus): void {
@@ -187,21 +204,26 @@ export class Backup {
   }
 
   #onAppoint(
-    { planner, status, tenure }: Parameters<BackupCalls["appoint"]>[0],
+    { planner, status, sweepsAtOnce, tenure, wasUnshared }: Parameters<BackupCalls["appoint"]>[0],
   ): Awaited<ReturnType<BackupCalls["appoint"]>> {
     const { clock, nodeId, raft } = this.#parts, uploader = this.#uploader;
     if (!raft.isLeader) this.#learn(status);
-    const { conflict } = uploader;
+    this.#wasUnshared = wasUnshared;
+    const { conflict } = uploader, isUnshared = this.#parts.unseenNodes().length > 0;
     const isAppointed = planner === nodeId && conflict === null && !this.#stop.signal.aborted;
     if (!isAppointed || this.#planning?.tenure !== tenure) this.#endPlanning();
-    if (!isAppointed) return { conflict, planned: null };
+    if (!isAppointed) return { conflict, isUnshared, planned: null };
     const planning = this.#planning ??= {
-      planner: new Planner(this.#context, { uploader, applied: () => raft.status.applied }),
+      planner: new Planner(this.#context, {
+        uploader,
+        sweepsAtOnce,
+        applied: () => raft.status.applied,
+      }),
       ...{ tenure, end: null },
     };
     planning.end?.cancel();
     planning.end = clock.after(TENURE_MS, () => this.#endPlanning());
-    return { conflict, planned: planning.planner.status };
+    return { conflict, isUnshared, planned: planning.planner.status };
   }
 
   #endPlanning(): void {

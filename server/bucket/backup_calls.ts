@@ -23,7 +23,10 @@ export const RANGE_COST_BYTES = 16 * 1024;
 
 /** How the backup is doing. All nodes know it. */
 export interface BackupStatus {
-  /** The age of the newest moment, or of the last round that found nothing new. Without any: how long the node has run. */
+  /**
+   * The age of the newest moment, or of the last round that found nothing new. One that went on without some uploads doesn't
+   * count. Without any: how long the node has run.
+   */
   behindMs: number;
   /** The time of the newest moment, by the bucket's clock; `null`: none is known. */
   momentMs: number | null;
@@ -82,8 +85,19 @@ export interface UploadResult {
 export interface BackupCalls {
   /** From Raft's leader: who plans (0: nobody), since when, and how the backup is doing. */
   appoint(
-    told: { planner: number; tenure: string; status: ToldStatus },
-  ): Promise<{ conflict: string | null; planned: (ToldStatus & { isCutOff: boolean }) | null }>;
+    told: {
+      planner: number;
+      tenure: string;
+      status: ToldStatus;
+      /** Some node has had another bucket, and no sweep has followed yet. */
+      wasUnshared: boolean;
+      sweepsAtOnce: boolean;
+    },
+  ): Promise<{
+    conflict: string | null;
+    isUnshared: boolean;
+    planned: (ToldStatus & { isCutOff: boolean }) | null;
+  }>;
   /** How far these open segments are committed; `null`: the node doesn't lead it. */
   ends(segments: readonly (readonly [string, number])[]): Promise<(LogEnd | null)[]>;
   /** Deletes the logs that were withheld so far, and withholds those that go within the next milliseconds. */
@@ -111,6 +125,8 @@ export interface BackupContext extends BucketConfig, BucketBounds {
   readonly machine: Pick<MetadataMachine, "follow" | "index">;
   readonly metadata: Pick<Metadata, "propose" | "refresh" | "state">;
   readonly isLive: (node: number) => boolean;
+  /** The nodes that don't seem to have this node's bucket. */
+  readonly unseenNodes: () => readonly number[];
   readonly call: CallNode;
   readonly clock: Clock;
   readonly crc32c: Crc32c;

@@ -13,7 +13,7 @@ import {
   visitInTurns,
 } from "../../world/mod.ts";
 import { REQUEST_TIMEOUT_MS, UnavailableError } from "../common/mod.ts";
-import { type SegmentInfo, segmentOf } from "../metadata/mod.ts";
+import type { SegmentInfo } from "../metadata/mod.ts";
 import type { BackupContext, LogEnd, ToldStatus } from "./backup_calls.ts";
 import { MetadataLog, type Snapshot } from "./metadata_log.ts";
 import {
@@ -42,10 +42,13 @@ const SHOWN_MAX = 10;
 const TAILS_MAX = 1000;
 const PARTITIONS_PER_TURN = 512;
 const WARNING_MS = 30_000;
+/** A bucket whose clock is further ahead of the cluster's may be wrong, milliseconds. */
+const AHEAD_MS_MAX = 86_400_000;
 
 /** What a planner needs besides. */
 export interface PlannerParts {
   readonly uploader: Uploader;
+  readonly sweepsAtOnce: boolean;
   /** The index of the last entry of Raft that this node has applied. */
   readonly applied: () => number;
 }
@@ -77,6 +80,8 @@ export class Planner {
   #newest: Newest | null | undefined;
   /** By the node's clock: the bucket has all that was acknowledged before. */
   #currentMs: number | null = null;
+  /** The same for the partitions that aren't silent. */
+  #plannedMs = -Infinity;
   /** The same by the moment of an earlier planner. It isn't shown at once, since nothing may have changed for days. */
   #inherited: { currentMs: number; shownFromMs: number } | null = null;
   #isIdle = true;
@@ -97,7 +102,8 @@ export class Planner {
     this.#uploads = new Uploads(context, this.#stop.signal);
     this.#log = new MetadataLog(context);
     this.#sweeper = new Sweeper(context, {
-      ...{ uploads: this.#uploads, signal: this.#stop.signal },
+      ...{ uploads: this.#uploads, signal: this.#stop.signal, sweepsAtOnce: parts.sweepsAtOnce },
+      nowMs: () => this.#bucketMs(),
       coveredOf: (partition, segment) => this.#coveredOf(partition, segment),
       // A rule of the bucket may have deleted or archived the newest moment, or its snapshot.
       onListed: () => {
@@ -140,7 +146,8 @@ export class Planner {
       signal.addEventListener("abort", cancel);
       try {
         await this.#round();
-        [this.#currentMs, this.#error, this.#unanswered, failures] = [beganMs, null, 0, 0];
+        if (this.#failingSinceMs.size === 0) this.#currentMs = beganMs;
+        [this.#plannedMs, this.#error, this.#unanswered, failures] = [beganMs, null, 0, 0];
         this.#sweeper.maybeSweep();
       } catch (error) {
         failures++;
@@ -185,11 +192,11 @@ export class Planner {
   }
 
   async #round(): Promise<void> {
-    const { everyMs, store } = this.#context;
+    const { everyMs } = this.#context;
     if (this.#newest === undefined) await this.#takeOver();
     // An idle cluster sends nothing to the bucket.
     if (this.#isIdle && !this.#isMomentDue && await this.#isStillIdle()) return;
-    const startMs = Math.floor(await store.nowMs());
+    const startMs = await this.#bucketMs();
     this.#unanswered = 0;
     await this.#withhold(Math.max(WITHHELD_ROUNDS * everyMs, REQUEST_TIMEOUT_MS));
     try {
@@ -204,7 +211,7 @@ export class Planner {
 
   /** Learns from the newest moment how far the bucket is. From an older one, it would only upload something twice. */
   async #takeOver(): Promise<void> {
-    const { clock, everyMs, folder, metadata, store } = this.#context;
+    const { clock, everyMs, folder, metadata, roundMsMax, store } = this.#context;
     let listed: ListedMoment | undefined;
     // A bucket that allows no deletions has years of them.
     for (const day of (await store.folders(`${folder}/moments/`)).reverse()) {
@@ -228,12 +235,17 @@ export class Planner {
           if (segment.count !== null && !segment.mayHaveLost) {
             isAhead ||= segment.length! < end.position;
           } else isAhead ||= segment.count === null && segment.number < second.segment;
-          if (segment.stored === null) this.#covered.set(keyOf(name, segment.number), end);
+          // An older one may have had an object that has vanished. Its pieces are deleted.
+          const isYoung = segment.count === null || clock.wallMs() - segment.sealedMs < roundMsMax;
+          if (segment.stored === null && isYoung) {
+            this.#covered.set(keyOf(name, segment.number), end);
+          }
         }
       },
     });
     if (isAhead) throw this.#parts.uploader.foundCopy(`${listed!.name} is ahead of this cluster`);
-    this.#inherited = { currentMs, shownFromMs: clock.nowMs() + everyMs };
+    this.#plannedMs = currentMs;
+    if (listed!.isWhole) this.#inherited = { currentMs, shownFromMs: clock.nowMs() + everyMs };
     await this.#remember(moment);
   }
 
@@ -244,6 +256,26 @@ export class Planner {
     this.#silent = all.filter(({ isSilent }) => isSilent).slice(0, SHOWN_MAX).map(({ name }) =>
       name
     );
+  }
+
+  /**
+   * The bucket's time. ⛔ If the cluster's clock and the newest moment both say that it is far ahead, the cluster's counts.
+   * Otherwise one wrong answer makes the sweep delete the whole week, and all later moments follow one in the future.
+   */
+  async #bucketMs(): Promise<number> {
+    const { clock, logger, store } = this.#context;
+    const toldMs = await store.nowMs(), limitMs = clock.wallMs() + AHEAD_MS_MAX;
+    if (toldMs <= limitMs || (this.#newest?.timeMs ?? Infinity) > limitMs) {
+      return Math.floor(toldMs);
+    }
+    if (clock.nowMs() - this.#warnedMs >= WARNING_MS) {
+      this.#warnedMs = clock.nowMs();
+      const told = new Date(toldMs).toISOString();
+      logger.log("warn", "the bucket's clock is far ahead: the backup uses the cluster's", {
+        told,
+      });
+    }
+    return Math.floor(clock.wallMs());
   }
 
   /** Without a majority no partition can answer, and none is silent for that. */
@@ -314,7 +346,7 @@ export class Planner {
     const { clock, crc32c, folder, store, writer } = this.#context;
     const { uploader } = this.#parts;
     // ⛔ M7. No node's clock counts. A store that tells whole seconds may mean the end of that second.
-    const toldMs = Math.floor(await store.nowMs());
+    const toldMs = await this.#bucketMs();
     const latestMs = toldMs % 1000 === 0 ? toldMs + 999 : toldMs;
     const timeMs = Math.max(latestMs, (this.#newest?.timeMs ?? 0) + 1);
     const wasDue = this.#isMomentDue;
@@ -349,12 +381,13 @@ export class Planner {
 
   /** ⛔ M5. Otherwise a planner stands still for eight days, and then writes a moment whose segments the sweep has deleted. */
   async #isLate({ startMs }: { startMs: number }): Promise<boolean> {
-    return await this.#context.store.nowMs() - startMs > this.#context.roundMsMax;
+    return await this.#bucketMs() - startMs > this.#context.roundMsMax;
   }
 
   /** Uploads what the bucket lacks up to the second answers, and returns the partitions as the moment has them. */
   async #upload(surveyed: readonly Surveyed[], timeMs: number): Promise<MomentPartition[]> {
-    const { clock, everyMs, sealedUploadsMax } = this.#context, perTurn = PARTITIONS_PER_TURN;
+    const { clock, everyMs, sealedUploadsMax, sharedBytes, silentMs } = this.#context,
+      perTurn = PARTITIONS_PER_TURN;
     const uploadsMax = surveyed.length + sealedUploadsMax;
     const covered = new Map<string, LogEnd>();
     const planned: { partition: Surveyed; uploads: Upload[] }[] = [];
@@ -363,7 +396,11 @@ export class Planner {
       perTurn,
       visit: (partition) => {
         const uploads = this.#plan(partition, covered);
-        bytes += bytesOf(uploads);
+        const ownBytes = bytesOf(uploads);
+        // Partitions with little to upload don't wait behind one with much.
+        const rank = Math.ceil(Math.log2(Math.max(1, ownBytes / sharedBytes)) / 4);
+        for (const upload of uploads) upload.rank = rank;
+        bytes += ownBytes;
         if ((count += uploads.length) <= uploadsMax) planned.push({ partition, uploads });
       },
     });
@@ -371,7 +408,14 @@ export class Planner {
     this.#backlogBytes = count > uploadsMax ? bytes : 0;
     if (count > uploadsMax) throw new UnavailableError(`${count} segments wait for their upload`);
     this.#running = planned.flatMap(({ uploads }) => uploads);
-    await this.#uploads.run(this.#running, { kind: "minutes", timeMs, spreadMs: everyMs / 2 });
+    // A backup that is up to date doesn't wait for a large topic that joins it. The first one waits for all, and so does the
+    // next one after an outage.
+    const waitMs = Math.max(everyMs, silentMs);
+    const patienceMs = clock.nowMs() - this.#plannedMs < WITHHELD_ROUNDS * waitMs
+      ? waitMs
+      : Infinity;
+    const purpose = { kind: "minutes" as const, timeMs, spreadMs: everyMs / 2, patienceMs };
+    await this.#uploads.run(this.#running, purpose);
     this.#uploads.tails.splice(0, this.#uploads.tails.length - TAILS_MAX);
     const failingSinceMs: FailingSince = new Map(), partitions: MomentPartition[] = [];
     let problem: string | undefined;
@@ -434,14 +478,11 @@ export class Planner {
     let { first, isSilent, second } = partition;
     if (failed !== undefined) {
       const problem = `${name} could not be uploaded: ${failed.reason}`;
-      // The next round has its new form, or is without the deleted topic.
-      if (
-        now?.bornSegment !== bornSegment || segmentOf(now, failed.segment.number) !== failed.segment
-      ) {
-        return problem;
-      }
+      // The next round is without the deleted topic.
+      if (now?.bornSegment !== bornSegment) return problem;
       failingSinceMs.set(name, this.#failingSinceMs.get(name) ?? clock.nowMs());
-      if (clock.nowMs() - failingSinceMs.get(name)! < silentMs) return problem;
+      const isDue = failed.isPostponed || clock.nowMs() - failingSinceMs.get(name)! >= silentMs;
+      if (!isDue) return problem;
       [isSilent, second] = [true, this.#standing(partition, failed.segment)];
     }
     const old = this.#newest?.partitions.get(name)?.first;

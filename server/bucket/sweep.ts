@@ -56,6 +56,10 @@ const PARTITIONS_PER_TURN = 256;
 export interface SweepParts {
   readonly uploads: Uploads;
   readonly signal: AbortSignal;
+  /** The first sweep doesn't ask when the last one was. */
+  readonly sweepsAtOnce: boolean;
+  /** The bucket's time. */
+  readonly nowMs: () => Promise<number>;
   /** How far the moments have a segment. */
   readonly coveredOf: (partition: string, segment: SegmentInfo) => LogEnd;
   /** Called when a sweep has looked for missing objects. */
@@ -75,6 +79,7 @@ export class Sweeper {
   readonly #parts: SweepParts;
   /** By the node's clock. */
   #dueMs = -Infinity;
+  #hasSwept = false;
   /** Of the objects of segments of generation 0, by their names; −1: there is none that can be read. */
   readonly #lengths: Map<string, Promise<number>> = new Map();
 
@@ -106,13 +111,15 @@ export class Sweeper {
   /** Returns the time until the next one; `null`: it should be repeated. The bucket knows the last one: planners change. */
   async #sweepIfDue(): Promise<number | null> {
     const { folder, store, sweepEveryMs } = this.#context;
-    const nowMs = Math.floor(await store.nowMs());
+    const nowMs = await this.#parts.nowMs();
     const marks = await Array.fromAsync(listObjects(store, `${folder}/sweeps/`));
     const sinceMs = nowMs - timeInName(marks.at(-1)?.name ?? "");
-    if (sinceMs >= 0 && sinceMs < sweepEveryMs) return sweepEveryMs - sinceMs;
+    const isForced = this.#parts.sweepsAtOnce && !this.#hasSwept;
+    if (!isForced && sinceMs >= 0 && sinceMs < sweepEveryMs) return sweepEveryMs - sinceMs;
     // First what needs no right to delete.
     const isRewritten = await this.#rewrite(nowMs);
     await this.#findMissing();
+    this.#hasSwept ||= isRewritten;
     this.#parts.onListed();
     // If the bucket allows no deletions, the sweep ends here, and doesn't list the moments of years.
     await store.delete(sweepObjectName(folder, 0));
@@ -172,14 +179,14 @@ export class Sweeper {
     return larger;
   }
 
-  /** Has the segments uploaded again whose objects are missing or archived. */
+  /** Has the segments uploaded again whose objects are missing, archived or too short. */
   async #findMissing(): Promise<void> {
     const { clock, folder, logger, metadata, store } = this.#context;
     const listed = new WeakSet<SegmentInfo>();
-    await this.#forEach("segments/", ({ isArchived, name }) => {
-      const id = isArchived ? null : parseSegmentObjectName(name);
+    await this.#forEach("segments/", (object) => {
+      const id = parseSegmentObjectName(object.name);
       const segment = id && infoOf(metadata.state, id);
-      if (segment) listed.add(segment);
+      if (segment && mayHold(object, segment)) listed.add(segment);
     });
     const missing: string[] = [], segments: SegmentId[] = [];
     const forget = async () => {
@@ -202,7 +209,7 @@ export class Sweeper {
           this.#parts.signal.throwIfAborted();
           const id = segmentIdOf(partition, segment), name = segmentObjectName(folder, id);
           // The list may lack the newest ones.
-          if ((await store.head(name))?.isArchived === false) continue;
+          if (mayHold(await store.head(name), segment)) continue;
           if (segment.replicas.length > 0) segments.push(id);
           else if (missing.length < NAMED_MAX) missing.push(name);
           if (segments.length === NAMED_MAX) await forget();
@@ -342,6 +349,10 @@ function gapsIn(
     from = Math.max(from, end);
   }
   return from < wanted.to ? [...gaps, [from, wanted.to]] : gaps;
+}
+
+function mayHold(object: ObjectInfo | null, { bytes }: SegmentInfo): boolean {
+  return object !== null && !object.isArchived && object.lengthBytes > (bytes ?? 0);
 }
 
 /** The segment, if it has this log. */

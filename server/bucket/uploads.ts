@@ -54,6 +54,10 @@ export class Upload {
   /** The nodes that were asked. True: the node's replica is damaged. */
   readonly tried: Map<number, boolean> = new Map();
   reason = "none of its nodes answers";
+  /** Lower ones come first. */
+  rank = 0;
+  /** It hasn't begun in time, and no node is asked any more. */
+  isPostponed = false;
 
   constructor(
     partition: PartitionInfo,
@@ -77,6 +81,8 @@ interface Purpose {
   readonly timeMs: number;
   /** The reads are spread over so many milliseconds. */
   readonly spreadMs: number;
+  /** What a node hasn't begun after so many milliseconds is postponed. Default: nothing is. */
+  readonly patienceMs?: number;
 }
 
 /** One per planner. */
@@ -112,10 +118,12 @@ export class Uploads {
   async run(uploads: readonly Upload[], purpose: Purpose): Promise<void> {
     for (let left = uploads, { spreadMs } = purpose; left.length > 0; spreadMs /= 8) {
       const byNode = new Map<number, Upload[]>();
+      // ⛔ What such a node writes would count as uploaded, and be nowhere for a restore.
+      const unseen = this.#context.unseenNodes();
       await visitInTurns(this.#context.clock, left, {
         perTurn: 4 * PARTITIONS_PER_TURN,
         visit: (upload) => {
-          const node = this.#holderOf(upload.segment, upload.tried);
+          const node = this.#holderOf(upload.segment, [...upload.tried.keys(), ...unseen]);
           if (node === undefined) return;
           upload.tried.set(node, false);
           byNode.get(node)?.push(upload) ?? byNode.set(node, [upload]);
@@ -124,7 +132,9 @@ export class Uploads {
       const wave = { ...purpose, spreadMs };
       await Promise.all([...byNode].map(([node, own]) => this.#runAt(node, own, wave)));
       this.#signal.throwIfAborted();
-      left = [...byNode.values()].flat().filter(({ isDone }) => !isDone);
+      left = [...byNode.values()].flat().filter(({ isDone, isPostponed }) =>
+        !isDone && !isPostponed
+      );
     }
   }
 
@@ -151,12 +161,12 @@ export class Uploads {
   }
 
   /** The one that led the segment comes first: it has it in its page cache. */
-  #holderOf(segment: SegmentInfo, except: { has(node: number): boolean }): number | undefined {
+  #holderOf(segment: SegmentInfo, except: readonly number[]): number | undefined {
     const { clock, everyMs, isLive } = this.#context;
     const sinceMs = clock.nowMs() - AVOIDED_ROUNDS * everyMs;
     const rankOf = (node: number) =>
       (this.#failedMs.get(node) ?? -Infinity) > sinceMs ? 2 : Number(node !== segment.leader);
-    return segment.replicas.filter((node) => !except.has(node) && isLive(node))
+    return segment.replicas.filter((node) => !except.includes(node) && isLive(node))
       .sort((a, b) => rankOf(a) - rankOf(b))[0];
   }
 
@@ -169,16 +179,22 @@ export class Uploads {
     const pace = { key: `${purpose.kind} ${node}`, bytesPerSecond };
     const running = new Set<Promise<void>>();
     let heldBytes = 0, failure: string | null = null;
-    for (const group of this.#grouped(uploads)) {
+    const { clock } = this.#context, endMs = clock.nowMs() + (purpose.patienceMs ?? Infinity);
+    const ranks = [...Map.groupBy(uploads, ({ rank }) => rank)].sort(([a], [b]) => a - b);
+    for (const group of ranks.values().flatMap(([, ofRank]) => this.#grouped(ofRank))) {
       const bytes = Math.min(bytesOf(group), HELD_BYTES);
       while (running.size >= JOBS_MAX || heldBytes + bytes > 2 * HELD_BYTES) {
         await Promise.race(running);
       }
       if (failure !== null || this.#signal.aborted) break;
+      if (clock.nowMs() > endMs) {
+        for (const upload of group) upload.isPostponed = true;
+        continue;
+      }
       heldBytes += bytes;
       const job = this.#runJob(node, group, { ...purpose, pace }).catch((error) => {
         failure = `node ${node}: ${(error as Error).message}`;
-        this.#failedMs.set(node, this.#context.clock.nowMs());
+        this.#failedMs.set(node, clock.nowMs());
       }).finally(() => {
         heldBytes -= bytes;
         running.delete(job);
@@ -246,7 +262,7 @@ export class Uploads {
     const partition = metadata.state.partitions.get(range.partition);
     const isCurrent = partition && segmentOf(partition, range.segment) === segment;
     if (!isCurrent || segment.stored !== null) return void (upload.isDone = true);
-    const other = this.#holderOf(segment, new Set([this.#uploaded.get(segment)?.node ?? node]));
+    const other = this.#holderOf(segment, [this.#uploaded.get(segment)?.node ?? node]);
     const dry = { object: objectOf(upload), pace: { ...pace, key: `dry ${node}` }, isDry: true };
     const second = other === undefined ? null : this.#send(other, [upload], dry).catch(() => null);
     if (!await this.#putObject(node, upload, pace)) return;

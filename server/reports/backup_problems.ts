@@ -104,7 +104,8 @@ function progressProblems(report: BucketReport | null): ClusterProblem[] {
   }
   if (silent.length > 0) {
     const text = `the backup goes on without the newest messages of ${some(silent)}`;
-    problems.push({ severity: "warning", text, advice: "Start the nodes that have them" });
+    const advice = "Start the nodes that have them. If these run, wait for their upload";
+    problems.push({ severity: "warning", text, advice });
   }
   if (sweepError !== null) {
     const text = `the daily sweep of the bucket has failed: ${sweepError}`;

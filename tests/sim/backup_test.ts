@@ -220,6 +220,69 @@ Deno.test("Backup: a segment that is damaged on all nodes is a hole, and moments
   cluster.finish();
 });
 
+Deno.test("Backup: a large topic that joins it is silent, and the others have their moments", async () => {
+  const cluster = await setUp("joins", "", { silentMs: 2000, sharedBytes: 500, pieceBytes: 200 });
+  const { administer, ask, backedUp, bucket, clock, inspect, newest, until, write } = cluster;
+  assert.equal(await ask("REGISTER large remote_storage_enable=false"), "OK");
+  await write(400, { name: "large" });
+  await backedUp();
+  bucket.intercept = ({ kind, name }) =>
+    kind === "put" && name.includes("/large~")
+      ? new Promise((resolve) => clock.after(2500, () => resolve(undefined)))
+      : undefined;
+  await administer((broker) => broker.changeSettings("large", { remote_storage_enable: "true" }));
+  await write(1);
+  await clock.runFor(8000);
+  assert.deepEqual([await newest(), inspect().backup!.silent], ["partial 400", ["large"]]);
+  assert.ok(inspect().backup!.behindMs > 8000);
+  await until(() => inspect().backup!.silent.length === 0);
+  assert.equal(await newest("large"), upTo(400));
+  await mustAllBeComplete(bucket, "large");
+  cluster.finish();
+});
+
+Deno.test("Backup: a node with another directory gets no uploads, and a sweep follows", async () => {
+  const cluster = await setUp("unshared", "partitions=3 rf=1");
+  const { backedUp, bucket, clock, machines, newest, open, raftLeader, write } = cluster;
+  const name = ["t", "t/1", "t/2"].find((each) => open(each).leader !== raftLeader().nodeId)!;
+  const { host, nodeId } = machines[open(name).leader - 1]!;
+  // What it writes is nowhere.
+  bucket.onChange = ({ from, name }) => void (from === host && bucket.objects.delete(name));
+  machines[nodeId - 1]!.kill();
+  machines[nodeId - 1]!.start();
+  await clock.runFor(3000);
+  await write(30, { name });
+  await clock.runFor(20_000);
+  assert.match((await newest(name))!, /\?/);
+  const written: string[] = [];
+  bucket.intercept = ({ from, name }) => void (from === host && written.push(name));
+  await write(24, { name });
+  await clock.runFor(5000);
+  assert.deepEqual(written.filter((each) => /\/(segments|tail)\//.test(each)), []);
+  bucket.onChange = () => {};
+  machines[nodeId - 1]!.kill();
+  machines[nodeId - 1]!.start();
+  await clock.runFor(10_000);
+  await backedUp();
+  assert.equal(await newest(name), upTo(54));
+  cluster.finish();
+});
+
+Deno.test("Sweep: a clock of the bucket that jumps a month ahead deletes nothing", async () => {
+  const { backedUp, bucket, clock, finish, names, write } = await setUp("jump", "", SWEEPS);
+  for (let left = 3; left > 0; left--) {
+    await write(1);
+    await backedUp();
+  }
+  const before = names("moments/");
+  bucket.dateErrorMs = 30 * 86_400_000;
+  await write(1);
+  await clock.runFor(2 * SWEEPS.sweepEveryMs);
+  assert.deepEqual(names("moments/").slice(0, before.length), before);
+  assert.equal(new Set(names("moments/").map((name) => name.split("/")[2])).size, 1);
+  finish();
+});
+
 Deno.test("Backup: others plan and upload for nodes that don't reach the bucket", async () => {
   const { backedUp, bucket, finish, newest, open, raftLeader, write } = await setUp("cut off");
   await write(1);
@@ -349,7 +412,7 @@ Deno.test("Sweep: what has vanished or is archived is uploaded again, or reporte
   await administer((broker) => broker.changeSettings("t", { local_retention_ms: "1" }));
   await until(() => inspect().metadata.partitions.get("t")!.segments[0]!.replicas.length === 0);
   const [first] = names("segments/");
-  bucket.objects.delete(first!);
+  bucket.objects.set(first!, { ...bucket.objects.get(first!)!, bytes: new Uint8Array(9) });
   await until(() => inspect().backup!.missing.length > 0);
   assert.deepEqual(inspect().backup!.missing, [first]);
   cluster.finish();

@@ -173,7 +173,7 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
   }),
   timeOfPlanner: bug("M7: times are the bucket's", "M7:", {
     file: PLANNER,
-    from: "const toldMs = Math.floor(await store.nowMs());",
+    from: "const toldMs = await this.#bucketMs();",
     to: "const toldMs = Math.floor(clock.wallMs());",
   }),
   segmentsAgeInBucket: bug("M8: ages stand still until the restore", "M8:", {

@@ -36,6 +36,14 @@ export class AppendMeter {
     if (this.#history.length > HISTORY_MAX) this.#history.shift();
   }
 
+  /** The highest rate between two remembered counts. */
+  get peakBytesPerSecond(): number {
+    return this.#history.reduce((peak, { atMs, bytes }, at, all) => {
+      const before = all[at - 1];
+      return before ? Math.max(peak, 1000 * (bytes - before.bytes) / (atMs - before.atMs)) : 0;
+    }, 0);
+  }
+
   /** Counts since the start, and latencies of the last thousand batches. `nowMs`: by the clock of {@link remember}. */
   report(nowMs: number): AppendReport {
     const history = this.#history;
