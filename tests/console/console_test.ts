@@ -12,6 +12,7 @@ import { WalrusClient } from "../../client/mod.ts";
 import { PATIENT } from "../helpers/client/mod.ts";
 import { openTransaction, type RunningCluster, stepsOf, withCluster } from "../cluster/mod.ts";
 import { BROWSER_PATH, type TestBrowser, WHY_SKIPPED, withBrowser } from "./browser.ts";
+import { inFolder } from "../helpers/world/mod.ts";
 import { usersBy } from "../helpers/users.ts";
 
 const ORDERS = 1000;
@@ -37,6 +38,27 @@ Deno.test({
   sanitizeResources: false,
   fn: (t) =>
     withCluster({}, (running) => withBrowser((browser) => useConsole(t, running, browser))),
+});
+
+Deno.test({
+  name: `The console says how far the backup is, and what is wrong with it${WHY_SKIPPED}`,
+  ignore: BROWSER_PATH === null,
+  sanitizeOps: false,
+  sanitizeResources: false,
+  fn: () =>
+    inFolder((folder) => {
+      const bucket = { WALRUS_BUCKET: `file://${folder}/nas`, WALRUS_BUCKET_SECONDS: "1" };
+      return withCluster(bucket, ({ clientPorts: [port] }) =>
+        withBrowser(async (browser) => {
+          const page = await browser.open(`http://127.0.0.1:${port}/`);
+          await page.getByRole("link", { name: "Cluster" }).click();
+          await page.locator("#main").getByText(/use the bucket: there is no directory/).waitFor();
+          await Deno.mkdir(`${folder}/nas`);
+          await page.getByText("All is well.").waitFor();
+          await page.getByText(/^Backup in file:.*nas: \d+ s behind$/).click();
+          await page.getByText("all segments are on the disks").waitFor();
+        }), { nodes: 1 });
+    }),
 });
 
 async function useConsole(

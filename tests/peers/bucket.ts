@@ -113,7 +113,9 @@ async function load(
 ): Promise<Record<string, number>> {
   await using client = await WalrusClient.connect(nodes[0]!.clientAddress);
   const retentionMs = KEPT_ROUNDS * 1000 * Number(values.every);
-  for (let n = 0; n < TOPICS; n++) await client.register(`t${n}`, { retentionMs });
+  // Smaller than usual, or ten minutes would fill the disk.
+  const segmentBytes = 4 * MIB * Number(values.every);
+  for (let n = 0; n < TOPICS; n++) await client.register(`t${n}`, { retentionMs, segmentBytes });
   const usedUs = () => nodes.reduce((sum, { pid }) => sum + processorUsOf(pid!), 0);
   const [beforeUs, beforeMs] = [usedUs(), performance.now()];
   let isDone = false, behindMs = 0, uploadedBytes = 0;

@@ -205,7 +205,10 @@ async function fromProcess(command: string): Promise<Credentials> {
   const late = new Promise<never>((_, reject) => {
     signal.onabort = () => reject(new Error("credential_process takes too long"));
   });
-  const { code, stdout } = await Promise.race([new Deno.Command("sh", options).output(), late]);
+  const { code, stdout } = await Promise.race([
+    new Deno.Command("/bin/sh", options).output(),
+    late,
+  ]);
   if (code !== 0) throw new Error(`credential_process has ended with code ${code}`);
   return parseCredentials(new TextDecoder().decode(stdout));
 }

@@ -1,6 +1,8 @@
 import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
+import { makeCertificates } from "../../../tests/cluster/certificates.ts";
 import {
+  inFolder,
   s3Environment,
   skippable,
   startS3Server,
@@ -169,6 +171,41 @@ Deno.test("S3Store fails if the server answers before a long body is sent", asyn
   await using store = open(s3Environment(`http://127.0.0.1:${server.addr.port}`));
   // The connection may end first.
   await assert.rejects(store.put("a", new Uint8Array(4 * MIB)), { name: "ObjectStoreError" });
+});
+
+Deno.test("S3Store trusts the CA in AWS_CA_BUNDLE, and no unknown one", () =>
+  inFolder(async (folder) => {
+    const files = await makeCertificates(folder);
+    const [cert, key] = [files.certificate, files.key].map((path) => Deno.readTextFileSync(path));
+    const listen = { hostname: "127.0.0.1", port: 0, onListen() {}, cert: cert!, key: key! };
+    await using server = Deno.serve(listen, (request) => new Response(request.body));
+    const variables = s3Environment(`https://127.0.0.1:${server.addr.port}`);
+    await using trusting = open({ ...variables, AWS_CA_BUNDLE: files.authority });
+    await trusting.put("a", ONE);
+    await using other = open(variables);
+    await assert.rejects(other.put("a", ONE), /certificate/);
+  }));
+
+Deno.test("S3Store finds a bucket's address at AWS, also in another region", async () => {
+  const urls: string[] = [], realFetch = globalThis.fetch;
+  globalThis.fetch = (url) => {
+    const status = urls.push(`${url}`) === 1 ? 301 : 200;
+    const headers = { "x-amz-bucket-region": "eu-west-1" };
+    return Promise.resolve(new Response("", { status, headers }));
+  };
+  try {
+    for (const url of ["s3://backups/prod", "s3://my.backups"]) {
+      await using store = open(s3Environment(""), { url });
+      await store.get("$a");
+    }
+  } finally {
+    globalThis.fetch = realFetch;
+  }
+  assert.deepEqual(urls, [
+    "https://backups.s3.us-east-1.amazonaws.com/prod/%24a",
+    "https://backups.s3.eu-west-1.amazonaws.com/prod/%24a",
+    "https://s3.us-east-1.amazonaws.com/my.backups/%24a",
+  ]);
 });
 
 Deno.test("S3Store says where nobody answers", async () => {
