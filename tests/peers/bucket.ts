@@ -46,7 +46,7 @@ const MIB = 1024 * 1024;
 /** Like a batch of Java's producer, which is one record, too. */
 const MESSAGE_BYTES = 16 * 1024;
 const IN_FLIGHT_MAX = 64;
-const WARM_UP_MS = 3000;
+const WARM_UP_MS = 10_000;
 /** More than any machine takes. */
 const HIGHEST_MBPS = 100_000;
 const TOPICS = 6;
