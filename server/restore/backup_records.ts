@@ -14,6 +14,7 @@ import { isObjectStoreError, listObjects, MalformedError } from "../../world/mod
 import { type Block, readBlocks, readSegmentIndex, readTailIndex } from "../bucket/data_object.ts";
 import { parseTailName, type SegmentId, segmentObjectName } from "../bucket/names.ts";
 import type { Backup } from "./backup.ts";
+import { type Span, TailPieces } from "./tail_pieces.ts";
 
 /** A request ends before the block that would take it beyond this length, bytes. */
 const REQUEST_BYTES = 4 * 1024 * 1024;
@@ -21,6 +22,8 @@ const REQUEST_BYTES = 4 * 1024 * 1024;
 const REQUESTS_MAX = 32;
 /** So many long segments share them. */
 const SEGMENTS_TOGETHER = 4;
+/** The reads of about so many pieces are planned together. */
+const SPANS_TOGETHER = 100_000;
 
 /** The records of a segment between two positions. */
 export interface Wanted {
@@ -41,13 +44,8 @@ export interface PlacedRecords extends RecordBatch {
 /** Gets the records of each segment in order. It may keep them, and change their bytes. */
 export type TakeRecords<W> = (wanted: W, records: PlacedRecords) => void | Promise<void>;
 
-/** Positions of a segment that a tail object has. Without a block, the object has nothing else. */
-interface Span {
-  readonly object: string;
-  readonly from: number;
-  readonly to: number;
-  readonly block: Block | null;
-}
+/** Whether a restore may need the records of a segment from this position on. */
+export type IsNeeded = (piece: { partition: string; segment: number }, from: number) => boolean;
 
 /** A block that is to be read. */
 interface Part<W> {
@@ -62,11 +60,11 @@ export class BackupRecords {
   readonly lostObjects: Set<string> = new Set();
   readonly #backup: Backup;
   readonly #tails: readonly string[];
-  readonly #isNeeded: (partition: string) => boolean;
-  /** The order in which the tail objects were written. */
-  readonly #ranks: Map<string, number> = new Map();
+  readonly #isNeeded: IsNeeded;
+  /** The tail objects, in the order in which they were written. */
+  readonly #objects: string[] = [];
   /** By {@link keyOf}. */
-  readonly #spans: Map<string, Span[]> = new Map();
+  readonly #pieces: Map<string, TailPieces> = new Map();
   /** Objects that can't be read at once. They fail a read only if nothing else has their records. */
   readonly #archived: Map<string, unknown> = new Map();
   /** How often the tail was listed, and how many objects were unusable when that began last. */
@@ -75,7 +73,7 @@ export class BackupRecords {
   /** @param options.tails Names of tail objects that a list may lack. */
   constructor(
     backup: Backup,
-    { isNeeded, tails }: { tails: readonly string[]; isNeeded: (partition: string) => boolean },
+    { isNeeded, tails }: { tails: readonly string[]; isNeeded: IsNeeded },
   ) {
     this.#backup = backup;
     this.#tails = tails;
@@ -97,7 +95,7 @@ export class BackupRecords {
       const rest = unread().filter(({ id }) => id.generation === 0);
       if (rest.length === 0) break;
       if (this.#listed.times === 0) await this.#listTails();
-      await this.#readParts(await this.#partsInTails(rest), take, REQUESTS_MAX);
+      await this.#readTails(rest, take);
       // The cluster may still run. Its sweep deletes pieces that it has put into other objects, also during a list.
       const { lost, times } = this.#listed;
       if (unread().length === 0 || (times > 1 && lost === this.#unusable)) break;
@@ -111,8 +109,9 @@ export class BackupRecords {
     for (let isWhole = true;; isWhole = false) {
       await this.read([wanted], take);
       if (wanted.position >= wanted.end) return isWhole;
-      const next = this.#spansOf(wanted.id).find(({ from }) => from > wanted.position);
-      wanted.position = next?.from ?? wanted.end;
+      const pieces = this.#piecesOf(wanted.id);
+      const next = pieces.rows(this.#isUsable).find((row) => pieces.fromOf(row) > wanted.position);
+      wanted.position = next === undefined ? wanted.end : pieces.fromOf(next);
     }
   }
 
@@ -127,7 +126,8 @@ export class BackupRecords {
     if (this.#listed.times === 0) await this.#listTails();
     await eachAtOnce(all, REQUESTS_MAX, async (wanted) => {
       if (this.#objectsOf(wanted).some((name) => listed.has(name))) return;
-      if ((this.#cover(wanted).at(-1)?.to ?? 0) >= wanted.end) return;
+      const pieces = this.#piecesOf(wanted.id), last = pieces.cover(wanted, this.#isUsable).at(-1);
+      if ((last === undefined ? 0 : pieces.toOf(last)) >= wanted.end) return;
       if ((await this.#partsInObject(wanted)).length > 0) return;
       this.#mustNotBeArchived(wanted);
       missing.push(wanted);
@@ -161,74 +161,76 @@ export class BackupRecords {
     return [];
   }
 
-  /** In the order of the objects, as far as that keeps the order of each segment. */
-  async #partsInTails<W extends Wanted>(all: readonly W[]): Promise<Part<W>[]> {
-    const covers = all.map((wanted) => this.#cover(wanted));
-    const indexes = new Map<string, readonly Block[]>();
-    const alone = covers.flat().filter(({ block }) => block === null);
-    await eachAtOnce(alone, REQUESTS_MAX, async ({ object }) => {
-      const blocks = await this.#unlessLost(object, () => readTailIndex(this.#backup, object));
-      indexes.set(object, blocks ?? []);
+  /** Reads some objects at a time: the parts of all would take gigabytes. */
+  async #readTails<W extends Wanted>(all: readonly W[], take: TakeRecords<W>): Promise<void> {
+    const covers = all.map((wanted) => {
+      const pieces = this.#piecesOf(wanted.id);
+      return { wanted, pieces, rows: pieces.cover(wanted, this.#isUsable).reverse() };
     });
-    const parts = all.flatMap((wanted, index) => {
-      let rank = 0;
-      return covers[index]!.flatMap(({ block, object }) => {
-        const own = this.#ranks.get(object)!;
-        rank = own >= rank ? own : Math.floor(rank) + 0.5;
-        const blocks = block === null ? indexes.get(object)! : [block];
-        return partsOf(wanted, object, blocks).map((part) => ({ ...part, rank }));
+    const count = covers.reduce((sum, { rows }) => sum + rows.length, 0);
+    const { length } = this.#objects, step = Math.ceil(length * SPANS_TOGETHER / count);
+    for (let first = 0; first < length; first += step) {
+      const next = covers.map(({ pieces, rows, wanted }) => {
+        const spans: Span[] = [];
+        while (rows.length > 0 && pieces.rankOf(rows.at(-1)!) < first + step) {
+          spans.push(pieces.spanOf(rows.pop()!));
+        }
+        return { wanted, spans };
+      });
+      await this.#readParts(await this.#partsIn(next), take, REQUESTS_MAX);
+    }
+  }
+
+  /** In the order of the objects, as far as that keeps the order of each segment. */
+  async #partsIn<W extends Wanted>(all: { wanted: W; spans: Span[] }[]): Promise<Part<W>[]> {
+    const indexes = new Map<number, readonly Block[]>();
+    const alone = all.flatMap(({ spans }) => spans).filter(({ block }) => block === null);
+    await eachAtOnce(alone, REQUESTS_MAX, async ({ rank }) => {
+      const object = this.#objects[rank]!;
+      const blocks = await this.#unlessLost(object, () => readTailIndex(this.#backup, object));
+      indexes.set(rank, blocks ?? []);
+    });
+    const parts = all.flatMap(({ spans, wanted }) => {
+      let turn = 0;
+      return spans.flatMap(({ block, rank }) => {
+        turn = rank >= turn ? rank : Math.floor(turn) + 0.5;
+        const blocks = block === null ? indexes.get(rank)! : [block];
+        return partsOf(wanted, this.#objects[rank]!, blocks).map((part) => ({ ...part, turn }));
       });
     });
-    return parts.sort((a, b) => a.rank - b.rank || (a.rank % 1 ? 0 : a.block.at - b.block.at));
+    return parts.sort((a, b) => a.turn - b.turn || (a.turn % 1 ? 0 : a.block.at - b.block.at));
   }
 
-  /** Few spans that follow each other without a gap. */
-  #cover({ end, id, position }: Wanted): Span[] {
-    const spans = this.#spansOf(id), chosen: Span[] = [];
-    for (let at = 0; position < end; position = chosen.at(-1)!.to) {
-      let best: Span | undefined;
-      for (; at < spans.length && spans[at]!.from <= position; at++) {
-        if (spans[at]!.to > (best?.to ?? position)) best = spans[at];
-      }
-      if (best === undefined) break;
-      chosen.push(best);
-    }
-    return chosen;
+  #piecesOf(id: SegmentId): TailPieces {
+    return (id.generation > 0 ? undefined : this.#pieces.get(keyOf(id))) ?? new TailPieces();
   }
 
-  #spansOf(id: SegmentId): Span[] {
-    const spans = id.generation > 0 ? [] : this.#spans.get(keyOf(id)) ?? [];
-    return spans.filter(({ object }) =>
-      !this.lostObjects.has(object) && !this.#archived.has(object)
-    )
-      .sort((a, b) => a.from - b.from);
-  }
+  readonly #isUsable = (rank: number): boolean =>
+    !this.lostObjects.has(this.#objects[rank]!) && !this.#archived.has(this.#objects[rank]!);
 
   /** Adds the tail objects that aren't known yet. */
   async #listTails(): Promise<void> {
-    const { clusterId, store } = this.#backup, ranks = this.#ranks;
+    const { clusterId, store } = this.#backup, known = new Set(this.#objects);
     this.#listed = { times: this.#listed.times + 1, lost: this.#unusable };
     const listed = await Array.fromAsync(listObjects(store, `${clusterId}/tail/`));
     listed.sort((a, b) => a.modifiedMs - b.modifiedMs);
     const inList = new Set(listed.map(({ name }) => name));
     const names = new Set([...inList, ...this.#tails]);
-    const added = [...names].filter((name) => !ranks.has(name));
+    const added = [...names].filter((name) => !known.has(name));
     const add = (id: Pick<SegmentId, "partition" | "segment">, span: Span) => {
-      if (!this.#isNeeded(id.partition)) return;
-      const spans = this.#spans.get(keyOf(id));
-      if (spans === undefined) this.#spans.set(keyOf(id), [span]);
-      else spans.push(span);
+      if (!this.#isNeeded(id, span.from)) return;
+      if (!this.#pieces.has(keyOf(id))) this.#pieces.set(keyOf(id), new TailPieces());
+      this.#pieces.get(keyOf(id))!.add(span);
     };
     await eachAtOnce(added, REQUESTS_MAX, async (object) => {
-      ranks.set(object, ranks.size);
-      const name = parseTailName(object);
+      const rank = this.#objects.push(object) - 1, name = parseTailName(object);
       if (name === null) return;
-      if (name.kind === "pieces") return add(name.piece, { ...name.piece, object, block: null });
+      if (name.kind === "pieces") return add(name.piece, { ...name.piece, rank, block: null });
       const read = () => readTailIndex(this.#backup, object);
       // The tails of an older moment may be in other objects by now.
       const pieces = await this.#unlessLost(object, read, { mayBeMissing: !inList.has(object) });
       for (const block of pieces ?? []) {
-        add(block, { object, block, from: block.position, to: block.position + block.count });
+        add(block, { rank, block, from: block.position, to: block.position + block.count });
       }
     });
   }

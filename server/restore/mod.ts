@@ -1,7 +1,8 @@
 /**
  * Brings back one moment of a backup (spec/DESIGN.md, "The bucket").
  *
- * - `backup.ts` finds the cluster and the moment, `backup_records.ts` reads the records of segments.
+ * - `backup.ts` finds the cluster and the moment, `backup_records.ts` reads the records of segments, with
+ *   `tail_pieces.ts`.
  * - `plan.ts` works out what comes back. `coordinator_state.ts` has the groups, and decides the transactions.
  * - `restore.ts` writes a data directory, with `restored_partition.ts`, `closing_segment.ts` and `restored_logs.ts`.
  * - `left_in_bucket.ts` leaves the sealed segments out of the download.

@@ -102,7 +102,10 @@ export async function planRestore(
   });
   const records = new BackupRecords(backup, {
     tails: moment.tails.map((name) => `${backup.clusterId}/${name}`),
-    isNeeded: (name) => state.partitions.has(name),
+    isNeeded({ partition, segment }, from) {
+      const end = state.partitions.has(partition) ? answers.get(partition)?.second : undefined;
+      return end !== undefined && (segment - end.segment || from - end.position) < 0;
+    },
   });
   const cursors = all.find(({ info }) => info.name === CURSORS_TOPIC) ?? null;
   const partitions = all.filter((planned) => planned !== cursors);
