@@ -20,6 +20,7 @@ Deno.test("planServe() has the defaults that the design names", () => {
     logFile: null,
     logFormat: "text",
     auditLog: null,
+    bucket: null,
     traceFolder: null,
   });
   partialDeepStrictEqual(config, {
@@ -77,6 +78,7 @@ Deno.test("planServe() reads every flag and environment variable", () => {
     logFile: "/l",
     logFormat: "json",
     auditLog: "/u",
+    bucket: null,
     traceFolder: null,
   });
   partialDeepStrictEqual(config, {

@@ -118,10 +118,12 @@ async function load(
   for (let n = 0; n < TOPICS; n++) await client.register(`t${n}`, { retentionMs, segmentBytes });
   const usedUs = () => nodes.reduce((sum, { pid }) => sum + processorUsOf(pid!), 0);
   const [beforeUs, beforeMs] = [usedUs(), performance.now()];
-  let isDone = false, behindMs = 0, uploadedBytes = 0;
+  let isDone = false, behindMs = 0, silent = 0, uploadedBytes = 0;
   const sent = send(clientPorts, mbps).finally(() => isDone = true);
   for (; !isDone; await pause(1000)) {
-    behindMs = Math.max(behindMs, (await client.metrics()).bucket?.behind_ms ?? 0);
+    const { bucket } = await client.metrics();
+    behindMs = Math.max(behindMs, bucket?.behind_ms ?? 0);
+    silent = Math.max(silent, bucket?.silent.length ?? 0);
   }
   const latencies = await sent, seconds = (performance.now() - beforeMs) / 1000;
   for (const node of nodes) {
@@ -136,6 +138,7 @@ async function load(
     "cores of all nodes": (usedUs() - beforeUs) / 1e6 / seconds,
     "most memory of a node, MiB": Math.max(...nodes.map(({ pid }) => peakBytesOf(pid!))) / MIB,
     "furthest behind, s": behindMs / 1000,
+    "most partitions that a moment lacked": silent,
     "uploaded MB/s": uploadedBytes / MB / seconds,
   };
 }
