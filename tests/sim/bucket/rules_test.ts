@@ -359,12 +359,18 @@ test("M6: compaction replaces a position between step 2 and step 3", {}, async (
   };
   await site.times(2, step);
   await site.slowRound(async (number) => {
+    // Positions are in a sealed segment when the topic of cursors answers.
+    if (number === 1) await site.process();
+    while (number === 1 && site.segmentsOf(CURSORS_TOPIC).length === 1) await step();
     while (number === 3 && site.segmentsOf(CURSORS_TOPIC)[0]!.generation === 0) {
       await step();
       await sleep(site.clock, 20);
     }
   });
-  await site.restore();
+  await site.restore({
+    use: async (restored) => assert.equal((await restored.plan()).lostCursorSegments, 0),
+  });
+  assert.equal(site.restores.whole, 1);
 });
 
 test(
