@@ -263,8 +263,20 @@ export class BatchReader {
     return this.#at += lengthBytes;
   }
 
-  /** Rounded if it is beyond 2^53. */
+  /** Rounded if it is beyond 2^53. Most have one or two bytes, and this much is inlined. */
   #signed(): number {
+    const at = this.#at;
+    if (at >= this.#recordEnd) return this.#longSigned();
+    let value = this.bytes[at]!, end = at + 1;
+    if (value >= 0x80) {
+      if (end >= this.#recordEnd || this.bytes[end]! >= 0x80) return this.#longSigned();
+      value = value & 0x7f | this.bytes[end++]! << 7;
+    }
+    this.#at = end;
+    return value >> 1 ^ -(value & 1);
+  }
+
+  #longSigned(): number {
     let value = 0;
     let unit = 1;
     for (let length = 0; length < SIGNED_BYTES_MAX; length++) {

@@ -462,10 +462,10 @@ export class KafkaSession implements Session {
 
   async #handle(request: Request): Promise<void> {
     const { api, body, correlationId, version } = request;
-    const { handle, isNeverDelayed } = schemaOf(api);
+    const { handle, isNeverDelayed, isPrompt = false } = schemaOf(api);
     const isProduce = request.api === "Produce";
     const isAnswered = !isProduce || request.body.acks !== 0;
-    const respond: Respond | null = isAnswered ? this.#responses.reserve(isProduce) : null;
+    const respond: Respond | null = isAnswered ? this.#responses.reserve(isPrompt) : null;
     const releases: (() => void)[] = [];
     const release = () => releases.forEach((each) => each());
     try {

@@ -41,6 +41,7 @@ export const PRODUCE = {
   key: 0,
   versions: [3, 12],
   flexible: 9,
+  isPrompt: true,
   request: {
     transactionalId: { type: "string", nullable: 3, default: null },
     acks: "int16",

@@ -55,6 +55,7 @@ export const shareFetch = api({
   key: 78,
   versions: [1, 2],
   flexible: 0,
+  isPrompt: true,
   request: {
     ...SESSION,
     maxWaitMs: "int32",
@@ -123,6 +124,7 @@ export const shareAcknowledge = api({
   key: 79,
   versions: [1, 2],
   flexible: 0,
+  isPrompt: true,
   request: { ...SESSION, isRenewAck: IS_RENEW, topics: [TOPIC] },
   response: {
     ...HEAD,

@@ -77,6 +77,8 @@ export interface ApiSchema {
    * a lot would be taken for dead, and the next one would read the same again. A transaction would time out.
    */
   readonly isNeverDelayed?: true;
+  /** Its response doesn't wait for the end of the turn: the client can work while the node serves others. */
+  readonly isPrompt?: true;
   readonly request: Fields;
   readonly response: Fields;
 }
