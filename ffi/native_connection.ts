@@ -19,6 +19,8 @@ import { errnoName } from "./shim.ts";
 const UNKNOWN_HOST = -10_000;
 /** The shim counts with 32 bits. */
 const WRITE_BYTES_MAX = 2 ** 31 - 1;
+/** Parts in one system call. */
+const PARTS_MAX = 64;
 
 const DONE = Promise.resolve();
 const END = Promise.resolve(null);
@@ -86,6 +88,20 @@ export class NativeConnection implements Connection, DirectConnection {
     return this.#fd < 0 || this.#write !== null
       ? 0
       : Math.max(0, this.#send(bytes as Uint8Array<ArrayBuffer>, 0));
+  }
+
+  sendParts(parts: readonly Uint8Array[]): number {
+    if (this.#fd < 0 || this.#write !== null) return 0;
+    const count = Math.min(parts.length, PARTS_MAX);
+    const vectors = new BigUint64Array(2 * count); // a `struct iovec` for each
+    for (let index = 0; index < count; index++) {
+      // ⛔ By its buffer: until that is asked for, a short array lies in the heap, and moves.
+      const { buffer, byteOffset, length } = parts[index] as Uint8Array<ArrayBuffer>;
+      const address = Deno.UnsafePointer.value(Deno.UnsafePointer.of(buffer));
+      vectors[2 * index] = address + BigInt(byteOffset);
+      vectors[2 * index + 1] = BigInt(length);
+    }
+    return this.#reactor.sockets.walrus_send_parts(this.#fd, vectors, count);
   }
 
   write(bytes: Uint8Array): Promise<void> {

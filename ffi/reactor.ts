@@ -68,6 +68,7 @@ const SYMBOLS = {
   walrus_accept: { parameters: ["i32", "buffer"], result: "i32" },
   walrus_receive: { parameters: ["i32", "buffer", "u32"], result: "i32" },
   walrus_send: { parameters: ["i32", "buffer", "u32"], result: "i32" },
+  walrus_send_parts: { parameters: ["i32", "buffer", "u32"], result: "i32" },
   walrus_close: { parameters: ["i32"], result: "void" },
   walrus_has_packet_mac: { parameters: [], result: "i32" },
   walrus_packet_mac: { parameters: ["buffer", "buffer", "u32", "u32", "buffer"], result: "void" },

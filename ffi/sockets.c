@@ -165,4 +165,11 @@ EXPORT int32_t walrus_send(int32_t fd, const uint8_t *bytes, uint32_t length) {
   return (int32_t)sent;
 }
 
+/* One call of sendmsg(2). Returns how many bytes the system has taken, or 0: `walrus_send` tells what is wrong. */
+EXPORT int32_t walrus_send_parts(int32_t fd, struct iovec *parts, uint32_t count) {
+  struct msghdr message = {.msg_iov = parts, .msg_iovlen = count};
+  ssize_t sent = sendmsg(fd, &message, MSG_DONTWAIT | MSG_NOSIGNAL);
+  return sent < 0 ? 0 : (int32_t)sent;
+}
+
 EXPORT void walrus_close(int32_t fd) { close(fd); }

@@ -37,6 +37,8 @@ export interface DirectConnection {
    * `Connection.write` sends the rest, and reports what is wrong.
    */
   send(bytes: Uint8Array): number;
+  /** The same for several parts, which wakes the other side only once. It may leave some, though there is room. */
+  sendParts?(parts: readonly Uint8Array[]): number;
 }
 
 /**

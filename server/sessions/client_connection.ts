@@ -103,6 +103,15 @@ export class ClientConnection implements Connection {
     return this.#isEnding ? Promise.reject(this.#ended()) : this.#write(bytes);
   }
 
+  /** Sends what the system takes at once, maybe nothing. Returns the number of bytes: {@link write} the rest. */
+  sendParts(parts: readonly Uint8Array[]): number {
+    if (this.isWriting || this.#isEnding || this.#isMetered) return 0;
+    const sent = this.#connection.direct?.sendParts?.(parts) ?? 0;
+    this.#isAnswered = true;
+    if (sent > 0) this.writes++;
+    return sent;
+  }
+
   /**
    * Closes the connection after a last message. Nothing else is written any more. A client that hasn't taken what was
    * written before it isn't told: it would keep the connection open.

@@ -165,7 +165,8 @@ export class ResponseSender {
   }
 
   async #sendLong(parts: readonly Uint8Array[]): Promise<void> {
-    for (const piece of joinedShort(parts)) await this.#connection.write(piece);
+    const rest = after(parts, this.#connection.sendParts(parts));
+    for (const piece of joinedShort(rest)) await this.#connection.write(piece);
   }
 
   #releaseWritten(): void {
@@ -191,8 +192,16 @@ export function lengthOf(parts: readonly Uint8Array[]): number {
   return bytes;
 }
 
+/** What follows the first so many bytes. */
+function* after(parts: readonly Uint8Array[], bytes: number): Generator<Uint8Array> {
+  for (const part of parts) {
+    if (bytes < part.length) yield bytes > 0 ? part.subarray(bytes) : part;
+    bytes -= part.length;
+  }
+}
+
 /** Joins short parts, for few and large writes. */
-function* joinedShort(parts: readonly Uint8Array[]): Generator<Uint8Array> {
+function* joinedShort(parts: Iterable<Uint8Array>): Generator<Uint8Array> {
   let joined: Uint8Array[] = [];
   let joinedBytes = 0;
   for (const part of parts) {
