@@ -5,6 +5,7 @@
  */
 
 import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
 import { connect } from "node:net";
 import { type Connection, type Network, NetworkError } from "../../../world/mod.ts";
 import { skippable } from "./skippable.ts";
@@ -216,6 +217,21 @@ export function testNetwork(
       server.close();
       assert.equal(await receive(server, into), null);
       assert.equal(server.direct!.send(into), 0);
+    });
+
+    test("sends several parts as far as there is room, and the rest with a promise", async (network) => {
+      const [client, server] = await pairOf(network);
+      const long = new Uint8Array(8 * 1024 * 1024).map((_, i) => i % 251);
+      const parts = [Uint8Array.of(1, 2), new Uint8Array(0), long.subarray(7), Uint8Array.of(3)];
+      const all = Buffer.concat(parts), sent = server.direct!.sendParts?.(parts) ?? 0;
+      const writing = server.write(all.subarray(sent)).then(() => server.close());
+      assert.equal(server.direct!.sendParts?.(parts) ?? 0, 0, "nothing passes a write that waits");
+      const got = Buffer.alloc(all.length + 1);
+      let at = 0;
+      for (let count; (count = await client.read(got.subarray(at))) !== null;) at += count;
+      assert.ok(all.equals(got.subarray(0, at)));
+      await writing;
+      client.close();
     });
 
     test("takes a part without a promise if there is no room, and the rest with one", async (network) => {
