@@ -86,6 +86,8 @@ export class Planner {
   #inherited: { currentMs: number; shownFromMs: number } | null = null;
   #isIdle = true;
   #isMomentDue = false;
+  /** The time of the last moment that was begun. ⛔ One that failed may arrive later, and must not count as the newest then. */
+  #triedMs = 0;
   #isStoring = false;
   #running: readonly Upload[] = [];
   /** What the last round would have uploaded, if that was too much for it. */
@@ -348,7 +350,8 @@ export class Planner {
     // ⛔ M7. No node's clock counts. A store that tells whole seconds may mean the end of that second.
     const toldMs = await this.#bucketMs();
     const latestMs = toldMs % 1000 === 0 ? toldMs + 999 : toldMs;
-    const timeMs = Math.max(latestMs, (this.#newest?.timeMs ?? 0) + 1);
+    const timeMs = Math.max(latestMs, (this.#newest?.timeMs ?? 0) + 1, this.#triedMs + 1);
+    this.#triedMs = timeMs;
     const wasDue = this.#isMomentDue;
     // ⛔ M4. All that the moment names is in the bucket before it.
     const partitions = await this.#upload(surveyed, timeMs);
