@@ -55,6 +55,16 @@ async function flipBits(dataDir: string, texts: readonly string[]): Promise<numb
   return flipped;
 }
 
+/** The text of an entry in each of the first segments of `bits`. A segment ends with a whole batch, so their lengths vary. */
+async function entriesInSegments(port: number, segments: number): Promise<string[]> {
+  const counts = Object.values((await stateOf(port, "bits")).sealed_segments);
+  assert.ok(counts.length >= segments - 1, `sealed segments have ${counts} entries`);
+  return Array.from({ length: segments }, (_, index) => {
+    const first = counts.slice(0, index).reduce((sum, count) => sum + count, 0);
+    return `entry-${first + 20}-`;
+  });
+}
+
 /** Runs `walrus verify` and returns its exit code and report. */
 async function verify(node: LocalNode): Promise<{ code: number; bad: { log: string }[] }> {
   const main = fileURLToPath(new URL("../../main.ts", import.meta.url));
@@ -75,14 +85,10 @@ Deno.test("With flipped bits on one node's disk, all nodes return correct entrie
     for (const value of values) await client.send(`PUT bits ${value}`);
     for (let i = 0; i < values.length; i++) assert.equal(await client.receive(), "OK");
     client.close();
+    const entries = await entriesInSegments(ports[0]!, 3);
     await third.stop({ timeoutMs: STOP_TIMEOUT_MS });
 
-    // In the first, the second and the fourth segment.
-    const flipped = await flipBits(third.options.dataDir, [
-      "entry-20-",
-      "entry-450-",
-      "entry-1000-",
-    ]);
+    const flipped = await flipBits(third.options.dataDir, entries);
     assert.ok(flipped >= 3, `${flipped} places`);
     const before = await verify(third);
     assert.equal(before.code, 1);
@@ -119,12 +125,13 @@ Deno.test("The scrub finds and repairs flipped bits in segments that no client r
     const [port] = running.clientPorts as [number];
     await registerTopics(port, ["bits"]);
     const client = await RawClient.connect(port);
-    const count = 1000;
+    const count = 1500;
     for (let i = 0; i < count; i++) await client.send(`PUT bits entry-${i}-`.padEnd(300, "x"));
     for (let i = 0; i < count; i++) assert.equal(await client.receive(), "OK");
     client.close();
+    const entries = await entriesInSegments(port, 2);
     await third.stop({ timeoutMs: STOP_TIMEOUT_MS });
-    const flipped = await flipBits(third.options.dataDir, ["entry-20-", "entry-450-"]);
+    const flipped = await flipBits(third.options.dataDir, entries);
     assert.ok(flipped >= 2, `${flipped} places`);
     assert.equal((await verify(third)).code, 1);
 
