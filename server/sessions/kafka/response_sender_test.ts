@@ -52,3 +52,15 @@ Deno.test("ResponseSender sends a response that becomes ready while the one befo
     assert.equal(written.join(""), "ab", `after ${delay} microtasks`);
   }
 });
+
+Deno.test("ResponseSender writes exactly the rest of what the system has taken at once", async () => {
+  const texts = ["head", "0123456789".repeat(10_000), "tail"], all = texts.join("");
+  for (const taken of [0, 2, 4, 7, all.length - 4, all.length - 1, all.length]) {
+    const { connection, written } = fakeConnection();
+    connection.sendParts = () => taken;
+    const sender = new ResponseSender(connection, new RealClock());
+    sender.reserve()(texts.flatMap(bytesOf));
+    await sender.send();
+    assert.ok(written.join("") === all.slice(taken), `after ${taken} bytes`);
+  }
+});
