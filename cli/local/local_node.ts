@@ -4,6 +4,7 @@
  * @module
  */
 
+import { existsSync } from "node:fs";
 import { resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { type NodeMetrics, WalrusClient } from "../../client/mod.ts";
@@ -61,8 +62,10 @@ interface HowToRun {
 export function howToRun(path: string | undefined, script?: string): HowToRun {
   if (path) return { program: resolve(path), args: [], env: { PATH: "" } };
   const root = new URL("../../", import.meta.url);
-  const config = fileURLToPath(new URL("deno.json", root));
   const main = script ?? fileURLToPath(new URL("main.ts", root));
+  // Another version of the source may have other dependencies.
+  const beside = resolve(main, "../deno.json");
+  const config = existsSync(beside) ? beside : fileURLToPath(new URL("deno.json", root));
   const args = ["run", "-q", "-A", "--config", config, main];
   return { program: Deno.execPath(), args, env: { DENO_NO_UPDATE_CHECK: "1" } };
 }
