@@ -7,13 +7,40 @@
 /** The unit of the times in `/proc`, in microseconds. */
 const TICK_US = 10_000;
 const BYTES_PER_KB = 1024;
+/** `PF_KTHREAD`, among the flags of a process. */
+const KERNEL_THREAD = 0x200000;
 
 /** The processor time of all threads of a process since its start, in microseconds. */
 export function processorUsOf(pid: number): number {
+  const fields = statOf(pid);
+  return (fields[11]! + fields[12]!) * TICK_US;
+}
+
+/** The fields of proc_pid_stat(5), from the third on. */
+function statOf(pid: number): number[] {
   const stat = Deno.readTextFileSync(`/proc/${pid}/stat`);
-  // The fields follow the command's name in brackets, which may have any character in it.
-  const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
-  return (Number(fields[11]) + Number(fields[12])) * TICK_US;
+  // They follow the command's name in brackets, which may have any character in it.
+  return stat.slice(stat.lastIndexOf(")") + 2).split(" ").map(Number);
+}
+
+/** Processor time of all programs but this one and those that it started, in ticks. The kernel's threads don't count. */
+export function strangersTicks(): number {
+  const all = new Map<number, number[]>();
+  for (const { name } of Deno.readDirSync("/proc")) {
+    try {
+      if (/^\d+$/.test(name)) all.set(Number(name), statOf(Number(name)));
+    } catch {
+      // It has just ended. Then its parent has its time.
+    }
+  }
+  const isOurs = (pid: number): boolean =>
+    pid === Deno.pid || (all.has(pid) && isOurs(all.get(pid)![1]!));
+  let ticks = 0;
+  for (const [pid, fields] of all) {
+    if (isOurs(pid) || (fields[6]! & KERNEL_THREAD) !== 0) continue;
+    ticks += fields[11]! + fields[12]! + fields[13]! + fields[14]!;
+  }
+  return ticks;
 }
 
 /** The resident memory of a process, in bytes. */

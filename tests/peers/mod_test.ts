@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import { argumentsFor } from "./main.ts";
 import { buildPeer, peerArguments, runPeer } from "./mod.ts";
 import { inFolder } from "../helpers/world/mod.ts";
 
@@ -34,9 +33,4 @@ Deno.test({
       assert.deepEqual([...Deno.readDirSync(directory)], []);
     });
   },
-});
-
-Deno.test("argumentsFor() keeps the flags that a part knows, with their values", () => {
-  const args = ["--seconds", "2", "--gigabytes", "4", "--json"];
-  assert.deepEqual(argumentsFor(["seconds", "json"], args), ["--seconds", "2", "--json"]);
 });

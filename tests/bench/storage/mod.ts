@@ -1,6 +1,6 @@
 /**
  * Measures the storage engine on this machine: `deno run -A tests/bench/storage/main.ts`.
- * `deno run -A tests/peers/main.ts` compares it with other engines. Uses only its public interface.
+ * `deno run -A tests/peers/storage.ts` compares it with other engines. Uses only its public interface.
  *
  * @module
  */

@@ -1,4 +1,4 @@
-// Kafka's own clients as a load for bench.ts. It lives for all rounds, so that its code is compiled once. Each line of
+// Kafka's own clients as a load for transactions.ts. It lives for all rounds, so that its code is compiled once. Each line of
 // its input is a load, and is answered with the number of messages and the seconds that they took:
 //   BOOTSTRAP TOPIC idempotent|transactional SECONDS
 //   BOOTSTRAP TOPIC read_committed|read_uncommitted MESSAGES

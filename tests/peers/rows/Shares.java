@@ -1,8 +1,8 @@
-// Kafka's share consumers as a load for bench.ts. They live for all rounds, since joining a group takes seconds. Each
+// Kafka's share consumers as a load for queues.ts. They live for all rounds, since joining a group takes seconds. Each
 // line of the input is a round:
-//   BOOTSTRAP TOPIC RECORDS_OF_A_POLL poll|commit fill MESSAGES   writes so many, while the consumers wait
-//   BOOTSTRAP TOPIC RECORDS_OF_A_POLL poll|commit work MESSAGES   they take and accept them
-// They accept with their next poll, or with commitSync(). A message counts when the server has confirmed that.
+//   BOOTSTRAP TOPIC RECORDS_OF_A_POLL fill MESSAGES   writes so many, while the consumers wait
+//   BOOTSTRAP TOPIC RECORDS_OF_A_POLL work MESSAGES   they take and accept them
+// They accept with commitSync(). A message counts when the server has confirmed that.
 // The answer to `work` is messages per second. Its first and last tenth don't count: consumers fetch ahead while they
 // wait, and in the end some partitions are empty.
 
@@ -36,14 +36,14 @@ public class Shares {
     for (var lines = new Scanner(System.in); lines.hasNextLine();) {
       var words = lines.nextLine().split(" ");
       var key = words[0] + words[1];
-      if (!groups.containsKey(key)) groups.put(key, new Shares(words[0], words[1], Integer.parseInt(words[2]), words[3].equals("commit")));
-      long count = Long.parseLong(words[5]);
-      System.out.println(words[4].equals("fill") ? groups.get(key).fill(count) : groups.get(key).work(count));
+      if (!groups.containsKey(key)) groups.put(key, new Shares(words[0], words[1], Integer.parseInt(words[2])));
+      long count = Long.parseLong(words[4]);
+      System.out.println(words[3].equals("fill") ? groups.get(key).fill(count) : groups.get(key).work(count));
     }
     Runtime.getRuntime().halt(0);
   }
 
-  Shares(String bootstrap, String topic, int pollRecords, boolean commits) throws Exception {
+  Shares(String bootstrap, String topic, int pollRecords) throws Exception {
     this.topic = topic;
     try (var admin = Admin.create(Map.<String, Object>of("bootstrap.servers", bootstrap))) {
       var earliest = new AlterConfigOp(new ConfigEntry("share.auto.offset.reset", "earliest"), AlterConfigOp.OpType.SET);
@@ -54,7 +54,7 @@ public class Shares {
         Map.of("bootstrap.servers", bootstrap, "group.id", topic, "max.poll.records", pollRecords));
     // Otherwise Kafka gives out whole batches, and so more than was asked for.
     if (pollRecords != USUAL_POLL) settings.put("share.acquire.mode", "record_limit");
-    for (int i = 0; i < CONSUMERS; i++) new Thread(() -> consume(settings, commits)).start();
+    for (int i = 0; i < CONSUMERS; i++) new Thread(() -> consume(settings)).start();
   }
 
   double fill(long count) throws Exception {
@@ -79,24 +79,18 @@ public class Shares {
     return perSecond;
   }
 
-  void consume(Map<String, Object> settings, boolean commits) {
+  void consume(Map<String, Object> settings) {
     var consumer = new KafkaShareConsumer<>(settings, new ByteArrayDeserializer(), new ByteArrayDeserializer());
     consumer.subscribe(List.of(topic));
-    var confirmed = new int[1];
-    if (!commits) consumer.setAcknowledgementCommitCallback((offsets, error) -> {
-      if (error != null) Thread.getDefaultUncaughtExceptionHandler().uncaughtException(Thread.currentThread(), error);
-      for (var some : offsets.values()) confirmed[0] += some.size();
-    });
-    for (;;) {
-      note(confirmed[0]);
-      confirmed[0] = 0;
+    for (int confirmed = 0;;) {
+      note(confirmed);
       var records = consumer.poll(Duration.ofMillis(100));
       for (var record : records) {
         if (record.value().length != VALUE.length || record.deliveryCount().get() != 1) throw new IllegalStateException("" + record);
       }
-      if (!commits || records.isEmpty()) continue;
+      confirmed = records.count();
+      if (confirmed == 0) continue;
       for (var error : consumer.commitSync().values()) if (error.isPresent()) throw error.get();
-      confirmed[0] = records.count();
     }
   }
 

@@ -8,7 +8,7 @@
  * | where a successful response has the next field                | 4                        |
  * | what it has there                                             | any                      |
  * | the first characters of lines that are no responses           | any                      |
- * | for each connection: a greeting, then the request             | any, any                 |
+ * | for each connection: a greeting, a count, so many requests    | any, 4, any              |
  *
  * Before each field there is its length, as 4 bytes. All numbers are little-endian. If there are more connections
  * than greetings, they begin again with the first one.
@@ -37,12 +37,14 @@ export interface Dialect {
   /** How many messages one request appends. */
   readonly messagesPerRequest: number;
   readonly answers: AnswerRule;
+  /** How many different requests the connections share, for example one for each partition. Left out: each has one. */
+  readonly variants?: number;
   /** Creates the topic or stream. If it exists, it is deleted before. */
   prepare(port: number): Promise<void>;
-  /** What a connection sends before its first request. Left out: nothing, and all connections send the same requests. */
+  /** What a connection sends before its first request. Left out: nothing. */
   greeting?(connection: number): Uint8Array;
-  /** Encodes an append of `payload`. A connection sends the same bytes again and again. */
-  request(payload: Uint8Array, connection: number): Uint8Array;
+  /** Encodes an append of `payload`. `number` is that of the variant, or else of the connection. */
+  request(payload: Uint8Array, number: number): Uint8Array;
 }
 
 const CONNECT_TIMEOUT_MS = 10_000;
@@ -58,8 +60,11 @@ export function encodeDialect(
   const payload = Uint8Array.from({ length: sizeBytes }, (_, i) => LETTER + i % LETTERS);
   const fields = [number(FRAMINGS.indexOf(framing)), number(successAt), success];
   fields.push(text(ignoredLines));
-  for (let i = 0; i < (dialect.greeting ? connections : 1); i++) {
-    fields.push(dialect.greeting?.(i) ?? new Uint8Array(0), dialect.request(payload, i));
+  const variants = dialect.variants ?? (dialect.greeting ? connections : 1);
+  for (let i = 0; i < Math.min(connections, variants); i++) {
+    const count = Math.ceil((variants - i) / connections);
+    fields.push(dialect.greeting?.(i) ?? new Uint8Array(0), number(count));
+    for (let n = i; n < variants; n += connections) fields.push(dialect.request(payload, n));
   }
   return concatBytes(fields.flatMap((field) => [number(field.length), field]));
 }

@@ -1,5 +1,5 @@
 /**
- * The protocol of Kafka, which Walrus speaks too: `Produce` with one record per request, and `acks=all`.
+ * The protocol of Kafka, which Walrus speaks too: `Produce` with one batch per request, and `acks=all`.
  *
  * @module
  */
@@ -29,15 +29,13 @@ const AROUND_NAME_BYTES = 4 + 1 + 1 + 1 + 1 + 4;
 
 /** Appends to one partition. */
 export class KafkaDialect implements Dialect {
-  readonly messagesPerRequest = 1;
+  readonly messagesPerRequest: number;
   readonly answers: AnswerRule;
   readonly #topic: string;
-  readonly #configs: Readonly<Record<string, string>>;
 
-  /** @param configs The topic's settings, like `flush.messages`. */
-  constructor(topic: string, configs: Readonly<Record<string, string>> = {}) {
+  constructor(topic: string, messagesPerRequest = 1) {
     this.#topic = topic;
-    this.#configs = configs;
+    this.messagesPerRequest = messagesPerRequest;
     this.answers = {
       framing: "big-endian length",
       success: Uint8Array.of(0, 0),
@@ -49,8 +47,7 @@ export class KafkaDialect implements Dialect {
   async prepare(port: number): Promise<void> {
     await withConnection(port, async (connection) => {
       const kafka = new KafkaConnection(connection);
-      const configs = Object.entries(this.#configs).map(([name, value]) => ({ name, value }));
-      const topic = { name: this.#topic, numPartitions: 1, replicationFactor: -1, configs };
+      const topic = { name: this.#topic, numPartitions: 1, replicationFactor: -1, configs: [] };
       const created = await kafka.ask("CreateTopics", CREATE_TOPICS_VERSION, { topics: [topic] });
       const { errorCode, errorMessage } = created.topics[0]!;
       if (errorCode !== 0 && errorCode !== TOPIC_EXISTS) {
@@ -75,8 +72,12 @@ export class KafkaDialect implements Dialect {
   }
 
   #produce(value: Uint8Array): SentRequest<"Produce"> {
-    const message = { offset: 0, timestampMs: Date.now(), key: null, value, headers: [] };
-    const records = encodeBatch([message], { leaderEpoch: -1, crc32c: crc32cByTables });
+    const message = { timestampMs: Date.now(), key: null, value, headers: [] };
+    const all = Array.from(
+      { length: this.messagesPerRequest },
+      (_, offset) => ({ ...message, offset }),
+    );
+    const records = encodeBatch(all, { leaderEpoch: -1, crc32c: crc32cByTables });
     const partitionData = [{ index: 0, records }];
     return {
       acks: -1,

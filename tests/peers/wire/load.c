@@ -68,7 +68,9 @@ static struct {
 
 struct connection {
   int fd;
-  struct bytes request;
+  /* It sends these in turn, again and again. */
+  struct bytes *requests;
+  uint32_t request_count, next_request;
   /* Requests that wait for the socket, and how many bytes of the first one were written. */
   uint64_t queued;
   size_t written_bytes;
@@ -173,7 +175,9 @@ static int open_connections(void) {
     struct connection *connection = &connections[i];
     if (file.length == 0) file = first;
     struct bytes greeting = take_bytes(&file);
-    connection->request = take_bytes(&file);
+    connection->request_count = little_endian(take_bytes(&file).at);
+    connection->requests = calloc(connection->request_count, sizeof *connection->requests);
+    for (uint32_t r = 0; r < connection->request_count; r++) connection->requests[r] = take_bytes(&file);
     connection->fd = connect_to(ports[i % port_count]);
     connection->sent_at = calloc(ring_length, sizeof *connection->sent_at);
     if (write(connection->fd, greeting.at, greeting.length) != (ssize_t)greeting.length) fail("can't greet");
@@ -185,19 +189,22 @@ static int open_connections(void) {
 
 /* Writes as many queued requests as the socket accepts. */
 static void flush(struct connection *connection) {
-  size_t length = connection->request.length;
   while (connection->queued > 0) {
     int count = connection->queued < REQUESTS_PER_WRITE ? (int)connection->queued : REQUESTS_PER_WRITE;
     struct iovec parts[REQUESTS_PER_WRITE];
-    for (int i = 0; i < count; i++) parts[i] = (struct iovec){connection->request.at, length};
-    parts[0].iov_base = connection->request.at + connection->written_bytes;
-    parts[0].iov_len = length - connection->written_bytes;
+    for (int i = 0; i < count; i++) {
+      struct bytes request = connection->requests[(connection->next_request + i) % connection->request_count];
+      size_t from = i == 0 ? connection->written_bytes : 0;
+      parts[i] = (struct iovec){request.at + from, request.length - from};
+    }
     ssize_t written = writev(connection->fd, parts, count);
     if (written < 0 && errno == EAGAIN) return;
     if (written < 0) fail("write: %s", strerror(errno));
-    size_t bytes = connection->written_bytes + (size_t)written;
-    connection->queued -= bytes / length;
-    connection->written_bytes = bytes % length;
+    int whole = 0;
+    for (; whole < count && (size_t)written >= parts[whole].iov_len; whole++) written -= parts[whole].iov_len;
+    connection->written_bytes = (whole == 0 ? connection->written_bytes : 0) + (size_t)written;
+    connection->next_request = (connection->next_request + whole) % connection->request_count;
+    connection->queued -= whole;
   }
 }
 

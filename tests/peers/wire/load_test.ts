@@ -1,4 +1,5 @@
 import { deepEqual, ok, rejects, strictEqual } from "node:assert/strict";
+import { FrameReader } from "../../../client/mod.ts";
 import { encodeResponse } from "../../../server/sessions/kafka/frames.ts";
 import { concatBytes } from "../../../world/mod.ts";
 import { skippable } from "../../helpers/world/mod.ts";
@@ -8,7 +9,7 @@ import { type LoadPlan, runLoad } from "./load.ts";
 import { NatsDialect } from "./nats_dialect.ts";
 import { RedisDialect } from "./redis_dialect.ts";
 import { findTools } from "./tools.ts";
-import { WalrusDialect } from "./walrus_dialect.ts";
+import { PartitionsDialect, WalrusDialect } from "./walrus_dialect.ts";
 
 const { tools, missing } = await findTools(new Set(["load"]));
 const whyNot = missing.get("load") ?? null;
@@ -133,5 +134,31 @@ Deno.test({
     // The last group is due just at the end.
     ok(result.sent >= 400 && result.sent <= 404, `${result.sent} requests`);
     strictEqual(result.answered, result.sent);
+  },
+});
+
+Deno.test({
+  ...skippable("runLoad() sends each connection's requests in turn, also in parts", whyNot),
+  fn: async () => {
+    using listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
+    // They have different lengths, and more of them are in flight than a socket takes.
+    const dialect = new PartitionsDialect("t", 11), answer = ANSWERS[0]![2];
+    const plan = { ...PLAN, connections: 2, group: 20, sizeBytes: 300_000 };
+    const ran = runLoad(tools.load, dialect, { ...plan, ports: [listener.addr.port] });
+    const connections = [await listener.accept(), await listener.accept()];
+    const names = await Promise.all(connections.map(async (connection) => {
+      using _ = connection;
+      const reader = new FrameReader(), names: string[] = [];
+      for (let count; (count = await connection.read(reader.space())) !== null;) {
+        for (reader.filled(count); reader.next() === "frame"; await connection.write(answer)) {
+          const head = reader.bytes.subarray(reader.start, reader.start + 10);
+          names.push(new TextDecoder().decode(head).split(" ")[1]!);
+        }
+      }
+      return names;
+    }));
+    strictEqual((await ran).answered, names.flat().length);
+    const cycles = ["t t/2 t/4 t/6 t/8 t/10".split(" "), "t/1 t/3 t/5 t/7 t/9".split(" ")];
+    deepEqual(names, cycles.map((own, i) => names[i]!.map((_, n) => own[n % own.length])));
   },
 });

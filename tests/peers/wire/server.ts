@@ -16,8 +16,6 @@ export interface Server {
   ports: number[];
   /** Its processes. */
   pids: number[];
-  /** When the process was started, by `performance.now()`. */
-  startedMs: number;
   stop(): Promise<void>;
 }
 
@@ -39,7 +37,6 @@ const START_SECONDS_MAX = 60;
 export async function startProcess(plan: ProcessPlan): Promise<Server> {
   const { command, args, port, folder } = plan;
   const stdio = { stdin: "null", stdout: "null", stderr: "null" } as const;
-  const startedMs = performance.now();
   const child = new Deno.Command(command, { args, env: plan.env ?? {}, ...stdio }).spawn();
   let isRunning = true;
   const ended = child.status.then(() => isRunning = false);
@@ -50,7 +47,7 @@ export async function startProcess(plan: ProcessPlan): Promise<Server> {
   };
   for (let waitedMs = 0; isRunning && waitedMs < START_SECONDS_MAX * 1000; waitedMs += POLL_MS) {
     if (await takesConnections(port)) {
-      return { version: plan.version, ports: [port], pids: [child.pid], startedMs, stop };
+      return { version: plan.version, ports: [port], pids: [child.pid], stop };
     }
     await sleep(new RealClock(), POLL_MS);
   }

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { findFreePorts, LocalCluster, LocalNode } from "../../../cli/local/mod.ts";
+import { findFreePorts, LocalCluster } from "../../../cli/local/mod.ts";
 import { type Server, startProcess } from "./server.ts";
 
 /** The paths of the servers' programs. */
@@ -21,7 +21,6 @@ export interface Tools {
 
 /** A server with its settings. */
 export interface ServerKind {
-  name: string;
   /** The tool that it needs. `null` for Walrus. */
   needs: keyof Tools | null;
   /** Whether it compiles its code while it runs, and needs a longer warm-up. */
@@ -29,12 +28,10 @@ export interface ServerKind {
   start(options: { folder: string; tools: Tools }): Promise<Server>;
 }
 
-const STOP_TIMEOUT_MS = 10_000;
 const READY_TIMEOUT_MS = 30_000;
 
 /** Answers every request and does nothing. */
 export const ECHO: ServerKind = {
-  name: "echo",
   needs: "echo",
   isCompiledLate: false,
   start: ({ folder, tools }) => {
@@ -44,63 +41,41 @@ export const ECHO: ServerKind = {
   },
 };
 
-/** One node. @param script Runs it from another copy of the source: the path of its `main.ts`. */
-export function walrus(script?: string): ServerKind {
+/** Nodes on this machine. @param source The folder of another version of the source. */
+export function walrus(
+  { nodes = 1, source }: { nodes?: number; source?: string } = {},
+): ServerKind {
   return {
-    name: "Walrus, one node",
     needs: null,
     isCompiledLate: true,
     start: async ({ folder }) => {
-      const [raftPort, clientPort] = findFreePorts(2);
-      const ports = { raftPort: raftPort!, clientPort: clientPort! };
-      const source = script === undefined ? {} : { script };
-      const node = new LocalNode({ nodeId: 1, dataDir: `${folder}/node`, ...ports, ...source });
-      const startedMs = performance.now();
-      node.start();
-      const isReady = (metrics: { current_leader?: unknown }) => metrics.current_leader !== null;
-      const metrics = await node.ready({ timeoutMs: READY_TIMEOUT_MS, isReady });
-      return {
-        version: String(metrics.backend ?? ""),
-        ports: [clientPort!],
-        pids: [node.pid!],
-        startedMs,
-        stop: async () => {
-          await node.stop({ timeoutMs: STOP_TIMEOUT_MS });
-          await Deno.remove(folder, { recursive: true });
-        },
+      const ports = findFreePorts(2 * nodes);
+      const [raftPorts, clientPorts] = [ports.slice(0, nodes), ports.slice(nodes)];
+      const cluster = new LocalCluster({
+        ...{ folder, raftPorts, clientPorts },
+        ...source !== undefined && { script: `${source}/main.ts` },
+        environment: { WALRUS_GROUP_INITIAL_DELAY_MS: "0" },
+      });
+      const stop = async () => {
+        await Promise.all(cluster.nodes.map((node) => node.kill()));
+        await Deno.remove(folder, { recursive: true });
       };
+      try {
+        await cluster.start();
+        const { backend = "" } = await cluster.nodes[0]!.ready({ timeoutMs: READY_TIMEOUT_MS });
+        const pids = cluster.nodes.map((node) => node.pid!);
+        return { version: backend, ports: clientPorts, pids, stop };
+      } catch (error) {
+        await stop();
+        throw error;
+      }
     },
   };
 }
 
-/** Three nodes on this machine. */
-export const WALRUS_CLUSTER: ServerKind = {
-  name: "Walrus, three nodes",
-  needs: null,
-  isCompiledLate: true,
-  start: async ({ folder }) => {
-    const ports = findFreePorts(6);
-    const [raftPorts, clientPorts] = [ports.slice(0, 3), ports.slice(3)];
-    const cluster = new LocalCluster({ folder, raftPorts, clientPorts });
-    const startedMs = performance.now();
-    await cluster.start();
-    return {
-      version: "",
-      ports: clientPorts,
-      pids: cluster.nodes.map((node) => node.pid!),
-      startedMs,
-      stop: async () => {
-        await cluster.stop();
-        await Deno.remove(folder, { recursive: true });
-      },
-    };
-  },
-};
-
 /** Redis Streams, with the append-only file. */
 export function redis(appendfsync: "always" | "everysec"): ServerKind {
   return {
-    name: `Redis Streams, appendfsync ${appendfsync}`,
     needs: "redis",
     isCompiledLate: false,
     start: async ({ folder, tools }) => {
@@ -117,7 +92,6 @@ export function redis(appendfsync: "always" | "everysec"): ServerKind {
 /** NATS JetStream with file storage. */
 export function nats(sync: "default" | "always"): ServerKind {
   return {
-    name: `NATS JetStream, sync_interval ${sync}`,
     needs: "nats",
     isCompiledLate: false,
     start: async ({ folder, tools }) => {
@@ -133,37 +107,40 @@ export function nats(sync: "default" | "always"): ServerKind {
   };
 }
 
-/** One broker with its own controller. Topics with `flush.messages=1` are synced before each answer. */
-export const KAFKA: ServerKind = {
-  name: "Kafka",
-  needs: "kafka",
-  isCompiledLate: true,
-  start: async ({ folder, tools }) => {
-    const [port, controllerPort] = findFreePorts(2);
-    const properties = [
-      "process.roles=broker,controller",
-      "node.id=1",
-      `controller.quorum.voters=1@127.0.0.1:${controllerPort}`,
-      `listeners=PLAINTEXT://127.0.0.1:${port},CONTROLLER://127.0.0.1:${controllerPort}`,
-      "controller.listener.names=CONTROLLER",
-      "offsets.topic.replication.factor=1",
-      "transaction.state.log.replication.factor=1",
-      "transaction.state.log.min.isr=1",
-      "share.coordinator.state.topic.replication.factor=1",
-      "share.coordinator.state.topic.min.isr=1",
-      `log.dirs=${folder}/data`,
-    ];
-    const file = `${folder}/server.properties`;
-    await Deno.writeTextFile(file, properties.join("\n"));
-    const classes = ["-cp", `${tools.kafka}/*`];
-    const clusterId = btoa(folder.slice(-16)).replaceAll("=", "").slice(0, 22);
-    const format = [...classes, "kafka.tools.StorageTool", "format", "-t", clusterId, "-c", file];
-    await firstMatch("java", format, /Formatting/);
-    const args = ["-Xmx1g", ...classes, "kafka.Kafka", file];
-    const version = kafkaVersion(tools.kafka);
-    return startProcess({ command: "java", args, version, port: port!, folder });
-  },
-};
+/** One broker with its own controller. @param settings More lines for its `server.properties`. */
+export function kafka(...settings: string[]): ServerKind {
+  return {
+    needs: "kafka",
+    isCompiledLate: true,
+    start: async ({ folder, tools }) => {
+      const [port, controllerPort] = findFreePorts(2);
+      const properties = [
+        "process.roles=broker,controller",
+        "node.id=1",
+        `controller.quorum.voters=1@127.0.0.1:${controllerPort}`,
+        `listeners=PLAINTEXT://127.0.0.1:${port},CONTROLLER://127.0.0.1:${controllerPort}`,
+        "controller.listener.names=CONTROLLER",
+        "offsets.topic.replication.factor=1",
+        "transaction.state.log.replication.factor=1",
+        "transaction.state.log.min.isr=1",
+        "share.coordinator.state.topic.replication.factor=1",
+        "share.coordinator.state.topic.min.isr=1",
+        "group.initial.rebalance.delay.ms=0",
+        `log.dirs=${folder}/data`,
+        ...settings,
+      ];
+      const file = `${folder}/server.properties`;
+      await Deno.writeTextFile(file, properties.join("\n"));
+      const classes = ["-cp", `${tools.kafka}/*`];
+      const clusterId = btoa(folder.slice(-16)).replaceAll("=", "").slice(0, 22);
+      const format = [...classes, "kafka.tools.StorageTool", "format", "-t", clusterId, "-c", file];
+      await firstMatch("java", format, /Formatting/);
+      const args = ["-Xmx1g", "-Xms1g", ...classes, "kafka.Kafka", file];
+      const version = kafkaVersion(tools.kafka);
+      return startProcess({ command: "java", args, version, port: port!, folder });
+    },
+  };
+}
 
 function kafkaVersion(jars: string): string {
   const names = [...Deno.readDirSync(jars)].map((entry) => entry.name);

@@ -4,15 +4,18 @@
  * @module
  */
 
+import { resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import type { Tools } from "./servers.ts";
 import { exists } from "../../../ffi/build.ts";
 
-const CACHE = fileURLToPath(new URL("../../../.cache/peers", import.meta.url));
+const ROOT = fileURLToPath(new URL("../../..", import.meta.url));
+const CACHE = `${ROOT}.cache/peers`;
 const ECHO_SOURCE = fileURLToPath(new URL("echo_server.c", import.meta.url));
 const LOAD_SOURCE = fileURLToPath(new URL("load.c", import.meta.url));
 const NATS_VERSION = "v2.15.2";
 const KAFKA_VERSION = "4.4.0";
+const SLF4J_VERSION = "1.7.36";
 
 /** How each tool is found or built. */
 const FINDERS: Readonly<Record<keyof Tools, () => Promise<string>>> = {
@@ -46,7 +49,10 @@ export async function findTools(names: ReadonlySet<keyof Tools>): Promise<FoundT
 
 async function compile(name: string, source: string): Promise<string> {
   const path = `${CACHE}/${name}`;
-  await runProgram("cc", ["-O2", "-Wall", "-Wextra", "-o", path, source]);
+  // Another test may be running the program.
+  const made = `${path}.${crypto.randomUUID()}`;
+  await runProgram("cc", ["-O2", "-Wall", "-Wextra", "-o", made, source]);
+  await Deno.rename(made, path);
   return path;
 }
 
@@ -70,18 +76,38 @@ async function findNats(): Promise<string> {
  */
 async function findKafka(): Promise<string> {
   const folder = `${CACHE}/kafka-${KAFKA_VERSION}`;
-  if (await exists(`${folder}/complete`)) return folder;
+  if (await exists(`${folder}/downloaded`)) return folder;
   await Deno.mkdir(folder, { recursive: true });
-  const dependency = (artifact: string) =>
-    `<dependency><groupId>org.apache.kafka</groupId><artifactId>${artifact}</artifactId>` +
-    `<version>${KAFKA_VERSION}</version></dependency>`;
+  const dependencies = [
+    ["org.apache.kafka", "kafka_2.13", KAFKA_VERSION],
+    ["org.apache.kafka", "kafka-tools", KAFKA_VERSION],
+    ["org.slf4j", "slf4j-nop", SLF4J_VERSION],
+  ].map(([group, artifact, version]) =>
+    `<dependency><groupId>${group}</groupId><artifactId>${artifact}</artifactId>` +
+    `<version>${version}</version></dependency>`
+  );
   const project = `<project><modelVersion>4.0.0</modelVersion><groupId>peer</groupId>` +
     `<artifactId>peer</artifactId><version>1</version><dependencies>` +
-    `${dependency("kafka_2.13")}</dependencies></project>`;
+    `${dependencies.join("")}</dependencies></project>`;
   await Deno.writeTextFile(`${folder}/pom.xml`, project);
   const goal = ["dependency:copy-dependencies", `-DoutputDirectory=${folder}`];
   await runProgram("mvn", ["-q", "-f", `${folder}/pom.xml`, ...goal]);
-  await Deno.writeTextFile(`${folder}/complete`, "");
+  await Deno.writeTextFile(`${folder}/downloaded`, "");
+  return folder;
+}
+
+/** The folder of another version of the source. `version` is a folder, or a commit of this repository. */
+export async function findSource(version: string): Promise<string> {
+  if (await exists(`${version}/main.ts`)) return resolve(version);
+  const git = (...args: string[]) => runProgram("git", ["-C", ROOT, ...args]);
+  const commit = (await git("rev-parse", "--verify", `${version}^{commit}`)).trim();
+  const folder = `${CACHE}/walrus-${commit}`;
+  if (await exists(folder)) return folder;
+  await Deno.mkdir(`${folder}.new`, { recursive: true });
+  await git("archive", "-o", `${folder}.tar`, commit);
+  await runProgram("tar", ["-xf", `${folder}.tar`, "-C", `${folder}.new`]);
+  await Deno.remove(`${folder}.tar`);
+  await Deno.rename(`${folder}.new`, folder);
   return folder;
 }
 
