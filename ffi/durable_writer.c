@@ -1,9 +1,9 @@
 /*
  * One short write and its sync at a time, without a thread of the runtime (durable_writer.ts).
  *
- * The main thread gives both to the kernel with one call, through a ring of its own. The write has whole blocks and
- * bypasses the page cache, so it goes to the device at once. The fdatasync is linked behind it: it starts when all is
- * written, and not at all after a failure. It runs on a thread of io_uring.
+ * The main thread gives both to the kernel with one call, through a ring of its own. A write of whole blocks bypasses the
+ * page cache, so it goes to the device at once. The fdatasync is linked behind it: it starts when all is written, and not
+ * at all after a failure. It runs on a thread of io_uring. So does any other write, which goes through the cache.
  *
  * This never blocks on a slow disk: what the kernel can't do without waiting, it gives to such a thread, too.
  *
@@ -87,20 +87,22 @@ EXPORT int32_t walrus_writer_result(struct durable_writer *own) {
 }
 
 /*
- * Starts to write `length` bytes from `bytes + start` through `fd`, and to sync `sync_fd`. Waits for so many microseconds.
- * Returns the result if there is one by then, else RUNNING: keep the bytes until there is. REFUSED: it has not begun.
+ * Starts to write `length` bytes from `bytes + start`, and to sync `fd`. Whole blocks go through `direct_fd`, unless that
+ * is -1. Waits for so many microseconds. Returns the result if there is one by then, else RUNNING: keep the bytes until
+ * there is. REFUSED: it has not begun.
  */
-EXPORT int32_t walrus_writer_start(struct durable_writer *own, int32_t fd, int32_t sync_fd, double offset,
+EXPORT int32_t walrus_writer_start(struct durable_writer *own, int32_t direct_fd, int32_t fd, double offset,
                                    const uint8_t *bytes, uint32_t start, uint32_t length, uint32_t microseconds) {
   struct io_uring *uring = &own->uring;
   uint64_t all = (uint64_t)offset | (uintptr_t)(bytes + start) | length;
-  if (length == 0 || all % BLOCK_BYTES != 0) return REFUSED;
+  if (length == 0) return REFUSED;
+  int is_direct = direct_fd >= 0 && all % BLOCK_BYTES == 0;
   struct io_uring_sqe *write = io_uring_get_sqe(uring), *sync = io_uring_get_sqe(uring);
   if (!write || !sync) die("a write is started during another", EBUSY);
-  io_uring_prep_write(write, fd, bytes + start, length, (uint64_t)offset);
-  io_uring_sqe_set_flags(write, IOSQE_IO_LINK | IOSQE_CQE_SKIP_SUCCESS);
+  io_uring_prep_write(write, is_direct ? direct_fd : fd, bytes + start, length, (uint64_t)offset);
+  io_uring_sqe_set_flags(write, IOSQE_IO_LINK | IOSQE_CQE_SKIP_SUCCESS | (is_direct ? 0 : IOSQE_ASYNC));
   io_uring_sqe_set_data64(write, WRITE);
-  io_uring_prep_fsync(sync, sync_fd, IORING_FSYNC_DATASYNC);
+  io_uring_prep_fsync(sync, fd, IORING_FSYNC_DATASYNC);
   io_uring_sqe_set_data64(sync, SYNC);
   int submitted;
   do submitted = io_uring_submit(uring);

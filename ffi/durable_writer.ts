@@ -14,9 +14,8 @@ const RUNNING = -(2 ** 31);
 const REFUSED = RUNNING + 1;
 
 /**
- * What has become of a write. `done`: it is durable. `refused`: it has not begun, since it is not in whole blocks, or the
- * kernel takes nothing now. EAGAIN of a write may also mean that it wrote only a part. After a failed write there is no
- * sync.
+ * What has become of a write. `done`: it is durable. `refused`: it has not begun, since it is empty, or the kernel takes
+ * nothing now. EAGAIN of a write may also mean that it wrote only a part. After a failed write there is no sync.
  */
 export type DurableResult =
   | "running"
@@ -40,11 +39,11 @@ export class DurableWriter {
   }
 
   /**
-   * Starts a write through `directFd`, and a sync of `fd`. Blocks for `waitUs` microseconds at most, and returns the
-   * result if there is one by then.
+   * Starts a write, and a sync of `fd`. Whole blocks are written through `directFd`, if there is one. Blocks for `waitUs`
+   * microseconds at most, and returns the result if there is one by then.
    */
   start(
-    { fd, directFd }: { fd: number; directFd: number },
+    { fd, directFd }: { fd: number; directFd: number | null },
     { fileOffset, buffer, bufferOffset, length }: Transfer,
     waitUs: number,
   ): DurableResult {
@@ -58,7 +57,7 @@ export class DurableWriter {
     return this.#note(
       this.#library.symbols.walrus_writer_start(
         this.#pointer,
-        directFd,
+        directFd ?? -1,
         fd,
         fileOffset,
         buffer as Uint8Array<ArrayBuffer>,

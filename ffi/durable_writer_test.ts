@@ -130,17 +130,25 @@ testWriter("says which call failed, and does not sync after a failed write", asy
   }
 });
 
-testWriter("refuses what is not in whole blocks, and one write during another", async (scene) => {
+testWriter("writes through the cache what is not in whole blocks", async (scene) => {
+  const { writer, file, readOnlyFd, buffer, content } = scene;
+  const whole = block(buffer, 0);
+  const parts = [{ fileOffset: 8 }, { bufferOffset: 8 }, { length: 8 }];
+  for (const [index, part] of parts.entries()) {
+    buffer.fill(index + 1);
+    const write = { ...whole, ...part };
+    let result = writer.start({ ...file, directFd: readOnlyFd }, write, 0);
+    if (result === "running") result = await writer.finished();
+    assert.equal(result, "done");
+    const written = (await content()).subarray(write.fileOffset, write.fileOffset + write.length);
+    assert.deepEqual(written, buffer.subarray(0, write.length));
+  }
+});
+
+testWriter("refuses an empty write, and one write during another", async (scene) => {
   const { writer, file, buffer } = scene;
   const whole = block(buffer, 0);
-  for (
-    const wrong of [
-      { ...whole, fileOffset: 8 },
-      { ...whole, bufferOffset: 8 },
-      { ...whole, length: 8 },
-      { ...whole, length: 0 },
-    ]
-  ) assert.equal(writer.start(file, wrong, 0), "refused");
+  assert.equal(writer.start(file, { ...whole, length: 0 }, 0), "refused");
   assert.throws(() => writer.start(file, { ...whole, length: 3 * BLOCK_BYTES }, 0), /inside/);
   if (writer.start(file, whole, 0) !== "running") return;
   assert.throws(() => writer.start(file, whole, 0), /one write at a time/);

@@ -44,7 +44,7 @@
 
 /* Increase it with every change that ffi/shim.ts depends on. */
 #ifndef WALRUS_SHIM_ABI
-#define WALRUS_SHIM_ABI 8
+#define WALRUS_SHIM_ABI 9
 #endif
 /*
  * The kernel transfers a little less than 2 GiB in one call (MAX_RW_COUNT), so we stay below that. Tests build with a

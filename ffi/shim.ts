@@ -10,7 +10,7 @@ import { buildShim } from "./build.ts";
 import { DurableWriter } from "./durable_writer.ts";
 import { Job } from "./job.ts";
 
-const SHIM_ABI = 8;
+const SHIM_ABI = 9;
 
 const SYMBOLS = {
   walrus_abi: { parameters: [], result: "u32" },

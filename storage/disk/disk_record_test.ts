@@ -47,7 +47,7 @@ const CASES = [
     name: "io_uring without direct writes",
     whyNot: whyNoUring,
     env: { WALRUS_NO_DIRECT: "1" },
-    ways: ["call"],
+    ways: ["call", "linked"],
   },
   { backend: "file", whyNot: whyNoShim, env: {}, ways: ["call"] },
 ];

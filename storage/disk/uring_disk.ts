@@ -1,7 +1,7 @@
 /**
  * The disk through io_uring. There are two kinds of commits:
  *
- * - **Short**: one write of whole blocks to one file, and its sync. That is what a node commits unless it is under load.
+ * - **Short**: one write to one file, and its sync. That is what a node commits unless many of its logs are busy.
  *   The main thread gives both to the kernel itself. That takes two thirds of the processor time of waking another
  *   thread for it.
  * - **Long**: all others, and short ones that the kernel doesn't take. One call into the shim writes and syncs everything,
@@ -55,7 +55,7 @@ const CACHED_READS_MAX = 16;
 /** A commit up to this size goes through the page cache if it does not sync. */
 const CACHED_WRITE_BYTES_MAX = 256 * 1024;
 /** Longer commits are faster in pieces, by another thread. */
-const SHORT_COMMIT_BYTES_MAX = 256 * 1024;
+const SHORT_COMMIT_BYTES_MAX = 512 * 1024;
 /** The longest time that the main thread waits for a short commit, in microseconds. */
 const SHORT_COMMIT_WAIT_US_MAX = 200;
 
@@ -374,11 +374,11 @@ export class ShortCommits {
     if (this.#isRefused || writes.length !== 1 || syncs.length !== 1) return false;
     const write = writes[0]!;
     const { handle: fd, directFd } = write.file as OpenFile;
-    if (write.file !== syncs[0] || directFd === null) return false;
-    if (write.length > SHORT_COMMIT_BYTES_MAX || write.throughCache === true) return false;
+    if (write.file !== syncs[0] || write.length > SHORT_COMMIT_BYTES_MAX) return false;
     if (this.#wait?.mayWait() === false) return false;
     const waitUs = this.#wait === null ? 0 : SHORT_COMMIT_WAIT_US_MAX;
-    const result = this.#writer.start({ fd, directFd }, write, waitUs);
+    const files = { fd, directFd: write.throughCache ? null : directFd };
+    const result = this.#writer.start(files, write, waitUs);
     if (result === "refused") return false;
     this.#onDone = onDone;
     const rest = this.#wait?.recordWait(result !== "running") ?? null;

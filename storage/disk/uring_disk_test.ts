@@ -73,7 +73,6 @@ Deno.test("ShortCommits.start() takes one short write to the file that is synced
   assert(!commits.start([write], [], fail));
   assert(!commits.start([write], [newFile()], fail));
   assert(!start(file, writeTo(file, 1 << 20)));
-  assert(!start(file, { ...write, throughCache: true }));
   assert.equal(writer.starts, 0);
   writer.atOnce = "refused";
   assert(!start(file));

@@ -166,6 +166,7 @@ export class LogReader {
   ): Promise<T> {
     if (this.#isClosed) throw new LogClosedError("The store is closed.");
     this.#underWay++;
+    log.cachedWrites = this.#store.limits.cachedWritesAfterRead;
     try {
       for (let attempts = 0; attempts < STALE_READS_MAX; attempts++) {
         if (log.isClosed) throw new LogClosedError(`Log ${log.name} is closed.`);

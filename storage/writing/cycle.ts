@@ -12,6 +12,7 @@ import type { ExtentPlacement, ExtentPlacer } from "./extent_placer.ts";
 import { type Journal, JournalData } from "./journal.ts";
 import type { JournaledFrame } from "./journaled_records.ts";
 import type { LogState } from "./log_state.ts";
+import { LoneWrites } from "./lone_writes.ts";
 import { type ChunkPool, NO_PIECES, type Piece, Staging } from "./staging.ts";
 import type { StoreParts } from "./store_parts.ts";
 
@@ -215,6 +216,7 @@ export class CycleLayout {
   readonly #placer: ExtentPlacer;
   readonly #journal: Journal;
   readonly #spareData: JournalData[] = [];
+  readonly #lone = new LoneWrites();
   /** Number of the cycle's records before the layout added any. */
   #givenRecords = 0;
 
@@ -278,6 +280,10 @@ export class CycleLayout {
       if (log.journaled.length === 0 || log.isClosed || isPlaced) continue;
       await this.#placer.tryPlace(log, NO_PIECES, { staging, records });
     }
+    const { writes } = this.list;
+    const isLone = cycle.dirty.length === 1 && this.data.length === 0 &&
+      this.placements.length === 1 && writes.length === 1;
+    if (isLone) this.#lone.widen(this.placements[0]!.log, writes[0]!);
     await this.layOutJournal(records);
   }
 
@@ -311,6 +317,7 @@ export class CycleLayout {
         // False if the log was cut or trimmed while the layout waited for a file.
         tail === undefined || (wasPopped ? tail.isGone : log.extents.includes(tail))
       );
+    this.#lone.forget();
     for (const extent of this.#journal.log.rollBack()) this.#store.files.give(extent.range);
     this.#placer.undo({ isUntouched });
     return isUntouched ? cycle.records.slice(0, this.#givenRecords) : null;
@@ -318,9 +325,12 @@ export class CycleLayout {
 
   #writesToExtents(cycle: Cycle, log: LogState, pieces: readonly Piece[]): boolean {
     if (cycle.movingToExtents.has(log)) return true;
-    let bytes = log.journaledOnlyBytes;
+    const { extentWriteBytesMin, loneExtentWriteBytesMin } = this.#store.limits;
+    let bytes = 0;
     for (const piece of pieces) bytes += piece.bodyBytes;
-    return bytes >= this.#store.limits.extentWriteBytesMin;
+    if (log.journaledOnlyBytes + bytes >= extentWriteBytesMin) return true;
+    return cycle.dirty.length === 1 &&
+      bytes >= loneExtentWriteBytesMin / (log.writesToExtents ? 4 : 1);
   }
 }
 

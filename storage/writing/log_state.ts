@@ -58,6 +58,8 @@ export class LogState {
   pieces: readonly Piece[] = NO_PIECES;
   /** The last cycle with records of this log wrote all of them to its own extents. */
   writesToExtents = false;
+  /** After a read, so many of its next writes go through the page cache (`lone_writes.ts`). */
+  cachedWrites = 0;
   isDirty = false;
   /** Number of cuts and trims. */
   changes = 0;

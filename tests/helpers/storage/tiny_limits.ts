@@ -19,6 +19,8 @@ export const TINY_LIMITS: StorageLimits = {
   journalExtentBytesMin: 4 * KIB,
   frameBytesTarget: 1 * KIB,
   extentWriteBytesMin: 2 * KIB,
+  loneExtentWriteBytesMin: 8 * KIB,
+  cachedWritesAfterRead: 1,
   busyLogBytesMin: 1 * KIB,
   busyLogCyclesMin: 1,
   cycleMoveBytesMin: 1 * KIB,

@@ -96,7 +96,8 @@ export class StoreSimulation {
     this.#batches = new RandomBatches(this.random, { isPlain: options.isPlain ?? false });
     this.#durability = options.durability ?? this.#pick(DURABILITIES);
     const drawn = options.isPlain ? {} : checkpointLimits(this.random.fork("limits"));
-    this.#limits = { ...TINY_LIMITS, ...drawn, ...options.limits };
+    const lone = seed % 2 === 0 ? { loneExtentWriteBytesMin: 200 } : {};
+    this.#limits = { ...TINY_LIMITS, ...drawn, ...lone, ...options.limits };
     this.#moves = this.random.fork("moves");
     this.#absences = this.random.fork("absences");
     this.drive = new SimDrive({

@@ -1,0 +1,62 @@
+/**
+ * The commits of a log that has the store to itself: one write to its extents, and one sync.
+ *
+ * In whole blocks such a write bypasses the page cache, which makes the commit a third shorter. So the log's last block is
+ * written again, with more frames in it, as the journal's is (`journal_buffer.ts`). A log that somebody reads is written
+ * through the cache: otherwise its readers would fetch from the disk what was in memory a moment ago.
+ *
+ * @module
+ */
+
+import { DIRECT_BLOCK_BYTES, type DiskWrite } from "../../world/mod.ts";
+import type { Extent } from "../layout/mod.ts";
+import type { LogState } from "./log_state.ts";
+import { alignBlock } from "./staging.ts";
+
+/** One per store. */
+export class LoneWrites {
+  /** What the last write has put into the block in which its frames end. */
+  readonly #block = new Uint8Array(DIRECT_BLOCK_BYTES);
+  /** Where they end, and how often the log had been cut or trimmed. `null`: {@link #block} has nothing. */
+  #extent: Extent | null = null;
+  #endBytes = 0;
+  #changes = 0;
+
+  /**
+   * Makes whole blocks of a write, if it can. The write ends with the log's newest frame and the zeroes behind it. ⛔ Its
+   * buffer must have nothing else that is needed.
+   */
+  widen(log: LogState, write: DiskWrite): void {
+    const extent = log.tail!;
+    const { buffer, bufferOffset, fileOffset, length } = write;
+    const startBytes = fileOffset - extent.start;
+    const lead = startBytes % DIRECT_BLOCK_BYTES;
+    const hasLead = lead === 0 ||
+      (extent === this.#extent && startBytes === this.#endBytes && log.changes === this.#changes);
+    const isRead = log.cachedWrites > 0;
+    if (isRead) {
+      log.cachedWrites--;
+      write.throughCache = true;
+    } else if (hasLead && bufferOffset % DIRECT_BLOCK_BYTES === lead) {
+      const end = alignBlock(bufferOffset + length);
+      write.throughCache = false;
+      write.bufferOffset -= lead;
+      write.fileOffset -= lead;
+      write.length = end - write.bufferOffset;
+      buffer.set(this.#block.subarray(0, lead), write.bufferOffset);
+      buffer.fill(0, bufferOffset + length, end);
+    }
+    const framesEnd = bufferOffset + extent.laidOutBytes - startBytes;
+    const blockAt = framesEnd - extent.laidOutBytes % DIRECT_BLOCK_BYTES;
+    if (isRead || blockAt < write.bufferOffset) return this.forget();
+    this.#block.set(buffer.subarray(blockAt, framesEnd));
+    this.#extent = extent;
+    this.#endBytes = extent.laidOutBytes;
+    this.#changes = log.changes;
+  }
+
+  /** ⛔ Call it when a write was given up: other frames may end at the same place later. */
+  forget(): void {
+    this.#extent = null;
+  }
+}

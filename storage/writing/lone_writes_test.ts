@@ -1,0 +1,93 @@
+import assert from "node:assert/strict";
+import { DIRECT_BLOCK_BYTES, type Disk, type DiskWrite } from "../../world/mod.ts";
+import { batchOf, type Log } from "../mod.ts";
+import { newDrive, open, payloadsOf, withMethods } from "../../tests/helpers/storage/mod.ts";
+import { TINY_LIMITS } from "../../tests/helpers/storage/tiny_limits.ts";
+
+const KIB = 1024;
+const LIMITS = {
+  ...TINY_LIMITS,
+  fileBytesMin: 1024 * KIB,
+  fileBytesMax: 1024 * KIB,
+  extentBytesMin: 512 * KIB,
+  extentBytesMax: 512 * KIB,
+  extentWriteBytesMin: 32 * KIB,
+  loneExtentWriteBytesMin: 4 * KIB,
+  cachedWritesAfterRead: 3,
+  busyLogBytesMin: 32 * KIB,
+  frameBytesTarget: 16 * KIB,
+  chunkBytes: 64 * KIB,
+  checkpointEveryBytes: 8192 * KIB,
+};
+
+/** A log that has begun to write to its extents, and the writes of each commit since then. */
+async function newScene() {
+  const commits: DiskWrite[][] = [];
+  const wrap = (disk: Disk) =>
+    withMethods(disk, {
+      commit: (writes, syncs) => {
+        commits.push(writes.map((write) => ({ ...write })));
+        return disk.commit(writes, syncs);
+      },
+    });
+  const drive = newDrive();
+  const store = await open(drive, { limits: LIMITS, wrap });
+  const log = store.create("busy");
+  const payloads: Uint8Array[] = [];
+  const append = (bytes: number, to: Log = log) => {
+    const payload = new Uint8Array(bytes).fill(1 + payloads.length);
+    if (to === log) payloads.push(payload);
+    return to.append(batchOf(payload));
+  };
+  for (let index = 0; index < 3; index++) await append(5000);
+  commits.length = 0;
+  const mustSurvivePowerLoss = async () => {
+    drive.crash("lost");
+    const again = await open(drive, { limits: LIMITS });
+    assert.deepEqual(await payloadsOf(again.get("busy")), payloads);
+    await again.close();
+  };
+  return { store, log, commits, append, mustSurvivePowerLoss };
+}
+
+function bypassesCache(writes: DiskWrite[]): boolean {
+  assert.equal(writes.length, 1);
+  const { bufferOffset, fileOffset, length, throughCache } = writes[0]!;
+  return !throughCache && (bufferOffset | fileOffset | length) % DIRECT_BLOCK_BYTES === 0;
+}
+
+Deno.test("LogStore writes the large appends of a lone log once, in whole blocks", async () => {
+  const { commits, append, mustSurvivePowerLoss } = await newScene();
+  let appended = 0;
+  for (let bytes = 1100; bytes < 15_000; bytes += 333) {
+    await append(bytes);
+    appended += bytes;
+  }
+  assert(commits.every(bypassesCache));
+  const written = commits.reduce((sum, [write]) => sum + write!.length, 0);
+  assert(written < appended + commits.length * 2 * DIRECT_BLOCK_BYTES);
+  await mustSurvivePowerLoss();
+});
+
+Deno.test("LogStore writes a lone log through the cache for a while after a read", async () => {
+  const { log, commits, append, mustSurvivePowerLoss } = await newScene();
+  await log.read(0, { maxBytes: 0 });
+  for (let index = 0; index < 6; index++) await append(5000);
+  // The fourth one lacks the beginning of its block.
+  assert.deepEqual(commits.map(bypassesCache), [false, false, false, false, true, true]);
+  await mustSurvivePowerLoss();
+});
+
+Deno.test("LogStore keeps a log's last block while it changes between journal and extents", async () => {
+  const { store, append, mustSurvivePowerLoss } = await newScene();
+  const other = store.create("other");
+  for (let round = 0; round < 8; round++) {
+    await append(5000 + round, other);
+    await append(5000 + round);
+    await append(1200);
+    await Promise.all([append(4500), append(100, other)]);
+    await append(round % 2 === 0 ? 100 : 6000);
+    await append(4100);
+  }
+  await mustSurvivePowerLoss();
+});
