@@ -16,6 +16,8 @@ export const MAX_FRAME_BYTES_DEFAULT = 16 * 1024 * 1024;
 export const IDLE_BUFFER_BYTES = 4 * 1024;
 /** A read that fills the buffer doubles it, up to this length. Only a longer frame makes it grow further. */
 const BUSY_BUFFER_BYTES = 64 * 1024;
+/** Or until it has room for so many frames like the last one, if it may be kept then: producers send five at once. */
+const BUSY_FRAMES = 5;
 /**
  * For a long frame, a full buffer grows by at most this factor at once. So a frame that is only announced costs at most so many
  * times the bytes that have arrived.
@@ -70,6 +72,7 @@ export class FrameReader {
   /** Bytes before this index have arrived. */
   #filled = 0;
   #lastReadFilledAll = false;
+  #lastFrameBytes = 0;
 
   /**
    * @param options.isBigEndian For Kafka's protocol, whose lengths are big-endian.
@@ -109,12 +112,19 @@ export class FrameReader {
   space(): Uint8Array {
     this.#moveRestToFront();
     const capacity = this.bytes.length;
-    if (this.#filled === capacity || (this.#lastReadFilledAll && capacity < BUSY_BUFFER_BYTES)) {
+    if (this.#filled === capacity || (this.#lastReadFilledAll && this.#isTooShort)) {
       this.#resize(this.#grownBytes());
     } else if (this.#filled === 0 && this.#isCalm && !this.#mayRetain(capacity)) {
       this.#resize(IDLE_BUFFER_BYTES);
     }
     return this.#filled === 0 ? this.bytes : this.bytes.subarray(this.#filled);
+  }
+
+  /** Whether a longer buffer would save reads. */
+  get #isTooShort(): boolean {
+    const capacity = this.bytes.length;
+    return capacity < BUSY_BUFFER_BYTES ||
+      (capacity < BUSY_FRAMES * this.#lastFrameBytes && this.#mayRetain(this.#grownBytes()));
   }
 
   /** Whether the buffer is longer than needed now. */
@@ -140,6 +150,7 @@ export class FrameReader {
       return "impossible";
     }
     if (headerEnd + length > this.#filled) return "more";
+    this.#lastFrameBytes = length;
     this.start = headerEnd;
     this.end = this.#consumed = headerEnd + length;
     return "frame";
