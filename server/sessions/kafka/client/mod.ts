@@ -85,6 +85,8 @@ export class KafkaConnection {
   #gathered: Uint8Array[] | null = null;
   /** Resolves when the responses to all earlier requests are read. */
   #answered: Promise<unknown> = Promise.resolve();
+  /** The last write, until it is done. */
+  #writing: Promise<void> | null = null;
 
   constructor(connection: Connection) {
     this.#connection = connection;
@@ -117,9 +119,18 @@ export class KafkaConnection {
     const answered = this.#answered.then(() => this.#readResponse());
     this.#answered = answered;
     answered.catch(() => {}); // so that nothing is unhandled if the write fails
-    if (this.#gathered === null) await this.#connection.write(frame);
+    if (this.#gathered === null) await this.#write(frame);
     else this.#gathered.push(frame);
     return await answered;
+  }
+
+  /** ⛔ One at a time: the system may take only a part of a request, and the next one would come in between. */
+  #write(bytes: Uint8Array): Promise<void> {
+    const write = () => this.#connection.write(bytes);
+    const written = this.#writing = this.#writing?.then(write) ?? write();
+    return written.then(() => {
+      if (this.#writing === written) this.#writing = null;
+    });
   }
 
   async #readResponse(): Promise<Uint8Array> {
@@ -134,7 +145,7 @@ export class KafkaConnection {
       return work();
     } finally {
       this.#gathered = null;
-      this.#connection.write(concatBytes(gathered)).catch(() => this.close());
+      this.#write(concatBytes(gathered)).catch(() => this.close());
     }
   }
 
