@@ -291,8 +291,7 @@ testBackends(
       inTemporaryDirectory(async (directory) => {
         const strace = ["-P", `${directory}/data/f${at}`, "-e", "trace=pwrite64,fdatasync"];
         strace.push("-e", "inject=pwrite64:error=EIO");
-        // One write would make a short commit, which has no such calls.
-        const { outcomes, calls } = await runTraced(directory, { backend, writes: 2, strace });
+        const { outcomes, calls } = await runTraced(directory, { backend, writes: 1, strace });
         const expected = ALL_DONE.with(at, `write Io f${at}`);
         assert.deepEqual(outcomes, expected);
         assert.deepEqual(calls, ["pwrite64"]);
@@ -308,10 +307,10 @@ testBackends(
       inTemporaryDirectory(async (directory) => {
         const strace = ["-P", `${directory}/data/f${at}`, "-e", "trace=pwrite64,fdatasync"];
         strace.push("-e", "inject=fdatasync:error=EIO");
-        const { outcomes, calls } = await runTraced(directory, { backend, writes: 2, strace });
+        const { outcomes, calls } = await runTraced(directory, { backend, writes: 1, strace });
         const expected = ALL_DONE.map((done, i) => i < at ? done : `sync Io f${at}`);
         assert.deepEqual(outcomes, expected);
-        assert.deepEqual(calls, ["pwrite64", "pwrite64", "fdatasync"]);
+        assert.deepEqual(calls, ["pwrite64", "fdatasync"]);
       })
     )).then(() => {}),
 );

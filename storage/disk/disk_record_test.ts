@@ -30,7 +30,7 @@ const whyNoUring = await inFolder(async (directory) => {
   return disk.backend === "io_uring" ? null : disk.reason;
 });
 
-const ALL_WAYS = ["call", "call, direct", "linked, direct", "ring, direct"];
+const ALL_WAYS = ["call", "call, direct", "linked", "linked, direct", "ring, direct"];
 
 const CASES = [
   { backend: "io_uring", whyNot: whyNoUring, env: {}, ways: ALL_WAYS },

@@ -21,9 +21,10 @@ async function commitAll(): Promise<string[]> {
       buffer,
       bufferOffset: 0,
       length: DIRECT_BLOCK_BYTES,
-      // Short commits make no system calls that strace could fail.
       throughCache: writesPerCommit === "1",
     }));
+    // Short commits make no system calls that strace could fail. An empty write makes it a long one.
+    if (writes.length === 1) writes.push({ ...writes[0]!, length: 0 });
     try {
       await disk.commit(writes, [file]);
       outcomes.push("done");

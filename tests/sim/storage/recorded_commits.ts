@@ -52,11 +52,16 @@ const shortWrite = writeOf(fc.oneof(fc.constant(DIRECT_BLOCK_BYTES), fc.nat(8000
 const longWrite = writeOf(fc.oneof(blocks(LONG_BYTES / DIRECT_BLOCK_BYTES), fc.nat(LONG_BYTES)));
 const manyWrites = fc.nat(1500)
   .chain((count) => fc.array(shortWrite, { minLength: count, maxLength: count, size: "max" }));
-/** In whole blocks: the most frequent commit of a node. */
+/** The most frequent commit of a node. */
 const shortCommit: fc.Arbitrary<Request> = fc.record({
   call: fc.constant("commit"),
-  writes: fc.record({ file: fc.nat(FILES_MAX - 1), gap: blocks(9), from: blocks(9) })
-    .map((place) => [{ ...place, length: DIRECT_BLOCK_BYTES, isCached: false }]),
+  writes: fc.record({
+    file: fc.nat(FILES_MAX - 1),
+    gap: blocks(9),
+    from: blocks(9),
+    isCached: fc.boolean(),
+  })
+    .map((place) => [{ ...place, length: DIRECT_BLOCK_BYTES }]),
   syncs: fc.constant(null),
 });
 const anyRequest: fc.Arbitrary<Request> = fc.record({
@@ -85,6 +90,12 @@ const NEAR_LIMITS = [1, 2, 4].flatMap((times) =>
     [commitOf(times * COMMIT_RING_ENTRIES + i - 5)],
   ])
 );
+/** Short commits of both kinds, whatever is drawn. */
+const SHORT = [false, true].map((isCached): [number, Request[]] => {
+  const writes = [{ file: 0, gap: 0, length: DIRECT_BLOCK_BYTES, from: 0, isCached }];
+  return [1, [{ call: "commit", writes, syncs: null }]];
+});
+const EXAMPLES = [...NEAR_LIMITS, ...SHORT];
 
 /** Joins writes that touch each other: the kernel may get them in pieces. */
 function joined(writes: readonly Pick<ToldWrite, "file" | "fileOffset" | "bytes">[]): unknown[] {
@@ -185,8 +196,8 @@ async function main(): Promise<void> {
     fc.array(fc.oneof(shortCommit, anyRequest), { minLength: 1, maxLength: 6 }),
     (fileCount, requests) => comparison.run(fileCount, requests),
   );
-  const numRuns = NEAR_LIMITS.length + RUNS * testEffort();
-  await fc.assert(property, { numRuns, examples: NEAR_LIMITS });
+  const numRuns = EXAMPLES.length + RUNS * testEffort();
+  await fc.assert(property, { numRuns, examples: EXAMPLES });
   print(JSON.stringify([...comparison.ways].sort()));
 }
 
