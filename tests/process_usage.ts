@@ -12,12 +12,20 @@ const KERNEL_THREAD = 0x200000;
 
 /** The processor time of all threads of a process since its start, in microseconds. */
 export function processorUsOf(pid: number): number {
-  const fields = statOf(pid);
+  return usedUsOf(statOf(pid));
+}
+
+/** The same for its first thread, which in a node serves the clients. */
+export function mainThreadUsOf(pid: number): number {
+  return usedUsOf(statOf(`${pid}/task/${pid}`));
+}
+
+function usedUsOf(fields: readonly number[]): number {
   return (fields[11]! + fields[12]!) * TICK_US;
 }
 
 /** The fields of proc_pid_stat(5), from the third on. */
-function statOf(pid: number): number[] {
+function statOf(pid: number | string): number[] {
   const stat = Deno.readTextFileSync(`/proc/${pid}/stat`);
   // They follow the command's name in brackets, which may have any character in it.
   return stat.slice(stat.lastIndexOf(")") + 2).split(" ").map(Number);

@@ -22,10 +22,11 @@ import { S3Store } from "../../world/real/s3/mod.ts";
 import { pause, type RunningCluster, startProgram, withCluster } from "../cluster/mod.ts";
 import { keyedBatch } from "../helpers/messages/mod.ts";
 import { s3Environment } from "../helpers/world/mod.ts";
-import { peakBytesOf, processorUsOf } from "../process_usage.ts";
+import { mainThreadUsOf, peakBytesOf, processorUsOf } from "../process_usage.ts";
 import { startedCluster } from "../sim/directed_cluster.ts";
-import { inTurn, type Samples, show, showRatio } from "./comparison.ts";
+import { type Samples, show } from "./comparison.ts";
 import { withConnection } from "./wire/dialect.ts";
+import { median } from "./wire/median.ts";
 import { WalrusDialect } from "./wire/walrus_dialect.ts";
 
 const { positionals: [what = "latency"], values } = parseArgs({
@@ -34,7 +35,11 @@ const { positionals: [what = "latency"], values } = parseArgs({
   options: {
     /** The length of each load. */
     seconds: { type: "string", default: "600" },
-    rounds: { type: "string", default: "3" },
+    /** The same without a bucket. Default: `seconds`. */
+    "seconds-without": { type: "string" },
+    rounds: { type: "string", default: "1" },
+    /** `with` or `without`: no other loads, for a profile. */
+    only: { type: "string" },
     mbps: { type: "string", default: "50" },
     /** `WALRUS_BUCKET_SECONDS`. A short load needs short rounds. */
     every: { type: "string", default: "60" },
@@ -49,6 +54,7 @@ const IN_FLIGHT_MAX = 64;
 const WARM_UP_MS = 10_000;
 /** More than any machine takes. */
 const HIGHEST_MBPS = 100_000;
+const QUANTILES = [["p50 ms", 0.5], ["p99 ms", 0.99], ["p99.9 ms", 0.999]] as const;
 const TOPICS = 6;
 /** The disks keep the messages of so many rounds. What goes before its upload would not count as late. */
 const KEPT_ROUNDS = 3;
@@ -75,13 +81,18 @@ function bucketAt(endpoint: string, seconds: number): Record<string, string> {
   return { ...s3Environment(endpoint), ...bucket };
 }
 
+interface Load {
+  readonly mbps: number;
+  readonly seconds: number;
+}
+
 /**
- * Sends messages at fixed times, and returns their latencies in order. `walrus bench --rate` would keep one processor busy to be
- * punctual; a timer is up to a millisecond late.
+ * Sends messages at fixed times, and returns their latencies as they came. `walrus bench --rate` would keep one processor busy
+ * to be punctual; a timer is up to a millisecond late.
  */
-async function send(ports: readonly number[], mbps: number): Promise<Float64Array> {
+async function send(ports: readonly number[], { mbps, seconds }: Load): Promise<number[]> {
   const clock = new RealClock(), latencies: number[] = [];
-  const countedMs = clock.nowMs() + WARM_UP_MS, endMs = countedMs + 1000 * Number(values.seconds);
+  const countedMs = clock.nowMs() + WARM_UP_MS, endMs = countedMs + 1000 * seconds;
   const sink = {
     record: (ms: number) => {
       if (clock.nowMs() >= countedMs && clock.nowMs() < endMs) latencies.push(ms);
@@ -89,6 +100,10 @@ async function send(ports: readonly number[], mbps: number): Promise<Float64Arra
   };
   const intervalMs = 1000 * TOPICS * MESSAGE_BYTES / (mbps * MB);
   const payload = crypto.getRandomValues(new Uint8Array(MESSAGE_BYTES));
+  const loads: OpenLoad[] = [];
+  const timer = setInterval(() => {
+    for (const load of loads) clock.nowMs() < endMs ? load.pump() : load.stop();
+  }, 1);
   await Promise.all(
     Array.from(
       { length: TOPICS },
@@ -98,67 +113,93 @@ async function send(ports: readonly number[], mbps: number): Promise<Float64Arra
           const startMs = clock.nowMs() + n * intervalMs / TOPICS;
           const times = { intervalMs, startMs, inFlightMax: IN_FLIGHT_MAX };
           const load = new OpenLoad({ connection, clock, request, sink, ...times });
-          const timer = setInterval(() => clock.nowMs() < endMs ? load.pump() : load.stop(), 1);
-          await load.run().finally(() => clearInterval(timer));
+          loads.push(load);
+          await load.run();
         }),
     ),
-  );
-  return Float64Array.from(latencies).sort();
+  ).finally(() => clearInterval(timer));
+  return latencies;
 }
 
 /** Runs a load, and returns what it has measured. */
 async function load(
   { clientPorts, nodes }: RunningCluster,
-  mbps: number,
-): Promise<Record<string, number>> {
+  asked: Load,
+): Promise<{ latencies: number[]; measured: Record<string, number> }> {
   await using client = await WalrusClient.connect(nodes[0]!.clientAddress);
   const retentionMs = KEPT_ROUNDS * 1000 * Number(values.every);
   // Smaller than usual, or ten minutes would fill the disk.
   const segmentBytes = 4 * MIB * Number(values.every);
   for (let n = 0; n < TOPICS; n++) await client.register(`t${n}`, { retentionMs, segmentBytes });
-  const usedUs = () => nodes.reduce((sum, { pid }) => sum + processorUsOf(pid!), 0);
-  const [beforeUs, beforeMs] = [usedUs(), performance.now()];
+  const usedUs = (of: (pid: number) => number) => nodes.reduce((sum, { pid }) => sum + of(pid!), 0);
   let isDone = false, behindMs = 0, silent = 0, uploadedBytes = 0;
-  const sent = send(clientPorts, mbps).finally(() => isDone = true);
-  for (; !isDone; await pause(1000)) {
+  const sent = send(clientPorts, asked).finally(() => isDone = true);
+  await pause(WARM_UP_MS);
+  const [allUs, servingUs] = [usedUs(processorUsOf), usedUs(mainThreadUsOf)];
+  const beforeMs = performance.now();
+  for (; !isDone; await Promise.race([pause(1000), sent])) {
     const { bucket } = await client.metrics();
     behindMs = Math.max(behindMs, bucket?.behind_ms ?? 0);
     silent = Math.max(silent, bucket?.silent.length ?? 0);
   }
-  const latencies = await sent, seconds = (performance.now() - beforeMs) / 1000;
+  const latencies = await sent, tookUs = 1000 * (performance.now() - beforeMs);
   for (const node of nodes) {
     await using asked = await WalrusClient.connect(node.clientAddress);
     uploadedBytes += (await asked.metrics()).bucket?.uploaded_bytes ?? 0;
   }
-  const quantile = (share: number) => latencies[Math.floor(share * latencies.length)]!;
-  const times = { "p50 ms": quantile(0.5), "p99 ms": quantile(0.99), "p99.9 ms": quantile(0.999) };
-  return {
-    "MB/s": latencies.length * MESSAGE_BYTES / MB / Number(values.seconds),
-    ...(mbps < HIGHEST_MBPS && times),
-    "cores of all nodes": (usedUs() - beforeUs) / 1e6 / seconds,
+  const measured = {
+    "MB/s": latencies.length * MESSAGE_BYTES / MB / asked.seconds,
+    "cores of all nodes": (usedUs(processorUsOf) - allUs) / tookUs,
+    "cores of their serving threads": (usedUs(mainThreadUsOf) - servingUs) / tookUs,
     "most memory of a node, MiB": Math.max(...nodes.map(({ pid }) => peakBytesOf(pid!))) / MIB,
     "furthest behind, s": behindMs / 1000,
     "most partitions that a moment lacked": silent,
-    "uploaded MB/s": uploadedBytes / MB / seconds,
+    "uploaded MB/s": uploadedBytes / (tookUs + 1000 * WARM_UP_MS),
   };
+  return { latencies, measured };
 }
 
+function quantileOf(latencies: readonly number[], share: number): number {
+  return Float64Array.from(latencies).sort()[Math.floor(share * latencies.length)]!;
+}
+
+/** Each load with a bucket stands between two without. Quantiles are those of all messages of a kind. */
 async function compareLoads(mbps: number): Promise<void> {
   const samples: Samples = new Map();
-  for (let round = 0; round < Number(values.rounds); round++) {
-    for (const how of inTurn(["with", "without"], round)) {
-      await withSink((endpoint) => {
-        const bucket = how === "with" ? bucketAt(endpoint, Number(values.every)) : {};
-        return withCluster(bucket, async (running) => {
-          for (const [name, value] of Object.entries(await load(running, mbps))) {
-            samples.set(`${name} ${how}`, [...samples.get(`${name} ${how}`) ?? [], value]);
-          }
+  const keep = (name: string, value: number) =>
+    samples.set(name, [...samples.get(name) ?? [], value]);
+  const latencies = { with: [] as number[], without: [] as number[] };
+  for (let turn = 0; turn <= 2 * Number(values.rounds); turn++) {
+    const how = turn % 2 === 1 ? "with" : "without", every = Number(values.every);
+    if (how !== (values.only ?? how)) continue;
+    const seconds = Number(how === "without" && values["seconds-without"] || values.seconds);
+    await withSink((endpoint) =>
+      withCluster(how === "with" ? bucketAt(endpoint, every) : {}, async (running) => {
+        const { latencies: own, measured } = await load(running, { mbps, seconds });
+        for (const [name, value] of Object.entries(measured)) keep(`${name} ${how}`, value);
+        if (mbps === HIGHEST_MBPS) return;
+        latencies[how] = latencies[how].concat(own);
+        const parts = Math.ceil(seconds / every), length = Math.ceil(own.length / parts);
+        const p99s = Array.from({ length: parts }, (_, n) => {
+          return quantileOf(own.slice(n * length, (n + 1) * length), 0.99).toFixed(1);
         });
-      });
+        print(`p99 of each ${seconds / parts} s ${how}, ms: ${p99s.join(" ")}`);
+      })
+    );
+  }
+  for (const [name, share] of mbps < HIGHEST_MBPS ? QUANTILES : []) {
+    for (const [how, all] of Object.entries(latencies)) {
+      keep(`${name} ${how}`, quantileOf(all, share));
     }
   }
-  for (const [name, all] of samples) if (all.some((value) => value > 0)) show(name, all);
-  for (const name of ["MB/s", "p99 ms"]) showRatio(samples, [`${name} with`, `${name} without`]);
+  for (const name of [...samples.keys()].sort()) {
+    if (samples.get(name)!.some((value) => value > 0)) show(name, samples.get(name)!);
+  }
+  if (values.only !== undefined) return;
+  for (const name of mbps < HIGHEST_MBPS ? QUANTILES.map(([name]) => name) : ["MB/s"]) {
+    const [above, below] = ["with", "without"].map((how) => median(samples.get(`${name} ${how}`)!));
+    show(`${name} with ÷ without`, [above! / below!]);
+  }
 }
 
 /** Shows requests by their price: writes and lists cost twelve times as much as reads. */
