@@ -1,10 +1,12 @@
 /**
- * A bucket whose work is done in a worker: signatures, checksums, TLS and file calls take no time from clients. This
- * thread only copies what is sent, a megabyte at a time, into memory that the worker lends it.
+ * A bucket whose work is done in a worker: signatures, checksums, TLS and file calls take no time from clients. The worker
+ * also reads the logs and makes the objects. This thread only tells it where the records are.
  *
  * @module
  */
 
+import type { Fingerprint, ObjectBuilder } from "../server/bucket/mod.ts";
+import { UnreadableFramesError } from "../storage/mod.ts";
 import {
   type ObjectBody,
   type ObjectStore,
@@ -15,30 +17,36 @@ import { workerInSource, type WorkerSource } from "./workers.ts";
 
 /** A call of which the worker says nothing for so long has failed: a mount can hang. Milliseconds. */
 const STALLED_MS = 300_000;
+/** What this thread copies of a body in one turn. */
+const PIECE_BYTES = 1024 * 1024;
 
 /** What the worker must know. */
 export interface BucketSettings {
   url: string;
   /** The limit for uploads; 0: none. */
   bytesPerSecond: number;
+  /** Where the logs are. */
+  dataDir: string;
 }
 
-/** A method of the store. */
-export type BucketMethod = Exclude<keyof ObjectStore, "url">;
+/** A method of the store, or the builder of objects. */
+export type BucketMethod = Exclude<keyof ObjectStore, "url"> | "buildObject";
 
-/** A message to the worker, after its settings. `memory` answers its own; `length` is -1 if the body has failed. */
+/** A message to the worker, after its settings. `next` answers its own; `null`: the call's stream has failed. */
 export type ToBucket =
   | { id: number; method: BucketMethod; args: unknown[] }
-  | { id: number; memory: ArrayBuffer; length: number };
+  | { id: number; next: IteratorResult<unknown> | null };
 
-/** A message from the worker. `memory` is to be filled with the next bytes of a body; less than all of it is the end. */
+/** A message from the worker. `wantsNext`: of the call's stream, which has the pieces of a body or the steps of a plan. */
 export type FromBucket =
-  | { id: number; memory: ArrayBuffer }
+  | { id: number; wantsNext: true }
+  | { id: number; fingerprint: Fingerprint }
   | { id: number; result: unknown }
-  | { id: number; kind: ObjectStoreErrorKind; message: string };
+  | { id: number; kind: ObjectStoreErrorKind | "unreadable"; message: string };
 
 /** A store with a thread. */
 export interface OpenBucket extends Required<ObjectStore> {
+  readonly buildObject: ObjectBuilder;
   /** Ends the thread. All calls fail, also those that wait. */
   close(): void;
 }
@@ -47,13 +55,16 @@ export interface OpenBucket extends Required<ObjectStore> {
 export function openBucket(
   url: string,
   source: WorkerSource = workerInSource,
-  { bytesPerSecond = 0 } = {},
+  { bytesPerSecond = 0, dataDir = "." } = {},
 ): OpenBucket {
-  const thread = new BucketThread({ url, bytesPerSecond }, source);
+  const thread = new BucketThread({ url, bytesPerSecond, dataDir }, source);
   const calling = (method: BucketMethod) => (...args: unknown[]) => thread.call(method, { args });
   return {
     url,
-    put: (name, body, options) => thread.call("put", { args: [name, options], body }),
+    put: (name, body, options) =>
+      thread.call("put", { args: [name, options], stream: piecesOf(body) }),
+    buildObject: ({ fingerprint, steps: stream, ...plan }, target) =>
+      thread.call("buildObject", { args: [plan, target], stream, fingerprint }),
     get: calling("get"),
     head: calling("head"),
     list: calling("list"),
@@ -66,8 +77,13 @@ export function openBucket(
   };
 }
 
-interface Call extends PromiseWithResolvers<unknown> {
-  body: BodyReader | null;
+interface Request {
+  args: unknown[];
+  stream?: AsyncGenerator<unknown>;
+  fingerprint?: Fingerprint;
+}
+
+interface Call extends Request, PromiseWithResolvers<unknown> {
   timer?: ReturnType<typeof setTimeout>;
 }
 
@@ -84,16 +100,13 @@ class BucketThread {
     this.#source = source;
   }
 
-  async call(
-    method: BucketMethod,
-    { args, body }: { args: unknown[]; body?: ObjectBody },
-  ): Promise<any> {
+  async call(method: BucketMethod, request: Request): Promise<any> {
     if (this.#isClosed) throw new ObjectStoreError("unavailable", "the bucket is closed");
     const id = this.#nextId++;
-    const call: Call = { ...Promise.withResolvers(), body: body ? new BodyReader(body) : null };
+    const call: Call = { ...request, ...Promise.withResolvers() };
     this.#calls.set(id, call);
     (this.#worker ??= this.#start()).then(
-      (worker) => this.#send(worker, { id, method, args }),
+      (worker) => this.#send(worker, { id, method, args: call.args }),
       (error) => this.#end(`the bucket's thread can't start: ${error.message}`),
     );
     try {
@@ -101,7 +114,7 @@ class BucketThread {
     } finally {
       this.#calls.delete(id);
       clearTimeout(call.timer);
-      call.body?.close();
+      call.stream?.return(null).catch(() => {}); // it may clean up, but nobody waits for that
     }
   }
 
@@ -130,7 +143,7 @@ class BucketThread {
   }
 
   #send(worker: Worker, message: ToBucket): void {
-    worker.postMessage(message, "memory" in message ? [message.memory] : []);
+    worker.postMessage(message);
     const call = this.#calls.get(message.id);
     if (call === undefined) return;
     call.timer = setTimeout(() => {
@@ -140,39 +153,25 @@ class BucketThread {
   }
 
   async #handle(worker: Worker, message: FromBucket): Promise<void> {
-    const call = this.#calls.get(message.id);
+    const { id } = message, call = this.#calls.get(id);
+    if ("fingerprint" in message) {
+      return void Object.assign(call?.fingerprint ?? {}, message.fingerprint);
+    }
     clearTimeout(call?.timer);
     if ("result" in message) return call?.resolve(message.result);
-    if ("kind" in message) return call?.reject(new ObjectStoreError(message.kind, message.message));
-    const length = await call?.body?.fill(new Uint8Array(message.memory)).catch(call.reject);
-    this.#send(worker, { ...message, length: length ?? -1 });
+    if ("kind" in message) {
+      const { kind, message: text } = message;
+      return call?.reject(
+        kind === "unreadable" ? new UnreadableFramesError(text) : new ObjectStoreError(kind, text),
+      );
+    }
+    this.#send(worker, { id, next: await call?.stream?.next().catch(call.reject) ?? null });
   }
 }
 
-/** Takes the bytes of a body in amounts of the reader's choice. */
-class BodyReader {
-  readonly #pieces: Iterator<Uint8Array> | AsyncIterator<Uint8Array>;
-  #rest: Uint8Array = new Uint8Array(0);
-
-  constructor(body: ObjectBody) {
-    this.#pieces = body instanceof Uint8Array ? [body].values() : body[Symbol.asyncIterator]();
-  }
-
-  /** Returns how many bytes it has written: fewer than fit only at the end. */
-  async fill(target: Uint8Array): Promise<number> {
-    for (let length = 0;;) {
-      const taken = this.#rest.subarray(0, target.length - length);
-      target.set(taken, length);
-      this.#rest = this.#rest.subarray(taken.length);
-      if ((length += taken.length) === target.length) return length;
-      const { done, value } = await this.#pieces.next();
-      if (done) return length;
-      this.#rest = value;
-    }
-  }
-
-  /** Lets a generator clean up. Nobody waits for its errors. */
-  close(): void {
-    Promise.resolve(this.#pieces.return?.()).catch(() => {});
+/** Copies, since a message would take the whole buffer of a view. */
+async function* piecesOf(body: ObjectBody): AsyncGenerator<Uint8Array> {
+  for await (const bytes of body instanceof Uint8Array ? [body] : body) {
+    for (let at = 0; at < bytes.length; at += PIECE_BYTES) yield bytes.slice(at, at + PIECE_BYTES);
   }
 }

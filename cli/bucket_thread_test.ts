@@ -1,4 +1,8 @@
 import assert from "node:assert/strict";
+import { objectBuilderOf, type ObjectPlan } from "../server/bucket/mod.ts";
+import { openDisk } from "../storage/disk/mod.ts";
+import { batchOf, openLogStore, UnreadableFramesError } from "../storage/mod.ts";
+import { RealClock, RealRandom } from "../world/real/mod.ts";
 import { inFolder } from "../tests/helpers/world/mod.ts";
 import { checkObjectStore } from "../tests/helpers/world/object_store_contract.ts";
 import { openBucket } from "./bucket_thread.ts";
@@ -12,6 +16,41 @@ Deno.test("openBucket() gives an ObjectStore, until it is closed", (t) =>
     bucket.close();
     await assert.rejects(waiting, { kind: "unavailable" });
     await assert.rejects(bucket.nowMs(), { kind: "unavailable" });
+  }));
+
+Deno.test("openBucket() makes of a store's files the object that the store's thread would make", () =>
+  inFolder(async (folder) => {
+    const dataDir = `${folder}/data`, disk = await openDisk({ directory: dataDir });
+    const { crc32c } = disk,
+      world = { disk, crc32c, clock: new RealClock(), random: new RealRandom() };
+    const logs = await openLogStore(world), log = logs.create("log");
+    await Promise.all([1, 2, 3].map((n) => log.append(batchOf(new Uint8Array(700_000).fill(n)))));
+    const frames = (await log.locate(0, 3))!, records = await log.read(0, { maxBytes: 1 });
+    const pieceOf = { partition: "t", bornSegment: 1, segment: 1, baseOffset: 0, generation: 0 };
+    const planOf = (own = frames): ObjectPlan => ({
+      ...{ header: null, blockBytes: 2 ** 20, fingerprint: { lengthBytes: -1, checksum: 0 } },
+      steps: async function* () {
+        yield [{ frames: own }, { pieceOf }];
+        yield [{ records }, { pieceOf }];
+      }(),
+    });
+    const bucket = openBucket(`file://${folder}`, workerInSource, { dataDir });
+    const [here, there, dry] = [planOf(), planOf(), planOf()];
+    const to = (name: string) => ({ name, isCreateOnly: true });
+    await objectBuilderOf({ store: bucket, crc32c, readFile: logs.readFile })(here, to("c/here"));
+    await bucket.buildObject(there, to("c/there"));
+    await bucket.buildObject(dry, null);
+    assert.deepEqual(await bucket.get("c/there"), await bucket.get("c/here"));
+    assert.ok(here.fingerprint.lengthBytes > 1_400_000);
+    assert.deepEqual([there.fingerprint, dry.fingerprint], [here.fingerprint, here.fingerprint]);
+    for (const changed of [{ fileName: "data-00000099" }, { generation: frames.generation + 1 }]) {
+      const built = bucket.buildObject(planOf({ ...frames, ...changed }), to("c/none"));
+      await assert.rejects(built, UnreadableFramesError);
+    }
+    assert.equal(await bucket.head("c/none"), null);
+    bucket.close();
+    await logs.close();
+    await disk.close();
   }));
 
 Deno.test("openBucket() starts another thread when one has failed", () =>

@@ -1,12 +1,18 @@
 /**
- * The thread that talks to the bucket. `bucket_thread.ts` is its other end.
+ * The thread that makes objects of the logs, and talks to the bucket. `bucket_thread.ts` is its other end.
  *
  * @module
  */
 
 import { openShim } from "../ffi/shim.ts";
-import { crc32cByTables } from "../storage/common/crc32c.ts";
-import { type Clock, sleep } from "../world/clock.ts";
+import { objectBuilderOf } from "../server/bucket/object_builder.ts";
+import {
+  type Crc32c,
+  crc32cByTables,
+  type ReadFile,
+  UnreadableFramesError,
+} from "../storage/mod.ts";
+import { sleep } from "../world/clock.ts";
 import { type ObjectBytes, type ObjectStore, ObjectStoreError } from "../world/object_store.ts";
 import { RealClock } from "../world/real/clock.ts";
 import { DirectoryStore } from "../world/real/directory_store.ts";
@@ -14,45 +20,38 @@ import { S3Store } from "../world/real/s3/mod.ts";
 import type { BucketMethod, BucketSettings, FromBucket, ToBucket } from "./bucket_thread.ts";
 import { lowerPriority } from "./worker_priority.ts";
 
-/** What the node's thread copies in one turn. */
-const PIECE_BYTES = 1024 * 1024;
-/** Memory for so many pieces is kept between uploads. */
-const SPARE_PIECES_MAX = 4;
-
 /** What a worker has of its own. */
 interface WorkerScope {
   onmessage: (event: { data: BucketSettings | ToBucket }) => void;
   postMessage: (message: FromBucket, transfer?: ArrayBufferLike[]) => void;
 }
 
-type Piece = { memory: ArrayBuffer; length: number };
-
 class BucketWorker {
   readonly #scope: WorkerScope;
   readonly #clock = new RealClock();
-  readonly #store: Promise<ObjectStore>;
-  readonly #bytesPerMs: number;
-  /** By call: who waits for the next piece of a body. */
-  readonly #waiting = new Map<number, (piece: Piece) => void>();
-  readonly #spare: ArrayBuffer[] = [];
+  readonly #opened: Promise<{ store: ObjectStore; crc32c: Crc32c }>;
+  readonly #settings: BucketSettings;
+  /** By call: who waits for the next item of its stream. */
+  readonly #waiting = new Map<number, (next: IteratorResult<unknown> | null) => void>();
   /** When the limit allows the next piece. */
   #nextPieceMs = 0;
 
-  constructor(scope: WorkerScope, { bytesPerSecond, url }: BucketSettings) {
+  constructor(scope: WorkerScope, settings: BucketSettings) {
     this.#scope = scope;
-    this.#bytesPerMs = bytesPerSecond / 1000;
-    this.#store = openStore(url, this.#clock);
+    this.#settings = settings;
+    this.#opened = this.#open();
   }
 
   async handle(message: ToBucket): Promise<void> {
     const { id } = message;
-    if ("memory" in message) return this.#waiting.get(id)!(message);
+    if ("next" in message) return this.#waiting.get(id)!(message.next);
     try {
       const result = await this.#call(message);
       const moved = message.method === "get" ? [(result as ObjectBytes).bytes.buffer] : [];
       this.#scope.postMessage({ id, result }, moved);
     } catch (error) {
-      const kind = error instanceof ObjectStoreError ? error.kind : "unavailable";
+      const other = error instanceof UnreadableFramesError ? "unreadable" : "unavailable";
+      const kind = error instanceof ObjectStoreError ? error.kind : other;
       this.#scope.postMessage({ id, kind, message: (error as Error).message });
     }
   }
@@ -60,43 +59,65 @@ class BucketWorker {
   async #call(
     { args, id, method }: { id: number; method: BucketMethod; args: any[] },
   ): Promise<unknown> {
-    const store = await this.#store;
-    if (method === "put") return await store.put(args[0], this.#body(id), args[1]);
+    const { crc32c, store } = await this.#opened;
+    const put = (name: string, body: any, options?: { isCreateOnly?: boolean }) =>
+      store.put(name, this.#limited(body), options);
+    if (method === "put") return await put(args[0], this.#stream(id), args[1]);
     if (method === "lifecycleRules") return await store.lifecycleRules?.(args[0]) ?? [];
-    return await Reflect.apply(store[method], store, args);
+    if (method !== "buildObject") return await Reflect.apply(store[method], store, args);
+    const readFile = readerOf(this.#settings.dataDir);
+    const fingerprint = { lengthBytes: -1, checksum: 0 };
+    const plan = { ...args[0], fingerprint, steps: this.#stream(id) };
+    await objectBuilderOf({ store: { put }, readFile, crc32c })(plan, args[1])
+      .finally(() => this.#scope.postMessage({ id, fingerprint }));
   }
 
-  async *#body(id: number): AsyncGenerator<Uint8Array> {
-    let memory = this.#spare.pop() ?? new ArrayBuffer(PIECE_BYTES);
-    try {
-      for (let length = PIECE_BYTES; length === PIECE_BYTES;) {
-        ({ memory, length } = await new Promise<Piece>((resolve) => {
-          this.#waiting.set(id, resolve);
-          this.#scope.postMessage({ id, memory }, [memory]);
-        }));
-        if (length < 0) throw new Error("the body has failed");
-        if (this.#bytesPerMs > 0) await this.#keepLimit(length);
-        yield new Uint8Array(memory, 0, length);
-      }
-    } finally {
+  async #open(): Promise<{ store: ObjectStore; crc32c: Crc32c }> {
+    const { url } = this.#settings, opened = await openShim();
+    const crc32c = opened.ok ? opened.shim.crc32c : crc32cByTables;
+    const store = url.startsWith("file://")
+      ? new DirectoryStore(url.slice("file://".length))
+      : new S3Store(url, { clock: this.#clock, crc32c, environment: (name) => Deno.env.get(name) });
+    return { store, crc32c };
+  }
+
+  async *#stream(id: number): AsyncGenerator<unknown> {
+    for (;;) {
+      const next = await new Promise<IteratorResult<unknown> | null>((resolve) => {
+        this.#waiting.set(id, resolve);
+        this.#scope.postMessage({ id, wantsNext: true });
+      });
       this.#waiting.delete(id);
-      if (this.#spare.length < SPARE_PIECES_MAX) this.#spare.push(memory);
+      if (next === null) throw new Error("the body has failed");
+      if (next.done) return;
+      yield next.value;
     }
   }
 
-  async #keepLimit(lengthBytes: number): Promise<void> {
-    const nowMs = this.#clock.nowMs();
-    const waitMs = Math.max(0, this.#nextPieceMs - nowMs);
-    this.#nextPieceMs = nowMs + waitMs + lengthBytes / this.#bytesPerMs;
-    await sleep(this.#clock, waitMs);
+  async *#limited(body: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+    const bytesPerMs = this.#settings.bytesPerSecond / 1000;
+    for await (const piece of body) {
+      if (bytesPerMs > 0) {
+        const nowMs = this.#clock.nowMs(), waitMs = Math.max(0, this.#nextPieceMs - nowMs);
+        this.#nextPieceMs = nowMs + waitMs + piece.length / bytesPerMs;
+        if (waitMs >= 1) await sleep(this.#clock, waitMs);
+      }
+      yield piece;
+    }
   }
 }
 
-async function openStore(url: string, clock: Clock): Promise<ObjectStore> {
-  if (url.startsWith("file://")) return new DirectoryStore(url.slice("file://".length));
-  const opened = await openShim();
-  const crc32c = opened.ok ? opened.shim.crc32c : crc32cByTables;
-  return new S3Store(url, { clock, crc32c, environment: (name) => Deno.env.get(name) });
+/** Keeps no file open: the store may delete it, and wants its room back. */
+function readerOf(folder: string): ReadFile {
+  return async (name, { fileOffset, into }) => {
+    using file = Deno.openSync(`${folder}/${name}`);
+    file.seekSync(fileOffset, Deno.SeekMode.Start);
+    let length = 0;
+    for (let count; length < into.length; length += count) {
+      if ((count = await file.read(into.subarray(length))) === null) break;
+    }
+    return length;
+  };
 }
 
 function serveCalls(scope: WorkerScope): void {

@@ -133,7 +133,10 @@ async function serveFrom(
   });
   await hideFromOthers(dataDir, logger);
   const objectStore = plan.bucket &&
-    (await import("./bucket_thread.ts")).openBucket(plan.bucket.url, worker, plan.bucket);
+    (await import("./bucket_thread.ts")).openBucket(plan.bucket.url, worker, {
+      ...plan.bucket,
+      dataDir,
+    });
   const world: NodeWorld = {
     clock,
     random: new RealRandom(),
@@ -143,7 +146,7 @@ async function serveFrom(
     crc32c: disk.crc32c,
     bootId: bootId(),
     startCleaner: () => startCleanerThread(worker),
-    ...(objectStore && { objectStore }),
+    ...(objectStore && { objectStore, buildObject: objectStore.buildObject }),
     freeBytes: async () => (await volumeOf(dataDir))?.freeBytes ?? Infinity,
     ...(auditLog !== null && { auditLogger: auditLoggerTo(auditLog) }),
     ...(traceFolder !== null && { segmentEvents: traceInto(traceFolder, plan.config.nodeId) }),

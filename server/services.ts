@@ -286,6 +286,14 @@ export class Services {
       ...{ ...objects, nodeId, raft, peers, machine, metadata, segments, clock, logger },
       ...{ config: config.bucket!, bounds: config.bounds?.bucket },
       ...{ folder: clusterId, nodeEpoch: self.nodeEpoch, logs: store, meter },
+      buildObject: guard!.guarded(
+        world.buildObject ??
+          bucket.objectBuilderOf({
+            ...objects,
+            store: world.objectStore!,
+            readFile: store.readFile,
+          }),
+      ),
       unseenNodes: () => guard!.health.unseen_nodes,
       isLive: (node) => liveness.isLive(node),
       isDiskFull: () => this.availability.isDiskFull,

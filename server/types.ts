@@ -45,6 +45,8 @@ export interface NodeWorld extends World {
   bucketCode?: typeof BucketCode;
   /** The bucket of `config.bucket`. Default: there is none. */
   objectStore?: ObjectStore;
+  /** Makes the objects for `objectStore`, in its thread. Default: the node's own thread does. */
+  buildObject?: BucketCode.ObjectBuilder;
   /** How much room the file system of the disk has. Default: enough. */
   freeBytes?: () => Promise<number>;
 }

@@ -33,6 +33,7 @@ import {
 import {
   CATALOG_LOG_ID,
   copyPoint,
+  dataFileNumber,
   type DataRecords,
   type Extent,
   FIRST_USER_LOG_ID,
@@ -49,12 +50,14 @@ import {
   type DamagedRange,
   DiskFullError,
   type Durability,
+  type LocatedFrames,
   type Log,
   LogClosedError,
   LogExistsError,
   type LogOptions,
   type LogStore,
   payloadBytesOf,
+  type ReadFile,
   type ReadLimits,
   type ReadResult,
   type RecordBatch,
@@ -183,6 +186,14 @@ export class WalStore implements LogStore {
   drained(): Promise<void> {
     return this.#commit.drained();
   }
+
+  readonly readFile: ReadFile = async (name, { fileOffset, into }) => {
+    const file = this.#parts.files.get(dataFileNumber(name)!).disk;
+    if (file === null) return 0;
+    const read = { file, fileOffset, buffer: into, bufferOffset: 0, length: into.length, got: 0 };
+    await this.#parts.disk.read([read]);
+    return read.got;
+  };
 
   get(name: string): Log | undefined {
     return this.#logs.get(name);
@@ -599,6 +610,9 @@ class WalLog implements Log {
   }
   readFromOffset(offset: number, limits: ReadLimits): Promise<ReadResult> {
     return this.#store.reader.readFromOffset(this.state, offset, limits);
+  }
+  locate(from: number, to: number): Promise<LocatedFrames | null> {
+    return this.#store.reader.locate(this.state, from, to);
   }
   lastControl(): Promise<{ position: number; payload: Uint8Array } | null> {
     return this.#store.reader.lastControl(this.state);

@@ -13,6 +13,7 @@ export { LatencyWindow } from "./common/latency_window.ts";
 export { DEFAULT_LIMITS, type StorageLimits } from "./layout/limits.ts";
 export { type LogStoreOptions, type LogStoreWorld, openLogStore } from "./open_log_store.ts";
 export * from "./common/record_batch.ts";
+export * from "./reading/located_frames.ts";
 export { isStoreFile } from "./layout/store_files.ts";
 export * from "./common/types.ts";
 export {

@@ -17,6 +17,7 @@ import type { Metadata, MetadataMachine } from "../metadata/mod.ts";
 import { METHOD, type MethodHandler, type Peers } from "../rpc/mod.ts";
 import type { SegmentHeader } from "./data_object.ts";
 import type { SegmentId } from "./names.ts";
+import type { ObjectBuilder } from "./object_builder.ts";
 
 /** For the pace, a range counts as so many bytes more: finding and reading even a short one takes a tenth of a millisecond. */
 export const RANGE_COST_BYTES = 16 * 1024;
@@ -121,6 +122,7 @@ export interface BackupContext extends BucketConfig, BucketBounds {
   /** See `writerOf()`. */
   readonly writer: string;
   readonly store: ObjectStore;
+  readonly buildObject: ObjectBuilder;
   readonly logs: Pick<LogStore, "get">;
   readonly machine: Pick<MetadataMachine, "follow" | "index">;
   readonly metadata: Pick<Metadata, "propose" | "refresh" | "state">;

@@ -24,6 +24,7 @@ import { REQUEST_TIMEOUT_MS } from "../common/mod.ts";
 import { isReleased, type Metadata, type NodeInfo } from "../metadata/mod.ts";
 import { BUCKET_FORMAT } from "./data_object.ts";
 import { clusterObjectName, probeObjectName } from "./names.ts";
+import type { ObjectBuilder } from "./object_builder.ts";
 
 const PROBE_EVERY_MS = 86_400_000;
 /** A node's object that is so old belongs to a node epoch that has ended, milliseconds. */
@@ -117,6 +118,15 @@ export class BucketGuard {
       list: (prefix, options) => this.#call(() => store.list(prefix, options)),
       folders: (folder) => this.#call(() => store.folders(folder)),
       nowMs: () => this.#call(() => store.nowMs()),
+    };
+  }
+
+  /** Returns a builder whose writes pass the guard, like those of {@link store}. */
+  guarded(build: ObjectBuilder): ObjectBuilder {
+    return async (plan, target) => {
+      if (target === null) return await build(plan, null);
+      await this.#call(() => build(plan, target));
+      this.#counts.uploaded_bytes += plan.fingerprint.lengthBytes;
     };
   }
 

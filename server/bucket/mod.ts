@@ -1,9 +1,9 @@
 /**
  * The backup in a bucket. `names.ts` has the names of all objects, `data_object.ts` the format of those with records, and
  * `moment.ts` that of moments and metadata. `backup.ts` is a node's part. One node runs `planner.ts`, which asks how far the
- * partitions are (`survey.ts`), gives the uploads to nodes (`uploads.ts`, `uploader.ts`), and deletes what is no longer needed
- * (`sweep.ts`). Old data: `bucket_reads.ts` reads segments there, and `tiers.ts` lets
- * them leave the disks. Uses metadata and replication. A node loads this part only if it has a bucket.
+ * partitions are (`survey.ts`), gives the uploads to nodes (`uploads.ts`, `uploader.ts`, `object_builder.ts`), and deletes what
+ * is no longer needed (`sweep.ts`). Old data: `bucket_reads.ts` reads segments there, and `tiers.ts` lets them leave the disks.
+ * Uses metadata and replication. A node loads this part only if it has a bucket.
  *
  * @module
  */
@@ -15,4 +15,5 @@ export * from "./data_object.ts";
 export * from "./guard.ts";
 export * from "./moment.ts";
 export * from "./names.ts";
+export * from "./object_builder.ts";
 export * from "./tiers.ts";

@@ -1,10 +1,11 @@
 /**
- * Writes objects from this node's logs, as the planner asks. It holds one read of each: the store takes them as a stream.
+ * Writes objects from this node's logs, as the planner asks. It finds the records and keeps the pace, and
+ * `object_builder.ts` reads them.
  *
  * @module
  */
 
-import type { ReadResult } from "../../storage/mod.ts";
+import { type LocatedFrames, type ReadResult, UnreadableFramesError } from "../../storage/mod.ts";
 import { getU32, isObjectStoreError, nextTurn, sleep } from "../../world/mod.ts";
 import { errorCodeOf, RefusedError } from "../common/mod.ts";
 import { logNameOf } from "../replication/mod.ts";
@@ -15,29 +16,34 @@ import {
   type UploadJob,
   type UploadResult,
 } from "./backup_calls.ts";
-import { DataObjectWriter } from "./data_object.ts";
 import {
   parseSegmentObjectName,
   pieceObjectName,
   segmentObjectName,
   sharedTailName,
 } from "./names.ts";
+import {
+  type BuildStep,
+  type Fingerprint,
+  type ObjectTarget,
+  writeBody,
+} from "./object_builder.ts";
 import { checkedDigestOf, isUnusable } from "./object_check.ts";
 
-/** Bytes of one read. Checking and copying them takes about a tenth of a millisecond. */
+/** Bytes of one read by this thread. Checking and copying them takes about a tenth of a millisecond. */
 const READ_BYTES = 256 * 1024;
-/** Reads between two pauses. One from memory doesn't wait for anything. */
-const READS_PER_TURN = 8;
 /** Reads that have waited for the bucket may make up for so much time, milliseconds. */
 const CATCH_UP_MS = 1000;
 
-/** What tells two objects apart. The last four bytes of each are a checksum of all that it holds. */
-interface Fingerprint {
-  lengthBytes: number;
-  checksum: number;
-}
+/** Makes an object once more, and fills `fingerprint` when its last byte is made. */
+type Write = (target: ObjectTarget, fingerprint: Fingerprint) => Promise<void>;
 
-type Body = () => AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
+/** One attempt at a job. */
+interface Attempt {
+  readonly failures: UploadResult["failures"];
+  /** This thread reads all records itself, so that the store notes what is damaged. */
+  readonly readsHere: boolean;
+}
 
 /** A range can't be read here. */
 class UnreadableError extends Error {}
@@ -53,7 +59,6 @@ export class Uploader {
   /** When the next read is due, by the key of its pace. */
   readonly #dueMs: Map<string, number> = new Map();
   #sequence = 0;
-  #reads = 0;
 
   constructor(context: BackupContext, signal: AbortSignal) {
     this.#context = context;
@@ -64,14 +69,19 @@ export class Uploader {
   upload(job: UploadJob): Promise<UploadResult> {
     const name = this.#nameOf(job), key = `${name} ${job.isDry}`;
     const running = this.#running.get(key) ??
-      this.#upload(name, job).finally(() => this.#running.delete(key));
+      this.#upload(name, job, { failures: [], readsHere: false }).finally(() =>
+        this.#running.delete(key)
+      );
     this.#running.set(key, running);
     return running;
   }
 
   /** Writes a moment or a snapshot. Fails as {@link upload} does. */
   async put(name: string, bytes: Uint8Array, options: { looksFirst: boolean }): Promise<void> {
-    await this.#putOnce(name, () => [bytes], options);
+    const { store } = this.#context;
+    const write: Write = (target, fingerprint) =>
+      writeBody([bytes], { store, target, fingerprint });
+    await this.#putOnce(name, write, options);
   }
 
   /** Notes a {@link conflict}, and returns the error to throw. */
@@ -88,17 +98,22 @@ export class Uploader {
     return sharedTailName(folder, { ...object, writer, sequence: ++this.#sequence });
   }
 
-  async #upload(name: string, job: UploadJob): Promise<UploadResult> {
-    const failures: UploadResult["failures"] = [];
-    const body = () => this.#body(job, failures);
+  async #upload(name: string, job: UploadJob, attempt: Attempt): Promise<UploadResult> {
+    const { blockBytes, buildObject } = this.#context, { failures } = attempt;
+    const header = job.object.kind === "segment" ? job.object.header : null;
+    const write: Write = (target, fingerprint) =>
+      buildObject({ header, blockBytes, fingerprint, steps: this.#paced(job, attempt) }, target);
     try {
       const { checksum } = job.isDry
-        ? await fingerprintOf(body)
-        : await this.#putOnce(name, body, { looksFirst: job.object.kind === "segment" });
+        ? await fingerprintOf(write)
+        : await this.#putOnce(name, write, { looksFirst: header !== null });
       return { name, checksum, failures };
     } catch (error) {
       if (error instanceof UnreadableError) return { name, checksum: 0, failures };
-      throw error;
+      if (!(error instanceof UnreadableFramesError)) throw error;
+      const fields = { object: name, reason: error.message };
+      this.#context.logger.log("info", "an upload reads its logs again, through the store", fields);
+      return await this.#upload(name, job, { failures: [], readsHere: true });
     }
   }
 
@@ -106,25 +121,29 @@ export class Uploader {
    * ⛔ A name has one content. If the name is taken, or the answer is lost, the object counts only if it is the same as this
    * one. `looksFirst`: also for a store that ignores `isCreateOnly`.
    */
-  async #putOnce(name: string, body: Body, options: { looksFirst: boolean }): Promise<Fingerprint> {
+  async #putOnce(
+    name: string,
+    write: Write,
+    options: { looksFirst: boolean },
+  ): Promise<Fingerprint> {
     if (this.conflict !== null) throw new RefusedError(this.conflict);
     const own = { lengthBytes: -1, checksum: 0 };
     let found = options.looksFirst ? await this.#look(name) : null;
     if (found === null || found === "unusable") {
       try {
-        await this.#context.store.put(name, noting(body, own), { isCreateOnly: found === null });
+        await write({ name, isCreateOnly: found === null }, own);
         return own;
       } catch (error) {
         const mayBeThere = isObjectStoreError(error, "exists") ||
           (isObjectStoreError(error, "unavailable") && own.lengthBytes >= 0);
         found = mayBeThere ? await this.#look(name) : null;
         if (found === "unusable" && !options.looksFirst) {
-          return await this.#putOnce(name, body, { looksFirst: true });
+          return await this.#putOnce(name, write, { looksFirst: true });
         }
         if (found === null || found === "unusable") throw error;
       }
     }
-    const { checksum, lengthBytes } = own.lengthBytes < 0 ? await fingerprintOf(body) : own;
+    const { checksum, lengthBytes } = own.lengthBytes < 0 ? await fingerprintOf(write) : own;
     if (found.lengthBytes === lengthBytes && found.checksum === checksum) return found;
     throw this.foundCopy(`${name} has other bytes than this cluster has for it`);
   }
@@ -145,36 +164,47 @@ export class Uploader {
     }
   }
 
-  async *#body(job: UploadJob, failures: UploadResult["failures"]): AsyncGenerator<Uint8Array> {
-    const { blockBytes, crc32c } = this.#context;
-    const { object, pace, ranges } = job;
-    const header = object.kind === "segment" ? object.header : null;
-    const writer = new DataObjectWriter(header, crc32c, blockBytes);
-    const window = new Uint8Array(2 * Math.min(READ_BYTES, blockBytes));
-    yield writer.start;
+  /** Yields the steps for about a block at a time, or for one extent. */
+  async *#paced(job: UploadJob, attempt: Attempt): AsyncGenerator<BuildStep[]> {
+    let steps: BuildStep[] = [], costBytes = 0;
+    for await (const step of this.#steps(job, attempt)) {
+      steps.push(step);
+      if ("pieceOf" in step) costBytes += RANGE_COST_BYTES;
+      else costBytes += "frames" in step ? step.frames.lengthBytes : step.records.bytes.length;
+      if (costBytes < this.#context.blockBytes) continue;
+      yield steps;
+      await this.#pause(job.pace, costBytes);
+      [steps, costBytes] = [[], 0];
+    }
+    yield steps;
+    await this.#pause(job.pace, costBytes);
+  }
+
+  async *#steps({ object, ranges }: UploadJob, attempt: Attempt): AsyncGenerator<BuildStep> {
     for (const [at, range] of ranges.entries()) {
-      if (at > 0) await this.#pause(pace, RANGE_COST_BYTES);
       for (let position = range.from; position < range.to;) {
-        const read = await this.#read(range, { position, window }).catch((error) => {
+        const step = await this.#stepAt(range, position, attempt).catch((error) => {
           const isDamaged = errorCodeOf(error) === "corrupt";
-          failures.push({ range: at, isDamaged, reason: (error as Error).message });
+          attempt.failures.push({ range: at, isDamaged, reason: (error as Error).message });
           return null;
         });
         // One partition doesn't keep the others from their backup.
-        if (read === null && ranges.length > 1) break;
-        if (read === null) throw new UnreadableError();
-        writer.add(read);
-        yield read.bytes;
-        position += read.count;
-        await this.#pause(pace, read.bytes.length);
+        if (step === null && ranges.length > 1) break;
+        if (step === null) throw new UnreadableError();
+        yield step;
+        position = "frames" in step ? step.frames.to : position + step.records.count;
       }
-      if (header === null) writer.endPiece(range);
+      if (object.kind !== "segment") yield { pieceOf: range };
     }
-    yield writer.end();
   }
 
-  async #read(range: LogRange, at: { position: number; window: Uint8Array }): Promise<ReadResult> {
-    const { position, window } = at, name = logNameOf(range);
+  /** Records that are still in the journal come from this thread's memory. */
+  async #stepAt(
+    range: LogRange,
+    position: number,
+    { readsHere }: Attempt,
+  ): Promise<{ frames: LocatedFrames } | { records: ReadResult }> {
+    const name = logNameOf(range);
     const log = this.#context.logs.get(name);
     const lacking = () => new Error(`node ${this.#context.nodeId} lacks records of ${name}`);
     if (log === undefined || log.endPosition < range.to) throw lacking();
@@ -183,13 +213,16 @@ export class Uploader {
       firstPosition < range.to && endPosition > position
     );
     if (damage) await log.read(Math.max(position, damage.firstPosition), { maxBytes: 1 });
-    const limits = { maxBytes: window.length / 2, maxRecords: range.to - position, window };
+    const frames = readsHere ? null : await log.locate(position, range.to);
+    if (frames !== null) return { frames };
+    const maxBytes = Math.min(READ_BYTES, this.#context.blockBytes);
+    const limits = { maxBytes, maxRecords: range.to - position };
     let read = await log.read(position, limits);
     // The other replicas may have committed it before this node has written it.
     if (read.count === 0) read = await log.sync().then(() => log.read(position, limits));
     const isInside = read.firstPosition === position && position + read.count <= range.to;
     if (read.count === 0 || !isInside) throw lacking();
-    return read;
+    return { records: read };
   }
 
   async #pause({ bytesPerSecond, key }: UploadJob["pace"], lengthBytes: number): Promise<void> {
@@ -203,23 +236,12 @@ export class Uploader {
     this.#dueMs.set(key, dueMs);
     this.#signal.throwIfAborted();
     if (dueMs >= nowMs + 1) await sleep(clock, dueMs - nowMs, this.#signal);
-    else if (++this.#reads % READS_PER_TURN === 0) await nextTurn(clock);
+    else await nextTurn(clock);
   }
 }
 
-/** Passes the body on, and fills `fingerprint` at its end. */
-async function* noting(body: Body, fingerprint: Fingerprint): AsyncGenerator<Uint8Array> {
-  let lengthBytes = 0, checksum = 0;
-  for await (const bytes of body()) {
-    lengthBytes += bytes.length;
-    checksum = getU32(bytes, bytes.length - 4);
-    yield bytes;
-  }
-  Object.assign(fingerprint, { lengthBytes, checksum });
-}
-
-async function fingerprintOf(body: Body): Promise<Fingerprint> {
+async function fingerprintOf(write: Write): Promise<Fingerprint> {
   const fingerprint = { lengthBytes: 0, checksum: 0 };
-  for await (const _ of noting(body, fingerprint));
+  await write(null, fingerprint);
   return fingerprint;
 }

@@ -44,6 +44,33 @@ export interface ReadLimits {
   treatsLostAsCorrupt?: boolean;
 }
 
+/** Fills `into` from a data file, as far as that goes, and returns how many bytes that were. */
+export type ReadFile = (
+  name: string,
+  range: { fileOffset: number; into: Uint8Array },
+) => Promise<number>;
+
+/** Where adjacent records of a log are in one extent. Plain data, for `readFrames()` in any thread. */
+export interface LocatedFrames {
+  /** Positions. */
+  readonly from: number;
+  readonly to: number;
+  /** An estimate of what these records take. */
+  readonly lengthBytes: number;
+  readonly fileName: string;
+  /** Where the extent begins in the file. */
+  readonly start: number;
+  /** A frame that begins at or before `from`, and its place in the extent. All frames end at or before `endPlace`. */
+  readonly at: { position: number; offset: number; payload: number };
+  readonly place: number;
+  readonly endPlace: number;
+  /** What each of the frames must have: see `layout/frame.ts`. */
+  readonly logId: number;
+  readonly journalEpoch: number;
+  readonly generation: number;
+  readonly salt: number;
+}
+
 /**
  * Who waits for an append, from the log up to a client's session: `Promise.withResolvers()`, or an object that does without
  * a promise. One of these is called, once, and never before the append has returned.
@@ -113,6 +140,12 @@ export interface Log {
    * @throws {OutOfRangeError | CorruptionError}
    */
   readFromOffset(offset: number, limits: ReadLimits): Promise<ReadResult>;
+  /**
+   * Says where the records from `from` on are, up to `to` or the end of their extent. `null`: only `read` can get them.
+   *
+   * @throws {OutOfRangeError | CorruptionError}
+   */
+  locate(from: number, to: number): Promise<LocatedFrames | null>;
   /**
    * The last control record, or `null` if there is none. An owner that keeps its state in control
    * records finds it again this way. Costs one read, not a scan: the store knows the last frame that
@@ -194,6 +227,8 @@ export interface LogStore {
   /** Called when the disk hasn't finished a commit for more than a second. `resumed` resolves when it has. */
   onStalled: ((resumed: Promise<void>) => void) | null;
 
+  /** For `readFrames()` in the store's own thread. */
+  readonly readFile: ReadFile;
   get(name: string): Log | undefined;
   /**
    * Creates a log and returns it at once. Its name has 1 to 600 bytes of UTF-8. It is durable after its

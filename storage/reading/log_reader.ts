@@ -15,6 +15,7 @@ import {
 import {
   CorruptionError,
   countRecords,
+  type LocatedFrames,
   LogClosedError,
   OutOfRangeError,
   type ReadLimits,
@@ -92,6 +93,26 @@ export class LogReader {
         return Promise.resolve(readJournaled(log, findJournaledPosition(log, offset), limits));
       }
       return this.#readFrom(log, { measure: "offset", at: offset }, limits);
+    });
+  }
+
+  /** See `Log.locate`. */
+  locate(log: LogState, from: number, to: number): Promise<LocatedFrames | null> {
+    return this.#whileStale(log, from, async () => {
+      const extent = log.extents[log.extentAt(from)];
+      if (from >= log.extentsWritten.position || extent === undefined) return null;
+      // From its beginning on it needs no index, for which it may have to be read.
+      const { at, endPlace, place, reach } = from === extent.first.position
+        ? this.#cursor(log, { extent, point: null, moreBytes: 0 })
+        : await this.#cursorAt(log, from);
+      const written = Math.min(reach.position, log.extentsWritten.position);
+      const end = Math.min(to, written), { generation, journalEpoch, start } = extent;
+      if (end <= from) throw new StaleRead();
+      return {
+        ...{ from, to: end, fileName: extent.file.name, start, at, place, endPlace },
+        lengthBytes: (endPlace - place) * (end - from) / (written - at.position),
+        ...{ logId: log.id, journalEpoch, generation, salt: this.#store.key.salt },
+      };
     });
   }
 
