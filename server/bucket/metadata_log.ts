@@ -4,8 +4,9 @@
  * @module
  */
 
+import { nextTurn } from "../../world/mod.ts";
 import { UnavailableError } from "../common/mod.ts";
-import { encodeSnapshot } from "../metadata/mod.ts";
+import { encodeSnapshot, encodeSnapshotInSteps } from "../metadata/mod.ts";
 import type { BackupContext } from "./backup_calls.ts";
 import { encodeSnapshotObject, type IndexedCommand } from "./moment.ts";
 
@@ -13,6 +14,8 @@ import { encodeSnapshotObject, type IndexedCommand } from "./moment.ts";
 const REPEATED_BYTES_MIN = 64 * 1024;
 /** While no moment is written, at most so many bytes of commands are collected. */
 const COMMAND_BYTES_MAX = 16 * 1024 * 1024;
+/** So often a snapshot is begun in short turns. If a command comes between them each time, it is made in one. */
+const ATTEMPTS_IN_TURNS = 4;
 
 /** See {@link MetadataLog}. */
 export interface Snapshot {
@@ -46,12 +49,25 @@ export class MetadataLog {
   }
 
   /** Returns the snapshot for a round that began at this time of the bucket. It is not newer than the present state. */
-  begin(startMs: number): Snapshot {
-    const { crc32c, machine, metadata, roundMsMax } = this.#context;
+  async begin(startMs: number): Promise<Snapshot> {
+    const { clock, machine, metadata, roundMsMax } = this.#context;
     const known = this.#snapshot;
     // ⛔ The sweep deletes a snapshot with the last moment that names it.
     if (known && known.budgetBytes > 0 && startMs - known.usedMs <= roundMsMax) return known;
-    const object = encodeSnapshotObject(encodeSnapshot(metadata.state), crc32c);
+    for (let attempt = 0; attempt < ATTEMPTS_IN_TURNS; attempt++) {
+      const { index } = machine, steps = encodeSnapshotInSteps(metadata.state);
+      // ⛔ Otherwise it would have parts of two states, and a restore would apply a command twice, or never.
+      for (; machine.index === index; await nextTurn(clock)) {
+        const { done, value } = steps.next();
+        if (done) return this.#keep(value, startMs);
+      }
+    }
+    return this.#keep(encodeSnapshot(metadata.state), startMs);
+  }
+
+  /** `encoded` is the present state. */
+  #keep(encoded: Uint8Array, startMs: number): Snapshot {
+    const { crc32c, machine } = this.#context, object = encodeSnapshotObject(encoded, crc32c);
     return this.#snapshot = {
       ...{ index: machine.index, object, usedMs: startMs, commands: [], commandBytes: 0 },
       budgetBytes: Math.max(object.length, REPEATED_BYTES_MIN),

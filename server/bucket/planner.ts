@@ -329,7 +329,7 @@ export class Planner {
 
   async #ask(startMs: number): Promise<Asked> {
     await this.#confirm();
-    const snapshot = this.#log.begin(startMs);
+    const snapshot = await this.#log.begin(startMs);
     const survey = this.#survey();
     try {
       await nextTurn(this.#context.clock);

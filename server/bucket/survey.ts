@@ -49,7 +49,7 @@ export interface Surveyed {
 /** Since when something has failed for each partition, by the node's clock. */
 export type FailingSince = Map<string, number>;
 
-/** ⛔ Make it right after metadata was refreshed, and {@link close} it. */
+/** ⛔ Make it after metadata was refreshed in this round, and {@link close} it. */
 export class Survey {
   readonly partitions: Map<string, Surveyed> = new Map();
   readonly indexBefore: number;

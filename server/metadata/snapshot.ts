@@ -50,6 +50,11 @@ import type { UserInfo } from "./users.ts";
 const STATE_OPEN = 0;
 const STATE_SEALING = 1;
 const STATE_SEALED = 2;
+/** Bytes between two pauses: about 130 partitions. */
+const STEP_BYTES = 16 * 1024;
+
+/** Each node epoch and folder once, with its place in the list: thousands of segments share a few. */
+type Epochs = Map<string, number>;
 
 /** What comes before the topics. */
 const HEAD = struct({
@@ -118,8 +123,27 @@ const QUEUES = struct({
 
 /** Encodes the whole state. Equal states give equal bytes, since maps keep the order of the commands. */
 export function encodeSnapshot(state: MetadataState): Uint8Array {
+  for (const steps = encodeSnapshotInSteps(state);;) {
+    const { done, value } = steps.next();
+    if (done) return value;
+  }
+}
+
+/** The same with pauses. ⛔ If the state changes in one of them, the caller must not go on. */
+export function* encodeSnapshotInSteps(state: MetadataState): Generator<void, Uint8Array> {
+  const topics = new ByteWriter().u32(state.topics.size), epochs: Epochs = new Map();
+  let pausedBytes = 0;
+  for (const topic of state.topics.values()) {
+    TOPIC.write(topics, topic);
+    topics.u32(topic.partitions.length);
+    for (const partition of topic.partitions) {
+      writePartition(topics, partition, epochs);
+      if (topics.lengthBytes < pausedBytes + STEP_BYTES) continue;
+      pausedBytes = topics.lengthBytes;
+      yield;
+    }
+  }
   const writer = new ByteWriter();
-  const epochs = nodeEpochsOf(state);
   const { byName, lastVersion, secret } = state.users;
   writer.u8(state.format);
   HEAD.write(writer, {
@@ -138,16 +162,14 @@ export function encodeSnapshot(state: MetadataState): Uint8Array {
   });
   const { byId, lastId, settings } = state.queues;
   QUEUES.write(writer, { lastId, queues: [...byId.values()], settings: [...settings.values()] });
-  writer.u32(state.topics.size);
-  for (const topic of state.topics.values()) writeTopic(writer, topic, epochs);
-  return writer.view;
+  return writer.raw(topics.view).view;
 }
 
 /**
+ * A topic is {@link TOPIC}, the count of its partitions in 4 bytes, and for each:
+ *
  * | bytes | |
  * | ----- | - |
- * | … | {@link TOPIC} |
- * | 4 | count of partitions. For each: |
  * | 8, 8 | shared cursor, first offset that isn't hidden |
  * | 4, 4 | last segment that knows producers, and that has the queues; 0: none |
  * | … | {@link TRANSACTIONS} |
@@ -156,25 +178,17 @@ export function encodeSnapshot(state: MetadataState): Uint8Array {
  * | … | {@link COMPACTION} |
  * | 4 + 4 n | the nodes that it is assigned to |
  */
-function writeTopic(
-  writer: ByteWriter,
-  topic: TopicInfo,
-  epochs: ReadonlyMap<string, number>,
-): void {
-  TOPIC.write(writer, topic);
-  writer.u32(topic.partitions.length);
-  for (const partition of topic.partitions) {
-    const { compaction, cursor, hiddenBefore, producersSegment, segments } = partition;
-    writer.u64(cursor).u64(hiddenBefore).u32(producersSegment ?? 0).u32(
-      partition.queuesSegment ?? 0,
-    );
-    writer.u32(partition.listsFrom ?? 0);
-    TRANSACTIONS.write(writer, partition);
-    writer.u64(segments[0]!.baseOffset).u32(segments.length);
-    for (const segment of segments) writeSegment(writer, segment, epochs);
-    COMPACTION.write(writer, compaction.generation === 0 ? null : compaction);
-    nodeIds.write(writer, partition.assigned ?? []);
-  }
+function writePartition(writer: ByteWriter, partition: PartitionInfo, epochs: Epochs): void {
+  const { compaction, cursor, hiddenBefore, producersSegment, segments } = partition;
+  writer.u64(cursor).u64(hiddenBefore).u32(producersSegment ?? 0).u32(
+    partition.queuesSegment ?? 0,
+  );
+  writer.u32(partition.listsFrom ?? 0);
+  TRANSACTIONS.write(writer, partition);
+  writer.u64(segments[0]!.baseOffset).u32(segments.length);
+  for (const segment of segments) writeSegment(writer, segment, epochs);
+  COMPACTION.write(writer, compaction.generation === 0 ? null : compaction);
+  nodeIds.write(writer, partition.assigned ?? []);
 }
 
 /**
@@ -192,19 +206,15 @@ function writeTopic(
  * | 8 | largest timestamp |
  * | 4 | 0, or 1 + the index of its folder in the list of all |
  */
-function writeSegment(
-  writer: ByteWriter,
-  segment: SegmentInfo,
-  epochs: ReadonlyMap<string, number>,
-): void {
+function writeSegment(writer: ByteWriter, segment: SegmentInfo, epochs: Epochs): void {
   writer.u32(segment.number).u32(segment.generation).u32(segment.leader);
-  writer.u32(epochs.get(segment.leaderNodeEpoch)!);
+  writer.u32(placeIn(epochs, segment.leaderNodeEpoch));
   nodeIds.write(writer, segment.replicas);
   writer.u8(stateByte(segment)).u64(segment.count ?? 0).u64(segment.length ?? 0);
   writer.u64(segment.bytes ?? 0).bool(segment.mayHaveLost);
   writer.u64(segment.sealedMs).u32(segment.replicaChanges);
   timestamp.write(writer, segment.timestampMsMax);
-  writer.u32(segment.stored === null ? 0 : 1 + epochs.get(segment.stored)!);
+  writer.u32(segment.stored === null ? 0 : 1 + placeIn(epochs, segment.stored));
 }
 
 /** @throws {MalformedError} for an unknown format, or incomplete bytes. */
@@ -318,16 +328,9 @@ function readSegment(
   };
 }
 
-/** Each node epoch and folder once: thousands of segments share a few. */
-function nodeEpochsOf(state: MetadataState): Map<string, number> {
-  const epochs: Map<string, number> = new Map();
-  for (const { partitions } of state.topics.values()) {
-    for (const { leaderNodeEpoch, stored } of partitions.flatMap(({ segments }) => segments)) {
-      if (!epochs.has(leaderNodeEpoch)) epochs.set(leaderNodeEpoch, epochs.size);
-      if (stored !== null && !epochs.has(stored)) epochs.set(stored, epochs.size);
-    }
-  }
-  return epochs;
+function placeIn(epochs: Epochs, epoch: string): number {
+  if (!epochs.has(epoch)) epochs.set(epoch, epochs.size);
+  return epochs.get(epoch)!;
 }
 
 function nodeEpochAt(epochs: readonly string[], index: number): string {

@@ -1,0 +1,33 @@
+import assert from "node:assert/strict";
+import { crc32cByTables as crc32c } from "../../storage/mod.ts";
+import { creation, sealing } from "../../tests/helpers/metadata/mod.ts";
+import { encodeCommand, encodeSnapshot, MetadataMachine } from "../metadata/mod.ts";
+import type { BackupContext } from "./backup_calls.ts";
+import { MetadataLog } from "./metadata_log.ts";
+import { encodeSnapshotObject } from "./moment.ts";
+
+/** Makes a snapshot of 1,000 partitions. In so many of its first pauses, the first partition gets a new segment. */
+async function pausesOfSnapshot(commands: number): Promise<number> {
+  const machine = new MetadataMachine(), { state } = machine;
+  const partitions = Array(1000).fill({ leader: 1, replicas: [1] });
+  machine.apply(1, encodeCommand(creation([1], { partitions })));
+  let pauses = 0;
+  const soon = (task: () => void) => {
+    if (++pauses <= commands) {
+      assert.deepEqual(machine.apply(1 + pauses, encodeCommand(sealing(pauses, 1))), { ok: true });
+    }
+    queueMicrotask(task);
+  };
+  const context = { clock: { soon }, crc32c, machine, metadata: { state } };
+  const { index, object } = await new MetadataLog(context as unknown as BackupContext).begin(0);
+  assert.equal(index, machine.index);
+  assert.deepEqual(object, encodeSnapshotObject(encodeSnapshot(state), crc32c));
+  return pauses;
+}
+
+Deno.test("MetadataLog.begin() pauses, and its snapshot is of one state whatever happens meanwhile", async () => {
+  const pauses = await pausesOfSnapshot(0);
+  assert.ok(pauses > 4);
+  assert.equal(await pausesOfSnapshot(2), pauses + 2);
+  assert.equal(await pausesOfSnapshot(Infinity), 4);
+});
