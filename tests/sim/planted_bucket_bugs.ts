@@ -176,6 +176,11 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "const toldMs = await this.#bucketMs();",
     to: "const toldMs = Math.floor(clock.wallMs());",
   }),
+  timeOfFailedMoment: bug("M7: … and each moment's is a later one", "After a failed moment", {
+    file: PLANNER,
+    from: "    this.#triedMs = timeMs;\n",
+    to: "",
+  }),
   segmentsAgeInBucket: bug("M8: ages stand still until the restore", "M8:", {
     file: PARTITION,
     from: "sealedMs: later(segment.sealedMs)",

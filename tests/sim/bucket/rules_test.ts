@@ -384,6 +384,19 @@ test(
   },
 );
 
+test("After a failed moment the next is later, though the clock is not", {}, async (site) => {
+  await site.awaitMoment();
+  site.bucket.dateStepMs = 60_000;
+  const timesMs: number[] = [];
+  site.bucket.intercept = ({ kind, name }) => {
+    const moment = kind === "put" ? parseMomentName(name) : null;
+    return moment !== null && timesMs.push(moment.timeMs) === 1 ? "late" : undefined;
+  };
+  await site.order(1);
+  await site.until("the next one is sent", () => timesMs.length > 1);
+  assert.ok(timesMs[1]! > timesMs[0]!, "the failed one could count as the newest");
+});
+
 test("M8: what comes back after eight days is not deleted for its age", {}, async (site) => {
   await site.times(6, () => site.process());
   await site.awaitMoment();

@@ -84,6 +84,18 @@ Deno.test("CredentialCache follows a profile to its process and role", () =>
     await assert.rejects(cacheOf(of("broken")).get(), /is no JSON with [\w ]+$/);
   }));
 
+Deno.test("CredentialCache gives up a credential_process that hangs, also if its child keeps the output", () =>
+  withAws(async (home) => {
+    await Deno.writeTextFile(
+      `${home}/.aws/config`,
+      "[default]\ncredential_process = sleep 1; true",
+    );
+    const { timeout } = AbortSignal;
+    AbortSignal.timeout = (ms) => timeout.call(AbortSignal, ms / 100);
+    const read = cacheOf({ HOME: home }).get().finally(() => AbortSignal.timeout = timeout);
+    await assert.rejects(read, { kind: "denied", message: /takes too long/ });
+  }));
+
 Deno.test("CredentialCache reads again before the end, and after a refusal", () =>
   withAws(async (home, url) => {
     let nowMs = 0;
