@@ -22,7 +22,7 @@ import { S3Store } from "../../world/real/s3/mod.ts";
 import { pause, type RunningCluster, startProgram, withCluster } from "../cluster/mod.ts";
 import { keyedBatch } from "../helpers/messages/mod.ts";
 import { s3Environment } from "../helpers/world/mod.ts";
-import { mainThreadUsOf, peakBytesOf, processorUsOf } from "../process_usage.ts";
+import { machineTicks, mainThreadUsOf, peakBytesOf, processorUsOf } from "../process_usage.ts";
 import { startedCluster } from "../sim/directed_cluster.ts";
 import { type Samples, show } from "./comparison.ts";
 import { withConnection } from "./wire/dialect.ts";
@@ -136,7 +136,7 @@ async function load(
   const sent = send(clientPorts, asked).finally(() => isDone = true);
   await pause(WARM_UP_MS);
   const [allUs, servingUs] = [usedUs(processorUsOf), usedUs(mainThreadUsOf)];
-  const beforeMs = performance.now();
+  const beforeMs = performance.now(), ticks = machineTicks();
   for (; !isDone; await Promise.race([pause(1000), sent])) {
     const { bucket } = await client.metrics();
     behindMs = Math.max(behindMs, bucket?.behind_ms ?? 0);
@@ -147,10 +147,12 @@ async function load(
     await using asked = await WalrusClient.connect(node.clientAddress);
     uploadedBytes += (await asked.metrics()).bucket?.uploaded_bytes ?? 0;
   }
+  const { all, stolen } = machineTicks();
   const measured = {
     "MB/s": latencies.length * MESSAGE_BYTES / MB / asked.seconds,
     "cores of all nodes": (usedUs(processorUsOf) - allUs) / tookUs,
     "cores of their serving threads": (usedUs(mainThreadUsOf) - servingUs) / tookUs,
+    "% of the machine that its host took": 100 * (stolen - ticks.stolen) / (all - ticks.all),
     "most memory of a node, MiB": Math.max(...nodes.map(({ pid }) => peakBytesOf(pid!))) / MIB,
     "furthest behind, s": behindMs / 1000,
     "most partitions that a moment lacked": silent,
@@ -183,7 +185,7 @@ async function compareLoads(mbps: number): Promise<void> {
         const p99s = Array.from({ length: parts }, (_, n) => {
           return quantileOf(own.slice(n * length, (n + 1) * length), 0.99).toFixed(1);
         });
-        print(`p99 of each ${seconds / parts} s ${how}, ms: ${p99s.join(" ")}`);
+        print(`p99 of each ${Math.round(seconds / parts)} s ${how}, ms: ${p99s.join(" ")}`);
       })
     );
   }
