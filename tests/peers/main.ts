@@ -32,7 +32,7 @@ const { values } = parseArgs({
     nodes: { type: "string" },
     partitions: { type: "string", default: "10000" },
     rounds: { type: "string", default: "6" },
-    seconds: { type: "string", default: "1.5" },
+    seconds: { type: "string", default: "1.2" },
     "warm-up": { type: "string", default: "8" },
     dir: { type: "string", default: ".cache/bench" },
     help: { type: "boolean", default: false },
@@ -99,7 +99,7 @@ function printHelp(): void {
   --nodes N         of each version, instead of the row's
   --partitions N    of the rows with many (10000)
   --rounds N        (6)
-  --seconds S       of each load (1.5)
+  --seconds S       of each load (1.2)
   --warm-up S       of each server that compiles its code while it runs (8)
   --dir D           for the servers' data (.cache/bench)`);
   for (const [group, rows] of Object.entries(GROUPS)) {

@@ -21,7 +21,7 @@ export const BACKLOG = {
 } as const;
 
 /** For each second of a load: enough that the run outlasts all of them. They mostly meet its first pass. */
-const BACKLOG_MESSAGES = 1_000_000;
+const BACKLOG_MESSAGES = 1_500_000;
 const BACKLOG_KEYS = 200_000;
 /** In this time the thread starts, and compiles its code. */
 const THREAD_START_MS = 1000;

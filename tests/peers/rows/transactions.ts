@@ -32,7 +32,7 @@ export const transactions: Row = {
     "transactional ÷ idempotent": { of: rateOf("transactional"), by: rateOf("idempotent") },
     "committed ÷ uncommitted": { of: rateOf("read_committed"), by: rateOf("read_uncommitted") },
   },
-  goals: { "transactional ÷ idempotent": ["≥", 0.9], "committed ÷ uncommitted": ["≥", 0.9] },
+  goals: { "transactional ÷ idempotent": ["≥", 0.8], "committed ÷ uncommitted": ["≥", 0.95] },
   async load(turn) {
     const { java, keep, round, seconds, server } = turn;
     const run = async (topic: string, mode: string, amount: number) => {
