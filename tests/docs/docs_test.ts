@@ -24,6 +24,8 @@ const OTHERS = [
   "spec/WORKERS.md",
   "spec/CONCEPTS.md",
   "spec/DESIGN.md",
+  "spec/PERFORMANCE.md",
+  "spec/PERFORMANCE_NOTES.md",
 ];
 
 const missing = await whyNoDocs() ?? await whyNoExecutable() ?? await whyNoPython();
