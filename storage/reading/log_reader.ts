@@ -98,7 +98,10 @@ export class LogReader {
 
   /** See `Log.locate`. */
   locate(log: LogState, from: number, to: number): Promise<LocatedFrames | null> {
+    const { cachedWrites } = log;
     return this.#whileStale(log, from, async () => {
+      // Nobody waits for such a reader, so the log's commits don't become longer for it.
+      log.cachedWrites = cachedWrites;
       const extent = log.extents[log.extentAt(from)];
       if (from >= log.extentsWritten.position || extent === undefined) return null;
       // From its beginning on it needs no index, for which it may have to be read.

@@ -78,6 +78,13 @@ Deno.test("LogStore writes a lone log through the cache for a while after a read
   await mustSurvivePowerLoss();
 });
 
+Deno.test("LogStore goes on writing past the cache after Log.locate()", async () => {
+  const { log, commits, append } = await newScene();
+  await log.locate(0, 1);
+  for (let index = 0; index < 3; index++) await append(5000);
+  assert.deepEqual(commits.slice(1).map(bypassesCache), [true, true]);
+});
+
 Deno.test("LogStore keeps a log's last block while it changes between journal and extents", async () => {
   const { store, append, mustSurvivePowerLoss } = await newScene();
   const other = store.create("other");
