@@ -1,5 +1,5 @@
 /**
- * `deno run -A tests/cluster/bench_old_data.ts [ROUNDS] [MEGABYTES] [DELAY_MS]`: kcat reads a partition from offset 0, in turn
+ * `deno run -A tests/cluster/bench_old_data.ts [ROUNDS] [MEGABYTES] [DELAY_MS] [MESSAGE_BYTES]`: kcat reads a partition from offset 0, in turn
  * one on the disk and one that only the bucket has. The bucket is an S3 server behind a proxy that delays each request.
  *
  * @module
@@ -11,10 +11,11 @@ import { processorUsOf } from "../process_usage.ts";
 import { kcat } from "./kcat.ts";
 import { askOnce, pause, type RunningCluster, stateOf, withCluster } from "./mod.ts";
 
-const [rounds = 3, megabytes = 320, delayMs = 50] = Deno.args.map(Number);
-const MESSAGE_BYTES = 10_000;
+const [rounds = 3, megabytes = 320, delayMs = 50, messageBytes = 10_000] = Deno.args.map(Number);
 const SEGMENT_BYTES = 64_000_000;
-const LINES: readonly string[] = Array(3200).fill("x".repeat(MESSAGE_BYTES));
+const LINES: readonly string[] = Array(Math.ceil(32e6 / messageBytes)).fill(
+  "x".repeat(messageBytes),
+);
 /** By default librdkafka pauses for a second whenever it has 100,000 messages or 64 MiB in hand. */
 const UNPAUSED = ["queued.min.messages=10000000", "queued.max.messages.kbytes=1000000"];
 
@@ -66,11 +67,11 @@ async function measure(
   proxy: { requests: number },
 ): Promise<void> {
   const topics = { disk: "remote_storage_enable=false", bucket: "local_retention_bytes=0" };
-  const count = megabytes * 1e6 / MESSAGE_BYTES;
+  const count = megabytes * 1e6 / messageBytes;
   for (const [topic, setting] of Object.entries(topics)) {
     await askOnce(port!, `REGISTER ${topic} segment_bytes=${SEGMENT_BYTES} ${setting}`);
     // The last sealed segment stays on the disk.
-    for (let left = count + 2.2 * SEGMENT_BYTES / MESSAGE_BYTES; left > 0; left -= LINES.length) {
+    for (let left = count + 2.2 * SEGMENT_BYTES / messageBytes; left > 0; left -= LINES.length) {
       await kcat(port!, ["-P", "-t", topic], LINES);
     }
   }

@@ -1,11 +1,12 @@
 /**
- * `deno run -A tests/peers/bucket.ts latency|highest|requests [--seconds N] [--rounds N] [--mbps N]`: what `--bucket` costs, with
+ * `deno run -A tests/peers/bucket.ts latency|highest|backlog|requests [--seconds N] [--rounds N] [--mbps N]`: what `--bucket` costs, with
  * three nodes. The bucket is `s3_sink.ts`, over plain HTTP.
  *
  * | | measures |
  * | - | ------ |
  * | `latency` | at a fixed rate, with and without a bucket in turn: p99, and how far the backup is behind |
  * | `highest` | the same at the highest rate |
+ * | `backlog` | how fast the backup catches up with topics that join it, while no client appends |
  * | `requests` | the requests of a day, for 10, 1,000 and 10,000 partitions (`--partitions N`: only one of these) |
  *
  * @module
@@ -84,15 +85,19 @@ function bucketAt(endpoint: string, seconds: number): Record<string, string> {
 interface Load {
   readonly mbps: number;
   readonly seconds: number;
+  readonly warmUpMs?: number;
 }
 
 /**
  * Sends messages at fixed times, and returns their latencies as they came. `walrus bench --rate` would keep one processor busy
  * to be punctual; a timer is up to a millisecond late.
  */
-async function send(ports: readonly number[], { mbps, seconds }: Load): Promise<number[]> {
+async function send(
+  ports: readonly number[],
+  { mbps, seconds, warmUpMs = WARM_UP_MS }: Load,
+): Promise<number[]> {
   const clock = new RealClock(), latencies: number[] = [];
-  const countedMs = clock.nowMs() + WARM_UP_MS, endMs = countedMs + 1000 * seconds;
+  const countedMs = clock.nowMs() + warmUpMs, endMs = countedMs + 1000 * seconds;
   const sink = {
     record: (ms: number) => {
       if (clock.nowMs() >= countedMs && clock.nowMs() < endMs) latencies.push(ms);
@@ -126,13 +131,14 @@ async function load(
   { clientPorts, nodes }: RunningCluster,
   asked: Load,
 ): Promise<{ latencies: number[]; measured: Record<string, number> }> {
-  await using client = await WalrusClient.connect(nodes[0]!.clientAddress);
+  await using stack = new AsyncDisposableStack();
+  const clients = await connectAll(nodes, stack), client = clients[0]!;
   const retentionMs = KEPT_ROUNDS * 1000 * Number(values.every);
   // Smaller than usual, or ten minutes would fill the disk.
   const segmentBytes = 4 * MIB * Number(values.every);
   for (let n = 0; n < TOPICS; n++) await client.register(`t${n}`, { retentionMs, segmentBytes });
-  const usedUs = (of: (pid: number) => number) => nodes.reduce((sum, { pid }) => sum + of(pid!), 0);
-  let isDone = false, behindMs = 0, silent = 0, uploadedBytes = 0;
+  const usedUs = (of: (pid: number) => number) => usedUsOf(nodes, of);
+  let isDone = false, behindMs = 0, silent = 0;
   const sent = send(clientPorts, asked).finally(() => isDone = true);
   await pause(WARM_UP_MS);
   const [allUs, servingUs] = [usedUs(processorUsOf), usedUs(mainThreadUsOf)];
@@ -143,10 +149,6 @@ async function load(
     silent = Math.max(silent, bucket?.silent.length ?? 0);
   }
   const latencies = await sent, tookUs = 1000 * (performance.now() - beforeMs);
-  for (const node of nodes) {
-    await using asked = await WalrusClient.connect(node.clientAddress);
-    uploadedBytes += (await asked.metrics()).bucket?.uploaded_bytes ?? 0;
-  }
   const { all, stolen } = machineTicks();
   const measured = {
     "MB/s": latencies.length * MESSAGE_BYTES / MB / asked.seconds,
@@ -156,9 +158,48 @@ async function load(
     "most memory of a node, MiB": Math.max(...nodes.map(({ pid }) => peakBytesOf(pid!))) / MIB,
     "furthest behind, s": behindMs / 1000,
     "most partitions that a moment lacked": silent,
-    "uploaded MB/s": uploadedBytes / (tookUs + 1000 * WARM_UP_MS),
+    "uploaded MB/s": await uploadedBytesOf(clients) / (tookUs + 1000 * WARM_UP_MS),
   };
   return { latencies, measured };
+}
+
+function usedUsOf(nodes: RunningCluster["nodes"], of: (pid: number) => number): number {
+  return nodes.reduce((sum, { pid }) => sum + of(pid!), 0);
+}
+
+async function uploadedBytesOf(clients: readonly WalrusClient[]): Promise<number> {
+  const all = await Promise.all(clients.map((client) => client.metrics()));
+  return all.reduce((sum, { bucket }) => sum + (bucket?.uploaded_bytes ?? 0), 0);
+}
+
+/** One client for each node, until the stack is disposed of. */
+function connectAll(nodes: RunningCluster["nodes"], stack: AsyncDisposableStack) {
+  return Promise.all(
+    nodes.map(async (node) => stack.use(await WalrusClient.connect(node.clientAddress))),
+  );
+}
+
+/** Fills topics that aren't backed up, and lets them join. The time includes the wait for the next round. */
+async function catchUp({ clientPorts, nodes }: RunningCluster): Promise<void> {
+  await using stack = new AsyncDisposableStack();
+  const clients = await connectAll(nodes, stack), client = clients[0]!;
+  const register = async (remoteStorageEnable: boolean) => {
+    for (let n = 0; n < TOPICS; n++) await client.register(`t${n}`, { remoteStorageEnable });
+  };
+  await register(false);
+  const asked = { mbps: HIGHEST_MBPS, seconds: Number(values.seconds), warmUpMs: 0 };
+  const bytes = (await send(clientPorts, asked)).length * MESSAGE_BYTES;
+  const uses = { "all threads": processorUsOf, "serving threads": mainThreadUsOf };
+  const beforeUs = Object.values(uses).map((of) => usedUsOf(nodes, of));
+  const beforeMs = performance.now();
+  await register(true);
+  while (await uploadedBytesOf(clients) < bytes) await pause(250);
+  show(`MB/s for a backlog of ${Math.round(bytes / MB)} MB`, [
+    bytes / 1000 / (performance.now() - beforeMs),
+  ]);
+  for (const [n, [name, of]] of Object.entries(uses).entries()) {
+    show(`seconds of ${name} for a GB`, [1000 * (usedUsOf(nodes, of) - beforeUs[n]!) / bytes]);
+  }
 }
 
 function quantileOf(latencies: readonly number[], share: number): number {
@@ -285,4 +326,5 @@ if (what === "requests") {
   }
 } else if (what === "latency") await compareLoads(Number(values.mbps));
 else if (what === "highest") await compareLoads(HIGHEST_MBPS);
-else throw new Error(`Choose latency, highest or requests, not ${what}.`);
+else if (what === "backlog") await withSink((at) => withCluster(bucketAt(at, 1), catchUp));
+else throw new Error(`Choose latency, highest, backlog or requests, not ${what}.`);
