@@ -155,6 +155,12 @@ export const address: Field<Address> = mapped(string, {
   },
 });
 
+/** Milliseconds since 1970; −1: none. Clients may send any number. */
+export const timestamp: Field<number> = mapped(u64, {
+  from: (ms) => Math.min(Math.max(ms + 1, 0), Number.MAX_SAFE_INTEGER),
+  to: (stored) => stored - 1,
+});
+
 /** Encodes one value by itself. */
 export function encodeField<T>(field: Field<T>, value: T): Uint8Array {
   const writer = new ByteWriter();

@@ -29,10 +29,10 @@ import {
   type ObjectStore,
   string,
   struct,
+  timestamp,
   u32,
   u64,
 } from "../../world/mod.ts";
-import { timestamp } from "../metadata/mod.ts";
 import type { Digest } from "../replication/mod.ts";
 import type { SegmentId } from "./names.ts";
 

@@ -30,6 +30,7 @@ import {
   orNull,
   string,
   struct,
+  timestamp,
   u32,
   u64,
   u8,
@@ -169,12 +170,6 @@ export const topicSettings: Field<TopicSettings> = mapped(
     to: (pairs) => Object.fromEntries(pairs.map(({ name, value }) => [name, value])),
   },
 );
-
-/** Milliseconds since 1970; −1: none. Clients may send any number. */
-export const timestamp: Field<number> = mapped(u64, {
-  from: (ms) => Math.min(Math.max(ms + 1, 0), Number.MAX_SAFE_INTEGER),
-  to: (stored) => stored - 1,
-});
 
 /** What proves a user's password. */
 export const credentials: Field<readonly ScramCredential[]> = list(struct<ScramCredential>({

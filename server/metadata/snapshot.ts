@@ -19,6 +19,7 @@ import {
   readList,
   string,
   struct,
+  timestamp,
   u32,
   u64,
 } from "../../world/mod.ts";
@@ -30,7 +31,6 @@ import {
   quota,
   readFormat,
   rights,
-  timestamp,
   topicSettings,
 } from "./command.ts";
 import { LeaderCounts } from "./leader_counts.ts";
