@@ -190,6 +190,11 @@ async function loseAndRestore(
       await load.stop(old).catch(() => {});
     }
 
+    await step("the bucket's thread has read the logs, unless one was just deleted", () => {
+      const lines = running.nodes.flatMap(({ options }) => running.logOf(options.nodeId));
+      const repeated = lines.filter((line) => /reads its logs again/.test(line));
+      return Promise.resolve(assert.ok(repeated.length < 3, repeated.join("\n")));
+    });
     await step("dump, verify and --dry-run read the backup without a cluster", async () => {
       assert.equal((await run("dump", "payments")).out, "committed\nbehind an open one\n");
       assert.match((await run("verify")).out, /All good/);
