@@ -30,11 +30,15 @@ import {
   readRequest,
 } from "./messages.ts";
 import { hideAborted, stableEndOf, viewOf } from "./committed_reads.ts";
+import type { LogRead } from "./next_reads.ts";
 import type { ReadBuffers } from "./read_memory.ts";
 import type { Routes } from "./routes.ts";
 
 /** Bytes that a reader fetches at once. */
 const READ_AHEAD_BYTES = 256 * 1024;
+
+/** After a read with such a limit that leaves committed entries, the next one is begun (`next_reads.ts`). */
+const NEXT_READ_BYTES_MIN = 384 * 1024;
 
 /** The most bytes of values that a reader keeps. Only compressed batches have more than was read. */
 const VALUE_BYTES_MAX = 4 * 1024 * 1024;
@@ -265,31 +269,43 @@ export async function readEntries(
   offset: number,
   limits: { count: number; maxBytes: number; buffers?: ReadBuffers | undefined },
 ): Promise<PlacedEntries> {
-  const { buffers } = limits;
-  const turn = buffers?.begin();
-  if (turn !== undefined) await turn;
-  try {
-    return await readInTurn(log, offset, limits);
-  } finally {
-    buffers?.end();
+  const { buffers, count, maxBytes } = limits;
+  if (buffers === undefined) {
+    return messagesIn(await log.readFromOffset(offset, { maxBytes }), offset + count);
   }
+  const wanted = { log, offset, count, maxBytes }, next = buffers.next.take(wanted);
+  const entries = (next && await next) ?? await readInTurn(buffers, wanted);
+  const { release } = entries, end = entries.firstOffset + entries.count;
+  const isBehind = end < offset + count && maxBytes >= NEXT_READ_BYTES_MIN;
+  if (!isBehind || release === undefined) return entries;
+  const following = { ...wanted, offset: end, count: offset + count - end };
+  return {
+    ...entries,
+    // Not before: the answer that waits to be sent comes first.
+    release: () => {
+      release();
+      buffers.next.maybeBegin(following, (read) => readInTurn(buffers, read));
+    },
+  };
 }
 
 async function readInTurn(
-  log: Log,
-  offset: number,
-  { count, maxBytes, buffers }: Parameters<typeof readEntries>[2],
+  buffers: ReadBuffers,
+  { count, log, maxBytes, offset }: LogRead,
 ): Promise<PlacedEntries> {
-  const window = buffers?.take(maxBytes);
-  const read = await log.readFromOffset(
-    offset,
-    window === undefined ? { maxBytes } : { maxBytes, window },
-  );
-  const found = messagesIn(read, offset + count);
-  if (window === undefined) return found;
-  // Before the records in the window is a frame's header.
-  const roomBefore = found.bytes.buffer === window.buffer ? found.bytes.byteOffset : 0;
-  return { ...found, roomBefore, release: () => buffers!.give(window) };
+  const turn = buffers.begin();
+  if (turn !== undefined) await turn;
+  try {
+    const window = buffers.take(maxBytes);
+    const limits = window === undefined ? { maxBytes } : { maxBytes, window };
+    const found = messagesIn(await log.readFromOffset(offset, limits), offset + count);
+    if (window === undefined) return found;
+    // Before the records in the window is a frame's header.
+    const roomBefore = found.bytes.buffer === window.buffer ? found.bytes.byteOffset : 0;
+    return { ...found, roomBefore, release: () => buffers.give(window) };
+  } finally {
+    buffers.end();
+  }
 }
 
 /**

@@ -8,6 +8,7 @@
 import type { Clock } from "../../world/mod.ts";
 import { WORK_MS } from "../common/mod.ts";
 import type { Entries } from "../replication/mod.ts";
+import { NextReads } from "./next_reads.ts";
 
 /** Large enough for a read of {@link READ_BYTES_MAX}, with the rest of its frames. */
 const BUFFER_BYTES = 1024 * 1024 + 384 * 1024;
@@ -33,6 +34,7 @@ const READ_AHEAD_BYTES_MAX = 64 * 1024 * 1024;
 
 /** Reusable buffers for reads whose bytes are sent and then no longer needed. One per node. */
 export class ReadBuffers {
+  readonly next: NextReads;
   readonly #clock: Pick<Clock, "nowMs" | "soon">;
   readonly #idle: Uint8Array[] = [];
   #reads = 0;
@@ -44,6 +46,7 @@ export class ReadBuffers {
 
   constructor(clock: Pick<Clock, "nowMs" | "soon">) {
     this.#clock = clock;
+    this.next = new NextReads(clock);
   }
 
   /**
