@@ -135,3 +135,22 @@ Deno.test("FrameReader grows with the bytes that arrive, and keeps its buffer if
   // The first frame takes reads of 4 KiB, 32 KiB and the rest. The others take one read.
   deepStrictEqual(reads, [3, 1, 1]);
 });
+
+Deno.test("FrameReader reads five long frames at once, if it may keep such a buffer", () => {
+  const stream = framed(Array(100).fill(new Uint8Array(65_600)));
+  const longestRead = (retainBytes: number) => {
+    const reader = new FrameReader({ retainBytes });
+    let longest = 0;
+    for (let at = 0; at < stream.length;) {
+      const space = reader.space(), part = stream.subarray(at, at + space.length);
+      space.set(part);
+      reader.filled(part.length);
+      at += part.length;
+      longest = Math.max(longest, part.length);
+      while (reader.next() === "frame");
+    }
+    return longest;
+  };
+  ok(longestRead(4096 * 1024) >= 5 * 65_604 && longestRead(4096 * 1024) <= 512 * 1024);
+  ok(longestRead(64 * 1024) <= 128 * 1024);
+});
