@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { batchOf, type Log } from "../../storage/mod.ts";
+import { type Log, RecordBatchBuilder } from "../../storage/mod.ts";
 import { SimClock } from "../../tests/sim/world/mod.ts";
 import { readEntries } from "./partition_reader.ts";
 import { ReadBuffers } from "./read_memory.ts";
@@ -14,7 +14,9 @@ function newScene() {
     readFromOffset(firstOffset: number) {
       reads.push(firstOffset);
       if (failing.delete(firstOffset)) return Promise.reject(new Error("the disk has failed"));
-      const { bytes } = batchOf(Uint8Array.of(firstOffset));
+      const record = new RecordBatchBuilder();
+      record.addBatch(Uint8Array.of(firstOffset), { messages: 10, timestampMs: 1 });
+      const { bytes } = record;
       return Promise.resolve({ bytes, count: 10, entryCount: 10, firstOffset });
     },
   } as unknown as Log;
