@@ -10,6 +10,7 @@ import {
   type CheckpointManagerOptions,
   CheckpointMark,
   CheckpointWriter,
+  Chunk,
   ChunkPool,
   type Cycle,
   CycleLayout,
@@ -18,7 +19,6 @@ import {
   GroupCommit,
   isNoSpace,
   Journal,
-  JournaledFrame,
   JournaledRecords,
   LogState,
   PendingDeletions,
@@ -32,8 +32,8 @@ import {
 } from "./writing/mod.ts";
 import {
   CATALOG_LOG_ID,
-  copyPoint,
   dataFileNumber,
+  type DataFiles,
   type DataRecords,
   type Extent,
   FIRST_USER_LOG_ID,
@@ -69,7 +69,8 @@ import { checkRange, LogReader } from "./reading/mod.ts";
 import type { FoundCheckpoint, Recovered } from "./recovery/mod.ts";
 
 /** What a store is made of. */
-interface WalStoreOptions extends Omit<StoreParts, "epoch" | "indexes" | "key" | "mark" | "pool"> {
+interface WalStoreOptions
+  extends Omit<StoreParts, "epoch" | "indexes" | "journaled" | "key" | "mark" | "pool"> {
   crc: Crc32c;
   durability: Durability;
   bootId: string;
@@ -107,11 +108,12 @@ export class WalStore implements LogStore {
     this.#nextLogId = Math.max(image.nextLogId, FIRST_USER_LOG_ID);
     const epoch = { number: 0, nextGeneration: image.nextGeneration };
     const { clock, crc, disk, logger, random } = options;
+    const pool = new ChunkPool(disk, limits);
     const parts: StoreParts = {
-      ...{ clock, disk, epoch, files, limits, logger, random },
+      ...{ clock, disk, epoch, files, limits, logger, pool, random },
       key: { crc, salt },
       indexes: new FrameIndexes(limits),
-      pool: new ChunkPool(disk, limits),
+      journaled: new JournaledRecords({ limits, pool }),
       mark: new CheckpointMark(epoch),
     };
     this.#parts = parts;
@@ -124,14 +126,12 @@ export class WalStore implements LogStore {
     const last = image.logs.find(({ id }) => id === CATALOG_LOG_ID) ??
       newLogImage(CATALOG_LOG_ID, "catalog", null);
     const log = new LogState(last, { files, durability: "each" });
-    log.separatePoints();
-    for (const state of [...this.#states(), log]) {
+    for (const state of [...this.#logs.values(), log]) {
       for (const extent of state.extents) files.claim(extent.range);
     }
     const allocator = new FrameAllocator(parts);
     const placer = new ExtentPlacer(parts, allocator);
-    const records = new JournaledRecords(parts);
-    const journal = new Journal(parts, { allocator, list: placer.list, log, records });
+    const journal = new Journal(parts, { allocator, list: placer.list, log });
     const layout = new CycleLayout(parts, journal, placer);
     // Records move while the commit cycle writes, so they need a placer of their own.
     const mover = new RecordMover(parts, journal, new ExtentPlacer(parts, allocator));
@@ -148,7 +148,7 @@ export class WalStore implements LogStore {
     this.#commit = new GroupCommit(parts, { checkpoints, journal, layout, mover });
     checkpoints.commit = this.#commit;
     if (recovered.journaled.size === 0) return;
-    const byId = new Map([...this.#states()].map((state) => [state.id, state]));
+    const byId = new Map([...this.#logs.values()].map((state) => [state.id, state]));
     for (const [logId, data] of recovered.journaled) this.#adopt(byId.get(logId)!, data);
   }
 
@@ -221,7 +221,7 @@ export class WalStore implements LogStore {
     const entry = this.#logs.get(name);
     if (entry !== undefined) this.#logs.delete(name);
     await this.#deletions.finish(name, {
-      begun: entry === undefined ? null : this.#delete(name, entry.state),
+      begun: entry === undefined ? null : this.#delete(name, entry),
       sync: () => this.#reserve.watch("vital", this.#commit.sync()),
     });
   }
@@ -233,14 +233,17 @@ export class WalStore implements LogStore {
 
   // What logs ask for.
 
-  append(log: LogState, batch: RecordBatch, waiter: AppendWaiter): void {
+  append(log: WalLog, batch: RecordBatch, waiter: AppendWaiter): void {
     const refusal = this.#refusal(log, batch);
     if (refusal !== null) return rejectLater(waiter, refusal);
-    const { position } = log.end;
+    const position = log.endPosition;
     if (batch.count === 0) return resolveLater(waiter, position);
     const payloadBytes = payloadBytesOf(batch);
     assert(payloadBytes !== null, "a batch has whole records, and as many as it says");
-    const share = this.#reserve.shareOf(log.name, batch.entryCount === 0);
+    const isControl = batch.entryCount === 0;
+    // Mostly the name needn't be looked at. With thousands of logs it is in no cache.
+    const mayHaveShare = isControl || log.isVital || this.#reserve.hasUrgent;
+    const share = mayHaveShare ? this.#reserve.shareOf(log.name, isControl) : null;
     this.#commit.append(log, batch, payloadBytes);
     this.#commit.filling.addWaiter(log, position, this.#watched(waiter, share));
   }
@@ -259,7 +262,7 @@ export class WalStore implements LogStore {
   async sync(log: LogState): Promise<void> {
     this.#mustNotHaveFailed();
     // An empty log may not exist on disk yet.
-    if (log.end.position > 0 && log.synced.position === log.end.position) return;
+    if (log.endPosition > 0 && log.durablePosition === log.endPosition) return;
     await this.#commit.sync();
   }
 
@@ -270,10 +273,10 @@ export class WalStore implements LogStore {
       // What stays must be durable before the cut is: recovery does not scan before a cut.
       await this.#commit.sync();
       this.#mustTakeChanges(log);
-      if (position === log.end.position) return;
+      if (position === log.endPosition) return;
       checkRange(log, position);
-      if (log.journaled.length > 0) {
-        const end = log.written.position;
+      if (log.hasJournaled) {
+        const end = log.writtenPosition;
         await this.#commit.moveToExtents(log);
         this.#mustBeInExtents(log, { position: end, changes });
         continue;
@@ -289,7 +292,7 @@ export class WalStore implements LogStore {
       // Appends that arrived meanwhile follow the cut: they must be written first. ⛔ If another cut or a
       // trim was faster, it may have freed the extents found here. This cut would give them back to the log.
       const isStill = !this.#isClosed && log.changes === changes && !log.isDirty &&
-        log.end.position === log.extentsWritten.position &&
+        log.endPosition === log.extentsWritten.position &&
         log.extents[cut.extentIndex] === lastExtent && !log.isClosed;
       if (!isStill) continue;
       return await this.#cutTail(log, { ...cut, lastControl });
@@ -301,7 +304,7 @@ export class WalStore implements LogStore {
       const { changes } = log;
       this.#mustTakeChanges(log);
       if (position <= log.start.position) return;
-      if (position > log.written.position) await this.#commit.sync();
+      if (position > log.writtenPosition) await this.#commit.sync();
       checkRange(log, position);
       if (position > log.extentsWritten.position) {
         await this.#commit.moveToExtents(log);
@@ -315,7 +318,7 @@ export class WalStore implements LogStore {
       // The extents may have changed while the disk was read. New extents, laid out and not written yet,
       // may follow the written ones. The position is in none of those before them.
       const isStill = log.extentAt(position) === extentIndex ||
-        position === log.extentsWritten.position || position === log.written.position;
+        position === log.extentsWritten.position || position === log.writtenPosition;
       if (isStill) return await this.#trimHead(log, point);
       // A cycle is changing them. Without this wait the loop would block everything else.
       await this.#commit.inFlightDone();
@@ -353,8 +356,9 @@ export class WalStore implements LogStore {
 
   #add(image: LogImage): WalLog {
     const { files } = this.#parts;
-    const state = new LogState(image, { files, durability: this.#identity.durability });
-    const log = new WalLog(state, this);
+    const { durability } = this.#identity;
+    const isVital = this.#reserve.shareOf(image.name, false) === "vital";
+    const log = new WalLog(image, { durability, files, isVital, store: this });
     this.#logs.set(image.name, log);
     return log;
   }
@@ -403,11 +407,8 @@ export class WalStore implements LogStore {
       const length = before.length - tail.range.length;
       if (length > 0) filling.releases.push({ file: tail.file, start, length });
     }
-    for (const at of [log.laidOut, log.extentsWritten, log.written, log.synced, log.end]) {
-      copyPoint(at, point);
-    }
-    log.extentsSyncedPosition = point.position;
-    log.damage = log.damage.filter(({ first }) => first.position < point.position);
+    log.cutAt(point);
+    log.damaged = log.damaged.filter(({ first }) => first.position < point.position);
     filling.records.push({
       kind: "tailCut",
       logId: log.id,
@@ -432,7 +433,7 @@ export class WalStore implements LogStore {
     const keptFrom = isAll && !log.isDirty ? log.extents.length : log.extentAt(point.position);
     this.#release(filling, log.extents.splice(0, keptFrom));
     log.start = { ...point };
-    log.damage = log.damage.filter(({ next }) => next.position > point.position);
+    log.damaged = log.damaged.filter(({ next }) => next.position > point.position);
     filling.records.push({
       kind: "headTrimmed",
       logId: log.id,
@@ -449,33 +450,22 @@ export class WalStore implements LogStore {
     }
   }
 
-  *#states(): Generator<LogState> {
-    for (const { state } of this.#logs.values()) yield state;
-  }
-
   #describe(): ReturnType<CheckpointManagerOptions["describe"]> {
-    const logs = { [Symbol.iterator]: () => this.#parts.mark.images(this.#states()) };
+    const logs = { [Symbol.iterator]: () => this.#parts.mark.images(this.#logs.values()) };
     return { ...this.#identity, nextLogId: this.#nextLogId, logs };
   }
 
   /** Takes over records that recovery found only in the journal. */
   #adopt(log: LogState, data: readonly DataRecords[]): void {
-    log.separatePoints();
+    const { journaled } = this.#parts;
     for (const records of data) {
-      const { bytes, count, entryCount, position, offset } = records;
-      const frame = new JournaledFrame(this.#parts.pool.hold(bytes));
-      const payloadBytes = payloadBytesOf(records)!;
-      Object.assign(frame, {
-        end: bytes.length,
-        count,
-        entryCount,
-        payloadBytes,
-        position,
-        offset,
-      });
-      this.#commit.journaled.add(log, frame, true);
+      const { bytes, count, entryCount, position } = records;
+      assert(position === log.writtenPosition, "journaled records follow the log's end");
+      const held = { chunk: new Chunk(bytes), bodyStart: 0, end: bytes.length, count, entryCount };
+      const frame = journaled.newFrame({ ...held, payloadBytes: payloadBytesOf(records)! });
+      journaled.add(log, frame, true);
     }
-    copyPoint(log.end, log.written);
+    log.takeBack(); // its end is behind them
   }
 
   async #close(): Promise<void> {
@@ -554,47 +544,35 @@ export class WalStore implements LogStore {
 /** Tens of thousands of logs are asked for their damage regularly. */
 const UNDAMAGED: readonly DamagedRange[] = [];
 
-/** {@link Log} of a store on a disk. */
-class WalLog implements Log {
-  /** For the store. */
-  readonly state: LogState;
+/** {@link Log} of a store on a disk. It is one object with its state: an append touches no other. */
+class WalLog extends LogState implements Log {
+  /** It may use all of the reserve. */
+  readonly isVital: boolean;
   readonly #store: WalStore;
 
-  constructor(state: LogState, store: WalStore) {
-    this.state = state;
-    this.#store = store;
+  constructor(
+    image: LogImage,
+    parts: { durability: Durability; files: DataFiles; isVital: boolean; store: WalStore },
+  ) {
+    super(image, parts);
+    this.isVital = parts.isVital;
+    this.#store = parts.store;
   }
 
-  get name(): string {
-    return this.state.name;
-  }
   get startPosition(): number {
-    return this.state.start.position;
+    return this.start.position;
   }
   get startOffset(): number {
-    return this.state.start.offset;
-  }
-  get endPosition(): number {
-    return this.state.end.position;
-  }
-  get endOffset(): number {
-    return this.state.end.offset;
-  }
-  get durablePosition(): number {
-    return this.state.synced.position;
-  }
-  get durableOffset(): number {
-    return this.state.synced.offset;
+    return this.start.offset;
   }
   get payloadBytes(): number {
-    return this.state.end.payload - this.state.start.payload;
+    return this.endPayload - this.start.payload;
   }
   get damage(): readonly DamagedRange[] {
-    const { damage } = this.state;
-    return damage.length === 0 ? UNDAMAGED : damage.map(toDamagedRange);
+    return this.damaged.length === 0 ? UNDAMAGED : this.damaged.map(toDamagedRange);
   }
   get certain(): boolean {
-    return !this.state.isUncertain;
+    return !this.isUncertain;
   }
 
   append(batch: RecordBatch): Promise<number> {
@@ -603,27 +581,27 @@ class WalLog implements Log {
     return waiter.promise;
   }
   appendFor(waiter: AppendWaiter, batch: RecordBatch): void {
-    this.#store.append(this.state, batch, waiter);
+    this.#store.append(this, batch, waiter);
   }
   read(position: number, limits: ReadLimits): Promise<ReadResult> {
-    return this.#store.reader.read(this.state, position, limits);
+    return this.#store.reader.read(this, position, limits);
   }
   readFromOffset(offset: number, limits: ReadLimits): Promise<ReadResult> {
-    return this.#store.reader.readFromOffset(this.state, offset, limits);
+    return this.#store.reader.readFromOffset(this, offset, limits);
   }
   locate(from: number, to: number): Promise<LocatedFrames | null> {
-    return this.#store.reader.locate(this.state, from, to);
+    return this.#store.reader.locate(this, from, to);
   }
   lastControl(): Promise<{ position: number; payload: Uint8Array } | null> {
-    return this.#store.reader.lastControl(this.state);
+    return this.#store.reader.lastControl(this);
   }
   truncateTail(position: number): Promise<void> {
-    return this.#store.truncateTail(this.state, position);
+    return this.#store.truncateTail(this, position);
   }
   trimHead(position: number): Promise<void> {
-    return this.#store.trimHead(this.state, position);
+    return this.#store.trimHead(this, position);
   }
   sync(): Promise<void> {
-    return this.#store.sync(this.state);
+    return this.#store.sync(this);
   }
 }

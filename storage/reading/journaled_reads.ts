@@ -5,29 +5,36 @@
  */
 
 import type { LogPoint } from "../layout/mod.ts";
-import type { JournaledFrame, LogState } from "../writing/mod.ts";
+import type { JournaledFrames } from "../writing/mod.ts";
 import { ReadBuilder } from "./read_builder.ts";
 import { type ReadLimits, type ReadResult, RecordReader } from "../common/mod.ts";
 
-/** Reads journaled records from a position on. Copies the bytes, because their memory is reused. */
-export function readJournaled(log: LogState, position: number, limits: ReadLimits): ReadResult {
-  const out = new ReadBuilder(position, limits);
-  const { journaled } = log;
-  const reach = log.written.position;
-  for (let index = frameAt(journaled, position); index < journaled.length && !out.isFull; index++) {
-    const frame = journaled[index]!;
-    const { count, entryCount, offset } = frame;
-    const at = { position: frame.position, offset, payload: 0 };
-    out.take({ count, entryCount, body: bodyOf(frame), isContinued: false }, { at, reach });
+/**
+ * Reads journaled records from a position or an offset on, which is in the first frame. Copies the bytes, because their
+ * memory is reused. `reach`: the position after the last frame.
+ */
+export function readJournaled(
+  frames: JournaledFrames,
+  { at, measure, reach }: { at: number; measure: "position" | "offset"; reach: number },
+  limits: ReadLimits,
+): ReadResult {
+  let out: ReadBuilder | null = null;
+  while (!out?.isFull && frames.next()) {
+    const { bodyStart, chunk, count, end, entryCount, offset, position } = frames;
+    const body = chunk.bytes.subarray(bodyStart, end);
+    out ??= new ReadBuilder(measure === "position" ? at : positionInBody(body, frames, at), limits);
+    const first = { position, offset, payload: 0 };
+    out.take({ count, entryCount, body, isContinued: false }, { at: first, reach });
   }
-  const result = out.finish({ mayMove: false });
+  const result = out!.finish({ mayMove: false });
   return { ...result, bytes: result.bytes.slice() };
 }
 
-/** The position of a journaled entry. */
-export function findJournaledPosition(log: LogState, offset: number): number {
-  const frame = log.journaled.findLast((frame) => frame.offset <= offset && frame.entryCount > 0)!;
-  return positionInBody(bodyOf(frame), frame, offset);
+/** The position of the last frame with a control record; −1 if there is none. */
+export function lastJournaledControl(frames: JournaledFrames): number {
+  let last = -1;
+  while (frames.next()) if (frames.count > frames.entryCount) last = frames.position;
+  return last;
 }
 
 /** The position of the message at `offset` in packed records that begin at `first`. */
@@ -44,19 +51,4 @@ export function positionInBody(
     at += reader.offsets;
   }
   return first.position;
-}
-
-function bodyOf({ chunk, bodyStart, end }: JournaledFrame): Uint8Array {
-  return chunk.bytes.subarray(bodyStart, end);
-}
-
-/** Index of the frame that holds a position. */
-function frameAt(journaled: readonly JournaledFrame[], position: number): number {
-  let low = 0, high = journaled.length;
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if (journaled[middle]!.position <= position) low = middle + 1;
-    else high = middle;
-  }
-  return low - 1;
 }

@@ -23,7 +23,7 @@ import {
   RecordReader,
 } from "../common/mod.ts";
 import type { LogState, StoreParts } from "../writing/mod.ts";
-import { findJournaledPosition, positionInBody, readJournaled } from "./journaled_reads.ts";
+import { lastJournaledControl, positionInBody, readJournaled } from "./journaled_reads.ts";
 import { ReadBuilder } from "./read_builder.ts";
 import { SalvageReader } from "./salvage_reader.ts";
 
@@ -37,7 +37,9 @@ interface Wanted {
 class StaleRead {}
 
 /** What of a store is needed to read. */
-type ReaderParts = Pick<StoreParts, "indexes" | "key" | "limits"> & { disk: Pick<Disk, "read"> };
+type ReaderParts = Pick<StoreParts, "indexes" | "journaled" | "key" | "limits"> & {
+  disk: Pick<Disk, "read">;
+};
 
 /** Reads from the logs of one store. */
 export class LogReader {
@@ -90,7 +92,7 @@ export class LogReader {
     return this.#whileStale(log, null, () => {
       checkOffset(log, offset);
       if (offset >= log.extentsWritten.offset) {
-        return Promise.resolve(readJournaled(log, findJournaledPosition(log, offset), limits));
+        return Promise.resolve(this.#readJournaled(log, { measure: "offset", at: offset }, limits));
       }
       return this.#readFrom(log, { measure: "offset", at: offset }, limits);
     });
@@ -122,9 +124,9 @@ export class LogReader {
   /** See `Log.lastControl`. */
   lastControl(log: LogState): Promise<{ position: number; payload: Uint8Array } | null> {
     return this.#whileStale(log, null, async () => {
-      const journaled = log.journaled.findLast(({ count, entryCount }) => count > entryCount);
+      const journaled = lastJournaledControl(this.#store.journaled.framesOf(log));
       const frames = log.extents.map(({ lastControl }) => lastControl);
-      for (const position of [...frames, journaled?.position ?? -1].reverse()) {
+      for (const position of [...frames, journaled].reverse()) {
         const found = position < 0 ? null : await this.#lastControlIn(log, position);
         if (found !== null) return found;
       }
@@ -208,9 +210,15 @@ export class LogReader {
   }
 
   async #readOnce(log: LogState, position: number, limits: ReadLimits): Promise<ReadResult> {
-    if (position >= log.written.position) return emptyResult(position, log.written);
-    if (position >= log.extentsWritten.position) return readJournaled(log, position, limits);
-    return await this.#readFrom(log, { measure: "position", at: position }, limits);
+    if (position >= log.writtenPosition) return emptyResult(position, log.writtenOffset);
+    const wanted: Wanted = { measure: "position", at: position };
+    if (position >= log.extentsWritten.position) return this.#readJournaled(log, wanted, limits);
+    return await this.#readFrom(log, wanted, limits);
+  }
+
+  #readJournaled(log: LogState, { at, measure }: Wanted, limits: ReadLimits): ReadResult {
+    const frames = this.#store.journaled.framesOf(log, measure, at);
+    return readJournaled(frames, { at, measure, reach: log.writtenPosition }, limits);
   }
 
   /** Reads from the extents. */
@@ -434,7 +442,7 @@ const STALE_READS_MAX = 1000;
  * in it. Otherwise the log has changed.
  */
 function errorBeforeAll(log: LogState, { measure, at }: Wanted): CorruptionError | StaleRead {
-  const damage = log.damage.find(({ first, next }) => first[measure] <= at && at < next[measure]);
+  const damage = log.damaged.find(({ first, next }) => first[measure] <= at && at < next[measure]);
   if (damage === undefined) return new StaleRead();
   const { first, fileNumber, fileOffset } = damage;
   return new CorruptionError(log.name, first.position, dataFileName(fileNumber), fileOffset);
@@ -450,9 +458,9 @@ function hasControlBefore(body: Uint8Array, first: number, position: number): bo
 
 /** @throws {OutOfRangeError} */
 export function checkRange(log: LogState, position: number): void {
-  if (position >= log.start.position && position <= log.end.position) return;
+  if (position >= log.start.position && position <= log.endPosition) return;
   throw new OutOfRangeError(
-    `Log ${log.name} has records ${log.start.position} to ${log.end.position}, not ${position}.`,
+    `Log ${log.name} has records ${log.start.position} to ${log.endPosition}, not ${position}.`,
   );
 }
 
@@ -462,19 +470,19 @@ export function checkRange(log: LogState, position: number): void {
  * @throws {OutOfRangeError}
  */
 function checkOffset(log: LogState, offset: number): void {
-  if (offset >= log.start.offset && offset < log.written.offset) return;
+  if (offset >= log.start.offset && offset < log.writtenOffset) return;
   throw new OutOfRangeError(
-    `Log ${log.name} has entries ${log.start.offset} to ${log.written.offset}, not ${offset}.`,
+    `Log ${log.name} has entries ${log.start.offset} to ${log.writtenOffset}, not ${offset}.`,
   );
 }
 
-function emptyResult(position: number, end: LogPoint): ReadResult {
+function emptyResult(position: number, firstOffset: number): ReadResult {
   return {
     bytes: new Uint8Array(0),
     count: 0,
     entryCount: 0,
     firstPosition: position,
-    firstOffset: end.offset,
+    firstOffset,
     isContinued: false,
   };
 }

@@ -164,19 +164,17 @@ class Verifier {
 
   async verify(image: LogImage, journaled: readonly DataRecords[]): Promise<VerifiedLog> {
     const log = new LogState(image, { files: this.#source.files, durability: "each" });
-    // Only the log's end moves below, not the end of its extents.
-    if (journaled.length > 0) log.separatePoints();
     let frames = journaled.length;
     // The journal's frames were checked when it was replayed.
     for (const record of journaled) {
       const { bytes, count, entryCount } = record;
       this.bytesRead += bytes.length;
-      log.end.position += count;
-      log.end.offset += entryCount;
-      log.end.payload += payloadBytesOf(record)!;
+      log.endPosition += count;
+      log.endOffset += entryCount;
+      log.endPayload += payloadBytesOf(record)!;
     }
     // Damage in an extent that no longer exists, because nothing else was left in it.
-    const gone = log.damage.filter(({ first }) => log.extentAt(first.position) < 0);
+    const gone = log.damaged.filter(({ first }) => log.extentAt(first.position) < 0);
     for (const damage of gone) {
       this.bad.push({ log: log.name, ...toDamagedRange(damage), kind: "corrupt" });
     }
@@ -185,17 +183,17 @@ class Verifier {
     }
     const at = { ...log.extentsWritten };
     for (const { bytes, count, entryCount } of journaled) {
-      this.#handOut(log, { at, bytes, endPosition: log.end.position });
+      this.#handOut(log, { at, bytes, endPosition: log.endPosition });
       at.position += count;
       at.offset += entryCount;
     }
     return {
       name: log.name,
       startPosition: log.start.position,
-      endPosition: log.end.position,
+      endPosition: log.endPosition,
       startOffset: log.start.offset,
-      endOffset: log.end.offset,
-      payloadBytes: log.end.payload - log.start.payload,
+      endOffset: log.endOffset,
+      payloadBytes: log.endPayload - log.start.payload,
       frames,
       certain: !log.isUncertain && !this.bad.some((bad) => bad.log === log.name),
     };

@@ -7,12 +7,11 @@
 import { emptyExtent } from "./frame_allocator.ts";
 import { DIRECT_BLOCK_BYTES, nextTurn } from "../../world/mod.ts";
 import type { CheckpointContent, CheckpointWriter } from "./checkpoint_writer.ts";
-import { type Cycle, type CycleLayout, journaledDataOf } from "./cycle.ts";
+import type { Cycle, CycleLayout } from "./cycle.ts";
 import { isNoSpace } from "./extent_placer.ts";
 import { alignExtent, Extent, type ExtentImage, type LogImage } from "../layout/mod.ts";
 import type { GroupCommit } from "./group_commit.ts";
-import { type Journal, LINK_BYTES } from "./journal.ts";
-import type { JournaledFrame } from "./journaled_records.ts";
+import { type Journal, type JournalData, LINK_BYTES } from "./journal.ts";
 import type { LogState } from "./log_state.ts";
 import type { Reserve } from "./reserve.ts";
 import type { StoreParts } from "./store_parts.ts";
@@ -328,8 +327,8 @@ export class CheckpointManager {
 
   /** Copies the journaled records of the old epoch's journal into the new one. @throws {DiskError} */
   async #copyRecords(): Promise<void> {
-    const { layout, journal, journal: { records } } = this.#options;
-    const { disk } = this.#store;
+    const { layout, journal } = this.#options;
+    const { disk, journaled: records } = this.#store;
     // A log that is being deleted is not in the checkpoint: its records would have no log.
     for (const log of [...records.logs]) {
       if (log.isClosed) records.drop(log);
@@ -337,7 +336,12 @@ export class CheckpointManager {
     const logs = [...records.logs];
     if (logs.length === 0) return;
     layout.begin();
-    layout.data = logs.flatMap(journaledDataOf);
+    const data: JournalData[] = layout.data = [];
+    for (const log of logs) {
+      for (const frame = records.framesOf(log); frame.next();) {
+        data.push({ log, position: frame.position, offset: frame.offset, parts: [{ ...frame }] });
+      }
+    }
     const touched = layout.list.touched;
     try {
       await layout.layOutJournal([]);
@@ -350,11 +354,11 @@ export class CheckpointManager {
     }
     for (const file of touched) file.isDirty = false;
     journal.log.moveToExtents(true);
-    const frames = new Map<LogState, JournaledFrame[]>(logs.map((log) => [log, []]));
-    for (const [index, { log }] of layout.data.entries()) {
+    const frames = new Map<LogState, number[]>(logs.map((log) => [log, []]));
+    for (const [index, { log }] of data.entries()) {
       frames.get(log)!.push(layout.journaled[index]!);
     }
-    for (const [log, journaled] of frames) records.adopt(log, journaled);
+    for (const [log, journaled] of frames) records.replace(log, journaled);
     // The frames belong to the logs now. When this layout is dropped, it must not release them.
     layout.begin();
   }

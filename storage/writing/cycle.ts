@@ -5,31 +5,35 @@
  * @module
  */
 
-import { assert, type DiskWrite } from "../../world/mod.ts";
+import type { DiskWrite } from "../../world/mod.ts";
 import type { ByteRange, CatalogRecord, DataFile } from "../layout/mod.ts";
 import { type AppendWaiter, emptyList, type RecordBatch } from "../common/mod.ts";
 import type { ExtentPlacement, ExtentPlacer } from "./extent_placer.ts";
-import { type Journal, JournalData } from "./journal.ts";
-import type { JournaledFrame } from "./journaled_records.ts";
+import type { Journal, JournalData, JournalDataList } from "./journal.ts";
 import type { LogState } from "./log_state.ts";
 import { LoneWrites } from "./lone_writes.ts";
-import { type ChunkPool, NO_PIECES, type Piece, Staging } from "./staging.ts";
+import { SHORT_APPEND_BYTES_MAX, ShortAppends } from "./short_appends.ts";
+import {
+  bodyBytesOf,
+  type BufferedRecords,
+  type ChunkPool,
+  NO_PIECES,
+  type Piece,
+  type PieceOwner,
+  Staging,
+} from "./staging.ts";
 import type { StoreParts } from "./store_parts.ts";
 
 /** A cycle with more logs than this is not a small one. */
 const FEW_LOGS = 16;
-
-/** Number of objects kept for later cycles. */
-const SPARE_DATA_MAX = 16 * 1024;
 
 const NO_BYTES = new Uint8Array(0);
 
 /** One cycle: first it is filled, then it is in flight, then it is reused. */
 export class Cycle {
   readonly staging: Staging;
-  /** Logs with bytes in this cycle. `pieces` has their bytes, by the same index, once the cycle has started. */
+  /** Logs with bytes in this cycle. */
   readonly dirty: LogState[] = [];
-  readonly pieces: (readonly Piece[])[] = [];
   readonly records: CatalogRecord[] = [];
   /** Space that is free once the records are synced. */
   readonly releases: ByteRange[] = [];
@@ -55,6 +59,10 @@ export class Cycle {
   isAcknowledged = false;
   /** Number of appends that are resolved, or rejected with the whole cycle. */
   #answered = 0;
+  /** The bytes of each dirty log, once the cycle has started. Without pieces it has a short append. */
+  readonly #pieces: (readonly Piece[])[] = [];
+  readonly #short = new ShortAppends();
+  readonly #shortParts: readonly BufferedRecords[] = [this.#short];
   // One array per field: an object per waiting append would be the most expensive part of an append.
   readonly #waiters: AppendWaiter[] = [];
   readonly #positions: number[] = [];
@@ -76,25 +84,43 @@ export class Cycle {
     return this.#waiters.length;
   }
 
-  /** Copies the batch, with so many payload bytes, to the log's pieces. */
+  /** Copies the batch, with so many payload bytes. */
   add(log: LogState, batch: RecordBatch, payloadBytes: number): void {
+    const { length } = batch.bytes;
+    this.pendingBytes += length;
     if (!log.isDirty) {
-      log.isDirty = true;
-      log.separatePoints();
-      this.dirty.push(log);
+      log.dirtyIndex = this.dirty.push(log) - 1;
       this.isAnySynced ||= log.durability === "each";
+      const isShort = length <= SHORT_APPEND_BYTES_MAX && !log.writesToExtents;
+      if (isShort) return this.#short.set(log.dirtyIndex, batch, payloadBytes);
+    } else if (log.pieces === NO_PIECES) {
+      this.staging.addBuffered(log, this.#short.at(log.dirtyIndex));
     }
     this.staging.add(log, batch, payloadBytes);
-    this.pendingBytes += batch.bytes.length;
   }
 
   /** Ends the filling. Later appends go to another cycle. */
   close(): void {
     for (const log of this.dirty) {
-      this.pieces.push(log.pieces);
+      this.#pieces.push(log.pieces);
       log.pieces = NO_PIECES;
-      log.isDirty = false;
+      log.dirtyIndex = -1;
     }
+  }
+
+  /** The bytes of a dirty log, once the cycle has started. ⚠ They are valid until the next call. */
+  partsAt(index: number): readonly BufferedRecords[] {
+    const pieces = this.#pieces[index]!;
+    if (pieces !== NO_PIECES) return pieces;
+    this.#short.at(index);
+    return this.#shortParts;
+  }
+
+  /** The same with room for the headers of frames. */
+  piecesAt(index: number): readonly Piece[] {
+    const owner: PieceOwner = { pieces: this.#pieces[index]!, blockOffset: -1 };
+    if (owner.pieces === NO_PIECES) this.staging.addBuffered(owner, this.#short.at(index));
+    return this.#pieces[index] = owner.pieces;
   }
 
   /** Adds the caller that waits for the log's newest batch. */
@@ -169,19 +195,25 @@ export class Cycle {
   /** Removes a log's bytes from a cycle that is being filled. */
   dropLog(log: LogState): void {
     if (!log.isDirty) return;
-    log.isDirty = false;
-    for (const piece of log.pieces) this.pendingBytes -= piece.bodyBytes;
+    const { dirtyIndex: index, pieces } = log;
+    this.pendingBytes -= bodyBytesOf(pieces === NO_PIECES ? [this.#short.at(index)] : pieces);
+    // The last log takes its place.
+    const last = this.dirty.at(-1)!;
+    if (last.pieces === NO_PIECES) this.#short.move(last.dirtyIndex, index);
+    this.dirty[last.dirtyIndex = index] = last;
+    this.dirty.pop();
+    log.dirtyIndex = -1;
     log.pieces = NO_PIECES;
-    this.dirty.splice(this.dirty.indexOf(log), 1);
     this.staging.closeOpen();
   }
 
   /** Makes it ready to be filled again. */
   clear(): void {
     this.staging.clear();
-    for (const pieces of this.pieces) this.staging.recycle(pieces);
+    this.#short.clear();
+    for (const pieces of this.#pieces) this.staging.recycle(pieces);
     emptyList(this.dirty);
-    emptyList(this.pieces);
+    emptyList(this.#pieces);
     emptyList(this.records);
     emptyList(this.releases);
     emptyList(this.#waiters);
@@ -207,15 +239,45 @@ export function resolveLater(waiter: AppendWaiter, position: number): void {
   queueMicrotask(() => waiter.resolve(position));
 }
 
+/** The logs of a cycle that write to the journal. */
+class CycleData implements JournalDataList, JournalData {
+  log!: LogState;
+  position = 0;
+  offset = 0;
+  parts!: readonly BufferedRecords[];
+  /** Their places in the cycle. */
+  readonly indexes: number[] = [];
+  readonly #cycle: Cycle;
+
+  constructor(cycle: Cycle) {
+    this.#cycle = cycle;
+  }
+
+  get length(): number {
+    return this.indexes.length;
+  }
+
+  at(index: number): JournalData {
+    const place = this.indexes[index]!;
+    const log = this.log = this.#cycle.dirty[place]!;
+    this.position = log.writtenPosition;
+    this.offset = log.writtenOffset;
+    this.parts = this.#cycle.partsAt(place);
+    return this;
+  }
+}
+
+const NO_DATA: JournalDataList = Object.freeze([]);
+
 /** Lays out one cycle after the other. */
 export class CycleLayout {
-  data: JournalData[] = [];
-  journaled: JournaledFrame[] = [];
+  data: JournalDataList = NO_DATA;
+  /** The frame in memory for each of them. */
+  journaled: number[] = [];
   journalMoved = false;
   readonly #store: StoreParts;
   readonly #placer: ExtentPlacer;
   readonly #journal: Journal;
-  readonly #spareData: JournalData[] = [];
   readonly #lone = new LoneWrites();
   /** Number of the cycle's records before the layout added any. */
   #givenRecords = 0;
@@ -243,10 +305,9 @@ export class CycleLayout {
   layOut(cycle: Cycle): Promise<void> | undefined {
     this.begin();
     this.#givenRecords = cycle.records.length;
-    if (!this.#isOnlyForJournal(cycle)) return this.#layOutAll(cycle);
-    for (let index = 0; index < cycle.dirty.length; index++) {
-      this.#addData(cycle.dirty[index]!, cycle.pieces[index]!);
-    }
+    const data = this.data = new CycleData(cycle);
+    if (!this.#isOnlyForJournal(cycle)) return this.#layOutAll(cycle, data);
+    for (let index = 0; index < cycle.dirty.length; index++) data.indexes.push(index);
     return this.layOutJournal(cycle.records);
   }
 
@@ -255,29 +316,24 @@ export class CycleLayout {
     // With many logs, looking at each of them once more costs more than a promise.
     if (cycle.dirty.length > FEW_LOGS) return false;
     for (let index = 0; index < cycle.dirty.length; index++) {
-      if (this.#writesToExtents(cycle, cycle.dirty[index]!, cycle.pieces[index]!)) return false;
+      if (this.#writesToExtents(cycle, index)) return false;
     }
     return true;
   }
 
-  #addData(log: LogState, pieces: readonly Piece[]): void {
-    this.data.push(fill(this.#spareData.pop() ?? new JournalData(), log, pieces));
-  }
-
-  async #layOutAll(cycle: Cycle): Promise<void> {
+  async #layOutAll(cycle: Cycle, data: CycleData): Promise<void> {
     const { records, staging } = cycle;
     for (let index = 0; index < cycle.dirty.length; index++) {
       const log = cycle.dirty[index]!;
-      const pieces = cycle.pieces[index]!;
-      const isPlaced = this.#writesToExtents(cycle, log, pieces) &&
-        await this.#placer.tryPlace(log, pieces, { staging, records });
-      if (!isPlaced) this.#addData(log, pieces);
+      const isPlaced = this.#writesToExtents(cycle, index) &&
+        await this.#placer.tryPlace(log, cycle.piecesAt(index), { staging, records });
+      if (!isPlaced) data.indexes.push(index);
       else if (!log.writesToExtents) records.push(writtenRecord(log));
     }
     // What was appended to these logs is in their extents already, or in this cycle's part of the journal.
     for (const log of cycle.movingToExtents) {
       const isPlaced = log.laidOut.position > log.extentsWritten.position;
-      if (log.journaled.length === 0 || log.isClosed || isPlaced) continue;
+      if (!log.hasJournaled || log.isClosed || isPlaced) continue;
       await this.#placer.tryPlace(log, NO_PIECES, { staging, records });
     }
     const { writes } = this.list;
@@ -290,10 +346,7 @@ export class CycleLayout {
   /** Begins the layout of a new cycle. */
   begin(): void {
     this.#placer.begin();
-    for (const data of this.data) {
-      if (this.#spareData.length < SPARE_DATA_MAX) this.#spareData.push(data);
-    }
-    emptyList(this.data);
+    this.data = NO_DATA;
     this.journaled = [];
     this.journalMoved = false;
   }
@@ -323,11 +376,11 @@ export class CycleLayout {
     return isUntouched ? cycle.records.slice(0, this.#givenRecords) : null;
   }
 
-  #writesToExtents(cycle: Cycle, log: LogState, pieces: readonly Piece[]): boolean {
-    if (cycle.movingToExtents.has(log)) return true;
+  #writesToExtents(cycle: Cycle, index: number): boolean {
+    const log = cycle.dirty[index]!;
+    if (cycle.movingToExtents.size > 0 && cycle.movingToExtents.has(log)) return true;
     const { extentWriteBytesMin, loneExtentWriteBytesMin } = this.#store.limits;
-    let bytes = 0;
-    for (const piece of pieces) bytes += piece.bodyBytes;
+    const bytes = bodyBytesOf(cycle.partsAt(index));
     if (log.journaledOnlyBytes + bytes >= extentWriteBytesMin) return true;
     return cycle.dirty.length === 1 &&
       bytes >= loneExtentWriteBytesMin / (log.writesToExtents ? 4 : 1);
@@ -399,38 +452,4 @@ function writtenRecord({ id, laidOut, extentsSyncedPosition }: LogState): Catalo
   const { offset, position } = laidOut;
   const nothing = { count: 0, entryCount: 0 };
   return { kind: "data", logId: id, position, offset, ...nothing, extentsSyncedPosition };
-}
-
-/** The journaled records of a log, to be written to the journal of a new epoch. */
-export function journaledDataOf(log: LogState): JournalData[] {
-  return log.journaled.map((frame) => {
-    const data = fill(new JournalData(), log, [frame]);
-    data.position = frame.position;
-    data.offset = frame.offset;
-    return data;
-  });
-}
-
-function fill(
-  data: JournalData,
-  log: LogState,
-  parts: readonly (Piece | JournaledFrame)[],
-): JournalData {
-  data.log = log;
-  data.parts = parts;
-  data.count =
-    data.entryCount =
-    data.payloadBytes =
-    data.bodyBytes =
-      0;
-  for (const part of parts) {
-    data.bodyBytes += part.end - part.bodyStart;
-    data.count += part.count;
-    data.entryCount += part.entryCount;
-    data.payloadBytes += part.payloadBytes;
-  }
-  data.position = log.written.position;
-  data.offset = log.written.offset;
-  assert(data.count > 0, "a log has records to write");
-  return data;
 }

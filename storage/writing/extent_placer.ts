@@ -68,7 +68,7 @@ export class ExtentPlacer {
       if (isNoSpace(error)) return false;
       throw error;
     } finally {
-      if (log.journaled.length > 0) staging.recycle(all);
+      if (log.hasJournaled) staging.recycle(all);
     }
     return true;
   }
@@ -202,14 +202,15 @@ export class ExtentPlacer {
 
   /** The log's journaled records, if any, followed by its new pieces. */
   #piecesFor(log: LogState, pieces: readonly Piece[], staging: Staging): readonly Piece[] {
-    if (log.journaled.length === 0) {
+    if (!log.hasJournaled) {
       const owner: PieceOwner = { pieces: [...pieces], blockOffset: -1 };
       staging.gather(owner);
       return owner.pieces;
     }
     const owner: PieceOwner = { pieces: NO_PIECES, blockOffset: -1 };
     staging.startBlock(this.#leadOf(log, pieces));
-    for (const frame of log.journaled) staging.addBuffered(owner, frame);
+    const frames = this.#store.journaled.framesOf(log);
+    while (frames.next()) staging.addBuffered(owner, frames);
     for (const piece of pieces) {
       const { chunk, count, entryCount, payloadBytes, isContinued } = piece;
       if (isContinued) {

@@ -97,7 +97,7 @@ export class FrameAllocator {
       tail.sizeBytes = keptBytes;
       if (keptBytes === 0) log.extents.pop()!.isGone = true;
     }
-    log.extents.push(extent);
+    log.addExtent(extent);
     return { extent, record };
   }
 

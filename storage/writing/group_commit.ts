@@ -9,7 +9,7 @@ import { nextTurn, type Timer } from "../../world/mod.ts";
 import type { CheckpointManager } from "./checkpoint_manager.ts";
 import { Cycle, type CycleLayout } from "./cycle.ts";
 import { isNoSpace } from "./extent_placer.ts";
-import { copyPoint, type DataFile } from "../layout/mod.ts";
+import type { DataFile } from "../layout/mod.ts";
 import {
   DiskFullError,
   emptyList,
@@ -98,7 +98,7 @@ export class GroupCommit {
     this.#checkpoints = checkpoints;
     this.#layout = layout;
     this.#mover = mover;
-    this.journaled = journal.records;
+    this.journaled = store.journaled;
     this.#journal = journal.log;
     this.#filling = new Cycle(store.pool);
     this.failed = new Promise((resolve) => this.#onFailed = resolve);
@@ -120,10 +120,9 @@ export class GroupCommit {
   /** Accepts a batch with so many payload bytes. Who waits for it must be added to the same cycle at once. */
   append(log: LogState, batch: RecordBatch, payloadBytes: number): void {
     this.#filling.add(log, batch, payloadBytes);
-    const { end } = log;
-    end.position += batch.count;
-    end.offset += batch.entryCount;
-    end.payload += payloadBytes;
+    log.endPosition += batch.count;
+    log.endOffset += batch.entryCount;
+    log.endPayload += payloadBytes;
     this.counts.appends++;
     this.counts.records += batch.count;
     this.counts.payloadBytes += payloadBytes;
@@ -230,19 +229,15 @@ export class GroupCommit {
       const [changes, position] = seen[index]!;
       if (log.changes !== changes || log.extentsSyncedPosition >= position!) continue;
       log.extentsSyncedPosition = position!;
-      if (log === this.#journal || log.written.position > position!) continue;
+      if (log === this.#journal || log.writtenPosition > position!) continue;
       log.noteSynced();
-      log.maybeSharePoints();
       this.#unsynced.delete(log);
     }
   }
 
   #noteAllSynced(): void {
     emptyList(this.#journalDirty);
-    for (const log of this.#unsynced) {
-      log.noteSynced();
-      log.maybeSharePoints();
-    }
+    for (const log of this.#unsynced) log.noteSynced();
     if (this.#unsynced.size > 0) this.#unsynced.clear();
     this.#journal.noteSynced();
   }
@@ -256,7 +251,7 @@ export class GroupCommit {
     for (const cycle of [this.#inFlight, this.#filling]) {
       if (cycle === null || cycle.isDurable) continue;
       cycle.rejectAll(this.failure);
-      for (const log of cycle.dirty) copyPoint(log.end, log.written);
+      for (const log of cycle.dirty) log.takeBack();
     }
     this.#filling.close();
     this.#filling.clear();
@@ -463,7 +458,10 @@ export class GroupCommit {
         if (extent.first.position <= log.extentsSyncedPosition) break;
       }
     }
-    isAnyEach ||= this.#layout.data.some(({ log }) => log.durability === "each");
+    const { data } = this.#layout;
+    for (let index = 0; index < data.length && !isAnyEach; index++) {
+      isAnyEach = data.at(index)!.log.durability === "each";
+    }
     if (isAnyEach) { for (const file of this.#journalDirty) addOnce(files, file); }
   }
 
@@ -474,14 +472,13 @@ export class GroupCommit {
     for (const { log } of placements) {
       const isSynced = cycle.mustSync || log.durability === "each";
       isAnySynced ||= isSynced;
-      log.writesToExtents = log.journaled.length === 0;
+      log.writesToExtents = !log.hasJournaled;
       log.moveToExtents(isSynced);
       this.journaled.drop(log);
-      if (isSynced) log.maybeSharePoints();
-      else this.#noteUnsynced(log);
+      if (!isSynced) this.#noteUnsynced(log);
     }
     for (let index = 0; index < journaled.length; index++) {
-      const { log } = data[index]!;
+      const { log } = data.at(index)!;
       const frame = journaled[index]!;
       const isSynced = cycle.mustSync || log.durability === "each";
       isAnySynced ||= isSynced;
@@ -503,7 +500,7 @@ export class GroupCommit {
 
   #noteUnsynced(log: LogState): void {
     this.#unsynced.add(log);
-    if (log.written.position - log.synced.position > UNSYNCED_RECORDS_MAX) {
+    if (log.writtenPosition - log.durablePosition > UNSYNCED_RECORDS_MAX) {
       this.#filling.mustSync = true;
     }
     if (typeof log.durability === "object") this.#syncWithin(log.durability.ms);
@@ -563,7 +560,7 @@ export class GroupCommit {
   #rejectFilling(log: LogState, error: Error): void {
     this.#filling.rejectLog(log, error);
     this.#filling.dropLog(log);
-    copyPoint(log.end, log.written);
+    log.takeBack();
   }
 
   #wake(waiters: (() => void)[]): void {

@@ -9,7 +9,7 @@
  * @module
  */
 
-import { ByteWriter } from "../../world/mod.ts";
+import { assert, ByteWriter } from "../../world/mod.ts";
 import {
   alignExtent,
   type CatalogRecord,
@@ -25,9 +25,8 @@ import { CONTROL_BIT, RECORD_HEADER_BYTES } from "../common/mod.ts";
 import type { WriteList } from "./cycle.ts";
 import type { FrameAllocator } from "./frame_allocator.ts";
 import { type BlockWrite, JournalBuffer } from "./journal_buffer.ts";
-import type { JournaledFrame, JournaledRecords } from "./journaled_records.ts";
 import type { LogState } from "./log_state.ts";
-import type { BufferedRecords, Chunk } from "./staging.ts";
+import { bodyBytesOf, type BufferedRecords, type Chunk } from "./staging.ts";
 import type { StoreParts } from "./store_parts.ts";
 
 /** The body of a link: a frame that has only the record of the next journal extent. */
@@ -42,23 +41,32 @@ export const LINK_BYTES: number = frameBytes(LINK_BODY_BYTES);
 export const RECORDS_RESERVE_BYTES = 512;
 
 /** Records of one log for the journal, packed, and their place in the log. */
-export class JournalData {
-  log!: LogState;
-  /** Their parts, in order. */
-  parts!: readonly Pick<BufferedRecords, "chunk" | "bodyStart" | "end">[];
+export interface JournalData {
+  readonly log: LogState;
+  readonly position: number;
+  readonly offset: number;
+  /** In order. */
+  readonly parts: readonly BufferedRecords[];
+}
+
+/** Those of a cycle. There may be thousands, so `at` may return the same object each time. */
+export interface JournalDataList {
+  readonly length: number;
+  at(index: number): JournalData | undefined;
+}
+
+/** The data record that is being written. */
+class DataRecord implements BufferedRecords {
+  chunk!: Chunk;
+  bodyStart = 0;
+  end = 0;
   count = 0;
   entryCount = 0;
   payloadBytes = 0;
+  logId = 0;
   position = 0;
   offset = 0;
-  bodyBytes = 0;
-
-  get logId(): number {
-    return this.log.id;
-  }
-  get extentsSyncedPosition(): number {
-    return this.log.extentsSyncedPosition;
-  }
+  extentsSyncedPosition = 0;
 }
 
 /** A cycle is small if it writes at most this part of the zeroes' length. */
@@ -67,47 +75,37 @@ const SMALL_SHARE = 4;
 /** A frame of the journal before it is written. */
 interface PlannedFrame {
   bodyBytes: number;
-  records: readonly Uint8Array[];
-  data: readonly JournalData[];
-}
-
-const NO_RECORDS: readonly Uint8Array[] = Object.freeze([]);
-
-/** The same while it is filled. */
-interface FilledFrame extends PlannedFrame {
-  records: Uint8Array[];
-  data: JournalData[];
+  readonly records: Uint8Array[];
+  /** How many data records follow them. */
+  dataCount: number;
 }
 
 /** Writes the journal. */
 export class Journal {
   readonly log: LogState;
-  /** The logs' records that are in it and not in their extents. */
-  readonly records: JournaledRecords;
   readonly #store: StoreParts;
   readonly #allocator: FrameAllocator;
   readonly #list: WriteList;
   readonly #zeroes: Uint8Array;
   readonly #buffer: JournalBuffer;
   readonly #bytes = new ByteWriter();
+  readonly #record = new DataRecord();
   #blocks: BlockWrite[] = [];
   /** The extent that new frames go to. */
   #extent: Extent | null = null;
 
   constructor(
     store: StoreParts,
-    { allocator, list, log, records }: {
+    { allocator, list, log }: {
       allocator: FrameAllocator;
       list: WriteList;
       log: LogState;
-      records: JournaledRecords;
     },
   ) {
     this.#store = store;
     this.#allocator = allocator;
     this.#list = list;
     this.log = log;
-    this.records = records;
     this.#zeroes = store.disk.newBuffer(store.limits.zeroAheadBytes);
     this.#buffer = new JournalBuffer(store.pool);
   }
@@ -133,54 +131,48 @@ export class Journal {
   }
 
   /**
-   * Lays out a cycle's catalog records, then its data. Returns the data's places in memory, which stays held.
+   * Lays out a cycle's catalog records, then its data. Returns the data's frames in memory (journaled_records.ts).
    *
    * @throws {ExtentSpaceNeeded} before anything has changed.
    */
-  layOut(records: readonly CatalogRecord[], data: readonly JournalData[]): JournaledFrame[] {
+  layOut(records: readonly CatalogRecord[], data: JournalDataList): number[] {
     this.#buffer.settle();
     const frames = this.#plan(records, data);
     // ⛔ What only belongs to an append must leave that room, too.
     const isAppending = data.length > 0 || records.some(({ kind }) => kind === "data");
     const next = this.#makeRoom(frames, isAppending ? RECORDS_RESERVE_BYTES : 0);
-    const journaled: JournaledFrame[] = [];
+    const journaled: number[] = [];
     this.#blocks = [];
     for (let index = 0; index < frames.length; index++) {
       if (index === next?.from) this.#continueInNextExtent(next);
-      this.#write(frames[index]!, journaled);
+      this.#write(frames[index]!, { data, journaled });
     }
     this.#flush();
     return journaled;
   }
 
-  #plan(records: readonly CatalogRecord[], data: readonly JournalData[]): PlannedFrame[] {
-    if (records.length === 0) {
-      let bodyBytes = 0;
-      for (const item of data) bodyBytes += bytesInJournal(item);
-      if (bodyBytes <= this.#store.limits.frameBytesTarget) {
-        return [{ bodyBytes, records: NO_RECORDS, data }];
-      }
-    }
-    const frames: FilledFrame[] = [];
-    let open: FilledFrame | null = null;
-    const take = (bytes: number): FilledFrame => {
-      if (open === null || open.bodyBytes + bytes > this.#store.limits.frameBytesTarget) {
-        open = { bodyBytes: 0, records: [], data: [] };
-        frames.push(open);
-      }
-      open.bodyBytes += bytes;
-      return open;
-    };
+  #plan(records: readonly CatalogRecord[], data: JournalDataList): PlannedFrame[] {
+    const frames: PlannedFrame[] = [];
     for (const record of records) {
       this.#bytes.clear();
       encodeCatalogRecord(this.#bytes, record);
       const bytes = this.#bytes.copy();
-      take(RECORD_HEADER_BYTES + bytes.length).records.push(bytes);
+      this.#frameFor(frames, RECORD_HEADER_BYTES + bytes.length).records.push(bytes);
     }
-    for (const item of data) {
-      take(bytesInJournal(item)).data.push(item);
+    for (let index = 0; index < data.length; index++) {
+      this.#frameFor(frames, bytesInJournal(data.at(index)!)).dataCount++;
     }
     return frames;
+  }
+
+  /** Adds so many bytes to the last frame, or to a new one. */
+  #frameFor(frames: PlannedFrame[], bytes: number): PlannedFrame {
+    let last = frames.at(-1);
+    if (last === undefined || last.bodyBytes + bytes > this.#store.limits.frameBytesTarget) {
+      frames.push(last = { bodyBytes: 0, records: [], dataCount: 0 });
+    }
+    last.bodyBytes += bytes;
+    return last;
   }
 
   /**
@@ -203,7 +195,7 @@ export class Journal {
     let position = log.laidOut.position + 1;
     let payload = log.laidOut.payload + EXTENT_RECORD_BYTES;
     for (const frame of frames.slice(0, from)) {
-      const count = frame.records.length + frame.data.length;
+      const count = frame.records.length + frame.dataCount;
       position += count;
       payload += frame.bodyBytes - count * RECORD_HEADER_BYTES;
     }
@@ -226,15 +218,19 @@ export class Journal {
     const link = {
       bodyBytes: RECORD_HEADER_BYTES + this.#bytes.lengthBytes,
       records: [this.#bytes.copy()],
-      data: [],
+      dataCount: 0,
     };
-    this.#write(link, []);
+    this.#write(link, { data: [], journaled: [] });
     this.#flush();
     this.#buffer.startExtent();
     this.#extent = extent;
   }
 
-  #write(frame: PlannedFrame, journaled: JournaledFrame[]): void {
+  /** `journaled` has a frame for each item of `data` that is written already. */
+  #write(
+    frame: PlannedFrame,
+    { data, journaled }: { data: JournalDataList; journaled: number[] },
+  ): void {
     const extent = this.#extent!;
     const bytes = frameBytes(frame.bodyBytes);
     const { chunk, start } = this.#buffer.extend(bytes, this.#blocks);
@@ -244,9 +240,13 @@ export class Journal {
       chunk.bytes.set(record, at + RECORD_HEADER_BYTES);
       at += RECORD_HEADER_BYTES + record.length;
     }
-    for (const item of frame.data) at = this.#writeData(item, { chunk, at, journaled });
+    for (let left = frame.dataCount; left > 0; left--) {
+      const record = this.#writeData(data.at(journaled.length)!, chunk, at);
+      journaled.push(this.#store.journaled.newFrame(record));
+      at = record.end;
+    }
     chunk.bytes.fill(0, at, start + bytes);
-    const count = frame.records.length + frame.data.length;
+    const count = frame.records.length + frame.dataCount;
     const { bodyBytes } = frame;
     this.#allocator.seal(this.log, extent, {
       chunk,
@@ -259,30 +259,27 @@ export class Journal {
     });
   }
 
-  #writeData(
-    item: JournalData,
-    { chunk, at, journaled }: { chunk: Chunk; at: number; journaled: JournaledFrame[] },
-  ): number {
-    const start = at + RECORD_HEADER_BYTES + DATA_RECORD_BYTES;
-    let end = start;
-    for (const { chunk: from, bodyStart, end: bodyEnd } of item.parts) {
-      chunk.copy(end, from, bodyStart, bodyEnd);
-      end += bodyEnd - bodyStart;
+  #writeData({ log, offset, parts, position }: JournalData, chunk: Chunk, at: number): DataRecord {
+    const record = this.#record;
+    let end = record.bodyStart = at + RECORD_HEADER_BYTES + DATA_RECORD_BYTES;
+    record.count = record.entryCount = record.payloadBytes = 0;
+    for (const part of parts) {
+      chunk.copy(end, part.chunk, part.bodyStart, part.end);
+      end += part.end - part.bodyStart;
+      record.count += part.count;
+      record.entryCount += part.entryCount;
+      record.payloadBytes += part.payloadBytes;
     }
-    const length = end - at - RECORD_HEADER_BYTES;
-    chunk.view.setUint32(at, (CONTROL_BIT | length) >>> 0, true);
-    writeDataRecord(chunk.view, at + RECORD_HEADER_BYTES, item);
-    chunk.references++;
-    const frame = this.records.newFrame(chunk);
-    frame.bodyStart = start;
-    frame.end = end;
-    frame.count = item.count;
-    frame.entryCount = item.entryCount;
-    frame.payloadBytes = item.payloadBytes;
-    frame.position = item.position;
-    frame.offset = item.offset;
-    journaled.push(frame);
-    return end;
+    assert(record.count > 0, "a log has records to write");
+    record.chunk = chunk;
+    record.end = end;
+    record.logId = log.id;
+    record.position = position;
+    record.offset = offset;
+    record.extentsSyncedPosition = log.extentsSyncedPosition;
+    chunk.view.setUint32(at, (CONTROL_BIT | end - at - RECORD_HEADER_BYTES) >>> 0, true);
+    writeDataRecord(chunk.view, at + RECORD_HEADER_BYTES, record);
+    return record;
   }
 
   #flush(): void {
@@ -328,8 +325,8 @@ export class Journal {
 }
 
 /** The length of a data record, with its header. */
-function bytesInJournal(data: JournalData): number {
-  return RECORD_HEADER_BYTES + DATA_RECORD_BYTES + data.bodyBytes;
+function bytesInJournal({ parts }: JournalData): number {
+  return RECORD_HEADER_BYTES + DATA_RECORD_BYTES + bodyBytesOf(parts);
 }
 
 /** The extent in which the journal continues. */

@@ -1,16 +1,35 @@
 /**
  * The records that are in the journal and not in their logs' extents yet. They are kept in memory.
  *
+ * What a cycle writes for a log is a *frame* here. With thousands of logs there are hundreds of thousands, each of a hundred
+ * bytes. So a frame is a row of numbers, and no object. It names the one before it, and a log only knows its last one: to
+ * add a frame, nothing else of the log is touched.
+ *
  * @module
  */
 
 import type { StorageLimits } from "../layout/mod.ts";
-import type { LogState } from "./log_state.ts";
+import { type LogState, NO_FRAME } from "./log_state.ts";
 import { type BufferedRecords, Chunk, type ChunkPool } from "./staging.ts";
 
-/** Packed records in memory that are durable in the journal, and not in their log's extents yet. */
-export class JournaledFrame implements BufferedRecords {
-  chunk: Chunk;
+/** The numbers of a row. */
+const PREVIOUS = 0, START = 1, END = 2, COUNT = 3, ENTRIES = 4, PAYLOAD = 5, FIELDS = 6;
+/** A frame's number is that of its block, followed by so many bits for its row. */
+const ROW_BITS = 10;
+const BLOCK_ROWS = 2 ** ROW_BITS;
+const ROW_MASK = BLOCK_ROWS - 1;
+const NO_CHUNK: Readonly<Chunk> = new Chunk(new Uint8Array(0));
+
+/** Rows are taken one after the other. The block is reused when all of them are free again. */
+class RowBlock {
+  readonly numbers = new Uint32Array(BLOCK_ROWS * FIELDS);
+  readonly chunks: Chunk[] = new Array<Chunk>(BLOCK_ROWS).fill(NO_CHUNK);
+  freed = 0;
+}
+
+/** Goes through frames of a log, the oldest one first. ⚠ It is valid until the next call of {@link JournaledRecords}. */
+export class JournaledFrames implements BufferedRecords {
+  chunk: Chunk = NO_CHUNK;
   bodyStart = 0;
   end = 0;
   count = 0;
@@ -18,17 +37,54 @@ export class JournaledFrame implements BufferedRecords {
   payloadBytes = 0;
   position = 0;
   offset = 0;
+  readonly #blocks: readonly RowBlock[];
+  /** The frames that are left, the next one last. */
+  readonly #frames: number[] = [];
+  #left = 0;
 
-  constructor(chunk: Chunk) {
-    this.chunk = chunk;
+  constructor(blocks: readonly RowBlock[]) {
+    this.#blocks = blocks;
+  }
+
+  /** Goes back from the log's end, until it is before the frame that holds `at`. */
+  seek(log: LogState, measure: "position" | "offset", at: number): void {
+    let { writtenPosition: position, writtenOffset: offset, lastJournaled: frame } = log;
+    let left = 0;
+    const isPosition = measure === "position";
+    while (frame !== NO_FRAME && (isPosition ? position : offset) > at) {
+      this.#frames[left++] = frame;
+      const { numbers } = this.#blocks[frame >>> ROW_BITS]!;
+      const row = (frame & ROW_MASK) * FIELDS;
+      position -= numbers[row + COUNT]!;
+      offset -= numbers[row + ENTRIES]!;
+      frame = numbers[row + PREVIOUS]!;
+    }
+    this.#left = left;
+    this.position = position;
+    this.offset = offset;
+    this.count = this.entryCount = 0;
+  }
+
+  /** Moves to the next frame; false at the end. */
+  next(): boolean {
+    if (this.#left === 0) {
+      this.chunk = NO_CHUNK; // the garbage collector can free a large buffer
+      return false;
+    }
+    const frame = this.#frames[--this.#left]!;
+    const { chunks, numbers } = this.#blocks[frame >>> ROW_BITS]!;
+    const row = (frame & ROW_MASK) * FIELDS;
+    this.position += this.count;
+    this.offset += this.entryCount;
+    this.chunk = chunks[frame & ROW_MASK]!;
+    this.bodyStart = numbers[row + START]!;
+    this.end = numbers[row + END]!;
+    this.count = numbers[row + COUNT]!;
+    this.entryCount = numbers[row + ENTRIES]!;
+    this.payloadBytes = numbers[row + PAYLOAD]!;
+    return true;
   }
 }
-
-/** Shared by all logs without journaled records. */
-export const NO_JOURNALED_FRAMES: readonly JournaledFrame[] = Object.freeze([]);
-
-/** Number of frames kept for reuse: about as many small ones as wait between two checkpoints. */
-const SPARE_FRAMES_MAX = 256 * 1024;
 
 /** The journaled records of one store. */
 export class JournaledRecords {
@@ -36,10 +92,12 @@ export class JournaledRecords {
   bytes = 0;
   readonly #pool: ChunkPool;
   readonly #limits: StorageLimits;
-  /** Frames for reuse. They live long enough to be expensive for the garbage collector. */
-  readonly #spares: JournaledFrame[] = [];
-  /** Replaces a spare frame's buffer, which others may use by now. */
-  readonly #noChunk = new Chunk(new Uint8Array(0));
+  /** As many as were ever needed at a time: a checkpoint frees all rows before it. */
+  readonly #blocks: RowBlock[] = [];
+  readonly #freeBlocks: number[] = [];
+  /** The number of the next frame. If it is the first of a block, another block must be taken. */
+  #next = 0;
+  readonly #frames = new JournaledFrames(this.#blocks);
   readonly #logs = new Set<LogState>();
   readonly #busyLogs = new Set<LogState>();
   /** Number of checkpoints that have begun. */
@@ -50,10 +108,22 @@ export class JournaledRecords {
     this.#pool = pool;
   }
 
-  /** An object for a frame in that buffer. */
-  newFrame(chunk: Chunk): JournaledFrame {
-    const frame = this.#spares.pop() ?? new JournaledFrame(chunk);
-    frame.chunk = chunk;
+  /** Holds the records' buffer, and returns the number of their frame. Give that to a log, or {@link release} it. */
+  newFrame(records: BufferedRecords): number {
+    if ((this.#next & ROW_MASK) === 0) {
+      const block = this.#freeBlocks.pop() ?? this.#blocks.push(new RowBlock()) - 1;
+      this.#next = block * BLOCK_ROWS;
+    }
+    const frame = this.#next++;
+    const { chunks, numbers } = this.#blocks[frame >>> ROW_BITS]!;
+    const row = (frame & ROW_MASK) * FIELDS;
+    records.chunk.references++;
+    chunks[frame & ROW_MASK] = records.chunk;
+    numbers[row + START] = records.bodyStart;
+    numbers[row + END] = records.end;
+    numbers[row + COUNT] = records.count;
+    numbers[row + ENTRIES] = records.entryCount;
+    numbers[row + PAYLOAD] = records.payloadBytes;
     return frame;
   }
 
@@ -67,6 +137,12 @@ export class JournaledRecords {
     return this.#busyLogs;
   }
 
+  /** A log's frames, from the one that holds a position or an offset on. Default: all. */
+  framesOf(log: LogState, measure: "position" | "offset" = "position", at = 0): JournaledFrames {
+    this.#frames.seek(log, measure, at);
+    return this.#frames;
+  }
+
   /** A checkpoint begins: from now on {@link hasOld} tells whether records from before are left to move. */
   beginCheckpoint(): void {
     this.#checkpoints++;
@@ -78,29 +154,29 @@ export class JournaledRecords {
   }
 
   /** Adds a frame that the last cycle has written to the journal. */
-  add(log: LogState, frame: JournaledFrame, isSynced: boolean): void {
-    log.addJournaled(frame, isSynced);
-    if (log.journaled.length === 1) this.#addLog(log);
-    const bytes = frame.end - frame.bodyStart;
-    this.bytes += bytes;
+  add(log: LogState, frame: number, isSynced: boolean): void {
+    const { numbers } = this.#blocks[frame >>> ROW_BITS]!;
+    const row = (frame & ROW_MASK) * FIELDS;
+    log.writtenPosition += numbers[row + COUNT]!;
+    log.writtenOffset += numbers[row + ENTRIES]!;
+    log.writtenPayload += numbers[row + PAYLOAD]!;
+    log.writesToExtents = false;
+    if (isSynced) log.noteJournalSynced();
+    const bytes = this.#link(log, frame);
     const { busyLogBytesMin, busyLogCyclesMin } = this.#limits;
     const isBusy = log.journaledOnlyBytes >= Math.max(busyLogBytesMin, busyLogCyclesMin * bytes);
     if (isBusy) this.#busyLogs.add(log);
   }
 
-  /** Gives a log frames that recovery found, or that were copied to a new epoch's journal. */
-  adopt(log: LogState, frames: JournaledFrame[]): void {
+  /** Replaces all frames of a log by their copies in a new epoch's journal. */
+  replace(log: LogState, frames: readonly number[]): void {
     this.drop(log);
-    if (frames.length === 0) return;
-    log.journaled = frames;
-    for (const { bodyStart, end } of frames) log.journaledOnlyBytes += end - bodyStart;
-    this.bytes += log.journaledOnlyBytes;
-    this.#addLog(log);
+    for (const frame of frames) this.#link(log, frame);
   }
 
   /** Releases the memory of frames that were laid out and not written. */
-  release(frames: readonly JournaledFrame[]): void {
-    for (const { chunk } of frames) this.#pool.release(chunk);
+  release(frames: readonly number[]): void {
+    for (const frame of frames) this.#free(frame);
   }
 
   /** Removes all of a log's frames from memory. */
@@ -110,27 +186,48 @@ export class JournaledRecords {
 
   /** Removes a log's frames before `position` from memory. ⛔ The others must be of the last cycle: see {@link hasOld}. */
   dropBefore(log: LogState, position: number): void {
-    const { journaled } = log;
-    if (journaled.length === 0) return;
-    const before = log.journaledOnlyBytes;
-    let dropped = 0;
-    for (; dropped < journaled.length && journaled[dropped]!.position < position; dropped++) {
-      const frame = journaled[dropped]!;
-      log.journaledOnlyBytes -= frame.end - frame.bodyStart;
-      this.#pool.release(frame.chunk);
-      frame.chunk = this.#noChunk;
-      if (this.#spares.length < SPARE_FRAMES_MAX) this.#spares.push(frame);
+    let frame = log.lastJournaled;
+    if (frame === NO_FRAME) return;
+    const kept: number[] = [];
+    for (let at = log.writtenPosition; frame !== NO_FRAME;) {
+      const { numbers } = this.#blocks[frame >>> ROW_BITS]!;
+      const row = (frame & ROW_MASK) * FIELDS;
+      at -= numbers[row + COUNT]!;
+      if (at >= position) kept.push(frame);
+      else this.#free(frame);
+      frame = numbers[row + PREVIOUS]!;
     }
-    this.bytes -= before - log.journaledOnlyBytes;
-    log.journaled = dropped === journaled.length ? NO_JOURNALED_FRAMES : journaled.slice(dropped);
+    this.bytes -= log.journaledOnlyBytes;
+    log.journaledOnlyBytes = 0;
+    log.lastJournaled = NO_FRAME;
     this.#logs.delete(log);
     if (this.#busyLogs.size > 0) this.#busyLogs.delete(log);
-    if (log.journaled.length > 0) this.#addLog(log);
+    while (kept.length > 0) this.#link(log, kept.pop()!);
   }
 
-  /** ⛔ Call it when the log's oldest journaled frame is of the last cycle: see {@link hasOld}. */
-  #addLog(log: LogState): void {
-    log.journaledSince = this.#checkpoints;
-    this.#logs.add(log);
+  /** Makes it the log's last frame, and returns its bytes. ⛔ A log's first one is of the last cycle: see {@link hasOld}. */
+  #link(log: LogState, frame: number): number {
+    const { numbers } = this.#blocks[frame >>> ROW_BITS]!;
+    const row = (frame & ROW_MASK) * FIELDS;
+    if (log.lastJournaled === NO_FRAME) {
+      log.journaledSince = this.#checkpoints;
+      this.#logs.add(log);
+    }
+    numbers[row + PREVIOUS] = log.lastJournaled;
+    log.lastJournaled = frame;
+    const bytes = numbers[row + END]! - numbers[row + START]!;
+    log.journaledOnlyBytes += bytes;
+    this.bytes += bytes;
+    return bytes;
+  }
+
+  /** The row keeps its numbers until the next {@link newFrame}. */
+  #free(frame: number): void {
+    const block = this.#blocks[frame >>> ROW_BITS]!;
+    this.#pool.release(block.chunks[frame & ROW_MASK]!);
+    block.chunks[frame & ROW_MASK] = NO_CHUNK;
+    if (++block.freed < BLOCK_ROWS) return;
+    block.freed = 0;
+    this.#freeBlocks.push(frame >>> ROW_BITS);
   }
 }

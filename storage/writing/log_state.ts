@@ -1,6 +1,6 @@
 /**
- * All that a store knows about one log. Appends move `end`. The commit cycle moves `laidOut`, `written`
- * and `synced`. Cuts and trims change the rest.
+ * All that a store knows about one log. Appends move its end. The commit cycle moves what is laid out, written
+ * and durable. Cuts and trims change the rest.
  *
  * @module
  */
@@ -16,7 +16,6 @@ import {
   type LogImage,
   type LogPoint,
 } from "../layout/mod.ts";
-import { type JournaledFrame, NO_JOURNALED_FRAMES } from "./journaled_records.ts";
 import type { DamagedRange, Durability } from "../common/mod.ts";
 import { NO_PIECES, type Piece } from "./staging.ts";
 
@@ -26,41 +25,53 @@ const NO_DAMAGE: readonly DamageImage[] = Object.freeze([]);
 /** With up to so many extents, the array is copied so that it has no spare capacity. */
 const FEW_EXTENTS = 8;
 
-/** The state of one log. */
+/** Stands for no journaled frame. */
+export const NO_FRAME = 2 ** 30 - 1;
+
+/**
+ * The state of one log. With thousands of logs it is in no cache. So what each append needs comes first, and lies in this
+ * object itself.
+ */
 export class LogState {
-  readonly id: number;
-  readonly name: string;
-  readonly ownDurability: Durability | null;
-  readonly durability: Durability;
-  isUncertain: boolean;
-  isClosed = false;
-  start: Readonly<LogPoint>;
-  // While the log is idle the next five are one shared object. Most logs are idle.
-  /** The end of the frames that have a place in the log's extents, also in the cycle in flight. */
-  laidOut: LogPoint;
-  /** The end of what is written to the log's extents. */
-  extentsWritten: LogPoint;
+  /** The end of what was accepted. */
+  endPosition: number;
+  endOffset: number;
+  endPayload: number;
+  /** The end of what is on disk, in the extents or the journal, synced or not. */
+  writtenPosition: number;
+  writtenOffset: number;
+  writtenPayload: number;
+  /** The end of what is synced. */
+  durablePosition: number;
+  durableOffset: number;
   /** How far the log's extents are synced. */
   extentsSyncedPosition: number;
-  /** The records after `extentsWritten`: durable in the journal, and kept in memory. */
-  journaled: readonly JournaledFrame[] = NO_JOURNALED_FRAMES;
+  /** The last frame of the records after `extentsWritten`: they are in the journal, and kept in memory. */
+  lastJournaled: number = NO_FRAME;
   journaledOnlyBytes = 0;
-  /** The number of checkpoints that had begun when the first of them was written. */
-  journaledSince = 0;
-  /** The end of what is on disk, in the extents or the journal, synced or not. */
-  written: LogPoint;
-  synced: LogPoint;
-  /** The end of what was accepted. */
-  end: LogPoint;
-  extents: Extent[];
-  damage: readonly DamageImage[];
-  /** The log's bytes in the cycle that is being filled. */
+  /** Its place in the cycle that is being filled; −1: it has no bytes there. */
+  dirtyIndex = -1;
+  /** Those bytes, unless they are one short append. */
   pieces: readonly Piece[] = NO_PIECES;
   /** The last cycle with records of this log wrote all of them to its own extents. */
   writesToExtents = false;
+  isClosed = false;
+  isUncertain: boolean;
+  readonly id: number;
+  readonly durability: Durability;
+  readonly name: string;
+  start: Readonly<LogPoint>;
+  readonly ownDurability: Durability | null;
+  /** The end of the frames that have a place in the log's extents, also in the cycle in flight. */
+  readonly laidOut: LogPoint;
+  /** The end of what is written to the log's extents. */
+  readonly extentsWritten: LogPoint;
+  /** The number of checkpoints that had begun when the first journaled frame was written. */
+  journaledSince = 0;
+  extents: Extent[];
+  damaged: readonly DamageImage[];
   /** After a read, so many of its next writes go through the page cache (`lone_writes.ts`). */
   cachedWrites = 0;
-  isDirty = false;
   /** Number of cuts and trims. */
   changes = 0;
 
@@ -74,42 +85,53 @@ export class LogState {
     this.durability = image.durability ?? durability;
     this.isUncertain = image.isUncertain;
     this.start = fixedPoint(image.start);
-    this.laidOut =
-      this.extentsWritten =
-      this.written =
-      this.synced =
-      this.end =
-        { ...image.known };
-    this.extentsSyncedPosition = image.known.position;
-    this.damage = image.damage.length === 0 ? NO_DAMAGE : image.damage;
+    const { offset, payload, position } = image.known;
+    this.laidOut = { ...image.known };
+    this.extentsWritten = { ...image.known };
+    this.endPosition = this.writtenPosition = this.durablePosition = position;
+    this.endOffset = this.writtenOffset = this.durableOffset = offset;
+    this.endPayload = this.writtenPayload = payload;
+    this.extentsSyncedPosition = position;
+    this.damaged = image.damage.length === 0 ? NO_DAMAGE : image.damage;
     this.extents = image.extents.map((extent) =>
       new Extent({ ...extent, file: files.get(extent.fileNumber) })
     );
   }
 
-  /** Call it before only some of the five points move. */
-  separatePoints(): void {
-    const { end } = this;
-    if (this.laidOut !== end) return;
-    this.laidOut = { ...end };
-    this.extentsWritten = { ...end };
-    this.written = { ...end };
-    this.synced = { ...end };
+  get isDirty(): boolean {
+    return this.dirtyIndex >= 0;
   }
 
-  /** If everything accepted is in the extents and synced, the points share one object, to save memory. */
-  maybeSharePoints(): void {
-    const { end } = this;
-    const isAtRest = !this.isDirty && this.extentsSyncedPosition === end.position &&
-      this.synced.position === end.position && this.laidOut.position === end.position;
-    if (!isAtRest || this.laidOut === end) return;
-    this.laidOut =
-      this.extentsWritten =
-      this.written =
-      this.synced =
-        end;
+  get hasJournaled(): boolean {
+    return this.lastJournaled !== NO_FRAME;
+  }
+
+  /** Forgets what was accepted and isn't written. */
+  takeBack(): void {
+    this.endPosition = this.writtenPosition;
+    this.endOffset = this.writtenOffset;
+    this.endPayload = this.writtenPayload;
+  }
+
+  /** The log ends here, and all before is in its extents and synced. */
+  cutAt(point: Readonly<LogPoint>): void {
+    copyPoint(this.laidOut, point);
+    copyPoint(this.extentsWritten, point);
+    this.#writtenUpTo(point);
+    this.takeBack();
+    this.noteSynced();
+  }
+
+  #writtenUpTo({ offset, payload, position }: Readonly<LogPoint>): void {
+    this.writtenPosition = position;
+    this.writtenOffset = offset;
+    this.writtenPayload = payload;
+  }
+
+  addExtent(extent: Extent): void {
     // An array that has grown has spare capacity.
-    if (this.extents.length <= FEW_EXTENTS) this.extents = this.extents.slice();
+    if (this.extents.length < FEW_EXTENTS) this.extents = this.extents.concat(extent);
+    else this.extents.push(extent);
   }
 
   get tail(): Extent | undefined {
@@ -170,39 +192,31 @@ export class LogState {
       if (!wasNew) break;
     }
     copyPoint(this.extentsWritten, this.laidOut);
-    if (this.written.position < this.laidOut.position) copyPoint(this.written, this.laidOut);
+    if (this.writtenPosition < this.laidOut.position) this.#writtenUpTo(this.laidOut);
     if (!isSynced) return;
     // ⛔ Later frames will say that this was synced. If it was not and gets lost, recovery calls it corrupt.
     assert(this.tail?.file.isDirty !== true, `the extents of log ${this.name} are synced`);
     this.noteSynced();
   }
 
-  /** Adds a frame that was written to the journal. */
-  addJournaled(frame: JournaledFrame, isSynced: boolean): void {
-    const { written } = this;
-    this.writesToExtents = false;
-    // Only the shared empty list belongs to several logs.
-    if (this.journaled === NO_JOURNALED_FRAMES) this.journaled = [frame];
-    else (this.journaled as JournaledFrame[]).push(frame);
-    this.journaledOnlyBytes += frame.end - frame.bodyStart;
-    written.position += frame.count;
-    written.offset += frame.entryCount;
-    written.payload += frame.payloadBytes;
-    if (isSynced) copyPoint(this.synced, written);
+  /** All that is written is durable, as far as it is in the journal. */
+  noteJournalSynced(): void {
+    this.durablePosition = this.writtenPosition;
+    this.durableOffset = this.writtenOffset;
   }
 
   /** Marks everything written as synced. */
   noteSynced(): void {
-    copyPoint(this.synced, this.written);
+    this.noteJournalSynced();
     this.extentsSyncedPosition = this.extentsWritten.position;
   }
 
   /** Adds a range that can't be read, unless it is known or trimmed. */
   addDamage(damage: DamageImage): void {
     if (damage.next.position <= this.start.position) return;
-    const isKnown = this.damage.some(({ first }) => first.position === damage.first.position);
+    const isKnown = this.damaged.some(({ first }) => first.position === damage.first.position);
     if (isKnown) return;
-    this.damage = [...this.damage, damage].sort((a, b) => a.first.position - b.first.position);
+    this.damaged = [...this.damaged, damage].sort((a, b) => a.first.position - b.first.position);
     this.isUncertain = true;
   }
 
@@ -218,7 +232,7 @@ export class LogState {
       isUncertain: this.isUncertain,
       start: { ...this.start },
       known: { ...(isPart ? next : this.extentsWritten) },
-      damage: [...this.damage],
+      damage: [...this.damaged],
       extents: this.extents.slice(0, extents).map((extent) => ({
         fileNumber: extent.file.number,
         start: extent.start,

@@ -108,7 +108,7 @@ export class RecordMover {
       if (this.movedBytes >= bytesMax || this.#placer.placements.length >= logsMax) break;
       // The commit in flight may write to the log's extents.
       const isPlaced = log.laidOut.position > log.extentsWritten.position;
-      if (log.journaled.length === 0 || log.isClosed || isPlaced) continue;
+      if (!log.hasJournaled || log.isClosed || isPlaced) continue;
       const { journaledOnlyBytes } = log;
       if (await this.#placer.tryPlace(log, NO_PIECES, { staging: this.#staging, records })) {
         this.movedBytes += journaledOnlyBytes;

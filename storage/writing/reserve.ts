@@ -124,6 +124,11 @@ export class Reserve {
     }
   }
 
+  /** Whether any log is urgent now. */
+  get hasUrgent(): boolean {
+    return (this.#options?.urgent?.logs.size ?? 0) > 0;
+  }
+
   /** What an append may use of the reserve; `null`: nothing. */
   shareOf(logName: string, isControl: boolean): ReserveShare | null {
     if (this.#options?.mayUseReserve(logName, isControl)) return "vital";

@@ -40,8 +40,10 @@ export class Chunk implements FrameBuffer {
     if (end - start > SHORT_BYTES) {
       return this.bytes.set(source.bytes.subarray(start, end), at);
     }
-    for (; start + 4 <= end; start += 4, at += 4) {
-      this.view.setUint32(at, source.view.getUint32(start, true), true);
+    const to = this.view, from = source.view;
+    // The compiler makes no BigInt of these.
+    for (; start + 8 <= end; start += 8, at += 8) {
+      to.setBigInt64(at, from.getBigInt64(start, true), true);
     }
     for (; start < end; start++, at++) this.bytes[at] = source.bytes[start]!;
   }
@@ -68,13 +70,6 @@ export class ChunkPool {
     return chunk;
   }
 
-  /** Wraps bytes from elsewhere as a buffer with one holder. */
-  hold(bytes: Uint8Array): Chunk {
-    const chunk = new Chunk(bytes);
-    chunk.references = 1;
-    return chunk;
-  }
-
   /** Removes one holder. After the last one the buffer can be reused. */
   release(chunk: Chunk): void {
     chunk.references--;
@@ -89,7 +84,7 @@ export class ChunkPool {
   }
 }
 
-/** Whole records of one log in a buffer: a {@link Piece}, or records that are in the journal. */
+/** Whole records of one log in a buffer: a {@link Piece}, a short append, or records that are in the journal. */
 export interface BufferedRecords {
   readonly chunk: Chunk;
   readonly bodyStart: number;
@@ -97,6 +92,13 @@ export interface BufferedRecords {
   readonly count: number;
   readonly entryCount: number;
   readonly payloadBytes: number;
+}
+
+/** The bytes of all these records. */
+export function bodyBytesOf(parts: readonly BufferedRecords[]): number {
+  let bytes = 0;
+  for (const { bodyStart, end } of parts) bytes += end - bodyStart;
+  return bytes;
 }
 
 /** Adjacent batches of one log in one buffer. They will be one frame. Pieces are reused. */

@@ -7,6 +7,7 @@
 import type { Clock, Disk, Logger, Random } from "../../world/mod.ts";
 import type { DataFiles, FrameIndexes, FrameKey, StorageLimits } from "../layout/mod.ts";
 import type { CheckpointMark } from "./checkpoint_mark.ts";
+import type { JournaledRecords } from "./journaled_records.ts";
 import type { ChunkPool } from "./staging.ts";
 
 /** Every frame of this process carries these numbers. */
@@ -26,6 +27,7 @@ export interface StoreParts {
   readonly files: DataFiles;
   readonly indexes: FrameIndexes;
   readonly pool: ChunkPool;
+  readonly journaled: JournaledRecords;
   readonly epoch: JournalEpoch;
   readonly mark: CheckpointMark;
 }
