@@ -55,6 +55,7 @@ import {
   Routes,
   routingHandlers,
   Takeovers,
+  ValueGroups,
 } from "./partitions/mod.ts";
 import { LedQueues, NodeLists, QueueMeter, Queues } from "./queues/mod.ts";
 import type { NodeHandlers } from "./rpc_handlers.ts";
@@ -241,9 +242,11 @@ export class Services {
     }, { replicas, fences });
     const routes: Routes = new Routes({
       ...{ nodeId, clusterId, metadata, segments, peers, clock },
+      nodeEpoch: self.nodeEpoch,
       unpacking: parts.unpacking,
       joinTransaction: (join) => this.broker.transactionCalls.join(join),
     });
+    const values = new ValueGroups(routes);
     const endWatcher = this.#endWatcher = new PartitionEndWatcher(routes, clock);
     this.#takeovers = new Takeovers({
       ...{ clock, metadata, peers, endWatcher },
@@ -362,6 +365,7 @@ export class Services {
       ...detector.handlers,
       ...replicaHandlers(segments, clock),
       ...routingHandlers({ routes, store, endWatcher }),
+      ...values.forwarded.handlers,
       ...groupHandlers({ coordinator: () => this.broker.groups }),
       ...transactionHandlers(() => this.broker.transactionCalls),
       ...led.handlers(),
@@ -375,6 +379,7 @@ export class Services {
       random: world.random,
       clusterId,
       routes,
+      values,
       endWatcher,
       endQuestions,
       takeovers: this.#takeovers,

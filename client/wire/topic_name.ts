@@ -53,18 +53,13 @@ export function isTopicByte(byte: number): boolean {
 /** Number of names in the cache. When it is full, it is cleared. */
 const INTERNED_NAMES_MAX = 16 * 1024;
 
-interface InternedName {
-  readonly bytes: Uint8Array;
-  readonly name: string;
-}
-
 /**
  * Returns the same string for the same bytes. All connections share it, since each of them may use all topics. Mostly a
  * name is the last one again: then nothing is allocated or decoded.
  */
 export class TopicNames {
-  readonly #byHash = new Map<number, InternedName>();
-  #last: InternedName = { bytes: new Uint8Array(0), name: "" };
+  readonly #byHash = new Map<number, string>();
+  #last = "";
 
   get size(): number {
     return this.#byHash.size;
@@ -72,33 +67,32 @@ export class TopicNames {
 
   /** Returns the name in `bytes[start, end)`, which must be valid (`parseRequest` checks it). */
   intern(bytes: Uint8Array, start: number, end: number): string {
-    if (!equals(this.#last.bytes, bytes, start, end)) this.#last = this.#find(bytes, start, end);
-    return this.#last.name;
+    if (!equals(this.#last, bytes, start, end)) this.#last = this.#find(bytes, start, end);
+    return this.#last;
   }
 
-  #find(bytes: Uint8Array, start: number, end: number): InternedName {
+  #find(bytes: Uint8Array, start: number, end: number): string {
     const hash = hashOf(bytes, start, end);
     const known = this.#byHash.get(hash);
-    if (known !== undefined && equals(known.bytes, bytes, start, end)) return known;
-    const copy = bytes.slice(start, end);
-    const found = { bytes: copy, name: String.fromCharCode(...copy) };
+    if (known !== undefined && equals(known, bytes, start, end)) return known;
+    const found = String.fromCharCode(...bytes.subarray(start, end));
     if (this.#byHash.size >= INTERNED_NAMES_MAX) this.#byHash.clear();
     this.#byHash.set(hash, found);
     return found;
   }
 }
 
-function equals(name: Uint8Array, bytes: Uint8Array, start: number, end: number): boolean {
+function equals(name: string, bytes: Uint8Array, start: number, end: number): boolean {
   if (name.length !== end - start) return false;
   for (let i = name.length - 1; i >= 0; i--) {
-    if (name[i] !== bytes[start + i]) return false;
+    if (name.charCodeAt(i) !== bytes[start + i]) return false;
   }
   return true;
 }
 
-/** FNV-1a with 32 bits. It is good for short names, and needs no state. */
+/** FNV-1a. It is good for short names, and needs no state. With 30 bits, V8 keeps it as a small integer. */
 function hashOf(bytes: Uint8Array, start: number, end: number): number {
   let hash = 0x811c9dc5;
   for (let i = start; i < end; i++) hash = Math.imul(hash ^ bytes[i]!, 0x01000193);
-  return hash >>> 0;
+  return hash >>> 2;
 }

@@ -8,9 +8,9 @@
 export * from "./call_errors.ts";
 export * from "./config.ts";
 export * from "./errors.ts";
+export * from "./name_reader.ts";
 export * from "./passwords.ts";
 export type * from "./report_types.ts";
-export * from "./reused_index.ts";
 export * from "./rights.ts";
 export * from "./sasl_text.ts";
 export * from "../../client/scram_keys.ts";

@@ -58,8 +58,21 @@ export class KeyedEntries implements RecordBatch {
   }
 }
 
+/** Takes values, and copies them. */
+export interface ValueSink {
+  /** One value: `source[start, end)`. */
+  add(source: Uint8Array, start: number, end: number): void;
+  /** So many packed entries. */
+  addPacked(source: Uint8Array, start: number, end: number, count: number): void;
+}
+
+/** Values that are where they have arrived. */
+export interface Values {
+  addTo(sink: ValueSink): void;
+}
+
 /** The buffer is used again. So one is enough for a node. */
-export class ValueBatches {
+export class ValueBatches implements ValueSink {
   readonly #clock: Pick<Clock, "wallMs">;
   readonly #crc32c: Crc32c;
   /** The last date, and until when it is used. */
@@ -69,6 +82,13 @@ export class ValueBatches {
   /** The header of a batch with `#timestampMs`. */
   readonly #header = new Uint8Array(BATCH_HEADER_BYTES);
   #timestampMs = -1;
+  #largestMs = -1;
+  #hasKeys = false;
+  /** The batch that is being written: where it begins, where it ends so far and at most, and its messages. */
+  #start = 0;
+  #to = 0;
+  #endMax = 0;
+  #messages = 0;
 
   constructor({ clock, crc32c }: { clock: Pick<Clock, "wallMs">; crc32c: Crc32c }) {
     this.#clock = clock;
@@ -89,53 +109,79 @@ export class ValueBatches {
   }
 
   /**
-   * Returns the batches of packed entries. ⚠ They are valid until the next call.
+   * Returns the batches of values, or of packed entries. ⚠ They are valid until the next call.
    *
-   * One loop, since it runs for each `PUT`: `BatchWriter` takes ten times as long, as it can write any message.
+   * It runs for each `PUT`. `BatchWriter` takes ten times as long, as it can write any message.
    *
    * @param largestMs The largest timestamp of the segment up to and including these.
    */
-  pack(entries: RecordBatch, timestampMs: number, largestMs: number): RecordBatch {
-    const { bytes } = entries;
-    const hasKeys = entries instanceof KeyedEntries;
+  pack(entries: RecordBatch | Values, timestampMs: number, largestMs: number): RecordBatch {
     if (this.#records.capacityBytes > KEPT_BYTES_MAX) this.#records = new RecordBatchBuilder();
-    const records = this.#records;
-    records.clear();
+    this.#records.clear();
     if (timestampMs !== this.#timestampMs) this.#setTimestamp(timestampMs);
-    for (let at = 0; at < bytes.length;) {
-      const lengthMax = Math.max(
-        BATCH_BYTES_MAX,
-        BATCH_HEADER_BYTES + MESSAGE_HEAD_BYTES_MAX + getU32(bytes, at),
-      );
-      const start = records.beginBatch(lengthMax);
-      const { buffer } = records;
-      buffer.set(this.#header, start);
-      let to = start + BATCH_HEADER_BYTES, messages = 0;
-      while (at < bytes.length) {
-        const valueBytes = getU32(bytes, at);
-        if (to + MESSAGE_HEAD_BYTES_MAX + valueBytes > start + lengthMax) break;
-        const bodyBytes = FIXED_BYTES + numberBytes(messages) + valueBytes +
-          (hasKeys ? 0 : 1 + numberBytes(valueBytes));
-        to = putNumber(buffer, to, bodyBytes);
-        buffer[to++] = 0;
-        buffer[to++] = 0;
-        to = putNumber(buffer, to, messages++);
-        if (!hasKeys) {
-          buffer[to++] = ABSENT;
-          to = putNumber(buffer, to, valueBytes);
-        }
-        at += RECORD_HEADER_BYTES;
-        buffer.set(bytes.subarray(at, at + valueBytes), to);
-        at += valueBytes;
-        to += valueBytes;
-        buffer[to++] = 0;
-      }
-      const lastOffsetDelta = messages - 1;
-      const batch = { at: start, end: to, lastOffsetDelta, recordCount: messages };
-      finishBatch(buffer, { ...batch, maxTimestampMs: timestampMs }, this.#crc32c);
-      records.endBatch(to, { messages, timestampMs: largestMs });
+    this.#largestMs = largestMs;
+    this.#hasKeys = entries instanceof KeyedEntries;
+    this.#to = this.#endMax = this.#messages = 0;
+    if ("addTo" in entries) entries.addTo(this);
+    else this.addPacked(entries.bytes, 0, entries.bytes.length);
+    this.#endBatch();
+    return this.#records;
+  }
+
+  /** For {@link pack}. */
+  addPacked(source: Uint8Array, start: number, end: number): void {
+    while (start < end) {
+      const at = start + RECORD_HEADER_BYTES;
+      start = at + getU32(source, start);
+      this.add(source, at, start);
     }
-    return records;
+  }
+
+  /** The same. */
+  add(source: Uint8Array, start: number, end: number): void {
+    const valueBytes = end - start;
+    if (this.#to + MESSAGE_HEAD_BYTES_MAX + valueBytes > this.#endMax) this.#beginBatch(valueBytes);
+    const { buffer } = this.#records;
+    const index = this.#messages++;
+    const bodyBytes = FIXED_BYTES + numberBytes(index) + valueBytes +
+      (this.#hasKeys ? 0 : 1 + numberBytes(valueBytes));
+    let to = putNumber(buffer, this.#to, bodyBytes);
+    buffer[to++] = 0;
+    buffer[to++] = 0;
+    to = putNumber(buffer, to, index);
+    if (!this.#hasKeys) {
+      buffer[to++] = ABSENT;
+      to = putNumber(buffer, to, valueBytes);
+    }
+    buffer.set(source.subarray(start, end), to);
+    to += valueBytes;
+    buffer[to] = 0;
+    this.#to = to + 1;
+  }
+
+  /** `valueBytes`: of its first message. */
+  #beginBatch(valueBytes: number): void {
+    this.#endBatch();
+    const neededBytes = BATCH_HEADER_BYTES + MESSAGE_HEAD_BYTES_MAX + valueBytes;
+    const lengthMax = Math.max(BATCH_BYTES_MAX, neededBytes);
+    const start = this.#start = this.#records.beginBatch(lengthMax);
+    this.#records.buffer.set(this.#header, start);
+    this.#to = start + BATCH_HEADER_BYTES;
+    this.#endMax = start + lengthMax;
+  }
+
+  #endBatch(): void {
+    const messages = this.#messages, end = this.#to;
+    if (messages === 0) return;
+    this.#messages = 0;
+    finishBatch(this.#records.buffer, {
+      at: this.#start,
+      end,
+      lastOffsetDelta: messages - 1,
+      recordCount: messages,
+      maxTimestampMs: this.#timestampMs,
+    }, this.#crc32c);
+    this.#records.endBatch(end, { messages, timestampMs: this.#largestMs });
   }
 
   #setTimestamp(timestampMs: number): void {

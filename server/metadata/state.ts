@@ -177,10 +177,13 @@ export class MetadataState {
   readonly nodeSettings: Map<number, TopicSettings> = new Map();
   /** The format of new commands and snapshots. Only commands and snapshots change it. */
   format = 1;
+  /** ⛔ Another object after each command. What was looked up here may be used again while this is the same. */
+  version: object = {};
   readonly #replicaSets: Map<string, readonly number[]> = new Map();
 
   /** Applies one command, and adds what it changed to `changes`. */
   apply(command: Command, changes: Change[]): Outcome {
+    this.version = {};
     switch (command.kind) {
       case "registerNode":
         return this.#registerNode(command, changes);
@@ -713,13 +716,8 @@ function problemWith(partitions: CommandOf<"createTopic">["partitions"]): string
   return isGood ? null : LEADER_NOT_REPLICA;
 }
 
-function outcomeOf(problem: string | null): Outcome {
-  return problem === null ? DONE : refuse(problem);
-}
-
-function refuse(reason: string): Outcome {
-  return { ok: false, reason };
-}
+const refuse = (reason: string): Outcome => ({ ok: false, reason });
+const outcomeOf = (problem: string | null): Outcome => problem === null ? DONE : refuse(problem);
 
 /** What is kept of the topic at least. */
 export function retentionOf({ settings }: Pick<TopicInfo, "settings">): Retention {

@@ -1,5 +1,5 @@
 /**
- * Appends messages to partitions, for all protocols.
+ * Appends messages to partitions. The values of text clients first try the shorter way of `value_groups.ts`.
  *
  * What arrives for a partition in one turn of the event loop becomes one append, whoever has sent it. With one request in
  * flight on each of many connections, every append would have one message. Each would have a promise, a record and a
@@ -24,7 +24,6 @@ import type { Clock, Timer } from "../../world/mod.ts";
 import {
   InvalidTransactionStateError,
   RefusedError,
-  ReusedIndex,
   type TransactionalWrite,
   UnavailableError,
   wireMessage,
@@ -37,27 +36,19 @@ import {
   recordCountOf,
   SEQUENCES,
 } from "../messages/mod.ts";
-import {
-  firstOffsetOf,
-  isCompacted,
-  openSegmentOf,
-  segmentBytesOf,
-  type SegmentInfo,
-} from "../metadata/mod.ts";
+import { firstOffsetOf, isCompacted, segmentBytesOf } from "../metadata/mod.ts";
 import type { BatchAnswer } from "../replication/mod.ts";
 import { ask } from "../rpc/mod.ts";
 import { BatchChecks } from "./batch_checks.ts";
 import { APPEND, type AppendRequest } from "./messages.ts";
-import { isNotLeading, type Routes } from "./routes.ts";
+import type { Routes } from "./routes.ts";
 import { joinFor } from "./transaction_router.ts";
 
 /** Longer appends go alone: copying them would cost more than it saves. */
-const COPIED_BYTES_MAX = 16 * 1024;
-/** Names of partitions that are kept for the next turn. */
-const NAMES_MAX = 32 * 1024;
+export const COPIED_BYTES_MAX: number = 16 * 1024;
 
 /** What would make a group longer belongs to the next one. */
-const GROUP_BYTES_MAX = 512 * 1024;
+export const GROUP_BYTES_MAX: number = 512 * 1024;
 /** A segment takes its last group whole. So that it isn't much longer than the topic wants, it has at least so many. */
 const GROUPS_PER_SEGMENT_MIN = 16;
 /** Bytes that all buffers may have that are kept while nobody appends, and the largest of them. */
@@ -286,16 +277,7 @@ export class Appends {
   readonly #routes: Routes;
   readonly #buffers: GroupBuffers = new GroupBuffers();
   /** What the next microtask appends. There may be thousands of partitions, so they share it. */
-  #turn: (ValueGroup | BatchGroup)[] = [];
-  /** By partition: the last group of values in it. */
-  readonly #indexes: ReusedIndex = new ReusedIndex(NAMES_MAX);
-  /**
-   * The values of the group that is appended just now. Nearly always this node is the leader and copies them at once. So all
-   * groups use the same buffer: with thousands of partitions, buffers of their own would be in no cache.
-   */
-  readonly #packed: RecordBatchBuilder = new RecordBatchBuilder();
-  /** Groups of values with an answer that the next microtask passes on. */
-  #answered: ValueGroup[] = [];
+  #turn: BatchGroup[] = [];
   /** By partition: the groups that still take batches. */
   readonly #plain: Map<string, BatchGroup> = new Map();
   /** The same for idempotent producers. They may have to wait until it is known what they have sent before. */
@@ -305,19 +287,7 @@ export class Appends {
     this.#routes = routes;
   }
 
-  /** Appends values of a client, together with those of others. */
-  append(partition: string, append: ValueAppend): void {
-    const isLong = append.lengthBytes > COPIED_BYTES_MAX;
-    const known = isLong ? undefined : this.#turn[this.#indexes.get(partition)];
-    if (
-      known instanceof ValueGroup && known.partition === partition &&
-      known.hasRoomFor(append.lengthBytes)
-    ) return known.add(append);
-    if (!isLong) this.#indexes.set(partition, this.#turn.length);
-    this.#open(new ValueGroup(partition, append, this.#onOutcome));
-  }
-
-  #open<Group extends ValueGroup | BatchGroup>(group: Group): Group {
+  #open(group: BatchGroup): BatchGroup {
     if (this.#turn.push(group) === 1) queueMicrotask(this.#appendTurn);
     return group;
   }
@@ -325,71 +295,27 @@ export class Appends {
   readonly #appendTurn = (): void => {
     const groups = this.#turn;
     this.#turn = [];
-    this.#indexes.emptied();
     this.#plain.clear();
     this.#sequenced.clear();
     for (const group of groups) {
       group.isOpen = false;
       // Whatever is wrong with one partition, the others wait for the same microtask.
       try {
-        if (group instanceof ValueGroup) this.#appendValues(group);
-        else this.#appendLater(group);
+        this.#append(group);
       } catch (error) {
         group.refuse(error);
       }
     }
   };
 
-  /**
-   * Nearly all groups are for an open segment that this node leads, and there may be one for each of thousands of
-   * partitions: its writer has the values before this returns, without a promise.
-   */
-  #appendValues(group: ValueGroup): void {
-    const { nodeId, segments } = this.#routes;
-    const known = this.#routes.partitionNow(group.partition);
-    const segment = known && openSegmentOf(known);
-    const led = segment?.leader === nodeId ? segments.led(group.partition) : undefined;
-    const isTakenNow = led !== undefined && led.number === segment!.number && led.writer.hasLease &&
-      !led.writer.mustWaitForStore && !isCompacted(known!.topic);
-    if (!isTakenNow) return this.#appendLater(group);
-    group.segment = segment!;
-    this.#packed.clear();
-    led.writer.appendFor(group, group.pack(this.#packed));
-  }
-
-  /** Appends batches, and values that have to wait or belong to another node. */
-  #appendLater(group: ValueGroup | BatchGroup): void {
-    const isBatches = group instanceof BatchGroup;
-    const buffer = isBatches ? group.records : this.#buffers.take();
-    const records = isBatches ? buffer : group.pack(buffer);
-    appendTo(
-      this.#routes,
-      group.partition,
-      records,
-      isBatches ? { form: "batches", write: group.producer?.write ?? null } : VALUES,
-    ).then(
+  #append(group: BatchGroup): void {
+    const { partition, producer, records } = group;
+    const write = producer?.write ?? null;
+    appendTo(this.#routes, partition, records, { form: "batches", write }).then(
       (answers) => group.answer(answers),
       (error) => group.refuse(error),
-    ).finally(() => this.#buffers.give(buffer));
+    ).finally(() => this.#buffers.give(records));
   }
-
-  /** ⛔ Not at once: the writer that answers is in the middle of its work. */
-  readonly #onOutcome = (group: ValueGroup): void => {
-    if (this.#answered.push(group) === 1) queueMicrotask(this.#passOn);
-  };
-
-  readonly #passOn = (): void => {
-    const groups = this.#answered;
-    this.#answered = [];
-    for (const group of groups) {
-      const { outcome } = group;
-      if (typeof outcome === "number") {
-        this.#routes.succeeded(group.segment!);
-        group.answer([outcome]);
-      } else if (isNotLeading(outcome)) this.#appendLater(group);
-      else group.refuse(outcome);
-    }
-  };
 
   /** Returns an empty group. Fill it, and {@link send} or {@link drop} it. */
   newBatches(partition: string, producer: GroupProducer | null = null): BatchGroup {
@@ -478,108 +404,13 @@ export function appendHere(
   return led.writer.append(batch).then((firstOffset) => [led.baseOffset + firstOffset]);
 }
 
-/**
- * Values of one client, which waits for them without a promise. They must not change before it has the answer: the offset
- * of the first one, or why none is appended. ⛔ None of the methods may throw.
- */
-export interface ValueAppend extends AppendWaiter {
-  /** At most so many. */
-  readonly lengthBytes: number;
-  /** The values, if they are packed already. */
-  readonly packed: RecordBatch | null;
-  /** Copies them. Called soon, and again if the copy is needed for longer. */
-  addTo(records: RecordBatchBuilder): void;
-}
-
-/** Who waits for a group. */
-abstract class AppendGroup<Waiter extends BatchWaiter> {
+/** Kafka's record batches, in their order, and who waits for them. They are copied at once. */
+class BatchGroup {
   readonly partition: string;
   /** Others may still add something. */
   isOpen = true;
   bytesMax = GROUP_BYTES_MAX;
-  abstract readonly lengthBytes: number;
-  protected readonly waiters: Waiter[];
-  /** How many messages each of them has, unless there is only one. */
-  protected readonly messages: number[] = [];
-
-  constructor(partition: string, waiters: Waiter[]) {
-    this.partition = partition;
-    this.waiters = waiters;
-  }
-
-  hasRoomFor(lengthBytes: number): boolean {
-    return this.isOpen && this.lengthBytes + lengthBytes <= this.bytesMax;
-  }
-
-  /** Tells each one its answer. Who has none is right behind the one before. */
-  answer(answers: readonly BatchAnswer[]): void {
-    let next = 0;
-    for (let i = 0; i < this.waiters.length; i++) {
-      const answer = answers[i] ?? next;
-      if (typeof answer === "number") {
-        next = answer + this.messages[i]!;
-        this.waiters[i]!.resolve(answer);
-      } else if ("appendMs" in answer) this.waiters[i]!.resolve(answer.offset, answer.appendMs);
-      else this.waiters[i]!.reject(answer);
-    }
-  }
-
-  refuse(error: unknown): void {
-    for (const waiter of this.waiters) waiter.reject(error);
-  }
-}
-
-/** Values that stay where their clients have them, if this node leads the partition and appends them at once. */
-class ValueGroup extends AppendGroup<ValueAppend> implements AppendWaiter {
-  lengthBytes: number;
-  /** The open segment that the values were given to. */
-  segment: SegmentInfo | null = null;
-  /** What its writer has answered. */
-  outcome: unknown = null;
-  readonly #onOutcome: (group: ValueGroup) => void;
-
-  constructor(partition: string, first: ValueAppend, onOutcome: (group: ValueGroup) => void) {
-    super(partition, [first]);
-    this.lengthBytes = first.lengthBytes;
-    this.#onOutcome = onOutcome;
-  }
-
-  add(append: ValueAppend): void {
-    this.waiters.push(append);
-    this.lengthBytes += append.lengthBytes;
-  }
-
-  /** Returns all values. If that takes a copy, it is in the empty buffer. Clients have the values until they are answered. */
-  pack(buffer: RecordBatchBuilder): RecordBatch {
-    const { messages, waiters } = this;
-    const packed = waiters.length === 1 ? waiters[0]!.packed : null;
-    if (packed !== null) return packed;
-    for (let i = 0; i < waiters.length; i++) {
-      const before = buffer.entryCount;
-      waiters[i]!.addTo(buffer);
-      if (waiters.length > 1) messages[i] = buffer.entryCount - before;
-    }
-    return buffer;
-  }
-
-  resolve(firstOffset: number): void {
-    this.#end(this.segment!.baseOffset + firstOffset);
-  }
-
-  reject(error: unknown): void {
-    this.#end(error);
-  }
-
-  /** ⛔ Only the first answer counts. */
-  #end(outcome: unknown): void {
-    if (this.outcome !== null) return;
-    this.outcome = outcome;
-    this.#onOutcome(this);
-  }
-}
-
-/** Kafka's record batches, in their order. They are copied at once. */
-class BatchGroup extends AppendGroup<BatchWaiter> {
+  readonly #waiters: BatchWaiter[] = [];
   readonly records: RecordBatchBuilder;
   /** One of the producers is idempotent. */
   isSequenced = false;
@@ -589,9 +420,13 @@ class BatchGroup extends AppendGroup<BatchWaiter> {
   readonly producer: GroupProducer | null;
 
   constructor(partition: string, records: RecordBatchBuilder, producer: GroupProducer | null) {
-    super(partition, []);
+    this.partition = partition;
     this.records = records;
     this.producer = producer;
+  }
+
+  hasRoomFor(lengthBytes: number): boolean {
+    return this.isOpen && this.lengthBytes + lengthBytes <= this.bytesMax;
   }
 
   takes(lengthBytes: number, producer: GroupProducer | null): boolean {
@@ -606,8 +441,7 @@ class BatchGroup extends AppendGroup<BatchWaiter> {
   add(batch: Uint8Array, waiter: BatchWaiter): void {
     const messages = recordCountOf(batch);
     this.records.addBatch(batch, { messages, timestampMs: maxTimestampOf(batch) });
-    this.messages.push(messages);
-    this.waiters.push(waiter);
+    this.#waiters.push(waiter);
     this.isSequenced ||= isSequencedBatch(batch, 0);
   }
 
@@ -616,21 +450,27 @@ class BatchGroup extends AppendGroup<BatchWaiter> {
     this.#onEnd.push(then);
   }
 
-  override answer(answers: readonly BatchAnswer[]): void {
-    super.answer(answers);
+  /** Tells each one its answer. */
+  answer(answers: readonly BatchAnswer[]): void {
+    for (const [index, waiter] of this.#waiters.entries()) {
+      const answer = answers[index]!;
+      if (typeof answer === "number") waiter.resolve(answer);
+      else if ("appendMs" in answer) waiter.resolve(answer.offset, answer.appendMs);
+      else waiter.reject(answer);
+    }
     for (const then of this.#onEnd) then();
   }
 
-  override refuse(error: unknown): void {
-    super.refuse(error);
+  refuse(error: unknown): void {
+    for (const waiter of this.#waiters) waiter.reject(error);
     for (const then of this.#onEnd) then(error);
   }
 
   /** Copies the batches of another group to the end. */
-  addAll({ messages, records, waiters }: BatchGroup): void {
+  addAll(other: BatchGroup): void {
+    const { records } = other;
     this.records.addPacked(records.bytes, 0, records.lengthBytes, records.count);
-    this.messages.push(...messages);
-    this.waiters.push(...waiters);
+    this.#waiters.push(...other.#waiters);
   }
 }
 

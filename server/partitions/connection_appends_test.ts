@@ -152,7 +152,9 @@ Deno.test("ConnectionAppends.append() joins what several connections send in the
 });
 
 Deno.test("ConnectionAppends.append() joins little where segments are small", async () => {
-  const { appends, flights, settled } = setUp(() => [0], { segment_bytes: "1048576" });
+  const { appends, flights, settled } = setUp((_, messages) => messages.map(() => 0), {
+    segment_bytes: "1048576",
+  });
   await settled([1, 2, 3].map(() => appends.append("t", batchOf("a".repeat(30_000)))));
   assert.deepEqual(flights, ["t/1: 1 1", "t/1: 1"]);
 });

@@ -1,5 +1,5 @@
 /**
- * Partitions, wherever their segments are: one way to append (`appends.ts`), one to read (`fetch_router.ts`) and one to wait
+ * Partitions, wherever their segments are: one way to append (`appends.ts`, `value_groups.ts`), one to read (`fetch_router.ts`) and one to wait
  * (`long_poll.ts`), for all protocols. `committed_reads.ts` hides what is undecided or aborted. Calls the leader, with retries (`routes.ts`). Uses metadata, segments and the network
  * between nodes.
  *
@@ -22,3 +22,4 @@ export * from "./partition_end_watcher.ts";
 export * from "./transaction_router.ts";
 export * from "./time_router.ts";
 export * from "./long_poll.ts";
+export * from "./value_groups.ts";

@@ -5,7 +5,7 @@
  * @module
  */
 
-import { type Clock, nextTurn } from "../../world/mod.ts";
+import { type Clock, nextTurn, type Timer } from "../../world/mod.ts";
 import {
   type BornPartition,
   type JoinTransaction,
@@ -60,6 +60,7 @@ const METADATA_AGE_MS = { min: 1000, max: 3_600_000 } as const;
 /** What routing needs of a node. */
 export interface RoutesParts {
   nodeId: number;
+  nodeEpoch: string;
   clusterId: string;
   metadata: Metadata;
   segments: Segments;
@@ -111,6 +112,7 @@ export class ForwardedRequests {
 /** One per node. */
 export class Routes {
   readonly nodeId: number;
+  readonly nodeEpoch: string;
   readonly segments: Segments;
   readonly peers: Peers;
   readonly topicIds: TopicIds;
@@ -133,10 +135,12 @@ export class Routes {
   readonly #unavailable = {
     reads: new WeakMap<SegmentInfo, number>(),
     writes: new WeakMap<SegmentInfo, number>(),
+    lastMs: -Infinity,
   };
 
   constructor(parts: RoutesParts) {
     this.nodeId = parts.nodeId;
+    this.nodeEpoch = parts.nodeEpoch;
     this.segments = parts.segments;
     this.peers = parts.peers;
     this.topicIds = new TopicIds(parts.clusterId);
@@ -151,6 +155,15 @@ export class Routes {
 
   nowMs(): number {
     return this.#clock.nowMs();
+  }
+
+  after(delayMs: number, task: () => void): Timer {
+    return this.#clock.after(delayMs, task);
+  }
+
+  /** See `MetadataState.version`. */
+  get metadataVersion(): object {
+    return this.#metadata.state.version;
   }
 
   /** Resolves when others have had their turn. */
@@ -186,6 +199,12 @@ export class Routes {
     const target = { partition: partition.name, segment: number, generation };
     if (!this.#metadata.state.isGone(target)) await this.refresh("a read failed").catch(() => {});
     return this.#metadata.state.isGone(target);
+  }
+
+  /** Whether requests for any segment may fail at once. If not, nobody needs to call {@link succeeded}. */
+  get hasUnavailable(): boolean {
+    const { lastMs } = this.#unavailable;
+    return lastMs > -Infinity && this.#clock.nowMs() - lastMs < UNAVAILABLE_FOR_MS;
   }
 
   /** The segment's leader has taken something: requests may wait for it again. */
@@ -264,7 +283,7 @@ export class Routes {
       const segment = openSegmentOf(await this.mustFindPartition(partition));
       const timeoutMs = deadlineMs - this.#clock.nowMs();
       if (timeoutMs <= 0) {
-        this.#hopeless(isRead).set(segment, this.#clock.nowMs());
+        this.#hopeless(isRead).set(segment, this.#unavailable.lastMs = this.#clock.nowMs());
         throw unavailable(
           partition,
           segment,
@@ -353,7 +372,8 @@ export function isNotLeading(error: unknown): boolean {
   return error instanceof NotLeaderError || error instanceof SegmentClosedError;
 }
 
-function wasCertainlyNotDone(error: unknown): boolean {
+/** Whether a call that has failed like this may be made again. */
+export function wasCertainlyNotDone(error: unknown): boolean {
   return isNotLeading(error) || error instanceof PeerUnavailableError ||
     error instanceof OverloadedError ||
     (error instanceof RemoteError && error.code === RpcCode.overloaded);
@@ -363,7 +383,8 @@ function isAnswerLost(error: unknown): boolean {
   return error instanceof ConnectionLostError || error instanceof CallTimeoutError;
 }
 
-function asRequestError(error: unknown, partition: string, segment: SegmentInfo): unknown {
+/** What a client is told of a call that has failed otherwise. */
+export function asRequestError(error: unknown, partition: string, segment: SegmentInfo): unknown {
   if (isAnswerLost(error)) {
     return new OutcomeUnknownError(
       `node ${segment.leader}, which leads segment ${segment.number} of ${partition}, did not answer: ` +

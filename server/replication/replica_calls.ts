@@ -15,7 +15,8 @@
  * @module
  */
 
-import { countRecords } from "../../storage/mod.ts";
+import { TopicNames } from "../../client/wire/mod.ts";
+import { countRecords, type RecordBatch } from "../../storage/mod.ts";
 import {
   bool,
   ByteReader,
@@ -34,6 +35,7 @@ import {
 import {
   COMPLETE_TIMEOUT_MS,
   errorCodeOf,
+  NameReader,
   READ_BYTES_MAX,
   RemoteCorruptionError,
   REQUEST_TIMEOUT_MS,
@@ -51,9 +53,10 @@ import type {
   PlacedBatch,
   Replicas,
   ReplicateAnswer,
+  ReplicateListener,
   StreamedBatch,
 } from "./follower/mod.ts";
-import type { ReplicaLink, ReplicateListener, Segments } from "./leader/mod.ts";
+import type { ReplicaLink, Segments } from "./leader/mod.ts";
 import { FENCE_TIMEOUT_MS, type RecoveryLink } from "./recovery/mod.ts";
 import {
   BUCKET,
@@ -68,6 +71,7 @@ import {
   type SegmentTarget,
   type StoredLogs,
   targetOf,
+  type TransactionSummary,
   transactionSummary,
 } from "./segment/mod.ts";
 
@@ -149,7 +153,9 @@ const placedBatch: Field<PlacedBatch> = {
     const position = reader.u64();
     const bytes = reader.bytes();
     const counts = countRecords(bytes);
-    if (counts !== null) return { position, batch: { bytes, ...counts } };
+    if (counts !== null) {
+      return { position, batch: { bytes, count: counts.count, entryCount: counts.entryCount } };
+    }
     throw new MalformedError(`${bytes.length} bytes at position ${position} are no packed records`);
   },
 };
@@ -194,8 +200,9 @@ export function replicaHandlers(
   | "queues"
 > {
   const { replicas } = segments;
+  const names = new TopicNames();
   return {
-    replicate: (body, { nodeId }) => takeAll(replicas, nodeId, body),
+    replicate: (body, { nodeId }) => takeAll(replicas, nodeId, new NameReader(body, names)),
     probe: answering(PROBE, (target, from) => replicas.probe(from, target)),
     fence: answering(FENCE, (target) => replicas.fence(target)),
     completeReplica: answering(COMPLETE, async ({ target, ...source }) => {
@@ -228,20 +235,64 @@ export function replicaHandlers(
  * A segment may be fenced while its answer waits for the others. That is safe, as if the network had delayed the
  * answer: what it acknowledges was durable before the fence, so the fence's answer has it too.
  */
-async function takeAll(replicas: Replicas, from: number, body: Uint8Array): Promise<Uint8Array> {
-  const reader = new ByteReader(body);
-  const answers: Promise<ReplicateAnswer>[] = [];
-  while (reader.remainingBytes > 0) {
-    const target = segmentTarget.read(reader);
-    const { batch, position } = placedBatch.read(reader);
-    const committed = reader.u64();
-    const transactions = transactionSummary.read(reader);
-    const appended = replicas.append(from, target, { position, batch, committed, transactions });
-    answers.push(appended.catch(() => "failed"));
+function takeAll(replicas: Replicas, from: number, reader: NameReader): Promise<Uint8Array> {
+  const call = new TakenCall();
+  const messages: TakenMessage[] = [];
+  while (reader.remainingBytes > 0) messages.push(new TakenMessage(call, reader));
+  for (const message of messages) replicas.append(from, message, message, message);
+  return call.reply();
+}
+
+/** The answers to the messages of one call. */
+class TakenCall {
+  readonly answers: (ReplicateAnswer | null)[] = [];
+  #answered = 0;
+  readonly #reply = Promise.withResolvers<Uint8Array>();
+
+  note(index: number, answer: ReplicateAnswer): void {
+    if (this.answers[index] !== null) return;
+    this.answers[index] = answer;
+    this.#answered++;
+    this.reply();
   }
-  const writer = new ByteWriter(EXTENT_BYTES * answers.length);
-  for (const answer of await Promise.all(answers)) extent.write(writer, answer);
-  return writer.view;
+
+  /** Resolves when all have their answer. */
+  reply(): Promise<Uint8Array> {
+    if (this.#answered === this.answers.length) {
+      const writer = new ByteWriter(EXTENT_BYTES * this.answers.length);
+      for (const answer of this.answers.splice(0)) extent.write(writer, answer!);
+      this.#reply.resolve(writer.view);
+    }
+    return this.#reply.promise;
+  }
+}
+
+/** What a call has for one segment. */
+class TakenMessage implements SegmentTarget, StreamedBatch, ReplicateListener {
+  readonly partition: string;
+  readonly segment: number;
+  readonly position: number;
+  readonly batch: RecordBatch;
+  readonly committed: number;
+  readonly transactions: TransactionSummary;
+  readonly #call: TakenCall;
+  readonly #index: number;
+
+  constructor(call: TakenCall, reader: NameReader) {
+    this.partition = reader.name();
+    this.segment = reader.u32();
+    const { batch, position } = placedBatch.read(reader);
+    this.position = position;
+    this.batch = batch;
+    this.committed = reader.u64();
+    this.transactions = transactionSummary.read(reader);
+    this.#call = call;
+    this.#index = call.answers.push(null) - 1;
+  }
+
+  onAnswer(answer: ReplicateAnswer): void {
+    this.#call.note(this.#index, answer);
+  }
 }
 
 /** Asks the replicas on other nodes, and for copies also the {@link BUCKET}. One per node. */
@@ -314,20 +365,26 @@ export class ReplicaCalls implements ReplicaLink {
     node: number,
     target: SegmentTarget,
     { batch, committed, position, transactions }: StreamedBatch,
-    onAnswer: ReplicateListener,
+    listener: ReplicateListener,
   ): void {
-    const outgoing = this.#outgoing.get(node) ?? { body: new ByteWriter(), listeners: [] };
-    this.#outgoing.set(node, outgoing);
+    const outgoing = this.#outgoing.get(node) ?? this.#addOutgoing(node);
     const filledBytes = outgoing.body.lengthBytes;
     if (filledBytes > 0 && filledBytes + batch.bytes.length > CALL_BYTES) {
       this.#flush(node, outgoing);
     }
     const { body, listeners } = outgoing; // after the flush, which may replace the body
-    segmentTarget.write(body, target);
+    body.string(target.partition).u32(target.segment);
     body.u64(position).bytes(batch.bytes).u64(committed);
     transactionSummary.write(body, transactions);
-    // Writers send at the end of a turn, and when answers come, always many of them without a wait in between.
-    if (listeners.push(onAnswer) === 1) queueMicrotask(() => this.#flush(node, outgoing));
+    // Writers send the appends of a turn, and when answers come, always many of them without a wait in between.
+    if (listeners.push(listener) === 1) queueMicrotask(outgoing.flush);
+  }
+
+  #addOutgoing(node: number): Outgoing {
+    const flush = () => this.#flush(node, outgoing);
+    const outgoing: Outgoing = { body: new ByteWriter(), listeners: [], flush };
+    this.#outgoing.set(node, outgoing);
+    return outgoing;
   }
 
   #flush(node: number, outgoing: Outgoing): void {
@@ -342,7 +399,7 @@ export class ReplicaCalls implements ReplicaLink {
       })
       .catch((): ReplicateAnswer[] => listeners.map(() => "failed"))
       .then((answers) => {
-        for (const [i, onAnswer] of listeners.entries()) onAnswer(answers[i]!);
+        for (let i = 0; i < listeners.length; i++) listeners[i]!.onAnswer(answers[i]!);
       });
     if (bytes.length > KEPT_BYTES_MAX) outgoing.body = new ByteWriter();
     else body.clear();
@@ -353,6 +410,7 @@ interface Outgoing {
   /** Requests, one after the other. */
   body: ByteWriter;
   readonly listeners: ReplicateListener[];
+  readonly flush: () => void;
 }
 
 function failRead(error: Error): never {

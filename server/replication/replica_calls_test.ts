@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { placed } from "../../tests/helpers/replication/mod.ts";
 import type { MethodHandler, Peers } from "../rpc/mod.ts";
 import type { Clock } from "../../world/mod.ts";
-import type { ReplicateAnswer, StreamedBatch } from "./follower/mod.ts";
+import type { ReplicateAnswer, ReplicateListener, StreamedBatch } from "./follower/mod.ts";
 import type { Segments } from "./leader/mod.ts";
 import { ReplicaCalls, replicaHandlers } from "./replica_calls.ts";
 import type { SegmentTarget } from "./segment/mod.ts";
@@ -11,14 +11,19 @@ import type { SegmentTarget } from "./segment/mod.ts";
 function setUp() {
   /** For each call: partition, position and number of records of each message. */
   const calls: string[][] = [];
-  const append = (_from: number, target: SegmentTarget, { batch, position }: StreamedBatch) => {
+  const append = (
+    _from: number,
+    target: SegmentTarget,
+    { batch, position }: StreamedBatch,
+    listener: ReplicateListener,
+  ) => {
     calls.at(-1)!.push(`${target.partition} ${position} ${batch.count}`);
     const end = position + batch.count;
-    if (target.partition === "full") return Promise.reject(new Error("disk full"));
+    if (target.partition === "full") return listener.onAnswer("failed");
     const answer: ReplicateAnswer = target.partition === "refusing"
       ? "refused"
       : { end, durable: end };
-    return Promise.resolve(answer);
+    queueMicrotask(() => listener.onAnswer(answer));
   };
   const clock = {} as Clock;
   const { replicate } = replicaHandlers({ replicas: { append } } as unknown as Segments, clock);
@@ -31,8 +36,8 @@ function setUp() {
   const others = new ReplicaCalls({ clock, peers });
   const answers: Record<string, ReplicateAnswer> = {};
   const send = (partition: string, position: number, ...entries: string[]) =>
-    others.send(2, { partition, segment: 1 }, placed(position, ...entries), (answer) => {
-      answers[`${partition} ${position}`] = answer;
+    others.send(2, { partition, segment: 1 }, placed(position, ...entries), {
+      onAnswer: (answer) => answers[`${partition} ${position}`] = answer,
     });
   return { answers, calls, send };
 }

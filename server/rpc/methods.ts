@@ -10,6 +10,7 @@
  * | 4 append, 5 consume, 6 read, 14 read open | partitions/messages.ts |
  * | 7 replicate, 8 probe, 9 fence, 10 complete replica, 11 copy records, 12 digest, 20 producers, 54 queues | replication/replica_calls.ts |
  * | 21 coordinator, 30 transactions | groups/coordinator_calls.ts |
+ * | 22 append values, 23 values appended, one-way | partitions/forwarded_values.ts |
  * | 24 partition ends | partitions/partition_ends.ts |
  * | 26 node metrics | reports/node_metrics_calls.ts |
  * | 27 end transactions, 28 describe producers | partitions/transaction_router.ts |
@@ -48,6 +49,8 @@ export const METHOD = {
   knownAddresses: 18,
   producers: 20,
   coordinator: 21,
+  appendValues: 22,
+  valuesAppended: 23,
   partitionEnds: 24,
   nodeMetrics: 26,
   endTransactions: 27,

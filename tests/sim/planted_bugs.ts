@@ -150,8 +150,9 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     rule: "an entry is committed when it is durable on a majority, and not before",
     edits: [{
       file: "server/replication/follower/replica.ts",
-      from: "return appended.then(opening === null ?",
-      to: "appended.catch(() => {});\n    return Promise.resolve().then(opening === null ?",
+      from: "    log.appendFor(append, fresh);\n",
+      to: "    log.appendFor({ resolve: () => {}, reject: () => {} }, fresh);\n" +
+        "    queueMicrotask(() => append.resolve());\n",
     }, {
       file: "server/replication/leader/segment_writer.ts",
       from: "    log.appendFor(append, batch);\n",
@@ -286,8 +287,8 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     rule: "an entry is committed when a majority of the replica set has it durable",
     edits: [{
       file: TRACKER,
-      from: "const committed = majorityValue(this.#durable);",
-      to: "const committed = Math.max(...this.#durable);",
+      from: "position : majorityValue(durable);",
+      to: "position : Math.max(...durable);",
     }],
     scenario: "laggingReplicas",
     seedsMax: 40,
@@ -379,8 +380,11 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
       file: "server/replication/leader/segment_writer.ts",
       from: "      const stored = this.#withTime(batch, nowMs);",
       to: `      const room = Math.max(1, this.#parts.limits.entries - this.log.endOffset);
-      const isDivided = batch.entryCount > room;
-      const part = isDivided ? splitRecords(batch, room).before : batch;
+      const packed = new RecordBatchBuilder();
+      if ("addTo" in batch) batch.addTo(packed);
+      const whole = "addTo" in batch ? packed : batch;
+      const isDivided = whole.entryCount > room;
+      const part = isDivided ? splitRecords(whole, room).before : whole;
       const stored = this.#withTime(part, nowMs);`,
     }, {
       file: "server/replication/leader/segment_writer.ts",
@@ -399,9 +403,9 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
   appendOffsetWrong: {
     rule: "the answer to a batch is the offset of its first entry, through other nodes too",
     edits: [{
-      file: "server/partitions/appends.ts",
-      from: "next = answer + this.messages[i]!;",
-      to: "next = answer;",
+      file: "server/partitions/value_groups.ts",
+      from: "let next = firstOffset + this.#first.count;",
+      to: "let next = firstOffset;",
     }],
     scenario: "batches",
     seedsMax: 20,
@@ -410,17 +414,18 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     rule: "only committed entries are read by their offset",
     edits: [{
       file: "server/replication/leader/segment_writer.ts",
-      from: "    return this.#tracker.done.offset;",
-      to: "    return (this as { written?: number }).written ?? this.#tracker.done.offset;",
+      from: "    return this.#tracker.doneOffset;",
+      to: "    return (this as { written?: number }).written ?? this.#tracker.doneOffset;",
     }, {
       file: "server/replication/leader/segment_writer.ts",
       from: "    this.#tracker.written(append);\n",
       to:
         "    this.#tracker.written(append);\n    Object.assign(this, { written: append.offset });\n" +
-        "    this.#parts.onReadable(append.offset);\n",
+        "    const end = this.baseOffset + append.offset;\n" +
+        "    this.#context.onReadable(this.#partition, end, this.baseOffset + this.committedOffset);\n",
     }, {
       file: "server/replication/leader/open_segment.ts",
-      from: "    return this.#info.baseOffset + this.writer.committed.offset;",
+      from: "    return this.#info.baseOffset + this.writer.committedOffset;",
       to: "    const { committed, readableOffset } = this.writer;\n" +
         "    return this.#info.baseOffset + Math.max(committed.offset, readableOffset);",
     }],
@@ -659,7 +664,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     rule: "what a session keeps isn't in a parser that others use before it is copied",
     edits: [{
       file: "server/sessions/text/put_shortcut.ts",
-      from: "    if (this.#count === 1) return records.add(this.#into, this.#start, this.#end);\n" +
+      from: "    if (this.#count === 1) return sink.add(this.#into, this.#start, this.#end);\n" +
         "    this.#puts.parse(this.#into, this.#received);\n",
       to: "",
     }],

@@ -114,9 +114,9 @@ export const PLANTED_TRANSACTION_BUGS: Readonly<Record<string, PlantedBug>> = {
   }),
   stableEndAtAppend: simulated("T7: the stable end belongs to the committed end", {
     file: "server/replication/leader/open_segment.ts",
-    from: "    return this.writer.committed.control.transactions;",
+    from: "    return this.writer.committedTransactions;",
     to: "    const { undecidedFrom } = this.writer.control.transactions;\n" +
-      "    const known = this.writer.committed.control.transactions;\n" +
+      "    const known = this.writer.committedTransactions;\n" +
       "    return undecidedFrom === null ? { ...known, undecidedFrom } : known;",
   }),
   offsetsInSecondAppend: tested("T8: a decision and its offsets are one append", {

@@ -57,6 +57,8 @@ export function isFenceLogName(name: string): boolean {
 export class Fences {
   readonly #store: LogStore;
   #log: Log;
+  /** ⛔ Grows whenever a segment is fenced or becomes uncertain. */
+  additions = 0;
   readonly #found: FoundFences;
   /** Fenced segments whose fence is durable. */
   readonly #durable: Set<string>;
@@ -151,6 +153,7 @@ export class Fences {
   add(target: SegmentTarget): Promise<void> {
     const name = logNameOf(target);
     this.#found.fenced.set(name, target);
+    this.additions++;
     if (this.#durable.has(name)) return Promise.resolve();
     return this.#writing.get(name) ?? this.#write(name, target);
   }
@@ -166,6 +169,7 @@ export class Fences {
   ): Promise<void> {
     for (const target of uncertain) {
       this.#found.uncertain.set(logNameOf(target), target);
+      this.additions++;
     }
     const old = this.#logs().filter((log) => log !== this.#begun);
     const number = Number(this.#log.name.slice(LOG_PREFIX.length)) + 1;

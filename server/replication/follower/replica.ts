@@ -8,6 +8,7 @@
  */
 
 import {
+  type AppendWaiter,
   DiskFullError,
   type Durability,
   type Log,
@@ -48,24 +49,57 @@ export interface ReplicaExtent {
   durable: number;
 }
 
+/** Waits for an append without a promise. ⛔ It may be called in the middle of the store's work, and must not throw. */
+export interface ExtentWaiter {
+  resolve(extent: ReplicaExtent): void;
+  reject(error: unknown): void;
+}
+
+/** Records that wait for a replica's log. */
+class ReplicaAppend implements AppendWaiter {
+  /** The log has accepted them. */
+  isTaken = false;
+
+  constructor(
+    readonly replica: Replica,
+    readonly waiter: ExtentWaiter,
+    readonly end: number,
+    readonly lengthBytes: number,
+  ) {}
+
+  resolve(): void {
+    this.replica.onDurable(this);
+  }
+
+  reject(error: unknown): void {
+    this.replica.onRefused(this, error);
+  }
+}
+
 /** One per segment that this node holds and doesn't write. */
 export class Replica {
   readonly partition: string;
   readonly segment: number;
-  readonly generation: number | undefined;
-  readonly #store: LogStore;
-  readonly #name: string;
-  readonly #durability: Durability | null;
+  /** For {@link Replicas}: the node that it was last found to follow. */
+  leader = 0;
   readonly #emit: SegmentEmitter;
-  readonly #room: Pick<DiskSpace, "refused"> | undefined;
   #log: Log | undefined;
+  /** Where its own last append has ended. Records behind that were found in the log. */
+  #appendedEnd = 0;
   /** Everything before this position is known to be durable. */
   #durable = 0;
   /** The count of committed entries that the writer last sent. */
   #committed = 0;
   #transactions: TransactionSummary | null = null;
-  /** Syncs what recovery found, before any of it is acknowledged. */
+  /** Syncs what recovery found, before any of it is acknowledged. `null`: that isn't going on. */
   #opening: Promise<void> | null = null;
+  /** ⛔ The log has records that it didn't append itself, and that may not be synced. */
+  #hasFound = false;
+  readonly generation: number | undefined;
+  readonly #store: LogStore;
+  readonly #name: string;
+  readonly #durability: Durability | null;
+  readonly #room: Pick<DiskSpace, "refused"> | undefined;
   /** All changes of the log's end but the writer's appends. They run one after the other. */
   #repairs: Promise<unknown> = Promise.resolve();
   #repairing = 0;
@@ -153,33 +187,59 @@ export class Replica {
    * node's replica, not from the writer.
    */
   append(placed: PlacedBatch, options: { copiedFrom?: number } = {}): Promise<ReplicaExtent> {
+    const waiter = Promise.withResolvers<ReplicaExtent>();
+    this.appendFor(waiter, placed, options.copiedFrom);
+    return waiter.promise;
+  }
+
+  /** The same without a promise: a node may follow thousands of segments. The waiter may be called at once. */
+  appendFor(waiter: ExtentWaiter, { batch, position }: PlacedBatch, copiedFrom?: number): void {
     // No wait before the append, so that batches are appended in the order in which they arrive.
-    if (this.#opening === null && this.#log && this.#durable < this.#log.endPosition) {
-      this.#opening = this.settle().then(() => {});
-      // There may be no other handler yet. The next append tries again: a full disk may have room by then.
-      this.#opening.catch(() => this.#opening = null);
-    }
-    const opening = this.#opening;
     const log = this.#log ??= openReplicaLog(this.#store, this.#name, this.#durability);
-    const known = log.endPosition - placed.position;
-    if (known < 0) return Promise.resolve(this.extent);
-    if (known >= placed.batch.count) return this.settle();
-    const fresh = known === 0 ? placed.batch : splitRecords(placed.batch, known).after;
-    const end = log.endPosition + fresh.count;
-    const appended = log.append(fresh);
-    const isTaken = log.endPosition === end;
-    if (isTaken) this.#emitAppend(end - fresh.count, fresh, options.copiedFrom);
-    const onDurable = () => {
-      this.#durable = Math.max(this.#durable, end);
-      return { end: log.endPosition, durable: this.#durable };
+    const start = log.endPosition;
+    this.#hasFound ||= start !== this.#appendedEnd && start > this.#durable;
+    if (this.#hasFound) waiter = this.#afterOpening(waiter);
+    const known = start - position;
+    if (known < 0) return waiter.resolve(this.extent);
+    if (known >= batch.count) return pass(this.settle(), waiter);
+    const fresh = known === 0 ? batch : splitRecords(batch, known).after;
+    const append = new ReplicaAppend(this, waiter, start + fresh.count, fresh.bytes.length);
+    log.appendFor(append, fresh);
+    if (log.endPosition !== append.end) return;
+    append.isTaken = true;
+    this.#appendedEnd = append.end;
+    this.#emitAppend(start, fresh, copiedFrom);
+  }
+
+  /** For its appends. */
+  onDurable({ end, waiter }: ReplicaAppend): void {
+    if (!this.#hasFound) this.#durable = Math.max(this.#durable, end);
+    waiter.resolve({ end: this.#log?.endPosition ?? 0, durable: Math.max(this.#durable, end) });
+  }
+
+  /** The same. */
+  onRefused({ isTaken, lengthBytes, waiter }: ReplicaAppend, error: unknown): void {
+    // If the log refused it at once (it was deleted, or the store has failed), there is nothing to take back.
+    if (isTaken) this.#emit?.({ kind: "takeBack", length: this.#log?.endPosition ?? 0 });
+    if (error instanceof DiskFullError) this.#room?.refused(lengthBytes);
+    waiter.reject(error);
+  }
+
+  /** Returns a waiter that passes its answer on once the records that were found are synced. */
+  #afterOpening(waiter: ExtentWaiter): ExtentWaiter {
+    // After a failure the next append tries again: a full disk may have room by then.
+    const opening = this.#opening ??= this.settle().then(() => void (this.#hasFound = false))
+      .finally(() => this.#opening = null);
+    opening.catch(() => {}); // there may be no other handler
+    const resolve = async ({ durable }: ReplicaExtent) => {
+      await opening;
+      this.#durable = Math.max(this.#durable, durable);
+      return this.extent;
     };
-    const onRefused = (error: unknown) => {
-      // If the log refused it at once (it was deleted, or the store has failed), there is nothing to take back.
-      if (isTaken) this.#emit?.({ kind: "takeBack", length: log.endPosition });
-      if (error instanceof DiskFullError) this.#room?.refused(fresh.bytes.length);
-      throw error;
+    return {
+      resolve: (extent) => pass(resolve(extent), waiter),
+      reject: (error) => waiter.reject(error),
     };
-    return appended.then(opening === null ? onDurable : () => opening.then(onDurable), onRefused);
   }
 
   /**
@@ -210,8 +270,8 @@ export class Replica {
     await this.#store.delete(this.#name);
     this.#emit?.({ kind: "deleted" });
     this.#log = undefined;
-    this.#durable = 0;
-    this.#opening = null;
+    this.#durable = this.#appendedEnd = 0;
+    this.#hasFound = false;
   }
 
   /** Cuts records that are not part of the sealed segment. Call it only within `repair`. */
@@ -220,6 +280,11 @@ export class Replica {
     await this.#log.truncateTail(position);
     this.#emit?.({ kind: "cut", length: position });
     this.#durable = Math.min(this.#durable, position);
+  }
+
+  /** Reports that the writer is told this length. */
+  emitAcknowledged(length: number): void {
+    this.#emit?.({ kind: "acknowledge", length });
   }
 
   /** Reports that copied records are durable up to this length. */
@@ -231,4 +296,9 @@ export class Replica {
     if (from === undefined) this.#emit?.({ kind: "replicaAppend", position, batch });
     else this.#emit?.({ kind: "copy", position, batch, from });
   }
+}
+
+/** Tells a waiter what a promise says. */
+function pass(promise: Promise<ReplicaExtent>, waiter: ExtentWaiter): void {
+  promise.then((extent) => waiter.resolve(extent), (error) => waiter.reject(error));
 }

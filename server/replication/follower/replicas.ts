@@ -35,7 +35,7 @@ import {
   type TransactionSummary,
 } from "../segment/mod.ts";
 import type { Fences } from "./fences.ts";
-import { Replica, type ReplicaExtent, type StreamedBatch } from "./replica.ts";
+import { type ExtentWaiter, Replica, type ReplicaExtent, type StreamedBatch } from "./replica.ts";
 import {
   mustNotBeDeleted,
   type OtherReplicas,
@@ -80,6 +80,11 @@ const KEPT_MS = COMPLETE_TIMEOUT_MS + 2 * REQUEST_TIMEOUT_MS;
  * not take the records, or didn't answer.
  */
 export type ReplicateAnswer = ReplicaExtent | "refused" | "failed";
+
+/** Learns what became of a message to a replica. */
+export interface ReplicateListener {
+  onAnswer(answer: ReplicateAnswer): void;
+}
 
 /** What a fenced replica answers to a recovery. */
 export interface FenceAnswer {
@@ -134,11 +139,35 @@ export interface ReplicasParts {
   events?: SegmentEvents | undefined;
 }
 
+/** Records of a writer that wait for a replica. */
+class StreamedAppend implements ExtentWaiter {
+  /** @param followed Has the replica as long as nothing has changed. */
+  constructor(
+    readonly replicas: Replicas,
+    readonly listener: ReplicateListener,
+    readonly replica: Replica,
+    readonly from: number,
+    readonly followed: ReadonlyMap<string, Replica>,
+  ) {}
+
+  resolve(extent: ReplicaExtent): void {
+    this.listener.onAnswer(this.replicas.answerTo(this, extent));
+  }
+
+  reject(): void {
+    this.listener.onAnswer("failed");
+  }
+}
+
 /** One per node. */
 export class Replicas {
   readonly #parts: ReplicasParts;
   /** By log name: replicas of segments that aren't sealed, and of sealed ones that are being cut or completed. */
   readonly #live: Map<string, Replica> = new Map();
+  /** See {@link #followedNow}, and what it was found with. */
+  #followed: Map<string, Replica> = new Map();
+  #metadataVersion: object | null = null;
+  #fenceAdditions = 0;
   readonly #unregisteredCopies: UnregisteredCopies;
   readonly #copier: ReplicaCopier;
   readonly #digests: SharedDigests;
@@ -194,23 +223,58 @@ export class Replicas {
   /**
    * Appends for the segment's writer. ⛔ Answers "refused" unless `from` leads the segment, the segment is open as far
    * as this node knows, and this node has neither fenced it nor is uncertain in it. All of this is checked again when
-   * the batch is durable.
+   * the batch is durable. The listener is called once, maybe at once, or in the middle of the store's work.
    */
-  append(from: number, target: SegmentTarget, streamed: StreamedBatch): Promise<ReplicateAnswer> {
+  append(
+    from: number,
+    target: SegmentTarget,
+    streamed: StreamedBatch,
+    listener: ReplicateListener,
+  ): void {
     try {
-      const name = logNameOf(target);
-      if (!this.#mayFollow(from, target, name)) return Promise.resolve("refused");
-      const replica = this.#replicaOf(target, name);
-      replica.learnCommitted(streamed);
-      // A message without records only tells how much is committed.
-      if (streamed.batch.count === 0) {
-        return Promise.resolve(this.#acknowledge(from, target, replica.extent, name));
+      const followed = this.#followedNow();
+      let replica = followed.get(target.partition);
+      const isKnown = replica?.segment === target.segment && replica.leader === from &&
+        replica.log?.certain === true;
+      if (!isKnown) {
+        if (!this.#mayFollow(from, target)) return listener.onAnswer("refused");
+        followed.set(target.partition, replica = this.#replicaOf(target));
+        replica.leader = from;
       }
-      return replica.append(streamed)
-        .then((extent) => this.#acknowledge(from, target, extent, name));
-    } catch (error) {
-      return Promise.reject(error);
+      replica!.learnCommitted(streamed);
+      const append = new StreamedAppend(this, listener, replica!, from, followed);
+      // A message without records only tells how much is committed.
+      if (streamed.batch.count === 0) append.resolve(replica!.extent);
+      else replica!.appendFor(append, streamed);
+    } catch {
+      listener.onAnswer("failed");
     }
+  }
+
+  /**
+   * By partition: replicas for which {@link #mayFollow} was true. To ask that twice for each append would cost more than all
+   * the rest. ⛔ It is another map after each change of metadata or of the fences. Besides these, only a log's certainty counts.
+   */
+  #followedNow(): Map<string, Replica> {
+    const { version } = this.#parts.metadata(), { additions } = this.#parts.fences;
+    if (version === this.#metadataVersion && additions === this.#fenceAdditions) {
+      return this.#followed;
+    }
+    this.#metadataVersion = version;
+    this.#fenceAdditions = additions;
+    return this.#followed = new Map();
+  }
+
+  /** For its appends. ⛔ Checks again when the records are durable: a fence may have come meanwhile. */
+  answerTo({ followed, from, replica }: StreamedAppend, extent: ReplicaExtent): ReplicateAnswer {
+    try {
+      const isKnown = followed === this.#followedNow() && replica.log?.certain === true;
+      if (!isKnown && !this.#mayFollow(from, replica)) return "refused";
+    } catch {
+      return "failed";
+    }
+    replica.emitAcknowledged(extent.durable);
+    return extent;
   }
 
   /** How many entries of an open segment may be read here: those that its writer has told are committed. */
@@ -228,8 +292,12 @@ export class Replicas {
   async probe(from: number, target: SegmentTarget): Promise<ReplicateAnswer> {
     if (!this.#isReady) await this.#waitUntilReady();
     if (!this.#mayFollow(from, target)) return "refused";
-    const extent = await this.#replicaOf(target).settle();
-    return this.#acknowledge(from, target, extent);
+    const replica = this.#replicaOf(target);
+    const extent = await replica.settle();
+    // ⛔ A fence may have come meanwhile.
+    if (!this.#mayFollow(from, target)) return "refused";
+    replica.emitAcknowledged(extent.durable);
+    return extent;
   }
 
   /**
@@ -579,18 +647,6 @@ export class Replicas {
     }
   }
 
-  /** ⛔ Checked again when the records are durable: a fence may have come meanwhile. */
-  #acknowledge(
-    from: number,
-    target: SegmentTarget,
-    extent: ReplicaExtent,
-    name = logNameOf(target),
-  ): ReplicateAnswer {
-    if (!this.#mayFollow(from, target, name)) return "refused";
-    emitterOf(this.#parts.events, target)?.({ kind: "acknowledge", length: extent.durable });
-    return extent;
-  }
-
   /**
    * ⛔ Whether the replica takes records from that node, and acknowledges them.
    *
@@ -598,11 +654,8 @@ export class Replicas {
    * so that this replica can follow again in the next one. But a node that doesn't know the segment yet, or whether it
    * is certain, could not follow there either.
    */
-  #mayFollow(
-    from: number,
-    target: SegmentTarget,
-    name = logNameOf(target),
-  ): boolean {
+  #mayFollow(from: number, target: SegmentTarget): boolean {
+    const name = logNameOf(target);
     const { fences, metadata, nodeId } = this.#parts;
     const following = followingOf(metadata(), { from, nodeId, target });
     if (!this.#isReady || following === "unknown") {
@@ -626,10 +679,8 @@ export class Replicas {
     return this.#isReady && !fences.isUncertain(target, name) && (store.get(name)?.certain ?? true);
   }
 
-  #replicaOf(
-    target: SegmentTarget,
-    name = logNameOf(target),
-  ): Replica {
+  #replicaOf(target: SegmentTarget): Replica {
+    const name = logNameOf(target);
     const known = this.#live.get(name);
     if (known) return known;
     const durability = this.#parts.metadata().partitions.get(target.partition)?.topic.durability ??

@@ -45,7 +45,10 @@ Deno.test("Replicas.probe() waits while its node finds out what it may lack", as
 
 Deno.test("Replicas answers only the leader, and no longer once a seal has begun", async () => {
   const holder = await Holder.start();
-  assert.equal(await holder.replicas.append(3, target, placed(0, "a")), "refused");
+  assert.equal(await holder.stream(3, target, placed(0, "a")), "refused");
+  await holder.append(0, "a");
+  assert.equal(await holder.stream(3, target, placed(1, "b")), "refused");
+  assert.equal(await holder.stream(LEADER, { ...target, segment: 2 }, placed(1, "b")), "failed");
   holder.state.apply({ kind: "beginSeal", ...target }, []);
   assert.equal(await holder.append(0, "a"), "refused");
   assert.equal(await holder.replicas.probe(LEADER, target), "refused");
@@ -56,13 +59,13 @@ Deno.test("Replicas refuses a segment that it doesn't know yet, but not forever"
   const later = { name: "UnavailableError" };
   for (const unknown of [{ partition: "t", segment: 2 }, { partition: "u", segment: 1 }]) {
     await assert.rejects(holder.replicas.probe(LEADER, unknown), later);
-    await assert.rejects(holder.replicas.append(LEADER, unknown, placed(0, "a")), later);
+    assert.equal(await holder.stream(LEADER, unknown, placed(0, "a")), "failed");
     assert.equal(holder.store.get(segmentLogName(unknown.partition, unknown.segment)), undefined);
   }
   await holder.append(0, "a");
   holder.drive.kill();
   await holder.open({ isReady: false });
-  await assert.rejects(holder.append(1, "b"), later);
+  assert.equal(await holder.append(1, "b"), "failed");
   holder.replicas.start();
   assert.deepEqual(await holder.append(1, "b"), { end: 2, durable: 2 });
   holder.state.apply({ kind: "deleteTopic", topic: "t", bornSegment: 1 }, []);
@@ -80,7 +83,7 @@ Deno.test("Replicas refuses a segment that its node was given after its removal"
   const next = { nextLeader: LEADER, nextReplicas: [LEADER, 2, 3] };
   state.apply(sealing(2, 0, { expectedNodeEpoch: "r3", ...next }), []);
   const given = { partition: "t", segment: 3 };
-  assert.equal(await holder.replicas.append(LEADER, given, placed(0, "a")), "refused");
+  assert.equal(await holder.stream(LEADER, given, placed(0, "a")), "refused");
   assert.equal(await holder.replicas.probe(LEADER, given), "refused");
 });
 
@@ -365,7 +368,7 @@ Deno.test("Replicas.fence() finds the cursor in the last control record", async 
   const { encodeMove, NO_CONTROL } = await import("../segment/mod.ts");
   const record = batchOf(encodeMove(NO_CONTROL, 41), "control");
   await holder.append(0, "a");
-  await holder.replicas.append(LEADER, target, {
+  await holder.stream(LEADER, target, {
     position: 1,
     batch: record,
     committed: 0,
@@ -378,7 +381,7 @@ Deno.test("Replicas.fence() finds the cursor in the last control record", async 
 Deno.test("Replicas.committedEntries() is the writer's count, limited to what is here, and never shrinks", async () => {
   const holder = await Holder.start();
   const stream = (committed: number, position: number, ...entries: string[]) =>
-    holder.replicas.append(LEADER, target, { ...placed(position, ...entries), committed });
+    holder.stream(LEADER, target, { ...placed(position, ...entries), committed });
   assert.equal(holder.replicas.committedEntries(target), 0);
   await stream(0, 0, "a", "b");
   assert.equal(holder.replicas.committedEntries(target), 0);
@@ -387,7 +390,7 @@ Deno.test("Replicas.committedEntries() is the writer's count, limited to what is
   assert.equal(holder.replicas.committedEntries(target), 2);
   await stream(1, 2, "c");
   assert.equal(holder.replicas.committedEntries(target), 3);
-  assert.equal(await holder.replicas.append(3, target, { ...placed(3), committed: 99 }), "refused");
+  assert.equal(await holder.stream(3, target, { ...placed(3), committed: 99 }), "refused");
   assert.equal(holder.replicas.committedEntries(target), 3);
 });
 
@@ -403,11 +406,12 @@ Deno.test("Replicas.fence() fails for a deleted partition, and creates no replic
 });
 
 Deno.test("Replicas.segmentsRemoved() looks at the logs once for all topics that are deleted together", async () => {
-  const { clock, replicas, state, store } = await Holder.start();
+  const holder = await Holder.start();
+  const { clock, replicas, state, store } = holder;
   const topics = ["t", "u", "v", "later1", "later2"];
   for (const topic of topics) {
     state.apply(creation([LEADER, 2, 3], { topic }), []);
-    await replicas.append(LEADER, { partition: topic, segment: 1 }, placed(0, "a"));
+    await holder.stream(LEADER, { partition: topic, segment: 1 }, placed(0, "a"));
   }
   let looks = 0;
   const list = store.list.bind(store);
@@ -438,7 +442,7 @@ Deno.test("Replicas.partitionChanged() deletes the replica of a segment that was
   sealAt(state, 0);
   replicas.partitionChanged(state.partitions.get("t")!, 1);
   assert.equal(store.get(segmentLogName("t", 1)), undefined);
-  await assert.rejects(onItsWay);
+  assert.equal(await onItsWay, "failed");
   assert.equal(await holder.append(0, "a"), "refused");
   assert.equal(await replicas.probe(LEADER, target), "refused");
   await assert.rejects(replicas.fence(target), /trimmed or deleted/);

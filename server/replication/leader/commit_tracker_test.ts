@@ -15,7 +15,7 @@ const at = (position: number, offset = position): End => ({
 });
 
 Deno.test("CommitTracker commits whole appends that a majority has", () => {
-  const tracker = new CommitTracker([1, 2, 3], at(0));
+  const tracker = new CommitTracker<End>([1, 2, 3], at(0));
   const committed = () => [tracker.committed.position, tracker.committed.offset];
   tracker.appended(at(4, 3));
   tracker.appended(at(9, 8));
@@ -30,7 +30,7 @@ Deno.test("CommitTracker commits whole appends that a majority has", () => {
 });
 
 Deno.test("CommitTracker.finish() ends all commits", () => {
-  const tracker = new CommitTracker([1, 2, 3], at(0));
+  const tracker = new CommitTracker<End>([1, 2, 3], at(0));
   tracker.appended(at(1));
   tracker.acknowledge(1, 1);
   tracker.finish();
@@ -43,7 +43,7 @@ Deno.test("CommitTracker agrees with a count over all replicas, and gives each a
   const step = fc.record({ replica: fc.nat(4), position: fc.integer({ min: 0, max: 20 }) });
   fc.assert(fc.property(replicas, fc.array(step), (size, steps) => {
     const ids = Array.from({ length: size }, (_, i) => i);
-    const tracker = new CommitTracker(ids, at(0));
+    const tracker = new CommitTracker<End>(ids, at(0));
     const appends = Array.from({ length: 20 }, (_, i) => at(i + 1));
     for (const append of appends) tracker.appended(append);
     const durable = ids.map(() => 0);
@@ -63,13 +63,13 @@ Deno.test("CommitTracker agrees with a count over all replicas, and gives each a
         if (done > 1) assert.equal(appends[done - 2]!.next, null);
       }
       assert.equal(tracker.takeDone(), null);
-      assert.equal(tracker.done.position, done);
+      assert.equal(tracker.donePosition, done);
     }
   }));
 });
 
 Deno.test("CommitTracker.retract() removes what the log has taken back, and nothing else", () => {
-  const tracker = new CommitTracker([1], at(0));
+  const tracker = new CommitTracker<End>([1], at(0));
   for (const position of [2, 4, 6]) tracker.appended(at(position));
   tracker.acknowledge(1, 2);
   tracker.retract(4);

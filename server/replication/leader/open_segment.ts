@@ -43,8 +43,8 @@ import { inheritedProducers } from "./batch_appender.ts";
 import type { EndQuestions } from "./end_question.ts";
 import type { Leases } from "./leases.ts";
 import { QueueRecords } from "./queue_records.ts";
-import type { ReplicateAnswer, StreamedBatch } from "../follower/mod.ts";
-import { ReplicaStreams, type ReplicateListener, type StreamWindow } from "./replica_feed.ts";
+import type { ReplicateAnswer, ReplicateListener, StreamedBatch } from "../follower/mod.ts";
+import { ReplicaStreams, type StreamWindow } from "./replica_feed.ts";
 import { type SegmentEnd, SegmentWriter } from "./segment_writer.ts";
 import type { SegmentWarnings } from "./segments.ts";
 import { SharedCursor } from "./shared_cursor.ts";
@@ -68,7 +68,7 @@ export interface ReplicaLink {
     node: number,
     target: SegmentTarget,
     streamed: StreamedBatch,
-    onAnswer: ReplicateListener,
+    listener: ReplicateListener,
   ) => void;
   producers: (node: number, target: SegmentTarget, sealed: SealedEnd) => Promise<ProducerTable>;
   queues: (node: number, target: SegmentTarget, wanted: SealedQueues) => Promise<Uint8Array>;
@@ -266,12 +266,12 @@ export class OpenSegment {
    * can be read here.
    */
   get committedEnd(): number {
-    return this.#info.baseOffset + this.writer.committed.offset;
+    return this.#info.baseOffset + this.writer.committedOffset;
   }
 
   /** What is undecided and aborted at {@link committedEnd}. */
   get transactions(): TransactionSummary {
-    return this.writer.committed.control.transactions;
+    return this.writer.committedTransactions;
   }
 
   /** Offset of the first message that is undecided, or {@link committedEnd}. */
@@ -317,7 +317,7 @@ export class OpenSegment {
 
   /** Called regularly: whether the segment's first entry is at least this old. `nowMs`: the date. */
   isOlderThan(ageMs: number, nowMs: number): boolean {
-    if (this.writer.committed.offset === 0) return false;
+    if (this.writer.committedOffset === 0) return false;
     this.#filledMs = Math.min(this.#filledMs ?? nowMs, nowMs);
     return nowMs - this.#filledMs >= ageMs;
   }
@@ -331,7 +331,9 @@ export class OpenSegment {
     const { endPosition } = this.writer.log;
     const needed = this.#streams.trim(endPosition);
     if (this.writer.control.tableAt !== null) this.batches.maintain();
-    return this.writer.isAtRest && needed === endPosition;
+    const isIdle = this.writer.isAtRest && needed === endPosition;
+    if (isIdle) this.writer.noteIdle();
+    return isIdle;
   }
 
   /** Whether all replicas that can be reached were told how much is committed. */
@@ -435,7 +437,9 @@ export class OpenSegment {
   #makeWriter({ bytesMax, control, log, timestampMsMax }: OpenedReplica): SegmentWriter {
     const { limits, warnings } = this.#context;
     return new SegmentWriter(this.#context, {
-      name: `${this.#partition}/${this.number}`,
+      partition: this.#partition,
+      number: this.number,
+      baseOffset: this.baseOffset,
       replicas: this.#info.replicas,
       log,
       control,
@@ -443,8 +447,6 @@ export class OpenSegment {
       limits: { ...limits, bytes: bytesMax },
       streams: this.#streams,
       onBusy: () => this.#onBusy(this),
-      onReadable: (offset) =>
-        this.#context.onReadable(this.#partition, this.#info.baseOffset + offset, this.stableEnd),
       onClosed: () => this.seal(),
       onAbandoned: (reason) => {
         if (this.#isEnded || this.#hasSealBegun()) return;

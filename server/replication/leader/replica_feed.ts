@@ -1,21 +1,29 @@
 /**
  * Streams an open segment from its leader to one other replica: in order, with several messages on their way at a
- * time. Reads from memory while the replica keeps up, and from the log while it catches up.
+ * time. A replica that has all before an append gets it at once. One that is a little behind gets it from memory, and one that
+ * catches up from the log.
  *
  * @module
  */
 
 import type { Log, RecordBatch } from "../../../storage/mod.ts";
 import { assert, type Clock, type TurnTask, type TurnTasks } from "../../../world/mod.ts";
-import type { ReplicaExtent, ReplicateAnswer, StreamedBatch } from "../follower/mod.ts";
+import type {
+  ReplicaExtent,
+  ReplicateAnswer,
+  ReplicateListener,
+  StreamedBatch,
+} from "../follower/mod.ts";
 import { readWholeBatches, type SegmentTarget, type TransactionSummary } from "../segment/mod.ts";
-import type { SegmentContext } from "./open_segment.ts";
+import type { ReplicaLink, SegmentContext } from "./open_segment.ts";
 import type { SegmentWriter } from "./segment_writer.ts";
 
 /** Bytes of one message to a replica. One append may be longer, and is never divided. */
 const MESSAGE_BYTES = 1024 * 1024;
 /** Messages on their way to one replica at a time. */
 const WINDOW_MESSAGES = 8;
+/** With so many on their way, the appends of a turn are collected in one message. */
+const MESSAGES_AT_ONCE = 2;
 /** Bytes on their way to one replica at a time. */
 const WINDOW_BYTES = 8 * 1024 * 1024;
 /** Bytes on their way to a node at a time. One more message may exceed it. */
@@ -57,14 +65,10 @@ export class ReplicaStreams {
   ): void {
     this.#feeds = nodes.map((node) =>
       new ReplicaFeed({
-        ...{ log: writer.log, tail: this.#tail, clock, turn, window: windowOf(node), onUninformed },
+        ...{ clock, link, node, onUninformed, target, turn, writer },
+        tail: this.#tail,
+        window: windowOf(node),
         messageBytes: limits.messageBytes,
-        connected: () => link.connected(node),
-        probe: () => link.probe(node, target),
-        send: (streamed, onAnswer) => link.send(node, target, streamed, onAnswer),
-        committed: () => writer.committed.offset,
-        transactions: () => writer.committed.control.transactions,
-        onDurable: (position) => writer.acknowledge(node, position),
       })
     );
     for (const feed of this.#feeds) feed.start();
@@ -72,7 +76,9 @@ export class ReplicaStreams {
 
   /** The log has accepted a batch at this position. */
   append(position: number, batch: RecordBatch): void {
-    if (this.#feeds.length === 0) return;
+    let isNeeded = false;
+    for (const feed of this.#feeds) isNeeded = !feed.offer(position, batch) || isNeeded;
+    if (!isNeeded) return;
     this.#tail.append(position, batch);
     this.wake();
   }
@@ -109,12 +115,13 @@ export class ReplicaStreams {
   }
 }
 
-/** Learns what became of a message. */
-export type ReplicateListener = (answer: ReplicateAnswer) => void;
-
 /** What a feed is made from. */
 export interface FeedParts {
-  log: Log;
+  /** The replica's node. */
+  node: number;
+  target: SegmentTarget;
+  writer: Pick<SegmentWriter, "acknowledge" | "committedOffset" | "committedTransactions" | "log">;
+  link: Pick<ReplicaLink, "connected" | "probe" | "send">;
   tail: TailBuffer;
   clock: Clock;
   turn: TurnTasks;
@@ -122,20 +129,41 @@ export interface FeedParts {
   window?: StreamWindow;
   /** Replaces {@link MESSAGE_BYTES}, for tests. */
   messageBytes?: number | undefined;
-  /** `null` if there is a connection to the replica's node; otherwise resolves when there is one. */
-  connected: () => Promise<void> | null;
-  /** Asks the replica for its extent. */
-  probe: () => Promise<ReplicateAnswer>;
-  /** Sends records. The answer comes when they are durable there. The bytes are copied before it returns. */
-  send: (streamed: StreamedBatch, onAnswer: ReplicateListener) => void;
-  /** How many entries of the segment are committed now. */
-  committed: () => number;
-  /** What is undecided and aborted there. ⛔ Both travel in one message. */
-  transactions: () => TransactionSummary;
-  /** Everything before this position is durable on the replica. */
-  onDurable: (position: number) => void;
   /** A stream has begun. The replica may not know how much is committed. */
   onUninformed?: () => void;
+}
+
+/** Records on their way to a replica; or none, if it only tells how much is committed. */
+class SentMessage implements StreamedBatch, ReplicateListener {
+  readonly position: number;
+  readonly batch: RecordBatch;
+  readonly committed: number;
+  readonly transactions: TransactionSummary;
+  readonly end: number;
+  readonly lengthBytes: number;
+  /** The number of its stream. */
+  readonly epoch: number;
+  readonly #feed: ReplicaFeed;
+
+  /** ⛔ What is committed, and what is undecided and aborted there, travel in one message. */
+  constructor(
+    feed: ReplicaFeed,
+    batch: RecordBatch,
+    { epoch, position, writer }: { epoch: number; position: number; writer: FeedParts["writer"] },
+  ) {
+    this.position = position;
+    this.batch = batch;
+    this.committed = writer.committedOffset;
+    this.transactions = writer.committedTransactions;
+    this.end = position + batch.count;
+    this.lengthBytes = batch.bytes.length;
+    this.epoch = epoch;
+    this.#feed = feed;
+  }
+
+  onAnswer(answer: ReplicateAnswer): void {
+    this.#feed.onAnswer(this, answer);
+  }
 }
 
 /**
@@ -146,11 +174,16 @@ export interface FeedParts {
  * nobody writes.
  *
  * While it streams, it is driven by calls of {@link wake} and by answers, and waits for nothing. A node may write
- * thousands of segments at the same time, and each async function that waits costs a kilobyte.
+ * thousands of segments at the same time, and each async function that waits costs a kilobyte. It is in no cache then, so it
+ * has its own copy of the parts that each append needs.
  */
-export class ReplicaFeed implements TurnTask, WaitingStream {
-  readonly #parts: FeedParts;
-  readonly #messageBytes: number;
+export class ReplicaFeed implements SegmentTarget, TurnTask, WaitingStream {
+  readonly partition: string;
+  readonly segment: number;
+  readonly #node: number;
+  readonly #writer: FeedParts["writer"];
+  readonly #log: Log;
+  readonly #link: FeedParts["link"];
   readonly #window: StreamWindow;
   #isStopped = false;
   #isRefused = false;
@@ -175,15 +208,21 @@ export class ReplicaFeed implements TurnTask, WaitingStream {
   #isReading = false;
   /** `wake` was called since the log was last read. */
   #hasNews = false;
+  readonly #parts: FeedParts;
 
   constructor(parts: FeedParts) {
     this.#parts = parts;
-    this.#messageBytes = parts.messageBytes ?? MESSAGE_BYTES;
+    this.partition = parts.target.partition;
+    this.segment = parts.target.segment;
+    this.#node = parts.node;
+    this.#writer = parts.writer;
+    this.#log = parts.writer.log;
+    this.#link = parts.link;
     this.#window = parts.window ?? new StreamWindow();
   }
 
   start(): void {
-    if (this.#parts.log.endPosition === 0) this.#isStreaming = this.#isNew = true;
+    if (this.#log.endPosition === 0) this.#isStreaming = this.#isNew = true;
     else this.#connect();
   }
 
@@ -201,12 +240,24 @@ export class ReplicaFeed implements TurnTask, WaitingStream {
   }
 
   /**
+   * The log has accepted a batch at this position. Returns false if the stream needs it later: then keep it in memory, and
+   * call {@link wake}. Otherwise it was sent, or the next stream will read it from the log.
+   */
+  offer(position: number, batch: RecordBatch): boolean {
+    if (!this.#isStreaming) return true;
+    const isNext = position === this.#next && !this.#isNew && this.#messages < MESSAGES_AT_ONCE;
+    if (!isNext || this.#isWindowFull || !this.#window.hasRoomFor(this)) return false;
+    this.#send(batch);
+    return true;
+  }
+
+  /**
    * The log has grown, or can be read further. Sends that when this turn of the event loop ends, so that one message
    * carries all that is appended in it.
    */
   wake(): void {
     this.#hasNews = true;
-    if (this.#isDue || !this.#isStreaming || this.#next === this.#parts.log.endPosition) return;
+    if (this.#isDue || !this.#isStreaming || this.#next === this.#log.endPosition) return;
     this.#isDue = true;
     this.#parts.turn.add(this);
   }
@@ -226,22 +277,12 @@ export class ReplicaFeed implements TurnTask, WaitingStream {
 
   /** Whether the replica was told how much is committed, or can't be told now. */
   get isInformed(): boolean {
-    return !this.#isStreaming || this.#sentCommitted === this.#parts.committed();
+    return !this.#isStreaming || this.#sentCommitted === this.#writer.committedOffset;
   }
 
   /** Tells the replica how much is committed, if no records have told it. */
   inform(): void {
-    if (this.isInformed) return;
-    const epoch = this.#epoch;
-    const committed = this.#sentCommitted = this.#parts.committed();
-    const transactions = this.#parts.transactions();
-    this.#parts.send(
-      { position: this.#next, batch: NO_RECORDS, committed, transactions },
-      (answer) => {
-        // The next stream begins, and the replica is told again, when its node can be reached.
-        if (answer === "failed" && epoch === this.#epoch) this.#break();
-      },
-    );
+    if (!this.isInformed) this.#sendMessage(NO_RECORDS);
   }
 
   stop(): void {
@@ -253,7 +294,7 @@ export class ReplicaFeed implements TurnTask, WaitingStream {
   /** Nobody has asked the replica of a new segment: it is empty. */
   #beginNew(): void {
     this.#isNew = false;
-    const connected = this.#parts.connected();
+    const connected = this.#link.connected(this.#node);
     if (connected === null) {
       this.#begin({ end: 0, durable: 0 });
       this.#reached = -1; // the replica wasn't asked
@@ -265,7 +306,7 @@ export class ReplicaFeed implements TurnTask, WaitingStream {
 
   #connect(): void {
     if (this.#isStopped) return;
-    const connected = this.#parts.connected();
+    const connected = this.#link.connected(this.#node);
     if (connected === null) this.#probe();
     // A dead node has a feed for each open segment of thousands of partitions. If each of them kept trying, they would keep
     // a processor busy.
@@ -281,12 +322,12 @@ export class ReplicaFeed implements TurnTask, WaitingStream {
   async #probe(): Promise<void> {
     if (this.#isStopped) return;
     try {
-      const extent = await this.#parts.probe();
+      const extent = await this.#link.probe(this.#node, this.#parts.target);
       if (this.#isStopped) return;
       this.#isRefused = extent === "refused";
       if (typeof extent !== "string") {
         this.#begin(extent);
-        this.#parts.onDurable(extent.durable);
+        this.#writer.acknowledge(this.#node, extent.durable);
         return this.#continue();
       }
     } catch {
@@ -301,7 +342,7 @@ export class ReplicaFeed implements TurnTask, WaitingStream {
   }
 
   #begin({ end, durable }: ReplicaExtent): void {
-    const { log } = this.#parts;
+    const log = this.#log;
     if (end > log.endPosition) {
       throw new Error(`the replica holds ${end} records, its writer ${log.endPosition}`);
     }
@@ -325,10 +366,9 @@ export class ReplicaFeed implements TurnTask, WaitingStream {
 
   /** Sends what the replica lacks, as far as the window has room. */
   #continue(): void {
-    const { log, tail } = this.#parts;
-    while (this.#isStreaming && this.#next < log.endPosition && !this.#isWindowFull) {
+    while (this.#isStreaming && this.#next < this.#log.endPosition && !this.#isWindowFull) {
       if (!this.#window.hasRoomFor(this)) return;
-      const run = tail.from(this.#next, this.#maxBytes);
+      const run = this.#parts.tail.from(this.#next, this.#maxBytes);
       if (run === null) return void this.#sendFromLog();
       this.#send({ bytes: run.bytes, count: run.count, entryCount: 0 });
     }
@@ -341,7 +381,7 @@ export class ReplicaFeed implements TurnTask, WaitingStream {
   }
 
   get #maxBytes(): number {
-    return this.#isStuck ? 1 : this.#messageBytes;
+    return this.#isStuck ? 1 : this.#parts.messageBytes ?? MESSAGE_BYTES;
   }
 
   async #sendFromLog(): Promise<void> {
@@ -353,7 +393,7 @@ export class ReplicaFeed implements TurnTask, WaitingStream {
     this.#window.take(wantedBytes);
     let isWaiting = false;
     try {
-      const run = await readWholeBatches(this.#parts.log, this.#next, { maxBytes: wantedBytes });
+      const run = await readWholeBatches(this.#log, this.#next, { maxBytes: wantedBytes });
       if (epoch === this.#epoch && this.#isStreaming) {
         if (run.count > 0) this.#send(run);
         // The records are on their way to the disk. `wake` is called when they are there; it may have been called
@@ -369,34 +409,43 @@ export class ReplicaFeed implements TurnTask, WaitingStream {
   }
 
   #send(batch: RecordBatch): void {
-    const epoch = this.#epoch;
     const lengthBytes = batch.bytes.length;
-    const position = this.#next;
-    const end = this.#next = position + batch.count;
-    const committed = this.#sentCommitted = this.#parts.committed();
     this.#messages++;
     this.#bytes += lengthBytes;
     this.#window.take(lengthBytes);
-    this.#parts.send(
-      { position, batch, committed, transactions: this.#parts.transactions() },
-      (answer) => {
-        const isBroken = this.#isLost(answer, end);
-        this.#window.give(lengthBytes);
-        // A late answer of an earlier stream must not change the current window.
-        if (epoch !== this.#epoch) return;
-        this.#messages--;
-        this.#bytes -= lengthBytes;
-        if (isBroken) this.#break();
-        else this.#continue();
-      },
-    );
+    this.#sendMessage(batch);
+  }
+
+  #sendMessage(batch: RecordBatch): void {
+    const from = { epoch: this.#epoch, position: this.#next, writer: this.#writer };
+    const message = new SentMessage(this, batch, from);
+    this.#next = message.end;
+    this.#sentCommitted = message.committed;
+    this.#link.send(this.#node, this, message, message);
+  }
+
+  /** For its messages. */
+  onAnswer({ end, epoch, lengthBytes }: SentMessage, answer: ReplicateAnswer): void {
+    if (lengthBytes === 0) {
+      // The next stream begins, and the replica is told again, when its node can be reached.
+      if (answer === "failed" && epoch === this.#epoch) this.#break();
+      return;
+    }
+    const isBroken = this.#isLost(answer, end);
+    this.#window.give(lengthBytes);
+    // A late answer of an earlier stream must not change the current window.
+    if (epoch !== this.#epoch) return;
+    this.#messages--;
+    this.#bytes -= lengthBytes;
+    if (isBroken) this.#break();
+    else this.#continue();
   }
 
   /** Takes the answer to a message, and returns whether the replica may lack some of its records, which end at `end`. */
   #isLost(answer: ReplicateAnswer, end: number): boolean {
     this.#isRefused ||= answer === "refused";
     if (typeof answer === "string") return true;
-    this.#parts.onDurable(answer.durable);
+    this.#writer.acknowledge(this.#node, answer.durable);
     if (answer.durable > this.#reached) this.#isStuck = false;
     return answer.end < end; // it lacks what came before
   }
@@ -444,6 +493,7 @@ export class StreamWindow {
   /** Gives back what was taken: the node has answered, or the message is lost. */
   give(bytes: number): void {
     this.#bytes -= bytes;
+    if (this.#waiting.size === 0) return;
     for (const stream of this.#waiting) {
       if (this.#bytes >= STREAMED_BYTES_MAX) return;
       this.#waiting.delete(stream);

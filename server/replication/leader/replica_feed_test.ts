@@ -2,13 +2,44 @@ import assert from "node:assert/strict";
 import { batchOf, type Log, type ReadResult } from "../../../storage/mod.ts";
 import { TurnTasks } from "../../../world/mod.ts";
 import { SimClock } from "../../../tests/sim/world/mod.ts";
-import type { StreamedBatch } from "../follower/mod.ts";
+import type { ReplicateAnswer, StreamedBatch } from "../follower/mod.ts";
 import { type FeedParts, ReplicaFeed } from "./replica_feed.ts";
 import { NO_TRANSACTIONS } from "../segment/mod.ts";
 import { STREAMED_BYTES_MAX, StreamWindow } from "./replica_feed.ts";
 import { TailBuffer } from "./replica_feed.ts";
 
 const record = batchOf(new Uint8Array(10));
+
+/** The parts of a feed, with functions for its writer and its link. */
+interface Parts extends Omit<FeedParts, "link" | "node" | "target" | "writer"> {
+  log: Log;
+  connected: () => Promise<void> | null;
+  probe: () => Promise<ReplicateAnswer>;
+  send: (streamed: StreamedBatch, onAnswer: (answer: ReplicateAnswer) => void) => void;
+  committed: () => number;
+  onDurable: (position: number) => void;
+}
+
+function feedOf({ committed, connected, log, onDurable, probe, send, ...parts }: Parts) {
+  return new ReplicaFeed({
+    ...parts,
+    node: 2,
+    target: { partition: "t", segment: 1 },
+    writer: {
+      log,
+      get committedOffset() {
+        return committed();
+      },
+      committedTransactions: NO_TRANSACTIONS,
+      acknowledge: (_node, position) => onDurable(position),
+    },
+    link: {
+      ...{ connected, probe },
+      send: (_node, _target, streamed, listener) =>
+        send(streamed, (answer) => listener.onAnswer(answer)),
+    },
+  });
+}
 
 Deno.test("ReplicaFeed sends records that reach the disk while it reads there", async () => {
   const clock = new SimClock();
@@ -26,7 +57,7 @@ Deno.test("ReplicaFeed sends records that reach the disk while it reads there", 
       return Promise.resolve({ ...found, ...nothing });
     },
   } as unknown as Log;
-  const feed = new ReplicaFeed({
+  const feed = feedOf({
     log,
     tail: new TailBuffer(1, { capacityBytes: 1000 }), // too little memory: it is not there
     clock,
@@ -38,7 +69,6 @@ Deno.test("ReplicaFeed sends records that reach the disk while it reads there", 
       queueMicrotask(() => onAnswer({ end: 1, durable: 1 }));
     },
     committed: () => 0,
-    transactions: () => NO_TRANSACTIONS,
     onDurable: () => {},
   });
   feed.start();
@@ -48,12 +78,12 @@ Deno.test("ReplicaFeed sends records that reach the disk while it reads there", 
 });
 
 /** A feed of a new segment. `append` gives it a record. */
-function newFeed(parts: Partial<FeedParts> = {}) {
+function newFeed(parts: Partial<Parts> = {}) {
   const clock = new SimClock();
   const tail = new TailBuffer(0, { capacityBytes: 1000 });
   const log = { endPosition: 0 };
   const calls: string[] = [];
-  const feed = new ReplicaFeed({
+  const feed = feedOf({
     log: log as Log,
     tail,
     clock,
@@ -69,13 +99,14 @@ function newFeed(parts: Partial<FeedParts> = {}) {
       queueMicrotask(() => onAnswer({ end, durable: end }));
     },
     committed: () => 0,
-    transactions: () => NO_TRANSACTIONS,
     onDurable: () => {},
     ...parts,
   });
   feed.start();
   const append = () => {
-    tail.append(log.endPosition++, record);
+    const position = log.endPosition++;
+    if (feed.offer(position, record)) return;
+    tail.append(position, record);
     feed.wake();
   };
   return { append, calls, clock, feed };
@@ -96,7 +127,18 @@ Deno.test("ReplicaFeed needs no probe for a new segment, and does nothing before
   feed.stop();
 });
 
-Deno.test("ReplicaFeed sends nothing after it was stopped, not even what was appended in the same turn", async () => {
+Deno.test("ReplicaFeed sends an append at once if the replica has all before it, and collects the rest of a turn", async () => {
+  const { append, calls, clock, feed } = newFeed();
+  append();
+  await clock.runFor(1000);
+  for (let i = 0; i < 5; i++) append();
+  assert.deepEqual(calls, ["0, 1", "1, 1", "2, 1"]);
+  await clock.runFor(1000);
+  assert.deepEqual(calls.slice(3), ["3, 3"]);
+  feed.stop();
+});
+
+Deno.test("ReplicaFeed sends nothing after it was stopped, not even what it has collected", async () => {
   const { append, calls, clock, feed } = newFeed();
   append();
   feed.stop();
@@ -124,7 +166,7 @@ Deno.test("ReplicaFeed waits while its node is disconnected, and continues when 
   const node = Promise.withResolvers<void>();
   let probes = 0;
   const acknowledged: number[] = [];
-  const feed = new ReplicaFeed({
+  const feed = feedOf({
     log: { endPosition: 1 } as Log,
     tail: new TailBuffer(1, { capacityBytes: 1000 }),
     clock,
@@ -136,7 +178,6 @@ Deno.test("ReplicaFeed waits while its node is disconnected, and continues when 
     },
     send: (_, onAnswer) => onAnswer("failed"),
     committed: () => 0,
-    transactions: () => NO_TRANSACTIONS,
     onDurable: (position) => acknowledged.push(position),
   });
   feed.start();
@@ -170,7 +211,6 @@ Deno.test("ReplicaFeed tells a lost node how much is committed only when it is b
     connected: () => isLost ? node.promise : null,
     probe: () => Promise.resolve({ end: 1, durable: 1 }),
     committed: () => committed,
-    transactions: () => NO_TRANSACTIONS,
     send: (streamed, onAnswer) => {
       told.push(streamed.committed);
       const answer = isLost ? "failed" as const : { end: 1, durable: 1 };
@@ -202,7 +242,7 @@ Deno.test("ReplicaFeed sends one append at a time to a full disk, and all once t
   let end = 0;
   let isFull = true;
   const counts: number[] = [];
-  const feed = new ReplicaFeed({
+  const feed = feedOf({
     log: { endPosition: 20 } as Log,
     tail,
     clock,
@@ -217,7 +257,6 @@ Deno.test("ReplicaFeed sends one append at a time to a full disk, and all once t
       queueMicrotask(() => onAnswer(answer));
     },
     committed: () => 0,
-    transactions: () => NO_TRANSACTIONS,
     onDurable: () => {},
   });
   feed.start();
@@ -248,7 +287,7 @@ Deno.test("ReplicaFeed has only so much on its way to a node, however many segme
     for (let position = 0; position < 5; position++) tail.append(position, batch);
     const read = (firstPosition: number) =>
       Promise.resolve({ ...batch, firstPosition, firstOffset: 0, isContinued: false });
-    return new ReplicaFeed({
+    return feedOf({
       log: { endPosition: 5, read } as unknown as Log,
       ...{ tail, clock, turn, window },
       connected: () => null,
@@ -263,7 +302,6 @@ Deno.test("ReplicaFeed has only so much on its way to a node, however many segme
         });
       },
       committed: () => 0,
-      transactions: () => NO_TRANSACTIONS,
       onDurable: () => {},
     });
   });

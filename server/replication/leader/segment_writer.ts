@@ -26,8 +26,9 @@ import {
   SegmentClosedError,
   withLimit,
 } from "../../common/mod.ts";
-import type { ValueBatches } from "../../messages/mod.ts";
-import { type AppendEnd, CommitTracker } from "./commit_tracker.ts";
+import type { ValueBatches, Values } from "../../messages/mod.ts";
+import { AcceptedAppend } from "./accepted_append.ts";
+import { CommitTracker, type SegmentPoint } from "./commit_tracker.ts";
 import {
   type Control,
   decodeControl,
@@ -35,6 +36,7 @@ import {
   encodeTable,
   type ProducerTable,
   type SegmentEmitter,
+  type TransactionSummary,
 } from "../segment/mod.ts";
 import type { SegmentContext } from "./open_segment.ts";
 import type { ReplicaStreams } from "./replica_feed.ts";
@@ -70,15 +72,18 @@ export type WriterContext =
     | "leases"
     | "meter"
     | "nodeId"
+    | "onReadable"
     | "room"
     | "store"
   >
-  & { /** Absent in tests without timestamps. */ values?: ValueBatches };
+  & { /** Absent in tests that append packed records without timestamps. */ values?: ValueBatches };
 
 /** What a writer is made from. */
 export interface SegmentWriterParts {
-  /** For messages: `partition/number`. */
-  name: string;
+  partition: string;
+  /** The segment's number, and the offset of its first entry in the partition. */
+  number: number;
+  baseOffset: number;
   replicas: readonly number[];
   /** This node's replica. Everything in it is committed when the writer is made. */
   log: Log;
@@ -89,10 +94,8 @@ export interface SegmentWriterParts {
   limits: { entries: number; bytes: number };
   /** To the other replicas. */
   streams: Pick<ReplicaStreams, "append" | "wake">;
-  /** Called for each append. */
+  /** Called for the first append, and for the first one after {@link SegmentWriter.noteIdle}. */
   onBusy: () => void;
-  /** More entries of the segment can be read here: this many in all (see `readableOffset`). */
-  onReadable: (offset: number) => void;
   /** Called once, when the writer has closed the segment: it is full, or a disk doesn't answer. */
   onClosed: () => void;
   /** Called once, when the writer has abandoned the segment: a recovery must seal it. */
@@ -106,101 +109,57 @@ export interface SegmentEnd {
   position: number;
 }
 
-/** An append that is on its way to the disks of this node and others. It waits for this node's log. */
-class AcceptedAppend implements AppendWaiter, AppendEnd<AcceptedAppend> {
-  readonly entries: number;
-  /** It has messages, and not only the marker of a transaction. A full disk takes all others. */
-  readonly hasMessages: boolean;
-  readonly lengthBytes: number;
-  readonly firstOffset: number;
-  readonly acceptedMs: number;
-  /** `null`: it was answered. ⛔ An open segment keeps its last append, and would keep the client of it. */
-  #caller: AppendWaiter | null;
-  /** Who else waits for it. */
-  others: AppendWaiter[] | null = null;
-  readonly #writer: SegmentWriter;
-  /** -1: the log has taken nothing. */
-  position = -1;
-  offset = 0;
-  bytes = 0;
-  control: Control;
-  /** When too few replicas have confirmed it, after this node's own disk has it. Infinity until then, and later. */
-  deadlineMs = Infinity;
-  next: AcceptedAppend | null = null;
-
-  constructor(
-    writer: SegmentWriter,
-    { bytes, entryCount }: RecordBatch,
-    { acceptedMs, caller, control, hasMessages }: {
-      acceptedMs: number;
-      hasMessages: boolean;
-      caller: AppendWaiter;
-      control: Control;
-    },
-  ) {
-    this.#writer = writer;
-    this.entries = entryCount;
-    this.hasMessages = hasMessages;
-    this.lengthBytes = bytes.length;
-    this.firstOffset = writer.log.endOffset;
-    this.acceptedMs = acceptedMs;
-    this.#caller = caller;
-    this.control = control;
-  }
-
-  /** Only the first answer counts. */
-  answer(): void {
-    this.#caller?.resolve(this.firstOffset);
-    this.others?.forEach((other) => other.resolve(this.firstOffset));
-    this.#caller = this.others = null;
-  }
-
-  refuse(error: unknown): void {
-    this.#caller?.reject(error);
-    this.others?.forEach((other) => other.reject(error));
-    this.#caller = this.others = null;
-  }
-
-  resolve(): void {
-    this.#writer.onWritten(this);
-  }
-
-  reject(error: Error): void {
-    this.#writer.onNotWritten(this, error);
-  }
-}
-
-/** Appends in order, and knows what is committed. Once closed, it stays closed. */
+/**
+ * Appends in order, and knows what is committed. Once closed, it stays closed.
+ *
+ * With thousands of partitions it is in no cache. So it has its own copy of the parts that each append needs.
+ */
 export class SegmentWriter {
   readonly log: Log;
+  readonly number: number;
+  readonly baseOffset: number;
+  readonly #partition: string;
   readonly #context: WriterContext;
-  readonly #parts: SegmentWriterParts;
   readonly #tracker: CommitTracker<AcceptedAppend>;
+  /** `null`: there are no other replicas. */
+  readonly #streams: SegmentWriterParts["streams"] | null;
+  readonly #entriesMax: number;
+  readonly #bytesMax: number;
+  readonly #emit: SegmentEmitter;
+  #isBusy = false;
   #isClosed = false;
   /** What appends are told once the segment is abandoned. The error is made when one needs it: thousands end at once. */
   #abandoned: string | null = null;
+  /** Appends that are on their way to this node's disk. */
+  #inFlight = 0;
+  /** When the disk began to refuse appends because it is full. */
+  #fullSinceMs: number | null = null;
+  /** The log's end after the last append. If it is smaller now, the log has taken records back. */
+  #endPosition: number;
+  #takenBack = 0;
+  #timestampMsMax = -Infinity;
+  #closing: { resolve: () => void; reject: (error: Error) => void }[] | null = null;
+  readonly #parts: SegmentWriterParts;
   /** See {@link isCutShort}. */
   #isCutShort = false;
   /** Once it is abandoned: since when nothing was committed and written here, or when it was abandoned. */
   #waitingSinceMs = 0;
   /** Ends the waits for a store that has too much to write. Those of an abandoned writer stay here until it has room. */
   #storeWaits: Set<() => void> | null = null;
-  /** Appends that are on their way to this node's disk. */
-  #inFlight = 0;
   /** Where progress stopped while records were waiting, and when that was noticed. */
   #stalled: { position: number; sinceMs: number } | null = null;
-  /** When the disk began to refuse appends because it is full. */
-  #fullSinceMs: number | null = null;
-  /** The log's end after the last append. If it is smaller now, the log has taken records back. */
-  #endPosition: number;
-  #takenBack = 0;
-  #timestampMsMax: number;
-  #closing: { resolve: () => void; reject: (error: Error) => void }[] = [];
 
   constructor(context: WriterContext, parts: SegmentWriterParts) {
     this.log = parts.log;
     this.#context = context;
     this.#parts = parts;
+    this.number = parts.number;
+    this.baseOffset = parts.baseOffset;
+    this.#partition = parts.partition;
+    this.#streams = parts.replicas.length === 1 ? null : parts.streams;
+    this.#entriesMax = parts.limits.entries;
+    this.#bytesMax = parts.limits.bytes;
+    this.#emit = parts.emit;
     this.#endPosition = parts.log.endPosition;
     this.#timestampMsMax = parts.timestampMsMax ?? -1;
     this.#tracker = new CommitTracker<AcceptedAppend>(parts.replicas, {
@@ -208,16 +167,32 @@ export class SegmentWriter {
       offset: parts.log.endOffset,
       bytes: parts.log.payloadBytes,
       control: parts.control,
-      next: null,
     });
+  }
+
+  /** For messages. */
+  get #name(): string {
+    return `${this.#partition}/${this.number}`;
+  }
+
+  get #isAlone(): boolean {
+    return this.#streams === null;
   }
 
   /**
    * The end of what is committed: records, entries, and payload bytes, control records included. ⛔ Readers
    * take what is undecided from here, too: an end that is only appended may be lost.
    */
-  get committed(): Readonly<Pick<AcceptedAppend, "bytes" | "control" | "offset" | "position">> {
+  get committed(): Readonly<SegmentPoint> {
     return this.#tracker.committed;
+  }
+
+  /** Two parts of that, for each message to a replica. */
+  get committedOffset(): number {
+    return this.#tracker.committedOffset;
+  }
+  get committedTransactions(): TransactionSummary {
+    return this.#tracker.committedTransactions;
   }
 
   /**
@@ -225,12 +200,12 @@ export class SegmentWriter {
    * other replicas is sometimes faster than this node's disk.
    */
   get readableOffset(): number {
-    return this.#tracker.done.offset;
+    return this.#tracker.doneOffset;
   }
 
   /** Everything accepted is committed, and written to this node's own log. */
   get isAtRest(): boolean {
-    return this.#tracker.done.position === this.log.endPosition;
+    return this.#tracker.donePosition === this.log.endPosition;
   }
 
   /**
@@ -292,8 +267,7 @@ export class SegmentWriter {
   }
 
   get isFull(): boolean {
-    const { entries, bytes } = this.#parts.limits;
-    return this.log.endOffset >= entries || this.log.payloadBytes >= bytes;
+    return this.log.endOffset >= this.#entriesMax || this.log.payloadBytes >= this.#bytesMax;
   }
 
   /**
@@ -320,7 +294,7 @@ export class SegmentWriter {
    * As for a promise, only the first answer counts, and more may follow. ⛔ The writer is in the middle of its work: the
    * caller may neither throw nor call it.
    */
-  appendFor(caller: AppendWaiter, batch: RecordBatch): void {
+  appendFor(caller: AppendWaiter, batch: RecordBatch | Values): void {
     const timestampMsMax = this.#timestampMsMax;
     try {
       this.mustAccept();
@@ -341,9 +315,9 @@ export class SegmentWriter {
   }
 
   /** @param nowMs By the clock. */
-  #withTime(entries: RecordBatch, nowMs: number): RecordBatch {
+  #withTime(entries: RecordBatch | Values, nowMs: number): RecordBatch {
     const { values } = this.#context;
-    if (values === undefined) return entries;
+    if (values === undefined) return entries as RecordBatch;
     const dateMs = values.dateMs(nowMs);
     return values.pack(entries, dateMs, this.noteTimestamp(dateMs));
   }
@@ -391,8 +365,7 @@ export class SegmentWriter {
    * copies it to full disks, with space from their reserve.
    */
   mustHaveRoomFor(lengthBytes: number): void {
-    const isAlone = this.#parts.replicas.length === 1;
-    if (isAlone || this.#context.room.mayFit(lengthBytes) || !this.isFullEverywhere) return;
+    if (this.#isAlone || this.#context.room.mayFit(lengthBytes) || !this.isFullEverywhere) return;
     throw new DiskFullError(
       "Too few nodes have room on their disks. Nothing was appended; make room and try again.",
     );
@@ -412,13 +385,13 @@ export class SegmentWriter {
       wake();
     });
     if (await withLimit(clock, SILENT_DISK_MS, over)) return;
-    if (this.#parts.replicas.length === 1) throw new NotLeaderError(SILENT_DISK);
+    if (this.#isAlone) throw new NotLeaderError(SILENT_DISK);
     this.abandon(SILENT_DISK);
   }
 
   /** What the last control record says that can be part of the sealed segment. */
   get control(): Control {
-    return (this.#isCutShort ? this.#tracker.committed : this.#tracker.last).control;
+    return this.#isCutShort ? this.#tracker.committed.control : this.#tracker.lastControl;
   }
 
   /** Appends a move of the shared cursor. A full segment still takes it while it is open. */
@@ -479,7 +452,7 @@ export class SegmentWriter {
     this.noteTakenBack();
     if (this.isAtRest) return;
     if (this.#abandoned) throw new OutcomeUnknownError(this.#abandoned);
-    const last = this.#tracker.last as AcceptedAppend;
+    const last = this.#tracker.last!;
     const waiter = Promise.withResolvers<number>();
     (last.others ??= []).push(waiter);
     await waiter.promise;
@@ -495,7 +468,7 @@ export class SegmentWriter {
   noteTakenBack(): number {
     const { endPosition } = this.log;
     if (endPosition !== this.#endPosition) {
-      if (this.#parts.replicas.length > 1) {
+      if (!this.#isAlone) {
         this.abandon("this node's disk failed an append");
         this.mustAccept();
       }
@@ -509,11 +482,11 @@ export class SegmentWriter {
   /** @throws {NotLeaderError | SegmentClosedError} if nothing may be appended here now. */
   mustAccept(): void {
     if (this.#isClosed) {
-      throw new SegmentClosedError(`${this.#parts.name} is closed: the next segment takes appends`);
+      throw new SegmentClosedError(`${this.#name} is closed: the next segment takes appends`);
     }
     if (!this.#context.leases.isValid) {
       throw new NotLeaderError(
-        `node ${this.#context.nodeId} holds no lease for ${this.#parts.name}: ` +
+        `node ${this.#context.nodeId} holds no lease for ${this.#name}: ` +
           `it has not heard from a majority recently`,
       );
     }
@@ -530,6 +503,11 @@ export class SegmentWriter {
     this.#maybeClosed();
   }
 
+  /** Nobody calls {@link expire} any more, until `onBusy` is called again. */
+  noteIdle(): void {
+    this.#isBusy = false;
+  }
+
   /**
    * Ends appends that have waited too long for a majority or a disk. Abandons the segment if nothing is committed for
    * long.
@@ -538,10 +516,10 @@ export class SegmentWriter {
     this.#maybeAbandon(nowMs);
     const late = () =>
       new OutcomeUnknownError(
-        `too few replicas of ${this.#parts.name} confirmed it within ${REQUEST_TIMEOUT_MS} ms ` +
+        `too few replicas of ${this.#name} confirmed it within ${REQUEST_TIMEOUT_MS} ms ` +
           `(nodes ${this.#parts.replicas.join(", ")}): it may or may not be kept`,
       );
-    for (let { next } = this.#tracker.done; next !== null; next = next.next) {
+    for (let next = this.#tracker.waiting; next !== null; next = next.next) {
       if (next.deadlineMs > nowMs) continue;
       next.deadlineMs = Infinity; // it may still be committed
       next.refuse(late());
@@ -555,10 +533,10 @@ export class SegmentWriter {
    * @throws {OutcomeUnknownError} if the segment is abandoned meanwhile.
    */
   close(): Promise<void> {
-    if (!this.#isClosed) this.#parts.emit?.({ kind: "close" });
+    if (!this.#isClosed) this.#emit?.({ kind: "close" });
     this.#isClosed = true;
     return new Promise((resolve, reject) => {
-      this.#closing.push({ resolve, reject });
+      (this.#closing ??= []).push({ resolve, reject });
       this.#maybeClosed();
     });
   }
@@ -571,24 +549,24 @@ export class SegmentWriter {
    */
   abandon(reason: string, end: SegmentEnd | null = null): void {
     if (this.#abandoned) return;
-    this.#parts.emit?.({ kind: "abandon" });
+    this.#emit?.({ kind: "abandon" });
     this.#isClosed = true;
     this.#waitingSinceMs = reason === SILENT_DISK
       ? -Infinity
       : this.#stalled?.sinceMs ?? this.#context.coarseClock.nowMs();
     this.#abandoned =
-      `${this.#parts.name} was taken from its leader (${reason}): it may or may not be kept`;
+      `${this.#name} was taken from its leader (${reason}): it may or may not be kept`;
     this.#tracker.finish();
     let cutOff: Error | undefined, unknown: Error | undefined;
     // The disk may never answer, and these appends wait for it even if a majority of others has them.
-    for (let { next } = this.#tracker.done; next !== null; next = next.next) {
+    for (let next = this.#tracker.waiting; next !== null; next = next.next) {
       if (end !== null && isBehind(next, end)) {
         next.refuse(
           cutOff ??= new SegmentClosedError(
-            `${this.#parts.name} was sealed before it: nothing was appended`,
+            `${this.#name} was sealed before it: nothing was appended`,
           ),
         );
-      } else if (end !== null && next.position <= this.#tracker.committed.position) {
+      } else if (end !== null && next.position <= this.#tracker.committedPosition) {
         next.answer();
       } else next.refuse(unknown ??= new OutcomeUnknownError(this.#abandoned));
     }
@@ -598,15 +576,14 @@ export class SegmentWriter {
   }
 
   #maybeAbandon(nowMs: number): void {
-    const { committed, done } = this.#tracker;
-    const { position } = done;
+    const { committedPosition, donePosition: position } = this.#tracker;
     if (position === this.log.endPosition) {
       this.#stalled = null;
     } else if (this.#stalled?.position !== position) {
       this.#stalled = { position, sinceMs: nowMs };
     } else {
-      const isAlone = this.#parts.replicas.length === 1;
-      const isOwnDisk = isAlone || position < committed.position;
+      const isAlone = this.#isAlone;
+      const isOwnDisk = isAlone || position < committedPosition;
       const stalledMs = nowMs - this.#stalled.sinceMs;
       const mayCutShort = !isAlone && !this.#isCutShort && this.#context.leases.isValid;
       if (stalledMs >= STALLED_MS && mayCutShort) {
@@ -620,7 +597,7 @@ export class SegmentWriter {
       // No other node can take over. The writer continues when the disk does, but the appends have waited long enough.
       this.#stalled = null;
       const error = new OutcomeUnknownError(`${SILENT_DISK}: it may or may not be kept`);
-      for (let { next } = done; next !== null; next = next.next) next.refuse(error);
+      for (let next = this.#tracker.waiting; next !== null; next = next.next) next.refuse(error);
     }
   }
 
@@ -641,7 +618,7 @@ export class SegmentWriter {
    * of that length.
    */
   #noteStalled(): void {
-    const first = this.#tracker.done.next;
+    const first = this.#tracker.waiting;
     if (first && this.isFullEverywhere) {
       this.#context.room.refusedElsewhere(first.lengthBytes);
     }
@@ -649,16 +626,19 @@ export class SegmentWriter {
 
   /** @param nowMs By the clock; `null`: it wasn't read yet. */
   #acknowledge(replica: number, position: number, nowMs: number | null): void {
-    const { committed: before, done: { offset: readable } } = this.#tracker;
-    this.#tracker.acknowledge(replica, position);
-    const { committed } = this.#tracker;
-    if (committed === before && replica !== this.#context.nodeId) return;
-    if (committed !== before) this.#parts.emit?.({ kind: "commit", length: committed.position });
-    for (let done = this.#tracker.takeDone(); done !== null; done = this.#tracker.takeDone()) {
+    const tracker = this.#tracker;
+    const { committedPosition: before, committedTransactions, doneOffset: readable } = tracker;
+    tracker.acknowledge(replica, position);
+    const length = tracker.committedPosition;
+    if (length === before && replica !== this.#context.nodeId) return;
+    if (length !== before) this.#emit?.({ kind: "commit", length });
+    for (let done = tracker.takeDone(); done !== null; done = tracker.takeDone()) {
       this.#answer(done, nowMs ??= this.#context.coarseClock.nowMs());
     }
-    const mayBeDecided = committed.control.transactions !== before.control.transactions;
-    if (this.readableOffset > readable || mayBeDecided) this.#parts.onReadable(this.readableOffset);
+    const { committedOffset, committedTransactions: transactions, doneOffset } = tracker;
+    if (doneOffset === readable && transactions === committedTransactions) return;
+    const stableEnd = transactions.undecidedFrom ?? this.baseOffset + committedOffset;
+    this.#context.onReadable(this.#partition, this.baseOffset + doneOffset, stableEnd);
   }
 
   /** @param control What it says, if it begins with a control record. */
@@ -675,7 +655,8 @@ export class SegmentWriter {
       acceptedMs,
       caller,
       hasMessages: control === undefined ? batch.entryCount > 0 : hasMessages(batch),
-      control: control ?? this.#tracker.last.control,
+      control: control ?? this.#tracker.lastControl,
+      firstOffset: log.endOffset,
     });
     log.appendFor(append, batch);
     // The log has refused the batch (the store has failed, or the batch is too large). The append will hear why.
@@ -685,9 +666,10 @@ export class SegmentWriter {
     append.bytes = log.payloadBytes;
     if (append.hasMessages) this.#fullSinceMs = null;
     this.#tracker.appended(append);
-    this.#parts.emit?.({ kind: "append", position, batch });
-    this.#parts.onBusy();
-    this.#parts.streams.append(position, batch);
+    this.#emit?.({ kind: "append", position, batch });
+    if (!this.#isBusy) this.#parts.onBusy();
+    this.#isBusy = true;
+    this.#streams?.append(position, batch);
     this.#inFlight++;
   }
 
@@ -702,9 +684,9 @@ export class SegmentWriter {
     this.#tracker.written(append);
     const nowMs = this.#context.coarseClock.nowMs();
     append.deadlineMs = nowMs + REQUEST_TIMEOUT_MS;
-    this.#parts.emit?.({ kind: "acknowledge", length: position });
+    this.#emit?.({ kind: "acknowledge", length: position });
     this.#acknowledge(this.#context.nodeId, position, nowMs);
-    this.#parts.streams.wake();
+    this.#streams?.wake();
     this.#maybeClosed();
   }
 
@@ -715,9 +697,9 @@ export class SegmentWriter {
       return append.refuse(error);
     }
     this.#inFlight--;
-    this.#parts.emit?.({ kind: "takeBack", length: this.log.endPosition });
+    this.#emit?.({ kind: "takeBack", length: this.log.endPosition });
     if (error instanceof DiskFullError) this.#context.room.refused(append.lengthBytes);
-    if (this.#parts.replicas.length === 1) {
+    if (this.#isAlone) {
       this.noteTakenBack();
       append.refuse(asOutcome(error));
     } else {
@@ -747,7 +729,7 @@ export class SegmentWriter {
     const { coarseClock, room } = this.#context;
     const nowMs = coarseClock.nowMs();
     this.#fullSinceMs ??= nowMs;
-    const isOnly = this.#parts.replicas.length === 1;
+    const isOnly = this.#isAlone;
     if (!isOnly && nowMs - this.#fullSinceMs < DISK_FULL_GRACE_MS) return;
     room.refused(lengthBytes);
     if (!isOnly && !this.isFullEverywhere) this.abandon("this node's disk is full");
@@ -755,13 +737,13 @@ export class SegmentWriter {
 
   #closeNow(): void {
     if (this.#isClosed) return;
-    this.#parts.emit?.({ kind: "close" });
+    this.#emit?.({ kind: "close" });
     this.#isClosed = true;
     this.#parts.onClosed();
   }
 
   #maybeClosed(): void {
-    if (this.#closing.length === 0) return;
+    if (this.#closing === null) return;
     const abandoned = this.#abandoned;
     if (abandoned) {
       for (const { reject } of this.#closing.splice(0)) {

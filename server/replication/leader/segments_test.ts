@@ -214,10 +214,10 @@ Deno.test("Segments tells each replica once how much is committed, also after th
   const lone = await Lone.start({
     ...NO_LINK,
     connected: () => null,
-    send: (_node, { partition }, { batch, committed, position }, onAnswer) => {
+    send: (_node, { partition }, { batch, committed, position }, listener) => {
       told.set(partition, [...told.get(partition) ?? [], committed]);
       const end = position + batch.count;
-      queueMicrotask(() => onAnswer({ end, durable: end }));
+      queueMicrotask(() => listener.onAnswer({ end, durable: end }));
     },
   });
   const { clock, segments } = lone;

@@ -5,9 +5,10 @@
  */
 
 import type { ResponseWriter } from "../../../client/wire/mod.ts";
-import { RECORD_HEADER_BYTES, type RecordBatch, RecordBatchBuilder } from "../../../storage/mod.ts";
+import { RECORD_HEADER_BYTES, RecordBatchBuilder } from "../../../storage/mod.ts";
 import type { Broker } from "../../broker/mod.ts";
 import { wireMessage } from "../../common/mod.ts";
+import type { ValueSink } from "../../messages/mod.ts";
 import type { ValueAppend } from "../../partitions/mod.ts";
 
 /** Appends values. */
@@ -16,56 +17,70 @@ export type Appender = Pick<Broker, "append" | "appendNow">;
 /** Bound for what is appended together, bytes. It must fit into one message to another node. */
 const BYTES_MAX = 4 * 1024 * 1024;
 
-/** One request. Its values stay in the read buffer: `bytes[start, end)`. */
-interface ValueRequest {
-  readonly append: PartitionValues;
-  readonly bytes: Uint8Array;
-  readonly start: number;
-  readonly end: number;
-  /** Number of packed entries; 0: it is the payload of a `PUT`. */
-  readonly count: number;
-}
-
 /**
- * All values for one partition. ⛔ They are one append. Several would change their order: short ones join others that are
- * before a long one, and when a segment ends, each finds the next one by itself.
+ * One request. Its values stay in the read buffer. The first one for a partition stands for all of them. ⛔ They are one
+ * append. Several would change their order: short ones join others that are before a long one, and when a segment ends, each
+ * finds the next one by itself.
  */
-class PartitionValues implements ValueAppend {
-  readonly requests: ValueRequest[] = [];
-  lengthBytes = 0;
+class ValueRequest implements ValueAppend {
+  /** The first request for its partition, and the next one. */
+  first: ValueRequest = this;
+  next: ValueRequest | null = null;
+  // These count for the first one.
+  last: ValueRequest = this;
+  count: number;
+  lengthBytes: number;
   /** The offset of the first value without a response, or why there is none. */
-  outcome: { offset: number } | { error: unknown } | null = null;
-  onOutcome = (): void => {};
+  outcome: number | { error: unknown } = 0;
 
-  get packed(): RecordBatch | null {
-    const { bytes, count, end, start } = this.requests[0]!;
-    if (this.requests.length > 1 || count === 0) return null;
-    return { bytes: bytes.subarray(start, end), count, entryCount: count };
+  /** @param entries The number of packed entries in `bytes[start, end)`; 0: that is the payload of a `PUT`. */
+  constructor(
+    readonly owner: ValueAppends,
+    readonly partition: string,
+    readonly bytes: Uint8Array,
+    readonly start: number,
+    readonly end: number,
+    readonly entries: number,
+  ) {
+    this.count = entries || 1;
+    this.lengthBytes = end - start + RECORD_HEADER_BYTES;
   }
 
-  addTo(records: RecordBatchBuilder): void {
-    for (const { bytes, count, end, start } of this.requests) {
-      if (count === 0) records.add(bytes, start, end);
-      else records.addPacked(bytes, start, end, count);
+  add(request: ValueRequest): void {
+    request.first = this;
+    this.last = this.last.next = request;
+    this.count += request.count;
+    this.lengthBytes += request.lengthBytes;
+  }
+
+  addTo(sink: ValueSink): void {
+    for (let request: ValueRequest | null = this.first; request !== null; request = request.next) {
+      const { bytes, end, entries, start } = request;
+      if (entries === 0) sink.add(bytes, start, end);
+      else sink.addPacked(bytes, start, end, entries);
     }
   }
 
   resolve(firstOffset: number): void {
-    this.outcome = { offset: firstOffset };
-    this.onOutcome();
+    this.outcome = firstOffset;
+    this.owner.onOutcome();
   }
 
   reject(error: unknown): void {
     this.outcome = { error };
-    this.onOutcome();
+    this.owner.onOutcome();
   }
 }
 
-/** One per connection. */
+/** One per connection. Its calls of {@link finish} don't overlap. */
 export class ValueAppends {
   #requests: ValueRequest[] = [];
-  #appends: Map<string, PartitionValues> = new Map();
+  /** The first request for each partition. */
+  #firsts: Map<string, ValueRequest> = new Map();
   #bytes = 0;
+  /** Appends without an answer, and what is called after the last one. */
+  #waiting = 0;
+  #onAnswered = (): void => {};
 
   get isEmpty(): boolean {
     return this.#requests.length === 0;
@@ -81,52 +96,60 @@ export class ValueAppends {
    * not change until `finish` has resolved.
    */
   add(partition: string, bytes: Uint8Array, start: number, end: number, count = 0): void {
-    const append = this.#appends.get(partition) ?? new PartitionValues();
-    if (append.requests.length === 0) this.#appends.set(partition, append);
-    const request = { append, bytes, start, end, count };
-    append.requests.push(request);
-    append.lengthBytes += end - start + RECORD_HEADER_BYTES;
+    const request = new ValueRequest(this, partition, bytes, start, end, count);
+    const first = this.#firsts.get(partition);
+    if (first === undefined) this.#firsts.set(partition, request);
+    else first.add(request);
     this.#requests.push(request);
     this.#bytes += end - start;
   }
 
   /** Appends all values, and writes one response per request. */
   async finish(appender: Appender, responses: { readonly writer: ResponseWriter }): Promise<void> {
-    const requests = this.#requests, appends = this.#appends;
-    this.#requests = [];
-    this.#appends = new Map();
-    this.#bytes = 0;
+    const requests = this.#requests;
+    await this.#appendAll(appender);
+    respond(requests, responses.writer);
+  }
+
+  #appendAll(appender: Appender): Promise<void> {
+    const requests = this.#requests;
     const answered = Promise.withResolvers<void>();
-    let waiting = appends.size;
-    const onOutcome = () => {
-      if (--waiting === 0) answered.resolve();
-    };
-    for (const [partition, append] of appends) {
-      append.onOutcome = onOutcome;
-      if (appender.appendNow(partition, append)) continue;
-      appender.append(partition, packedOf(append)).then(
-        (firstOffset) => append.resolve(firstOffset),
-        (error) => append.reject(error),
-      );
+    this.#onAnswered = answered.resolve;
+    this.#waiting = this.#firsts.size;
+    this.#requests = [];
+    this.#firsts = new Map();
+    this.#bytes = 0;
+    for (const request of requests) {
+      if (request.first !== request || appender.appendNow(request.partition, request)) continue;
+      appendLater(appender, request);
     }
-    await answered.promise;
-    const { writer } = responses;
-    for (const { append, count } of requests) {
-      const outcome = append.outcome!;
-      if ("error" in outcome) {
-        writer.error(wireMessage(outcome.error));
-        continue;
-      }
-      if (count === 0) writer.ok();
-      else writer.okText(`${outcome.offset}`);
-      outcome.offset += count || 1;
-    }
+    return answered.promise;
+  }
+
+  /** For its requests. */
+  onOutcome(): void {
+    if (--this.#waiting === 0) this.#onAnswered();
   }
 }
 
-function packedOf(append: PartitionValues): RecordBatch {
-  if (append.packed !== null) return append.packed;
-  const records = new RecordBatchBuilder();
-  append.addTo(records);
-  return records;
+function appendLater(appender: Appender, request: ValueRequest): void {
+  const records = new RecordBatchBuilder(request.lengthBytes);
+  request.addTo(records);
+  appender.append(request.partition, records).then(
+    (firstOffset) => request.resolve(firstOffset),
+    (error) => request.reject(error),
+  );
+}
+
+function respond(requests: readonly ValueRequest[], writer: ResponseWriter): void {
+  for (const { entries, first } of requests) {
+    const { outcome } = first;
+    if (typeof outcome !== "number") {
+      writer.error(wireMessage(outcome.error));
+      continue;
+    }
+    if (entries === 0) writer.ok();
+    else writer.okText(`${outcome}`);
+    first.outcome = outcome + (entries || 1);
+  }
 }

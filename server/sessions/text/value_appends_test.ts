@@ -41,7 +41,7 @@ class FakeAppender implements Appender {
     const records = new RecordBatchBuilder();
     append.addTo(records);
     assert.ok(records.lengthBytes <= append.lengthBytes);
-    if (append.packed !== null) assert.deepEqual(append.packed.bytes, records.bytes);
+    assert.equal(append.count, records.count);
     this.append(topic, records).then(
       (offset) => append.resolve(offset),
       (error) => append.reject(error),

@@ -81,7 +81,12 @@ export class Holder {
   }
 
   append(position: number, ...entries: string[]): Promise<ReplicateAnswer> {
-    return this.replicas.append(LEADER, target, placed(position, ...entries));
+    return this.stream(LEADER, target, placed(position, ...entries));
+  }
+
+  /** The answer to a message of any node. */
+  stream(from: number, to: typeof target, streamed: StreamedBatch): Promise<ReplicateAnswer> {
+    return new Promise((onAnswer) => this.replicas.append(from, to, streamed, { onAnswer }));
   }
 }
 

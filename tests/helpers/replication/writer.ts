@@ -53,6 +53,7 @@ export async function openWriter(
   const context = {
     ...values,
     nodeId: 1,
+    onReadable: () => {},
     store,
     leases: { isValid: true } as Leases,
     endQuestions: { ask: () => ANSWERED },
@@ -72,12 +73,13 @@ export async function openWriter(
   };
   const open = (control: Control) =>
     new SegmentWriter(context, {
-      name: "t/1",
+      partition: "t",
+      number: 1,
+      baseOffset: 0,
       replicas,
       log,
       control,
       limits: { entries: entriesMax, bytes: 1e9 },
-      onReadable: () => {},
       streams: { append: () => {}, wake: () => {} },
       onBusy: () => {},
       onClosed: () => {},

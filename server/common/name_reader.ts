@@ -1,0 +1,39 @@
+/**
+ * Reads lists that nodes send each other for thousands of partitions.
+ *
+ * @module
+ */
+
+import type { TopicNames } from "../../client/wire/mod.ts";
+import { ByteReader, MalformedError } from "../../world/mod.ts";
+
+/** More than any partition's name has. */
+const NAME_BYTES_MAX = 512;
+
+/** Makes no new string for a partition's name, and no view for bytes. */
+export class NameReader extends ByteReader {
+  readonly #names: TopicNames;
+
+  constructor(bytes: Uint8Array, names: TopicNames) {
+    super(bytes);
+    this.#names = names;
+  }
+
+  /** Where the next byte is. */
+  get at(): number {
+    return this.place;
+  }
+
+  /** A string, which is ASCII. */
+  name(): string {
+    const length = this.u32();
+    if (length > NAME_BYTES_MAX) throw new MalformedError(`No name has ${length} bytes.`);
+    const start = this.take(length);
+    return this.#names.intern(this.source, start, start + length);
+  }
+
+  /** Passes bytes with their length. */
+  skipBytes(): void {
+    this.take(this.u32());
+  }
+}

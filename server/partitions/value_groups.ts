@@ -1,0 +1,181 @@
+/**
+ * Appends the values of text clients. What arrives for a partition in one turn of the event loop is one append, as in
+ * `appends.ts`.
+ *
+ * With thousands of partitions each message is an append of its own. So the usual way has no promise, and looks a partition up
+ * once: a writer of this node takes the values from where the client has them, or they join one list for their leader's node
+ * (`forwarded_values.ts`). Whatever has to wait or to be tried again goes the way of {@link appendTo}.
+ *
+ * @module
+ */
+
+import { type AppendWaiter, RecordBatchBuilder } from "../../storage/mod.ts";
+import type { Values, ValueSink } from "../messages/mod.ts";
+import { appendTo, COPIED_BYTES_MAX, GROUP_BYTES_MAX } from "./appends.ts";
+import { ForwardedValues } from "./forwarded_values.ts";
+import { type Lane, Lanes } from "./lanes.ts";
+import { isNotLeading, type Routes } from "./routes.ts";
+
+/**
+ * Values of one client, which waits for them without a promise. They must not change before it has the answer: the offset
+ * of the first one, or why none is appended. `addTo` is called soon, and again for each further attempt. ⛔ None of the
+ * methods may throw.
+ */
+export interface ValueAppend extends AppendWaiter, Values {
+  /** How many there are. */
+  readonly count: number;
+  /** At most so many. */
+  readonly lengthBytes: number;
+}
+
+/** One per node. */
+export class ValueGroups {
+  readonly forwarded: ForwardedValues;
+  readonly #lanes: Lanes;
+  readonly #routes: Routes;
+  /** What the next microtask appends. There may be thousands of partitions, so they share it. */
+  #turn: ValueGroup[] = [];
+  /** Groups with an answer that the next microtask passes on. */
+  #answered: ValueGroup[] = [];
+
+  constructor(routes: Routes) {
+    this.#routes = routes;
+    this.#lanes = new Lanes(routes);
+    this.forwarded = new ForwardedValues(routes, this.#lanes);
+  }
+
+  /** Appends values of a client, together with those of others. Returns false, and does nothing, for an unknown partition. */
+  append(partition: string, append: ValueAppend): boolean {
+    const lane = this.#lanes.get(partition);
+    if (lane === undefined) return false;
+    const turn = this.#turn;
+    const isLong = append.lengthBytes > COPIED_BYTES_MAX;
+    const known = isLong || lane.group >= turn.length ? undefined : turn[lane.group];
+    if (known?.lane === lane && known.lengthBytes + append.lengthBytes <= GROUP_BYTES_MAX) {
+      known.add(append);
+      return true;
+    }
+    if (!isLong) lane.group = turn.length;
+    if (turn.push(new ValueGroup(this, lane, append)) === 1) queueMicrotask(this.#appendTurn);
+    return true;
+  }
+
+  readonly #appendTurn = (): void => {
+    const groups = this.#turn;
+    this.#turn = [];
+    for (const group of groups) {
+      // Whatever is wrong with one partition, the others wait for the same microtask.
+      try {
+        this.#append(group);
+      } catch (error) {
+        group.refuse(error);
+      }
+    }
+    this.forwarded.send();
+  };
+
+  #append(group: ValueGroup): void {
+    const lane = this.#lanes.renewed(group.lane);
+    if (lane === undefined || lane.isCompacted) return this.#appendLater(group);
+    group.lane = lane;
+    const writer = this.#lanes.writerOf(lane);
+    if (writer !== null) {
+      group.baseOffset = writer.baseOffset;
+      writer.appendFor(group, group);
+    } else if (!this.forwarded.add(lane, group)) this.#appendLater(group);
+  }
+
+  #appendLater(group: ValueGroup): void {
+    const records = new RecordBatchBuilder(group.lengthBytes);
+    group.addTo(records);
+    appendTo(this.#routes, group.lane.partition, records).then(
+      ([firstOffset]) => group.answer(firstOffset as number),
+      (error) => group.refuse(error),
+    );
+  }
+
+  /** For its groups. ⛔ They aren't answered at once: the writer that calls is in the middle of its work. */
+  onOutcome(group: ValueGroup): void {
+    if (this.#answered.push(group) === 1) queueMicrotask(this.#passOn);
+  }
+
+  readonly #passOn = (): void => {
+    const groups = this.#answered;
+    this.#answered = [];
+    const { hasUnavailable } = this.#routes;
+    for (const group of groups) {
+      const { outcome } = group;
+      if (typeof outcome === "number") {
+        if (hasUnavailable) this.#routes.succeeded(group.lane.segment);
+        group.answer(outcome);
+      } else if (isNotLeading(outcome)) this.#appendLater(group);
+      else group.refuse(outcome);
+    }
+  };
+}
+
+/** The values of one or more clients for a partition. They stay where their clients have them. */
+class ValueGroup implements ValueAppend {
+  lane: Lane;
+  count: number;
+  lengthBytes: number;
+  /** What must be added to the offset that it is told. */
+  baseOffset = 0;
+  /** The answer to its first attempt. */
+  outcome: unknown = null;
+  readonly #groups: ValueGroups;
+  readonly #first: ValueAppend;
+  #others: ValueAppend[] | null = null;
+
+  constructor(groups: ValueGroups, lane: Lane, first: ValueAppend) {
+    this.lane = lane;
+    this.count = first.count;
+    this.lengthBytes = first.lengthBytes;
+    this.#groups = groups;
+    this.#first = first;
+  }
+
+  add(append: ValueAppend): void {
+    (this.#others ??= []).push(append);
+    this.count += append.count;
+    this.lengthBytes += append.lengthBytes;
+  }
+
+  addTo(sink: ValueSink): void {
+    this.#first.addTo(sink);
+    if (this.#others === null) return;
+    for (const append of this.#others) append.addTo(sink);
+  }
+
+  resolve(firstOffset: number): void {
+    this.#end(this.baseOffset + firstOffset);
+  }
+
+  reject(error: unknown): void {
+    this.#end(error);
+  }
+
+  /** ⛔ Only the first answer counts. */
+  #end(outcome: unknown): void {
+    if (this.outcome !== null) return;
+    this.outcome = outcome;
+    this.#groups.onOutcome(this);
+  }
+
+  /** Tells each client where its values begin. One that is answered may have others at once, so it is asked before. */
+  answer(firstOffset: number): void {
+    let next = firstOffset + this.#first.count;
+    this.#first.resolve(firstOffset);
+    if (this.#others === null) return;
+    for (const append of this.#others) {
+      const offset = next;
+      next += append.count;
+      append.resolve(offset);
+    }
+  }
+
+  refuse(error: unknown): void {
+    this.#first.reject(error);
+    for (const append of this.#others ?? []) append.reject(error);
+  }
+}
