@@ -559,6 +559,10 @@ class WalLog extends LogState implements Log {
     this.#store = parts.store;
   }
 
+  override prefetch(): number {
+    return super.prefetch() + this.start.payload + Number(this.isVital);
+  }
+
   get startPosition(): number {
     return this.start.position;
   }

@@ -20,6 +20,7 @@ import { isTopicByte, partitionEnd, TOPIC_NAME_BYTES_MAX, TOPIC_NAME_RULE } from
 export type RequestKind = Command | "error";
 
 const SPACE = 0x20;
+const ZERO = 0x30;
 /** An error message quotes at most so many bytes of a request. */
 const QUOTED_BYTES_MAX = 40;
 
@@ -47,6 +48,9 @@ export class Request {
    */
   topicStart = 0;
   topicEnd = 0;
+  /** If it names a partition: its number, and where the topic's own name ends. Otherwise −1, and `topicEnd`. */
+  index = -1;
+  nameEnd = 0;
   /**
    * `bytes[payloadStart, payloadEnd)` is the payload of a `PUT`, the packed entries of an `APPEND`, the settings of a
    * `REGISTER`, or everything after the command and its topic (commands.ts).
@@ -132,7 +136,9 @@ function parseTopic(
   if (length > TOPIC_NAME_BYTES_MAX) {
     return fail(into, `topic name of ${length} bytes is too long: ${TOPIC_NAME_RULE}`);
   }
+  const nameEnd = into.nameEnd = topicEnd;
   if (!row.isWholeTopic) topicEnd = partitionEnd(bytes, topicEnd, end);
+  into.index = topicEnd === nameEnd ? -1 : numberIn(bytes, nameEnd + 1, topicEnd);
   into.topicStart = topicStart;
   into.topicEnd = topicEnd;
   into.payloadStart = into.payloadEnd = end;
@@ -171,6 +177,12 @@ function parseRest(bytes: Uint8Array, { command, row }: FoundCommand, into: Requ
   const problem = row.read?.(bytes, into.payloadStart, into.payloadEnd, into) ?? null;
   if (problem === null) return into.kind = command;
   return fail(into, `${problem}: ${usageOf(command)}`);
+}
+
+function numberIn(digits: Uint8Array, start: number, end: number): number {
+  let number = 0;
+  for (let at = start; at < end; at++) number = 10 * number + digits[at]! - ZERO;
+  return number;
 }
 
 function trimEnd(bytes: Uint8Array, start: number, end: number): number {

@@ -61,9 +61,10 @@ export class TopicPartitions {
    * @param connection A number that differs from connection to connection.
    */
   forConnection(name: string, connection: number): string {
-    // Mostly the caller's string stays. A new one would be hashed by each map that has partitions.
-    const slash = name.indexOf("/");
-    if (slash >= 0) return name[slash + 1] === "0" ? canonicalName(name) : name;
+    // The name in metadata is the same string each time. A new one would be hashed by each map that has partitions.
+    if (!isTopic(name)) {
+      return this.#parts.metadata.state.partitions.get(name)?.name ?? canonicalName(name);
+    }
     // An unknown topic is looked for when the messages are sent.
     const partitions = this.#topic(name)?.partitions ?? [];
     if (partitions.length < 2) return name;

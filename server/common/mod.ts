@@ -9,6 +9,7 @@ export * from "./call_errors.ts";
 export * from "./config.ts";
 export * from "./errors.ts";
 export * from "./name_reader.ts";
+export * from "./partition_table.ts";
 export * from "./passwords.ts";
 export type * from "./report_types.ts";
 export * from "./rights.ts";

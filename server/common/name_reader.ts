@@ -7,10 +7,10 @@
 import type { TopicNames } from "../../client/wire/mod.ts";
 import { ByteReader, MalformedError } from "../../world/mod.ts";
 
-/** More than any partition's name has. */
+/** More than any topic's name has. */
 const NAME_BYTES_MAX = 512;
 
-/** Makes no new string for a partition's name, and no view for bytes. */
+/** Makes no new string for a topic's name, and no view for bytes. */
 export class NameReader extends ByteReader {
   readonly #names: TopicNames;
 

@@ -3,7 +3,7 @@
  *
  * | method | request | reply |
  * | ------ | ------- | ----- |
- * | 22 append values | the list's number (8); for each append: partition string, segment (4), number of values (4), packed entries | answers |
+ * | 22 append values | the list's number (8); for each append: topic string, partition (4), segment (4), number of values (4), packed entries | answers |
  * | 23 values appended, one-way | epoch of the node that sent the list (string), its number (8), answers | |
  *
  * Answers are pairs up to the end: the place of an append in its list (4), and 0 (1) if the node doesn't lead the segment and
@@ -17,9 +17,10 @@
 
 import { TopicNames } from "../../client/wire/mod.ts";
 import { type AppendWaiter, RecordBatchBuilder } from "../../storage/mod.ts";
-import { ByteReader, ByteWriter, MalformedError, type Timer } from "../../world/mod.ts";
+import { ByteReader, ByteWriter, MalformedError, prefetchAt, type Timer } from "../../world/mod.ts";
 import { NameReader, NotLeaderError, REQUEST_TIMEOUT_MS } from "../common/mod.ts";
 import type { Values, ValueSink } from "../messages/mod.ts";
+import { partitionName } from "../metadata/mod.ts";
 import type { BatchAnswer } from "../replication/mod.ts";
 import { METHOD, type MethodHandlers } from "../rpc/mod.ts";
 import { appendHere } from "./appends.ts";
@@ -36,7 +37,7 @@ const KEPT_BYTES_MAX = 2 * LIST_BYTES;
 export const ANSWERS_AHEAD_MS = 50;
 
 /** Values that are sent, and where to. They are told their offset in the partition. */
-type ForwardedAppend = ValueAppend & { readonly lane: Lane };
+export type ForwardedAppend = Omit<ValueAppend, "index"> & { readonly lane: Lane };
 
 /** The list that is being filled for a node. */
 class OutgoingList implements ValueSink {
@@ -72,7 +73,7 @@ export class ForwardedValues {
    * Adds values to the list for the lane's leader. Returns false, and does nothing, if that is no connected node. More answers
    * may follow the first one, which counts. `NotLeaderError`: nothing was done. ⛔ Call {@link send} before anything is awaited.
    */
-  add({ leader, number, partition }: Lane, append: ForwardedAppend): boolean {
+  add({ index, leader, number, topic }: Lane, append: ForwardedAppend): boolean {
     const list = this.#outgoing.get(leader) ?? this.#begin(leader);
     if (list === null) return false;
     if (list.appends.length > 0 && list.body.lengthBytes + append.lengthBytes > LIST_BYTES) {
@@ -82,7 +83,7 @@ export class ForwardedValues {
       if (!this.#routes.peers.isConnected(leader)) return false;
       list.body.u64(list.number = this.#lists++);
     }
-    list.body.string(partition).u32(number).u32(append.count);
+    list.body.string(topic).u32(index).u32(number).u32(append.count);
     append.addTo(list);
     list.appends.push(append);
     return true;
@@ -125,7 +126,10 @@ export class ForwardedValues {
       // All are read first: after an error, nothing is appended.
       const appends: TakenValues[] = [];
       while (reader.remainingBytes > 0) appends.push(new TakenValues(list, body, reader));
-      for (const append of appends) {
+      for (const append of appends) append.lane = this.#lanes.get(append.topic, append.index);
+      for (let index = 0; index < appends.length; index++) {
+        prefetchAt(appends, index, 3);
+        const append = appends[index]!;
         try {
           this.#append(append);
         } catch (error) {
@@ -144,8 +148,7 @@ export class ForwardedValues {
   };
 
   #append(append: TakenValues): void {
-    const { partition, segment } = append;
-    const lane = this.#lanes.get(partition);
+    const { index, lane, segment, topic } = append;
     const writer = lane?.number === segment ? this.#lanes.writerOf(lane) : null;
     if (writer !== null) {
       append.baseOffset = writer.baseOffset;
@@ -154,6 +157,7 @@ export class ForwardedValues {
     // An append that waits is kept longer than the body's bytes are valid.
     const batch = new RecordBatchBuilder(0);
     append.addTo(batch);
+    const partition = partitionName(topic, index);
     appendHere(this.#routes, { batch, form: "values", partition, segment, write: null }).then(
       (answers) => append.answer(answers?.[0] ?? null),
       (error) => append.reject(error),
@@ -237,8 +241,10 @@ class TakenList {
 
 /** One append of such a list. Its values are valid only while the call's handler runs. */
 class TakenValues implements AppendWaiter, Values {
-  readonly partition: string;
+  readonly topic: string;
+  readonly index: number;
   readonly segment: number;
+  lane: Lane | undefined;
   /** What must be added to the offset that it is told. */
   baseOffset = 0;
   readonly #count: number;
@@ -247,19 +253,25 @@ class TakenValues implements AppendWaiter, Values {
   readonly #end: number;
   /** `null`: it is answered. */
   #list: TakenList | null;
-  readonly #index: number;
+  readonly #place: number;
 
   constructor(list: TakenList, bytes: Uint8Array, reader: NameReader) {
-    this.partition = reader.name();
+    this.topic = reader.name();
+    this.index = reader.u32();
     this.segment = reader.u32();
     this.#count = reader.u32();
-    if (this.#count === 0) throw new MalformedError(`An append to ${this.partition} is empty.`);
+    if (this.#count === 0) throw new MalformedError(`An append to ${this.topic} is empty.`);
     this.#bytes = bytes;
     this.#start = reader.at;
     for (let left = this.#count; left > 0; left--) reader.skipBytes();
     this.#end = reader.at;
     this.#list = list;
-    this.#index = list.add();
+    this.#place = list.add();
+  }
+
+  prefetch(depth: number): number {
+    if (depth > 0) return this.lane?.writer?.prefetchAppend(depth - 1) ?? 0;
+    return this.#place + (this.lane?.number ?? 0);
   }
 
   addTo(sink: ValueSink): void {
@@ -276,7 +288,7 @@ class TakenValues implements AppendWaiter, Values {
 
   /** ⛔ Only the first answer counts. */
   answer(answer: BatchAnswer | null): void {
-    this.#list?.note(this.#index, answer);
+    this.#list?.note(this.#place, answer);
     this.#list = null;
   }
 }

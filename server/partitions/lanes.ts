@@ -5,16 +5,15 @@
  * @module
  */
 
-import { isCompacted, openSegmentOf, type SegmentInfo } from "../metadata/mod.ts";
+import { type PartitionKey, PartitionTable } from "../common/mod.ts";
+import { isCompacted, openSegmentOf, partitionName, type SegmentInfo } from "../metadata/mod.ts";
 import type { SegmentWriter } from "../replication/mod.ts";
 import type { Routes } from "./routes.ts";
 
 /** What one version of metadata says of a partition. */
-export interface Lane {
-  readonly partition: string;
+export interface Lane extends PartitionKey {
   readonly version: object;
-  /** Its open segment, with that one's number and leader. */
-  readonly segment: SegmentInfo;
+  /** Of its open segment. */
   readonly number: number;
   readonly leader: number;
   readonly isCompacted: boolean;
@@ -22,12 +21,14 @@ export interface Lane {
   writer: SegmentWriter | null;
   /** For `ValueGroups`: the only place in its turn where the partition's group can be. */
   group: number;
+  readonly partition: string;
+  readonly segment: SegmentInfo;
 }
 
 /** The lanes of the partitions that were written since metadata last changed. */
 export class Lanes {
   readonly #routes: Routes;
-  readonly #lanes: Map<string, Lane> = new Map();
+  #lanes: PartitionTable<Lane> = new PartitionTable();
   #version: object | null = null;
 
   constructor(routes: Routes) {
@@ -35,18 +36,18 @@ export class Lanes {
   }
 
   /** `undefined`: this node doesn't know the partition. */
-  get(partition: string): Lane | undefined {
+  get(topic: string, index: number): Lane | undefined {
     const version = this.#routes.metadataVersion;
     if (version !== this.#version) {
       this.#version = version;
-      this.#lanes.clear();
+      this.#lanes = new PartitionTable();
     }
-    return this.#lanes.get(partition) ?? this.#add(partition, version);
+    return this.#lanes.get(topic, index) ?? this.#add({ topic, index }, version);
   }
 
   /** The lane, or the one that has replaced it. */
   renewed(lane: Lane): Lane | undefined {
-    return lane.version === this.#routes.metadataVersion ? lane : this.get(lane.partition);
+    return lane.version === this.#routes.metadataVersion ? lane : this.get(lane.topic, lane.index);
   }
 
   /** The writer of the lane's segment, if it is on this node, and an append needn't wait for it. */
@@ -59,21 +60,23 @@ export class Lanes {
     return writer !== null && writer.hasLease && !writer.mustWaitForStore ? writer : null;
   }
 
-  #add(partition: string, version: object): Lane | undefined {
-    const known = this.#routes.partitionNow(partition);
+  #add({ index, topic }: PartitionKey, version: object): Lane | undefined {
+    const known = this.#routes.partitionNow(partitionName(topic, index));
     if (known === undefined) return undefined;
     const segment = openSegmentOf(known);
     const lane: Lane = {
-      partition,
+      topic,
+      index,
       version,
-      segment,
       number: segment.number,
       leader: segment.leader,
       isCompacted: isCompacted(known.topic),
       writer: null,
       group: 0,
+      partition: known.name,
+      segment,
     };
-    this.#lanes.set(partition, lane);
+    this.#lanes.set(lane, lane);
     return lane;
   }
 }

@@ -10,9 +10,10 @@
  */
 
 import { type AppendWaiter, RecordBatchBuilder } from "../../storage/mod.ts";
+import { prefetchAt } from "../../world/mod.ts";
 import type { Values, ValueSink } from "../messages/mod.ts";
 import { appendTo, COPIED_BYTES_MAX, GROUP_BYTES_MAX } from "./appends.ts";
-import { ForwardedValues } from "./forwarded_values.ts";
+import { type ForwardedAppend, ForwardedValues } from "./forwarded_values.ts";
 import { type Lane, Lanes } from "./lanes.ts";
 import { isNotLeading, type Routes } from "./routes.ts";
 
@@ -22,6 +23,8 @@ import { isNotLeading, type Routes } from "./routes.ts";
  * methods may throw.
  */
 export interface ValueAppend extends AppendWaiter, Values {
+  /** The number of their partition in its topic. */
+  readonly index: number;
   /** How many there are. */
   readonly count: number;
   /** At most so many. */
@@ -34,7 +37,8 @@ export class ValueGroups {
   readonly #lanes: Lanes;
   readonly #routes: Routes;
   /** What the next microtask appends. There may be thousands of partitions, so they share it. */
-  #turn: ValueGroup[] = [];
+  #turn: ValueAppend[] = [];
+  #turnLanes: Lane[] = [];
   /** Groups with an answer that the next microtask passes on. */
   #answered: ValueGroup[] = [];
 
@@ -45,25 +49,39 @@ export class ValueGroups {
   }
 
   /** Appends values of a client, together with those of others. Returns false, and does nothing, for an unknown partition. */
-  append(partition: string, append: ValueAppend): boolean {
-    const lane = this.#lanes.get(partition);
+  append(topic: string, append: ValueAppend): boolean {
+    const lane = this.#lanes.get(topic, append.index);
     if (lane === undefined) return false;
-    const turn = this.#turn;
-    const isLong = append.lengthBytes > COPIED_BYTES_MAX;
-    const known = isLong || lane.group >= turn.length ? undefined : turn[lane.group];
-    if (known?.lane === lane && known.lengthBytes + append.lengthBytes <= GROUP_BYTES_MAX) {
-      known.add(append);
-      return true;
-    }
-    if (!isLong) lane.group = turn.length;
-    if (turn.push(new ValueGroup(this, lane, append)) === 1) queueMicrotask(this.#appendTurn);
+    this.#turnLanes.push(lane);
+    if (this.#turn.push(append) === 1) queueMicrotask(this.#appendTurn);
     return true;
   }
 
-  readonly #appendTurn = (): void => {
-    const groups = this.#turn;
+  /** Ends the turn. */
+  #takeGroups(): ValueGroup[] {
+    const appends = this.#turn, lanes = this.#turnLanes;
     this.#turn = [];
-    for (const group of groups) {
+    this.#turnLanes = [];
+    const groups: ValueGroup[] = [];
+    for (let index = 0; index < appends.length; index++) {
+      const append = appends[index]!, lane = lanes[index]!;
+      const isLong = append.lengthBytes > COPIED_BYTES_MAX;
+      const known = isLong || lane.group >= groups.length ? undefined : groups[lane.group];
+      if (known?.lane === lane && known.lengthBytes + append.lengthBytes <= GROUP_BYTES_MAX) {
+        known.add(append);
+        continue;
+      }
+      if (!isLong) lane.group = groups.length;
+      groups.push(new ValueGroup(this, lane, append));
+    }
+    return groups;
+  }
+
+  readonly #appendTurn = (): void => {
+    const groups = this.#takeGroups();
+    for (let index = 0; index < groups.length; index++) {
+      prefetchAt(groups, index, 3);
+      const group = groups[index]!;
       // Whatever is wrong with one partition, the others wait for the same microtask.
       try {
         this.#append(group);
@@ -115,7 +133,7 @@ export class ValueGroups {
 }
 
 /** The values of one or more clients for a partition. They stay where their clients have them. */
-class ValueGroup implements ValueAppend {
+class ValueGroup implements ForwardedAppend {
   lane: Lane;
   count: number;
   lengthBytes: number;
@@ -133,6 +151,11 @@ class ValueGroup implements ValueAppend {
     this.lengthBytes = first.lengthBytes;
     this.#groups = groups;
     this.#first = first;
+  }
+
+  prefetch(depth: number): number {
+    if (depth > 0) return this.lane.writer?.prefetchAppend(depth - 1) ?? 0;
+    return this.count + Number(this.#others === null) + this.#first.lengthBytes + this.lane.number;
   }
 
   add(append: ValueAppend): void {

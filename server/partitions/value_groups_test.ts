@@ -111,6 +111,7 @@ function setUp() {
   const told: string[] = [];
   const append = (partition: string, ...values: string[]) =>
     appends.append(partition, {
+      index: 0,
       count: values.length,
       lengthBytes: values.join().length,
       addTo: (sink) => values.forEach((value) => sink.add(encoder.encode(value), 0, value.length)),

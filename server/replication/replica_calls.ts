@@ -3,7 +3,7 @@
  *
  * | method | request | reply |
  * | ------ | ------- | ----- |
- * | 7 replicate, in order | one or more: {@link segmentTarget}, position (8), packed records, committed entries of the segment (8), `transactionSummary` there | for each of them: {@link extent} |
+ * | 7 replicate, in order | one or more: topic string, partition (4), segment (4), position (8), packed records, committed entries of the segment (8), `transactionSummary` there | for each of them: {@link extent} |
  * | 8 probe | {@link segmentTarget} | {@link extent} |
  * | 9 fence | {@link segmentTarget} | {@link fenceAnswer} |
  * | 10 completeReplica | {@link completeRequest} | |
@@ -27,6 +27,7 @@ import {
   MalformedError,
   mapped,
   orNull,
+  prefetchAt,
   string,
   struct,
   u32,
@@ -55,6 +56,7 @@ import type {
   ReplicateAnswer,
   ReplicateListener,
   StreamedBatch,
+  StreamTarget,
 } from "./follower/mod.ts";
 import type { ReplicaLink, Segments } from "./leader/mod.ts";
 import { FENCE_TIMEOUT_MS, type RecoveryLink } from "./recovery/mod.ts";
@@ -236,10 +238,14 @@ export function replicaHandlers(
  * answer: what it acknowledges was durable before the fence, so the fence's answer has it too.
  */
 function takeAll(replicas: Replicas, from: number, reader: NameReader): Promise<Uint8Array> {
-  const call = new TakenCall();
+  const call = new TakenCall(replicas);
   const messages: TakenMessage[] = [];
   while (reader.remainingBytes > 0) messages.push(new TakenMessage(call, reader));
-  for (const message of messages) replicas.append(from, message, message, message);
+  for (let index = 0; index < messages.length; index++) {
+    prefetchAt(messages, index, 1);
+    const message = messages[index]!;
+    replicas.append(from, message, message, message);
+  }
   return call.reply();
 }
 
@@ -248,6 +254,8 @@ class TakenCall {
   readonly answers: (ReplicateAnswer | null)[] = [];
   #answered = 0;
   readonly #reply = Promise.withResolvers<Uint8Array>();
+
+  constructor(readonly replicas: Replicas) {}
 
   note(index: number, answer: ReplicateAnswer): void {
     if (this.answers[index] !== null) return;
@@ -268,18 +276,20 @@ class TakenCall {
 }
 
 /** What a call has for one segment. */
-class TakenMessage implements SegmentTarget, StreamedBatch, ReplicateListener {
-  readonly partition: string;
+class TakenMessage implements StreamTarget, StreamedBatch, ReplicateListener {
+  readonly topic: string;
+  readonly index: number;
   readonly segment: number;
   readonly position: number;
   readonly batch: RecordBatch;
   readonly committed: number;
   readonly transactions: TransactionSummary;
   readonly #call: TakenCall;
-  readonly #index: number;
+  readonly #place: number;
 
   constructor(call: TakenCall, reader: NameReader) {
-    this.partition = reader.name();
+    this.topic = reader.name();
+    this.index = reader.u32();
     this.segment = reader.u32();
     const { batch, position } = placedBatch.read(reader);
     this.position = position;
@@ -287,11 +297,15 @@ class TakenMessage implements SegmentTarget, StreamedBatch, ReplicateListener {
     this.committed = reader.u64();
     this.transactions = transactionSummary.read(reader);
     this.#call = call;
-    this.#index = call.answers.push(null) - 1;
+    this.#place = call.answers.push(null) - 1;
+  }
+
+  prefetch(depth: number): number {
+    return this.#call.replicas.prefetch(this, depth);
   }
 
   onAnswer(answer: ReplicateAnswer): void {
-    this.#call.note(this.#index, answer);
+    this.#call.note(this.#place, answer);
   }
 }
 
@@ -363,7 +377,7 @@ export class ReplicaCalls implements ReplicaLink {
    */
   send(
     node: number,
-    target: SegmentTarget,
+    target: StreamTarget,
     { batch, committed, position, transactions }: StreamedBatch,
     listener: ReplicateListener,
   ): void {
@@ -373,7 +387,7 @@ export class ReplicaCalls implements ReplicaLink {
       this.#flush(node, outgoing);
     }
     const { body, listeners } = outgoing; // after the flush, which may replace the body
-    body.string(target.partition).u32(target.segment);
+    body.string(target.topic).u32(target.index).u32(target.segment);
     body.u64(position).bytes(batch.bytes).u64(committed);
     transactionSummary.write(body, transactions);
     // Writers send the appends of a turn, and when answers come, always many of them without a wait in between.
@@ -399,7 +413,10 @@ export class ReplicaCalls implements ReplicaLink {
       })
       .catch((): ReplicateAnswer[] => listeners.map(() => "failed"))
       .then((answers) => {
-        for (let i = 0; i < listeners.length; i++) listeners[i]!.onAnswer(answers[i]!);
+        for (let index = 0; index < listeners.length; index++) {
+          prefetchAt(listeners, index, 4);
+          listeners[index]!.onAnswer(answers[index]!);
+        }
       });
     if (bytes.length > KEPT_BYTES_MAX) outgoing.body = new ByteWriter();
     else body.clear();

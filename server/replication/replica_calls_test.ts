@@ -2,10 +2,14 @@ import assert from "node:assert/strict";
 import { placed } from "../../tests/helpers/replication/mod.ts";
 import type { MethodHandler, Peers } from "../rpc/mod.ts";
 import type { Clock } from "../../world/mod.ts";
-import type { ReplicateAnswer, ReplicateListener, StreamedBatch } from "./follower/mod.ts";
+import type {
+  ReplicateAnswer,
+  ReplicateListener,
+  StreamedBatch,
+  StreamTarget,
+} from "./follower/mod.ts";
 import type { Segments } from "./leader/mod.ts";
 import { ReplicaCalls, replicaHandlers } from "./replica_calls.ts";
-import type { SegmentTarget } from "./segment/mod.ts";
 
 /** Sends to a node. Each replica takes all, except those of `refusing` and `full`. */
 function setUp() {
@@ -13,16 +17,14 @@ function setUp() {
   const calls: string[][] = [];
   const append = (
     _from: number,
-    target: SegmentTarget,
+    target: StreamTarget,
     { batch, position }: StreamedBatch,
     listener: ReplicateListener,
   ) => {
-    calls.at(-1)!.push(`${target.partition} ${position} ${batch.count}`);
+    calls.at(-1)!.push(`${target.topic} ${position} ${batch.count}`);
     const end = position + batch.count;
-    if (target.partition === "full") return listener.onAnswer("failed");
-    const answer: ReplicateAnswer = target.partition === "refusing"
-      ? "refused"
-      : { end, durable: end };
+    if (target.topic === "full") return listener.onAnswer("failed");
+    const answer: ReplicateAnswer = target.topic === "refusing" ? "refused" : { end, durable: end };
     queueMicrotask(() => listener.onAnswer(answer));
   };
   const clock = {} as Clock;
@@ -36,7 +38,7 @@ function setUp() {
   const others = new ReplicaCalls({ clock, peers });
   const answers: Record<string, ReplicateAnswer> = {};
   const send = (partition: string, position: number, ...entries: string[]) =>
-    others.send(2, { partition, segment: 1 }, placed(position, ...entries), {
+    others.send(2, { topic: partition, index: 0, segment: 1 }, placed(position, ...entries), {
       onAnswer: (answer) => answers[`${partition} ${position}`] = answer,
     });
   return { answers, calls, send };

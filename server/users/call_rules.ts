@@ -110,8 +110,8 @@ export const BROKER_RULES: Rules<Broker> = {
     passes: owned(2),
   },
   appendNow: {
-    by: (check) => (partition, append) =>
-      check.may("write", "topic", partition) && check.broker.appendNow(partition, append),
+    by: (check) => (topic, append) =>
+      check.may("write", "topic", topic) && check.broker.appendNow(topic, append),
   },
   openAppends: { by: openAppends },
   // Its transactional id is the broker's own, so it needs no right on one.

@@ -5,7 +5,7 @@
  * @module
  */
 
-import type { DiskWrite } from "../../world/mod.ts";
+import { type DiskWrite, prefetchAt } from "../../world/mod.ts";
 import type { ByteRange, CatalogRecord, DataFile } from "../layout/mod.ts";
 import { type AppendWaiter, emptyList, type RecordBatch } from "../common/mod.ts";
 import type { ExtentPlacement, ExtentPlacer } from "./extent_placer.ts";
@@ -26,6 +26,9 @@ import type { StoreParts } from "./store_parts.ts";
 
 /** A cycle with more logs than this is not a small one. */
 const FEW_LOGS = 16;
+
+/** See `world/prefetch.ts`: a waiter, its writer, and what that has. */
+const WAITER_DEPTH = 3;
 
 const NO_BYTES = new Uint8Array(0);
 
@@ -101,7 +104,9 @@ export class Cycle {
 
   /** Ends the filling. Later appends go to another cycle. */
   close(): void {
-    for (const log of this.dirty) {
+    for (let index = 0; index < this.dirty.length; index++) {
+      prefetchAt(this.dirty, index, 0);
+      const log = this.dirty[index]!;
       this.#pieces.push(log.pieces);
       log.pieces = NO_PIECES;
       log.dirtyIndex = -1;
@@ -177,6 +182,7 @@ export class Cycle {
   }
 
   #resolve(index: number): void {
+    prefetchAt(this.#waiters, index, WAITER_DEPTH);
     if (this.#logs[index] === null) return;
     try {
       this.#waiters[index]!.resolve(this.#positions[index]!);

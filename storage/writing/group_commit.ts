@@ -5,7 +5,7 @@
  * @module
  */
 
-import { nextTurn, type Timer } from "../../world/mod.ts";
+import { nextTurn, prefetchAt, type Timer } from "../../world/mod.ts";
 import type { CheckpointManager } from "./checkpoint_manager.ts";
 import { Cycle, type CycleLayout } from "./cycle.ts";
 import { isNoSpace } from "./extent_placer.ts";
@@ -478,6 +478,7 @@ export class GroupCommit {
       if (!isSynced) this.#noteUnsynced(log);
     }
     for (let index = 0; index < journaled.length; index++) {
+      prefetchAt(cycle.dirty, index, 0); // nearly the same logs
       const { log } = data.at(index)!;
       const frame = journaled[index]!;
       const isSynced = cycle.mustSync || log.durability === "each";

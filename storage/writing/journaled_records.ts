@@ -65,6 +65,20 @@ export class JournaledFrames implements BufferedRecords {
     this.count = this.entryCount = 0;
   }
 
+  /** Brings the bytes of the frames that are left into the cache: see `world/prefetch.ts`. */
+  prefetch(): void {
+    let bits = 0;
+    for (let index = 0; index < this.#left; index++) {
+      const frame = this.#frames[index]!;
+      const { chunks, numbers } = this.#blocks[frame >>> ROW_BITS]!;
+      const { bytes } = chunks[frame & ROW_MASK]!;
+      const row = (frame & ROW_MASK) * FIELDS;
+      const start = numbers[row + START]!, last = numbers[row + END]! - 1;
+      bits |= bytes[start]! | bytes[start + (last - start >> 1)]! | bytes[last]!;
+    }
+    this.payloadBytes = bits; // unused, but otherwise the compiler would read nothing
+  }
+
   /** Moves to the next frame; false at the end. */
   next(): boolean {
     if (this.#left === 0) {

@@ -59,8 +59,8 @@ export class LogState {
   isUncertain: boolean;
   readonly id: number;
   readonly durability: Durability;
-  readonly name: string;
   start: Readonly<LogPoint>;
+  readonly name: string;
   readonly ownDurability: Durability | null;
   /** The end of the frames that have a place in the log's extents, also in the cycle in flight. */
   readonly laidOut: LogPoint;
@@ -96,6 +96,11 @@ export class LogState {
     this.extents = image.extents.map((extent) =>
       new Extent({ ...extent, file: files.get(extent.fileNumber) })
     );
+  }
+
+  /** See `world/prefetch.ts`. */
+  prefetch(): number {
+    return this.endPosition + this.writtenPayload + this.dirtyIndex + this.id;
   }
 
   get isDirty(): boolean {

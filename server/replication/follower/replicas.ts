@@ -6,13 +6,26 @@
  */
 
 import { type Crc32c, DiskFullError, type LogStore } from "../../../storage/mod.ts";
-import { type Clock, type Logger, sleep, visitInTurns } from "../../../world/mod.ts";
-import { COMPLETE_TIMEOUT_MS, REQUEST_TIMEOUT_MS, UnavailableError } from "../../common/mod.ts";
+import {
+  type Clock,
+  type Logger,
+  type Prefetched,
+  sleep,
+  visitInTurns,
+} from "../../../world/mod.ts";
+import {
+  COMPLETE_TIMEOUT_MS,
+  type PartitionKey,
+  PartitionTable,
+  REQUEST_TIMEOUT_MS,
+  UnavailableError,
+} from "../../common/mod.ts";
 import {
   isPinned,
   type MetadataState,
   openSegmentOf,
   type PartitionInfo,
+  partitionName,
   type SegmentInfo,
   segmentOf,
 } from "../../metadata/mod.ts";
@@ -81,8 +94,13 @@ const KEPT_MS = COMPLETE_TIMEOUT_MS + 2 * REQUEST_TIMEOUT_MS;
  */
 export type ReplicateAnswer = ReplicaExtent | "refused" | "failed";
 
+/** The segment that a message to a replica is for. */
+export interface StreamTarget extends PartitionKey {
+  readonly segment: number;
+}
+
 /** Learns what became of a message to a replica. */
-export interface ReplicateListener {
+export interface ReplicateListener extends Prefetched {
   onAnswer(answer: ReplicateAnswer): void;
 }
 
@@ -147,7 +165,7 @@ class StreamedAppend implements ExtentWaiter {
     readonly listener: ReplicateListener,
     readonly replica: Replica,
     readonly from: number,
-    readonly followed: ReadonlyMap<string, Replica>,
+    readonly followed: PartitionTable<Replica>,
   ) {}
 
   resolve(extent: ReplicaExtent): void {
@@ -165,7 +183,7 @@ export class Replicas {
   /** By log name: replicas of segments that aren't sealed, and of sealed ones that are being cut or completed. */
   readonly #live: Map<string, Replica> = new Map();
   /** See {@link #followedNow}, and what it was found with. */
-  #followed: Map<string, Replica> = new Map();
+  #followed: PartitionTable<Replica> = new PartitionTable();
   #metadataVersion: object | null = null;
   #fenceAdditions = 0;
   readonly #unregisteredCopies: UnregisteredCopies;
@@ -227,18 +245,19 @@ export class Replicas {
    */
   append(
     from: number,
-    target: SegmentTarget,
+    to: StreamTarget,
     streamed: StreamedBatch,
     listener: ReplicateListener,
   ): void {
     try {
       const followed = this.#followedNow();
-      let replica = followed.get(target.partition);
-      const isKnown = replica?.segment === target.segment && replica.leader === from &&
+      let replica = followed.get(to.topic, to.index);
+      const isKnown = replica?.segment === to.segment && replica.leader === from &&
         replica.log?.certain === true;
       if (!isKnown) {
+        const target = { partition: partitionName(to.topic, to.index), segment: to.segment };
         if (!this.#mayFollow(from, target)) return listener.onAnswer("refused");
-        followed.set(target.partition, replica = this.#replicaOf(target));
+        followed.set(to, replica = this.#replicaOf(target));
         replica.leader = from;
       }
       replica!.learnCommitted(streamed);
@@ -251,18 +270,23 @@ export class Replicas {
     }
   }
 
+  /** See `world/prefetch.ts`: the replica that a message is for. */
+  prefetch({ index, topic }: StreamTarget, depth: number): number {
+    return this.#followed.get(topic, index)?.prefetch(depth) ?? 0;
+  }
+
   /**
    * By partition: replicas for which {@link #mayFollow} was true. To ask that twice for each append would cost more than all
-   * the rest. ⛔ It is another map after each change of metadata or of the fences. Besides these, only a log's certainty counts.
+   * the rest. ⛔ It is another table after each change of metadata or of the fences. Besides these, only a log's certainty counts.
    */
-  #followedNow(): Map<string, Replica> {
+  #followedNow(): PartitionTable<Replica> {
     const { version } = this.#parts.metadata(), { additions } = this.#parts.fences;
     if (version === this.#metadataVersion && additions === this.#fenceAdditions) {
       return this.#followed;
     }
     this.#metadataVersion = version;
     this.#fenceAdditions = additions;
-    return this.#followed = new Map();
+    return this.#followed = new PartitionTable();
   }
 
   /** For its appends. ⛔ Checks again when the records are durable: a fence may have come meanwhile. */

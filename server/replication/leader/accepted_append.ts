@@ -10,6 +10,7 @@ import type { AppendEnd } from "./commit_tracker.ts";
 
 /** Learns what this node's own disk has done. */
 interface AppendOwner {
+  prefetch(depth: number): number;
   onWritten(append: AcceptedAppend): void;
   onNotWritten(append: AcceptedAppend, error: Error): void;
 }
@@ -55,6 +56,11 @@ export class AcceptedAppend implements AppendWaiter, AppendEnd<AcceptedAppend> {
     this.acceptedMs = acceptedMs;
     this.#caller = caller;
     this.control = control;
+  }
+
+  prefetch(depth: number): number {
+    if (depth === 0) return this.entries + this.position + Number(this.next === null);
+    return this.#writer.prefetch(depth - 1) + (depth === 1 ? this.#caller?.prefetch?.(0) ?? 0 : 0);
   }
 
   /** Only the first answer counts. */

@@ -13,6 +13,7 @@ import {
   hasAppendTime,
   type Metadata,
   openSegmentOf,
+  parsePartitionName,
   type PartitionInfo,
   segmentBytesOf,
   type SegmentInfo,
@@ -43,7 +44,12 @@ import { inheritedProducers } from "./batch_appender.ts";
 import type { EndQuestions } from "./end_question.ts";
 import type { Leases } from "./leases.ts";
 import { QueueRecords } from "./queue_records.ts";
-import type { ReplicateAnswer, ReplicateListener, StreamedBatch } from "../follower/mod.ts";
+import type {
+  ReplicateAnswer,
+  ReplicateListener,
+  StreamedBatch,
+  StreamTarget,
+} from "../follower/mod.ts";
 import { ReplicaStreams, type StreamWindow } from "./replica_feed.ts";
 import { type SegmentEnd, SegmentWriter } from "./segment_writer.ts";
 import type { SegmentWarnings } from "./segments.ts";
@@ -66,7 +72,7 @@ export interface ReplicaLink {
   /** Sends records. All that is sent in one turn of the event loop may travel together. */
   send: (
     node: number,
-    target: SegmentTarget,
+    target: StreamTarget,
     streamed: StreamedBatch,
     listener: ReplicateListener,
   ) => void;
@@ -159,7 +165,7 @@ export class OpenSegment {
     this.#cursorStart = opened.control.cursor;
     this.#streams.start(context, {
       nodes: this.#info.replicas.filter((id) => id !== context.nodeId),
-      target: this.#target,
+      target: { ...this.#target, topic: opened.topic, index: parsePartitionName(partition).index },
       writer: this.writer,
       onUninformed: () => this.#onBusy(this),
     });
@@ -193,6 +199,7 @@ export class OpenSegment {
       ? { ...NO_CONTROL, cursor: inherited, transactions }
       : decodeControl(record.payload, transactions);
     return new OpenSegment(context, partition.name, {
+      topic: partition.topic.name,
       info,
       log,
       bytesMax: segmentBytesOf(partition.topic, context.limits.bytes),
@@ -489,6 +496,8 @@ export function wallStamp(clock: Clock): number {
 }
 
 interface OpenedReplica {
+  /** The same string for all its partitions. */
+  topic: string;
   info: SegmentInfo;
   log: Log;
   /** It is sealed with so many bytes. */

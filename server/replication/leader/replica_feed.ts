@@ -13,7 +13,9 @@ import type {
   ReplicateAnswer,
   ReplicateListener,
   StreamedBatch,
+  StreamTarget,
 } from "../follower/mod.ts";
+import type { PartitionKey } from "../../common/mod.ts";
 import { readWholeBatches, type SegmentTarget, type TransactionSummary } from "../segment/mod.ts";
 import type { ReplicaLink, SegmentContext } from "./open_segment.ts";
 import type { SegmentWriter } from "./segment_writer.ts";
@@ -58,7 +60,7 @@ export class ReplicaStreams {
     { clock, limits, link, turn, windowOf }: SegmentContext,
     { nodes, onUninformed, target, writer }: {
       nodes: readonly number[];
-      target: SegmentTarget;
+      target: SegmentTarget & PartitionKey;
       writer: SegmentWriter;
       onUninformed: () => void;
     },
@@ -72,6 +74,13 @@ export class ReplicaStreams {
       })
     );
     for (const feed of this.#feeds) feed.start();
+  }
+
+  /** See `world/prefetch.ts`. */
+  prefetch(depth: number): number {
+    let sum = this.#feeds.length;
+    if (depth > 0) { for (const feed of this.#feeds) sum += feed.prefetch(0); }
+    return sum;
   }
 
   /** The log has accepted a batch at this position. */
@@ -119,8 +128,11 @@ export class ReplicaStreams {
 export interface FeedParts {
   /** The replica's node. */
   node: number;
-  target: SegmentTarget;
-  writer: Pick<SegmentWriter, "acknowledge" | "committedOffset" | "committedTransactions" | "log">;
+  target: SegmentTarget & PartitionKey;
+  writer: Pick<
+    SegmentWriter,
+    "acknowledge" | "committedOffset" | "committedTransactions" | "isAwaited" | "log" | "prefetch"
+  >;
   link: Pick<ReplicaLink, "connected" | "probe" | "send">;
   tail: TailBuffer;
   clock: Clock;
@@ -161,6 +173,10 @@ class SentMessage implements StreamedBatch, ReplicateListener {
     this.#feed = feed;
   }
 
+  prefetch(depth: number): number {
+    return depth === 0 ? this.end + this.epoch : this.#feed.prefetch(depth - 1);
+  }
+
   onAnswer(answer: ReplicateAnswer): void {
     this.#feed.onAnswer(this, answer);
   }
@@ -177,8 +193,9 @@ class SentMessage implements StreamedBatch, ReplicateListener {
  * thousands of segments at the same time, and each async function that waits costs a kilobyte. It is in no cache then, so it
  * has its own copy of the parts that each append needs.
  */
-export class ReplicaFeed implements SegmentTarget, TurnTask, WaitingStream {
-  readonly partition: string;
+export class ReplicaFeed implements StreamTarget, TurnTask, WaitingStream {
+  readonly topic: string;
+  readonly index: number;
   readonly segment: number;
   readonly #node: number;
   readonly #writer: FeedParts["writer"];
@@ -212,13 +229,22 @@ export class ReplicaFeed implements SegmentTarget, TurnTask, WaitingStream {
 
   constructor(parts: FeedParts) {
     this.#parts = parts;
-    this.partition = parts.target.partition;
+    this.topic = parts.target.topic;
+    this.index = parts.target.index;
     this.segment = parts.target.segment;
     this.#node = parts.node;
     this.#writer = parts.writer;
     this.#log = parts.writer.log;
     this.#link = parts.link;
     this.#window = parts.window ?? new StreamWindow();
+  }
+
+  /** See `world/prefetch.ts`. */
+  prefetch(depth: number): number {
+    if (depth > 0) {
+      return this.#writer.prefetch(depth - 1) + (depth > 1 ? 0 : this.#log.endPosition);
+    }
+    return this.index + Number(this.#isStreaming) + this.#next + this.#epoch;
   }
 
   start(): void {
@@ -388,6 +414,7 @@ export class ReplicaFeed implements SegmentTarget, TurnTask, WaitingStream {
     if (this.#isReading) return; // it continues when it has read
     this.#isReading = true;
     this.#hasNews = false;
+    this.#writer.isAwaited = true;
     const epoch = this.#epoch;
     const wantedBytes = this.#maxBytes;
     this.#window.take(wantedBytes);

@@ -24,9 +24,11 @@ function feedOf({ committed, connected, log, onDurable, probe, send, ...parts }:
   return new ReplicaFeed({
     ...parts,
     node: 2,
-    target: { partition: "t", segment: 1 },
+    target: { partition: "t", topic: "t", index: 0, segment: 1 },
     writer: {
       log,
+      isAwaited: false,
+      prefetch: () => 0,
       get committedOffset() {
         return committed();
       },

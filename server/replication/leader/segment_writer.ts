@@ -93,7 +93,7 @@ export interface SegmentWriterParts {
   timestampMsMax?: number;
   limits: { entries: number; bytes: number };
   /** To the other replicas. */
-  streams: Pick<ReplicaStreams, "append" | "wake">;
+  streams: Pick<ReplicaStreams, "append" | "prefetch" | "wake">;
   /** Called for the first append, and for the first one after {@link SegmentWriter.noteIdle}. */
   onBusy: () => void;
   /** Called once, when the writer has closed the segment: it is full, or a disk doesn't answer. */
@@ -127,6 +127,8 @@ export class SegmentWriter {
   readonly #bytesMax: number;
   readonly #emit: SegmentEmitter;
   #isBusy = false;
+  /** A stream reads from the log, and must be woken when more is written there. */
+  isAwaited = false;
   #isClosed = false;
   /** What appends are told once the segment is abandoned. The error is made when one needs it: thousands end at once. */
   #abandoned: string | null = null;
@@ -168,6 +170,20 @@ export class SegmentWriter {
       bytes: parts.log.payloadBytes,
       control: parts.control,
     });
+  }
+
+  /** See `world/prefetch.ts`: what an acknowledgement needs. */
+  prefetch(depth: number): number {
+    if (depth > 0) return this.#tracker.prefetch(depth - 1);
+    return this.number + this.#entriesMax + this.#inFlight + this.#takenBack;
+  }
+
+  /** The same for an append. */
+  prefetchAppend(depth: number): number {
+    if (depth === 0) return this.prefetch(0);
+    const streams = this.#streams?.prefetch(depth - 1) ?? 0;
+    if (depth > 1) return streams;
+    return streams + this.prefetch(1) + this.log.prefetch!(0) + Number(this.#timestampMsMax > 0);
   }
 
   /** For messages. */
@@ -686,7 +702,10 @@ export class SegmentWriter {
     append.deadlineMs = nowMs + REQUEST_TIMEOUT_MS;
     this.#emit?.({ kind: "acknowledge", length: position });
     this.#acknowledge(this.#context.nodeId, position, nowMs);
-    this.#streams?.wake();
+    if (this.isAwaited) {
+      this.isAwaited = false;
+      this.#streams?.wake();
+    }
     this.#maybeClosed();
   }
 

@@ -8,7 +8,7 @@ import {
 } from "../../../storage/mod.ts";
 import { silentLogger } from "../../../world/mod.ts";
 import { SeededRandom, SimClock, SimDrive } from "../../../tests/sim/world/mod.ts";
-import { type Command, encodeCommand, MetadataMachine } from "../../metadata/mod.ts";
+import { type Command, encodeCommand, MetadataMachine, partitionName } from "../../metadata/mod.ts";
 import { AppendMeter } from "./append_meter.ts";
 import { Fences, Replicas } from "../follower/mod.ts";
 import { ANSWERED } from "./end_question.ts";
@@ -214,7 +214,8 @@ Deno.test("Segments tells each replica once how much is committed, also after th
   const lone = await Lone.start({
     ...NO_LINK,
     connected: () => null,
-    send: (_node, { partition }, { batch, committed, position }, listener) => {
+    send: (_node, { index, topic }, { batch, committed, position }, listener) => {
+      const partition = partitionName(topic, index);
       told.set(partition, [...told.get(partition) ?? [], committed]);
       const end = position + batch.count;
       queueMicrotask(() => listener.onAnswer({ end, durable: end }));

@@ -28,6 +28,7 @@ import type { Broker } from "../../broker/mod.ts";
 import type { Access } from "../../users/mod.ts";
 import { READ_BYTES_MAX, type TurnScheduler, wireMessage } from "../../common/mod.ts";
 import type { Unpacking } from "../../messages/mod.ts";
+import { parsePartitionName } from "../../metadata/mod.ts";
 import type { ReportQueue } from "../../reports/mod.ts";
 import {
   type FetchSpec,
@@ -101,7 +102,7 @@ export class ClientSession implements Session {
   readonly #number: number;
   /** The topic of the last `PUT` or `APPEND` of this read, and the partition that was chosen for it. */
   #lastTopic: string | null = null;
-  #lastPartition = "";
+  #lastIndex = 0;
   #gets: { topic: string; count: number } | null = null;
   /** What a `FETCH` waits for. */
   #growth: Growth | null = null;
@@ -302,9 +303,14 @@ export class ClientSession implements Session {
     const request = this.#request;
     this.#frames++;
     const kind = parseRequest(bytes, start, end, request);
+    if (kind === "PUT" || (kind === "APPEND" && !request.hasMeta)) {
+      return this.#addToBatch(
+        kind,
+        this.#topics.intern(bytes, request.topicStart, request.nameEnd),
+      );
+    }
     const topic = this.#topics.intern(bytes, request.topicStart, request.topicEnd);
-    if (kind === "APPEND" && request.hasMeta) return this.#addMessages(topic);
-    if (kind === "PUT" || kind === "APPEND") return this.#addToBatch(kind, topic);
+    if (kind === "APPEND") return this.#addMessages(topic);
     if (kind === "GET" && this.#gets?.topic === topic) {
       this.#gets.count++;
       return undefined;
@@ -317,9 +323,9 @@ export class ClientSession implements Session {
     if (this.#gets || !this.#messages.isEmpty || this.#values.isFullFor(end - start)) {
       return this.#addToNextBatch(kind, topic);
     }
-    const { bytes } = this.#reader;
-    const partition = this.#partitionFor(topic);
-    this.#values.add(partition, bytes, start, end, kind === "PUT" ? 0 : this.#request.count);
+    const { count, index } = this.#request;
+    const values = { bytes: this.#reader.bytes, start, end, entries: kind === "PUT" ? 0 : count };
+    this.#values.add(topic, index < 0 ? this.#indexFor(topic) : index, values);
     return undefined;
   }
 
@@ -330,12 +336,13 @@ export class ClientSession implements Session {
   }
 
   /** The partition for messages without a key. */
-  #partitionFor(topic: string): string {
+  #indexFor(topic: string): number {
     if (this.#lastTopic !== topic) {
-      this.#lastPartition = this.#broker().partitions.forConnection(topic, this.#number);
+      const partition = this.#broker().partitions.forConnection(topic, this.#number);
+      this.#lastIndex = parsePartitionName(partition).index;
       this.#lastTopic = topic;
     }
-    return this.#lastPartition;
+    return this.#lastIndex;
   }
 
   /** Begins to append messages that can have more than a value. */

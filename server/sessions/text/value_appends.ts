@@ -9,6 +9,7 @@ import { RECORD_HEADER_BYTES, RecordBatchBuilder } from "../../../storage/mod.ts
 import type { Broker } from "../../broker/mod.ts";
 import { wireMessage } from "../../common/mod.ts";
 import type { ValueSink } from "../../messages/mod.ts";
+import { partitionName } from "../../metadata/mod.ts";
 import type { ValueAppend } from "../../partitions/mod.ts";
 
 /** Appends values. */
@@ -16,6 +17,14 @@ export type Appender = Pick<Broker, "append" | "appendNow">;
 
 /** Bound for what is appended together, bytes. It must fit into one message to another node. */
 const BYTES_MAX = 4 * 1024 * 1024;
+
+/** `bytes[start, end)`: so many packed entries of an `APPEND`, or with 0 the payload of a `PUT`. */
+export interface SentValues {
+  readonly bytes: Uint8Array;
+  readonly start: number;
+  readonly end: number;
+  readonly entries: number;
+}
 
 /**
  * One request. Its values stay in the read buffer. The first one for a partition stands for all of them. ⛔ They are one
@@ -33,15 +42,21 @@ class ValueRequest implements ValueAppend {
   /** The offset of the first value without a response, or why there is none. */
   outcome: number | { error: unknown } = 0;
 
-  /** @param entries The number of packed entries in `bytes[start, end)`; 0: that is the payload of a `PUT`. */
+  readonly bytes: Uint8Array;
+  readonly start: number;
+  readonly end: number;
+  readonly entries: number;
+
   constructor(
     readonly owner: ValueAppends,
-    readonly partition: string,
-    readonly bytes: Uint8Array,
-    readonly start: number,
-    readonly end: number,
-    readonly entries: number,
+    readonly topic: string,
+    readonly index: number,
+    { bytes, end, entries, start }: SentValues,
   ) {
+    this.bytes = bytes;
+    this.start = start;
+    this.end = end;
+    this.entries = entries;
     this.count = entries || 1;
     this.lengthBytes = end - start + RECORD_HEADER_BYTES;
   }
@@ -75,8 +90,6 @@ class ValueRequest implements ValueAppend {
 /** One per connection. Its calls of {@link finish} don't overlap. */
 export class ValueAppends {
   #requests: ValueRequest[] = [];
-  /** The first request for each partition. */
-  #firsts: Map<string, ValueRequest> = new Map();
   #bytes = 0;
   /** Appends without an answer, and what is called after the last one. */
   #waiting = 0;
@@ -91,17 +104,10 @@ export class ValueAppends {
     return this.#bytes > 0 && this.#bytes + bytes > BYTES_MAX;
   }
 
-  /**
-   * Adds `bytes[start, end)`: the payload of a `PUT`, or the packed entries of an `APPEND`, which are `count`. The bytes must
-   * not change until `finish` has resolved.
-   */
-  add(partition: string, bytes: Uint8Array, start: number, end: number, count = 0): void {
-    const request = new ValueRequest(this, partition, bytes, start, end, count);
-    const first = this.#firsts.get(partition);
-    if (first === undefined) this.#firsts.set(partition, request);
-    else first.add(request);
-    this.#requests.push(request);
-    this.#bytes += end - start;
+  /** Adds a request for the partition with that number. Its bytes must not change until `finish` has resolved. */
+  add(topic: string, index: number, values: SentValues): void {
+    this.#requests.push(new ValueRequest(this, topic, index, values));
+    this.#bytes += values.end - values.start;
   }
 
   /** Appends all values, and writes one response per request. */
@@ -115,12 +121,11 @@ export class ValueAppends {
     const requests = this.#requests;
     const answered = Promise.withResolvers<void>();
     this.#onAnswered = answered.resolve;
-    this.#waiting = this.#firsts.size;
+    this.#waiting = joinByPartition(requests);
     this.#requests = [];
-    this.#firsts = new Map();
     this.#bytes = 0;
     for (const request of requests) {
-      if (request.first !== request || appender.appendNow(request.partition, request)) continue;
+      if (request.first !== request || appender.appendNow(request.topic, request)) continue;
       appendLater(appender, request);
     }
     return answered.promise;
@@ -132,10 +137,25 @@ export class ValueAppends {
   }
 }
 
+/** Adds each request to the first one for its partition. Returns how many partitions there are. */
+function joinByPartition(requests: readonly ValueRequest[]): number {
+  // By the partition's number, for the first topic. A name for each would cost more than the rest of a request.
+  const firsts = new Map<number | string, ValueRequest>();
+  const { topic: usual } = requests[0]!;
+  for (const request of requests) {
+    const { index, topic } = request;
+    const key = topic === usual ? index : partitionName(topic, index);
+    const first = firsts.get(key);
+    if (first === undefined) firsts.set(key, request);
+    else first.add(request);
+  }
+  return firsts.size;
+}
+
 function appendLater(appender: Appender, request: ValueRequest): void {
   const records = new RecordBatchBuilder(request.lengthBytes);
   request.addTo(records);
-  appender.append(request.partition, records).then(
+  appender.append(partitionName(request.topic, request.index), records).then(
     (firstOffset) => request.resolve(firstOffset),
     (error) => request.reject(error),
   );

@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import fc from "fast-check";
 import { ResponseWriter } from "../../../client/wire/mod.ts";
 import { type RecordBatch, RecordBatchBuilder, RecordReader } from "../../../storage/mod.ts";
+import { parsePartitionName, partitionName } from "../../metadata/mod.ts";
 import type { ValueAppend } from "../../partitions/mod.ts";
 import { type Appender, ValueAppends } from "./value_appends.ts";
 
@@ -42,7 +43,7 @@ class FakeAppender implements Appender {
     append.addTo(records);
     assert.ok(records.lengthBytes <= append.lengthBytes);
     assert.equal(append.count, records.count);
-    this.append(topic, records).then(
+    this.append(partitionName(topic, append.index), records).then(
       (offset) => append.resolve(offset),
       (error) => append.reject(error),
     );
@@ -62,7 +63,8 @@ function add(appends: ValueAppends, { topic, values, isPut }: Sent): void {
   const bytes = new Uint8Array(content.length + 20);
   bytes.set(content, 7);
   const end = 7 + content.length;
-  appends.add(topic, bytes, 7, end, isPut ? 0 : values.length);
+  const key = parsePartitionName(topic);
+  appends.add(key.topic, key.index, { bytes, start: 7, end, entries: isPut ? 0 : values.length });
 }
 
 async function responsesTo(appends: ValueAppends, appender: Appender): Promise<string> {
@@ -73,7 +75,7 @@ async function responsesTo(appends: ValueAppends, appender: Appender): Promise<s
 
 Deno.test("ValueAppends appends each topic's entries in order, and answers each request", async () => {
   const sent = fc.record({
-    topic: fc.constantFrom("a", "b", "c", "d"),
+    topic: fc.constantFrom("a", "a/1", "b", "b/1", "c", "d", "d/2"),
     values: fc.array(fc.string({ maxLength: 20 }), { minLength: 1, maxLength: 3 }),
     isPut: fc.boolean(),
   });

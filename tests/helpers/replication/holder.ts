@@ -14,7 +14,7 @@ import {
 import { silentLogger } from "../../../world/mod.ts";
 import { RealClock } from "../../../world/real/mod.ts";
 import { SeededRandom, SimDrive } from "../../sim/world/mod.ts";
-import { MetadataState } from "../../../server/metadata/mod.ts";
+import { MetadataState, parsePartitionName } from "../../../server/metadata/mod.ts";
 import {
   Fences,
   Replicas,
@@ -86,7 +86,8 @@ export class Holder {
 
   /** The answer to a message of any node. */
   stream(from: number, to: typeof target, streamed: StreamedBatch): Promise<ReplicateAnswer> {
-    return new Promise((onAnswer) => this.replicas.append(from, to, streamed, { onAnswer }));
+    const key = { ...parsePartitionName(to.partition), segment: to.segment };
+    return new Promise((onAnswer) => this.replicas.append(from, key, streamed, { onAnswer }));
   }
 }
 

@@ -80,7 +80,7 @@ export async function openWriter(
       log,
       control,
       limits: { entries: entriesMax, bytes: 1e9 },
-      streams: { append: () => {}, wake: () => {} },
+      streams: { append: () => {}, prefetch: () => 0, wake: () => {} },
       onBusy: () => {},
       onClosed: () => {},
       onAbandoned: (reason) => abandoned.push(reason),
