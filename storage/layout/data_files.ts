@@ -280,6 +280,13 @@ export class DataFiles {
     }
   }
 
+  /** Whether so many bytes are free. Mostly the newest two files tell, and there may be hundreds. */
+  hasFree(bytes: number): boolean {
+    const freeIn = (back: number) =>
+      this.#byNumber.get(this.#nextNumber - back)?.free.freeBytes ?? 0;
+    return freeIn(1) + freeIn(2) >= bytes || this.freeBytes >= bytes;
+  }
+
   get freeBytes(): number {
     let bytes = 0;
     for (const file of this.#byNumber.values()) bytes += file.free.freeBytes;

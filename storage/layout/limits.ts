@@ -57,6 +57,8 @@ export interface StorageLimits {
   syncedCycleBytesMin: number;
   /** So does one with this many logs. Their records take the processor about as long as the disk. */
   cycleLogsMin: number;
+  /** A cycle may wait for the appends of those who were just answered, if it would have so many bytes then. */
+  delayedCycleBytesMin: number;
   /** Size of a staging buffer. */
   chunkBytes: number;
   /** Number of staging buffers that are kept for later cycles. */
@@ -106,6 +108,7 @@ export const DEFAULT_LIMITS: StorageLimits = {
   cycleBytesMin: 1 * MIB,
   syncedCycleBytesMin: 8 * MIB,
   cycleLogsMin: 2000,
+  delayedCycleBytesMin: 192 * KIB,
   chunkBytes: 4 * MIB,
   chunksKept: 16,
   indexStrideBytes: 64 * KIB,

@@ -344,8 +344,8 @@ export class CycleLayout {
     }
     const { writes } = this.list;
     const isLone = cycle.dirty.length === 1 && this.data.length === 0 &&
-      this.placements.length === 1 && writes.length === 1;
-    if (isLone) this.#lone.widen(this.placements[0]!.log, writes[0]!);
+      this.placements.length === 1;
+    if (isLone) this.#lone.widen(this.placements[0]!.log, writes);
     await this.layOutJournal(records);
   }
 

@@ -7,6 +7,7 @@
 
 import { nextTurn, prefetchAt, type Timer } from "../../world/mod.ts";
 import type { CheckpointManager } from "./checkpoint_manager.ts";
+import { CommitDelay } from "./commit_delay.ts";
 import { Cycle, type CycleLayout } from "./cycle.ts";
 import { isNoSpace } from "./extent_placer.ts";
 import type { DataFile } from "../layout/mod.ts";
@@ -53,6 +54,7 @@ export class GroupCommit {
   readonly #store: StoreParts;
   readonly #layout: CycleLayout;
   readonly #mover: RecordMover;
+  readonly #delay: CommitDelay;
   readonly #checkpoints: CheckpointManager;
   /** The journal's own log. */
   readonly #journal: LogState;
@@ -98,6 +100,7 @@ export class GroupCommit {
     this.#checkpoints = checkpoints;
     this.#layout = layout;
     this.#mover = mover;
+    this.#delay = new CommitDelay(store.clock, store.limits);
     this.journaled = store.journaled;
     this.#journal = journal.log;
     this.#filling = new Cycle(store.pool);
@@ -127,6 +130,7 @@ export class GroupCommit {
     this.counts.records += batch.count;
     this.counts.payloadBytes += payloadBytes;
     if (!this.#isRunning) this.schedule();
+    else this.#delay.noteAppend(this.#filling.pendingBytes);
   }
 
   /** Makes the next cycle begin a new journal epoch first. */
@@ -264,7 +268,9 @@ export class GroupCommit {
     await undefined;
     try {
       while (this.#filling.hasWork && this.failure === null) {
-        await this.#runCycle(this.#takeFilling());
+        const delay = this.#delay.wait(this.#filling.pendingBytes);
+        if (delay === undefined) await this.#runCycle(this.#takeFilling());
+        else await delay;
       }
     } catch (error) {
       this.fail(error);
@@ -425,7 +431,10 @@ export class GroupCommit {
 
   #noteCommitted(cycle: Cycle): void {
     if (this.#hasWritten) {
-      this.latency.add(this.#store.clock.nowMs() - this.#startMs);
+      const startMs = this.#startMs, endMs = this.#store.clock.nowMs();
+      const bytes = cycle.pendingBytes + this.#filling.pendingBytes;
+      this.latency.add(endMs - startMs);
+      if (cycle.isAnySynced) this.#delay.noteCommit({ bytes, startMs, endMs });
       this.counts.commits++;
       this.counts.syncs += this.#syncing.length;
     }

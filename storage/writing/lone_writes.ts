@@ -23,11 +23,11 @@ export class LoneWrites {
   #changes = 0;
 
   /**
-   * Makes whole blocks of a write, if it can. The write ends with the log's newest frame and the zeroes behind it. ⛔ Its
-   * buffer must have nothing else that is needed.
+   * Makes whole blocks of a cycle's only write, if it can. The writes end with the log's newest frame and the zeroes behind
+   * it. ⛔ Their buffers must have nothing else that is needed.
    */
-  widen(log: LogState, write: DiskWrite): void {
-    const extent = log.tail!;
+  widen(log: LogState, writes: readonly DiskWrite[]): void {
+    const extent = log.tail!, write = writes.at(-1)!;
     const { buffer, bufferOffset, fileOffset, length } = write;
     const startBytes = fileOffset - extent.start;
     const lead = startBytes % DIRECT_BLOCK_BYTES;
@@ -37,7 +37,7 @@ export class LoneWrites {
     if (isRead) {
       log.cachedWrites--;
       write.throughCache = true;
-    } else if (hasLead && bufferOffset % DIRECT_BLOCK_BYTES === lead) {
+    } else if (writes.length === 1 && hasLead && bufferOffset % DIRECT_BLOCK_BYTES === lead) {
       const end = alignBlock(bufferOffset + length);
       write.throughCache = false;
       write.bufferOffset -= lead;

@@ -30,6 +30,7 @@ export const TINY_LIMITS: StorageLimits = {
   cycleBytesMin: 2 * KIB,
   syncedCycleBytesMin: 4 * KIB,
   cycleLogsMin: 4,
+  delayedCycleBytesMin: Infinity,
   chunkBytes: 8 * KIB,
   chunksKept: 2,
   indexStrideBytes: 512,

@@ -96,7 +96,9 @@ export class StoreSimulation {
     this.#batches = new RandomBatches(this.random, { isPlain: options.isPlain ?? false });
     this.#durability = options.durability ?? this.#pick(DURABILITIES);
     const drawn = options.isPlain ? {} : checkpointLimits(this.random.fork("limits"));
-    const lone = this.random.fork("lone").below(2) === 0 ? { loneExtentWriteBytesMin: 200 } : {};
+    const lone = this.random.fork("lone").below(2) === 0
+      ? { loneExtentWriteBytesMin: 200, delayedCycleBytesMin: 1000 }
+      : {};
     this.#limits = { ...TINY_LIMITS, ...drawn, ...lone, ...options.limits };
     this.#moves = this.random.fork("moves");
     this.#absences = this.random.fork("absences");

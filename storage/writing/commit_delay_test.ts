@@ -1,0 +1,51 @@
+import assert from "node:assert/strict";
+import { type Disk, sleep } from "../../world/mod.ts";
+import { batchOf, openLogStore } from "../mod.ts";
+import { withMethods } from "../../tests/helpers/storage/mod.ts";
+import { SeededRandom, SimClock, SimDrive } from "../../tests/sim/world/mod.ts";
+
+const KIB = 1024;
+const COMMIT_MS = 4;
+const CLIENTS = 5;
+const APPENDS = 100;
+
+/** Clients that append again some time after their answer. Returns the number of commits, and the mean time of an append. */
+async function run({ bytes, thinkMs }: { bytes: number; thinkMs: (client: number) => number }) {
+  const clock = new SimClock(), random = new SeededRandom(1);
+  const plain = new SimDrive({ clock, random }).mount();
+  const commit: Disk["commit"] = (writes, syncs) =>
+    sleep(clock, COMMIT_MS).then(() => plain.commit(writes, syncs));
+  const disk = withMethods(plain, { commit });
+  const limits = {
+    delayedCycleBytesMin: 2 * KIB,
+    fileBytesMin: 1024 * KIB,
+    extentBytesMax: 512 * KIB,
+  };
+  const store = await clock.settle(openLogStore({ disk, clock, random }, { limits }));
+  const log = store.create("log");
+  let waitedMs = 0;
+  await clock.settle(Promise.all(Array.from({ length: CLIENTS }, async (_, client) => {
+    for (let count = 0; count < APPENDS; count++) {
+      await sleep(clock, thinkMs(client));
+      const startMs = clock.nowMs();
+      await log.append(batchOf(new Uint8Array(bytes)));
+      waitedMs += clock.nowMs() - startMs;
+    }
+  })));
+  const { commits } = store.stats;
+  await clock.settle(store.close());
+  return { commits, meanMs: waitedMs / CLIENTS / APPENDS };
+}
+
+const soon = (client: number) => 0.1 * (client + 1);
+
+Deno.test("LogStore commits large appends together if their clients come back soon", async () => {
+  assert((await run({ bytes: KIB, thinkMs: soon })).commits < 1.1 * APPENDS);
+  assert((await run({ bytes: 10, thinkMs: soon })).commits > 1.9 * APPENDS, "not short ones");
+});
+
+Deno.test("LogStore stops waiting for clients that come back late", async () => {
+  const thinkMs = (client: number) => 3 * COMMIT_MS + client;
+  const [long, short] = [await run({ bytes: KIB, thinkMs }), await run({ bytes: 10, thinkMs })];
+  assert(long.meanMs < 1.1 * short.meanMs, `${long.meanMs} ms and ${short.meanMs} ms`);
+});
