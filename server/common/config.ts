@@ -140,6 +140,8 @@ export interface NodeBounds {
   messageBytes?: number;
   /** After so many payload bytes a segment's log gets a new table of producers (leader/batch_appender.ts). */
   producersEveryBytes?: number;
+  /** A longer group of batches is appended before the one before it is committed (partitions/appends.ts). */
+  earlyGroupBytes?: number;
   /** How long the topic of cursors keeps tombstones, milliseconds. */
   cursorTombstoneMs?: number;
   /** Memory for the keys in a run of compaction, bytes. */

@@ -14,6 +14,10 @@
  * later ones collect and form the next one. If a batch is given up, so is what waits behind it: otherwise the client's
  * next attempt would come after that.
  *
+ * One exception lets a long group share the next commit: if the group before it is in the log of this node's open segment,
+ * it is appended right behind that, *early*. A log keeps nothing behind what it loses, so the order holds. Its answer counts
+ * only in its turn. If the segment has refused it, it is sent then, like any other.
+ *
  * The batches of a transactional producer form groups of their own, so that nobody else waits for its coordinator.
  *
  * @module
@@ -37,11 +41,11 @@ import {
   SEQUENCES,
 } from "../messages/mod.ts";
 import { firstOffsetOf, isCompacted, segmentBytesOf } from "../metadata/mod.ts";
-import type { BatchAnswer } from "../replication/mod.ts";
+import type { BatchAnswer, OpenSegment } from "../replication/mod.ts";
 import { ask } from "../rpc/mod.ts";
 import { BatchChecks } from "./batch_checks.ts";
 import { APPEND, type AppendRequest } from "./messages.ts";
-import type { Routes } from "./routes.ts";
+import { isNotLeading, type Routes } from "./routes.ts";
 import { joinFor } from "./transaction_router.ts";
 
 /** Longer appends go alone: copying them would cost more than it saves. */
@@ -237,7 +241,9 @@ class PartitionAppends {
     } else if (this.#behind.length === 0 && this.#sent.takes(batch.length, producer)) {
       this.#sent.add(batch, waiter);
     } else {
-      this.#lastBehind(batch.length, producer).add(batch, waiter);
+      const group = this.#lastBehind(batch.length, producer);
+      group.add(batch, waiter);
+      this.#appends.maybeAppendEarly(group, this.#behind.at(-2) ?? this.#sent);
     }
   }
 
@@ -258,15 +264,18 @@ class PartitionAppends {
     if (givenUp !== undefined) this.#giveUpBehind(givenUp);
     this.#sent = null;
     const next = this.#behind.shift();
-    if (next !== undefined) return this.#follow(this.#appends.send(next));
-    this.#maybeIdle();
+    if (next === undefined) return this.#maybeIdle();
+    if (next.early === null) return this.#follow(this.#appends.send(next));
+    this.#follow(next);
+    next.early.beginTurn();
   };
 
   #giveUpBehind(error: unknown): void {
     this.postpone()();
     const behind = new UnavailableError(`a batch before it was given up: ${wireMessage(error)}`);
     for (const group of this.#behind.splice(0)) {
-      group.refuse(behind);
+      // ⛔ What may be in the log shares the fate of the batch before it.
+      group.refuse(group.early === null ? behind : error);
       this.#appends.drop(group);
     }
   }
@@ -275,6 +284,7 @@ class PartitionAppends {
 /** One per node. */
 export class Appends {
   readonly #routes: Routes;
+  readonly #earlyBytes: number;
   readonly #buffers: GroupBuffers = new GroupBuffers();
   /** What the next microtask appends. There may be thousands of partitions, so they share it. */
   #turn: BatchGroup[] = [];
@@ -283,8 +293,10 @@ export class Appends {
   /** The same for idempotent producers. They may have to wait until it is known what they have sent before. */
   readonly #sequenced: Map<string, BatchGroup> = new Map();
 
-  constructor(routes: Routes) {
+  /** @param earlyBytes Only longer groups are appended early. Shorter ones gain more if they join those of others. */
+  constructor(routes: Routes, earlyBytes: number = COPIED_BYTES_MAX) {
     this.#routes = routes;
+    this.#earlyBytes = earlyBytes;
   }
 
   #open(group: BatchGroup): BatchGroup {
@@ -310,11 +322,44 @@ export class Appends {
 
   #append(group: BatchGroup): void {
     const { partition, producer, records } = group;
-    const write = producer?.write ?? null;
-    appendTo(this.#routes, partition, records, { form: "batches", write }).then(
-      (answers) => group.answer(answers),
-      (error) => group.refuse(error),
-    ).finally(() => this.#buffers.give(records));
+    const request = { form: "batches", write: producer?.write ?? null } as const;
+    const answered = this.#watch(group, () => appendTo(this.#routes, partition, records, request));
+    answered.then((answers) => this.#answer(group, answers), (error) => this.#refuse(group, error));
+  }
+
+  #answer(group: BatchGroup, answers: readonly BatchAnswer[]): void {
+    this.drop(group);
+    group.answer(answers);
+  }
+
+  #refuse(group: BatchGroup, error: unknown): void {
+    this.drop(group);
+    group.refuse(error);
+  }
+
+  /** Notes whether this node's log takes the group's messages before `append` returns. */
+  #watch<T>(group: BatchGroup, append: () => T): T {
+    const led = this.#routes.segments.led(group.partition);
+    const endBefore = led?.writer.log.endOffset;
+    const result = append();
+    const isTaken = led !== undefined && led.writer.log.endOffset > endBefore!;
+    group.logged = isTaken ? { led, takenBack: led.writer.noteTakenBack() } : null;
+    return result;
+  }
+
+  /** Appends a long group now, if it comes right behind `before` in the log. */
+  maybeAppendEarly(group: BatchGroup, { logged }: BatchGroup): void {
+    if (logged === null || group.producer !== null || group.lengthBytes <= this.#earlyBytes) return;
+    const { led, takenBack } = logged;
+    const answered = this.#watch(group, () => led.batches.appendBehind(group.records, takenBack));
+    if (answered === null) return;
+    group.isOpen = false;
+    const early = group.early = new EarlyOutcome();
+    answered.then(
+      (answers) => early.inTurn(() => this.#answer(group, answers)),
+      (error) =>
+        early.inTurn(() => isNotLeading(error) ? this.#open(group) : this.#refuse(group, error)),
+    );
   }
 
   /** Returns an empty group. Fill it, and {@link send} or {@link drop} it. */
@@ -414,6 +459,10 @@ class BatchGroup {
   readonly records: RecordBatchBuilder;
   /** One of the producers is idempotent. */
   isSequenced = false;
+  /** The open segment of this node whose log has taken it, and how often that had taken records back. */
+  logged: { led: OpenSegment; takenBack: number } | null = null;
+  /** The outcome, if it was appended before its turn. */
+  early: EarlyOutcome | null = null;
   readonly #onEnd: ((error?: unknown) => void)[] = [];
 
   /** `null`: they aren't part of a transaction. */
@@ -471,6 +520,22 @@ class BatchGroup {
     const { records } = other;
     this.records.addPacked(records.bytes, 0, records.lengthBytes, records.count);
     this.#waiters.push(...other.#waiters);
+  }
+}
+
+/** Holds the outcome of an early group back until its turn. No promise: groups of one commit share a write to the client. */
+class EarlyOutcome {
+  #isDue = false;
+  #passOn: (() => void) | null = null;
+
+  inTurn(passOn: () => void): void {
+    if (this.#isDue) passOn();
+    else this.#passOn = passOn;
+  }
+
+  beginTurn(): void {
+    this.#isDue = true;
+    this.#passOn?.();
   }
 }
 

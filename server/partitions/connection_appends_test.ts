@@ -49,6 +49,7 @@ function setUp(
     unpacking: new Unpacking(clock),
     callLeader,
     partitionNow: () => ({ segments: [{ baseOffset: 0 }], hiddenBefore: 0, topic: { settings } }),
+    segments: { led: () => undefined },
     peers: { call },
   };
   const parts = { routes: routes as unknown as Routes, clock };

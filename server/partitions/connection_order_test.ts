@@ -3,6 +3,7 @@ import { RecordReader } from "../../storage/mod.ts";
 import { decodeField, encodeField, sleep } from "../../world/mod.ts";
 import { SeededRandom, SimClock } from "../../tests/sim/world/mod.ts";
 import { producedBatch } from "../../tests/helpers/messages/mod.ts";
+import { errorCodeOf, OutcomeUnknownError, SegmentClosedError } from "../common/mod.ts";
 import type { SegmentInfo } from "../metadata/mod.ts";
 import { Appends } from "./appends.ts";
 import { ConnectionAppends } from "./appends.ts";
@@ -62,6 +63,7 @@ async function run(seed: number): Promise<{ log: readonly number[]; sent: readon
   const routes = {
     ...{ callLeader, nodeId: 1 },
     partitionNow: () => undefined,
+    segments: { led: () => undefined },
     peers: { call: (_node: number, _method: number, body: Uint8Array) => leader.append(body) },
   } as unknown as Routes;
   const joined = new Appends(routes);
@@ -101,4 +103,83 @@ Deno.test("ConnectionAppends keeps the order of each connection, whatever become
       }
     }
   }
+});
+
+/** This node's own open segment. Its appends end when the test says so. */
+class OwnSegment {
+  readonly number: number;
+  readonly writer = { hasLease: true, log: { endOffset: 0 }, noteTakenBack: () => 0 };
+  readonly appends: ({ names: number[] } & PromiseWithResolvers<number[]>)[] = [];
+  isClosed = false;
+
+  constructor(number: number) {
+    this.number = number;
+  }
+
+  readonly batches = {
+    append: ({ bytes }: { bytes: Uint8Array }) => {
+      const names: number[] = [];
+      for (const reader = new RecordReader(bytes); reader.next();) names.push(reader.positions);
+      this.appends.push({ names, ...Promise.withResolvers<number[]>() });
+      this.writer.log.endOffset += names.length;
+      return this.appends.at(-1)!.promise;
+    },
+    appendBehind: (records: { bytes: Uint8Array }) =>
+      this.isClosed ? null : this.batches.append(records),
+  };
+}
+
+/** A connection that has sent the batches 1 to 3, one after the other, to the leader. */
+async function withThreeEarly() {
+  const clock = new SimClock(), segments = [new OwnSegment(1)];
+  const callLeader = (
+    _partition: string,
+    attempt: (segment: SegmentInfo, timeoutMs: number) => Promise<unknown>,
+  ): Promise<unknown> =>
+    attempt({ leader: 1, number: segments.length } as SegmentInfo, 100).catch((error) => {
+      if (!(error instanceof SegmentClosedError)) throw error;
+      return sleep(clock, 1).then(() => callLeader(_partition, attempt));
+    });
+  const routes = {
+    ...{ callLeader, nodeId: 1 },
+    partitionNow: () => undefined,
+    segments: { led: () => segments.at(-1) },
+  } as unknown as Routes;
+  const appends = new ConnectionAppends({ clock, appends: new Appends(routes, 0), routes });
+  const answers: unknown[] = [];
+  const send = async (name: number) => {
+    const batch = producedBatch({ values: Array.from({ length: name }, () => "") });
+    appends.append("t", batch).catch(errorCodeOf).then((answer) => answers.push(answer));
+    await clock.runFor(1);
+  };
+  for (const name of [1, 2, 3]) await send(name);
+  assert.deepEqual(segments[0]!.appends.map(({ names }) => names), [[1], [2], [3]]);
+  return { answers, clock, segments, send };
+}
+
+Deno.test("ConnectionAppends sends early groups again in their order if their segment refuses them", async () => {
+  const { answers, clock, segments, send } = await withThreeEarly();
+  const [old] = segments, next = new OwnSegment(2);
+  old!.isClosed = true;
+  segments.push(next);
+  for (const { reject } of old!.appends.toReversed()) reject(new SegmentClosedError("sealed"));
+  await send(4);
+  for (let index = 0; index < 4; index++) {
+    await clock.runFor(2);
+    assert.deepEqual(next.appends.slice(index).map(({ names }) => names), [[index + 1]]);
+    next.appends[index]!.resolve([10 * index]);
+  }
+  await clock.runFor(1);
+  assert.deepEqual(answers, [0, 10, 20, 30]);
+});
+
+Deno.test("ConnectionAppends doesn't say that an early group is stored, or isn't, behind an unknown outcome", async () => {
+  const { answers, clock, segments: [segment] } = await withThreeEarly();
+  const [first, second] = segment!.appends, error = new OutcomeUnknownError("too few confirmed it");
+  second!.resolve([1]);
+  await clock.runFor(1);
+  assert.deepEqual(answers, []);
+  first!.reject(error);
+  await clock.runFor(1);
+  assert.deepEqual(answers, Array(3).fill(errorCodeOf(error)));
 });

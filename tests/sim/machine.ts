@@ -283,6 +283,7 @@ export class Machine {
         raftSnapshotEntries: shape.raftSnapshotEntries,
         messageBytes: shape.messageBytes,
         producersEveryBytes: shape.producersEveryBytes,
+        ...(shape.producersEveryBytes === 300 ? {} : { earlyGroupBytes: 0 }),
         cursorTombstoneMs: 6000,
         lists: { runsDelayed: 2, partBytes: 48, merged: 2 },
         ...(shape.bucketBounds && { bucket: shape.bucketBounds }),

@@ -520,6 +520,17 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     scenario: "repetitions",
     seedsMax: 20,
   },
+  earlyGroupOvertakes: {
+    rule: "a group is appended early only right behind the one before it",
+    edits: [{
+      file: CONNECTION_APPENDS,
+      from: "if (logged === null || group.producer !== null",
+      to:
+        "logged ??= { led: this.#routes.segments.led(group.partition)!, takenBack: 0 };\nif (!logged.led || group.producer !== null",
+    }],
+    scenario: "repetitions",
+    seedsMax: 40,
+  },
   behindStays: {
     rule: "if a batch is given up, so is what waits behind it",
     edits: [{

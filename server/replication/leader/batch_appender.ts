@@ -113,6 +113,19 @@ export class BatchAppender {
     }
   }
 
+  /**
+   * The same, if the batches come right behind earlier ones now. Otherwise it returns `null`, and has done nothing.
+   *
+   * @param takenBack What `SegmentWriter.noteTakenBack` said when the log had taken the earlier ones.
+   */
+  appendBehind(records: RecordBatch, takenBack: number): Promise<BatchAnswer[]> | null {
+    const { writer } = this.#parts;
+    const knowsProducers = this.#table !== null && this.#takenBack === takenBack;
+    const isReady = writer.mayBeEnd && !writer.mustWaitForStore && writer.hasKeptAll(takenBack) &&
+      (knowsProducers || !hasSequences(records.bytes));
+    return isReady ? this.append(records) : null;
+  }
+
   async #appendAfter(
     wait: Promise<void>,
     records: RecordBatch,

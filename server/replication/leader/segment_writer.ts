@@ -495,6 +495,11 @@ export class SegmentWriter {
     return this.#takenBack;
   }
 
+  /** Whether the log has taken nothing back since {@link noteTakenBack} returned that number. */
+  hasKeptAll(takenBack: number): boolean {
+    return this.#takenBack === takenBack && this.log.endPosition === this.#endPosition;
+  }
+
   /** @throws {NotLeaderError | SegmentClosedError} if nothing may be appended here now. */
   mustAccept(): void {
     if (this.#isClosed) {
