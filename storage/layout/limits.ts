@@ -28,10 +28,7 @@ export interface StorageLimits {
   frameBytesTarget: number;
   /** A log with this much to write in a cycle writes to its extents; less goes to the journal. 0: always extents. */
   extentWriteBytesMin: number;
-  /**
-   * The same for a log that is alone in its cycle: that is one write and one sync either way, and nothing moves later. Once it
-   * has begun, a quarter of this is enough, since each change from the journal to the extents needs a write to both.
-   */
+  /** So does a log that is alone in its cycles, and has this much in their mean (`storage/writing/lone_writes.ts`). */
   loneExtentWriteBytesMin: number;
   /** After a read of its log, so many such writes go through the page cache. A consumer that keeps up reads again sooner. */
   cachedWritesAfterRead: number;
@@ -97,7 +94,7 @@ export const DEFAULT_LIMITS: StorageLimits = {
   journalExtentBytesMin: 64 * KIB,
   frameBytesTarget: 256 * KIB,
   extentWriteBytesMin: 512 * KIB,
-  loneExtentWriteBytesMin: 48 * KIB,
+  loneExtentWriteBytesMin: 4 * KIB,
   cachedWritesAfterRead: 256,
   busyLogBytesMin: 128 * KIB,
   busyLogCyclesMin: 4,

@@ -284,7 +284,9 @@ export class CycleLayout {
   readonly #store: StoreParts;
   readonly #placer: ExtentPlacer;
   readonly #journal: Journal;
-  readonly #lone = new LoneWrites();
+  readonly #lone: LoneWrites;
+  /** This cycle has one log, and writes to its extents. */
+  #isLone = false;
   /** Number of the cycle's records before the layout added any. */
   #givenRecords = 0;
 
@@ -292,6 +294,7 @@ export class CycleLayout {
     this.#store = store;
     this.#journal = journal;
     this.#placer = placer;
+    this.#lone = new LoneWrites(store.limits);
   }
 
   /** The writes of this cycle. */
@@ -312,6 +315,9 @@ export class CycleLayout {
     this.begin();
     this.#givenRecords = cycle.records.length;
     const data = this.data = new CycleData(cycle);
+    const { dirty, pendingBytes } = cycle;
+    this.#isLone = dirty.length > 0 &&
+      this.#lone.takes(dirty.length === 1 ? dirty[0]! : null, pendingBytes);
     if (!this.#isOnlyForJournal(cycle)) return this.#layOutAll(cycle, data);
     for (let index = 0; index < cycle.dirty.length; index++) data.indexes.push(index);
     return this.layOutJournal(cycle.records);
@@ -342,10 +348,8 @@ export class CycleLayout {
       if (!log.hasJournaled || log.isClosed || isPlaced) continue;
       await this.#placer.tryPlace(log, NO_PIECES, { staging, records });
     }
-    const { writes } = this.list;
-    const isLone = cycle.dirty.length === 1 && this.data.length === 0 &&
-      this.placements.length === 1;
-    if (isLone) this.#lone.widen(this.placements[0]!.log, writes);
+    const isOnly = cycle.dirty.length === 1 && data.length === 0 && this.placements.length === 1;
+    if (isOnly) this.#lone.widen(this.placements[0]!.log, this.list.writes);
     await this.layOutJournal(records);
   }
 
@@ -384,12 +388,10 @@ export class CycleLayout {
 
   #writesToExtents(cycle: Cycle, index: number): boolean {
     const log = cycle.dirty[index]!;
+    if (this.#isLone) return true;
     if (cycle.movingToExtents.size > 0 && cycle.movingToExtents.has(log)) return true;
-    const { extentWriteBytesMin, loneExtentWriteBytesMin } = this.#store.limits;
-    const bytes = bodyBytesOf(cycle.partsAt(index));
-    if (log.journaledOnlyBytes + bytes >= extentWriteBytesMin) return true;
-    return cycle.dirty.length === 1 &&
-      bytes >= loneExtentWriteBytesMin / (log.writesToExtents ? 4 : 1);
+    const bytes = log.journaledOnlyBytes + bodyBytesOf(cycle.partsAt(index));
+    return bytes >= this.#store.limits.extentWriteBytesMin;
   }
 }
 

@@ -1,5 +1,6 @@
 /**
- * The commits of a log that has the store to itself: one write to its extents, and one sync.
+ * The commits of a busy log that has the store to itself: one write to its extents, and one sync. Through the journal it
+ * would be written twice, and the moves and checkpoints would delay one commit in fifty by milliseconds.
  *
  * In whole blocks such a write bypasses the page cache, which makes the commit a third shorter. So the log's last block is
  * written again, with more frames in it, as the journal's is (`journal_buffer.ts`). A log that somebody reads is written
@@ -9,18 +10,45 @@
  */
 
 import { DIRECT_BLOCK_BYTES, type DiskWrite } from "../../world/mod.ts";
-import type { Extent } from "../layout/mod.ts";
+import type { Extent, StorageLimits } from "../layout/mod.ts";
 import type { LogState } from "./log_state.ts";
 import { alignBlock } from "./staging.ts";
 
+/** About so many cycles make the mean of their bytes. */
+const MEAN_CYCLES = 16;
+/** A log goes back to the journal at this part of the bytes with which it left. Each change needs a write to both. */
+const STAY_SHARE = 1 / 2;
+
 /** One per store. */
 export class LoneWrites {
+  readonly #bytesMin: number;
+  /** The log that was alone lately, and the mean bytes of its cycles. A cycle with another log halves them. */
+  #log: LogState | null = null;
+  #meanBytes = 0;
   /** What the last write has put into the block in which its frames end. */
   readonly #block = new Uint8Array(DIRECT_BLOCK_BYTES);
   /** Where they end, and how often the log had been cut or trimmed. `null`: {@link #block} has nothing. */
   #extent: Extent | null = null;
   #endBytes = 0;
   #changes = 0;
+
+  constructor({ loneExtentWriteBytesMin }: Pick<StorageLimits, "loneExtentWriteBytesMin">) {
+    this.#bytesMin = loneExtentWriteBytesMin;
+  }
+
+  /** Whether a cycle writes to the extents of its only log. Call it once for each. `null`: it has several logs. */
+  takes(log: LogState | null, bytes: number): boolean {
+    const stayBytes = STAY_SHARE * this.#bytesMin;
+    if (log !== this.#log) {
+      this.#meanBytes /= 2;
+      if (this.#meanBytes >= stayBytes) return false;
+      this.#log = log;
+      this.#meanBytes = 0;
+    }
+    if (log === null) return false;
+    this.#meanBytes += (bytes - this.#meanBytes) / MEAN_CYCLES;
+    return this.#meanBytes >= (log.writesToExtents ? stayBytes : this.#bytesMin);
+  }
 
   /**
    * Makes whole blocks of a cycle's only write, if it can. The writes end with the log's newest frame and the zeroes behind

@@ -12,7 +12,7 @@ const LIMITS = {
   extentBytesMin: 512 * KIB,
   extentBytesMax: 512 * KIB,
   extentWriteBytesMin: 32 * KIB,
-  loneExtentWriteBytesMin: 4 * KIB,
+  loneExtentWriteBytesMin: 500,
   cachedWritesAfterRead: 3,
   busyLogBytesMin: 32 * KIB,
   frameBytesTarget: 16 * KIB,
