@@ -5,8 +5,14 @@
  */
 
 import { NativeNetwork, openShim, Reactor } from "../ffi/mod.ts";
-import type { Clock, Network } from "../world/mod.ts";
-import { KEEP_ALIVE_MS, RealClock, ServerClock, TcpNetwork } from "../world/real/mod.ts";
+import type { Clock, Network, Timer } from "../world/mod.ts";
+import {
+  KEEP_ALIVE_MS,
+  LazyTimers,
+  RealClock,
+  ServerClock,
+  TcpNetwork,
+} from "../world/real/mod.ts";
 
 /** A node's clock and plain TCP. */
 export interface Sockets {
@@ -23,10 +29,15 @@ export interface Sockets {
 /** Its `soon` runs a task after the I/O that the reactor finds, however busy the process is. */
 class ReactorClock extends RealClock {
   readonly #reactor: Reactor;
+  readonly #limits = new LazyTimers(new RealClock());
 
   constructor(reactor: Reactor) {
     super();
     this.#reactor = reactor;
+  }
+
+  override after(delayMs: number, task: () => void): Timer {
+    return this.#limits.after(delayMs, task);
   }
 
   override soon(task: () => void): void {

@@ -7,6 +7,7 @@
  */
 
 export * from "./clock.ts";
+export { LazyTimers } from "./lazy_timers.ts";
 export { openLibc } from "./libc.ts";
 export * from "./logger.ts";
 export * from "./network.ts";
