@@ -4,21 +4,22 @@
  * @module
  */
 
-import type { Clock, Timer } from "../../world/mod.ts";
+import type { Clock } from "../../world/mod.ts";
 
 /** Whether `work` finished within the limit. Throws its error, unless that comes after the limit. */
-export async function withLimit(
+export function withLimit(
   clock: Clock,
   limitMs: number,
   work: Promise<unknown>,
 ): Promise<boolean> {
-  let timer: Timer | undefined;
-  const limit = new Promise<false>((resolve) => {
-    timer = clock.after(limitMs, () => resolve(false));
+  return new Promise((resolve, reject) => {
+    const timer = clock.after(limitMs, () => resolve(false));
+    work.then(() => {
+      timer.cancel();
+      resolve(true);
+    }, (error) => {
+      timer.cancel();
+      reject(error);
+    });
   });
-  try {
-    return await Promise.race([work.then(() => true), limit]);
-  } finally {
-    timer?.cancel();
-  }
 }

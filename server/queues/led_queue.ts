@@ -140,11 +140,14 @@ export class LedQueue {
     if (next === null) return null;
     const leftMs = wanted.deadlineMs - before.nowMs;
     const reading = leftMs > 0 && partition.parts.reads.read(this, partition.name, {
-      ...{ aheadEnd: next.end, hasSome: wanted.hasSome },
+      aheadEnd: next.end,
+      hasSome: wanted.hasSome,
       // A message behind the end was given out while the queue had another isolation.
       isUncommitted: policy.isUncommitted || next.first >= end,
-      ...{ first: next.first, end: Math.min(next.end, next.first + offsets) },
-      ...{ bytesMax: Math.min(wanted.bytesMax, READ_BYTES_MAX), dateMs: before.dateMs },
+      first: next.first,
+      end: Math.min(next.end, next.first + offsets),
+      bytesMax: Math.min(wanted.bytesMax, READ_BYTES_MAX),
+      dateMs: before.dateMs,
       queue: this.#info.name,
     });
     // ⛔ After that the worker's node gives up. What is taken then would be with nobody until its lease ends.
@@ -180,7 +183,8 @@ export class LedQueue {
       return {
         partition: partition.index,
         leaderEpoch: read.leaderEpoch,
-        ...records,
+        bytes: records.bytes,
+        firstOffset: records.firstOffset,
         lent,
         spans,
         sizeBytes,

@@ -178,6 +178,8 @@ export class LedQueues {
     const visited = new Set<string>();
     const startMs = clock.nowMs(), deadlineMs = startMs + REQUEST_TIMEOUT_MS / 2;
     const taken: TakenMessages[] = [];
+    // A copy that only changes fields is many times faster than one that adds some.
+    const inTime = { ...request, deadlineMs };
     let { bytesMax, count } = request;
     let isCut = false, problem: string | null = null;
     for (const name of ready.partitions) {
@@ -198,7 +200,7 @@ export class LedQueues {
           (partition.opened(info.id) ?? await this.#openSoon(partition, info));
         const hasSome = request.hasSome || taken.length > 0;
         for (
-          const some of await queue?.take({ ...request, bytesMax, count, deadlineMs, hasSome }) ??
+          const some of await queue?.take({ ...inTime, bytesMax, count, hasSome }) ??
             []
         ) {
           taken.push(some);

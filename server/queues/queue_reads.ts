@@ -130,8 +130,13 @@ export class QueueReads {
       (aheadEnd > end && (this.#rests.size < RESTS_MAX || this.#rests.has(queue)));
     if (rest === null) {
       const maxBytes = isAhead ? READ_BYTES_MAX : Math.min(bytesMax, (end - first) * USUAL_BYTES);
-      const spec = { offset: first, count: (isAhead ? aheadEnd : end) - first, maxBytes };
-      const found = await routeFetch(this.#routes, partition, { ...spec, isUncommitted });
+      const spec = {
+        offset: first,
+        count: (isAhead ? aheadEnd : end) - first,
+        maxBytes,
+        isUncommitted,
+      };
+      const found = await routeFetch(this.#routes, partition, spec);
       const { bytes, firstOffset = first, leaderEpoch = 0, release = () => {} } = found;
       rest = {
         bytes,
@@ -145,8 +150,17 @@ export class QueueReads {
     const { unpacking } = this.#routes, { bytes, firstOffset, leaderEpoch, memory } = rest;
     if (unpacking.isSpent) await unpacking.next();
     let left = rest;
+    const span = spanOf(fitting(rest, wanted), wanted, unpacking);
     return {
-      ...{ bytes, firstOffset, leaderEpoch, ...spanOf(fitting(rest, wanted), wanted, unpacking) },
+      bytes,
+      firstOffset,
+      leaderEpoch,
+      first: span.first,
+      end: span.end,
+      messages: span.messages,
+      unreadable: span.unreadable,
+      sizeBytes: span.sizeBytes,
+      tooLateMs: span.tooLateMs,
       lend: (span, onLent) => {
         const { last, lastOffset, start, startOffset } = placesOf(left, span);
         if (last - start < LENT_BYTES_MIN || !this.#lend(memory, onLent)) return undefined;

@@ -196,7 +196,7 @@ export class Queues {
       try {
         const answer = await this.#takeAt(node, { ...wanted, hasSome: round.taken.length > 0 });
         for (const some of answer.taken) {
-          round.taken.push({ ...some, topic });
+          round.taken.push(Object.assign(some, { topic }));
           for (const { end, first } of some.spans) count -= end - first;
           bytesMax -= some.sizeBytes;
         }

@@ -103,9 +103,9 @@ export class QueueRecords {
   }
 
   /** Appends a record before it returns. Resolves when that is committed. @throws like `SegmentWriter.append`. */
-  async append(queues: Uint8Array, lists: NamedLists): Promise<void> {
-    await this.#writer.appendControl((before, position) =>
-      encodeQueuesRecords(before, { ...lists, queues, position })
+  append(queues: Uint8Array, { listsFrom, parts }: NamedLists): Promise<void> {
+    return this.#writer.appendControl((before, position) =>
+      encodeQueuesRecords(before, { listsFrom, parts, queues, position })
     );
   }
 

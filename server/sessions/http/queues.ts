@@ -426,9 +426,13 @@ async function acknowledge(
       };
       try {
         const said = some.map((each) => each.said);
-        const done = await queues.acknowledge({ ...name, partition }, said, {
-          isAllOrNothing: false,
-        });
+        const done = await queues.acknowledge(
+          { queue: name.queue, topic: name.topic, partition },
+          said,
+          {
+            isAllOrNothing: false,
+          },
+        );
         const lost = done.includes(false) && new HttpError(409, "leaseLost", LEASE_LOST);
         if (lost) some.forEach(({ index }, at) => done[at] || fail(index, lost));
       } catch (error) {
