@@ -344,7 +344,7 @@ export class CheckpointManager {
     }
     const touched = layout.list.touched;
     try {
-      await layout.layOutJournal([]);
+      await layout.layOutJournal({ dirty: [], records: [] });
       for (const file of touched) file.isDirty = true;
       await disk.commit(layout.list.writes, touched.map((file) => file.disk!));
     } catch (error) {

@@ -320,7 +320,7 @@ export class CycleLayout {
       this.#lone.takes(dirty.length === 1 ? dirty[0]! : null, pendingBytes);
     if (!this.#isOnlyForJournal(cycle)) return this.#layOutAll(cycle, data);
     for (let index = 0; index < cycle.dirty.length; index++) data.indexes.push(index);
-    return this.layOutJournal(cycle.records);
+    return this.layOutJournal(cycle);
   }
 
   #isOnlyForJournal(cycle: Cycle): boolean {
@@ -350,7 +350,7 @@ export class CycleLayout {
     }
     const isOnly = cycle.dirty.length === 1 && data.length === 0 && this.placements.length === 1;
     if (isOnly) this.#lone.widen(this.placements[0]!.log, this.list.writes);
-    await this.layOutJournal(records);
+    await this.layOutJournal(cycle);
   }
 
   /** Begins the layout of a new cycle. */
@@ -362,10 +362,11 @@ export class CycleLayout {
   }
 
   /** Lays out the journal's part: the records, and what is in `data`. */
-  layOutJournal(records: readonly CatalogRecord[]): Promise<void> | undefined {
+  layOutJournal({ dirty, records }: Pick<Cycle, "dirty" | "records">): Promise<void> | undefined {
     this.journalMoved = records.length > 0 || this.data.length > 0;
     if (!this.journalMoved) return undefined;
-    const layOut = () => void (this.journaled = this.#journal.layOut(records, this.data));
+    const options = { hasAppends: dirty.length + this.data.length > 0 };
+    const layOut = () => void (this.journaled = this.#journal.layOut(records, this.data, options));
     return this.#placer.maybe(layOut) ? undefined : this.#placer.withRoom(layOut);
   }
 

@@ -133,14 +133,17 @@ export class Journal {
   /**
    * Lays out a cycle's catalog records, then its data. Returns the data's frames in memory (journaled_records.ts).
    *
+   * @param options `hasAppends`: also those in their logs' extents. ⛔ Their records must leave room for others, too.
    * @throws {ExtentSpaceNeeded} before anything has changed.
    */
-  layOut(records: readonly CatalogRecord[], data: JournalDataList): number[] {
+  layOut(
+    records: readonly CatalogRecord[],
+    data: JournalDataList,
+    { hasAppends }: { hasAppends: boolean },
+  ): number[] {
     this.#buffer.settle();
     const frames = this.#plan(records, data);
-    // ⛔ What only belongs to an append must leave that room, too.
-    const isAppending = data.length > 0 || records.some(({ kind }) => kind === "data");
-    const next = this.#makeRoom(frames, isAppending ? RECORDS_RESERVE_BYTES : 0);
+    const next = this.#makeRoom(frames, hasAppends ? RECORDS_RESERVE_BYTES : 0);
     const journaled: number[] = [];
     this.#blocks = [];
     for (let index = 0; index < frames.length; index++) {
