@@ -123,8 +123,11 @@ export class FrameReader {
   /** Whether a longer buffer would save reads. */
   get #isTooShort(): boolean {
     const capacity = this.bytes.length;
-    return capacity < BUSY_BUFFER_BYTES ||
-      (capacity < BUSY_FRAMES * this.#lastFrameBytes && this.#mayRetain(this.#grownBytes()));
+    if (capacity < BUSY_BUFFER_BYTES) return true;
+    if (capacity >= BUSY_FRAMES * this.#lastFrameBytes) return false;
+    if (this.#mayRetain(this.#grownBytes())) return true;
+    this.#mayRetain(capacity); // a budget forgets the buffer when it refuses
+    return false;
   }
 
   /** Whether the buffer is longer than needed now. */
