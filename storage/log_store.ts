@@ -245,12 +245,15 @@ export class WalStore implements LogStore {
     const mayHaveShare = isControl || log.isVital || this.#reserve.hasUrgent;
     const share = mayHaveShare ? this.#reserve.shareOf(log.name, isControl) : null;
     this.#commit.append(log, batch, payloadBytes);
-    this.#commit.filling.addWaiter(log, position, this.#watched(waiter, share));
+    this.#commit.filling.addWaiter(
+      log,
+      position,
+      share === null ? waiter : this.#watched(waiter, share),
+    );
   }
 
   /** Appends that may use the reserve also tell it when there was no room. */
-  #watched(waiter: AppendWaiter, share: ReturnType<Reserve["shareOf"]>): AppendWaiter {
-    if (share === null) return waiter;
+  #watched(waiter: AppendWaiter, share: NonNullable<ReturnType<Reserve["shareOf"]>>): AppendWaiter {
     const appended = Promise.withResolvers<number>();
     this.#reserve.watch(share, appended.promise).then(
       (position) => waiter.resolve(position),

@@ -79,7 +79,7 @@ const HEAD = struct<Omit<StoreImage, "logs">>({
   ...{ sequence: u64, storeId: string, salt: u32, journalEpoch: u32, nextGeneration: u32 },
   ...{ nextLogId: u32, isClean: bool, bootId: string, durability: DURABILITY },
 });
-const EXTENT = struct<Omit<ExtentImage, "closed">>({
+const EXTENT = struct<ExtentImage>({
   ...{ fileNumber: u32, start: u64, sizeBytes: u64, journalEpoch: u32, generation: u32 },
   ...{ first: POINT, usedBytes: u64, lastControl: ORDINAL },
 });
@@ -89,25 +89,47 @@ const LOG = struct<LogImage>({
   ...{ start: POINT, known: POINT, extents: list(EXTENT), damage: list(DAMAGE) },
 });
 
+/** Writes what {@link LOG} reads. With thousands of logs, the table would take a tenth of a busy node's time. */
+function writeLog(out: ByteWriter, log: LogImage): void {
+  const { damage, durability, extents } = log;
+  out.u32(log.id).string(log.name).bool(durability !== null);
+  if (durability !== null) DURABILITY.write(out, durability);
+  out.bool(log.isUncertain);
+  writePoint(out, log.start);
+  writePoint(out, log.known);
+  out.u32(extents.length);
+  for (const extent of extents) {
+    out.u32(extent.fileNumber).u64(extent.start).u64(extent.sizeBytes);
+    out.u32(extent.journalEpoch).u32(extent.generation);
+    writePoint(out, extent.first);
+    out.u64(extent.usedBytes).u64(extent.lastControl + 1);
+  }
+  out.u32(damage.length);
+  for (const range of damage) DAMAGE.write(out, range);
+}
+
+function writePoint(out: ByteWriter, { offset, payload, position }: Readonly<LogPoint>): void {
+  out.u64(position).u64(offset).u64(payload);
+}
+
 /** A store's image whose logs are described one by one, when they are asked for. */
 export type LazyStoreImage = Omit<StoreImage, "logs"> & { logs: Iterable<LogImage> };
 
 /** The bytes of a checkpoint. */
 export function encodeCheckpoint(image: LazyStoreImage, crc: Crc32c): Uint8Array {
-  const steps = encodeInSteps(image, { crc, logsPerStep: Infinity });
+  const steps = encodeInSteps(image, { crc, logsPerStep: Infinity, out: new ByteWriter(512) });
   for (;;) {
     const { done, value } = steps.next();
-    if (done) return value;
+    if (done) return value.slice();
   }
 }
 
-/** Like {@link encodeCheckpoint}, for callers that let others run after each step. */
+/** Like {@link encodeCheckpoint}, for callers that let others run after each step. The result is a view of `out`. */
 export function* encodeInSteps(
   image: LazyStoreImage,
-  { crc, logsPerStep }: { crc: Crc32c; logsPerStep: number },
+  { crc, logsPerStep, out }: { crc: Crc32c; logsPerStep: number; out: ByteWriter },
 ): Generator<undefined, Uint8Array, void> {
-  const out = new ByteWriter(64 * 1024);
-  out.raw(MAGIC);
+  out.clear().raw(MAGIC);
   out.u32(0);
   out.u32(FORMAT_VERSION);
   HEAD.write(out, image);
@@ -115,11 +137,11 @@ export function* encodeInSteps(
   out.u32(0);
   let count = 0;
   for (const log of image.logs) {
-    LOG.write(out, log);
+    writeLog(out, log);
     if (++count % logsPerStep === 0) yield;
   }
-  const bytes = out.copy();
-  const view = new DataView(bytes.buffer);
+  const bytes = out.view;
+  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   view.setUint32(countAt, count, true);
   view.setUint32(CRC_AT, crc(bytes, VERSION_AT, bytes.length, 0), true);
   return bytes;

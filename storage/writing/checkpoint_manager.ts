@@ -19,8 +19,8 @@ import type { StoreParts } from "./store_parts.ts";
 /** A store with fewer files (of the smallest size) does not create files ahead: it may never need them. */
 const GROW_AHEAD_FILES_MIN = 4;
 
-/** While a checkpoint waits for older records to move, each cycle moves so many times what it adds to the journal. */
-const MOVED_PER_NEW_BYTE = 1.5;
+/** Each cycle moves so many times what it adds to the journal: of busy logs, and while a checkpoint waits for older records. */
+const MOVED_PER_NEW_BYTE = { busy: 1.5, old: 3 } as const;
 
 /** Checkpoints may be about this part of all written bytes. */
 const JOURNAL_BYTES_PER_CHECKPOINT_BYTE = 64;
@@ -115,7 +115,7 @@ export class CheckpointManager {
       this.#beginCheckpoint();
     }
     if (this.#begun === null || this.#begun.isWriting) {
-      if (this.#isMovingBusy) this.commit.moveBusyLogs(this.#moveBytes(newBytes));
+      if (this.#isMovingBusy) this.commit.moveBusyLogs(this.#moveBytes("busy", newBytes));
       return;
     }
     if (!this.commit.journaled.hasOld) {
@@ -124,7 +124,7 @@ export class CheckpointManager {
       // There is no room. The next try comes when the next checkpoint would be due.
       this.#endCheckpoint();
     } else {
-      this.commit.moveSomeToExtents(this.#moveBytes(newBytes));
+      this.commit.moveSomeToExtents(this.#moveBytes("old", newBytes));
     }
   }
 
@@ -139,9 +139,9 @@ export class CheckpointManager {
   }
 
   /** Moves more than arrives. Otherwise the journal would grow. */
-  #moveBytes(newBytes: number): number {
+  #moveBytes(which: "busy" | "old", newBytes: number): number {
     const { cycleMoveBytesMin: min, cycleMoveBytesMax: max } = this.#store.limits;
-    return Math.min(max, Math.max(min, MOVED_PER_NEW_BYTE * newBytes));
+    return Math.min(max, Math.max(min, MOVED_PER_NEW_BYTE[which] * newBytes));
   }
 
   get #isEpochExhausted(): boolean {

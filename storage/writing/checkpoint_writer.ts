@@ -4,6 +4,7 @@
  * @module
  */
 
+import { ByteWriter } from "../../world/mod.ts";
 import { CHECKPOINT_NAMES, encodeInSteps, type LazyStoreImage } from "../layout/mod.ts";
 import type { StoreParts } from "./store_parts.ts";
 
@@ -26,6 +27,8 @@ export class CheckpointWriter {
   #sequence: number;
   #lastBytes = 0;
   #writing: Promise<void> | null = null;
+  /** The last one's memory. With thousands of logs it has megabytes, which only a full collection would free. */
+  #buffer: WeakRef<ByteWriter> | null = null;
 
   /** @param options `mustNotHaveFailed`: throws once the store has failed. */
   constructor(
@@ -84,7 +87,9 @@ export class CheckpointWriter {
   async #replaceOlder(image: CheckpointContent, pauses: CheckpointPauses | null): Promise<void> {
     const sequence = this.#sequence + 1;
     const { disk, key: { crc }, limits: { checkpointLogsPerStep: logsPerStep } } = this.#store;
-    const steps = encodeInSteps({ ...image, sequence }, { crc, logsPerStep });
+    const out = this.#buffer?.deref() ?? new ByteWriter(64 * 1024);
+    this.#buffer = new WeakRef(out);
+    const steps = encodeInSteps({ ...image, sequence }, { crc, logsPerStep, out });
     let step = steps.next();
     for (; !step.done; step = steps.next()) await pauses?.pause();
     await pauses?.sync();

@@ -30,8 +30,6 @@ const FEW_LOGS = 16;
 /** See `world/prefetch.ts`: a waiter, its writer, and what that has. */
 const WAITER_DEPTH = 3;
 
-const NO_BYTES = new Uint8Array(0);
-
 /** One cycle: first it is filled, then it is in flight, then it is reused. */
 export class Cycle {
   readonly staging: Staging;
@@ -396,7 +394,7 @@ export class CycleLayout {
   }
 }
 
-/** The disk writes of one cycle after the other. Their objects are reused. */
+/** The disk writes of one cycle after the other. */
 export class WriteList {
   readonly writes: DiskWrite[] = [];
   /**
@@ -404,16 +402,11 @@ export class WriteList {
    * Once one of them is in the old generation, the garbage collector keeps all that follow.)
    */
   readonly touched: DataFile[] = [];
-  readonly #spare: DiskWrite[] = [];
   /** An object for each cycle: a store has several lists. */
   #cycle: object = {};
 
   /** Starts a cycle. */
   clear(): void {
-    for (const write of this.writes) {
-      write.buffer = NO_BYTES; // otherwise the garbage collector could not free a large buffer
-      this.#spare.push(write);
-    }
     emptyList(this.writes);
     emptyList(this.touched);
     this.#cycle = {};
@@ -437,10 +430,8 @@ export class WriteList {
       last.length += place.length;
       return last;
     }
-    const spare = this.#spare.pop();
-    const write = spare === undefined
-      ? { file: disk, throughCache, ...place }
-      : Object.assign(spare, place, { file: disk, throughCache });
+    const { buffer, bufferOffset, fileOffset, length } = place;
+    const write = { file: disk, fileOffset, buffer, bufferOffset, length, throughCache };
     this.writes.push(write);
     return write;
   }

@@ -78,8 +78,8 @@ export class FrameAllocator {
       ? 0
       : Math.min(tail.sizeBytes, alignExtent(need.tailBytes + TERMINATOR_BYTES));
     if (tail !== undefined && keptBytes === 0) mark.keep(log);
-    const { range, isFresh } = this.#findRange(log, { ...need, keptBytes });
-    const extent = emptyExtent(range, epoch, { ...need, isFresh });
+    const { range, isFresh } = this.#findRange(log, need, keptBytes);
+    const extent = emptyExtent(range, epoch, { first: need.first, isFresh });
     extent.isNew = true;
     const record: ExtentRecord = {
       kind: "extent",
@@ -115,7 +115,8 @@ export class FrameAllocator {
   /** The unused rest of an older epoch's extent if it is large enough, otherwise new space. */
   #findRange(
     log: LogState,
-    { bytesMin, remainingBytes, keptBytes }: ExtentRequest & { keptBytes: number },
+    { bytesMin, remainingBytes }: ExtentRequest,
+    keptBytes: number,
   ): { range: ByteRange; isFresh: boolean } {
     const { tail } = log;
     const spareAt = alignExtent(keptBytes);
@@ -208,8 +209,14 @@ export function emptyExtent(
   { first, isFresh }: { first: Readonly<LogPoint>; isFresh: boolean },
 ): Extent {
   const extent = new Extent({
-    ...{ ...range, sizeBytes: range.length, first: { ...first }, usedBytes: 0, lastControl: -1 },
-    ...{ journalEpoch: epoch.number, generation: epoch.nextGeneration++ },
+    file: range.file,
+    start: range.start,
+    sizeBytes: range.length,
+    journalEpoch: epoch.number,
+    generation: epoch.nextGeneration++,
+    first,
+    usedBytes: 0,
+    lastControl: -1,
   });
   if (isFresh) extent.zeroedBytes = 0;
   return extent;
