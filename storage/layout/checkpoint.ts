@@ -79,7 +79,7 @@ const HEAD = struct<Omit<StoreImage, "logs">>({
   ...{ sequence: u64, storeId: string, salt: u32, journalEpoch: u32, nextGeneration: u32 },
   ...{ nextLogId: u32, isClean: bool, bootId: string, durability: DURABILITY },
 });
-const EXTENT = struct<ExtentImage>({
+const EXTENT = struct<Omit<ExtentImage, "closed">>({
   ...{ fileNumber: u32, start: u64, sizeBytes: u64, journalEpoch: u32, generation: u32 },
   ...{ first: POINT, usedBytes: u64, lastControl: ORDINAL },
 });

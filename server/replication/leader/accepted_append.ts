@@ -5,7 +5,7 @@
  */
 
 import type { AppendWaiter, RecordBatch } from "../../../storage/mod.ts";
-import type { Control } from "../segment/mod.ts";
+import { type Control, NO_CONTROL } from "../segment/mod.ts";
 import type { AppendEnd } from "./commit_tracker.ts";
 
 /** Learns what this node's own disk has done. */
@@ -17,50 +17,45 @@ interface AppendOwner {
 
 /** An append that is on its way to the disks of this node and others. It waits for this node's log. */
 export class AcceptedAppend implements AppendWaiter, AppendEnd<AcceptedAppend> {
-  readonly entries: number;
+  entries = 0;
   /** It has messages, and not only the marker of a transaction. A full disk takes all others. */
-  readonly hasMessages: boolean;
-  readonly lengthBytes: number;
-  readonly firstOffset: number;
-  readonly acceptedMs: number;
+  hasMessages = false;
+  lengthBytes = 0;
+  firstOffset = 0;
+  acceptedMs = Infinity;
   /** `null`: it was answered. */
-  #caller: AppendWaiter | null;
+  #caller: AppendWaiter | null = null;
   /** Who else waits for it. */
   others: AppendWaiter[] | null = null;
-  readonly #writer: AppendOwner;
+  #writer: AppendOwner | null = null;
   /** -1: the log has taken nothing. */
   position = -1;
   offset = 0;
   bytes = 0;
-  control: Control;
-  /** When too few replicas have confirmed it, after this node's own disk has it. Infinity until then, and later. */
-  deadlineMs = Infinity;
+  control: Control = NO_CONTROL;
+  /** When too few replicas have confirmed it, after this node's own disk has it, whole milliseconds. -1 until then, and later. */
+  deadlineMs = -1;
   next: AcceptedAppend | null = null;
 
-  constructor(
-    writer: AppendOwner,
-    { bytes, entryCount }: RecordBatch,
-    { acceptedMs, caller, control, firstOffset, hasMessages }: {
-      acceptedMs: number;
-      hasMessages: boolean;
-      caller: AppendWaiter;
-      control: Control;
-      firstOffset: number;
-    },
-  ) {
+  /** Begins to stand for a batch. */
+  begin(writer: AppendOwner, caller: AppendWaiter, { bytes, entryCount }: RecordBatch): void {
     this.#writer = writer;
-    this.entries = entryCount;
-    this.hasMessages = hasMessages;
-    this.lengthBytes = bytes.length;
-    this.firstOffset = firstOffset;
-    this.acceptedMs = acceptedMs;
     this.#caller = caller;
-    this.control = control;
+    this.entries = entryCount;
+    this.lengthBytes = bytes.length;
+    this.position = this.deadlineMs = -1;
+  }
+
+  /** It is answered, and keeps nothing alive from here on. */
+  end(): void {
+    this.#writer = null;
+    this.control = NO_CONTROL;
   }
 
   prefetch(depth: number): number {
     if (depth === 0) return this.entries + this.position + Number(this.next === null);
-    return this.#writer.prefetch(depth - 1) + (depth === 1 ? this.#caller?.prefetch?.(0) ?? 0 : 0);
+    return (this.#writer?.prefetch(depth - 1) ?? 0) +
+      (depth === 1 ? this.#caller?.prefetch?.(0) ?? 0 : 0);
   }
 
   /** Only the first answer counts. */
@@ -77,12 +72,33 @@ export class AcceptedAppend implements AppendWaiter, AppendEnd<AcceptedAppend> {
   }
 
   resolve(): void {
-    this.#writer.onWritten(this);
+    this.#writer!.onWritten(this);
   }
 
   reject(error: Error): void {
-    this.#writer.onNotWritten(this, error);
+    this.#writer!.onNotWritten(this, error);
   }
 }
 
 const NOBODY: readonly AppendWaiter[] = [];
+
+/** So many are kept. */
+const SPARES_MAX = 16 * 1024;
+
+/**
+ * The appends of a node that can be used again. A segment's writer is an old object, and V8 must note each young one that it
+ * points to. With thousands of writers that costs more than the rest of an append.
+ */
+export class SpareAppends {
+  readonly #spares: AcceptedAppend[] = [];
+
+  take(): AcceptedAppend {
+    return this.#spares.pop() ?? new AcceptedAppend();
+  }
+
+  /** ⛔ Only one that is answered, that the log has resolved, and that no tracker has. */
+  give(append: AcceptedAppend): void {
+    append.end();
+    if (this.#spares.length < SPARES_MAX) this.#spares.push(append);
+  }
+}

@@ -19,6 +19,7 @@ import {
   type SegmentInfo,
   segmentOf,
 } from "../../metadata/mod.ts";
+import type { SpareAppends } from "./accepted_append.ts";
 import type { AppendMeter } from "./append_meter.ts";
 import { BatchAppender } from "./batch_appender.ts";
 import {
@@ -103,6 +104,7 @@ export interface SegmentContext {
   /** Learns which appends found no room. */
   room: Pick<DiskSpace, "isFull" | "mayFit" | "refused" | "refusedElsewhere" | "taken">;
   values: ValueBatches;
+  spareAppends: SpareAppends;
   warnings: SegmentWarnings;
   /** For the streams to other replicas. */
   turn: TurnTasks;

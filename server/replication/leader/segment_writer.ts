@@ -27,7 +27,7 @@ import {
   withLimit,
 } from "../../common/mod.ts";
 import type { ValueBatches, Values } from "../../messages/mod.ts";
-import { AcceptedAppend } from "./accepted_append.ts";
+import type { AcceptedAppend } from "./accepted_append.ts";
 import { CommitTracker, type SegmentPoint } from "./commit_tracker.ts";
 import {
   type Control,
@@ -74,6 +74,7 @@ export type WriterContext =
     | "nodeId"
     | "onReadable"
     | "room"
+    | "spareAppends"
     | "store"
   >
   & { /** Absent in tests that append packed records without timestamps. */ values?: ValueBatches };
@@ -541,8 +542,8 @@ export class SegmentWriter {
           `(nodes ${this.#parts.replicas.join(", ")}): it may or may not be kept`,
       );
     for (let next = this.#tracker.waiting; next !== null; next = next.next) {
-      if (next.deadlineMs > nowMs) continue;
-      next.deadlineMs = Infinity; // it may still be committed
+      if (next.deadlineMs < 0 || next.deadlineMs > nowMs) continue;
+      next.deadlineMs = -1; // it may still be committed
       next.refuse(late());
     }
   }
@@ -672,13 +673,12 @@ export class SegmentWriter {
     }
     const { log } = this;
     const position = log.endPosition;
-    const append = new AcceptedAppend(this, batch, {
-      acceptedMs,
-      caller,
-      hasMessages: control === undefined ? batch.entryCount > 0 : hasMessages(batch),
-      control: control ?? this.#tracker.lastControl,
-      firstOffset: log.endOffset,
-    });
+    const append = this.#context.spareAppends.take();
+    append.begin(this, caller, batch);
+    append.acceptedMs = acceptedMs;
+    append.firstOffset = log.endOffset;
+    append.hasMessages = control === undefined ? batch.entryCount > 0 : hasMessages(batch);
+    append.control = control ?? this.#tracker.lastControl;
     log.appendFor(append, batch);
     // The log has refused the batch (the store has failed, or the batch is too large). The append will hear why.
     if (log.endPosition === position) return;
@@ -704,7 +704,7 @@ export class SegmentWriter {
     if (this.#abandoned !== null) return append.refuse(new OutcomeUnknownError(this.#abandoned));
     this.#tracker.written(append);
     const nowMs = this.#context.coarseClock.nowMs();
-    append.deadlineMs = nowMs + REQUEST_TIMEOUT_MS;
+    append.deadlineMs = Math.floor(nowMs) + REQUEST_TIMEOUT_MS;
     this.#emit?.({ kind: "acknowledge", length: position });
     this.#acknowledge(this.#context.nodeId, position, nowMs);
     if (this.isAwaited) {
@@ -742,6 +742,7 @@ export class SegmentWriter {
       this.#context.meter.add({ entries, lengthBytes }, nowMs - acceptedMs);
     }
     append.answer();
+    this.#context.spareAppends.give(append);
   }
 
   /**

@@ -23,6 +23,7 @@ import {
 } from "../../metadata/mod.ts";
 import type { Fences, Replicas } from "../follower/mod.ts";
 import { ValueBatches } from "../../messages/mod.ts";
+import { SpareAppends } from "./accepted_append.ts";
 import {
   askForRecovery,
   earliestWallMs,
@@ -141,7 +142,7 @@ export class Segments {
   constructor(
     context: Omit<
       SegmentContext,
-      "coarseClock" | "values" | "turn" | "warnings" | "windowOf"
+      "coarseClock" | "spareAppends" | "values" | "turn" | "warnings" | "windowOf"
     >,
     parts: { replicas: Replicas; fences: Fences },
   ) {
@@ -151,6 +152,7 @@ export class Segments {
       ...context,
       coarseClock: new CoarseClock(clock),
       values: new ValueBatches(context),
+      spareAppends: new SpareAppends(),
       turn: new TurnTasks(clock),
       windowOf: (node) => {
         const window = windows.get(node) ?? new StreamWindow();

@@ -13,6 +13,7 @@ import {
   type AppendMeter,
   type Leases,
   SegmentWriter,
+  SpareAppends,
 } from "../../../server/replication/leader/mod.ts";
 import {
   type Control,
@@ -53,6 +54,7 @@ export async function openWriter(
   const context = {
     ...values,
     nodeId: 1,
+    spareAppends: new SpareAppends(),
     onReadable: () => {},
     store,
     leases: { isValid: true } as Leases,
