@@ -562,8 +562,9 @@ class WalLog extends LogState implements Log {
     this.#store = parts.store;
   }
 
-  override prefetch(): number {
-    return super.prefetch() + this.start.payload + Number(this.isVital);
+  /** With a depth, all that an append needs. */
+  override prefetch(depth: number): number {
+    return super.prefetch(0) + (depth > 0 ? this.start.payload + Number(this.isVital) : 0);
   }
 
   get startPosition(): number {

@@ -9,8 +9,9 @@
 
 import { assert } from "./assert.ts";
 
-/** So many items are prefetched together. A shorter list is left alone. */
-const BLOCK = 64;
+/** So many items are prefetched together. */
+export const PREFETCHED_ITEMS = 64;
+/** A shorter list is left alone. */
 const ITEMS_MIN = 16;
 
 /** Something that a loop is about to use. */
@@ -24,11 +25,13 @@ export interface Prefetched {
 
 /** Call it for each index of a loop. Now and then it prefetches the next items, down to `depthMax`. */
 export function prefetchAt(items: readonly Prefetched[], index: number, depthMax: number): void {
-  if (index % BLOCK === 0 && items.length >= ITEMS_MIN) prefetchBlock(items, index, depthMax);
+  if (index % PREFETCHED_ITEMS === 0 && items.length >= ITEMS_MIN) {
+    prefetchBlock(items, index, depthMax);
+  }
 }
 
 function prefetchBlock(items: readonly Prefetched[], start: number, depthMax: number): void {
-  const end = Math.min(start + BLOCK, items.length);
+  const end = Math.min(start + PREFETCHED_ITEMS, items.length);
   let bits = 0;
   for (let depth = 0; depth <= depthMax; depth++) {
     for (let index = start; index < end; index++) bits |= items[index]!.prefetch?.(depth) ?? 0;

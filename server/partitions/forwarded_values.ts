@@ -120,7 +120,7 @@ export class ForwardedValues {
   }
 
   readonly handlers: MethodHandlers<"appendValues" | "valuesAppended"> = {
-    appendValues: (body, caller) => {
+    appendValues: async (body, caller) => {
       const reader = new NameReader(body, this.#names);
       const list = new TakenList(this.#routes, { caller, number: reader.u64() });
       // All are read first: after an error, nothing is appended.
@@ -136,7 +136,7 @@ export class ForwardedValues {
           append.reject(error);
         }
       }
-      return list.reply();
+      return await list.reply();
     },
     valuesAppended: (body) => {
       const reader = new ByteReader(body);

@@ -237,7 +237,7 @@ export function replicaHandlers(
  * A segment may be fenced while its answer waits for the others. That is safe, as if the network had delayed the
  * answer: what it acknowledges was durable before the fence, so the fence's answer has it too.
  */
-function takeAll(replicas: Replicas, from: number, reader: NameReader): Promise<Uint8Array> {
+async function takeAll(replicas: Replicas, from: number, reader: NameReader): Promise<Uint8Array> {
   const call = new TakenCall(replicas);
   const messages: TakenMessage[] = [];
   while (reader.remainingBytes > 0) messages.push(new TakenMessage(call, reader));
@@ -246,7 +246,7 @@ function takeAll(replicas: Replicas, from: number, reader: NameReader): Promise<
     const message = messages[index]!;
     replicas.append(from, message, message, message);
   }
-  return call.reply();
+  return await call.reply();
 }
 
 /** The answers to the messages of one call. */

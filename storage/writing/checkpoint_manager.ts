@@ -22,6 +22,9 @@ const GROW_AHEAD_FILES_MIN = 4;
 /** Each cycle moves so many times what it adds to the journal: of busy logs, and while a checkpoint waits for older records. */
 const MOVED_PER_NEW_BYTE = { busy: 1.5, old: 3 } as const;
 
+/** While a checkpoint is written, records move as soon as they take so much of their bound. */
+const LATE_SHARE = 3 / 4;
+
 /** Checkpoints may be about this part of all written bytes. */
 const JOURNAL_BYTES_PER_CHECKPOINT_BYTE = 64;
 
@@ -115,7 +118,12 @@ export class CheckpointManager {
       this.#beginCheckpoint();
     }
     if (this.#begun === null || this.#begun.isWriting) {
-      if (this.#isMovingBusy) this.commit.moveBusyLogs(this.#moveBytes("busy", newBytes));
+      if (!this.#isMovingBusy) return;
+      // The next checkpoint waits for this one. If its sync takes long, the journal's records would fill the memory.
+      const isLate = this.#begun !== null &&
+        this.commit.journaled.bytes > LATE_SHARE * this.#store.limits.checkpointEveryJournalBytes;
+      if (isLate) this.commit.moveSomeToExtents(this.#moveBytes("busy", newBytes));
+      else this.commit.moveBusyLogs(this.#moveBytes("busy", newBytes));
       return;
     }
     if (!this.commit.journaled.hasOld) {

@@ -106,7 +106,7 @@ export class Cycle {
       prefetchAt(this.dirty, index, 0);
       const log = this.dirty[index]!;
       this.#pieces.push(log.pieces);
-      log.pieces = NO_PIECES;
+      if (log.pieces !== NO_PIECES) log.pieces = NO_PIECES; // to store a pointer, V8 reads another cache line
       log.dirtyIndex = -1;
     }
   }

@@ -98,8 +98,8 @@ export class LogState {
     );
   }
 
-  /** See `world/prefetch.ts`. */
-  prefetch(): number {
+  /** See `world/prefetch.ts`: what a cycle needs. */
+  prefetch(_depth: number): number {
     return this.endPosition + this.writtenPayload + this.dirtyIndex + this.id;
   }
 

@@ -136,7 +136,7 @@ export class Replica {
 
   /** See `world/prefetch.ts`. */
   prefetch(depth: number): number {
-    if (depth > 0) return this.#log?.prefetch?.(0) ?? 0;
+    if (depth > 0) return this.#log?.prefetch?.(1) ?? 0;
     return this.segment + this.#durable + Number(this.#hasFound);
   }
 

@@ -5,6 +5,7 @@
  */
 
 import type { AppendWaiter, RecordBatch } from "../../../storage/mod.ts";
+import { prefetchAt, PREFETCHED_ITEMS } from "../../../world/mod.ts";
 import { type Control, NO_CONTROL } from "../segment/mod.ts";
 import type { AppendEnd } from "./commit_tracker.ts";
 
@@ -53,9 +54,16 @@ export class AcceptedAppend implements AppendWaiter, AppendEnd<AcceptedAppend> {
   }
 
   prefetch(depth: number): number {
-    if (depth === 0) return this.entries + this.position + Number(this.next === null);
+    if (depth === 0) {
+      return this.entries + this.acceptedMs + this.position + Number(this.next === null);
+    }
     return (this.#writer?.prefetch(depth - 1) ?? 0) +
       (depth === 1 ? this.#caller?.prefetch?.(0) ?? 0 : 0);
+  }
+
+  /** Whether nothing of it is in a segment with this end. An append is kept whole, or not at all. */
+  isBehind(end: { offset: number; position: number }): boolean {
+    return this.entries > 0 ? this.firstOffset >= end.offset : this.position > end.position;
   }
 
   /** Only the first answer counts. */
@@ -93,6 +101,8 @@ export class SpareAppends {
   readonly #spares: AcceptedAppend[] = [];
 
   take(): AcceptedAppend {
+    const { length } = this.#spares;
+    if (length >= PREFETCHED_ITEMS) prefetchAt(this.#spares, length - PREFETCHED_ITEMS, 0);
     return this.#spares.pop() ?? new AcceptedAppend();
   }
 

@@ -184,7 +184,7 @@ export class SegmentWriter {
     if (depth === 0) return this.prefetch(0);
     const streams = this.#streams?.prefetch(depth - 1) ?? 0;
     if (depth > 1) return streams;
-    return streams + this.prefetch(1) + this.log.prefetch!(0) + Number(this.#timestampMsMax > 0);
+    return streams + this.prefetch(1) + this.log.prefetch!(1) + Number(this.#timestampMsMax > 0);
   }
 
   /** For messages. */
@@ -582,7 +582,7 @@ export class SegmentWriter {
     let cutOff: Error | undefined, unknown: Error | undefined;
     // The disk may never answer, and these appends wait for it even if a majority of others has them.
     for (let next = this.#tracker.waiting; next !== null; next = next.next) {
-      if (end !== null && isBehind(next, end)) {
+      if (end !== null && next.isBehind(end)) {
         next.refuse(
           cutOff ??= new SegmentClosedError(
             `${this.#name} was sealed before it: nothing was appended`,
@@ -742,7 +742,8 @@ export class SegmentWriter {
       this.#context.meter.add({ entries, lengthBytes }, nowMs - acceptedMs);
     }
     append.answer();
-    this.#context.spareAppends.give(append);
+    // ⛔ Only if the log has resolved it. Otherwise that would count for the next append with this object.
+    if (append.deadlineMs >= 0) this.#context.spareAppends.give(append);
   }
 
   /**
@@ -780,11 +781,6 @@ export class SegmentWriter {
       for (const { resolve } of this.#closing.splice(0)) resolve();
     }
   }
-}
-
-/** Whether nothing of the append is in a segment with this end. An append is kept whole, or not at all. */
-function isBehind(append: AcceptedAppend, end: SegmentEnd): boolean {
-  return append.entries > 0 ? append.firstOffset >= end.offset : append.position > end.position;
 }
 
 /** ⛔ No other replica could ever get a longer append. The segment could neither go on nor be sealed. */
