@@ -10,6 +10,7 @@
 
 import type { SituationName } from "./failovers.ts";
 import { PLANTED_FAILOVER_BUGS } from "./planted_failover_bugs.ts";
+import { PLANTED_APPEND_BUGS } from "./planted_append_bugs.ts";
 import { PLANTED_BUCKET_BUGS } from "./planted_bucket_bugs.ts";
 import { PLANTED_COMPACTION_BUGS } from "./planted_compaction_bugs.ts";
 import { PLANTED_TRANSACTION_BUGS } from "./planted_transaction_bugs.ts";
@@ -80,6 +81,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
   ...PLANTED_TRANSACTION_BUGS,
   ...PLANTED_QUEUE_BUGS,
   ...PLANTED_BUCKET_BUGS,
+  ...PLANTED_APPEND_BUGS,
   fenceNotDurable: {
     rule: "a replica makes the fence durable before it answers",
     edits: [{
@@ -670,19 +672,6 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     scenario: "consumerGroups",
     seedsMax: 30,
     firstSeed: 7,
-  },
-  payloadsMixed: {
-    rule: "what a session keeps isn't in a parser that others use before it is copied",
-    edits: [{
-      file: "server/sessions/text/put_shortcut.ts",
-      from: "    if (this.#count === 1) return sink.add(this.#into, this.#start, this.#end);\n" +
-        "    this.#puts.parse(this.#into, this.#received);\n",
-      to: "",
-    }],
-    // Few random clusters have this order: of the first few dozen seeds, none does.
-    scenario: null,
-    seedsMax: 1,
-    test: { file: "server/sessions/text/put_shortcut_test.ts", filter: "copied later are whole" },
   },
   voteLeavesBeforeSync: {
     rule: "a vote is durable before it is sent",

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import {
+  type AppendWaiter,
   batchOf,
   DiskFullError,
   RECORD_HEADER_BYTES,
@@ -288,4 +289,18 @@ Deno.test("SegmentWriter takes cursor moves but no entries if too few nodes have
   const taken = writer.append(entry);
   writer.acknowledge(2, writer.log.endPosition);
   await clock.settle(taken);
+});
+
+Deno.test("SegmentWriter.append() takes a late word of its log for no other append", async () => {
+  const { clock, writer } = await openWriter([1]);
+  const { log } = writer;
+  // The log resolves only the second append in time, as if the first one were watched for the store's reserve.
+  const waiters: AppendWaiter[] = [];
+  const appendFor = log.appendFor.bind(log);
+  log.appendFor = (waiter, batch) =>
+    appendFor(waiters.push(waiter) === 2 ? waiter : { resolve() {}, reject() {} }, batch);
+  await clock.settle(Promise.all([writer.append(entry), writer.append(entry)]));
+  for (let i = 0; i < 2; i++) void writer.append(entry);
+  waiters[0]!.resolve(0);
+  assert.equal(writer.committed.position, 2);
 });
