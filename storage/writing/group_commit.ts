@@ -218,7 +218,8 @@ export class GroupCommit {
     const dirty = [...this.#store.files.all()].filter((file) => file.isDirty);
     const writes = dirty.map((file) => file.writes);
     const logs = [this.#journal, ...this.#unsynced];
-    const seen = logs.map(({ changes, extentsWritten }) => [changes, extentsWritten.position]);
+    const changes = logs.map((log) => log.changes);
+    const positions = logs.map((log) => log.extentsWritten.position);
     try {
       await this.#store.disk.sync(dirty.map((file) => file.disk!));
     } catch (error) {
@@ -230,10 +231,10 @@ export class GroupCommit {
       if (file.writes === writes[index]) file.isDirty = false;
     }
     for (const [index, log] of logs.entries()) {
-      const [changes, position] = seen[index]!;
-      if (log.changes !== changes || log.extentsSyncedPosition >= position!) continue;
-      log.extentsSyncedPosition = position!;
-      if (log === this.#journal || log.writtenPosition > position!) continue;
+      const position = positions[index]!;
+      if (log.changes !== changes[index] || log.extentsSyncedPosition >= position) continue;
+      log.extentsSyncedPosition = position;
+      if (log === this.#journal || log.writtenPosition > position) continue;
       log.noteSynced();
       this.#unsynced.delete(log);
     }
