@@ -60,7 +60,7 @@ Deno.test("Replicas keeps the good frames of a corrupt replica until the new cop
   assert.match(await textAt(2), /third/);
 
   lives = true;
-  await until(() => own()?.damage.length === 0 && own()?.endPosition === LONG_ENTRIES.length);
+  await until(() => own()?.damage.length === 0 && own()?.durablePosition === LONG_ENTRIES.length);
   assert.deepEqual(await holder.replicas.digest(target), whole);
   await until(() => holder.store.list().every(({ name }) => !name.startsWith("spare/")));
 });
@@ -75,7 +75,7 @@ Deno.test("Replicas repairs a replica from another corrupt one and from its own 
   corruptText(holder.drive, LONG_ENTRIES[1]!);
   await assert.rejects(holder.replicas.digest(target), { name: "CorruptionError" });
   holder.replicas.repairCorrupt();
-  await until(() => own()?.damage.length === 0 && own()?.endPosition === LONG_ENTRIES.length);
+  await until(() => own()?.damage.length === 0 && own()?.durablePosition === LONG_ENTRIES.length);
   assert.deepEqual(await holder.replicas.digest(target), whole);
 });
 
@@ -108,7 +108,7 @@ Deno.test("Replicas continues with the replacement that the previous process had
   await holder.open();
   holder.copyRecords = () => Promise.reject(new Error("the others are lost"));
   holder.replicas.partitionChanged(holder.state.partitions.get("t")!, null);
-  await until(() => holder.store.get(name)?.endPosition === 3);
+  await until(() => holder.store.get(name)?.durablePosition === 3);
   await until(() => holder.store.get(replacementLogName(target)) === undefined);
 });
 
@@ -139,7 +139,8 @@ Deno.test("Replicas repairs a corrupt replica even if a recovery asked for it af
     corruptText(holder.drive, LONG_ENTRIES[1]!);
     await assert.rejects(holder.replicas.digest(target), { name: "CorruptionError" });
     holder.replicas.repairCorrupt();
-    await until(() => holder.store.get(segmentLogName("t", 1))?.damage.length === 0);
+    const own = () => holder.store.get(segmentLogName("t", 1));
+    await until(() => own()?.damage.length === 0 && own()?.durablePosition === whole.length);
     assert.deepEqual(await holder.replicas.digest(target), whole, ask);
   }
 });
