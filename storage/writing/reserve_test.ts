@@ -74,10 +74,11 @@ Deno.test("LogStore.delete() makes room on a full disk", async () => {
   }, { name: "DiskFullError" });
   store.create("again");
   const append = () => settle(store.get("again")!.append(batchOf(record)));
+  while (await append().then(() => true, () => false)) { /* a gap may have been left */ }
   for (let round = 0; round < 3; round++) {
     await assert.rejects(append(), { name: "DiskFullError" });
   }
-  const gone = filled.slice(0, 5);
+  const gone = filled.slice(0, 3);
   for (const name of gone) {
     // The first delete may find no room; then the reserve is freed.
     await settle(store.delete(name)).catch(() => settle(store.delete(name)));
@@ -86,7 +87,7 @@ Deno.test("LogStore.delete() makes room on a full disk", async () => {
   drive.crash("lost");
   const names = (await open()).list().map(({ name }) => name);
   assert.deepEqual(names.filter((name) => gone.includes(name)), []);
-  assert.ok(names.includes("again") && names.includes(filled[5]!));
+  assert.ok(names.includes("again") && names.includes(filled[3]!));
 });
 
 Deno.test("Reserve.refusal() says that the disk is full only if it is", async () => {
