@@ -27,6 +27,7 @@ import { type AppendWaiter, type RecordBatch, RecordBatchBuilder } from "../../s
 import type { Clock, Timer } from "../../world/mod.ts";
 import {
   InvalidTransactionStateError,
+  OutcomeUnknownError,
   RefusedError,
   type TransactionalWrite,
   UnavailableError,
@@ -64,6 +65,8 @@ const CAPACITY_BYTES_MAX = 2 * 1024 * 1024;
  * longer before they try again: at least 80 ms, those of Kafka by default.
  */
 const GIVEN_UP_MS = 50;
+/** Early groups of one connection and partition. ⛔ Each answers the next from within its own answer, on the stack. */
+const EARLY_GROUPS_MAX = 64;
 /** For so many partitions a connection keeps its records while it sends nothing there. */
 const IDLE_PARTITIONS_MAX = 16;
 
@@ -243,6 +246,7 @@ class PartitionAppends {
     } else {
       const group = this.#lastBehind(batch.length, producer);
       group.add(batch, waiter);
+      if (this.#behind.length > EARLY_GROUPS_MAX) return;
       this.#appends.maybeAppendEarly(group, this.#behind.at(-2) ?? this.#sent);
     }
   }
@@ -502,7 +506,7 @@ class BatchGroup {
   /** Tells each one its answer. */
   answer(answers: readonly BatchAnswer[]): void {
     for (const [index, waiter] of this.#waiters.entries()) {
-      const answer = answers[index]!;
+      const answer = answers[index] ?? new OutcomeUnknownError("its leader's answer is missing");
       if (typeof answer === "number") waiter.resolve(answer);
       else if ("appendMs" in answer) waiter.resolve(answer.offset, answer.appendMs);
       else waiter.reject(answer);

@@ -18,7 +18,12 @@
 import { TopicNames } from "../../client/wire/mod.ts";
 import { type AppendWaiter, RecordBatchBuilder } from "../../storage/mod.ts";
 import { ByteReader, ByteWriter, MalformedError, prefetchAt, type Timer } from "../../world/mod.ts";
-import { NameReader, NotLeaderError, REQUEST_TIMEOUT_MS } from "../common/mod.ts";
+import {
+  NameReader,
+  NotLeaderError,
+  OutcomeUnknownError,
+  REQUEST_TIMEOUT_MS,
+} from "../common/mod.ts";
 import type { Values, ValueSink } from "../messages/mod.ts";
 import { partitionName } from "../metadata/mod.ts";
 import type { BatchAnswer } from "../replication/mod.ts";
@@ -109,7 +114,10 @@ export class ForwardedValues {
     forwarded.begin(node);
     this.#sent.set(number, appends);
     peers.call(node, METHOD.appendValues, body.view, { timeoutMs: REQUEST_TIMEOUT_MS })
-      .then((reply) => passAnswers(new ByteReader(reply), appends))
+      .then((reply) => {
+        if (passAnswers(new ByteReader(reply), appends) >= appends.length) return;
+        throw new OutcomeUnknownError("its leader's answer is missing");
+      })
       .catch((error) => passError(error, appends))
       .finally(() => {
         this.#sent.delete(number);
@@ -165,15 +173,17 @@ export class ForwardedValues {
   }
 }
 
-function passAnswers(reader: ByteReader, appends: readonly ForwardedAppend[]): void {
-  let notLeading: Error | undefined;
-  while (reader.remainingBytes > 0) {
+/** Returns how many there were. */
+function passAnswers(reader: ByteReader, appends: readonly ForwardedAppend[]): number {
+  let notLeading: Error | undefined, count = 0;
+  for (; reader.remainingBytes > 0; count++) {
     const append = appends[reader.u32()];
     if (append === undefined) throw new MalformedError("An answer is for no append of the list.");
     const answer = reader.bool() ? batchAnswer.read(reader) : null;
     if (typeof answer === "number") append.resolve(answer);
     else append.reject(answer ?? (notLeading ??= new NotLeaderError("another node leads")));
   }
+  return count;
 }
 
 /** The call has failed. */
@@ -232,10 +242,11 @@ class TakenList {
   #sendAhead(): void {
     const { caller, number } = this.#source;
     const answers = this.#answers.view.subarray(this.#aheadBytes);
-    this.#aheadBytes += answers.length;
     this.#timer = null;
     const body = new ByteWriter().string(caller.nodeEpoch).u64(number).raw(answers);
-    this.#routes.peers.send(caller.nodeId, METHOD.valuesAppended, body.view);
+    if (this.#routes.peers.send(caller.nodeId, METHOD.valuesAppended, body.view)) {
+      this.#aheadBytes += answers.length;
+    } else this.#timer = this.#routes.after(ANSWERS_AHEAD_MS, () => this.#sendAhead());
   }
 }
 

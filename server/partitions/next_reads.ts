@@ -57,8 +57,11 @@ export class NextReads {
     );
     if (index < 0) return undefined;
     return this.#reads.splice(index, 1)[0]!.entries.then((entries) => {
+      if (entries === null) return null;
       // ⛔ This reader may be allowed less: the one before it may have seen open transactions.
-      if (entries === null || entries.firstOffset + entries.count <= offset + count) return entries;
+      const isAllowed = entries.firstOffset + entries.count <= offset + count;
+      // Entries that were on their way to the disk may be there by now.
+      if (isAllowed && entries.count > 0) return entries;
       entries.release?.();
       return null;
     });

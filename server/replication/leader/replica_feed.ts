@@ -148,7 +148,8 @@ export interface FeedParts {
 /** Records on their way to a replica; or none, if it only tells how much is committed. */
 class SentMessage implements StreamedBatch, ReplicateListener {
   readonly position: number;
-  readonly batch: RecordBatch;
+  /** Only until it is sent: a few records may keep the whole buffer of a read. */
+  batch: RecordBatch;
   readonly committed: number;
   readonly transactions: TransactionSummary;
   readonly end: number;
@@ -449,6 +450,7 @@ export class ReplicaFeed implements StreamTarget, TurnTask, WaitingStream {
     this.#next = message.end;
     this.#sentCommitted = message.committed;
     this.#link.send(this.#node, this, message, message);
+    message.batch = NO_RECORDS;
   }
 
   /** For its messages. */

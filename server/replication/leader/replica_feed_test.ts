@@ -67,7 +67,7 @@ Deno.test("ReplicaFeed sends records that reach the disk while it reads there", 
     connected: () => null,
     probe: () => Promise.resolve({ end: 0, durable: 0 }),
     send: (streamed, onAnswer) => {
-      sent.push(streamed);
+      sent.push({ ...streamed });
       queueMicrotask(() => onAnswer({ end: 1, durable: 1 }));
     },
     committed: () => 0,
