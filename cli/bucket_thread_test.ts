@@ -27,19 +27,21 @@ Deno.test("openBucket() makes of a store's files the object that the store's thr
     await Promise.all([1, 2, 3].map((n) => log.append(batchOf(new Uint8Array(700_000).fill(n)))));
     const frames = (await log.locate(0, 3))!, records = await log.read(0, { maxBytes: 1 });
     const pieceOf = { partition: "t", bornSegment: 1, segment: 1, baseOffset: 0, generation: 0 };
-    const planOf = (own = frames): ObjectPlan => ({
+    const planOf = (own = frames, spreadMs = 0): ObjectPlan => ({
       ...{ header: null, blockBytes: 2 ** 20, fingerprint: { lengthBytes: -1, checksum: 0 } },
       steps: async function* () {
-        yield [{ frames: own }, { pieceOf }];
+        yield [{ frames: own, spreadMs }, { pieceOf }];
         yield [{ records }, { pieceOf }];
       }(),
     });
     const bucket = openBucket(`file://${folder}`, workerInSource, { dataDir });
-    const [here, there, dry] = [planOf(), planOf(), planOf()];
+    const [here, there, dry] = [planOf(), planOf(), planOf(frames, 200)];
     const to = (name: string) => ({ name, isCreateOnly: true });
-    await objectBuilderOf({ store: bucket, crc32c, readFile: logs.readFile })(here, to("c/here"));
+    await objectBuilderOf({ ...world, store: bucket, readFile: logs.readFile })(here, to("c/here"));
     await bucket.buildObject(there, to("c/there"));
+    const startMs = performance.now();
     await bucket.buildObject(dry, null);
+    assert.ok(performance.now() - startMs > 190, "the reads are spread");
     assert.deepEqual(await bucket.get("c/there"), await bucket.get("c/here"));
     assert.ok(here.fingerprint.lengthBytes > 1_400_000);
     assert.deepEqual([there.fingerprint, dry.fingerprint], [here.fingerprint, here.fingerprint]);

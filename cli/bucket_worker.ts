@@ -6,6 +6,7 @@
 
 import { openShim } from "../ffi/shim.ts";
 import { objectBuilderOf } from "../server/bucket/object_builder.ts";
+import { directReaderOf } from "../storage/disk/direct_reads.ts";
 import {
   type Crc32c,
   crc32cByTables,
@@ -13,6 +14,7 @@ import {
   UnreadableFramesError,
 } from "../storage/mod.ts";
 import { sleep } from "../world/clock.ts";
+import { DIRECT_BLOCK_BYTES } from "../world/disk.ts";
 import { type ObjectBytes, type ObjectStore, ObjectStoreError } from "../world/object_store.ts";
 import { RealClock } from "../world/real/clock.ts";
 import { DirectoryStore } from "../world/real/directory_store.ts";
@@ -26,10 +28,16 @@ interface WorkerScope {
   postMessage: (message: FromBucket, transfer?: ArrayBufferLike[]) => void;
 }
 
+interface Opened {
+  store: ObjectStore;
+  crc32c: Crc32c;
+  readFile: ReadFile;
+}
+
 class BucketWorker {
   readonly #scope: WorkerScope;
   readonly #clock = new RealClock();
-  readonly #opened: Promise<{ store: ObjectStore; crc32c: Crc32c }>;
+  readonly #opened: Promise<Opened>;
   readonly #settings: BucketSettings;
   /** By call: who waits for the next item of its stream. */
   readonly #waiting = new Map<number, (next: IteratorResult<unknown> | null) => void>();
@@ -59,26 +67,27 @@ class BucketWorker {
   async #call(
     { args, id, method }: { id: number; method: BucketMethod; args: any[] },
   ): Promise<unknown> {
-    const { crc32c, store } = await this.#opened;
+    const { crc32c, readFile, store } = await this.#opened;
     const put = (name: string, body: any, options?: { isCreateOnly?: boolean }) =>
       store.put(name, this.#limited(body), options);
     if (method === "put") return await put(args[0], this.#stream(id), args[1]);
     if (method === "lifecycleRules") return await store.lifecycleRules?.(args[0]) ?? [];
     if (method !== "buildObject") return await Reflect.apply(store[method], store, args);
-    const readFile = readerOf(this.#settings.dataDir);
     const fingerprint = { lengthBytes: -1, checksum: 0 };
     const plan = { ...args[0], fingerprint, steps: this.#stream(id) };
-    await objectBuilderOf({ store: { put }, readFile, crc32c })(plan, args[1])
+    await objectBuilderOf({ store: { put }, readFile, crc32c, clock: this.#clock })(plan, args[1])
       .finally(() => this.#scope.postMessage({ id, fingerprint }));
   }
 
-  async #open(): Promise<{ store: ObjectStore; crc32c: Crc32c }> {
-    const { url } = this.#settings, opened = await openShim();
+  async #open(): Promise<Opened> {
+    const { dataDir, url } = this.#settings, opened = await openShim();
     const crc32c = opened.ok ? opened.shim.crc32c : crc32cByTables;
     const store = url.startsWith("file://")
       ? new DirectoryStore(url.slice("file://".length))
       : new S3Store(url, { clock: this.#clock, crc32c, environment: (name) => Deno.env.get(name) });
-    return { store, crc32c };
+    const newBuffer = (bytes: number) =>
+      opened.ok ? opened.shim.newAlignedBuffer(bytes, DIRECT_BLOCK_BYTES) : new Uint8Array(bytes);
+    return { store, crc32c, readFile: directReaderOf(dataDir, newBuffer) };
   }
 
   async *#stream(id: number): AsyncGenerator<unknown> {
@@ -105,19 +114,6 @@ class BucketWorker {
       yield piece;
     }
   }
-}
-
-/** Keeps no file open: the store may delete it, and wants its room back. */
-function readerOf(folder: string): ReadFile {
-  return async (name, { fileOffset, into }) => {
-    using file = Deno.openSync(`${folder}/${name}`);
-    file.seekSync(fileOffset, Deno.SeekMode.Start);
-    let length = 0;
-    for (let count; length < into.length; length += count) {
-      if ((count = await file.read(into.subarray(length))) === null) break;
-    }
-    return length;
-  };
 }
 
 function serveCalls(scope: WorkerScope): void {

@@ -295,6 +295,7 @@ export class Services {
             ...objects,
             store: world.objectStore!,
             readFile: store.readFile,
+            clock,
           }),
       ),
       unseenNodes: () => guard!.health.unseen_nodes,

@@ -6,14 +6,20 @@ import type { ObjectPlan } from "./object_builder.ts";
 
 const MB = 1e6;
 
-/** Has a node read 1,000 records of 1 MB at this pace, while clients append so fast. Returns its rate. All are MB/s. */
+/**
+ * Has a node read 500 records of 2 MB at this pace, while clients append so fast. Returns its rate, which the last read must
+ * have been given, too. All are MB/s.
+ */
 async function rateOf({ appended, asked }: { appended: number; asked: number }): Promise<number> {
   const clock = new SimClock();
-  const locate = (from: number) => Promise.resolve({ to: from + 1, lengthBytes: MB });
+  const locate = (from: number) => Promise.resolve({ to: from + 1, lengthBytes: 2 * MB });
+  let spreadMs = 0;
   const backup = new Backup({
     ...{ clock, nodeId: 1, nodeEpoch: crypto.randomUUID(), folder: "c" },
-    logs: { get: () => ({ endPosition: 1000, damage: [], locate }) },
-    buildObject: ({ steps }: ObjectPlan) => Array.fromAsync(steps),
+    logs: { get: () => ({ endPosition: 500, damage: [], locate }) },
+    buildObject: async ({ steps }: ObjectPlan) => {
+      for await (const [step] of steps) if (step && "frames" in step) spreadMs = step.spreadMs!;
+    },
     meter: { peakBytesPerSecond: appended * MB },
   } as unknown as BackupParts);
   const peers = { call: (_: number, __: number, body: Uint8Array) => backup.handler(body, null!) };
@@ -21,11 +27,13 @@ async function rateOf({ appended, asked }: { appended: number; asked: number }):
   const startMs = clock.nowMs();
   await clock.settle(
     callerOf({ clock, nodeId: 2, peers } as never, null!)(1, "upload", {
-      ...{ object: { kind: "piece" }, ranges: [{ ...id, from: 0, to: 1000 }], isDry: true },
+      ...{ object: { kind: "piece" }, ranges: [{ ...id, from: 0, to: 500 }], isDry: true },
       pace: { key: "", bytesPerSecond: asked * MB },
     }),
   );
-  return Math.round(1e6 / (clock.nowMs() - startMs));
+  const rate = Math.round(1e6 / (clock.nowMs() - startMs));
+  assert.equal(Math.round(2000 / spreadMs), rate);
+  return rate;
 }
 
 Deno.test("Backup reads as fast as it is asked to, up to 100 MB/s or twice what clients append", async () => {

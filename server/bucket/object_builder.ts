@@ -11,7 +11,7 @@ import {
   readFrames,
   type ReadResult,
 } from "../../storage/mod.ts";
-import { getU32, type ObjectStore } from "../../world/mod.ts";
+import { type Clock, getU32, type ObjectStore, sleep } from "../../world/mod.ts";
 import { DataObjectWriter, type SegmentHeader } from "./data_object.ts";
 import type { SegmentId } from "./names.ts";
 
@@ -21,9 +21,12 @@ export interface Fingerprint {
   checksum: number;
 }
 
-/** What comes next in an object. `pieceOf`: in a tail object, the records since the last such step were of this segment. */
+/**
+ * What comes next in an object. `spreadMs`: the frames' reads are spread over so many milliseconds. `pieceOf`: in a tail object,
+ * the records since the last such step were of this segment.
+ */
 export type BuildStep =
-  | { frames: LocatedFrames }
+  | { frames: LocatedFrames; spreadMs?: number }
   | { records: ReadResult }
   | { pieceOf: SegmentId };
 
@@ -44,7 +47,7 @@ export type ObjectTarget = { name: string; isCreateOnly: boolean } | null;
 export type ObjectBuilder = (plan: ObjectPlan, target: ObjectTarget) => Promise<void>;
 
 type Writer = Pick<ObjectStore, "put">;
-type Reader = Omit<FrameReaderParts, "window">;
+type Reader = Omit<FrameReaderParts, "window"> & { readonly clock: Clock };
 
 /** A builder that works in the calling thread. */
 export function objectBuilderOf({ store, ...reader }: Reader & { store: Writer }): ObjectBuilder {
@@ -80,11 +83,27 @@ async function* bodyOf(plan: ObjectPlan, reader: Reader): AsyncGenerator<Uint8Ar
         writer.endPiece(step.pieceOf);
         continue;
       }
-      for await (const read of "frames" in step ? readFrames(step.frames, parts) : [step.records]) {
+      for await (const read of "frames" in step ? spreadReads(step, parts) : [step.records]) {
         writer.add(read);
         yield read.bytes;
       }
     }
   }
   yield writer.end();
+}
+
+/** A whole extent at once would take a processor from clients for many milliseconds. */
+async function* spreadReads(
+  { frames, spreadMs = 0 }: Extract<BuildStep, { frames: unknown }>,
+  parts: Reader & FrameReaderParts,
+): AsyncGenerator<ReadResult> {
+  const { clock } = parts;
+  let dueMs = clock.nowMs(), leftBytes = frames.lengthBytes;
+  for await (const read of readFrames(frames, parts)) {
+    const bytes = Math.min(read.bytes.length, leftBytes);
+    leftBytes -= bytes;
+    dueMs += spreadMs * bytes / frames.lengthBytes;
+    yield read;
+    if (dueMs >= clock.nowMs() + 1) await sleep(clock, dueMs - clock.nowMs());
+  }
 }

@@ -172,12 +172,14 @@ export class Uploader {
       if ("pieceOf" in step) costBytes += RANGE_COST_BYTES;
       else costBytes += "frames" in step ? step.frames.lengthBytes : step.records.bytes.length;
       if (costBytes < this.#context.blockBytes) continue;
+      const dueMs = this.#book(job.pace, costBytes);
+      if ("frames" in step) step.spreadMs = dueMs - this.#context.clock.nowMs();
       yield steps;
-      await this.#pause(job.pace, costBytes);
+      await this.#pauseUntil(dueMs);
       [steps, costBytes] = [[], 0];
     }
     yield steps;
-    await this.#pause(job.pace, costBytes);
+    await this.#pauseUntil(this.#book(job.pace, costBytes));
   }
 
   async *#steps({ object, ranges }: UploadJob, attempt: Attempt): AsyncGenerator<BuildStep> {
@@ -225,8 +227,9 @@ export class Uploader {
     return { records: read };
   }
 
-  async #pause({ bytesPerSecond, key }: UploadJob["pace"], lengthBytes: number): Promise<void> {
-    const { clock } = this.#context, nowMs = clock.nowMs();
+  /** Returns the time at which the pace has allowed these bytes, too. */
+  #book({ bytesPerSecond, key }: UploadJob["pace"], lengthBytes: number): number {
+    const nowMs = this.#context.clock.nowMs();
     const beforeMs = this.#dueMs.get(key) ?? -Infinity;
     // After a longer time it is the next round, which has nothing to make up for.
     const fromMs = beforeMs < nowMs - 2 * CATCH_UP_MS
@@ -234,6 +237,11 @@ export class Uploader {
       : Math.max(beforeMs, nowMs - CATCH_UP_MS);
     const dueMs = fromMs + 1000 * lengthBytes / bytesPerSecond;
     this.#dueMs.set(key, dueMs);
+    return dueMs;
+  }
+
+  async #pauseUntil(dueMs: number): Promise<void> {
+    const { clock } = this.#context, nowMs = clock.nowMs();
     this.#signal.throwIfAborted();
     if (dueMs >= nowMs + 1) await sleep(clock, dueMs - nowMs, this.#signal);
     else await nextTurn(clock);

@@ -1,0 +1,68 @@
+/**
+ * Reads a store's files past the page cache, for a thread that reads each byte once. Through the cache that takes up to ten
+ * times the processor time, and pushes out what clients read.
+ *
+ * Such a read sees all that was written: the kernel first writes what only the cache has of its range.
+ *
+ * @module
+ */
+
+import * as fs from "node:fs";
+import { promisify } from "node:util";
+import { DIRECT_BLOCK_BYTES } from "../../world/mod.ts";
+import type { ReadFile } from "../common/mod.ts";
+
+/** Of one request. On ext4 a write through the cache to the same file waits for it. */
+const READ_BYTES = 1024 * 1024 + DIRECT_BLOCK_BYTES;
+
+const read = promisify(fs.read);
+
+/**
+ * Keeps no file open: the store may delete it, and wants its room back. Goes through the cache if the file system refuses
+ * direct reads, or if the memory of `newBuffer` isn't aligned to {@link DIRECT_BLOCK_BYTES}.
+ */
+export function directReaderOf(
+  folder: string,
+  newBuffer: (lengthBytes: number) => Uint8Array,
+): ReadFile {
+  const spare: Uint8Array[] = [];
+  let isDirect = true;
+  const readFile: ReadFile = async (name, range) => {
+    const flags = isDirect ? fs.constants.O_DIRECT : 0,
+      blocks = spare.pop() ?? newBuffer(READ_BYTES);
+    let fd = -1;
+    try {
+      fd = fs.openSync(`${folder}/${name}`, fs.constants.O_RDONLY | flags);
+      return await readBlocks(fd, blocks, range);
+    } catch (error) {
+      if (flags === 0 || (error as { code?: string }).code !== "EINVAL") throw error;
+      isDirect = false;
+      return await readFile(name, range);
+    } finally {
+      spare.push(blocks);
+      if (fd >= 0) fs.closeSync(fd);
+    }
+  };
+  return readFile;
+}
+
+async function readBlocks(
+  fd: number,
+  blocks: Uint8Array,
+  { fileOffset, into }: Parameters<ReadFile>[1],
+): Promise<number> {
+  let done = 0;
+  while (done < into.length) {
+    const lead = (fileOffset + done) % DIRECT_BLOCK_BYTES, end = lead + into.length - done;
+    const length = Math.min(
+      Math.ceil(end / DIRECT_BLOCK_BYTES) * DIRECT_BLOCK_BYTES,
+      blocks.length,
+    );
+    const { bytesRead } = await read(fd, blocks, 0, length, fileOffset + done - lead);
+    if (bytesRead <= lead) break;
+    const got = blocks.subarray(lead, Math.min(bytesRead, end));
+    into.set(got, done);
+    done += got.length;
+  }
+  return done;
+}
