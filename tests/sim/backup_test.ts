@@ -210,6 +210,7 @@ Deno.test("Backup: a segment that is damaged on all nodes is a hole, and moments
   const holder = machines[open().leader - 1]!;
   await write(9);
   const log = holder.node!.inspect().store.get("segment/t/1")!;
+  log.locate = () => Promise.resolve(null);
   log.read = () => Promise.reject(new RemoteCorruptionError("a frame is corrupt"));
   bucket.intercept = () => undefined;
   await backedUp();
