@@ -2,10 +2,12 @@ import assert from "node:assert/strict";
 import { buildShim } from "../../ffi/mod.ts";
 import { KernelRecord, recordedBytes, recordedEnvironment } from "../helpers/ffi/mod.ts";
 import { inFolder, testEffort } from "../helpers/world/mod.ts";
-import { askOnce, NumberedLoad, testOnBackends, withCluster } from "./mod.ts";
+import { askOnce, frame, NumberedLoad, RawClient, testOnBackends, withCluster } from "./mod.ts";
 
 const PARTITIONS = 500;
 const MESSAGES = 10_000;
+/** For each of five writers. */
+const LONG_MESSAGES = 60;
 
 /** What the files would contain after a power cut. */
 class DurableFiles {
@@ -23,44 +25,76 @@ class DurableFiles {
     content.set(bytes, offset);
     return content.subarray(Math.max(0, offset - ID_BYTES_MAX), end + ID_BYTES_MAX);
   }
+
+  all(): Uint8Array[] {
+    return [...this.#files.values()];
+  }
 }
 const ID_BYTES_MAX = 32;
 
 const shim = await buildShim({ isRecording: true });
 
-await testOnBackends(
-  "A node under load acknowledges only messages that the kernel was told to sync",
-  (backend) =>
-    inFolder(async (folder) => {
-      assert(shim.ok);
-      const record = `${folder}/record`;
-      const environment = { ...backend, ...recordedEnvironment({ shim: shim.path, record }) };
-      /** How long the record was when the client got the answer, by message. */
-      const acknowledged = new Map<string, number>();
-      await withCluster(environment, async ({ clientPorts: [port], nodes: [node] }) => {
-        assert.equal(await askOnce(port!, `REGISTER many partitions=${PARTITIONS}`), "OK");
-        const load = new NumberedLoad(port!, "many", {
-          partitions: PARTITIONS,
-          onAcknowledged: (id) => acknowledged.set(id, recordedBytes(record)),
-        });
-        await load.run(() => load.acknowledged > MESSAGES * testEffort());
-        await node!.kill();
-      }, { nodes: 1 });
-      const files = new DurableFiles();
-      /** Where the record says that the first and the last bytes of a message are durable. */
-      const durable = new Map<string, number>();
-      for (const { file, writes, position } of new KernelRecord(record).next().syncs) {
-        for (const { fileOffset, bytes } of writes) {
-          const text = new TextDecoder("latin1").decode(files.write(file, fileOffset, bytes));
-          for (const [end] of text.matchAll(/many\/\d+:\d+[ ;]/g)) {
-            if (!durable.has(end)) durable.set(end, position);
-          }
-        }
+/** Sends messages `ID …ID;` to the topic `t`, and reports each that is acknowledged. */
+type Load = (port: number, onAcknowledged: (id: string) => void) => Promise<void>;
+
+const manyPartitions: Load = async (port, onAcknowledged) => {
+  assert.equal(await askOnce(port, `REGISTER t partitions=${PARTITIONS}`), "OK");
+  const load = new NumberedLoad(port, "t", { partitions: PARTITIONS, onAcknowledged });
+  await load.run(() => load.acknowledged > MESSAGES * testEffort());
+};
+
+/** Its commits skip the journal, write the last block again, and wait for each other. */
+const longMessages: Load = async (port, onAcknowledged) => {
+  assert.equal(await askOnce(port, "REGISTER t"), "OK");
+  await Promise.all(Array.from({ length: 5 }, async (_, writer) => {
+    const client = await RawClient.connect(port);
+    for (let number = 0; number < LONG_MESSAGES * testEffort(); number++) {
+      const id = `t/${writer}:${number}`;
+      await client.sendBytes(frame(`PUT t ${id} ${"x".repeat(50_000 + 7 * number)}${id};`));
+      assert.equal(await client.receive(), "OK");
+      onAcknowledged(id);
+    }
+    client.close();
+  }));
+};
+
+async function checkSynced(backend: Record<string, string>, load: Load, folder: string) {
+  assert(shim.ok);
+  const record = `${folder}/record`;
+  const environment = { ...backend, ...recordedEnvironment({ shim: shim.path, record }) };
+  /** How long the record was when the client got the answer, by message. */
+  const acknowledged = new Map<string, number>();
+  await withCluster(environment, async ({ clientPorts: [port], nodes: [node] }) => {
+    await load(port!, (id) => acknowledged.set(id, recordedBytes(record)));
+    await node!.kill();
+  }, { nodes: 1 });
+  const files = new DurableFiles();
+  /** Where the record says that the first and the last bytes of a message are durable. */
+  const durable = new Map<string, number>();
+  for (const { file, writes, position } of new KernelRecord(record).next().syncs) {
+    for (const { fileOffset, bytes } of writes) {
+      for (const end of endsIn(files.write(file, fileOffset, bytes))) {
+        if (!durable.has(end)) durable.set(end, position);
       }
-      const isDurable = (end: string, at: number) => durable.get(end)! <= at;
-      const early = [...acknowledged]
-        .filter(([id, at]) => !isDurable(`${id} `, at) || !isDurable(`${id};`, at));
-      assert.deepEqual(early.slice(0, 3), [], `${early.length} of ${acknowledged.size} messages`);
-    }),
-  shim.ok ? null : shim.reason,
-);
+    }
+  }
+  const left = new Set(files.all().flatMap(endsIn));
+  const isDurable = (end: string, at: number) => durable.get(end)! <= at && left.has(end);
+  const early = [...acknowledged]
+    .filter(([id, at]) => !isDurable(`${id} `, at) || !isDurable(`${id};`, at));
+  assert.deepEqual(early.slice(0, 3), [], `${early.length} of ${acknowledged.size} messages`);
+}
+
+function endsIn(bytes: Uint8Array): string[] {
+  return new TextDecoder("latin1").decode(bytes).match(/t\/\d+:\d+[ ;]/g) ?? [];
+}
+
+const LOADS = { "many partitions": manyPartitions, "long messages": longMessages };
+
+for (const [name, load] of Object.entries(LOADS)) {
+  await testOnBackends(
+    `A node acknowledges only what the kernel was told to sync, with ${name}`,
+    (backend) => inFolder((folder) => checkSynced(backend, load, folder)),
+    shim.ok ? null : shim.reason,
+  );
+}
