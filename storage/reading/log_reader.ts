@@ -72,6 +72,7 @@ export class LogReader {
       this.#salvage ??= new LogReader({ ...this.#store, disk });
       return this.#salvage.read(log, position, { ...limits, treatsLostAsCorrupt: false });
     }
+    log.cachedWrites = this.#store.limits.cachedWritesAfterRead;
     return this.#whileStale(log, position, () => this.#readOnce(log, position, limits));
   }
 
@@ -89,6 +90,7 @@ export class LogReader {
 
   /** See `Log.readFromOffset`. */
   readFromOffset(log: LogState, offset: number, limits: ReadLimits): Promise<ReadResult> {
+    log.cachedWrites = this.#store.limits.cachedWritesAfterRead;
     return this.#whileStale(log, null, () => {
       checkOffset(log, offset);
       if (offset >= log.extentsWritten.offset) {
@@ -100,10 +102,7 @@ export class LogReader {
 
   /** See `Log.locate`. */
   locate(log: LogState, from: number, to: number): Promise<LocatedFrames | null> {
-    const { cachedWrites } = log;
     return this.#whileStale(log, from, async () => {
-      // Nobody waits for such a reader, so the log's commits don't become longer for it.
-      log.cachedWrites = cachedWrites;
       const extent = log.extents[log.extentAt(from)];
       if (from >= log.extentsWritten.position || extent === undefined) return null;
       // From its beginning on it needs no index, for which it may have to be read.
@@ -192,7 +191,6 @@ export class LogReader {
   ): Promise<T> {
     if (this.#isClosed) throw new LogClosedError("The store is closed.");
     this.#underWay++;
-    log.cachedWrites = this.#store.limits.cachedWritesAfterRead;
     try {
       for (let attempts = 0; attempts < STALE_READS_MAX; attempts++) {
         if (log.isClosed) throw new LogClosedError(`Log ${log.name} is closed.`);
