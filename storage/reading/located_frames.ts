@@ -52,14 +52,19 @@ export async function* readFrames(
 
 function cursorAt(frames: LocatedFrames, parts: FrameReaderParts): ExtentCursor {
   const { at, endPlace, fileName: name, logId, place, salt } = frames, { window } = parts;
+  let last: { fileOffset: number; bytes: Uint8Array } = { fileOffset: 0, bytes: new Uint8Array(0) };
   const read = async (reads: readonly DiskRead[]) => {
     for (const read of reads) {
-      const into = read.buffer.subarray(read.bufferOffset, read.bufferOffset + read.length);
-      read.got = await parts.readFile(name, { fileOffset: read.fileOffset, into }).catch(
-        (error) => {
-          throw new UnreadableFramesError(`${name}: ${error.message}`);
-        },
-      );
+      const { buffer, bufferOffset, fileOffset, length } = read;
+      const into = buffer.subarray(bufferOffset, bufferOffset + length);
+      // The last read has ended in this frame. No result has touched its beginning.
+      const kept = last.bytes.subarray(fileOffset - last.fileOffset).subarray(0, length);
+      into.set(kept);
+      const rest = { fileOffset: fileOffset + kept.length, into: into.subarray(kept.length) };
+      read.got = kept.length + await parts.readFile(name, rest).catch((error) => {
+        throw new UnreadableFramesError(`${name}: ${error.message}`);
+      });
+      last = { fileOffset, bytes: into.subarray(0, read.got) };
     }
   };
   const extent = new Extent({

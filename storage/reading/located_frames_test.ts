@@ -11,9 +11,15 @@ import { type SimulatedStore, simulatedStore } from "../../tests/helpers/storage
 
 async function bytesAt({ random, store }: SimulatedStore, frames: LocatedFrames) {
   const window = new Uint8Array(2 ** random.below(14)), parts = [];
-  for await (const { bytes } of readFrames(frames, { crc32c, readFile: store.readFile, window })) {
+  let readBytes = 0;
+  const readFile: typeof store.readFile = (name, range) => {
+    readBytes += range.into.length;
+    return store.readFile(name, range);
+  };
+  for await (const { bytes } of readFrames(frames, { crc32c, readFile, window })) {
     parts.push(bytes.slice());
   }
+  assert.ok(readBytes <= frames.endPlace - frames.place, "no byte is read twice");
   return concatBytes(parts);
 }
 
