@@ -195,9 +195,7 @@ export class FrameAllocator {
     }
     if (body.count > body.entryCount) extent.laidOutControl = laidOut.position;
     extent.laidOutBytes += bytes;
-    laidOut.position += body.count;
-    laidOut.offset += body.entryCount;
-    laidOut.payload += body.payloadBytes;
+    log.layOut(body);
     return place;
   }
 }

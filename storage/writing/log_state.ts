@@ -16,7 +16,7 @@ import {
   type LogImage,
   type LogPoint,
 } from "../layout/mod.ts";
-import type { DamagedRange, Durability } from "../common/mod.ts";
+import type { DamagedRange, Durability, RecordCounts } from "../common/mod.ts";
 import { NO_PIECES, type Piece } from "./staging.ts";
 
 /** Shared by all logs without damage. */
@@ -62,8 +62,8 @@ export class LogState {
   start: Readonly<LogPoint>;
   readonly name: string;
   readonly ownDurability: Durability | null;
-  /** The end of the frames that have a place in the log's extents, also in the cycle in flight. */
-  readonly laidOut: LogPoint;
+  /** `null`: the same as `extentsWritten`. Most logs are at rest, and a node may have a hundred thousand. */
+  #laidOut: Readonly<LogPoint> | null = null;
   /** The end of what is written to the log's extents. */
   readonly extentsWritten: LogPoint;
   /** The number of checkpoints that had begun when the first journaled frame was written. */
@@ -86,8 +86,7 @@ export class LogState {
     this.isUncertain = image.isUncertain;
     this.start = fixedPoint(image.start);
     const { offset, payload, position } = image.known;
-    this.laidOut = { ...image.known };
-    this.extentsWritten = { ...image.known };
+    this.extentsWritten = { position, offset, payload };
     this.endPosition = this.writtenPosition = this.durablePosition = position;
     this.endOffset = this.writtenOffset = this.durableOffset = offset;
     this.endPayload = this.writtenPayload = payload;
@@ -101,6 +100,21 @@ export class LogState {
   /** See `world/prefetch.ts`: what a cycle needs. */
   prefetch(_depth: number): number {
     return this.endPosition + this.writtenPayload + this.dirtyIndex + this.id;
+  }
+
+  /** The end of the frames that have a place in the log's extents, also in the cycle in flight. */
+  get laidOut(): Readonly<LogPoint> {
+    return this.#laidOut ?? this.extentsWritten;
+  }
+
+  /** One more frame has a place. */
+  layOut({ count, entryCount, payloadBytes }: RecordCounts): void {
+    const { offset, payload, position } = this.laidOut;
+    this.#laidOut = {
+      position: position + count,
+      offset: offset + entryCount,
+      payload: payload + payloadBytes,
+    };
   }
 
   get isDirty(): boolean {
@@ -120,17 +134,11 @@ export class LogState {
 
   /** The log ends here, and all before is in its extents and synced. */
   cutAt(point: Readonly<LogPoint>): void {
-    copyPoint(this.laidOut, point);
+    this.#laidOut = null;
     copyPoint(this.extentsWritten, point);
-    this.#writtenUpTo(point);
+    setWritten(this, point);
     this.takeBack();
     this.noteSynced();
-  }
-
-  #writtenUpTo({ offset, payload, position }: Readonly<LogPoint>): void {
-    this.writtenPosition = position;
-    this.writtenOffset = offset;
-    this.writtenPayload = payload;
   }
 
   addExtent(extent: Extent): void {
@@ -179,7 +187,7 @@ export class LogState {
       tail.laidOutControl = tail.lastControl;
       tail.index?.cut(this.extentsWritten.position);
     }
-    copyPoint(this.laidOut, this.extentsWritten);
+    this.#laidOut = null;
     return lost;
   }
 
@@ -197,7 +205,8 @@ export class LogState {
       if (!wasNew) break;
     }
     copyPoint(this.extentsWritten, this.laidOut);
-    if (this.writtenPosition < this.laidOut.position) this.#writtenUpTo(this.laidOut);
+    this.#laidOut = null;
+    if (this.writtenPosition < this.laidOut.position) setWritten(this, this.laidOut);
     if (!isSynced) return;
     // ⛔ Later frames will say that this was synced. If it was not and gets lost, recovery calls it corrupt.
     assert(this.tail?.file.isDirty !== true, `the extents of log ${this.name} are synced`);
@@ -250,6 +259,12 @@ export class LogState {
       })),
     };
   }
+}
+
+function setWritten(log: LogState, { offset, payload, position }: Readonly<LogPoint>): void {
+  log.writtenPosition = position;
+  log.writtenOffset = offset;
+  log.writtenPayload = payload;
 }
 
 /** A damaged range as callers see it. */
