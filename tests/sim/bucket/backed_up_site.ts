@@ -17,7 +17,7 @@ import { crc32cByTables as crc32c } from "../../../storage/mod.ts";
 import { sleep } from "../../../world/mod.ts";
 import type { BucketRequest, SimObject } from "../world/mod.ts";
 import { checkNothingLacks, checkRestored, checkTruth, type Seen } from "./checks.ts";
-import { Clients, TABLE, type Topics } from "./clients.ts";
+import { Clients, type Topics } from "./clients.ts";
 import { BucketHistory } from "./history.ts";
 import { look } from "./look.ts";
 import { RestoredSite } from "./restored_site.ts";
@@ -140,15 +140,9 @@ export class BackedUpSite extends Site {
 
   /** Reads this cluster itself: also what has left its disks must be there. */
   async checkOwnMessages(): Promise<void> {
+    await this.awaitGivenUpCalls();
     const { clock, history } = this, startMs = clock.nowMs();
     const { partitions } = await look(this, history, { isQueueAsked: false });
-    // A request that its client has given up may have been appended meanwhile. Then the table was read at no one moment.
-    const { bornSegment, next } = partitions.get(TABLE)!;
-    const hasGrown = [...history.logOf(TABLE, bornSegment)].some(([offset]) => offset >= next);
-    if (hasGrown) {
-      this.transcript.add("check", `the table has grown beyond ${next}`);
-      return await this.checkOwnMessages();
-    }
     const round = { startMs, endMs: clock.nowMs(), writtenMs: clock.nowMs(), isWhole: true };
     for (const { text } of history.lost()) this.fail(`"${text}" was acknowledged, and is lost`);
     for (const [name, seen] of partitions) {

@@ -56,6 +56,7 @@ export class Site {
 
   /** Called when the backup at a node is about to do something. It waits for a promise, and fails if that does. */
   onStep: StepListener = () => {};
+  readonly #givenUp: Set<() => boolean> = new Set();
 
   constructor({ onLine, ...options }: SiteOptions) {
     const { clock } = this, { random, shape } = options;
@@ -127,14 +128,22 @@ export class Site {
 
   /** Calls the broker of any node, as HTTP does. Rejects if none runs there, or if no answer comes in time. */
   async call<T>(random: SeededRandom, call: (broker: ClusterBroker) => Promise<T>): Promise<T> {
-    const { host, isPaused, node } = random.pick(this.machines);
+    const machine = random.pick(this.machines), { host, isPaused, node } = machine;
     if (node === null || isPaused) throw new Error(`${host} doesn't run`);
     const made = Promise.try(call, node.broker as ClusterBroker);
     const ended = made.catch((error) => {
       if (error instanceof TypeError || error.name === "AssertionError") this.fail(error.stack);
     });
     if (await withLimit(this.clock, ANSWER_MS_MAX, ended)) return await made;
+    const isOpen = () => machine.node === node;
+    this.#givenUp.add(isOpen);
+    ended.then(() => this.#givenUp.delete(isOpen));
     throw new Error(`${host} doesn't answer`);
+  }
+
+  /** Waits until no node works on a call that its client has given up. Such a call may still append, or delete a topic. */
+  awaitGivenUpCalls(): Promise<void> {
+    return this.until("all calls end", () => !this.#givenUp.values().some((isOpen) => isOpen()));
   }
 
   /** Calls until a node answers. */
