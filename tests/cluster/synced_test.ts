@@ -26,8 +26,8 @@ class DurableFiles {
     return content.subarray(Math.max(0, offset - ID_BYTES_MAX), end + ID_BYTES_MAX);
   }
 
-  all(): Uint8Array[] {
-    return [...this.#files.values()];
+  contentOf(file: number): Uint8Array {
+    return this.#files.get(file)!;
   }
 }
 const ID_BYTES_MAX = 32;
@@ -71,14 +71,17 @@ async function checkSynced(backend: Record<string, string>, load: Load, folder: 
   const files = new DurableFiles();
   /** Where the record says that the first and the last bytes of a message are durable. */
   const durable = new Map<string, number>();
+  /** The record has Deno's own caches, too, which may be very long. */
+  const withMessages = new Set<number>();
   for (const { file, writes, position } of new KernelRecord(record).next().syncs) {
     for (const { fileOffset, bytes } of writes) {
       for (const end of endsIn(files.write(file, fileOffset, bytes))) {
         if (!durable.has(end)) durable.set(end, position);
+        withMessages.add(file);
       }
     }
   }
-  const left = new Set(files.all().flatMap(endsIn));
+  const left = new Set([...withMessages].flatMap((file) => endsIn(files.contentOf(file))));
   const isDurable = (end: string, at: number) => durable.get(end)! <= at && left.has(end);
   const early = [...acknowledged]
     .filter(([id, at]) => !isDurable(`${id} `, at) || !isDurable(`${id};`, at));
