@@ -98,3 +98,13 @@ Deno.test("LogStore keeps a log's last block while it changes between journal an
   }
   await mustSurvivePowerLoss();
 });
+
+Deno.test("LogStore never writes the last block of one log into another one", async () => {
+  const { store, append, mustSurvivePowerLoss } = await newScene();
+  const other = store.create("other");
+  for (let round = 0; round < 4; round++) {
+    await append(LIMITS.extentWriteBytesMin + 100 * round, other);
+    await append(LIMITS.extentWriteBytesMin + 700);
+  }
+  await mustSurvivePowerLoss();
+});
