@@ -28,8 +28,8 @@ export interface StorageLimits {
   frameBytesTarget: number;
   /** A log with this much to write in a cycle writes to its extents; less goes to the journal. 0: always extents. */
   extentWriteBytesMin: number;
-  /** So does a log that is alone in its cycles, and has this much in their mean (`storage/writing/lone_writes.ts`). */
-  loneExtentWriteBytesMin: number;
+  /** So does a log that has written this much in cycles of its own (`storage/writing/lone_writes.ts`). */
+  loneLogBytesMin: number;
   /** After a read of its log, so many such writes go through the page cache. A consumer that keeps up reads again sooner. */
   cachedWritesAfterRead: number;
   /**
@@ -76,7 +76,7 @@ export interface StorageLimits {
   checkpointLogsPerStep: number;
   /** Size of the first read of a tail during recovery. */
   recoveryProbeBytes: number;
-  /** Zeroes written ahead of small frames on space that was never written. 0: none. */
+  /** The most zeroes that are written ahead of small frames, on space that was never written. 0: none. */
   zeroAheadBytes: number;
 }
 
@@ -94,7 +94,7 @@ export const DEFAULT_LIMITS: StorageLimits = {
   journalExtentBytesMin: 64 * KIB,
   frameBytesTarget: 256 * KIB,
   extentWriteBytesMin: 512 * KIB,
-  loneExtentWriteBytesMin: 4 * KIB,
+  loneLogBytesMin: 64 * KIB,
   cachedWritesAfterRead: 256,
   busyLogBytesMin: 128 * KIB,
   busyLogCyclesMin: 4,

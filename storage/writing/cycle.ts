@@ -24,9 +24,6 @@ import {
 } from "./staging.ts";
 import type { StoreParts } from "./store_parts.ts";
 
-/** A cycle with more logs than this is not a small one. */
-const FEW_LOGS = 16;
-
 /** See `world/prefetch.ts`: a waiter, its writer, and what that has. */
 const WAITER_DEPTH = 3;
 
@@ -271,6 +268,13 @@ class CycleData implements JournalDataList, JournalData {
   }
 }
 
+/** The dirty log at an index of a cycle. */
+interface LayoutStep {
+  cycle: Cycle;
+  data: CycleData;
+  index: number;
+}
+
 const NO_DATA: JournalDataList = Object.freeze([]);
 
 /** Lays out one cycle after the other. */
@@ -305,7 +309,7 @@ export class CycleLayout {
   }
 
   /**
-   * Returns `undefined` if it is done at once, which is usual for a small cycle.
+   * Returns `undefined` if it is done at once, which is usual.
    *
    * @throws {DiskError} `NoSpace` if there is no room even in the journal.
    */
@@ -316,38 +320,42 @@ export class CycleLayout {
     const { dirty, pendingBytes } = cycle;
     this.#isLone = dirty.length > 0 &&
       this.#lone.takes(dirty.length === 1 ? dirty[0]! : null, pendingBytes);
-    if (!this.#isOnlyForJournal(cycle)) return this.#layOutAll(cycle, data);
-    for (let index = 0; index < cycle.dirty.length; index++) data.indexes.push(index);
+    return this.#layOutFrom(0, cycle, data);
+  }
+
+  /** From the dirty log at this index on. */
+  #layOutFrom(first: number, cycle: Cycle, data: CycleData): Promise<void> | undefined {
+    for (let index = first; index < cycle.dirty.length; index++) {
+      const log = cycle.dirty[index]!;
+      const placed = this.#writesToExtents(cycle, index) &&
+        this.#placer.tryPlace(log, cycle.piecesAt(index), cycle);
+      if (typeof placed === "boolean") this.#notePlaced(placed, { cycle, data, index });
+      else return this.#layOutAfter(placed, { cycle, data, index });
+    }
+    if (cycle.movingToExtents.size > 0) return this.#layOutMoving(cycle);
+    const isOnly = cycle.dirty.length === 1 && data.length === 0;
+    if (isOnly) this.#lone.widen(cycle.dirty[0]!, this.list.writes);
     return this.layOutJournal(cycle);
   }
 
-  #isOnlyForJournal(cycle: Cycle): boolean {
-    if (cycle.movingToExtents.size > 0) return false;
-    // With many logs, looking at each of them once more costs more than a promise.
-    if (cycle.dirty.length > FEW_LOGS) return false;
-    for (let index = 0; index < cycle.dirty.length; index++) {
-      if (this.#writesToExtents(cycle, index)) return false;
-    }
-    return true;
+  async #layOutAfter(placed: Promise<boolean>, step: LayoutStep): Promise<void> {
+    this.#notePlaced(await placed, step);
+    await this.#layOutFrom(step.index + 1, step.cycle, step.data);
   }
 
-  async #layOutAll(cycle: Cycle, data: CycleData): Promise<void> {
-    const { records, staging } = cycle;
-    for (let index = 0; index < cycle.dirty.length; index++) {
-      const log = cycle.dirty[index]!;
-      const isPlaced = this.#writesToExtents(cycle, index) &&
-        await this.#placer.tryPlace(log, cycle.piecesAt(index), { staging, records });
-      if (!isPlaced) data.indexes.push(index);
-      else if (!log.writesToExtents) records.push(writtenRecord(log));
-    }
-    // What was appended to these logs is in their extents already, or in this cycle's part of the journal.
+  #notePlaced(isPlaced: boolean, { cycle, data, index }: LayoutStep): void {
+    if (!isPlaced) return void data.indexes.push(index);
+    const log = cycle.dirty[index]!;
+    if (!log.writesToExtents) cycle.records.push(writtenRecord(log));
+  }
+
+  /** What was appended to these logs is in their extents already, or in this cycle's part of the journal. */
+  async #layOutMoving(cycle: Cycle): Promise<void> {
     for (const log of cycle.movingToExtents) {
       const isPlaced = log.laidOut.position > log.extentsWritten.position;
       if (!log.hasJournaled || log.isClosed || isPlaced) continue;
-      await this.#placer.tryPlace(log, NO_PIECES, { staging, records });
+      await this.#placer.tryPlace(log, NO_PIECES, cycle);
     }
-    const isOnly = cycle.dirty.length === 1 && data.length === 0 && this.placements.length === 1;
-    if (isOnly) this.#lone.widen(this.placements[0]!.log, this.list.writes);
     await this.layOutJournal(cycle);
   }
 

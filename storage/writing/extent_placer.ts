@@ -53,24 +53,25 @@ export class ExtentPlacer {
   /**
    * Places a log's journaled records, and then its new pieces. Adds records of new extents to `records`. False if there
    * is no room: then journaled records stay in the journal, and new ones follow them there.
+   *
+   * There is room nearly always. It returns a promise only if it must wait for another file.
    */
-  async tryPlace(
+  tryPlace(
     log: LogState,
     pieces: readonly Piece[],
     { staging, records }: { staging: Staging; records: CatalogRecord[] },
-  ): Promise<boolean> {
+  ): boolean | Promise<boolean> {
     const all = this.#piecesFor(log, pieces, staging);
     const layOut = () => this.#layOut(log, all, records);
-    try {
-      // There is room nearly always. Then no promise is needed.
-      if (!this.maybe(layOut)) await this.withRoom(layOut);
-    } catch (error) {
-      if (isNoSpace(error)) return false;
-      throw error;
-    } finally {
+    const end = (isPlaced: boolean) => {
       if (log.hasJournaled) staging.recycle(all);
-    }
-    return true;
+      return isPlaced;
+    };
+    if (this.maybe(layOut)) return end(true);
+    return this.withRoom(layOut).then(
+      () => end(true),
+      (error) => isNoSpace(error) ? end(false) : Promise.reject(error),
+    );
   }
 
   /** Undoes all placements. `isUntouched`: nothing of them is on disk, and nobody has taken their space. */
@@ -203,6 +204,7 @@ export class ExtentPlacer {
   /** The log's journaled records, if any, followed by its new pieces. */
   #piecesFor(log: LogState, pieces: readonly Piece[], staging: Staging): readonly Piece[] {
     if (!log.hasJournaled) {
+      if (pieces.length === 1) return pieces;
       const owner: PieceOwner = { pieces: [...pieces], blockOffset: -1 };
       staging.gather(owner);
       return owner.pieces;

@@ -143,7 +143,7 @@ export class FrameAllocator {
   }
 
   /**
-   * Small writes to new space need zeroes first: see `#maybeZeroAhead` in journal.ts. So the journal uses its old space again, and logs
+   * Small writes to new space need zeroes first: see zero_ahead.ts. So the journal uses its old space again, and logs
    * leave it there while there is other space. Only large ones: many small logs need all the space.
    */
   #takePreferred(log: LogState, wanted: number): ByteRange | null {

@@ -9,7 +9,7 @@
  * @module
  */
 
-import { assert, ByteWriter } from "../../world/mod.ts";
+import { assert, ByteWriter, type DiskWrite } from "../../world/mod.ts";
 import {
   alignExtent,
   type CatalogRecord,
@@ -28,6 +28,7 @@ import { type BlockWrite, JournalBuffer } from "./journal_buffer.ts";
 import type { LogState } from "./log_state.ts";
 import { bodyBytesOf, type BufferedRecords, type Chunk } from "./staging.ts";
 import type { StoreParts } from "./store_parts.ts";
+import { zeroAhead } from "./zero_ahead.ts";
 
 /** The body of a link: a frame that has only the record of the next journal extent. */
 export const LINK_BODY_BYTES: number = RECORD_HEADER_BYTES + EXTENT_RECORD_BYTES;
@@ -69,9 +70,6 @@ class DataRecord implements BufferedRecords {
   extentsSyncedPosition = 0;
 }
 
-/** A cycle is small if it writes at most this part of the zeroes' length. */
-const SMALL_SHARE = 4;
-
 /** A frame of the journal before it is written. */
 interface PlannedFrame {
   bodyBytes: number;
@@ -86,7 +84,6 @@ export class Journal {
   readonly #store: StoreParts;
   readonly #allocator: FrameAllocator;
   readonly #list: WriteList;
-  readonly #zeroes: Uint8Array;
   readonly #buffer: JournalBuffer;
   readonly #bytes = new ByteWriter();
   readonly #record = new DataRecord();
@@ -106,7 +103,6 @@ export class Journal {
     this.#allocator = allocator;
     this.#list = list;
     this.log = log;
-    this.#zeroes = store.disk.newBuffer(store.limits.zeroAheadBytes);
     this.#buffer = new JournalBuffer(store.pool);
   }
 
@@ -288,11 +284,9 @@ export class Journal {
   #flush(): void {
     const extent = this.#extent!;
     this.#buffer.take(this.#blocks, extent.range.length);
-    let end = 0, bytes = 0;
+    let last: DiskWrite | null = null;
     for (const { chunk, start, length, place } of this.#blocks) {
-      end = place + length;
-      bytes += length;
-      this.#list.add(extent.file, {
+      last = this.#list.add(extent.file, {
         fileOffset: extent.start + place,
         buffer: chunk.bytes,
         bufferOffset: start,
@@ -300,30 +294,7 @@ export class Journal {
       });
     }
     this.#blocks = [];
-    this.#maybeZeroAhead(extent, { end, bytes });
-  }
-
-  /**
-   * Writes zeroes ahead of a small write, where the journal will continue. The cycle writes `bytes` bytes, up to `end`.
-   *
-   * Overwriting costs half as much as the first write to preallocated space, where the file system must mark
-   * the blocks as written, in its own journal, at every sync. Measured: 83 against 159 µs for a commit of
-   * 4.5 KB. Small commits share the cost of the zeroes. For large ones it would double the work.
-   */
-  #maybeZeroAhead(extent: Extent, { end, bytes }: { end: number; bytes: number }): void {
-    const ahead = this.#zeroes.length;
-    const from = alignExtent(end);
-    if (ahead === 0 || from <= extent.zeroedBytes) return;
-    const length = Math.min(ahead, extent.range.length - from);
-    extent.zeroedBytes = from;
-    if (bytes > ahead / SMALL_SHARE || length <= 0) return;
-    extent.zeroedBytes = from + length;
-    this.#list.add(extent.file, {
-      fileOffset: extent.start + from,
-      buffer: this.#zeroes,
-      bufferOffset: 0,
-      length,
-    });
+    if (last !== null) zeroAhead(extent, last, this.#store.limits.zeroAheadBytes);
   }
 }
 

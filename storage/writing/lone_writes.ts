@@ -13,18 +13,21 @@ import { DIRECT_BLOCK_BYTES, type DiskWrite } from "../../world/mod.ts";
 import type { Extent, StorageLimits } from "../layout/mod.ts";
 import type { LogState } from "./log_state.ts";
 import { alignBlock } from "./staging.ts";
+import { zeroAhead } from "./zero_ahead.ts";
 
-/** About so many cycles make the mean of their bytes. */
-const MEAN_CYCLES = 16;
 /** A log goes back to the journal at this part of the bytes with which it left. Each change needs a write to both. */
 const STAY_SHARE = 1 / 2;
+/** So many times those bytes are counted at most: after five cycles with other logs, it is back in the journal. */
+const COUNTED_MAX = 16;
+/** Its zeroes ahead are this part of the journal's. The journal uses its space again, but a log needs them all the time. */
+const ZEROES_SHARE = 1 / 8;
 
 /** One per store. */
 export class LoneWrites {
-  readonly #bytesMin: number;
-  /** The log that was alone lately, and the mean bytes of its cycles. A cycle with another log halves them. */
+  readonly #limits: StorageLimits;
+  /** The log that was alone lately, and the bytes of those cycles. A cycle with another log halves them. */
   #log: LogState | null = null;
-  #meanBytes = 0;
+  #aloneBytes = 0;
   /** What the last write has put into the block in which its frames end. */
   readonly #block = new Uint8Array(DIRECT_BLOCK_BYTES);
   /** Where they end, and how often the log had been cut or trimmed. `null`: {@link #block} has nothing. */
@@ -32,22 +35,23 @@ export class LoneWrites {
   #endBytes = 0;
   #changes = 0;
 
-  constructor({ loneExtentWriteBytesMin }: Pick<StorageLimits, "loneExtentWriteBytesMin">) {
-    this.#bytesMin = loneExtentWriteBytesMin;
+  constructor(limits: StorageLimits) {
+    this.#limits = limits;
   }
 
   /** Whether a cycle writes to the extents of its only log. Call it once for each. `null`: it has several logs. */
   takes(log: LogState | null, bytes: number): boolean {
-    const stayBytes = STAY_SHARE * this.#bytesMin;
+    const { loneLogBytesMin } = this.#limits;
+    const stayBytes = STAY_SHARE * loneLogBytesMin;
     if (log !== this.#log) {
-      this.#meanBytes /= 2;
-      if (this.#meanBytes >= stayBytes) return false;
+      this.#aloneBytes /= 2;
+      if (this.#aloneBytes >= stayBytes) return false;
       this.#log = log;
-      this.#meanBytes = 0;
+      this.#aloneBytes = 0;
     }
     if (log === null) return false;
-    this.#meanBytes += (bytes - this.#meanBytes) / MEAN_CYCLES;
-    return this.#meanBytes >= (log.writesToExtents ? stayBytes : this.#bytesMin);
+    this.#aloneBytes = Math.min(this.#aloneBytes + bytes, COUNTED_MAX * loneLogBytesMin);
+    return this.#aloneBytes >= (log.writesToExtents ? stayBytes : loneLogBytesMin);
   }
 
   /**
@@ -73,6 +77,10 @@ export class LoneWrites {
       write.length = end - write.bufferOffset;
       buffer.set(this.#block.subarray(0, lead), write.bufferOffset);
       buffer.fill(0, bufferOffset + length, end);
+    }
+    // ⛔ Behind the last one of several writes, the buffer may have the frames of another one.
+    if (writes.length === 1 && log.durability === "each") {
+      zeroAhead(extent, write, ZEROES_SHARE * this.#limits.zeroAheadBytes);
     }
     const framesEnd = bufferOffset + extent.laidOutBytes - startBytes;
     const blockAt = framesEnd - extent.laidOutBytes % DIRECT_BLOCK_BYTES;

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { DIRECT_BLOCK_BYTES, type Disk, type DiskWrite } from "../../world/mod.ts";
-import { batchOf, type Log } from "../mod.ts";
+import { batchOf, type Log, type StorageLimits } from "../mod.ts";
 import { newDrive, open, payloadsOf, withMethods } from "../../tests/helpers/storage/mod.ts";
 import { TINY_LIMITS } from "../../tests/helpers/storage/tiny_limits.ts";
 
@@ -12,7 +12,7 @@ const LIMITS = {
   extentBytesMin: 512 * KIB,
   extentBytesMax: 512 * KIB,
   extentWriteBytesMin: 32 * KIB,
-  loneExtentWriteBytesMin: 500,
+  loneLogBytesMin: 8000,
   cachedWritesAfterRead: 3,
   busyLogBytesMin: 32 * KIB,
   frameBytesTarget: 16 * KIB,
@@ -21,7 +21,8 @@ const LIMITS = {
 };
 
 /** A log that has begun to write to its extents, and the writes of each commit since then. */
-async function newScene() {
+async function newScene(changed: Partial<StorageLimits> = {}) {
+  const limits = { ...LIMITS, ...changed };
   const commits: DiskWrite[][] = [];
   const wrap = (disk: Disk) =>
     withMethods(disk, {
@@ -31,11 +32,11 @@ async function newScene() {
       },
     });
   const drive = newDrive();
-  const store = await open(drive, { limits: LIMITS, wrap });
+  const store = await open(drive, { limits, wrap });
   const log = store.create("busy");
   const payloads: Uint8Array[] = [];
   const append = (bytes: number, to: Log = log) => {
-    const payload = new Uint8Array(bytes).fill(1 + payloads.length);
+    const payload = new Uint8Array(bytes).fill(1 + payloads.length % 255);
     if (to === log) payloads.push(payload);
     return to.append(batchOf(payload));
   };
@@ -43,7 +44,7 @@ async function newScene() {
   commits.length = 0;
   const mustSurvivePowerLoss = async () => {
     drive.crash("lost");
-    const again = await open(drive, { limits: LIMITS });
+    const again = await open(drive, { limits });
     assert.deepEqual(await payloadsOf(again.get("busy")), payloads);
     await again.close();
   };
@@ -106,5 +107,45 @@ Deno.test("LogStore never writes the last block of one log into another one", as
     await append(LIMITS.extentWriteBytesMin + 100 * round, other);
     await append(LIMITS.extentWriteBytesMin + 700);
   }
+  await mustSurvivePowerLoss();
+});
+
+Deno.test("LogStore writes the small appends of a lone log once, on zeroes that few commits write", async () => {
+  const { commits, append, mustSurvivePowerLoss } = await newScene({ zeroAheadBytes: 512 * KIB });
+  for (let index = 0; index < 500; index++) await append(300);
+  assert(commits.every(bypassesCache));
+  const ends = commits.map(([write]) => write!.fileOffset + write!.length);
+  const firstWrites = ends.filter((end, index) =>
+    index > 200 && end > Math.max(...ends.slice(0, index))
+  );
+  // Without zeroes there is one for each block.
+  assert(firstWrites.length <= 3, `new space was reached at ${firstWrites}`);
+  await mustSurvivePowerLoss();
+});
+
+Deno.test("LogStore leaves small appends in the journal while logs take turns", async () => {
+  const { store, commits, append } = await newScene();
+  const other = store.create("other");
+  for (let index = 0; index < 60; index++) {
+    if (index === 10) commits.length = 0;
+    await append(200);
+    await append(200, other);
+  }
+  // The journal is written in order.
+  const starts = commits.flatMap((writes) => writes.map((write) => write.fileOffset));
+  assert.deepEqual(starts, starts.toSorted((first, second) => first - second));
+});
+
+Deno.test("LogStore writes no zeroes beyond the extent of a lone log", async () => {
+  const small = { extentBytesMin: 48 * KIB, extentBytesMax: 48 * KIB, zeroAheadBytes: 512 * KIB };
+  const { store, append, mustSurvivePowerLoss } = await newScene(small);
+  const other = store.create("other");
+  for (let round = 0; round < 3; round++) {
+    // These get no zeroes. Each begins an extent, and the other log's is behind the first one.
+    await append(40 * KIB);
+    await append(40 * KIB, other);
+    for (let index = 0; index < 4; index++) await append(500);
+  }
+  assert.equal((await payloadsOf(other)).length, 3);
   await mustSurvivePowerLoss();
 });

@@ -19,7 +19,7 @@ export const TINY_LIMITS: StorageLimits = {
   journalExtentBytesMin: 4 * KIB,
   frameBytesTarget: 1 * KIB,
   extentWriteBytesMin: 2 * KIB,
-  loneExtentWriteBytesMin: Infinity,
+  loneLogBytesMin: Infinity,
   cachedWritesAfterRead: 1,
   busyLogBytesMin: 1 * KIB,
   busyLogCyclesMin: 1,

@@ -97,7 +97,7 @@ export class StoreSimulation {
     this.#durability = options.durability ?? this.#pick(DURABILITIES);
     const drawn = options.isPlain ? {} : checkpointLimits(this.random.fork("limits"));
     const lone = this.random.fork("lone").below(2) === 0
-      ? { loneExtentWriteBytesMin: 20, delayedCycleBytesMin: 1000 }
+      ? { loneLogBytesMin: 320, zeroAheadBytes: 2 ** 18, delayedCycleBytesMin: 1000 }
       : {};
     this.#limits = { ...TINY_LIMITS, ...drawn, ...lone, ...options.limits };
     this.#moves = this.random.fork("moves");
