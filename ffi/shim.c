@@ -39,12 +39,15 @@
 #include <string.h>
 #include <sys/uio.h>
 #include <unistd.h>
+#ifdef __SSE2__
+#include <emmintrin.h>
+#endif
 
 #define EXPORT __attribute__((visibility("default")))
 
 /* Increase it with every change that ffi/shim.ts depends on. */
 #ifndef WALRUS_SHIM_ABI
-#define WALRUS_SHIM_ABI 9
+#define WALRUS_SHIM_ABI 10
 #endif
 /*
  * The kernel transfers a little less than 2 GiB in one call (MAX_RW_COUNT), so we stay below that. Tests build with a
@@ -66,6 +69,7 @@
 #define SLOT_BYTES (1u << 20)
 #endif
 #define SLOTS 8u
+#define CACHE_LINE_BYTES 64u
 /* Blocks that need no copy are written in pieces of this size. */
 #ifndef DIRECT_PIECE_BYTES
 #define DIRECT_PIECE_BYTES (1u << 20)
@@ -406,6 +410,25 @@ EXPORT uint32_t walrus_read_cached(double *job, uint32_t reads) {
     item[LENGTH] = 0;
   }
   return reads;
+}
+
+/*
+ * Copies to memory that the disk has read, past the processor's caches. A virtual disk reads with another processor, which
+ * then has those cache lines, and a usual store must wait until it gives each of them up: 64 KiB take 14 µs instead of 3.
+ */
+EXPORT void walrus_copy_uncached(uint8_t *target, uint32_t at, const uint8_t *source, uint32_t length) {
+  uint8_t *to = target + at;
+  uint32_t done = 0;
+#ifdef __SSE2__
+  done = (uint32_t)(-(uintptr_t)to % CACHE_LINE_BYTES);
+  if (done > length) done = length;
+  memcpy(to, source, done);
+  for (; length - done >= sizeof(__m128i); done += sizeof(__m128i)) {
+    _mm_stream_si128((__m128i *)(to + done), _mm_loadu_si128((const __m128i *)(source + done)));
+  }
+  _mm_sfence(); /* otherwise the disk might not see these stores */
+#endif
+  memcpy(to + done, source + done, length - done);
 }
 
 /* From now on a write that reaches `ulimit -f` fails with EFBIG instead of ending the process. */

@@ -10,7 +10,7 @@ import { buildShim } from "./build.ts";
 import { DurableWriter } from "./durable_writer.ts";
 import { Job } from "./job.ts";
 
-const SHIM_ABI = 9;
+const SHIM_ABI = 10;
 
 const SYMBOLS = {
   walrus_abi: { parameters: [], result: "u32" },
@@ -31,6 +31,7 @@ const SYMBOLS = {
   walrus_writer_wait: { parameters: ["pointer"], result: "i32", nonblocking: true },
   walrus_read: { parameters: ["pointer", "buffer", "u32"], result: "void", nonblocking: true },
   walrus_read_cached: { parameters: ["buffer", "u32"], result: "u32" },
+  walrus_copy_uncached: { parameters: ["buffer", "u32", "buffer", "u32"], result: "void" },
   walrus_fallocate: { parameters: ["i32", "f64", "f64"], result: "i32", nonblocking: true },
   walrus_survive_size_limit: { parameters: [], result: "void" },
   walrus_crc32c: { parameters: ["buffer", "u32", "u32", "u32"], result: "u32" },
@@ -153,6 +154,13 @@ export class Shim {
     return new Uint8Array(whole, skip, lengthBytes);
   }
 
+  /** Like `target.set(source, at)`, but past the processor's caches. They must not overlap. */
+  copyUncached(target: Uint8Array, at: number, source: Uint8Array): void {
+    this.#check(target, at, at + source.length);
+    const { walrus_copy_uncached: copy } = this.#library.symbols;
+    copy(target as Uint8Array<ArrayBuffer>, at, source as Uint8Array<ArrayBuffer>, source.length);
+  }
+
   /** Reserves blocks for `[offset, offset + length)` of a file, and extends the file if it is shorter. */
   async reserve(
     fd: number,
@@ -179,7 +187,7 @@ export class Shim {
     assert(this.#isOpen, "the shim is open while it is used");
     assert(
       start >= 0 && start <= end && end <= bytes.length,
-      "a CRC's range lies inside its bytes",
+      "a range lies inside its bytes",
     );
   }
 

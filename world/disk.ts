@@ -68,6 +68,8 @@ export interface Disk {
   readonly lost: Promise<DiskError>;
   /** Zeroed memory that suits direct writes (see {@link DIRECT_BLOCK_BYTES}). It is garbage-collected as usual. */
   newBuffer(lengthBytes: number): Uint8Array;
+  /** Like `buffer.set(source, at)` for such memory, if this disk has a faster way. They must not overlap. */
+  copyToBuffer?(buffer: Uint8Array, at: number, source: Uint8Array): void;
   /** Names and sizes of all files in the directory. */
   list(): Promise<{ name: string; sizeBytes: number }[]>;
   /**

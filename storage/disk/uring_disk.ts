@@ -56,6 +56,8 @@ const CACHED_READS_MAX = 16;
 const CACHED_WRITE_BYTES_MAX = 256 * 1024;
 /** Longer commits are faster in pieces, by another thread. */
 const SHORT_COMMIT_BYTES_MAX = 512 * 1024;
+/** Shorter copies are not worth a call into the shim. */
+const UNCACHED_COPY_BYTES_MIN = 4 * 1024;
 /** The longest time that the main thread waits for a short commit, in microseconds. */
 const SHORT_COMMIT_WAIT_US_MAX = 200;
 
@@ -130,6 +132,11 @@ export class UringDisk extends DirectoryDisk implements Disk {
 
   newBuffer(lengthBytes: number): Uint8Array {
     return this.#shim.newAlignedBuffer(lengthBytes, DIRECT_BLOCK_BYTES);
+  }
+
+  copyToBuffer(buffer: Uint8Array, at: number, source: Uint8Array): void {
+    if (source.length < UNCACHED_COPY_BYTES_MIN) buffer.set(source, at);
+    else this.#shim.copyUncached(buffer, at, source);
   }
 
   commit(writes: readonly DiskWrite[], syncs: readonly DiskFile[]): Promise<void> {

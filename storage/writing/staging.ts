@@ -52,10 +52,10 @@ export class Chunk implements FrameBuffer {
 /** Staging buffers that wait for reuse. */
 export class ChunkPool {
   readonly limits: StorageLimits;
-  readonly #disk: Pick<Disk, "newBuffer">;
+  readonly #disk: Pick<Disk, "newBuffer" | "copyToBuffer">;
   readonly #idle: Chunk[] = [];
 
-  constructor(disk: Pick<Disk, "newBuffer">, limits: StorageLimits) {
+  constructor(disk: Pick<Disk, "newBuffer" | "copyToBuffer">, limits: StorageLimits) {
     this.#disk = disk;
     this.limits = limits;
   }
@@ -68,6 +68,13 @@ export class ChunkPool {
     const chunk = new Chunk(this.#disk.newBuffer(alignBlock(Math.max(bytes, chunkBytes))));
     chunk.isPooled = true;
     return chunk;
+  }
+
+  /** Copies bytes from elsewhere to the end of a piece. */
+  extend(piece: Piece, bytes: Uint8Array): void {
+    if (this.#disk.copyToBuffer === undefined) piece.chunk.bytes.set(bytes, piece.end);
+    else this.#disk.copyToBuffer(piece.chunk.bytes, piece.end, bytes);
+    piece.end += bytes.length;
   }
 
   /** Removes one holder. After the last one the buffer can be reused. */
@@ -181,8 +188,7 @@ export class Staging {
       return this.#addLarge(owner, batch);
     }
     const piece = this.#pieceFor(owner, bytes.length);
-    piece.chunk.bytes.set(bytes, piece.end);
-    piece.end += bytes.length;
+    this.#pool.extend(piece, bytes);
     piece.count += count;
     piece.entryCount += entryCount;
     piece.payloadBytes += payloadBytes;
@@ -210,8 +216,7 @@ export class Staging {
     part: RecordBatch & { payloadBytes: number; isContinued: boolean },
   ): void {
     const piece = this.#begin(owner, part.bytes.length);
-    piece.chunk.bytes.set(part.bytes, piece.end);
-    piece.end += part.bytes.length;
+    this.#pool.extend(piece, part.bytes);
     piece.count = part.count;
     piece.entryCount = part.entryCount;
     piece.payloadBytes = part.payloadBytes;
