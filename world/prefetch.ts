@@ -23,19 +23,26 @@ export interface Prefetched {
   prefetch?(depth: number): number;
 }
 
-/** Call it for each index of a loop. Now and then it prefetches the next items, down to `depthMax`. */
-export function prefetchAt(items: readonly Prefetched[], index: number, depthMax: number): void {
-  if (index % PREFETCHED_ITEMS === 0 && items.length >= ITEMS_MIN) {
-    prefetchBlock(items, index, depthMax);
-  }
-}
+/**
+ * Calls `prefetch(depth)` of `items[start, end)`, and returns the bits of all results. Each list has such a loop of its own. V8
+ * inlines a call only where it has seen few classes, and a loop with real calls waits for few items at the same time.
+ */
+export type PrefetchLoop<Item> = (
+  items: readonly Item[],
+  block: { start: number; end: number; depth: number },
+) => number;
 
-function prefetchBlock(items: readonly Prefetched[], start: number, depthMax: number): void {
-  const end = Math.min(start + PREFETCHED_ITEMS, items.length);
-  let bits = 0;
-  for (let depth = 0; depth <= depthMax; depth++) {
-    for (let index = start; index < end; index++) bits |= items[index]!.prefetch?.(depth) ?? 0;
-  }
-  // The compiler would remove reads whose result nobody uses.
-  assert(bits >>> 1 !== 2 ** 31 - 1 || bits < 0, "a number with the highest bit is negative");
+/** Returns a function for each index of a loop. Now and then it prefetches the next items, down to `depthMax`. */
+export function prefetcher<Item>(
+  depthMax: number,
+  loop: PrefetchLoop<Item>,
+): (items: readonly Item[], index: number) => void {
+  return (items, start) => {
+    if (start % PREFETCHED_ITEMS !== 0 || items.length < ITEMS_MIN) return;
+    const end = Math.min(start + PREFETCHED_ITEMS, items.length);
+    let bits = 0;
+    for (let depth = 0; depth <= depthMax; depth++) bits |= loop(items, { start, end, depth });
+    // The compiler would remove reads whose result nobody uses.
+    assert(bits >>> 1 !== 2 ** 31 - 1 || bits < 0, "a number with the highest bit is negative");
+  };
 }

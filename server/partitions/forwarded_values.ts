@@ -17,7 +17,7 @@
 
 import { TopicNames } from "../../client/wire/mod.ts";
 import { type AppendWaiter, RecordBatchBuilder } from "../../storage/mod.ts";
-import { ByteReader, ByteWriter, MalformedError, prefetchAt, type Timer } from "../../world/mod.ts";
+import { ByteReader, ByteWriter, MalformedError, prefetcher, type Timer } from "../../world/mod.ts";
 import {
   NameReader,
   NotLeaderError,
@@ -43,6 +43,13 @@ export const ANSWERS_AHEAD_MS = 50;
 
 /** Values that are sent, and where to. They are told their offset in the partition. */
 export type ForwardedAppend = Omit<ValueAppend, "index"> & { readonly lane: Lane };
+
+/** An append, its writer, and what that has. */
+const prefetchTaken = prefetcher<TakenValues>(3, (appends, { depth, end, start }) => {
+  let bits = 0;
+  for (let at = start; at < end; at++) bits |= appends[at]!.prefetch(depth);
+  return bits;
+});
 
 /** The list that is being filled for a node. */
 class OutgoingList implements ValueSink {
@@ -136,7 +143,7 @@ export class ForwardedValues {
       while (reader.remainingBytes > 0) appends.push(new TakenValues(list, body, reader));
       for (const append of appends) append.lane = this.#lanes.get(append.topic, append.index);
       for (let index = 0; index < appends.length; index++) {
-        prefetchAt(appends, index, 3);
+        prefetchTaken(appends, index);
         const append = appends[index]!;
         try {
           this.#append(append);

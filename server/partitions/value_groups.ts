@@ -10,7 +10,7 @@
  */
 
 import { type AppendWaiter, RecordBatchBuilder } from "../../storage/mod.ts";
-import { prefetchAt } from "../../world/mod.ts";
+import { prefetcher } from "../../world/mod.ts";
 import type { Values, ValueSink } from "../messages/mod.ts";
 import { appendTo, COPIED_BYTES_MAX, GROUP_BYTES_MAX } from "./appends.ts";
 import { type ForwardedAppend, ForwardedValues } from "./forwarded_values.ts";
@@ -30,6 +30,13 @@ export interface ValueAppend extends AppendWaiter, Values {
   /** At most so many. */
   readonly lengthBytes: number;
 }
+
+/** A group, its writer, and what that has. */
+const prefetchGroups = prefetcher<ValueGroup>(3, (groups, { depth, end, start }) => {
+  let bits = 0;
+  for (let at = start; at < end; at++) bits |= groups[at]!.prefetch(depth);
+  return bits;
+});
 
 /** One per node. */
 export class ValueGroups {
@@ -80,7 +87,7 @@ export class ValueGroups {
   readonly #appendTurn = (): void => {
     const groups = this.#takeGroups();
     for (let index = 0; index < groups.length; index++) {
-      prefetchAt(groups, index, 3);
+      prefetchGroups(groups, index);
       const group = groups[index]!;
       // Whatever is wrong with one partition, the others wait for the same microtask.
       try {

@@ -16,7 +16,7 @@
  */
 
 import { TopicNames } from "../../client/wire/mod.ts";
-import { countRecords, type RecordBatch } from "../../storage/mod.ts";
+import { countRecords, NO_RECORDS, type RecordBatch } from "../../storage/mod.ts";
 import {
   bool,
   ByteReader,
@@ -27,7 +27,7 @@ import {
   MalformedError,
   mapped,
   orNull,
-  prefetchAt,
+  prefetcher,
   string,
   struct,
   u32,
@@ -82,6 +82,20 @@ const CALL_BYTES = 1024 * 1024;
 /** A buffer that has grown beyond this is not kept. */
 const KEPT_BYTES_MAX = 2 * CALL_BYTES;
 const EXTENT_BYTES = 17;
+
+/** A message's replica, and its log. */
+const prefetchTaken = prefetcher<TakenMessage>(1, (messages, { depth, end, start }) => {
+  let bits = 0;
+  for (let at = start; at < end; at++) bits |= messages[at]!.prefetch(depth);
+  return bits;
+});
+
+/** A message, its stream, its writer, and what that has. */
+const prefetchListeners = prefetcher<ReplicateListener>(4, (listeners, { depth, end, start }) => {
+  let bits = 0;
+  for (let at = start; at < end; at++) bits |= listeners[at]?.prefetch?.(depth) ?? 0;
+  return bits;
+});
 
 /** Names a segment. */
 const segmentTarget: Field<SegmentTarget> = struct({ partition: string, segment: u32 });
@@ -153,14 +167,15 @@ const placedBatch: Field<PlacedBatch> = {
   write: (writer, { batch, position }) => void writer.u64(position).bytes(batch.bytes),
   read(reader) {
     const position = reader.u64();
-    const bytes = reader.bytes();
-    const counts = countRecords(bytes);
-    if (counts !== null) {
-      return { position, batch: { bytes, count: counts.count, entryCount: counts.entryCount } };
-    }
-    throw new MalformedError(`${bytes.length} bytes at position ${position} are no packed records`);
+    return { position, batch: recordsIn(reader.bytes()) };
   },
 };
+
+function recordsIn(bytes: Uint8Array): RecordBatch {
+  const counts = countRecords(bytes);
+  if (counts === null) throw new MalformedError(`${bytes.length} bytes are no packed records`);
+  return { bytes, count: counts.count, entryCount: counts.entryCount };
+}
 
 const PROBE = { method: "probe", request: segmentTarget, reply: extent } as const;
 const FENCE = { method: "fence", request: segmentTarget, reply: fenceAnswer } as const;
@@ -242,9 +257,10 @@ async function takeAll(replicas: Replicas, from: number, reader: NameReader): Pr
   const messages: TakenMessage[] = [];
   while (reader.remainingBytes > 0) messages.push(new TakenMessage(call, reader));
   for (let index = 0; index < messages.length; index++) {
-    prefetchAt(messages, index, 1);
+    prefetchTaken(messages, index);
     const message = messages[index]!;
     replicas.append(from, message, message, message);
+    message.batch = NO_RECORDS;
   }
   return await call.reply();
 }
@@ -281,7 +297,8 @@ class TakenMessage implements StreamTarget, StreamedBatch, ReplicateListener {
   readonly index: number;
   readonly segment: number;
   readonly position: number;
-  readonly batch: RecordBatch;
+  /** Only until it is appended: what waits for the disk outlives collections of young garbage. */
+  batch: RecordBatch;
   readonly committed: number;
   readonly transactions: TransactionSummary;
   readonly #call: TakenCall;
@@ -291,9 +308,8 @@ class TakenMessage implements StreamTarget, StreamedBatch, ReplicateListener {
     this.topic = reader.name();
     this.index = reader.u32();
     this.segment = reader.u32();
-    const { batch, position } = placedBatch.read(reader);
-    this.position = position;
-    this.batch = batch;
+    this.position = reader.u64();
+    this.batch = recordsIn(reader.bytes());
     this.committed = reader.u64();
     this.transactions = transactionSummary.read(reader);
     this.#call = call;
@@ -414,7 +430,7 @@ export class ReplicaCalls implements ReplicaLink {
       .catch((): ReplicateAnswer[] => listeners.map(() => "failed"))
       .then((answers) => {
         for (let index = 0; index < listeners.length; index++) {
-          prefetchAt(listeners, index, 4);
+          prefetchListeners(listeners, index);
           listeners[index]!.onAnswer(answers[index]!);
         }
       });

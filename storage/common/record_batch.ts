@@ -304,25 +304,34 @@ export interface RecordCounts {
 
 /** Counts packed records. `null` if the bytes are not a whole number of records, as far as their headers say. */
 export function countRecords(bytes: Uint8Array): RecordCounts | null {
+  const counts = { count: 0, entryCount: 0, payloadBytes: 0 };
+  return countInto(counts, bytes) ? counts : null;
+}
+
+/** The same with a result that the compiler needn't allocate. */
+function countInto(counts: RecordCounts, bytes: Uint8Array): boolean {
   let at = 0, count = 0, entryCount = 0, payloadBytes = 0;
   while (at < bytes.length) {
-    if (at + RECORD_HEADER_BYTES > bytes.length) return null;
+    if (at + RECORD_HEADER_BYTES > bytes.length) return false;
     const word = getU32(bytes, at);
     const start = at + RECORD_HEADER_BYTES;
     at = start + (word & LENGTH_MASK);
-    if (at > bytes.length) return null;
+    if (at > bytes.length) return false;
     const kind = word >>> KIND_SHIFT;
     let positions = 1;
     payloadBytes += at - start;
     if (kind === Kind.Batch) {
-      positions = start + BATCH_PREFIX_BYTES <= at ? getU32(bytes, start) % BLANK_BIT : 0;
-      if (positions === 0 || positions > BATCH_MESSAGES_MAX) return null;
+      positions = start + BATCH_PREFIX_BYTES <= at ? getU32(bytes, start) & ~BLANK_BIT : 0;
+      if (positions === 0 || positions > BATCH_MESSAGES_MAX) return false;
       payloadBytes -= BATCH_PREFIX_BYTES;
-    } else if (kind > Kind.Control) return null;
+    } else if (kind > Kind.Control) return false;
     count += positions;
     if (kind !== Kind.Control) entryCount += positions;
   }
-  return { count, entryCount, payloadBytes };
+  counts.count = count;
+  counts.entryCount = entryCount;
+  counts.payloadBytes = payloadBytes;
+  return true;
 }
 
 /** Whether any record is neither a control record nor a blank. */
@@ -335,8 +344,9 @@ export function hasMessages({ bytes, entryCount }: RecordBatch): boolean {
 
 /** Payload bytes of a batch; `null` if it doesn't take what it says. */
 export function payloadBytesOf({ bytes, count, entryCount }: RecordBatch): number | null {
-  const counted = countRecords(bytes);
-  const isRight = counted?.count === count && counted.entryCount === entryCount;
+  const counted = { count: 0, entryCount: 0, payloadBytes: 0 };
+  const isRight = countInto(counted, bytes) && counted.count === count &&
+    counted.entryCount === entryCount;
   return isRight ? counted.payloadBytes : null;
 }
 
@@ -370,7 +380,7 @@ export function splitRecords(
 }
 
 /** Not a single record. */
-const NO_RECORDS: RecordBatch = Object.freeze({
+export const NO_RECORDS: RecordBatch = Object.freeze({
   bytes: new Uint8Array(0),
   count: 0,
   entryCount: 0,

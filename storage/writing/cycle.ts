@@ -5,12 +5,12 @@
  * @module
  */
 
-import { type DiskWrite, prefetchAt } from "../../world/mod.ts";
+import { type DiskWrite, prefetcher } from "../../world/mod.ts";
 import type { ByteRange, CatalogRecord, DataFile } from "../layout/mod.ts";
 import { type AppendWaiter, emptyList, type RecordBatch } from "../common/mod.ts";
 import type { ExtentPlacement, ExtentPlacer } from "./extent_placer.ts";
 import type { Journal, JournalData, JournalDataList } from "./journal.ts";
-import type { LogState } from "./log_state.ts";
+import { type LogState, prefetchLogs } from "./log_state.ts";
 import { LoneWrites } from "./lone_writes.ts";
 import { SHORT_APPEND_BYTES_MAX, ShortAppends } from "./short_appends.ts";
 import {
@@ -24,8 +24,12 @@ import {
 } from "./staging.ts";
 import type { StoreParts } from "./store_parts.ts";
 
-/** See `world/prefetch.ts`: a waiter, its writer, and what that has. */
-const WAITER_DEPTH = 3;
+/** A waiter, its writer, and what that has. */
+const prefetchWaiters = prefetcher<AppendWaiter>(3, (waiters, { depth, end, start }) => {
+  let bits = 0;
+  for (let at = start; at < end; at++) bits |= waiters[at]?.prefetch?.(depth) ?? 0;
+  return bits;
+});
 
 /** One cycle: first it is filled, then it is in flight, then it is reused. */
 export class Cycle {
@@ -100,7 +104,7 @@ export class Cycle {
   /** Ends the filling. Later appends go to another cycle. */
   close(): void {
     for (let index = 0; index < this.dirty.length; index++) {
-      prefetchAt(this.dirty, index, 0);
+      prefetchLogs(this.dirty, index);
       const log = this.dirty[index]!;
       this.#pieces.push(log.pieces);
       if (log.pieces !== NO_PIECES) log.pieces = NO_PIECES; // to store a pointer, V8 reads another cache line
@@ -177,7 +181,7 @@ export class Cycle {
   }
 
   #resolve(index: number): void {
-    prefetchAt(this.#waiters, index, WAITER_DEPTH);
+    prefetchWaiters(this.#waiters, index);
     if (this.#logs[index] === null) return;
     try {
       this.#waiters[index]!.resolve(this.#positions[index]!);

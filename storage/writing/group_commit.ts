@@ -5,7 +5,7 @@
  * @module
  */
 
-import { nextTurn, prefetchAt, type Timer } from "../../world/mod.ts";
+import { nextTurn, type Timer } from "../../world/mod.ts";
 import type { CheckpointManager } from "./checkpoint_manager.ts";
 import { CommitDelay } from "./commit_delay.ts";
 import { Cycle, type CycleLayout } from "./cycle.ts";
@@ -20,7 +20,7 @@ import {
 } from "../common/mod.ts";
 import type { Journal } from "./journal.ts";
 import type { JournaledRecords } from "./journaled_records.ts";
-import type { LogState } from "./log_state.ts";
+import { type LogState, prefetchLogs } from "./log_state.ts";
 import type { RecordMover } from "./record_mover.ts";
 import type { StoreParts } from "./store_parts.ts";
 
@@ -488,7 +488,7 @@ export class GroupCommit {
       if (!isSynced) this.#noteUnsynced(log);
     }
     for (let index = 0; index < journaled.length; index++) {
-      prefetchAt(cycle.dirty, index, 0); // nearly the same logs
+      prefetchLogs(cycle.dirty, index); // nearly the same logs
       const { log } = data.at(index)!;
       const frame = journaled[index]!;
       const isSynced = cycle.mustSync || log.durability === "each";

@@ -16,7 +16,8 @@ import { type BufferedRecords, Chunk, type ChunkPool } from "./staging.ts";
 const PREVIOUS = 0, START = 1, END = 2, COUNT = 3, ENTRIES = 4, PAYLOAD = 5, FIELDS = 6;
 /** A frame's number is that of its block, followed by so many bits for its row. */
 const ROW_BITS = 10;
-const BLOCK_ROWS = 2 ** ROW_BITS;
+/** Not `2 ** ROW_BITS`: V8 makes a double of that, and each log would keep its frame's number in an object of its own. */
+const BLOCK_ROWS = 1 << ROW_BITS;
 const ROW_MASK = BLOCK_ROWS - 1;
 const NO_CHUNK: Readonly<Chunk> = new Chunk(new Uint8Array(0));
 

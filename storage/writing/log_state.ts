@@ -5,7 +5,7 @@
  * @module
  */
 
-import { assert, DIRECT_BLOCK_BYTES } from "../../world/mod.ts";
+import { assert, DIRECT_BLOCK_BYTES, prefetcher } from "../../world/mod.ts";
 import {
   copyPoint,
   type DamageImage,
@@ -260,6 +260,13 @@ export class LogState {
     };
   }
 }
+
+/** The logs of a cycle. */
+export const prefetchLogs = prefetcher<LogState>(0, (logs, { depth, end, start }) => {
+  let bits = 0;
+  for (let at = start; at < end; at++) bits |= logs[at]!.prefetch(depth);
+  return bits;
+});
 
 function setWritten(log: LogState, { offset, payload, position }: Readonly<LogPoint>): void {
   log.writtenPosition = position;

@@ -5,7 +5,7 @@
  */
 
 import type { AppendWaiter, RecordBatch } from "../../../storage/mod.ts";
-import { prefetchAt, PREFETCHED_ITEMS } from "../../../world/mod.ts";
+import { PREFETCHED_ITEMS, prefetcher } from "../../../world/mod.ts";
 import { type Control, NO_CONTROL } from "../segment/mod.ts";
 import type { AppendEnd } from "./commit_tracker.ts";
 
@@ -90,6 +90,13 @@ export class AcceptedAppend implements AppendWaiter, AppendEnd<AcceptedAppend> {
 
 const NOBODY: readonly AppendWaiter[] = [];
 
+/** Those that are taken next. */
+const prefetchSpares = prefetcher<AcceptedAppend>(0, (spares, { depth, end, start }) => {
+  let bits = 0;
+  for (let at = start; at < end; at++) bits |= spares[at]!.prefetch(depth);
+  return bits;
+});
+
 /** So many are kept. */
 const SPARES_MAX = 16 * 1024;
 
@@ -102,7 +109,7 @@ export class SpareAppends {
 
   take(): AcceptedAppend {
     const { length } = this.#spares;
-    if (length >= PREFETCHED_ITEMS) prefetchAt(this.#spares, length - PREFETCHED_ITEMS, 0);
+    if (length >= PREFETCHED_ITEMS) prefetchSpares(this.#spares, length - PREFETCHED_ITEMS);
     return this.#spares.pop() ?? new AcceptedAppend();
   }
 

@@ -6,7 +6,7 @@
  * @module
  */
 
-import type { Log, RecordBatch } from "../../../storage/mod.ts";
+import { type Log, NO_RECORDS, type RecordBatch } from "../../../storage/mod.ts";
 import { assert, type Clock, type TurnTask, type TurnTasks } from "../../../world/mod.ts";
 import type {
   ReplicaExtent,
@@ -41,7 +41,6 @@ const PAUSE_MS_MAX = 500;
 assert(MESSAGE_BYTES <= WINDOW_BYTES, "the window has room for a message");
 
 const NO_BYTES = new Uint8Array(0);
-const NO_RECORDS: RecordBatch = { bytes: new Uint8Array(0), count: 0, entryCount: 0 };
 
 /** How many of its newest bytes each open segment keeps in memory for its replicas. */
 const TAIL_BYTES = 4 * 1024 * 1024;
