@@ -36,10 +36,10 @@ export type PrefetchLoop<Item> = (
 export function prefetcher<Item>(
   depthMax: number,
   loop: PrefetchLoop<Item>,
-): (items: readonly Item[], index: number) => void {
-  return (items, start) => {
-    if (start % PREFETCHED_ITEMS !== 0 || items.length < ITEMS_MIN) return;
-    const end = Math.min(start + PREFETCHED_ITEMS, items.length);
+): (items: readonly Item[], index: number, length?: number) => void {
+  return (items, start, length = items.length) => {
+    if (start % PREFETCHED_ITEMS !== 0 || length < ITEMS_MIN) return;
+    const end = Math.min(start + PREFETCHED_ITEMS, length);
     let bits = 0;
     for (let depth = 0; depth <= depthMax; depth++) bits |= loop(items, { start, end, depth });
     // The compiler would remove reads whose result nobody uses.

@@ -7,7 +7,7 @@
 
 import { type DiskWrite, prefetcher } from "../../world/mod.ts";
 import type { ByteRange, CatalogRecord, DataFile } from "../layout/mod.ts";
-import { type AppendWaiter, emptyList, type RecordBatch } from "../common/mod.ts";
+import { type AppendWaiter, emptyList, type RecordBatch, ReusedList } from "../common/mod.ts";
 import type { ExtentPlacement, ExtentPlacer } from "./extent_placer.ts";
 import type { Journal, JournalData, JournalDataList } from "./journal.ts";
 import { type LogState, prefetchLogs } from "./log_state.ts";
@@ -25,7 +25,7 @@ import {
 import type { StoreParts } from "./store_parts.ts";
 
 /** A waiter, its writer, and what that has. */
-const prefetchWaiters = prefetcher<AppendWaiter>(3, (waiters, { depth, end, start }) => {
+const prefetchWaiters = prefetcher<AppendWaiter | null>(3, (waiters, { depth, end, start }) => {
   let bits = 0;
   for (let at = start; at < end; at++) bits |= waiters[at]?.prefetch?.(depth) ?? 0;
   return bits;
@@ -62,14 +62,14 @@ export class Cycle {
   /** Number of appends that are resolved, or rejected with the whole cycle. */
   #answered = 0;
   /** The bytes of each dirty log, once the cycle has started. Without pieces it has a short append. */
-  readonly #pieces: (readonly Piece[])[] = [];
+  readonly #pieces = new ReusedList<readonly Piece[]>();
   readonly #short = new ShortAppends();
   readonly #shortParts: readonly BufferedRecords[] = [this.#short];
   // One array per field: an object per waiting append would be the most expensive part of an append.
-  readonly #waiters: AppendWaiter[] = [];
-  readonly #positions: number[] = [];
+  readonly #waiters = new ReusedList<AppendWaiter>();
+  readonly #positions = new ReusedList<number>();
   /** `null`: the append was rejected with its log. */
-  readonly #logs: (LogState | null)[] = [];
+  readonly #logs = new ReusedList<LogState>();
   readonly #watchers: { resolve: () => void; reject: (error: Error) => void }[] = [];
 
   constructor(pool: ChunkPool) {
@@ -114,7 +114,7 @@ export class Cycle {
 
   /** The bytes of a dirty log, once the cycle has started. ⚠ They are valid until the next call. */
   partsAt(index: number): readonly BufferedRecords[] {
-    const pieces = this.#pieces[index]!;
+    const pieces = this.#pieces.items[index]!;
     if (pieces !== NO_PIECES) return pieces;
     this.#short.at(index);
     return this.#shortParts;
@@ -122,9 +122,9 @@ export class Cycle {
 
   /** The same with room for the headers of frames. */
   piecesAt(index: number): readonly Piece[] {
-    const owner: PieceOwner = { pieces: this.#pieces[index]!, blockOffset: -1 };
+    const owner: PieceOwner = { pieces: this.#pieces.items[index]!, blockOffset: -1 };
     if (owner.pieces === NO_PIECES) this.staging.addBuffered(owner, this.#short.at(index));
-    return this.#pieces[index] = owner.pieces;
+    return this.#pieces.items[index] = owner.pieces;
   }
 
   /** Adds the caller that waits for the log's newest batch. */
@@ -176,15 +176,15 @@ export class Cycle {
   /** Rejects all appends of one log. */
   rejectLog(log: LogState, error: Error): void {
     for (let index = 0; index < this.#logs.length; index++) {
-      if (this.#logs[index] === log) this.#reject(index, error);
+      if (this.#logs.items[index] === log) this.#reject(index, error);
     }
   }
 
   #resolve(index: number): void {
-    prefetchWaiters(this.#waiters, index);
-    if (this.#logs[index] === null) return;
+    prefetchWaiters(this.#waiters.items, index, this.#waiters.length);
+    if (this.#logs.items[index] === null) return;
     try {
-      this.#waiters[index]!.resolve(this.#positions[index]!);
+      this.#waiters.items[index]!.resolve(this.#positions.items[index]!);
     } catch (bug) {
       // It is reported as one in a promise's callback. The others wait for the same cycle.
       void Promise.reject(bug);
@@ -192,9 +192,9 @@ export class Cycle {
   }
 
   #reject(index: number, error: Error): void {
-    if (this.#logs[index] === null) return;
-    this.#logs[index] = null;
-    rejectLater(this.#waiters[index]!, error);
+    if (this.#logs.items[index] === null) return;
+    this.#logs.items[index] = null;
+    rejectLater(this.#waiters.items[index]!, error);
   }
 
   /** Removes a log's bytes from a cycle that is being filled. */
@@ -216,14 +216,16 @@ export class Cycle {
   clear(): void {
     this.staging.clear();
     this.#short.clear();
-    for (const pieces of this.#pieces) this.staging.recycle(pieces);
+    for (let index = 0; index < this.#pieces.length; index++) {
+      this.staging.recycle(this.#pieces.items[index]!);
+    }
     emptyList(this.dirty);
-    emptyList(this.#pieces);
+    this.#pieces.clear();
     emptyList(this.records);
     emptyList(this.releases);
-    emptyList(this.#waiters);
-    emptyList(this.#positions);
-    emptyList(this.#logs);
+    this.#waiters.clear();
+    this.#positions.clear();
+    this.#logs.clear();
     emptyList(this.#watchers);
     if (this.movingToExtents.size > 0) this.movingToExtents.clear();
     this.mustSync = false;

@@ -113,35 +113,35 @@ export interface SegmentEnd {
 /**
  * Appends in order, and knows what is committed. Once closed, it stays closed.
  *
- * With thousands of partitions it is in no cache. So it has its own copy of the parts that each append needs.
+ * With thousands of partitions it is in no cache. So it has its own copy of the parts that each append needs, and they come first.
  */
 export class SegmentWriter {
-  readonly log: Log;
-  readonly number: number;
+  readonly #tracker: CommitTracker<AcceptedAppend>;
+  readonly #context: WriterContext;
+  readonly #emit: SegmentEmitter;
+  #closing: { resolve: () => void; reject: (error: Error) => void }[] | null = null;
   readonly baseOffset: number;
   readonly #partition: string;
-  readonly #context: WriterContext;
-  readonly #tracker: CommitTracker<AcceptedAppend>;
+  /** What appends are told once the segment is abandoned. The error is made when one needs it: thousands end at once. */
+  #abandoned: string | null = null;
+  /** A stream reads from the log, and must be woken when more is written there. */
+  isAwaited = false;
+  /** Appends that are on their way to this node's disk. */
+  #inFlight = 0;
+  readonly log: Log;
   /** `null`: there are no other replicas. */
   readonly #streams: SegmentWriterParts["streams"] | null;
   readonly #entriesMax: number;
   readonly #bytesMax: number;
-  readonly #emit: SegmentEmitter;
   #isBusy = false;
-  /** A stream reads from the log, and must be woken when more is written there. */
-  isAwaited = false;
   #isClosed = false;
-  /** What appends are told once the segment is abandoned. The error is made when one needs it: thousands end at once. */
-  #abandoned: string | null = null;
-  /** Appends that are on their way to this node's disk. */
-  #inFlight = 0;
   /** When the disk began to refuse appends because it is full. */
   #fullSinceMs: number | null = null;
   /** The log's end after the last append. If it is smaller now, the log has taken records back. */
   #endPosition: number;
-  #takenBack = 0;
   #timestampMsMax = -Infinity;
-  #closing: { resolve: () => void; reject: (error: Error) => void }[] | null = null;
+  #takenBack = 0;
+  readonly number: number;
   readonly #parts: SegmentWriterParts;
   /** See {@link isCutShort}. */
   #isCutShort = false;
@@ -176,12 +176,12 @@ export class SegmentWriter {
   /** See `world/prefetch.ts`: what an acknowledgement needs. */
   prefetch(depth: number): number {
     if (depth > 0) return this.#tracker.prefetch(depth - 1);
-    return this.number + this.#entriesMax + this.#inFlight + this.#takenBack;
+    return Number(this.#closing === null) + this.#inFlight;
   }
 
   /** The same for an append. */
   prefetchAppend(depth: number): number {
-    if (depth === 0) return this.prefetch(0);
+    if (depth === 0) return this.prefetch(0) + this.#endPosition;
     const streams = this.#streams?.prefetch(depth - 1) ?? 0;
     if (depth > 1) return streams;
     return streams + this.prefetch(1) + this.log.prefetch!(1) + Number(this.#timestampMsMax > 0);
