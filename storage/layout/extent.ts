@@ -176,6 +176,10 @@ export class Extent implements ExtentFields {
     this.zeroedBytes = fields.sizeBytes;
   }
 
+  get fileNumber(): number {
+    return this.file.number;
+  }
+
   /** The range to free. After a tail cut `sizeBytes` may end anywhere, so it is aligned here. */
   get range(): ByteRange {
     return { file: this.file, start: this.start, length: alignExtent(this.sizeBytes) };

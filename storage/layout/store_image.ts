@@ -76,6 +76,25 @@ export function forgetTrimmedDamage(log: LogImage): void {
   log.damage = log.damage.filter(({ next }) => next.position > log.start.position);
 }
 
+/** A copy that stays as it is when the log changes. */
+export function copyLogImage(log: LogImage): LogImage {
+  const extents = log.extents.map((extent) => {
+    const { fileNumber, start, sizeBytes, journalEpoch, generation, first } = extent;
+    const { usedBytes, lastControl } = extent;
+    return {
+      fileNumber,
+      start,
+      sizeBytes,
+      journalEpoch,
+      generation,
+      first,
+      usedBytes,
+      lastControl,
+    };
+  });
+  return { ...log, known: { ...log.known }, extents };
+}
+
 /** An empty log. */
 export function newLogImage(
   id: number,

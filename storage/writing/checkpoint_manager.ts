@@ -9,7 +9,13 @@ import { DIRECT_BLOCK_BYTES, nextTurn } from "../../world/mod.ts";
 import type { CheckpointContent, CheckpointWriter } from "./checkpoint_writer.ts";
 import type { Cycle, CycleLayout } from "./cycle.ts";
 import { isNoSpace } from "./extent_placer.ts";
-import { alignExtent, Extent, type ExtentImage, type LogImage } from "../layout/mod.ts";
+import {
+  alignExtent,
+  copyLogImage,
+  Extent,
+  type ExtentImage,
+  type LogImage,
+} from "../layout/mod.ts";
 import type { GroupCommit } from "./group_commit.ts";
 import { type Journal, type JournalData, LINK_BYTES } from "./journal.ts";
 import type { LogState } from "./log_state.ts";
@@ -450,7 +456,7 @@ export class CheckpointManager {
 
   /** Replay begins in the last extent. The others are listed so that the next process does not reuse them yet. */
   #journalImage(): LogImage {
-    const image = this.#options.journal.log.toImage();
+    const image = copyLogImage(this.#options.journal.log.image());
     image.extents = image.extents.slice(this.#olderFrom());
     return image;
   }

@@ -12,7 +12,7 @@
  * @module
  */
 
-import type { LogImage } from "../layout/mod.ts";
+import { copyLogImage, type LogImage } from "../layout/mod.ts";
 import type { LogState } from "./log_state.ts";
 import type { JournalEpoch } from "./store_parts.ts";
 
@@ -43,12 +43,12 @@ export class CheckpointMark {
   /** ⛔ Call it before extents of a log are removed, or end earlier. */
   keep(log: LogState): void {
     if (this.#generation === Infinity || log.id >= this.#nextLogId) return;
-    if (!this.#images.has(log.id)) this.#images.set(log.id, this.#imageOf(log));
+    if (!this.#images.has(log.id)) this.#images.set(log.id, copyLogImage(this.#imageOf(log)));
   }
 
   /**
    * What `logs`, those of now, were at the mark. Without a mark: what they are. Each is described when it is asked for,
-   * and the logs may change in between.
+   * and the logs may change in between. ⛔ So encode each one before anything else runs.
    *
    * Logs that were deleted since the mark are left out, because not all of their records were moved to their extents.
    * Replay ignores what it finds of them.
@@ -65,6 +65,6 @@ export class CheckpointMark {
     const from = log.extents.findIndex(({ journalEpoch, generation }) =>
       journalEpoch === number && generation >= this.#generation
     );
-    return log.toImage(from < 0 ? log.extents.length : from);
+    return log.image(from < 0 ? log.extents.length : from);
   }
 }

@@ -58,7 +58,8 @@ export class GroupCommit {
   readonly #checkpoints: CheckpointManager;
   /** The journal's own log. */
   readonly #journal: LogState;
-  readonly #unsynced = new Set<LogState>();
+  /** The logs with `isUnsynced`. A set that grows to thousands at each checkpoint would leave megabytes of old garbage. */
+  #unsynced: LogState[] = [];
   readonly #journalDirty: DataFile[] = [];
   /** The files that the cycle in flight syncs, and when its commit began. */
   readonly #syncing: DataFile[] = [];
@@ -217,7 +218,7 @@ export class GroupCommit {
   async syncWritten(): Promise<void> {
     const dirty = [...this.#store.files.all()].filter((file) => file.isDirty);
     const writes = dirty.map((file) => file.writes);
-    const logs = [this.#journal, ...this.#unsynced];
+    const logs = [this.#journal].concat(this.#unsynced);
     const changes = logs.map((log) => log.changes);
     const positions = logs.map((log) => log.extentsWritten.position);
     try {
@@ -230,20 +231,24 @@ export class GroupCommit {
     for (const [index, file] of dirty.entries()) {
       if (file.writes === writes[index]) file.isDirty = false;
     }
-    for (const [index, log] of logs.entries()) {
-      const position = positions[index]!;
+    for (let index = 0; index < logs.length; index++) {
+      const log = logs[index]!, position = positions[index]!;
       if (log.changes !== changes[index] || log.extentsSyncedPosition >= position) continue;
       log.extentsSyncedPosition = position;
       if (log === this.#journal || log.writtenPosition > position) continue;
       log.noteSynced();
-      this.#unsynced.delete(log);
+      log.isUnsynced = false;
     }
+    this.#unsynced = this.#unsynced.filter(({ isUnsynced }) => isUnsynced);
   }
 
   #noteAllSynced(): void {
     emptyList(this.#journalDirty);
-    for (const log of this.#unsynced) log.noteSynced();
-    if (this.#unsynced.size > 0) this.#unsynced.clear();
+    for (const log of this.#unsynced) {
+      log.noteSynced();
+      log.isUnsynced = false;
+    }
+    emptyList(this.#unsynced);
     this.#journal.noteSynced();
   }
 
@@ -393,7 +398,11 @@ export class GroupCommit {
   /** Waits for the records that move beside the cycle. From then on they are in their logs' extents, not synced. */
   async #finishMoving(): Promise<void> {
     try {
-      for (const { log } of await this.#mover.finish()) {
+      const logs = (await this.#mover.finish()).map(({ log }) => log);
+      const ahead = logs.values();
+      for (let index = 0; index < logs.length; index++) {
+        const log = logs[index]!;
+        this.journaled.prefetchAt(index, ahead);
         log.moveToExtents(false);
         this.journaled.dropBefore(log, log.extentsWritten.position);
         this.#noteUnsynced(log);
@@ -510,7 +519,8 @@ export class GroupCommit {
   }
 
   #noteUnsynced(log: LogState): void {
-    this.#unsynced.add(log);
+    if (!log.isUnsynced) this.#unsynced.push(log);
+    log.isUnsynced = true;
     if (log.writtenPosition - log.durablePosition > UNSYNCED_RECORDS_MAX) {
       this.#filling.mustSync = true;
     }

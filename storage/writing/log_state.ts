@@ -72,6 +72,8 @@ export class LogState {
   damaged: readonly DamageImage[];
   /** After a read, so many of its next writes go through the page cache (`lone_writes.ts`). */
   cachedWrites = 0;
+  /** For `GroupCommit`: it has it among the logs that wait for a sync. */
+  isUnsynced = false;
   /** Number of cuts and trims. */
   changes = 0;
 
@@ -234,29 +236,20 @@ export class LogState {
     this.isUncertain = true;
   }
 
-  /** The log with its first `extents` extents, and what is written to them. */
-  toImage(extents: number = this.extents.length): LogImage {
+  /** The log with its first `count` extents, and what is written to them. ⚠ It is valid until the log changes. */
+  image(count: number = this.extents.length): LogImage {
+    const { extents, extentsWritten } = this;
     // The next extent may have been laid out and not be written yet.
-    const next = this.extents[extents]?.first;
-    const isPart = next !== undefined && next.position < this.extentsWritten.position;
+    const next = count < extents.length ? extents[count]!.first : extentsWritten;
     return {
       id: this.id,
       name: this.name,
       durability: this.ownDurability,
       isUncertain: this.isUncertain,
-      start: { ...this.start },
-      known: { ...(isPart ? next : this.extentsWritten) },
-      damage: [...this.damaged],
-      extents: this.extents.slice(0, extents).map((extent) => ({
-        fileNumber: extent.file.number,
-        start: extent.start,
-        sizeBytes: extent.sizeBytes,
-        journalEpoch: extent.journalEpoch,
-        generation: extent.generation,
-        first: extent.first,
-        usedBytes: extent.usedBytes,
-        lastControl: extent.lastControl,
-      })),
+      start: this.start,
+      known: next.position < extentsWritten.position ? next : extentsWritten,
+      damage: this.damaged as DamageImage[],
+      extents: count < extents.length ? extents.slice(0, count) : extents,
     };
   }
 }
