@@ -26,7 +26,7 @@ import type { StoreParts } from "./store_parts.ts";
 const GROW_AHEAD_FILES_MIN = 4;
 
 /** Each cycle moves so many times what it adds to the journal: of busy logs, and while a checkpoint waits for older records. */
-const MOVED_PER_NEW_BYTE = { busy: 1.5, old: 3 } as const;
+const MOVED_PER_NEW_BYTE = { busy: 1.5, old: 4 } as const;
 
 /** While a checkpoint is written, records move as soon as they take so much of their bound. */
 const LATE_SHARE = 3 / 4;
