@@ -15,6 +15,7 @@ export const KAFKA_JARS = `${INSTALLED}/kafka/libs/*`;
 
 /** A client in a process of its own. */
 export interface Program {
+  readonly pid: number;
   /** Resolves when it has ended, and all its lines are read. */
   readonly ended: Promise<unknown>;
   /** Resolves when it has ended. */
@@ -44,6 +45,7 @@ export function startProgram(
   })();
   const ended = Promise.all([reading, child.status]);
   return {
+    pid: child.pid,
     ended,
     kill: async (signal) => {
       try {

@@ -1,10 +1,10 @@
 /**
- * `deno run -A tests/peers/bucket.ts latency|highest|backlog|requests [--seconds N] [--rounds N] [--mbps N]`: what `--bucket` costs, with
+ * `deno run -A tests/peers/bucket.ts latency|highest|backlog|requests [--seconds N] [--mbps N] [--kib N]`: what `--bucket` costs, with
  * three nodes. The bucket is `s3_sink.ts`, over plain HTTP.
  *
  * | | measures |
  * | - | ------ |
- * | `latency` | at a fixed rate, with and without a bucket in turn: p99, and how far the backup is behind |
+ * | `latency` | at a fixed rate, a cluster with a bucket and one without in short turns: p99, and how far the backup is behind |
  * | `highest` | the same at the highest rate |
  * | `backlog` | how fast the backup catches up with topics that join it, while no client appends |
  * | `requests` | the requests of a day, for 10, 1,000 and 10,000 partitions (`--partitions N`: only one of these) |
@@ -12,6 +12,7 @@
  * @module
  */
 
+import { resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 import { OpenLoad } from "../../cli/bench/open_load.ts";
@@ -25,22 +26,23 @@ import { keyedBatch } from "../helpers/messages/mod.ts";
 import { s3Environment } from "../helpers/world/mod.ts";
 import { machineTicks, mainThreadUsOf, peakBytesOf, processorUsOf } from "../process_usage.ts";
 import { startedCluster } from "../sim/directed_cluster.ts";
-import { type Samples, show } from "./comparison.ts";
+import { divide, type Samples, show, showRatio, summary } from "./comparison.ts";
+import { PausablePrograms } from "./pausable_programs.ts";
 import { withConnection } from "./wire/dialect.ts";
-import { median } from "./wire/median.ts";
 import { WalrusDialect } from "./wire/walrus_dialect.ts";
 
 const { positionals: [what = "latency"], values } = parseArgs({
   args: Deno.args,
   allowPositionals: true,
   options: {
-    /** The length of each load. */
+    /** The length of the load, in all turns of a cluster together. */
     seconds: { type: "string", default: "600" },
     /** The same without a bucket. Default: `seconds`. */
     "seconds-without": { type: "string" },
-    rounds: { type: "string", default: "1" },
-    /** `with` or `without`: no other loads, for a profile. */
-    only: { type: "string" },
+    /** The folder of another version, whose cluster with a bucket takes turns, too. */
+    other: { type: "string" },
+    /** The size of a message. Each is a request, like a batch of Kafka's producers. Java's have 16 KiB by default. */
+    kib: { type: "string", default: "16" },
     mbps: { type: "string", default: "50" },
     /** `WALRUS_BUCKET_SECONDS`. A short load needs short rounds. */
     every: { type: "string", default: "60" },
@@ -49,16 +51,18 @@ const { positionals: [what = "latency"], values } = parseArgs({
 });
 const MB = 1e6;
 const MIB = 1024 * 1024;
-/** Like a batch of Java's producer, which is one record, too. */
-const MESSAGE_BYTES = 16 * 1024;
+const MESSAGE_BYTES = Number(values.kib) * 1024;
 const IN_FLIGHT_MAX = 64;
-const WARM_UP_MS = 10_000;
+const WARM_UP_MS = 8000;
+/** The same for each turn: its connections are new. */
+const TURN_WARM_UP_MS = 100;
+const TURNS_A_ROUND = 6;
 /** More than any machine takes. */
 const HIGHEST_MBPS = 100_000;
 const QUANTILES = [["p50 ms", 0.5], ["p99 ms", 0.99], ["p99.9 ms", 0.999]] as const;
 const TOPICS = 6;
 /** The disks keep the messages of so many rounds. What goes before its upload would not count as late. */
-const KEPT_ROUNDS = 3;
+const KEPT_ROUNDS = 2.5;
 const ROUNDS_A_DAY = 1440;
 const COUNTED_ROUNDS = 2;
 const SCALE = 256;
@@ -70,10 +74,19 @@ const SEGMENT_DAYS = 7;
 
 const SINK = fileURLToPath(new URL("./s3_sink.ts", import.meta.url));
 
-async function withSink(work: (endpoint: string) => Promise<void>): Promise<void> {
+/** A real bucket takes no processor from the nodes. This one gets only what they leave. */
+async function withSink(
+  work: (endpoint: string) => Promise<void>,
+  { environment, pids }: Pick<PausablePrograms, "environment" | "pids"> = {
+    environment: {},
+    pids: [],
+  },
+): Promise<void> {
   const port = Promise.withResolvers<string>();
-  const command = ["nice", "-n", "10", Deno.execPath(), "run", "-A", SINK];
+  const variables = Object.entries(environment).map((pair) => pair.join("="));
+  const command = ["chrt", "--idle", "0", "env", ...variables, Deno.execPath(), "run", "-A", SINK];
   const sink = startProgram(command, ([word]) => port.resolve(word!));
+  pids.push(sink.pid);
   await work(`http://127.0.0.1:${await port.promise}`).finally(() => sink.kill("SIGKILL"));
 }
 
@@ -85,7 +98,7 @@ function bucketAt(endpoint: string, seconds: number): Record<string, string> {
 interface Load {
   readonly mbps: number;
   readonly seconds: number;
-  readonly warmUpMs?: number;
+  readonly warmUpMs: number;
 }
 
 /**
@@ -94,7 +107,7 @@ interface Load {
  */
 async function send(
   ports: readonly number[],
-  { mbps, seconds, warmUpMs = WARM_UP_MS }: Load,
+  { mbps, seconds, warmUpMs }: Load,
 ): Promise<number[]> {
   const clock = new RealClock(), latencies: number[] = [];
   const countedMs = clock.nowMs() + warmUpMs, endMs = countedMs + 1000 * seconds;
@@ -126,41 +139,85 @@ async function send(
   return latencies;
 }
 
-/** Runs a load, and returns what it has measured. */
-async function load(
-  { clientPorts, nodes }: RunningCluster,
-  asked: Load,
-): Promise<{ latencies: number[]; measured: Record<string, number> }> {
-  await using stack = new AsyncDisposableStack();
-  const clients = await connectAll(nodes, stack), client = clients[0]!;
-  const retentionMs = KEPT_ROUNDS * 1000 * Number(values.every);
-  // Smaller than usual, or ten minutes would fill the disk.
-  const segmentBytes = 4 * MIB * Number(values.every);
-  for (let n = 0; n < TOPICS; n++) await client.register(`t${n}`, { retentionMs, segmentBytes });
+/** One of the clusters that take turns. */
+interface Contender {
+  readonly name: "with" | "without" | "other";
+  /** The length of its load. */
+  readonly seconds: number;
+}
+
+/** A contender that is paused between its turns. */
+interface Started extends Contender, RunningCluster {
+  readonly programs: PausablePrograms;
+  readonly clients: readonly WalrusClient[];
+  /** The latencies of each turn. */
+  readonly turns: number[][];
+}
+
+/** Starts the clusters one after the other. Each is warmed up at the rate `mbps`, and paused. */
+async function withContenders(
+  [contender, ...others]: readonly Contender[],
+  mbps: number,
+  work: (all: Started[]) => Promise<void>,
+): Promise<void> {
+  if (contender === undefined) return await work([]);
+  const { name, seconds } = contender, every = Number(values.every);
+  using programs = new PausablePrograms();
+  const use = async (running: RunningCluster) => {
+    await using stack = new AsyncDisposableStack();
+    const clients = await connectAll(running.nodes, stack);
+    // Retention deletes during the same part of each load.
+    const retentionMs = Math.round(KEPT_ROUNDS * 1000 * every * seconds / Number(values.seconds));
+    // Smaller than usual, or ten minutes would fill the disk.
+    const settings = { retentionMs, segmentBytes: 4 * MIB * every };
+    for (let n = 0; n < TOPICS; n++) await clients[0]!.register(`t${n}`, settings);
+    await send(running.clientPorts, { mbps, seconds: 0, warmUpMs: WARM_UP_MS });
+    programs.pids.push(...running.nodes.map(({ pid }) => pid!));
+    await programs.pause();
+    const started = { ...contender, ...running, programs, clients, turns: [] };
+    await withContenders(others, mbps, (rest) => work([started, ...rest]));
+  };
+  await withSink((endpoint) => {
+    const bucket = name === "without" ? {} : bucketAt(endpoint, every);
+    const options = name === "other" ? { script: resolve(values.other!, "main.ts") } : {};
+    return withCluster({ ...programs.environment, ...bucket }, use, options);
+  }, programs);
+}
+
+/** Gives a cluster one turn, and returns what it has measured besides the latencies. */
+async function takeTurn(
+  { clientPorts, clients, nodes, programs, turns }: Started,
+  asked: Omit<Load, "warmUpMs">,
+): Promise<Record<string, number>> {
+  programs.resume();
   const usedUs = (of: (pid: number) => number) => usedUsOf(nodes, of);
-  let isDone = false, behindMs = 0, silent = 0;
-  const sent = send(clientPorts, asked).finally(() => isDone = true);
-  await pause(WARM_UP_MS);
   const [allUs, servingUs] = [usedUs(processorUsOf), usedUs(mainThreadUsOf)];
   const beforeMs = performance.now(), ticks = machineTicks();
+  const uploadedBytes = await uploadedBytesOf(clients);
+  let isDone = false, behindMs = 0, silent = 0;
+  const sent = send(clientPorts, { ...asked, warmUpMs: TURN_WARM_UP_MS }).finally(() =>
+    isDone = true
+  );
   for (; !isDone; await Promise.race([pause(1000), sent])) {
-    const { bucket } = await client.metrics();
+    const { bucket } = await clients[0]!.metrics();
     behindMs = Math.max(behindMs, bucket?.behind_ms ?? 0);
     silent = Math.max(silent, bucket?.silent.length ?? 0);
   }
   const latencies = await sent, tookUs = 1000 * (performance.now() - beforeMs);
   const { all, stolen } = machineTicks();
+  turns.push(latencies);
   const measured = {
     "MB/s": latencies.length * MESSAGE_BYTES / MB / asked.seconds,
     "cores of all nodes": (usedUs(processorUsOf) - allUs) / tookUs,
     "cores of their serving threads": (usedUs(mainThreadUsOf) - servingUs) / tookUs,
     "% of the machine that its host took": 100 * (stolen - ticks.stolen) / (all - ticks.all),
-    "most memory of a node, MiB": Math.max(...nodes.map(({ pid }) => peakBytesOf(pid!))) / MIB,
-    "furthest behind, s": behindMs / 1000,
-    "most partitions that a moment lacked": silent,
-    "uploaded MB/s": await uploadedBytesOf(clients) / (tookUs + 1000 * WARM_UP_MS),
+    "memory of a node, MiB": Math.max(...nodes.map(({ pid }) => peakBytesOf(pid!))) / MIB,
+    "behind, s": behindMs / 1000,
+    "partitions that a moment lacked": silent,
+    "uploaded MB/s": (await uploadedBytesOf(clients) - uploadedBytes) / tookUs,
   };
-  return { latencies, measured };
+  await programs.pause();
+  return measured;
 }
 
 function usedUsOf(nodes: RunningCluster["nodes"], of: (pid: number) => number): number {
@@ -206,42 +263,51 @@ function quantileOf(latencies: readonly number[], share: number): number {
   return Float64Array.from(latencies).sort()[Math.floor(share * latencies.length)]!;
 }
 
-/** Each load with a bucket stands between two without. Quantiles are those of all messages of a kind. */
+/** Values are shown as their mean and their largest one in any turn. */
 async function compareLoads(mbps: number): Promise<void> {
-  const samples: Samples = new Map();
-  const keep = (name: string, value: number) =>
-    samples.set(name, [...samples.get(name) ?? [], value]);
-  const latencies = { with: [] as number[], without: [] as number[] };
-  for (let turn = 0; turn <= 2 * Number(values.rounds); turn++) {
-    const how = turn % 2 === 1 ? "with" : "without", every = Number(values.every);
-    if (how !== (values.only ?? how)) continue;
-    const seconds = Number(how === "without" && values["seconds-without"] || values.seconds);
-    await withSink((endpoint) =>
-      withCluster(how === "with" ? bucketAt(endpoint, every) : {}, async (running) => {
-        const { latencies: own, measured } = await load(running, { mbps, seconds });
-        for (const [name, value] of Object.entries(measured)) keep(`${name} ${how}`, value);
-        if (mbps === HIGHEST_MBPS) return;
-        latencies[how] = latencies[how].concat(own);
-        const parts = Math.ceil(seconds / every), length = Math.ceil(own.length / parts);
-        const p99s = Array.from({ length: parts }, (_, n) => {
-          return quantileOf(own.slice(n * length, (n + 1) * length), 0.99).toFixed(1);
-        });
-        print(`p99 of each ${Math.round(seconds / parts)} s ${how}, ms: ${p99s.join(" ")}`);
-      })
-    );
-  }
-  for (const [name, share] of mbps < HIGHEST_MBPS ? QUANTILES : []) {
-    for (const [how, all] of Object.entries(latencies)) {
-      keep(`${name} ${how}`, quantileOf(all, share));
+  const seconds = Number(values.seconds), samples: Samples = new Map();
+  const count = Math.ceil(TURNS_A_ROUND * seconds / Number(values.every));
+  const contenders: Contender[] = [
+    { name: "without", seconds: Number(values["seconds-without"] ?? seconds) },
+    { name: "with", seconds },
+    ...values.other === undefined ? [] : [{ name: "other" as const, seconds }],
+  ];
+  await withContenders(contenders, mbps, async (all) => {
+    for (let turn = 0; turn < count; turn++) {
+      for (const cluster of all) {
+        const measured = await takeTurn(cluster, { mbps, seconds: cluster.seconds / count });
+        for (const [what, value] of Object.entries(measured)) {
+          const name = `${what} ${cluster.name}`;
+          samples.set(name, [...samples.get(name) ?? [], value]);
+        }
+      }
     }
+    for (const name of [...samples.keys()].sort()) {
+      const own = samples.get(name)!, mean = own.reduce((sum, value) => sum + value) / count;
+      if (mean > 0) {
+        print(`${name.padEnd(76)} ${summary([mean])}, most ${summary([Math.max(...own)])}`);
+      }
+    }
+    if (mbps < HIGHEST_MBPS) showLatencies(all);
+    else showRatio(samples, ["MB/s with", "MB/s without"]);
+  });
+}
+
+/** The first cluster has no bucket. One stall of the machine can decide the p99 of all messages, but only one turn. */
+function showLatencies(all: readonly Started[]): void {
+  const p99sOf = ({ turns }: Started) => turns.map((turn) => quantileOf(turn, 0.99));
+  for (const cluster of all) {
+    print(`p99 of each turn ${cluster.name}, ms: ${p99sOf(cluster).map(Math.round).join(" ")}`);
   }
-  for (const name of [...samples.keys()].sort()) {
-    if (samples.get(name)!.some((value) => value > 0)) show(name, samples.get(name)!);
-  }
-  if (values.only !== undefined) return;
-  for (const name of mbps < HIGHEST_MBPS ? QUANTILES.map(([name]) => name) : ["MB/s"]) {
-    const [above, below] = ["with", "without"].map((how) => median(samples.get(`${name} ${how}`)!));
-    show(`${name} with ÷ without`, [above! / below!]);
+  for (const [what, share] of QUANTILES) {
+    const overall = all.map(({ turns }) => quantileOf(turns.flat(), share));
+    const byTurn = all.map(({ turns }) => turns.map((turn) => quantileOf(turn, share)));
+    for (const [n, { name }] of all.entries()) {
+      show(`${what} ${name}`, [overall[n]!]);
+      if (n === 0) continue;
+      show(`${what} ${name} ÷ without`, [overall[n]! / overall[0]!]);
+      show(`${what} ${name} ÷ without, turn by turn`, divide(byTurn[n], byTurn[0])!);
+    }
   }
 }
 
