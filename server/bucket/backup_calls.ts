@@ -69,8 +69,6 @@ export interface UploadJob {
     | { kind: "piece" }
     | { kind: "minutes" | "days"; timeMs: number };
   readonly ranges: readonly LogRange[];
-  /** Only find the checksum that the object would have. */
-  readonly isDry: boolean;
   /** All jobs with this key read so fast together. */
   readonly pace: { key: string; bytesPerSecond: number };
 }
@@ -78,7 +76,6 @@ export interface UploadJob {
 /** The object is in the bucket, with all ranges but those that failed. If that is its only one, there is no object. */
 export interface UploadResult {
   readonly name: string;
-  readonly checksum: number;
   readonly failures: { range: number; isDamaged: boolean; reason: string }[];
 }
 

@@ -27,7 +27,7 @@ async function rateOf({ appended, asked }: { appended: number; asked: number }):
   const startMs = clock.nowMs();
   await clock.settle(
     callerOf({ clock, nodeId: 2, peers } as never, null!)(1, "upload", {
-      ...{ object: { kind: "piece" }, ranges: [{ ...id, from: 0, to: 500 }], isDry: true },
+      ...{ object: { kind: "piece" }, ranges: [{ ...id, from: 0, to: 500 }] },
       pace: { key: "", bytesPerSecond: asked * MB },
     }),
   );

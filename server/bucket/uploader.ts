@@ -67,12 +67,12 @@ export class Uploader {
 
   /** @throws {ObjectStoreError | RefusedError} Then nothing counts as uploaded. */
   upload(job: UploadJob): Promise<UploadResult> {
-    const name = this.#nameOf(job), key = `${name} ${job.isDry}`;
-    const running = this.#running.get(key) ??
+    const name = this.#nameOf(job);
+    const running = this.#running.get(name) ??
       this.#upload(name, job, { failures: [], readsHere: false }).finally(() =>
-        this.#running.delete(key)
+        this.#running.delete(name)
       );
-    this.#running.set(key, running);
+    this.#running.set(name, running);
     return running;
   }
 
@@ -104,12 +104,10 @@ export class Uploader {
     const write: Write = (target, fingerprint) =>
       buildObject({ header, blockBytes, fingerprint, steps: this.#paced(job, attempt) }, target);
     try {
-      const { checksum } = job.isDry
-        ? await fingerprintOf(write)
-        : await this.#putOnce(name, write, { looksFirst: header !== null });
-      return { name, checksum, failures };
+      await this.#putOnce(name, write, { looksFirst: header !== null });
+      return { name, failures };
     } catch (error) {
-      if (error instanceof UnreadableError) return { name, checksum: 0, failures };
+      if (error instanceof UnreadableError) return { name, failures };
       if (!(error instanceof UnreadableFramesError)) throw error;
       const fields = { object: name, reason: error.message };
       this.#context.logger.log("info", "an upload reads its logs again, through the store", fields);
@@ -125,14 +123,13 @@ export class Uploader {
     name: string,
     write: Write,
     options: { looksFirst: boolean },
-  ): Promise<Fingerprint> {
+  ): Promise<void> {
     if (this.conflict !== null) throw new RefusedError(this.conflict);
     const own = { lengthBytes: -1, checksum: 0 };
     let found = options.looksFirst ? await this.#look(name) : null;
     if (found === null || found === "unusable") {
       try {
-        await write({ name, isCreateOnly: found === null }, own);
-        return own;
+        return await write({ name, isCreateOnly: found === null }, own);
       } catch (error) {
         const mayBeThere = isObjectStoreError(error, "exists") ||
           (isObjectStoreError(error, "unavailable") && own.lengthBytes >= 0);
@@ -144,7 +141,7 @@ export class Uploader {
       }
     }
     const { checksum, lengthBytes } = own.lengthBytes < 0 ? await fingerprintOf(write) : own;
-    if (found.lengthBytes === lengthBytes && found.checksum === checksum) return found;
+    if (found.lengthBytes === lengthBytes && found.checksum === checksum) return;
     throw this.foundCopy(`${name} has other bytes than this cluster has for it`);
   }
 

@@ -75,7 +75,7 @@ export class Upload {
 
 /** Why something is uploaded. */
 interface Purpose {
-  /** `segments`: only objects of segments, which are compared with a second replica. */
+  /** `segments`: only objects of segments, which are recorded in metadata. */
   readonly kind: "minutes" | "days" | "segments";
   /** The bucket's time, for names. */
   readonly timeMs: number;
@@ -92,7 +92,7 @@ export class Uploads {
   readonly #context: BackupContext;
   readonly #signal: AbortSignal;
   /** The objects of segments that metadata doesn't know yet. */
-  readonly #uploaded: WeakMap<SegmentInfo, { node: number; checksum: number }> = new WeakMap();
+  readonly #uploaded: WeakSet<SegmentInfo> = new WeakSet();
   readonly #failedMs: Map<number, number> = new Map();
   #unrecorded: Upload[] = [];
   #recordedMs = 0;
@@ -240,7 +240,7 @@ export class Uploads {
     if (first.isObject) return void (first.isDone = await this.#putObject(node, first, pace));
     const isShared = first.bytes < this.#context.pieceBytes;
     const object = isShared ? { kind, timeMs } : { kind: "piece" as const };
-    const { failures, name } = await this.#send(node, group, { object, pace, isDry: false });
+    const { failures, name } = await this.#send(node, group, { object, pace });
     const failed = new Set(failures.map(({ range }) => range));
     for (const [at, upload] of group.entries()) upload.isDone = !failed.has(at);
     if (failed.size < group.length && kind === "minutes") this.tails.push(name);
@@ -249,30 +249,20 @@ export class Uploads {
   /** Returns whether the bucket has the segment's object now. */
   async #putObject(node: number, upload: Upload, pace: UploadJob["pace"]): Promise<boolean> {
     if (this.hasObject(upload.segment)) return true;
-    const job = { object: objectOf(upload), pace, isDry: false };
-    const { checksum, failures } = await this.#send(node, [upload], job);
-    if (failures.length === 0) this.#uploaded.set(upload.segment, { node, checksum });
+    const { failures } = await this.#send(node, [upload], { object: objectOf(upload), pace });
+    if (failures.length === 0) this.#uploaded.add(upload.segment);
     return failures.length === 0;
   }
 
-  /** ⛔ All replicas may be deleted for the object's sake. So it must be what a second one has, if another one can be read. */
+  /** The object is what one replica has. Before the replicas go for its sake, `tiers.ts` compares it with two. */
   async #store(node: number, upload: Upload, pace: UploadJob["pace"]): Promise<void> {
-    const { clock, everyMs, logger, metadata } = this.#context;
+    const { clock, everyMs, metadata } = this.#context;
     const { range, segment } = upload;
     const partition = metadata.state.partitions.get(range.partition);
     const isCurrent = partition && segmentOf(partition, range.segment) === segment;
     if (!isCurrent || segment.stored !== null) return void (upload.isDone = true);
-    const other = this.#holderOf(segment, [this.#uploaded.get(segment)?.node ?? node]);
-    const dry = { object: objectOf(upload), pace: { ...pace, key: `dry ${node}` }, isDry: true };
-    const second = other === undefined ? null : this.#send(other, [upload], dry).catch(() => null);
-    if (!await this.#putObject(node, upload, pace)) return;
-    const compared = await second, first = this.#uploaded.get(segment);
-    upload.isDone = true;
-    if (first === undefined) return;
-    if (compared?.failures.length === 0 && compared.checksum !== first.checksum) {
-      const fields = { object: compared.name, nodes: `${first.node}, ${other}` };
-      return logger.log("error", "two replicas of a segment differ: it stays on the disks", fields);
-    }
+    upload.isDone = await this.#putObject(node, upload, pace);
+    if (!upload.isDone) return;
     const isFull = this.#unrecorded.push(upload) >= COMMAND_SEGMENTS_MAX;
     if (isFull || clock.nowMs() - this.#recordedMs > everyMs / 4) await this.#record();
   }
@@ -305,7 +295,7 @@ export class Uploads {
       Math.ceil(costOf(group) / SLOWEST_BYTES_PER_MS);
     const ranges = group.map(({ range }) => range);
     const result = await call(node, "upload", { ...job, ranges }, timeoutMs);
-    for (const { isDamaged, range, reason } of job.isDry ? [] : result.failures) {
+    for (const { isDamaged, range, reason } of result.failures) {
       group[range]!.tried.set(node, isDamaged);
       group[range]!.reason = reason;
     }
