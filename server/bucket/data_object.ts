@@ -17,7 +17,7 @@
  * @module
  */
 
-import { type Crc32c, type ReadResult, RecordReader } from "../../storage/mod.ts";
+import { type Crc32c, joinCrc32c, type ReadResult, RecordReader } from "../../storage/mod.ts";
 import {
   ByteReader,
   ByteWriter,
@@ -118,7 +118,6 @@ export class DataObjectWriter {
   /** Thousands would take a long turn of the event loop if they were encoded at the end. */
   readonly #pieces: ByteWriter = new ByteWriter();
   #pieceCount = 0;
-  readonly #digest: Digest = { length: 0, entries: 0, checksum: 0 };
   readonly #isSegment: boolean;
 
   /** `header`: `null` for a tail object. */
@@ -148,9 +147,6 @@ export class DataObjectWriter {
       block.checksum = crc32c(bytes, start, reader.end, block.checksum);
       this.#at += reader.end - start;
     }
-    if (!this.#isSegment) return;
-    const checksum = crc32c(bytes, 0, bytes.length, this.#digest.checksum);
-    Object.assign(this.#digest, { length: position, entries: offset, checksum });
   }
 
   /** In a tail object: the records since the last call were of this segment. */
@@ -166,7 +162,10 @@ export class DataObjectWriter {
   end(): Uint8Array {
     const writer = new ByteWriter();
     if (!this.#isSegment) writer.u32(this.#pieceCount).raw(this.#pieces.view);
-    else SEGMENT_INDEX.write(writer, { digest: this.#digest, blocks: this.#blocks });
+    else {SEGMENT_INDEX.write(writer, {
+        digest: digestOfBlocks(this.#blocks),
+        blocks: this.#blocks,
+      });}
     const index = writer.view;
     return writer.u32(index.length).u32(this.#crc32c(index, 0, index.length, 0)).view;
   }
@@ -179,6 +178,17 @@ export class DataObjectWriter {
     this.#blocks.push({ position, offset, at: this.#at, timestampMsMax, ...empty });
     return this.#blocks.at(-1)!;
   }
+}
+
+/** The digest of a segment that has these blocks. */
+export function digestOfBlocks(blocks: readonly Block[]): Digest {
+  const digest = { length: 0, entries: 0, checksum: 0 };
+  for (const { checksum, count, entryCount, lengthBytes } of blocks) {
+    digest.length += count;
+    digest.entries += entryCount;
+    digest.checksum = joinCrc32c(digest.checksum, checksum, lengthBytes);
+  }
+  return digest;
 }
 
 /** Reads the index of a segment's object, mostly with one request. @throws {ObjectStoreError | MalformedError} */

@@ -14,6 +14,7 @@ import {
 } from "../../world/mod.ts";
 import type { Digest } from "../replication/mod.ts";
 import {
+  digestOfBlocks,
   type ObjectSource,
   readBlocks,
   readSegmentIndex,
@@ -38,15 +39,10 @@ export async function checkedDigestOf(source: CheckSource, name: string): Promis
   const head = await mustBeReadable(source, name);
   const index = await readSegmentIndex(source, name);
   if (await isVouchedFor(source, head, index)) return index.digest;
-  const digest = { length: 0, entries: 0, checksum: 0 };
   for (let at = 0; at < index.blocks.length; at += BLOCKS_PER_READ) {
-    const blocks = await readBlocks(source, name, index.blocks.slice(at, at + BLOCKS_PER_READ));
-    for (const [i, { bytes, count, entryCount }] of blocks.entries()) {
-      digest.length += count;
-      digest.entries += entryCount;
-      digest.checksum = joinCrc32c(digest.checksum, index.blocks[at + i]!.checksum, bytes.length);
-    }
+    await readBlocks(source, name, index.blocks.slice(at, at + BLOCKS_PER_READ));
   }
+  const digest = digestOfBlocks(index.blocks);
   if (digest.checksum === index.digest.checksum) return digest;
   throw new MalformedError(`The object ${name} is damaged: its blocks are not those of its index.`);
 }

@@ -33,6 +33,12 @@ export interface UploadTarget {
   head: () => Promise<ObjectHead | null>;
 }
 
+/** The body of one request. */
+interface Part {
+  bytes: Uint8Array;
+  crc: number;
+}
+
 /** An object that is being written in parts. */
 interface Upload {
   key: string;
@@ -41,7 +47,6 @@ interface Upload {
   /** An element of XML for each part that the server has. */
   parts: string[];
   lengthBytes: number;
-  crc: number;
 }
 
 /** One for each bucket. */
@@ -69,29 +74,32 @@ export class Uploader {
     const memories = [this.#takeMemory()];
     let upload: Upload | null = null;
     let sending = Promise.resolve();
-    let length = 0;
+    let length = 0, crc = 0, wholeCrc = 0;
     try {
       for await (let piece of body instanceof Uint8Array ? [body] : body) {
         while (piece.length > 0) {
           if (length === this.#partBytes) {
             await sending;
             upload ??= await this.#begin(target.key);
-            sending = this.#sendPart(upload, memories[0]!);
+            sending = this.#sendPart(upload, { bytes: memories[0]!, crc });
             sending.catch(() => {}); // it is awaited later
             memories.unshift(memories.length === 1 ? this.#takeMemory() : memories.pop()!);
-            length = 0;
+            length = crc = 0;
           }
           const taken = piece.subarray(0, this.#partBytes - length);
           memories[0]!.set(taken, length);
+          // Now it is in the processor's cache. Of a whole part this would take milliseconds at once.
+          crc = this.#crc32c(taken, 0, taken.length, crc);
+          wholeCrc = upload === null ? crc : this.#crc32c(taken, 0, taken.length, wholeCrc);
           length += taken.length;
           piece = piece.subarray(taken.length);
         }
       }
-      const rest = memories[0]!.subarray(0, length);
+      const rest = { bytes: memories[0]!.subarray(0, length), crc };
       if (upload === null) return await this.#putWhole(target, rest);
       await sending;
       await this.#sendPart(upload, rest);
-      await this.#complete(upload, target);
+      await this.#complete({ ...upload, crc: wholeCrc }, target);
     } catch (error) {
       await sending.catch(() => {});
       if (upload !== null) await this.#abort(upload);
@@ -105,11 +113,11 @@ export class Uploader {
     return this.#spare.pop() ?? new Uint8Array(this.#partBytes);
   }
 
-  async #putWhole(target: UploadTarget, body: Uint8Array): Promise<void> {
+  async #putWhole(target: UploadTarget, part: Part): Promise<void> {
     await this.#sendAdapting(async () => {
-      const checksum = this.#checksumOf(body, this.#hasChecksums);
+      const checksum = this.#checksumOf(part, this.#hasChecksums);
       const headers = { ...checksum, ...await this.#conditionFor(target) };
-      return { method: "PUT", key: target.key, headers, body };
+      return { method: "PUT", key: target.key, headers, body: part.bytes };
     });
   }
 
@@ -126,15 +134,14 @@ export class Uploader {
     if (uploadId === "") {
       throw new ObjectStoreError("unavailable", `no id for the upload of ${key}`);
     }
-    return { key, uploadId, hasChecksums, parts: [], lengthBytes: 0, crc: 0 };
+    return { key, uploadId, hasChecksums, parts: [], lengthBytes: 0 };
   }
 
-  async #sendPart(upload: Upload, body: Uint8Array): Promise<void> {
-    const { hasChecksums, key, parts, uploadId } = upload;
+  async #sendPart(upload: Upload, part: Part): Promise<void> {
+    const { hasChecksums, key, parts, uploadId } = upload, body = part.bytes;
     const query = { partNumber: String(parts.length + 1), uploadId };
-    const headers = this.#checksumOf(body, hasChecksums);
+    const headers = this.#checksumOf(part, hasChecksums);
     upload.lengthBytes += body.length;
-    if (hasChecksums) upload.crc = this.#crc32c(body, 0, body.length, upload.crc);
     const request = { method: "PUT", key, query, headers, body } as const;
     const answer = await this.#client.send(request).catch((error) => {
       this.#adapt(error, request); // for the caller's next attempt
@@ -149,7 +156,7 @@ export class Uploader {
     );
   }
 
-  async #complete(upload: Upload, target: UploadTarget): Promise<void> {
+  async #complete(upload: Upload & { crc: number }, target: UploadTarget): Promise<void> {
     const { crc, hasChecksums, key, lengthBytes, parts, uploadId } = upload;
     const xml = `<CompleteMultipartUpload>${parts.join("")}</CompleteMultipartUpload>`;
     await this.#sendAdapting(async () => {
@@ -172,10 +179,10 @@ export class Uploader {
     await this.#client.send({ method: "DELETE", key, query: { uploadId } }).catch(() => {});
   }
 
-  #checksumOf(body: Uint8Array, isCrc: boolean): Record<string, string> {
+  #checksumOf({ bytes, crc }: Part, isCrc: boolean): Record<string, string> {
     return isCrc
-      ? { "x-amz-checksum-crc32c": crcText(this.#crc32c(body, 0, body.length, 0)) }
-      : { "content-md5": createHash("md5").update(body).digest("base64") };
+      ? { "x-amz-checksum-crc32c": crcText(crc) }
+      : { "content-md5": createHash("md5").update(bytes).digest("base64") };
   }
 
   async #conditionFor({ head, isCreateOnly, key }: UploadTarget): Promise<Record<string, string>> {
