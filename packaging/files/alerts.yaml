@@ -83,8 +83,9 @@ groups:
         annotations:
           summary: "Segments that may have lost acknowledged messages: {{ $value }}"
           description: >-
-            The cluster was restored, or more disks failed at once than these segments survive. `walrus cli check`
-            names the topics. Compare them with what the producers have sent. This alert ends when the segments are deleted.
+            More disks failed at once than these segments survive, or they were missing in a backup that was restored.
+            `walrus cli check` names the topics. Compare them with what the producers have sent. This alert ends when the
+            segments are deleted.
           runbook: "OPERATIONS.md: Damaged data"
 
       - alert: WalrusDamagedData

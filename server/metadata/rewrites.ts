@@ -9,6 +9,7 @@ import { majorityOf } from "../../raft/quorum.ts";
 import type { CommandOf } from "./command.ts";
 import { isCompacted } from "./compaction_settings.ts";
 import type { Change, MetadataState, PartitionInfo, SegmentInfo, TopicInfo } from "./state.ts";
+import { isLossy } from "./stored.ts";
 
 /** Dates of tombstones that a partition keeps. */
 export const TOMBSTONE_DATES_MAX = 32;
@@ -160,7 +161,8 @@ function replace(
   }
   // ⛔ It keeps the lowest number, which is its leader epoch. A client that has read in the first segment asks where that
   // epoch ends. The end of an earlier one would tell it that messages were truncated.
-  const first = old[0]!;
+  const { isCutByRestore: _, ...first } = old[0]!;
+  const mayHaveLost = old.some((segment) => segment.mayHaveLost);
   segments.splice(at, old.length, {
     ...first,
     generation,
@@ -170,11 +172,12 @@ function replace(
     count,
     length: count,
     bytes: command.bytes,
-    mayHaveLost: old.some(({ mayHaveLost }) => mayHaveLost),
+    mayHaveLost,
     sealedMs: last.sealedMs,
     // ⛔ It goes on counting, so that a repair of the old log is refused: its node doesn't hold the new one.
     replicaChanges: first.replicaChanges + 1,
     timestampMsMax: command.timestampMsMax,
+    ...mayHaveLost && !old.some(isLossy) && { isCutByRestore: true },
   });
   return null;
 }

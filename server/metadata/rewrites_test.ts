@@ -9,6 +9,7 @@ import {
 import { type Command, type CommandOf, decodeCommand, encodeCommand } from "./command.ts";
 import { TOMBSTONE_DATES_MAX } from "./rewrites.ts";
 import { decodeSnapshot, encodeSnapshot } from "./snapshot.ts";
+import { isLossy } from "./stored.ts";
 
 const NAMES = { partition: "t", bornSegment: 1 };
 
@@ -49,6 +50,17 @@ function setUp(second: Partial<CommandOf<"sealSegment">> = {}) {
     ).join("");
   return { apply, gone, partition: state.partitions.get("t")!, state };
 }
+
+Deno.test("replaceSegments doesn't take the end of a restore for a loss, nor a loss for that", () => {
+  for (const hasLoss of [false, true]) {
+    const { apply, partition } = setUp({ mayHaveLost: hasLoss });
+    Object.assign(partition.segments[0]!, { mayHaveLost: true, isCutByRestore: true });
+    apply(swap());
+    const joined = partition.segments[0]!;
+    assert.deepEqual([joined.count, joined.mayHaveLost, isLossy(joined)], [20, true, hasLoss]);
+    assert.ok(isLossy({ ...joined, replicas: [] }), "a later restore has left a hole there");
+  }
+});
 
 Deno.test("replaceSegments joins segments under the lowest number, once", () => {
   const { apply, gone, partition } = setUp({ mayHaveLost: true, sealedMs: 9 });

@@ -50,6 +50,7 @@ import type { UserInfo } from "./users.ts";
 const STATE_OPEN = 0;
 const STATE_SEALING = 1;
 const STATE_SEALED = 2;
+const CUT_BY_RESTORE = 2;
 /** Bytes between two pauses: about 130 partitions. */
 const STEP_BYTES = 16 * 1024;
 
@@ -200,7 +201,7 @@ function writePartition(writer: ByteWriter, partition: PartitionInfo, epochs: Ep
  * | 4, 4 | leader, and the index of its node epoch in the list of all |
  * | 4 + 4 n | replica ids |
  * | 1 | 0 open, 1 sealing, 2 sealed |
- * | 8, 8, 8, 1 | sealed count, sealed length, payload bytes, may have lost |
+ * | 8, 8, 8, 1 | sealed count, sealed length, payload bytes; may have lost: 0 no, 1 yes, 2 only by a restore |
  * | 8 | when it was sealed |
  * | 4 | how often repair has changed its replicas |
  * | 8 | largest timestamp |
@@ -211,7 +212,9 @@ function writeSegment(writer: ByteWriter, segment: SegmentInfo, epochs: Epochs):
   writer.u32(placeIn(epochs, segment.leaderNodeEpoch));
   nodeIds.write(writer, segment.replicas);
   writer.u8(stateByte(segment)).u64(segment.count ?? 0).u64(segment.length ?? 0);
-  writer.u64(segment.bytes ?? 0).bool(segment.mayHaveLost);
+  writer.u64(segment.bytes ?? 0).u8(
+    segment.isCutByRestore ? CUT_BY_RESTORE : Number(segment.mayHaveLost),
+  );
   writer.u64(segment.sealedMs).u32(segment.replicaChanges);
   timestamp.write(writer, segment.timestampMsMax);
   writer.u32(segment.stored === null ? 0 : 1 + placeIn(epochs, segment.stored));
@@ -303,7 +306,7 @@ function readSegment(
   const count = reader.u64();
   const length = reader.u64();
   const bytes = reader.u64();
-  const mayHaveLost = reader.bool();
+  const loss = reader.u8();
   const sealedMs = reader.u64();
   const replicaChanges = reader.u32();
   const timestampMsMax = timestamp.read(reader);
@@ -321,10 +324,11 @@ function readSegment(
     count: isSealed ? count : null,
     length: isSealed ? length : null,
     bytes: isSealed ? bytes : null,
-    mayHaveLost,
+    mayHaveLost: loss > 0,
     sealedMs,
     replicaChanges,
     timestampMsMax,
+    ...loss === CUT_BY_RESTORE && { isCutByRestore: true },
   };
 }
 

@@ -51,6 +51,8 @@ export interface SegmentInfo {
   bytes: number | null;
   /** Whether it was sealed by a recovery that was not certain to have every acknowledged entry. */
   mayHaveLost: boolean;
+  /** It may have lost entries only because a restore has ended it at the backup's moment. See `isLossy` in `stored.ts`. */
+  isCutByRestore?: true;
   /** When it was sealed, milliseconds since 1970 by the proposer's clock; 0: unknown, or not sealed. */
   sealedMs: number;
   /** How often repair has changed `replicas`. */

@@ -34,6 +34,14 @@ export function isHole({ replicas, stored }: Pick<SegmentInfo, "replicas" | "sto
   return replicas.length === 0 && stored === null;
 }
 
+/**
+ * Whether the segment may lack acknowledged entries that nobody has chosen to give up. Whoever restores a cluster knows that it
+ * ends at a moment. An alert for each of its partitions would last for days, and hide a real loss.
+ */
+export function isLossy(segment: SegmentInfo): boolean {
+  return segment.mayHaveLost && (!segment.isCutByRestore || isHole(segment));
+}
+
 /** What the disks keep at least of a topic; `null`: all that the topic has, so released segments come back. */
 export function localRetentionOf(topic: Pick<TopicInfo, "name" | "settings">): Retention | null {
   // Kafka's clients write −2 for the topic's own retention, and −1 for none.

@@ -161,7 +161,7 @@ export function partitionProblems(partition: PartitionHealth): ClusterProblem[] 
   return problems;
 }
 
-/** Returns one problem for all partitions that may have lost messages. After a restore, all have. */
+/** Returns one problem for all partitions that may have lost messages. */
 export function lossProblems(partitions: readonly PartitionHealth[]): ClusterProblem[] {
   const lossy = partitions.filter((partition) => partition.lossy_segments > 0);
   if (lossy.length === 0) return [];
@@ -173,10 +173,17 @@ export function lossProblems(partitions: readonly PartitionHealth[]): ClusterPro
     text: `${names}${isMore ? " and more" : ""}: ${
       isMore ? "segments" : segments(count)
     } may have lost acknowledged messages`,
-    advice: "The cluster was restored, or a leader was lost together with other replicas. " +
+    advice: "A leader was lost together with other replicas, or a restored backup had holes. " +
       "Compare with your producers",
   }];
 }
+
+/** What is said of a restored cluster, for as long as it has a segment that the restore has ended. */
+export const RESTORED_NOTE: ClusterProblem = {
+  severity: "note",
+  text: "the cluster was restored, and lacks what was acknowledged after the backup's moment",
+  advice: "Nothing needs a repair. If producers still have those messages, send them again",
+};
 
 /** Returns what keeps the compacted partitions that a node leads from shrinking. */
 export function compactionProblems({ compaction }: NodeMetrics): ClusterProblem[] {

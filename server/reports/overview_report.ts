@@ -8,6 +8,7 @@
 import {
   isHole,
   isInternal,
+  isLossy,
   type MetadataState,
   openSegmentOf,
   type PartitionInfo,
@@ -35,6 +36,8 @@ export interface ClusterOverview {
   readonly troubledCount: number;
   /** Those that may only have lost messages are not: nobody can change that. */
   readonly urgentCount: number;
+  /** Some partition still has the segment that a restore has ended. */
+  readonly isRestored: boolean;
 }
 
 /** What the report reads besides metadata. */
@@ -59,7 +62,7 @@ export async function overviewReport(
   let partitions = 0, seen = 0, segments = 0;
   let recent: PartitionInfo[] = [];
   const urgent: PartitionHealth[] = [], lossy: PartitionHealth[] = [];
-  let urgentCount = 0, lossyCount = 0;
+  let urgentCount = 0, lossyCount = 0, isRestored = false;
   for (const partition of [...state.partitions.values()]) {
     if (!view.isVisible(partition.topic.name)) continue;
     if (++seen % ROWS_PER_TURN === 0) await view.pause();
@@ -68,11 +71,12 @@ export async function overviewReport(
     if (recovering || under_replicated_segments > 0) {
       if (urgentCount++ < TROUBLED_MAX) urgent.push(health);
     } else if (lossy_segments > 0) {
-      // After a restore all partitions may have lost something, and few have holes.
+      // Holes come first: reads fail there.
       if (health.holes) lossy.unshift(health);
       else if (lossyCount < TROUBLED_MAX) lossy.push(health);
       lossyCount++;
     }
+    isRestored ||= partition.segments.some(({ isCutByRestore }) => isCutByRestore);
     // Clients know nothing of the cluster's own topics, except that something is wrong with them.
     if (isInternal(partition.topic.name)) continue;
     topics.add(partition.topic.name);
@@ -82,7 +86,7 @@ export async function overviewReport(
     if (recent.length >= 2 * RECENT_PARTITIONS) recent = newestOf(recent);
   }
   return {
-    ...{ topics: topics.size, partitions, segments, urgentCount },
+    ...{ topics: topics.size, partitions, segments, urgentCount, isRestored },
     troubled: [...urgent, ...lossy].slice(0, TROUBLED_MAX),
     troubledCount: urgentCount + lossyCount,
     recent: newestOf(recent).map((partition) => (
@@ -107,7 +111,7 @@ function healthOf(
   let short = 0, lossy = 0, holes = 0;
   for (const segment of partition.segments) {
     if (isUnderReplicated(segment)) short++;
-    if (segment.mayHaveLost) lossy++;
+    if (isLossy(segment)) lossy++;
     if (isHole(segment)) holes++;
   }
   return {

@@ -14,13 +14,13 @@
  * | `first_offset` | of the first entry that is not trimmed |
  * | `retention` | what is kept at least: `bytes`, `ms`, `entries`; null: no such limit |
  * | `segment_count` | number of segments |
- * | `under_replicated_segments`, `lossy_segments` | number of segments with too few replicas; number that may have lost entries |
+ * | `under_replicated_segments`, `lossy_segments` | number of segments with too few replicas; number that may have lost entries, except by ending at a restore |
  * | `segments` | {number: object} of the newest {@link DETAILED_MAX} segments, including the open one, with these keys: |
  * | … `state` | `open`, `sealing` or `sealed` |
  * | … `count`, `bytes` | entries and payload bytes. For the open segment: committed entries and accepted bytes if this node leads it, else null |
  * | … `under_replicated` | whether it has too few replicas |
  * | … `sealed_ms` | when it was sealed, milliseconds since 1970; null if open or unknown |
- * | … `may_have_lost` | whether a recovery sealed it without being certain of every acknowledged entry |
+ * | … `may_have_lost` | whether a recovery or a restore sealed it without being certain of every acknowledged entry |
  * | `partitions` | only if there are several: [{`partition`, `leader_node`, `current_segment`}]. The other keys are about the one that was asked for, or the first |
  *
  * @module
@@ -29,6 +29,7 @@
 import type { SegmentState, TopicState } from "../../client/report_types.ts";
 import {
   firstOffsetOf,
+  isLossy,
   openSegmentOf,
   type PartitionInfo,
   retentionIn,
@@ -60,7 +61,7 @@ export function stateReport(partition: PartitionInfo, view: StateView): TopicSta
     leaders[segment.number] = segment.leader;
     const isUnderReplicated = view.isUnderReplicated(segment);
     if (isUnderReplicated) underReplicated++;
-    if (segment.mayHaveLost) lossy++;
+    if (isLossy(segment)) lossy++;
     if (segment.number < detailedFrom) continue;
     const held = segment === open ? view.open : segment;
     replicas[segment.number] = segment.replicas;

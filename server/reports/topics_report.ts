@@ -7,6 +7,7 @@
 import type { PartitionRow } from "../common/mod.ts";
 import {
   firstOffsetOf,
+  isLossy,
   openSegmentOf,
   type PartitionInfo,
   type SegmentInfo,
@@ -41,7 +42,7 @@ export function partitionRows(topics: Iterable<TopicInfo>, view: TopicsView): Pa
         next_offset: led?.next ?? null,
         cursor_offset: led?.cursor ?? null,
         under_replicated_segments: partition.segments.filter(isUnderReplicated).length,
-        lossy_segments: partition.segments.filter(({ mayHaveLost }) => mayHaveLost).length,
+        lossy_segments: partition.segments.filter(isLossy).length,
         recovering: isBlocked(open, view.isLive),
       };
     })

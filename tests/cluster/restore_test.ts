@@ -245,10 +245,10 @@ async function loseAndRestore(
       const asked = ["cli", "--addr", clientAddress, "--data-dir", dataDir];
       const check = await walrus([...asked, "check", "--within", "120"]);
       assert.equal(check.code, 0, check.out + check.error);
-      assert.match(
-        check.out,
-        /NOTE .* may have lost acknowledged messages. The cluster was restored/,
-      );
+      assert.match(check.out, /NOTE the cluster was restored, and lacks /);
+      assert.doesNotMatch(check.out, /may have lost|more partitions/);
+      await using client = await connect(running);
+      assert.equal((await client.state("logs")).lossy_segments, 0, "it would raise an alert");
       await until("the bucket has two clusters", async () => {
         await pause(200);
         return await newest().then(() => false, ({ message }) => /of 2 clusters/.test(message));

@@ -14,6 +14,7 @@ import {
   OLD_TRANSACTION_MS,
   oldDataLines,
   problemsOf,
+  RESTORED_NOTE,
   transactionProblems,
 } from "../../reports/mod.ts";
 import { HttpError, problemOf } from "./problems.ts";
@@ -148,6 +149,7 @@ export function nodeRoutes(): App {
     const { partitions, recent, segments, topics, troubled, troubledCount, urgentCount } = overview;
     const problems = problemsOf({ asked, metrics: metrics.values(), nodes, partitions: troubled });
     problems.push(...await oldTransactions(broker, metrics.values()));
+    if (overview.isRestored) problems.push(RESTORED_NOTE);
     const hidden = troubledCount - troubled.length;
     if (hidden > 0) {
       const text = `${hidden} more partitions have problems`;
