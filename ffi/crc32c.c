@@ -92,6 +92,58 @@ HARDWARE static uint32_t crc_hardware(uint32_t crc, const uint8_t *at, size_t le
 }
 #endif
 
+#if defined(__x86_64__)
+/*
+ * Long inputs are folded, where the processor multiplies four pairs of polynomials at once. A block that is multiplied by
+ * x^(its distance to the next one) and added to that leaves the remainder as it is. So in the end only one block is left.
+ */
+#define BLOCK_BYTES 256
+#define FOLDED_BYTES_MIN 1024
+#define VECTORS (BLOCK_BYTES / sizeof(vector))
+
+typedef uint64_t vector __attribute__((vector_size(64)));
+typedef vector unaligned_vector __attribute__((aligned(1), may_alias));
+
+/* For the first and the second half of 16 bytes. */
+static uint64_t factors[2];
+static int can_fold;
+
+/* x^exponent, modulo the polynomial. */
+static uint32_t power(int exponent) {
+  uint32_t value = 1u << 31;
+  while (exponent-- > 0) value = value & 1 ? value >> 1 ^ POLYNOMIAL : value >> 1;
+  return value;
+}
+
+static void prepare_folding(void) {
+  can_fold = __builtin_cpu_supports("avx512f") && __builtin_cpu_supports("vpclmulqdq");
+  /* A product of reflected numbers of 64 and 32 bits stands 33 bits off. */
+  factors[0] = power(8 * BLOCK_BYTES + 64 - 33);
+  factors[1] = power(8 * BLOCK_BYTES - 33);
+}
+
+/* In assembly, since the header of these instructions doubles the time of the build. */
+__attribute__((target("avx512f"))) static uint32_t crc_folded(uint32_t crc, const uint8_t *at, size_t length) {
+  const uint64_t first = factors[0], second = factors[1];
+  const vector by = {first, second, first, second, first, second, first, second};
+  vector block[VECTORS];
+  for (size_t i = 0; i < VECTORS; i++) block[i] = ((const unaligned_vector *)at)[i];
+  block[0] ^= (vector){crc};
+  for (at += BLOCK_BYTES, length -= BLOCK_BYTES; length >= BLOCK_BYTES; at += BLOCK_BYTES, length -= BLOCK_BYTES) {
+#pragma GCC unroll 4
+    for (size_t i = 0; i < VECTORS; i++) {
+      vector low, high;
+      __asm__("vpclmulqdq $0x00, %2, %1, %0" : "=v"(low) : "v"(block[i]), "v"(by));
+      __asm__("vpclmulqdq $0x11, %2, %1, %0" : "=v"(high) : "v"(block[i]), "v"(by));
+      block[i] = low ^ high ^ ((const unaligned_vector *)at)[i];
+    }
+  }
+  crc = crc_hardware(0, (const uint8_t *)block, BLOCK_BYTES);
+  __builtin_ia32_vzeroupper(); /* the compiler leaves it out here, and older instructions would be slow afterwards */
+  return crc_hardware(crc, at, length);
+}
+#endif
+
 static uint32_t crc_software(uint32_t crc, const uint8_t *at, size_t length) {
 #if __BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__
   for (; length >= 8; at += 8, length -= 8) {
@@ -121,17 +173,26 @@ __attribute__((constructor)) static void prepare_crc(void) {
   if (has_instruction) {
     make_zeros(over_long, LANE_LONG);
     make_zeros(over_short, LANE_SHORT);
+#ifdef FOLDED_BYTES_MIN
+    prepare_folding();
+#endif
   }
+}
+
+/* What `walrus_crc32c` does on processors that can't fold. Tests call it on all. */
+EXPORT uint32_t walrus_crc32c_unfolded(const uint8_t *bytes, uint32_t start, uint32_t end, uint32_t seed) {
+#ifdef HARDWARE
+  if (has_instruction) return ~crc_hardware(~seed, bytes + start, end - start);
+#endif
+  return ~crc_software(~seed, bytes + start, end - start);
 }
 
 /* The CRC of bytes[start, end), continued from `seed` (0 at the start). */
 EXPORT uint32_t walrus_crc32c(const uint8_t *bytes, uint32_t start, uint32_t end, uint32_t seed) {
-  const uint8_t *at = bytes + start;
-  size_t length = end - start;
-#ifdef HARDWARE
-  if (has_instruction) return ~crc_hardware(~seed, at, length);
+#ifdef FOLDED_BYTES_MIN
+  if (can_fold && end - start >= FOLDED_BYTES_MIN) return ~crc_folded(~seed, bytes + start, end - start);
 #endif
-  return ~crc_software(~seed, at, length);
+  return walrus_crc32c_unfolded(bytes, start, end, seed);
 }
 
 /* The same without the processor's instruction, so that tests can compare the two. */

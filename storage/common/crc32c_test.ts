@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { openShim } from "../../ffi/mod.ts";
+import { buildShim, openShim } from "../../ffi/mod.ts";
 import { type Crc32c, crc32cByTables } from "./crc32c.ts";
 
 /** The examples of RFC 3720, B.4, and the check value that every catalogue of CRCs gives. */
@@ -32,7 +32,7 @@ function crc32cNaively(bytes: Uint8Array, start: number, end: number, seed: numb
   return ~crc >>> 0;
 }
 
-/** These lengths reach every loop: bytes, words, short lanes (3 × 192), long lanes (3 × 2048). */
+/** These lengths reach every loop: bytes, words, short lanes (3 × 192), long lanes (3 × 2048), folding. */
 const BYTES = fc.uint8Array({ maxLength: 64 });
 const LONG = fc.tuple(fc.integer({ min: 0, max: 20_000 }), fc.integer()).map(([length, seed]) => {
   const bytes = new Uint8Array(length);
@@ -58,11 +58,15 @@ function checkAll(crc32c: Crc32c): void {
     const middle = start + ((end - start) >> 1);
     assert.equal(crc32c(bytes, middle, end, crc32c(bytes, start, middle, 0)), whole);
   }));
+}
+
+function checkBounds(crc32c: Crc32c): void {
   assert.throws(() => crc32c(new Uint8Array(4), 0, 5, 0), /Invariant broken/);
 }
 
 Deno.test("crc32cByTables() agrees with RFC 3720 and with the definition", () => {
   checkAll(crc32cByTables);
+  checkBounds(crc32cByTables);
 });
 
 const opened = await openShim();
@@ -71,9 +75,17 @@ const reason = opened.ok ? "" : ` (skipped: ${opened.reason})`;
 Deno.test({
   name: `Shim.crc32c() agrees with RFC 3720 and with the definition${reason}`,
   ignore: !opened.ok,
-  fn: () => {
-    assert(opened.ok);
-    checkAll(opened.shim.crc32c);
-    checkAll(opened.shim.crc32cSoftware);
+  fn: async () => {
+    const built = await buildShim();
+    assert(opened.ok && built.ok);
+    for (const crc32c of [opened.shim.crc32c, opened.shim.crc32cSoftware]) {
+      checkAll(crc32c);
+      checkBounds(crc32c);
+    }
+    const library = Deno.dlopen(built.path, {
+      walrus_crc32c_unfolded: { parameters: ["buffer", "u32", "u32", "u32"], result: "u32" },
+    });
+    checkAll(library.symbols.walrus_crc32c_unfolded as Crc32c);
+    library.close();
   },
 });
