@@ -57,8 +57,6 @@ export class PartitionReader implements EntrySource {
   readonly #routes: Routes;
   readonly #partition: string;
   #chunk: Chunk | null = null;
-  /** The last read found no message. Many aborted ones may follow. */
-  #isSkipping = false;
 
   constructor(routes: Routes, partition: string) {
     this.#routes = routes;
@@ -68,8 +66,7 @@ export class PartitionReader implements EntrySource {
   async read(offset: number, limits: { count: number; maxBytes: number }): Promise<SourceValues> {
     let chunk = this.#chunk;
     if (chunk?.nextOffset !== offset) {
-      chunk = this.#chunk = await this.#fetch(offset, limits.count);
-      this.#isSkipping = chunk.left === 0;
+      chunk = this.#chunk = await this.#fetch(offset);
       this.#routes.readAhead.holds(this, chunk.bytes.length);
     }
     const values = handOut(chunk, limits);
@@ -83,15 +80,13 @@ export class PartitionReader implements EntrySource {
     this.#routes.readAhead.holds(this, 0);
   }
 
-  async #fetch(offset: number, count: number): Promise<Chunk> {
+  async #fetch(offset: number): Promise<Chunk> {
     const partition = await this.#routes.mustFindPartition(this.#partition);
     const segment = segmentAt(partition, offset);
     const view = viewOf(this.#routes, partition);
     const decided = stableEndOf(view) - offset;
     if (decided <= 0) throw new NotLeaderError(`this node no longer leads ${this.#partition}`);
-    const ahead = segment.count === null
-      ? this.#isSkipping ? Infinity : count
-      : segment.count - (offset - segment.baseOffset);
+    const ahead = (segment.count ?? Infinity) - (offset - segment.baseOffset);
     const request = {
       partition: this.#partition,
       segment: segment.number,
@@ -104,7 +99,7 @@ export class PartitionReader implements EntrySource {
       if (await this.#routes.isReplaced(partition, segment)) return null;
       throw error;
     });
-    if (entries === null) return await this.#fetch(offset, count);
+    if (entries === null) return await this.#fetch(offset);
     assert(entries.count > 0, "a read of committed entries brings at least one");
     // The chunk is kept for a while, so it gets memory of its own size.
     const stored = entries.release === undefined ? entries.bytes : entries.bytes.slice();

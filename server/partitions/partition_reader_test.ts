@@ -90,6 +90,29 @@ Deno.test("PartitionReader keeps what it has read ahead until it has returned al
   assert.equal(held.at(-1), 0);
 });
 
+Deno.test("PartitionReader reads ahead in the open segment, as far as it is decided", async () => {
+  const store = await open(newDrive());
+  const log = store.create("t");
+  for (let value = 0; value < 6; value++) await log.append(batchOf(Uint8Array.of(value)));
+  const segments = [{ number: 1, baseOffset: 0, count: null, replicas: [1] }];
+  const led = { number: 1, committedEnd: 5, transactions: { undecidedFrom: 3, abortsAt: null } };
+  let reads = 0;
+  const reader = new PartitionReader({
+    nodeId: 1,
+    buffers: new ReadBuffers(new SimClock()),
+    unpacking: new Unpacking(new SimClock()),
+    readAhead: { holds: () => {} },
+    mustFindPartition: () => Promise.resolve({ segments, aborted: [] }),
+    segments: { led: () => led, mustHold: () => (reads++, log), emitterOf: () => undefined },
+  } as unknown as Routes, "t");
+  const countAt = async (offset: number, count: number) =>
+    (await reader.read(offset, { count, maxBytes: 100 })).count;
+  assert.deepEqual([await countAt(0, 1), await countAt(1, 9), reads], [1, 2, 1]);
+  led.transactions.undecidedFrom = 5;
+  assert.deepEqual([await countAt(3, 9), reads], [2, 2]);
+  await store.close();
+});
+
 Deno.test("readEntries() returns whole records without control records, from any offset on", async () => {
   const kinds = ["entry", "control", "blank", "batch"] as const;
   const anyRecord = fc.record({
