@@ -12,6 +12,7 @@ import {
   NetworkError,
   networkErrorOf,
 } from "../world/mod.ts";
+import { LONG_UNSENT_BYTES_MAX, UNSENT_BYTES_MAX } from "./long_sends.ts";
 import { type Reactor, READABLE, type ReadyHandler, SOCKET_EVENTS, WRITABLE } from "./reactor.ts";
 import { errnoName } from "./shim.ts";
 
@@ -94,14 +95,19 @@ export class NativeConnection implements Connection, DirectConnection {
     if (this.#fd < 0 || this.#write !== null) return 0;
     const count = Math.min(parts.length, PARTS_MAX);
     const vectors = new BigUint64Array(2 * count); // a `struct iovec` for each
+    let lengthBytes = 0;
     for (let index = 0; index < count; index++) {
       // ⛔ By its buffer: until that is asked for, a short array lies in the heap, and moves.
       const { buffer, byteOffset, length } = parts[index] as Uint8Array<ArrayBuffer>;
       const address = Deno.UnsafePointer.value(Deno.UnsafePointer.of(buffer));
       vectors[2 * index] = address + BigInt(byteOffset);
       vectors[2 * index + 1] = BigInt(length);
+      lengthBytes += length;
     }
-    return this.#reactor.sockets.walrus_send_parts(this.#fd, vectors, count);
+    const { longSends, sockets } = this.#reactor;
+    const isLong = lengthBytes > UNSENT_BYTES_MAX && longSends.allows(this.#fd);
+    const unsentMax = isLong ? LONG_UNSENT_BYTES_MAX : UNSENT_BYTES_MAX;
+    return sockets.walrus_send_parts(this.#fd, vectors, count, unsentMax);
   }
 
   write(bytes: Uint8Array): Promise<void> {
@@ -125,6 +131,7 @@ export class NativeConnection implements Connection, DirectConnection {
   close(): void {
     if (this.#fd < 0) return;
     this.#unwatch();
+    this.#reactor.longSends.noteClose(this.#fd);
     this.#reactor.sockets.walrus_close(this.#fd);
     this.#fd = -1;
     const read = this.#read;

@@ -3,6 +3,7 @@ import { type Clock, type Connection, sleep } from "../world/mod.ts";
 import { skippable } from "../tests/helpers/world/mod.ts";
 import { testNetwork } from "../tests/helpers/world/network_cases.ts";
 import { KEEP_ALIVE_MS, RealClock } from "../world/real/mod.ts";
+import { LONG_SENDS_MAX, LONG_UNSENT_BYTES_MAX, UNSENT_BYTES_MAX } from "./long_sends.ts";
 import { buildShim, NativeNetwork, Reactor } from "./mod.ts";
 
 const built = await buildShim();
@@ -135,11 +136,28 @@ Deno.test({
   fn: () =>
     withConnections(1, async (_reactor, [connection]) => {
       const piece = new Uint8Array(64 * 1024);
-      let taken = 0;
+      // After long parts the usual limit applies again.
+      let taken = connection!.direct!.sendParts!([new Uint8Array(UNSENT_BYTES_MAX + 1)]);
       for (let round = 0; round < 5; round++) {
         for (let sent; (sent = connection!.direct!.send(piece)) > 0;) taken += sent;
         await sleep(clock, 10);
       }
       assert(taken < 1024 * 1024, `${taken} bytes`);
+    }),
+});
+
+Deno.test({
+  ...skippable("NativeNetwork leaves the system long parts for only a few clients", whyNot),
+  fn: () =>
+    withConnections(LONG_SENDS_MAX + 1, async (_reactor, accepted, clients) => {
+      const parts = [new Uint8Array(2 * LONG_UNSENT_BYTES_MAX)];
+      const send = (index: number) => accepted[index]!.direct!.sendParts!(parts);
+      const sent = Array.from({ length: LONG_SENDS_MAX }, (_, index) => send(index));
+      assert(sent.every((bytes) => bytes > 3 * UNSENT_BYTES_MAX), `${sent} bytes`);
+      accepted[1]!.close();
+      assert(send(LONG_SENDS_MAX) < 3 * UNSENT_BYTES_MAX);
+      const into = new Uint8Array(sent[0]!);
+      for (let left = sent[0]!; left > 0;) left -= (await clients[0]!.read(into))!;
+      assert(send(LONG_SENDS_MAX) > 3 * UNSENT_BYTES_MAX, "the first one has made room");
     }),
 });

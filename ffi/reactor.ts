@@ -22,6 +22,7 @@
 
 import { Socket } from "node:net";
 import { assert, type Clock, TurnBudget } from "../world/mod.ts";
+import { LongSends } from "./long_sends.ts";
 import { errnoName } from "./shim.ts";
 
 /** A turn that has nothing else to do blocks for so long, milliseconds. */
@@ -68,7 +69,8 @@ const SYMBOLS = {
   walrus_accept: { parameters: ["i32", "buffer"], result: "i32" },
   walrus_receive: { parameters: ["i32", "buffer", "u32"], result: "i32" },
   walrus_send: { parameters: ["i32", "buffer", "u32"], result: "i32" },
-  walrus_send_parts: { parameters: ["i32", "buffer", "u32"], result: "i32" },
+  walrus_send_parts: { parameters: ["i32", "buffer", "u32", "i32"], result: "i32" },
+  walrus_unsent: { parameters: ["i32"], result: "i32" },
   walrus_close: { parameters: ["i32"], result: "void" },
   walrus_has_packet_mac: { parameters: [], result: "i32" },
   walrus_packet_mac: { parameters: ["buffer", "buffer", "u32", "u32", "buffer"], result: "void" },
@@ -86,6 +88,7 @@ export type ReadyHandler = (events: number) => void;
 export class Reactor {
   /** For sockets whose other side has ended. */
   readonly ends: TurnBudget = new TurnBudget({ soon: (task) => this.soon(task) }, ENDS_PER_TURN);
+  readonly longSends: LongSends;
   readonly #clock: Clock;
   readonly #library: Library;
   readonly #pointer: Deno.PointerValue;
@@ -131,6 +134,7 @@ export class Reactor {
     this.#clock = clock;
     this.#library = library;
     this.#pointer = pointer;
+    this.longSends = new LongSends(clock, library.symbols.walrus_unsent);
     const onread = {
       buffer: new Uint8Array(BELL_BYTES),
       callback: () => {

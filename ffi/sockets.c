@@ -5,11 +5,13 @@
 #define _GNU_SOURCE
 #include <arpa/inet.h>
 #include <errno.h>
+#include <linux/sockios.h>
 #include <netdb.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <stdint.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -49,10 +51,12 @@ static void write_address(const struct sockaddr_storage *address, char *text) {
   *end = 0;
 }
 
+static void limit_unsent(int fd, int bytes) { setsockopt(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &bytes, sizeof bytes); }
+
 /* Accepted connections inherit these options on Linux. */
 static void set_options(int fd, int32_t keep_alive_seconds) {
-  int on = 1, unsent = UNSENT_BYTES_MAX;
-  setsockopt(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &unsent, sizeof unsent);
+  int on = 1;
+  limit_unsent(fd, UNSENT_BYTES_MAX);
   setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
   setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &on, sizeof on);
   if (keep_alive_seconds > 0) {
@@ -165,11 +169,22 @@ EXPORT int32_t walrus_send(int32_t fd, const uint8_t *bytes, uint32_t length) {
   return (int32_t)sent;
 }
 
-/* One call of sendmsg(2). Returns how many bytes the system has taken, or 0: `walrus_send` tells what is wrong. */
-EXPORT int32_t walrus_send_parts(int32_t fd, struct iovec *parts, uint32_t count) {
+/*
+ * One call of sendmsg(2), in which the socket may get up to `unsent_max` unsent bytes. Returns how many bytes the system has
+ * taken, or 0: `walrus_send` tells what is wrong.
+ */
+EXPORT int32_t walrus_send_parts(int32_t fd, struct iovec *parts, uint32_t count, int32_t unsent_max) {
   struct msghdr message = {.msg_iov = parts, .msg_iovlen = count};
+  if (unsent_max != UNSENT_BYTES_MAX) limit_unsent(fd, unsent_max);
   ssize_t sent = sendmsg(fd, &message, MSG_DONTWAIT | MSG_NOSIGNAL);
+  if (unsent_max != UNSENT_BYTES_MAX) limit_unsent(fd, UNSENT_BYTES_MAX);
   return sent < 0 ? 0 : (int32_t)sent;
+}
+
+/* Returns how many bytes the system has taken and not sent yet. */
+EXPORT int32_t walrus_unsent(int32_t fd) {
+  int bytes;
+  return ioctl(fd, SIOCOUTQNSD, &bytes) < 0 ? -errno : bytes;
 }
 
 EXPORT void walrus_close(int32_t fd) { close(fd); }

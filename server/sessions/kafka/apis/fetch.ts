@@ -74,6 +74,7 @@ const FETCH = {
   key: 1,
   versions: [4, 12],
   flexible: 12,
+  isPrompt: true,
   request: {
     replicaId: { type: "int32", default: -1 },
     maxWaitMs: "int32",
