@@ -40,6 +40,9 @@ const READ_AHEAD_BYTES = 256 * 1024;
 /** After a read with such a limit that leaves committed entries, the next one is begun (`next_reads.ts`). */
 const NEXT_READ_BYTES_MIN = 384 * 1024;
 
+/** A read that was cut short goes on if it leaves so much of its limit, bytes. Less isn't worth loading a frame. */
+const READ_ON_BYTES_MIN = 256 * 1024;
+
 /** The most bytes of values that a reader keeps. Only compressed batches have more than was read. */
 const VALUE_BYTES_MAX = 4 * 1024 * 1024;
 
@@ -284,23 +287,48 @@ export async function readEntries(
   };
 }
 
-async function readInTurn(
-  buffers: ReadBuffers,
-  { count, log, maxBytes, offset }: LogRead,
-): Promise<PlacedEntries> {
+async function readInTurn(buffers: ReadBuffers, wanted: LogRead): Promise<PlacedEntries> {
+  const { count, log, maxBytes, offset } = wanted;
   const turn = buffers.begin();
   if (turn !== undefined) await turn;
   try {
     const window = buffers.take(maxBytes);
     const limits = window === undefined ? { maxBytes } : { maxBytes, window };
-    const found = messagesIn(await log.readFromOffset(offset, limits), offset + count);
+    const read = await log.readFromOffset(offset, limits);
+    let found = messagesIn(read, offset + count);
     if (window === undefined) return found;
+    const isInWindow = found.bytes.buffer === window.buffer;
+    if (isInWindow && read.isCutShort) found = await readOn(found, wanted, window);
     // Before the records in the window is a frame's header.
-    const roomBefore = found.bytes.buffer === window.buffer ? found.bytes.byteOffset : 0;
+    const roomBefore = isInWindow ? found.bytes.byteOffset : 0;
     return { ...found, roomBefore, release: () => buffers.give(window) };
   } finally {
     buffers.end();
   }
+}
+
+/**
+ * Adds what one more read brings to entries in the window, if they leave much of the limit. A consumer's request costs as
+ * much as a third of a megabyte, however little it brings.
+ */
+async function readOn(
+  found: PlacedEntries,
+  { count, log, maxBytes, offset }: LogRead,
+  window: Uint8Array,
+): Promise<PlacedEntries> {
+  const { bytes: { byteOffset, length }, firstOffset } = found;
+  const from = firstOffset + found.count, end = offset + count;
+  const room = window.subarray(byteOffset + length);
+  const leftBytes = Math.min(maxBytes - length, room.length);
+  if (from >= end || leftBytes < READ_ON_BYTES_MIN) return found;
+  // What is wrong there, the consumer learns when it asks for these entries.
+  const read = await log.readFromOffset(from, { maxBytes: leftBytes, window: room })
+    .catch(() => null);
+  const more = read && messagesIn(read, end);
+  if (more === null || more.bytes.length > leftBytes || from + more.count > end) return found;
+  room.set(more.bytes);
+  const bytes = window.subarray(byteOffset, byteOffset + length + more.bytes.length);
+  return { bytes, count: found.count + more.count, firstOffset };
 }
 
 /**

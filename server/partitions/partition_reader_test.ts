@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
 import { encodeBatch } from "../../tests/helpers/messages/mod.ts";
 import fc from "fast-check";
 import { batchOf, crc32cByTables, type Log, RecordBatchBuilder } from "../../storage/mod.ts";
@@ -169,6 +170,33 @@ Deno.test("readEntries() returns whole records without control records, from any
     }),
     { numRuns: 60 },
   );
+});
+
+Deno.test("readEntries() goes on in the next extent, within its limits and unless that fails", async () => {
+  const KIB = 1024, sizes = { extentBytesMin: 256 * KIB, extentBytesMax: 256 * KIB };
+  const store = await open(newDrive(), { limits: { ...sizes, extentWriteBytesMin: 0 } });
+  const log = store.create("t"), buffers = new ReadBuffers(new SimClock());
+  // The extents have 2, 2, 1 and 1 of them.
+  const records = [100, 100, 100, 100, 200, 400].map((kib, index) => {
+    const builder = new RecordBatchBuilder();
+    builder.addBatch(new Uint8Array(kib * KIB).fill(index + 1), { messages: 2, timestampMs: 1 });
+    return builder.copy();
+  });
+  for (const record of records) await log.append(record);
+  const countFrom = async (first: number, { count = 99, from = log, kib = 1024 } = {}) => {
+    const read = await readEntries(from, 2 * first, { count, maxBytes: kib * KIB, buffers });
+    const expected = records.slice(first, first + read.count / 2).map(({ bytes }) => bytes);
+    assert.equal(read.firstOffset, 2 * first);
+    assert.ok(Buffer.concat(expected).equals(read.bytes));
+    return read.count / 2;
+  };
+  assert.deepEqual([await countFrom(0), await countFrom(1), await countFrom(4)], [4, 3, 2]);
+  assert.deepEqual([await countFrom(0, { count: 5 }), await countFrom(0, { count: 6 })], [2, 3]);
+  assert.equal(await countFrom(4, { kib: 500 }), 1);
+  const readFromOffset: Log["readFromOffset"] = (offset, limits) =>
+    offset === 0 ? log.readFromOffset(offset, limits) : Promise.reject(new Error("damaged"));
+  assert.equal(await countFrom(0, { from: { readFromOffset } as Log }), 2);
+  await store.close();
 });
 
 Deno.test("PartitionReader returns single messages of batches, and unpacks them once", async () => {

@@ -21,6 +21,8 @@ export interface ReadResult extends RecordBatch {
   readonly firstOffset: number;
   /** With `wholeFrames`: the last batch is not complete; its other frames follow. */
   readonly isContinued: boolean;
+  /** It has reached no limit, and more is written. But that is in another place on the disk, and takes another read. */
+  readonly isCutShort?: boolean;
 }
 
 /** Bounds of a read. It returns at least one record if there is one, even if that exceeds `maxBytes`. */

@@ -251,7 +251,8 @@ export class LogReader {
       cursor.advance();
     }
     if (out === null || out.count === 0) throw new StaleRead();
-    return out.finish({ mayMove: true });
+    const isCutShort = !out.isFull && cursor.at.position === reach && reach < log.writtenPosition;
+    return out.finish({ mayMove: true, isCutShort });
   }
 
   async #pointOnce(

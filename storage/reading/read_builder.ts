@@ -65,7 +65,7 @@ export class ReadBuilder {
   }
 
   /** @param mayMove The frames are in order in one buffer that nobody else needs. */
-  finish({ mayMove }: { mayMove: boolean }): ReadResult {
+  finish({ mayMove, isCutShort = false }: { mayMove: boolean; isCutShort?: boolean }): ReadResult {
     const only = this.#parts[0];
     const bytes = this.#parts.length === 1 && only !== undefined
       ? only
@@ -79,6 +79,7 @@ export class ReadBuilder {
       firstPosition: this.#firstPosition,
       firstOffset: this.#firstOffset,
       isContinued: this.#isContinued,
+      isCutShort,
     };
   }
 
