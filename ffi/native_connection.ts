@@ -21,7 +21,7 @@ const UNKNOWN_HOST = -10_000;
 /** The shim counts with 32 bits. */
 const WRITE_BYTES_MAX = 2 ** 31 - 1;
 /** Parts in one system call. */
-const PARTS_MAX = 64;
+const PARTS_MAX = 128;
 
 const DONE = Promise.resolve();
 const END = Promise.resolve(null);
@@ -95,11 +95,11 @@ export class NativeConnection implements Connection, DirectConnection {
     if (this.#fd < 0 || this.#write !== null) return 0;
     const count = Math.min(parts.length, PARTS_MAX);
     const vectors = new BigUint64Array(2 * count); // a `struct iovec` for each
-    let lengthBytes = 0;
+    let lengthBytes = 0, last: ArrayBuffer | null = null, address = 0n;
     for (let index = 0; index < count; index++) {
       // ⛔ By its buffer: until that is asked for, a short array lies in the heap, and moves.
       const { buffer, byteOffset, length } = parts[index] as Uint8Array<ArrayBuffer>;
-      const address = Deno.UnsafePointer.value(Deno.UnsafePointer.of(buffer));
+      if (buffer !== last) address = Deno.UnsafePointer.value(Deno.UnsafePointer.of(last = buffer));
       vectors[2 * index] = address + BigInt(byteOffset);
       vectors[2 * index + 1] = BigInt(length);
       lengthBytes += length;

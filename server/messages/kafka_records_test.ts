@@ -1,7 +1,12 @@
 import assert from "node:assert/strict";
 import { crc32cByTables as crc32c, RecordBatchBuilder } from "../../storage/mod.ts";
 import { producedBatch } from "../../tests/helpers/messages/mod.ts";
+import { concatBytes } from "../../world/mod.ts";
 import { batchesIn, decodeBatchHeader, encodeMarker, kafkaRecordsOf } from "./mod.ts";
+
+function offsetsIn(piece: Uint8Array): number[] {
+  return Array.from(batchesIn(piece), (batch) => decodeBatchHeader(batch).baseOffset);
+}
 
 /** One record for each word: `kept`, `hidden`, `commit` or `abort`, and the producer. They begin at offset 10. */
 function sent(...words: string[]) {
@@ -19,7 +24,7 @@ function sent(...words: string[]) {
     1,
   );
   return {
-    offsets: Array.from(batchesIn(records), (batch) => decodeBatchHeader(batch).baseOffset),
+    offsets: records.flatMap(offsetsIn),
     aborted: aborted.map(({ firstOffset, producerId }) => `${producerId} from ${firstOffset}`),
     isHidden,
   };
@@ -42,4 +47,18 @@ Deno.test("kafkaRecordsOf() lists and sends the last hidden batch if there is no
     aborted: ["2 from 11"],
     isHidden: true,
   });
+});
+
+Deno.test("kafkaRecordsOf() begins a piece at each long batch, if there may be pieces", () => {
+  const stored = new RecordBatchBuilder();
+  for (const [index, length] of [40_000, 5, 40_000, 40_000, 5, 5].entries()) {
+    const batch = producedBatch({ values: [`${index}`.repeat(length)] });
+    stored.addBatch(batch, { messages: 1, timestampMs: 0 });
+  }
+  const [whole, pieces] = [false, true].map((mayBePieces) =>
+    kafkaRecordsOf({ bytes: stored.copy().bytes, firstOffset: 0 }, 1, { mayBePieces }).records
+  );
+  assert.deepEqual(whole!.map(offsetsIn), [[0, 1, 2, 3, 4, 5]]);
+  assert.deepEqual(pieces!.map(offsetsIn), [[0, 1], [2], [3, 4, 5]]);
+  assert.deepEqual(concatBytes(pieces!), concatBytes(whole!));
 });

@@ -184,7 +184,7 @@ Deno.test("kafkaRecordsOf() gives Kafka's consumers the same messages", () => {
     );
     const { records } = kafkaRecordsOf({ bytes, firstOffset: FIRST_OFFSET }, options.leaderEpoch);
     const found: Message[] = [];
-    for (const batch of batchesIn(records)) {
+    for (const batch of records.flatMap((piece) => [...batchesIn(piece)])) {
       if (decodeBatchHeader(batch).isControl) continue;
       const { leaderEpoch } = checkProducedBatch(batch, crc32c);
       assert.equal(leaderEpoch, options.leaderEpoch);
@@ -202,7 +202,7 @@ Deno.test("kafkaRecordsOf() moves batches together without new memory", () => {
     { kind: "batch", messages: values },
   ]);
   assert.equal(
-    kafkaRecordsOf({ bytes, firstOffset: 0 }, options.leaderEpoch).records.buffer,
+    kafkaRecordsOf({ bytes, firstOffset: 0 }, options.leaderEpoch).records[0]!.buffer,
     bytes.buffer,
   );
 });

@@ -150,7 +150,10 @@ export class ReadAhead {
  *
  * @param reservedBytes What the response has taken from a budget and not used yet.
  */
-export function mayKeepBuffer({ buffer, length }: Uint8Array, reservedBytes: number): boolean {
+export function mayKeepBuffer(
+  { buffer, length }: Pick<Uint8Array, "buffer" | "length">,
+  reservedBytes: number,
+): boolean {
   return buffer.byteLength <= reservedBytes || 2 * length >= buffer.byteLength;
 }
 

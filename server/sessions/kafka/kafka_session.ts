@@ -28,7 +28,7 @@ import { PartitionNames } from "./apis/names.ts";
 import { batchBytesMax, isStored, noteOmitted, refusal, unansweredError } from "./apis/produce.ts";
 import { SaslLogin } from "./apis/sasl.ts";
 import { type NodeShareSessions, ShareSessions } from "./apis/share_sessions.ts";
-import { type ApiSchema, atOnce, ERROR_CODES, type Steps } from "./codec/mod.ts";
+import { type ApiSchema, atOnce, ERROR_CODES, lengthOf, type Steps } from "./codec/mod.ts";
 import {
   type ApiName,
   APIS,
@@ -43,7 +43,7 @@ import {
   UnsupportedRequestError,
 } from "./frames.ts";
 import { shortenProduce } from "./long_produce.ts";
-import { lengthOf, type Respond, ResponseSender } from "./response_sender.ts";
+import { type Respond, ResponseSender } from "./response_sender.ts";
 import { SingleProduce, type SingleProduceParts, SingleProduceReader } from "./single_produce.ts";
 
 /** Produce requests of one connection that are handled at the same time. */
@@ -139,6 +139,7 @@ export class KafkaSession implements Session {
     this.#shared = {
       ...{ parts, login, listener, clock, budgets, long: this.#long, delayMs: client.delayMs },
       served: SERVED,
+      takesParts: () => client.connection.direct?.sendParts !== undefined,
       may: (...asked) => this.#client.access.may(...asked),
       appends: () => this.#orderedAppends(),
       shareSessions: () => this.#shareSessions ??= new ShareSessions(allSessions),

@@ -6,7 +6,7 @@
 
 import { type Clock, joinBytes, nextTurn } from "../../../world/mod.ts";
 import type { ClientConnection } from "../mod.ts";
-import { WireWriter } from "./codec/mod.ts";
+import { lengthOf, WireWriter } from "./codec/mod.ts";
 
 /** Responses, or parts of them, that are shorter than this are sent together. */
 const WRITE_BYTES = 64 * 1024;
@@ -165,8 +165,15 @@ export class ResponseSender {
   }
 
   async #sendLong(parts: readonly Uint8Array[]): Promise<void> {
-    const rest = after(parts, this.#connection.sendParts(parts));
-    for (const piece of joinedShort(rest)) await this.#connection.write(piece);
+    const connection = this.#connection;
+    for (let rest = parts; rest.length > 0;) {
+      rest = after(rest, connection.sendParts(rest));
+      if (rest.length === 0) return;
+      // Only a write waits for room.
+      const piece = firstPiece(rest);
+      await connection.write(piece);
+      rest = after(rest, piece.length);
+    }
   }
 
   #releaseWritten(): void {
@@ -185,36 +192,18 @@ export class ResponseSender {
   }
 }
 
-/** Bytes of all parts together. */
-export function lengthOf(parts: readonly Uint8Array[]): number {
-  let bytes = 0;
-  for (const part of parts) bytes += part.length;
-  return bytes;
-}
-
 /** What follows the first so many bytes. */
-function* after(parts: readonly Uint8Array[], bytes: number): Generator<Uint8Array> {
-  for (const part of parts) {
-    if (bytes < part.length) yield bytes > 0 ? part.subarray(bytes) : part;
-    bytes -= part.length;
-  }
+function after(parts: readonly Uint8Array[], bytes: number): Uint8Array[] {
+  let index = 0;
+  while (index < parts.length && bytes >= parts[index]!.length) bytes -= parts[index++]!.length;
+  const rest = parts.slice(index);
+  if (bytes > 0) rest[0] = rest[0]!.subarray(bytes);
+  return rest;
 }
 
-/** Joins short parts, for few and large writes. */
-function* joinedShort(parts: Iterable<Uint8Array>): Generator<Uint8Array> {
-  let joined: Uint8Array[] = [];
-  let joinedBytes = 0;
-  for (const part of parts) {
-    if (joinedBytes + part.length > WRITE_BYTES && joinedBytes > 0) {
-      yield joinBytes(joined);
-      joined = [];
-      joinedBytes = 0;
-    }
-    if (part.length > WRITE_BYTES) yield part;
-    else {
-      joined.push(part);
-      joinedBytes += part.length;
-    }
-  }
-  if (joinedBytes > 0) yield joinBytes(joined);
+/** The first part, joined with those after it if they are short, for few and large writes. */
+function firstPiece(parts: readonly Uint8Array[]): Uint8Array {
+  let count = 1, bytes = parts[0]!.length;
+  while (count < parts.length && (bytes += parts[count]!.length) <= WRITE_BYTES) count++;
+  return joinBytes(parts.slice(0, count));
 }

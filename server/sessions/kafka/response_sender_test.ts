@@ -1,6 +1,9 @@
 import assert from "node:assert/strict";
+import fc from "fast-check";
+import { concatBytes } from "../../../world/mod.ts";
 import { RealClock } from "../../../world/real/mod.ts";
 import { ClientConnection } from "../mod.ts";
+import { lengthOf } from "./codec/mod.ts";
 import { ResponseSender } from "./response_sender.ts";
 
 /** Remembers what was written. */
@@ -53,14 +56,29 @@ Deno.test("ResponseSender sends a response that becomes ready while the one befo
   }
 });
 
-Deno.test("ResponseSender writes exactly the rest of what the system has taken at once", async () => {
-  const texts = ["head", "0123456789".repeat(10_000), "tail"], all = texts.join("");
-  for (const taken of [0, 2, 4, 7, all.length - 4, all.length - 1, all.length]) {
+Deno.test("ResponseSender writes exactly the rest of what the system takes at once", async () => {
+  const anyLength = fc.constantFrom(0, 1, 4, 5000, 40_000, 100_000);
+  const anyLengths = fc.array(anyLength, { minLength: 1 });
+  await fc.assert(fc.asyncProperty(anyLengths, anyLengths, async (lengths, taken) => {
+    const texts = lengths.map((length, index) => `${index}abcdef`.repeat(length).slice(0, length));
     const { connection, written } = fakeConnection();
-    connection.sendParts = () => taken;
+    connection.sendParts = (parts) => {
+      const bytes = concatBytes(parts).subarray(0, taken.shift() ?? 0);
+      written.push(new TextDecoder().decode(bytes));
+      return bytes.length;
+    };
     const sender = new ResponseSender(connection, new RealClock());
     sender.reserve()(texts.flatMap(bytesOf));
     await sender.send();
-    assert.ok(written.join("") === all.slice(taken), `after ${taken} bytes`);
-  }
+    assert.ok(written.join("") === texts.join(""));
+  }));
+});
+
+Deno.test("ResponseSender offers all parts again when the system has room", async () => {
+  const { connection, written } = fakeConnection();
+  connection.sendParts = (parts) => written.length === 0 ? 0 : lengthOf(parts);
+  const sender = new ResponseSender(connection, new RealClock());
+  sender.reserve()(["a", "b", "c"].flatMap((letter) => bytesOf(letter.repeat(60_000))));
+  await sender.send();
+  assert.equal(written.length, 1);
 });

@@ -15,9 +15,9 @@ import type { OrderedAppends } from "../../broker/mod.ts";
 import type { KafkaParts } from "./apis/api.ts";
 import type { PartitionNames } from "./apis/names.ts";
 import { checkBatch, PRODUCE, refusal } from "./apis/produce.ts";
-import type { WireWriter } from "./codec/mod.ts";
+import { lengthOf, type WireWriter } from "./codec/mod.ts";
 import type { ResponseHeader, ResponseOf } from "./frames.ts";
-import { lengthOf, ReservedResponse } from "./response_sender.ts";
+import { ReservedResponse } from "./response_sender.ts";
 
 const { flexible: FLEXIBLE, key: KEY, versions: [FIRST_VERSION, LAST_VERSION] } = PRODUCE;
 /** The versions whose response has these fields. */

@@ -70,6 +70,8 @@ export interface Call {
   readonly long: LongMessages;
   /** How long the user's quota delays the next request after a response with so many bytes, milliseconds. */
   delayMs(responseBytes: number): number;
+  /** Whether a response in many parts is sent as fast as one in a single part. */
+  takesParts(): boolean;
   /** The client says which library it uses. */
   setLibrary(name: string): void;
   /** Waits for new entries, at most so long. The session ends the wait when the client or the node has to go. */

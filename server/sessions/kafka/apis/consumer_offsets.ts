@@ -88,8 +88,8 @@ export function offsetsRecordsOf(
     }
   }
   const records = messages.length === 0
-    ? new Uint8Array(0)
-    : batch.finish({ leaderEpoch, crc32c: call.parts.crc32c });
+    ? []
+    : [batch.finish({ leaderEpoch, crc32c: call.parts.crc32c })];
   return { records, aborted: [], isHidden: false };
 }
 

@@ -4,6 +4,7 @@
  * @module
  */
 
+import { concatBytes } from "../../../../world/mod.ts";
 import { NotLeaderError, READ_BYTES_MAX } from "../../../common/mod.ts";
 import { CURSORS_TOPIC } from "../../../cursors/mod.ts";
 import { kafkaRecordsOf } from "../../../messages/mod.ts";
@@ -14,7 +15,7 @@ import {
   type EndQuestion,
   NotYetError,
 } from "../../../replication/mod.ts";
-import type { ApiSchema } from "../codec/mod.ts";
+import { type ApiSchema, lengthOf } from "../codec/mod.ts";
 import {
   api,
   type Call,
@@ -368,7 +369,7 @@ class FetchRound implements Look {
     const stored = { bytes: found.bytes, firstOffset };
     const { aborted, isHidden, ...sent } = isOffsets
       ? offsetsRecordsOf(stored, { call: this.#call, leaderEpoch, offset })
-      : kafkaRecordsOf(stored, leaderEpoch);
+      : kafkaRecordsOf(stored, leaderEpoch, { mayBePieces: this.#call.takesParts() });
     let { records } = sent;
     const next = Math.max(offset, firstOffset + found.count);
     // ⛔ Also at the stable end that this node knows: the leader may know a later one, and the marker before it.
@@ -386,20 +387,21 @@ class FetchRound implements Look {
     // The marker comes when the stable end moves. Until then the client stays where it is, and takes that for the end.
     const isHeldBack = !isUncommitted && hiddenReads > 0 && records.length === 0 && !isSkipped;
     const { buffer } = found.bytes;
-    if (records.buffer === buffer) {
-      const isLong = records.length >= OWN_BUFFER_BYTES_MIN;
+    const length = lengthOf(records);
+    if (records[0]?.buffer === buffer) {
+      const isLong = length >= OWN_BUFFER_BYTES_MIN;
       const mayKeep = (isLong || release === undefined) &&
-        mayKeepBuffer(records, this.#reservedBytes);
+        mayKeepBuffer({ buffer, length }, this.#reservedBytes);
       if (mayKeep) this.#reservedBytes -= buffer.byteLength;
-      else records = records.slice();
+      else records = [concatBytes(records)];
     }
     // ⛔ Copied records don't need what was read, and the client may never take them. Only the room of a long message stays.
     if (release !== undefined) {
-      const isHeld = records.buffer === buffer || found.bytes.length > READ_BYTES_MAX;
+      const isHeld = records[0]?.buffer === buffer || found.bytes.length > READ_BYTES_MAX;
       if (isHeld) this.#releases.push(release);
       else release();
     }
-    this.bytes += records.length;
+    this.bytes += length;
     this.hasMore ||= batches === null || (found.count > 0 && next < visibleEnd);
     if (batches !== "notYet") this.places.push({ partition, offset: next, isUncommitted });
     return {

@@ -322,7 +322,7 @@ function recordsOf(taken: readonly Taken[]) {
       });}
   }
   const pieces = taken.flatMap((some) =>
-    (some.lent ? [some.lent, some] : [some]).map((stored) =>
+    (some.lent ? [some.lent, some] : [some]).flatMap((stored) =>
       kafkaRecordsOf(stored, some.leaderEpoch).records
     )
   );
