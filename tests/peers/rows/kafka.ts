@@ -13,8 +13,10 @@ import { KafkaDialect } from "../wire/kafka_dialect.ts";
 const TOPIC = "batches";
 /** So many fill a batch of 64 KiB in Kafka's producer. */
 const BATCH_MESSAGES = 89;
-/** What the consumer reads, for each second of a turn. It is the same for all servers, since joining takes a fixed time. */
+/** What a consumer reads, for each second of a turn. It is the same for all servers, since joining takes a fixed time. */
 const READ_MESSAGES_PER_SECOND = 600_000;
+/** Consumers in a turn, one after the other. A single one is done so soon that one pause of Java decides the round. */
+const CONSUMERS = 3;
 const TOOLS = new URL("Tools.java", import.meta.url);
 
 const dialect = () => new KafkaDialect(TOPIC, BATCH_MESSAGES);
@@ -57,12 +59,18 @@ export const consumer: Row = {
   async load(turn) {
     const { java, keep, seconds, server } = turn;
     const count = Math.ceil(seconds * READ_MESSAGES_PER_SECOND);
-    const ask = () => java.ask(server, TOPIC, "consume", count);
-    const { mib, result: [perSecond, afterJoining, read], us } = await metered(turn, ask);
-    if (read! < count) throw new Error(`The consumer got ${read} of ${count} messages.`);
-    keep("messages/s", perSecond!);
-    keep("messages/s after joining", afterJoining!);
-    keep("µs a message", us / count);
+    let allSeconds = 0, joinedSeconds = 0;
+    const { mib, us } = await metered(turn, async () => {
+      for (let done = 0; done < CONSUMERS; done++) {
+        const [perSecond, afterJoining, read] = await java.ask(server, TOPIC, "consume", count);
+        if (read! < count) throw new Error(`The consumer got ${read} of ${count} messages.`);
+        allSeconds += count / perSecond!;
+        joinedSeconds += count / afterJoining!;
+      }
+    });
+    keep("messages/s", CONSUMERS * count / allSeconds);
+    keep("messages/s after joining", CONSUMERS * count / joinedSeconds);
+    keep("µs a message", us / (CONSUMERS * count));
     keep(MEMORY, mib);
   },
 };
