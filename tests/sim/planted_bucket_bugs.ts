@@ -66,8 +66,8 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
   }),
   otherBytesAccepted: bug("rule 6: … and after a 412", "Rule 6:", {
     file: UPLOADER,
-    from: "if (found.lengthBytes === lengthBytes && found.checksum === checksum) return found;",
-    to: "return { checksum, lengthBytes };",
+    from: "if (found.lengthBytes === lengthBytes && found.checksum === checksum) return;",
+    to: "if (checksum + lengthBytes >= 0) return;",
   }),
   sweptByNewestMetadata: bug("rule 7: the sweep goes by the oldest metadata", "Rule 7", {
     file: SWEEP,
