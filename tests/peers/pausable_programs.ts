@@ -43,6 +43,7 @@ export class PausablePrograms implements Disposable {
   /** Call it once after each {@link pause}. */
   resume(): void {
     this.#aheadMs -= performance.now() - this.#pausedMs;
+    if (this.#aheadMs < 0) throw new Error(`All pauses together may take ${AHEAD_MS} ms.`);
     this.#setClocks();
     for (const pid of this.pids) Deno.kill(pid, "SIGCONT");
   }
