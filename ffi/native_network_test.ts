@@ -147,6 +147,20 @@ Deno.test({
 });
 
 Deno.test({
+  ...skippable("NativeNetwork counts no long parts that a reset has dropped", whyNot),
+  fn: () =>
+    withConnections(LONG_SENDS_MAX + 1, async (_reactor, accepted, clients) => {
+      const parts = [new Uint8Array(2 * LONG_UNSENT_BYTES_MAX)];
+      for (const connection of accepted) {
+        assert(connection.direct!.sendParts!(parts) > 3 * UNSENT_BYTES_MAX);
+        clients.shift()!.close(); // with unread bytes
+        await connection.read(new Uint8Array(1)).catch(() => null);
+        connection.close();
+      }
+    }),
+});
+
+Deno.test({
   ...skippable("NativeNetwork leaves the system long parts for only a few clients", whyNot),
   fn: () =>
     withConnections(LONG_SENDS_MAX + 1, async (_reactor, accepted, clients) => {

@@ -181,8 +181,12 @@ EXPORT int32_t walrus_send_parts(int32_t fd, struct iovec *parts, uint32_t count
   return sent < 0 ? 0 : (int32_t)sent;
 }
 
-/* Returns how many bytes the system has taken and not sent yet. */
+/* Returns how many bytes the system holds and has not sent yet. */
 EXPORT int32_t walrus_unsent(int32_t fd) {
+  struct sockaddr_storage address;
+  socklen_t length = sizeof address;
+  /* After a reset it has dropped them, but still counts them. */
+  if (getpeername(fd, (struct sockaddr *)&address, &length) < 0) return 0;
   int bytes;
   return ioctl(fd, SIOCOUTQNSD, &bytes) < 0 ? -errno : bytes;
 }
