@@ -107,6 +107,14 @@ export function getU32(bytes: Uint8Array, at: number): number {
   return (bytes[at]! | bytes[at + 1]! << 8 | bytes[at + 2]! << 16 | bytes[at + 3]! << 24) >>> 0;
 }
 
+/** Writes the lowest 32 bits of a whole number. */
+export function putU32(bytes: Uint8Array, at: number, value: number): void {
+  bytes[at] = value;
+  bytes[at + 1] = value >>> 8;
+  bytes[at + 2] = value >>> 16;
+  bytes[at + 3] = value >>> 24;
+}
+
 /** Writes the 16 bytes of a UUID in its textual form, lower case. */
 export function putUuid(bytes: Uint8Array, at: number, value: string): void {
   assert(UUID_PATTERN.test(value), `"${value}" is a UUID in lower case`);
@@ -171,15 +179,16 @@ export class ByteWriter {
 
   u32(value: number): this {
     if (value >>> 0 !== value) problem(value, TWO_32 - 1);
-    this.#put32(this.#take(4), value);
+    const at = this.#take(4);
+    putU32(this.#bytes, at, value);
     return this;
   }
 
   u64(value: number): this {
     if (!Number.isSafeInteger(value) || value < 0) problem(value, Number.MAX_SAFE_INTEGER);
     const at = this.#take(8);
-    this.#put32(at, value >>> 0);
-    this.#put32(at + 4, Math.floor(value / TWO_32));
+    putU32(this.#bytes, at, value >>> 0);
+    putU32(this.#bytes, at + 4, Math.floor(value / TWO_32));
     return this;
   }
 
@@ -197,7 +206,7 @@ export class ByteWriter {
   string(value: string): this {
     const at = this.#take(4 + value.length * UTF8_BYTES_MAX);
     const written = this.#putText(value, at + 4);
-    this.#put32(at, written);
+    putU32(this.#bytes, at, written);
     this.#length = at + 4 + written;
     return this;
   }
@@ -218,15 +227,6 @@ export class ByteWriter {
       this.#bytes[at + index] = code;
     }
     return text.length;
-  }
-
-  /** Byte by byte: a `DataView` for each writer would cost more than it saves. */
-  #put32(at: number, value: number): void {
-    const bytes = this.#bytes;
-    bytes[at] = value;
-    bytes[at + 1] = value >>> 8;
-    bytes[at + 2] = value >>> 16;
-    bytes[at + 3] = value >>> 24;
   }
 
   /** Makes room for `count` bytes and returns where they start. May replace the buffer. */

@@ -24,6 +24,7 @@ export * from "./prefetch.ts";
 export * from "./printable.ts";
 export * from "./random.ts";
 export * from "./shared_timers.ts";
+export * from "./short_lived.ts";
 export * from "./turn_budget.ts";
 export * from "./turn_tasks.ts";
 export * from "./until_left.ts";

@@ -186,8 +186,9 @@ export function firstTimestampOf(batch: Uint8Array): number {
 
 /** A BigInt costs more than the other fields together, and many producers have no id. */
 function producerIdAt(bytes: Uint8Array, at: number): bigint {
-  if (getInt32(bytes, at) === -1 && getInt32(bytes, at + 4) === -1) return NO_PRODUCER.producerId;
-  return new DataView(bytes.buffer, bytes.byteOffset + at, 8).getBigInt64(0);
+  const high = getInt32(bytes, at), low = getInt32(bytes, at + 4);
+  if (high === -1 && low === -1) return NO_PRODUCER.producerId;
+  return BigInt.asIntN(64, BigInt(high) << 32n | BigInt(low >>> 0));
 }
 
 /** Divides batches that stand side by side, as consumers get them. Yields views. @throws {RecordBatchError} */

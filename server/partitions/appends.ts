@@ -18,13 +18,22 @@
  * it is appended right behind that, *early*. A log keeps nothing behind what it loses, so the order holds. Its answer counts
  * only in its turn. If the segment has refused it, it is sent then, like any other.
  *
+ * A group has no promise if this node's open segment takes it at once. Otherwise it goes the way of {@link appendTo}.
+ *
  * The batches of a transactional producer form groups of their own, so that nobody else waits for its coordinator.
  *
  * @module
  */
 
 import { type AppendWaiter, type RecordBatch, RecordBatchBuilder } from "../../storage/mod.ts";
-import type { Clock, Timer } from "../../world/mod.ts";
+import {
+  type Clock,
+  listOf,
+  NO_ITEMS,
+  ShortLivedMap,
+  type Timer,
+  withItem,
+} from "../../world/mod.ts";
 import {
   InvalidTransactionStateError,
   OutcomeUnknownError,
@@ -41,8 +50,8 @@ import {
   recordCountOf,
   SEQUENCES,
 } from "../messages/mod.ts";
-import { firstOffsetOf, isCompacted, segmentBytesOf } from "../metadata/mod.ts";
-import type { BatchAnswer, OpenSegment } from "../replication/mod.ts";
+import { firstOffsetOf, isCompacted, openSegmentOf, segmentBytesOf } from "../metadata/mod.ts";
+import type { BatchAnswer, BatchesWaiter, OpenSegment } from "../replication/mod.ts";
 import { ask } from "../rpc/mod.ts";
 import { BatchChecks } from "./batch_checks.ts";
 import { APPEND, type AppendRequest } from "./messages.ts";
@@ -70,6 +79,7 @@ const EARLY_GROUPS_MAX = 64;
 /** For so many partitions a connection keeps its records while it sends nothing there. */
 const IDLE_PARTITIONS_MAX = 16;
 
+const COMMITTED = Symbol("committed");
 const VALUES = { form: "values", write: null } as const;
 
 /** Waits for a batch without a promise. */
@@ -81,15 +91,13 @@ export interface BatchWaiter extends AppendWaiter {
 /** One per connection. */
 export class ConnectionAppends {
   readonly #routes: Routes;
-  readonly #appends: Appends;
-  readonly #clock: Clock;
   readonly #checks: BatchChecks;
-  readonly #partitions: Map<string, PartitionAppends> = new Map();
+  readonly #partitions: ShortLivedMap<string, PartitionAppends> = new ShortLivedMap();
+  readonly #shared: ConnectionParts;
 
   constructor(parts: { routes: Routes; appends: Appends; clock: Clock }) {
     this.#routes = parts.routes;
-    this.#appends = parts.appends;
-    this.#clock = parts.clock;
+    this.#shared = { appends: parts.appends, clock: parts.clock, partitions: this.#partitions };
     this.#checks = new BatchChecks({ clock: parts.clock, unpacking: parts.routes.unpacking });
   }
 
@@ -140,14 +148,18 @@ export class ConnectionAppends {
   #of(partition: string): PartitionAppends {
     const known = this.#partitions.get(partition);
     if (known !== undefined) return known;
-    const onIdle = () => {
-      if (this.#partitions.size > IDLE_PARTITIONS_MAX) this.#partitions.delete(partition);
-    };
-    const parts = { clock: this.#clock, appends: this.#appends, onIdle };
-    const appends = new PartitionAppends(partition, parts);
+    const appends = new PartitionAppends(partition, this.#shared);
     this.#partitions.set(partition, appends);
     return appends;
   }
+}
+
+/** What the partitions of a connection share. */
+interface ConnectionParts {
+  readonly appends: Appends;
+  readonly clock: Clock;
+  /** Each one removes itself when nothing is on its way any more. */
+  readonly partitions: ShortLivedMap<string, PartitionAppends>;
 }
 
 /** Whose transactional batches a group has. */
@@ -172,25 +184,21 @@ class PartitionAppends {
   readonly #partition: string;
   readonly #appends: Appends;
   readonly #clock: Clock;
-  readonly #onIdle: () => void;
+  readonly #partitions: ConnectionParts["partitions"];
   /** The group that has the batches that are on their way; `null`: there are none. */
   #sent: BatchGroup | null = null;
   /** What waits behind them. */
-  readonly #behind: BatchGroup[] = [];
+  readonly #behind: BatchGroup[] = listOf();
   /** Number of batches that the client will send again, and may not have heard of yet. */
   #postponed = 0;
   /** The idempotent batch behind one that was just refused. It is refused, too. `null`: there is none. */
   #nextRefused: { key: string; timer: Timer } | null = null;
 
-  /** `onIdle`: called when nothing is on its way any more. */
-  constructor(
-    partition: string,
-    { appends, clock, onIdle }: { appends: Appends; clock: Clock; onIdle: () => void },
-  ) {
+  constructor(partition: string, { appends, clock, partitions }: ConnectionParts) {
     this.#partition = partition;
     this.#appends = appends;
     this.#clock = clock;
-    this.#onIdle = onIdle;
+    this.#partitions = partitions;
   }
 
   /**
@@ -231,7 +239,10 @@ class PartitionAppends {
   }
 
   #maybeIdle(): void {
-    if (this.#sent === null && this.#postponed === 0 && this.#nextRefused === null) this.#onIdle();
+    const isIdle = this.#sent === null && this.#postponed === 0 && this.#nextRefused === null;
+    if (isIdle && this.#partitions.size > IDLE_PARTITIONS_MAX) {
+      this.#partitions.delete(this.#partition);
+    }
   }
 
   add(batch: Uint8Array, waiter: BatchWaiter, producer: GroupProducer | null): void {
@@ -261,25 +272,26 @@ class PartitionAppends {
 
   #follow(group: BatchGroup): void {
     this.#sent = group;
-    group.ended(this.#onEnd);
+    group.addSender(this);
   }
 
-  readonly #onEnd = (givenUp?: unknown): void => {
+  /** For the group that was sent: all its batches have their answer. */
+  onEnd(givenUp?: unknown): void {
     if (givenUp !== undefined) this.#giveUpBehind(givenUp);
     this.#sent = null;
     const next = this.#behind.shift();
     if (next === undefined) return this.#maybeIdle();
-    if (next.early === null) return this.#follow(this.#appends.send(next));
+    if (!next.isEarly) return this.#follow(this.#appends.send(next));
     this.#follow(next);
-    next.early.beginTurn();
-  };
+    this.#appends.beginTurn(next);
+  }
 
   #giveUpBehind(error: unknown): void {
     this.postpone()();
     const behind = new UnavailableError(`a batch before it was given up: ${wireMessage(error)}`);
     for (const group of this.#behind.splice(0)) {
       // ⛔ What may be in the log shares the fate of the batch before it.
-      group.refuse(group.early === null ? behind : error);
+      group.refuse(group.isEarly ? error : behind);
       this.#appends.drop(group);
     }
   }
@@ -292,10 +304,12 @@ export class Appends {
   readonly #buffers: GroupBuffers = new GroupBuffers();
   /** What the next microtask appends. There may be thousands of partitions, so they share it. */
   #turn: BatchGroup[] = [];
+  /** Groups with an outcome from this node's segment, which the next microtask passes on. */
+  #decided: BatchGroup[] = [];
   /** By partition: the groups that still take batches. */
-  readonly #plain: Map<string, BatchGroup> = new Map();
+  readonly #plain: ShortLivedMap<string, BatchGroup> = new ShortLivedMap();
   /** The same for idempotent producers. They may have to wait until it is known what they have sent before. */
-  readonly #sequenced: Map<string, BatchGroup> = new Map();
+  readonly #sequenced: ShortLivedMap<string, BatchGroup> = new ShortLivedMap();
 
   /** @param earlyBytes Only longer groups are appended early. Shorter ones gain more if they join those of others. */
   constructor(routes: Routes, earlyBytes: number = COPIED_BYTES_MAX) {
@@ -326,9 +340,20 @@ export class Appends {
 
   #append(group: BatchGroup): void {
     const { partition, producer, records } = group;
+    const led = this.#routes.segments.led(partition);
+    if (led !== undefined && this.#isUsual(group, led) && this.#maybeAppendHere(group, led)) return;
     const request = { form: "batches", write: producer?.write ?? null } as const;
-    const answered = this.#watch(group, () => appendTo(this.#routes, partition, records, request));
+    const endBefore = led?.writer.log.endOffset;
+    const answered = appendTo(this.#routes, partition, records, request);
+    group.noteLogged(led, endBefore);
     answered.then((answers) => this.#answer(group, answers), (error) => this.#refuse(group, error));
+  }
+
+  /** Only {@link appendTo} has a time limit for all attempts, and notes that an unavailable segment is back. */
+  #isUsual({ partition, producer, wasTried }: BatchGroup, led: OpenSegment): boolean {
+    if (producer !== null || wasTried || this.#routes.hasUnavailable) return false;
+    const known = this.#routes.partitionNow(partition);
+    return known !== undefined && openSegmentOf(known).number === led.number;
   }
 
   #answer(group: BatchGroup, answers: readonly BatchAnswer[]): void {
@@ -341,35 +366,59 @@ export class Appends {
     group.refuse(error);
   }
 
-  /** Notes whether this node's log takes the group's messages before `append` returns. */
-  #watch<T>(group: BatchGroup, append: () => T): T {
-    const led = this.#routes.segments.led(group.partition);
-    const endBefore = led?.writer.log.endOffset;
-    const result = append();
-    const isTaken = led !== undefined && led.writer.log.endOffset > endBefore!;
-    group.logged = isTaken ? { led, takenBack: led.writer.noteTakenBack() } : null;
-    return result;
+  /** See `BatchAppender.maybeAppendFor`. */
+  #maybeAppendHere(group: BatchGroup, led: OpenSegment, takenBack?: number): boolean {
+    const endBefore = led.writer.log.endOffset;
+    if (!led.batches.maybeAppendFor(group, group.records, takenBack)) return false;
+    group.wasTried = true;
+    group.noteLogged(led, endBefore);
+    return true;
   }
 
   /** Appends a long group now, if it comes right behind `before` in the log. */
-  maybeAppendEarly(group: BatchGroup, { logged }: BatchGroup): void {
+  maybeAppendEarly(group: BatchGroup, { logged, takenBack }: BatchGroup): void {
     if (logged === null || group.producer !== null || group.lengthBytes <= this.#earlyBytes) return;
-    const { led, takenBack } = logged;
-    const answered = this.#watch(group, () => led.batches.appendBehind(group.records, takenBack));
-    if (answered === null) return;
+    if (!this.#maybeAppendHere(group, logged, takenBack)) return;
     group.isOpen = false;
-    const early = group.early = new EarlyOutcome();
-    answered.then(
-      (answers) => early.inTurn(() => this.#answer(group, answers)),
-      (error) =>
-        early.inTurn(() => isNotLeading(error) ? this.#open(group) : this.#refuse(group, error)),
-    );
+    group.isEarly = true;
+  }
+
+  /** The groups before an early one have their answers. No promise: groups of one commit share a write to the client. */
+  beginTurn(group: BatchGroup): void {
+    group.isEarly = false;
+    if (group.isHeldBack) this.#passOn(group);
+  }
+
+  /** For its groups. ⛔ They aren't answered at once: the writer that calls is in the middle of its work. */
+  onOutcome(group: BatchGroup): void {
+    if (this.#decided.push(group) === 1) queueMicrotask(this.#passAllOn);
+  }
+
+  readonly #passAllOn = (): void => {
+    const groups = this.#decided;
+    this.#decided = [];
+    for (const group of groups) {
+      try {
+        if (group.isEarly) group.isHeldBack = true;
+        else this.#passOn(group);
+      } catch (bug) {
+        // It is reported as one in a promise's callback. The others wait for the same microtask.
+        void Promise.reject(bug);
+      }
+    }
+  };
+
+  #passOn(group: BatchGroup): void {
+    const { outcome } = group;
+    if (outcome === COMMITTED) this.#answer(group, group.answers);
+    else if (isNotLeading(outcome)) this.#open(group);
+    else this.#refuse(group, outcome);
   }
 
   /** Returns an empty group. Fill it, and {@link send} or {@link drop} it. */
   newBatches(partition: string, producer: GroupProducer | null = null): BatchGroup {
     const topic = this.#routes.partitionNow(partition)?.topic;
-    const group = new BatchGroup(partition, this.#buffers.take(), producer);
+    const group = new BatchGroup(this, partition, { producer, records: this.#buffers.take() });
     const segmentBytes = topic === undefined ? Infinity : segmentBytesOf(topic, Infinity);
     group.bytesMax = Math.min(group.bytesMax, segmentBytes / GROUPS_PER_SEGMENT_MIN);
     return group;
@@ -399,7 +448,7 @@ export class Appends {
     return known;
   }
 
-  #openFor(isSequenced: boolean): Map<string, BatchGroup> {
+  #openFor(isSequenced: boolean): ShortLivedMap<string, BatchGroup> {
     return isSequenced ? this.#sequenced : this.#plain;
   }
 
@@ -422,7 +471,7 @@ export function appendTo(
   partition: string,
   batch: RecordBatch,
   { form, write }: Pick<AppendRequest, "form" | "write"> = VALUES,
-): Promise<BatchAnswer[]> {
+): Promise<readonly BatchAnswer[]> {
   return routes.callLeader(partition, ({ leader, number: segment }, timeoutMs) => {
     if (form === "values" && isCompacted(routes.partitionNow(partition)!.topic)) {
       const advice = "send messages with a key, by APPEND with meta, HTTP or a Kafka client";
@@ -442,7 +491,7 @@ export function appendTo(
 export function appendHere(
   routes: Routes,
   { batch, form, partition, segment, write }: AppendRequest,
-): Promise<BatchAnswer[] | null> {
+): Promise<readonly BatchAnswer[] | null> {
   const led = routes.segments.led(partition);
   // Without a lease it would refuse, but an error costs more than this answer, and thousands of requests may wait.
   if (led?.number !== segment || !led.writer.hasLease) return Promise.resolve(null);
@@ -454,25 +503,37 @@ export function appendHere(
 }
 
 /** Kafka's record batches, in their order, and who waits for them. They are copied at once. */
-class BatchGroup {
+class BatchGroup implements BatchesWaiter {
   readonly partition: string;
   /** Others may still add something. */
   isOpen = true;
   bytesMax = GROUP_BYTES_MAX;
-  readonly #waiters: BatchWaiter[] = [];
+  #waiters: readonly BatchWaiter[] = NO_ITEMS;
   readonly records: RecordBatchBuilder;
   /** One of the producers is idempotent. */
   isSequenced = false;
   /** The open segment of this node whose log has taken it, and how often that had taken records back. */
-  logged: { led: OpenSegment; takenBack: number } | null = null;
-  /** The outcome, if it was appended before its turn. */
-  early: EarlyOutcome | null = null;
-  readonly #onEnd: ((error?: unknown) => void)[] = [];
+  logged: OpenSegment | null = null;
+  takenBack = 0;
+  /** It has waited for such a segment without a promise, and what that has said; `null`: nothing yet. */
+  wasTried = false;
+  outcome: unknown = null;
+  answers: readonly BatchAnswer[] = NO_ITEMS;
+  /** It was appended, and its turn hasn't come. Its outcome may wait for that. */
+  isEarly = false;
+  isHeldBack = false;
+  #senders: readonly PartitionAppends[] = NO_ITEMS;
+  readonly #appends: Appends;
 
   /** `null`: they aren't part of a transaction. */
   readonly producer: GroupProducer | null;
 
-  constructor(partition: string, records: RecordBatchBuilder, producer: GroupProducer | null) {
+  constructor(
+    appends: Appends,
+    partition: string,
+    { producer, records }: Pick<BatchGroup, "producer" | "records">,
+  ) {
+    this.#appends = appends;
     this.partition = partition;
     this.records = records;
     this.producer = producer;
@@ -494,52 +555,58 @@ class BatchGroup {
   add(batch: Uint8Array, waiter: BatchWaiter): void {
     const messages = recordCountOf(batch);
     this.records.addBatch(batch, { messages, timestampMs: maxTimestampOf(batch) });
-    this.#waiters.push(waiter);
+    this.#waiters = withItem(this.#waiters, waiter);
     this.isSequenced ||= isSequencedBatch(batch, 0);
   }
 
-  /** `then` is called once, when all batches have their answer. `error`: they were given up. */
-  ended(then: (error?: unknown) => void): void {
-    this.#onEnd.push(then);
+  /** It is told once when all batches have their answer. */
+  addSender(sender: PartitionAppends): void {
+    this.#senders = withItem(this.#senders, sender);
+  }
+
+  /** After an attempt: whether the log of this node's segment has taken its messages. */
+  noteLogged(led: OpenSegment | undefined, endBefore = Infinity): void {
+    this.logged = led !== undefined && led.writer.log.endOffset > endBefore ? led : null;
+    this.takenBack = this.logged?.writer.noteTakenBack() ?? 0;
+  }
+
+  resolve(): void {
+    this.#end(COMMITTED);
+  }
+
+  reject(error: unknown): void {
+    this.#end(error);
+  }
+
+  /** ⛔ Only the first answer counts. */
+  #end(outcome: unknown): void {
+    if (this.outcome !== null) return;
+    this.outcome = outcome;
+    this.#appends.onOutcome(this);
   }
 
   /** Tells each one its answer. */
   answer(answers: readonly BatchAnswer[]): void {
-    for (const [index, waiter] of this.#waiters.entries()) {
+    for (let index = 0; index < this.#waiters.length; index++) {
+      const waiter = this.#waiters[index]!;
       const answer = answers[index] ?? new OutcomeUnknownError("its leader's answer is missing");
       if (typeof answer === "number") waiter.resolve(answer);
       else if ("appendMs" in answer) waiter.resolve(answer.offset, answer.appendMs);
       else waiter.reject(answer);
     }
-    for (const then of this.#onEnd) then();
+    for (const sender of this.#senders) sender.onEnd();
   }
 
   refuse(error: unknown): void {
     for (const waiter of this.#waiters) waiter.reject(error);
-    for (const then of this.#onEnd) then(error);
+    for (const sender of this.#senders) sender.onEnd(error);
   }
 
   /** Copies the batches of another group to the end. */
   addAll(other: BatchGroup): void {
     const { records } = other;
     this.records.addPacked(records.bytes, 0, records.lengthBytes, records.count);
-    this.#waiters.push(...other.#waiters);
-  }
-}
-
-/** Holds the outcome of an early group back until its turn. No promise: groups of one commit share a write to the client. */
-class EarlyOutcome {
-  #isDue = false;
-  #passOn: (() => void) | null = null;
-
-  inTurn(passOn: () => void): void {
-    if (this.#isDue) passOn();
-    else this.#passOn = passOn;
-  }
-
-  beginTurn(): void {
-    this.#isDue = true;
-    this.#passOn?.();
+    for (const waiter of other.#waiters) this.#waiters = withItem(this.#waiters, waiter);
   }
 }
 

@@ -4,7 +4,9 @@ import { decodeField, encodeField, sleep } from "../../world/mod.ts";
 import { SeededRandom, SimClock } from "../../tests/sim/world/mod.ts";
 import { producedBatch } from "../../tests/helpers/messages/mod.ts";
 import { errorCodeOf, OutcomeUnknownError, SegmentClosedError } from "../common/mod.ts";
+import { Unpacking } from "../messages/mod.ts";
 import type { SegmentInfo } from "../metadata/mod.ts";
+import type { BatchesWaiter } from "../replication/mod.ts";
 import { Appends } from "./appends.ts";
 import { ConnectionAppends } from "./appends.ts";
 import { APPEND } from "./messages.ts";
@@ -108,9 +110,13 @@ Deno.test("ConnectionAppends keeps the order of each connection, whatever become
 /** This node's own open segment. Its appends end when the test says so. */
 class OwnSegment {
   readonly number: number;
+  readonly count = null;
+  /** Appends that came without a promise. */
+  direct = 0;
   readonly writer = { hasLease: true, log: { endOffset: 0 }, noteTakenBack: () => 0 };
   readonly appends: ({ names: number[] } & PromiseWithResolvers<number[]>)[] = [];
   isClosed = false;
+  isLed = true;
 
   constructor(number: number) {
     this.number = number;
@@ -124,8 +130,15 @@ class OwnSegment {
       this.writer.log.endOffset += names.length;
       return this.appends.at(-1)!.promise;
     },
-    appendBehind: (records: { bytes: Uint8Array }) =>
-      this.isClosed ? null : this.batches.append(records),
+    maybeAppendFor: (caller: BatchesWaiter, records: { bytes: Uint8Array }) => {
+      if (this.isClosed) return false;
+      this.direct++;
+      this.batches.append(records).then((answers) => {
+        caller.answers = answers;
+        caller.resolve(0);
+      }, (error) => caller.reject(error));
+      return true;
+    },
   };
 }
 
@@ -138,12 +151,12 @@ async function withThreeEarly() {
   ): Promise<unknown> =>
     attempt({ leader: 1, number: segments.length } as SegmentInfo, 100).catch((error) => {
       if (!(error instanceof SegmentClosedError)) throw error;
-      return sleep(clock, 1).then(() => callLeader(_partition, attempt));
-    });
+    }).then((done) => done ?? sleep(clock, 1).then(() => callLeader(_partition, attempt)));
   const routes = {
     ...{ callLeader, nodeId: 1 },
-    partitionNow: () => undefined,
-    segments: { led: () => segments.at(-1) },
+    unpacking: new Unpacking(clock),
+    partitionNow: () => ({ segments, topic: { settings: {} } }),
+    segments: { led: () => segments.findLast(({ isLed }) => isLed) },
   } as unknown as Routes;
   const appends = new ConnectionAppends({ clock, appends: new Appends(routes, 0), routes });
   const answers: unknown[] = [];
@@ -171,6 +184,8 @@ Deno.test("ConnectionAppends sends early groups again in their order if their se
   }
   await clock.runFor(1);
   assert.deepEqual(answers, [0, 10, 20, 30]);
+  // Second attempts go where there is a time limit. Otherwise segment after segment could refuse them.
+  assert.deepEqual([old!.direct, next.direct], [3, 1]);
 });
 
 Deno.test("ConnectionAppends doesn't say that an early group is stored, or isn't, behind an unknown outcome", async () => {
@@ -182,4 +197,13 @@ Deno.test("ConnectionAppends doesn't say that an early group is stored, or isn't
   first!.reject(error);
   await clock.runFor(1);
   assert.deepEqual(answers, Array(3).fill(errorCodeOf(error)));
+});
+
+Deno.test("ConnectionAppends appends nothing to a segment that metadata has replaced", async () => {
+  const { clock, segments, send } = await withThreeEarly();
+  for (const { resolve } of segments[0]!.appends) resolve([0]);
+  await clock.runFor(1);
+  segments.push(Object.assign(new OwnSegment(2), { isLed: false }));
+  await send(4);
+  assert.equal(segments[0]!.appends.length, 3);
 });

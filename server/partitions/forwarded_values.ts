@@ -17,7 +17,14 @@
 
 import { TopicNames } from "../../client/wire/mod.ts";
 import { type AppendWaiter, RecordBatchBuilder } from "../../storage/mod.ts";
-import { ByteReader, ByteWriter, MalformedError, prefetcher, type Timer } from "../../world/mod.ts";
+import {
+  ByteReader,
+  ByteWriter,
+  MalformedError,
+  prefetcher,
+  ShortLivedMap,
+  type Timer,
+} from "../../world/mod.ts";
 import {
   NameReader,
   NotLeaderError,
@@ -73,7 +80,7 @@ export class ForwardedValues {
   readonly #names = new TopicNames();
   readonly #outgoing: Map<number, OutgoingList> = new Map();
   /** By number: the lists that wait for their reply. */
-  readonly #sent: Map<number, readonly ForwardedAppend[]> = new Map();
+  readonly #sent = new ShortLivedMap<number, readonly ForwardedAppend[]>();
   #lists = 0;
 
   constructor(routes: Routes, lanes: Lanes) {

@@ -13,6 +13,7 @@ import {
   type Connection,
   copyShort,
   MalformedError,
+  ShortLivedMap,
   type Timer,
 } from "../../world/mod.ts";
 import {
@@ -451,7 +452,7 @@ interface PendingCall {
 class CallTable {
   readonly #clock: Clock;
   readonly #remote: string;
-  readonly #pending = new Map<number, PendingCall>();
+  readonly #pending = new ShortLivedMap<number, PendingCall>();
   #nextId = 1;
   #timer: Timer | null = null;
   #timerAtMs = Infinity;
@@ -511,9 +512,9 @@ class CallTable {
   /** The connection is gone. */
   rejectAll(reason: string): void {
     this.#timer?.cancel();
-    const calls = [...this.#pending.values()];
+    const calls = [...this.#pending];
     this.#pending.clear();
-    for (const call of calls) {
+    for (const [, call] of calls) {
       call.reject(
         new ConnectionLostError(
           `The connection with ${this.#remote} ended before the reply came: ${reason}`,
@@ -531,7 +532,7 @@ class CallTable {
   #freeId(): number {
     do {
       this.#nextId = (this.#nextId + 1) % CALL_IDS;
-    } while (this.#pending.has(this.#nextId));
+    } while (this.#pending.get(this.#nextId) !== undefined);
     return this.#nextId;
   }
 

@@ -29,7 +29,7 @@
  * @module
  */
 
-import { assert, getI64, getU32, putU64 } from "../../world/mod.ts";
+import { assert, getU32, joinHalves, putU32, putU64 } from "../../world/mod.ts";
 
 /** Bytes before each payload. */
 export const RECORD_HEADER_BYTES = 4;
@@ -233,11 +233,10 @@ export class RecordReader {
   isBlank = false;
   /** Number of positions that the current record takes: its number of messages, 1 for others. */
   positions = 0;
-  #view: DataView;
 
+  /** It makes no `DataView`: that would cost more than to read a short batch. */
   constructor(bytes: Uint8Array) {
     this.bytes = bytes;
-    this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   }
 
   /** Moves to the next record; false at the end. The bytes were checked before: a bad length is a bug. */
@@ -245,7 +244,7 @@ export class RecordReader {
     const at = this.end;
     if (at === this.bytes.length) return false;
     assert(at + RECORD_HEADER_BYTES <= this.bytes.length, "a record header is whole");
-    const word = this.#view.getUint32(at, true);
+    const word = getU32(this.bytes, at);
     const kind = word >>> KIND_SHIFT;
     this.recordStart = at;
     this.start = at + RECORD_HEADER_BYTES;
@@ -255,10 +254,11 @@ export class RecordReader {
     this.isBatch = this.isBlank = false;
     this.positions = 1;
     if (kind !== Kind.Batch) return true;
-    const messages = this.#view.getUint32(this.start, true);
+    assert(this.start + BATCH_PREFIX_BYTES <= this.end, "a batch's record has its prefix");
+    const messages = getU32(this.bytes, this.start);
     this.isBlank = messages >= BLANK_BIT;
     this.isBatch = !this.isBlank;
-    this.positions = this.isBlank ? messages - BLANK_BIT : messages;
+    this.positions = messages & ~BLANK_BIT;
     this.start += BATCH_PREFIX_BYTES;
     return true;
   }
@@ -270,19 +270,21 @@ export class RecordReader {
 
   /** For a batch or blank: the largest timestamp of the segment up to its end. -1 for others. */
   get largestTimestampMs(): number {
-    return this.isBatch || this.isBlank
-      ? getI64(this.#view, this.start - TIMESTAMP_BYTES)
-      : NO_TIMESTAMP;
+    if (!this.isBatch && !this.isBlank) return NO_TIMESTAMP;
+    const at = this.start - TIMESTAMP_BYTES;
+    return joinHalves(getU32(this.bytes, at), getU32(this.bytes, at + 4) | 0);
   }
   set largestTimestampMs(timestampMs: number) {
     assert(this.isBatch, "the record has a timestamp");
-    putU64(this.#view, this.start - TIMESTAMP_BYTES, timestampMs);
+    const at = this.start - TIMESTAMP_BYTES;
+    putU32(this.bytes, at, timestampMs >>> 0);
+    putU32(this.bytes, at + 4, Math.floor(timestampMs / 2 ** 32));
   }
 
   /** Turns the current batch into a blank, in the bytes. */
   hideMessages(): void {
     assert(this.isBatch, "the record has messages");
-    this.#view.setUint32(this.start - BATCH_PREFIX_BYTES, this.positions + BLANK_BIT, true);
+    putU32(this.bytes, this.start - BATCH_PREFIX_BYTES, this.positions | BLANK_BIT);
     this.isBatch = false;
     this.isBlank = true;
   }

@@ -171,7 +171,9 @@ class GapRun {
     const messages = isMarker ? 1 : 1 + this.#random.below(9);
     const records = new RecordBatchBuilder();
     records.addBatch(batch, { messages, timestampMs: led.writer.timestampMsMax, isBlank: true });
-    const offset = baseOffset + await clock.settle(led.writer.appendWhole(records));
+    const appended = Promise.withResolvers<number>();
+    led.writer.appendWhole(appended, records);
+    const offset = baseOffset + await clock.settle(appended.promise);
     if (isMarker) this.#markers.add(offset);
     return true;
   }

@@ -59,6 +59,13 @@ export const PLANTED_APPEND_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "if (reader.string() !== this.#routes.nodeEpoch) return;",
     to: "reader.string();",
   }),
+  replacedSegmentAppended: tested("batches go only to the open segment that metadata names", {
+    name: "metadata has replaced",
+    of: "server/partitions/connection_order.ts",
+    file: "server/partitions/appends.ts",
+    from: " && openSegmentOf(known).number === led.number;",
+    to: ";",
+  }),
   lostListSentAgain: tested("forwarded values are sent again only if nothing was done", {
     name: "certainly done nothing",
     of: VALUE_GROUPS,

@@ -380,19 +380,19 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     rule: "a batch is whole in one segment, or not there",
     edits: [{
       file: "server/replication/leader/segment_writer.ts",
-      from: "      const stored = this.#withTime(batch, nowMs);",
+      from: "      const stored = this.#withTime(batch);",
       to: `      const room = Math.max(1, this.#parts.limits.entries - this.log.endOffset);
       const packed = new RecordBatchBuilder();
       if ("addTo" in batch) batch.addTo(packed);
       const whole = "addTo" in batch ? packed : batch;
       const isDivided = whole.entryCount > room;
       const part = isDivided ? splitRecords(whole, room).before : whole;
-      const stored = this.#withTime(part, nowMs);`,
+      const stored = this.#withTime(part);`,
     }, {
       file: "server/replication/leader/segment_writer.ts",
-      from: "      this.#appendWhole(stored, caller, nowMs);",
+      from: "      this.appendWhole(caller, stored);",
       to: `      const waiter = isDivided ? { resolve() {}, reject() {} } : caller;
-      this.#appendWhole(stored, waiter, nowMs);
+      this.appendWhole(waiter, stored);
       if (isDivided) this.mustAccept();`,
     }, {
       file: "server/replication/leader/segment_writer.ts",
@@ -528,7 +528,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
       file: CONNECTION_APPENDS,
       from: "if (logged === null || group.producer !== null",
       to:
-        "logged ??= { led: this.#routes.segments.led(group.partition)!, takenBack: 0 };\nif (!logged.led || group.producer !== null",
+        "logged ??= this.#routes.segments.led(group.partition)!;\nif (!logged || group.producer !== null",
     }],
     scenario: "repetitions",
     seedsMax: 40,
@@ -569,8 +569,8 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     rule: "a repetition is answered only once the first one is committed",
     edits: [{
       file: "server/replication/leader/batch_appender.ts",
-      from: "? writer.allCommitted()",
-      to: "? Promise.resolve()",
+      from: "pass(writer.allCommitted(), caller)",
+      to: "pass(Promise.resolve(), caller)",
     }],
     scenario: "repetitions",
     seedsMax: 20,

@@ -39,7 +39,8 @@ export const PLANTED_TRANSACTION_BUGS: Readonly<Record<string, PlantedBug>> = {
     name: "first batch together",
     file: APPENDER,
     from: "writer.appendStep(record, batches);",
-    to: "(writer.appendStep(record, null), writer.appendWhole(batches));",
+    to: "(writer.appendStep(record, null), new Promise<number>((resolve, reject) =>" +
+      " writer.appendWhole({ resolve, reject }, batches)));",
   }),
   tableTrimmed: tested("S3: the last table stays until the open segment has its own", {
     name: "retention deletes its beginning",
@@ -152,7 +153,7 @@ export const PLANTED_TRANSACTION_BUGS: Readonly<Record<string, PlantedBug>> = {
     name: "whose join fails",
     of: "server/partitions/connection_appends.ts",
     file: "server/partitions/appends.ts",
-    from: "for (const then of this.#onEnd) then(error);",
-    to: "for (const then of this.#onEnd) then(this.producer === null ? error : undefined);",
+    from: "sender.onEnd(error);",
+    to: "sender.onEnd(this.producer === null ? error : undefined);",
   }),
 };

@@ -10,12 +10,13 @@
  */
 
 import {
+  type AppendWaiter,
   type Crc32c,
   type RecordBatch,
   RecordBatchBuilder,
   RecordReader,
 } from "../../../storage/mod.ts";
-import { type Clock, joinBytes } from "../../../world/mod.ts";
+import { type Clock, joinBytes, NO_ITEMS, withItem } from "../../../world/mod.ts";
 import type { ProducerDescription, TransactionEnd, TransactionNumber } from "../../common/mod.ts";
 import {
   assignBatch,
@@ -73,6 +74,12 @@ export interface StampedAnswer {
   readonly appendMs: number;
 }
 
+/** Waits for batches without a promise, as a caller of `SegmentWriter.appendFor` does. The offset that it is told means nothing. */
+export interface BatchesWaiter extends AppendWaiter {
+  /** One for each batch. ⛔ They count only when it is resolved. */
+  answers: readonly BatchAnswer[];
+}
+
 /** Asks the coordinator which transaction a producer's first batch belongs to. */
 export type AskCoordinator = (batch: SequencedBatch) => Promise<TransactionNumber>;
 
@@ -101,7 +108,7 @@ export class BatchAppender {
    *
    * @throws errors like `SegmentWriter.append`.
    */
-  append(records: RecordBatch): Promise<BatchAnswer[]> {
+  append(records: RecordBatch): Promise<readonly BatchAnswer[]> {
     const isSequenced = hasSequences(records.bytes);
     try {
       const wait = this.#mustWait(isSequenced);
@@ -114,23 +121,30 @@ export class BatchAppender {
   }
 
   /**
-   * The same, if the batches come right behind earlier ones now. Otherwise it returns `null`, and has done nothing.
+   * The same without a promise, if the batches go to the log now. Otherwise it returns false, and has done nothing.
    *
-   * @param takenBack What `SegmentWriter.noteTakenBack` said when the log had taken the earlier ones.
+   * @param takenBack If they must come behind earlier ones: what `SegmentWriter.noteTakenBack` said when the log had those.
    */
-  appendBehind(records: RecordBatch, takenBack: number): Promise<BatchAnswer[]> | null {
+  maybeAppendFor(caller: BatchesWaiter, records: RecordBatch, takenBack?: number): boolean {
     const { writer } = this.#parts;
-    const knowsProducers = this.#table !== null && this.#takenBack === takenBack;
-    const isReady = writer.mayBeEnd && !writer.mustWaitForStore && writer.hasKeptAll(takenBack) &&
-      (knowsProducers || !hasSequences(records.bytes));
-    return isReady ? this.append(records) : null;
+    const now = writer.takenBack;
+    const isSequenced = hasSequences(records.bytes);
+    const knowsProducers = this.#table !== null && this.#takenBack === now;
+    const isReady = writer.mayBeEnd && !writer.mustWaitForStore && now >= 0 &&
+      now === (takenBack ?? now) && (knowsProducers || !isSequenced);
+    try {
+      if (isReady) this.#appendFor(caller, records, { isSequenced });
+    } catch (error) {
+      caller.reject(error);
+    }
+    return isReady;
   }
 
   async #appendAfter(
     wait: Promise<void>,
     records: RecordBatch,
     isSequenced: boolean,
-  ): Promise<BatchAnswer[]> {
+  ): Promise<readonly BatchAnswer[]> {
     for (let next: Promise<void> | null = wait; next !== null;) {
       await next;
       next = this.#mustWait(isSequenced);
@@ -144,7 +158,10 @@ export class BatchAppender {
    *
    * @throws also what `join` throws, and `ProducerTable.mustBeAbleToBegin`.
    */
-  async appendInTransaction(records: RecordBatch, join: AskCoordinator): Promise<BatchAnswer[]> {
+  async appendInTransaction(
+    records: RecordBatch,
+    join: AskCoordinator,
+  ): Promise<readonly BatchAnswer[]> {
     const headers = headersIn(records.bytes);
     const { producerEpoch, producerId } = headers[0]!;
     let transaction: TransactionNumber | null = null;
@@ -250,27 +267,36 @@ export class BatchAppender {
     return this.#parts.writer.mustWait() ?? (isSequenced ? this.#mustLoad() : null);
   }
 
-  /** ⛔ Nothing is awaited between the last look at the table and the append: the table and the log must agree. */
   #appendNow(
     records: RecordBatch,
     isSequenced: boolean,
     begins?: ProducerTransaction,
-  ): Promise<BatchAnswer[]> {
+  ): Promise<readonly BatchAnswer[]> {
+    return new Promise((resolve, reject) => {
+      const caller = { answers: [], resolve: () => resolve(caller.answers), reject };
+      this.#appendFor(caller, records, { begins, isSequenced });
+    });
+  }
+
+  /** ⛔ Nothing is awaited between the last look at the table and the append: the table and the log must agree. */
+  #appendFor(
+    caller: BatchesWaiter,
+    records: RecordBatch,
+    { begins, isSequenced }: { begins?: ProducerTransaction | undefined; isSequenced: boolean },
+  ): void {
     const { writer } = this.#parts;
     writer.mustHaveRoomFor(records.bytes.length);
     const refused = isSequenced && this.#isTableDue ? this.#writeTable() : null;
-    if (refused !== null) return refused;
+    if (refused !== null) return pass(refused, caller);
     const { answers, accepted } = this.#decide(records);
+    caller.answers = answers;
     const before = writer.log.endPosition;
     // A repetition is answered once the first one is committed, which is before everything that is appended now.
-    const committed: Promise<unknown> = accepted.count === 0
-      ? writer.allCommitted()
-      : begins === undefined
-      ? writer.appendWhole(accepted)
-      : this.#appendFirst(accepted, begins);
+    if (accepted.count === 0) pass(writer.allCommitted(), caller);
+    else if (begins === undefined) writer.appendWhole(caller, accepted);
+    else pass(this.#appendFirst(accepted, begins), caller);
     if (writer.log.endPosition === before) this.#table?.undo();
     else this.#table?.keep();
-    return committed.then(() => answers);
   }
 
   #appendFirst(batches: RecordBatch, begins: ProducerTransaction): Promise<number> {
@@ -364,13 +390,13 @@ export class BatchAppender {
   }
 
   /** Answers each batch, and picks those to append. They are views of `records`, unless some in between are refused. */
-  #decide(records: RecordBatch): { answers: BatchAnswer[]; accepted: RecordBatch } {
+  #decide(records: RecordBatch): { answers: readonly BatchAnswer[]; accepted: RecordBatch } {
     const { baseOffset, clock, crc32c, hasAppendTime, number: leaderEpoch, writer } = this.#parts;
     const nowMs = clock.nowMs();
     const appendMs = hasAppendTime?.() ? Math.round(clock.wallMs()) : -1;
     const reader = new RecordReader(records.bytes);
     const { bytes } = records;
-    const answers: BatchAnswer[] = [];
+    let answers: readonly BatchAnswer[] = NO_ITEMS;
     const pieces: Uint8Array[] = [];
     let count = 0, start = 0;
     while (reader.next()) {
@@ -380,9 +406,9 @@ export class BatchAppender {
         reader.largestTimestampMs = appendMs;
       }
       const answer = this.#decideOne(reader, { offset, nowMs });
-      if (appendMs < 0 || typeof answer !== "number") answers.push(answer);
-      else if (answer === offset) answers.push({ offset, appendMs });
-      else answers.push(this.#repeated(reader, answer));
+      if (appendMs < 0 || typeof answer !== "number") answers = withItem(answers, answer);
+      else if (answer === offset) answers = withItem(answers, { offset, appendMs });
+      else answers = withItem(answers, this.#repeated(reader, answer));
       if (answer === offset) {
         assignBatch(bytes, { baseOffset: offset, leaderEpoch, at: reader.start });
         reader.largestTimestampMs = writer.noteTimestamp(reader.largestTimestampMs);
@@ -392,8 +418,8 @@ export class BatchAppender {
         start = reader.end;
       }
     }
-    if (reader.end > start) pieces.push(bytes.subarray(start, reader.end));
-    return { answers, accepted: { bytes: joinBytes(pieces), count, entryCount: count } };
+    const taken = start === 0 ? bytes : joinBytes([...pieces, bytes.subarray(start)]);
+    return { answers, accepted: { bytes: taken, count, entryCount: count } };
   }
 
   #repeated({ bytes, start }: RecordReader, offset: number): BatchAnswer {
@@ -409,6 +435,10 @@ export class BatchAppender {
       return error as Error;
     }
   }
+}
+
+function pass(committed: Promise<unknown>, caller: BatchesWaiter): void {
+  committed.then(() => caller.resolve(0), (error) => caller.reject(error));
 }
 
 /** Whether any of the batches has a sequence number. */

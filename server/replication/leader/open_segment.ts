@@ -215,8 +215,13 @@ export class OpenSegment {
 
   /** Appends what producers of Kafka's protocol send. */
   get batches(): BatchAppender {
+    return this.#batches ??= this.#makeAppender();
+  }
+
+  /** Apart, since a function that makes another one saves its variables for that at each call. */
+  #makeAppender(): BatchAppender {
     const context = this.#context;
-    return this.#batches ??= new BatchAppender({
+    return new BatchAppender({
       writer: this.writer,
       number: this.#info.number,
       baseOffset: this.#info.baseOffset,

@@ -315,11 +315,10 @@ export class SegmentWriter {
     const timestampMsMax = this.#timestampMsMax;
     try {
       this.mustAccept();
-      const nowMs = this.#context.coarseClock.nowMs();
-      const stored = this.#withTime(batch, nowMs);
+      const stored = this.#withTime(batch);
       // ⛔ As long as what a full disk has refused is remembered. Otherwise each such append would try it again.
       this.mustHaveRoomFor(stored.bytes.length);
-      this.#appendWhole(stored, caller, nowMs);
+      this.appendWhole(caller, stored);
     } catch (error) {
       this.#timestampMsMax = timestampMsMax;
       caller.reject(error);
@@ -331,11 +330,10 @@ export class SegmentWriter {
     return await this.append(batch);
   }
 
-  /** @param nowMs By the clock. */
-  #withTime(entries: RecordBatch | Values, nowMs: number): RecordBatch {
-    const { values } = this.#context;
+  #withTime(entries: RecordBatch | Values): RecordBatch {
+    const { coarseClock, values } = this.#context;
     if (values === undefined) return entries as RecordBatch;
-    const dateMs = values.dateMs(nowMs);
+    const dateMs = values.dateMs(coarseClock.nowMs());
     return values.pack(entries, dateMs, this.noteTimestamp(dateMs));
   }
 
@@ -350,15 +348,9 @@ export class SegmentWriter {
     return this.#context.store.backlogged ? this.#waitForStore() : null;
   }
 
-  /** Appends a batch of entries immediately, which {@link mustWait} has allowed. Resolves when it is committed. */
-  appendWhole(batch: RecordBatch): Promise<number> {
-    const caller = Promise.withResolvers<number>();
-    this.#appendWhole(batch, caller, this.#context.coarseClock.nowMs());
-    return caller.promise;
-  }
-
-  #appendWhole(batch: RecordBatch, caller: AppendWaiter, nowMs: number): void {
-    this.#append(batch, caller, nowMs);
+  /** Appends a batch of entries immediately, which {@link mustWait} has allowed. For the caller, see {@link appendFor}. */
+  appendWhole(caller: AppendWaiter, batch: RecordBatch): void {
+    this.#append(batch, caller, this.#context.coarseClock.nowMs());
     if (this.isFull) this.#closeNow();
   }
 
@@ -496,9 +488,9 @@ export class SegmentWriter {
     return this.#takenBack;
   }
 
-  /** Whether the log has taken nothing back since {@link noteTakenBack} returned that number. */
-  hasKeptAll(takenBack: number): boolean {
-    return this.#takenBack === takenBack && this.log.endPosition === this.#endPosition;
+  /** What {@link noteTakenBack} would return, if it has nothing to note; otherwise -1. */
+  get takenBack(): number {
+    return this.log.endPosition === this.#endPosition ? this.#takenBack : -1;
   }
 
   /** @throws {NotLeaderError | SegmentClosedError} if nothing may be appended here now. */

@@ -4,8 +4,14 @@
  * @module
  */
 
-import { errorCodeOf, UnavailableError, wireMessage } from "../../../common/mod.ts";
+import {
+  errorCodeOf,
+  type TransactionalWrite,
+  UnavailableError,
+  wireMessage,
+} from "../../../common/mod.ts";
 import { checkProducedBatch, RecordBatchError } from "../../../messages/mod.ts";
+import type { BatchWaiter } from "../../../partitions/mod.ts";
 import { DisconnectError } from "../../mod.ts";
 import type { ApiSchema } from "../codec/mod.ts";
 import {
@@ -16,7 +22,6 @@ import {
   errorFields,
   KafkaError,
   type KafkaParts,
-  NO_ERROR,
   optional,
   type RequestTo,
   type ResponseOf,
@@ -83,26 +88,26 @@ type PartitionResult = ProduceResponse["responses"][number]["partitionResponses"
  * Appends a batch to each partition. The connection's next request begins when all of these appends have begun, so that
  * requests stay in their order. `null`: the client wants no answer.
  */
-export const produce = api(
-  PRODUCE,
-  (request, call) => appendAll(request, call).then((results) => responseTo(request, results)),
-);
-
-function responseTo(
-  request: ProduceRequest,
-  results: readonly PartitionResult[],
-): ProduceResponse | null {
-  let from = 0;
-  const responses = request.topicData.map(({ name, partitionData }) => ({
+export const produce = api(PRODUCE, (request, call) => {
+  const { acks, topicData, transactionalId } = request;
+  const write = transactionalId === null
+    ? undefined
+    : { transactionalId, mayAdd: call.version >= ADDS_SINCE };
+  const shared = { acks, call, write };
+  const responses = topicData.map(({ name, partitionData }) => ({
     name,
-    partitionResponses: results.slice(from, from += partitionData.length),
+    partitionResponses: partitionData.map((data) => new ProducedPartition(name, data, shared)),
   }));
-  if (request.acks !== 0) return { responses };
-  const failed = responses.flatMap(({ partitionResponses }) => partitionResponses)
-    .find(({ errorCode }) => errorCode !== ERROR_CODES.NONE);
-  if (failed !== undefined) throw unansweredError(failed);
-  return null;
-}
+  const all = responses.length === 1
+    ? responses[0]!.partitionResponses
+    : responses.flatMap(({ partitionResponses }) => partitionResponses);
+  return appendAll(all, call).then(() => {
+    if (acks !== 0) return { responses };
+    const failed = all.find(({ errorCode }) => errorCode !== ERROR_CODES.NONE);
+    if (failed !== undefined) throw unansweredError(failed);
+    return null;
+  });
+});
 
 /**
  * Ends the connection of a client that wants no answer: it has no other way to hear that it should look for the topic's
@@ -115,38 +120,92 @@ export function unansweredError({ errorCode, errorMessage }: PartitionResult): E
     : new DisconnectError(text);
 }
 
-function appendAll(request: ProduceRequest, call: Call): Promise<PartitionResult[]> {
-  const all = request.topicData.flatMap(({ name, partitionData }) =>
-    partitionData.map((partition) => ({ name, partition }))
-  );
-  const append = ({ name, partition }: typeof all[number]) =>
-    appendTo(name, partition, { request, call });
-  if (all.length <= PARTITIONS_AT_ONCE) return Promise.all(all.map(append));
+function appendAll(all: readonly ProducedPartition[], call: Call): Promise<unknown> {
+  if (all.length <= PARTITIONS_AT_ONCE) return appendTogether(all);
   const { promise: haveBegun, resolve: onBegun } = Promise.withResolvers<void>();
   call.holdBack(haveBegun);
-  const last = all.at(-1);
-  return askAll(all, call.budgets.turns, (item) => {
-    const appended = append(item);
-    if (item === last) onBegun();
+  return askAll(all, call.budgets.turns, (partition) => {
+    const appended = new Promise<void>((resolve) => partition.append(resolve));
+    if (partition === all.at(-1)) onBegun();
     return appended;
   }, PARTITIONS_AT_ONCE);
 }
 
-/** Never rejects. */
-function appendTo(
-  topic: string,
-  partition: PartitionData,
-  options: { request: ProduceRequest; call: Call },
-): Promise<PartitionResult> {
-  const { index } = partition;
-  try {
-    const logStartOffset = () => options.call.appends().startOffset(partitionOf(topic, index));
-    return append(topic, partition, options).then(
-      (place) => ({ index, ...NO_ERROR, ...place, logStartOffset: logStartOffset() }),
-      (error) => refusal(index, errorFor(error, options.call.version)),
-    );
-  } catch (error) {
-    return Promise.resolve(refusal(index, error));
+function appendTogether(all: readonly ProducedPartition[]): Promise<void> {
+  return new Promise((resolve) => {
+    let waiting = all.length + 1;
+    const onDone = () => {
+      if (--waiting === 0) resolve();
+    };
+    for (const partition of all) partition.append(onDone);
+    onDone();
+  });
+}
+
+/** What the partitions of a request share. */
+interface SharedFields {
+  readonly acks: number;
+  readonly call: Call;
+  readonly write: TransactionalWrite | undefined;
+}
+
+/** One partition of a request. It is also its part of the response. */
+class ProducedPartition implements BatchWaiter, PartitionResult {
+  readonly index: number;
+  errorCode: number = ERROR_CODES.NONE;
+  baseOffset = -1;
+  logAppendTimeMs = -1;
+  logStartOffset = -1;
+  errorMessage: string | null = null;
+  readonly #topic: string;
+  readonly #shared: SharedFields;
+  /** Only until it is appended. */
+  #data: PartitionData | null;
+  #onDone!: () => void;
+
+  constructor(topic: string, data: PartitionData, shared: SharedFields) {
+    this.index = data.index;
+    this.#topic = topic;
+    this.#shared = shared;
+    this.#data = data;
+  }
+
+  /** The batch is copied before this returns. `onDone` is called once. */
+  append(onDone: () => void): void {
+    const { acks, call, write } = this.#shared;
+    const { omittedBytes, records } = this.#data!;
+    this.#data = null;
+    this.#onDone = onDone;
+    try {
+      if (acks < -1 || acks > 1) {
+        throw new KafkaError("INVALID_REQUIRED_ACKS", `acks is ${acks}, and not 0, 1 or all`);
+      }
+      if (omittedBytes !== undefined) {
+        mustFit(omittedBytes, call.parts);
+        call.onSent(call.appends().postpone(partitionOf(this.#topic, this.index)));
+        throw new UnavailableError("the request has no room for this batch: send it again");
+      }
+      const batch = records ?? new Uint8Array(0);
+      checkBatch(batch, call.parts);
+      const appends = call.appends(), partition = partitionOf(this.#topic, this.index);
+      // Now, since the partition is in no cache any more when its answer comes.
+      this.logStartOffset = appends.startOffset(partition);
+      appends.begin(partition, batch, this, write);
+    } catch (error) {
+      this.reject(error);
+    }
+  }
+
+  resolve(baseOffset: number, appendMs = -1): void {
+    this.baseOffset = baseOffset;
+    this.logAppendTimeMs = appendMs;
+    this.#onDone();
+  }
+
+  reject(error: unknown): void {
+    this.logStartOffset = -1;
+    Object.assign(this, refusal(this.index, errorFor(error, this.#shared.call.version)));
+    this.#onDone();
   }
 }
 
@@ -178,33 +237,6 @@ export function refusal(index: number, error: unknown): PartitionResult {
     { batchIndex, batchIndexErrorMessage: fields.errorMessage }
   ));
   return { index, ...fields, baseOffset: -1, recordErrors };
-}
-
-function append(
-  topic: string,
-  { index, omittedBytes, records }: PartitionData,
-  { request, call }: { request: ProduceRequest; call: Call },
-): Promise<{ baseOffset: number; logAppendTimeMs: number }> {
-  if (![-1, 0, 1].includes(request.acks)) {
-    throw new KafkaError("INVALID_REQUIRED_ACKS", `acks is ${request.acks}, and not 0, 1 or all`);
-  }
-  if (omittedBytes !== undefined) {
-    mustFit(omittedBytes, call.parts);
-    call.onSent(call.appends().postpone(partitionOf(topic, index)));
-    throw new UnavailableError("the request has no room for this batch: send it again");
-  }
-  const batch = records ?? new Uint8Array(0);
-  checkBatch(batch, call.parts);
-  const { transactionalId } = request;
-  const write = transactionalId === null
-    ? undefined
-    : { transactionalId, mayAdd: call.version >= ADDS_SINCE };
-  const [appends, partition] = [call.appends(), partitionOf(topic, index)];
-  return new Promise((done, reject) => {
-    const resolve = (baseOffset: number, logAppendTimeMs = -1) =>
-      done({ baseOffset, logAppendTimeMs });
-    appends.begin(partition, batch, { resolve, reject }, write);
-  });
 }
 
 /** Refuses a batch that is damaged or too long. */
