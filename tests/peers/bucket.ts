@@ -1,6 +1,6 @@
 /**
- * `deno run -A tests/peers/bucket.ts latency|highest|backlog|requests [--seconds N] [--mbps N] [--kib N]`: what `--bucket` costs, with
- * three nodes. The bucket is `s3_sink.ts`, over plain HTTP.
+ * `deno run -A tests/peers/bucket.ts latency|highest|backlog|requests [--seconds N] [--mbps N] [--kib N]`: what `--bucket` costs.
+ * The bucket is `s3_sink.ts`, over plain HTTP.
  *
  * | | measures |
  * | - | ------ |
@@ -43,6 +43,8 @@ const { positionals: [what = "latency"], values } = parseArgs({
     other: { type: "string" },
     /** The size of a message. Each is a request, like a batch of Kafka's producers. Java's have 16 KiB by default. */
     kib: { type: "string", default: "16" },
+    /** For `latency` and `highest`. Three nodes keep two cores nearly busy, and one has a core to spare. */
+    nodes: { type: "string", default: "3" },
     mbps: { type: "string", default: "50" },
     /** `WALRUS_BUCKET_SECONDS`. A short load needs short rounds. */
     every: { type: "string", default: "60" },
@@ -179,7 +181,8 @@ async function withContenders(
   };
   await withSink((endpoint) => {
     const bucket = name === "without" ? {} : bucketAt(endpoint, every);
-    const options = name === "other" ? { script: resolve(values.other!, "main.ts") } : {};
+    const other = name === "other" ? { script: resolve(values.other!, "main.ts") } : {};
+    const options = { ...other, nodes: Number(values.nodes) };
     return withCluster({ ...programs.environment, ...bucket }, use, options);
   }, programs);
 }
