@@ -317,7 +317,8 @@ function endAt(planned: Omit<PlannedPartition, "nextSegment">, end: Answer): voi
   const { info, info: { segments } } = planned;
   segments.length = segments.findIndex(({ number }) => number === end.segment) + 1;
   const last = segments.at(-1)!;
-  if (!last.mayHaveLost) last.isCutByRestore = true;
+  // A silent partition lacks messages from before the moment, too.
+  if (!last.mayHaveLost && planned.status === "whole") last.isCutByRestore = true;
   Object.assign(last, { count: end.offset, length: end.position, mayHaveLost: true });
   planned.endOffset = last.baseOffset + end.offset;
   info.aborted = info.aborted.filter(({ segment }) => segment < end.segment);

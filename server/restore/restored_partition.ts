@@ -117,6 +117,8 @@ export class RestoredPartition {
         this.#makeHole(wanted.segment);
       }
     }
+    // Holes at the beginning are dropped, so the last segment must tell of the loss.
+    if (this.holes.length > 0) { for (const segment of segments) delete segment.isCutByRestore; }
     const isEmpty = (segment: SegmentInfo) => segment.length === 0 || isHole(segment);
     while (segments.length > 0 && isEmpty(segments[0]!)) segments.shift();
   }

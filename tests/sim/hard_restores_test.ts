@@ -7,6 +7,7 @@
 import assert from "node:assert/strict";
 import type { Broker, ClusterBroker } from "../../server/broker/mod.ts";
 import { messagesOf } from "../../server/messages/mod.ts";
+import { isLossy } from "../../server/metadata/mod.ts";
 import {
   Backup,
   leavingInBucket,
@@ -61,6 +62,9 @@ async function backedUp(seed: string, settings = "", nodes = 1, more: Partial<Sh
       assert.ok(await start(), first.refusal);
       return holes.map(({ endOffset, firstOffset }) => [firstOffset, endOffset]);
     },
+    /** Whether the partition raises the alert of lost messages. */
+    hasLoss: (name: string) =>
+      first.node!.inspect().metadata.partitions.get(name)!.segments.some(isLossy),
     keysFrom: (offset: number, topic = "t") => call((broker) => keysFrom(broker, topic, offset)),
   };
 }
@@ -151,6 +155,17 @@ Deno.test("What a backup lacks is a hole, except at the beginning, and the next 
     for (const name of bucket.names(old)) bucket.objects.delete(name);
     assert.deepEqual(await bringBack(), [[8, 12]]);
   }
+  finish();
+});
+
+Deno.test("A backup that lacks only the beginning of a partition raises the alert, too", async () => {
+  const { bringBack, bucket, finish, hasLoss, loseAll, nextMoment, put } = await backedUp("first");
+  await put(12);
+  await nextMoment();
+  loseAll();
+  const isLost = (name: string) => /\/tail\/|\/segments\/t~1\/0\/0+1-/.test(name);
+  for (const name of bucket.names().filter(isLost)) bucket.objects.delete(name);
+  assert.deepEqual([await bringBack(), hasLoss("t")], [[[0, 4]], true]);
   finish();
 });
 
@@ -315,6 +330,7 @@ Deno.test("A moment that lacks a partition is restored only on request, and no c
   await start();
   assert.equal((await call((broker) => broker.offsets(name))).next, 1);
   assert.equal((await call((broker) => broker.cursorsOf(name))).get("billing"), 1);
+  assert.deepEqual([cluster.hasLoss(name), cluster.hasLoss("t")], [true, false]);
   finish();
 });
 
