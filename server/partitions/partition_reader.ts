@@ -60,6 +60,8 @@ export class PartitionReader implements EntrySource {
   readonly #routes: Routes;
   readonly #partition: string;
   #chunk: Chunk | null = null;
+  /** The most messages to read ahead. It begins anew when some were read in vain: thousands of readers can't all keep theirs. */
+  #aheadMax = Infinity;
 
   constructor(routes: Routes, partition: string) {
     this.#routes = routes;
@@ -69,7 +71,7 @@ export class PartitionReader implements EntrySource {
   async read(offset: number, limits: { count: number; maxBytes: number }): Promise<SourceValues> {
     let chunk = this.#chunk;
     if (chunk?.nextOffset !== offset) {
-      chunk = this.#chunk = await this.#fetch(offset);
+      chunk = this.#chunk = await this.#fetch(offset, Math.max(limits.count, this.#aheadMax));
       this.#routes.readAhead.holds(this, chunk.bytes.length);
     }
     const values = handOut(chunk, limits);
@@ -79,11 +81,13 @@ export class PartitionReader implements EntrySource {
 
   /** Drops what was read ahead. */
   drop(): void {
+    const isInVain = (this.#chunk?.left ?? 0) > 0;
+    this.#aheadMax = isInVain ? 1 : 2 * this.#aheadMax;
     this.#chunk = null;
     this.#routes.readAhead.holds(this, 0);
   }
 
-  async #fetch(offset: number): Promise<Chunk> {
+  async #fetch(offset: number, count: number): Promise<Chunk> {
     const partition = await this.#routes.mustFindPartition(this.#partition);
     const segment = segmentAt(partition, offset);
     const view = viewOf(this.#routes, partition);
@@ -95,14 +99,14 @@ export class PartitionReader implements EntrySource {
       segment: segment.number,
       generation: segment.generation,
       offset: offset - segment.baseOffset,
-      count: Math.min(ahead, decided),
+      count: Math.min(ahead, decided, count),
       maxBytes: READ_AHEAD_BYTES,
     };
     const entries = await readSegment(this.#routes, segment, request).catch(async (error) => {
       if (await this.#routes.isReplaced(partition, segment)) return null;
       throw error;
     });
-    if (entries === null) return await this.#fetch(offset);
+    if (entries === null) return await this.#fetch(offset, count);
     assert(entries.count > 0, "a read of committed entries brings at least one");
     // The chunk is kept for a while, so it gets memory of its own size.
     const stored = entries.release === undefined ? entries.bytes : entries.bytes.slice();

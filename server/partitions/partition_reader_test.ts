@@ -91,12 +91,13 @@ Deno.test("PartitionReader keeps what it has read ahead until it has returned al
   assert.equal(held.at(-1), 0);
 });
 
-Deno.test("PartitionReader reads ahead in the open segment, as far as it is decided", async () => {
+/** A reader of an open segment with 21 messages, of which 3 are decided. */
+async function readerOfOpenSegment() {
   const store = await open(newDrive());
   const log = store.create("t");
-  for (let value = 0; value < 6; value++) await log.append(batchOf(Uint8Array.of(value)));
+  for (let value = 0; value < 21; value++) await log.append(batchOf(Uint8Array.of(value)));
   const segments = [{ number: 1, baseOffset: 0, count: null, replicas: [1] }];
-  const led = { number: 1, committedEnd: 5, transactions: { undecidedFrom: 3, abortsAt: null } };
+  const led = { number: 1, committedEnd: 20, transactions: { undecidedFrom: 3, abortsAt: null } };
   let reads = 0;
   const reader = new PartitionReader({
     nodeId: 1,
@@ -108,9 +109,29 @@ Deno.test("PartitionReader reads ahead in the open segment, as far as it is deci
   } as unknown as Routes, "t");
   const countAt = async (offset: number, count: number) =>
     (await reader.read(offset, { count, maxBytes: 100 })).count;
-  assert.deepEqual([await countAt(0, 1), await countAt(1, 9), reads], [1, 2, 1]);
+  return { countAt, led, reader, reads: () => reads, store };
+}
+
+Deno.test("PartitionReader reads ahead in the open segment, as far as it is decided", async () => {
+  const { countAt, led, reads, store } = await readerOfOpenSegment();
+  assert.deepEqual([await countAt(0, 1), await countAt(1, 9), reads()], [1, 2, 1]);
   led.transactions.undecidedFrom = 5;
-  assert.deepEqual([await countAt(3, 9), reads], [2, 2]);
+  assert.deepEqual([await countAt(3, 9), reads()], [2, 2]);
+  await store.close();
+});
+
+Deno.test("PartitionReader reads little ahead after it had to drop messages, and then more", async () => {
+  const { countAt, led, reader, reads, store } = await readerOfOpenSegment();
+  led.transactions.undecidedFrom = 20;
+  await countAt(0, 1);
+  reader.drop();
+  const readsAt: number[] = [];
+  for (let offset = 1; offset < 16; offset++) {
+    const before = reads();
+    await countAt(offset, 1);
+    if (reads() > before) readsAt.push(offset);
+  }
+  assert.deepEqual(readsAt, [1, 2, 4, 8]);
   await store.close();
 });
 
