@@ -92,7 +92,8 @@ HARDWARE static uint32_t crc_hardware(uint32_t crc, const uint8_t *at, size_t le
 }
 #endif
 
-#if defined(__x86_64__)
+/* Older compilers don't know the instruction. */
+#if defined(__x86_64__) && (__GNUC__ >= 8 || __clang_major__ >= 8)
 /*
  * Long inputs are folded, where the processor multiplies four pairs of polynomials at once. A block that is multiplied by
  * x^(its distance to the next one) and added to that leaves the remainder as it is. So in the end only one block is left.

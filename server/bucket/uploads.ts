@@ -254,7 +254,7 @@ export class Uploads {
     return failures.length === 0;
   }
 
-  /** The object is what one replica has. Before the replicas go for its sake, `tiers.ts` compares it with two. */
+  /** The object is what one replica has. Before the replicas go for its sake, `tiers.ts` compares it with them. */
   async #store(node: number, upload: Upload, pace: UploadJob["pace"]): Promise<void> {
     const { clock, everyMs, metadata } = this.#context;
     const { range, segment } = upload;
