@@ -28,9 +28,6 @@ const GROW_AHEAD_FILES_MIN = 4;
 /** Each cycle moves so many times what it adds to the journal: of busy logs, and while a checkpoint waits for older records. */
 const MOVED_PER_NEW_BYTE = { busy: 1.5, old: 4 } as const;
 
-/** While a checkpoint is written, records move as soon as they take so much of their bound. */
-const LATE_SHARE = 3 / 4;
-
 /** Checkpoints may be about this part of all written bytes. */
 const JOURNAL_BYTES_PER_CHECKPOINT_BYTE = 64;
 
@@ -80,6 +77,8 @@ export class CheckpointManager {
   /** These two are from when the last checkpoint began. */
   #frameBytes = 0;
   #journalBytes = 0;
+  /** Journal bytes when records were last marked as old. */
+  #markedBytes = 0;
   /** Journal bytes before the last cycle. */
   #seenJournalBytes = 0;
   #background: Promise<void> = Promise.resolve();
@@ -125,10 +124,9 @@ export class CheckpointManager {
     }
     if (this.#begun === null || this.#begun.isWriting) {
       if (!this.#isMovingBusy) return;
-      // The next checkpoint waits for this one. If its sync takes long, the journal's records would fill the memory.
-      const isLate = this.#begun !== null &&
-        this.commit.journaled.bytes > LATE_SHARE * this.#store.limits.checkpointEveryJournalBytes;
-      if (isLate) this.commit.moveSomeToExtents(this.#moveBytes("busy", newBytes));
+      if (this.#begun !== null) this.#maybeMarkOld();
+      const isLate = this.#begun !== null && this.commit.journaled.hasOld;
+      if (isLate) this.commit.moveSomeToExtents(this.#moveBytes("old", newBytes));
       else this.commit.moveBusyLogs(this.#moveBytes("busy", newBytes));
       return;
     }
@@ -140,6 +138,17 @@ export class CheckpointManager {
     } else {
       this.commit.moveSomeToExtents(this.#moveBytes("old", newBytes));
     }
+  }
+
+  /**
+   * The next checkpoint waits for the one that is written. If its sync takes long, the journal's records would fill the memory.
+   * So they move as if the next one had begun: all of them, since each buffer has records of all logs.
+   */
+  #maybeMarkOld(): void {
+    const { journalBytes, journaled } = this.commit;
+    if (journalBytes - this.#markedBytes <= this.#store.limits.checkpointEveryJournalBytes) return;
+    this.#markedBytes = journalBytes;
+    journaled.markOld();
   }
 
   #isDue(): boolean {
@@ -395,7 +404,7 @@ export class CheckpointManager {
     const tail = journal.log.tail ?? null;
     this.#begun = { journal: this.#journalImage(), tail, isWriting: false };
     this.#store.mark.set(describe().nextLogId);
-    this.commit.journaled.beginCheckpoint();
+    this.commit.journaled.markOld();
     this.#isMovingBusy = true;
     this.#noteCheckpoint();
   }
@@ -451,7 +460,7 @@ export class CheckpointManager {
 
   #noteCheckpoint(): void {
     this.#frameBytes = this.commit.frameBytes;
-    this.#journalBytes = this.commit.journalBytes;
+    this.#journalBytes = this.#markedBytes = this.commit.journalBytes;
   }
 
   /** Replay begins in the last extent. The others are listed so that the next process does not reuse them yet. */

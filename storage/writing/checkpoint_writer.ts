@@ -8,6 +8,9 @@ import { ByteWriter } from "../../world/mod.ts";
 import { CHECKPOINT_NAMES, encodeInSteps, type LazyStoreImage } from "../layout/mod.ts";
 import type { StoreParts } from "./store_parts.ts";
 
+/** Beyond this, a new buffer has room for the last checkpoint and half as much again. */
+const BUFFER_BYTES_MIN = 64 * 1024;
+
 /** A store's state, as far as others know it. */
 export type CheckpointContent = Omit<LazyStoreImage, "sequence">;
 
@@ -87,7 +90,8 @@ export class CheckpointWriter {
   async #replaceOlder(image: CheckpointContent, pauses: CheckpointPauses | null): Promise<void> {
     const sequence = this.#sequence + 1;
     const { disk, key: { crc }, limits: { checkpointLogsPerStep: logsPerStep } } = this.#store;
-    const out = this.#buffer?.deref() ?? new ByteWriter(64 * 1024);
+    const out = this.#buffer?.deref() ??
+      new ByteWriter(this.#lastBytes + (this.#lastBytes >>> 1) + BUFFER_BYTES_MIN);
     this.#buffer = new WeakRef(out);
     const steps = encodeInSteps({ ...image, sequence }, { crc, logsPerStep, out });
     let step = steps.next();

@@ -118,8 +118,8 @@ export class JournaledRecords {
   readonly #prefetched = new Int32Array(PREFETCHED_LOGS);
   readonly #logs = new Set<LogState>();
   readonly #busyLogs = new Set<LogState>();
-  /** Number of checkpoints that have begun. */
-  #checkpoints = 0;
+  /** Number of calls of {@link markOld}. */
+  #marks = 0;
 
   constructor({ limits, pool }: { limits: StorageLimits; pool: ChunkPool }) {
     this.#limits = limits;
@@ -182,13 +182,13 @@ export class JournaledRecords {
     }
   }
 
-  /** A checkpoint begins: from now on {@link hasOld} tells whether records from before are left to move. */
-  beginCheckpoint(): void {
-    this.#checkpoints++;
+  /** From now on {@link hasOld} tells whether records from before are left to move: a checkpoint begins, or would. */
+  markOld(): void {
+    this.#marks++;
   }
   /** ⛔ Logs are in the order of their oldest records, so the first one decides. */
   get hasOld(): boolean {
-    for (const log of this.#logs) return log.journaledSince < this.#checkpoints;
+    for (const log of this.#logs) return log.journaledSince < this.#marks;
     return false;
   }
 
@@ -249,7 +249,7 @@ export class JournaledRecords {
     const { numbers } = this.#blocks[frame >>> ROW_BITS]!;
     const row = (frame & ROW_MASK) * FIELDS;
     if (log.lastJournaled === NO_FRAME) {
-      log.journaledSince = this.#checkpoints;
+      log.journaledSince = this.#marks;
       this.#logs.add(log);
     }
     numbers[row + PREVIOUS] = log.lastJournaled;

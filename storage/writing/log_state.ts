@@ -66,7 +66,7 @@ export class LogState {
   #laidOut: Readonly<LogPoint> | null = null;
   /** The end of what is written to the log's extents. */
   readonly extentsWritten: LogPoint;
-  /** The number of checkpoints that had begun when the first journaled frame was written. */
+  /** How often records had been marked as old when the first journaled frame was written. */
   journaledSince = 0;
   extents: Extent[];
   damaged: readonly DamageImage[];

@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
 import { setImmediate } from "node:timers";
 import type { Disk } from "../../world/mod.ts";
-import { batchOf, type LogStore } from "../mod.ts";
+import { batchOf, type Log, type LogStore } from "../mod.ts";
+import type { LogState } from "./log_state.ts";
 import { newDrive, open, payloadsOf, withMethods } from "../../tests/helpers/storage/mod.ts";
 import { TINY_LIMITS } from "../../tests/helpers/storage/tiny_limits.ts";
 
@@ -89,3 +90,24 @@ for (const { mode, which, limits } of CASES) {
     }
   });
 }
+
+Deno.test("LogStore goes on moving records while the sync of a checkpoint hangs", async () => {
+  const { promise: over, resolve: release } = Promise.withResolvers<void>();
+  const wrap = (disk: Disk) =>
+    withMethods(disk, { sync: (files) => over.then(() => disk.sync(files)) });
+  // No log is ever busy, or has enough for a write of its own.
+  const never = { busyLogBytesMin: Infinity, extentWriteBytesMin: Infinity };
+  const limits = { ...LIMITS, ...never, cycleMoveBytesMax: 4096 };
+  const store = await open(newDrive(), { limits, wrap });
+  const logs = NAMES.map((name) => store.create(name) as unknown as Log & LogState);
+  for (let round = 0; round < 50; round++) {
+    await Promise.all(logs.map((log) => log.append(batchOf(new Uint8Array(100)))));
+    const inMemory = logs.reduce((sum, log) => sum + log.journaledOnlyBytes, 0);
+    assert(
+      inMemory <= 2 * limits.checkpointEveryJournalBytes,
+      `${inMemory} bytes in round ${round}`,
+    );
+  }
+  release();
+  await store.close();
+});
