@@ -303,9 +303,9 @@ export class Appends {
   readonly #earlyBytes: number;
   readonly #buffers: GroupBuffers = new GroupBuffers();
   /** What the next microtask appends. There may be thousands of partitions, so they share it. */
-  #turn: BatchGroup[] = [];
+  #turn: BatchGroup[] = listOf();
   /** Groups with an outcome from this node's segment, which the next microtask passes on. */
-  #decided: BatchGroup[] = [];
+  #decided: BatchGroup[] = listOf();
   /** By partition: the groups that still take batches. */
   readonly #plain: ShortLivedMap<string, BatchGroup> = new ShortLivedMap();
   /** The same for idempotent producers. They may have to wait until it is known what they have sent before. */
@@ -324,7 +324,7 @@ export class Appends {
 
   readonly #appendTurn = (): void => {
     const groups = this.#turn;
-    this.#turn = [];
+    this.#turn = listOf();
     this.#plain.clear();
     this.#sequenced.clear();
     for (const group of groups) {
@@ -396,7 +396,7 @@ export class Appends {
 
   readonly #passAllOn = (): void => {
     const groups = this.#decided;
-    this.#decided = [];
+    this.#decided = listOf();
     for (const group of groups) {
       try {
         if (group.isEarly) group.isHeldBack = true;

@@ -20,6 +20,7 @@ import { type AppendWaiter, RecordBatchBuilder } from "../../storage/mod.ts";
 import {
   ByteReader,
   ByteWriter,
+  listOf,
   MalformedError,
   prefetcher,
   ShortLivedMap,
@@ -62,7 +63,7 @@ const prefetchTaken = prefetcher<TakenValues>(3, (appends, { depth, end, start }
 class OutgoingList implements ValueSink {
   body = new ByteWriter();
   number = 0;
-  appends: ForwardedAppend[] = [];
+  appends: ForwardedAppend[] = listOf();
 
   add(source: Uint8Array, start: number, end: number): void {
     this.body.bytes(source.subarray(start, end));
@@ -137,7 +138,7 @@ export class ForwardedValues {
         this.#sent.delete(number);
         forwarded.end(node);
       });
-    list.appends = [];
+    list.appends = listOf();
     list.body = body.lengthBytes > KEPT_BYTES_MAX ? new ByteWriter() : body.clear();
   }
 
@@ -146,7 +147,7 @@ export class ForwardedValues {
       const reader = new NameReader(body, this.#names);
       const list = new TakenList(this.#routes, { caller, number: reader.u64() });
       // All are read first: after an error, nothing is appended.
-      const appends: TakenValues[] = [];
+      const appends: TakenValues[] = listOf();
       while (reader.remainingBytes > 0) appends.push(new TakenValues(list, body, reader));
       for (const append of appends) append.lane = this.#lanes.get(append.topic, append.index);
       for (let index = 0; index < appends.length; index++) {

@@ -10,7 +10,7 @@
  */
 
 import { type AppendWaiter, RecordBatchBuilder } from "../../storage/mod.ts";
-import { prefetcher } from "../../world/mod.ts";
+import { listOf, prefetcher } from "../../world/mod.ts";
 import type { Values, ValueSink } from "../messages/mod.ts";
 import { appendTo, COPIED_BYTES_MAX, GROUP_BYTES_MAX } from "./appends.ts";
 import { type ForwardedAppend, ForwardedValues } from "./forwarded_values.ts";
@@ -44,10 +44,10 @@ export class ValueGroups {
   readonly #lanes: Lanes;
   readonly #routes: Routes;
   /** What the next microtask appends. There may be thousands of partitions, so they share it. */
-  #turn: ValueAppend[] = [];
-  #turnLanes: Lane[] = [];
+  #turn: ValueAppend[] = listOf();
+  #turnLanes: Lane[] = listOf();
   /** Groups with an answer that the next microtask passes on. */
-  #answered: ValueGroup[] = [];
+  #answered: ValueGroup[] = listOf();
 
   constructor(routes: Routes) {
     this.#routes = routes;
@@ -67,9 +67,9 @@ export class ValueGroups {
   /** Ends the turn. */
   #takeGroups(): ValueGroup[] {
     const appends = this.#turn, lanes = this.#turnLanes;
-    this.#turn = [];
-    this.#turnLanes = [];
-    const groups: ValueGroup[] = [];
+    this.#turn = listOf();
+    this.#turnLanes = listOf();
+    const groups: ValueGroup[] = listOf();
     for (let index = 0; index < appends.length; index++) {
       const append = appends[index]!, lane = lanes[index]!;
       const isLong = append.lengthBytes > COPIED_BYTES_MAX;
@@ -126,7 +126,7 @@ export class ValueGroups {
 
   readonly #passOn = (): void => {
     const groups = this.#answered;
-    this.#answered = [];
+    this.#answered = listOf();
     const { hasUnavailable } = this.#routes;
     for (const group of groups) {
       const { outcome } = group;
@@ -166,7 +166,7 @@ class ValueGroup implements ForwardedAppend {
   }
 
   add(append: ValueAppend): void {
-    (this.#others ??= []).push(append);
+    (this.#others ??= listOf()).push(append);
     this.count += append.count;
     this.lengthBytes += append.lengthBytes;
   }

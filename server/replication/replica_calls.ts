@@ -24,6 +24,7 @@ import {
   ByteWriter,
   type Clock,
   type Field,
+  listOf,
   MalformedError,
   mapped,
   orNull,
@@ -254,7 +255,7 @@ export function replicaHandlers(
  */
 async function takeAll(replicas: Replicas, from: number, reader: NameReader): Promise<Uint8Array> {
   const call = new TakenCall(replicas);
-  const messages: TakenMessage[] = [];
+  const messages: TakenMessage[] = listOf();
   while (reader.remainingBytes > 0) messages.push(new TakenMessage(call, reader));
   for (let index = 0; index < messages.length; index++) {
     prefetchTaken(messages, index);
@@ -267,7 +268,7 @@ async function takeAll(replicas: Replicas, from: number, reader: NameReader): Pr
 
 /** The answers to the messages of one call. */
 class TakenCall {
-  readonly answers: (ReplicateAnswer | null)[] = [];
+  readonly answers: (ReplicateAnswer | null)[] = listOf();
   #answered = 0;
   readonly #reply = Promise.withResolvers<Uint8Array>();
 

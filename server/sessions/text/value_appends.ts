@@ -6,6 +6,7 @@
 
 import type { ResponseWriter } from "../../../client/wire/mod.ts";
 import { RECORD_HEADER_BYTES, RecordBatchBuilder } from "../../../storage/mod.ts";
+import { listOf } from "../../../world/mod.ts";
 import type { Broker } from "../../broker/mod.ts";
 import { wireMessage } from "../../common/mod.ts";
 import type { ValueSink } from "../../messages/mod.ts";
@@ -89,7 +90,7 @@ class ValueRequest implements ValueAppend {
 
 /** One per connection. Its calls of {@link finish} don't overlap. */
 export class ValueAppends {
-  #requests: ValueRequest[] = [];
+  #requests: ValueRequest[] = listOf();
   #bytes = 0;
   /** Appends without an answer, and what is called after the last one. */
   #waiting = 0;
@@ -122,7 +123,7 @@ export class ValueAppends {
     const answered = Promise.withResolvers<void>();
     this.#onAnswered = answered.resolve;
     this.#waiting = joinByPartition(requests);
-    this.#requests = [];
+    this.#requests = listOf();
     this.#bytes = 0;
     for (const request of requests) {
       if (request.first !== request || appender.appendNow(request.topic, request)) continue;

@@ -94,14 +94,14 @@ export const produce = api(PRODUCE, (request, call) => {
     ? undefined
     : { transactionalId, mayAdd: call.version >= ADDS_SINCE };
   const shared = { acks, call, write };
-  const responses = topicData.map(({ name, partitionData }) => ({
-    name,
-    partitionResponses: partitionData.map((data) => new ProducedPartition(name, data, shared)),
-  }));
-  const all = responses.length === 1
-    ? responses[0]!.partitionResponses
-    : responses.flatMap(({ partitionResponses }) => partitionResponses);
+  // Neither the request nor a literal holds the partitions while they wait: see `world/short_lived.ts`.
+  const names = topicData.map(({ name }) => name);
+  const topics = topicData.map(({ name, partitionData }) =>
+    partitionData.map((data) => new ProducedPartition(name, data, shared))
+  );
+  const all = topics.length === 1 ? topics[0]! : topics.flat();
   return appendAll(all, call).then(() => {
+    const responses = topics.map((each, at) => ({ name: names[at]!, partitionResponses: each }));
     if (acks !== 0) return { responses };
     const failed = all.find(({ errorCode }) => errorCode !== ERROR_CODES.NONE);
     if (failed !== undefined) throw unansweredError(failed);
