@@ -37,6 +37,7 @@ import {
   writeOwnerToken,
 } from "./common/mod.ts";
 import { logCrashes } from "./crash_log.ts";
+import { watchOldGarbage } from "./old_garbage.ts";
 import { hideFromOthers, prepareDataDirectory, volumeOf } from "./data_directory.ts";
 import { firstSteps } from "./first_steps.ts";
 import { type ProcessSignals, StopRequest } from "./process_signals.ts";
@@ -74,6 +75,7 @@ export async function serve(
   const log = openLog(plan);
   const { logger } = log;
   logCrashes(logger);
+  watchOldGarbage();
   signals.stop.addEventListener("abort", () => {
     const signal = signals.stop.reason.message;
     logger.log("info", `Stopping (${signal}). A second signal stops the node at once`);
