@@ -74,11 +74,11 @@ export class CheckpointManager {
    */
   readonly #heldExtents: Extent[] = [];
   #begun: BegunCheckpoint | null = null;
-  /** These two are from when the last checkpoint began. */
+  /** These two are from when the last checkpoint began, the second also from when one was left out. */
   #frameBytes = 0;
   #journalBytes = 0;
-  /** Journal bytes when records were last marked as old. */
-  #markedBytes = 0;
+  /** Old records move without a checkpoint: see {@link #noteLate}. */
+  #isLate = false;
   /** Journal bytes before the last cycle. */
   #seenJournalBytes = 0;
   #background: Promise<void> = Promise.resolve();
@@ -124,9 +124,8 @@ export class CheckpointManager {
     }
     if (this.#begun === null || this.#begun.isWriting) {
       if (!this.#isMovingBusy) return;
-      if (this.#begun !== null) this.#maybeMarkOld();
-      const isLate = this.#begun !== null && this.commit.journaled.hasOld;
-      if (isLate) this.commit.moveSomeToExtents(this.#moveBytes("old", newBytes));
+      this.#noteLate();
+      if (this.#isLate) this.commit.moveSomeToExtents(this.#moveBytes("old", newBytes));
       else this.commit.moveBusyLogs(this.#moveBytes("busy", newBytes));
       return;
     }
@@ -142,13 +141,17 @@ export class CheckpointManager {
 
   /**
    * The next checkpoint waits for the one that is written. If its sync takes long, the journal's records would fill the memory.
-   * So they move as if the next one had begun: all of them, since each buffer has records of all logs.
+   * So they move as if the next one had begun: all of them, since each buffer has records of all logs. That one is left out.
    */
-  #maybeMarkOld(): void {
+  #noteLate(): void {
     const { journalBytes, journaled } = this.commit;
-    if (journalBytes - this.#markedBytes <= this.#store.limits.checkpointEveryJournalBytes) return;
-    this.#markedBytes = journalBytes;
-    journaled.markOld();
+    const bytesMax = this.#store.limits.checkpointEveryJournalBytes;
+    if (this.#begun !== null && journalBytes - this.#journalBytes > bytesMax) {
+      this.#journalBytes = journalBytes;
+      journaled.markOld();
+      this.#isLate = true;
+    }
+    this.#isLate &&= journaled.hasOld;
   }
 
   #isDue(): boolean {
@@ -460,7 +463,7 @@ export class CheckpointManager {
 
   #noteCheckpoint(): void {
     this.#frameBytes = this.commit.frameBytes;
-    this.#journalBytes = this.#markedBytes = this.commit.journalBytes;
+    this.#journalBytes = this.commit.journalBytes;
   }
 
   /** Replay begins in the last extent. The others are listed so that the next process does not reuse them yet. */
