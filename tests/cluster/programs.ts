@@ -15,7 +15,6 @@ export const KAFKA_JARS = `${INSTALLED}/kafka/libs/*`;
 
 /** A client in a process of its own. */
 export interface Program {
-  readonly pid: number;
   /** Resolves when it has ended, and all its lines are read. */
   readonly ended: Promise<unknown>;
   /** Resolves when it has ended. */
@@ -37,7 +36,7 @@ export function clientSource(name: string): string {
 export function startProgram(
   [command, ...args]: readonly string[],
   onLine: (words: string[]) => void,
-): Program {
+): Program & { readonly pid: number } {
   const child = new Deno.Command(command!, { args, stdout: "piped" }).spawn();
   const reading = (async () => {
     const decoder = new TextDecoder();
