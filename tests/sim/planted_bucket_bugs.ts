@@ -136,7 +136,7 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "    await this.#confirm();\n    const snapshot =",
     to: "    const snapshot =",
   }),
-  unknownCommitStays: bug("M3: no commit that the topic of cursors doesn't know", "M1 and M3", {
+  unknownCommitStays: bug("M3: no commit that the topic of cursors doesn't know", "M3: a commit", {
     file: PLAN,
     from: "  await cutUnknownCommits(partitions, { coordinator, records });",
     to: "",

@@ -17,6 +17,7 @@ import { errorCodeOf, type NodeConfig } from "../../../server/common/mod.ts";
 import { CURSORS_TOPIC, cursorsSettingsOf } from "../../../server/cursors/mod.ts";
 import { NOBODY } from "../../../server/groups/mod.ts";
 import { type Message, MessageReader } from "../../../server/messages/mod.ts";
+import { partitionName } from "../../../server/metadata/mod.ts";
 import { parseQueueSettings } from "../../../server/queues/mod.ts";
 import type { Producer } from "../../../server/transactions/mod.ts";
 import { sleep } from "../../../world/mod.ts";
@@ -50,7 +51,7 @@ const LEASE_MS = 36_000_000;
 /** How the topics are made. */
 export interface Topics {
   readonly hasLocalRetention: boolean;
-  /** The node that leads each topic's partitions, or `all` others. Default: the cluster chooses. */
+  /** The node that leads each partition, or `all` others. Default: the cluster chooses. */
   readonly leaders?: Readonly<Record<string, number>>;
 }
 
@@ -82,9 +83,11 @@ export class Clients {
   async register({ hasLocalRetention, leaders = {} }: Topics): Promise<void> {
     const { broker, shape } = this.#site;
     const register = (name: string, partitions: number, settings: Record<string, string>) => {
-      const leader = leaders[name] ?? leaders["all"];
-      const nodes = leader && [leader, ...[1, 2, 3].filter((node) => node !== leader)];
-      const assigned = nodes ? Array(partitions).fill(nodes) : undefined;
+      const nodesOf = (_: unknown, index: number) => {
+        const leader = leaders[partitionName(name, index)] ?? leaders["all"]!;
+        return [leader, ...[1, 2, 3].filter((node) => node !== leader)];
+      };
+      const assigned = "all" in leaders ? Array.from({ length: partitions }, nodesOf) : undefined;
       return broker.createTopic(name, { partitions, settings, assigned });
     };
     const local = hasLocalRetention ? { local_retention_bytes: "0" } : {};

@@ -313,6 +313,19 @@ test(
   },
 );
 
+test("M3: a commit after step 2 has reached only one of its partitions", {
+  leaders: { all: 2, [CURSORS_TOPIC]: 1, [OUTPUTS]: 1 },
+}, async (site) => {
+  await site.order(1);
+  await site.slowRound(async (step) => {
+    if (step !== 3) return;
+    site.onMessage = (method) => method !== "endTransactions";
+    assert.ok(await site.clients.copy(JOBS[0], site.own));
+    await sleep(site.clock, 100);
+  });
+  await site.restore();
+});
+
 test("M3: what is open is ended as the coordinator has decided", {
   leaders: { all: 2, [CURSORS_TOPIC]: 1 },
 }, async (site) => {
