@@ -162,10 +162,10 @@ export class DataObjectWriter {
   end(): Uint8Array {
     const writer = new ByteWriter();
     if (!this.#isSegment) writer.u32(this.#pieceCount).raw(this.#pieces.view);
-    else {SEGMENT_INDEX.write(writer, {
-        digest: digestOfBlocks(this.#blocks),
-        blocks: this.#blocks,
-      });}
+    else {
+      const blocks = this.#blocks;
+      SEGMENT_INDEX.write(writer, { digest: digestOfBlocks(blocks), blocks });
+    }
     const index = writer.view;
     return writer.u32(index.length).u32(this.#crc32c(index, 0, index.length, 0)).view;
   }
