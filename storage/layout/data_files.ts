@@ -9,7 +9,7 @@ import type { ByteRange } from "./extent.ts";
 import { decodeFileFooter, encodeFileFooter, FILE_FOOTER_BYTES } from "./file_footer.ts";
 import { FreeSpace } from "./free_space.ts";
 import { isLostSector } from "./lost_sector.ts";
-import { alignExtent, type StorageLimits } from "./limits.ts";
+import { alignExtent, EXTENT_SHRINK_MAX, type StorageLimits } from "./limits.ts";
 
 const NAME_PREFIX = "data-";
 const NUMBER_DIGITS = 8;
@@ -44,11 +44,17 @@ export class DataFile {
   /** As far as this process knows, bytes from here on were never written: see `zeroAheadBytes`. */
   writtenBytes = 0;
 
-  constructor(number: number, disk: DiskFile | null, identity: DataFile["identity"] = null) {
+  /** @param longBytesMin The shortest free range that every log can use. */
+  constructor(
+    number: number,
+    disk: DiskFile | null,
+    identity: DataFile["identity"] = null,
+    longBytesMin = 0,
+  ) {
     this.number = number;
     this.disk = disk;
     this.identity = identity;
-    this.free = new FreeSpace(this.sizeBytes);
+    this.free = new FreeSpace(this.sizeBytes, longBytesMin);
   }
 
   get name(): string {
@@ -97,7 +103,7 @@ export class DataFiles {
     for (let from = 0; from < ascending.length; from += OPENED_AT_ONCE) {
       const opening = ascending.slice(from, from + OPENED_AT_ONCE).map(async (number) => {
         const file = await disk.open(dataFileName(number), { create: false });
-        return new DataFile(number, file, await readIdentity(disk, file));
+        return files.#newFile(number, file, await readIdentity(disk, file));
       });
       const opened = await Promise.allSettled(opening);
       for (const result of opened) if (result.status === "fulfilled") files.#add(result.value);
@@ -213,14 +219,14 @@ export class DataFiles {
       await this.#changeable.remove(dataFileName(number)).catch(() => {});
       throw error;
     }
-    this.#add(new DataFile(number, disk, { number, storeId: this.#storeId }));
+    this.#add(this.#newFile(number, disk, { number, storeId: this.#storeId }));
   }
 
   /** Removes the files without extents from the list, but keeps one if space for the next extent is short. */
   takeUnused(): DataFile[] {
     const unused = [...this.#byNumber.values()].filter((file) => file.isUnused);
     const isSpare = unused.length === this.#byNumber.size ||
-      this.freeBytes - unused.reduce((sum, file) => sum + file.sizeBytes, 0) <
+      this.#longBytes - unused.reduce((sum, file) => sum + file.sizeBytes, 0) <
         this.#limits.extentBytesMax;
     if (isSpare) unused.pop();
     for (const file of unused) this.#drop(file);
@@ -280,17 +286,30 @@ export class DataFiles {
     }
   }
 
-  /** Whether so many bytes are free. Mostly the newest two files tell, and there may be hundreds. */
-  hasFree(bytes: number): boolean {
-    const freeIn = (back: number) =>
-      this.#byNumber.get(this.#nextNumber - back)?.free.freeBytes ?? 0;
-    return freeIn(1) + freeIn(2) >= bytes || this.freeBytes >= bytes;
+  /**
+   * Whether any log finds so many bytes. Short gaps don't count: each file ends with one, and large logs can't use them. Mostly
+   * the newest two files tell, and there may be hundreds.
+   */
+  hasRoomFor(bytes: number): boolean {
+    const roomIn = (back: number) =>
+      this.#byNumber.get(this.#nextNumber - back)?.free.longBytes ?? 0;
+    return roomIn(1) + roomIn(2) >= bytes || this.#longBytes >= bytes;
+  }
+
+  get #longBytes(): number {
+    let bytes = 0;
+    for (const file of this.#byNumber.values()) bytes += file.free.longBytes;
+    return bytes;
   }
 
   get freeBytes(): number {
     let bytes = 0;
     for (const file of this.#byNumber.values()) bytes += file.free.freeBytes;
     return bytes;
+  }
+
+  #newFile(number: number, disk: DiskFile, identity: DataFile["identity"]): DataFile {
+    return new DataFile(number, disk, identity, this.#limits.extentBytesMax / EXTENT_SHRINK_MAX);
   }
 
   #drop(file: DataFile): void {

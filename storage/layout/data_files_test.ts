@@ -2,7 +2,9 @@ import assert from "node:assert/strict";
 import { SeededRandom, SimClock, SimDrive } from "../../tests/sim/world/mod.ts";
 import { openLogStore } from "../open_log_store.ts";
 import { batchOf } from "../common/mod.ts";
+import { newDrive } from "../../tests/helpers/storage/mod.ts";
 import { TINY_LIMITS } from "../../tests/helpers/storage/tiny_limits.ts";
+import { DataFiles } from "./data_files.ts";
 
 const KIB = 1024;
 const RECORD = batchOf(new Uint8Array(3 * KIB));
@@ -25,4 +27,19 @@ Deno.test("DataFiles.grow() leaves room for the checkpoints on a nearly full dis
   store = await open();
   await append();
   await clock.settle(store.close());
+});
+
+Deno.test("DataFiles doesn't take the short gaps of many files for room", async () => {
+  const [extentBytes, fileBytes] = [128 * KIB, 140 * KIB];
+  const sizes = { fileBytesMin: fileBytes, fileBytesMax: fileBytes, extentBytesMax: extentBytes };
+  const disk = newDrive().mount();
+  const files = await DataFiles.open(disk, { ...TINY_LIMITS, ...sizes });
+  await files.allowChanges(disk, "00000000-0000-4000-8000-000000000000");
+  for (let index = 0; index < 20; index++) await files.takeOrGrow(extentBytes);
+  assert(files.freeBytes > extentBytes);
+  assert(!files.hasRoomFor(extentBytes));
+
+  await files.grow(extentBytes);
+  assert(files.hasRoomFor(extentBytes));
+  assert.deepEqual(files.takeUnused(), [], "the only file with room stays");
 });

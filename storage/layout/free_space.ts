@@ -10,16 +10,25 @@ import { assert } from "../../world/mod.ts";
 export class FreeSpace {
   readonly #starts: number[] = [];
   readonly #ends: number[] = [];
+  readonly #longBytesMin: number;
   #freeBytes = 0;
+  #longBytes = 0;
   /** No range is longer. After a take it may be too high. Avoids searches that can't succeed. */
   #longestAtMost = 0;
 
-  constructor(sizeBytes: number) {
+  /** @param longBytesMin A range is long from this length on. */
+  constructor(sizeBytes: number, longBytesMin = 0) {
+    this.#longBytesMin = longBytesMin;
     if (sizeBytes > 0) this.give(0, sizeBytes);
   }
 
   get freeBytes(): number {
     return this.#freeBytes;
+  }
+
+  /** The part of {@link freeBytes} that is in long ranges. */
+  get longBytes(): number {
+    return this.#longBytes;
   }
 
   /** Takes the first `length` free bytes in a row and returns their start; -1 if there are none. */
@@ -58,6 +67,8 @@ export class FreeSpace {
     while (index < this.#starts.length && this.#starts[index]! < end) {
       const [from, to] = [this.#starts[index]!, this.#ends[index]!];
       this.#freeBytes -= Math.min(to, end) - Math.max(from, start);
+      this.#longBytes += this.#ifLong(start - from) + this.#ifLong(to - end) -
+        this.#ifLong(to - from);
       const rest: [number, number][] = [];
       if (from < start) rest.push([from, start]);
       if (end < to) rest.push([end, to]);
@@ -84,7 +95,13 @@ export class FreeSpace {
     this.#starts.splice(at, replaced, from);
     this.#ends.splice(at, replaced, to);
     this.#freeBytes += end - start;
+    this.#longBytes += this.#ifLong(to - from) - this.#ifLong(start - from) -
+      this.#ifLong(to - end);
     this.#longestAtMost = Math.max(this.#longestAtMost, to - from);
+  }
+
+  #ifLong(length: number): number {
+    return length >= this.#longBytesMin ? length : 0;
   }
 
   /** Index of the first range that ends after `place`. */

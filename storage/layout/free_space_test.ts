@@ -3,6 +3,7 @@ import fc from "fast-check";
 import { FreeSpace } from "./free_space.ts";
 
 const SIZE = 64;
+const LONG = 5;
 
 Deno.test("FreeSpace never gives a byte to two owners, compared with a list of flags", () => {
   const operations = fc.array(
@@ -12,7 +13,7 @@ Deno.test("FreeSpace never gives a byte to two owners, compared with a list of f
     },
   );
   fc.assert(fc.property(operations, (list) => {
-    const space = new FreeSpace(SIZE);
+    const space = new FreeSpace(SIZE, LONG);
     const isFree = new Array<boolean>(SIZE).fill(true);
     const owned: [number, number][] = [];
     for (const [what, place, length] of list) {
@@ -38,6 +39,8 @@ Deno.test("FreeSpace never gives a byte to two owners, compared with a list of f
         isFree.fill(false, place, end);
       }
       assert.equal(space.freeBytes, isFree.filter(Boolean).length);
+      const ranges = isFree.map(Number).join("").split("0");
+      assert.equal(space.longBytes, ranges.filter(({ length }) => length >= LONG).join("").length);
     }
   }));
 });

@@ -121,6 +121,9 @@ export const DEFAULT_LIMITS: StorageLimits = {
 /** Extents start and end on multiples of this. */
 export const EXTENT_ALIGN_BYTES = 4 * KIB;
 
+/** An extent may be smaller than wanted by this factor. Below that a new file is made. */
+export const EXTENT_SHRINK_MAX = 8;
+
 /** {@link DEFAULT_LIMITS} with some replaced. Checks them against each other. */
 export function resolveLimits(given: Partial<StorageLimits> = {}): StorageLimits {
   const limits = { ...DEFAULT_LIMITS, ...given };

@@ -212,7 +212,7 @@ export class CheckpointManager {
   #maybeGrowAhead(): void {
     const { files, limits } = this.#store;
     if (this.#isGrowing || files.totalBytes < GROW_AHEAD_FILES_MIN * limits.fileBytesMin) return;
-    if (files.hasFree(2 * limits.extentBytesMax)) return;
+    if (files.hasRoomFor(2 * limits.extentBytesMax)) return;
     this.#isGrowing = true;
     const growing = files.grow(limits.extentBytesMax).catch(() => {
       // If the disk is full, the append that needs the space reports it.

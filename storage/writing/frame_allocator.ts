@@ -10,6 +10,7 @@ import {
   CATALOG_LOG_ID,
   type CatalogRecord,
   Extent,
+  EXTENT_SHRINK_MAX,
   FRAME_HEADER_BYTES,
   frameBytes,
   FrameHeader,
@@ -22,9 +23,6 @@ import { RECORD_HEADER_BYTES, type RecordCounts } from "../common/mod.ts";
 import type { LogState } from "./log_state.ts";
 import type { Chunk } from "./staging.ts";
 import type { JournalEpoch, StoreParts } from "./store_parts.ts";
-
-/** An extent may be smaller than wanted by this factor. Below that a new file is made. */
-const EXTENT_SHRINK_MAX = 8;
 
 /** Thrown when no data file has room: the log needs an extent of so many bytes. */
 export class ExtentSpaceNeeded {
