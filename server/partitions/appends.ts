@@ -55,6 +55,7 @@ import type { BatchAnswer, BatchesWaiter, OpenSegment } from "../replication/mod
 import { ask } from "../rpc/mod.ts";
 import { BatchChecks } from "./batch_checks.ts";
 import { APPEND, type AppendRequest } from "./messages.ts";
+import { Outcomes } from "./outcomes.ts";
 import { isNotLeading, type Routes } from "./routes.ts";
 import { joinFor } from "./transaction_router.ts";
 
@@ -304,8 +305,11 @@ export class Appends {
   readonly #buffers: GroupBuffers = new GroupBuffers();
   /** What the next microtask appends. There may be thousands of partitions, so they share it. */
   #turn: BatchGroup[] = listOf();
-  /** Groups with an outcome from this node's segment, which the next microtask passes on. */
-  #decided: BatchGroup[] = listOf();
+  /** From this node's segments. That of an early group waits for its turn. */
+  readonly #outcomes: Outcomes<BatchGroup> = new Outcomes((group) => {
+    if (group.isEarly) group.isHeldBack = true;
+    else this.#passOn(group);
+  });
   /** By partition: the groups that still take batches. */
   readonly #plain: ShortLivedMap<string, BatchGroup> = new ShortLivedMap();
   /** The same for idempotent producers. They may have to wait until it is known what they have sent before. */
@@ -389,25 +393,6 @@ export class Appends {
     if (group.isHeldBack) this.#passOn(group);
   }
 
-  /** For its groups. ⛔ They aren't answered at once: the writer that calls is in the middle of its work. */
-  onOutcome(group: BatchGroup): void {
-    if (this.#decided.push(group) === 1) queueMicrotask(this.#passAllOn);
-  }
-
-  readonly #passAllOn = (): void => {
-    const groups = this.#decided;
-    this.#decided = listOf();
-    for (const group of groups) {
-      try {
-        if (group.isEarly) group.isHeldBack = true;
-        else this.#passOn(group);
-      } catch (bug) {
-        // It is reported as one in a promise's callback. The others wait for the same microtask.
-        void Promise.reject(bug);
-      }
-    }
-  };
-
   #passOn(group: BatchGroup): void {
     const { outcome } = group;
     if (outcome === COMMITTED) this.#answer(group, group.answers);
@@ -418,7 +403,8 @@ export class Appends {
   /** Returns an empty group. Fill it, and {@link send} or {@link drop} it. */
   newBatches(partition: string, producer: GroupProducer | null = null): BatchGroup {
     const topic = this.#routes.partitionNow(partition)?.topic;
-    const group = new BatchGroup(this, partition, { producer, records: this.#buffers.take() });
+    const records = this.#buffers.take();
+    const group = new BatchGroup(this.#outcomes, partition, { producer, records });
     const segmentBytes = topic === undefined ? Infinity : segmentBytesOf(topic, Infinity);
     group.bytesMax = Math.min(group.bytesMax, segmentBytes / GROUPS_PER_SEGMENT_MIN);
     return group;
@@ -523,17 +509,17 @@ class BatchGroup implements BatchesWaiter {
   isEarly = false;
   isHeldBack = false;
   #senders: readonly PartitionAppends[] = NO_ITEMS;
-  readonly #appends: Appends;
+  readonly #outcomes: Outcomes<BatchGroup>;
 
   /** `null`: they aren't part of a transaction. */
   readonly producer: GroupProducer | null;
 
   constructor(
-    appends: Appends,
+    outcomes: Outcomes<BatchGroup>,
     partition: string,
     { producer, records }: Pick<BatchGroup, "producer" | "records">,
   ) {
-    this.#appends = appends;
+    this.#outcomes = outcomes;
     this.partition = partition;
     this.records = records;
     this.producer = producer;
@@ -571,18 +557,11 @@ class BatchGroup implements BatchesWaiter {
   }
 
   resolve(): void {
-    this.#end(COMMITTED);
+    this.#outcomes.note(this, COMMITTED);
   }
 
   reject(error: unknown): void {
-    this.#end(error);
-  }
-
-  /** ⛔ Only the first answer counts. */
-  #end(outcome: unknown): void {
-    if (this.outcome !== null) return;
-    this.outcome = outcome;
-    this.#appends.onOutcome(this);
+    this.#outcomes.note(this, error);
   }
 
   /** Tells each one its answer. */

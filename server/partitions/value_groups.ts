@@ -15,6 +15,7 @@ import type { Values, ValueSink } from "../messages/mod.ts";
 import { appendTo, COPIED_BYTES_MAX, GROUP_BYTES_MAX } from "./appends.ts";
 import { type ForwardedAppend, ForwardedValues } from "./forwarded_values.ts";
 import { type Lane, Lanes } from "./lanes.ts";
+import { Outcomes } from "./outcomes.ts";
 import { isNotLeading, type Routes } from "./routes.ts";
 
 /**
@@ -46,8 +47,7 @@ export class ValueGroups {
   /** What the next microtask appends. There may be thousands of partitions, so they share it. */
   #turn: ValueAppend[] = listOf();
   #turnLanes: Lane[] = listOf();
-  /** Groups with an answer that the next microtask passes on. */
-  #answered: ValueGroup[] = listOf();
+  readonly #outcomes: Outcomes<ValueGroup> = new Outcomes((group) => this.#passOn(group));
 
   constructor(routes: Routes) {
     this.#routes = routes;
@@ -79,7 +79,7 @@ export class ValueGroups {
         continue;
       }
       if (!isLong) lane.group = groups.length;
-      groups.push(new ValueGroup(this, lane, append));
+      groups.push(new ValueGroup(this.#outcomes, lane, append));
     }
     return groups;
   }
@@ -119,24 +119,14 @@ export class ValueGroups {
     );
   }
 
-  /** For its groups. ⛔ They aren't answered at once: the writer that calls is in the middle of its work. */
-  onOutcome(group: ValueGroup): void {
-    if (this.#answered.push(group) === 1) queueMicrotask(this.#passOn);
+  #passOn(group: ValueGroup): void {
+    const { outcome } = group;
+    if (typeof outcome === "number") {
+      if (this.#routes.hasUnavailable) this.#routes.succeeded(group.lane.segment);
+      group.answer(outcome);
+    } else if (isNotLeading(outcome)) this.#appendLater(group);
+    else group.refuse(outcome);
   }
-
-  readonly #passOn = (): void => {
-    const groups = this.#answered;
-    this.#answered = listOf();
-    const { hasUnavailable } = this.#routes;
-    for (const group of groups) {
-      const { outcome } = group;
-      if (typeof outcome === "number") {
-        if (hasUnavailable) this.#routes.succeeded(group.lane.segment);
-        group.answer(outcome);
-      } else if (isNotLeading(outcome)) this.#appendLater(group);
-      else group.refuse(outcome);
-    }
-  };
 }
 
 /** The values of one or more clients for a partition. They stay where their clients have them. */
@@ -148,15 +138,15 @@ class ValueGroup implements ForwardedAppend {
   baseOffset = 0;
   /** The answer to its first attempt. */
   outcome: unknown = null;
-  readonly #groups: ValueGroups;
+  readonly #outcomes: Outcomes<ValueGroup>;
   readonly #first: ValueAppend;
   #others: ValueAppend[] | null = null;
 
-  constructor(groups: ValueGroups, lane: Lane, first: ValueAppend) {
+  constructor(outcomes: Outcomes<ValueGroup>, lane: Lane, first: ValueAppend) {
     this.lane = lane;
     this.count = first.count;
     this.lengthBytes = first.lengthBytes;
-    this.#groups = groups;
+    this.#outcomes = outcomes;
     this.#first = first;
   }
 
@@ -178,18 +168,11 @@ class ValueGroup implements ForwardedAppend {
   }
 
   resolve(firstOffset: number): void {
-    this.#end(this.baseOffset + firstOffset);
+    this.#outcomes.note(this, this.baseOffset + firstOffset);
   }
 
   reject(error: unknown): void {
-    this.#end(error);
-  }
-
-  /** ⛔ Only the first answer counts. */
-  #end(outcome: unknown): void {
-    if (this.outcome !== null) return;
-    this.outcome = outcome;
-    this.#groups.onOutcome(this);
+    this.#outcomes.note(this, error);
   }
 
   /** Tells each client where its values begin. One that is answered may have others at once, so it is asked before. */
