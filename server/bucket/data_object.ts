@@ -9,7 +9,7 @@
  * | 1 | flags: 0. The first one is reserved for compression |
  * | 4 + n | the header, JSON: a {@link SegmentHeader}, or `{}` in a tail object |
  * | … | records as `Log.read` returns them (`storage/common/record_batch.ts`), in blocks |
- * | … | the index: a {@link SegmentIndex}, or the {@link Piece}s of a tail object |
+ * | … | the index: the {@link Block}s of a segment, or the {@link Piece}s of a tail object |
  * | 4, 4 | length and CRC-32C of the index |
  *
  * A block ends with the record that takes it to 1 MiB, or with the segment or piece.
@@ -83,7 +83,7 @@ export interface SegmentHeader extends SegmentId {
   readonly timestampMsMax: number;
 }
 
-/** What a segment's object ends with. */
+/** What the index of a segment's object says. */
 export interface SegmentIndex {
   /** That of a whole replica. */
   digest: Digest;
@@ -95,10 +95,7 @@ const BLOCK_FIELDS = {
   ...{ position: u64, offset: u64, count: u64, entryCount: u64, at: u64, lengthBytes: u32 },
   ...{ timestampMsMax: timestamp, checksum: u32 },
 };
-const SEGMENT_INDEX: Field<SegmentIndex> = struct<SegmentIndex>({
-  digest: struct<Digest>({ length: u64, entries: u64, checksum: u32 }),
-  blocks: list(struct<Block>(BLOCK_FIELDS)),
-});
+const BLOCKS: Field<Block[]> = list(struct<Block>(BLOCK_FIELDS));
 const PIECE: Field<Piece> = struct<Piece>({
   ...{ partition: string, bornSegment: u32, segment: u32, baseOffset: u64 },
   ...BLOCK_FIELDS,
@@ -161,11 +158,8 @@ export class DataObjectWriter {
   /** The bytes after the last record. The last eight have a checksum of all records and their places. */
   end(): Uint8Array {
     const writer = new ByteWriter();
-    if (!this.#isSegment) writer.u32(this.#pieceCount).raw(this.#pieces.view);
-    else {
-      const blocks = this.#blocks;
-      SEGMENT_INDEX.write(writer, { digest: digestOfBlocks(blocks), blocks });
-    }
+    if (this.#isSegment) BLOCKS.write(writer, this.#blocks);
+    else writer.u32(this.#pieceCount).raw(this.#pieces.view);
     const index = writer.view;
     return writer.u32(index.length).u32(this.#crc32c(index, 0, index.length, 0)).view;
   }
@@ -181,7 +175,7 @@ export class DataObjectWriter {
 }
 
 /** The digest of a segment that has these blocks. */
-export function digestOfBlocks(blocks: readonly Block[]): Digest {
+function digestOfBlocks(blocks: readonly Block[]): Digest {
   const digest = { length: 0, entries: 0, checksum: 0 };
   for (const { checksum, count, entryCount, lengthBytes } of blocks) {
     digest.length += count;
@@ -193,7 +187,8 @@ export function digestOfBlocks(blocks: readonly Block[]): Digest {
 
 /** Reads the index of a segment's object, mostly with one request. @throws {ObjectStoreError | MalformedError} */
 export async function readSegmentIndex(source: ObjectSource, name: string): Promise<SegmentIndex> {
-  return decodeField(SEGMENT_INDEX, await readIndex(source, name));
+  const blocks = decodeField(BLOCKS, await readIndex(source, name));
+  return { digest: digestOfBlocks(blocks), blocks };
 }
 
 /** The same for a tail object of any kind. A long piece is there as several adjacent ones. */

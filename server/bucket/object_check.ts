@@ -14,7 +14,6 @@ import {
 } from "../../world/mod.ts";
 import type { Digest } from "../replication/mod.ts";
 import {
-  digestOfBlocks,
   type ObjectSource,
   readBlocks,
   readSegmentIndex,
@@ -42,9 +41,7 @@ export async function checkedDigestOf(source: CheckSource, name: string): Promis
   for (let at = 0; at < index.blocks.length; at += BLOCKS_PER_READ) {
     await readBlocks(source, name, index.blocks.slice(at, at + BLOCKS_PER_READ));
   }
-  const digest = digestOfBlocks(index.blocks);
-  if (digest.checksum === index.digest.checksum) return digest;
-  throw new MalformedError(`The object ${name} is damaged: its blocks are not those of its index.`);
+  return index.digest;
 }
 
 /** Whether a look has failed since the object is missing, archived or damaged. Another look won't help. */
