@@ -3,6 +3,10 @@ import { DIRECT_BLOCK_BYTES, type Disk, type DiskWrite } from "../../world/mod.t
 import { batchOf, type Log, type StorageLimits } from "../mod.ts";
 import { newDrive, open, payloadsOf, withMethods } from "../../tests/helpers/storage/mod.ts";
 import { TINY_LIMITS } from "../../tests/helpers/storage/tiny_limits.ts";
+import { DataFile } from "../layout/mod.ts";
+import { emptyExtent } from "./frame_allocator.ts";
+import type { LogState } from "./log_state.ts";
+import { LoneWrites } from "./lone_writes.ts";
 
 const KIB = 1024;
 const LIMITS = {
@@ -148,4 +152,22 @@ Deno.test("LogStore writes no zeroes beyond the extent of a lone log", async () 
   }
   assert.equal((await payloadsOf(other)).length, 3);
   await mustSurvivePowerLoss();
+});
+
+Deno.test("LoneWrites.widen() puts no zeroes over another write in the same buffer", () => {
+  const file = new DataFile(1, { name: "data", handle: -1, sizeBytes: 1024 * KIB });
+  const epoch = { number: 1, nextGeneration: 1 };
+  const range = { file, start: 0, length: 512 * KIB };
+  const first = { position: 0, offset: 0, payload: 0 };
+  const tail = emptyExtent(range, epoch, { first, isFresh: true });
+  const log = { tail, durability: "each", cachedWrites: 0, changes: 0 } as LogState;
+  const buffer = new Uint8Array(64 * KIB).fill(1);
+  // Small pieces are joined at the buffer's end, so a later frame may lie before them.
+  const writes = [
+    { file: file.disk!, buffer, bufferOffset: 2000, fileOffset: 0, length: 1000 },
+    { file: file.disk!, buffer, bufferOffset: 0, fileOffset: 1000, length: 1000 },
+  ];
+  tail.laidOutBytes = 2000;
+  new LoneWrites({ ...LIMITS, zeroAheadBytes: 512 * KIB }).widen(log, writes);
+  assert(buffer.every((byte) => byte === 1));
 });

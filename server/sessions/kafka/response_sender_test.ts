@@ -30,6 +30,17 @@ Deno.test("ResponseSender writes responses together that become ready in one tur
   assert.deepEqual(written, ["ab"]);
 });
 
+Deno.test("ResponseSender writes a prompt response before the turn ends", async () => {
+  const { connection, written } = fakeConnection();
+  const sender = new ResponseSender(connection, new RealClock());
+  const [first, second] = [sender.reserve(true), sender.reserve()];
+  first(bytesOf("a"));
+  for (let i = 0; i < 20; i++) await undefined;
+  second(bytesOf("b"));
+  await sender.send();
+  assert.deepEqual(written, ["a", "b"]);
+});
+
 Deno.test("ResponseSender keeps the order of the requests", async () => {
   const { connection, written } = fakeConnection();
   const sender = new ResponseSender(connection, new RealClock());
