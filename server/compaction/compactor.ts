@@ -27,7 +27,7 @@ import { CompactionRun, type RunParts } from "./run.ts";
 /** Bytes of one read. Clients wait while the node's thread handles it. */
 const READ_BYTES = 128 * 1024;
 /** Turns of the event loop. They are longer at a busy node, so a run slows down there, and clients go first. */
-const TURNS_BETWEEN_READS = 8;
+const TURNS_BETWEEN_READS = 32;
 /** The least that a read counts for, since small segments cost time too. */
 const CHARGED_BYTES_MIN = 16 * 1024;
 /** After so long a run looks at the rate again, milliseconds. */

@@ -66,13 +66,16 @@ export const compaction: Row = {
 };
 
 async function runLoads(turn: Turn, state: string): Promise<void> {
-  const before = await compactionOf(turn.server), startMs = performance.now();
-  for (const load of LOADS) await generate(turn, { ...load, name: `${load.name} ${state}` });
-  if (state === "alone") return;
-  const { read_bytes: readBytes, running } = await compactionOf(turn.server);
-  if (running === null) throw new Error("The run has ended before the loads.");
-  const tookUs = 1000 * (performance.now() - startMs);
-  turn.keep("compaction reads, MB/s", (readBytes - before.read_bytes) / tookUs);
+  for (const load of LOADS) {
+    const name = `${load.name} ${state}`;
+    const before = await compactionOf(turn.server), startMs = performance.now();
+    await generate(turn, { ...load, name });
+    if (state === "alone") continue;
+    const { read_bytes: readBytes, running } = await compactionOf(turn.server);
+    if (running === null) throw new Error("The run has ended before the loads.");
+    const tookUs = 1000 * (performance.now() - startMs);
+    turn.keep(named(name, "compaction reads, MB/s"), (readBytes - before.read_bytes) / tookUs);
+  }
 }
 
 /** What the node's `METRICS` say of compaction. */
