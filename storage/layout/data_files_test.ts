@@ -1,8 +1,9 @@
 import assert from "node:assert/strict";
 import { SeededRandom, SimClock, SimDrive } from "../../tests/sim/world/mod.ts";
+import { DiskError } from "../../world/mod.ts";
 import { openLogStore } from "../open_log_store.ts";
 import { batchOf } from "../common/mod.ts";
-import { newDrive } from "../../tests/helpers/storage/mod.ts";
+import { newDrive, withMethods } from "../../tests/helpers/storage/mod.ts";
 import { TINY_LIMITS } from "../../tests/helpers/storage/tiny_limits.ts";
 import { DataFiles } from "./data_files.ts";
 
@@ -42,4 +43,31 @@ Deno.test("DataFiles doesn't take the short gaps of many files for room", async 
   await files.grow(extentBytes);
   assert(files.hasRoomFor(extentBytes));
   assert.deepEqual(files.takeUnused(), [], "the only file with room stays");
+});
+
+Deno.test("LogStore tries to create a file ahead once, not after each commit on a full disk", async () => {
+  const clock = new SimClock();
+  const random = new SeededRandom("ahead");
+  const real = new SimDrive({ clock, random }).mount();
+  let isFull = false, refused = 0;
+  const disk = withMethods(real, {
+    allocate: (...asked) => {
+      if (!isFull) return real.allocate(...asked);
+      refused++;
+      return Promise.reject(new DiskError("allocate", "NoSpace", asked[0].name, "no room"));
+    },
+  });
+  const store = await clock.settle(openLogStore({ disk, clock, random }, { limits: TINY_LIMITS }));
+  const log = store.create("log");
+  for (let index = 0; index < 50; index++) await clock.settle(log.append(RECORD));
+  isFull = true;
+  while (refused === 0) await clock.settle(log.append(RECORD));
+
+  for (let index = 0; index < 20; index++) {
+    await clock.settle(log.append(batchOf(Uint8Array.of(1))));
+  }
+  // One try asks for a large file, and then for the smallest one.
+  assert.equal(refused, 2);
+  isFull = false;
+  await clock.settle(store.close());
 });

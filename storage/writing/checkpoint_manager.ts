@@ -24,6 +24,8 @@ import type { StoreParts } from "./store_parts.ts";
 
 /** A store with fewer files (of the smallest size) does not create files ahead: it may never need them. */
 const GROW_AHEAD_FILES_MIN = 4;
+/** After it has failed, it waits so long, milliseconds. Small logs can go on in the gaps of a full disk. */
+const GROW_AHEAD_RETRY_MS = 1000;
 
 /** Each cycle moves so many times what it adds to the journal: of busy logs, and while a checkpoint waits for older records. */
 const MOVED_PER_NEW_BYTE = { busy: 1.5, old: 4 } as const;
@@ -83,7 +85,8 @@ export class CheckpointManager {
   #seenJournalBytes = 0;
   #background: Promise<void> = Promise.resolve();
   #writing: Promise<void> = Promise.resolve();
-  #isGrowing = false;
+  /** From when on a file may be created ahead. Infinite while one is. */
+  #growAheadAtMs = -Infinity;
   /** False on a full disk, until the next checkpoint begins. Otherwise each cycle would try it in vain. */
   #isMovingBusy = true;
   #isFullLogged = false;
@@ -210,13 +213,15 @@ export class CheckpointManager {
 
   /** Creates the next file before it is needed, so that no cycle has to wait for it. */
   #maybeGrowAhead(): void {
-    const { files, limits } = this.#store;
-    if (this.#isGrowing || files.totalBytes < GROW_AHEAD_FILES_MIN * limits.fileBytesMin) return;
-    if (files.hasRoomFor(2 * limits.extentBytesMax)) return;
-    this.#isGrowing = true;
-    const growing = files.grow(limits.extentBytesMax).catch(() => {
+    const { clock, files, limits } = this.#store;
+    if (files.totalBytes < GROW_AHEAD_FILES_MIN * limits.fileBytesMin) return;
+    if (files.hasRoomFor(2 * limits.extentBytesMax) || clock.nowMs() < this.#growAheadAtMs) return;
+    this.#growAheadAtMs = Infinity;
+    const growing = files.grow(limits.extentBytesMax).then(
+      () => void (this.#growAheadAtMs = -Infinity),
       // If the disk is full, the append that needs the space reports it.
-    }).finally(() => this.#isGrowing = false);
+      () => void (this.#growAheadAtMs = clock.nowMs() + GROW_AHEAD_RETRY_MS),
+    );
     this.#background = this.#background.then(() => growing);
   }
 
