@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { SeededRandom, SimClock, SimDrive } from "../../tests/sim/world/mod.ts";
-import { DiskError } from "../../world/mod.ts";
+import { DiskError, sleep } from "../../world/mod.ts";
 import { openLogStore } from "../open_log_store.ts";
 import { batchOf } from "../common/mod.ts";
 import { newDrive, withMethods } from "../../tests/helpers/storage/mod.ts";
@@ -45,7 +45,7 @@ Deno.test("DataFiles doesn't take the short gaps of many files for room", async 
   assert.deepEqual(files.takeUnused(), [], "the only file with room stays");
 });
 
-Deno.test("LogStore tries to create a file ahead once, not after each commit on a full disk", async () => {
+Deno.test("LogStore tries to create a file ahead once a second on a full disk", async () => {
   const clock = new SimClock();
   const random = new SeededRandom("ahead");
   const real = new SimDrive({ clock, random }).mount();
@@ -68,6 +68,10 @@ Deno.test("LogStore tries to create a file ahead once, not after each commit on 
   }
   // One try asks for a large file, and then for the smallest one.
   assert.equal(refused, 2);
+  await clock.settle(sleep(clock, 1000));
+  await clock.settle(log.append(batchOf(Uint8Array.of(1))));
+  await clock.settle(sleep(clock, 10));
+  assert.equal(refused, 4);
   isFull = false;
   await clock.settle(store.close());
 });

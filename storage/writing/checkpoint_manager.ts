@@ -24,7 +24,7 @@ import type { StoreParts } from "./store_parts.ts";
 
 /** A store with fewer files (of the smallest size) does not create files ahead: it may never need them. */
 const GROW_AHEAD_FILES_MIN = 4;
-/** After it has failed, it waits so long, milliseconds. Small logs can go on in the gaps of a full disk. */
+/** Time until the next try if that fails, milliseconds. On a full disk, small logs go on in the gaps, and each commit would try. */
 const GROW_AHEAD_RETRY_MS = 1000;
 
 /** Each cycle moves so many times what it adds to the journal: of busy logs, and while a checkpoint waits for older records. */
@@ -85,7 +85,7 @@ export class CheckpointManager {
   #seenJournalBytes = 0;
   #background: Promise<void> = Promise.resolve();
   #writing: Promise<void> = Promise.resolve();
-  /** From when on a file may be created ahead. Infinite while one is. */
+  /** The earliest time at which a file is created ahead. Infinite while that is under way. */
   #growAheadAtMs = -Infinity;
   /** False on a full disk, until the next checkpoint begins. Otherwise each cycle would try it in vain. */
   #isMovingBusy = true;
