@@ -42,7 +42,10 @@ Deno.test("openBucket() makes of a store's files the object that the store's thr
     const startMs = performance.now();
     await bucket.buildObject(dry, null);
     assert.ok(performance.now() - startMs > 190, "the reads are spread");
-    assert.deepEqual(await bucket.get("c/there"), await bucket.get("c/here"));
+    assert.deepEqual(
+      await bucket.get("c/there", { bytesMax: 2 ** 26 }),
+      await bucket.get("c/here", { bytesMax: 2 ** 26 }),
+    );
     assert.ok(here.fingerprint.lengthBytes > 1_400_000);
     assert.deepEqual([there.fingerprint, dry.fingerprint], [here.fingerprint, here.fingerprint]);
     for (const changed of [{ fileName: "data-00000099" }, { generation: frames.generation + 1 }]) {

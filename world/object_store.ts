@@ -4,10 +4,14 @@
  * @module
  */
 
-import { assert } from "./assert.ts";
-
 /** Objects in one page of a list, as in S3. */
 export const PAGE_OBJECTS_MAX = 1000;
+/** Maximum size of one read, in bytes. It also bounds a range whose length comes from an object's own content. */
+export const GET_BYTES_MAX = 256 * 1024 * 1024;
+/** Maximum number of folders that {@link ObjectStore.folders} returns. */
+export const FOLDERS_MAX = 100_000;
+/** Maximum length of an object's name, as in S3. */
+const NAME_LENGTH_MAX = 1024;
 
 /** Why a call to an {@link ObjectStore} failed. */
 export type ObjectStoreErrorKind =
@@ -21,6 +25,8 @@ export type ObjectStoreErrorKind =
   | "denied"
   /** The bucket or directory doesn't exist. */
   | "noBucket"
+  /** The name isn't valid, or the object exceeds the read's size limit or isn't a regular file. A retry doesn't help. */
+  | "invalid"
   /** Everything else: no answer, a server's error, a body that was cut. A write may have happened, or happen later. */
   | "unavailable";
 
@@ -56,8 +62,17 @@ export interface ObjectHead extends ObjectInfo {
   crc32c: number | null;
 }
 
-/** `length` bytes from `start` on, or the `last` so many. Both are at least 1. What the object lacks is left out. */
-export type ObjectRange = { start: number; length: number } | { last: number };
+/**
+ * What a read returns. ⛔ Each form has a size limit, because the bucket is not trusted.
+ *
+ * - `start`, `length`: that range. Bytes beyond the object's end are left out. `length` is at least 1.
+ * - `last`: the last bytes, at least 1.
+ * - `bytesMax`: the whole object. A larger object is `invalid`, and is not read.
+ */
+export type ObjectRange =
+  | { start: number; length: number }
+  | { last: number }
+  | { bytesMax: number };
 
 /** See {@link ObjectStore.get}. */
 export interface ObjectBytes {
@@ -97,11 +112,14 @@ export interface ObjectStore {
    * @throws `exists`
    */
   put(name: string, body: ObjectBody, options?: { isCreateOnly?: boolean }): Promise<void>;
-  /** Reads an object or a part of it. @throws `missing`, `archived` */
-  get(name: string, range?: ObjectRange): Promise<ObjectBytes>;
+  /** Reads an object or a part of it. @throws `missing`, `archived`, `invalid` */
+  get(name: string, range: ObjectRange): Promise<ObjectBytes>;
   /** Looks at an object; `null`: there is none. */
   head(name: string): Promise<ObjectHead | null>;
-  /** Lists up to 1,000 objects whose names begin with `prefix`, and come after `after`. The newest may be left out. */
+  /**
+   * Lists up to 1,000 objects whose names begin with `prefix`, and come after `after`. The newest may be left out. Names
+   * that aren't valid are always left out.
+   */
   list(prefix: string, options?: { after?: string }): Promise<ObjectPage>;
   /** Lists the folders in `folder`, which is empty or ends with `/`: in order, without that and without slashes. */
   folders(folder: string): Promise<string[]>;
@@ -115,21 +133,46 @@ export interface ObjectStore {
   lifecycleRules?(prefix: string): Promise<string[]>;
 }
 
-/** Asserts that `name` can be that of an object. */
-export function checkObjectName(name: string): void {
-  const isGood = name.split("/").every((part) => /^[!-~]+$/.test(part) && !part.startsWith("."));
-  assert(isGood, "an object's name has parts in ASCII, and none begins with a dot");
+/** Whether an object can have this name. Such a name can't lead out of a directory. */
+export function isObjectName(name: string): boolean {
+  return name.length <= NAME_LENGTH_MAX &&
+    name.split("/").every((part) => /^[!-~]+$/.test(part) && !part.startsWith("."));
 }
 
-/** Where a range is in an object of this length. Without a range: all of it. */
+/** Names can come from the bucket's content, so this is no assertion. @throws {ObjectStoreError} `invalid` */
+export function checkObjectName(name: string): void {
+  if (isObjectName(name)) return;
+  const shown = JSON.stringify(name.slice(0, 200));
+  throw new ObjectStoreError("invalid", `${shown} is not a valid object name`);
+}
+
+/** The maximum number of bytes that a read of `range` returns. */
+export function bytesMaxOf(range: ObjectRange): number {
+  const bytes = "last" in range ? range.last : "start" in range ? range.length : range.bytesMax;
+  return Math.min(bytes, GET_BYTES_MAX);
+}
+
+/**
+ * Where a range is in an object. Every store calls this before it allocates memory.
+ *
+ * @throws {ObjectStoreError} `invalid` if the read exceeds its size limit.
+ */
 export function placeOf(
-  range: ObjectRange | undefined,
-  lengthBytes: number,
+  range: ObjectRange,
+  { lengthBytes, name }: Pick<ObjectInfo, "lengthBytes" | "name">,
 ): { start: number; end: number } {
-  if (range === undefined) return { start: 0, end: lengthBytes };
-  if ("last" in range) return { start: Math.max(0, lengthBytes - range.last), end: lengthBytes };
-  const start = Math.min(range.start, lengthBytes);
-  return { start, end: Math.min(start + range.length, lengthBytes) };
+  let start = 0, end = lengthBytes;
+  if ("last" in range) start = Math.max(0, lengthBytes - range.last);
+  if ("start" in range) {
+    start = Math.min(range.start, lengthBytes);
+    end = Math.min(start + range.length, lengthBytes);
+  }
+  const bytesMax = bytesMaxOf(range);
+  if (start >= 0 && end >= start && end - start <= bytesMax) return { start, end };
+  throw new ObjectStoreError(
+    "invalid",
+    `a read of ${end - start} bytes of ${name} exceeds the limit of ${bytesMax} bytes`,
+  );
 }
 
 /** Lists all objects whose names begin with `prefix` and come after `after`, in order. */
@@ -140,8 +183,12 @@ export async function* listObjects(
 ): AsyncGenerator<ObjectInfo> {
   for (let hasMore = true; hasMore;) {
     const page = await store.list(prefix, after === undefined ? {} : { after });
+    const last = page.objects.at(-1)?.name;
+    if (last !== undefined && after !== undefined && last <= after) {
+      throw new ObjectStoreError("unavailable", `the list of ${prefix} repeats a page`);
+    }
     yield* page.objects;
-    after = page.objects.at(-1)?.name;
+    after = last;
     hasMore = page.hasMore && after !== undefined;
   }
 }

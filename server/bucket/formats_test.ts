@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { crc32cByTables as crc32c, RecordBatchBuilder, splitRecords } from "../../storage/mod.ts";
-import { checkObjectName, concatBytes, type ObjectRange } from "../../world/mod.ts";
+import { checkObjectName, concatBytes, type ObjectRange, placeOf } from "../../world/mod.ts";
 import {
   BLOCK_BYTES,
   DataObjectWriter,
@@ -24,12 +24,10 @@ import {
 const ID = { partition: "orders/3", bornSegment: 1, segment: 57, baseOffset: 900, generation: 0 };
 
 function sourceOf(object: Uint8Array): ObjectSource {
-  const cut = (range: ObjectRange) =>
-    "last" in range
-      ? object.slice(-range.last)
-      : object.slice(range.start, range.start + range.length);
-  const get = (_: string, range: ObjectRange = { last: object.length }) =>
-    Promise.resolve({ bytes: cut(range), lengthBytes: object.length });
+  const get = (name: string, range: ObjectRange) => {
+    const lengthBytes = object.length, { start, end } = placeOf(range, { name, lengthBytes });
+    return Promise.resolve({ bytes: object.slice(start, end), lengthBytes });
+  };
   return { crc32c, store: { get } };
 }
 

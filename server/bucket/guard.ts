@@ -296,7 +296,7 @@ export class BucketGuard {
     const name = probeObjectName(clusterId, self), scratch = `${name}-test`;
     const bytes = jsonBytes({ node: self.id });
     await store.put(scratch, bytes);
-    if ((await store.get(scratch)).bytes.join() !== bytes.join()) {
+    if ((await store.get(scratch, { bytesMax: bytes.length })).bytes.join() !== bytes.join()) {
       throw new ObjectStoreError("unavailable", `${scratch} has other bytes than were written`);
     }
     await store.put(name, bytes);

@@ -85,7 +85,10 @@ Deno.test("BucketGuard refuses a bucket without the folder that has the cluster'
   await bucket.store().put("c/cluster.json", new Uint8Array(0));
   await clock.runFor(MINUTE_MS);
   assert.equal(lines[1], "info the bucket works");
-  assert.match(new TextDecoder().decode((await store.get("c/cluster.json")).bytes), /"c"/);
+  assert.match(
+    new TextDecoder().decode((await store.get("c/cluster.json", { bytesMax: 2 ** 26 })).bytes),
+    /"c"/,
+  );
 });
 
 Deno.test("BucketGuard wants the old folder after a restore that has left segments there", async () => {
@@ -120,7 +123,7 @@ Deno.test("BucketGuard tells an outage from one failure, with one line for each 
   const fail = async () => {
     await clock.runFor(MINUTE_MS);
     bucket.intercept = () => "refused";
-    await assert.rejects(guard.store.get("c/a"));
+    await assert.rejects(guard.store.get("c/a", { bytesMax: 2 ** 26 }));
   };
   await fail();
   bucket.intercept = () => undefined;

@@ -18,7 +18,9 @@ import {
   ByteReader,
   bytes,
   ByteWriter,
+  GET_BYTES_MAX,
   getU32,
+  isObjectStoreError,
   list,
   listObjects,
   MalformedError,
@@ -38,6 +40,8 @@ import {
 import { BUCKET_FORMAT, mustKnowFormat, type ObjectSource } from "./data_object.ts";
 import { type MomentName, parseMomentName, snapshotObjectName } from "./names.ts";
 
+/** Size limit for a restore point's object, in bytes. It has up to 16 MiB of commands, and about 20 bytes a partition. */
+const MOMENT_BYTES_MAX = 64 * 1024 * 1024;
 const IS_SILENT = 1;
 const HAS_NAME = 2;
 const HAS_FIRST = 4;
@@ -121,7 +125,7 @@ export function encodeMoment(moment: Moment, crc32c: Crc32c): Uint8Array {
 
 /** Reads the object with this name. @throws {ObjectStoreError | MalformedError} */
 export async function readMoment(source: ObjectSource, objectName: string): Promise<Moment> {
-  const reader = await readChecked(source, objectName);
+  const reader = await readChecked(source, { name: objectName, bytesMax: MOMENT_BYTES_MAX });
   let name = "", bornSegment = 0;
   return {
     ...HEAD.read(reader),
@@ -173,7 +177,8 @@ export async function readStateBefore(
   source: ObjectSource,
   { folder, moment }: { folder: string; moment: Moment },
 ): Promise<MetadataState> {
-  const reader = await readChecked(source, snapshotObjectName(folder, moment.snapshotIndex));
+  const name = snapshotObjectName(folder, moment.snapshotIndex);
+  const reader = await readChecked(source, { name, bytesMax: GET_BYTES_MAX });
   const state = decodeSnapshot(reader.rest());
   for (const { bytes, index } of moment.commands) {
     if (index <= moment.indexBefore) state.apply(decodeCommand(bytes), []);
@@ -190,8 +195,14 @@ function withChecksum(writer: ByteWriter, crc32c: Crc32c): Uint8Array {
   return writer.u32(crc32c(writer.view, 0, writer.lengthBytes, 0)).view;
 }
 
-async function readChecked({ crc32c, store }: ObjectSource, name: string): Promise<ByteReader> {
-  const { bytes } = await store.get(name);
+async function readChecked(
+  { crc32c, store }: ObjectSource,
+  { bytesMax, name }: { name: string; bytesMax: number },
+): Promise<ByteReader> {
+  const { bytes } = await store.get(name, { bytesMax }).catch((error) => {
+    if (!isObjectStoreError(error, "invalid")) throw error;
+    throw new MalformedError(`The object ${name} is damaged: ${error.message}.`);
+  });
   const end = bytes.length - 4;
   if (end < 1 || crc32c(bytes, 0, end, 0) !== getU32(bytes, end)) {
     throw new MalformedError(`The object ${name} is damaged: it has a wrong checksum.`);

@@ -47,7 +47,7 @@ export async function checkedDigestOf(source: CheckSource, name: string): Promis
 /** Whether a look has failed since the object is missing, archived or damaged. Another look won't help. */
 export function isUnusable(error: unknown): boolean {
   return error instanceof MalformedError || isObjectStoreError(error, "missing") ||
-    isObjectStoreError(error, "archived");
+    isObjectStoreError(error, "archived") || isObjectStoreError(error, "invalid");
 }
 
 /** @throws {ObjectStoreError} unless the object is there now, in a storage class that can be read at once. */

@@ -320,5 +320,6 @@ const STORE_REASONS: Readonly<Record<ObjectStoreError["kind"], string>> = {
   archived: "an object is in an archive's storage class",
   denied: "the bucket refuses the node's credentials",
   noBucket: "the bucket doesn't exist",
+  invalid: "an object in the bucket is too large, or is not a regular file",
   unavailable: "the bucket doesn't answer",
 };

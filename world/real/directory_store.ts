@@ -69,12 +69,12 @@ export class DirectoryStore implements ObjectStore {
     });
   }
 
-  get(name: string, range?: ObjectRange): Promise<ObjectBytes> {
+  async get(name: string, range: ObjectRange): Promise<ObjectBytes> {
     const path = this.#pathOf(name);
-    return this.#doing("read", name, async () => {
+    return await this.#doing("read", name, async () => {
       using file = await Deno.open(path);
       const { size } = await file.stat();
-      const { start, end } = placeOf(range, size);
+      const { start, end } = placeOf(range, { name, lengthBytes: size });
       const bytes = new Uint8Array(end - start);
       if (bytes.length > 0) await file.seek(start, Deno.SeekMode.Start);
       for (let at = 0; at < bytes.length;) {
@@ -231,6 +231,7 @@ export class DirectoryStore implements ObjectStore {
     try {
       return await work();
     } catch (error) {
+      if (error instanceof ObjectStoreError) throw error;
       const { code, message } = error as Error & { code?: string };
       const text = `can't ${verb} ${this.url}/${name}: ${message.split(" (os error")[0]}`;
       if (code === "ENOENT" || code === "ENOTDIR") {

@@ -17,7 +17,7 @@ Deno.test("DirectoryStore doesn't take a missing directory for an empty one", ()
     const store = new DirectoryStore(`${path}/not-mounted`);
     const calls = [
       () => store.put("a/b", new Uint8Array(1)),
-      () => store.get("a/b"),
+      () => store.get("a/b", { bytesMax: 2 ** 26 }),
       () => store.head("a/b"),
       () => store.list("a/"),
       () => store.folders(""),

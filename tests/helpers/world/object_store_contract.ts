@@ -6,7 +6,12 @@
 
 import assert from "node:assert/strict";
 import { crc32cByTables } from "../../../storage/common/crc32c.ts";
-import { listObjects, type ObjectStore, PAGE_OBJECTS_MAX } from "../../../world/mod.ts";
+import {
+  listObjects,
+  type ObjectRange,
+  type ObjectStore,
+  PAGE_OBJECTS_MAX,
+} from "../../../world/mod.ts";
 
 export { crc32cByTables };
 
@@ -50,8 +55,8 @@ export async function checkObjectStore(
   store: ObjectStore,
   { largeBytes = 3_000_000, ...has }: ContractOptions = {},
 ): Promise<void> {
-  const read = async (...args: Parameters<ObjectStore["get"]>) => {
-    const { bytes, lengthBytes } = await store.get(...args);
+  const read = async (name: string, range: ObjectRange = { bytesMax: 10 }) => {
+    const { bytes, lengthBytes } = await store.get(name, range);
     return [new TextDecoder().decode(bytes), lengthBytes];
   };
   const names = async (prefix: string, after?: string) =>
@@ -76,6 +81,14 @@ export async function checkObjectStore(
     assert.deepEqual(await read("a/empty", { last: 4 }), ["", 0]);
   });
 
+  await t.step("refuses an object above the size limit, and an invalid name", async () => {
+    await store.put("a/long", text("0123456789"));
+    await assert.rejects(read("a/long", { bytesMax: 9 }), { kind: "invalid" });
+    for (const name of ["a/../a/long", "/a", "a/\0", "a/.b"]) {
+      await assert.rejects(read(name), { kind: "invalid" });
+    }
+  });
+
   await t.step("tells length, checksum and time", async () => {
     const beforeMs = await store.nowMs();
     await store.put("b/one", text("hello"));
@@ -95,7 +108,10 @@ export async function checkObjectStore(
     await store.delete("c/d/one");
     await store.delete("c/d/one");
     assert.equal(await store.head("c/d/one"), null);
-    await assert.rejects(store.get("c/d/one"), { name: "ObjectStoreError", kind: "missing" });
+    await assert.rejects(store.get("c/d/one", { bytesMax: 2 ** 26 }), {
+      name: "ObjectStoreError",
+      kind: "missing",
+    });
     await assert.rejects(store.get("c/d/one", { last: 1 }), { kind: "missing" });
     await assert.rejects(store.copy("c/d/one", "c/two"), { kind: "missing" });
     assert.deepEqual([await names("c/"), await store.folders("c/")], [[], []]);
@@ -124,7 +140,7 @@ export async function checkObjectStore(
     checkChecksum((await store.head("e/large"))!.crc32c, bytes);
     await store.copy("e/large", "e/$copy");
     await store.copy("e/$copy", "e/again");
-    assert.deepEqual((await store.get("e/again")).bytes, bytes);
+    assert.deepEqual((await store.get("e/again", { bytesMax: 2 ** 26 })).bytes, bytes);
   });
 
   await t.step("makes no object of a body that fails", async () => {

@@ -6,12 +6,14 @@
 
 import { crc32cByTables } from "../../../storage/mod.ts";
 import {
+  checkObjectName,
   type Clock,
   type ObjectBody,
   type ObjectInfo,
   type ObjectRange,
   type ObjectStore,
   ObjectStoreError,
+  placeOf,
   sleep,
 } from "../../../world/mod.ts";
 import { SeededRandom } from "./random.ts";
@@ -161,7 +163,7 @@ export class SimBucket {
         send(
           "copy",
           name,
-          () => this.#change({ kind: "copy", name, from }, this.#read(source).bytes),
+          () => this.#change({ kind: "copy", name, from }, this.#readable(source).slice()),
         ),
       nowMs: () => send("nowMs", "", () => this.nowMs),
     };
@@ -205,15 +207,17 @@ export class SimBucket {
     if (bytes !== null || before !== undefined) this.onChange(request, before);
   }
 
-  #read(name: string, range?: ObjectRange): { bytes: Uint8Array; lengthBytes: number } {
+  #read(name: string, range: ObjectRange): { bytes: Uint8Array; lengthBytes: number } {
+    const bytes = this.#readable(name), lengthBytes = bytes.length;
+    const { start, end } = placeOf(range, { name, lengthBytes });
+    return { bytes: bytes.slice(start, end), lengthBytes };
+  }
+
+  #readable(name: string): Uint8Array {
+    checkObjectName(name);
     const { bytes, isArchived } = this.#mustFind(name);
     if (isArchived) throw new ObjectStoreError("archived", `${name} is archived`);
-    const part = range === undefined
-      ? bytes.slice()
-      : "last" in range
-      ? bytes.slice(-range.last)
-      : bytes.slice(range.start, range.start + range.length);
-    return { bytes: part, lengthBytes: bytes.length };
+    return bytes;
   }
 
   #mustFind(name: string): SimObject {

@@ -13,7 +13,7 @@ Deno.test("SimBucket keeps objects, and reads their ranges", async () => {
   assert.deepEqual((await store.get("a/b", { start: 3, length: 2 })).bytes, Uint8Array.of(4));
   assert.deepEqual(await store.folders(""), ["a"]);
   await store.delete("a/b");
-  await assert.rejects(store.get("a/b"), { kind: "missing" });
+  await assert.rejects(store.get("a/b", { bytesMax: 2 ** 26 }), { kind: "missing" });
 });
 
 Deno.test("SimBucket lists in pages, and may leave out the newest objects", async () => {

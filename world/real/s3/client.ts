@@ -9,6 +9,7 @@ import { type Clock, sleep, type Timer } from "../../clock.ts";
 import { ObjectStoreError, type ObjectStoreErrorKind } from "../../object_store.ts";
 import { awsHost, AwsSettings, type Environment } from "./aws_settings.ts";
 import { CredentialCache, type Credentials } from "./credentials.ts";
+import { readResponseBody } from "./response_body.ts";
 import { textIn } from "./xml.ts";
 
 /** The longest pause before each further attempt, milliseconds. */
@@ -53,6 +54,8 @@ export interface S3Request {
   body?: Uint8Array;
   /** More time for the server's work, milliseconds. */
   workMs?: number;
+  /** Size limit for an object in the response, in bytes. Other responses have the limits of `response_body.ts`. */
+  bytesMax?: number;
 }
 
 /** A whole answer. */
@@ -153,6 +156,9 @@ export class S3Client {
         if (xml === null) return answer;
         failure = new S3Error(what, { ...answer, xml });
       } catch (error) {
+        if (error instanceof ObjectStoreError) {
+          throw new ObjectStoreError(error.kind, `${what}: ${error.message}`);
+        }
         const { host } = this.#urlOf(request, route);
         failure = new ObjectStoreError("unavailable", `${what}: ${host}: ${reasonOf(error)}`);
       }
@@ -224,7 +230,7 @@ export class S3Client {
         body: body?.length ? new UncopiedBody(body, onSent) : null,
         redirect: "manual",
       });
-      const bytes = await bodyOf(response, () => allow(workMs));
+      const bytes = await readResponseBody(response, { request, onProgress: () => allow(workMs) });
       return { status: response.status, headers: response.headers, bytes };
     } finally {
       limit?.cancel();
@@ -245,22 +251,6 @@ export class S3Client {
 /** A key as it is in a path. */
 export function encodeKey(key: string): string {
   return key.split("/").map(encodeURIComponent).join("/");
-}
-
-/** Reads a whole body. It may take any time, as long as bytes come: many reads may share a slow line. */
-async function bodyOf(response: Response, onProgress: () => void): Promise<Uint8Array> {
-  const length = Number(response.headers.get("content-length"));
-  onProgress();
-  if (response.body === null || length <= WRITE_BYTES) return await response.bytes();
-  const reader = response.body.getReader({ mode: "byob" });
-  let memory = new ArrayBuffer(length);
-  for (let at = 0; at < length; onProgress()) {
-    const { done, value } = await reader.read(new Uint8Array(memory, at));
-    if (done) throw new Error("the answer was cut");
-    [memory, at] = [value.buffer, at + value.length];
-  }
-  await reader.read(new Uint8Array(1)); // its end frees the connection for the next request
-  return new Uint8Array(memory);
 }
 
 /** The body of an error; `null`: it is none. ⛔ Copies and the end of an upload in parts can fail with the status 200. */

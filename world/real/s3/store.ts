@@ -5,7 +5,10 @@
  */
 
 import {
+  bytesMaxOf,
   checkObjectName,
+  FOLDERS_MAX,
+  isObjectName,
   type ObjectBody,
   type ObjectBytes,
   type ObjectHead,
@@ -25,6 +28,8 @@ const ARCHIVES: readonly string[] = ["GLACIER", "DEEP_ARCHIVE"];
 const COPY_MS = 200_000;
 /** So long after a sign of the bucket, 404 to HEAD means that the object is missing. Milliseconds. */
 const BUCKET_SEEN_MS = 600_000;
+/** Maximum number of pages that one call follows. */
+const PAGES_MAX = 1000;
 
 /** A folder in a bucket. */
 export class S3Store implements ObjectStore {
@@ -53,20 +58,20 @@ export class S3Store implements ObjectStore {
     await this.#uploader.put({ key: this.#keyOf(name), isCreateOnly, head }, body);
   }
 
-  async get(name: string, range?: ObjectRange): Promise<ObjectBytes> {
-    const key = this.#keyOf(name);
-    const asked = range &&
-      ("last" in range ? `-${range.last}` : `${range.start}-${range.start + range.length - 1}`);
-    const headers = asked ? { range: `bytes=${asked}` } : {};
-    const answer = await this.#client.send({ method: "GET", key, headers }).catch((error) => {
-      if (error instanceof S3Error && error.status === 416) return null;
-      throw error;
-    });
-    if (answer === null) return await this.#getOutside(name, range!);
+  async get(name: string, range: ObjectRange): Promise<ObjectBytes> {
+    const key = this.#keyOf(name), bytesMax = bytesMaxOf(range);
+    const headers = rangeHeaderOf(range);
+    const answer = await this.#client.send({ method: "GET", key, headers, bytesMax }).catch(
+      (error) => {
+        if (error instanceof S3Error && error.status === 416) return null;
+        throw error;
+      },
+    );
+    if (answer === null) return await this.#getOutside(name, range);
     const [, first, all] = /(\d+)-\d+\/(\d+)/.exec(answer.headers.get("content-range") ?? "") ?? [];
     // A server may ignore the range, and send all.
     const lengthBytes = Number(all ?? answer.bytes.length);
-    const { start, end } = placeOf(range, lengthBytes);
+    const { start, end } = placeOf(range, { name, lengthBytes });
     const skipped = start - Number(first ?? 0);
     const bytes = answer.bytes.subarray(skipped, skipped + end - start);
     if (skipped >= 0 && bytes.length === end - start) return { bytes, lengthBytes };
@@ -112,16 +117,27 @@ export class S3Store implements ObjectStore {
         lengthBytes: Number(textIn(one, "Size")),
         modifiedMs: Date.parse(textIn(one, "LastModified")),
         isArchived: ARCHIVES.includes(textIn(one, "StorageClass")),
-      })).filter(({ name }) => /[^/]$/.test(name)); // some tools make an object for each folder
+      })).filter(({ name }) => isObjectName(name)); // some tools make an object for each folder
       if (objects.length > 0) return { objects, hasMore: textIn(xml, "IsTruncated") === "true" };
     }
     return { objects: [], hasMore: false };
   }
 
   async folders(folder: string): Promise<string[]> {
-    const pages = await Array.fromAsync(this.#pages({ prefix: folder, delimiter: "/" }));
-    return pages.flatMap((xml) => elementsIn(xml, "CommonPrefixes"))
-      .map((one) => textIn(one, "Prefix").slice(this.#folder.length + folder.length, -1));
+    const names: string[] = [];
+    for await (const xml of this.#pages({ prefix: folder, delimiter: "/" })) {
+      for (const one of elementsIn(xml, "CommonPrefixes")) {
+        const name = textIn(one, "Prefix").slice(this.#folder.length + folder.length, -1);
+        if (isObjectName(name)) names.push(name);
+      }
+      if (names.length > FOLDERS_MAX) {
+        throw new ObjectStoreError(
+          "invalid",
+          `${this.url}/${folder} has over ${FOLDERS_MAX} folders`,
+        );
+      }
+    }
+    return names;
   }
 
   async delete(name: string): Promise<void> {
@@ -176,10 +192,10 @@ export class S3Store implements ObjectStore {
   async #getOutside(name: string, range: ObjectRange): Promise<ObjectBytes> {
     const head = await this.head(name);
     if (head === null) throw new ObjectStoreError("missing", `${this.url}/${name} is gone`);
-    const { start, end } = placeOf(range, head.lengthBytes);
+    const { start, end } = placeOf(range, head);
     if (start === end) return { bytes: new Uint8Array(0), lengthBytes: head.lengthBytes };
-    const { bytes, lengthBytes } = await this.get(name);
-    return { bytes: bytes.subarray(start, end), lengthBytes };
+    if ("last" in range && start === 0) return await this.get(name, { bytesMax: range.last });
+    throw new ObjectStoreError("unavailable", `GET ${this.url}/${name}: a valid range is refused`);
   }
 
   async #page(query: { prefix: string } & Record<string, string>): Promise<S3Answer> {
@@ -194,14 +210,21 @@ export class S3Store implements ObjectStore {
   }
 
   async *#pages(query: { prefix: string } & Record<string, string>): AsyncGenerator<string> {
-    for (let token = "";;) {
+    for (let token = "", count = 0; count < PAGES_MAX; count++) {
       const next = token === "" ? {} : { "continuation-token": token };
       const xml = textOf(await this.#page({ ...query, ...next }));
       yield xml;
       token = textIn(xml, "NextContinuationToken");
       if (token === "" || textIn(xml, "IsTruncated") !== "true") return;
     }
+    throw new ObjectStoreError("unavailable", `a list of ${this.url} has over ${PAGES_MAX} pages`);
   }
+}
+
+function rangeHeaderOf(range: ObjectRange): Record<string, string> {
+  if ("bytesMax" in range) return {};
+  if ("last" in range) return { range: `bytes=-${range.last}` };
+  return { range: `bytes=${range.start}-${range.start + range.length - 1}` };
 }
 
 function textOf({ bytes }: S3Answer): string {

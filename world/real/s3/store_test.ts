@@ -140,7 +140,10 @@ Deno.test("S3Store asks again after silence, and after a body that was cut", asy
     return new Response();
   };
   await using s3 = scripted([silent, cut, sized(5)], { clock });
-  assert.equal((await s3.store.get("a").finally(never.resolve)).bytes.length, 5);
+  assert.equal(
+    (await s3.store.get("a", { bytesMax: 2 ** 26 }).finally(never.resolve)).bytes.length,
+    5,
+  );
 });
 
 Deno.test("S3Store waits for a slow body as long as bytes come, and keeps its connection", async () => {
@@ -161,7 +164,9 @@ Deno.test("S3Store waits for a slow body as long as bytes come, and keeps its co
     return new Response(ReadableStream.from(slowly()), { headers });
   });
   await using store = open(s3Environment(`http://127.0.0.1:${server.addr.port}`), { clock });
-  for (let n = 0; n < 4; n++) assert.deepEqual((await store.get("a")).bytes, bytes);
+  for (let n = 0; n < 4; n++) {
+    assert.deepEqual((await store.get("a", { bytesMax: 2 ** 26 })).bytes, bytes);
+  }
   assert.ok(ports.size < 4);
 });
 
@@ -196,7 +201,7 @@ Deno.test("S3Store finds a bucket's address at AWS, also in another region", asy
   try {
     for (const url of ["s3://backups/prod", "s3://my.backups"]) {
       await using store = open(s3Environment(""), { url });
-      await store.get("$a");
+      await store.get("$a", { bytesMax: 2 ** 26 });
     }
   } finally {
     globalThis.fetch = realFetch;
@@ -210,7 +215,7 @@ Deno.test("S3Store finds a bucket's address at AWS, also in another region", asy
 
 Deno.test("S3Store says where nobody answers", async () => {
   await using store = open(s3Environment("http://127.0.0.1:2"));
-  await assert.rejects(store.get("a"), {
+  await assert.rejects(store.get("a", { bytesMax: 2 ** 26 }), {
     kind: "unavailable",
     message: /^GET s3:\/\/backups\/prod\/a\/a: 127.0.0.1:2: .{0,30}Connection refused/,
   });
@@ -285,7 +290,7 @@ Deno.test("S3Store knows objects in an archive", async () => {
   for (const is of [true, false, false, true]) {
     assert.equal((await s3.store.head("a"))!.isArchived, is);
   }
-  await assert.rejects(s3.store.get("a"), { kind: "archived" });
+  await assert.rejects(s3.store.get("a", { bytesMax: 2 ** 26 }), { kind: "archived" });
 });
 
 Deno.test("S3Store names the lifecycle rules that harm its objects", async () => {
@@ -308,4 +313,37 @@ Deno.test("S3Store names the lifecycle rules that harm its objects", async () =>
     '"inside" archives objects after 7 days',
   ]);
   assert.deepEqual(await s3.store.lifecycleRules("id/"), []);
+});
+
+/** A response whose body never ends. */
+function endless(init: ResponseInit = {}): Answer {
+  const chunk = new TextEncoder().encode("<Contents>".repeat(10_000));
+  return () => new Response(new ReadableStream({ pull: (stream) => stream.enqueue(chunk) }), init);
+}
+
+Deno.test("S3Store stops reading a response at its size limit", async () => {
+  const bomb = await new Response(
+    new Blob([new Uint8Array(MIB)]).stream().pipeThrough(new CompressionStream("gzip")),
+  ).bytes();
+  await using s3 = scripted([
+    endless(),
+    sized(MIB),
+    () => new Response(bomb, { headers: { "content-encoding": "gzip" } }),
+    endless(),
+    endless({ status: 400 }),
+    endless(),
+  ]);
+  for (let n = 0; n < 3; n++) {
+    await assert.rejects(s3.store.get("a", { bytesMax: 1000 }), { kind: "invalid" });
+  }
+  await assert.rejects(s3.store.get("a", { last: 4 }), /ignores Range/);
+  await assert.rejects(s3.store.delete("a"), /: 400$/);
+  await assert.rejects(s3.store.list(""), { kind: "unavailable", message: /exceeds the limit/ });
+});
+
+Deno.test("S3Store lists only valid names, and survives hostile XML", async () => {
+  const keys = ["../up", "odd&#x110000; name", "good"];
+  const objects = keys.map((key) => `<Contents><Key>prod/a/${key}</Key></Contents>`).join("");
+  await using s3 = scripted([page(objects + "<Contents>".repeat(400_000))]);
+  assert.deepEqual((await s3.store.list("")).objects.map(({ name }) => name), ["good"]);
 });

@@ -14,14 +14,25 @@ const ENTITIES: Readonly<Record<string, string>> = {
 
 /** What is inside each element with this name, as XML. */
 export function elementsIn(xml: string, name: string): string[] {
-  const pattern = new RegExp(`<${name}(?:\\s[^>]*)?>(.*?)</${name}>`, "gs");
-  return [...xml.matchAll(pattern)].map((match) => match[1]!);
+  // One pattern for a whole element would take quadratic time if end tags are missing.
+  const startTag = new RegExp(`<${name}(?:\\s[^<>]*)?>`, "g"), elements: string[] = [];
+  while (startTag.test(xml)) {
+    const end = xml.indexOf(`</${name}>`, startTag.lastIndex);
+    if (end < 0) break;
+    elements.push(xml.slice(startTag.lastIndex, end));
+    startTag.lastIndex = end;
+  }
+  return elements;
 }
 
 /** The text of the first element with this name; empty if there is none. */
 export function textIn(xml: string, name: string): string {
   return (elementsIn(xml, name)[0] ?? "").replaceAll(
     /&(?:#(\d+|x[\da-f]+)|(\w+));/gi,
-    (all, code, word) => code ? String.fromCodePoint(Number(`0${code}`)) : ENTITIES[word] ?? all,
+    (all, code, word) => {
+      if (code === undefined) return Object.hasOwn(ENTITIES, word) ? ENTITIES[word]! : all;
+      const codePoint = Number(`0${code}`);
+      return codePoint <= 0x10ffff ? String.fromCodePoint(codePoint) : all;
+    },
   );
 }

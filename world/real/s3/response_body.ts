@@ -1,0 +1,88 @@
+/**
+ * Reads the body of a response, up to a size limit. The server is not trusted: `Content-Length` may be huge or absent,
+ * and a compressed body may expand without end.
+ *
+ * @module
+ */
+
+import { concatBytes } from "../../bytes.ts";
+import { ObjectStoreError } from "../../object_store.ts";
+
+/** Size limit for a response that isn't an object, in bytes. A list page with 1,000 of the longest names has 1.5 MB. */
+const DOCUMENT_BYTES_MAX = 8 * 1024 * 1024;
+/** An error response is truncated to this size, in bytes. */
+const ERROR_BYTES_MAX = 64 * 1024;
+/** A larger body of known length is read into one buffer without a copy, in bytes. */
+const IN_PLACE_BYTES_MIN = 256 * 1024;
+
+/** See {@link readResponseBody}. */
+export interface ResponseBodyOptions {
+  /** `bytesMax` is set if the request reads an object. */
+  request: { bytesMax?: number; headers?: Record<string, string> };
+  /** Called when bytes arrive. A read may take any time while they do: many reads can share a slow link. */
+  onProgress: () => void;
+}
+
+/**
+ * Returns the body. The caller aborts the request afterwards, which discards what wasn't read.
+ *
+ * @throws {ObjectStoreError} `invalid` if an object exceeds `bytesMax`; `unavailable` for another oversized response.
+ */
+export async function readResponseBody(
+  response: Response,
+  { onProgress, request }: ResponseBodyOptions,
+): Promise<Uint8Array> {
+  onProgress();
+  const { body, headers, ok, status } = response;
+  if (body === null) return new Uint8Array(0);
+  if (!ok) return await readUntil(body, { bytesMax: ERROR_BYTES_MAX, onProgress });
+  // A server that ignores the range sends the whole object. That works for a small one.
+  const ignoresRange = request.headers?.range !== undefined && status !== 206;
+  const bytesMax = Math.max(
+    request.bytesMax ?? DOCUMENT_BYTES_MAX,
+    ignoresRange ? DOCUMENT_BYTES_MAX : 0,
+  );
+  const lengthBytes = Number(headers.get("content-length"));
+  if (lengthBytes <= bytesMax) {
+    if (lengthBytes > IN_PLACE_BYTES_MIN) {
+      return await readInPlace(body, { lengthBytes, onProgress });
+    }
+    const bytes = await readUntil(body, { bytesMax, onProgress });
+    if (bytes.length <= bytesMax) return bytes;
+  }
+  const text = `the response exceeds the limit of ${bytesMax} bytes`;
+  if (ignoresRange) {
+    throw new ObjectStoreError("unavailable", `the server ignores Range, and ${text}`);
+  }
+  throw new ObjectStoreError(request.bytesMax === undefined ? "unavailable" : "invalid", text);
+}
+
+/** Stops after the chunk that exceeds `bytesMax`. */
+async function readUntil(
+  body: ReadableStream<Uint8Array>,
+  { bytesMax, onProgress }: { bytesMax: number; onProgress: () => void },
+): Promise<Uint8Array> {
+  const chunks: Uint8Array[] = [];
+  let lengthBytes = 0;
+  for await (const chunk of body) {
+    onProgress();
+    chunks.push(chunk.slice()); // a short chunk may be a view of a large buffer
+    if ((lengthBytes += chunk.length) > bytesMax) break;
+  }
+  return concatBytes(chunks);
+}
+
+async function readInPlace(
+  body: ReadableStream<Uint8Array>,
+  { lengthBytes, onProgress }: { lengthBytes: number; onProgress: () => void },
+): Promise<Uint8Array> {
+  const reader = body.getReader({ mode: "byob" });
+  let memory = new ArrayBuffer(lengthBytes);
+  for (let at = 0; at < lengthBytes; onProgress()) {
+    const { done, value } = await reader.read(new Uint8Array(memory, at));
+    if (done) throw new Error("the answer was cut");
+    [memory, at] = [value.buffer, at + value.length];
+  }
+  await reader.read(new Uint8Array(1)); // its end frees the connection for the next request
+  return new Uint8Array(memory);
+}
