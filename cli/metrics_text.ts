@@ -9,6 +9,7 @@
 import process from "node:process";
 import { setTimeout } from "node:timers/promises";
 import {
+  type BackgroundJobReport,
   isTopicName,
   type NodeMetrics,
   type QueueRow,
@@ -264,11 +265,38 @@ function* metricsOf(source: NodeReports): Iterable<Metric> {
       { id, isLive },
     ) => [isLive ? 1 : 0, { node: id }]),
   ];
+  yield* jobMetrics(metrics);
   yield* bucketMetrics(metrics);
   yield* groupMetrics(metrics);
   yield* queueMetrics(metrics);
   yield* transactionMetrics(metrics);
   yield* topicMetrics(source);
+}
+
+/** Each node reports its own jobs. The label is `name`, because Prometheus reserves `job`. */
+function* jobMetrics({ background_jobs: jobs = [] }: NodeMetrics): Iterable<Metric> {
+  const of = (valueOf: (job: BackgroundJobReport) => number) =>
+    jobs.map((job): Sample => [valueOf(job), { name: job.name }]);
+  yield [
+    "walrus_background_job_failing",
+    "Whether the job fails persistently or is stalled. `walrus cli check` says why.",
+    of((job) => Number(job.state !== "ok")),
+  ];
+  yield [
+    "walrus_background_job_failures_total",
+    "Failed attempts, including transient failures.",
+    of((job) => job.failures),
+  ];
+  yield [
+    "walrus_background_job_last_success_seconds",
+    "Time of the last success, since 1970. 0: none since the node's start.",
+    of((job) => (job.last_success_ms ?? 0) / 1000),
+  ];
+  yield [
+    "walrus_background_job_last_error_seconds",
+    "Time of the last error, since 1970. 0: none since the node's start.",
+    of((job) => (job.last_error_ms ?? 0) / 1000),
+  ];
 }
 
 /** Each node with a bucket reports these. */

@@ -79,6 +79,8 @@ export interface NodeMetrics {
   };
   /** How far groups lag; `null` unless this node coordinates them. */
   groups?: GroupLagList | null;
+  /** The node's background jobs, sorted by name. */
+  background_jobs?: readonly BackgroundJobReport[];
   /** Compaction of the partitions that this node leads. */
   compaction?: CompactionReport;
   /** `null`: the node has no bucket. */
@@ -100,6 +102,31 @@ export interface NodeMetrics {
   /** The node's version of Walrus. */
   version?: string;
   [more: string]: unknown;
+}
+
+/** A background job of a node, in `METRICS`. Counts begin with the node's start. Dates are milliseconds since 1970. */
+export interface BackgroundJobReport {
+  name: string;
+  /** Transient failures leave a job `ok`. `stalled`: an attempt neither ends nor makes progress. */
+  state: "ok" | "failing" | "stalled";
+  successes: number;
+  failures: number;
+  last_success_ms: number | null;
+  last_error_ms: number | null;
+  /** It stays after the job has recovered. */
+  last_error: string | null;
+  /** `null` while the job is `ok`. */
+  problem: {
+    severity: "error" | "warning" | "note";
+    impact: string;
+    advice: string;
+    /** Duration of the problem, milliseconds. */
+    for_ms: number;
+    /** Number of affected subjects, such as partitions. */
+    subjects: number;
+    /** The error of the subject that began to fail first. */
+    error: string;
+  } | null;
 }
 
 /** Queues, in `METRICS`. */

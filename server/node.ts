@@ -19,6 +19,7 @@ import { ClientListener } from "./sessions/mod.ts";
 import { openText } from "./sessions/text/mod.ts";
 import { type Broker, localReadsOnlyBroker, unavailableBroker } from "./broker/mod.ts";
 import {
+  BackgroundJobs,
   checkConfig,
   DirectoryRejectedError,
   DISMISS_TIMEOUT_MS,
@@ -104,6 +105,7 @@ export async function startNode(
 class RunningNode implements Node {
   readonly nodeId: number;
   readonly stopped: Promise<Error | null>;
+  readonly jobs: BackgroundJobs;
   readonly #config: NodeConfig;
   readonly #world: NodeWorld;
   readonly #logger: Logger;
@@ -153,6 +155,7 @@ class RunningNode implements Node {
     this.#config = config;
     this.#world = world;
     this.#logger = world.logger.child({ node: config.nodeId });
+    this.jobs = new BackgroundJobs({ clock: world.clock, logger: this.#logger });
     this.#passwords = config.passwords ?? new Passwords();
     this.#unpacking = new Unpacking(world.clock);
     this.#bootstrapGuard = new BootstrapGuard(world.clock);
@@ -234,6 +237,7 @@ class RunningNode implements Node {
       config: this.#config,
       world: this.#world,
       logger: this.#logger,
+      jobs: this.jobs,
       identity: this.#identity,
       self: this.#self,
       machine: this.#machine,

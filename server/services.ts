@@ -8,6 +8,7 @@ import type { RaftNode } from "../raft/mod.ts";
 import { crc32cByTables, type LogStore } from "../storage/mod.ts";
 import { type Logger, type ObjectStore, OncePerTurn } from "../world/mod.ts";
 import {
+  type BackgroundJobs,
   BALANCE_AFTER_MS_DEFAULT,
   COMPACTION_BYTES_PER_SECOND_DEFAULT,
   membersOf,
@@ -84,6 +85,7 @@ export interface ServicesParts {
   config: NodeConfig;
   world: NodeWorld;
   logger: Logger;
+  jobs: BackgroundJobs;
   identity: Identity;
   self: NodeInfo;
   machine: MetadataMachine;
@@ -144,6 +146,7 @@ export class Services {
     this.#parts = parts;
     this.#fences = fences;
     const { config, events, identity, logger, machine, peers, raft, self, store, world } = parts;
+    const { jobs } = parts;
     const clock = new ClusterClock(world.clock, { othersMs: () => peers.wallsMs(), logger });
     const unavailableNodes = new UnavailableNodes(clock);
     this.availability = new AvailabilityAnnouncer({ ...parts, clock });
@@ -298,12 +301,14 @@ export class Services {
             clock,
           }),
       ),
+      jobs,
       unseenNodes: () => guard!.health.unseen_nodes,
       isLive: (node) => liveness.isLive(node),
       isDiskFull: () => this.availability.isDiskFull,
     });
     this.#tiers = bucket && new bucket.Tiers({
       ...{ ...objects, clusterId, metadata, segments, clock, logger },
+      jobs,
       digest: link.digest,
       isLive: (node) => liveness.isLive(node),
       isRaftLeader: () => raft.isLeader,
@@ -401,6 +406,7 @@ export class Services {
         metadata: state,
         segments,
         store,
+        jobs,
         repair: () => this.#repair.progress,
         bucket: () => guard ? bucketReport(guard.health, this.#backup!.status) : null,
         tiers: () =>
@@ -429,6 +435,7 @@ export class Services {
     });
     this.#housekeeping = new Housekeeping({
       ...{ metadata, segments, liveness, placer, logger },
+      jobs,
       clock: world.clock,
       expireCursors: async () => {
         await this.broker.groups.expire();
@@ -511,6 +518,7 @@ export class Services {
 
   stop(): void {
     this.#isStopped = true;
+    this.#parts.jobs.stop();
     this.availability.stop();
     this.#housekeeping.stop();
     this.broker.transactions.stop();

@@ -9,6 +9,7 @@ import type { LogStore } from "../storage/mod.ts";
 import type { Address, Logger, ObjectStore, World } from "../world/mod.ts";
 import type { Broker } from "./broker/mod.ts";
 import type * as BucketCode from "./bucket/mod.ts";
+import type { BackgroundJobs } from "./common/mod.ts";
 import type { CleanerThread } from "./compaction/mod.ts";
 import type { MetadataState } from "./metadata/mod.ts";
 import type { SegmentEvents, Segments } from "./replication/mod.ts";
@@ -29,6 +30,8 @@ export interface Node {
   stop(): Promise<void>;
   /** What the node does for clients, with all rights. */
   readonly broker: Broker;
+  /** The node's background jobs. The program registers its own jobs here, too. */
+  readonly jobs: BackgroundJobs;
   /** The node's present state, for tests that compare nodes. Read only. */
   inspect(): NodeInspection;
 }

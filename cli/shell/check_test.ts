@@ -2,18 +2,25 @@ import { deepStrictEqual, rejects } from "node:assert/strict";
 import type { WalrusClient } from "../../client/mod.ts";
 import type { ClusterProblem } from "../../server/sessions/http/api.ts";
 import { type Output, painterFor } from "../common/mod.ts";
-import { checkCluster } from "./check.ts";
+import { checkCluster, type CheckOptions } from "./check.ts";
+
+const JOBS = [
+  { node: 1, name: "scrub", state: "ok", lastSuccess: "T1", lastError: null },
+  { node: 2, name: "scrub", state: "ok", lastSuccess: null, lastError: { time: "T2", text: "no" } },
+];
 
 /** Runs `check`. Each answer has these problems, or fails. Returns the exit code and output. */
 async function check(
   answers: (ClusterProblem[] | Error)[],
   withinMs = 0,
+  options: Partial<CheckOptions> = {},
 ): Promise<[code: number, said: string]> {
   const client = {
     http: () => {
       const problems = answers.shift()!;
       if (problems instanceof Error) return Promise.reject(problems);
-      return Promise.resolve({ nodes: [{}, {}], problems, segmentCount: 3, topicCount: 1 });
+      const cluster = { nodes: [{}, {}], problems, segmentCount: 3, topicCount: 1 };
+      return Promise.resolve({ ...cluster, backgroundJobs: JOBS });
     },
   } as unknown as WalrusClient;
   let said = "";
@@ -21,7 +28,7 @@ async function check(
   const output = { out, paint: painterFor(false) } as unknown as Output;
   const endMs = performance.now() + withinMs;
   const { signal } = new AbortController();
-  return [await checkCluster(client, { endMs, output, signal }), said];
+  return [await checkCluster(client, { ...options, endMs, output, signal }), said];
 }
 
 const WELL = "OK   2 nodes, 1 topic, 3 segments: all live, all with their replicas\n";
@@ -38,4 +45,22 @@ Deno.test("checkCluster() prints problems, and fails unless they are only notes"
 Deno.test("checkCluster() tries again while there is time", async () => {
   deepStrictEqual(await check([new Error("starting"), [ERROR], []], 60_000), [0, WELL]);
   await rejects(check([new Error("starting")]), /starting/);
+});
+
+Deno.test("checkCluster() fails if the cluster has fewer nodes than expected", async () => {
+  deepStrictEqual(await check([[]], 0, { nodesMin: 2 }), [0, WELL]);
+  const [code, said] = await check([[]], 0, { nodesMin: 3 });
+  deepStrictEqual([code, said.split(".")[0]], [
+    1,
+    "BAD  the cluster has 2 nodes, and 3 are expected",
+  ]);
+});
+
+Deno.test("checkCluster() lists the last success and last error of each job", async () => {
+  const table = [
+    "NODE  JOB    STATE  LAST SUCCESS  LAST ERROR",
+    "   1  scrub  ok     T1            -",
+    "   2  scrub  ok     -             T2 no",
+  ];
+  deepStrictEqual(await check([[]], 0, { listsJobs: true }), [0, `${table.join("\n")}\n${WELL}`]);
 });

@@ -138,19 +138,31 @@ function checkCommand(parts: ShellParts): Command {
     name: "check",
     summary: "Check that no node and no replica is missing.",
     note: "The exit code is 0 if all is well, otherwise 1. Each problem is one line.",
-    examples: ["check", "check --within 60"],
+    examples: ["check --jobs", "check --within 60 --nodes 3"],
   }).option(
     "--within <seconds>",
     "wait up to so long until all is well",
     integerBetween(0, WITHIN_SECONDS_MAX),
     0,
   )
-    .action(({ within }: { within: number }) => {
+    .option(
+      "--nodes <n>",
+      "fail if the cluster has fewer nodes",
+      integerBetween(1, Number.MAX_SAFE_INTEGER),
+    )
+    .option("--jobs", "list each background job's last success and last error")
+    .action(({ jobs, nodes, within }: { within: number; nodes?: number; jobs?: boolean }) => {
       const endMs = performance.now() + within * 1000;
       return parts.withClient(
         (client) =>
           parts.interruptible((signal) =>
-            checkCluster(client, { endMs, output: parts.output, signal })
+            checkCluster(client, {
+              endMs,
+              nodesMin: nodes,
+              listsJobs: jobs,
+              output: parts.output,
+              signal,
+            })
           ),
         { connectUntilMs: endMs },
       );

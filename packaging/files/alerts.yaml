@@ -216,6 +216,15 @@ groups:
             keep more, or make the consumer faster.
           runbook: "OPERATIONS.md: Old messages"
 
+      - alert: WalrusBackgroundJobFailing
+        expr: walrus_background_job_failing == 1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "The job {{ $labels.name }} of node {{ $labels.instance }} keeps failing, or is stalled"
+          description: "`walrus cli check` shows the error, its consequence, and what to do."
+          runbook: "OPERATIONS.md: Background jobs"
+
       - alert: WalrusFailedLogins
         expr: increase(walrus_wrong_passwords_total[10m]) > 20
         labels: { severity: warning }

@@ -7,6 +7,7 @@
 import type { Crc32c, LogStore } from "../../storage/mod.ts";
 import type { Clock, Logger, ObjectStore } from "../../world/mod.ts";
 import {
+  type BackgroundJobs,
   type BucketBounds,
   type BucketConfig,
   CallTimeoutError,
@@ -130,6 +131,7 @@ export interface BackupContext extends BucketConfig, BucketBounds {
   readonly clock: Clock;
   readonly crc32c: Crc32c;
   readonly logger: Logger;
+  readonly jobs: BackgroundJobs;
 }
 
 /** Returns what calls the nodes. */

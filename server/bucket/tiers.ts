@@ -12,10 +12,9 @@ import {
   MalformedError,
   type ObjectStore,
   ObjectStoreError,
-  type Timer,
   visitInTurns,
 } from "../../world/mod.ts";
-import { REQUEST_TIMEOUT_MS } from "../common/mod.ts";
+import { type BackgroundJob, type BackgroundJobs, REQUEST_TIMEOUT_MS } from "../common/mod.ts";
 import {
   isPinned,
   isReleased,
@@ -47,8 +46,6 @@ const CHECKED_PER_TURN = 256;
 const BACKOFF_FAILURES_MAX = 8;
 /** ⛔ A look at an object that is older than this releases nothing, milliseconds: the process may have stood still. */
 const LOOK_AGE_MS_MAX = 30_000;
-/** Failures are logged at most this often, milliseconds. */
-const WARNING_MS = 30_000;
 
 /** The object is missing or can't be read: the backup is to upload it again. */
 const MISSING = { kind: "storeSegments", folder: null } as const;
@@ -65,6 +62,7 @@ export interface TiersParts extends CheckSource {
   isRaftLeader: () => boolean;
   /** Why not all nodes may be able to read what this one finds in the bucket; `null`: they are. */
   sharingProblem: () => string | null;
+  jobs: BackgroundJobs;
   clock: SegmentClock;
   logger: Logger;
   /** See `NodeConfig.monitorCheckMs`. */
@@ -78,105 +76,76 @@ interface Due {
 }
 
 /** A regular pass over segments. */
-interface Job {
-  /** For the report. */
-  readonly what: string;
+interface Pass {
+  readonly impact: string;
+  readonly job: BackgroundJob;
   readonly find: () => Promise<Due[]>;
   readonly work: (due: Due) => Promise<void>;
-  /** Why its last pass has left something. */
-  problem: string | null;
-  timer: Timer | null;
 }
 
 /** One per node that has a bucket. */
 export class Tiers {
   readonly #parts: TiersParts;
-  readonly #jobs: readonly Job[];
-  readonly #failures: WeakMap<SegmentInfo, { count: number; retryAtMs: number; why: string }> =
-    new WeakMap();
+  readonly #passes: readonly Pass[];
   /** Only a restore leaves objects in another folder. So once there are none, there will be none. */
   #mayHaveOthers = true;
-  #warnedMs = -Infinity;
   #isStopped = false;
 
   constructor(parts: TiersParts) {
     this.#parts = parts;
-    this.#jobs = [{
-      what: "segments stay on the disks",
+    this.#passes = [{
+      name: "offload",
+      impact: "segments stay on the disks",
       find: () => this.#findExpired(),
       work: (due: Due) => this.#release(due),
     }, {
-      what: "objects stay in the folder that the cluster was restored from",
+      name: "restored-object-copy",
+      impact: "objects stay in the folder that the cluster was restored from",
       find: () => this.#findInOtherFolders(),
       work: (due: Due) => this.#copy(due),
-    }].map((job) => ({ ...job, problem: null, timer: null }));
+    }].map(({ find, impact, name, work }) => {
+      const advice = 'It tries again by itself. See "Old data" in OPERATIONS.md';
+      // Two failures in a row count. A single one is usual when nodes come and go.
+      const graceMs = parts.everyMs / 2;
+      const job = parts.jobs.register({ name, impact, advice, severity: "note", graceMs });
+      return { impact, job, find, work };
+    });
   }
 
   start(): void {
-    for (const job of this.#jobs) this.#schedule(job);
+    for (const pass of this.#passes) pass.job.every(this.#parts.everyMs, () => this.#pass(pass));
   }
 
   stop(): void {
     this.#isStopped = true;
-    for (const { timer } of this.#jobs) timer?.cancel();
+    for (const { job } of this.#passes) job.stop();
   }
 
   /** What this node can't do now, and why. It names no topic. */
   get problems(): string[] {
-    return this.#jobs.flatMap(({ problem, what }) => problem === null ? [] : `${what}: ${problem}`);
+    return this.#passes.flatMap(({ impact, job: { failure } }) =>
+      failure === undefined ? [] : `${impact}: ${reasonOf(failure.error)}`
+    );
   }
 
-  #schedule(job: Job): void {
-    if (this.#isStopped) return;
-    job.timer = this.#parts.clock.after(this.#parts.everyMs, async () => {
-      await this.#pass(job);
-      this.#schedule(job);
-    });
-  }
-
-  async #pass(job: Job): Promise<void> {
-    const { clock, everyMs } = this.#parts;
-    const all = (await job.find()).values();
-    let problem: string | null = null, isDown = false;
+  async #pass({ find, job, work }: Pass): Promise<void> {
+    const backoff = { stepMs: this.#parts.everyMs, doublingsMax: BACKOFF_FAILURES_MAX };
+    const found = new Map((await find()).map((due) => [subjectOf(due), due]));
+    job.retain((subject) => found.has(subject));
+    // Then all other segments would fail, too, and none is to blame.
+    const isBucketDown = (subject: string) =>
+      isObjectStoreError(job.failureOf(subject)?.error, "unavailable");
+    const all = found.entries();
+    let isDown = false;
     const workOn = async () => {
-      for (const due of all) {
+      for (const [subject, due] of all) {
         if (this.#isStopped || isDown) return;
-        const last = this.#failures.get(due.segment);
-        if (last !== undefined && clock.nowMs() < last.retryAtMs) {
-          problem ??= last.count > 1 ? last.why : null;
-          continue;
-        }
-        try {
-          await job.work(due);
-          this.#failures.delete(due.segment);
-        } catch (error) {
-          const count = (last?.count ?? 0) + 1, why = reasonOf(error);
-          // Then all others would fail, too, and none is to blame.
-          isDown ||= isObjectStoreError(error, "unavailable");
-          const checks = isDown ? 0 : 2 ** Math.min(count - 1, BACKOFF_FAILURES_MAX) - 1;
-          this.#failures.set(due.segment, {
-            count,
-            why,
-            retryAtMs: clock.nowMs() + everyMs * checks,
-          });
-          // A single failure is usual when nodes come and go.
-          if (count > 1) problem = job.problem = why;
-          this.#logFailure(job, due, { count, error });
-        }
+        if (job.isBackingOff(subject, backoff) && !isBucketDown(subject)) continue;
+        await job.run(() => work(due), subject);
+        isDown ||= isBucketDown(subject);
       }
     };
     await Promise.all(Array.from({ length: RUNNING_MAX }, workOn));
-    job.problem = problem;
-  }
-
-  #logFailure(job: Job, due: Due, { count, error }: { count: number; error: unknown }): void {
-    const { clock, logger } = this.#parts;
-    const isWarning = count > 1 && clock.nowMs() - this.#warnedMs >= WARNING_MS;
-    if (isWarning) this.#warnedMs = clock.nowMs();
-    logger.log(isWarning ? "warn" : "debug", `${job.what} for now`, {
-      ...targetOf(due.partition.name, due.segment),
-      reason: (error as Error).message,
-    });
   }
 
   /** The stored segments of the partitions led here that the disks need not keep. */
@@ -303,6 +272,10 @@ export class Tiers {
       timeoutMs: REQUEST_TIMEOUT_MS,
     });
   }
+}
+
+function subjectOf({ partition, segment }: Due): string {
+  return `${partition.name}, segment ${segment.number}`;
 }
 
 /** Its message names no topic, so everybody who may ask `check` may see it. */

@@ -1,10 +1,11 @@
 /**
- * What all parts of a node use: configuration, time limits, errors with their codes, and passwords. Uses no other
- * folder of the server.
+ * What all parts of a node use: configuration, time limits, background jobs, errors with their codes, and passwords.
+ * Uses no other folder of the server.
  *
  * @module
  */
 
+export * from "./background_jobs.ts";
 export * from "./call_errors.ts";
 export * from "./config.ts";
 export * from "./errors.ts";

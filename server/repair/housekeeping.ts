@@ -7,7 +7,7 @@
  */
 
 import { type Clock, type Logger, OncePerTurn, type Timer } from "../../world/mod.ts";
-import { REQUEST_TIMEOUT_MS } from "../common/mod.ts";
+import { type BackgroundJobs, REQUEST_TIMEOUT_MS } from "../common/mod.ts";
 import type { Metadata, PartitionInfo } from "../metadata/mod.ts";
 import type { LeaderBalancer, Liveness, Placer } from "../placement/mod.ts";
 import type { AppendMeter, Segments } from "../replication/mod.ts";
@@ -22,6 +22,7 @@ export interface HousekeepingParts {
   balancer: Pick<LeaderBalancer, "plan">;
   expireCursors: () => Promise<void>;
   meter: Pick<AppendMeter, "remember">;
+  jobs: BackgroundJobs;
   clock: Clock;
   logger: Logger;
   /** See `NodeConfig.monitorCheckMs`. */
@@ -41,13 +42,14 @@ export class Housekeeping {
   }
 
   start(): void {
-    const { clock, everyMs, meter, segments } = this.#parts;
+    const { clock, everyMs, jobs, meter, segments } = this.#parts;
     meter.remember(clock.nowMs());
     this.#timer = clock.after(everyMs, () => {
       this.checkSegments();
       this.#collectGarbage();
       segments.replicas.repairCorrupt();
       this.#expireCursors();
+      jobs.logProblems();
       this.start();
     });
   }

@@ -127,7 +127,8 @@ function progressText({ behind_ms: behindMs, pending_bytes: bytes }: BucketRepor
   return `${spanText(behindMs)} behind${pending}`;
 }
 
-function spanText(ms: number): string {
+/** Formats a duration: `42 s`, `5 min`, `3 h`. */
+export function spanText(ms: number): string {
   if (ms < 120_000) return `${Math.round(ms / 1000)} s`;
   return ms < 7_200_000 ? `${Math.round(ms / 60_000)} min` : `${Math.round(ms / 3_600_000)} h`;
 }

@@ -7,6 +7,7 @@
 import type { NodeMetrics } from "../../client/report_types.ts";
 import type { NodeReport, PartitionRow } from "../common/mod.ts";
 import { backupProblems } from "./backup_problems.ts";
+import { jobProblems } from "./job_problems.ts";
 
 /** A cluster has at most so many voters. Further nodes stay learners. */
 const VOTERS_MAX = 7;
@@ -54,6 +55,7 @@ export function problemsOf({ asked, metrics, nodes, partitions }: ClusterView): 
     ...replicaProblems(all),
     ...all.flatMap(partitionProblems),
     ...backupProblems([asked, ...others]),
+    ...[asked, ...others].flatMap(jobProblems),
     ...lossProblems(all),
     ...[asked, ...others].flatMap(compactionProblems),
     ...[asked, ...others].flatMap(oldDataProblems),
@@ -211,11 +213,7 @@ export function oldDataProblems({ id, old_data: report }: NodeMetrics): ClusterP
       advice: "Start it with --bucket. Until then it can't read them",
     }];
   }
-  return (report?.waiting ?? []).map((problem) => ({
-    severity: "note",
-    text: `node ${id}: ${problem}`,
-    advice: 'It tries again by itself. See "Old data" in OPERATIONS.md',
-  }));
+  return [];
 }
 
 /** Returns what stops the queues of the partitions that a node leads. */

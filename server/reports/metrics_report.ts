@@ -17,6 +17,7 @@
  * | `segments_held` | replicas on this node's disk, including those that are to be deleted |
  * | `appends` | entries, bytes, batches since the start, commit latency percentiles, and the last hour (replication/leader/append_meter.ts) |
  * | `replication_lag` | {node: the most records that it lacks of any segment led here} |
+ * | `background_jobs` | [{name, state, last_success_ms, last_error, problem and more}] (common/background_jobs.ts) |
  * | `repair` | running, copied, dropped, failed. Only the Raft leader repairs |
  * | `scrub` | passes, segments, bytes, segments_left, rotten, rotten_own: the search for corruption (repair/scrub.ts) |
  * | `compaction` | running, runs, failed, read_bytes, removed_bytes, dirty_bytes, waiting, keyless (compaction/compactor.ts) |
@@ -50,7 +51,12 @@ import type { RaftNode } from "../../raft/mod.ts";
 import type { LogStore } from "../../storage/mod.ts";
 import { type Clock, formatAddress, unreachable } from "../../world/mod.ts";
 import type { BackupStatus } from "../bucket/mod.ts";
-import { durabilityText, type NodeConfig, type OpenTransaction } from "../common/mod.ts";
+import {
+  type BackgroundJobs,
+  durabilityText,
+  type NodeConfig,
+  type OpenTransaction,
+} from "../common/mod.ts";
 import type { TrimmedReport } from "../groups/mod.ts";
 import type { Identity } from "../membership/identity.ts";
 import type { Unpacking } from "../messages/mod.ts";
@@ -76,6 +82,7 @@ export interface MetricsParts {
   wrongPasswords: () => number;
   connections: () => Record<string, number>;
   unpacking: Unpacking;
+  jobs: Pick<BackgroundJobs, "report">;
   repair: () => RepairProgress;
   scrub: () => ScrubProgress;
   compaction: () => CompactionReport;
@@ -125,6 +132,7 @@ export function metricsReport(
     segments_held: parts.segments.replicas.heldCount,
     appends: parts.meter.report(parts.clock.nowMs()),
     replication_lag: parts.segments.replicationLag,
+    background_jobs: parts.jobs.report,
     repair: parts.repair(),
     scrub: parts.scrub(),
     compaction: parts.compaction(),

@@ -7,7 +7,7 @@
  * @module
  */
 
-import type { NodeMetrics } from "../../client/report_types.ts";
+import type { BackgroundJobReport, NodeMetrics } from "../../client/report_types.ts";
 import {
   type Broker,
   changesSettings,
@@ -641,6 +641,8 @@ async function someOf<Item>(
 /** Leaves out the groups, cursors and topics that the caller may not see. */
 function visibleMetrics({ seesGroup, seesTopic }: RightsCheck, metrics: NodeMetrics): NodeMetrics {
   const { compaction, cursors, groups, open_transactions: all, queues } = metrics;
+  // The error of a job may name any topic or group. Only the pattern for all names matches "*".
+  const jobs = seesTopic("*") && seesGroup("*") ? undefined : metrics.background_jobs;
   const led = queues?.led.filter(({ queue, topic }) => seesGroup(queue) && seesTopic(topic));
   const open = all?.filter(({ partition }) => seesTopic(partition));
   const named = compaction ? [...compaction.waiting, ...compaction.keyless] : [];
@@ -654,9 +656,10 @@ function visibleMetrics({ seesGroup, seesTopic }: RightsCheck, metrics: NodeMetr
   // The same object where possible: all who ask at the same time share its JSON.
   const isAll = trimmed?.length === cursors?.trimmed.length && lags?.length === groups?.lags.length;
   const seesRest = open?.length === all?.length && led?.length === queues?.led.length;
-  if (isAll && seesCompaction && seesRest) return metrics;
+  if (isAll && seesCompaction && seesRest && !jobs?.some(hasError)) return metrics;
   return {
     ...metrics,
+    ...jobs && { background_jobs: jobs.map(withoutErrors) },
     ...open && { open_transactions: open },
     ...queues && { queues: { ...queues, led: led! } },
     ...compaction && {
@@ -669,6 +672,19 @@ function visibleMetrics({ seesGroup, seesTopic }: RightsCheck, metrics: NodeMetr
     },
     ...cursors && { cursors: { ...cursors, trimmed: trimmed! } },
     ...groups && { groups: { ...groups, lags: lags! } },
+  };
+}
+
+function hasError({ last_error: error, problem }: BackgroundJobReport): boolean {
+  return error !== null || problem !== null;
+}
+
+function withoutErrors(job: BackgroundJobReport): BackgroundJobReport {
+  const hidden = "the node's log has the error (it may name topics or groups)";
+  return {
+    ...job,
+    last_error: job.last_error && hidden,
+    problem: job.problem && { ...job.problem, error: hidden },
   };
 }
 

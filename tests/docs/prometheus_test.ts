@@ -46,6 +46,7 @@ async function metricsOfNode(): Promise<Map<string, string[]>> {
       current_leader: 1,
       client_connections: { text: 1 },
       replication_lag: { 2: 1 },
+      background_jobs: [{ name: "j", state: "ok", failures: 0 }],
       bucket: { unseen_nodes: [], missing: [], silent: [] },
       open_transactions: [{ partition: "t", open_ms: 1, held_messages: 1 }],
       queues: {

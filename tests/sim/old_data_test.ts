@@ -9,7 +9,7 @@ import type { ClusterBroker } from "../../server/broker/mod.ts";
 import { TurnScheduler } from "../../server/common/mod.ts";
 import { messagesOf, Unpacking } from "../../server/messages/mod.ts";
 import { isReleased } from "../../server/metadata/mod.ts";
-import { oldDataLines, oldDataProblems } from "../../server/reports/mod.ts";
+import { jobProblems, oldDataLines, oldDataProblems } from "../../server/reports/mod.ts";
 import { MergedReader } from "../../server/sessions/http/merged_reader.ts";
 import type { LongMessages } from "../../server/sessions/mod.ts";
 import { ERROR_CODES } from "../../server/sessions/kafka/codec/mod.ts";
@@ -62,7 +62,8 @@ async function setUp(seed: string, settings = LOCAL, nodes = 3) {
       call((broker) => broker.changeSettings("t", settings)),
     check: async () => {
       const all = await call((broker) => broker.allMetrics());
-      return [...all.flatMap(oldDataProblems).map(({ text }) => text), ...oldDataLines(all[0]!)]
+      const problems = [...all.flatMap(oldDataProblems), ...all.flatMap(jobProblems)];
+      return [...problems.map(({ text }) => text), ...oldDataLines(all[0]!)]
         .join("\n");
     },
   };
@@ -137,7 +138,10 @@ Deno.test("Nothing leaves the disks whose object is missing, archived, damaged o
   // Only a whole object with other records needs an operator: another cluster may have written it.
   bucket.intercept = () => undefined;
   await until(() => released().length === 5);
-  assert.match(await check(), /^node \d: segments stay on the disks: an object .* differs/);
+  assert.match(
+    await check(),
+    /^node \d: segments stay on the disks: job offload .* an object .* differs/,
+  );
   objects.delete(other!);
   await until(() => released().length === 6);
   assert.equal(await cluster.read(), upTo(29));

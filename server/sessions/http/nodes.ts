@@ -79,6 +79,16 @@ export const ClusterProblem = z.object({
 }).openapi("ClusterProblem");
 export type ClusterProblem = z.infer<typeof ClusterProblem>;
 
+/** A background job of one node. */
+export const BackgroundJob = z.object({
+  node: count,
+  name: z.string(),
+  state: z.enum(["ok", "failing", "stalled"]).describe("Transient failures leave it ok"),
+  lastSuccess: time.nullable().describe("Null: none since the node's start"),
+  lastError: z.object({ time, text: z.string() }).nullable(),
+}).openapi("BackgroundJob");
+export type BackgroundJob = z.infer<typeof BackgroundJob>;
+
 /** An overview of the cluster. */
 export const Cluster = z.object({
   id: z.string(),
@@ -89,6 +99,7 @@ export const Cluster = z.object({
   partitionCount: count,
   segmentCount: count,
   problems: z.array(ClusterProblem),
+  backgroundJobs: z.array(BackgroundJob).describe("Of all nodes that answer"),
   backup: z.string().nullable().describe("With a bucket: where it is, and how far behind"),
   oldData: z.array(z.string()).describe("With a bucket: what the cluster needs of it, in words"),
   segments: z.array(z.object({
@@ -166,6 +177,7 @@ export function nodeRoutes(): App {
       nodes: nodes.map((node) => nodeOf(node, metrics.get(node.id))),
       ...{ topicCount: topics, partitionCount: partitions, segmentCount: segments, problems },
       backup: backupLine([...metrics.values()]),
+      backgroundJobs: [...metrics.values()].sort((a, b) => a.id - b.id).flatMap(jobsOf),
       oldData: oldDataLines(asked),
       segments: recent.map(segmentsOf),
     }, 200);
@@ -281,4 +293,17 @@ function segmentsOf(
       state: count !== null ? "sealed" : isSealing ? "sealing" : "open",
     })),
   };
+}
+
+function jobsOf({ background_jobs: jobs = [], id }: NodeMetrics): BackgroundJob[] {
+  const timeOf = (ms: number) => new Date(ms).toISOString();
+  return jobs.map((job) => ({
+    node: id,
+    name: job.name,
+    state: job.state,
+    lastSuccess: job.last_success_ms === null ? null : timeOf(job.last_success_ms),
+    lastError: job.last_error === null
+      ? null
+      : { time: timeOf(job.last_error_ms!), text: job.last_error },
+  }));
 }

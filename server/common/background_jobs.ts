@@ -1,0 +1,358 @@
+/**
+ * The background jobs of a node: all work that no client waits for. A job records the outcome of each attempt here. This
+ * module logs failures and recoveries, detects attempts that hang, and makes the report for `METRICS`, Prometheus and
+ * `walrus cli check`.
+ *
+ * A job may work on many *subjects*, such as partitions. Each subject fails and recovers independently, so a success for
+ * one doesn't hide the failure of another. The subject "" is the job as a whole.
+ *
+ * | state     | when                                                                       |
+ * | --------- | -------------------------------------------------------------------------- |
+ * | `failing` | all attempts for a subject have failed, and they span `graceMs` or more    |
+ * | `stalled` | an attempt is running, and has made no progress for `stalledAfterMs`       |
+ * | `ok`      | otherwise, including transient failures such as those of a leader election |
+ *
+ * @module
+ */
+
+import type { BackgroundJobReport } from "../../client/report_types.ts";
+import { AssertionError, type Clock, type Logger, type Timer } from "../../world/mod.ts";
+
+/** Longer than a failover or the restart of a node, milliseconds. */
+const GRACE_MS_DEFAULT = 60_000;
+const STALLED_AFTER_MS_DEFAULT = 600_000;
+/** Minimum time between two warnings about one job, milliseconds. ⛔ The log may be on the disk that is full. */
+const WARNING_INTERVAL_MS = 300_000;
+/** The same after a recovery: a new problem is logged sooner. */
+const WARNING_INTERVAL_AFTER_RECOVERY_MS = 30_000;
+/** Maximum number of subjects whose failures a job tracks. Further failures are only counted. */
+const SUBJECTS_MAX = 20_000;
+/** Maximum length of an error in a report, characters. It may quote the response of another server. */
+const ERROR_LENGTH_MAX = 500;
+
+/** Describes a job. */
+export interface JobDefinition {
+  /** In kebab-case. It is a label in Prometheus, and has a row in "Background jobs" of spec/OPERATIONS.md. */
+  readonly name: string;
+  /** The consequence while the job doesn't work, as a clause: "segments stay on the disks". It names no topic. */
+  readonly impact: string;
+  /** What the operator should do, as a sentence without the final period. */
+  readonly advice: string;
+  /** Of the problem in `check`. All but `note` make `check` fail. Default: `warning`. */
+  readonly severity?: "error" | "warning" | "note";
+  /** Time that consecutive failures must span before the job is failing, milliseconds. 0: one failure. Default: 60 s. */
+  readonly graceMs?: number;
+  /** Time without progress after which an attempt is stalled, milliseconds. Default: 10 minutes. */
+  readonly stalledAfterMs?: number;
+}
+
+/** The consecutive failures of one subject. Times are those of `Clock.nowMs()`. */
+export interface JobFailure {
+  readonly count: number;
+  readonly firstMs: number;
+  readonly lastMs: number;
+  /** The last error. */
+  readonly error: Error;
+}
+
+/** An attempt that is running. */
+interface Attempt {
+  readonly subject: string;
+  progressMs: number;
+}
+
+/** What a job keeps when it is registered again. Times are those of `Clock.nowMs()`. */
+interface History {
+  successes: number;
+  failures: number;
+  lastSuccessMs: number | null;
+  lastError: { atMs: number; subject: string; error: Error } | null;
+  warnedMs: number;
+}
+
+/** What jobs need of the world. */
+interface JobParts {
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+/** The registry of a node's jobs. The node owns it, and passes it to each part that works in the background. */
+export class BackgroundJobs {
+  readonly #parts: JobParts;
+  readonly #jobs: Map<string, { job: BackgroundJob; history: History }> = new Map();
+
+  constructor(parts: JobParts) {
+    this.#parts = parts;
+  }
+
+  /**
+   * Adds a job. An earlier job of the same name is stopped, and the new one continues its counters. So a part that exists
+   * only while its node has a role registers its jobs in its constructor, and stops them when the role ends.
+   */
+  register(definition: JobDefinition): BackgroundJob {
+    const earlier = this.#jobs.get(definition.name);
+    earlier?.job.stop();
+    const history = earlier?.history ??
+      { successes: 0, failures: 0, lastSuccessMs: null, lastError: null, warnedMs: -Infinity };
+    const job = new BackgroundJob(definition, { ...this.#parts, history });
+    this.#jobs.set(definition.name, { job, history });
+    return job;
+  }
+
+  /** Logs jobs that have stalled: such a job causes no event by itself. Housekeeping calls this periodically. */
+  logProblems(): void {
+    for (const { job } of this.#jobs.values()) job.logProblem();
+  }
+
+  /** Stops all jobs. */
+  stop(): void {
+    for (const { job } of this.#jobs.values()) job.stop();
+  }
+
+  /** The key `background_jobs` of `METRICS`, sorted by name. */
+  get report(): BackgroundJobReport[] {
+    return [...this.#jobs.keys()].sort().map((name) => this.#jobs.get(name)!.job.report);
+  }
+}
+
+/**
+ * One job. Use {@link every} for a periodic job, and {@link run} for a job with its own schedule. If the outcome is a
+ * value instead of an exception, use {@link succeeded} and {@link failed}.
+ */
+export class BackgroundJob {
+  readonly #definition: Required<JobDefinition>;
+  readonly #clock: Clock;
+  readonly #logger: Logger;
+  readonly #history: History;
+  readonly #failures: Map<string, JobFailure> = new Map();
+  /** The subjects in `#failures` whose grace period is over, in the order in which it ended. */
+  readonly #failing: Set<string> = new Set();
+  readonly #attempts: Set<Attempt> = new Set();
+  #timer: Timer | null = null;
+  /** The log has a warning without a matching line about the recovery. */
+  #isWarned = false;
+  #isStopped = false;
+
+  /** Use {@link BackgroundJobs.register}. */
+  constructor(definition: JobDefinition, parts: JobParts & { history: History }) {
+    this.#definition = {
+      severity: "warning",
+      graceMs: GRACE_MS_DEFAULT,
+      stalledAfterMs: STALLED_AFTER_MS_DEFAULT,
+      ...definition,
+    };
+    this.#clock = parts.clock;
+    this.#logger = parts.logger;
+    this.#history = parts.history;
+  }
+
+  /** Runs `work` with {@link run} until {@link stop}, with a pause of `intervalMs` before each attempt. */
+  every(intervalMs: number, work: () => unknown): void {
+    if (this.#isStopped) return;
+    this.#timer = this.#clock.after(intervalMs, async () => {
+      await this.run(work);
+      this.every(intervalMs, work);
+    });
+  }
+
+  /**
+   * Runs one attempt, and records its outcome. Attempts may overlap.
+   *
+   * @returns whether `work` ended without an error.
+   * @throws {AssertionError} if `work` throws one: a broken invariant stops the node.
+   */
+  async run(work: () => unknown, subject = ""): Promise<boolean> {
+    const attempt = { subject, progressMs: this.#clock.nowMs() };
+    this.#attempts.add(attempt);
+    try {
+      await work();
+    } catch (error) {
+      if (this.#attempts.delete(attempt)) this.failed(error, subject);
+      if (error instanceof AssertionError) throw error;
+      return false;
+    }
+    if (this.#attempts.delete(attempt)) this.succeeded(subject);
+    return true;
+  }
+
+  /** Whether an attempt is running. */
+  get isRunning(): boolean {
+    return this.#attempts.size > 0;
+  }
+
+  /** Records that the running attempts are not stalled. Work that may take hours calls this after each step. */
+  progressed(): void {
+    const nowMs = this.#clock.nowMs();
+    for (const attempt of this.#attempts) attempt.progressMs = nowMs;
+  }
+
+  /** Records a success. A pass over all subjects ("") doesn't count as one while a subject has a failure. */
+  succeeded(subject = ""): void {
+    if (this.#isStopped) return;
+    this.#failures.delete(subject);
+    this.#failing.delete(subject);
+    if (subject !== "" || this.#failures.size === 0) {
+      this.#history.successes++;
+      this.#history.lastSuccessMs = this.#clock.nowMs();
+    }
+    if (subject !== "") this.#passProgressed();
+    this.#maybeLogRecovery();
+  }
+
+  /** Records a failure. It lasts until the subject succeeds or is forgotten. */
+  failed(reason: unknown, subject = ""): void {
+    if (this.#isStopped) return;
+    const error = reason instanceof Error ? reason : new Error(`${reason}`);
+    const nowMs = this.#clock.nowMs();
+    this.#history.failures++;
+    this.#history.lastError = { atMs: nowMs, subject, error };
+    const { count = 0, firstMs = nowMs } = this.#failures.get(subject) ?? {};
+    if (count > 0 || this.#failures.size < SUBJECTS_MAX) {
+      this.#failures.set(subject, { count: count + 1, firstMs, lastMs: nowMs, error });
+      if (nowMs - firstMs >= this.#definition.graceMs) this.#failing.add(subject);
+    }
+    if (subject !== "") this.#passProgressed();
+    this.#logger.log("debug", "an attempt of a background job failed", {
+      job: this.#definition.name,
+      subject: subject || undefined,
+      reason: error.message,
+    });
+    this.logProblem();
+  }
+
+  /** The failures of a subject since its last success; `undefined`: there are none. */
+  failureOf(subject = ""): JobFailure | undefined {
+    return this.#failures.get(subject);
+  }
+
+  /** The failure that makes the job failing; `undefined`: the job isn't failing. */
+  get failure(): JobFailure | undefined {
+    const [subject] = this.#failing;
+    return subject === undefined ? undefined : this.#failures.get(subject);
+  }
+
+  /**
+   * Whether the next attempt for a subject must wait. After the n-th consecutive failure the backoff is
+   * `stepMs` × (2^(n − 1) − 1), so the first retry is not delayed. The exponent is at most `doublingsMax`.
+   */
+  isBackingOff(
+    subject: string,
+    { doublingsMax, stepMs }: { stepMs: number; doublingsMax: number },
+  ): boolean {
+    const failure = this.#failures.get(subject);
+    if (failure === undefined) return false;
+    const backoffMs = stepMs * (2 ** Math.min(failure.count - 1, doublingsMax) - 1);
+    return this.#clock.nowMs() < failure.lastMs + backoffMs;
+  }
+
+  /**
+   * Forgets the failures of subjects that need no further attempt: deleted partitions, or those that another node leads
+   * now. Without this they would be failing forever. The failure of the job as a whole stays.
+   */
+  retain(isPending: (subject: string) => boolean): void {
+    for (const subject of this.#failures.keys()) {
+      if (subject === "" || isPending(subject)) continue;
+      this.#failures.delete(subject);
+      this.#failing.delete(subject);
+    }
+    this.#maybeLogRecovery();
+  }
+
+  /** Forgets all failures and running attempts. Call it when the node loses the role that the job needs. */
+  reset(): void {
+    this.#forgetAll();
+    this.#maybeLogRecovery();
+  }
+
+  /** Ends {@link every}, and ignores all later outcomes: work that is aborted has not failed. */
+  stop(): void {
+    this.#isStopped = true;
+    this.#timer?.cancel();
+    this.#forgetAll();
+  }
+
+  /** Logs a warning if the job is failing or stalled, unless the last warning is recent. */
+  logProblem(): void {
+    const nowMs = this.#clock.nowMs();
+    const intervalMs = this.#isWarned ? WARNING_INTERVAL_MS : WARNING_INTERVAL_AFTER_RECOVERY_MS;
+    if (nowMs - this.#history.warnedMs < intervalMs) return;
+    const problem = this.#problem();
+    if (problem === null) return;
+    this.#history.warnedMs = nowMs;
+    this.#isWarned = true;
+    const { impact, name, severity } = this.#definition;
+    const message = `a background job is ${problem.state}: ${impact}`;
+    this.#logger.log(severity === "error" ? "error" : "warn", message, {
+      job: name,
+      subject: problem.subject || undefined,
+      seconds: Math.round((nowMs - problem.sinceMs) / 1000),
+      reason: problem.error?.message,
+    });
+  }
+
+  /** The job's row in `METRICS`. */
+  get report(): BackgroundJobReport {
+    const { advice, impact, name, severity } = this.#definition;
+    const { failures, lastError, lastSuccessMs, successes } = this.#history;
+    const nowMs = this.#clock.nowMs(), wallMs = this.#clock.wallMs();
+    const dateOf = (atMs: number) => Math.round(wallMs - (nowMs - atMs));
+    const problem = this.#problem();
+    return {
+      name,
+      state: problem?.state ?? "ok",
+      successes,
+      failures,
+      last_success_ms: lastSuccessMs === null ? null : dateOf(lastSuccessMs),
+      last_error_ms: lastError && dateOf(lastError.atMs),
+      last_error: lastError && errorText(lastError),
+      problem: problem && {
+        severity,
+        impact,
+        advice,
+        for_ms: Math.round(nowMs - problem.sinceMs),
+        subjects: Math.max(1, this.#failing.size),
+        error: errorText(problem),
+      },
+    };
+  }
+
+  #problem():
+    | { state: "failing" | "stalled"; subject: string; sinceMs: number; error?: Error }
+    | null {
+    const [subject] = this.#failing;
+    if (subject !== undefined) {
+      const { error, firstMs } = this.#failures.get(subject)!;
+      return { state: "failing", subject, sinceMs: firstMs, error };
+    }
+    if (this.#isStopped) return null;
+    const limitMs = this.#clock.nowMs() - this.#definition.stalledAfterMs;
+    // The last one is the innermost: a subject says more than the pass that waits for it.
+    const stalled = [...this.#attempts].findLast(({ progressMs }) => progressMs <= limitMs);
+    if (stalled === undefined) return null;
+    return { state: "stalled", subject: stalled.subject, sinceMs: stalled.progressMs };
+  }
+
+  /** A pass over all subjects makes progress with each subject that ends. */
+  #passProgressed(): void {
+    for (const attempt of this.#attempts) {
+      if (attempt.subject === "") attempt.progressMs = this.#clock.nowMs();
+    }
+  }
+
+  #maybeLogRecovery(): void {
+    if (!this.#isWarned || this.#isStopped || this.#problem() !== null) return;
+    this.#isWarned = false;
+    this.#logger.log("info", "a background job has recovered", { job: this.#definition.name });
+  }
+
+  #forgetAll(): void {
+    this.#failures.clear();
+    this.#failing.clear();
+    this.#attempts.clear();
+  }
+}
+
+function errorText({ error, subject }: { subject: string; error?: Error }): string {
+  const message = error?.message.slice(0, ERROR_LENGTH_MAX) ?? "an attempt makes no progress";
+  return subject === "" ? message : `${subject}: ${message}`;
+}

@@ -1,0 +1,116 @@
+import assert from "node:assert/strict";
+import { SimClock } from "../../tests/sim/world/mod.ts";
+import { AssertionError, type Logger, silentLogger, sleep } from "../../world/mod.ts";
+import { BackgroundJobs, type JobDefinition } from "./background_jobs.ts";
+
+const MINUTE_MS = 60_000;
+const DEFINITION = { name: "sweep", impact: "the bucket grows", advice: "Wait" };
+
+function setUp(definition: Partial<JobDefinition> = {}) {
+  const clock = new SimClock(), lines: string[] = [];
+  const logger: Logger = {
+    ...silentLogger,
+    log: (level, message) => void (level !== "debug" && lines.push(`${level} ${message}`)),
+  };
+  const jobs = new BackgroundJobs({ clock, logger });
+  const job = jobs.register({ ...DEFINITION, ...definition });
+  return { clock, job, jobs, lines, report: () => jobs.report[0]! };
+}
+
+Deno.test("BackgroundJob counts a transient failure, and neither warns nor reports a problem", async () => {
+  const { clock, job, lines, report } = setUp();
+  const endMs = clock.nowMs() + 0.9 * MINUTE_MS;
+  job.every(1000, () => assert.ok(clock.nowMs() > endMs, "no leader"));
+  for (let second = 0; second < 120; second++) {
+    await clock.runFor(1000);
+    assert.equal(report().problem, null);
+  }
+  assert.deepEqual([report().failures, report().last_error, lines], [54, "no leader", []]);
+  assert.equal(report().last_success_ms, clock.wallMs());
+  assert.equal(report().last_error_ms, clock.wallMs() - 66_000);
+});
+
+Deno.test("BackgroundJob reports a persistent failure, limits its warnings, and logs the recovery", async () => {
+  const { clock, job, lines, report } = setUp();
+  let isBroken = true;
+  job.every(1000, () => assert.ok(!isBroken, "413"));
+  await clock.runFor(7 * MINUTE_MS);
+  assert.deepEqual([report().state, report().problem?.error], ["failing", "413"]);
+  const warning = "warn a background job is failing: the bucket grows";
+  assert.deepEqual(lines, [warning, warning]);
+  isBroken = false;
+  await clock.runFor(MINUTE_MS);
+  assert.deepEqual([report().state, report().last_error], ["ok", "413"]);
+  assert.deepEqual(lines.slice(2), ["info a background job has recovered"]);
+});
+
+Deno.test("BackgroundJob fails for one subject while others succeed, until that one is forgotten", async () => {
+  const { clock, job, report } = setUp();
+  const partitions = new Set(["a", "b", "c"]);
+  job.every(1000, async () => {
+    job.retain((name) => partitions.has(name));
+    for (const name of partitions) await job.run(() => assert.ok(name !== "b", "corrupt"), name);
+  });
+  await clock.runFor(2 * MINUTE_MS);
+  assert.deepEqual([report().problem?.error, report().problem?.subjects], ["b: corrupt", 1]);
+  partitions.delete("b");
+  await clock.runFor(1000);
+  assert.equal(report().state, "ok");
+});
+
+Deno.test("BackgroundJob is stalled while an attempt makes no progress", async () => {
+  const { clock, job, jobs, lines, report } = setUp({ stalledAfterMs: MINUTE_MS });
+  job.run(async () => {
+    for (let step = 0; step < 10; step++, job.progressed()) await sleep(clock, 0.5 * MINUTE_MS);
+    await sleep(clock, 2 * MINUTE_MS);
+  }, "a");
+  await clock.runFor(5.9 * MINUTE_MS);
+  assert.equal(report().state, "ok");
+  await job.run(() => {}, "b");
+  await clock.runFor(0.2 * MINUTE_MS);
+  jobs.logProblems();
+  assert.equal(report().problem?.error, "a: an attempt makes no progress");
+  await clock.runFor(MINUTE_MS);
+  assert.deepEqual(lines, [
+    "warn a background job is stalled: the bucket grows",
+    "info a background job has recovered",
+  ]);
+});
+
+Deno.test("BackgroundJob ignores attempts that end after reset() or stop()", async () => {
+  for (const end of ["reset", "stop"] as const) {
+    const { clock, job, report } = setUp({ graceMs: 0 });
+    job.failed(new Error("old"));
+    assert.equal(report().state, "failing");
+    const attempt = job.run(() => sleep(clock, 10).then(() => assert.fail("aborted")));
+    job[end]();
+    assert.equal(await clock.settle(attempt), false);
+    assert.deepEqual([report().state, report().last_error], ["ok", "old"]);
+  }
+});
+
+Deno.test("BackgroundJob.isBackingOff() doubles the backoff up to a limit", async () => {
+  const { clock, job } = setUp();
+  const seconds: number[] = [], startMs = clock.nowMs();
+  job.every(1000, () => {
+    if (job.isBackingOff("a", { stepMs: 1000, doublingsMax: 3 })) return;
+    seconds.push((clock.nowMs() - startMs) / 1000);
+    job.failed("no", "a");
+  });
+  await clock.runFor(21_000);
+  assert.deepEqual(seconds, [1, 2, 3, 6, 13, 20]);
+});
+
+Deno.test("BackgroundJob.run() passes on a broken invariant", async () => {
+  const broken = new AssertionError("bug");
+  await assert.rejects(setUp().job.run(() => Promise.reject(broken)), broken);
+});
+
+Deno.test("BackgroundJobs.register() stops an earlier job of the name, and keeps its counters", async () => {
+  const { clock, job, jobs, report } = setUp();
+  job.every(1000, () => {});
+  await clock.runFor(2000);
+  jobs.register(DEFINITION).succeeded();
+  await clock.runFor(2000);
+  assert.deepEqual([jobs.report.length, report().successes], [1, 3]);
+});
