@@ -116,7 +116,7 @@ StartRun ==
   /\ ~run.is /\ meta.generation < MaxGenerations
   /\ HasReader \/ HasTrim => Len(written) = MaxOffsets   \* fewer states
   /\ LET readBefore == IF Holds("OnlyDecided") THEN StableEnd ELSE End
-         cleanBefore == IF Holds("LastSegmentStays") THEN StableEnd - 1 ELSE StableEnd
+         cleanBefore == IF outcome = "open" THEN StableEnd - 1 ELSE StableEnd
          noted == {o \in Left(meta) :
                      /\ o >= meta.cleanedBefore /\ o < readBefore /\ HasKey(o)
                      /\ Holds("AbortedReplacesNothing") => ~IsAborted(o)}
@@ -124,13 +124,15 @@ StartRun ==
          todo == {s \in meta.segments : s.to < cleanBefore}
      IN /\ todo # {}
         /\ run' = [is |-> TRUE, newest |-> Max(noted \union {0}), purgeBefore |-> Max(over \union {0}),
-                   cleanBefore |-> Max({s.to : s \in todo}) + 1, todo |-> todo, new |-> None]
+                   cleanBefore |-> Max({s.to : s \in todo}) + 1, todo |-> todo, new |-> None,
+                   last |-> StableEnd - 1]
   /\ UNCHANGED <<log, meta, lag, held, swap, others, reader, now>>
 
 Stays(o) ==
-  /\ written[o] # "marker" /\ ~IsAborted(o)
-  /\ HasKey(o) => o >= run.newest
-  /\ written[o] = "tombstone" => o >= run.purgeBefore
+  \/ Holds("LastOffsetStays") /\ o = run.last
+  \/ /\ written[o] # "marker" /\ ~IsAborted(o)
+     /\ HasKey(o) => o >= run.newest
+     /\ written[o] = "tombstone" => o >= run.purgeBefore
 
 \* The next segment alone, or with the one behind it.
 Groups ==

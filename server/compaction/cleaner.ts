@@ -14,7 +14,12 @@ import {
 } from "../../storage/common/record_batch.ts";
 import { BatchWriter } from "../messages/batch_writer.ts";
 import { messagesOf, type StoredRecords } from "../messages/message_reader.ts";
-import { decodeBatchHeader, maxTimestampOf, RecordBatchError } from "../messages/record_batch.ts";
+import {
+  decodeBatchHeader,
+  isControlBatch,
+  maxTimestampOf,
+  RecordBatchError,
+} from "../messages/record_batch.ts";
 import { BatchReader } from "../messages/records.ts";
 import { plainBatch, thinBatch, type ThinnedBatch } from "../messages/thinned_batch.ts";
 import { KeyMap } from "./key_map.ts";
@@ -116,11 +121,15 @@ export class Cleaner {
     }
   }
 
-  /** The second pass. Tombstones before the offset `purgeBefore` go. `joinsBatches`: see {@link joined}. */
+  /**
+   * The second pass. Tombstones before the offset `purgeBefore` go. A transaction marker stays only at `lastOffset`,
+   * which no record follows. `joinsBatches`: see {@link joined}.
+   */
   clean(
-    { bytes, end, firstOffset, joinsBatches, purgeBefore }: StoredRecords & {
+    { bytes, end, firstOffset, joinsBatches, lastOffset, purgeBefore }: StoredRecords & {
       end: LogEnd;
       purgeBefore: number;
+      lastOffset?: number;
       joinsBatches?: boolean;
     },
   ): Cleaned {
@@ -128,6 +137,7 @@ export class Cleaner {
     const out = new RecordBatchBuilder();
     let { gap, timestampMs } = end;
     let offset = firstOffset, keyless = 0, hasLost = false, hasMarks = false;
+    let lastMarker: Uint8Array | null = null;
     const stays = (reader: BatchReader) => {
       if (!reader.hasKey) {
         // From before the topic was compacted. One setting must not delete all of that.
@@ -142,6 +152,10 @@ export class Cleaner {
       const { offsets } = records;
       if (records.isControl) continue;
       hasMarks ||= records.isBlank || decodeBatchHeader(bytes, records.start).isTransactional;
+      if (offset === lastOffset && isMarker(records)) {
+        lastMarker = records.payload();
+        continue;
+      }
       const left = records.isBlank ? null : thin(records.payload(), { offsets, stays });
       hasLost ||= !records.isBlank && !left?.isWhole;
       gap += left?.start ?? offsets;
@@ -152,6 +166,11 @@ export class Cleaner {
       gap = offsets - left.end;
     }
     const left = joinsBatches ? joined(out, end.timestampMs) : out;
+    if (lastMarker !== null) {
+      addGap(left, { gap, timestampMs });
+      left.addBatch(lastMarker, { messages: 1, timestampMs, isBlank: true });
+      gap = 0;
+    }
     const cleaned = { bytes: left.bytes, count: left.count, entryCount: left.entryCount };
     return {
       records: cleaned,
@@ -168,7 +187,7 @@ export class Cleaner {
  * Packs the messages into few batches, without compression. For the topic of cursors, where mostly one entry of a batch is
  * left: its header and its gap would take more than it does. `timestampMs`: the largest one before them.
  */
-function joined({ bytes }: RecordBatch, timestampMs: number): RecordBatch {
+function joined({ bytes }: RecordBatch, timestampMs: number): RecordBatchBuilder {
   const out = new RecordBatchBuilder();
   const messages = [...messagesOf({ bytes, firstOffset: 0 })];
   for (let i = 0; i < messages.length;) {
@@ -184,6 +203,11 @@ function joined({ bytes }: RecordBatch, timestampMs: number): RecordBatch {
     out.addBatch(packed, { messages: messages[i - 1]!.offset - first + 1, timestampMs });
   }
   return out;
+}
+
+/** Whether the current record ends a transaction. Other blanks are gaps and aborted batches. */
+function isMarker({ bytes, end, isBlank, start }: RecordReader): boolean {
+  return isBlank && start < end && isControlBatch(bytes, start);
 }
 
 /** A batch that can't be read stays whole. */

@@ -173,6 +173,7 @@ export class Compactor {
     return planOf(partition, {
       wallMs: earliestWallMs(clock),
       stableEnd: led.stableEnd,
+      highWatermark: led.committedEnd,
       listsFrom,
     });
   }

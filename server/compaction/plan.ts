@@ -21,6 +21,8 @@ export interface PlanView {
   readonly wallMs: number;
   /** The offset before which readers of committed messages may read. */
   readonly stableEnd: number;
+  /** The offset after the last committed record. It exceeds `stableEnd` while a transaction is open. */
+  readonly highWatermark: number;
   /** `PartitionInfo.listsFrom`, if the topic has queues. */
   readonly listsFrom?: number | null;
 }
@@ -33,6 +35,8 @@ export interface Plan {
   readonly cleanBefore: number;
   /** Tombstones before this offset go. */
   readonly purgeBefore: number;
+  /** ⛔ The last offset that consumers can read. The run keeps its record, also a tombstone or a transaction marker. */
+  readonly lastOffset: number;
   /** Bytes of sealed segments that no run has cleaned. */
   readonly dirtyBytes: number;
   /** Their share of what the run would rewrite. */
@@ -43,7 +47,8 @@ export interface Plan {
 }
 
 /** Plans the next run of a partition of a compacted topic. */
-export function planOf(partition: PartitionInfo, { listsFrom, stableEnd, wallMs }: PlanView): Plan {
+export function planOf(partition: PartitionInfo, view: PlanView): Plan {
+  const { highWatermark, listsFrom, stableEnd, wallMs } = view;
   const { compaction, topic } = partition;
   const { dirtyRatioMin, lagMsMax, lagMsMin, tombstoneMs } = compactionSettingsOf(topic);
   const sealed = partition.segments.slice(0, -1);
@@ -53,14 +58,18 @@ export function planOf(partition: PartitionInfo, { listsFrom, stableEnd, wallMs 
   const decidedBefore = Math.min(stableEnd, openSegmentOf(partition).baseOffset);
   const readBefore = Math.min(decidedBefore, lastOld === undefined ? 0 : endOf(lastOld));
   // ⛔ The last offset that can be read never becomes a gap. A client would stand before it, and never reach the end.
-  const cleanable = sealed.filter((s) => endOf(s) <= readBefore && endOf(s) < stableEnd)
+  const lastOffset = stableEnd - 1;
+  // Before an open transaction, that offset may hold an aborted record, which a new log can't keep. Its segment waits.
+  const cleanableEnd = Math.min(readBefore, stableEnd < highWatermark ? lastOffset : stableEnd);
+  const cleanable = sealed.filter((segment) => endOf(segment) <= cleanableEnd)
     // ⛔ A new log has no control records, and delayed messages are listed in those.
     .filter(({ number }) => number < (listsFrom ?? Infinity));
   const cleanBefore = cleanable.length === 0 ? 0 : endOf(cleanable.at(-1)!);
   const isDirty = (segment: SegmentInfo) => endOf(segment) > compaction.cleanedBefore;
   const dirtyRatio = bytesOf(cleanable.filter(isDirty)) / Math.max(1, bytesOf(cleanable));
   // ⛔ The date belongs to the offset, and is that of the first run that came beyond it. Until then older values were there.
-  const dates = compaction.tombstones.filter(({ before }) => before <= cleanBefore);
+  const dates = compaction.tombstones.filter(({ before }) => before <= cleanBefore)
+    .map(({ before, ms }) => ({ before: Math.min(before, lastOffset), ms }));
   const purgeBefore = dates.findLast(({ ms }) => isOlder(ms, tombstoneMs))?.before ?? 0;
   const isLate = (segment: SegmentInfo) =>
     isOlder(segment.sealedMs, lagMsMax) && endOf(segment) <= readBefore &&
@@ -68,11 +77,14 @@ export function planOf(partition: PartitionInfo, { listsFrom, stableEnd, wallMs 
       (endOf(segment) <= cleanBefore ? compaction.cleanedBefore : compaction.readBefore);
   const isDue = (dirtyRatio > 0 && dirtyRatio >= dirtyRatioMin) || sealed.some(isLate) ||
     // A run for tombstones alone reads the whole partition, so it waits until it has more of them to remove.
-    dates.some(({ ms }) => isOlder(ms, 2 * tombstoneMs));
+    dates.some(({ before, ms }) =>
+      before > compaction.purgedBefore && isOlder(ms, 2 * tombstoneMs)
+    );
   return {
     readBefore,
     cleanBefore,
     purgeBefore,
+    lastOffset,
     dirtyBytes: bytesOf(sealed.filter(isDirty)),
     dirtyRatio,
     isDue: isDue && cleanBefore > sealed[0]!.baseOffset,

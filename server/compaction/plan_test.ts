@@ -16,9 +16,9 @@ function partitionWith(
   return partition;
 }
 
-Deno.test("planOf() ends before what is undecided, too young, or the last that can be read", () => {
+Deno.test("planOf() ends before what is undecided, too young, or the last before an open transaction", () => {
   const ends = (stableEnd: number, settings: TopicSettings = {}) => {
-    const plan = planOf(partitionWith(settings), { stableEnd, wallMs: 5000 });
+    const plan = planOf(partitionWith(settings), { stableEnd, highWatermark: 41, wallMs: 5000 });
     return [plan.readBefore, plan.cleanBefore, plan.isHeldBack];
   };
   assert.deepEqual(ends(41), [40, 40, false]);
@@ -30,13 +30,13 @@ Deno.test("planOf() ends before what is undecided, too young, or the last that c
 
 Deno.test("planOf() is due by the ratio, by the longest lag, and for old tombstones", () => {
   const isDue = (settings: TopicSettings, known: Partial<CompactionInfo>, stableEnd = 41) =>
-    planOf(partitionWith(settings, known), { stableEnd, wallMs: 5000 }).isDue;
+    planOf(partitionWith(settings, known), { stableEnd, highWatermark: 41, wallMs: 5000 }).isDue;
   assert.ok(isDue({}, { cleanedBefore: 20 }));
   assert.ok(!isDue({}, { cleanedBefore: 30 }));
   assert.ok(!isDue({ min_cleanable_dirty_ratio: "0" }, { cleanedBefore: 40 }));
   assert.ok(isDue({ max_compaction_lag_ms: "1000" }, { cleanedBefore: 30 }));
   assert.ok(!isDue({ max_compaction_lag_ms: "1001" }, { cleanedBefore: 30 }));
-  // The last segment stays, and its messages replace others once.
+  // Before an open transaction the last segment stays, and its messages replace others once.
   assert.ok(isDue({ max_compaction_lag_ms: "1000" }, { cleanedBefore: 30, readBefore: 30 }, 40));
   assert.ok(!isDue({ max_compaction_lag_ms: "1000" }, { cleanedBefore: 30, readBefore: 40 }, 40));
   const clean = { cleanedBefore: 40, tombstones: [{ before: 40, ms: 4000 }] };
@@ -47,8 +47,26 @@ Deno.test("planOf() is due by the ratio, by the longest lag, and for old tombsto
 Deno.test("planOf() lets tombstones go by the date of their run, and not if that is unknown", () => {
   const tombstones = [{ before: 10, ms: 0 }, { before: 20, ms: 3000 }, { before: 30, ms: 4000 }];
   const partition = partitionWith({ delete_retention_ms: "1000" }, { tombstones });
-  const purged = [3999, 4000, 5000].map((wallMs) => planOf(partition, { stableEnd: 41, wallMs }));
+  const purged = [3999, 4000, 5000].map((wallMs) =>
+    planOf(partition, { stableEnd: 41, highWatermark: 41, wallMs })
+  );
   assert.deepEqual(purged.map(({ purgeBefore }) => purgeBefore), [0, 20, 30]);
+});
+
+Deno.test("planOf() cleans the last segment of a quiet partition, and keeps its last offset", () => {
+  const plan = (known: Partial<CompactionInfo>, end = 40) =>
+    planOf(partitionWith({ delete_retention_ms: "500" }, known), {
+      stableEnd: end,
+      highWatermark: end,
+      wallMs: 5000,
+    });
+  assert.deepEqual([plan({}).cleanBefore, plan({}).lastOffset], [40, 39]);
+  const clean = { cleanedBefore: 40, tombstones: [{ before: 40, ms: 4000 }] };
+  assert.deepEqual([plan(clean).isDue, plan(clean).purgeBefore], [true, 39]);
+  // The tombstone at the last offset causes no further run until a record follows it.
+  const purged = { ...clean, purgedBefore: 39 };
+  assert.equal(plan(purged).isDue, false);
+  assert.deepEqual([plan(purged, 41).isDue, plan(purged, 41).purgeBefore], [true, 40]);
 });
 
 Deno.test("mayJoin() joins short logs, and only of one period if the retention deletes by age", () => {

@@ -173,12 +173,18 @@ export class CompactionRun {
   /** The second pass over one segment, piece by piece. */
   async *#cleaned(segment: SegmentInfo, end: LogEnd): AsyncGenerator<Cleaned> {
     const { cleaner, read } = this.#parts;
-    const { purgeBefore } = this.#plan;
+    const { lastOffset, purgeBefore } = this.#plan;
     const joinsBatches = isInternal(this.#partition.name);
     for (let offset = segment.baseOffset; offset < endOf(segment);) {
       const records = await read({ offset, end: endOf(segment) });
       if (records.firstOffset !== offset) throw new Error(`the log at ${offset} has changed`);
-      const cleaned = await cleaner.clean({ ...records, end, purgeBefore, joinsBatches });
+      const cleaned = await cleaner.clean({
+        ...records,
+        end,
+        purgeBefore,
+        lastOffset,
+        joinsBatches,
+      });
       ({ end, endOffset: offset } = cleaned);
       yield cleaned;
     }

@@ -39,6 +39,8 @@ export interface CompactionInfo {
   readonly cleanedBefore: number;
   /** The messages before this offset have replaced those in the clean part. */
   readonly readBefore: number;
+  /** No tombstone is left before this offset. */
+  readonly purgedBefore: number;
   /** In the order of their offsets. Only for runs that left tombstones. */
   readonly tombstones: readonly TombstoneDate[];
   /** Messages without a key that the last run found. They stay. */
@@ -51,6 +53,7 @@ export const NEVER_COMPACTED: CompactionInfo = {
   rewrite: null,
   cleanedBefore: 0,
   readBefore: 0,
+  purgedBefore: 0,
   tombstones: [],
   keyless: 0,
 };
@@ -198,6 +201,7 @@ function end(partition: PartitionInfo, command: CommandOf<"endCompaction">): str
     ...partition.compaction,
     cleanedBefore: Math.max(cleanedBefore, compaction.cleanedBefore),
     readBefore: Math.max(readBefore, compaction.readBefore),
+    purgedBefore: Math.max(purgedBefore, compaction.purgedBefore),
     tombstones,
     keyless,
   };

@@ -95,6 +95,7 @@ const COMPACTION: Field<CompactionInfo | null> = orNull(struct<CompactionInfo>({
   rewrite: orNull(struct({ node: u32, nodeEpoch: string, segment: u32 })),
   cleanedBefore: u64,
   readBefore: u64,
+  purgedBefore: u64,
   tombstones: list(struct({ before: u64, ms: u64 })),
   keyless: u64,
 }));

@@ -209,11 +209,12 @@ export class RestoredPartition {
       ...{ count: null, length: null, bytes: null, sealedMs: 0 },
     });
     const aborted = info.aborted.filter(({ segment }) => segment >= segments[0]!.number);
-    const { cleanedBefore, readBefore } = info.compaction;
+    const { cleanedBefore, purgedBefore, readBefore } = info.compaction;
     const compaction = {
       ...info.compaction,
       cleanedBefore: Math.min(cleanedBefore, open.baseOffset),
       readBefore: Math.min(readBefore, open.baseOffset),
+      purgedBefore: Math.min(purgedBefore, open.baseOffset),
     };
     state.topics.get(info.topic.name)!.partitions[info.index] = {
       ...{ ...info, aborted, compaction, undecidedFrom: null },

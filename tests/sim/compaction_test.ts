@@ -1,7 +1,13 @@
 import assert from "node:assert/strict";
-import type { Broker } from "../../server/broker/mod.ts";
+import type { Broker, ClusterBroker } from "../../server/broker/mod.ts";
 import { TurnScheduler } from "../../server/common/mod.ts";
-import { messagesOf, Unpacking } from "../../server/messages/mod.ts";
+import {
+  batchesIn,
+  decodeBatchHeader,
+  kafkaRecordsOf,
+  messagesOf,
+  Unpacking,
+} from "../../server/messages/mod.ts";
 import { compactionProblems } from "../../server/reports/mod.ts";
 import { MergedReader } from "../../server/sessions/http/merged_reader.ts";
 import type { LongMessages } from "../../server/sessions/mod.ts";
@@ -91,6 +97,89 @@ Deno.test("A quiet segment is sealed by segment.ms, and the retention deletes co
   await clock.runFor(35_000);
   assert.equal(await read(), "");
   finish();
+});
+
+/** A topic that compacts within two seconds, and removes tombstones soon after. */
+async function setUpQuiet() {
+  const settings = { max_compaction_lag_ms: "1000", delete_retention_ms: "2000" };
+  const cluster = await setUp({ cleanup_policy: "compact", ...settings });
+  const partition = () => cluster.machines[0]!.node!.inspect().metadata.partitions.get("t")!;
+  const untilClean = (offset: number) =>
+    cluster.clock.runUntil(() => partition().compaction.cleanedBefore >= offset, { maxMs: 10_000 });
+  return { ...cluster, partition, untilClean };
+}
+
+Deno.test("A quiet table loses a deleted value, and keeps only the tombstone at its end", async () => {
+  const { clock, finish, partition, read, untilClean, write } = await setUpQuiet();
+  await write("a=1 a= b=1 b=");
+  await untilClean(4);
+  assert.equal(await read(), "a= b=");
+  await clock.runFor(10_000);
+  assert.equal(await read(), "b=");
+  const { generation } = partition().compaction;
+  await clock.runFor(10_000);
+  assert.equal(partition().compaction.generation, generation, "runs go on without work");
+  await write("c=1");
+  await clock.runFor(10_000);
+  assert.equal(await read(), "c=1");
+  finish();
+});
+
+Deno.test("A quiet table loses a deleted value before a segment with only control records", async () => {
+  const { administer, clock, finish, machines, partition, read, untilClean } = await setUpQuiet();
+  const append = (value: string | null, sequence: number) =>
+    administer((broker) =>
+      broker.openAppends().append(
+        "t",
+        keyedBatch([{ key: "a", value }], { producerId: 7n, sequence }),
+      )
+    );
+  const led = () => machines.flatMap(({ node }) => node!.inspect().segments.led("t") ?? [])[0];
+  await administer((broker) => broker.changeSettings("t", { min_compaction_lag_ms: "1000" }));
+  await append("1", 0);
+  await append(null, 1);
+  await clock.runUntil(() => led()?.baseOffset === 2, { maxMs: 10_000 });
+  await clock.settle(led()!.batches.carryOver());
+  await clock.settle(led()!.seal());
+  await clock.runUntil(() => partition().segments.length === 3, { maxMs: 10_000 });
+  assert.equal(partition().compaction.cleanedBefore, 0);
+  await untilClean(2);
+  assert.equal(await read(), "a=");
+  assert.equal(await append(null, 1), 1, "the retry is a duplicate");
+  finish();
+});
+
+Deno.test("A quiet table that ends with a transaction marker loses old and aborted values", async () => {
+  for (const isCommit of [true, false]) {
+    const { administer, clock, finish, machines, read, untilClean, write } = await setUpQuiet();
+    const calls = (machines[0]!.node!.broker as ClusterBroker).transactionCalls;
+    await write("a=1 a=2");
+    const producer = await clock.settle(calls.init("w", { timeoutMs: 60_000, owner: "" }));
+    const { epoch, producerId, transactionalId } = producer;
+    const batch = keyedBatch([{ key: "a", value: "3" }], {
+      epoch,
+      producerId,
+      sequence: 0,
+      isTransactional: true,
+    });
+    await administer((broker) =>
+      broker.openAppends().append("t", batch, { transactionalId, mayAdd: true })
+    );
+    await clock.settle(calls.end(producer, { isCommit }));
+    await untilClean(4);
+    assert.equal(await read(), isCommit ? "a=3" : "a=2");
+    const { bytes, firstOffset } = await administer((broker) =>
+      broker.fetch("t", { offset: 0, count: 9, maxBytes: 1e6, isUncommitted: true })
+    );
+    const { records } = kafkaRecordsOf({ bytes, firstOffset: firstOffset! }, 1);
+    const sent = [...batchesIn(records[0]!)].map((batch) => decodeBatchHeader(batch));
+    // A Kafka consumer reaches the end only by a batch that has the last offset.
+    assert.deepEqual(sent.map(({ baseOffset, isControl }) => [baseOffset, isControl]), [
+      [isCommit ? 2 : 1, false],
+      [3, true],
+    ]);
+    finish();
+  }
 });
 
 Deno.test("A node that is cut off serves a compacted topic only for a while", async () => {

@@ -189,15 +189,14 @@ export class KeyedTable {
     for (const problem of problems.slice(0, PROBLEMS_SHOWN_MAX)) onFailure(problem);
   }
 
-  /** Whether each key has one value before the last segment with offsets, and no tombstone is left there. */
+  /** Whether each key has one value and no tombstone is left before the last offset. */
   #isClean(pass: Pass): boolean {
     const end = pass.at(-1)?.committedEnd ?? 0;
-    const lastBase = this.#partition.segments.findLast(({ baseOffset }) => baseOffset < end);
     const all = pass.flatMap(({ rows }) => [...rows]);
     const newest = new Map(all.map(([offset, { key }]) => [key, offset]));
     return all.length > 0 && this.#partition.compaction.rewrite === null &&
       all.every(([offset, { key, value }]) =>
-        offset >= (lastBase?.baseOffset ?? 0) || (value !== null && newest.get(key) === offset)
+        offset === end - 1 || (value !== null && newest.get(key) === offset)
       );
   }
 

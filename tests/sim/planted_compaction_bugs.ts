@@ -136,11 +136,25 @@ export const PLANTED_COMPACTION_BUGS: Readonly<Record<string, PlantedBug>> = {
     file: "server/groups/coordinator_test.ts",
     filter: "about to replace",
   }, { file: CURSOR_WRITER, from: "=== found.storedAt", to: ">= 0" }),
-  lastSegmentCleaned: bug("the last segment with offsets isn't compacted", {
-    file: PLAN,
-    from: " && endOf(s) < stableEnd",
-    to: "",
-  }),
+  lastTombstoneRemoved: rare(
+    "C8: a tombstone at the last offset stays",
+    situation("keeps only the tombstone at its end"),
+    { file: PLAN, from: "before: Math.min(before, lastOffset)", to: "before" },
+  ),
+  lastMarkerRemoved: rare(
+    "C8: a transaction marker at the last offset stays",
+    situation("ends with a transaction marker"),
+    {
+      file: "server/compaction/cleaner.ts",
+      from: "offset === lastOffset &&",
+      to: "offset === -1 &&",
+    },
+  ),
+  lastStableRecordCleaned: rare(
+    "C8: the segment that ends before an open transaction isn't compacted",
+    { file: "server/compaction/plan_test.ts", filter: "ends before what is undecided" },
+    { file: PLAN, from: "stableEnd < highWatermark ? lastOffset : stableEnd", to: "highWatermark" },
+  ),
   highestNumberKept: bug("joined segments keep the lowest number as their leader epoch", {
     file: "server/partitions/leader_epoch.ts",
     from: "    number <= leaderEpoch && (count ?? 0) > 0",
