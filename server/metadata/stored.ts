@@ -57,9 +57,8 @@ export function localRetentionOf(topic: Pick<TopicInfo, "name" | "settings">): R
  * producers, the open transactions and the queues there. Once this is false for a segment, it stays false.
  */
 export function isPinned(partition: PartitionInfo, segment: SegmentInfo): boolean {
-  const { producersSegment, queuesSegment, segments, undecidedFrom } = partition;
-  return segment.number >= segments.at(-2)!.number ||
-    segment.number === producersSegment || segment.number === queuesSegment ||
+  const { producersSegment, queuesSegment, undecidedFrom } = partition;
+  return segment.number === producersSegment || segment.number === queuesSegment ||
     segment.baseOffset + segment.count! > (undecidedFrom ?? Infinity);
 }
 

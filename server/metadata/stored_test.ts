@@ -36,23 +36,23 @@ function setUp(seals: Partial<CommandOf<"sealSegment">>[] = []) {
   return { apply, stored: () => segments.map(({ stored }) => stored) };
 }
 
-Deno.test("releaseSegments empties only what is stored in that folder, and never the last sealed segment", () => {
+Deno.test("releaseSegments empties only what is stored in that folder, also the last sealed segment", () => {
   const { apply, stored } = setUp();
   assert.deepEqual(apply(release()), []);
   assert.deepEqual(apply(store("a", 1), release()), []);
   assert.deepEqual(apply(store("old"), release()), []);
   assert.deepEqual(apply(store(), store(null), release()), []);
-  assert.deepEqual(apply(store(), release()), [1, 2, 3]);
+  assert.deepEqual(apply(store(), release()), [1, 2, 3, 4]);
   assert.deepEqual(stored(), ["a", "a", "a", "a", null]);
   apply(store(null));
-  assert.deepEqual(stored(), ["a", "a", "a", null, null]);
+  assert.deepEqual(stored(), ["a", "a", "a", "a", null]);
 });
 
 Deno.test("releaseSegments keeps the producers, open transactions and the queues on the disks", () => {
   const releasedWith = (seal: Partial<CommandOf<"sealSegment">>) =>
     setUp([{}, seal]).apply(store(), release());
-  assert.deepEqual(releasedWith({ hasProducers: true }), [1, 3]);
-  assert.deepEqual(releasedWith({ hasQueues: true }), [1, 3]);
+  assert.deepEqual(releasedWith({ hasProducers: true }), [1, 3, 4]);
+  assert.deepEqual(releasedWith({ hasQueues: true }), [1, 3, 4]);
   assert.deepEqual(releasedWith({ hasProducers: true, undecidedFrom: 10 }), [1]);
   assert.deepEqual(releasedWith({ hasProducers: true, undecidedFrom: 9 }), []);
 });
@@ -67,8 +67,8 @@ Deno.test("releaseSegments does nothing after the local retention or the backup 
 Deno.test("releaseSegments ends a repair that began before it", () => {
   const { apply } = setUp();
   const copy = { kind: "addReplica", partition: "t", segment: 1, node: 1 } as const;
-  assert.deepEqual(apply(store(), release(), { ...copy, expectedChanges: 0 }), [1, 2, 3]);
-  assert.deepEqual(apply({ ...copy, expectedChanges: 1 }), [2, 3]);
+  assert.deepEqual(apply(store(), release(), { ...copy, expectedChanges: 0 }), [1, 2, 3, 4]);
+  assert.deepEqual(apply({ ...copy, expectedChanges: 1 }), [2, 3, 4]);
 });
 
 Deno.test("a log of compaction is not stored, whatever the segments before it were", () => {
@@ -85,7 +85,7 @@ Deno.test("a log of compaction is not stored, whatever the segments before it we
     segments: [1, 2].map((number) => ({ number, generation: 0 })),
     ...{ replicas: [1, 2], carriedOver: 0 },
   });
-  assert.deepEqual(apply(store(), release(), release("a", 1)), [3]);
+  assert.deepEqual(apply(store(), release(), release("a", 1)), [3, 4]);
   assert.deepEqual(stored(), [null, "a", "a", null]);
-  assert.deepEqual(apply(store("a", 1), release("a", 1)), [1, 3]);
+  assert.deepEqual(apply(store("a", 1), release("a", 1)), [1, 3, 4]);
 });

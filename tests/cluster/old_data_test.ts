@@ -58,7 +58,7 @@ async function thereAndBack(
         await kcat(port, ["-P", "-t", "old", "-p", `${partition}`, ...options], lines);
       }
     }
-    await until("all but the last sealed segments are released", async () => {
+    await until("only the open segments and those with the producers have replicas", async () => {
       const names = ["old", "old/1", "old/2"];
       const states = await Promise.all(names.map((name) => stateOf(port, name)));
       return states.every(({ segment_replicas: all }) =>

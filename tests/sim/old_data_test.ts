@@ -75,14 +75,14 @@ Deno.test("Old segments leave all disks, each node reads them, and they come bac
   const cluster = await setUp("there and back");
   const { ask, check, clock, finish, holders, machines, read, released, set, until } = cluster;
   await cluster.write(17);
-  await until(() => holders(1) + holders(2) + holders(3) === 0);
-  assert.deepEqual([released(), holders(4)], [[1, 2, 3], 3]);
-  assert.match(await check(), /^3 segments .* are only in the bucket\n/);
+  await until(() => holders(1) + holders(2) + holders(3) + holders(4) === 0);
+  assert.deepEqual([released(), holders(5)], [[1, 2, 3, 4], 3]);
+  assert.match(await check(), /^4 segments .* are only in the bucket\n/);
   assert.equal(JSON.parse(await ask("STATE t")).under_replicated_segments, 0);
   for (const host of HOSTS) assert.equal(await read(host), upTo(17));
   for (let at = 0; at < 17; at++) assert.equal(await ask("GET t"), `OK ${at}`);
   const kafka = await clock.settle(SimKafkaClient.connect(cluster, "client", "n2"));
-  for (const [timestamp, offset] of [[-2, 0], [-3, 16], [-4, 12], [-5, 15], [4500, 5], [8000, 8]]) {
+  for (const [timestamp, offset] of [[-2, 0], [-3, 16], [-4, 16], [-5, 15], [4500, 5], [8000, 8]]) {
     const topics = [{ name: "t", partitions: [{ partitionIndex: 0, timestamp: timestamp! }] }];
     const found = await clock.settle(kafka.ask("ListOffsets", 9, { topics }));
     assert.equal(found.topics[0]!.partitions[0]!.offset, offset, `at ${timestamp}`);
@@ -91,7 +91,7 @@ Deno.test("Old segments leave all disks, each node reads them, and they come bac
   for (const machine of machines) machine.freeBytes = 1e9;
   await set({ local_retention_bytes: "-2" });
   await clock.runFor(5000);
-  assert.match(await check(), /3 of them are on their way back/);
+  assert.match(await check(), /4 of them are on their way back/);
   for (const machine of machines) machine.freeBytes = Infinity;
   await until(() => cluster.partition().segments.every(({ replicas }) => replicas.length === 3));
   assert.match(await check(), /^all segments are on the disks/);
@@ -111,10 +111,48 @@ Deno.test("Each limit of the local retention counts alone, in all partitions, an
   await write(13, "t/1");
   await clock.runFor(20_000);
   assert.equal(released(), 0);
-  await until(() => released() === 2);
+  await until(() => released() === 4);
   await clock.runFor(5000);
   await set({ remote_storage_enable: "false" });
   await until(() => released() === 0);
+  finish();
+});
+
+Deno.test("local.retention.ms offloads all of a quiet partition, also with a producer and a queue", async () => {
+  const cluster = await setUp("quiet", "local_retention_ms=3000");
+  const { bucket, call, clock, finish, holders, leader, partition, say, take } = cluster;
+  const once = producedBatch({ producerId: 7n, values: ["once"] });
+  const send = () => call((broker) => broker.openAppends().append("t", once));
+  await send();
+  await cluster.write(1);
+  assert.deepEqual(await take("a"), [0, 1]);
+  assert.ok(await say("a", "accept", 0, 2));
+  await clock.runUntil(() => holders(1) === 0, { maxMs: 30_000 });
+  const { length } = partition().segments;
+  await clock.runFor(30_000);
+  assert.equal(partition().segments.length, length, "seals go on without new records");
+  assert.equal(await cluster.read(), "once 0");
+  // The next leader finds the producer and the queue without the bucket.
+  bucket.intercept = () => "refused";
+  leader().kill();
+  await clock.runFor(5000);
+  assert.equal(await send(), 0);
+  assert.deepEqual(await take("a"), []);
+  finish();
+});
+
+Deno.test("local.retention.bytes seals a segment, and offloads a burst that nothing follows", async () => {
+  const { call, clock, finish, holders, partition } = await setUp(
+    "burst",
+    "local_retention_bytes=100000 segment_bytes=100000000",
+  );
+  const batch = producedBatch({ values: ["x".repeat(750_000)] });
+  await call((broker) => {
+    const appends = broker.openAppends();
+    return Promise.all([1, 2, 3].map(() => appends.append("t", batch)));
+  });
+  await clock.runUntil(() => holders(1) === 0, { maxMs: 30_000 });
+  assert.deepEqual(partition().segments.map(({ count }) => count), [3, null]);
   finish();
 });
 
@@ -134,16 +172,16 @@ Deno.test("Nothing leaves the disks whose object is missing, archived, damaged o
     kind === "put" && names.includes(name) ? "refused" : undefined;
   await set({ local_retention_bytes: "0" });
   await clock.runFor(20_000);
-  assert.deepEqual(released(), [6]);
+  assert.deepEqual(released(), [6, 7]);
   // Only a whole object with other records needs an operator: another cluster may have written it.
   bucket.intercept = () => undefined;
-  await until(() => released().length === 5);
+  await until(() => released().length === 6);
   assert.match(
     await check(),
     /^node \d: segments stay on the disks: job offload .* an object .* differs/,
   );
   objects.delete(other!);
-  await until(() => released().length === 6);
+  await until(() => released().length === 7);
   assert.equal(await cluster.read(), upTo(29));
   await clock.runFor(1000);
   assert.doesNotMatch(await check(), /stay on the disks/);

@@ -55,9 +55,9 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
   }),
   producersReleased: bug("rule 5: appends never need the bucket", "Rule 5:", {
     file: "server/metadata/stored.ts",
-    from: "  return segment.number >= segments.at(-2)!.number ||",
+    from: "  return segment.number === producersSegment ||",
     to:
-      "  if (segment.count !== null) return false;\n  return segment.number >= segments.at(-2)!.number ||",
+      "  if (segment.count !== null) return false;\n  return segment.number === producersSegment ||",
   }),
   timeoutCountsAsDone: bug("rule 6: after a timeout the object is compared", "that is cut", {
     file: UPLOADER,

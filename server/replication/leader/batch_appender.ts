@@ -336,14 +336,14 @@ export class BatchAppender {
 
   /**
    * Writes the table into this segment: the one that has it is to be deleted, or a transaction may be open. Resolves when
-   * it is committed.
+   * it is committed. `evenIfEmpty`: also a table without producers.
    */
-  async carryOver(): Promise<void> {
+  async carryOver({ evenIfEmpty = false } = {}): Promise<void> {
     const { clock, writer } = this.#parts;
     for (let wait = this.#mustLoad(); wait !== null; wait = this.#mustLoad()) await wait;
     this.#table!.forget(clock.nowMs());
     const isUrgent = writer.control.transactions.undecidedFrom !== null;
-    if ((this.#table!.size > 0 || isUrgent) && writer.control.tableAt === null) {
+    if ((this.#table!.size > 0 || isUrgent || evenIfEmpty) && writer.control.tableAt === null) {
       const refused = this.#writeTable({ isUrgent });
       if (refused !== null) await refused; // throws
     }

@@ -109,11 +109,14 @@ export class QueueRecords {
     );
   }
 
-  /** Writes the last record into this segment, since the one that has it is to be deleted. Resolves when it is committed. */
-  async carryOver(): Promise<void> {
+  /**
+   * Writes the last record into this segment, since the one that has it is to be deleted. Resolves when it is committed.
+   * `evenIfEmpty`: also if the topic has no queue any more.
+   */
+  async carryOver({ evenIfEmpty = false } = {}): Promise<void> {
     const writer = this.#writer;
     const topic = topicOfPartition(this.#target.partition);
-    if (this.#context.metadata.state.queues.of(topic).size === 0) return;
+    if (this.#context.metadata.state.queues.of(topic).size === 0 && !evenIfEmpty) return;
     const queues = writer.control.queuesAt === null ? await this.read() : null;
     if (queues === null || writer.control.queuesAt !== null) return await writer.allCommitted();
     const { listsFrom = null } =

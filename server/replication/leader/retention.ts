@@ -17,6 +17,7 @@ import {
   retentionOf,
   segmentBytesOf,
   type SegmentInfo,
+  segmentOf,
   type TopicInfo,
 } from "../../metadata/mod.ts";
 import { CURSOR_RECORD_BYTES } from "../segment/mod.ts";
@@ -26,6 +27,16 @@ import { CURSOR_RECORD_BYTES } from "../segment/mod.ts";
  * have read every few seconds: Kafka Streams does.
  */
 const HIDDEN_BYTES_MIN = 16 * 1024 * 1024;
+
+/** Minimum size of a segment that `local.retention.bytes` seals, bytes. */
+const LOCAL_SEAL_BYTES_MIN = 1024 * 1024;
+
+/**
+ * Bounds the small segments that a short local retention creates: metadata keeps each one as long as the topic does.
+ * Beyond `count` segments in a partition, each one adds `ageMs` to the minimum age of a segment below `bytes`. That
+ * allows about 8,000 such segments in a year, and 25,000 in ten.
+ */
+const SMALL_SEGMENTS = { bytes: 16 * 1024 * 1024, count: 100, ageMs: 1000 } as const;
 
 /** The committed part of the open segment. */
 export interface OpenPart {
@@ -83,10 +94,54 @@ export function firstKept(partition: PartitionInfo, view: RetentionView): number
 /** The number of the first segment that stays on the disks. As in Kafka, each limit of the local retention counts alone. */
 export function firstKeptLocally(partition: PartitionInfo, view: RetentionView): number {
   const { bytes, ms } = localRetentionOf(partition.topic) ?? KEEP_ALL;
-  return Math.max(
+  const first = Math.max(
     firstKept(partition, { ...view, retention: { ...KEEP_ALL, bytes } }),
     firstKept(partition, { ...view, retention: { ...KEEP_ALL, ms } }),
   );
+  // A burst can fill a segment far beyond the limit. On a quiet partition nothing would follow to displace it.
+  const oversizeBytes = 2 * Math.max(bytes ?? Infinity, LOCAL_SEAL_BYTES_MIN);
+  const isOversize = (segmentOf(partition, first)!.bytes ?? 0) > oversizeBytes;
+  return isOversize ? partition.segments.find(({ number }) => number > first)!.number : first;
+}
+
+/**
+ * The age of its first entry at which the local retention seals the open segment, milliseconds; Infinity: never. Only
+ * sealed segments can be offloaded.
+ */
+export function localSealAgeMs(partition: PartitionInfo, { openBytes }: OpenPart): number {
+  const { bytes, ms } = localRetentionOf(partition.topic) ?? KEEP_ALL;
+  const isFull = openBytes >= Math.max(bytes ?? Infinity, LOCAL_SEAL_BYTES_MIN);
+  const ageMs = isFull ? 0 : ms ?? Infinity;
+  if (openBytes >= SMALL_SEGMENTS.bytes) return ageMs;
+  return Math.max(ageMs, (partition.segments.length - SMALL_SEGMENTS.count) * SMALL_SEGMENTS.ageMs);
+}
+
+/** State that the open segment must take over, so that the sealed segments that hold it can be offloaded. */
+export interface Unpinning {
+  readonly hasProducers: boolean;
+  readonly hasQueues: boolean;
+  /** Whether to seal the open segment then. Metadata learns only by a seal that the state has moved. */
+  readonly mustSeal: boolean;
+}
+
+/** `null`: no segment that the local retention has expired stays on the disks for its producers or queues. */
+export function unpinningOf(partition: PartitionInfo, view: RetentionView): Unpinning | null {
+  if (localRetentionOf(partition.topic) === null) return null;
+  const first = firstKeptLocally(partition, view);
+  const [producers, queues] = [partition.producersSegment, partition.queuesSegment].map(
+    (number) => {
+      const segment = number !== null && number < first ? segmentOf(partition, number) : undefined;
+      return segment?.stored && segment.count! > 0 ? segment : null;
+    },
+  );
+  if (!producers && !queues) return null;
+  // Otherwise a steady producer would cause a seal at each check, if the limit is 0 bytes.
+  const isLarge = Math.max(producers?.bytes ?? 0, queues?.bytes ?? 0) >= LOCAL_SEAL_BYTES_MIN;
+  return {
+    hasProducers: !!producers,
+    hasQueues: !!queues,
+    mustSeal: isLarge || view.openEntries === 0,
+  };
 }
 
 /** The number of the first segment with an entry that isn't hidden, or of the open one. */

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import type { Retention } from "../../metadata/mod.ts";
-import { firstKept, isSealedBySize } from "./retention.ts";
+import { firstKept, isSealedBySize, localSealAgeMs } from "./retention.ts";
 import { creation, sealing, stateAfter } from "../../../tests/helpers/metadata/mod.ts";
 
 const SEGMENT_MS = 1000;
@@ -95,4 +95,18 @@ Deno.test("isSealedBySize() ends a long segment if a client has hidden all that 
   };
   assert.deepEqual([14, 15].map((offset) => isSealed(offset, 20e6)), [false, true]);
   assert.equal(isSealed(15, 1e6), false);
+});
+
+Deno.test("localSealAgeMs() follows both limits, and spaces small segments once there are many", () => {
+  const ageMs = (settings: Record<string, string>, { openBytes = 10, sealed = 0 } = {}) => {
+    const seals = Array.from({ length: sealed }, (_, index) => sealing(index + 1, 1));
+    const partition = stateAfter([creation([1], { settings }), ...seals]).partitions.get("t")!;
+    return localSealAgeMs(partition, { openBytes, openEntries: 1 });
+  };
+  const byTime = { local_retention_ms: "3000" }, bySize = { local_retention_bytes: "2000000" };
+  assert.deepEqual([ageMs({}), ageMs(byTime), ageMs(bySize)], [Infinity, 3000, Infinity]);
+  assert.equal(ageMs(bySize, { openBytes: 2e6 }), 0);
+  assert.equal(ageMs({ local_retention_bytes: "0" }), Infinity);
+  assert.equal(ageMs(byTime, { sealed: 159 }), 60_000);
+  assert.equal(ageMs(byTime, { sealed: 159, openBytes: 2e7 }), 3000);
 });

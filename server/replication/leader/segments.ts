@@ -35,8 +35,11 @@ import {
   firstKept,
   isSealedByAge,
   isSealedBySize,
+  localSealAgeMs,
   openAgeMsMax,
   type OpenPart,
+  type Unpinning,
+  unpinningOf,
 } from "./retention.ts";
 import {
   emitterOf,
@@ -94,6 +97,11 @@ const TEXTS = {
     level: "warn",
     one: "this node was not heard for too long: another one takes over a segment that it led",
     many: "this node was not heard for too long: others take over segments that it led",
+  },
+  notUnpinned: {
+    level: "warn",
+    one: "could not copy producer or queue state into the open segment; offloading waits for it",
+    many: "could not copy producer or queue state into open segments; offloading waits for it",
   },
   notAsked: {
     level: "warn",
@@ -334,7 +342,11 @@ export class Segments {
       isSealedByAge(retention, openPartOf(segment));
     const isLong = isSealedBySize(partition, openPartOf(segment));
     const hasBucket = this.#context.storedLogs !== undefined;
-    const isDue = segment.isOlderThan(openAgeMsMax(partition.topic, { hasBucket }), dateMs);
+    const ageMsMax = Math.min(
+      openAgeMsMax(partition.topic, { hasBucket }),
+      hasBucket ? localSealAgeMs(partition, openPartOf(segment)) : Infinity,
+    );
+    const isDue = segment.isOlderThan(ageMsMax, dateMs);
     if (isOld || isLong || isDue || advice.isMisplaced(partition, segment.replicas)) {
       segment.seal();
     }
@@ -345,7 +357,23 @@ export class Segments {
     const wallMs = retention.ms === null ? 0 : dateMs;
     const first = firstKept(partition, { ...openPartOf(segment), wallMs });
     if (first > partition.segments[0]!.number) this.#trim(partition, segment, first);
+    const unpinning = unpinningOf(partition, { ...openPartOf(segment), wallMs: dateMs });
+    if (unpinning !== null && !segment.isSealedHere) this.#unpin(name, segment, unpinning);
     return isGiven;
+  }
+
+  /** Copies the producers and the queues into the open segment, so that the sealed ones with them can be offloaded. */
+  async #unpin(partition: string, segment: OpenSegment, unpinning: Unpinning): Promise<void> {
+    try {
+      if (unpinning.hasProducers) await segment.batches.carryOver({ evenIfEmpty: true });
+      if (unpinning.hasQueues) await segment.queues.carryOver({ evenIfEmpty: true });
+      if (unpinning.mustSeal) await segment.seal();
+    } catch (error) {
+      if (segment.hasEnded || segment.isSealedHere) return;
+      this.#context.warnings.add("notUnpinned", { partition, segment: segment.number }, {
+        reason: (error as Error).message,
+      });
+    }
   }
 
   /** Trims the segments that the partition need not keep any longer, those before `firstSegment`. */
