@@ -4,7 +4,7 @@
  * @module
  */
 
-import { assert } from "../world/mod.ts";
+import { assert, asU32, asU53 } from "../world/mod.ts";
 import type { Transfer } from "./job.ts";
 import type { Library } from "./shim.ts";
 
@@ -59,10 +59,10 @@ export class DurableWriter {
         this.#pointer,
         directFd ?? -1,
         fd,
-        fileOffset,
+        asU53(fileOffset),
         buffer as Uint8Array<ArrayBuffer>,
-        bufferOffset,
-        length,
+        asU32(bufferOffset),
+        asU32(length),
         waitUs,
       ),
     );

@@ -6,6 +6,7 @@
 
 import { getSystemErrorMap } from "node:util";
 import {
+  asInt32,
   assert,
   type Connection,
   type DirectConnection,
@@ -161,7 +162,11 @@ export class NativeConnection implements Connection, DirectConnection {
   readonly #receive = (): void => {
     const read = this.#read;
     if (read === null || !this.#isReadable) return; // closed, or received already
-    const count = this.#reactor.sockets.walrus_receive(this.#fd, read.into, read.into.length);
+    const count = this.#reactor.sockets.walrus_receive(
+      this.#fd,
+      read.into,
+      asInt32(read.into.length),
+    );
     if (count < 0 && errnoName(-count) === "EAGAIN") {
       this.#isReadable = false;
       return;
@@ -189,7 +194,7 @@ export class NativeConnection implements Connection, DirectConnection {
   #send(bytes: Uint8Array<ArrayBuffer>, at: number): number {
     if (at === bytes.length) return 0;
     const rest = at === 0 ? bytes : bytes.subarray(at);
-    const sent = this.#reactor.sockets.walrus_send(this.#fd, rest, rest.length);
+    const sent = this.#reactor.sockets.walrus_send(this.#fd, rest, asInt32(rest.length));
     return sent < 0 && errnoName(-sent) === "EAGAIN" ? 0 : sent;
   }
 

@@ -5,7 +5,7 @@
  */
 
 import { getSystemErrorName } from "node:util";
-import { assert } from "../world/mod.ts";
+import { assert, asU32 } from "../world/mod.ts";
 import { buildShim } from "./build.ts";
 import { DurableWriter } from "./durable_writer.ts";
 import { Job } from "./job.ts";
@@ -186,7 +186,7 @@ export class Shim {
   #check(bytes: Uint8Array, start: number, end: number): void {
     assert(this.#isOpen, "the shim is open while it is used");
     assert(
-      start >= 0 && start <= end && end <= bytes.length,
+      start >= 0 && start <= end && asU32(end) <= bytes.length,
       "a range lies inside its bytes",
     );
   }

@@ -7,7 +7,7 @@
 
 import { createHash } from "node:crypto";
 import { constants, zstdCompressSync } from "node:zlib";
-import { assert, concatBytes } from "../world/mod.ts";
+import { asBigU64, assert, asU32, concatBytes } from "../world/mod.ts";
 
 const MAGIC = "WALRUSX1";
 const NAME_BYTES = 48;
@@ -50,10 +50,10 @@ export function encodePayload(
   const view = new DataView(trailer.buffer);
   const hash = createHash("sha256").update(table).update(bytes).digest("hex");
   putText(trailer, { at: 0, text: MAGIC, room: MAGIC.length });
-  view.setBigUint64(8, BigInt(launcherLength), true);
-  view.setBigUint64(16, BigInt(stream.length), true);
-  view.setUint32(24, CODECS[codec], true);
-  view.setUint32(28, members.length, true);
+  view.setBigUint64(8, asBigU64(BigInt(launcherLength)), true);
+  view.setBigUint64(16, asBigU64(BigInt(stream.length)), true);
+  view.setUint32(24, asU32(CODECS[codec]), true);
+  view.setUint32(28, asU32(members.length), true);
   const folder = `${version}-${hash.slice(0, HASH_CHARACTERS)}`;
   putText(trailer, { at: FOLDER_NAME_AT, text: folder, room: FOLDER_NAME_BYTES - 1 });
   return concatBytes([stream, table, trailer]);
@@ -66,8 +66,8 @@ function encodeTable(members: readonly Member[]): Uint8Array {
     const at = i * MEMBER_BYTES;
     assert(bytes.length > 0, "a member has bytes: the launcher goes from one to the next by them");
     putText(table, { at, text: name, room: NAME_BYTES - 1 });
-    view.setBigUint64(at + NAME_BYTES, BigInt(bytes.length), true);
-    view.setUint32(at + NAME_BYTES + 8, mode, true);
+    view.setBigUint64(at + NAME_BYTES, asBigU64(BigInt(bytes.length)), true);
+    view.setUint32(at + NAME_BYTES + 8, asU32(mode), true);
   });
   return table;
 }

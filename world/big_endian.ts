@@ -1,10 +1,11 @@
 /**
  * Signed numbers, big-endian, as Kafka has them. They are read and written byte by byte: a `DataView` for each message would
- * cost more.
+ * cost more. The `put…` functions assert that the value fits.
  *
  * @module
  */
 
+import { asInt16, asInt32, asInt64, INT32_MAX, wrapInt32 } from "./fixed_width.ts";
 import { joinHalves } from "./bytes.ts";
 
 const TWO_32 = 2 ** 32;
@@ -24,20 +25,20 @@ export function getInt64(bytes: Uint8Array, at: number): number {
 }
 
 export function putInt16(bytes: Uint8Array, at: number, value: number): void {
-  bytes[at] = value >>> 8;
+  bytes[at] = asInt16(value) >>> 8;
   bytes[at + 1] = value;
 }
 
 export function putInt32(bytes: Uint8Array, at: number, value: number): void {
-  bytes[at] = value >>> 24;
+  bytes[at] = asInt32(value) >>> 24;
   bytes[at + 1] = value >>> 16;
   bytes[at + 2] = value >>> 8;
   bytes[at + 3] = value;
 }
 
-/** A whole number. What is above the largest becomes the largest, as rounding may have brought it there. */
+/** A whole number. 2^63 is written as 2^63 − 1, which {@link getInt64} rounds to it. */
 export function putInt64(bytes: Uint8Array, at: number, value: number): void {
-  const isOver = value >= TWO_63;
-  putInt32(bytes, at, isOver ? 0x7fffffff : Math.floor(value / TWO_32));
-  putInt32(bytes, at + 4, isOver ? -1 : value >>> 0);
+  const isOver = asInt64(value) === TWO_63;
+  putInt32(bytes, at, isOver ? INT32_MAX : Math.floor(value / TWO_32));
+  putInt32(bytes, at + 4, isOver ? -1 : wrapInt32(value));
 }

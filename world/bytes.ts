@@ -16,6 +16,7 @@
  * @module
  */
 
+import { asInt32, asU16, asU32, asU53, asU8, wrapU32 } from "./fixed_width.ts";
 import { assert } from "./assert.ts";
 
 const TWO_32 = 2 ** 32;
@@ -80,8 +81,8 @@ export class MalformedError extends Error {
 
 /** Writes a safe integer as 8 bytes. Read a negative one with {@link getI64}. */
 export function putU64(view: DataView, at: number, value: number): void {
-  view.setUint32(at, value >>> 0, true);
-  view.setUint32(at + 4, Math.floor(value / TWO_32), true);
+  view.setUint32(at, wrapU32(value), true);
+  view.setInt32(at + 4, asInt32(Math.floor(value / TWO_32)), true);
 }
 
 /**
@@ -107,9 +108,9 @@ export function getU32(bytes: Uint8Array, at: number): number {
   return (bytes[at]! | bytes[at + 1]! << 8 | bytes[at + 2]! << 16 | bytes[at + 3]! << 24) >>> 0;
 }
 
-/** Writes the lowest 32 bits of a whole number. */
+/** Writes 4 bytes. @throws {AssertionError} if the value doesn't fit. */
 export function putU32(bytes: Uint8Array, at: number, value: number): void {
-  bytes[at] = value;
+  bytes[at] = asU32(value);
   bytes[at + 1] = value >>> 8;
   bytes[at + 2] = value >>> 16;
   bytes[at + 3] = value >>> 24;
@@ -159,7 +160,7 @@ export class ByteWriter {
   }
 
   u8(value: number): this {
-    if ((value & 0xff) !== value) problem(value, 0xff);
+    asU8(value);
     const at = this.#take(1); // first: it may replace the buffer
     this.#bytes[at] = value;
     return this;
@@ -170,7 +171,7 @@ export class ByteWriter {
   }
 
   u16(value: number): this {
-    if ((value & 0xffff) !== value) problem(value, 0xffff);
+    asU16(value);
     const at = this.#take(2);
     this.#bytes[at] = value;
     this.#bytes[at + 1] = value >>> 8;
@@ -178,16 +179,15 @@ export class ByteWriter {
   }
 
   u32(value: number): this {
-    if (value >>> 0 !== value) problem(value, TWO_32 - 1);
     const at = this.#take(4);
     putU32(this.#bytes, at, value);
     return this;
   }
 
   u64(value: number): this {
-    if (!Number.isSafeInteger(value) || value < 0) problem(value, Number.MAX_SAFE_INTEGER);
+    asU53(value);
     const at = this.#take(8);
-    putU32(this.#bytes, at, value >>> 0);
+    putU32(this.#bytes, at, wrapU32(value));
     putU32(this.#bytes, at + 4, Math.floor(value / TWO_32));
     return this;
   }
@@ -240,11 +240,6 @@ export class ByteWriter {
     this.#length = at + count;
     return at;
   }
-}
-
-/** Callers don't use `assert` directly, since it would build its message for each field. */
-function problem(value: number, max: number): never {
-  assert(false, `${value} is a whole number from 0 to ${max}`);
 }
 
 /** Reads what {@link ByteWriter} wrote. Every method throws {@link MalformedError} if bytes are missing. */

@@ -11,6 +11,7 @@ export * from "./assert.ts";
 export * from "./big_endian.ts";
 export * from "./bytes.ts";
 export * from "./fields.ts";
+export * from "./fixed_width.ts";
 export * from "./clock.ts";
 export * from "./coarse_clock.ts";
 export * from "./disk.ts";

@@ -5,6 +5,8 @@
  */
 
 import { assert } from "../../world/assert.ts";
+import { getInt32 } from "../../world/big_endian.ts";
+import { wrapU32 } from "../../world/fixed_width.ts";
 import { lengthAt } from "./packed_entries.ts";
 
 /** Each frame begins with its length, which has so many bytes. */
@@ -197,7 +199,7 @@ export class FrameReader {
     const { bytes } = this;
     const at = this.#consumed;
     if (!this.#isBigEndian) return lengthAt(bytes, at);
-    return (bytes[at]! << 24 | bytes[at + 1]! << 16 | bytes[at + 2]! << 8 | bytes[at + 3]!) >>> 0;
+    return wrapU32(getInt32(bytes, at));
   }
 
   #moveRestToFront(): void {

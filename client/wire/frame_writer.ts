@@ -4,6 +4,8 @@
  * @module
  */
 
+import { putU32 } from "../../world/bytes.ts";
+import { U32_MAX } from "../../world/fixed_width.ts";
 import { FRAME_HEADER_BYTES } from "./frame_reader.ts";
 
 const INITIAL_BUFFER_BYTES = 1024;
@@ -66,7 +68,7 @@ export class FrameWriter {
     this.#begin(prefix.length + entriesBytes);
     this.#append(prefix);
     for (const entry of entries) {
-      this.#appendLength(entry?.length ?? -1);
+      this.#appendLength(entry?.length ?? U32_MAX); // −1 as a signed number
       if (entry !== null) this.#append(entry);
     }
   }
@@ -94,13 +96,8 @@ export class FrameWriter {
   }
 
   #appendLength(lengthBytes: number): void {
-    const buffer = this.#buffer;
-    const at = this.#length;
-    buffer[at] = lengthBytes;
-    buffer[at + 1] = lengthBytes >>> 8;
-    buffer[at + 2] = lengthBytes >>> 16;
-    buffer[at + 3] = lengthBytes >>> 24;
-    this.#length = at + FRAME_HEADER_BYTES;
+    putU32(this.#buffer, this.#length, lengthBytes);
+    this.#length += FRAME_HEADER_BYTES;
   }
 
   #append(source: Uint8Array): void {

@@ -12,6 +12,8 @@
  * @module
  */
 
+import { getU32 } from "../../world/bytes.ts";
+
 /** Bytes before each entry. */
 const ENTRY_HEADER_BYTES = 4;
 
@@ -62,5 +64,5 @@ export function packedBytes(entries: readonly (Uint8Array | null)[]): number {
 
 /** Returns the length in the 4 bytes at `at`. */
 export function lengthAt(bytes: Uint8Array, at: number): number {
-  return (bytes[at]! | bytes[at + 1]! << 8 | bytes[at + 2]! << 16 | bytes[at + 3]! << 24) >>> 0;
+  return getU32(bytes, at);
 }

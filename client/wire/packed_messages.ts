@@ -16,6 +16,7 @@
  * @module
  */
 
+import { asU32 } from "../../world/fixed_width.ts";
 import { getI64, putU64 } from "../../world/bytes.ts";
 import { FrameWriter } from "./frame_writer.ts";
 import { lengthAt, packedBytes } from "./packed_entries.ts";
@@ -80,7 +81,7 @@ export class PackedMessageWriter extends FrameWriter {
   /** Adds a message that has the value `source[start, end)`, and neither key nor headers. */
   addValue(timestampMs: number, source: Uint8Array, start: number, end: number): void {
     putU64(this.#view, 0, timestampMs);
-    this.#view.setUint32(TIMESTAMP_BYTES + LENGTH_BYTES, end - start, true);
+    this.#view.setUint32(TIMESTAMP_BYTES + LENGTH_BYTES, asU32(end - start), true);
     this.addPrefixedFrame(this.#head, source, start, end);
   }
 }

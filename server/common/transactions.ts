@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { Random } from "../../world/mod.ts";
+import { asInt32, asU32, type Random } from "../../world/mod.ts";
 
 /** A random id for a producer: 63 bits. */
 export function newProducerId(random: Random): bigint {
@@ -19,7 +19,7 @@ export type TransactionNumber = bigint;
 
 /** `serial` is below 2^32. */
 export function transactionNumber(segment: number, serial: number): TransactionNumber {
-  return BigInt(segment) << 32n | BigInt(serial);
+  return BigInt(asInt32(segment)) << 32n | BigInt(asU32(serial));
 }
 
 /** The number of the coordinator's segment. Kafka's markers and tools call it the coordinator's epoch. */

@@ -13,6 +13,8 @@
  * @module
  */
 
+import { asU32 } from "../../world/fixed_width.ts";
+
 const LENGTH_AT = 8;
 const KEY_AT = 12;
 const SLOT_BYTES = 4;
@@ -84,7 +86,7 @@ export class KeyMap {
   }
 
   #add(bytes: Uint8Array, start: number, end: number): number {
-    const at = this.#end;
+    const at = asU32(this.#end);
     this.#end += KEY_AT + end - start;
     if (this.#end > this.#entries.length) {
       // The system provides a page when it is first written.
@@ -93,7 +95,7 @@ export class KeyMap {
       this.#entries = grown;
       this.#view = new DataView(grown.buffer);
     }
-    this.#view.setUint32(at + LENGTH_AT, end - start, true);
+    this.#view.setUint32(at + LENGTH_AT, asU32(end - start), true);
     this.#entries.set(bytes.subarray(start, end), at + KEY_AT);
     this.#size++;
     return at;

@@ -20,7 +20,7 @@
  */
 
 import { compressBlock, compressBlockBound, uncompressBlock } from "@rinsuki/lz4-ts";
-import { MalformedError } from "../../world/mod.ts";
+import { asU32, MalformedError } from "../../world/mod.ts";
 
 const MAGIC = 0x184d2204;
 const FLAGS_AT = 4;
@@ -91,7 +91,7 @@ export function packLz4Frame(bytes: Uint8Array): Uint8Array {
   const frame = new Uint8Array(HEADER_BYTES + bytes.length + LENGTH_BYTES * (blocks + 1));
   const view = new DataView(frame.buffer);
   const packed = new Uint8Array(compressBlockBound(Math.min(bytes.length, WRITTEN_BLOCK_BYTES)));
-  view.setUint32(0, MAGIC, true);
+  view.setUint32(0, asU32(MAGIC), true);
   frame.set(WRITTEN_HEADER, FLAGS_AT);
   let at = HEADER_BYTES;
   for (let from = 0; from < bytes.length; from += WRITTEN_BLOCK_BYTES) {
@@ -99,7 +99,7 @@ export function packLz4Frame(bytes: Uint8Array): Uint8Array {
     // 0: it would not be shorter.
     const length = plain.length < COMPRESSED_BYTES_MIN ? 0 : compressBlock(plain, packed, 0);
     const block = length === 0 ? plain : packed.subarray(0, length);
-    view.setUint32(at, length === 0 ? IS_PLAIN + plain.length : length, true);
+    view.setUint32(at, asU32(length === 0 ? IS_PLAIN + plain.length : length), true);
     frame.set(block, at + LENGTH_BYTES);
     at += LENGTH_BYTES + block.length;
   }

@@ -4,6 +4,7 @@
  * @module
  */
 
+import { putU32 } from "../../world/mod.ts";
 import { RECORD_HEADER_BYTES, RecordBatchBuilder, RecordReader } from "../../storage/mod.ts";
 import { type PackedMessages, type PackLimits, packRun } from "./packed_messages.ts";
 import { MessageReader, type MessageReaderOptions, type StoredRecords } from "./message_reader.ts";
@@ -92,10 +93,7 @@ function packPlain({ bytes, firstOffset }: StoredRecords, wanted: WantedValues):
         if (copies !== null) copies.add(bytes, at, at + length);
         else {
           bytes.copyWithin(to + RECORD_HEADER_BYTES, at, at + length);
-          bytes[to] = length;
-          bytes[to + 1] = length >>> 8;
-          bytes[to + 2] = length >>> 16;
-          bytes[to + 3] = length >>> 24;
+          putU32(bytes, to, length);
         }
         to += lengthBytes;
       }

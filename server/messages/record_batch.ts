@@ -23,7 +23,17 @@
  */
 
 import { HEADERS_MAX } from "../../client/wire/mod.ts";
-import { getInt16, getInt32, getInt64, putInt16, putInt32, putInt64 } from "../../world/mod.ts";
+import {
+  asBigInt64,
+  getInt16,
+  getInt32,
+  getInt64,
+  putInt16,
+  putInt32,
+  putInt64,
+  wrapInt32,
+  wrapU32,
+} from "../../world/mod.ts";
 import { BATCH_MESSAGES_MAX, type Crc32c } from "../../storage/mod.ts";
 import { RefusedError } from "../common/mod.ts";
 
@@ -188,7 +198,7 @@ export function firstTimestampOf(batch: Uint8Array): number {
 function producerIdAt(bytes: Uint8Array, at: number): bigint {
   const high = getInt32(bytes, at), low = getInt32(bytes, at + 4);
   if (high === -1 && low === -1) return NO_PRODUCER.producerId;
-  return BigInt.asIntN(64, BigInt(high) << 32n | BigInt(low >>> 0));
+  return BigInt.asIntN(64, BigInt(high) << 32n | BigInt(wrapU32(low)));
 }
 
 /** Divides batches that stand side by side, as consumers get them. Yields views. @throws {RecordBatchError} */
@@ -218,7 +228,7 @@ export function checkProducedBatch(records: Uint8Array, crc32c: Crc32c): BatchHe
   if (header.lengthBytes < records.length) {
     throw new RecordBatchError("INVALID_RECORD", "A partition gets one batch in a request.");
   }
-  const expected = getInt32(records, CRC_AT) >>> 0;
+  const expected = wrapU32(getInt32(records, CRC_AT));
   const actual = crc32c(records, CRC_BEGIN, records.length, 0);
   if (actual !== expected) {
     const message = `The batch's checksum is ${actual}, and should be ${expected}.`;
@@ -302,7 +312,7 @@ export function stampBatch(
 ): void {
   bytes[at + CODEC_AT]! |= APPEND_TIME_BIT;
   putInt64(bytes, at + MAX_TIMESTAMP_AT, appendMs);
-  putInt32(bytes, at + CRC_AT, crc32c(bytes, at + CRC_BEGIN, end, 0));
+  putInt32(bytes, at + CRC_AT, wrapInt32(crc32c(bytes, at + CRC_BEGIN, end, 0)));
 }
 
 /** An idempotent producer, and the number of its next message. */
@@ -347,7 +357,7 @@ export function encodeBatchHeader(
   putInt64(batch, BASE_TIMESTAMP_AT, header.baseTimestampMs);
   new DataView(batch.buffer, batch.byteOffset + PRODUCER_ID_AT, 8).setBigInt64(
     0,
-    header.producerId,
+    asBigInt64(header.producerId),
   );
   putInt16(batch, 51, header.producerEpoch);
   putInt32(batch, 53, header.baseSequence);
@@ -372,5 +382,5 @@ export function finishBatch(
   putInt32(bytes, at + 23, lastOffsetDelta);
   putInt64(bytes, at + MAX_TIMESTAMP_AT, maxTimestampMs);
   putInt32(bytes, at + RECORD_COUNT_AT, recordCount);
-  putInt32(bytes, at + CRC_AT, crc32c(bytes, at + CRC_BEGIN, end, 0));
+  putInt32(bytes, at + CRC_AT, wrapInt32(crc32c(bytes, at + CRC_BEGIN, end, 0)));
 }

@@ -12,7 +12,7 @@ import {
   type RecordBatch,
   RecordBatchBuilder,
 } from "../../storage/mod.ts";
-import { ByteWriter, type Clock, getU32 } from "../../world/mod.ts";
+import { asU32, ByteWriter, type Clock, getU32 } from "../../world/mod.ts";
 import { BATCH_HEADER_BYTES, encodeBatchHeader, finishBatch, NO_PRODUCER } from "./record_batch.ts";
 
 /** Longer appends get several batches: a read of one message must read a whole one. */
@@ -52,7 +52,7 @@ export class KeyedEntries implements RecordBatch {
   }
 
   #addField(field: Uint8Array): void {
-    let rest = 2 * field.length;
+    let rest = asU32(2 * field.length);
     for (; rest >= 128; rest >>>= 7) this.#writer.u8(rest & 127 | 128);
     this.#writer.u8(rest).raw(field);
   }
@@ -198,7 +198,7 @@ function numberBytes(value: number): number {
 }
 
 function putNumber(bytes: Uint8Array, at: number, value: number): number {
-  let rest = 2 * value;
+  let rest = asU32(2 * value);
   for (; rest >= 128; rest >>>= 7) bytes[at++] = rest & 127 | 128;
   bytes[at] = rest;
   return at + 1;

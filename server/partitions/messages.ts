@@ -20,7 +20,7 @@
  * @module
  */
 
-import { countRecords, type RecordBatch } from "../../storage/mod.ts";
+import { BATCH_MESSAGES_MAX, countRecords, type RecordBatch } from "../../storage/mod.ts";
 import {
   bool,
   ByteReader,
@@ -34,6 +34,7 @@ import {
   string,
   struct,
   u32,
+  U32_MAX,
   u64,
 } from "../../world/mod.ts";
 import {
@@ -184,9 +185,12 @@ export const CONSUME: Readonly<NodeCall<ConsumeRequest, ConsumedEntries | null>>
   }),
 };
 
-/** More than a read can return, so the largest number stands for no limit. */
+/**
+ * A larger limit is lowered, and the caller reads again. ⛔ The response's count has 32 bits, and exceeds the limit if
+ * the first record begins before the offset.
+ */
 const limit: Field<number> = mapped(u32, {
-  from: (value: number) => Math.min(value, 2 ** 32 - 1),
+  from: (value: number) => Math.min(value, U32_MAX - 2 * BATCH_MESSAGES_MAX),
   to: (value) => value,
 });
 

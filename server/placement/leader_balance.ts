@@ -8,6 +8,7 @@
  * @module
  */
 
+import { wrapU32 } from "../../world/mod.ts";
 import { type LeaderCounts, openSegmentOf, type PartitionInfo } from "../metadata/mod.ts";
 import { leadsTooMany } from "./leader_moves.ts";
 
@@ -77,5 +78,5 @@ function fractionOf(text: string): number {
   let hash = 0x811c9dc5;
   for (let i = 0; i < text.length; i++) hash = Math.imul(hash ^ text.charCodeAt(i), 0x01000193);
   hash = Math.imul(hash ^ (hash >>> 15), 0x2c1b3c6d);
-  return ((hash ^ (hash >>> 13)) >>> 0) / 2 ** 32;
+  return wrapU32(hash ^ (hash >>> 13)) / 2 ** 32;
 }

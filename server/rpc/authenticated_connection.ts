@@ -14,7 +14,7 @@
  * @module
  */
 
-import { type Connection, MalformedError, type PacketMac } from "../../world/mod.ts";
+import { asU32, type Connection, MalformedError, type PacketMac, putU32 } from "../../world/mod.ts";
 import { packetMacByCipher } from "./proof.ts";
 
 const MAC_BYTES = 16;
@@ -47,7 +47,7 @@ class PacketMacs {
   /** The next MAC, of `bytes[start, end)`. It is valid until the next call. */
   next(bytes: Uint8Array, start: number, end: number): Uint8Array {
     this.#nonce.setFloat64(0, this.#made++, true);
-    this.#packetMac(this.#keyAndNonce, bytes, start, end, this.#mac);
+    this.#packetMac(this.#keyAndNonce, bytes, asU32(start), asU32(end), this.#mac);
     return this.#mac;
   }
 }
@@ -161,7 +161,7 @@ export class AuthenticatedConnection implements Connection {
     const head = isApart
       ? new Uint8Array(headBytes)
       : new Uint8Array(buffer, byteOffset - headBytes, headBytes);
-    new DataView(head.buffer, head.byteOffset).setUint32(0, length, true);
+    putU32(head, 0, length);
     for (let from = 0, at = 4; from < length; from += CHUNK_BYTES, at += MAC_BYTES) {
       head.set(this.#sent.next(bytes, from, Math.min(length, from + CHUNK_BYTES)), at);
     }

@@ -16,7 +16,7 @@
  * @module
  */
 
-import { assert, isTlsAlert, MalformedError } from "../../world/mod.ts";
+import { assert, asU32, asU8, isTlsAlert, MalformedError } from "../../world/mod.ts";
 
 /** Bytes before each body. */
 export const FRAME_HEADER_BYTES = 12;
@@ -77,12 +77,11 @@ export function writeFrame(
   const { header, body, restBytes = 0 } = frame;
   const { view, at } = into;
   assert(at + FRAME_HEADER_BYTES + body.length <= into.bytes.length, "there is room for the frame");
-  assert(header.method >= 0 && header.method <= 0xff, `method ${header.method} is one byte`);
-  view.setUint32(at, LENGTH_OVERHEAD_BYTES + body.length + restBytes, true);
-  view.setUint8(at + 4, header.kind);
-  view.setUint8(at + 5, header.method);
+  view.setUint32(at, asU32(LENGTH_OVERHEAD_BYTES + body.length + restBytes), true);
+  view.setUint8(at + 4, asU8(header.kind));
+  view.setUint8(at + 5, asU8(header.method));
   view.setUint16(at + 6, 0, true);
-  view.setUint32(at + 8, header.callId, true);
+  view.setUint32(at + 8, asU32(header.callId), true);
   into.bytes.set(body, at + FRAME_HEADER_BYTES);
   return at + FRAME_HEADER_BYTES + body.length;
 }

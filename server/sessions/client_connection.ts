@@ -16,6 +16,7 @@ import {
   type Clock,
   type Connection,
   type DirectConnection,
+  INT32_MAX,
   joinBytes,
   NetworkError,
 } from "../../world/mod.ts";
@@ -136,7 +137,9 @@ export class ClientConnection implements Connection {
   /** How long the next request will be delayed, milliseconds, after a response with so many bytes. */
   delayMs(responseBytes: number): number {
     const user = this.#quota?.user() ?? null;
-    return user === null ? 0 : Math.ceil(this.#quota!.quotas.waitMs(user, responseBytes));
+    if (user === null) return 0;
+    // Kafka's throttle time has 31 bits.
+    return Math.min(Math.ceil(this.#quota!.quotas.waitMs(user, responseBytes)), INT32_MAX);
   }
 
   /**

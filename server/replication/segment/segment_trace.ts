@@ -6,6 +6,7 @@
  * @module
  */
 
+import { wrapU32 } from "../../../world/mod.ts";
 import { RecordReader } from "../../../storage/mod.ts";
 import { messagesOf } from "../../messages/mod.ts";
 import { decodeControl } from "./control_record.ts";
@@ -62,5 +63,5 @@ function recordsOf(bytes: Uint8Array): number[] {
 export function recordOfEntry(bytes: Uint8Array, start: number, end: number): number {
   let hash = FNV_OFFSET;
   for (let i = start; i < end; i++) hash = Math.imul(hash ^ bytes[i]!, FNV_PRIME);
-  return 1 + (hash >>> 0);
+  return 1 + wrapU32(hash);
 }

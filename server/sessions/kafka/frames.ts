@@ -16,7 +16,7 @@
  * @module
  */
 
-import { MalformedError } from "../../../world/mod.ts";
+import { MalformedError, putInt32 } from "../../../world/mod.ts";
 import type { ServedApi } from "./apis/api.ts";
 import * as APIS from "./apis/mod.ts";
 import {
@@ -180,7 +180,7 @@ export function* encodeInSteps<N extends ApiName>(
   yield* encodeFieldsInSteps(response, body, writer, { version, isFlexible });
   const parts = writer.parts();
   const [first] = parts;
-  new DataView(first!.buffer, first!.byteOffset).setInt32(0, writer.lengthBytes - 4);
+  putInt32(first!, 0, writer.lengthBytes - 4);
   return parts;
 }
 

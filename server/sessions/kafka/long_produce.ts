@@ -7,7 +7,7 @@
  * @module
  */
 
-import { ByteWriter, MalformedError } from "../../../world/mod.ts";
+import { ByteWriter, MalformedError, wrapU32 } from "../../../world/mod.ts";
 import { PRODUCE } from "./apis/produce.ts";
 
 const { flexible: FLEXIBLE, key: KEY, versions: [FIRST_VERSION, LAST_VERSION] } = PRODUCE;
@@ -124,7 +124,7 @@ class LongProduceReader {
     for (let shift = 0; shift <= 28; shift += 7) {
       const byte = await this.#number(1) & 0xff;
       value |= (byte & 0x7f) << shift;
-      if (byte < 0x80) return value >>> 0;
+      if (byte < 0x80) return wrapU32(value);
     }
     throw new MalformedError("a number has more than 5 bytes");
   }

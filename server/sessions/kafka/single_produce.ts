@@ -10,7 +10,7 @@
  */
 
 import type { AppendWaiter } from "../../../storage/mod.ts";
-import { getInt16, getInt32 } from "../../../world/mod.ts";
+import { getInt16, getInt32, wrapU32 } from "../../../world/mod.ts";
 import type { OrderedAppends } from "../../broker/mod.ts";
 import type { KafkaParts } from "./apis/api.ts";
 import type { PartitionNames } from "./apis/names.ts";
@@ -128,7 +128,7 @@ export class SingleProduceReader implements ProduceHeader {
     for (let shift = 0; shift <= 28; shift += 7) {
       const byte = bytes[this.#at++]!;
       value |= (byte & 0x7f) << shift;
-      if (byte < 0x80) return value >>> 0;
+      if (byte < 0x80) return wrapU32(value);
     }
     return 0; // too long: null
   }

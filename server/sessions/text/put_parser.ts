@@ -4,6 +4,7 @@
  * @module
  */
 
+import { asU32 } from "../../../world/mod.ts";
 import {
   FRAME_HEADER_BYTES,
   lengthAt,
@@ -47,8 +48,8 @@ export class PutParser {
       const topic = this.#topics.intern(bytes, request.topicStart, request.topicEnd);
       if (this.count > 0 && topic !== this.topic) return false;
       this.topic = topic;
-      this.starts[this.count] = request.payloadStart;
-      this.ends[this.count] = request.payloadEnd;
+      this.starts[this.count] = asU32(request.payloadStart);
+      this.ends[this.count] = asU32(request.payloadEnd);
     }
     return this.count > 0;
   }

@@ -5,6 +5,7 @@
  * @module
  */
 
+import { putInt32 } from "../../../../world/mod.ts";
 import { SCRAM_MECHANISMS, type ScramMechanism } from "../../../common/mod.ts";
 import { errorCodeOf, UnauthenticatedError } from "../../../common/mod.ts";
 import { type Access, parsePlain } from "../../../users/mod.ts";
@@ -72,7 +73,7 @@ export class SaslLogin {
   async nextBare(message: Uint8Array): Promise<readonly Uint8Array[]> {
     const answer = await this.next(message);
     const length = new Uint8Array(LENGTH_BYTES);
-    new DataView(length.buffer).setInt32(0, answer.length);
+    putInt32(length, 0, answer.length);
     return [length, answer];
   }
 

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { assert, concatBytes, type Connection } from "../../../../world/mod.ts";
+import { assert, concatBytes, type Connection, putInt32 } from "../../../../world/mod.ts";
 import {
   type ApiSchema,
   atOnce,
@@ -114,7 +114,7 @@ export class KafkaConnection {
   /** Sends a request that may be anything, and returns its response. Neither has its length before it. */
   async exchange(request: Uint8Array): Promise<Uint8Array> {
     const frame = new Uint8Array(LENGTH_BYTES + request.length);
-    new DataView(frame.buffer).setInt32(0, request.length);
+    putInt32(frame, 0, request.length);
     frame.set(request, LENGTH_BYTES);
     const answered = this.#answered.then(() => this.#readResponse());
     this.#answered = answered;

@@ -13,6 +13,9 @@
  */
 
 import {
+  asBigInt64,
+  asInt8,
+  asU32,
   ByteReader,
   getInt16,
   getInt32,
@@ -22,6 +25,7 @@ import {
   putInt32,
   putInt64,
   putUuid,
+  wrapU32,
 } from "../../../../world/mod.ts";
 
 const DECODER = new TextDecoder("utf-8", { ignoreBOM: true });
@@ -72,7 +76,7 @@ export class WireReader extends ByteReader {
     for (let shift = 0; shift <= 28; shift += 7) {
       const byte = this.u8();
       value |= (byte & 0x7f) << shift;
-      if (byte < 0x80) return value >>> 0;
+      if (byte < 0x80) return wrapU32(value);
     }
     throw new MalformedError(`The number before byte ${this.place} has more than 5 bytes.`);
   }
@@ -122,7 +126,7 @@ export class WireWriter {
 
   int8(value: number): void {
     const at = this.#take(1); // first: it may replace the buffer
-    this.#buffer[at] = value;
+    this.#buffer[at] = asInt8(value);
   }
 
   int16(value: number): void {
@@ -130,9 +134,10 @@ export class WireWriter {
     putInt16(this.#buffer, at, value);
   }
 
+  /** Drops a fraction, which durations may have. */
   int32(value: number): void {
     const at = this.#take(4);
-    putInt32(this.#buffer, at, value);
+    putInt32(this.#buffer, at, Math.trunc(value));
   }
 
   int64(value: number): void {
@@ -147,7 +152,7 @@ export class WireWriter {
 
   id64(value: bigint): void {
     const at = this.#take(8);
-    viewOf(this.#buffer).setBigInt64(at, value);
+    viewOf(this.#buffer).setBigInt64(at, asBigInt64(value));
   }
 
   uuid(value: string): void {
@@ -156,9 +161,9 @@ export class WireWriter {
   }
 
   unsigned(value: number): void {
-    let rest = value;
+    let rest = asU32(value);
     while (rest >= 0x80) {
-      this.int8(rest & 0x7f | 0x80);
+      this.int8((rest & 0x7f) - 0x80); // the highest bit is set
       rest >>>= 7;
     }
     this.int8(rest);
