@@ -269,6 +269,16 @@ export class WalStore implements LogStore {
     await this.#commit.sync();
   }
 
+  async syncToExtents(log: LogState): Promise<void> {
+    const { changes, endPosition: position } = log;
+    await this.sync(log);
+    if (log.extentsSyncedPosition >= position) return;
+    this.#mustTakeChanges(log);
+    await this.#commit.moveToExtents(log);
+    this.#mustTakeChanges(log);
+    this.#mustBeInExtents(log, { position, changes });
+  }
+
   async truncateTail(log: LogState, position: number): Promise<void> {
     for (;;) {
       const { changes } = log;
@@ -519,13 +529,13 @@ export class WalStore implements LogStore {
     }
   }
 
-  /** A log can't be cut or trimmed while the disk has no room for its extents. */
+  /** A log can't be cut, trimmed or verified while the disk has no room for its extents. */
   #mustBeInExtents(log: LogState, seen: { position: number; changes: number }): void {
     if (
       log.extentsWritten.position >= seen.position || log.isClosed || log.changes !== seen.changes
     ) return;
     throw new DiskFullError(
-      `Log ${log.name} can't be cut: there is no room on disk. Make room first.`,
+      `Log ${log.name} can't be written to its extents: there is no room on disk. Make room first.`,
     );
   }
 
@@ -611,5 +621,8 @@ class WalLog extends LogState implements Log {
   }
   sync(): Promise<void> {
     return this.#store.sync(this);
+  }
+  syncToExtents(): Promise<void> {
+    return this.#store.syncToExtents(this);
   }
 }

@@ -27,7 +27,8 @@ import {
   TopicExistsError,
 } from "../common/mod.ts";
 import { addGap } from "../compaction/cleaner.ts";
-import { decodeBatchHeader, plainBatch } from "../messages/mod.ts";
+import { LOG_OFFSETS_MAX } from "../compaction/plan.ts";
+import { decodeBatchHeader, isTimestamp, plainBatch } from "../messages/mod.ts";
 import {
   type CommandOf,
   isInternal,
@@ -45,6 +46,8 @@ const GENERATION_MIN = 2 ** 30;
 const IMPORTS_MAX = 16;
 /** Segments of an import: they must fit into one command. */
 const SEGMENTS_MAX = 25_000;
+/** The highest offset of an import. Offsets are exact up to 2^53, so 2^52 more messages can follow. */
+const OFFSET_MAX = 2 ** 52;
 /** An import without a request for so long is deleted, milliseconds. */
 const IDLE_MS_MAX = 600_000;
 const RETRY_MS = 500;
@@ -74,6 +77,8 @@ interface Import {
   readonly nodeEpoch: string;
   readonly partitions: { baseOffset: number; logs: { log: Log; timestampMsMax: number }[] }[];
   segmentCount: number;
+  /** The partitions with a request in flight. */
+  readonly appending: Set<number>;
   /** `null`: it is being finished. */
   timer: Timer | null;
 }
@@ -107,6 +112,7 @@ export class TopicImports {
       nodeEpoch: metadata.state.nodes.get(nodeId)?.nodeEpoch ?? "",
       partitions: creation.partitions.map(() => ({ baseOffset: 0, logs: [] })),
       segmentCount: 0,
+      appending: new Set(),
       timer: clock.after(IDLE_MS_MAX, () => this.#delete(id)),
     });
     return id;
@@ -140,44 +146,40 @@ export class TopicImports {
     if (partition === undefined || counts === null) {
       throw new RefusedError(`these are no records for a partition of ${creation.topic}`);
     }
+    if (offset + counts.entryCount > OFFSET_MAX) {
+      throw new RefusedError(`records at offset ${offset} end above the limit of ${OFFSET_MAX}`);
+    }
+    // An empty request keeps the import alive, and may come at any time.
+    if (counts.count > 0 && running.appending.has(index)) {
+      throw new RefusedError(`partition ${index} has a request in flight: wait for its response`);
+    }
     const { crc32c, segmentBytes, store } = this.#parts, { logs } = partition;
-    const out = new RecordBatchBuilder(bytes.length), reader = new RecordReader(bytes);
-    const isFull = logs.length === 0 ||
-      logs.at(-1)!.log.payloadBytes >= segmentBytesOf(creation, segmentBytes);
-    let timestampMs = isFull ? -1 : logs.at(-1)!.timestampMsMax;
-    // Until its first message, a partition can begin anywhere.
-    const start = logs.length === 0 ? 0 : partition.baseOffset;
-    let end = logs.reduce((sum, { log }) => sum + log.endOffset, start);
-    for (; reader.next(); offset += reader.offsets) {
-      if (reader.isBlank) continue;
-      const header = decodeBatchHeader(reader.payload());
-      const isRight = reader.isBatch && header.lastOffsetDelta + 1 === reader.offsets &&
-        header.lengthBytes === reader.end - reader.start && !header.isControl;
-      if (!isRight || offset < end) throw new RefusedError(`the batch at ${offset} doesn't fit`);
-      if (logs.length === 0 && out.count === 0) end = partition.baseOffset = offset;
-      addGap(out, { gap: offset - end, timestampMs });
-      timestampMs = Math.max(timestampMs, header.maxTimestampMs);
-      out.addBatch(plainBatch(reader.payload(), crc32c), { messages: reader.offsets, timestampMs });
-      end = offset + reader.offsets;
-    }
-    if (out.count === 0) return void (logs.length === 0 && (partition.baseOffset = offset));
-    if (isFull) {
-      if (++running.segmentCount > SEGMENTS_MAX) {
-        throw new RefusedError(`an import has at most ${SEGMENTS_MAX} segments: make them longer`);
+    const bytesMax = segmentBytesOf(creation, segmentBytes);
+    const logsLeft = SEGMENTS_MAX - running.segmentCount;
+    const parts = splitIntoLogs({ bytes, offset }, { partition, bytesMax, crc32c, logsLeft });
+    for (const { isNewLog, records, timestampMsMax } of parts) {
+      this.#mustFind(id); // it may have been deleted during the last write
+      if (isNewLog) {
+        if (++running.segmentCount > SEGMENTS_MAX) throw tooManySegments();
+        const name = partitionName(creation.topic, index);
+        const segment = creation.firstSegment + logs.length;
+        const target = { partition: name, segment, generation: id };
+        logs.push({ log: openSegmentLog(store, target, creation.durability), timestampMsMax });
       }
-      const name = partitionName(creation.topic, index);
-      const segment = creation.firstSegment + logs.length;
-      const target = { partition: name, segment, generation: id };
-      logs.push({ log: openSegmentLog(store, target, creation.durability), timestampMsMax: -1 });
+      logs.at(-1)!.timestampMsMax = timestampMsMax;
+      running.appending.add(index);
+      await logs.at(-1)!.log.append(records);
+      running.appending.delete(index);
     }
-    logs.at(-1)!.timestampMsMax = timestampMs;
-    await logs.at(-1)!.log.append(out);
   }
 
   /** Creates the topic. @throws {RefusedError} */
   async finish(id: number): Promise<void> {
     const { clock, metadata, nodeId: node } = this.#parts;
     const running = this.#mustFind(id), { creation, nodeEpoch, partitions } = running;
+    if (running.appending.size > 0) {
+      throw new RefusedError(`import ${id} has a request in flight: wait for its response`);
+    }
     running.timer!.cancel();
     running.timer = null;
     try {
@@ -242,4 +244,73 @@ export class TopicImports {
     const known = metadata.state.partitions.get(partition)?.compaction.generation ?? 0;
     if (known < generation! && store.get(name)) await store.delete(name).catch(() => {});
   }
+}
+
+/** Records for one log of an import. */
+interface LogPart {
+  readonly isNewLog: boolean;
+  readonly records: RecordBatchBuilder;
+  timestampMsMax: number;
+}
+
+/**
+ * Turns the records of a request into plain batches and gaps, for the partition's last log and for new ones. ⛔ A log
+ * ends after {@link LOG_OFFSETS_MAX} offsets, also in the middle of a gap. Sets the partition's `baseOffset` until it
+ * has a message.
+ *
+ * @param options.bytesMax A last log with this many payload bytes takes no further request.
+ * @param options.logsLeft How many more logs the import may have.
+ * @throws {RefusedError}
+ */
+function* splitIntoLogs(
+  { bytes, offset }: Pick<ImportedRecords, "bytes" | "offset">,
+  { bytesMax, crc32c, logsLeft, partition }: {
+    partition: Import["partitions"][number];
+    bytesMax: number;
+    crc32c: Crc32c;
+    logsLeft: number;
+  },
+): Generator<LogPart> {
+  const newPart = () => ({ isNewLog: true, records: new RecordBatchBuilder(), timestampMsMax: -1 });
+  const { logs } = partition, last = logs.at(-1);
+  const hasRoom = last !== undefined && last.log.payloadBytes < bytesMax;
+  let part: LogPart = hasRoom
+    ? { ...newPart(), isNewLog: false, timestampMsMax: last.timestampMsMax }
+    : newPart();
+  // Until its first message, a partition can begin anywhere.
+  let isEmpty = last === undefined;
+  let end = logs.reduce((sum, { log }) => sum + log.endOffset, isEmpty ? 0 : partition.baseOffset);
+  let logStart = hasRoom ? end - last.log.endOffset : end;
+  for (const reader = new RecordReader(bytes); reader.next(); offset += reader.offsets) {
+    if (reader.isBlank) continue;
+    const header = decodeBatchHeader(reader.payload());
+    const isRight = reader.isBatch && header.lastOffsetDelta + 1 === reader.offsets &&
+      header.lengthBytes === reader.end - reader.start && !header.isControl &&
+      isTimestamp(header.maxTimestampMs);
+    if (!isRight || offset < end) throw new RefusedError(`the batch at ${offset} doesn't fit`);
+    if (isEmpty) logStart = end = partition.baseOffset = offset;
+    isEmpty = false;
+    if (offset - end > logsLeft * LOG_OFFSETS_MAX) throw tooManySegments();
+    while (offset + reader.offsets > logStart + LOG_OFFSETS_MAX) {
+      const logEnd = Math.min(offset, logStart + LOG_OFFSETS_MAX);
+      addGap(part.records, { gap: logEnd - end, timestampMs: part.timestampMsMax });
+      if (part.records.count > 0) yield part;
+      part = newPart();
+      logStart = end = logEnd;
+    }
+    addGap(part.records, { gap: offset - end, timestampMs: part.timestampMsMax });
+    const timestampMs = part.timestampMsMax = Math.max(part.timestampMsMax, header.maxTimestampMs);
+    const place = { messages: reader.offsets, timestampMs };
+    part.records.addBatch(plainBatch(reader.payload(), crc32c), place);
+    end = offset + reader.offsets;
+  }
+  if (isEmpty) partition.baseOffset = offset;
+  else if (part.records.count > 0) yield part;
+}
+
+function tooManySegments(): RefusedError {
+  return new RefusedError(
+    `an import has at most ${SEGMENTS_MAX} segments of at most ${LOG_OFFSETS_MAX} offsets: ` +
+      `raise segment_bytes, or leave smaller gaps`,
+  );
 }

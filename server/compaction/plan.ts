@@ -14,6 +14,8 @@ import {
 
 /** Segments that one log replaces. The command names each of them. */
 const JOINED_MAX = 1000;
+/** The most offsets that compaction joins in one log, or an import writes to one. Their gap records take 64 KiB. */
+export const LOG_OFFSETS_MAX: number = 2 ** 31;
 
 /** What the leader of the partition knows besides metadata. */
 export interface PlanView {
@@ -109,6 +111,7 @@ export function mayJoin(
   { partition, segmentBytes }: { partition: PartitionInfo; segmentBytes: number },
 ): boolean {
   if (segments.length >= JOINED_MAX) return false;
+  if (endOf(next) - segments[0]!.baseOffset > LOG_OFFSETS_MAX) return false;
   if (bytes >= segmentBytes / 2 && bytes + next.bytes! > segmentBytes) return false;
   // A log has the date of its last segment. If each run joined newer ones, the retention would never delete it.
   const { ms } = retentionOf(partition.topic);

@@ -80,3 +80,14 @@ Deno.test("mayJoin() joins short logs, and only of one period if the retention d
   const both = { cleanup_policy: "compact,delete", retention_ms: "5000" };
   assert.deepEqual([joins(0, 1, both), joins(0, 2, both)], [true, false]);
 });
+
+Deno.test("mayJoin() joins at most 2^31 offsets", () => {
+  const partition = partitionWith({});
+  const [first, second] = partition.segments;
+  const joins = (count: number) =>
+    mayJoin({ segments: [first!], bytes: 100 }, { ...second!, count }, {
+      partition,
+      segmentBytes: 1e9,
+    });
+  assert.deepEqual([joins(2 ** 31 - 10), joins(2 ** 31 - 9)], [true, false]);
+});

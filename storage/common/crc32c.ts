@@ -5,7 +5,7 @@
  * @module
  */
 
-import { assert } from "../../world/mod.ts";
+import { assert, wrapU32 } from "../../world/mod.ts";
 
 /**
  * The CRC of `bytes[start, end)`, an unsigned 32-bit integer. `seed` is 0, or the CRC of the bytes
@@ -65,7 +65,7 @@ export function crc32cByTables(
       tables[256 + bytes[at + 6]!]! ^ tables[bytes[at + 7]!]!;
   }
   for (; at < end; at++) crc = (crc >>> 8) ^ tables[(crc ^ bytes[at]!) & 255]!;
-  return ~crc >>> 0;
+  return wrapU32(~crc);
 }
 
 /** The checksum of two runs of bytes, one after the other, from the checksum of each and the length of the second. */
@@ -75,7 +75,7 @@ export function joinCrc32c(first: number, second: number, secondBytes: number): 
     if (secondBytes % 2 === 1) first = productOf(first, power);
     power = productOf(power, power);
   }
-  return (first ^ second) >>> 0;
+  return wrapU32(first ^ second);
 }
 
 /** Multiplies two polynomials, modulo that of the checksum. */

@@ -29,14 +29,27 @@
  * @module
  */
 
-import { assert, getU32, joinHalves, putU32, putU64 } from "../../world/mod.ts";
+import {
+  asInt32,
+  assert,
+  asU32,
+  getU32,
+  joinHalves,
+  putU32,
+  putU64,
+  wrapInt32,
+  wrapU32,
+} from "../../world/mod.ts";
 
 /** Bytes before each payload. */
 export const RECORD_HEADER_BYTES = 4;
-/** Set in a record's length word when it is a control record. */
-export const CONTROL_BIT = 0x80000000;
-/** The most messages in a record. So the positions in a frame or a journal record fit into 32 bits. */
+/** The most messages in a record. */
 export const BATCH_MESSAGES_MAX: number = 2 ** 19;
+/**
+ * The most positions in a frame or a journal record. ⛔ Their counts have 32 bits, and no limit of bytes
+ * implies this one: 128 KiB of gap records take 2^32 positions.
+ */
+export const FRAME_POSITIONS_MAX: number = 2 ** 31;
 const LENGTH_MASK = 0x3fffffff;
 /** Set in a record's number of messages when it has none. */
 const BLANK_BIT = 0x80000000;
@@ -56,6 +69,17 @@ enum Kind {
   Entry,
   Batch,
   Control,
+}
+
+/** The first 4 bytes of a record. */
+function lengthWord(lengthBytes: number, kind: Kind): number {
+  assert(lengthBytes <= LENGTH_MASK, "a record is shorter than 1 GiB");
+  return wrapU32(lengthBytes | kind << KIND_SHIFT);
+}
+
+/** The first 4 bytes of a control record with a payload of this length. */
+export function controlLengthWord(lengthBytes: number): number {
+  return lengthWord(lengthBytes, Kind.Control);
 }
 
 /** Adjacent packed records. A view: it does not own `bytes`. */
@@ -120,7 +144,11 @@ export class RecordBatchBuilder implements RecordBatch {
     const next = this.#length + RECORD_HEADER_BYTES + length;
     if (next > this.#buffer.length) this.#grow(next);
     const isControl = kind === "control";
-    this.#view.setUint32(this.#length, (isControl ? length | CONTROL_BIT : length) >>> 0, true);
+    this.#view.setUint32(
+      this.#length,
+      asU32(lengthWord(length, isControl ? Kind.Control : Kind.Entry)),
+      true,
+    );
     this.#buffer.set(
       start === 0 && end === source.length ? source : source.subarray(start, end),
       this.#length + RECORD_HEADER_BYTES,
@@ -159,9 +187,8 @@ export class RecordBatchBuilder implements RecordBatch {
     );
     const at = this.#length + RECORD_HEADER_BYTES;
     const length = end - at;
-    assert(length <= LENGTH_MASK, "a record is shorter than 1 GiB");
-    this.#view.setUint32(this.#length, (length | Kind.Batch << KIND_SHIFT) >>> 0, true);
-    this.#view.setUint32(at, isBlank ? messages + BLANK_BIT : messages, true);
+    this.#view.setUint32(this.#length, asU32(lengthWord(length, Kind.Batch)), true);
+    this.#view.setUint32(at, asU32(isBlank ? messages + BLANK_BIT : messages), true);
     putU64(this.#view, at + MESSAGES_BYTES, timestampMs);
     this.#length = end;
     this.#count += messages;
@@ -272,19 +299,19 @@ export class RecordReader {
   get largestTimestampMs(): number {
     if (!this.isBatch && !this.isBlank) return NO_TIMESTAMP;
     const at = this.start - TIMESTAMP_BYTES;
-    return joinHalves(getU32(this.bytes, at), getU32(this.bytes, at + 4) | 0);
+    return joinHalves(getU32(this.bytes, at), wrapInt32(getU32(this.bytes, at + 4)));
   }
   set largestTimestampMs(timestampMs: number) {
     assert(this.isBatch, "the record has a timestamp");
     const at = this.start - TIMESTAMP_BYTES;
-    putU32(this.bytes, at, timestampMs >>> 0);
-    putU32(this.bytes, at + 4, Math.floor(timestampMs / 2 ** 32));
+    putU32(this.bytes, at, wrapU32(timestampMs));
+    putU32(this.bytes, at + 4, wrapU32(asInt32(Math.floor(timestampMs / 2 ** 32))));
   }
 
   /** Turns the current batch into a blank, in the bytes. */
   hideMessages(): void {
     assert(this.isBatch, "the record has messages");
-    putU32(this.bytes, this.start - BATCH_PREFIX_BYTES, this.positions | BLANK_BIT);
+    putU32(this.bytes, this.start - BATCH_PREFIX_BYTES, this.positions + BLANK_BIT);
     this.isBatch = false;
     this.isBlank = true;
   }

@@ -161,6 +161,13 @@ export interface Log extends Prefetched {
   trimHead(position: number): Promise<void>;
   /** Resolves when everything accepted so far is synced, in every mode. */
   sync(): Promise<void>;
+  /**
+   * Like `sync`, and all these records are in the log's extents. Reads then decode the frames that last. Until then
+   * they may return the journal's copy in memory. ⛔ Call it before you verify a log that replaces other data.
+   *
+   * @throws {DiskFullError | LogClosedError | StoreFailedError}
+   */
+  syncToExtents(): Promise<void>;
 }
 
 /** Positions that can't be read because a frame is corrupt. */

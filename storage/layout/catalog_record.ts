@@ -26,6 +26,8 @@
  */
 
 import {
+  asU32,
+  asU8,
   ByteReader,
   type ByteWriter,
   type Field,
@@ -128,12 +130,12 @@ export function encodeCatalogRecord(out: ByteWriter, record: CatalogRecord): voi
 
 /** Writes the header of a data record. The packed records follow it. */
 export function writeDataRecord(view: DataView, at: number, fields: DataFields): void {
-  view.setUint8(at, DATA_KIND);
-  view.setUint32(at + 1, fields.logId, true);
+  view.setUint8(at, asU8(DATA_KIND));
+  view.setUint32(at + 1, asU32(fields.logId), true);
   putU64(view, at + 5, fields.position);
   putU64(view, at + 13, fields.offset);
-  view.setUint32(at + 21, fields.count, true);
-  view.setUint32(at + 25, fields.entryCount, true);
+  view.setUint32(at + 21, asU32(fields.count), true);
+  view.setUint32(at + 25, asU32(fields.entryCount), true);
   putU64(view, at + 29, fields.extentsSyncedPosition);
 }
 
@@ -224,7 +226,7 @@ export class CatalogReplay {
     // Nearly always. There may be a million of them, so this looks at nothing else.
     const last = data?.at(-1);
     const bytesMax = this.#joinedBytesMax;
-    if (last?.isFollowedBy(position, { bytes: bytes.length, bytesMax })) {
+    if (last?.isFollowedBy(fields, { bytes: bytes.length, bytesMax })) {
       return last.add(bytes, fields);
     }
     const log = this.#logOf(logId);

@@ -29,6 +29,7 @@
 
 import {
   assert,
+  asU32,
   bool,
   ByteReader,
   ByteWriter,
@@ -142,8 +143,8 @@ export function* encodeInSteps(
   }
   const bytes = out.view;
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-  view.setUint32(countAt, count, true);
-  view.setUint32(CRC_AT, crc(bytes, VERSION_AT, bytes.length, 0), true);
+  view.setUint32(countAt, asU32(count), true);
+  view.setUint32(CRC_AT, asU32(crc(bytes, VERSION_AT, bytes.length, 0)), true);
   return bytes;
 }
 

@@ -5,7 +5,7 @@
  * @module
  */
 
-import { RecordReader } from "../common/mod.ts";
+import { FRAME_POSITIONS_MAX, RecordReader } from "../common/mod.ts";
 import type { DataFields } from "./catalog_record.ts";
 
 const FIRST_BUFFER_BYTES = 256;
@@ -33,12 +33,13 @@ export class DataRecords {
     return this.#buffer.subarray(0, this.#length);
   }
 
-  /** Whether records at `position` follow these, and with so many more bytes these are not above `bytesMax`. */
+  /** Whether the records follow these, and both together are within `bytesMax` and {@link FRAME_POSITIONS_MAX}. */
   isFollowedBy(
-    position: number,
+    { count, position }: Pick<DataFields, "count" | "position">,
     { bytes, bytesMax }: { bytes: number; bytesMax: number },
   ): boolean {
-    return position === this.position + this.count && this.#length + bytes <= bytesMax;
+    return position === this.position + this.count && this.#length + bytes <= bytesMax &&
+      this.count + count <= FRAME_POSITIONS_MAX;
   }
 
   /** Copies the records that follow to the end. */

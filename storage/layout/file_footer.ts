@@ -14,7 +14,7 @@
  * @module
  */
 
-import { ByteReader, ByteWriter } from "../../world/mod.ts";
+import { ByteReader, ByteWriter, putU32 } from "../../world/mod.ts";
 import { crc32cByTables } from "../common/mod.ts";
 import { EXTENT_ALIGN_BYTES } from "./limits.ts";
 import { SECTOR_BYTES } from "./lost_sector.ts";
@@ -36,7 +36,7 @@ export interface FileIdentity {
 /** The last block of a new file. */
 export function encodeFileFooter({ number, storeId }: FileIdentity): Uint8Array {
   const sector = new ByteWriter(END).raw(MAGIC).u32(0).u32(number).uuid(storeId).copy();
-  new DataView(sector.buffer).setUint32(CRC_AT, crc32cByTables(sector, BODY_AT, END, 0), true);
+  putU32(sector, CRC_AT, crc32cByTables(sector, BODY_AT, END, 0));
   const block = new Uint8Array(FILE_FOOTER_BYTES);
   for (let at = 0; at < block.length; at += SECTOR_BYTES) block.set(sector, at);
   return block;

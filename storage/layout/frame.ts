@@ -30,7 +30,7 @@
  * @module
  */
 
-import { assert, getU64, joinHalves, putU64 } from "../../world/mod.ts";
+import { assert, asU32, asU53, getU64, joinHalves, putU64, wrapU32 } from "../../world/mod.ts";
 import type { Crc32c } from "../common/mod.ts";
 
 /** Bytes of a frame's header. */
@@ -99,21 +99,22 @@ export function sealFrame(
 ): void {
   const word = header.bodyBytes | (header.isContinued ? CONTINUED_BIT : 0) |
     (header.hasBatches ? BATCHES_BIT : 0);
-  view.setUint32(at + LENGTH_AT, word >>> 0, true);
-  view.setUint32(at + 8, header.logId, true);
-  view.setUint32(at + 12, header.journalEpoch, true);
-  view.setUint32(at + 16, header.generation, true);
-  view.setUint32(at + 20, header.count, true);
-  view.setUint32(at + 24, header.entryCount, true);
-  view.setUint32(at + 28, header.lag, true);
+  assert(header.bodyBytes <= LENGTH_MASK, "a frame is shorter than 1 GiB");
+  view.setUint32(at + LENGTH_AT, wrapU32(word), true);
+  view.setUint32(at + 8, asU32(header.logId), true);
+  view.setUint32(at + 12, asU32(header.journalEpoch), true);
+  view.setUint32(at + 16, asU32(header.generation), true);
+  view.setUint32(at + 20, asU32(header.count), true);
+  view.setUint32(at + 24, asU32(header.entryCount), true);
+  view.setUint32(at + 28, wrapU32(header.lag), true);
   assert(header.lag >= 0 && header.lag <= LAG_MAX, "a log is synced before its lag overflows");
-  const positionHigh = Math.floor(header.firstPosition / TWO_32);
+  const positionHigh = Math.floor(asU53(header.firstPosition) / TWO_32);
   const lagHigh = Math.floor(header.lag / TWO_32);
-  view.setUint32(at + POSITION_AT, header.firstPosition >>> 0, true);
-  view.setUint32(at + POSITION_AT + 4, (positionHigh | lagHigh << POSITION_HIGH_BITS) >>> 0, true);
+  view.setUint32(at + POSITION_AT, wrapU32(header.firstPosition), true);
+  view.setUint32(at + POSITION_AT + 4, wrapU32(positionHigh | lagHigh << POSITION_HIGH_BITS), true);
   putU64(view, at + 40, header.firstOffset);
   const end = at + FRAME_HEADER_BYTES + header.bodyBytes;
-  view.setUint32(at, key.crc(bytes, at + LENGTH_AT, end, key.salt), true);
+  view.setUint32(at, asU32(key.crc(bytes, at + LENGTH_AT, end, key.salt)), true);
 }
 
 /** Decodes a header. Does not check it. */

@@ -5,9 +5,15 @@
  * @module
  */
 
-import { type DiskWrite, prefetcher } from "../../world/mod.ts";
+import { DiskError, type DiskWrite, prefetcher } from "../../world/mod.ts";
 import type { ByteRange, CatalogRecord, DataFile } from "../layout/mod.ts";
-import { type AppendWaiter, emptyList, type RecordBatch, ReusedList } from "../common/mod.ts";
+import {
+  type AppendWaiter,
+  emptyList,
+  FRAME_POSITIONS_MAX,
+  type RecordBatch,
+  ReusedList,
+} from "../common/mod.ts";
 import type { ExtentPlacement, ExtentPlacer } from "./extent_placer.ts";
 import type { Journal, JournalData, JournalDataList } from "./journal.ts";
 import { type LogState, prefetchLogs } from "./log_state.ts";
@@ -20,6 +26,7 @@ import {
   NO_PIECES,
   type Piece,
   type PieceOwner,
+  positionsOf,
   Staging,
 } from "./staging.ts";
 import type { StoreParts } from "./store_parts.ts";
@@ -333,8 +340,11 @@ export class CycleLayout {
   #layOutFrom(first: number, cycle: Cycle, data: CycleData): Promise<void> | undefined {
     for (let index = first; index < cycle.dirty.length; index++) {
       const log = cycle.dirty[index]!;
-      const placed = this.#writesToExtents(cycle, index) &&
-        this.#placer.tryPlace(log, cycle.piecesAt(index), cycle);
+      if (!this.#writesToExtents(cycle, index)) {
+        data.indexes.push(index);
+        continue;
+      }
+      const placed = this.#placer.tryPlace(log, cycle.piecesAt(index), cycle);
       if (typeof placed === "boolean") this.#notePlaced(placed, { cycle, data, index });
       else return this.#layOutAfter(placed, { cycle, data, index });
     }
@@ -350,9 +360,11 @@ export class CycleLayout {
   }
 
   #notePlaced(isPlaced: boolean, { cycle, data, index }: LayoutStep): void {
-    if (!isPlaced) return void data.indexes.push(index);
     const log = cycle.dirty[index]!;
-    if (!log.writesToExtents) cycle.records.push(writtenRecord(log));
+    if (isPlaced) {
+      if (!log.writesToExtents) cycle.records.push(writtenRecord(log));
+    } else if (fitsJournalRecord(cycle.partsAt(index))) data.indexes.push(index);
+    else throw new DiskError("allocate", "NoSpace", "", `no room for an extent of ${log.name}`);
   }
 
   /** What was appended to these logs is in their extents already, or in this cycle's part of the journal. */
@@ -403,9 +415,15 @@ export class CycleLayout {
     const log = cycle.dirty[index]!;
     if (this.#isLone) return true;
     if (cycle.movingToExtents.size > 0 && cycle.movingToExtents.has(log)) return true;
-    const bytes = log.journaledOnlyBytes + bodyBytesOf(cycle.partsAt(index));
-    return bytes >= this.#store.limits.extentWriteBytesMin;
+    const parts = cycle.partsAt(index);
+    const bytes = log.journaledOnlyBytes + bodyBytesOf(parts);
+    return bytes >= this.#store.limits.extentWriteBytesMin || !fitsJournalRecord(parts);
   }
+}
+
+/** The journal takes all that a log has in a cycle as one record. One part always fits. */
+function fitsJournalRecord(parts: readonly BufferedRecords[]): boolean {
+  return parts.length === 1 || positionsOf(parts) <= FRAME_POSITIONS_MAX;
 }
 
 /** The disk writes of one cycle after the other. */

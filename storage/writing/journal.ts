@@ -9,7 +9,7 @@
  * @module
  */
 
-import { assert, ByteWriter, type DiskWrite } from "../../world/mod.ts";
+import { assert, asU32, ByteWriter, type DiskWrite } from "../../world/mod.ts";
 import {
   alignExtent,
   type CatalogRecord,
@@ -21,7 +21,7 @@ import {
   frameBytes,
   writeDataRecord,
 } from "../layout/mod.ts";
-import { CONTROL_BIT, RECORD_HEADER_BYTES } from "../common/mod.ts";
+import { controlLengthWord, RECORD_HEADER_BYTES } from "../common/mod.ts";
 import type { WriteList } from "./cycle.ts";
 import type { FrameAllocator } from "./frame_allocator.ts";
 import { type BlockWrite, JournalBuffer } from "./journal_buffer.ts";
@@ -235,7 +235,7 @@ export class Journal {
     const { chunk, start } = this.#buffer.extend(bytes, this.#blocks);
     let at = start + FRAME_HEADER_BYTES;
     for (const record of frame.records) {
-      chunk.view.setUint32(at, (CONTROL_BIT | record.length) >>> 0, true);
+      chunk.view.setUint32(at, asU32(controlLengthWord(record.length)), true);
       chunk.bytes.set(record, at + RECORD_HEADER_BYTES);
       at += RECORD_HEADER_BYTES + record.length;
     }
@@ -276,7 +276,7 @@ export class Journal {
     record.position = position;
     record.offset = offset;
     record.extentsSyncedPosition = log.extentsSyncedPosition;
-    chunk.view.setUint32(at, (CONTROL_BIT | end - at - RECORD_HEADER_BYTES) >>> 0, true);
+    chunk.view.setUint32(at, asU32(controlLengthWord(end - at - RECORD_HEADER_BYTES)), true);
     writeDataRecord(chunk.view, at + RECORD_HEADER_BYTES, record);
     return record;
   }

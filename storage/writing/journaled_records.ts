@@ -8,6 +8,7 @@
  * @module
  */
 
+import { asU32 } from "../../world/mod.ts";
 import type { StorageLimits } from "../layout/mod.ts";
 import { type LogState, NO_FRAME } from "./log_state.ts";
 import { type BufferedRecords, Chunk, type ChunkPool } from "./staging.ts";
@@ -137,11 +138,11 @@ export class JournaledRecords {
     const row = (frame & ROW_MASK) * FIELDS;
     records.chunk.references++;
     chunks[frame & ROW_MASK] = records.chunk;
-    numbers[row + START] = records.bodyStart;
-    numbers[row + END] = records.end;
-    numbers[row + COUNT] = records.count;
-    numbers[row + ENTRIES] = records.entryCount;
-    numbers[row + PAYLOAD] = records.payloadBytes;
+    numbers[row + START] = asU32(records.bodyStart);
+    numbers[row + END] = asU32(records.end);
+    numbers[row + COUNT] = asU32(records.count);
+    numbers[row + ENTRIES] = asU32(records.entryCount);
+    numbers[row + PAYLOAD] = asU32(records.payloadBytes);
     return frame;
   }
 

@@ -6,6 +6,7 @@
  * @module
  */
 
+import { asU32 } from "../../world/mod.ts";
 import type { RecordBatch } from "../common/mod.ts";
 import { type BufferedRecords, Chunk } from "./staging.ts";
 
@@ -34,11 +35,11 @@ export class ShortAppends implements BufferedRecords {
     this.chunk.bytes.set(bytes, start);
     this.chunk.used = end;
     const rows = this.#rows;
-    rows[row + START] = start;
-    rows[row + END] = end;
-    rows[row + COUNT] = count;
-    rows[row + ENTRIES] = entryCount;
-    rows[row + PAYLOAD] = payloadBytes;
+    rows[row + START] = asU32(start);
+    rows[row + END] = asU32(end);
+    rows[row + COUNT] = asU32(count);
+    rows[row + ENTRIES] = asU32(entryCount);
+    rows[row + PAYLOAD] = asU32(payloadBytes);
   }
 
   /** ⚠ The result is valid until the next call. */

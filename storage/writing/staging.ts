@@ -14,7 +14,13 @@ import {
   type StorageLimits,
   TERMINATOR_BYTES,
 } from "../layout/mod.ts";
-import { emptyList, payloadBytesOf, type RecordBatch, RecordReader } from "../common/mod.ts";
+import {
+  emptyList,
+  FRAME_POSITIONS_MAX,
+  payloadBytesOf,
+  type RecordBatch,
+  RecordReader,
+} from "../common/mod.ts";
 
 /** Ranges up to this length are copied word by word: a view of the source would cost more than that. */
 const SHORT_BYTES = 256;
@@ -108,6 +114,13 @@ export function bodyBytesOf(parts: readonly BufferedRecords[]): number {
   return bytes;
 }
 
+/** The positions of all these records. */
+export function positionsOf(parts: readonly BufferedRecords[]): number {
+  let positions = 0;
+  for (const { count } of parts) positions += count;
+  return positions;
+}
+
 /** Adjacent batches of one log in one buffer. They will be one frame. Pieces are reused. */
 export class Piece {
   chunk: Chunk;
@@ -184,10 +197,8 @@ export class Staging {
   /** Copies a batch, with so many payload bytes, to the end of the owner's pieces. */
   add(owner: PieceOwner, batch: RecordBatch, payloadBytes: number): void {
     const { bytes, count, entryCount } = batch;
-    if (bytes.length > this.#limits.frameBytesTarget && count > 1) {
-      return this.#addLarge(owner, batch);
-    }
-    const piece = this.#pieceFor(owner, bytes.length);
+    if (!this.#isOneFrame(bytes.length, count) && count > 1) return this.#addLarge(owner, batch);
+    const piece = this.#pieceFor(owner, bytes.length, count);
     this.#pool.extend(piece, bytes);
     piece.count += count;
     piece.entryCount += entryCount;
@@ -198,11 +209,11 @@ export class Staging {
   addBuffered(owner: PieceOwner, records: BufferedRecords): void {
     const { chunk, bodyStart, end, count, entryCount, payloadBytes } = records;
     const length = end - bodyStart;
-    if (length > this.#limits.frameBytesTarget) {
+    if (!this.#isOneFrame(length, count)) {
       const bytes = chunk.bytes.subarray(bodyStart, end);
       return this.add(owner, { bytes, count, entryCount }, payloadBytes);
     }
-    const piece = this.#pieceFor(owner, length);
+    const piece = this.#pieceFor(owner, length, count);
     piece.chunk.copy(piece.end, chunk, bodyStart, end);
     piece.end += length;
     piece.count += count;
@@ -231,7 +242,7 @@ export class Staging {
     for (const piece of pieces) {
       const last = merged.at(-1);
       const joins = last !== undefined && !last.isContinued && !piece.isContinued &&
-        last.bodyBytes + piece.bodyBytes <= this.#limits.frameBytesTarget;
+        this.#isOneFrame(last.bodyBytes + piece.bodyBytes, last.count + piece.count);
       if (joins) merged[merged.length - 1] = this.#join(last, piece);
       else merged.push(piece);
     }
@@ -297,7 +308,7 @@ export class Staging {
       count = entryCount = 0;
     };
     while (reader.next()) {
-      if (count > 0 && reader.end - start > this.#limits.frameBytesTarget) flush(true);
+      if (count > 0 && !this.#isOneFrame(reader.end - start, count + reader.positions)) flush(true);
       end = reader.end;
       count += reader.positions;
       entryCount += reader.offsets;
@@ -305,16 +316,22 @@ export class Staging {
     flush(false);
   }
 
-  /** The piece that so many more bytes of the owner go to. */
-  #pieceFor(owner: PieceOwner, bytes: number): Piece {
+  /** Whether records with these bytes and positions fit into one frame. */
+  #isOneFrame(bytes: number, positions: number): boolean {
+    return bytes <= this.#limits.frameBytesTarget && positions <= FRAME_POSITIONS_MAX;
+  }
+
+  /** The piece that so many more bytes and positions of the owner go to. */
+  #pieceFor(owner: PieceOwner, bytes: number, positions: number): Piece {
     const open = this.#open;
-    return this.#openOwner === owner && this.#fits(open!, bytes)
+    return this.#openOwner === owner && this.#fits(open!, bytes, positions)
       ? open!
       : this.#begin(owner, bytes);
   }
 
-  #fits(piece: Piece, bytes: number): boolean {
-    return !piece.isContinued && piece.bodyBytes + bytes <= this.#limits.frameBytesTarget &&
+  #fits(piece: Piece, bytes: number, positions: number): boolean {
+    return !piece.isContinued &&
+      this.#isOneFrame(piece.bodyBytes + bytes, piece.count + positions) &&
       roomFor(piece.end + bytes) <= piece.chunk.bytes.length;
   }
 
@@ -377,7 +394,7 @@ export class Staging {
   }
 
   #join(first: Piece, second: Piece): Piece {
-    const isOpen = this.#open === first && this.#fits(first, second.bodyBytes);
+    const isOpen = this.#open === first && this.#fits(first, second.bodyBytes, second.count);
     const target = isOpen ? first : this.#copyOf(first, second.bodyBytes);
     target.chunk.copy(target.end, second.chunk, second.bodyStart, second.end);
     target.end += second.bodyBytes;

@@ -8,8 +8,10 @@ import { Holder, placed, sealAt, target } from "../../../tests/helpers/replicati
 /** Flips a bit of the text wherever it is on the drive. */
 function corruptText(drive: SimDrive, text: string): void {
   for (const name of drive.names()) {
-    const at = new TextDecoder("latin1").decode(drive.copyFile(name)).indexOf(text);
-    if (at >= 0) drive.flipBit(name, at, 4);
+    const content = new TextDecoder("latin1").decode(drive.copyFile(name));
+    for (let at = content.indexOf(text); at >= 0; at = content.indexOf(text, at + 1)) {
+      drive.flipBit(name, at, 4);
+    }
   }
 }
 
@@ -161,4 +163,16 @@ Deno.test("Replicas retries after growing delays if a frame is corrupt on all re
   await until(() => pausesMs.length > 6);
   holder.replicas.stop();
   assert.deepEqual(pausesMs.slice(0, 7), [200, 400, 800, 1600, 3200, 5000, 5000]);
+});
+
+Deno.test("Replicas.digest() reads a log from its extents, not from the journal's memory", async () => {
+  const holder = await Holder.start();
+  await holder.append(0, "a short entry");
+  sealAt(holder.state, 1);
+  const log = holder.store.get(segmentLogName("t", 1))!;
+  assert.equal(await log.locate(0, 1), null, "at first it is only in the journal");
+  // The frame that lasts differs from the copy in memory.
+  const syncToExtents = log.syncToExtents.bind(log);
+  log.syncToExtents = () => syncToExtents().then(() => corruptText(holder.drive, "a short entry"));
+  await assert.rejects(holder.replicas.digest(target), { name: "CorruptionError" });
 });

@@ -154,6 +154,9 @@ export class ReplicaCopier {
     if (replacement.log && replacement.extent.end === source.end) {
       await this.copyUpTo(replica, { ...source, replacement: replacement.log });
       await replica.settle();
+      // ⛔ Read it back before the replacement is deleted.
+      await replica.log!.syncToExtents();
+      await digestOf(replica.log!, this.#parts.crc32c);
     }
     await replacement.discard();
   }
@@ -163,18 +166,21 @@ export class ReplicaCopier {
     try {
       await this.copyUpTo(replacement, source);
       await replacement.settle();
+      await replacement.log!.syncToExtents();
     } catch (error) {
       if (!(error instanceof DiskFullError)) throw error;
       await replacement.discard();
       await sleep(clock, REPLACEMENT_RETRY_MS);
       throw error;
     }
+    // ⛔ Read it back even if there is nothing to compare it with: the corrupt replica is deleted next.
+    const own = await digestOf(replacement.log!, crc32c);
     const theirs = await others.digest(source.from, replacement.target).catch((error) => {
       // The other replica is corrupt too. Then the checksums of the copied frames must do.
       if (error instanceof RemoteCorruptionError) return null;
       throw error;
     });
-    if (theirs === null || isSameDigest(theirs, await digestOf(replacement.log!, crc32c))) return;
+    if (theirs === null || isSameDigest(theirs, own)) return;
     await replacement.discard();
     throw new Error(`the new copy is not equal to the replica of node ${source.from}`);
   }

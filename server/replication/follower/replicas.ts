@@ -516,11 +516,18 @@ export class Replicas {
 
   /**
    * The digest of this node's replica of a sealed segment, to compare it with others. ⛔ Its records are durable before
-   * this resolves: because of this answer another node may drop its replica, or replace it.
+   * this resolves: because of this answer another node may drop its replica, or replace it. ⛔ They are read from the
+   * log's extents. The journal's copy in memory says nothing about the frames that are written later.
    */
   async digest(target: SegmentTarget): Promise<Digest> {
     const log = this.#parts.store.get(logNameOf(target));
     if (log === undefined) return { length: 0, entries: 0, checksum: 0 };
+    await log.syncToExtents().catch((error) => {
+      // A registered replica on a full disk still answers. Tiered storage needs that to free the disk.
+      const { metadata, nodeId } = this.#parts;
+      const isRegistered = segmentWith(metadata(), target)?.replicas.includes(nodeId);
+      if (!(error instanceof DiskFullError) || !isRegistered) throw error;
+    });
     const digest = await this.#digests.of(log);
     await log.sync();
     return digest;
