@@ -13,7 +13,7 @@ import {
   type RestorePlan,
 } from "../server/restore/mod.ts";
 import { crc32cByTables } from "../storage/mod.ts";
-import { ObjectStoreError, printableText } from "../world/mod.ts";
+import { ObjectStoreError, printableText, sha256InBackground } from "../world/mod.ts";
 import { RealClock } from "../world/real/mod.ts";
 import { openBucket } from "./bucket_thread.ts";
 import { FailureError } from "./common/mod.ts";
@@ -41,10 +41,13 @@ export async function withPlan<T>(
     output.error(`Trying again: ${printableText(message)}\n`);
   };
   try {
-    const backup = await Backup.open({ store, clock, crc32c, onRetry }, {
-      clusterId: cluster,
-      runningId,
-    });
+    const backup = await Backup.open(
+      { store, clock, crc32c, sha256: sha256InBackground, onRetry },
+      {
+        clusterId: cluster,
+        runningId,
+      },
+    );
     return await use(await planRestore(backup, { atMs: at, topic }));
   } catch (error) {
     if (!(error instanceof ObjectStoreError)) throw error;

@@ -13,7 +13,7 @@ import {
   startNode,
 } from "../server/mod.ts";
 import { openDisk } from "../storage/disk/mod.ts";
-import { formatAddress, isLoopback, type Logger } from "../world/mod.ts";
+import { formatAddress, isLoopback, type Logger, sha256InBackground } from "../world/mod.ts";
 import {
   bootId,
   ConsoleLogger,
@@ -148,7 +148,8 @@ async function serveFrom(
     crc32c: disk.crc32c,
     bootId: bootId(),
     startCleaner: () => startCleanerThread(worker),
-    ...(objectStore && { objectStore, buildObject: objectStore.buildObject }),
+    ...(objectStore &&
+      { objectStore, buildObject: objectStore.buildObject, sha256: sha256InBackground }),
     freeBytes: async () => (await volumeOf(dataDir))?.freeBytes ?? Infinity,
     ...(auditLog !== null && { auditLogger: auditLoggerTo(auditLog) }),
     ...(traceFolder !== null && { segmentEvents: traceInto(traceFolder, plan.config.nodeId) }),

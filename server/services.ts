@@ -188,7 +188,11 @@ export class Services {
       isLive: (node) => liveness.isLive(node),
       everyMs: config.bucket!.everyMs,
     });
-    const objects = { store: guard?.store as ObjectStore, crc32c: world.crc32c ?? crc32cByTables };
+    const objects = {
+      store: guard?.store as ObjectStore,
+      crc32c: world.crc32c ?? crc32cByTables,
+      sha256: world.sha256,
+    };
     const storedLogs = bucket?.storedLogsOf({ ...objects, metadata: state, clock, logger });
     const calls = new ReplicaCalls({ clock, peers, storedLogs });
     const freeBytes = async () => (await world.freeBytes?.() ?? Infinity) + store.unusedBytes;

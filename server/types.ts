@@ -50,6 +50,8 @@ export interface NodeWorld extends World {
   objectStore?: ObjectStore;
   /** Makes the objects for `objectStore`, in its thread. Default: the node's own thread does. */
   buildObject?: BucketCode.ObjectBuilder;
+  /** Computes the SHA-256 of blocks that are read from the bucket. Default: the node's own thread does. */
+  sha256?: BucketCode.ObjectSource["sha256"];
   /** How much room the file system of the disk has. Default: enough. */
   freeBytes?: () => Promise<number>;
 }

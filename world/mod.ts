@@ -20,6 +20,7 @@ export * from "./lines.ts";
 export * from "./logger.ts";
 export * from "./network.ts";
 export * from "./object_store.ts";
+export * from "./sha256.ts";
 export * from "./once_per_turn.ts";
 export * from "./prefetch.ts";
 export * from "./printable.ts";

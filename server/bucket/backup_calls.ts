@@ -77,6 +77,8 @@ export interface UploadJob {
 /** The object is in the bucket, with all ranges but those that failed. If that is its only one, there is no object. */
 export interface UploadResult {
   readonly name: string;
+  /** Of a segment's object: see `SegmentInfo.sha256`. */
+  readonly sha256: string | null;
   readonly failures: { range: number; isDamaged: boolean; reason: string }[];
 }
 

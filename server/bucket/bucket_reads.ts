@@ -18,7 +18,7 @@ import {
   segmentOf,
 } from "../metadata/mod.ts";
 import { type Digest, NotYetError, type StoredLog, type StoredLogs } from "../replication/mod.ts";
-import type { Block, ObjectSource } from "./data_object.ts";
+import type { Block, ObjectSource, SegmentObject } from "./data_object.ts";
 import { segmentIdOf, segmentObjectName } from "./names.ts";
 import {
   type CachedObject,
@@ -54,7 +54,8 @@ interface Stored {
 }
 
 /** What the logs of a node share. */
-interface Shared extends Required<BucketReadsParts> {
+interface Shared extends BucketReadsParts {
+  readonly waitMsMax: number;
   readonly cache: ObjectCache;
   /** By partition and offset: how many bytes a reader has read in order before it. The oldest comes first. */
   readonly readEnds: Map<string, number>;
@@ -79,9 +80,10 @@ export function storedLogsOf(parts: BucketReadsParts): StoredLogs {
   };
 }
 
-/** The name of the object that metadata says the bucket has. */
-export function storedNameOf({ partition, segment }: Stored): string {
-  return segmentObjectName(segment.stored!, segmentIdOf(partition, segment));
+/** The object that metadata says the bucket has. */
+export function storedObjectOf({ partition, segment }: Stored): SegmentObject {
+  const name = segmentObjectName(segment.stored!, segmentIdOf(partition, segment));
+  return { name, sha256: segment.sha256 };
 }
 
 /** ⛔ Throws unless the digest is that of the whole segment. Otherwise a reader would take other offsets for its own. */
@@ -98,13 +100,13 @@ class BucketLog implements StoredLog {
   readonly durablePosition: number;
   readonly #shared: Shared;
   readonly #stored: Stored;
-  readonly #name: string;
+  readonly #object: SegmentObject;
   readonly #isImpatient: boolean;
 
   constructor(shared: Shared, { isImpatient, ...stored }: Stored & { isImpatient: boolean }) {
     this.#shared = shared;
     this.#stored = stored;
-    this.#name = storedNameOf(stored);
+    this.#object = storedObjectOf(stored);
     this.#isImpatient = isImpatient;
     this.endOffset = stored.segment.count!;
     this.endPosition = this.durablePosition = stored.segment.length!;
@@ -156,7 +158,7 @@ class BucketLog implements StoredLog {
     const { cache, clock, waitMsMax } = this.#shared;
     for (const deadlineMs = clock.nowMs() + waitMsMax;;) {
       try {
-        const object = cache.index(this.#name)?.take(this.#shared.waitMsMax);
+        const object = cache.index(this.#object)?.take(this.#shared.waitMsMax);
         if (object === undefined) throw cache.noRoom();
         mustFit(object.digest, this.#stored.segment);
         return use(object);
@@ -179,7 +181,7 @@ class BucketLog implements StoredLog {
     if (shared.clock.nowMs() - shared.warnedMs >= WARNING_MS) {
       shared.warnedMs = shared.clock.nowMs();
       shared.logger.log("warn", "a segment can't be read from the bucket", {
-        object: this.#name,
+        object: this.#object.name,
         reason,
       });
     }
@@ -225,7 +227,7 @@ class BucketLog implements StoredLog {
     if (readEnds.size > READ_ENDS_MAX) readEnds.delete(readEnds.keys().next().value!);
     let leftBytes = Math.min(GROWTH * beforeBytes, AHEAD_BYTES_MAX);
     for (; leftBytes > 0 && segment.stored !== null; block = 0) {
-      const index = cache.index(storedNameOf({ partition, segment })), object = index?.value;
+      const index = cache.index(storedObjectOf({ partition, segment })), object = index?.value;
       if (!object) {
         index?.arrival.then(() => index.value?.blocks[0] && cache.window(index.value, 0, "ahead"));
         leftBytes -= segment.bytes!;

@@ -4,10 +4,10 @@ import { creation, registration, sealing, stateAfter } from "../../tests/helpers
 import { SeededRandom, SimBucket, SimClock } from "../../tests/sim/world/mod.ts";
 import { concatBytes, silentLogger } from "../../world/mod.ts";
 import { NotYetError } from "../replication/mod.ts";
-import { storedLogsOf, storedNameOf } from "./bucket_reads.ts";
+import { storedLogsOf, storedObjectOf } from "./bucket_reads.ts";
 import { DataObjectWriter } from "./data_object.ts";
 import { segmentIdOf } from "./names.ts";
-import { checkedDigestOf } from "./object_check.ts";
+import { checkedIndexOf } from "./object_check.ts";
 
 const MIB = 1024 * 1024;
 
@@ -51,9 +51,10 @@ async function setUp(
       firstPosition: 0,
     });
     await store.put(
-      storedNameOf({ partition, segment }),
+      storedObjectOf({ partition, segment }).name,
       concatBytes([writer.start, records.bytes, writer.end()]),
     );
+    segment.sha256 = writer.sha256;
   }
   bucket.latencyMs = { min: 25, max: 25 };
   const logs = storedLogsOf({ store, crc32c, clock, metadata: () => state, logger: silentLogger });
@@ -151,15 +152,15 @@ Deno.test("Readers get an error while the bucket is silent, or its object is mis
   await assert.rejects(read(), /its object has \d+ entries/);
 });
 
-Deno.test("checkedDigestOf() finds a changed byte, by the store's checksum or by reading all", async () => {
+Deno.test("checkedIndexOf() finds a changed byte, by the store's checksum or by reading all", async () => {
   const crc32c = crc32cByTables;
   const { bucket, clock, gets, name, records, store } = await setUp(17 * MIB, { crc32c });
-  const check = () => clock.settle(checkedDigestOf({ store, crc32c }, name));
+  const check = () => clock.settle(checkedIndexOf({ store, crc32c }, { name, sha256: null }));
   const checksum = crc32c(records.bytes, 0, records.lengthBytes, 0);
   for (const [hasChecksums, requests] of [[true, 3], [false, 6]] as const) {
     bucket.hasChecksums = hasChecksums;
     const before = gets();
-    assert.deepEqual(await check(), {
+    assert.deepEqual((await check()).digest, {
       length: records.count,
       entries: records.entryCount,
       checksum,

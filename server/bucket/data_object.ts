@@ -9,15 +9,25 @@
  * | 1 | flags: 0. The first one is reserved for compression |
  * | 4 + n | the header, JSON: a {@link SegmentHeader}, or `{}` in a tail object |
  * | … | records as `Log.read` returns them (`storage/common/record_batch.ts`), in blocks |
- * | … | the index: the {@link Block}s of a segment, or the {@link Piece}s of a tail object |
+ * | … | the index: the {@link SegmentBlock}s of a segment, or the {@link Piece}s of a tail object |
  * | 4, 4 | length and CRC-32C of the index |
  *
  * A block ends with the record that takes it to 1 MiB, or with the segment or piece.
  *
+ * ⛔ A segment's object is a hash tree of two levels. Its index has the SHA-256 of each block, and the cluster's metadata has
+ * the SHA-256 of the index. So a read of one block detects a deliberate change. Tail objects have only CRCs.
+ *
  * @module
  */
 
-import { type Crc32c, joinCrc32c, type ReadResult, RecordReader } from "../../storage/mod.ts";
+import { createHash, type Hash } from "node:crypto";
+import {
+  countRecords,
+  type Crc32c,
+  joinCrc32c,
+  type ReadResult,
+  RecordReader,
+} from "../../storage/mod.ts";
 import {
   ByteReader,
   ByteWriter,
@@ -27,6 +37,8 @@ import {
   list,
   MalformedError,
   type ObjectStore,
+  sha256Field,
+  sha256Of,
   string,
   struct,
   timestamp,
@@ -37,11 +49,15 @@ import type { Digest } from "../replication/mod.ts";
 import type { SegmentId } from "./names.ts";
 
 /** The format of all objects. */
-export const BUCKET_FORMAT = 1;
+export const BUCKET_FORMAT = 2;
 /** A block ends when it has so many bytes. ⛔ Part of the format: all nodes must make the same object of a segment. */
 export const BLOCK_BYTES = 1024 * 1024;
-/** The first read of an index takes so many bytes. They have that of a segment of 1 GiB. */
-const LAST_BYTES = 64 * 1024;
+/** Size of the first read of an index, in bytes. It covers the index of a segment of 1 GiB. */
+const LAST_BYTES = 96 * 1024;
+/** Size limit for an index, in bytes. It allows a segment of 700 GiB. */
+const INDEX_BYTES_MAX = 64 * 1024 * 1024;
+/** Size limit for a block, in bytes: {@link BLOCK_BYTES} and the largest record, with a margin. */
+const BLOCK_BYTES_MAX = 64 * 1024 * 1024;
 const TRAILER_BYTES = 8;
 const MAGIC = 0x53524c57;
 
@@ -49,6 +65,18 @@ const MAGIC = 0x53524c57;
 export interface ObjectSource {
   readonly store: Pick<ObjectStore, "get">;
   readonly crc32c: Crc32c;
+  /** Computes the SHA-256 of a block. Default: on the calling thread. */
+  readonly sha256?: ((bytes: Uint8Array) => Promise<string>) | undefined;
+}
+
+/** A segment's object is well-formed, but it isn't the one that this cluster has uploaded. */
+export class ReplacedObjectError extends MalformedError {}
+
+/** A segment's object, and what it must contain. */
+export interface SegmentObject {
+  readonly name: string;
+  /** `SegmentInfo.sha256`. `null` skips the check: use it only if metadata has no digest for this object. */
+  readonly sha256: string | null;
 }
 
 /** Adjacent records of one segment, and their place in an object. Positions and offsets count from the segment's beginning. */
@@ -66,6 +94,11 @@ export interface Block {
   timestampMsMax: number;
   /** CRC-32C. */
   checksum: number;
+}
+
+/** A block of a segment's object. */
+export interface SegmentBlock extends Block {
+  sha256: string;
 }
 
 /** A block of a tail object: committed records of a log of generation 0. That stays true, so pieces may overlap and repeat. */
@@ -88,14 +121,18 @@ export interface SegmentIndex {
   /** That of a whole replica. */
   digest: Digest;
   /** In order, without gaps. */
-  blocks: Block[];
+  blocks: SegmentBlock[];
+  /** SHA-256 of the encoded index. */
+  sha256: string;
 }
 
 const BLOCK_FIELDS = {
   ...{ position: u64, offset: u64, count: u64, entryCount: u64, at: u64, lengthBytes: u32 },
   ...{ timestampMsMax: timestamp, checksum: u32 },
 };
-const BLOCKS: Field<Block[]> = list(struct<Block>(BLOCK_FIELDS));
+const BLOCKS: Field<SegmentBlock[]> = list(
+  struct<SegmentBlock>({ ...BLOCK_FIELDS, sha256: sha256Field }),
+);
 const PIECE: Field<Piece> = struct<Piece>({
   ...{ partition: string, bornSegment: u32, segment: u32, baseOffset: u64 },
   ...BLOCK_FIELDS,
@@ -108,10 +145,14 @@ const PIECE: Field<Piece> = struct<Piece>({
 export class DataObjectWriter {
   /** The bytes before the first record. */
   readonly start: Uint8Array;
+  /** SHA-256 of a segment's index, after {@link end}. `null` for a tail object. */
+  sha256: string | null = null;
   readonly #crc32c: Crc32c;
   readonly #blockBytes: number;
   #at: number;
   #blocks: Block[] = [];
+  /** One for each block of a segment. */
+  readonly #hashes: Hash[] = [];
   /** Thousands would take a long turn of the event loop if they were encoded at the end. */
   readonly #pieces: ByteWriter = new ByteWriter();
   #pieceCount = 0;
@@ -142,6 +183,7 @@ export class DataObjectWriter {
       block.entryCount = offset - block.offset;
       block.lengthBytes += reader.end - start;
       block.checksum = crc32c(bytes, start, reader.end, block.checksum);
+      this.#hashes.at(-1)?.update(bytes.subarray(start, reader.end));
       this.#at += reader.end - start;
     }
   }
@@ -158,8 +200,11 @@ export class DataObjectWriter {
   /** The bytes after the last record. The last eight have a checksum of all records and their places. */
   end(): Uint8Array {
     const writer = new ByteWriter();
-    if (this.#isSegment) BLOCKS.write(writer, this.#blocks);
-    else writer.u32(this.#pieceCount).raw(this.#pieces.view);
+    if (this.#isSegment) {
+      const digests = this.#hashes.map((hash) => hash.digest("hex"));
+      BLOCKS.write(writer, this.#blocks.map((block, at) => ({ ...block, sha256: digests[at]! })));
+      this.sha256 = sha256Of(writer.view);
+    } else writer.u32(this.#pieceCount).raw(this.#pieces.view);
     const index = writer.view;
     return writer.u32(index.length).u32(this.#crc32c(index, 0, index.length, 0)).view;
   }
@@ -170,6 +215,7 @@ export class DataObjectWriter {
     const timestampMsMax = last?.timestampMsMax ?? -1;
     const empty = { count: 0, entryCount: 0, lengthBytes: 0, checksum: 0 };
     this.#blocks.push({ position, offset, at: this.#at, timestampMsMax, ...empty });
+    if (this.#isSegment) this.#hashes.push(createHash("sha256"));
     return this.#blocks.at(-1)!;
   }
 }
@@ -185,15 +231,50 @@ function digestOfBlocks(blocks: readonly Block[]): Digest {
   return digest;
 }
 
-/** Reads the index of a segment's object, mostly with one request. @throws {ObjectStoreError | MalformedError} */
-export async function readSegmentIndex(source: ObjectSource, name: string): Promise<SegmentIndex> {
-  const blocks = decodeField(BLOCKS, await readIndex(source, name));
-  return { digest: digestOfBlocks(blocks), blocks };
+/**
+ * Reads the index of a segment's object, mostly with one request.
+ *
+ * @throws {ObjectStoreError | MalformedError | ReplacedObjectError}
+ */
+export async function readSegmentIndex(
+  source: ObjectSource,
+  { name, sha256: expected }: SegmentObject,
+): Promise<SegmentIndex> {
+  const encoded = await readIndex(source, name), sha256 = sha256Of(encoded);
+  if (expected !== null && sha256 !== expected) {
+    throw new ReplacedObjectError(
+      `The object ${name} was replaced: its SHA-256 differs from the one in the cluster's metadata.`,
+    );
+  }
+  const blocks = decodeField(BLOCKS, encoded);
+  let position = 0, offset = 0, at = blocks[0]?.at;
+  for (const block of blocks) {
+    mustBeValid(name, block);
+    if (block.position !== position || block.offset !== offset || block.at !== at) {
+      throw damaged(name, "the blocks in its index are not adjacent");
+    }
+    position += block.count;
+    offset += block.entryCount;
+    at += block.lengthBytes;
+  }
+  return { digest: digestOfBlocks(blocks), blocks, sha256 };
 }
 
-/** The same for a tail object of any kind. A long piece is there as several adjacent ones. */
+/** Reads the index of a tail object of any kind. A long piece is there as several adjacent ones. */
 export async function readTailIndex(source: ObjectSource, name: string): Promise<Piece[]> {
-  return decodeField(list(PIECE), await readIndex(source, name));
+  const pieces = decodeField(list(PIECE), await readIndex(source, name));
+  let end = 0;
+  for (const piece of pieces) {
+    mustBeValid(name, piece);
+    if (piece.at < end) throw damaged(name, "the pieces in its index overlap");
+    end = piece.at + piece.lengthBytes;
+  }
+  return pieces;
+}
+
+function mustBeValid(name: string, { at, count, entryCount, lengthBytes }: Block): void {
+  if (count > 0 && entryCount <= count && lengthBytes > 0 && lengthBytes <= BLOCK_BYTES_MAX) return;
+  throw damaged(name, `its index has an invalid size for the block at byte ${at}`);
 }
 
 async function readIndex({ crc32c, store }: ObjectSource, name: string): Promise<Uint8Array> {
@@ -201,6 +282,9 @@ async function readIndex({ crc32c, store }: ObjectSource, name: string): Promise
   const end = () => bytes.length - TRAILER_BYTES;
   const indexBytes = end() < 0 ? Infinity : getU32(bytes, end());
   if (indexBytes + TRAILER_BYTES > lengthBytes) throw damaged(name, "it has no index");
+  if (indexBytes > INDEX_BYTES_MAX) {
+    throw damaged(name, `its index of ${indexBytes} bytes exceeds the limit of ${INDEX_BYTES_MAX}`);
+  }
   if (indexBytes > end()) ({ bytes } = await store.get(name, { last: indexBytes + TRAILER_BYTES }));
   const start = end() - indexBytes;
   if (start < 0 || crc32c(bytes, start, end(), 0) !== getU32(bytes, end() + 4)) {
@@ -215,23 +299,49 @@ async function readIndex({ crc32c, store }: ObjectSource, name: string): Promise
  * @throws {ObjectStoreError | MalformedError}
  */
 export async function readBlocks(
-  { crc32c, store }: ObjectSource,
+  source: ObjectSource,
   name: string,
-  blocks: readonly Block[],
+  blocks: readonly (Block | SegmentBlock)[],
 ): Promise<ReadResult[]> {
   const start = blocks[0]!.at, last = blocks.at(-1)!;
-  const { bytes: all } = await store.get(name, {
+  const { bytes: all } = await source.store.get(name, {
     start,
     length: last.at + last.lengthBytes - start,
   });
-  return blocks.map(({ at, checksum, count, entryCount, lengthBytes, offset, position }) => {
-    const bytes = all.subarray(at - start, at - start + lengthBytes);
-    if (bytes.length < lengthBytes || crc32c(bytes, 0, lengthBytes, 0) !== checksum) {
-      throw damaged(name, `the block at byte ${at} has a wrong checksum`);
-    }
-    const place = { firstPosition: position, firstOffset: offset, isContinued: false };
-    return { bytes, count, entryCount, ...place };
-  });
+  const checked = blocks.map((block) =>
+    checkedRecords(source, {
+      name,
+      block,
+      bytes: all.subarray(block.at - start).subarray(0, block.lengthBytes),
+    })
+  );
+  return await Promise.all(checked);
+}
+
+async function checkedRecords(
+  { crc32c, sha256 }: ObjectSource,
+  { block, bytes, name }: { name: string; block: Block | SegmentBlock; bytes: Uint8Array },
+): Promise<ReadResult> {
+  const { at, checksum, count, entryCount, lengthBytes, offset, position } = block;
+  if (bytes.length < lengthBytes || crc32c(bytes, 0, lengthBytes, 0) !== checksum) {
+    throw damaged(name, `the block at byte ${at} has a wrong checksum`);
+  }
+  if ("sha256" in block && await (sha256 ?? sha256Of)(bytes) !== block.sha256) {
+    throw damaged(name, `the block at byte ${at} has a wrong SHA-256`);
+  }
+  // Readers of records assert their framing.
+  const found = countRecords(bytes);
+  if (found?.count !== count || found.entryCount !== entryCount) {
+    throw damaged(name, `the block at byte ${at} doesn't have the records that the index names`);
+  }
+  return {
+    bytes,
+    count,
+    entryCount,
+    firstPosition: position,
+    firstOffset: offset,
+    isContinued: false,
+  };
 }
 
 /** Reads the header from the first kilobyte of a segment's object. @throws {MalformedError} */
@@ -243,11 +353,12 @@ export function decodeSegmentHeader(start: Uint8Array): SegmentHeader {
   return JSON.parse(reader.string());
 }
 
-/** @throws {MalformedError} if a later version has written the object. */
+/** @throws {MalformedError} if another version has written the object. */
 export function mustKnowFormat(format: number): void {
   if (format === BUCKET_FORMAT) return;
   throw new MalformedError(
-    `The bucket has format ${format}, not ${BUCKET_FORMAT}: upgrade Walrus.`,
+    `The object has format ${format}, not ${BUCKET_FORMAT}. It is damaged, or another version of Walrus wrote it: ` +
+      "use that version.",
   );
 }
 

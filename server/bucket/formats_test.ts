@@ -1,6 +1,15 @@
 import assert from "node:assert/strict";
 import { crc32cByTables as crc32c, RecordBatchBuilder, splitRecords } from "../../storage/mod.ts";
-import { checkObjectName, concatBytes, type ObjectRange, placeOf } from "../../world/mod.ts";
+import { forgedSegment } from "../../tests/helpers/world/forged_objects.ts";
+import {
+  bytesMaxOf,
+  ByteWriter,
+  checkObjectName,
+  concatBytes,
+  type ObjectRange,
+  placeOf,
+  sha256InBackground,
+} from "../../world/mod.ts";
 import {
   BLOCK_BYTES,
   DataObjectWriter,
@@ -22,6 +31,7 @@ import {
 } from "./mod.ts";
 
 const ID = { partition: "orders/3", bornSegment: 1, segment: 57, baseOffset: 900, generation: 0 };
+const UNCHECKED = { name: "o", sha256: null };
 
 function sourceOf(object: Uint8Array): ObjectSource {
   const get = (name: string, range: ObjectRange) => {
@@ -75,7 +85,7 @@ Deno.test("a segment's object is the same however its log was read, and returns 
   const { object, records } = segmentObject(24);
   assert.deepEqual(segmentObject(3).object, object);
   assert.equal(decodeSegmentHeader(object).baseOffset, 900);
-  const { blocks, digest } = await readSegmentIndex(sourceOf(object), "o");
+  const { blocks, digest } = await readSegmentIndex(sourceOf(object), UNCHECKED);
   const checksum = crc32c(records, 0, records.length, 0);
   assert.deepEqual(digest, { length: 24, entries: 16, checksum });
   assert.deepEqual(
@@ -88,8 +98,45 @@ Deno.test("a segment's object is the same however its log was read, and returns 
   object[blocks[1]!.at + 50]! ^= 1;
   await assert.rejects(readBlocks(sourceOf(object), "o", blocks), /wrong checksum/);
   object[object.length - 20]! ^= 1;
-  await assert.rejects(readSegmentIndex(sourceOf(object), "o"), /wrong checksum/);
-  await assert.rejects(readSegmentIndex(sourceOf(object.subarray(0, 5)), "o"), /no index/);
+  await assert.rejects(readSegmentIndex(sourceOf(object), UNCHECKED), /wrong checksum/);
+  await assert.rejects(readSegmentIndex(sourceOf(object.subarray(0, 5)), UNCHECKED), /no index/);
+});
+
+Deno.test("a segment's object is refused if it was changed with valid CRCs", async () => {
+  const { object } = segmentObject(24);
+  const { blocks, sha256 } = await readSegmentIndex(sourceOf(object), UNCHECKED);
+  const source = { ...sourceOf(forgedSegment(object)), sha256: sha256InBackground };
+  await assert.rejects(readBlocks(source, "o", [blocks[0]!]), /wrong SHA-256/);
+  assert.equal((await readBlocks(source, "o", [blocks[1]!])).length, 1);
+  const whole = sourceOf(forgedSegment(object, { withIndex: true }));
+  await readBlocks(whole, "o", (await readSegmentIndex(whole, UNCHECKED)).blocks);
+  await assert.rejects(readSegmentIndex(whole, { name: "o", sha256 }), /was replaced/);
+});
+
+Deno.test("an index that claims a huge size, or other records than there are, is refused", async () => {
+  const trailer = new ByteWriter().u32(200_000_000).u32(0).view;
+  const get = (_: string, range: ObjectRange) => {
+    assert.ok(bytesMaxOf(range) < 1_000_000);
+    return Promise.resolve({ bytes: trailer, lengthBytes: 2e9 });
+  };
+  await assert.rejects(readTailIndex({ crc32c, store: { get } }, "o"), /exceeds the limit/);
+  const source = sourceOf(segmentObject(24).object);
+  const [block] = (await readSegmentIndex(source, UNCHECKED)).blocks;
+  await assert.rejects(
+    readBlocks(source, "o", [{ ...block!, count: 2 ** 40 }]),
+    /doesn't have the records/,
+  );
+});
+
+Deno.test("a restore point above the size limit is damaged, and is not read", async () => {
+  const get = (name: string, range: ObjectRange) =>
+    Promise.resolve().then(() => placeOf(range, { name, lengthBytes: 100e6 })).then(() =>
+      assert.fail("it is read")
+    );
+  await assert.rejects(readMoment({ crc32c, store: { get } }, "o"), {
+    name: "MalformedError",
+    message: /exceeds the limit/,
+  });
 });
 
 Deno.test("a tail object's index is read also if it is longer than the first read", async () => {
@@ -121,7 +168,7 @@ Deno.test("a moment is read as it was written, with about 12 bytes for a partiti
     ...{ timeMs: 2, startMs: 1, snapshotIndex: 3, indexBefore: 4, indexAfter: 5, partitions },
     ...{ commands: [{ index: 4, bytes: Uint8Array.of(1, 2) }], tails: ["tail/minutes/x"] },
   };
-  const object = encodeMoment(moment, crc32c);
+  const object = encodeMoment(moment);
   assert.ok(object.length < 14_000);
   assert.deepEqual(await readMoment(sourceOf(object), "o"), moment);
   object[30]! ^= 1;

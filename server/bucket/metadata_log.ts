@@ -67,7 +67,7 @@ export class MetadataLog {
 
   /** `encoded` is the present state. */
   #keep(encoded: Uint8Array, startMs: number): Snapshot {
-    const { crc32c, machine } = this.#context, object = encodeSnapshotObject(encoded, crc32c);
+    const { machine } = this.#context, object = encodeSnapshotObject(encoded);
     return this.#snapshot = {
       ...{ index: machine.index, object, usedMs: startMs, commands: [], commandBytes: 0 },
       budgetBytes: Math.max(object.length, REPEATED_BYTES_MIN),

@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import { crc32cByTables as crc32c } from "../../storage/mod.ts";
 import { creation, sealing } from "../../tests/helpers/metadata/mod.ts";
 import { encodeCommand, encodeSnapshot, MetadataMachine } from "../metadata/mod.ts";
 import type { BackupContext } from "./backup_calls.ts";
@@ -18,10 +17,10 @@ async function pausesOfSnapshot(commands: number): Promise<number> {
     }
     queueMicrotask(task);
   };
-  const context = { clock: { soon }, crc32c, machine, metadata: { state } };
+  const context = { clock: { soon }, machine, metadata: { state } };
   const { index, object } = await new MetadataLog(context as unknown as BackupContext).begin(0);
   assert.equal(index, machine.index);
-  assert.deepEqual(object, encodeSnapshotObject(encodeSnapshot(state), crc32c));
+  assert.deepEqual(object, encodeSnapshotObject(encodeSnapshot(state)));
   return pauses;
 }
 

@@ -1,6 +1,7 @@
 /**
  * A moment: how far each partition was, and the metadata of that time. It needs one snapshot of metadata, and has the commands
- * since then itself. Both kinds of objects begin with the format (1 byte), and end with a CRC-32C of all before it.
+ * since then itself. Both kinds of objects begin with the format (1 byte), and end with a SHA-256 of all before it.
+ * It has no key, so whoever can write to the bucket can replace it.
  *
  * | bytes of a moment | field |
  * | ----------------- | ----- |
@@ -13,19 +14,20 @@
  * @module
  */
 
-import type { Crc32c } from "../../storage/mod.ts";
 import {
   ByteReader,
   bytes,
   ByteWriter,
   GET_BYTES_MAX,
-  getU32,
   isObjectStoreError,
   list,
   listObjects,
   MalformedError,
   type ObjectStore,
   readList,
+  SHA256_BYTES,
+  sha256Field,
+  sha256Of,
   string,
   struct,
   u64,
@@ -104,7 +106,7 @@ const HEAD = struct<Omit<Moment, "partitions">>({
 });
 
 /** The bytes of a moment's object. */
-export function encodeMoment(moment: Moment, crc32c: Crc32c): Uint8Array {
+export function encodeMoment(moment: Moment): Uint8Array {
   const writer = new ByteWriter().u8(BUCKET_FORMAT);
   HEAD.write(writer, moment);
   writer.u32(moment.partitions.length);
@@ -120,7 +122,7 @@ export function encodeMoment(moment: Moment, crc32c: Crc32c): Uint8Array {
     if (hasFirst) writeAnswer(writer, first);
     next = nameAfter(name);
   }
-  return withChecksum(writer, crc32c);
+  return withDigest(writer);
 }
 
 /** Reads the object with this name. @throws {ObjectStoreError | MalformedError} */
@@ -163,9 +165,9 @@ export async function listMoments(
 }
 
 /** The bytes of the object for what `encodeSnapshot()` has returned. */
-export function encodeSnapshotObject(snapshot: Uint8Array, crc32c: Crc32c): Uint8Array {
-  const writer = new ByteWriter(snapshot.length + 5);
-  return withChecksum(writer.u8(BUCKET_FORMAT).raw(snapshot), crc32c);
+export function encodeSnapshotObject(snapshot: Uint8Array): Uint8Array {
+  const writer = new ByteWriter(1 + snapshot.length + SHA256_BYTES);
+  return withDigest(writer.u8(BUCKET_FORMAT).raw(snapshot));
 }
 
 /**
@@ -191,23 +193,27 @@ export function isSameAnswer(a: Answer, b: Answer): boolean {
   return a.segment === b.segment && a.position === b.position;
 }
 
-function withChecksum(writer: ByteWriter, crc32c: Crc32c): Uint8Array {
-  return writer.u32(crc32c(writer.view, 0, writer.lengthBytes, 0)).view;
+function withDigest(writer: ByteWriter): Uint8Array {
+  sha256Field.write(writer, sha256Of(writer.view));
+  return writer.view;
 }
 
 async function readChecked(
-  { crc32c, store }: ObjectSource,
+  { sha256, store }: ObjectSource,
   { bytesMax, name }: { name: string; bytesMax: number },
 ): Promise<ByteReader> {
   const { bytes } = await store.get(name, { bytesMax }).catch((error) => {
     if (!isObjectStoreError(error, "invalid")) throw error;
     throw new MalformedError(`The object ${name} is damaged: ${error.message}.`);
   });
-  const end = bytes.length - 4;
-  if (end < 1 || crc32c(bytes, 0, end, 0) !== getU32(bytes, end)) {
+  const end = bytes.length - SHA256_BYTES;
+  // Another format may have another checksum.
+  if (end >= 1) mustKnowFormat(bytes[0]!);
+  if (
+    end < 1 || await (sha256 ?? sha256Of)(bytes.subarray(0, end)) !== bytes.subarray(end).toHex()
+  ) {
     throw new MalformedError(`The object ${name} is damaged: it has a wrong checksum.`);
   }
-  mustKnowFormat(bytes[0]!);
   return new ByteReader(bytes.subarray(1, end));
 }
 

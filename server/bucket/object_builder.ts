@@ -19,6 +19,8 @@ import type { SegmentId } from "./names.ts";
 export interface Fingerprint {
   lengthBytes: number;
   checksum: number;
+  /** Of a segment's object: see `SegmentInfo.sha256`. */
+  sha256?: string;
 }
 
 /**
@@ -89,7 +91,9 @@ async function* bodyOf(plan: ObjectPlan, reader: Reader): AsyncGenerator<Uint8Ar
       }
     }
   }
-  yield writer.end();
+  const end = writer.end();
+  if (writer.sha256 !== null) plan.fingerprint.sha256 = writer.sha256;
+  yield end;
 }
 
 /** A whole extent at once would take a processor from clients for many milliseconds. */

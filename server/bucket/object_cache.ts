@@ -14,6 +14,7 @@ import {
   readBlocks,
   readSegmentIndex,
   type SegmentIndex,
+  type SegmentObject,
 } from "./data_object.ts";
 
 /** A window that is read ahead ends with the block that takes it to so many bytes. */
@@ -23,7 +24,7 @@ export const WINDOW_BYTES_MIN = 64 * 1024;
 /** Bound for all windows, bytes. */
 const WINDOWS_BYTES_MAX = 64 * 1024 * 1024;
 /** The same for all indexes; what one counts, and each of its blocks. */
-const INDEX_BYTES = { max: 16 * 1024 * 1024, each: 1024, block: 128 } as const;
+const INDEX_BYTES = { max: 16 * 1024 * 1024, each: 1024, block: 224 } as const;
 /** Indexes that are on their way at the same time. */
 const INDEX_LOADS_MAX = 64;
 /** Readers get a request's failure for so long, before it is repeated, milliseconds. */
@@ -117,7 +118,7 @@ export class ObjectCache {
   }
 
   /** The request for the object's index, which begins now if there is none. `null`: too many are on their way. */
-  index(name: string): Load<CachedObject> | null {
+  index({ name, sha256 }: SegmentObject): Load<CachedObject> | null {
     if (this.#indexes.get(name)?.load.isOver) this.#dropIndex(name);
     const known = this.#indexes.get(name);
     if (known !== undefined) {
@@ -127,7 +128,9 @@ export class ObjectCache {
     }
     if (this.#indexLoads >= INDEX_LOADS_MAX) return null;
     this.#indexLoads++;
-    const request = readSegmentIndex(this.#source, name).finally(() => this.#indexLoads--);
+    const request = readSegmentIndex(this.#source, { name, sha256 }).finally(() =>
+      this.#indexLoads--
+    );
     const object = request.then((index): CachedObject => ({ ...index, name, windows: new Map() }));
     const entry = { load: new Load(this.#clock, object), heldBytes: INDEX_BYTES.each };
     this.#indexes.set(name, entry);

@@ -12,12 +12,12 @@ import {
   type ObjectStore,
   ObjectStoreError,
 } from "../../world/mod.ts";
-import type { Digest } from "../replication/mod.ts";
 import {
   type ObjectSource,
   readBlocks,
   readSegmentIndex,
   type SegmentIndex,
+  type SegmentObject,
 } from "./data_object.ts";
 
 /** Blocks of one request, where an object is read back. */
@@ -29,19 +29,23 @@ export interface CheckSource extends ObjectSource {
 }
 
 /**
- * Returns the digest of the records that the object has now. ⛔ An index says only what was meant to be uploaded. So the
+ * Checks the object, and returns its index. ⛔ An index says only what was meant to be uploaded. So the
  * store's own checksum of the whole object must agree with it. If the store keeps none, all blocks are read back.
  *
  * @throws {ObjectStoreError | MalformedError} if it is missing, archived or damaged.
  */
-export async function checkedDigestOf(source: CheckSource, name: string): Promise<Digest> {
+export async function checkedIndexOf(
+  source: CheckSource,
+  object: SegmentObject,
+): Promise<SegmentIndex> {
+  const { name } = object;
   const head = await mustBeReadable(source, name);
-  const index = await readSegmentIndex(source, name);
-  if (await isVouchedFor(source, head, index)) return index.digest;
+  const index = await readSegmentIndex(source, object);
+  if (await isVouchedFor(source, head, index)) return index;
   for (let at = 0; at < index.blocks.length; at += BLOCKS_PER_READ) {
     await readBlocks(source, name, index.blocks.slice(at, at + BLOCKS_PER_READ));
   }
-  return index.digest;
+  return index;
 }
 
 /** Whether a look has failed since the object is missing, archived or damaged. Another look won't help. */

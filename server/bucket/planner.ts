@@ -345,7 +345,7 @@ export class Planner {
   }
 
   async #writeMoment({ snapshot, partitions: surveyed, ...asked }: Asked): Promise<void> {
-    const { clock, crc32c, folder, store, writer } = this.#context;
+    const { clock, folder, store, writer } = this.#context;
     const { uploader } = this.#parts;
     // ⛔ M7. No node's clock counts. A store that tells whole seconds may mean the end of that second.
     const toldMs = await this.#bucketMs();
@@ -369,7 +369,7 @@ export class Planner {
     if (await this.#isLate(asked)) throw tooLong();
     this.#stop.signal.throwIfAborted();
     await nextTurn(clock);
-    const failure = await uploader.put(name, encodeMoment(moment, crc32c), { looksFirst: false })
+    const failure = await uploader.put(name, encodeMoment(moment), { looksFirst: false })
       .then(() => null, (error: Error) => error);
     if (await this.#isLate(asked)) {
       await store.delete(name);

@@ -196,7 +196,7 @@ export class Sweeper {
       const command = {
         kind: "storeSegments" as const,
         folder: null,
-        segments: segments.splice(0),
+        segments: segments.splice(0).map((id) => ({ ...id, sha256: null })),
       };
       await metadata.propose(command, { timeoutMs: REQUEST_TIMEOUT_MS });
     };
@@ -294,7 +294,9 @@ export class Sweeper {
     const name = segmentObjectName(this.#context.folder, { ...piece, generation: 0 });
     if (this.#lengths.size >= LENGTHS_MAX) this.#lengths.clear();
     const length = this.#lengths.get(name) ??
-      orNull(readSegmentIndex(this.#context, name)).then((index) => index?.digest.length ?? -1);
+      orNull(readSegmentIndex(this.#context, { name, sha256: null })).then((index) =>
+        index?.digest.length ?? -1
+      );
     this.#lengths.set(name, length);
     return length;
   }

@@ -35,8 +35,9 @@ import {
   targetOf,
 } from "../replication/mod.ts";
 import { mustFit } from "./bucket_reads.ts";
+import { ReplacedObjectError } from "./data_object.ts";
 import { segmentIdOf, segmentObjectName } from "./names.ts";
-import { checkedDigestOf, type CheckSource, isUnusable, mustBeReadable } from "./object_check.ts";
+import { checkedIndexOf, type CheckSource, isUnusable, mustBeReadable } from "./object_check.ts";
 
 /** Segments that are released, or copied, at the same time. */
 const RUNNING_MAX = 4;
@@ -186,8 +187,9 @@ export class Tiers {
     const problem = sharingProblem();
     if (problem !== null) throw new ReportedError(problem);
     const name = segmentObjectName(folder, segmentIdOf(partition, segment));
-    const digest = await checkedDigestOf(this.#parts, name).catch(async (error) => {
-      if (isUnusable(error)) await this.#propose(MISSING, due);
+    const { sha256 } = segment;
+    const { digest } = await checkedIndexOf(this.#parts, { name, sha256 }).catch(async (error) => {
+      if (needsUpload(error)) await this.#propose(MISSING, due);
       throw error;
     });
     await this.#mustEqualReplicas(due, digest);
@@ -246,7 +248,7 @@ export class Tiers {
     const { clusterId, isRaftLeader, metadata, store } = this.#parts;
     const { partition, segment } = due,
       id = segmentIdOf(partition, segment),
-      folder = segment.stored;
+      { sha256, stored: folder } = segment;
     if (!isRaftLeader() || folder === null || folder === clusterId) return;
     if (metadata.state.isGone(id)) return;
     const name = segmentObjectName(clusterId, id);
@@ -255,9 +257,9 @@ export class Tiers {
       if (!isUnusable(error)) throw error;
     });
     try {
-      mustFit(await checkedDigestOf(this.#parts, name), segment);
+      mustFit((await checkedIndexOf(this.#parts, { name, sha256 })).digest, segment);
     } catch (error) {
-      if (!isUnusable(error) || isReleased(segment)) throw error;
+      if (!needsUpload(error) || isReleased(segment)) throw error;
       return await this.#propose(MISSING, due);
     }
     await this.#propose({ kind: "storeSegments", folder: clusterId }, due);
@@ -265,9 +267,9 @@ export class Tiers {
 
   #propose(
     command: typeof MISSING | { kind: "releaseSegments" | "storeSegments"; folder: string },
-    { partition, segment: { generation, number } }: Due,
+    { partition, segment: { generation, number, sha256 } }: Due,
   ): Promise<void> {
-    const segments = [{ partition: partition.name, segment: number, generation }];
+    const segments = [{ partition: partition.name, segment: number, generation, sha256 }];
     return this.#parts.metadata.propose({ ...command, segments }, {
       timeoutMs: REQUEST_TIMEOUT_MS,
     });
@@ -278,11 +280,19 @@ function subjectOf({ partition, segment }: Due): string {
   return `${partition.name}, segment ${segment.number}`;
 }
 
+/** A replaced object needs an operator: another cluster may have written it. */
+function needsUpload(error: unknown): boolean {
+  return isUnusable(error) && !(error instanceof ReplacedObjectError);
+}
+
 /** Its message names no topic, so everybody who may ask `check` may see it. */
 class ReportedError extends Error {}
 
 function reasonOf(error: unknown): string {
   if (error instanceof ReportedError) return error.message;
+  if (error instanceof ReplacedObjectError) {
+    return "an object in the bucket differs from the one that was uploaded";
+  }
   if (error instanceof MalformedError) return "an object in the bucket is damaged";
   return error instanceof ObjectStoreError ? STORE_REASONS[error.kind] : "the node's log says why";
 }

@@ -28,7 +28,7 @@ import {
   type ObjectTarget,
   writeBody,
 } from "./object_builder.ts";
-import { checkedDigestOf, isUnusable } from "./object_check.ts";
+import { checkedIndexOf, isUnusable } from "./object_check.ts";
 
 /** Bytes of one read by this thread. Checking and copying them takes about a tenth of a millisecond. */
 const READ_BYTES = 256 * 1024;
@@ -104,10 +104,10 @@ export class Uploader {
     const write: Write = (target, fingerprint) =>
       buildObject({ header, blockBytes, fingerprint, steps: this.#paced(job, attempt) }, target);
     try {
-      await this.#putOnce(name, write, { looksFirst: header !== null });
-      return { name, failures };
+      const { sha256 = null } = await this.#putOnce(name, write, { looksFirst: header !== null });
+      return { name, failures, sha256 };
     } catch (error) {
-      if (error instanceof UnreadableError) return { name, failures };
+      if (error instanceof UnreadableError) return { name, failures, sha256: null };
       if (!(error instanceof UnreadableFramesError)) throw error;
       const fields = { object: name, reason: error.message };
       this.#context.logger.log("info", "an upload reads its logs again, through the store", fields);
@@ -118,18 +118,21 @@ export class Uploader {
   /**
    * ⛔ A name has one content. If the name is taken, or the answer is lost, the object counts only if it is the same as this
    * one. `looksFirst`: also for a store that ignores `isCreateOnly`.
+   *
+   * ⛔ Returns the fingerprint of this node's own bytes. A digest that came from the bucket would prove nothing.
    */
   async #putOnce(
     name: string,
     write: Write,
     options: { looksFirst: boolean },
-  ): Promise<void> {
+  ): Promise<Fingerprint> {
     if (this.conflict !== null) throw new RefusedError(this.conflict);
     const own = { lengthBytes: -1, checksum: 0 };
     let found = options.looksFirst ? await this.#look(name) : null;
     if (found === null || found === "unusable") {
       try {
-        return await write({ name, isCreateOnly: found === null }, own);
+        await write({ name, isCreateOnly: found === null }, own);
+        return own;
       } catch (error) {
         const mayBeThere = isObjectStoreError(error, "exists") ||
           (isObjectStoreError(error, "unavailable") && own.lengthBytes >= 0);
@@ -140,8 +143,8 @@ export class Uploader {
         if (found === null || found === "unusable") throw error;
       }
     }
-    const { checksum, lengthBytes } = own.lengthBytes < 0 ? await fingerprintOf(write) : own;
-    if (found.lengthBytes === lengthBytes && found.checksum === checksum) return;
+    const expected = own.lengthBytes < 0 ? await fingerprintOf(write) : own;
+    if (isSameObject(found, expected)) return expected;
     throw this.foundCopy(`${name} has other bytes than this cluster has for it`);
   }
 
@@ -152,8 +155,10 @@ export class Uploader {
   async #look(name: string): Promise<Fingerprint | "unusable" | null> {
     try {
       const { bytes, lengthBytes } = await this.#context.store.get(name, { last: 4 });
-      if (parseSegmentObjectName(name) !== null) await checkedDigestOf(this.#context, name);
-      return { lengthBytes, checksum: getU32(bytes, 0) };
+      const found = { lengthBytes, checksum: getU32(bytes, 0) };
+      if (parseSegmentObjectName(name) === null) return found;
+      const { sha256 } = await checkedIndexOf(this.#context, { name, sha256: null });
+      return { ...found, sha256 };
     } catch (error) {
       if (isObjectStoreError(error, "missing")) return null;
       if (isUnusable(error)) return "unusable";
@@ -243,6 +248,10 @@ export class Uploader {
     if (dueMs >= nowMs + 1) await sleep(clock, dueMs - nowMs, this.#signal);
     else await nextTurn(clock);
   }
+}
+
+function isSameObject(a: Fingerprint, b: Fingerprint): boolean {
+  return a.lengthBytes === b.lengthBytes && a.checksum === b.checksum && a.sha256 === b.sha256;
 }
 
 async function fingerprintOf(write: Write): Promise<Fingerprint> {

@@ -91,8 +91,8 @@ export class Uploads {
   readonly tails: string[] = [];
   readonly #context: BackupContext;
   readonly #signal: AbortSignal;
-  /** The objects of segments that metadata doesn't know yet. */
-  readonly #uploaded: WeakSet<SegmentInfo> = new WeakSet();
+  /** The SHA-256 of each uploaded segment that metadata doesn't know yet. */
+  readonly #uploaded: WeakMap<SegmentInfo, string> = new WeakMap();
   readonly #failedMs: Map<number, number> = new Map();
   #unrecorded: Upload[] = [];
   #recordedMs = 0;
@@ -249,9 +249,9 @@ export class Uploads {
   /** Returns whether the bucket has the segment's object now. */
   async #putObject(node: number, upload: Upload, pace: UploadJob["pace"]): Promise<boolean> {
     if (this.hasObject(upload.segment)) return true;
-    const { failures } = await this.#send(node, [upload], { object: objectOf(upload), pace });
-    if (failures.length === 0) this.#uploaded.add(upload.segment);
-    return failures.length === 0;
+    const { sha256 } = await this.#send(node, [upload], { object: objectOf(upload), pace });
+    if (sha256 !== null) this.#uploaded.set(upload.segment, sha256);
+    return sha256 !== null;
   }
 
   /** The object is what one replica has. Before the replicas go for its sake, `tiers.ts` compares it with them. */
@@ -274,7 +274,10 @@ export class Uploads {
     this.#unrecorded = [];
     this.#recordedMs = clock.nowMs();
     if (uploads.length === 0) return;
-    const segments = uploads.map(({ range }) => range);
+    const segments = uploads.map(({ range, segment }) => ({
+      ...range,
+      sha256: this.#uploaded.get(segment) ?? null,
+    }));
     try {
       const command = { kind: "storeSegments" as const, folder, segments };
       await metadata.propose(command, { timeoutMs: REQUEST_TIMEOUT_MS });

@@ -28,6 +28,7 @@ import {
   mapped,
   oneOf,
   orNull,
+  sha256Field,
   string,
   struct,
   timestamp,
@@ -235,8 +236,10 @@ const repair = struct({
 /** Names a log that compaction writes. */
 const REWRITE = { partition: string, bornSegment: u32, generation: u32 };
 
-/** Names the logs of sealed segments. */
-const logs = list(struct({ partition: string, segment: u32, generation: u32 }));
+/** Names the logs of sealed segments, with the digests of their objects: see `SegmentInfo.sha256`. */
+const logs = list(
+  struct({ partition: string, segment: u32, generation: u32, sha256: orNull(sha256Field) }),
+);
 
 const NEW_TOPIC = {
   topic: string,

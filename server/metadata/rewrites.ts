@@ -172,6 +172,7 @@ function replace(
     replicas: state.shared(holders),
     // ⛔ The bucket has only the old logs. Otherwise the new one could be released without ever being uploaded.
     stored: null,
+    sha256: null,
     count,
     length: count,
     bytes: command.bytes,

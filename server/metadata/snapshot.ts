@@ -17,6 +17,7 @@ import {
   mapped,
   orNull,
   readList,
+  sha256Field,
   string,
   struct,
   timestamp,
@@ -207,6 +208,7 @@ function writePartition(writer: ByteWriter, partition: PartitionInfo, epochs: Ep
  * | 4 | how often repair has changed its replicas |
  * | 8 | largest timestamp |
  * | 4 | 0, or 1 + the index of its folder in the list of all |
+ * | 1 or 33 | whether the SHA-256 of its object's index follows, and that |
  */
 function writeSegment(writer: ByteWriter, segment: SegmentInfo, epochs: Epochs): void {
   writer.u32(segment.number).u32(segment.generation).u32(segment.leader);
@@ -219,6 +221,8 @@ function writeSegment(writer: ByteWriter, segment: SegmentInfo, epochs: Epochs):
   writer.u64(segment.sealedMs).u32(segment.replicaChanges);
   timestamp.write(writer, segment.timestampMsMax);
   writer.u32(segment.stored === null ? 0 : 1 + placeIn(epochs, segment.stored));
+  writer.bool(segment.sha256 !== null);
+  if (segment.sha256 !== null) sha256Field.write(writer, segment.sha256);
 }
 
 /** @throws {MalformedError} for an unknown format, or incomplete bytes. */
@@ -320,6 +324,7 @@ function readSegment(
     leaderNodeEpoch,
     replicas,
     stored: folder === 0 ? null : nodeEpochAt(epochs, folder - 1),
+    sha256: reader.bool() ? sha256Field.read(reader) : null,
     baseOffset,
     isSealing: state === STATE_SEALING,
     count: isSealed ? count : null,

@@ -39,6 +39,11 @@ export interface SegmentInfo {
   replicas: readonly number[];
   /** The id of the cluster whose folder of the bucket has this generation's object (`stored.ts`); `null`: none has. */
   stored: string | null;
+  /**
+   * SHA-256 of that object's index (`bucket/data_object.ts`), computed from a replica; `null`: it was never uploaded. It stays
+   * when the object is found missing, so that nobody can put another one in its place.
+   */
+  sha256: string | null;
   /** Offset of its first entry in the partition. */
   readonly baseOffset: number;
   /** Whether a recovery has begun to seal it: then its leader must stop. */
@@ -239,10 +244,10 @@ export class MetadataState {
         return this.#configureNodes(command);
       case "storeSegments":
       case "releaseSegments":
-        for (const { generation, partition: name, segment: number } of command.segments) {
+        for (const { partition: name, segment: number, ...log } of command.segments) {
           const partition = this.partitions.get(name);
           const segment = partition && segmentOf(partition, number);
-          if (!segment || !applyStored(command, { partition, segment, generation })) continue;
+          if (!segment || !applyStored(command, { ...log, partition, segment })) continue;
           changes.push({ kind: "partition", partition: name, segment: number });
         }
         return DONE;
@@ -642,6 +647,7 @@ export class MetadataState {
       leaderNodeEpoch: this.nodes.get(parts.leader)?.nodeEpoch ?? "",
       replicas: parts.replicas,
       stored: null,
+      sha256: null,
       baseOffset: parts.baseOffset,
       isSealing: false,
       count: null,

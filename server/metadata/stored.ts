@@ -77,20 +77,31 @@ export function storedEndOf({ segments }: PartitionInfo): number {
 /** Applies a command to one of the logs that it names. Returns whether that has changed anything. */
 export function applyStored(
   command: CommandOf<"storeSegments" | "releaseSegments">,
-  log: { partition: PartitionInfo; segment: SegmentInfo; generation: number },
+  log: {
+    partition: PartitionInfo;
+    segment: SegmentInfo;
+    generation: number;
+    sha256: string | null;
+  },
 ): boolean {
-  const { generation, partition, segment } = log;
+  const { generation, partition, segment, sha256 } = log;
   // ⛔ The object of another generation has other records, and perhaps fewer offsets.
   if (segment.generation !== generation || segment.count === null) return false;
-  return command.kind === "storeSegments"
-    ? store(segment, command.folder)
-    : release(partition, segment, command.folder);
+  if (command.kind === "storeSegments") return store(segment, { folder: command.folder, sha256 });
+  return segment.sha256 === sha256 && release(partition, segment, command.folder);
 }
 
-function store(segment: SegmentInfo, folder: string | null): boolean {
+function store(
+  segment: SegmentInfo,
+  { folder, sha256 }: Record<"folder" | "sha256", string | null>,
+): boolean {
   // Without replicas there is nothing to upload again. The object may come back, from an older version or an archive.
   if (segment.stored === folder || (folder === null && isReleased(segment))) return false;
+  // ⛔ No object counts without a digest, and a copy in another folder has the same one.
+  const isOther = sha256 === null || (segment.stored !== null && sha256 !== segment.sha256);
+  if (folder !== null && isOther) return false;
   segment.stored = folder;
+  if (folder !== null) segment.sha256 = sha256;
   return true;
 }
 

@@ -6,8 +6,8 @@ import { isReleased } from "./stored.ts";
 
 const SETTINGS = { cleanup_policy: "compact", local_retention_bytes: "0" };
 
-function logs(generation = 0) {
-  return [1, 2, 3, 4, 5].map((segment) => ({ partition: "t", segment, generation }));
+function logs(generation = 0, sha256: string | null = "ab".repeat(32)) {
+  return [1, 2, 3, 4, 5].map((segment) => ({ partition: "t", segment, generation, sha256 }));
 }
 
 function store(folder: string | null = "a", generation = 0): Command {
@@ -88,4 +88,15 @@ Deno.test("a log of compaction is not stored, whatever the segments before it we
   assert.deepEqual(apply(store(), release(), release("a", 1)), [3, 4]);
   assert.deepEqual(stored(), [null, "a", "a", null]);
   assert.deepEqual(apply(store("a", 1), release("a", 1)), [1, 3, 4]);
+});
+
+Deno.test("storeSegments needs a digest, and neither a copy nor a release can have another one", () => {
+  const { apply, stored } = setUp(), other = logs(0, "cd".repeat(32));
+  apply({ kind: "storeSegments", folder: "a", segments: logs(0, null) });
+  assert.equal(stored()[0], null);
+  apply(store("a"), { kind: "storeSegments", folder: "b", segments: other });
+  assert.equal(stored()[0], "a");
+  assert.deepEqual(apply({ kind: "releaseSegments", folder: "a", segments: other }), []);
+  apply(store(null), { kind: "storeSegments", folder: "b", segments: other });
+  assert.equal(stored()[0], "b");
 });

@@ -6,6 +6,7 @@
 
 import type { Crc32c } from "../../storage/mod.ts";
 import { type Clock, isObjectStoreError, type ObjectStore, sleep } from "../../world/mod.ts";
+import type { ObjectSource } from "../bucket/data_object.ts";
 import { type ListedMoment, listMoments, readMoment } from "../bucket/moment.ts";
 
 /** A request that gets no answer is repeated after these pauses, milliseconds. */
@@ -24,6 +25,8 @@ export interface BackupParts {
   readonly store: ReadOnlyStore;
   readonly clock: Clock;
   readonly crc32c: Crc32c;
+  /** See `ObjectSource`. */
+  readonly sha256?: ObjectSource["sha256"];
   /** Called when a request has failed, and will be repeated. */
   readonly onRetry?: (error: Error) => void;
 }
@@ -33,6 +36,7 @@ export class Backup {
   /** It repeats requests. */
   readonly store: ReadOnlyStore;
   readonly crc32c: Crc32c;
+  readonly sha256: ObjectSource["sha256"];
   readonly clusterId: string;
   /** The oldest first. There is at least one. */
   readonly moments: readonly ListedMoment[];
@@ -40,6 +44,7 @@ export class Backup {
   private constructor(parts: BackupParts, { clusterId, moments }: FoundCluster) {
     this.store = parts.store;
     this.crc32c = parts.crc32c;
+    this.sha256 = parts.sha256;
     this.clusterId = clusterId;
     this.moments = moments;
   }

@@ -19,7 +19,7 @@ import { type Span, TailPieces } from "./tail_pieces.ts";
 /** A request ends before the block that would take it beyond this length, bytes. */
 const REQUEST_BYTES = 4 * 1024 * 1024;
 /** Requests at the same time. */
-const REQUESTS_MAX = 32;
+export const REQUESTS_MAX = 32;
 /** So many long segments share them. */
 const SEGMENTS_TOGETHER = 4;
 /** The reads of about so many pieces are planned together. */
@@ -30,6 +30,8 @@ export interface Wanted {
   readonly id: SegmentId;
   /** See `SegmentInfo.stored`. */
   readonly stored: string | null;
+  /** See `SegmentInfo.sha256`. */
+  readonly sha256: string | null;
   /** It grows while records are read. If it is less than `end` after that, the backup lacks the record there. */
   position: number;
   readonly end: number;
@@ -154,7 +156,7 @@ export class BackupRecords {
 
   async #partsInObject<W extends Wanted>(wanted: W): Promise<Part<W>[]> {
     for (const object of this.#objectsOf(wanted)) {
-      const read = () => readSegmentIndex(this.#backup, object);
+      const read = () => readSegmentIndex(this.#backup, { name: object, sha256: wanted.sha256 });
       const index = await this.#unlessLost(object, read, { mayBeMissing: true });
       if (index !== null) return partsOf(wanted, object, index.blocks);
     }
@@ -270,7 +272,8 @@ export class BackupRecords {
           break;
         }
         const isMissing = isObjectStoreError(error, "missing");
-        if (!isMissing && !(error instanceof MalformedError)) throw error;
+        const isDamaged = error instanceof MalformedError || isObjectStoreError(error, "invalid");
+        if (!isMissing && !isDamaged) throw error;
         if (isMissing && mayBeMissing) break;
         if (isMissing || isRepeated) this.lostObjects.add(object);
       }

@@ -7,9 +7,12 @@
 
 import { type Clock, listObjects, silentLogger } from "../../world/mod.ts";
 import { storedLogsOf } from "../bucket/bucket_reads.ts";
+import { readSegmentIndex } from "../bucket/data_object.ts";
 import { segmentIdOf, segmentObjectName } from "../bucket/names.ts";
+import { isUnusable } from "../bucket/object_check.ts";
 import { isInternal, type SegmentInfo } from "../metadata/mod.ts";
 import type { StoredLogs } from "../replication/mod.ts";
+import { eachAtOnce, REQUESTS_MAX } from "./backup_records.ts";
 import type { RestorePlan } from "./plan.ts";
 
 /** The backup repeats its requests by itself, and gives up before this time, milliseconds. */
@@ -34,8 +37,7 @@ export async function leavingInBucket(plan: RestorePlan): Promise<RestorePlan> {
       listed.set(name, { isArchived });
     }
   }
-  const inBucket = new Map<SegmentInfo, string>();
-  let { bytes } = plan;
+  const candidates: { segment: SegmentInfo; folder: string; name: string }[] = [];
   for (const { first, info } of partitions) {
     // ⛔ The last one is cut at the moment's end, and its object is longer.
     for (const segment of isInternal(info.name) ? [] : info.segments.slice(0, -1)) {
@@ -47,11 +49,32 @@ export async function leavingInBucket(plan: RestorePlan): Promise<RestorePlan> {
       // An archive may take a day to give an object back. Only its readers wait for that.
       const folder = found.find((folder) => !objectIn(folder)!.isArchived) ?? found[0];
       if (folder === undefined) continue;
-      inBucket.set(segment, folder);
-      bytes -= segment.bytes!;
+      candidates.push({
+        segment,
+        folder,
+        name: segmentObjectName(folder, segmentIdOf(info, segment)),
+      });
     }
   }
+  const inBucket = new Map<SegmentInfo, { stored: string; sha256: string }>();
+  let { bytes } = plan;
+  await eachAtOnce(candidates, REQUESTS_MAX, async ({ folder, name, segment }) => {
+    const sha256 = segment.sha256 ?? await digestOf(plan, name);
+    if (sha256 === null) return;
+    inBucket.set(segment, { stored: folder, sha256 });
+    bytes -= segment.bytes!;
+  });
   return { ...plan, bytes, inBucket };
+}
+
+/** For an object that was uploaded after the restore point's metadata was read. `null`: it can't be used. */
+async function digestOf({ backup }: RestorePlan, name: string): Promise<string | null> {
+  try {
+    return (await readSegmentIndex(backup, { name, sha256: null })).sha256;
+  } catch (error) {
+    if (isUnusable(error)) return null;
+    throw error;
+  }
 }
 
 /** Opens the logs that are left in the bucket. They may know the producers and the queues. */

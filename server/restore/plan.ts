@@ -70,8 +70,8 @@ export interface RestorePlan {
   readonly coordinator: CoordinatorState;
   /** Segments of the topic of cursors that the backup lacks in part. Positions may be older, and transactions aborted. */
   readonly lostCursorSegments: number;
-  /** The segments that are not downloaded, with the folders of their objects: see `left_in_bucket.ts`. Default: none. */
-  readonly inBucket?: ReadonlyMap<SegmentInfo, string>;
+  /** The segments that are not downloaded, with their objects: see `left_in_bucket.ts`. Default: none. */
+  readonly inBucket?: ReadonlyMap<SegmentInfo, { stored: string; sha256: string }>;
   /** Payload bytes of all other segments, about. */
   readonly bytes: number;
 }
@@ -132,8 +132,13 @@ export interface WantedSegment extends Wanted {
 /** All records of the partition's segments. */
 export function wantedOf(planned: PlannedPartition): WantedSegment[] {
   return planned.info.segments.map((segment) => ({
-    ...{ planned, segment, id: segmentIdOf(planned.info, segment), stored: segment.stored },
-    ...{ position: 0, end: segment.length! },
+    planned,
+    segment,
+    id: segmentIdOf(planned.info, segment),
+    stored: segment.stored,
+    sha256: segment.sha256,
+    position: 0,
+    end: segment.length!,
   }));
 }
 
@@ -302,6 +307,8 @@ function planPartition(
     first,
     status: answered.isSilent ? "silent" : "whole",
   } as const;
+  // The digest is that of another generation's object.
+  if (last.generation > 0) Object.assign(last, { stored: null, sha256: null });
   Object.assign(last, {
     generation: 0,
     bytes: isCut ? answered.bytes : 0,

@@ -76,10 +76,9 @@ export class RestoredPartition {
     const later = (ms: number) =>
       ms && Math.min(parts.wallMs, ms + Math.max(0, parts.wallMs - parts.plan.moment.timeMs));
     for (const segment of this.#info.segments) {
-      Object.assign(segment, { leader: parts.nodeId, leaderNodeEpoch: "", replicas, stored: null });
-      if (inBucket?.has(segment)) {
-        Object.assign(segment, { replicas: [], stored: inBucket.get(segment) });
-      }
+      Object.assign(segment, { leader: parts.nodeId, leaderNodeEpoch: "", replicas });
+      const object = inBucket?.get(segment);
+      Object.assign(segment, object ? { ...object, replicas: [] } : { stored: null, sha256: null });
       Object.assign(segment, { isSealing: false, sealedMs: later(segment.sealedMs) });
     }
     const { compaction } = this.#info;
@@ -225,6 +224,7 @@ export class RestoredPartition {
     const { nodeId, plan, wallMs } = this.#parts, { segments } = this.#info;
     segments.push({
       ...{ number: (segments.at(-1)?.number ?? 0) + 1, generation: 0, stored: null },
+      sha256: null,
       ...{ leader: nodeId, leaderNodeEpoch: "", replicas: plan.state.shared([nodeId]) },
       ...{ isSealing: false, length: fields.count, bytes: 0, mayHaveLost: false },
       ...{ sealedMs: wallMs, replicaChanges: 0, timestampMsMax: -1 },

@@ -93,7 +93,7 @@ async function valuesOf(
     if (number < place.firstSegment || number > place.second.segment) continue;
     const reads: ReadResult[] = [], own = segmentObjectName(folder, segmentIdOf(place, segment));
     if (bucket.objects.has(own)) {
-      for (const block of (await readSegmentIndex(source, own)).blocks) {
+      for (const block of (await readSegmentIndex(source, { name: own, sha256: null })).blocks) {
         reads.push(...await readBlocks(source, own, [block]));
       }
     }

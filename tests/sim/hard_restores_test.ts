@@ -20,6 +20,7 @@ import {
 import { crc32cByTables as crc32c } from "../../storage/mod.ts";
 import type { Disk } from "../../world/mod.ts";
 import { producedBatch } from "../helpers/messages/mod.ts";
+import { forgedSegment } from "../helpers/world/forged_objects.ts";
 import { STEP_MS_MAX } from "./directed_cluster.ts";
 import { Gate, ProcessDisk } from "./process_world.ts";
 import { setUp } from "./queues/directed.ts";
@@ -155,6 +156,37 @@ Deno.test("What a backup lacks is a hole, except at the beginning, and the next 
     for (const name of bucket.names(old)) bucket.objects.delete(name);
     assert.deepEqual(await bringBack(), [[8, 12]]);
   }
+  finish();
+});
+
+Deno.test("A restore takes no forged segment, by download or by copy", async () => {
+  const cluster = await backedUp("forged");
+  const { bringBack, bucket, clock, finish, first, keysFrom, loseAll, partition, shape } = cluster;
+  await cluster.put(20);
+  await cluster.wait(10 * EVERY_MS);
+  loseAll();
+  for (const name of bucket.names()) if (name.includes("/tail/")) bucket.objects.delete(name);
+  for (const [segment, withIndex] of [[2, false], [3, true]] as const) {
+    const name = bucket.names().find((name) => name.includes(`/t~1/0/000000000${segment}-`))!;
+    const object = bucket.objects.get(name)!;
+    bucket.objects.set(name, { ...object, bytes: forgedSegment(object.bytes, { withIndex }) });
+  }
+  const objects = new Map(bucket.objects), [old] = bucket.names()[0]!.split("/");
+  assert.deepEqual(await bringBack(), [[4, 8], [8, 12]]);
+
+  loseAll();
+  bucket.objects.clear();
+  for (const [name, object] of objects) bucket.objects.set(name, object);
+  const plan = await clock.settle(cluster.plan().then(leavingInBucket));
+  const disk = first.drive.mount(), random = new SeededRandom("restore");
+  await clock.settle(restore(plan, { disk, clock, random }, { nodeId: 1, limits: shape.storage }));
+  await clock.settle(disk.close());
+  assert.ok(await cluster.start(), first.refusal);
+  const isCopied = () => partition().segments.slice(0, 4).map(({ stored }) => stored !== old);
+  await clock.runUntil(() => isCopied()[0]! && isCopied()[3]!, { maxMs: STEP_MS_MAX });
+  await clock.runFor(10_000);
+  assert.deepEqual(isCopied(), [true, false, false, true]);
+  for (const offset of [4, 8]) assert.match(`${await keysFrom(offset)}`, /SHA-256/);
   finish();
 });
 

@@ -14,6 +14,7 @@ import { MergedReader } from "../../server/sessions/http/merged_reader.ts";
 import type { LongMessages } from "../../server/sessions/mod.ts";
 import { ERROR_CODES } from "../../server/sessions/kafka/codec/mod.ts";
 import { keyedBatch, producedBatch } from "../helpers/messages/mod.ts";
+import { forgedSegment } from "../helpers/world/forged_objects.ts";
 import { STEP_MS_MAX } from "./directed_cluster.ts";
 import { DiskCorruption } from "./disk_corruption.ts";
 import { SimKafkaClient } from "./kafka_client.ts";
@@ -178,7 +179,7 @@ Deno.test("Nothing leaves the disks whose object is missing, archived, damaged o
   await until(() => released().length === 6);
   assert.match(
     await check(),
-    /^node \d: segments stay on the disks: job offload .* an object .* differs/,
+    /^node \d: segments stay on the disks: job offload .* was replaced/,
   );
   objects.delete(other!);
   await until(() => released().length === 7);
@@ -187,6 +188,38 @@ Deno.test("Nothing leaves the disks whose object is missing, archived, damaged o
   assert.doesNotMatch(await check(), /stay on the disks/);
   finish();
 });
+
+for (const withIndex of [false, true]) {
+  const what = withIndex ? "index" : "block";
+  Deno.test(`A forged ${what} with valid CRCs is not released, served or rehydrated`, async () => {
+    const cluster = await setUp(`forged ${what}`, "");
+    const { bucket, clock, finish, holders, objectOf, partition, released, set, until } = cluster;
+    await cluster.write(13);
+    await until(() => partition().segments[2]!.stored !== null);
+    const name = objectOf(1), genuine = bucket.objects.get(name)!;
+    const forged = { ...genuine, bytes: forgedSegment(genuine.bytes, { withIndex }) };
+    bucket.objects.set(name, forged);
+    bucket.intercept = (request) =>
+      request.kind === "put" && request.name === name ? "refused" : undefined;
+    await set({ local_retention_bytes: "0" });
+    await clock.runFor(10_000);
+    assert.deepEqual(released(), [2]);
+
+    bucket.objects.set(name, genuine);
+    await until(() => holders(1) === 0);
+    bucket.objects.set(name, forged);
+    for (const host of HOSTS) await assert.rejects(cluster.read(host), /SHA-256/);
+    await set({ local_retention_bytes: "-2" });
+    await until(() => released().length === 1);
+    await clock.runFor(10_000);
+    assert.deepEqual(released(), [1]);
+
+    bucket.objects.set(name, genuine);
+    await until(() => released().length === 0);
+    assert.equal(await cluster.read(), upTo(13));
+    finish();
+  });
+}
 
 Deno.test("Without the bucket only old data fails: appends go on after a failover, and so do other partitions", async () => {
   const cluster = await setUp("silent bucket", `partitions=2 ${LOCAL}`);

@@ -66,8 +66,8 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
   }),
   otherBytesAccepted: bug("rule 6: … and after a 412", "Rule 6:", {
     file: UPLOADER,
-    from: "if (found.lengthBytes === lengthBytes && found.checksum === checksum) return;",
-    to: "if (checksum + lengthBytes >= 0) return;",
+    from: "if (isSameObject(found, expected)) return expected;",
+    to: "if (expected.lengthBytes >= 0) return expected;",
   }),
   sweptByNewestMetadata: bug("rule 7: the sweep goes by the oldest metadata", "Rule 7", {
     file: SWEEP,
@@ -96,7 +96,7 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
   }),
   compactedCountsAsStored: bug("rule 9: a log is stored only in its own generation", "Rule 9:", {
     file: "server/metadata/rewrites.ts",
-    from: "    stored: null,",
+    from: "    stored: null,\n    sha256: null,",
     to: "",
   }),
   cursorBehindEnd: bug("rule 10: a restored cursor never points behind the end", "Rule 10:", {
