@@ -4,9 +4,9 @@
  * @module
  */
 
-import type { Logger } from "../world/mod.ts";
+import { type Logger, onBrokenInvariant } from "../world/mod.ts";
 
-/** Logs each unhandled error. The process still ends because of it. */
+/** Logs each unhandled error. The process still ends because of it, and also because of each broken invariant. */
 export function logCrashes(logger: Logger): void {
   const log = (error: unknown) =>
     logger.log("error", "the process ends with an error that nobody handled", {
@@ -14,4 +14,6 @@ export function logCrashes(logger: Logger): void {
     });
   globalThis.addEventListener("unhandledrejection", ({ reason }) => log(reason));
   globalThis.addEventListener("error", ({ error }) => log(error));
+  // ⛔ As an unhandled error, although the request or job that has hit it would catch it.
+  onBrokenInvariant((error) => reportError(error));
 }

@@ -94,6 +94,7 @@ const NODE_NUMBERS: readonly [name: string, help: string, path: string][] = [
     "Wrong passwords that clients and nodes have sent.",
     "wrong_passwords",
   ],
+  ["request_bugs_total", "Requests that failed because of a bug in the node.", "request_bugs"],
   [
     "unreadable_messages_total",
     "Messages that text clients didn't get, because their batch can't be unpacked.",

@@ -5,7 +5,7 @@
  */
 
 import type { Connection } from "../world/network.ts";
-import { assert } from "../world/assert.ts";
+import { assertLocal } from "../world/assert.ts";
 import { closesConnection } from "./response_values.ts";
 import { ProtocolError, ServerError } from "./errors.ts";
 import {
@@ -100,7 +100,7 @@ export class Pipeline {
 
   /** Packs a request. `flush()` sends it. */
   add(request: PendingRequest): void {
-    assert(!this.#isEnded, "nothing is sent on an ended pipeline");
+    assertLocal(!this.#isEnded, "nothing is sent on an ended pipeline");
     this.#inFlight.push(request);
     request.write(this.#filling);
   }

@@ -95,6 +95,8 @@ export interface NodeMetrics {
   client_connections?: Record<string, number>;
   /** Number of wrong passwords that the node has received since its start. */
   wrong_passwords?: number;
+  /** Number of requests that failed because of a bug in the node, since its start. */
+  request_bugs?: number;
   /** Whether clients must log in. Without users and a password, whoever reaches a node has full access. */
   login_required?: boolean;
   /** Number of messages that clients of the text protocol didn't get, because a Kafka client's batch can't be unpacked. */

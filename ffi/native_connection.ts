@@ -7,7 +7,7 @@
 import { getSystemErrorMap } from "node:util";
 import {
   asInt32,
-  assert,
+  assertLocal,
   type Connection,
   type DirectConnection,
   NetworkError,
@@ -81,7 +81,7 @@ export class NativeConnection implements Connection, DirectConnection {
   }
 
   #begin(into: Uint8Array, resolve: PendingRead["resolve"], reject: PendingRead["reject"]): void {
-    assert(this.#read === null, "one read at a time");
+    assertLocal(this.#read === null, "one read at a time");
     this.#read = { into: into as Uint8Array<ArrayBuffer>, resolve, reject };
     if (this.#isReadable) this.#reactor.nextTurn(this.#receive);
   }
@@ -112,8 +112,8 @@ export class NativeConnection implements Connection, DirectConnection {
   }
 
   write(bytes: Uint8Array): Promise<void> {
-    assert(this.#write === null, "one write at a time");
-    assert(bytes.length <= WRITE_BYTES_MAX, "a write is shorter than 2 GiB");
+    assertLocal(this.#write === null, "one write at a time");
+    assertLocal(bytes.length <= WRITE_BYTES_MAX, "a write is shorter than 2 GiB");
     if (this.#fd < 0) return Promise.reject(this.#broken("it is closed"));
     const sent = this.#send(bytes as Uint8Array<ArrayBuffer>, 0);
     if (sent < 0) return Promise.reject(this.#errorFrom(sent));

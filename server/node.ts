@@ -30,6 +30,7 @@ import {
   type NodeConfig,
   Passwords,
   REQUEST_TIMEOUT_MS,
+  RequestBugs,
   wireMessage,
   withLimit,
   WrongPasswords,
@@ -111,6 +112,7 @@ class RunningNode implements Node {
   readonly #logger: Logger;
   readonly #passwords: Passwords;
   readonly #wrongPasswords: WrongPasswords;
+  readonly #bugs: RequestBugs;
   readonly #access: AccessControl;
   readonly #unpacking: Unpacking;
   readonly #machine: MetadataMachine;
@@ -160,6 +162,7 @@ class RunningNode implements Node {
     this.#unpacking = new Unpacking(world.clock);
     this.#bootstrapGuard = new BootstrapGuard(world.clock);
     this.#wrongPasswords = new WrongPasswords({ ...world, logger: this.#logger });
+    this.#bugs = new RequestBugs({ clock: world.clock, logger: this.#logger });
     const { segmentEvents: events } = world;
     this.#machine = new MetadataMachine({
       onApplied: (index, command, { ok: isDone }) =>
@@ -247,6 +250,7 @@ class RunningNode implements Node {
       urgent: this.#urgent,
       rollbackDetector: this.#rollbackDetector,
       wrongPasswords: () => this.#wrongPasswords.count,
+      bugs: this.#bugs,
       connections: () => this.#clients!.connections,
       unpacking: this.#unpacking,
       events: this.#world.segmentEvents,
@@ -337,7 +341,7 @@ class RunningNode implements Node {
       ...shared,
       address: config.raft,
       wrongPasswords: this.#wrongPasswords,
-      handler: handlerOf(this.nodeId, this.#handlers),
+      handler: handlerOf(this.nodeId, { bugs: this.#bugs, handlers: this.#handlers }),
       onHeard: (nodeId, address) => this.#peers?.onHeard(nodeId, address),
       onCallerGone: (nodeId) => this.#peers?.onCallerGone(nodeId),
     });
@@ -395,6 +399,7 @@ class RunningNode implements Node {
       },
       clock: this.#world.clock,
       logger: this.#logger,
+      bugs: this.#bugs,
       maxFrameBytes,
       openAccess: (...client) => this.#access.open(...client),
       quotas: new UserQuotas({

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { refusalOf, RefusedError } from "./common/mod.ts";
+import { isBug, refusalOf, RefusedError, type RequestBugs } from "./common/mod.ts";
 import {
   type Caller,
   METHOD,
@@ -51,9 +51,13 @@ export function mustBeAllowed(
 
 /**
  * Returns what handles the calls and one-way messages of other nodes. While a node starts, most `handlers` are missing: it
- * adds them when it has joined its cluster. Errors reach the caller with their code (errors.ts).
+ * adds them when it has joined its cluster. Errors reach the caller with their code (errors.ts). A bug fails
+ * only its call, and is logged here: the caller gets no stack trace.
  */
-export function handlerOf(nodeId: number, handlers: Partial<NodeHandlers>): RpcHandler {
+export function handlerOf(
+  nodeId: number,
+  { bugs, handlers }: { bugs: RequestBugs; handlers: Partial<NodeHandlers> },
+): RpcHandler {
   return (caller, method, body) => {
     mustBeAllowed(caller, method);
     const name = methodNameOf(method);
@@ -62,8 +66,18 @@ export function handlerOf(nodeId: number, handlers: Partial<NodeHandlers>): RpcH
     }
     const handle = handlers[name];
     if (!handle) throw new RpcRefusal(RpcCode.overloaded, `node ${nodeId} is starting`);
-    return handle(body, caller)?.catch((error) => {
+    const refuse = (error: unknown): never => {
+      // Repair and recovery give up with a plain `Error`, and their callers log it.
+      const isPlain = error instanceof Error && error.constructor === Error;
+      if (isBug(error) && !isPlain) bugs.report(error, { peer: caller.nodeId, method: name });
       throw refusalOf(error);
-    });
+    };
+    try {
+      return handle(body, caller)?.catch(refuse);
+    } catch (error) {
+      if (!isBug(error)) throw error;
+      bugs.report(error, { peer: caller.nodeId, method: name });
+      throw refusalOf(error);
+    }
   };
 }

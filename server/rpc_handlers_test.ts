@@ -1,3 +1,5 @@
+import { silentLogger } from "../world/mod.ts";
+import { RequestBugs } from "./common/mod.ts";
 import assert from "node:assert/strict";
 import { type Caller, METHOD, NO_CLUSTER, RpcCode, RpcRefusal } from "./rpc/mod.ts";
 import { handlerOf, mustBeAllowed, type NodeHandlers } from "./rpc_handlers.ts";
@@ -27,7 +29,10 @@ Deno.test("mustBeAllowed() lets only streams of members call more than join and 
 
 Deno.test("handlerOf() refuses calls to parts that aren't there yet, and unknown methods", () => {
   const handlers: Partial<NodeHandlers> = { rollbackCounter: () => {} };
-  const handle = handlerOf(1, handlers);
+  const handle = handlerOf(1, {
+    bugs: new RequestBugs({ clock: { nowMs: () => 0 }, logger: silentLogger }),
+    handlers,
+  });
   const caller = { nodeId: 2, isProved: true, purpose: "stream" } as Caller;
   const call = (method: number) => handle(caller, method, new Uint8Array(0));
   call(METHOD.rollbackCounter);

@@ -15,6 +15,7 @@ import {
   type NodeConfig,
   RefusedError,
   REQUEST_TIMEOUT_MS,
+  type RequestBugs,
   SCRUB_BYTES_PER_SECOND_DEFAULT,
 } from "./common/mod.ts";
 import { ClusterClock } from "./membership/cluster_clock.ts";
@@ -95,6 +96,7 @@ export interface ServicesParts {
   urgent: Set<string>;
   rollbackDetector: RollbackDetector;
   wrongPasswords: () => number;
+  bugs: RequestBugs;
   /** Number of client connections by protocol. */
   connections: () => Record<string, number>;
   unpacking: Unpacking;
@@ -251,6 +253,7 @@ export class Services {
       ...{ nodeId, clusterId, metadata, segments, peers, clock },
       nodeEpoch: self.nodeEpoch,
       unpacking: parts.unpacking,
+      bugs: parts.bugs,
       joinTransaction: (join) => this.broker.transactionCalls.join(join),
     });
     const values = new ValueGroups(routes);
@@ -431,6 +434,7 @@ export class Services {
         clock,
         hasLease: () => leases.isValid,
         wrongPasswords: parts.wrongPasswords,
+        bugs: parts.bugs,
         connections: parts.connections,
         unpacking: parts.unpacking,
         queues: new QueueMeter({ clock, metadata, led }),

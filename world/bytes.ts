@@ -17,7 +17,7 @@
  */
 
 import { asInt32, asU16, asU32, asU53, asU8, wrapU32 } from "./fixed_width.ts";
-import { assert } from "./assert.ts";
+import { assertLocal } from "./assert.ts";
 
 const TWO_32 = 2 ** 32;
 /** The high half of `Number.MAX_SAFE_INTEGER`. */
@@ -118,7 +118,7 @@ export function putU32(bytes: Uint8Array, at: number, value: number): void {
 
 /** Writes the 16 bytes of a UUID in its textual form, lower case. */
 export function putUuid(bytes: Uint8Array, at: number, value: string): void {
-  assert(UUID_PATTERN.test(value), `"${value}" is a UUID in lower case`);
+  assertLocal(UUID_PATTERN.test(value), `"${value}" is a UUID in lower case`);
   const digits = value.replaceAll("-", "");
   for (let i = 0; i < UUID_BYTES; i++) {
     bytes[at + i] = Number.parseInt(digits.slice(2 * i, 2 * i + 2), 16);
@@ -155,7 +155,7 @@ export class ByteWriter {
 
   /** Truncates the written bytes to `lengthBytes`. */
   cut(lengthBytes: number): void {
-    assert(lengthBytes <= this.#length, "cut() doesn't make it longer");
+    assertLocal(lengthBytes <= this.#length, "cut() doesn't make it longer");
     this.#length = lengthBytes;
   }
 

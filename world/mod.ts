@@ -29,6 +29,7 @@ export * from "./shared_timers.ts";
 export * from "./short_lived.ts";
 export * from "./turn_budget.ts";
 export * from "./turn_tasks.ts";
+export * from "./until_aborted.ts";
 export * from "./until_left.ts";
 export * from "./visit_in_turns.ts";
 export * from "./well_formed.ts";

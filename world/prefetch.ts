@@ -7,7 +7,7 @@
  * @module
  */
 
-import { assert } from "./assert.ts";
+import { assertLocal } from "./assert.ts";
 
 /** So many items are prefetched together. */
 export const PREFETCHED_ITEMS = 64;
@@ -43,6 +43,9 @@ export function prefetcher<Item>(
     let bits = 0;
     for (let depth = 0; depth <= depthMax; depth++) bits |= loop(items, { start, end, depth });
     // The compiler would remove reads whose result nobody uses.
-    assert(bits >>> 1 !== 2 ** 31 - 1 || bits < 0, "a number with the highest bit is negative");
+    assertLocal(
+      bits >>> 1 !== 2 ** 31 - 1 || bits < 0,
+      "a number with the highest bit is negative",
+    );
   };
 }

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { assert } from "../../world/assert.ts";
+import { assertLocal } from "../../world/assert.ts";
 import { getInt32 } from "../../world/big_endian.ts";
 import { wrapU32 } from "../../world/fixed_width.ts";
 import { lengthAt } from "./packed_entries.ts";
@@ -140,7 +140,7 @@ export class FrameReader {
 
   /** Call this after a read has filled the first `countBytes` of the last `space()`. */
   filled(countBytes: number): void {
-    assert(this.#filled + countBytes <= this.bytes.length, "a read stays within its space");
+    assertLocal(this.#filled + countBytes <= this.bytes.length, "a read stays within its space");
     this.#filled += countBytes;
     this.#lastReadFilledAll = this.#filled === this.bytes.length;
   }

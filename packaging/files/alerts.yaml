@@ -225,6 +225,16 @@ groups:
           description: "`walrus cli check` shows the error, its consequence, and what to do."
           runbook: "OPERATIONS.md: Background jobs"
 
+      - alert: WalrusRequestBug
+        expr: increase(walrus_request_bugs_total[10m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "Requests failed because of a bug at node {{ $labels.instance }}"
+          description: >-
+            The node has ended these requests or their connections, and serves all others. Its log has the stack trace
+            ("bug: a request failed"). Please report it.
+          runbook: "OPERATIONS.md: Log lines worth an alarm"
+
       - alert: WalrusFailedLogins
         expr: increase(walrus_wrong_passwords_total[10m]) > 20
         labels: { severity: warning }

@@ -6,7 +6,7 @@
  */
 
 import { type ReadLimits, type ReadResult, RecordReader } from "../../storage/mod.ts";
-import { assert, type Clock, type Logger } from "../../world/mod.ts";
+import { assertLocal, type Clock, type Logger } from "../../world/mod.ts";
 import { REQUEST_TIMEOUT_MS, UnavailableError } from "../common/mod.ts";
 import {
   firstOffsetOf,
@@ -284,7 +284,7 @@ function recordsAt(
     count += reader.positions;
     entryCount += reader.offsets;
   }
-  assert(count > 0, "a read begins inside the segment");
+  assertLocal(count > 0, "a read begins inside the segment");
   const place = { firstPosition, firstOffset, isContinued: false };
   return { bytes: bytes.subarray(startAt, endAt), count, entryCount, ...place };
 }

@@ -13,6 +13,7 @@ export * from "./name_reader.ts";
 export * from "./partition_table.ts";
 export * from "./passwords.ts";
 export type * from "./report_types.ts";
+export * from "./request_bugs.ts";
 export * from "./rights.ts";
 export * from "./sasl_text.ts";
 export * from "../../client/scram_keys.ts";

@@ -6,7 +6,7 @@
  */
 
 import type { Crc32c } from "../../storage/mod.ts";
-import { assert } from "../../world/mod.ts";
+import { assertLocal } from "../../world/mod.ts";
 import type { Message } from "./message.ts";
 import {
   BATCH_HEADER_BYTES,
@@ -77,7 +77,7 @@ export class BatchWriter {
 
   /** Returns the batch. Add no more messages. */
   finish({ crc32c, leaderEpoch, producer = NO_PRODUCER }: BatchOptions): Uint8Array {
-    assert(this.#count > 0, "a batch has messages");
+    assertLocal(this.#count > 0, "a batch has messages");
     const batch = this.#bytes.subarray(0, this.#at);
     encodeBatchHeader(batch, {
       ...producer,

@@ -10,7 +10,7 @@
 
 import { gunzipSync, gzipSync, zstdCompressSync, zstdDecompressSync } from "node:zlib";
 import { compress } from "@stablelib/snappy";
-import { assert } from "../../world/mod.ts";
+import { assertLocal } from "../../world/mod.ts";
 import { packLz4Frame, unpackLz4Frame } from "./lz4_frame.ts";
 import { type Codec, RecordBatchError } from "./record_batch.ts";
 import { unpackSnappy } from "./snappy.ts";
@@ -62,7 +62,10 @@ export function packRecords(codec: Codec, records: Uint8Array): Uint8Array {
   const again = UNPACK[codec](packed, records.length + 1);
   let same = again === records ? records.length : 0;
   while (same < records.length && again[same] === records[same]) same++;
-  assert(same === again.length && same === records.length, `${codec} unpacks what it has packed`);
+  assertLocal(
+    same === again.length && same === records.length,
+    `${codec} unpacks what it has packed`,
+  );
   return packed;
 }
 

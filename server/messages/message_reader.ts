@@ -9,7 +9,7 @@
 
 import { RecordReader } from "../../storage/mod.ts";
 import { NO_TIMESTAMP, PACKED_VALUE_HEAD_BYTES } from "../../client/wire/mod.ts";
-import { assert } from "../../world/mod.ts";
+import { assertLocal } from "../../world/mod.ts";
 import type { Message, MessageHeader } from "./message.ts";
 import { maxTimestampOf, RecordBatchError } from "./record_batch.ts";
 import { BatchReader } from "./records.ts";
@@ -123,7 +123,7 @@ export class MessageReader {
 
   /** Lets `next()` return the current message once more. */
   repeat(): void {
-    assert(this.offset >= 0, "there is a current message");
+    assertLocal(this.offset >= 0, "there is a current message");
     this.#isRepeated = true;
   }
 

@@ -8,7 +8,7 @@
  */
 
 import type { Crc32c } from "../../storage/mod.ts";
-import { assert } from "../../world/mod.ts";
+import { assertLocal } from "../../world/mod.ts";
 import { putSigned, signedBytes } from "./batch_writer.ts";
 import { packRecords } from "./codecs.ts";
 import { BATCH_HEADER_BYTES, decodeBatchHeader, finishBatch, makePlain } from "./record_batch.ts";
@@ -100,6 +100,6 @@ function recordsOf(source: Uint8Array, kept: readonly number[]): Uint8Array {
     records.set(source.subarray(kept[i + 3]!, kept[i + 4]!), at);
     at += kept[i + 4]! - kept[i + 3]!;
   }
-  assert(at === lengthBytes, "the records are as long as computed");
+  assertLocal(at === lengthBytes, "the records are as long as computed");
   return records;
 }

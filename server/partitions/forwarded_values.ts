@@ -27,6 +27,7 @@ import {
   type Timer,
 } from "../../world/mod.ts";
 import {
+  isBug,
   NameReader,
   NotLeaderError,
   OutcomeUnknownError,
@@ -238,6 +239,7 @@ class TakenList {
 
   /** `null`: this node doesn't lead the segment, and has done nothing. */
   note(index: number, answer: BatchAnswer | null): void {
+    if (answer instanceof Error && isBug(answer)) this.#reportBug(answer);
     this.#answers.u32(index).bool(answer !== null);
     if (answer !== null) batchAnswer.write(this.#answers, answer);
     if (--this.#waiting === 0) this.reply();
@@ -258,10 +260,18 @@ class TakenList {
     const { caller, number } = this.#source;
     const answers = this.#answers.view.subarray(this.#aheadBytes);
     this.#timer = null;
-    const body = new ByteWriter().string(caller.nodeEpoch).u64(number).raw(answers);
-    if (this.#routes.peers.send(caller.nodeId, METHOD.valuesAppended, body.view)) {
-      this.#aheadBytes += answers.length;
-    } else this.#timer = this.#routes.after(ANSWERS_AHEAD_MS, () => this.#sendAhead());
+    try {
+      const body = new ByteWriter().string(caller.nodeEpoch).u64(number).raw(answers);
+      if (this.#routes.peers.send(caller.nodeId, METHOD.valuesAppended, body.view)) {
+        this.#aheadBytes += answers.length;
+      } else this.#timer = this.#routes.after(ANSWERS_AHEAD_MS, () => this.#sendAhead());
+    } catch (bug) {
+      this.#reportBug(bug);
+    }
+  }
+
+  #reportBug(bug: unknown): void {
+    this.#routes.bugs.report(bug, { peer: this.#source.caller.nodeId, method: "appendValues" });
   }
 }
 

@@ -12,6 +12,7 @@ import {
   NotLeaderError,
   OutcomeUnknownError,
   REQUEST_TIMEOUT_MS,
+  type RequestBugs,
   SegmentClosedError,
   TopicRecreatedError,
   UnavailableError,
@@ -67,6 +68,7 @@ export interface RoutesParts {
   peers: Peers;
   clock: Clock;
   unpacking: Unpacking;
+  bugs: RequestBugs;
   joinTransaction: JoinTransaction;
 }
 
@@ -117,6 +119,7 @@ export class Routes {
   readonly peers: Peers;
   readonly topicIds: TopicIds;
   readonly unpacking: Unpacking;
+  readonly bugs: RequestBugs;
   readonly joinTransaction: JoinTransaction;
   readonly aborts: AbortLists = new AbortLists();
   readonly buffers: ReadBuffers;
@@ -145,6 +148,7 @@ export class Routes {
     this.peers = parts.peers;
     this.topicIds = new TopicIds(parts.clusterId);
     this.unpacking = parts.unpacking;
+    this.bugs = parts.bugs;
     this.joinTransaction = parts.joinTransaction;
     this.#metadata = parts.metadata;
     this.#clock = parts.clock;

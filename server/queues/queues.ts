@@ -4,7 +4,7 @@
  * @module
  */
 
-import { type Clock, type Random, sleep } from "../../world/mod.ts";
+import { type Clock, type Random, sleep, untilAborted } from "../../world/mod.ts";
 import {
   InvalidSettingError,
   READ_BYTES_MAX,
@@ -236,9 +236,8 @@ export class Queues {
     const cancels = places.map((place) =>
       place.node === routes.nodeId ? led.onWork(place, wake) : this.#onRemoteWork(place, wake)
     );
-    for (const signal of signals) signal.addEventListener("abort", wake);
-    await withLimit(clock, waitMs, promise);
-    for (const signal of signals) signal.removeEventListener("abort", wake);
+    await withLimit(clock, waitMs, untilAborted(signals, promise));
+    wake(); // removes the listeners of the signals
     for (const cancel of cancels) cancel();
   }
 

@@ -32,6 +32,7 @@
  * | `open_transactions` | [{partition, producer_id, transaction, open_ms, stable_end, held_messages}]: the oldest one of partitions led here (reports/transactions_report.ts) |
  * | `client_connections` | {text, kafka, http, tls, unknown}: open connections by protocol (sessions/client_listener.ts) |
  * | `wrong_passwords` | wrong passwords from clients and nodes since the start |
+ * | `request_bugs` | requests that failed with an unexpected exception since the start (common/request_bugs.ts) |
  * | `login_required` | whether there is a user or a password; otherwise whoever reaches a node has full access |
  * | `unreadable_messages` | messages that text clients didn't get, because their batch can't be unpacked |
  * | `storage` | counters of the store (storage/common/types.ts, `StoreStats`) |
@@ -56,6 +57,7 @@ import {
   durabilityText,
   type NodeConfig,
   type OpenTransaction,
+  type RequestBugs,
 } from "../common/mod.ts";
 import type { TrimmedReport } from "../groups/mod.ts";
 import type { Identity } from "../membership/identity.ts";
@@ -80,6 +82,7 @@ export interface MetricsParts {
   hasLease: () => boolean;
   isDiskFull: () => boolean;
   wrongPasswords: () => number;
+  bugs: RequestBugs;
   connections: () => Record<string, number>;
   unpacking: Unpacking;
   jobs: Pick<BackgroundJobs, "report">;
@@ -142,6 +145,7 @@ export function metricsReport(
     disk_full: parts.isDiskFull(),
     client_connections: parts.connections(),
     wrong_passwords: parts.wrongPasswords(),
+    request_bugs: parts.bugs.count,
     login_required: config.passwords?.areNeeded === true || state.users.byName.size > 0,
     unreadable_messages: parts.unpacking.unreadable,
     storage_failure: store.failure?.message ?? null,

@@ -120,7 +120,7 @@ export class ClientConnection implements Connection {
   end(last: Uint8Array): void {
     if (this.isWriting || this.#isEnding) return this.close();
     this.#isEnding = true;
-    this.#write(last).catch(() => {}).finally(() => this.close());
+    this.#write(last).finally(() => this.close()).catch(() => {});
   }
 
   close(): void {

@@ -24,6 +24,8 @@ import type { Access } from "../users/mod.ts";
 import {
   CLIENTS_MOVE_MS,
   errorCodeOf,
+  isBug,
+  type RequestBugs,
   TurnScheduler,
   UnavailableError,
   wireMessage,
@@ -33,6 +35,7 @@ import type { UserQuotas } from "../quotas/mod.ts";
 import { ReportQueue } from "../reports/mod.ts";
 import { BufferBudget } from "./buffer_budget.ts";
 import { ClientConnection } from "./client_connection.ts";
+import { ConnectionGuard } from "./connection_guard.ts";
 import { DetectedSession, type ProtocolSessions } from "./detected_session.ts";
 import { LongMessageRoom } from "./long_messages.ts";
 import { LONG_READS_PER_TURN, LONG_REQUEST_BYTES_MAX } from "./long_request.ts";
@@ -77,6 +80,7 @@ assert(
 export interface ClientListenerParts {
   clock: Clock;
   logger: Logger;
+  bugs: RequestBugs;
   sessions: ProtocolSessions;
   /** Largest request, bytes. */
   maxFrameBytes: number;
@@ -184,9 +188,9 @@ export class ClientListener {
     this.#stopAccepting();
     const { clock } = this.#parts;
     const ended = Promise.all([...this.#sessions.values()].map(({ ended }) => ended));
-    for (const session of this.#sessions.keys()) if (!session.disconnectsByItself) session.finish();
+    this.#visit((session) => session.disconnectsByItself || session.finish());
     await withLimit(clock, DISCONNECT_GRACE_MS, ended);
-    for (const session of this.#sessions.keys()) session.finish();
+    this.#visit((session) => session.finish());
     await withLimit(clock, limitMs - DISCONNECT_GRACE_MS, ended);
   }
 
@@ -220,11 +224,14 @@ export class ClientListener {
     const user = () => access.user;
     const connection = new ClientConnection(accepted, { clock, quotas, user });
     if (access.mustLogIn) stopTimer = this.#awaitLogin(connection);
+    const onBroken = (error: unknown) => this.#onBroken(connection, error);
+    const guard = new ConnectionGuard({ clock, report: onBroken, close: () => connection.close() });
     const client = {
       connection,
       listener,
       acceptedMs: clock.nowMs(),
-      clock,
+      clock: guard,
+      guard,
       budgets: this.#budgets,
       access,
       openAccess: open,
@@ -232,7 +239,6 @@ export class ClientListener {
       awaitQuota: () => connection.awaitQuota(),
       letPass: () => connection.letPass(),
     };
-    const onBroken = (error: unknown) => this.#onBroken(connection, error);
     const session = new DetectedSession(client, { ...this.#parts, onBroken });
     if (this.#sessions.size >= CLIENT_CONNECTIONS_MAX) {
       // Clients recognize `unavailable`, and use another node (client/errors.ts).
@@ -276,6 +282,7 @@ export class ClientListener {
   /** Logs what a client can't know: it only sees that its connection is closed. */
   #onBroken(connection: Connection, error: unknown): void {
     const { remote } = connection;
+    if (isBug(error)) return this.#parts.bugs.report(error, { remote });
     const host = networkOf(connection);
     if (error instanceof DisconnectError) {
       const reason = error.message;

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { NO_QUOTA } from "../common/mod.ts";
+import { NO_QUOTA, RequestBugs } from "../common/mod.ts";
 import { crc32cByTables } from "../../storage/mod.ts";
 import {
   ACCEPTS_PER_ROUND,
@@ -44,6 +44,7 @@ function partsWith(
     sessions: { text, kafka: null, http: null, tls: null },
     clock,
     logger,
+    bugs: new RequestBugs({ clock, logger }),
     maxFrameBytes: MAX_FRAME_BYTES,
     openAccess: () => testAccess(service, { mustLogIn }),
     quotas: new UserQuotas({ clock, quotaOf: () => null }),

@@ -4,11 +4,18 @@
  */
 import assert from "node:assert/strict";
 import { FrameWriter } from "../../client/wire/mod.ts";
-import { crc32cByTables } from "../../storage/mod.ts";
-import { type Clock, concatBytes, type Connection, silentLogger, sleep } from "../../world/mod.ts";
+import { crc32cByTables, DiskFullError } from "../../storage/mod.ts";
+import {
+  type Clock,
+  concatBytes,
+  type Connection,
+  type Logger,
+  silentLogger,
+  sleep,
+} from "../../world/mod.ts";
 import { SeededRandom, SimClock, SimNetwork } from "../../tests/sim/world/mod.ts";
 import { type Broker, unavailableBroker } from "../broker/mod.ts";
-import { type Right, UnauthenticatedError } from "../common/mod.ts";
+import { RequestBugs, type Right, UnauthenticatedError } from "../common/mod.ts";
 import { Unpacking } from "../messages/mod.ts";
 import { producedBatch } from "../../tests/helpers/messages/mod.ts";
 import { UserQuotas } from "../quotas/mod.ts";
@@ -95,7 +102,9 @@ function slowBroker(clock: Clock, random: SeededRandom): { broker: Broker; memor
     appendNow(_partition: string, append: ValueAppend): boolean {
       if (random.below(3) === 0) return false;
       const isFull = random.below(3) === 0;
-      wait().then(() => isFull ? append.reject(new Error("the disk is full")) : append.resolve(0));
+      wait().then(() =>
+        isFull ? append.reject(new DiskFullError("the disk is full")) : append.resolve(0)
+      );
       return true;
     },
     growth(_waits, waitMs) {
@@ -263,6 +272,12 @@ async function run(seed: number): Promise<void> {
     unpacking: new Unpacking(clock),
   };
   const listening = network.host("node").listen(ADDRESS);
+  const logger: Logger = {
+    ...silentLogger,
+    log: (level, line, fields) => {
+      if (level === "error") faults.push(`${line} ${fields?.error}`);
+    },
+  };
   const clients = new ClientListener([await clock.settle(listening)], {
     sessions: {
       text: openText(parts),
@@ -281,12 +296,8 @@ async function run(seed: number): Promise<void> {
       tls: null,
     },
     clock,
-    logger: {
-      ...silentLogger,
-      log: (level, line, fields) => {
-        if (level === "error") faults.push(`${line} ${fields?.error}`);
-      },
-    },
+    logger,
+    bugs: new RequestBugs({ clock, logger }),
     maxFrameBytes: MAX_FRAME_BYTES,
     openAccess: (_connection, onLogIn) => users.open(broker, onLogIn),
     quotas: new UserQuotas({ clock, quotaOf: () => null }),

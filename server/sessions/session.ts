@@ -9,6 +9,7 @@ import type { ReportQueue } from "../reports/mod.ts";
 import type { Access } from "../users/mod.ts";
 import type { BufferBudget } from "./buffer_budget.ts";
 import type { ClientConnection } from "./client_connection.ts";
+import type { ConnectionGuard } from "./connection_guard.ts";
 import type { LongMessageRoom } from "./long_messages.ts";
 import type { TurnScheduler } from "../common/mod.ts";
 
@@ -75,7 +76,10 @@ export interface AcceptedClient {
   listener: number;
   /** When the connection was accepted, by the node's clock. */
   acceptedMs: number;
+  /** An exception in one of its timers ends only this connection. */
   clock: Clock;
+  /** For event listeners, and for promises that nobody awaits. */
+  guard: ConnectionGuard;
   budgets: SessionBudgets;
   /** Who the client is, and what it may do. If it must log in and doesn't, the listener closes the connection soon. */
   access: Access;

@@ -31,7 +31,7 @@
 
 import {
   asInt32,
-  assert,
+  assertLocal,
   asU32,
   getU32,
   joinHalves,
@@ -73,7 +73,7 @@ enum Kind {
 
 /** The first 4 bytes of a record. */
 function lengthWord(lengthBytes: number, kind: Kind): number {
-  assert(lengthBytes <= LENGTH_MASK, "a record is shorter than 1 GiB");
+  assertLocal(lengthBytes <= LENGTH_MASK, "a record is shorter than 1 GiB");
   return wrapU32(lengthBytes | kind << KIND_SHIFT);
 }
 
@@ -181,7 +181,7 @@ export class RecordBatchBuilder implements RecordBatch {
 
   /** Adds the batch that was written up to `end` in {@link buffer}. */
   endBatch(end: number, { isBlank, messages, timestampMs }: BatchPlace): void {
-    assert(
+    assertLocal(
       messages > 0 && messages <= BATCH_MESSAGES_MAX,
       "a record has a message, and not too many",
     );
@@ -270,18 +270,18 @@ export class RecordReader {
   next(): boolean {
     const at = this.end;
     if (at === this.bytes.length) return false;
-    assert(at + RECORD_HEADER_BYTES <= this.bytes.length, "a record header is whole");
+    assertLocal(at + RECORD_HEADER_BYTES <= this.bytes.length, "a record header is whole");
     const word = getU32(this.bytes, at);
     const kind = word >>> KIND_SHIFT;
     this.recordStart = at;
     this.start = at + RECORD_HEADER_BYTES;
     this.end = this.start + (word & LENGTH_MASK);
-    assert(this.end <= this.bytes.length, "a record is whole");
+    assertLocal(this.end <= this.bytes.length, "a record is whole");
     this.isControl = kind === Kind.Control;
     this.isBatch = this.isBlank = false;
     this.positions = 1;
     if (kind !== Kind.Batch) return true;
-    assert(this.start + BATCH_PREFIX_BYTES <= this.end, "a batch's record has its prefix");
+    assertLocal(this.start + BATCH_PREFIX_BYTES <= this.end, "a batch's record has its prefix");
     const messages = getU32(this.bytes, this.start);
     this.isBlank = messages >= BLANK_BIT;
     this.isBatch = !this.isBlank;
@@ -302,7 +302,7 @@ export class RecordReader {
     return joinHalves(getU32(this.bytes, at), wrapInt32(getU32(this.bytes, at + 4)));
   }
   set largestTimestampMs(timestampMs: number) {
-    assert(this.isBatch, "the record has a timestamp");
+    assertLocal(this.isBatch, "the record has a timestamp");
     const at = this.start - TIMESTAMP_BYTES;
     putU32(this.bytes, at, wrapU32(timestampMs));
     putU32(this.bytes, at + 4, wrapU32(asInt32(Math.floor(timestampMs / 2 ** 32))));
@@ -310,7 +310,7 @@ export class RecordReader {
 
   /** Turns the current batch into a blank, in the bytes. */
   hideMessages(): void {
-    assert(this.isBatch, "the record has messages");
+    assertLocal(this.isBatch, "the record has messages");
     putU32(this.bytes, this.start - BATCH_PREFIX_BYTES, this.positions + BLANK_BIT);
     this.isBatch = false;
     this.isBlank = true;
@@ -397,7 +397,7 @@ export function splitRecords(
     at += reader.positions;
     offsets += reader.offsets;
   }
-  assert(at === positions, "records are split between two of them");
+  assertLocal(at === positions, "records are split between two of them");
   return {
     before: { bytes: bytes.subarray(0, reader.end), count: at, entryCount: offsets },
     after: {

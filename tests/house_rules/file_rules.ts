@@ -7,6 +7,7 @@
 /// <reference lib="deno.unstable" />
 
 import { isGranted, WORLD_GLOBALS, WORLD_MEMBERS } from "./permissions.ts";
+import { containedRequests } from "./request_rules.ts";
 import { folderOf, isTestCode, normalizePath } from "./source_tree.ts";
 
 type Node = Deno.lint.Node;
@@ -31,6 +32,7 @@ export const fileRules: Readonly<Deno.lint.Plugin> = {
     "no-import-up": { create: noImportUp },
     "no-module-state": { create: noModuleState },
     "module-doc": { create: moduleDoc },
+    "contained-requests": { create: containedRequests },
   },
 };
 

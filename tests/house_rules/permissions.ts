@@ -20,6 +20,7 @@ const EVERYTHING: readonly Capability[] = ["clock", "random", "deno", "node", "r
 
 const GRANTS: readonly Grant[] = [
   { place: "world/real/", may: EVERYTHING, because: "the real twins themselves" },
+  { place: "world/assert.ts", may: ["deno"], because: "a broken invariant stops the process" },
   {
     place: "tests/sim/world/clock.ts",
     may: ["clock", "node"],

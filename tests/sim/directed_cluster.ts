@@ -7,6 +7,7 @@
 import assert from "node:assert/strict";
 import type { Broker } from "../../server/broker/mod.ts";
 import { BALANCE_AFTER_MS_DEFAULT } from "../../server/common/mod.ts";
+import { onBrokenInvariant } from "../../world/mod.ts";
 import { SeededRandom, SimBucket, SimClock, SimNetwork } from "./world/mod.ts";
 import { SimClient } from "./client.ts";
 import { Machine, type MachineEnvironment, RAFT_PORT } from "./machine.ts";
@@ -75,6 +76,7 @@ export function directedCluster(
     ...(options.diskLatencyMs && { diskLatencyMs: options.diskLatencyMs }),
   };
   const failures: string[] = [];
+  const stopListening = onBrokenInvariant((error) => failures.push(`uncaught: ${error.stack}`));
   const bucket = new SimBucket({ clock, random: random.fork("bucket") });
   const environment = {
     bucket,
@@ -115,6 +117,7 @@ export function directedCluster(
       return (text: string) => clock.settle(client.ask((out) => out.addCommand(text)));
     },
     finish: () => {
+      stopListening();
       assert.deepEqual(failures, []);
       for (const machine of machines) machine.kill();
     },

@@ -4,6 +4,7 @@
  * @module
  */
 
+import { REQUEST_BUG_MESSAGE } from "../../server/common/mod.ts";
 import * as bucketCode from "../../server/bucket/mod.ts";
 import { BOOTSTRAP_WAIT_MS, type Node, type NodeConfig, startNode } from "../../server/mod.ts";
 import {
@@ -340,7 +341,8 @@ export class Machine {
 
   #onError(message: string, fields: Record<string, unknown>): void {
     const text = `${message} ${JSON.stringify(fields)}`;
-    if (/Invariant broken/.test(text)) return this.#in.onFailure(`${this.host}: ${text}`);
+    const isBug = message === REQUEST_BUG_MESSAGE || /Invariant broken/.test(text);
+    if (isBug) return this.#in.onFailure(`${this.host}: ${text}`);
     if (this.isDiskFaulty || this.isCorrupt) return;
     if (/stopped by an error|storage failed|is corrupt/.test(message)) {
       this.#in.onFailure(`${this.host}: ${text}`);

@@ -5,7 +5,7 @@
  * @module
  */
 
-import { sleep } from "../../world/mod.ts";
+import { onBrokenInvariant, sleep } from "../../world/mod.ts";
 import { SeededRandom, SimClock, SimNetwork, SimStalledError } from "./world/mod.ts";
 import type { TraceEvent } from "../../server/replication/segment/mod.ts";
 import { ConformanceChecker } from "../conformance/replication/checker.ts";
@@ -139,10 +139,12 @@ export async function simulate(options: SimOptions): Promise<SimResult> {
     simulation.fail(`unhandled rejection: ${event.reason?.stack ?? event.reason}`);
   };
   globalThis.addEventListener("unhandledrejection", onRejection);
+  const stopListening = onBrokenInvariant((error) => simulation.fail(`uncaught: ${error.stack}`));
   try {
     return await simulation.run();
   } finally {
     globalThis.removeEventListener("unhandledrejection", onRejection);
+    stopListening();
   }
 }
 

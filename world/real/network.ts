@@ -6,7 +6,7 @@
 
 import type { SecureContext } from "node:tls";
 import { PendingConnections } from "../accept.ts";
-import { assert } from "../assert.ts";
+import { assertLocal } from "../assert.ts";
 import {
   type Address,
   type Connection,
@@ -68,7 +68,7 @@ export class RealNetwork implements Network {
 
   /** Sets the TLS settings for new connections. @throws if the identity is not usable. Then nothing changes. */
   replaceTls(tls: TlsSettings): void {
-    assert(this.#tls !== null, "a running process can't enable TLS");
+    assertLocal(this.#tls !== null, "a running process can't enable TLS");
     this.#context = secureContextOf(tls.identity!);
     this.#tls = tls;
   }

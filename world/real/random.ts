@@ -4,7 +4,7 @@
  * @module
  */
 
-import { assert } from "../assert.ts";
+import { assertLocal } from "../assert.ts";
 import type { Random } from "../random.ts";
 
 /** How many numbers to get from the system at once. */
@@ -25,7 +25,10 @@ export class RealRandom implements Random {
   }
 
   below(bound: number): number {
-    assert(Number.isInteger(bound) && bound >= 1 && bound <= TWO_POW_32, `bound ${bound} is valid`);
+    assertLocal(
+      Number.isInteger(bound) && bound >= 1 && bound <= TWO_POW_32,
+      `bound ${bound} is valid`,
+    );
     // 2^32 is not always a multiple of `bound`. Draw again in the incomplete last group, which would favour small
     // values.
     const limit = TWO_POW_32 - TWO_POW_32 % bound;

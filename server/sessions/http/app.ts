@@ -85,13 +85,13 @@ export function makeApp(parts: HttpParts): App {
     const refusal = await admit(context) ?? unknownParameterOf(req) ?? refusalOfEncoding(req) ??
       (isServed ? await refusalOfJson(req) : null);
     if (refusal === null) await next();
-    else context.res = problemResponse(refusal);
+    else context.res = failureResponse(refusal, context);
     for (const [name, value] of Object.entries(HEADERS)) {
       // Not with `context.header`, which makes another response.
       if (!context.res.headers.has(name)) context.res.headers.set(name, value);
     }
   });
-  app.onError((error) => problemResponse(error));
+  app.onError(failureResponse);
   app.notFound(({ req }) => {
     const allowed = METHODS.filter((method) => routesOf(app, method, req.path).length > 0).join(
       ", ",
@@ -126,6 +126,12 @@ export function makeApp(parts: HttpParts): App {
   });
   const parameters = parametersOf(app);
   return app;
+}
+
+/** The response for an error of any route. A bug ends only its request, with status 500. */
+function failureResponse(error: unknown, context: Context<AppEnv>): Response {
+  context.env.session.client.guard.reportIfBug(error);
+  return problemResponse(error);
 }
 
 /** The OpenAPI document, made from what checks the requests. */

@@ -1,6 +1,7 @@
+import { SimClock } from "../../../tests/sim/world/mod.ts";
 import assert from "node:assert/strict";
 import { UnauthenticatedError } from "../../common/mod.ts";
-import { testAccess } from "../../../tests/helpers/sessions/mod.ts";
+import { testAccess, testGuard } from "../../../tests/helpers/sessions/mod.ts";
 import { makeApp } from "./app.ts";
 import type { AppEnv } from "./routes.ts";
 
@@ -31,7 +32,12 @@ Deno.test("makeApp() lets people log in behind a proxy also where everybody may 
   const app = makeApp(parts as unknown as Parameters<typeof makeApp>[0]);
   const logIn = () => Promise.reject(new UnauthenticatedError("wrong password"));
   const access = testAccess({}, { logIn });
-  const client = { access, openAccess: () => access, awaitQuota: () => Promise.resolve() };
+  const client = {
+    access,
+    guard: testGuard(new SimClock()),
+    openAccess: () => access,
+    awaitQuota: () => Promise.resolve(),
+  };
   const env = { session: { client } } as unknown as AppEnv["Bindings"];
   const ask = async (path: string, body: unknown) => {
     const headers = { "content-type": "application/json", origin: "http://console.example.com" };
@@ -44,7 +50,8 @@ Deno.test("makeApp() lets people log in behind a proxy also where everybody may 
 });
 
 Deno.test("makeApp() gives metrics without a login only if the node was started so, and not to borrowed names", async () => {
-  const env = { session: { client: { access: testAccess({}, { mustLogIn: true }) } } };
+  const access = testAccess({}, { mustLogIn: true });
+  const env = { session: { client: { access, guard: testGuard(new SimClock()) } } };
   const statusOf = async (host: string, hasPublicMetrics: boolean) => {
     const parts = {
       ...{ hasPublicMetrics, loadConsole: null, reports: () => null },

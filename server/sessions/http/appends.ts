@@ -111,6 +111,7 @@ function errorOf(
     "outcomeUnknown",
     `stored ${stored} of ${all} messages, but not those for other partitions (${code}: ${detail}): ` +
       "repeat the request only if it has an Idempotency-Key",
+    { cause: errors[0] },
   );
 }
 

@@ -5,9 +5,9 @@
  */
 
 import { Duplex } from "node:stream";
-import { type Clock, hostOf, joinBytes } from "../../../world/mod.ts";
+import { hostOf, joinBytes } from "../../../world/mod.ts";
 import type { TurnScheduler } from "../../common/mod.ts";
-import type { AcceptedClient, ClientConnection } from "../mod.ts";
+import type { AcceptedClient, ClientConnection, ConnectionGuard } from "../mod.ts";
 
 /** Size of a read, bytes. A silent connection holds one. */
 const READ_BYTES_MIN = 4 * 1024;
@@ -34,14 +34,14 @@ export class ConnectionStream extends Duplex {
   /** For `node:http`, which puts it into requests. */
   readonly remoteAddress: string;
   readonly #connection: ClientConnection;
-  readonly #clock: Clock;
+  readonly #guard: ConnectionGuard;
   readonly #turns: TurnScheduler;
   #readBytes = READ_BYTES_MIN;
 
-  constructor({ budgets, clock, connection }: AcceptedClient) {
+  constructor({ budgets, connection, guard }: AcceptedClient) {
     super({ allowHalfOpen: true, highWaterMark: READ_BYTES_MAX });
     this.#connection = connection;
-    this.#clock = clock;
+    this.#guard = guard;
     this.#turns = budgets.turns;
     this.remoteAddress = hostOf(connection);
   }
@@ -64,16 +64,19 @@ export class ConnectionStream extends Duplex {
       const isFull = count === into.length;
       this.#readBytes = isFull ? Math.min(2 * into.length, READ_BYTES_MAX) : READ_BYTES_MIN;
       this.push(into.subarray(0, count));
-    }).catch((error) => this.destroy(error));
+    }).catch((error) => {
+      this.#guard.reportIfBug(error);
+      this.destroy(error);
+    });
   }
 
   override _write(bytes: Uint8Array, _encoding: string, done: (error?: Error) => void): void {
-    this.#connection.write(bytes).then(() => done(), done);
+    this.#guard.detach(this.#connection.write(bytes).then(() => done(), done));
   }
 
   /** The head of a response and its body are one write: each costs a system call, and wakes the client. */
   override _writev(chunks: { chunk: Uint8Array }[], done: (error?: Error) => void): void {
-    this.#writeAll(chunks.map(({ chunk }) => chunk)).then(() => done(), done);
+    this.#guard.detach(this.#writeAll(chunks.map(({ chunk }) => chunk)).then(() => done(), done));
   }
 
   async #writeAll(parts: readonly Uint8Array[]): Promise<void> {
@@ -85,9 +88,9 @@ export class ConnectionStream extends Duplex {
     done();
     // A connection can't be closed in one direction only.
     if (!this.mustLinger) return void this.destroy();
-    const timer = this.#clock.after(LINGER_MS, () => this.destroy());
-    this.once("close", () => timer.cancel());
-    this.once("end", () => this.destroy());
+    const timer = this.#guard.after(LINGER_MS, () => this.destroy());
+    this.once("close", this.#guard.wrap(() => timer.cancel()));
+    this.once("end", this.#guard.wrap(() => this.destroy()));
     this.removeAllListeners("data");
     this.resume();
   }

@@ -7,6 +7,7 @@
  */
 
 import { type IncomingMessage, Server, type ServerResponse, STATUS_CODES } from "node:http";
+import type { ConnectionGuard } from "../mod.ts";
 import { makeApp } from "./app.ts";
 import { HttpError, PROBLEM_TYPE, problemOf, problemResponse } from "./problems.ts";
 import { JSON_TYPE, LINES_TYPE, mediaTypeOf, RequestBody } from "./request_body.ts";
@@ -40,16 +41,24 @@ export class HttpServer implements SessionServer {
     Object.defineProperty(this.#server, "listening", { value: true });
     // Idle and slow clients are the listener's business, as in all protocols.
     this.#server.keepAliveTimeout = 0;
-    this.#server.on(
-      "clientError",
-      (error, stream) => this.#refuse(error, stream as ConnectionStream),
-    );
-    this.#server.on("request", (request, response) => {
-      const session = this.#sessions.get(request.socket)!;
-      const closed = session.begin(request, response);
-      session.inTurn(() => this.#answer(session, request, { outgoing: response, closed }), closed)
-        .catch((error) => session.fail(error));
+    // The server's events are for all connections, so their listeners find the guard first.
+    this.#server.addListener("clientError", (error, stream) => {
+      const { guard } = this.#sessions.get(stream)!.client;
+      guard.wrap(() => this.#refuse(error, stream as ConnectionStream))();
     });
+    this.#server.addListener("request", (request, response) => {
+      const session = this.#sessions.get(request.socket)!;
+      this.#handle(session, request, response).catch((error) => session.fail(error));
+    });
+  }
+
+  async #handle(
+    session: HttpSession,
+    request: IncomingMessage,
+    outgoing: ServerResponse,
+  ): Promise<void> {
+    const closed = session.begin(request, outgoing);
+    await session.inTurn(() => this.#answer(session, request, { outgoing, closed }), closed);
   }
 
   /** Answers what isn't HTTP. */
@@ -83,13 +92,14 @@ export class HttpServer implements SessionServer {
     incoming: IncomingMessage,
     { closed, outgoing }: { closed: Promise<void>; outgoing: ServerResponse },
   ): Promise<void> {
+    const { guard } = session.client;
     const gone = new AbortController();
     const body = new RequestBody(incoming, session, this.#bodyBytesMax);
     // It may have happened already, while the request waited for its turn.
-    closed.then(() => {
+    guard.detach(closed.then(() => {
       gone.abort(GONE);
       body.release();
-    });
+    }));
     const request = requestOf(incoming, { body: body.stream, signal: gone.signal });
     const answered = request instanceof HttpError
       ? problemResponse(request)
@@ -108,7 +118,7 @@ export class HttpServer implements SessionServer {
       return void outgoing.end();
     }
     if (response.headers.get("content-type")?.startsWith(EVENT_STREAM)) {
-      return await sendEvents(response.body!, outgoing);
+      return await sendEvents(response.body!, { guard, outgoing });
     }
     // Every other body is in memory already. So clients get its length.
     const bytes = await response.bytes();
@@ -123,11 +133,11 @@ export class HttpServer implements SessionServer {
 /** Reads on only when the client has taken what was read: a thousand of them may be slow. */
 async function sendEvents(
   events: ReadableStream<Uint8Array>,
-  outgoing: ServerResponse,
+  { guard, outgoing }: { guard: ConnectionGuard; outgoing: ServerResponse },
 ): Promise<void> {
   let onTaken = () => {};
-  outgoing.on("drain", () => onTaken());
-  outgoing.on("close", () => onTaken());
+  outgoing.on("drain", guard.wrap(() => onTaken()));
+  outgoing.on("close", guard.wrap(() => onTaken()));
   outgoing.flushHeaders();
   for await (const event of events) {
     if (outgoing.destroyed) return;

@@ -65,13 +65,16 @@ export class HttpSession implements Session {
     this.number = number;
     this.#load = load;
     this.stream = new ConnectionStream(client);
-    this.stream.once("close", () => {
-      // `node:http` would make an error with a trace for each: half a millisecond, for maybe thousands at once.
-      for (const request of this.#open) if (request.complete) request.destroy();
-      this.#ended.resolve();
-    });
+    this.stream.once(
+      "close",
+      client.guard.wrap(() => {
+        this.#ended.resolve();
+        // `node:http` would make an error with a trace for each: half a millisecond, for maybe thousands at once.
+        for (const request of this.#open) if (request.complete) request.destroy();
+      }),
+    );
     // Without a listener, a broken connection would end the process.
-    this.stream.on("error", () => {});
+    this.stream.on("error", client.guard.wrap(() => {}));
   }
 
   /** Aborts when the node stops: requests that wait for something end then. */
@@ -111,7 +114,7 @@ export class HttpSession implements Session {
 
   /** Ends the connection because of an error that has no answer. The client may have left: then it isn't one. */
   fail(error: unknown): void {
-    if (this.stream.destroyed) return;
+    if (this.stream.destroyed) return this.client.guard.reportIfBug(error);
     this.#failure = error;
     this.stream.destroy();
   }
@@ -128,15 +131,18 @@ export class HttpSession implements Session {
     );
     this.#headChars += headChars;
     this.#readsBefore = this.stream.reads;
-    response.once("close", () => {
-      this.bodyBytes = 0;
-      this.mayPause = false;
-      this.#open.delete(request);
-      this.#headChars -= headChars;
-      this.#readsBefore = this.stream.reads;
-      if (this.finishing.aborted && this.#open.size === 0) this.stream.end();
-      resolve();
-    });
+    response.once(
+      "close",
+      this.client.guard.wrap(() => {
+        resolve();
+        this.bodyBytes = 0;
+        this.mayPause = false;
+        this.#open.delete(request);
+        this.#headChars -= headChars;
+        this.#readsBefore = this.stream.reads;
+        if (this.finishing.aborted && this.#open.size === 0) this.stream.end();
+      }),
+    );
     return closed;
   }
 

@@ -11,7 +11,7 @@ import { type Growth, PartitionEndWait } from "../../partitions/mod.ts";
 import { MemoryBroker } from "../../../tests/helpers/kafka/mod.ts";
 import type { Access } from "../../users/mod.ts";
 import { ClientConnection, LongMessageRoom, type OpenSession, type Session } from "../mod.ts";
-import { testAccess, testBudgets } from "../../../tests/helpers/sessions/mod.ts";
+import { testAccess, testBudgets, testGuard } from "../../../tests/helpers/sessions/mod.ts";
 import { PIPELINED_MAX } from "./http_session.ts";
 import { openHttp } from "./mod.ts";
 
@@ -68,6 +68,7 @@ class TestClient {
       connection: new ClientConnection(served),
       listener: 0,
       acceptedMs: clock.nowMs(),
+      guard: testGuard(clock),
       clock,
       budgets: testBudgets(clock, { ...(longRequests && { longRequests }) }),
       access,

@@ -81,7 +81,7 @@ export function keyRoutes(longPlace: LongPlaces): App {
         search: ENCODER.encode(search),
         after: after === undefined ? null : decode("after", after),
         count: limit,
-        bytesMax: takeBytes(session.client.budgets.responses, signal),
+        bytesMax: takeBytes(session.client, signal),
       },
     );
     if (rows.some(isLong)) await longPlace(session, signal).take();

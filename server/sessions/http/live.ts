@@ -5,7 +5,7 @@
  * @module
  */
 
-import type { Clock } from "../../../world/mod.ts";
+import { type Clock, untilAborted } from "../../../world/mod.ts";
 import type { Broker, TopicDescription } from "../../broker/mod.ts";
 import { partitionName } from "../../metadata/mod.ts";
 import type { MergedReader } from "./merged_reader.ts";
@@ -93,9 +93,7 @@ async function* eventsOf(
       { partition: partitionName(topic.name, partition), offset }
     ));
     const growth = broker.growth(waits, SILENCE_MS_MAX);
-    const onEnded = () => growth.cancel();
-    ended.addEventListener("abort", onEnded);
-    await growth.done;
-    ended.removeEventListener("abort", onEnded);
+    await untilAborted([ended], growth.done);
+    if (ended.aborted) growth.cancel();
   }
 }

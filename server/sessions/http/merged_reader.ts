@@ -257,7 +257,7 @@ class PartitionSource {
     const found: FoundEntries = await fetched.catch(async (error) => {
       // It takes two requests. Whoever comes back gets their result, or their failure.
       if (error instanceof NotYetError) {
-        broker.fetch(this.#name, spec).then(({ release }) => release?.(), () => {});
+        broker.fetch(this.#name, spec).then(({ release }) => release?.()).catch(() => {});
       }
       if (errorCodeOf(error) !== "offsetOutOfRange") throw error;
       const { first, stable } = await this.#offsets();

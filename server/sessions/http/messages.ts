@@ -6,9 +6,9 @@
 
 import { createRoute, z } from "@hono/zod-openapi";
 import type { Broker, TopicDescription } from "../../broker/mod.ts";
-import type { Clock } from "../../../world/mod.ts";
+import { type Clock, untilAborted } from "../../../world/mod.ts";
 import { READ_BYTES_MAX } from "../../common/mod.ts";
-import { type BufferBudget, LongMessageRoom, LongMessages } from "../mod.ts";
+import { type AcceptedClient, type BufferBudget, LongMessageRoom, LongMessages } from "../mod.ts";
 import { appendLines, appendMessages } from "./appends.ts";
 import type { HttpSession } from "./http_session.ts";
 import { liveEvents } from "./live.ts";
@@ -194,8 +194,11 @@ export type LongPlaces = (session: HttpSession, closed: AbortSignal) => LongPlac
 /** One per node. */
 export function longPlaces(): LongPlaces {
   let longPages: LongMessageRoom | null = null;
-  return ({ client: { clock } }, closed) =>
-    new LongPlace(longPages ??= new LongMessageRoom(LONG_PAGES_MAX, clock), closed);
+  return ({ client: { clock, guard } }, closed) => {
+    const place = new LongPlace(longPages ??= new LongMessageRoom(LONG_PAGES_MAX, clock), closed);
+    guard.detach(untilAborted([closed]).then(place.give));
+    return place;
+  };
 }
 
 /** Makes the routes. */
@@ -205,7 +208,7 @@ export function messageRoutes(parts: HttpParts, longPlace: LongPlaces): App {
     const { session } = context.env;
     const query = context.req.valid("query");
     const broker = context.var.access.broker();
-    const bytesMax = takeBytes(session.client.budgets.responses, context.req.raw.signal);
+    const bytesMax = takeBytes(session.client, context.req.raw.signal);
     const reading = await beginReading(parts, session, {
       ...{ broker, query, topic: context.req.valid("param").topic },
       aheadBytesMax: bytesMax,
@@ -374,7 +377,6 @@ class LongPlace {
   constructor(room: LongMessageRoom, closed: AbortSignal) {
     this.#room = room;
     this.#closed = closed;
-    closed.addEventListener("abort", this.give, { once: true });
   }
 
   /** Waits until there may be another long message. One call at a time. */
@@ -397,8 +399,9 @@ export function pageBytes(budget: BufferBudget): number {
 }
 
 /** Reserves memory for a page until the client has it; if there is none, the page is small. */
-export function takeBytes(budget: BufferBudget, closed: AbortSignal): number {
+export function takeBytes({ budgets, guard }: AcceptedClient, closed: AbortSignal): number {
+  const budget = budgets.responses;
   if (closed.aborted || !budget.take(PAGE_BYTES_MAX)) return SMALL_PAGE_BYTES;
-  closed.addEventListener("abort", () => budget.give(PAGE_BYTES_MAX), { once: true });
+  guard.detach(untilAborted([closed]).then(() => budget.give(PAGE_BYTES_MAX)));
   return PAGE_BYTES_MAX;
 }

@@ -84,15 +84,20 @@ const TITLES: Readonly<Record<number, string>> = {
 /** An error that only HTTP has. */
 export class HttpError extends Error {
   override readonly name = "HttpError";
-  constructor(readonly status: number, readonly code: string, message: string) {
-    super(message);
+  constructor(
+    readonly status: number,
+    readonly code: string,
+    message: string,
+    options?: ErrorOptions,
+  ) {
+    super(message, options);
   }
 }
 
 /** The same error for a client, with more to tell. */
 export function explained(error: unknown, more: string): HttpError {
   const { code, detail, status } = problemOf(error);
-  return new HttpError(status, code, `${detail}: ${more}`);
+  return new HttpError(status, code, `${detail}: ${more}`, { cause: error });
 }
 
 /** What a client is told about an error. */

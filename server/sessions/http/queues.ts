@@ -353,7 +353,7 @@ function addWorkerRoutes(app: App): void {
       for (const partition of partitions) {
         queues.releaseAll({ ...name, partition }, holder).catch(() => {});
       }
-    } else if (taken.length > 0) takeBytes(client.budgets.responses, closed);
+    } else if (taken.length > 0) takeBytes(client, closed);
     const jobs = taken.flatMap((some) => jobsOf(some, holder));
     return context.json({ jobs, leaseMs: leaseMs ?? queues.settings(name, OF_HTTP).leaseMs }, 200);
   });

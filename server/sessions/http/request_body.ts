@@ -24,7 +24,7 @@ export class RequestBody {
   #isReleased = false;
 
   constructor(incoming: IncomingMessage, session: HttpSession, bytesMax: number) {
-    const { budgets, awaitQuota } = session.client;
+    const { awaitQuota, budgets, guard } = session.client;
     this.#room = new LongRequest(budgets, { awaitQuota });
     const { "content-length": length, "content-type": type } = incoming.headers;
     const isEndless = mediaTypeOf(type) === LINES_TYPE;
@@ -35,16 +35,23 @@ export class RequestBody {
     };
     this.stream = new ReadableStream({
       start: (controller) => {
-        incoming.on("data", (chunk: Uint8Array) => {
-          incoming.pause();
-          session.bodyBytes += chunk.length;
-          if (isEndless || session.bodyBytes <= bytesMax) return controller.enqueue(chunk);
-          this.problem = new HttpError(413, "tooLarge", `the body has more than ${bytesMax} bytes`);
-          controller.error(this.problem);
-        });
+        incoming.on(
+          "data",
+          guard.wrap((chunk: Uint8Array) => {
+            incoming.pause();
+            session.bodyBytes += chunk.length;
+            if (isEndless || session.bodyBytes <= bytesMax) return controller.enqueue(chunk);
+            this.problem = new HttpError(
+              413,
+              "tooLarge",
+              `the body has more than ${bytesMax} bytes`,
+            );
+            controller.error(this.problem);
+          }),
+        );
         incoming.pause();
-        incoming.once("end", () => this.problem ?? controller.close());
-        incoming.once("error", (error) => this.problem ?? controller.error(error));
+        incoming.once("end", guard.wrap(() => this.problem ?? controller.close()));
+        incoming.once("error", guard.wrap((error) => this.problem ?? controller.error(error)));
       },
       pull: async () => {
         const room = this.#room.begin(expectedBytes());

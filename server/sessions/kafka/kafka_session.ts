@@ -12,6 +12,7 @@
 import { FrameReader, type FrameStatus } from "../../../client/wire/mod.ts";
 import { hostOf } from "../../../world/mod.ts";
 import type { Broker, OrderedAppends } from "../../broker/mod.ts";
+import { isBug } from "../../common/mod.ts";
 import type { Growth } from "../../partitions/mod.ts";
 import {
   type AcceptedClient,
@@ -159,6 +160,7 @@ export class KafkaSession implements Session {
       delayMs: client.delayMs,
       encode: (header, response) => atOnce(this.#encode(header, response)),
       onDone: (request) => this.#onSingleDone(request),
+      onBroken: this.#fail,
     };
   }
 
@@ -181,7 +183,7 @@ export class KafkaSession implements Session {
       await this.#settle();
       if (this.#login.hasFailed) await this.#awaitClose();
     } catch (error) {
-      this.#failure ??= error;
+      this.#noteFailure(error);
     } finally {
       this.#wait?.cancel();
       this.#shareSessions?.close();
@@ -190,13 +192,19 @@ export class KafkaSession implements Session {
       this.#retained.release();
       this.#longRequest.arrived()?.();
     }
-    const failure = this.#failure ?? this.#responses.failure;
-    if (failure !== null) throw failure;
+    if (this.#responses.failure !== null) this.#noteFailure(this.#responses.failure);
+    if (this.#failure !== null) throw this.#failure;
+  }
+
+  /** Keeps the first failure. Bugs are logged at once: they may come second, or after `run` has ended. */
+  #noteFailure(error: unknown): void {
+    if (isBug(error)) this.#client.guard.fail(error);
+    else this.#failure ??= error;
   }
 
   /** Ends the connection, since there is no answer to what went wrong. */
   readonly #fail = (error: unknown): void => {
-    this.#failure ??= error;
+    this.#noteFailure(error);
     this.#client.connection.close();
   };
 
@@ -205,10 +213,11 @@ export class KafkaSession implements Session {
     this.#wait?.cancel();
     if (this.#isServing) return;
     const reads = this.#reads;
-    this.#settle().catch(() => {}).finally(() => {
+    const closed = this.#settle().catch(() => {}).then(() => {
       // ⛔ A busy client has sent more meanwhile. What was read is appended, so it must be answered: `run` does that.
       if (this.#reads === reads) this.#client.connection.close();
     });
+    this.#client.guard.detach(closed);
   }
 
   /** What a producer has sent in vain, it sends again only after a pause of 0.1 s. */
@@ -416,13 +425,14 @@ export class KafkaSession implements Session {
   #produce(request: Request, lengthBytes: number): void {
     this.#begin(lengthBytes);
     const onHandled = this.#longRequest.arrived();
-    this.#handle(request)
+    const handled = this.#handle(request)
       // Without an answer, a closed connection is how the client hears of an error.
       .catch(this.#fail)
       .then(() => {
         this.#done(lengthBytes);
         onHandled?.();
       });
+    this.#client.guard.detach(handled);
   }
 
   #produceSingle(lengthBytes: number): void {
@@ -435,9 +445,9 @@ export class KafkaSession implements Session {
   }
 
   #onSingleDone(request: SingleProduce): void {
-    this.#done(request.requestBytes);
     // Whatever is wrong ends this connection, and not the others that wait for the same append.
     try {
+      this.#done(request.requestBytes);
       if (request.error !== null && this.#isLoggedOut) return this.finish();
       if (request.isAnswered) this.#responses.ready(request, true);
       else if (request.error !== null) {
@@ -482,7 +492,7 @@ export class KafkaSession implements Session {
       if (this.#login.hasFailed) this.#isFinishing = true;
     } catch (error) {
       release();
-      if (this.#isLoggedOut) return this.finish();
+      if (this.#isLoggedOut && !isBug(error)) return this.finish();
       throw error;
     }
   }
@@ -534,7 +544,7 @@ export class KafkaSession implements Session {
     const isMuch = bufferedBytes >= READ_AHEAD_BYTES_MAX || pendingBytes >= LONG_REQUEST_BYTES_MIN;
     if (this.#ahead !== null || isMuch) return;
     this.#ahead = this.#client.connection.read(this.#reader.space());
-    this.#ahead.then(this.#onReadAhead, () => this.#onReadAhead(null));
+    this.#client.guard.detach(this.#ahead.then(this.#onReadAhead, () => this.#onReadAhead(null)));
   }
 
   readonly #onReadAhead = (count: number | null): void => {

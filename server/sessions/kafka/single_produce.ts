@@ -204,6 +204,8 @@ export interface SingleProduceParts extends KafkaParts {
   ) => readonly Uint8Array[];
   /** Called once, when the batch is committed or refused. */
   readonly onDone: (request: SingleProduce) => void;
+  /** Called before that if there is no response for the refusal. It ends the connection. */
+  readonly onBroken: (error: unknown) => void;
 }
 
 /** One request. It is also its response. */
@@ -257,11 +259,17 @@ export class SingleProduce extends ReservedResponse implements AppendWaiter, Pro
   reject(error: unknown): void {
     const { correlationId, index, topic: name, version } = this;
     this.error = error;
-    const partitionResponses = [refusal(index, error)];
-    this.#refusal = this.#parts.encode(
-      { api: "Produce", version, correlationId },
-      { responses: [{ name, partitionResponses }] },
-    );
+    // The caller also serves the other connections that wait for the same append.
+    try {
+      const partitionResponses = [refusal(index, error)];
+      this.#refusal = this.#parts.encode(
+        { api: "Produce", version, correlationId },
+        { responses: [{ name, partitionResponses }] },
+      );
+    } catch (bug) {
+      this.#refusal = [];
+      this.#parts.onBroken(bug);
+    }
     this.#parts.onDone(this);
   }
 

@@ -23,10 +23,10 @@ import {
   type TopicNames,
 } from "../../../client/wire/mod.ts";
 import { type Crc32c, RecordReader } from "../../../storage/mod.ts";
-import { assert, type Clock, hostOf, unreachable } from "../../../world/mod.ts";
+import { assertLocal, type Clock, hostOf, unreachable } from "../../../world/mod.ts";
 import type { Broker } from "../../broker/mod.ts";
 import type { Access } from "../../users/mod.ts";
-import { READ_BYTES_MAX, type TurnScheduler, wireMessage } from "../../common/mod.ts";
+import { READ_BYTES_MAX, type TurnScheduler } from "../../common/mod.ts";
 import type { Unpacking } from "../../messages/mod.ts";
 import { parsePartitionName } from "../../metadata/mod.ts";
 import type { ReportQueue } from "../../reports/mod.ts";
@@ -40,6 +40,7 @@ import {
 import {
   type BufferBudget,
   type ClientConnection,
+  type ConnectionGuard,
   LONG_REQUEST_BYTES_MIN,
   LongMessages,
   LongRequest,
@@ -47,6 +48,7 @@ import {
   type Session,
   type SessionBudgets,
 } from "../mod.ts";
+import { errorText } from "./error_text.ts";
 import { LearnedTopicIds } from "./learned_topic_ids.ts";
 import { logIn } from "./login.ts";
 import { MessageAppends } from "./message_appends.ts";
@@ -90,6 +92,7 @@ export class ClientSession implements Session {
   readonly #unpacking: Unpacking;
   readonly #sharedPacks: SharedPacks;
   readonly #clock: Clock;
+  readonly #guard: ConnectionGuard;
   readonly #turns: TurnScheduler;
   readonly #reports: ReportQueue;
   readonly #request = new Request();
@@ -136,6 +139,7 @@ export class ClientSession implements Session {
       /** Differs from connection to connection, so that they use different partitions. */
       number: number;
       clock: Clock;
+      guard: ConnectionGuard;
       acceptedMs: number;
       listener: number;
       awaitQuota: () => Promise<void>;
@@ -146,6 +150,7 @@ export class ClientSession implements Session {
     this.#access = options.access;
     const { maxFrameBytes, budgets } = options;
     this.#clock = options.clock;
+    this.#guard = options.guard;
     this.#acceptedMs = options.acceptedMs;
     this.#listener = options.listener;
     this.#turns = budgets.turns;
@@ -232,7 +237,7 @@ export class ClientSession implements Session {
   async #serveReads(): Promise<void> {
     while (!this.#isFinishing) {
       const room = this.#longRequest.begin(this.#reader.pendingBytes);
-      const refusal = room === undefined ? undefined : await room.catch(wireMessage);
+      const refusal = room === undefined ? undefined : await room.catch(errorText);
       if (refusal !== undefined) return await this.#endStream(refusal);
       const count = await this.#read();
       if (count === null || this.#isFinishing) return;
@@ -410,7 +415,7 @@ export class ClientSession implements Session {
         }
         case "MOVE": {
           const move = readMove(this.#payloadText());
-          assert(typeof move !== "string", "the parser has refused invalid moves");
+          assertLocal(typeof move !== "string", "the parser has refused invalid moves");
           const topicId = this.#expectedId(topic, move.offset ?? 0);
           const { partitions } = broker;
           const names = move.offset === null
@@ -425,13 +430,13 @@ export class ClientSession implements Session {
     } catch (error) {
       // The requests behind this one would be served for nobody.
       if (this.#connection.isBroken) throw error;
-      this.#responses.writer.error(wireMessage(error));
+      this.#responses.writer.error(errorText(error));
     }
   }
 
   async #heartbeat(): Promise<void> {
     const heartbeat = readHeartbeat(this.#payloadText());
-    assert(typeof heartbeat !== "string", "the parser has refused invalid heartbeats");
+    assertLocal(typeof heartbeat !== "string", "the parser has refused invalid heartbeats");
     const { group, ...member } = heartbeat;
     const host = hostOf(this.#connection);
     const answer = await this.#broker().groupHeartbeat(group, { ...member, host });
@@ -507,7 +512,7 @@ export class ClientSession implements Session {
       this.#growth?.cancel();
     };
     this.#readAhead ??= this.#connection.read(this.#reader.space());
-    this.#readAhead.then((count) => count === null && leave(), leave);
+    this.#guard.detach(this.#readAhead.then((count) => count === null && leave(), leave));
     return await longPoll(
       async () => {
         if (isOver()) return nothing;
@@ -629,7 +634,7 @@ export class ClientSession implements Session {
       for (let empty = left - taken.count; empty > 0; empty--) writer.empty();
     } catch (error) {
       const { writer } = this.#responses;
-      for (let failed = left; failed > 0; failed--) writer.error(wireMessage(error));
+      for (let failed = left; failed > 0; failed--) writer.error(errorText(error));
     }
     return left;
   }

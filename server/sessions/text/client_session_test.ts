@@ -1,7 +1,12 @@
 import assert from "node:assert/strict";
 import type { NodeMetrics, TopicState } from "../../../client/report_types.ts";
 import { RequestWriter } from "../../../client/wire/mod.ts";
-import { type RecordBatch, RecordBatchBuilder, RecordReader } from "../../../storage/mod.ts";
+import {
+  DiskFullError,
+  type RecordBatch,
+  RecordBatchBuilder,
+  RecordReader,
+} from "../../../storage/mod.ts";
 import { concatBytes, sleep } from "../../../world/mod.ts";
 import { RealClock } from "../../../world/real/mod.ts";
 import { SimClock } from "../../../tests/sim/world/mod.ts";
@@ -42,7 +47,7 @@ class FakeBroker implements Partial<Broker> {
     this.calls.push(`append ${topic} ${entries.join("|")}`);
     const known = this.topics_.get(topic);
     if (!known) return Promise.reject(new UnknownTopicError(topic));
-    if (this.isFull) return Promise.reject(new Error("the disk is full"));
+    if (this.isFull) return Promise.reject(new DiskFullError("the disk is full"));
     const firstOffset = known.length;
     known.push(...entries);
     this.wake();
@@ -262,7 +267,7 @@ Deno.test("ClientSession responds ERR to all that was not committed", async () =
     (connection) => connection.requests(appendOf("a", "1", "2"), "PUT a 3"),
     broker,
   );
-  const refused = "ERR internal error: the disk is full";
+  const refused = "ERR disk full: the disk is full";
   assert.deepEqual(connection.responses, [refused, refused]);
 });
 

@@ -5,9 +5,10 @@
  */
 
 import { parseRequest, Request, ResponseWriter } from "../../../client/wire/mod.ts";
-import { MAX_PASSWORD_BYTES, UnauthenticatedError, wireMessage } from "../../common/mod.ts";
+import { MAX_PASSWORD_BYTES, UnauthenticatedError } from "../../common/mod.ts";
 import type { Access } from "../../users/mod.ts";
 import type { ClientConnection } from "../mod.ts";
+import { errorText } from "./error_text.ts";
 
 /** Length of the length field of a frame. */
 const HEAD_BYTES = 4;
@@ -52,7 +53,7 @@ async function refusalOf(access: Access, secret: Uint8Array): Promise<string | n
     await access.logInWith(secret);
     return null;
   } catch (error) {
-    return error instanceof UnauthenticatedError ? WRONG : wireMessage(error);
+    return error instanceof UnauthenticatedError ? WRONG : errorText(error);
   }
 }
 

@@ -16,9 +16,10 @@ import {
 import type { Crc32c } from "../../../storage/mod.ts";
 import type { Clock } from "../../../world/mod.ts";
 import type { Broker, OrderedAppends } from "../../broker/mod.ts";
-import { RefusedError, wireMessage } from "../../common/mod.ts";
+import { RefusedError } from "../../common/mod.ts";
 import { BatchWriter, type Unpacking } from "../../messages/mod.ts";
 import { parsePartitionName } from "../../metadata/mod.ts";
+import { errorText } from "./error_text.ts";
 
 /** What the appends of a connection need. */
 export interface MessageAppendsParts {
@@ -116,7 +117,7 @@ export class MessageAppends {
     this.#answers = [];
     const { writer } = responses;
     for (const answer of answers) {
-      if ("error" in answer) writer.error(wireMessage(answer.error));
+      if ("error" in answer) writer.error(errorText(answer.error));
       else {
         const { index } = parsePartitionName(answer.partition);
         writer.okText(`${answer.firstOffset} ${index}`);

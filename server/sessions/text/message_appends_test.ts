@@ -6,7 +6,7 @@ import {
   type MessageContent,
   ResponseWriter,
 } from "../../../client/wire/mod.ts";
-import { crc32cByTables as crc32c } from "../../../storage/mod.ts";
+import { crc32cByTables as crc32c, DiskFullError } from "../../../storage/mod.ts";
 import { SimClock } from "../../../tests/sim/world/mod.ts";
 import { type Broker, unavailableBroker } from "../../broker/mod.ts";
 import { ForbiddenError } from "../../common/mod.ts";
@@ -40,7 +40,7 @@ Deno.test("MessageAppends keeps the order of requests, and answers each by itsel
       append: (partition: string, batch: Uint8Array) => {
         const values = [...readMessages(batch)].map(({ value }) => textOf(value));
         appended.push(`${partition}: ${values.join()}`);
-        if (partition === "t") return Promise.reject(new Error("it is full"));
+        if (partition === "t") return Promise.reject(new DiskFullError("it is full"));
         assert.equal(decodeBatchHeader(batch).baseTimestampMs, clock.wallMs());
         return Promise.resolve(10 * appended.length);
       },
@@ -63,7 +63,7 @@ Deno.test("MessageAppends keeps the order of requests, and answers each by itsel
   await clock.settle(appends.finish({ writer }), { maxMs: 1000 });
   assert.deepEqual(appended, ["t/3: a,b", "t: c", "t/3: d"]);
   assert.ok(appends.isEmpty);
-  assert.match(textOf(writer.bytes), /^....OK 10 3....ERR internal error: it is full....OK 30 3$/s);
+  assert.match(textOf(writer.bytes), /^....OK 10 3....ERR disk full: it is full....OK 30 3$/s);
 });
 
 Deno.test("MessageAppends looks into a request only after its right was checked, and says what is wrong", async () => {

@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { RequestWriter } from "../../../client/wire/mod.ts";
 import {
   batchOf,
+  DiskFullError,
   type RecordBatch,
   RecordBatchBuilder,
   RecordReader,
@@ -136,7 +137,7 @@ Deno.test("PUTs that aren't committed get the reason, each of them", async () =>
   const { broker, connection, ended } = open();
   connection.requests("PUT a 1", "PUT a 2");
   await turn();
-  broker.waiting[0]!.reject(new Error("the disk is full"));
+  broker.waiting[0]!.reject(new DiskFullError("the disk is full"));
   assert.equal(connection.responses.length, 2);
   for (const response of connection.responses) assert.match(response, /^ERR .*the disk is full/);
   connection.endOfStream();

@@ -8,10 +8,10 @@ import type { ResponseWriter } from "../../../client/wire/mod.ts";
 import { RECORD_HEADER_BYTES, RecordBatchBuilder } from "../../../storage/mod.ts";
 import { listOf } from "../../../world/mod.ts";
 import type { Broker } from "../../broker/mod.ts";
-import { wireMessage } from "../../common/mod.ts";
 import type { ValueSink } from "../../messages/mod.ts";
 import { partitionName } from "../../metadata/mod.ts";
 import type { ValueAppend } from "../../partitions/mod.ts";
+import { errorText } from "./error_text.ts";
 
 /** Appends values. */
 export type Appender = Pick<Broker, "append" | "appendNow">;
@@ -156,17 +156,16 @@ function joinByPartition(requests: readonly ValueRequest[]): number {
 function appendLater(appender: Appender, request: ValueRequest): void {
   const records = new RecordBatchBuilder(request.lengthBytes);
   request.addTo(records);
-  appender.append(partitionName(request.topic, request.index), records).then(
-    (firstOffset) => request.resolve(firstOffset),
-    (error) => request.reject(error),
-  );
+  appender.append(partitionName(request.topic, request.index), records)
+    .then((firstOffset) => request.resolve(firstOffset))
+    .catch((error) => request.reject(error));
 }
 
 function respond(requests: readonly ValueRequest[], writer: ResponseWriter): void {
   for (const { entries, first } of requests) {
     const { outcome } = first;
     if (typeof outcome !== "number") {
-      writer.error(wireMessage(outcome.error));
+      writer.error(errorText(outcome.error));
       continue;
     }
     if (entries === 0) writer.ok();

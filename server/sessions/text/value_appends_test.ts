@@ -1,7 +1,12 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import { ResponseWriter } from "../../../client/wire/mod.ts";
-import { type RecordBatch, RecordBatchBuilder, RecordReader } from "../../../storage/mod.ts";
+import {
+  DiskFullError,
+  type RecordBatch,
+  RecordBatchBuilder,
+  RecordReader,
+} from "../../../storage/mod.ts";
 import { parsePartitionName, partitionName } from "../../metadata/mod.ts";
 import type { ValueAppend } from "../../partitions/mod.ts";
 import { type Appender, ValueAppends } from "./value_appends.ts";
@@ -31,7 +36,7 @@ class FakeAppender implements Appender {
   }
 
   append(topic: string, batch: RecordBatch): Promise<number> {
-    if (topic === this.#full) return Promise.reject(new Error("no room"));
+    if (topic === this.#full) return Promise.reject(new DiskFullError("no room"));
     const known = this.taken.get(topic) ?? [];
     this.taken.set(topic, [...known, ...valuesOf(batch)]);
     return Promise.resolve(100 + known.length);
@@ -93,7 +98,7 @@ Deno.test("ValueAppends appends each topic's entries in order, and answers each 
           topics.set(request.topic, known);
           const first = known.length;
           known.push(...request.isPut ? request.values.slice(0, 1) : request.values);
-          if (request.topic === full) expected.error("internal error: no room");
+          if (request.topic === full) expected.error("disk full: no room");
           else if (request.isPut) expected.ok();
           else expected.okText(String(100 + first));
         }

@@ -14,7 +14,7 @@ import {
   ClientConnection,
   type SessionBudgets,
 } from "../../../server/sessions/mod.ts";
-import { testAccess, testBudgets } from "../sessions/mod.ts";
+import { testAccess, testBudgets, testGuard } from "../sessions/mod.ts";
 import type { Broker } from "../../../server/broker/mod.ts";
 import { KafkaConnection } from "../../../server/sessions/kafka/client/mod.ts";
 import { KafkaSession } from "../../../server/sessions/kafka/kafka_session.ts";
@@ -50,6 +50,7 @@ export class TestClient extends KafkaConnection {
     this.session = new KafkaSession({
       connection: new ClientConnection(served),
       listener: 0,
+      guard: testGuard(clock),
       acceptedMs: clock.nowMs(),
       clock,
       budgets: testBudgets(clock, { responses: new BufferBudget(1e7), ...budgets }),

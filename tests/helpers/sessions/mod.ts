@@ -11,6 +11,7 @@ import { ReportQueue } from "../../../server/reports/mod.ts";
 import type { Access } from "../../../server/users/mod.ts";
 import {
   BufferBudget,
+  ConnectionGuard,
   LONG_REQUEST_BYTES_MAX,
   LongMessageRoom,
   type SessionBudgets,
@@ -48,4 +49,13 @@ export function testAccess(broker: Partial<Broker>, fields: Partial<Access> = {}
     },
     ...fields,
   };
+}
+
+/** A guard for a session without a listener. What it would log fails the test. */
+export function testGuard(clock: Clock): ConnectionGuard {
+  return new ConnectionGuard({
+    clock,
+    report: (error) => void Promise.reject(error),
+    close: () => {},
+  });
 }

@@ -10,7 +10,7 @@ import type { Clock } from "../../../world/mod.ts";
 import type { Broker } from "../../../server/broker/mod.ts";
 import { Unpacking } from "../../../server/messages/mod.ts";
 import type { AcceptedClient, SessionBudgets } from "../../../server/sessions/mod.ts";
-import { testAccess, testBudgets } from "../sessions/mod.ts";
+import { testAccess, testBudgets, testGuard } from "../sessions/mod.ts";
 import type { ClientSession } from "../../../server/sessions/text/client_session.ts";
 import { PutParser } from "../../../server/sessions/text/put_parser.ts";
 
@@ -38,6 +38,7 @@ export function sessionOptions(
     topics,
     puts: new PutParser({ maxFrameBytes, topics }),
     clock,
+    guard: testGuard(clock),
     acceptedMs: clock.nowMs(),
     listener: 0,
   };

@@ -9,6 +9,7 @@
  * @module
  */
 
+import { onBrokenInvariant } from "../../../world/mod.ts";
 import { isReleased } from "../../../server/metadata/mod.ts";
 import { Nemesis } from "../nemesis.ts";
 import { Operator } from "../operator.ts";
@@ -50,6 +51,7 @@ export async function simulateBucket(
   };
   transcript.add("shape", JSON.stringify(shape));
   globalThis.addEventListener("unhandledrejection", onRejection);
+  const stopListening = onBrokenInvariant((error) => site.fail(`uncaught: ${error.stack}`));
   try {
     await site.begin({ hasLocalRetention: random.chance(0.75) });
     site.clients.start();
@@ -63,6 +65,7 @@ export async function simulateBucket(
     if (!(error instanceof BrokenPromiseError)) site.fail(`uncaught: ${(error as Error).stack}`);
   } finally {
     globalThis.removeEventListener("unhandledrejection", onRejection);
+    stopListening();
     site.end();
   }
   return {

@@ -4,7 +4,13 @@
  * @module
  */
 
-import { type ErrorCode, errorCodeOf, ForbiddenError, wireMessage } from "../../../common/mod.ts";
+import {
+  type ErrorCode,
+  errorCodeOf,
+  ForbiddenError,
+  rethrowBug,
+  wireMessage,
+} from "../../../common/mod.ts";
 import { GroupError, type GroupProblem } from "../../../groups/mod.ts";
 import { RecordBatchError } from "../../../messages/mod.ts";
 import { ERROR_CODES, type ErrorName } from "../codec/mod.ts";
@@ -156,7 +162,11 @@ export const RESULT = {
 /** For a response without an error. */
 export const NO_ERROR: ErrorFields = { errorCode: ERROR_CODES.NONE, errorMessage: null };
 
-/** Returns what a client is told about the error. */
+/**
+ * Returns what a client is told about the error.
+ *
+ * @throws the error itself if it is a bug: that ends the connection, and is logged.
+ */
 export function errorFields(error: unknown, side: Side = "change"): ErrorFields {
   if (error instanceof GroupError) {
     const { message: errorMessage, problem } = error;
@@ -169,6 +179,7 @@ export function errorFields(error: unknown, side: Side = "change"): ErrorFields 
   if (error instanceof ForbiddenError) {
     return { errorCode: ERROR_CODES[FORBIDDEN[error.resource]], errorMessage: error.message };
   }
+  rethrowBug(error);
   const code = errorCodeOf(error);
   const name = code in PASSING
     ? PASSING[code as keyof typeof PASSING][side]

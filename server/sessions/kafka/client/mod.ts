@@ -4,7 +4,7 @@
  * @module
  */
 
-import { assert, concatBytes, type Connection, putInt32 } from "../../../../world/mod.ts";
+import { assertLocal, concatBytes, type Connection, putInt32 } from "../../../../world/mod.ts";
 import {
   type ApiSchema,
   atOnce,
@@ -59,12 +59,12 @@ export function decodeResponse<N extends ApiName>(
   const schema: ApiSchema = APIS[api];
   const isFlexible = version >= schema.flexible;
   const reader = new WireReader(frame);
-  assert(reader.int32() === correlationId, "responses come in the order of their requests");
+  assertLocal(reader.int32() === correlationId, "responses come in the order of their requests");
   if (isFlexible && api !== "ApiVersions") reader.unsigned();
   const body = atOnce(
     decodeFieldsInSteps(layoutOf(schema.response), reader, { version, isFlexible }),
   );
-  assert(reader.remainingBytes === 0, "nothing follows a response");
+  assertLocal(reader.remainingBytes === 0, "nothing follows a response");
   return body as ReceivedResponse<N>;
 }
 

@@ -1,0 +1,68 @@
+/**
+ * Bugs that a request has hit. They end that request or its connection, and the node continues (spec/DECISIONS.md, 82).
+ *
+ * @module
+ */
+
+import { AssertionError, type Clock, type LogFields, type Logger } from "../../world/mod.ts";
+
+/** The message of each such line in the log. The simulation fails a run that logs it. */
+export const REQUEST_BUG_MESSAGE = "bug: a request failed with an unexpected exception";
+
+/** Minimum time between two log lines for the same source line, milliseconds. */
+const BUG_LOG_INTERVAL_MS = 60_000;
+/** Maximum number of log lines in that interval. */
+const BUG_LOG_LINES_MAX = 20;
+
+/** The classes that the runtime throws. Expected errors have classes of their own. */
+const RUNTIME_ERRORS: readonly unknown[] = [
+  Error,
+  RangeError,
+  ReferenceError,
+  SyntaxError,
+  TypeError,
+  URIError,
+];
+
+/** Whether an error shows a bug, in contrast to a refusal or a failure of the network, a disk or another node. */
+export function isBug(error: unknown): boolean {
+  if (!(error instanceof Error) || error instanceof AssertionError) return true;
+  // `node:http` reports a broken connection as an `Error` with a code.
+  if (error.constructor === Error && "code" in error) return false;
+  return RUNTIME_ERRORS.includes(error.constructor);
+}
+
+/** Throws the error if it is a bug. For code that turns errors into responses, and has no log: its connection ends. */
+export function rethrowBug(error: unknown): void {
+  if (isBug(error)) throw error;
+}
+
+/** Counts and logs the bugs. One per node; client connections and the handlers of other nodes' calls report to it. */
+export class RequestBugs {
+  /** Number of bugs since the start, including those that were not logged. */
+  count = 0;
+  readonly #clock: Pick<Clock, "nowMs">;
+  readonly #logger: Logger;
+  /** The time of the last log line, by the source line that threw. */
+  readonly #loggedMs: Map<string, number> = new Map();
+
+  constructor({ clock, logger }: { clock: Pick<Clock, "nowMs">; logger: Logger }) {
+    this.#clock = clock;
+    this.#logger = logger;
+  }
+
+  /** Counts a bug, and logs it with its stack trace unless the rate limit is reached. `fields` identify the request. */
+  report(error: unknown, fields: LogFields): void {
+    this.count++;
+    const nowMs = this.#clock.nowMs();
+    for (const [source, loggedMs] of this.#loggedMs) {
+      if (nowMs - loggedMs >= BUG_LOG_INTERVAL_MS) this.#loggedMs.delete(source);
+    }
+    const stack = error instanceof Error ? error.stack ?? error.message : String(error);
+    // Not by the message: it may contain a client's values. The first frame alone may be an assertion's.
+    const source = stack.match(/^ +at .*$/gm)?.slice(0, 2).join() ?? "";
+    if (this.#loggedMs.has(source) || this.#loggedMs.size >= BUG_LOG_LINES_MAX) return;
+    this.#loggedMs.set(source, nowMs);
+    this.#logger.log("error", REQUEST_BUG_MESSAGE, { ...fields, total: this.count, error: stack });
+  }
+}

@@ -1,0 +1,96 @@
+/**
+ * The rules that keep one client's request from ending the process (spec/DECISIONS.md, 82), as a lint plugin's rules.
+ *
+ * @module
+ */
+
+/// <reference lib="deno.unstable" />
+
+import { isTestCode } from "./source_tree.ts";
+
+type Node = Deno.lint.Node;
+
+/** Code that runs on behalf of single requests. */
+const REQUEST_CODE =
+  /^server\/(sessions|broker|users|tables|queues|groups|transactions|cursors|messages|reports|quotas)\//;
+/** Codecs and helpers that requests call with their clients' values. */
+const HELPERS = /^(world|client)\//;
+/** Code that belongs to one connection. The Kafka client among it runs in no node. */
+const SESSION_CODE = /^server\/sessions\/(?!kafka\/client\/)/;
+/** The files that may turn an error into a response text. They log bugs, or pass them on. */
+const ERROR_TRANSLATORS: readonly string[] = [
+  "server/sessions/client_listener.ts",
+  "server/sessions/http/problems.ts",
+  "server/sessions/kafka/apis/error_table.ts",
+  "server/sessions/kafka/apis/produce.ts",
+  "server/sessions/text/error_text.ts",
+];
+const GUARD = "server/sessions/connection_guard.ts";
+
+/** Reports code whose exception would end the process, or would be sent to a client without a log line. */
+export function containedRequests(context: Deno.lint.RuleContext): Deno.lint.LintVisitor {
+  const path = context.filename;
+  if (isTestCode(path) || path === GUARD) return {};
+  const isRequestCode = REQUEST_CODE.test(path), isSession = SESSION_CODE.test(path);
+  if (!isRequestCode && !HELPERS.test(path)) return {};
+  const report = (node: Node, message: string) => context.report({ node, message });
+  const asyncNames = asyncNamesIn(context.sourceCode.text);
+  return {
+    CallExpression(node) {
+      const name = calleeOf(node);
+      if (name === "assert" && isInFunction(node)) {
+        report(node, "assert() stops the node, and requests run this code: use assertLocal().");
+      }
+      if (isRequestCode && name === "addEventListener") {
+        report(node, "An exception in a listener ends the process: use untilAborted().");
+      }
+      if (!isSession) return;
+      if (name === "queueMicrotask" || name === "on" || name === "once") {
+        const listener = node.arguments.at(-1);
+        if (listener?.type === "CallExpression" && calleeOf(listener) === "wrap") return;
+        report(node, "An exception in a listener ends the process: use guard.wrap().");
+      }
+      if (name === "wireMessage" && !ERROR_TRANSLATORS.includes(path)) {
+        report(node, "wireMessage() would hide a bug: use the error table of the protocol.");
+      }
+    },
+    AssignmentExpression(node) {
+      if (isRequestCode && lastNameOf(node.left) === "onabort") {
+        report(node, "An exception in a listener ends the process: use untilAborted().");
+      }
+    },
+    ExpressionStatement({ expression }) {
+      const call = expression.type === "UnaryExpression" ? expression.argument : expression;
+      if (!isSession || call.type !== "CallExpression") return;
+      const name = calleeOf(call);
+      if (name !== "then" && name !== "finally" && !asyncNames.has(ownCalleeOf(call))) return;
+      report(call, "A rejection that nobody awaits ends the process: use guard.detach().");
+    },
+  };
+}
+
+/** The async functions and methods that a file declares. */
+function asyncNamesIn(text: string): Set<string> {
+  return new Set(text.matchAll(/\basync (?:function )?#?(\w+)[(<]/g).map(([, name]) => name!));
+}
+
+function calleeOf({ callee }: Deno.lint.CallExpression): string {
+  return lastNameOf(callee);
+}
+
+/** The name in `name()` or `this.name()`; "" for other calls. */
+function ownCalleeOf({ callee }: Deno.lint.CallExpression): string {
+  const isForeign = callee.type === "MemberExpression" && callee.object.type !== "ThisExpression";
+  return isForeign ? "" : lastNameOf(callee);
+}
+
+function lastNameOf(node: Node): string {
+  if (node.type === "MemberExpression") return lastNameOf(node.property);
+  return node.type === "Identifier" || node.type === "PrivateIdentifier" ? node.name : "";
+}
+
+/** Assertions at module level check constants, at the start. */
+function isInFunction(node: Node): boolean {
+  const { parent } = node as { parent?: Node };
+  return !!parent && (parent.type.includes("Function") || isInFunction(parent));
+}
