@@ -1,24 +1,20 @@
 import assert from "node:assert/strict";
 
-const PROGRAM = `
-  import { logCrashes } from "${new URL("./crash_log.ts", import.meta.url)}";
-  logCrashes({ log: (level, message, { error }) => console.log(level, message, error) });
-  setTimeout(() => {
-    if (Deno.args[0] === "reject") Promise.reject(new Error("no descriptors"));
-    else throw new Error("no descriptors");
-  });
-  await new Promise((resolve) => setTimeout(resolve, 60_000));
-`;
-
-for (const how of ["reject", "throw"]) {
-  Deno.test(`logCrashes() logs an error that ends the process: ${how}`, async () => {
-    const { code, stdout } = await new Deno.Command(Deno.execPath(), {
-      args: ["eval", "--no-check", PROGRAM, how],
-    }).output();
-    assert.equal(code, 1);
-    assert.match(
-      new TextDecoder().decode(stdout),
-      /^error the process ends .*no descriptors\n +at /,
-    );
-  });
+/** Runs a process that catches the error of a failed assertion. */
+async function catchInProcess(assertion: "assert" | "assertLocal") {
+  const code = `
+    import { logCrashes } from "${import.meta.resolve("./crash_log.ts")}";
+    import { ${assertion} } from "${import.meta.resolve("../world/assert.ts")}";
+    logCrashes({ log: (_level, message) => console.log(message) });
+    setTimeout(() => {
+      try { ${assertion}(false, "planted"); } catch { console.log("continued"); }
+    });`;
+  const output = await new Deno.Command(Deno.execPath(), { args: ["eval", code] }).output();
+  return [output.code, new TextDecoder().decode(output.stdout).trim()];
 }
+
+Deno.test("logCrashes() ends the process at a broken invariant, before a handler catches it", async () => {
+  const logged = "the process ends with an error that nobody handled";
+  assert.deepEqual(await catchInProcess("assert"), [1, logged]);
+  assert.deepEqual(await catchInProcess("assertLocal"), [0, "continued"]);
+});

@@ -273,3 +273,23 @@ for (
     assert.equal(lateReplacements({ path: "job.ts", text }).length, found);
   });
 }
+
+const IN_A_SESSION = [
+  'export const f = (s: AbortSignal) => s.addEventListener("abort", f);',
+  "export const f = (s: AbortSignal) => s.onabort = f;",
+  "export function f(p: Promise<void>) { p.then(f); }",
+  "export function f(p: Promise<void>) { void p.finally(f); }",
+  "async function g() {} export function f() { g(); }",
+  "export class A { async #g() {} f() { this.#g(); } }",
+  'export const f = (e: any) => e.on("data", f);',
+  "export const f = () => queueMicrotask(f);",
+  'export const f = () => assert(false, "x");',
+  "export const f = (error: Error) => wireMessage(error);",
+];
+
+for (const code of IN_A_SESSION) {
+  Deno.test(`House rules forbid in a session: ${code}`, () => {
+    const broken = rulesBroken(plant("server/sessions/mod.ts", `${DOC}${code}\n`));
+    assert.ok(broken.includes("contained-requests server/sessions/mod.ts"), broken.join());
+  });
+}

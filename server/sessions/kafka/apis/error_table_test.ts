@@ -79,7 +79,7 @@ const SAMPLES: Readonly<Record<ErrorCode, readonly [passes: boolean, Error]>> = 
   diskFull: [true, new DiskFullError("")],
   storageFailed: [true, new StoreFailedError("")],
   refused: [false, new RefusedError("")],
-  internal: [false, new RemoteError(RpcCode.internal, "")],
+  internal: [false, new RemoteError(RpcCode.internal, "", new Uint8Array(0))],
   unknownTopic: [false, new UnknownTopicError("t")],
   invalidSetting: [false, new InvalidSettingError("")],
   topicRecreated: [false, new TopicRecreatedError("t")],

@@ -1,0 +1,40 @@
+import assert from "node:assert/strict";
+import { SimClock } from "../../tests/sim/world/mod.ts";
+import { UnavailableError } from "../common/mod.ts";
+import { ConnectionGuard } from "./connection_guard.ts";
+
+const BUG = new TypeError("planted");
+
+function bug(): never {
+  throw BUG;
+}
+
+function setUp() {
+  const clock = new SimClock(), events: unknown[] = [];
+  const report = (error: unknown) => events.push(error), close = () => events.push("closed");
+  return { clock, events, guard: new ConnectionGuard({ clock, report, close }) };
+}
+
+const ESCAPES: Readonly<Record<string, (guard: ConnectionGuard) => unknown>> = {
+  "a timer": (guard) => guard.after(5, bug),
+  "the next turn": (guard) => guard.soon(bug),
+  "a listener": (guard) => guard.wrap(bug)(),
+  "an async listener": (guard) => guard.wrap(() => Promise.reject(BUG))(),
+  "a detached promise": (guard) => guard.detach(Promise.reject(BUG)),
+};
+
+for (const [name, run] of Object.entries(ESCAPES)) {
+  Deno.test(`ConnectionGuard reports an exception in ${name}, and closes the connection`, async () => {
+    const { clock, events, guard } = setUp();
+    run(guard);
+    await clock.runFor(10);
+    assert.deepEqual(events, [BUG, "closed"]);
+  });
+}
+
+Deno.test("ConnectionGuard.reportIfBug() finds a bug behind an expected error", () => {
+  const { events, guard } = setUp();
+  guard.reportIfBug(new UnavailableError("no leader"));
+  guard.reportIfBug(new UnavailableError("no leader", { cause: BUG }));
+  assert.deepEqual(events, [BUG]);
+});

@@ -1,0 +1,60 @@
+/**
+ * An HTTP client of the simulated cluster.
+ *
+ * @module
+ */
+
+// Nodes load this on their first HTTP request. Simulated time would pass while it is read from disk.
+import "../../server/sessions/http/http_server.ts";
+import type { Connection } from "../../world/mod.ts";
+import type { DirectedCluster } from "./directed_cluster.ts";
+import { CLIENT_PORT } from "./machine.ts";
+
+type Cluster = Pick<DirectedCluster, "clock" | "network">;
+
+/** A request. A body that is not a string is sent as JSON. */
+export interface HttpRequest {
+  /** Method and target, such as `GET /v1/topics`. */
+  readonly line: string;
+  readonly body?: unknown;
+  readonly headers?: Readonly<Record<string, string>>;
+}
+
+/** Connects to the client port of a node, for any protocol. */
+export function connectTo({ network }: Cluster, host: string): Promise<Connection> {
+  return network.host("client").connect({ host, port: CLIENT_PORT }, { timeoutMs: 1000 });
+}
+
+/** Returns the bytes of a request. */
+export function encodeHttpRequest({ body, headers, line }: HttpRequest): Uint8Array {
+  const encoder = new TextEncoder(), isJson = body !== undefined && typeof body !== "string";
+  const text = isJson ? JSON.stringify(body) : body as string | undefined ?? "";
+  const head = Object.entries({
+    host: "localhost",
+    "content-type": isJson ? "application/json" : "application/octet-stream",
+    "content-length": encoder.encode(text).length,
+    ...headers,
+  }).map(([name, value]) => `${name}: ${value}\r\n`).join("");
+  return encoder.encode(`${line} HTTP/1.1\r\n${head}\r\n${text}`);
+}
+
+/** Sends a request on a new connection. `json` is `null` if the response has no JSON. */
+export async function sendHttp(
+  cluster: Cluster,
+  request: HttpRequest,
+  host = "n1",
+): Promise<{ status: number; json: any; head: string }> {
+  const connection = await connectTo(cluster, host);
+  const headers = { ...request.headers, connection: "close" };
+  await connection.write(encodeHttpRequest({ ...request, headers }));
+  const into = new Uint8Array(4096), decoder = new TextDecoder();
+  let text = "";
+  for (let count; (count = await connection.read(into)) !== null;) {
+    text += decoder.decode(into.subarray(0, count), { stream: true });
+    if (text.includes("text/event-stream\r\n")) break; // it has no end
+  }
+  connection.close();
+  const [head = "", body = ""] = text.split("\r\n\r\n");
+  const json = /^content-type: .*json/m.test(head) ? JSON.parse(body) : null;
+  return { status: Number(head.split(" ")[1]), json, head };
+}

@@ -1,0 +1,95 @@
+import assert from "node:assert/strict";
+import type { ClusterBroker } from "../../server/broker/mod.ts";
+import { REQUEST_BUG_MESSAGE } from "../../server/common/mod.ts";
+import { openSegmentOf } from "../../server/metadata/mod.ts";
+import { assert as assertInvariant, assertLocal } from "../../world/mod.ts";
+import { producedBatch } from "../helpers/messages/mod.ts";
+import { startedCluster } from "./directed_cluster.ts";
+import { sendHttp } from "./http_client.ts";
+import { SimKafkaClient } from "./kafka_client.ts";
+
+function bug(): never {
+  throw new TypeError("planted");
+}
+
+/** A cluster with the topic `t`. `leader` leads it, and `other` doesn't. */
+async function setUp(seed: string) {
+  const cluster = await startedCluster(seed, { shape: { maxSegmentEntries: 100 } });
+  assert.equal(await cluster.ask("REGISTER t"), "OK");
+  assert.equal(await cluster.ask("PUT t first"), "OK");
+  const { machines } = cluster, failures = cluster.failures as string[];
+  const { leader: id } = openSegmentOf(machines[0]!.node!.inspect().metadata.partitions.get("t")!);
+  const leader = machines[id - 1]!, other = machines[id % machines.length]!;
+  const broker = leader.node!.broker as ClusterBroker;
+  /** Checks that the leader has logged one bug, which fails a simulation, and that it still serves clients. */
+  const finishWithBug = async () => {
+    await cluster.clock.runFor(100);
+    assert.equal(failures.length, 1, failures.join("\n"));
+    assert.match(failures.pop()!, new RegExp(`^${leader.host}: ${REQUEST_BUG_MESSAGE}.*planted`));
+    const ask = await cluster.connect(leader.host);
+    assert.equal(JSON.parse(await ask("METRICS")).request_bugs, 1);
+    cluster.finish();
+  };
+  return { ...cluster, broker, failures, finishWithBug, leader, other };
+}
+
+Deno.test("A bug in an HTTP handler is logged, and answered with status 500", async () => {
+  const cluster = await setUp("http handler");
+  cluster.broker.tables.newest = () => assertLocal(false, "planted") as never;
+  const request = { line: "GET /v1/topics/t/keys/k" };
+  const { status } = await cluster.clock.settle(sendHttp(cluster, request, cluster.leader.host));
+  assert.equal(status, 500);
+  await cluster.finishWithBug();
+});
+
+Deno.test("A bug in the reaction to a hang-up is logged, and ends nothing else", async () => {
+  const cluster = await setUp("abort");
+  cluster.broker.growth = () => ({ done: new Promise(() => {}), cancel: bug });
+  const request = { line: "GET /v1/topics/t/messages/live" };
+  const { status } = await cluster.clock.settle(sendHttp(cluster, request, cluster.leader.host));
+  assert.equal(status, 200);
+  await cluster.finishWithBug();
+});
+
+Deno.test("A bug in a text request is logged, and ends its connection", async () => {
+  const cluster = await setUp("text");
+  cluster.broker.offsets = bug;
+  const ask = await cluster.connect(cluster.leader.host);
+  await assert.rejects(ask("OFFSETS t"), { name: "ConnectionEndedError" });
+  await cluster.finishWithBug();
+});
+
+Deno.test("A bug in the callback of a Kafka append is logged, and ends its connection", async () => {
+  const cluster = await setUp("kafka");
+  const { broker, clock, leader } = cluster;
+  const appends = broker.openAppends();
+  appends.begin = (_partition, _batch, waiter) =>
+    clock.soon(() => waiter.reject(new TypeError("planted")));
+  broker.openAppends = () => appends;
+  const client = await clock.settle(SimKafkaClient.connect(cluster, "client", leader.host));
+  const topicData = [{ name: "t", partitionData: [{ index: 0, records: producedBatch() }] }];
+  const produced = client.ask("Produce", 8, { acks: -1, transactionalId: null, topicData });
+  await assert.rejects(clock.settle(produced));
+  await cluster.finishWithBug();
+});
+
+Deno.test("A bug in a forwarded request is logged at the leader, and fails only that call", async () => {
+  const cluster = await setUp("forwarded");
+  const { writer } = cluster.leader.node!.inspect().segments.led("t")!;
+  writer.confirmEnd = bug;
+  const ask = await cluster.connect(cluster.other.host);
+  assert.match(await ask("OFFSETS t"), /^ERR .*planted/);
+  assert.equal(await ask("PUT t second"), "OK");
+  await cluster.finishWithBug();
+});
+
+Deno.test("A broken invariant fails a simulation, also if the request catches it", async () => {
+  const cluster = await setUp("invariant");
+  cluster.broker.offsets = () => {
+    assert.throws(() => assertInvariant(false, "planted"));
+    return Promise.resolve({ first: 0, next: 1, stable: 1, topicId: "" });
+  };
+  await (await cluster.connect(cluster.leader.host))("OFFSETS t");
+  assert.match(cluster.failures.pop()!, /Invariant broken: planted/);
+  cluster.finish();
+});

@@ -1,0 +1,199 @@
+/**
+ * One valid request for each HTTP route, Kafka API and text command. The lists come from the server's own tables, so a new
+ * entry is included by itself. If it needs a value that is not known here, this module throws and names it.
+ *
+ * @module
+ */
+
+import { type Command, COMMAND_NAMES, RequestWriter } from "../../client/wire/mod.ts";
+import { makeApp, openApiOf } from "../../server/sessions/http/app.ts";
+import { encodeRequest } from "../../server/sessions/kafka/client/mod.ts";
+import { type FieldLayout, type Layout, layoutOf } from "../../server/sessions/kafka/codec/mod.ts";
+import { type ApiName, APIS } from "../../server/sessions/kafka/frames.ts";
+import { keyedBatch } from "../helpers/messages/mod.ts";
+import { encodeHttpRequest, type HttpRequest } from "./http_client.ts";
+
+/** Requests that can wait use the topic `idle`, which has no messages. All others use `busy`. Both are compacted. */
+export type SampleTopic = "idle" | "busy";
+
+/** See the top of this file. */
+export interface SampleRequest {
+  readonly name: string;
+  /** `null` for the other protocols. */
+  readonly http: HttpRequest | null;
+  readonly encode: (topicIds: Readonly<Record<SampleTopic, string>>) => Uint8Array;
+}
+
+/** How long requests wait, milliseconds. */
+export const SAMPLE_WAIT_MS = 20_000;
+const WAIT_FIELD = /^(max)?wait/i;
+
+/** Values of path parameters, and of required query parameters. */
+const PARAMETERS: Readonly<Record<string, string | number>> = {
+  action: "release",
+  before: 0,
+  group: "g",
+  id: 99,
+  key: "k",
+  name: "nobody",
+  offset: 0,
+  partition: 0,
+  producerId: 1,
+  queue: "q",
+};
+const RECEIPTS = { receipts: ["0.0.0123456789abcdef"] };
+const QUEUE_PATH = "/v1/topics/{topic}/queues/{queue}";
+const BODIES: Readonly<Record<string, unknown>> = {
+  "POST /v1/topics": { name: "new" },
+  "PATCH /v1/topics/{topic}": { settings: { retention_ms: 1e9 } },
+  "POST /v1/topics/{topic}/messages": [{ key: "k", value: "v" }, { key: "gone", value: null }],
+  "POST /v1/imports": { name: "imported" },
+  "POST /v1/imports/{id}/records": "x".repeat(200),
+  "POST /v1/session": { name: "nobody", password: "wrong" },
+  "POST /v1/groups/{group}/reset": { topic: "busy", to: "first" },
+  "POST /v1/transactions": { messages: [{ topic: "busy", key: "k", value: "v" }] },
+  [`PUT ${QUEUE_PATH}`]: { settings: {} },
+  [`POST ${QUEUE_PATH}/accept`]: RECEIPTS,
+  [`POST ${QUEUE_PATH}/release`]: RECEIPTS,
+  [`POST ${QUEUE_PATH}/reject`]: RECEIPTS,
+  [`POST ${QUEUE_PATH}/extend`]: RECEIPTS,
+  // Without a password: the first user would lock the other requests out.
+  "PUT /v1/users/{name}": {
+    quota: { inBytesPerSecond: null, outBytesPerSecond: null, connections: 5 },
+  },
+  "POST /v1/users/{name}/rights": { add: [] },
+};
+
+const COMMAND_SAMPLES: Readonly<Record<Command, string>> = {
+  REGISTER: "REGISTER plain",
+  PUT: "PUT plain value",
+  GET: "GET plain",
+  STATE: "STATE plain",
+  METRICS: "METRICS",
+  APPEND: "APPEND plain 1 \x01\0\0\0v",
+  FETCH: `FETCH idle/0 0 wait=${SAMPLE_WAIT_MS}`,
+  OFFSETS: "OFFSETS plain",
+  CURSOR: "CURSOR plain c",
+  MOVE: "MOVE plain c 0",
+  HEARTBEAT: "HEARTBEAT readers member=m epoch=0 topics=plain",
+  AUTH: "AUTH wrong",
+  PING: "PING",
+};
+
+/** Values of Kafka's fields. Other numbers are 0, and other texts "x". */
+const KAFKA_FIELDS: Readonly<Record<string, unknown>> = {
+  acks: -1,
+  forgottenTopicsData: [],
+  isolationLevel: 1,
+  maxBytes: 1e5,
+  maxRecords: 3,
+  minBytes: 1,
+  partitionMaxBytes: 1e5,
+  rebalanceTimeoutMs: 10_000,
+  sessionTimeoutMs: 10_000,
+  transactionTimeoutMs: 5000,
+  currentLeaderEpoch: -1,
+  sessionEpoch: -1,
+  acknowledgementBatches: [],
+};
+
+interface Operation {
+  readonly parameters?: readonly { name: string; in: string; required?: boolean }[];
+  readonly requestBody?: unknown;
+}
+
+/** Returns all samples. */
+export function sampleRequests(): SampleRequest[] {
+  return [
+    ...httpSamples().map(([name, http]) => ({ name, http, encode: () => encodeHttpRequest(http) })),
+    ...(Object.keys(APIS) as ApiName[]).map(kafkaSample),
+    ...COMMAND_NAMES.map(textSample),
+  ];
+}
+
+function httpSamples(): [string, HttpRequest][] {
+  const app = makeApp({ loadConsole: null } as unknown as Parameters<typeof makeApp>[0]);
+  const samples = new Map<string, HttpRequest>();
+  for (const [path, methods] of Object.entries(openApiOf(app).paths ?? {})) {
+    for (const [method, operation] of Object.entries(methods as Record<string, Operation>)) {
+      const name = `${method.toUpperCase()} ${path}`;
+      samples.set(name, httpSample(name, operation));
+    }
+  }
+  // Health checks and metrics are not in the document.
+  for (const { method, path } of app.routes) {
+    const name = `${method} ${path.replace(/:(\w+)/g, "{$1}")}`;
+    if (method !== "ALL" && !samples.has(name)) samples.set(name, httpSample(name, {}));
+  }
+  const headers = { "content-type": "application/x-ndjson" };
+  samples.set("POST lines", { line: "POST /v1/topics/plain/messages", body: "a\nb\n", headers });
+  return [...samples];
+}
+
+function httpSample(name: string, { parameters = [], requestBody }: Operation): HttpRequest {
+  const query = parameters.filter((parameter) => parameter.in === "query");
+  const waits = query.filter(({ name }) => WAIT_FIELD.test(name));
+  const values = { ...PARAMETERS, topic: waits.length > 0 ? "idle" : "busy" };
+  const pairs = [
+    ...waits.map(({ name }) => `${name}=${SAMPLE_WAIT_MS}`),
+    ...query.filter(({ required }) => required).map(({ name }) => `${name}={${name}}`),
+  ];
+  const line = `${name}${pairs.length > 0 ? "?" : ""}${pairs.join("&")}`
+    .replace(/\{(\w+)\}/g, (_, parameter) => `${mustFind(values, parameter)}`);
+  return requestBody === undefined ? { line } : { line, body: mustFind(BODIES, name) };
+}
+
+function textSample(name: Command): SampleRequest {
+  const writer = new RequestWriter();
+  writer.addCommand(mustFind(COMMAND_SAMPLES, name));
+  return { name, http: null, encode: () => writer.bytes };
+}
+
+function kafkaSample(api: ApiName): SampleRequest {
+  const layout = layoutOf(APIS[api].request);
+  const topic = layout.some(({ name }) => WAIT_FIELD.test(name)) ? "idle" : "busy";
+  const header = { api, version: APIS[api].versions[1], clientId: "test", correlationId: 1 };
+  const encode: SampleRequest["encode"] = (topicIds) => {
+    const body = structOf(layout, { api, topic, topicId: topicIds[topic] });
+    const request = encodeRequest(header, body as never);
+    const frame = new Uint8Array(4 + request.length);
+    new DataView(frame.buffer).setInt32(0, request.length);
+    frame.set(request, 4);
+    return frame;
+  };
+  return { name: api, http: null, encode };
+}
+
+interface KafkaTarget {
+  readonly api: ApiName;
+  readonly topic: SampleTopic;
+  readonly topicId: string;
+}
+
+function structOf(layout: Layout, target: KafkaTarget): Record<string, unknown> {
+  return Object.fromEntries(layout.map((field) => [field.name, valueOf(field, target)]));
+}
+
+/** Each array has one element. */
+function valueOf(field: FieldLayout, target: KafkaTarget): unknown {
+  const { missing, name, type } = field;
+  if (name in KAFKA_FIELDS) return KAFKA_FIELDS[name];
+  if (WAIT_FIELD.test(name)) return SAMPLE_WAIT_MS;
+  if (typeof type === "object") {
+    if ("struct" in type) return structOf(type.struct, target);
+    return [valueOf({ ...field, type: type.element, missing: 0 }, target)];
+  }
+  if (type === "records") return keyedBatch([{ key: "k", value: "v" }]);
+  if (type === "uuid") return target.topicId;
+  if (type === "id64") return missing || 0n;
+  if (type !== "string") return missing;
+  if (/^group(s|Ids?|sNames)?$/.test(name)) return `group of ${target.api}`;
+  if (/topic|^(resource)?name$/i.test(name)) return target.topic;
+  const isNeeded = missing !== null && !(target.api === "JoinGroup" && name === "memberId");
+  return isNeeded && target.api !== "Produce" ? "x" : missing;
+}
+
+function mustFind<T>(table: Readonly<Record<string, T>>, name: string): T {
+  if (name in table) return table[name]!;
+  throw new Error(`no sample for "${name}": add one to tests/sim/sample_requests.ts`);
+}
