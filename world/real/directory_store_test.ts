@@ -1,7 +1,13 @@
 import assert from "node:assert/strict";
-import { inFolder } from "../../tests/helpers/world/mod.ts";
+import { inFolder, skippable } from "../../tests/helpers/world/mod.ts";
 import { checkObjectStore } from "../../tests/helpers/world/object_store_contract.ts";
 import { DirectoryStore } from "./directory_store.ts";
+import { PinnedFolder } from "./pinned_path.ts";
+
+const ONE = new Uint8Array(1);
+const WHOLE = { bytesMax: 100 };
+/** It has the form of an unfinished file's name, and is old enough to be removed as one. */
+const SECRET = "00000000-0000-0000-0000-000000000000";
 
 const unfinishedIn = (path: string) =>
   [...Deno.readDirSync(`${path}/.unfinished`)].map(({ name }) => name);
@@ -28,13 +34,18 @@ Deno.test("DirectoryStore doesn't take a missing directory for an empty one", ()
     assert.deepEqual([...Deno.readDirSync(path)], []);
   }));
 
-Deno.test("DirectoryStore removes what a crash has left, but not what another node writes", () =>
+Deno.test("DirectoryStore removes what a crash has left, and no other file", () =>
   inFolder(async (path) => {
     await Deno.mkdir(`${path}/.unfinished`);
-    for (const name of ["old", "new"]) await Deno.writeTextFile(`${path}/.unfinished/${name}`, "");
-    await Deno.utime(`${path}/.unfinished/old`, 1000, 1000);
+    const [old, recent] = [crypto.randomUUID(), crypto.randomUUID()];
+    for (const name of [old, recent, "node.json"]) {
+      await Deno.writeTextFile(`${path}/.unfinished/${name}`, "");
+    }
+    for (const name of [old, "node.json"]) {
+      await Deno.utime(`${path}/.unfinished/${name}`, 1000, 1000);
+    }
     await new DirectoryStore(path).put("a", new Uint8Array(1));
-    assert.deepEqual(unfinishedIn(path), ["new"]);
+    assert.deepEqual(unfinishedIn(path).sort(), [recent, "node.json"]);
   }));
 
 Deno.test("DirectoryStore doesn't go on below a disk that was unmounted", () =>
@@ -51,3 +62,117 @@ Deno.test("DirectoryStore doesn't go on below a disk that was unmounted", () =>
     await Deno.rename(`${path}/.away`, `${path}/c`);
     await writer.put("c/tail/a", new Uint8Array(1));
   }));
+
+/** A bucket, and a folder outside with a file that no call may read, change or delete. */
+async function besideSecret(path: string) {
+  const bucket = `${path}/bucket`, outside = `${path}/outside`;
+  for (const folder of [bucket, outside]) await Deno.mkdir(folder);
+  await Deno.writeTextFile(`${outside}/${SECRET}`, "secret");
+  await Deno.utime(`${outside}/${SECRET}`, 1000, 1000);
+  const assertUntouched = () => {
+    assert.deepEqual([...Deno.readDirSync(outside)].map(({ name }) => name), [SECRET]);
+    assert.equal(Deno.readTextFileSync(`${outside}/${SECRET}`), "secret");
+  };
+  return { bucket, outside, store: new DirectoryStore(bucket), assertUntouched };
+}
+
+Deno.test("DirectoryStore follows no link to a folder, in any call", () =>
+  inFolder(async (path) => {
+    const { assertUntouched, bucket, outside, store } = await besideSecret(path);
+    await store.put("a/own", ONE);
+    for (const folder of ["top", "a/deep"]) {
+      await Deno.symlink(outside, `${bucket}/${folder}`);
+      const name = `${folder}/${SECRET}`;
+      const calls = [
+        () => store.get(name, WHOLE),
+        () => store.head(name),
+        () => store.list(`${folder}/`),
+        () => store.folders(`${folder}/`),
+        () => store.copy(name, "a/copy"),
+        () => store.copy("a/own", name),
+        () => store.put(name, ONE),
+        () => store.put(`${folder}/new/one`, ONE, { isCreateOnly: true }),
+        () => store.delete(name),
+      ];
+      for (const call of calls) {
+        await assert.rejects(call, { kind: "denied", message: /symbolic link/ });
+      }
+    }
+    assert.deepEqual((await store.list("")).objects.map(({ name }) => name), ["a/own"]);
+    await assert.rejects(store.list("../outside/"), { kind: "invalid" });
+    await assert.rejects(store.folders("../"), { kind: "invalid" });
+    await Deno.remove(`${bucket}/.unfinished`);
+    await Deno.symlink(outside, `${bucket}/.unfinished`);
+    await assert.rejects(new DirectoryStore(bucket).put("a/b", ONE), { kind: "denied" });
+    await assert.rejects(new DirectoryStore(bucket).nowMs(), { kind: "denied" });
+    assertUntouched();
+  }));
+
+Deno.test("DirectoryStore reads only regular files, and writes through no link", () =>
+  inFolder(async (path) => {
+    const { assertUntouched, bucket, outside, store } = await besideSecret(path);
+    await Deno.symlink(`${outside}/${SECRET}`, `${bucket}/link`);
+    await Deno.symlink(`${outside}/absent`, `${bucket}/dangling`);
+    await Deno.symlink("/dev/zero", `${bucket}/device`);
+    const names = ["link", "dangling", "device"];
+    // To open a FIFO blocks until it has a writer.
+    const fifo = await Promise.try(() =>
+      new Deno.Command("mkfifo", { args: [`${bucket}/fifo`] }).output()
+    ).catch(() => null);
+    if (fifo?.success) names.push("fifo");
+    assert.deepEqual((await store.list("")).objects, []);
+    for (const name of names) {
+      await assert.rejects(store.get(name, WHOLE), { kind: "invalid" });
+      await assert.rejects(store.copy(name, "copy"), { kind: "invalid" });
+      assert.equal(await store.head(name), null);
+      await assert.rejects(store.put(name, ONE, { isCreateOnly: true }), { kind: "exists" });
+      await store.put(name, ONE);
+      assert.deepEqual((await store.get(name, WHOLE)).bytes, ONE);
+    }
+    assertUntouched();
+  }));
+
+Deno.test("DirectoryStore changes and discloses nothing through a hard link", () =>
+  inFolder(async (path) => {
+    const { assertUntouched, bucket, outside, store } = await besideSecret(path);
+    for (const name of ["a", "b"]) await Deno.link(`${outside}/${SECRET}`, `${bucket}/${name}`);
+    await store.copy("a", "copy");
+    assert.equal((await Deno.stat(`${bucket}/copy`)).mode! & 0o077, 0);
+    await store.put("a", ONE);
+    await store.delete("b");
+    assertUntouched();
+  }));
+
+Deno.test({
+  ...skippable(
+    "DirectoryStore follows no link that replaces a folder during a call",
+    Deno.build.os === "linux" ? null : "it needs Linux",
+  ),
+  fn: () =>
+    inFolder(async (path) => {
+      const { assertUntouched, bucket, outside, store } = await besideSecret(path);
+      const name = `a/${SECRET}`, { openFolder } = PinnedFolder.prototype;
+      const calls = [
+        async () => assert.deepEqual((await store.get(name, WHOLE)).bytes, ONE),
+        async () => assert.equal((await store.head(name))!.lengthBytes, 1),
+        async () => assert.equal((await store.list("a/")).objects[0]!.lengthBytes, 1),
+        () => store.put(name, ONE),
+        () => store.delete(name),
+      ];
+      for (const [at, call] of calls.entries()) {
+        await store.put(name, ONE);
+        // The attacker wins the race: the swap comes right after the check.
+        PinnedFolder.prototype.openFolder = async function (entry) {
+          const opened = await openFolder.call(this, entry);
+          if (entry !== "a") return opened;
+          await Deno.rename(`${bucket}/a`, `${bucket}/moved${at}`);
+          await Deno.symlink(outside, `${bucket}/a`);
+          return opened;
+        };
+        await call().finally(() => PinnedFolder.prototype.openFolder = openFolder);
+        assertUntouched();
+        await Deno.remove(`${bucket}/a`);
+        await Deno.mkdir(`${bucket}/a`);
+      }
+    }),
+});

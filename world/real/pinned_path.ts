@@ -1,0 +1,99 @@
+/**
+ * Walks a directory tree that others can change, without following a symbolic link.
+ *
+ * A check of a path proves nothing about its later use:
+ *
+ * 1. The node checks that `a` is a directory.
+ * 2. An attacker replaces `a` with a link to the data directory.
+ * 3. The node deletes `a/b`.
+ *
+ * So each component is opened with `O_PATH | O_NOFOLLOW`, and the next call names it as `/proc/self/fd/N`. The kernel
+ * resolves that to the opened inode, as `openat(2)` does. `O_PATH` doesn't open the file itself, so a FIFO can't block and
+ * no device driver runs. Without `/proc` (macOS), links are refused too, but the race remains.
+ *
+ * @module
+ */
+
+import { constants, existsSync } from "node:fs";
+import { type FileHandle, lstat, open, stat } from "node:fs/promises";
+
+/** From `<fcntl.h>`, on x86-64 and arm64. */
+const O_PATH = 0o10000000;
+const DESCRIPTORS = "/proc/self/fd";
+const HAS_DESCRIPTORS = Deno.build.os === "linux" && existsSync(DESCRIPTORS);
+
+/** A directory was expected, and the entry is a symbolic link. */
+export class LinkedFolderError extends Error {}
+
+/** A regular file was expected, and the entry is a symbolic link, a directory, a FIFO, a socket or a device. */
+export class IrregularFileError extends Error {}
+
+/** An open directory. Its errors are those of the system, with `code`. */
+export class PinnedFolder implements AsyncDisposable {
+  /** Names this directory until it is closed, whatever happens to the names that led to it. */
+  readonly path: string;
+  readonly #handle: FileHandle | null;
+
+  private constructor(path: string, handle: FileHandle | null) {
+    this.path = handle === null ? path : `${DESCRIPTORS}/${handle.fd}`;
+    this.#handle = handle;
+  }
+
+  /** Opens a path that the operator has chosen. It may contain links. */
+  static async openRoot(path: string): Promise<PinnedFolder> {
+    if (HAS_DESCRIPTORS) {
+      return new PinnedFolder(path, await open(path, O_PATH | constants.O_DIRECTORY));
+    }
+    await stat(`${path}/.`);
+    return new PinnedFolder(path, null);
+  }
+
+  /** The path of an entry. ⛔ Use it only for calls that don't follow a link there: lstat, mkdir, rename, unlink, `O_EXCL`. */
+  pathOf(entry: string): string {
+    return `${this.path}/${entry}`;
+  }
+
+  /** Opens a subdirectory. @throws {LinkedFolderError} */
+  async openFolder(entry: string): Promise<PinnedFolder> {
+    const path = this.pathOf(entry);
+    if (!HAS_DESCRIPTORS) {
+      await mustNotBeLink(path, entry);
+      return await PinnedFolder.openRoot(path);
+    }
+    try {
+      return new PinnedFolder(
+        path,
+        await open(path, O_PATH | constants.O_DIRECTORY | constants.O_NOFOLLOW),
+      );
+    } catch (error) {
+      if ((error as { code?: string }).code === "ENOTDIR") await mustNotBeLink(path, entry);
+      throw error;
+    }
+  }
+
+  /** Opens a regular file for reading. @throws {IrregularFileError} */
+  async openFile(entry: string): Promise<Deno.FsFile> {
+    const path = this.pathOf(entry);
+    await using handle = HAS_DESCRIPTORS ? await open(path, O_PATH | constants.O_NOFOLLOW) : null;
+    const info = await (handle?.stat() ?? lstat(path));
+    if (!info.isFile()) throw new IrregularFileError("it is not a regular file");
+    return await Deno.open(handle === null ? path : `${DESCRIPTORS}/${handle.fd}`);
+  }
+
+  /** Makes the directory's entries durable. */
+  async sync(): Promise<void> {
+    using opened = await Deno.open(this.path);
+    await opened.sync();
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.#handle?.close();
+  }
+}
+
+async function mustNotBeLink(path: string, entry: string): Promise<void> {
+  if (!(await lstat(path)).isSymbolicLink()) return;
+  throw new LinkedFolderError(
+    `${entry} is a symbolic link, and Walrus follows none inside a bucket. Remove it, or use a bind mount`,
+  );
+}
