@@ -4,6 +4,7 @@
  * @module
  */
 
+import type { BackgroundJob, JobDefinition } from "../server/common/mod.ts";
 import type { Logger } from "../world/mod.ts";
 
 /** One of these files. If the new file is not usable, `read` throws and changes nothing. */
@@ -12,14 +13,26 @@ export interface ReloadedFile {
   read: () => void;
 }
 
-/** Reads all files again. If one fails, the others are still read. */
-export function reloadFiles(files: readonly ReloadedFile[], logger: Logger): void {
+/** A file that can't be reloaded would also make the next start fail. So one failure makes `check` fail. */
+export const RELOAD_JOB: JobDefinition = {
+  name: "file-reload",
+  impact: "the node uses an old file, and may not start again",
+  advice: "Fix the file, then send SIGHUP to the node",
+  graceMs: 0,
+};
+
+/** Reads all files again. If one fails, the others are still read. `job`: `null` while the node starts. */
+export function reloadFiles(
+  files: readonly ReloadedFile[],
+  { job, logger }: { job: BackgroundJob | null; logger: Logger },
+): void {
   const done: string[] = [];
   const failures: { name: string; reason: string }[] = [];
   for (const { name, read } of files) {
     try {
       read();
       done.push(name);
+      job?.succeeded(name);
     } catch (error) {
       failures.push({ name, reason: (error as Error).message });
     }
@@ -29,4 +42,5 @@ export function reloadFiles(files: readonly ReloadedFile[], logger: Logger): voi
   for (const { name, reason } of failures) {
     logger.log("error", `can't reload the ${name}: the old ones stay in use`, { reason });
   }
+  for (const { name, reason } of failures) job?.failed(reason, name);
 }

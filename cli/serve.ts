@@ -13,6 +13,7 @@ import {
   startNode,
 } from "../server/mod.ts";
 import { openDisk } from "../storage/disk/mod.ts";
+import type { BackgroundJob } from "../server/common/mod.ts";
 import { formatAddress, isLoopback, type Logger, sha256InBackground } from "../world/mod.ts";
 import {
   bootId,
@@ -41,7 +42,7 @@ import { watchOldGarbage } from "./old_garbage.ts";
 import { hideFromOthers, prepareDataDirectory, volumeOf } from "./data_directory.ts";
 import { firstSteps } from "./first_steps.ts";
 import { type ProcessSignals, StopRequest } from "./process_signals.ts";
-import { type ReloadedFile, reloadFiles } from "./reloaded_files.ts";
+import { RELOAD_JOB, type ReloadedFile, reloadFiles } from "./reloaded_files.ts";
 import { openSockets } from "./sockets.ts";
 import { traceInto } from "./segment_trace_file.ts";
 import type { ServePlan, TlsFiles } from "./serve_options.ts";
@@ -176,7 +177,8 @@ async function serveFrom(
     const read = () => passwords.replace(readPasswords(passwordFile));
     reloaded.push({ name: "passwords", read });
   }
-  signals.onReload(() => reloadFiles(reloaded, logger));
+  let reloadJob: BackgroundJob | null = null;
+  signals.onReload(() => reloadFiles(reloaded, { job: reloadJob, logger }));
   const certificateWatch = new CertificateWatch({ clock, endMs: () => endMs ?? Infinity, logger });
   try {
     certificateWatch.start();
@@ -190,6 +192,7 @@ async function serveFrom(
       ...ownerToken(dataDir, logger),
     };
     const node = await startNode(config, world, { signal: signals.stop });
+    reloadJob = node.jobs.register(RELOAD_JOB);
     const { listen, advertised = listen } = plan.config.clients[0]!;
     if (!isLoopback(listen.host) && isLoopback(advertised.host)) {
       logger.log("info", "Kafka clients on other machines need --client-advertise-host <host>", {

@@ -100,6 +100,8 @@ export interface RaftOptions {
   signal?: AbortSignal;
   /** Entries between two snapshots. */
   snapshotEntries?: number;
+  /** Called when a snapshot was taken (`null`), or with the reason why it can't be. */
+  onSnapshot?(error: Error | null): void;
   /** Limits of the core, for tests and tuning. */
   limits?: Partial<CoreLimits>;
   /** Called when the status has changed. It must not call the node synchronously. */
@@ -616,8 +618,10 @@ export class RaftNode {
       // If the node stopped here, all nodes of the group would stop at the same entry. So we let the log grow.
       const sizes = { snapshotBytes: data.length, snapshotBytesMax: MAX_SNAPSHOT_BYTES };
       this.#options.logger.log("error", "raft: snapshot too large, log not compacted", sizes);
-      return;
+      const text = `the snapshot has ${data.length} bytes, and the limit is ${MAX_SNAPSHOT_BYTES}`;
+      return this.#options.onSnapshot?.(new Error(text));
     }
+    this.#options.onSnapshot?.(null);
     this.#core.compact(this.#core.state.log.applied, data);
   }
 

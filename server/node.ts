@@ -507,6 +507,12 @@ class RunningNode implements Node {
       if (change === null || change.kind === "node") this.#nodesChanged(change);
       if (change === null || change.kind !== "partition") this.#usersChanged(change);
     });
+    const snapshots = this.jobs.register({
+      name: "raft-snapshot",
+      impact: "the metadata log grows, and restarts take longer",
+      advice: "Delete topics or segments that are not needed",
+      graceMs: 0,
+    });
     this.#raft = await RaftNode.open({
       id: this.nodeId,
       store: this.#store!,
@@ -518,6 +524,7 @@ class RunningNode implements Node {
       // Only the node that created the cluster may start as its sole voter, and only with an empty log.
       bootstrap: this.#identity.isFounder,
       signal: this.#startEnd.signal,
+      onSnapshot: (error) => error ? snapshots.failed(error) : snapshots.succeeded(),
       onStatus: () => this.#raftChanged(),
       ...(snapshotEntries !== undefined && { snapshotEntries }),
     });

@@ -195,12 +195,18 @@ export class Services {
       crc32c: world.crc32c ?? crc32cByTables,
       sha256: world.sha256,
     };
-    const storedLogs = bucket?.storedLogsOf({ ...objects, metadata: state, clock, logger });
+    const storedLogs = bucket?.storedLogsOf({
+      ...objects,
+      metadata: state,
+      clock,
+      outcomes: new bucket.FailedReads(jobs),
+    });
     const calls = new ReplicaCalls({ clock, peers, storedLogs });
     const freeBytes = async () => (await world.freeBytes?.() ?? Infinity) + store.unusedBytes;
     const mustHaveRoom = async (partition: string) =>
       mustHaveRoomToCompact(partition, { nodeId, freeBytes: await freeBytes() });
     const replicas = new Replicas({
+      jobs,
       nodeId,
       store,
       fences,
@@ -248,7 +254,7 @@ export class Services {
       },
       onSealing: (partition) => led.handOver(partition),
       events,
-    }, { replicas, fences });
+    }, { replicas, fences, jobs });
     const routes: Routes = new Routes({
       ...{ nodeId, clusterId, metadata, segments, peers, clock },
       nodeEpoch: self.nodeEpoch,
@@ -265,6 +271,7 @@ export class Services {
     const queueParts = { clock, logger, metadata, routes, random: world.random };
     const led = this.#queues = new LedQueues({
       ...queueParts,
+      jobs,
       lists: new NodeLists(config.bounds?.lists),
       crc32c: world.crc32c ?? crc32cByTables,
       broker: () => this.broker,
@@ -275,6 +282,7 @@ export class Services {
     this.#failover = new Failover({
       metadata,
       link,
+      jobs,
       placeNext: (partition) => placeMany.value(partition),
       clock,
       logger,
@@ -283,6 +291,7 @@ export class Services {
       silenceMsLeft: (node) => Math.min(detector.look(node), liveness.usableMsLeft(node)),
     });
     this.#repair = new Repair({
+      jobs,
       nodeId,
       raft,
       metadata,
@@ -323,6 +332,7 @@ export class Services {
       everyMs: config.monitorCheckMs,
     });
     this.#scrub = new Scrub({
+      jobs,
       store,
       clock,
       random: world.random,
@@ -336,6 +346,8 @@ export class Services {
     });
     const settings = new NodeSettings(config, metadata);
     const compaction: CompactorParts = {
+      jobs,
+      jobName: "compaction",
       partitions: () => state().partitions.keys().filter((name) => name !== CURSORS_TOPIC),
       ...{ nodeId, metadata, store, link, routes, liveness, placer, clock, logger, mustHaveRoom },
       nodeEpoch: self.nodeEpoch,
@@ -352,10 +364,12 @@ export class Services {
     // No setting stops it: each new coordinator would read more.
     this.#cursorsCompactor = new Compactor({
       ...compaction,
+      jobName: "offset-compaction",
       partitions: () => [CURSORS_TOPIC],
       bytesPerSecond: COMPACTION_BYTES_PER_SECOND_DEFAULT,
     });
     this.membership = new Membership({
+      jobs,
       raft,
       metadata,
       clock,
@@ -387,6 +401,7 @@ export class Services {
         (() => Promise.reject(new RefusedError(`node ${nodeId} was started without --bucket`))),
     };
     this.broker = new ClusterBroker({
+      jobs,
       clock,
       logger,
       random: world.random,
@@ -589,7 +604,7 @@ export class Services {
     this.availability.announceDiskFree();
     this.broker.imports.deleteLeftovers();
     const isRemoved = (incarnation: string) => machine.state.removed.has(incarnation);
-    rollbackDetector.start({ clock, logger, peers, isRemoved });
+    rollbackDetector.start({ clock, jobs: this.#parts.jobs, peers, isRemoved });
     // Segments without other replicas had to wait until now.
     this.segments.metadataChanged();
   }

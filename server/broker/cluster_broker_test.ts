@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { batchOf } from "../../storage/mod.ts";
+import { silentJobs } from "../../tests/helpers/silent_jobs.ts";
 import { SeededRandom, SimClock } from "../../tests/sim/world/mod.ts";
 import { type BrokerParts, ClusterBroker } from "./cluster_broker.ts";
 import {
@@ -60,6 +61,7 @@ class Behind {
     } as unknown as Metadata;
     const config = { replicationFactor: 1, autoCreatePartitions, isAutoCreateForText };
     this.broker = new ClusterBroker({
+      jobs: silentJobs(this.clock),
       settings: new NodeSettings(config as NodeConfig, metadata),
       imports: () => null,
       clock: this.clock,

@@ -6,7 +6,7 @@
  */
 
 import { type ReadLimits, type ReadResult, RecordReader } from "../../storage/mod.ts";
-import { assertLocal, type Clock, type Logger } from "../../world/mod.ts";
+import { assertLocal, type Clock } from "../../world/mod.ts";
 import { REQUEST_TIMEOUT_MS, UnavailableError } from "../common/mod.ts";
 import {
   firstOffsetOf,
@@ -19,6 +19,7 @@ import {
 } from "../metadata/mod.ts";
 import { type Digest, NotYetError, type StoredLog, type StoredLogs } from "../replication/mod.ts";
 import type { Block, ObjectSource, SegmentObject } from "./data_object.ts";
+import type { FailedReads } from "./failed_reads.ts";
 import { segmentIdOf, segmentObjectName } from "./names.ts";
 import {
   type CachedObject,
@@ -35,14 +36,13 @@ const AHEAD_BYTES_MAX = 4 * WINDOW_BYTES;
 const WAIT_MS_MAX = REQUEST_TIMEOUT_MS - 1000;
 /** Ends of reads that are remembered. */
 const READ_ENDS_MAX = 4096;
-/** Failures are logged at most this often, milliseconds. */
-const WARNING_MS = 30_000;
 
 /** What the reads are made from. */
 export interface BucketReadsParts extends ObjectSource {
   metadata: () => Pick<MetadataState, "partitions">;
   clock: Clock;
-  logger: Logger;
+  /** Gets the outcome of each read. `null`: the caller reports failures itself. */
+  outcomes: Pick<FailedReads, "failed" | "succeeded"> | null;
   /** Default: {@link WAIT_MS_MAX}. */
   waitMsMax?: number;
 }
@@ -59,7 +59,6 @@ interface Shared extends BucketReadsParts {
   readonly cache: ObjectCache;
   /** By partition and offset: how many bytes a reader has read in order before it. The oldest comes first. */
   readonly readEnds: Map<string, number>;
-  warnedMs: number;
 }
 
 /** Returns what opens the logs in the bucket. One per node. */
@@ -70,7 +69,6 @@ export function storedLogsOf(parts: BucketReadsParts): StoredLogs {
     ...parts,
     cache,
     readEnds: new Map(),
-    warnedMs: -Infinity,
   };
   return ({ generation = 0, partition: name, segment: number }, { isImpatient = false } = {}) => {
     const partition = parts.metadata().partitions.get(name);
@@ -154,20 +152,24 @@ class BucketLog implements StoredLog {
   }
 
   /** Calls `use` until the cache has all that it needs. */
-  async #attempt<T>(use: (object: CachedObject) => T): Promise<T> {
-    const { cache, clock, waitMsMax } = this.#shared;
+  async #attempt<T>(use: (object: CachedObject) => T, isRetry = false): Promise<T> {
+    const { cache, clock, outcomes, waitMsMax } = this.#shared;
+    const failed = (reason: string) =>
+      isRetry ? new UnavailableError(reason) : this.#failed(reason, use);
     for (const deadlineMs = clock.nowMs() + waitMsMax;;) {
       try {
         const object = cache.index(this.#object)?.take(this.#shared.waitMsMax);
         if (object === undefined) throw cache.noRoom();
         mustFit(object.digest, this.#stored.segment);
-        return use(object);
+        const result = use(object);
+        outcomes?.succeeded();
+        return result;
       } catch (error) {
         if (!(error instanceof UnavailableError)) throw error;
-        if (!(error instanceof NotYetError)) throw this.#failed(error.message);
-        if (this.#isImpatient) throw error;
+        if (!(error instanceof NotYetError)) throw failed(error.message);
+        if (this.#isImpatient && !isRetry) throw error;
         const leftMs = deadlineMs - clock.nowMs();
-        if (leftMs <= 0) throw this.#failed(`no answer has come within ${waitMsMax} ms`);
+        if (leftMs <= 0) throw failed(`no answer has come within ${waitMsMax} ms`);
         const { promise: timeout, resolve } = Promise.withResolvers<void>();
         const timer = clock.after(leftMs, resolve);
         await Promise.race([error.arrival, timeout]);
@@ -176,15 +178,16 @@ class BucketLog implements StoredLog {
     }
   }
 
-  #failed(reason: string): UnavailableError {
-    const shared = this.#shared, { partition: { name }, segment: { number } } = this.#stored;
-    if (shared.clock.nowMs() - shared.warnedMs >= WARNING_MS) {
-      shared.warnedMs = shared.clock.nowMs();
-      shared.logger.log("warn", "a segment can't be read from the bucket", {
-        object: this.#object.name,
-        reason,
-      });
-    }
+  #failed(reason: string, use: (object: CachedObject) => unknown): UnavailableError {
+    const { metadata, outcomes } = this.#shared, { partition: { name }, segment } = this.#stored;
+    const { number, stored } = segment;
+    const isCurrent = () => {
+      const partition = metadata().partitions.get(name);
+      return partition !== undefined && segmentOf(partition, number) === segment &&
+        segment.stored === stored;
+    };
+    const retry = () => this.#attempt(use, true);
+    outcomes?.failed({ partition: name, segment: number, isCurrent, retry }, new Error(reason));
     return new UnavailableError(
       `segment ${number} of ${name} can't be read from the bucket now: ${reason}`,
     );

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { crc32cByTables, joinCrc32c, RecordBatchBuilder, RecordReader } from "../../storage/mod.ts";
 import { creation, registration, sealing, stateAfter } from "../../tests/helpers/metadata/mod.ts";
 import { SeededRandom, SimBucket, SimClock } from "../../tests/sim/world/mod.ts";
-import { concatBytes, silentLogger } from "../../world/mod.ts";
+import { concatBytes } from "../../world/mod.ts";
 import { NotYetError } from "../replication/mod.ts";
 import { storedLogsOf, storedObjectOf } from "./bucket_reads.ts";
 import { DataObjectWriter } from "./data_object.ts";
@@ -57,7 +57,7 @@ async function setUp(
     segment.sha256 = writer.sha256;
   }
   bucket.latencyMs = { min: 25, max: 25 };
-  const logs = storedLogsOf({ store, crc32c, clock, metadata: () => state, logger: silentLogger });
+  const logs = storedLogsOf({ store, crc32c, clock, metadata: () => state, outcomes: null });
   const open = (segment = 1, isImpatient = false) =>
     logs({ partition: "t", segment }, { isImpatient })!;
   const gets = () => bucket.requests["get"] ?? 0;

@@ -12,6 +12,7 @@ export * from "./backup.ts";
 export type { BackupStatus } from "./backup_calls.ts";
 export * from "./bucket_reads.ts";
 export * from "./data_object.ts";
+export * from "./failed_reads.ts";
 export * from "./guard.ts";
 export * from "./moment.ts";
 export * from "./names.ts";

@@ -14,7 +14,12 @@ import {
   ObjectStoreError,
   visitInTurns,
 } from "../../world/mod.ts";
-import { type BackgroundJob, type BackgroundJobs, REQUEST_TIMEOUT_MS } from "../common/mod.ts";
+import {
+  type BackgroundJob,
+  type BackgroundJobs,
+  REQUEST_TIMEOUT_MS,
+  segmentSubject,
+} from "../common/mod.ts";
 import {
   isPinned,
   isReleased,
@@ -277,7 +282,7 @@ export class Tiers {
 }
 
 function subjectOf({ partition, segment }: Due): string {
-  return `${partition.name}, segment ${segment.number}`;
+  return segmentSubject({ partition: partition.name, segment: segment.number });
 }
 
 /** A replaced object needs an operator: another cluster may have written it. */

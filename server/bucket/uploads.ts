@@ -6,7 +6,7 @@
  */
 
 import { visitInTurns } from "../../world/mod.ts";
-import { REQUEST_TIMEOUT_MS } from "../common/mod.ts";
+import { type BackgroundJob, REQUEST_TIMEOUT_MS, segmentSubject } from "../common/mod.ts";
 import {
   isBackedUp,
   isCompacted,
@@ -39,6 +39,17 @@ const AVOIDED_ROUNDS = 5;
 const PASS_SEGMENTS_MAX = 20_000;
 const COMMAND_SEGMENTS_MAX = 500;
 const PARTITIONS_PER_TURN = 256;
+/** The backoff after refused uploads doubles this many times, up to 15 cycles for a segment and 7 for all of them. */
+const DOUBLINGS_MAX = { segment: 4, pass: 3 } as const;
+/** Uploads are failing after this many cycles, and no sooner than after this time in milliseconds. */
+const GRACE = { cycles: 3, msMin: 10_000 } as const;
+/** Longer than the time limit for the largest segment, milliseconds. */
+const STALLED_AFTER_MS = 2 * 3_600_000;
+/** The subject for failures to record uploaded segments. */
+const RECORDING = "the update of metadata";
+
+/** A node has begun to send an object, and has failed. Each retry may send all its data again. */
+class UploadError extends Error {}
 
 /** A range that is to be in the bucket. */
 export class Upload {
@@ -54,6 +65,8 @@ export class Upload {
   /** The nodes that were asked. True: the node's replica is damaged. */
   readonly tried: Map<number, boolean> = new Map();
   reason = "none of its nodes answers";
+  /** The failure of the last request that had this range. `null`: no such request has failed. */
+  error: UploadError | null = null;
   /** Lower ones come first. */
   rank = 0;
   /** It hasn't begun in time, and no node is asked any more. */
@@ -94,12 +107,23 @@ export class Uploads {
   /** The SHA-256 of each uploaded segment that metadata doesn't know yet. */
   readonly #uploaded: WeakMap<SegmentInfo, string> = new WeakMap();
   readonly #failedMs: Map<number, number> = new Map();
+  readonly #job: BackgroundJob;
+  /** The result of the last pass of {@link storeSegments}. */
+  #lost: string[] = [];
   #unrecorded: Upload[] = [];
   #recordedMs = 0;
 
   constructor(context: BackupContext, signal: AbortSignal) {
     this.#context = context;
     this.#signal = signal;
+    this.#job = context.jobs.register({
+      name: "segment-upload",
+      impact: "sealed segments are not uploaded, so they can't leave the disks",
+      advice: 'Watch the free space. See "When the backup fails" in OPERATIONS.md',
+      graceMs: Math.max(GRACE.cycles * context.everyMs, GRACE.msMin),
+      stalledAfterMs: STALLED_AFTER_MS,
+    });
+    signal.addEventListener("abort", () => this.#job.stop());
   }
 
   /** Whether the bucket has the segment's object. */
@@ -140,6 +164,16 @@ export class Uploads {
 
   /** Uploads the sealed segments that have no object, the oldest first. Returns the names of those that are lost. */
   async storeSegments(): Promise<string[]> {
+    const backoff = { stepMs: this.#context.everyMs, doublingsMax: DOUBLINGS_MAX.pass };
+    if (this.#job.isBackingOff("", backoff)) return this.#lost;
+    await this.#job.track(this.#storeDue()).catch((error) => {
+      if (!(error instanceof UploadError)) throw error;
+    });
+    return this.#lost;
+  }
+
+  /** @throws {UploadError} if uploads have failed, and none has succeeded. */
+  async #storeDue(): Promise<void> {
     const { clock, everyMs, folder, metadata } = this.#context;
     const uploads: Upload[] = [];
     await visitInTurns(clock, metadata.state.partitions.values(), {
@@ -154,10 +188,29 @@ export class Uploads {
     });
     uploads.sort((a, b) => a.segment.sealedMs - b.segment.sealedMs);
     this.#recordedMs = clock.nowMs();
-    await this.run(uploads, { kind: "segments", timeMs: 0, spreadMs: everyMs / 2 });
+    const pending = new Set(uploads.map(({ range }) => segmentSubject(range)));
+    this.#job.retain((subject) => subject === RECORDING ? pending.size > 0 : pending.has(subject));
+    const due = uploads.filter((upload) => !this.#isBackingOff(upload));
+    await this.run(due, { kind: "segments", timeMs: 0, spreadMs: everyMs / 2 });
     await this.#record();
-    return uploads.filter((upload) => !upload.isDone && this.isLost(upload))
+    const failed = due.filter(({ isDone }) => !isDone);
+    this.#lost = failed.filter((upload) => this.isLost(upload))
       .map(({ range }) => segmentObjectName(folder, range));
+    // Refused uploads come first: a report names the first failure.
+    const refused = failed.filter(({ error }) => error !== null);
+    for (const { error, range } of refused) this.#job.failed(error, segmentSubject(range));
+    for (const { error, range, reason } of failed) {
+      // It wasn't sent, so it has no backoff, and it goes ahead of those that were refused.
+      if (error === null) this.#job.failed(reason, segmentSubject(range));
+    }
+    if (refused.length > 0 && failed.length === due.length) throw refused[0]!.error;
+  }
+
+  #isBackingOff({ range }: Upload): boolean {
+    const subject = segmentSubject(range);
+    const backoff = { stepMs: this.#context.everyMs, doublingsMax: DOUBLINGS_MAX.segment };
+    return this.#job.failureOf(subject)?.error instanceof UploadError &&
+      this.#job.isBackingOff(subject, backoff);
   }
 
   /** The one that led the segment comes first: it has it in its page cache. */
@@ -194,6 +247,8 @@ export class Uploads {
       heldBytes += bytes;
       const job = this.#runJob(node, group, { ...purpose, pace }).catch((error) => {
         failure = `node ${node}: ${(error as Error).message}`;
+        const refusal = new UploadError(failure);
+        for (const upload of group) upload.error = refusal;
         this.#failedMs.set(node, clock.nowMs());
       }).finally(() => {
         heldBytes -= bytes;
@@ -263,13 +318,14 @@ export class Uploads {
     if (!isCurrent || segment.stored !== null) return void (upload.isDone = true);
     upload.isDone = await this.#putObject(node, upload, pace);
     if (!upload.isDone) return;
+    this.#job.succeeded(segmentSubject(range));
     const isFull = this.#unrecorded.push(upload) >= COMMAND_SEGMENTS_MAX;
     if (isFull || clock.nowMs() - this.#recordedMs > everyMs / 4) await this.#record();
   }
 
   /** After a failure the next pass finds them again. */
   async #record(): Promise<void> {
-    const { clock, folder, logger, metadata } = this.#context;
+    const { clock, folder, metadata } = this.#context;
     const uploads = this.#unrecorded;
     this.#unrecorded = [];
     this.#recordedMs = clock.nowMs();
@@ -281,8 +337,9 @@ export class Uploads {
     try {
       const command = { kind: "storeSegments" as const, folder, segments };
       await metadata.propose(command, { timeoutMs: REQUEST_TIMEOUT_MS });
+      this.#job.forget(RECORDING);
     } catch (error) {
-      logger.log("debug", "uploads are not recorded yet", { reason: (error as Error).message });
+      this.#job.failed(error, RECORDING);
     }
     // ⛔ Also after a failure: the command may be applied, and a sweep may then find that the object has vanished.
     for (const { segment } of uploads) this.#uploaded.delete(segment);

@@ -8,7 +8,7 @@
  *
  * | state     | when                                                                       |
  * | --------- | -------------------------------------------------------------------------- |
- * | `failing` | all attempts for a subject have failed, and they span `graceMs` or more    |
+ * | `failing` | all attempts for a subject, or for all subjects, have failed for `graceMs` |
  * | `stalled` | an attempt is running, and has made no progress for `stalledAfterMs`       |
  * | `ok`      | otherwise, including transient failures such as those of a leader election |
  *
@@ -116,8 +116,8 @@ export class BackgroundJobs {
 }
 
 /**
- * One job. Use {@link every} for a periodic job, and {@link run} for a job with its own schedule. If the outcome is a
- * value instead of an exception, use {@link succeeded} and {@link failed}.
+ * One job. Use {@link every} for a periodic job, {@link run} for a job with its own schedule, and {@link track} if the
+ * caller needs the result or the error. If the outcome is a value, use {@link succeeded} and {@link failed}.
  */
 export class BackgroundJob {
   readonly #definition: Required<JobDefinition>;
@@ -128,6 +128,8 @@ export class BackgroundJob {
   /** The subjects in `#failures` whose grace period is over, in the order in which it ended. */
   readonly #failing: Set<string> = new Set();
   readonly #attempts: Set<Attempt> = new Set();
+  /** When the first failure since the last success of any subject happened. It counts while `#failures` has entries. */
+  #allFailSinceMs = Infinity;
   #timer: Timer | null = null;
   /** The log has a warning without a matching line about the recovery. */
   #isWarned = false;
@@ -162,17 +164,24 @@ export class BackgroundJob {
    * @throws {AssertionError} if `work` throws one: a broken invariant stops the node.
    */
   async run(work: () => unknown, subject = ""): Promise<boolean> {
-    const attempt = { subject, progressMs: this.#clock.nowMs() };
-    this.#attempts.add(attempt);
     try {
-      await work();
+      await this.track((async () => await work())(), subject);
+      return true;
     } catch (error) {
-      if (this.#attempts.delete(attempt)) this.failed(error, subject);
       if (error instanceof AssertionError) throw error;
       return false;
     }
-    if (this.#attempts.delete(attempt)) this.succeeded(subject);
-    return true;
+  }
+
+  /** Records the outcome of an attempt that has begun. Returns `work` itself, whose rejection the caller must handle. */
+  track<T>(work: Promise<T>, subject = ""): Promise<T> {
+    const attempt = { subject, progressMs: this.#clock.nowMs() };
+    this.#attempts.add(attempt);
+    work.then(
+      () => this.#attempts.delete(attempt) && this.succeeded(subject),
+      (error) => this.#attempts.delete(attempt) && this.failed(error, subject),
+    );
+    return work;
   }
 
   /** Whether an attempt is running. */
@@ -192,6 +201,7 @@ export class BackgroundJob {
     this.#failures.delete(subject);
     this.#failing.delete(subject);
     if (subject !== "" || this.#failures.size === 0) {
+      this.#allFailSinceMs = Infinity;
       this.#history.successes++;
       this.#history.lastSuccessMs = this.#clock.nowMs();
     }
@@ -206,10 +216,13 @@ export class BackgroundJob {
     const nowMs = this.#clock.nowMs();
     this.#history.failures++;
     this.#history.lastError = { atMs: nowMs, subject, error };
+    // With thousands of subjects, the first retry may be hours away.
+    if (this.#failures.size === 0 || this.#allFailSinceMs > nowMs) this.#allFailSinceMs = nowMs;
     const { count = 0, firstMs = nowMs } = this.#failures.get(subject) ?? {};
     if (count > 0 || this.#failures.size < SUBJECTS_MAX) {
       this.#failures.set(subject, { count: count + 1, firstMs, lastMs: nowMs, error });
-      if (nowMs - firstMs >= this.#definition.graceMs) this.#failing.add(subject);
+      const sinceMs = Math.min(firstMs, this.#allFailSinceMs);
+      if (nowMs - sinceMs >= this.#definition.graceMs) this.#failing.add(subject);
     }
     if (subject !== "") this.#passProgressed();
     this.#logger.log("debug", "an attempt of a background job failed", {
@@ -251,10 +264,14 @@ export class BackgroundJob {
    */
   retain(isPending: (subject: string) => boolean): void {
     for (const subject of this.#failures.keys()) {
-      if (subject === "" || isPending(subject)) continue;
-      this.#failures.delete(subject);
-      this.#failing.delete(subject);
+      if (subject !== "" && !isPending(subject)) this.forget(subject);
     }
+  }
+
+  /** The same for one subject. */
+  forget(subject: string): void {
+    if (!this.#failures.delete(subject)) return;
+    this.#failing.delete(subject);
     this.#maybeLogRecovery();
   }
 
@@ -322,7 +339,7 @@ export class BackgroundJob {
     const [subject] = this.#failing;
     if (subject !== undefined) {
       const { error, firstMs } = this.#failures.get(subject)!;
-      return { state: "failing", subject, sinceMs: firstMs, error };
+      return { state: "failing", subject, sinceMs: Math.min(firstMs, this.#allFailSinceMs), error };
     }
     if (this.#isStopped) return null;
     const limitMs = this.#clock.nowMs() - this.#definition.stalledAfterMs;
@@ -350,6 +367,13 @@ export class BackgroundJob {
     this.#failing.clear();
     this.#attempts.clear();
   }
+}
+
+/** The subject for one segment: `logs/3, segment 12`. */
+export function segmentSubject(
+  { partition, segment }: { partition: string; segment: number },
+): string {
+  return `${partition}, segment ${segment}`;
 }
 
 function errorText({ error, subject }: { subject: string; error?: Error }): string {

@@ -8,7 +8,12 @@
 import type { CompactionReport } from "../../client/report_types.ts";
 import { RecordBatchBuilder } from "../../storage/mod.ts";
 import { type Logger, nextTurn, sleep, type Timer, visitInTurns } from "../../world/mod.ts";
-import { REQUEST_TIMEOUT_MS, UnavailableError } from "../common/mod.ts";
+import {
+  type BackgroundJob,
+  type BackgroundJobs,
+  REQUEST_TIMEOUT_MS,
+  UnavailableError,
+} from "../common/mod.ts";
 import type { StoredRecords } from "../messages/mod.ts";
 import {
   copiesNeeded,
@@ -54,6 +59,9 @@ export interface CompactorParts
   liveness: Pick<Liveness, "availableNodes" | "isLive">;
   placer: Pick<Placer, "placeNext">;
   logger: Logger;
+  jobs: BackgroundJobs;
+  /** The name of its background job. */
+  jobName: string;
   startCleaner: () => CleanerThread;
   /** The names of those that it looks after. */
   partitions: () => Iterable<string>;
@@ -64,19 +72,13 @@ export interface CompactorParts
   keyBytesMax?: number | undefined;
 }
 
-/** Why the last runs of a partition were given up. */
-interface Failure {
-  readonly reason: string;
-  readonly count: number;
-  readonly retryAtMs: number;
-}
-
 /** A node has one for the topic of cursors, and one for all others, whose runs may take hours. */
 export class Compactor {
   readonly #parts: CompactorParts;
   readonly #stop = new AbortController();
   readonly #totals = { runs: 0, failed: 0, read_bytes: 0, removed_bytes: 0 };
-  readonly #failures: Map<string, Failure> = new Map();
+  /** Its subjects are partitions. */
+  readonly #job: BackgroundJob;
   /** The compacted partitions that this node led at the last check. */
   #plans: ReadonlyMap<string, Plan> = new Map();
   #running: string | null = null;
@@ -91,6 +93,12 @@ export class Compactor {
 
   constructor(parts: CompactorParts) {
     this.#parts = parts;
+    this.#job = parts.jobs.register({
+      name: parts.jobName,
+      impact: "partitions are not compacted, so they grow and keep overwritten and deleted values",
+      advice: 'It is retried. See "Compacted topics" in OPERATIONS.md',
+      severity: "note",
+    });
   }
 
   start(): void {
@@ -112,7 +120,7 @@ export class Compactor {
     this.#timer?.cancel();
     this.#timer = clock.after(delayMs, async () => {
       this.#checkAtMs = Infinity;
-      await this.#check();
+      await this.#job.track(this.#check());
       if (!this.#isWorking) this.#work();
       this.#checkIn(everyMs);
     });
@@ -120,6 +128,7 @@ export class Compactor {
 
   stop(): void {
     this.#stop.abort(new Error("this node stops"));
+    this.#job.stop();
     this.#timer?.cancel();
     this.#closeCleaner();
   }
@@ -141,8 +150,9 @@ export class Compactor {
 
   #reasonToWait(partition: string, { isDue, isHeldBack }: Plan): string | null {
     if (isDue && this.#parts.bytesPerSecond === 0) return SWITCHED_OFF;
-    const failure = isDue ? this.#failures.get(partition) : undefined;
-    return failure?.reason ?? (isHeldBack ? "a transaction is open in a sealed segment" : null);
+    const failure = isDue ? this.#job.failureOf(partition) : undefined;
+    return failure?.error.message ??
+      (isHeldBack ? "a transaction is open in a sealed segment" : null);
   }
 
   async #check(): Promise<void> {
@@ -157,7 +167,7 @@ export class Compactor {
       },
     });
     this.#plans = plans;
-    for (const name of this.#failures.keys()) if (!plans.has(name)) this.#failures.delete(name);
+    this.#job.retain((name) => plans.get(name)?.isDue === true);
     if (!this.#isWorking && clock.nowMs() - this.#lastRunMs > IDLE_MS) this.#closeCleaner();
   }
 
@@ -204,14 +214,15 @@ export class Compactor {
   }
 
   async #work(): Promise<void> {
-    const { bytesPerSecond, clock, routes } = this.#parts;
+    const { bytesPerSecond, everyMs, routes } = this.#parts;
     if (bytesPerSecond === 0) return;
+    const backoff = { stepMs: everyMs, doublingsMax: BACKOFF_FAILURES_MAX };
     this.#isWorking = true;
     const due = [...this.#plans].filter(([, { isDue }]) => isDue)
       .sort(([, a], [, b]) => b.dirtyRatio - a.dirtyRatio);
     for (const [name] of due) {
       if (this.#stop.signal.aborted) break;
-      if (clock.nowMs() < (this.#failures.get(name)?.retryAtMs ?? 0)) continue;
+      if (this.#job.isBackingOff(name, backoff)) continue;
       const plan = this.#planOf(name);
       const partition = routes.partitionNow(name)!;
       if (plan?.isDue && !this.#isRunElsewhere(partition)) await this.#compact(partition, plan);
@@ -224,9 +235,9 @@ export class Compactor {
     const { name } = partition;
     const led = routes.segments.led(name)!;
     const startMs = clock.nowMs();
-    let run: CompactionRun | null = null;
+    let run = null as CompactionRun | null;
     this.#running = name;
-    try {
+    const compact = async () => {
       this.#othersFor(partition); // before all the reading
       const parts = {
         ...this.#parts,
@@ -239,33 +250,20 @@ export class Compactor {
       run = new CompactionRun(parts, partition, plan);
       await run.run();
       this.#totals.runs++;
-      this.#failures.delete(name);
       const { removedBytes } = run;
       const ms = Math.round(clock.nowMs() - startMs);
       logger.log("debug", "a partition was compacted", { partition: name, removedBytes, ms });
-    } catch (error) {
-      this.#failed(name, (error as Error).message);
-    }
+    };
+    await this.#job.track(compact(), name).catch(() => {
+      // It may be what has failed.
+      this.#closeCleaner();
+      if (!this.#stop.signal.aborted) this.#totals.failed++;
+    });
     this.#totals.removed_bytes += Math.max(0, run?.removedBytes ?? 0);
     this.#releaseRead();
     this.#running = null;
     this.#lastRunMs = clock.nowMs();
     if (!this.#stop.signal.aborted) this.#maybeWithdraw(name);
-  }
-
-  #failed(partition: string, reason: string): void {
-    const { clock, everyMs, logger } = this.#parts;
-    // It may be what has failed.
-    this.#closeCleaner();
-    if (this.#stop.signal.aborted) return;
-    const count = (this.#failures.get(partition)?.count ?? 0) + 1;
-    const retryAtMs = clock.nowMs() +
-      everyMs * (2 ** Math.min(count - 1, BACKOFF_FAILURES_MAX) - 1);
-    this.#failures.set(partition, { reason, count, retryAtMs });
-    this.#totals.failed++;
-    // A single failure is usual when nodes come and go.
-    const level = count === 2 ? "warn" : "debug";
-    logger.log(level, "a partition can't be compacted now", { partition, reason });
   }
 
   /** @throws {UnavailableError} if too few nodes could hold a new log. */
@@ -316,6 +314,7 @@ export class Compactor {
     for (const { bytes, startMs } = this.#lastRead;;) {
       const { bytesPerSecond, clock } = this.#parts;
       if (bytesPerSecond === 0) throw new UnavailableError(SWITCHED_OFF);
+      this.#job.progressed();
       const nowMs = clock.nowMs();
       const leftMs = Math.max(0, startMs + bytes / bytesPerSecond * 1000 - nowMs);
       if (leftMs > 0) await sleep(clock, Math.min(leftMs, PAUSE_MS_MAX), this.#stop.signal);

@@ -7,6 +7,7 @@
 
 import type { RaftNode } from "../../raft/mod.ts";
 import { type Clock, encodeField, type Logger, type Timer } from "../../world/mod.ts";
+import type { BackgroundJob, BackgroundJobs } from "../common/mod.ts";
 import { type Metadata, METADATA_FORMAT, type NodeInfo, nodeInfo } from "../metadata/mod.ts";
 
 /** Voters at most. Further nodes stay learners, which hold segments, too (spec/DESIGN.md §7). */
@@ -28,6 +29,7 @@ const CHANGE_TIMEOUT_MS = 3000;
 export interface MembershipParts {
   raft: RaftNode;
   metadata: Metadata;
+  jobs: BackgroundJobs;
   clock: Clock;
   logger: Logger;
   self: NodeInfo;
@@ -45,6 +47,7 @@ export interface MembershipParts {
 export class Membership {
   readonly #parts: MembershipParts;
   readonly #newestFormat: typeof NEWEST_FORMAT;
+  readonly #job: BackgroundJob;
   #timer: Timer | null = null;
   #isBusy = false;
   #isStopped = false;
@@ -56,6 +59,11 @@ export class Membership {
 
   constructor(parts: MembershipParts) {
     this.#parts = parts;
+    this.#job = parts.jobs.register({
+      name: "membership",
+      impact: "the node can't register itself, promote a learner or finish an upgrade",
+      advice: "Start the nodes that are down, and check the network between them",
+    });
     this.#newestFormat = parts.newestFormat ?? NEWEST_FORMAT;
     this.#findAtMs = parts.clock.nowMs() + FIND_EVERY_MS;
   }
@@ -114,12 +122,10 @@ export class Membership {
     if (this.#isBusy) return;
     this.#isBusy = true;
     try {
-      await this.#act();
+      await this.#job.track(this.#act());
       this.#answerAnnounced();
-    } catch (error) {
-      this.#parts.logger.log("debug", "a membership step failed and will be repeated", {
-        reason: (error as Error).message,
-      });
+    } catch {
+      // The job has the error, and the timer repeats the step.
     } finally {
       this.#isBusy = false;
     }

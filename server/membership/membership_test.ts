@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import type { RaftNode } from "../../raft/mod.ts";
+import { silentJobs } from "../../tests/helpers/silent_jobs.ts";
 import { SimClock } from "../../tests/sim/world/mod.ts";
 import { type Command, type Metadata, MetadataState, type NodeInfo } from "../metadata/mod.ts";
 import { Membership } from "./membership.ts";
@@ -37,6 +38,7 @@ function setUp(fields: Partial<NodeInfo> = {}) {
   };
   const silent = new Map<number, number>([[3, 60_000]]);
   const membership = new Membership({
+    jobs: silentJobs(clock),
     raft: raft as unknown as RaftNode,
     metadata: {
       state,

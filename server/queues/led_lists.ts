@@ -63,6 +63,8 @@ export class LedLists {
   /** Why nothing leaves the lists. */
   problem: string | null = null;
   readonly #partition: PartitionQueues;
+  /** For the background job. */
+  readonly #subject: string;
   readonly #state: QueueState;
   readonly #lists: QueueLists;
   readonly #onChange: () => void;
@@ -73,8 +75,12 @@ export class LedLists {
   #hasEnded = false;
 
   /** @param own `onChange`: {@link tend} has more to do, or there is room for runs again. */
-  constructor(partition: PartitionQueues, own: { state: QueueState; onChange: () => void }) {
+  constructor(
+    partition: PartitionQueues,
+    own: { queue: string; state: QueueState; onChange: () => void },
+  ) {
     this.#partition = partition;
+    this.#subject = `${partition.name}, queue ${own.queue}`;
     this.#state = own.state;
     this.#lists = new QueueLists(own.state, partition.parts.lists.bounds);
     this.#onChange = own.onChange;
@@ -145,23 +151,26 @@ export class LedLists {
 
   /** Reads the list's present part, however long that takes. */
   async #readNext(list: StoredList, { nowMs }: Moment): Promise<void> {
-    const { name, parts: { clock, lists, logger } } = this.#partition;
+    const { clock, delayJob, lists } = this.#partition.parts;
     const { part } = list;
     this.#isReading = true;
     this.#busyUntilMs = nowMs + BUSY_MS_MAX;
     for (let retryMs = RETRY_MS_MIN; !this.#hasEnded && this.#state.stored.lists.includes(list);) {
       try {
-        lists.hold(list, { part, reader: await this.#read(list, part) });
+        lists.hold(list, {
+          part,
+          reader: await delayJob.track(this.#read(list, part), this.#subject),
+        });
         break;
       } catch (error) {
-        if (this.problem === null && !isNotLeading(error)) {
-          const reason = this.problem = `delayed messages can't be read: ${wireMessage(error)}`;
-          logger.log("warn", "a queue's delayed messages are late", { partition: name, reason });
+        if (!isNotLeading(error)) {
+          this.problem ??= `delayed messages can't be read: ${wireMessage(error)}`;
         }
         await sleep(clock, retryMs);
         retryMs = Math.min(2 * retryMs, RETRY_MS_MAX);
       }
     }
+    delayJob.forget(this.#subject);
     this.#isReading = false;
     this.problem = null;
     this.#onChange();
@@ -175,15 +184,19 @@ export class LedLists {
   }
 
   async #mergeAll(): Promise<void> {
-    const partition = this.#partition, { clock, lists } = partition.parts;
+    const partition = this.#partition, { clock, delayJob, lists } = partition.parts;
+    const subject = `${this.#subject}, merge`;
     this.#isMerging = true;
     for (let retryMs = RETRY_MS_MIN; !this.#hasEnded && this.#lists.toMerge().length > 0;) {
-      // What can't be read is reported when it is due. Until then nothing is lost without a merge.
       const isDone = partition.hasDiskSpace() &&
-        await lists.inTurn(() => this.#merge()).then(() => true, () => false);
+        await lists.inTurn(() => delayJob.track(this.#merge(), subject)).then(
+          () => true,
+          () => false,
+        );
       if (!isDone) await sleep(clock, retryMs);
       retryMs = isDone ? RETRY_MS_MIN : Math.min(2 * retryMs, RETRY_MS_MAX);
     }
+    delayJob.forget(subject);
     this.#isMerging = false;
   }
 

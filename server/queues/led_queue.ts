@@ -80,7 +80,11 @@ export class LedQueue {
     this.#partition = partition;
     this.#info = info;
     this.#state = state;
-    this.#lists = new LedLists(partition, { state, onChange: () => this.#tick() });
+    this.#lists = new LedLists(partition, {
+      queue: info.name,
+      state,
+      onChange: () => this.#tick(),
+    });
     this.#tick();
   }
 
@@ -318,23 +322,22 @@ export class LedQueue {
 
   /** Writes the dead letters. A message stays in its run until it has one, however long that takes. */
   async #buryAll(): Promise<void> {
-    const { clock, logger } = this.#partition.parts;
+    const { clock, deadLetterJob } = this.#partition.parts;
+    const subject = `${this.#partition.name}, queue ${this.#info.name}`;
     this.#isBurying = true;
     for (let retryMs = LETTERS_RETRY_MS_MIN; !this.#hasEnded;) {
       try {
-        if (!await this.#burySome()) break;
+        if (!await deadLetterJob.track(this.#burySome(), subject)) break;
         retryMs = LETTERS_RETRY_MS_MIN;
       } catch (error) {
-        if (retryMs === LETTERS_RETRY_MS_MAX && this.#problem === null) {
-          const about = { queue: this.#info.name, partition: this.#partition.name };
-          const reason = wireMessage(error);
-          this.#problem = `dead letters can't be written: ${reason}`;
-          logger.log("warn", "dead letters can't be written, trying again", { ...about, reason });
+        if (retryMs === LETTERS_RETRY_MS_MAX) {
+          this.#problem = `dead letters can't be written: ${wireMessage(error)}`;
         }
         await sleep(clock, retryMs);
         retryMs = Math.min(2 * retryMs, LETTERS_RETRY_MS_MAX);
       }
     }
+    deadLetterJob.forget(subject);
     this.#isBurying = false;
     this.#problem = null;
   }

@@ -7,6 +7,7 @@
 
 import { nextTurn, type Random } from "../../world/mod.ts";
 import {
+  type BackgroundJobs,
   REQUEST_TIMEOUT_MS,
   UnavailableError,
   UnknownQueueError,
@@ -42,6 +43,8 @@ import { QueueSettings } from "./queue_settings.ts";
 const VISITS_MAX = 128;
 /** A take looks at no further partition after this time, and waits no longer for one to be opened, milliseconds. */
 const TAKE_MS = 200;
+/** Time that failures of the queues' background work must span before they are reported, milliseconds. */
+const GRACE_MS = 15_000;
 const NO_SETTINGS: Readonly<TopicSettings> = {};
 
 /** The partitions in which a queue may have work, those that have waited for longest first. */
@@ -74,11 +77,26 @@ export class LedQueues {
   #isStopped = false;
 
   constructor(
-    parts: Omit<QueueParts, "onLost" | "onWork" | "reads" | "settingsOf"> & { random: Random },
+    parts: Omit<QueueParts, "onLost" | "onWork" | "reads" | "settingsOf" | `${string}Job`> & {
+      random: Random;
+      jobs: BackgroundJobs;
+    },
   ) {
     this.#random = parts.random;
+    // Notes: a user's wrong setting must not keep an operator from restarting a node.
+    const register = (name: string, impact: string) =>
+      parts.jobs.register({
+        name,
+        impact,
+        advice: 'See "Jobs wait in a queue" in OPERATIONS.md',
+        severity: "note",
+        graceMs: GRACE_MS,
+      });
     this.#parts = {
       ...parts,
+      deadLetterJob: register("dead-letter", "dead letters can't be written"),
+      delayJob: register("delayed-message", "a queue's delayed messages may be late"),
+      stateJob: register("queue-state", "workers' acknowledgements can't be stored"),
       reads: new QueueReads(parts),
       settingsOf: (queue) => this.settingsOf(queue),
       onLost: (count) => this.lost += count,

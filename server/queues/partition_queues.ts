@@ -9,6 +9,7 @@
 
 import { type Logger, sleep } from "../../world/mod.ts";
 import {
+  type BackgroundJob,
   NotLeaderError,
   OutcomeUnknownError,
   REQUEST_TIMEOUT_MS,
@@ -49,6 +50,9 @@ const DOUBT_MS_MAX = 1000;
 /** What the queues of a node share. */
 export interface QueueParts extends DeadLetterParts {
   readonly logger: Logger;
+  readonly deadLetterJob: BackgroundJob;
+  readonly delayJob: BackgroundJob;
+  readonly stateJob: BackgroundJob;
   readonly lists: NodeLists;
   readonly reads: QueueReads;
   readonly settingsOf: (queue: QueueInfo) => QueueSettings;
@@ -294,6 +298,7 @@ export class PartitionQueues {
       else if (bytes > SHORT_RECORD_BYTES) await sleep(this.parts.clock, pauseMs);
     }
     this.#isWriting = false;
+    this.parts.stateJob.forget(this.name);
   }
 
   /** Appends a record before it returns. Resolves with its length; `null`: it has failed. */
@@ -320,6 +325,7 @@ export class PartitionQueues {
       for (const [index, list] of unsaved.entries()) {
         if (list.segment === number && list.position === places[index]) list.unsaved = null;
       }
+      this.parts.stateJob.succeeded(this.name);
       waiting.resolve();
       return record.length;
     } catch (error) {
@@ -328,7 +334,9 @@ export class PartitionQueues {
         waiting.reject(
           new OutcomeUnknownError(`the queues of ${this.name} may be stored: ${reason}`),
         );
-        if (!this.#hasEnded) this.#mustWrite();
+        if (this.#hasEnded) return null;
+        this.parts.stateJob.failed(error, this.name);
+        this.#mustWrite();
       } else if (this.#hasEnded) waiting.reject(error);
       else if (this.#next === null) this.#next = waiting;
       else waiting.resolve((this.#next as PromiseWithResolvers<void>).promise);

@@ -7,7 +7,7 @@
  */
 
 import { type Clock, type Logger, OncePerTurn, type Timer } from "../../world/mod.ts";
-import { type BackgroundJobs, REQUEST_TIMEOUT_MS } from "../common/mod.ts";
+import { type BackgroundJob, type BackgroundJobs, REQUEST_TIMEOUT_MS } from "../common/mod.ts";
 import type { Metadata, PartitionInfo } from "../metadata/mod.ts";
 import type { LeaderBalancer, Liveness, Placer } from "../placement/mod.ts";
 import type { AppendMeter, Segments } from "../replication/mod.ts";
@@ -32,6 +32,9 @@ export interface HousekeepingParts {
 /** One per node. */
 export class Housekeeping {
   readonly #parts: HousekeepingParts;
+  readonly #checkJob: BackgroundJob;
+  readonly #cleanupJob: BackgroundJob;
+  readonly #expiryJob: BackgroundJob;
   #timer: Timer | null = null;
   #isChecking = false;
   #mustCheckAgain = false;
@@ -39,16 +42,32 @@ export class Housekeeping {
 
   constructor(parts: HousekeepingParts) {
     this.#parts = parts;
+    this.#checkJob = parts.jobs.register({
+      name: "segment-check",
+      impact: "retention, sealing by age and leader balancing have stopped",
+      advice: "Restart the node, and report this as a bug",
+    });
+    this.#cleanupJob = parts.jobs.register({
+      name: "replica-cleanup",
+      impact: "deleted and moved segments stay on the disk",
+      advice: "Check the node's disk",
+    });
+    this.#expiryJob = parts.jobs.register({
+      name: "offset-expiry",
+      impact: "unused committed offsets, groups and transactional ids don't expire",
+      advice: "Check that consumer groups work: their coordinator can't read or write its log",
+      severity: "note",
+    });
   }
 
   start(): void {
-    const { clock, everyMs, jobs, meter, segments } = this.#parts;
+    const { clock, everyMs, expireCursors, jobs, meter, segments } = this.#parts;
     meter.remember(clock.nowMs());
     this.#timer = clock.after(everyMs, () => {
       this.checkSegments();
       this.#collectGarbage();
       segments.replicas.repairCorrupt();
-      this.#expireCursors();
+      if (!this.#expiryJob.isRunning) this.#expiryJob.run(expireCursors);
       jobs.logProblems();
       this.start();
     });
@@ -69,7 +88,7 @@ export class Housekeeping {
     try {
       while (this.#mustCheckAgain) {
         this.#mustCheckAgain = false;
-        await this.#checkAll();
+        await this.#checkJob.track(this.#checkAll());
       }
     } finally {
       this.#isChecking = false;
@@ -113,27 +132,14 @@ export class Housekeeping {
   /** Deletes replicas that other nodes hold now, by fresh metadata. */
   async #collectGarbage(): Promise<void> {
     if (this.#isCollecting) return;
-    const { logger, metadata, segments } = this.#parts;
+    const { metadata, segments } = this.#parts;
     this.#isCollecting = true;
-    try {
-      await metadata.refresh({ timeoutMs: REQUEST_TIMEOUT_MS });
-      await segments.replicas.collectGarbage();
-    } catch (error) {
-      const reason = (error as Error).message;
-      logger.log("debug", "could not delete replicas that other nodes hold", { reason });
-    } finally {
-      this.#isCollecting = false;
-    }
-  }
-
-  async #expireCursors(): Promise<void> {
-    try {
-      await this.#parts.expireCursors();
-    } catch (error) {
-      const reason = (error as Error).message;
-      this.#parts.logger.log("debug", "could not forget unused cursors and ids yet", {
-        reason,
-      });
-    }
+    // Without a majority this isn't due. `check` reports that as a problem of its own.
+    const isFresh = await metadata.refresh({ timeoutMs: REQUEST_TIMEOUT_MS }).then(
+      () => true,
+      () => false,
+    );
+    if (isFresh) await this.#cleanupJob.run(() => segments.replicas.collectGarbage());
+    this.#isCollecting = false;
   }
 }

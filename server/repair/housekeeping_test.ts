@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { sleep } from "../../world/mod.ts";
+import { silentJobs } from "../../tests/helpers/silent_jobs.ts";
 import { SimClock } from "../../tests/sim/world/mod.ts";
 import type { PartitionInfo } from "../metadata/mod.ts";
 import { Housekeeping, type HousekeepingParts } from "./housekeeping.ts";
@@ -14,6 +15,7 @@ function housekeeping(change: {
   const { draining = [], full = [], lost = [], next = [] } = change;
   const ids = [1, 2, 3, 4];
   const parts = {
+    jobs: silentJobs(new SimClock()),
     metadata: {
       state: { nodes: new Map(ids.map((id) => [id, {}])), draining: new Set(draining) },
     },
@@ -58,7 +60,12 @@ Deno.test("Housekeeping.checkSegments() checks again if it is called meanwhile, 
     return 0;
   };
   const balancer = { plan: () => null };
-  const parts = { clock, balancer, segments: { check } } as unknown as HousekeepingParts;
+  const parts = {
+    clock,
+    jobs: silentJobs(clock),
+    balancer,
+    segments: { check },
+  } as unknown as HousekeepingParts;
   const housekeeping = new Housekeeping(parts);
   const checked = housekeeping.checkSegments();
   housekeeping.checkSegments();

@@ -6,8 +6,13 @@
  */
 
 import { majorityOf, type RaftNode } from "../../raft/mod.ts";
-import { assert, type Clock, type Logger, type Timer } from "../../world/mod.ts";
-import { REQUEST_TIMEOUT_MS } from "../common/mod.ts";
+import { assert, type Clock, type Logger } from "../../world/mod.ts";
+import {
+  type BackgroundJob,
+  type BackgroundJobs,
+  REQUEST_TIMEOUT_MS,
+  segmentSubject,
+} from "../common/mod.ts";
 import { type Change, type Metadata, segmentOf } from "../metadata/mod.ts";
 import { CallTimeoutError } from "../rpc/mod.ts";
 import {
@@ -24,11 +29,6 @@ import type { RepairStep, RepairView } from "./repair_plan.ts";
 const CHECK_MS = 1000;
 /** Segments that are repaired at the same time. It is low, so that clients aren't slowed down. */
 const REPAIRS_MAX = 2;
-/**
- * Failures between the same nodes are logged at most this often, milliseconds. ⛔ A node whose disk is full refuses copies of
- * thousands of segments: two lines a second, and the log may be on that disk.
- */
-const WARNING_MS = 30_000;
 /** After a copy from the bucket has failed, other sources come first for so long, milliseconds. */
 const BUCKET_AVOIDED_MS = 60_000;
 
@@ -49,6 +49,7 @@ export interface RepairParts extends Omit<RepairView, "bucket"> {
   metadata: Metadata;
   link: RepairLink;
   hasBucket?: boolean;
+  jobs: BackgroundJobs;
   clock: Clock;
   logger: Logger;
 }
@@ -67,29 +68,40 @@ export class Repair {
   /** ⛔ The way back from the bucket comes last: it may take days, and the replicas of a lost node must not wait for that. */
   readonly #lists = [new RepairList()];
   readonly #running: Set<string> = new Set();
-  /** When a failure was last logged, by the nodes that it was between. */
-  readonly #warnedMs: Map<string, number> = new Map();
+  /** Its subjects are segments. */
+  readonly #job: BackgroundJob;
+  readonly #removalJob: BackgroundJob;
   readonly #progress: RepairProgress = { running: 0, copied: 0, dropped: 0, failed: 0 };
   #bucketFailedMs = -Infinity;
   #isRemoving = false;
   #isStopped = false;
-  #timer: Timer | null = null;
 
   constructor(parts: RepairParts) {
     this.#parts = parts;
+    // `check` fails already for missing replicas, and for a node that is being removed. These notes add the reason.
+    this.#job = parts.jobs.register({
+      name: "repair",
+      impact: "replicas are not copied or dropped",
+      advice: "It is retried. Usually a disk is full, or the source is damaged",
+      severity: "note",
+    });
+    this.#removalJob = parts.jobs.register({
+      name: "node-removal",
+      impact: "a drained node can't leave the cluster",
+      advice: "Start or remove the nodes that are down",
+      severity: "note",
+    });
     if (parts.hasBucket) this.#lists.push(new RepairList({ isOfReleased: true }));
   }
 
   start(): void {
-    this.#timer = this.#parts.clock.after(CHECK_MS, () => {
-      if (this.#parts.raft.isLeader) this.#check();
-      this.start();
-    });
+    this.#job.every(CHECK_MS, () => this.#check());
   }
 
   stop(): void {
     this.#isStopped = true;
-    this.#timer?.cancel();
+    this.#job.stop();
+    this.#removalJob.stop();
   }
 
   /**
@@ -111,7 +123,16 @@ export class Repair {
   }
 
   #check(): void {
+    if (!this.#parts.raft.isLeader) {
+      this.#job.retain(() => false);
+      return this.#removalJob.reset();
+    }
     this.#repair();
+    let failed: Set<string> | undefined;
+    this.#job.retain((subject) => {
+      failed ??= new Set(this.#lists.flatMap((list) => [...list.failures()].map(segmentSubject)));
+      return failed.has(subject);
+    });
     if (!this.#isRemoving) this.#removeDrained();
   }
 
@@ -128,13 +149,12 @@ export class Repair {
   }
 
   async #run(step: RepairStep, list: RepairList): Promise<void> {
-    const name = `${step.partition}/${step.segment}`;
+    const name = segmentSubject(step);
     if (this.#running.has(name)) return;
     this.#running.add(name);
     let isDone = false;
     try {
-      if (step.kind === "copy") await this.#copy(step);
-      else await this.#drop(step);
+      await this.#job.track(step.kind === "copy" ? this.#copy(step) : this.#drop(step), name);
       isDone = true;
       list.done(step);
     } catch (error) {
@@ -144,25 +164,12 @@ export class Repair {
         this.#bucketFailedMs = this.#parts.clock.nowMs();
       }
       this.#progress.failed++;
-      this.#logFailure(step, (error as Error).message);
     } finally {
       this.#running.delete(name);
     }
     // Start the next repair at once. Otherwise it would take minutes to remove a node with a thousand small segments.
     // A failed repair waits for the next check.
     if (isDone && !this.#isStopped && this.#parts.raft.isLeader) this.#repair();
-  }
-
-  #logFailure(step: RepairStep, reason: string): void {
-    const { clock, logger } = this.#parts;
-    const nodes = `${step.kind === "copy" ? step.from : step.keepers} ${step.node}`;
-    const isDue = clock.nowMs() - (this.#warnedMs.get(nodes) ?? -Infinity) >= WARNING_MS;
-    if (isDue) this.#warnedMs.set(nodes, clock.nowMs());
-    logger.log(isDue ? "warn" : "debug", "a repair failed, it will be tried again", {
-      ...step,
-      keepers: undefined,
-      reason,
-    });
   }
 
   /** Copies a segment to another node, and compares both replicas. Registers the copy only if they are equal. */
@@ -218,29 +225,31 @@ export class Repair {
 
   /** A drained node without replicas first loses its vote, then leaves metadata, then Raft's configuration. */
   async #removeDrained(): Promise<void> {
-    const { logger, metadata, raft } = this.#parts;
-    const timeoutMs = REQUEST_TIMEOUT_MS;
+    const { metadata } = this.#parts, job = this.#removalJob;
     this.#isRemoving = true;
-    try {
-      // A joining node is registered in metadata before Raft knows it. So a member of Raft that isn't registered was
-      // removed. That happened at least one check ago, so the node has had time to learn of it.
-      //
-      // ⛔ Refresh metadata first. Raft's configuration is the newest one in the log. But a leader that was just
-      // elected may have applied little of the log, and may not know any node yet.
-      if (this.#unregisteredMembers().length > 0) await metadata.refresh({ timeoutMs });
-      for (const id of this.#unregisteredMembers()) {
-        await raft.removeNode(id, { timeoutMs });
-        logger.log("info", "node removed", { removed: id });
-      }
-    } catch (error) {
-      this.#logDeferral(error);
-    }
+    await job.run(() => this.#removeUnregistered());
+    job.retain((subject) => [...metadata.state.draining].some((id) => subject === `node ${id}`));
     for (const id of metadata.state.draining) {
       if (holdsAnything(metadata, id)) continue;
       // If one node can't be removed before another one is gone, it must not block that one.
-      await this.#removeOne(id).catch((error) => this.#logDeferral(error));
+      await job.run(() => this.#removeOne(id), `node ${id}`);
     }
     this.#isRemoving = false;
+  }
+
+  async #removeUnregistered(): Promise<void> {
+    const { logger, metadata, raft } = this.#parts;
+    const timeoutMs = REQUEST_TIMEOUT_MS;
+    // A joining node is registered in metadata before Raft knows it. So a member of Raft that isn't registered was
+    // removed. That happened at least one check ago, so the node has had time to learn of it.
+    //
+    // ⛔ Refresh metadata first. Raft's configuration is the newest one in the log. But a leader that was just
+    // elected may have applied little of the log, and may not know any node yet.
+    if (this.#unregisteredMembers().length > 0) await metadata.refresh({ timeoutMs });
+    for (const id of this.#unregisteredMembers()) {
+      await raft.removeNode(id, { timeoutMs });
+      logger.log("info", "node removed", { removed: id });
+    }
   }
 
   async #removeOne(id: number): Promise<void> {
@@ -248,11 +257,6 @@ export class Repair {
     await this.#demoteToLearner(id);
     const command = { kind: "removeNode" as const, id };
     await this.#parts.metadata.propose(command, { timeoutMs: REQUEST_TIMEOUT_MS });
-  }
-
-  #logDeferral(error: unknown): void {
-    const reason = (error as Error).message;
-    this.#parts.logger.log("debug", "a node can't be removed yet", { reason });
   }
 
   /**

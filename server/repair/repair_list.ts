@@ -93,6 +93,13 @@ export class RepairList {
     this.#partitions.get(partition)?.failures.delete(segment);
   }
 
+  /** The segments whose step has failed, and will be retried. */
+  *failures(): Iterable<Target> {
+    for (const [partition, { failures }] of this.#partitions) {
+      for (const segment of failures.keys()) yield { partition, segment };
+    }
+  }
+
   /**
    * The next steps, at most `limit`. A step is returned until `state` shows that it is done. A failed one is returned
    * only after its delay, and only if there are too few others.

@@ -1,8 +1,9 @@
 import assert from "node:assert/strict";
 import type { RaftNode } from "../../raft/mod.ts";
+import { silentJobs } from "../../tests/helpers/silent_jobs.ts";
 import { type Logger, silentLogger } from "../../world/mod.ts";
 import { SimClock } from "../../tests/sim/world/mod.ts";
-import { RefusedError } from "../common/mod.ts";
+import { BackgroundJobs, RefusedError } from "../common/mod.ts";
 import { type Command, type Metadata, MetadataState } from "../metadata/mod.ts";
 import type { Digest } from "../replication/mod.ts";
 import { Repair, type RepairLink } from "./repair.ts";
@@ -30,6 +31,7 @@ function repairAt(
   parts: { lost: number[]; digest: RepairLink["digest"]; logger?: Logger },
 ): Repair {
   const repair = new Repair({
+    jobs: new BackgroundJobs({ clock, logger: parts.logger ?? silentLogger }),
     nodeId: 1,
     raft: {
       isLeader: true,
@@ -108,6 +110,7 @@ Deno.test("Repair doesn't remove a member of Raft that this node's metadata lack
   for (const id of [1, 2]) register(id);
   const removed: number[] = [];
   const repair = new Repair({
+    jobs: silentJobs(clock),
     nodeId: 1,
     raft: {
       isLeader: true,
@@ -136,7 +139,11 @@ Deno.test("Repair collects no changes while this node doesn't lead Raft", () => 
   for (const role of ["leader", "follower"]) {
     const raft = { isLeader: role === "leader" } as unknown as RaftNode;
     const repair = new Repair(
-      { raft, metadata: { state: new MetadataState() } } as ConstructorParameters<typeof Repair>[0],
+      {
+        raft,
+        jobs: silentJobs(new SimClock()),
+        metadata: { state: new MetadataState() },
+      } as ConstructorParameters<typeof Repair>[0],
     );
     repair.changed({
       kind: "partition",
@@ -150,7 +157,7 @@ Deno.test("Repair collects no changes while this node doesn't lead Raft", () => 
   assert.deepEqual(looked, ["leader"]);
 });
 
-Deno.test("Repair warns of a node that takes no copies every 30 s, however many it should get", async () => {
+Deno.test("Repair warns of a node that takes no copies once, however many it should get", async () => {
   const clock = new SimClock();
   const partitions = Array(200).fill({ leader: 1, replicas: [1, 2, 3] });
   const state = stateAfter([
@@ -165,10 +172,9 @@ Deno.test("Repair warns of a node that takes no copies every 30 s, however many 
   const logger = { ...silentLogger, log: (level: string) => void levels.push(level) };
   const digest = () => Promise.resolve(WHOLE);
   const repair = repairAt(clock, state, { lost: [3], digest, logger });
-  await clock.runFor(59_000);
+  await clock.runFor(90_000);
   assert.ok(repair.progress.failed > 50, `${repair.progress.failed}`);
-  // The copies come from node 1, and later from node 2.
   const warnings = levels.filter((level) => level === "warn").length;
-  assert.ok(warnings >= 1 && warnings <= 4, `${warnings}`);
+  assert.equal(warnings, 1);
   repair.stop();
 });

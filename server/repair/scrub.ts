@@ -7,6 +7,7 @@
 
 import { CorruptionError, type Log, type LogStore, type ReadResult } from "../../storage/mod.ts";
 import { type Clock, DiskError, type Logger, type Random, sleep } from "../../world/mod.ts";
+import type { BackgroundJob, BackgroundJobs } from "../common/mod.ts";
 import {
   isSegmentLogName,
   parseSegmentLogName,
@@ -29,6 +30,7 @@ const LOST_AFTER_MS = 60_000;
 /** What a scrub is made from. */
 export interface ScrubParts {
   store: LogStore;
+  jobs: BackgroundJobs;
   clock: Clock;
   random: Random;
   logger: Logger;
@@ -59,6 +61,7 @@ export interface ScrubProgress {
 /** One per node. */
 export class Scrub {
   readonly #parts: ScrubParts;
+  readonly #job: BackgroundJob;
   readonly #stop = new AbortController();
   readonly #progress: ScrubProgress = {
     passes: 0,
@@ -71,6 +74,13 @@ export class Scrub {
 
   constructor(parts: ScrubParts) {
     this.#parts = parts;
+    this.#job = parts.jobs.register({
+      name: "scrub",
+      impact: "corruption on this node's disk is found only when a client reads it",
+      advice: "Check the disk. The next pass begins within a day, or after a restart",
+      severity: "note",
+      graceMs: 0,
+    });
   }
 
   get progress(): ScrubProgress {
@@ -79,10 +89,15 @@ export class Scrub {
 
   /** Reads until it is stopped. Does nothing if the rate is 0. */
   start(): void {
-    if (this.#parts.bytesPerSecond > 0) this.#run().catch(() => {});
+    if (this.#parts.bytesPerSecond > 0) {
+      this.#run().catch((error) => {
+        if (!this.#stop.signal.aborted) throw error;
+      });
+    }
   }
 
   stop(): void {
+    this.#job.stop();
     this.#stop.abort(new Error("this node stops"));
   }
 
@@ -92,8 +107,7 @@ export class Scrub {
     await this.#wait(FIRST_PASS_AFTER_MS);
     for (;;) {
       const startMs = clock.nowMs();
-      await this.#pass();
-      this.#progress.passes++;
+      if (await this.#job.run(() => this.#pass())) this.#progress.passes++;
       await this.#wait(Math.max(0, startMs + PASS_MS_MIN - clock.nowMs()));
     }
   }
@@ -186,6 +200,7 @@ export class Scrub {
 
   /** Waits as long as this many bytes may take. */
   async #pay(bytes: number): Promise<void> {
+    this.#job.progressed();
     this.#progress.bytes += bytes;
     const charged = Math.max(bytes, CHARGED_BYTES_MIN);
     await this.#wait(charged / this.#parts.bytesPerSecond * 1000);

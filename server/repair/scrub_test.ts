@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { batchOf } from "../../storage/mod.ts";
+import { silentJobs } from "../../tests/helpers/silent_jobs.ts";
 import { silentLogger } from "../../world/mod.ts";
 import type { SimDrive } from "../../tests/sim/world/mod.ts";
 import { Scrub } from "./scrub.ts";
@@ -18,6 +19,7 @@ async function setUp() {
   let corruptions = 0;
   const open = new Set<number>();
   const scrub = new Scrub({
+    jobs: silentJobs(clock),
     store,
     clock,
     random,

@@ -55,7 +55,8 @@ export function problemsOf({ asked, metrics, nodes, partitions }: ClusterView): 
     ...replicaProblems(all),
     ...all.flatMap(partitionProblems),
     ...backupProblems([asked, ...others]),
-    ...[asked, ...others].flatMap(jobProblems),
+    // Without a majority most jobs fail, and would hide the cause.
+    ...asked.current_leader === null ? [] : [asked, ...others].flatMap(jobProblems),
     ...lossProblems(all),
     ...[asked, ...others].flatMap(compactionProblems),
     ...[asked, ...others].flatMap(oldDataProblems),

@@ -5,7 +5,7 @@
  * @module
  */
 
-import { type Clock, listObjects, silentLogger } from "../../world/mod.ts";
+import { type Clock, listObjects } from "../../world/mod.ts";
 import { storedLogsOf } from "../bucket/bucket_reads.ts";
 import { readSegmentIndex } from "../bucket/data_object.ts";
 import { segmentIdOf, segmentObjectName } from "../bucket/names.ts";
@@ -82,7 +82,8 @@ export function logsLeftInBucket({ backup, partitions }: RestorePlan, clock: Clo
   const state = { partitions: new Map(partitions.map(({ info }) => [info.name, info])) };
   const { crc32c, store } = backup;
   return storedLogsOf({
-    ...{ store, crc32c, clock, logger: silentLogger },
+    ...{ store, crc32c, clock },
+    outcomes: null,
     metadata: () => state,
     waitMsMax: WAIT_MS_MAX,
   });

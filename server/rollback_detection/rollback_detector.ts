@@ -7,7 +7,8 @@
  * @module
  */
 
-import { ByteReader, ByteWriter, type Clock, type Logger, type Timer } from "../../world/mod.ts";
+import { ByteReader, ByteWriter, type Clock, type Timer } from "../../world/mod.ts";
+import type { BackgroundJob, BackgroundJobs } from "../common/mod.ts";
 import type { LogStore } from "../../storage/mod.ts";
 import { type Hello, METHOD, type Peers } from "../rpc/mod.ts";
 import { type PeerCounters, RollbackCounterLog } from "./rollback_counter_log.ts";
@@ -25,7 +26,7 @@ const RETRY_MS = 10_000;
 /** What the detector needs to write and tell counters. */
 export interface RollbackDetectorParts {
   clock: Clock;
-  logger: Logger;
+  jobs: BackgroundJobs;
   peers: Pick<Peers, "nodeIds" | "helloOf" | "send">;
   /** Whether the incarnation was removed from the cluster. Then it never returns. */
   isRemoved: (incarnation: string) => boolean;
@@ -40,6 +41,7 @@ export class RollbackDetector {
   #hasNews = false;
   #savedMs = -Infinity;
   #parts: RollbackDetectorParts | null = null;
+  #job!: BackgroundJob;
   #timer: Timer | null = null;
   #isChecking = false;
   /** How long to wait until the next check, milliseconds. */
@@ -95,6 +97,12 @@ export class RollbackDetector {
    */
   start(parts: RollbackDetectorParts): void {
     this.#parts = parts;
+    this.#job = parts.jobs.register({
+      name: "rollback-counter",
+      impact: "an older copy of this node's disk may not be detected",
+      advice: "Free space on the node's disk",
+      severity: "note",
+    });
     this.nodesChanged();
   }
 
@@ -107,7 +115,7 @@ export class RollbackDetector {
   /** The nodes changed. A node that is alone needs no counters. */
   nodesChanged(): void {
     if (this.#parts === null || this.#timer !== null || this.#isChecking) return;
-    if (this.#parts.peers.nodeIds().length === 0) return;
+    if (this.#parts.peers.nodeIds().length === 0) return this.#job.reset();
     this.#timer = this.#parts.clock.after(this.#pauseMs, () => {
       this.#timer = null;
       this.#writeAndSend(this.#parts!);
@@ -118,14 +126,11 @@ export class RollbackDetector {
     this.#isChecking = true;
     this.#pauseMs = COUNTER_EVERY_MS;
     try {
-      await this.#maybeWrite(parts);
+      await this.#job.track(this.#maybeWrite(parts));
       if (this.#parts !== null) this.#sendToPeers(parts);
-    } catch (error) {
+    } catch {
       // Usually the disk is full. A store that has failed reports that itself.
       this.#pauseMs = RETRY_MS;
-      parts.logger.log("debug", "could not write a rollback counter", {
-        reason: (error as Error).message,
-      });
     }
     this.#isChecking = false;
     if (this.#store.failure === null) this.nodesChanged();

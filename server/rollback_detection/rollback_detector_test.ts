@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { batchOf, type Log, openLogStore } from "../../storage/mod.ts";
-import { silentLogger } from "../../world/mod.ts";
+import { silentJobs } from "../../tests/helpers/silent_jobs.ts";
 import { SeededRandom, SimClock, SimDrive } from "../../tests/sim/world/mod.ts";
 import type { Hello } from "../rpc/mod.ts";
 import { COUNTER_EVERY_MS, RollbackDetector } from "./rollback_detector.ts";
@@ -60,8 +60,8 @@ class Nodes {
     const own = this.hello(id);
     const hellos = new Map<number, Hello>();
     detector.start({
+      jobs: silentJobs(clock),
       clock,
-      logger: silentLogger,
       isRemoved: () => false,
       peers: {
         nodeIds: () => this.detectors.map((_, other) => other).filter((other) => other !== id),

@@ -13,6 +13,8 @@
 
 import { type Clock, type Logger, type Timer, visitInTurns } from "../../world/mod.ts";
 import {
+  type BackgroundJob,
+  type BackgroundJobs,
   type BornPartition,
   InvalidTimeoutError,
   NotLeaderError,
@@ -107,6 +109,7 @@ export interface TransactionReport extends Producer {
 export interface TransactionCoordinatorParts {
   readonly clock: Clock;
   readonly logger: Logger;
+  readonly jobs: BackgroundJobs;
   readonly routes: Pick<Routes, "mustFindPartition">;
   readonly cursors: Pick<Cursors, "positionsOf" | "table">;
   readonly groups: Pick<
@@ -163,6 +166,8 @@ export class TransactionCoordinator {
   readonly #parts: TransactionCoordinatorParts;
   readonly #log: SegmentOwner;
   readonly #writer: CursorWriter;
+  readonly #markerJob: BackgroundJob;
+  readonly #timeoutJob: BackgroundJob;
   #term: Term;
   /** What waits to be decided, by the names of the ids. */
   readonly #asked: Map<string, Asked[]> = new Map();
@@ -172,6 +177,17 @@ export class TransactionCoordinator {
 
   constructor(parts: TransactionCoordinatorParts) {
     this.#parts = parts;
+    const advice = 'See "A transaction stays open" in OPERATIONS.md';
+    this.#markerJob = parts.jobs.register({
+      name: "transaction-marker",
+      impact: "a decided transaction can't end in a partition, so its readers wait",
+      advice,
+    });
+    this.#timeoutJob = parts.jobs.register({
+      name: "transaction-timeout",
+      impact: "a transaction that has timed out can't be aborted, so readers wait",
+      advice,
+    });
     this.#term = new Term(parts.memoryBytesMax);
     this.#log = parts.groups.log;
     this.#writer = parts.groups.writer;
@@ -557,18 +573,15 @@ export class TransactionCoordinator {
 
   /** Tells one partition how the transaction has ended, until it says that this is committed. */
   #send(term: Term, id: TransactionalId, end: TransactionEnd): void {
-    this.#parts.partitions.end(end).then(() => {
+    const subject = `${end.partition}, transactional id ${id.name}`;
+    this.#markerJob.track(this.#parts.partitions.end(end), subject).then(() => {
       id.onEnded(end.partition);
       if (id.isEnding) return;
       term.ids.put(id);
       term.unsaved.add(id.name);
       term.endings.get(id.name)!.resolve();
       term.endings.delete(id.name);
-    }, (error) => {
-      const fields = { id: id.name, partition: end.partition, reason: (error as Error).message };
-      this.#parts.logger.log("debug", "could not end a transaction in a partition yet", fields);
-      term.retries.push(() => this.#send(term, id, end));
-    });
+    }, () => term.retries.push(() => this.#send(term, id, end)));
   }
 
   #arm(): void {
@@ -583,6 +596,7 @@ export class TransactionCoordinator {
   #tick(): void {
     const term = this.#term;
     const nowMs = this.#parts.clock.nowMs();
+    this.#timeoutJob.retain((name) => term.deadlinesMs.has(name));
     for (const retry of term.retries.splice(0)) retry();
     for (const [name, deadlineMs] of term.deadlinesMs) {
       if (deadlineMs <= nowMs) this.#timeOut(term.ids.get(name)!);
@@ -596,7 +610,11 @@ export class TransactionCoordinator {
 
   /** If it fails, the next tick tries again. */
   #timeOut({ name, saved: { owner, timeoutMs, transaction } }: TransactionalId): void {
-    this.#ask(name, (id, moment) => id.saved.transaction === transaction && id.abort(moment))
+    const abort = this.#ask(
+      name,
+      (id, moment) => id.saved.transaction === transaction && id.abort(moment),
+    );
+    this.#timeoutJob.track(abort, name)
       .then((isAborted) => {
         const fields = { id: name, user: owner, timeoutMs };
         if (isAborted) this.#parts.logger.log("info", "a transaction has timed out", fields);
@@ -649,6 +667,8 @@ export class TransactionCoordinator {
   }
 
   #release(): void {
+    this.#markerJob.reset();
+    this.#timeoutJob.reset();
     for (const { resolve } of this.#term.endings.values()) resolve();
     // This node may be the owner still, and then nobody else ends these transactions.
     if (this.#term.ids.unfinished.size > 0 || this.#term.writing.size > 0) this.#arm();

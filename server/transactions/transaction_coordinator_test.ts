@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { DiskFullError, type RecordBatch } from "../../storage/mod.ts";
+import { silentJobs } from "../../tests/helpers/silent_jobs.ts";
 import { type KeyedMessage, keyedMessagesOf } from "../../tests/helpers/keyed_messages.ts";
 import { SeededRandom, SimClock } from "../../tests/sim/world/mod.ts";
 import { silentLogger, sleep } from "../../world/mod.ts";
@@ -99,6 +100,7 @@ class World {
       return Promise.resolve(void this.ends.push(end));
     };
     this.coordinator = new TransactionCoordinator({
+      jobs: silentJobs(clock),
       ...parts,
       groups: this.groups,
       partitions: { end },

@@ -14,10 +14,13 @@ import {
   visitInTurns,
 } from "../../../world/mod.ts";
 import {
+  type BackgroundJob,
+  type BackgroundJobs,
   COMPLETE_TIMEOUT_MS,
   type PartitionKey,
   PartitionTable,
   REQUEST_TIMEOUT_MS,
+  segmentSubject,
   UnavailableError,
 } from "../../common/mod.ts";
 import {
@@ -131,6 +134,7 @@ export interface FenceAnswer {
 
 /** What the replicas of one node share. */
 export interface ReplicasParts {
+  jobs: BackgroundJobs;
   nodeId: number;
   store: LogStore;
   fences: Fences;
@@ -204,8 +208,16 @@ export class Replicas {
   readonly #seen: WeakMap<SegmentInfo, readonly number[]> = new WeakMap();
   #isStopped = false;
 
+  /** Its subjects are segments. */
+  readonly #completionJob: BackgroundJob;
+
   constructor(parts: ReplicasParts) {
     this.#parts = parts;
+    this.#completionJob = parts.jobs.register({
+      name: "replica-completion",
+      impact: "a replica of a sealed segment is incomplete or corrupt",
+      advice: 'Start the nodes that are down. See "Damaged data" in OPERATIONS.md',
+    });
     this.#copier = new ReplicaCopier(parts);
     this.#digests = new SharedDigests(parts);
     this.#unregisteredCopies = new UnregisteredCopies(
@@ -633,7 +645,7 @@ export class Replicas {
     target: SegmentTarget,
     info: SegmentInfo,
   ): Promise<void> {
-    const { clock, logger, nodeId, store } = this.#parts;
+    const { clock, nodeId, store } = this.#parts;
     const name = logNameOf(target);
     const held = store.get(name);
     // ⛔ Durable records only: a disk that hung when this node's own writer was cut short may still take the others back.
@@ -649,6 +661,7 @@ export class Replicas {
     }
     const others = info.replicas.filter((id) => id !== nodeId);
     if (this.#parts.storedLogs?.(target)) others.push(BUCKET);
+    const job = this.#completionJob, subject = segmentSubject(target);
     // Stop when another object, or none, stands in `#live`: then the segment went to other nodes.
     for (let attempt = 0; !this.#isStopped && this.#live.get(name) === replica; attempt++) {
       try {
@@ -665,17 +678,14 @@ export class Replicas {
           throw new Error("its writer appended until just now");
         }
         if (this.#live.get(name) === replica) this.#live.delete(name);
-        return;
+        return job.succeeded(subject);
       } catch (error) {
-        logger.log("debug", "a sealed replica is not complete yet", {
-          partition: replica.partition,
-          segment: replica.segment,
-          reason: (error as Error).message,
-        });
+        job.failed(error, subject);
         const retryMs = COMPLETE_RETRY_MS_MIN * 2 ** attempt;
         await sleep(clock, Math.min(COMPLETE_RETRY_MS_MAX, retryMs));
       }
     }
+    job.forget(subject);
   }
 
   /**

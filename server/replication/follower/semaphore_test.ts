@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { batchOf, crc32cByTables } from "../../../storage/mod.ts";
+import { silentJobs } from "../../../tests/helpers/silent_jobs.ts";
 import { silentLogger } from "../../../world/mod.ts";
 import { RealClock } from "../../../world/real/mod.ts";
 import type { MetadataState } from "../../metadata/mod.ts";
@@ -30,6 +31,7 @@ async function holderOf(state: MetadataState, copy: OtherReplicas["copy"]) {
   const store = await open(drive, { limits: {} });
   const digests: Map<string, Digest> = new Map();
   const replicas = new Replicas({
+    jobs: silentJobs(clock),
     nodeId: 2,
     store,
     fences: await Fences.open(store),

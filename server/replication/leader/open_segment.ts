@@ -7,7 +7,7 @@
 
 import type { Crc32c, Log, LogStore } from "../../../storage/mod.ts";
 import { assert, type Clock, type Logger, sleep, type TurnTasks } from "../../../world/mod.ts";
-import { REQUEST_TIMEOUT_MS } from "../../common/mod.ts";
+import { type BackgroundJob, REQUEST_TIMEOUT_MS } from "../../common/mod.ts";
 import {
   firstOffsetOf,
   hasAppendTime,
@@ -106,6 +106,8 @@ export interface SegmentContext {
   values: ValueBatches;
   spareAppends: SpareAppends;
   warnings: SegmentWarnings;
+  /** Sealing and opening segments. Its subjects are partitions. */
+  rolloverJob: BackgroundJob;
   /** For the streams to other replicas. */
   turn: TurnTasks;
   /** The same: what may be on its way to a node. */
@@ -386,7 +388,7 @@ export class OpenSegment {
   }
 
   async #seal(nextLeader: number | null): Promise<void> {
-    const { clock, onSealing, warnings } = this.#context;
+    const { clock, onSealing, rolloverJob, warnings } = this.#context;
     onSealing?.(this.#partition);
     try {
       await this.writer.close();
@@ -398,13 +400,14 @@ export class OpenSegment {
     // If a recovery has fenced this node, the recovery takes the count. This node may not know of its seal yet.
     while (!this.#hasSealBegun() && !this.writer.isAbandoned) {
       try {
-        await this.#proposeSeal(nextLeader);
+        await rolloverJob.track(this.#proposeSeal(nextLeader), this.#partition);
       } catch (error) {
         if (this.#hasSealBegun() || this.writer.isAbandoned) break;
         warnings.add("notSealed", this.#target, { reason: (error as Error).message });
         await sleep(clock, SEAL_RETRY_MS);
       }
     }
+    rolloverJob.forget(this.#partition);
   }
 
   #proposeSeal(nextLeader: number | null): Promise<void> {

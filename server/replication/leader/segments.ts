@@ -8,6 +8,8 @@
 import { DiskFullError, type Log } from "../../../storage/mod.ts";
 import { CoarseClock, type Timer, TurnTasks, visitInTurns } from "../../../world/mod.ts";
 import {
+  type BackgroundJob,
+  type BackgroundJobs,
   READ_BYTES_MAX,
   REQUEST_TIMEOUT_MS,
   UnavailableError,
@@ -130,6 +132,8 @@ export class Segments {
   readonly replicas: Replicas;
   readonly #context: SegmentContext;
   readonly #fences: Fences;
+  /** Its subjects are partitions. */
+  readonly #retentionJob: BackgroundJob;
   readonly #led: Map<string, OpenSegment> = new Map();
   /** A writer whose segment has ended, though this node's disk hasn't answered it yet. Then the disk may hang. */
   #unanswered: SegmentWriter | null = null;
@@ -150,9 +154,9 @@ export class Segments {
   constructor(
     context: Omit<
       SegmentContext,
-      "coarseClock" | "spareAppends" | "values" | "turn" | "warnings" | "windowOf"
+      "coarseClock" | "rolloverJob" | "spareAppends" | "values" | "turn" | "warnings" | "windowOf"
     >,
-    parts: { replicas: Replicas; fences: Fences },
+    parts: { replicas: Replicas; fences: Fences; jobs: BackgroundJobs },
   ) {
     const { clock } = context;
     const windows = new Map<number, StreamWindow>();
@@ -168,7 +172,17 @@ export class Segments {
         return window;
       },
       warnings: new SegmentWarnings(context),
+      rolloverJob: parts.jobs.register({
+        name: "rollover",
+        impact: "a segment can't be sealed or opened, so its partition accepts no appends",
+        advice: "Check the node's disk, and its connections to the other nodes",
+      }),
     };
+    this.#retentionJob = parts.jobs.register({
+      name: "retention",
+      impact: "expired messages are not deleted",
+      advice: 'Watch the free space. See "Old messages" in OPERATIONS.md',
+    });
     this.replicas = parts.replicas;
     this.#fences = parts.fences;
   }
@@ -307,6 +321,11 @@ export class Segments {
     const perTurn = CHECKED_PER_TURN;
     const names = metadata.state.partitions.keys();
     await visitInTurns(clock, names, { perTurn, visit: (name) => this.#checkLeader(name) });
+    this.#retentionJob.retain((name) => this.#led.has(name));
+    this.#context.rolloverJob.retain((name) => {
+      const partition = metadata.state.partitions.get(name);
+      return partition !== undefined && this.#isMine(openSegmentOf(partition));
+    });
     const dateMs = earliestWallMs(clock);
     let given = 0;
     await visitInTurns(clock, [...this.#led.keys()].reverse(), {
@@ -356,7 +375,8 @@ export class Segments {
     if (isGiven) segment.seal(nextLeader);
     const wallMs = retention.ms === null ? 0 : dateMs;
     const first = firstKept(partition, { ...openPartOf(segment), wallMs });
-    if (first > partition.segments[0]!.number) this.#trim(partition, segment, first);
+    if (first <= partition.segments[0]!.number) this.#retentionJob.forget(name);
+    else this.#retentionJob.run(() => this.#trim(partition, segment, first), name);
     const unpinning = unpinningOf(partition, { ...openPartOf(segment), wallMs: dateMs });
     if (unpinning !== null && !segment.isSealedHere) this.#unpin(name, segment, unpinning);
     return isGiven;
@@ -382,27 +402,20 @@ export class Segments {
     segment: OpenSegment,
     firstSegment: number,
   ): Promise<void> {
-    const { logger, metadata } = this.#context;
-    try {
-      // Otherwise a batch that is sent again just now would be stored twice.
-      const known = partition.producersSegment ?? Infinity;
-      if (known < firstSegment && !await this.#mayForget(partition, segment)) firstSegment = known;
-      if (firstSegment <= partition.segments[0]!.number) return;
-      // ⛔ Otherwise the next leader would give out all messages again.
-      if ((partition.queuesSegment ?? Infinity) < firstSegment) await segment.queues.carryOver();
-      const trim = {
-        kind: "trimPartition" as const,
-        partition: partition.name,
-        firstSegment,
-        firstOffset: 0,
-      };
-      await metadata.propose(trim, { timeoutMs: REQUEST_TIMEOUT_MS });
-    } catch (error) {
-      logger.log("warn", "could not trim a partition, the next check tries again", {
-        partition: partition.name,
-        reason: (error as Error).message,
-      });
-    }
+    const { metadata } = this.#context;
+    // Otherwise a batch that is sent again just now would be stored twice.
+    const known = partition.producersSegment ?? Infinity;
+    if (known < firstSegment && !await this.#mayForget(partition, segment)) firstSegment = known;
+    if (firstSegment <= partition.segments[0]!.number) return;
+    // ⛔ Otherwise the next leader would give out all messages again.
+    if ((partition.queuesSegment ?? Infinity) < firstSegment) await segment.queues.carryOver();
+    const trim = {
+      kind: "trimPartition" as const,
+      partition: partition.name,
+      firstSegment,
+      firstOffset: 0,
+    };
+    await metadata.propose(trim, { timeoutMs: REQUEST_TIMEOUT_MS });
   }
 
   /**
@@ -482,7 +495,7 @@ export class Segments {
   }
 
   async #open(partition: PartitionInfo): Promise<void> {
-    const { store, logger } = this.#context;
+    const { store, logger, rolloverJob } = this.#context;
     const info = openSegmentOf(partition);
     const target = { partition: partition.name, segment: info.number };
     try {
@@ -502,10 +515,12 @@ export class Segments {
         },
       });
       this.#led.set(partition.name, segment);
+      rolloverJob.succeeded(partition.name);
       this.#emitOpened(target, segment);
       segment.learnUndecided();
       if (this.#isHandingOver && this.#hasSuccessor(partition)) segment.seal();
     } catch (error) {
+      rolloverJob.failed(error, partition.name);
       logger.log("error", "can't open a segment that this node leads", {
         ...target,
         reason: (error as Error).message,

@@ -6,6 +6,7 @@ import {
   payloadBytesOf,
   RecordBatchBuilder,
 } from "../../../storage/mod.ts";
+import { silentJobs } from "../../../tests/helpers/silent_jobs.ts";
 import { silentLogger } from "../../../world/mod.ts";
 import { SeededRandom, SimClock, SimDrive } from "../../../tests/sim/world/mod.ts";
 import { type Command, encodeCommand, MetadataMachine, partitionName } from "../../metadata/mod.ts";
@@ -59,6 +60,7 @@ class Lone {
       refusedElsewhere: () => {},
     };
     const replicas = new Replicas({
+      jobs: silentJobs(clock),
       nodeId: 1,
       store,
       fences,
@@ -105,7 +107,7 @@ class Lone {
       isFullEverywhere: () => false,
       sourceOf: () => ({ read: NEVER }),
       onReadable: () => {},
-    }, { replicas, fences });
+    }, { replicas, fences, jobs: silentJobs(clock) });
     replicas.start();
     lone.segments.start();
     await clock.runFor(100);

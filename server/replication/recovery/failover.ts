@@ -5,6 +5,7 @@
  */
 
 import { type Clock, OncePerTurn, SharedTimers, type Timer } from "../../../world/mod.ts";
+import type { BackgroundJob, BackgroundJobs } from "../../common/mod.ts";
 import { type NodeInfo, openSegmentOf, type SegmentInfo } from "../../metadata/mod.ts";
 import { wallStamp } from "../leader/mod.ts";
 import { SummedLog, type SummedText } from "../segment/mod.ts";
@@ -54,6 +55,7 @@ const TEXTS = {
 /** What failover needs besides what a recovery needs. */
 export interface FailoverParts extends Omit<RecoveryParts, "timers" | "stampMs"> {
   clock: Clock;
+  jobs: BackgroundJobs;
   isRaftLeader: () => boolean;
   /**
    * 0 or less if a node counts as gone. Otherwise when to ask again, in milliseconds. Infinity for this node.
@@ -77,6 +79,8 @@ interface Due {
 export class Failover {
   readonly #parts: FailoverParts & RecoveryParts;
   readonly #log: SummedLog<keyof typeof TEXTS>;
+  /** Its subjects are partitions. */
+  readonly #job: BackgroundJob;
   readonly #running: Set<string> = new Set();
   /** What the last check found and has no room to run yet. The first ones are at the end. */
   #due: Due[] = [];
@@ -99,6 +103,11 @@ export class Failover {
     const stamp = new OncePerTurn(clock, () => wallStamp(clock));
     this.#parts = { ...parts, timers: new SharedTimers(clock), stampMs: () => stamp.value };
     this.#log = new SummedLog(parts, TEXTS);
+    this.#job = parts.jobs.register({
+      name: "failover",
+      impact: "a partition has no leader",
+      advice: 'Start the nodes that have its replicas. See "A node dies" in OPERATIONS.md',
+    });
   }
 
   start(): void {
@@ -135,8 +144,11 @@ export class Failover {
       this.#nextMs = Infinity;
       // Once is enough: until the next check, the input of that time is read.
       this.#wasLate = !this.#wasLate && clock.nowMs() - atMs > LATE_MS;
-      if (!this.#parts.isRaftLeader()) this.#hasChanged = false;
-      else this.#checkWithin(this.#wasLate ? CHECK_MS : Math.max(CHECK_MS_MIN, this.#check()));
+      if (this.#parts.isRaftLeader()) {
+        return this.#checkWithin(this.#wasLate ? CHECK_MS : Math.max(CHECK_MS_MIN, this.#check()));
+      }
+      this.#hasChanged = false;
+      this.#job.reset();
     });
   }
 
@@ -196,6 +208,7 @@ export class Failover {
       if (failure === undefined) due.push({ partition, open });
       else if (failure.notBeforeMs <= nowMs) retries.push({ partition, open, failure });
     }
+    this.#job.retain((partition) => this.#failures.has(partition));
     // Retries come after all others, in turn. A segment that can't be recovered must not block one that can.
     retries.sort((a, b) => a.failure.notBeforeMs - b.failure.notBeforeMs);
     return [...due, ...retries];
@@ -241,7 +254,7 @@ export class Failover {
     this.#running.add(partition);
     try {
       if (failure === undefined) this.#log.add("begun", target, { leader: open.leader });
-      await recoverSegment(this.#parts, target);
+      await this.#job.track(recoverSegment(this.#parts, target), partition);
       this.#failures.delete(partition);
       this.#log.add("done", target, { entries: open.count });
     } catch (error) {

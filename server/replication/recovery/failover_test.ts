@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { silentLogger } from "../../../world/mod.ts";
+import { silentJobs } from "../../../tests/helpers/silent_jobs.ts";
 import { SimClock } from "../../../tests/sim/world/mod.ts";
 import { RefusedError } from "../../common/mod.ts";
 import { type Command, type Metadata, MetadataState, openSegmentOf } from "../../metadata/mod.ts";
@@ -42,6 +43,7 @@ function setUp({
     transactions: null,
   };
   const failover = new Failover({
+    jobs: silentJobs(clock),
     metadata: {
       state,
       propose: (command: Command) => {

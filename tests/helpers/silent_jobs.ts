@@ -1,0 +1,13 @@
+/**
+ * Background jobs for tests of a single part.
+ *
+ * @module
+ */
+
+import { BackgroundJobs } from "../../server/common/mod.ts";
+import { type Clock, silentLogger } from "../../world/mod.ts";
+
+/** Returns a registry that logs nothing. */
+export function silentJobs(clock: Clock): BackgroundJobs {
+  return new BackgroundJobs({ clock, logger: silentLogger });
+}
