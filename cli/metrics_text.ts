@@ -65,6 +65,12 @@ const NODE_NUMBERS: readonly [name: string, help: string, path: string][] = [
     "Logs of the node itself in which corrupt data was found.",
     "scrub.rotten_own",
   ],
+  ["log_ids_used_ratio", "Used share of the data directory's log ids.", "counters.log_ids"],
+  [
+    "segment_numbers_used_ratio",
+    "Used share of the segment numbers, in the partition with the highest one.",
+    "counters.segment_numbers",
+  ],
   ["compactions_total", "Runs of compaction that came to their end.", "compaction.runs"],
   ["compactions_failed_total", "Runs that were given up. They are retried.", "compaction.failed"],
   ["compaction_read_bytes_total", "Bytes that compaction has read.", "compaction.read_bytes"],

@@ -88,6 +88,7 @@ export interface NodeMetrics {
   /** A restore has written its directory, and it has had no bucket since. */
   awaits_bucket?: boolean;
   old_data?: OldDataReport;
+  counters?: CountersReport;
   /** The partitions led here whose readers wait for a transaction: the 100 that have waited longest. */
   open_transactions?: readonly WaitingPartition[];
   queues?: QueueMetrics;
@@ -305,4 +306,14 @@ export interface BucketReport extends BucketHealth {
   missing: readonly string[];
   /** Why the last sweep has failed; `null`: it hasn't. */
   sweep_error: string | null;
+}
+
+/** The used share of the counters that have an end. Above 1, appends are refused. */
+export interface CountersReport {
+  /** Of the log ids of the node's data directory. */
+  log_ids: number;
+  /** Of the segment numbers of `partition`. */
+  segment_numbers: number;
+  /** The partition with the highest segment number; `null`: there is none. */
+  partition: string | null;
 }

@@ -1,12 +1,15 @@
 import assert from "node:assert/strict";
+import { CHECKPOINT_NAMES, decodeCheckpoint, encodeCheckpoint } from "./layout/mod.ts";
 import { newDrive, open } from "../tests/helpers/storage/mod.ts";
 import {
   BATCH_MESSAGES_MAX,
   batchOf,
   countRecords,
+  crc32cByTables as crc,
   type Log,
   type LogStore,
   RecordBatchBuilder,
+  WRITABLE_LOG_ID_MAX,
 } from "./mod.ts";
 
 /** The limits of production, with small files. A frame has room for the gap records of 2^33 positions. */
@@ -67,5 +70,28 @@ Deno.test("Log.syncToExtents() moves journaled records, so that reads come from 
   assert.equal(await log.locate(0, log.endPosition), null);
   await log.syncToExtents();
   assert.equal((await log.locate(0, log.endPosition))?.to, log.endPosition);
+  await store.close();
+});
+
+Deno.test("LogStore refuses appends to new logs at the end of its log ids, and keeps serving", async () => {
+  const drive = newDrive(), entry = batchOf(Uint8Array.of(1));
+  const reserve = { bytes: 4096, mayUseReserve: (name: string) => name === "vital" };
+  const reopenAt = async (store: LogStore, nextLogId: number) => {
+    await store.close();
+    for (const name of CHECKPOINT_NAMES) {
+      const image = decodeCheckpoint(drive.copyFile(name), { name, crc })!;
+      drive.putFile(name, encodeCheckpoint({ ...image, nextLogId }, crc));
+    }
+    return await open(drive, { reserve });
+  };
+  const refusal = { name: "DiskFullError", message: /has used its 4000000000 log ids/ };
+  let store = await reopenAt(await open(drive, { reserve }), WRITABLE_LOG_ID_MAX);
+  await store.create("last").append(entry);
+  await assert.rejects(store.create("late").append(entry), refusal);
+  await store.create("vital").append(entry);
+  store = await reopenAt(store, 2 ** 32 - 1);
+  assert.throws(() => store.create("one more"), refusal);
+  await store.get("last")!.append(entry);
+  await mustHold(store.get("last")!, 2);
   await store.close();
 });

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { assert } from "../world/mod.ts";
+import { assert, U32_MAX } from "../world/mod.ts";
 import {
   CheckpointManager,
   type CheckpointManagerOptions,
@@ -43,6 +43,7 @@ import {
   mustDifferInName,
   newLogImage,
   type StoreImage,
+  WRITABLE_LOG_ID_MAX,
 } from "./layout/mod.ts";
 import {
   type AppendWaiter,
@@ -173,6 +174,7 @@ export class WalStore implements LogStore {
       ...commit.counts,
       fileBytes: this.#parts.files.totalBytes,
       files: this.#parts.files.count,
+      nextLogId: this.#nextLogId,
       pendingBytes: commit.pendingBytes,
       commitLatencyMsP50: commit.latency.quantileMs(0.5),
       commitLatencyMsP99: commit.latency.quantileMs(0.99),
@@ -206,6 +208,7 @@ export class WalStore implements LogStore {
   create(name: string, options: LogOptions = {}): Log {
     this.#mustBeOpen();
     mustBeLogName(name);
+    if (this.#nextLogId >= U32_MAX) throw noLogIds();
     if (this.#logs.has(name)) throw new LogExistsError(`There is a log named ${name} already.`);
     const { records } = this.#commit.filling;
     const gone = this.#deletions.unlogged(name);
@@ -376,9 +379,10 @@ export class WalStore implements LogStore {
     return log;
   }
 
-  #refusal(log: LogState, batch: RecordBatch): Error | null {
+  #refusal(log: WalLog, batch: RecordBatch): Error | null {
     if (this.#commit.failure !== null) return this.#commit.failure;
     if (log.isClosed || this.#isClosed) return new LogClosedError(`Log ${log.name} is closed.`);
+    if (log.id > WRITABLE_LOG_ID_MAX && !log.isVital) return noLogIds();
     const bytes = batch.bytes.length;
     const { batchBytesMax: bytesMax } = this.#parts.limits;
     if (bytes > bytesMax) {
@@ -552,6 +556,12 @@ export class WalStore implements LogStore {
     this.#mustBeOpen();
     if (log.isClosed) throw new LogClosedError(`Log ${log.name} is closed.`);
   }
+}
+
+function noLogIds(): DiskFullError {
+  return new DiskFullError(
+    `This data directory has used its ${WRITABLE_LOG_ID_MAX} log ids. Move its data to a new directory.`,
+  );
 }
 
 /** Tens of thousands of logs are asked for their damage regularly. */

@@ -98,6 +98,15 @@ groups:
             metadata log, replace the node.
           runbook: "OPERATIONS.md: Damaged data"
 
+      - alert: WalrusCounterNearEnd
+        expr: walrus_log_ids_used_ratio > 0.5 or walrus_segment_numbers_used_ratio > 0.5
+        labels: { severity: warning }
+        annotations:
+          summary: "Node {{ $labels.instance }} reports that half of the log ids or segment numbers are used"
+          description: >-
+            At their end, appends are refused. `walrus cli check` names the node or the partition, and says what to do.
+          runbook: "OPERATIONS.md: Limits"
+
       - alert: WalrusBackupBehind
         # A node that is cut off knows less than the others.
         expr: min by (job) (walrus_bucket_behind_seconds) > max by (job) (walrus_bucket_behind_max_seconds)

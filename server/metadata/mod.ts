@@ -18,6 +18,7 @@ export * from "./rewrites.ts";
 export * from "./queues.ts";
 export * from "./snapshot.ts";
 export * from "./state.ts";
+export * from "./segment_numbers.ts";
 export * from "./stored.ts";
 export * from "./topic_id.ts";
 export * from "./users.ts";

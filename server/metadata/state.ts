@@ -4,9 +4,16 @@
  * @module
  */
 
+import {
+  endOfSegment,
+  firstOffsetOf,
+  indexFrom,
+  openSegmentOf,
+  segmentOf,
+} from "./segment_lookup.ts";
+import { SEGMENT_NUMBER_MAX } from "./segment_numbers.ts";
 import type { Durability } from "../../storage/common/mod.ts";
-import { assert, unreachable } from "../../world/mod.ts";
-import { TrimmedError } from "../common/mod.ts";
+import { unreachable } from "../../world/mod.ts";
 import { Shares } from "../quotas/shares.ts";
 import {
   type Command,
@@ -25,6 +32,8 @@ import { applyRewrite, type CompactionInfo, isPassed, NEVER_COMPACTED } from "./
 import { QueueTable } from "./queues.ts";
 import { applyStored, isReleased } from "./stored.ts";
 import { UserTable } from "./users.ts";
+
+export { firstOffsetOf, openSegmentOf, segmentAt, segmentOf } from "./segment_lookup.ts";
 
 /** One segment of a partition. */
 export interface SegmentInfo {
@@ -470,6 +479,8 @@ export class MetadataState {
   #forgetOldest(): void {
     for (const [name, next] of this.deleted) {
       if (this.deleted.size <= DELETED_NAMES_MAX) return;
+      // ⛔ Otherwise all new topics would begin near the end of their segment numbers.
+      if (next > SEGMENT_NUMBER_MAX / 2) continue;
       this.deleted.delete(name);
       this.firstSegmentMin = Math.max(this.firstSegmentMin, next);
     }
@@ -708,6 +719,7 @@ function noteQueues(
 
 /** Why the seal doesn't fit the segment's present state. */
 function sealProblem(segment: SegmentInfo, expectedNodeEpoch: string | null): string | null {
+  if (segment.number >= SEGMENT_NUMBER_MAX) return "has the last segment number";
   if (expectedNodeEpoch === null) {
     return segment.isSealing ? null : "is open: no recovery has begun to seal it";
   }
@@ -733,41 +745,6 @@ export function retentionOf({ settings }: Pick<TopicInfo, "settings">): Retentio
   return settings["cleanup_policy"] === "compact" ? KEEP_ALL : retentionIn(settings);
 }
 
-/** Returns the partition's only open segment. A recovery may be sealing it. */
-export function openSegmentOf(partition: PartitionInfo): SegmentInfo {
-  const last = partition.segments.at(-1);
-  assert(last && last.count === null, "the last segment of a partition is open");
-  return last;
-}
-
-/** Returns the segment with that number, if the partition has it. */
-export function segmentOf(partition: PartitionInfo, number: number): SegmentInfo | undefined {
-  const segment = partition.segments[indexFrom(partition, number)];
-  return segment?.number === number ? segment : undefined;
-}
-
-/** The index of the first segment with at least that number. */
-function indexFrom({ segments }: PartitionInfo, number: number): number {
-  let low = 0, high = segments.length;
-  while (low < high) {
-    const middle = (low + high) >> 1;
-    if (segments[middle]!.number < number) low = middle + 1;
-    else high = middle;
-  }
-  return low;
-}
-
-/**
- * The offset after the segment's last entry, also of one that was dropped without entries; Infinity for the open one.
- * `undefined`: it was trimmed, belongs to a deleted topic, or doesn't exist yet.
- */
-function endOfSegment(partition: PartitionInfo, number: number): number | undefined {
-  const segment = partition.segments[indexFrom(partition, number)];
-  if (segment === undefined || number < partition.segments[0]!.number) return undefined;
-  if (segment.number > number) return segment.baseOffset;
-  return segment.count === null ? Infinity : segment.baseOffset + segment.count;
-}
-
 /**
  * Whether nobody needs the sealed segment: it has no entries. Each change of a partition's leader leaves such a segment.
  * ⛔ A possible loss is always shown, and the next leader reads the producers and the queues there.
@@ -775,32 +752,4 @@ function endOfSegment(partition: PartitionInfo, number: number): number | undefi
 function isNeedless(partition: PartitionInfo, segment: SegmentInfo): boolean {
   return segment.count === 0 && !segment.mayHaveLost &&
     segment.number !== partition.producersSegment && segment.number !== partition.queuesSegment;
-}
-
-/** Offset of the first entry that is not trimmed, or of the next one to come. */
-export function firstOffsetOf(partition: PartitionInfo): number {
-  return Math.max(partition.segments[0]!.baseOffset, partition.hiddenBefore);
-}
-
-/**
- * Returns the segment that contains the offset. Future offsets belong to the open one.
- *
- * @throws {TrimmedError} if the entry was trimmed.
- */
-export function segmentAt(partition: PartitionInfo, offset: number): SegmentInfo {
-  if (offset < firstOffsetOf(partition)) {
-    throw new TrimmedError({
-      topic: partition.name,
-      offset,
-      firstOffset: firstOffsetOf(partition),
-    });
-  }
-  let low = 0, high = partition.segments.length - 1;
-  while (low < high) {
-    const middle = (low + high + 1) >> 1;
-    if (partition.segments[middle]!.baseOffset <= offset) low = middle;
-    else high = middle - 1;
-  }
-  // Empty segments have the same base offset as the next one: the search ends at the last of them.
-  return partition.segments[low]!;
 }

@@ -545,3 +545,19 @@ Deno.test("decodeCommand() refuses to raise the format to one that this program 
   const raise: Command = { kind: "raiseFormat", format: METADATA_FORMAT + 1 };
   assert.throws(() => decodeCommand(encodeCommand(raise, METADATA_FORMAT)), /upgrade this node/);
 });
+
+Deno.test("MetadataState.apply() seals no segment whose successor would have no leader epoch", () => {
+  const state = stateAfter([]);
+  const last = state.firstSegmentMin = 2 ** 31 - 2;
+  assert.ok(state.apply({ ...creation([1]), firstSegment: last }, []).ok);
+  assert.ok(state.apply(sealing(last, 10), []).ok);
+  const outcome = state.apply(sealing(last + 1, 10), []);
+  assert.match(outcome.ok ? "" : outcome.reason, /has the last segment number/);
+});
+
+Deno.test("A deleted topic that has used most segment numbers doesn't take those of other topics", () => {
+  const state = new MetadataState();
+  state.deleted.set("busy", 2_000_000_001);
+  for (let job = 0; job <= DELETED_NAMES_MAX; job++) makeAndDelete(state, `job ${job}`);
+  assert.deepEqual([state.firstSegmentOf("busy"), state.firstSegmentOf("new")], [2_000_000_001, 2]);
+});

@@ -4,6 +4,7 @@
  * @module
  */
 
+import { counterProblems } from "./counters_report.ts";
 import type { NodeMetrics } from "../../client/report_types.ts";
 import type { NodeReport, PartitionRow } from "../common/mod.ts";
 import { backupProblems } from "./backup_problems.ts";
@@ -58,6 +59,7 @@ export function problemsOf({ asked, metrics, nodes, partitions }: ClusterView): 
     // Without a majority most jobs fail, and would hide the cause.
     ...asked.current_leader === null ? [] : [asked, ...others].flatMap(jobProblems),
     ...lossProblems(all),
+    ...counterProblems([asked, ...others]),
     ...[asked, ...others].flatMap(compactionProblems),
     ...[asked, ...others].flatMap(oldDataProblems),
     ...[asked, ...others].flatMap(queueProblems),

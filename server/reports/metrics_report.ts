@@ -24,6 +24,7 @@
  * | `bucket` | url, behind_ms, pending_bytes, problem and more (client/report_types.ts); null without one |
  * | `awaits_bucket` | whether a restore has written the node's directory, and it has had no bucket since |
  * | `old_data` | has_bucket, has_moment, released_segments, released_bytes, returning_segments, in_other_folders, waiting (reports/old_data_report.ts) |
+ * | `counters` | log_ids, segment_numbers, partition: the used share of counters that have an end (reports/counters_report.ts) |
  * | `disk_full` | whether the disk was full at a recent append: the node leads nothing until there is room |
  * | `storage_failure` | why the storage refuses writes until a restart; null while it works. Such a node's view of other nodes is outdated |
  * | `cursors` | trimmed_entries, trimmed: [{topic, cursor, entries}]: entries that were trimmed before a named cursor reached them (groups/group_calls.ts) |
@@ -40,6 +41,7 @@
  * @module
  */
 
+import { countersReport } from "./counters_report.ts";
 import type {
   BucketHealth,
   BucketReport,
@@ -109,6 +111,7 @@ export function metricsReport(
 ): NodeMetrics {
   const { config, identity, raft, store } = parts;
   const status = raft.status;
+  const { stats } = store;
   const state = parts.metadata();
   return {
     id: status.id,
@@ -142,6 +145,7 @@ export function metricsReport(
     bucket: parts.bucket(),
     awaits_bucket: identity.awaitsBucket === true,
     old_data: oldDataReport(state, { clusterId: identity.clusterId, tiers: parts.tiers() }),
+    counters: countersReport(state, stats),
     disk_full: parts.isDiskFull(),
     client_connections: parts.connections(),
     wrong_passwords: parts.wrongPasswords(),
@@ -153,7 +157,7 @@ export function metricsReport(
     groups,
     queues,
     open_transactions: waitingPartitions(oldest),
-    storage: store.stats,
+    storage: stats,
   };
 }
 

@@ -208,6 +208,8 @@ export interface StoreStats {
   /** Bytes of files on disk. */
   fileBytes: number;
   files: number;
+  /** The id that the next log gets. See `WRITABLE_LOG_ID_MAX`. */
+  nextLogId: number;
   /** Bytes that wait for a commit. */
   pendingBytes: number;
   /** How long write and sync took in the latest commits, in milliseconds. */
@@ -243,6 +245,7 @@ export interface LogStore {
   /**
    * Creates a log and returns it at once. Its name has 1 to 600 bytes of UTF-8. It is durable after its
    * first append or `sync`. @throws {LogExistsError} @throws {TooLargeError} @throws {IllFormedTextError}
+   * @throws {DiskFullError} if no log id is left.
    */
   create(name: string, options?: LogOptions): Log;
   /** All logs, in order of creation. */

@@ -118,6 +118,12 @@ export const DEFAULT_LIMITS: StorageLimits = {
   zeroAheadBytes: MIB,
 };
 
+/**
+ * A log with a higher id takes no appends, as on a full disk, unless it is vital. Log ids have 32 bits and are never
+ * reused. The rest is left for the node's own logs, so that it can still start, serve reads and hand its data over.
+ */
+export const WRITABLE_LOG_ID_MAX = 4_000_000_000;
+
 /** Extents start and end on multiples of this. */
 export const EXTENT_ALIGN_BYTES = 4 * KIB;
 

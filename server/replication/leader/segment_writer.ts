@@ -5,6 +5,7 @@
  * @module
  */
 
+import { mustBeWritable } from "../../metadata/mod.ts";
 import {
   type AppendWaiter,
   batchOf,
@@ -371,9 +372,10 @@ export class SegmentWriter {
 
   /**
    * Refuses a batch for which a majority has no room. It would delay the cursor's moves behind it until a recovery
-   * copies it to full disks, with space from their reserve.
+   * copies it to full disks, with space from their reserve. Also refuses it at the end of the segment numbers.
    */
   mustHaveRoomFor(lengthBytes: number): void {
+    mustBeWritable(this.#partition, this.number);
     if (this.#isAlone || this.#context.room.mayFit(lengthBytes) || !this.isFullEverywhere) return;
     throw new DiskFullError(
       "Too few nodes have room on their disks. Nothing was appended; make room and try again.",

@@ -1,0 +1,72 @@
+/**
+ * Finds a partition's segments by number or offset. Pure.
+ *
+ * @module
+ */
+
+import { assert } from "../../world/mod.ts";
+import { TrimmedError } from "../common/mod.ts";
+import type { PartitionInfo, SegmentInfo } from "./state.ts";
+
+/** Returns the partition's only open segment. A recovery may be sealing it. */
+export function openSegmentOf(partition: PartitionInfo): SegmentInfo {
+  const last = partition.segments.at(-1);
+  assert(last && last.count === null, "the last segment of a partition is open");
+  return last;
+}
+
+/** Returns the segment with that number, if the partition has it. */
+export function segmentOf(partition: PartitionInfo, number: number): SegmentInfo | undefined {
+  const segment = partition.segments[indexFrom(partition, number)];
+  return segment?.number === number ? segment : undefined;
+}
+
+/** The index of the first segment with at least that number. */
+export function indexFrom({ segments }: PartitionInfo, number: number): number {
+  let low = 0, high = segments.length;
+  while (low < high) {
+    const middle = (low + high) >> 1;
+    if (segments[middle]!.number < number) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}
+
+/**
+ * The offset after the segment's last entry, also of one that was dropped without entries; Infinity for the open one.
+ * `undefined`: it was trimmed, belongs to a deleted topic, or doesn't exist yet.
+ */
+export function endOfSegment(partition: PartitionInfo, number: number): number | undefined {
+  const segment = partition.segments[indexFrom(partition, number)];
+  if (segment === undefined || number < partition.segments[0]!.number) return undefined;
+  if (segment.number > number) return segment.baseOffset;
+  return segment.count === null ? Infinity : segment.baseOffset + segment.count;
+}
+
+/** Offset of the first entry that is not trimmed, or of the next one to come. */
+export function firstOffsetOf(partition: PartitionInfo): number {
+  return Math.max(partition.segments[0]!.baseOffset, partition.hiddenBefore);
+}
+
+/**
+ * Returns the segment that contains the offset. Future offsets belong to the open one.
+ *
+ * @throws {TrimmedError} if the entry was trimmed.
+ */
+export function segmentAt(partition: PartitionInfo, offset: number): SegmentInfo {
+  if (offset < firstOffsetOf(partition)) {
+    throw new TrimmedError({
+      topic: partition.name,
+      offset,
+      firstOffset: firstOffsetOf(partition),
+    });
+  }
+  let low = 0, high = partition.segments.length - 1;
+  while (low < high) {
+    const middle = (low + high + 1) >> 1;
+    if (partition.segments[middle]!.baseOffset <= offset) low = middle;
+    else high = middle - 1;
+  }
+  // Empty segments have the same base offset as the next one: the search ends at the last of them.
+  return partition.segments[low]!;
+}
