@@ -5,9 +5,7 @@
  */
 
 import { WalrusClient } from "../client/mod.ts";
-import { TOPIC_SETTINGS } from "../server/broker/topic_settings.ts";
-import { durabilityText } from "../server/common/mod.ts";
-import type { TopicInfo } from "../server/metadata/mod.ts";
+import { settingsOf } from "../server/broker/topic_settings.ts";
 import type { Hole, RestorePlan } from "../server/restore/mod.ts";
 import type { Import } from "../server/sessions/http/api.ts";
 import { RecordBatchBuilder, RecordReader } from "../storage/mod.ts";
@@ -95,15 +93,4 @@ async function sendAll(
   } finally {
     clearInterval(timer);
   }
-}
-
-/** As HTTP takes them. Those that only Kafka's clients can name have no effect. */
-function settingsOf({ durability, replicationFactor, settings }: TopicInfo): object {
-  const named = Object.entries(settings)
-    .filter(([name]) => TOPIC_SETTINGS.some(({ text }) => text === name));
-  return {
-    ...Object.fromEntries(named),
-    rf: replicationFactor,
-    ...durability !== null && { fsync: durabilityText(durability) },
-  };
 }

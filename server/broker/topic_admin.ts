@@ -302,8 +302,10 @@ export class TopicAdmin {
   /** The command that would create the topic. @throws if that isn't possible. */
   creation(
     topic: string,
-    { assigned, owner, partitions, settings }: {
+    { assigned, isImport = false, owner, partitions, settings }: {
       assigned?: Assignments | undefined;
+      /** `settings` are all that an earlier topic had. */
+      isImport?: boolean;
       owner: string;
       partitions: number;
       settings: SettingChanges;
@@ -316,13 +318,16 @@ export class TopicAdmin {
         `a topic has 1 to ${REPLICATION_FACTOR_MAX} replicas, not ${replicationFactor}`,
       );
     }
-    mustBeInSync(settings, metadata.state.replicasFor(replicationFactor));
+    // A restore must also work in a cluster with fewer nodes.
+    if (!isImport) mustBeInSync(settings, metadata.state.replicasFor(replicationFactor));
     mustBePossible(partitions);
     if (!isInternal(topic)) mustBeNameForAll(topic);
     // Before the work: a client may ask again and again.
     this.#mustHaveRoom({ name: topic, owner }, partitions);
     // No default may delete what the cluster keeps for itself, or dead letters.
     const isOwn = isInternal(topic) || settings["dead_letters"] === "true";
+    // ⛔ M10. In metadata "no limit" is the same as "not set", so a default retention would delete the restored copy.
+    const inherited = isOwn || isImport ? {} : defaults.ofNewTopics;
     return {
       kind: "createTopic",
       topic,
@@ -330,7 +335,7 @@ export class TopicAdmin {
       durability: settings["fsync"] ? parseDurability(settings["fsync"]) : null,
       partitions: placeFirst({ assigned, partitions, replicationFactor }),
       firstSegment: metadata.state.firstSegmentOf(topic),
-      settings: withSettings(isOwn ? {} : defaults.ofNewTopics, settings),
+      settings: withSettings(inherited, settings),
       owner,
     };
   }

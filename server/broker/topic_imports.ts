@@ -105,7 +105,12 @@ export class TopicImports {
     if (this.#imports.size >= IMPORTS_MAX) {
       throw new RefusedError(`node ${nodeId} has ${IMPORTS_MAX} imports: wait, or ask another one`);
     }
-    const creation = admin.creation(topic, { ...spec, owner, partitions: spec.partitions ?? 1 });
+    const creation = admin.creation(topic, {
+      ...spec,
+      owner,
+      partitions: spec.partitions ?? 1,
+      isImport: true,
+    });
     const id = GENERATION_MIN + random.below(GENERATION_MIN);
     this.#imports.set(id, {
       creation,

@@ -220,17 +220,18 @@ export const TOPIC_SETTINGS: readonly TopicSetting[] = [
 /**
  * Reads the settings in a request. `given`: what it says about them elsewhere.
  *
- * @param names Whose names these are.
+ * @param names Whose names these are. `metadata`: as a topic stores them.
  * @throws {InvalidSettingError} if one is unknown or would have no effect, or has an impossible value.
  */
 export function parseSettings(
-  names: "text" | "kafka",
+  names: "text" | "kafka" | "metadata",
   entries: Iterable<{ readonly name: string; readonly value: string | null }>,
   given: SettingChanges = {},
 ): SettingChanges {
   const changes: Record<string, string | null> = { ...given };
+  const nameOf = (row: TopicSetting) => names === "metadata" ? keyOf(row) : row[names];
   for (const { name, value } of entries) {
-    const setting = TOPIC_SETTINGS.find((row) => row[names] === name);
+    const setting = TOPIC_SETTINGS.find((row) => nameOf(row) === name);
     // Kafka's clients write −1 or the largest number for "no limit", and 0 for "as little as possible".
     const isLimit = names === "kafka" && setting?.default === NO_LIMIT;
     const isNone = value === null || (isLimit && (value === NO_LIMIT || value === LONG_MAX));
@@ -239,7 +240,7 @@ export function parseSettings(
         ? null
         : setting.parse(isLimit && value === "0" ? "1" : value);
     } else if (value !== null) {
-      const known = TOPIC_SETTINGS.flatMap((row) => row[names] ?? []).join(", ");
+      const known = TOPIC_SETTINGS.flatMap((row) => nameOf(row) ?? []).join(", ");
       throw new InvalidSettingError(
         `setting ${name}=${value} is unknown, or has no effect here. These have one: ${known}`,
       );

@@ -4,11 +4,30 @@
  * @module
  */
 
-import { asInt32, asU32, type Random } from "../../world/mod.ts";
+import { asInt32, asU32, type Random, sha256Of } from "../../world/mod.ts";
 
 /** A random id for a producer: 63 bits. */
 export function newProducerId(random: Random): bigint {
   return BigInt(random.nextU32() >>> 1) << 32n | BigInt(random.nextU32());
+}
+
+/**
+ * The producer ids that one cluster gives to transactional producers: a tag of 15 bits that follows from the cluster's id, and
+ * 48 random bits. A restored cluster has another tag, so it recognizes a producer from before the restore (M9).
+ */
+export class TransactionalProducerIds {
+  readonly tag: bigint;
+  readonly #random: Random;
+
+  constructor(clusterId: string, random: Random) {
+    this.tag = BigInt(`0x${sha256Of(new TextEncoder().encode(clusterId)).slice(0, 4)}`) >> 1n;
+    this.#random = random;
+  }
+
+  readonly newProducerId = (): bigint =>
+    this.tag << 48n | BigInt.asUintN(48, newProducerId(this.#random));
+
+  readonly isOwnProducerId = (producerId: bigint): boolean => producerId >> 48n === this.tag;
 }
 
 /**

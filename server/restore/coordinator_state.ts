@@ -8,7 +8,7 @@
 
 import type { Crc32c, RecordBatch } from "../../storage/mod.ts";
 import type { Clock, Random } from "../../world/mod.ts";
-import { newProducerId, type TransactionNumber } from "../common/mod.ts";
+import type { TransactionNumber } from "../common/mod.ts";
 import {
   type CursorPosition,
   type CursorTable,
@@ -31,6 +31,8 @@ export interface RewriteParts {
   readonly clock: Clock;
   readonly random: Random;
   readonly crc32c: Crc32c;
+  /** Of the new cluster. */
+  readonly newProducerId: () => bigint;
   /** The offset after the partition's last restored message; `null`: it isn't restored. */
   readonly endOf: (partition: PartitionIdentity) => number | null;
 }
@@ -92,7 +94,7 @@ export class CoordinatorState {
     }
     for (const [name, encoded] of table.transactionalIds) {
       const id = TransactionalId.decode(name, encoded);
-      id.restore({ wallMs, newProducerId: () => newProducerId(parts.random) });
+      id.restore({ wallMs, newProducerId: parts.newProducerId });
       yield [encodeIdKey(name), id.encode()];
     }
   }

@@ -16,6 +16,7 @@ import {
   type StorageLimits,
 } from "../../storage/mod.ts";
 import { type Clock, type Disk, type Random, silentLogger } from "../../world/mod.ts";
+import { TransactionalProducerIds } from "../common/mod.ts";
 import {
   foundCluster,
   type Identity,
@@ -73,7 +74,7 @@ export async function restore(
   const earlier = await mustBeFree(disk);
   const restoring = `${plan.backup.clusterId} ${plan.moment.timeMs}`;
   const identity = newIdentity(nodeId, random);
-  foundCluster(identity, random);
+  const { newProducerId } = foundOtherCluster(identity, { plan, random });
   const save = (fields: Partial<Identity>) =>
     new IdentityFile(disk, { ...identity, ...fields }).save();
   // ⛔ It names the moment only when the logs of any other one are deleted.
@@ -95,7 +96,7 @@ export async function restore(
       const endOf = ({ bornSegment, name }: { bornSegment: number; name: string }) =>
         ends.get(name)?.info.bornSegment === bornSegment ? ends.get(name)!.endOffset : null;
       partitions.push(new RestoredPartition(parts, plan.cursors));
-      const records = plan.coordinator.rewritten({ clock, random, crc32c, endOf });
+      const records = plan.coordinator.rewritten({ clock, random, crc32c, endOf, newProducerId });
       await partitions.at(-1)!.replaceWith(records);
     }
     await logs.written();
@@ -108,6 +109,20 @@ export async function restore(
   } catch (error) {
     await store.close().catch(() => {});
     throw error;
+  }
+}
+
+/** ⛔ M9. Gives the identity a cluster id whose producer ids differ from the old cluster's. Returns these. */
+function foundOtherCluster(
+  identity: Identity,
+  { plan, random }: { plan: RestorePlan; random: Random },
+): TransactionalProducerIds {
+  // The folder's name begins with the cluster's id.
+  const old = new TransactionalProducerIds(plan.backup.clusterId.split(".")[0]!, random);
+  for (;;) {
+    foundCluster(identity, random);
+    const ids = new TransactionalProducerIds(identity.clusterId!, random);
+    if (ids.tag !== old.tag) return ids;
   }
 }
 

@@ -117,7 +117,7 @@ export interface TransactionCoordinatorParts {
     "log" | "prepareMoves" | "refusalsInTransaction" | "writer"
   >;
   readonly partitions: Pick<TransactionPartitions, "end">;
-  readonly newProducerId: () => bigint;
+  readonly producerIds: Pick<Moment, "isOwnProducerId" | "newProducerId">;
   /** The longest timeout that a producer may ask for. */
   readonly timeoutMsMax: () => number;
   /** Replaces `ID_MEMORY_BYTES_MAX`, for tests. */
@@ -455,14 +455,14 @@ export class TransactionCoordinator {
   #decide(): void {
     const term = this.#term;
     const { baseOffset, segment } = this.#log.next;
-    const { clock, newProducerId } = this.#parts;
+    const { clock, producerIds: { isOwnProducerId, newProducerId } } = this.#parts;
     const wallMs = Math.max(0, Math.round(clock.wallMs()));
     const append = this.#writer.begin();
     const writes: Write[] = [];
     for (const [name, asked] of this.#asked) {
       if (term.writing.has(name)) continue;
       const transaction = transactionNumber(segment, append.end - baseOffset);
-      const moment = { wallMs, transaction, newProducerId, offset: append.end };
+      const moment = { wallMs, transaction, isOwnProducerId, newProducerId, offset: append.end };
       const id = term.ids.get(name)?.copy() ?? TransactionalId.unknown(name);
       const answers = asked.map((each) => this.#apply(each, id, moment));
       this.#asked.delete(name);

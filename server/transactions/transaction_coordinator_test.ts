@@ -104,7 +104,7 @@ class World {
       ...parts,
       groups: this.groups,
       partitions: { end },
-      newProducerId: () => ++this.#producers,
+      producerIds: { newProducerId: () => ++this.#producers, isOwnProducerId: () => true },
       timeoutMsMax: () => TIMEOUT_MS,
       memoryBytesMax: this.#memoryBytesMax,
     });

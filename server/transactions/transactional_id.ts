@@ -85,6 +85,8 @@ export interface Moment {
   /** The number of a transaction that begins now. */
   readonly transaction: TransactionNumber;
   readonly newProducerId: () => bigint;
+  /** Whether this cluster may have issued the id. */
+  readonly isOwnProducerId: (producerId: bigint) => boolean;
 }
 
 /** A producer starts, or recovers from an error. */
@@ -284,6 +286,13 @@ export class TransactionalId {
     const isRepeated = isSame(known, saved.previous);
     if (known !== null && !this.#isUnknown && !isRepeated && !isSame(known, saved.producer)) {
       throw this.#fenced(known);
+    }
+    // ⛔ M9. A producer whose id has expired may recover (KIP-360). One from before a restore may not: it has read too far.
+    if (known !== null && this.#isUnknown && !moment.isOwnProducerId(known.producerId)) {
+      throw new ProducerFencedError(
+        `the producer ${known.producerId} of ${this.name} is from before a restore, or from another cluster: ` +
+          "restart the application",
+      );
     }
     if (saved.state === "open") {
       this.#decide(false, this.#raiseEpoch(moment), moment);

@@ -30,7 +30,12 @@ class Started {
 
   get now(): Moment {
     const wallMs = ++this.#moments;
-    return { wallMs, transaction: BigInt(wallMs), newProducerId: () => ++this.#producers };
+    return {
+      wallMs,
+      transaction: BigInt(wallMs),
+      newProducerId: () => ++this.#producers,
+      isOwnProducerId: () => true,
+    };
   }
 
   start(known: ProducerEpoch | null = null): ProducerEpoch {

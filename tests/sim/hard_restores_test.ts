@@ -6,6 +6,7 @@
 
 import assert from "node:assert/strict";
 import type { Broker, ClusterBroker } from "../../server/broker/mod.ts";
+import { ProducerFencedError } from "../../server/common/mod.ts";
 import { messagesOf } from "../../server/messages/mod.ts";
 import { isLossy } from "../../server/metadata/mod.ts";
 import {
@@ -17,6 +18,8 @@ import {
   type RestorePlan,
   wantedOf,
 } from "../../server/restore/mod.ts";
+import { settingsOf as requestedSettingsOf } from "../../server/sessions/http/topics.ts";
+import type { ProducerEpoch } from "../../server/transactions/transactional_id.ts";
 import { crc32cByTables as crc32c } from "../../storage/mod.ts";
 import type { Disk } from "../../world/mod.ts";
 import { producedBatch } from "../helpers/messages/mod.ts";
@@ -292,6 +295,52 @@ async function sendAll({ imports }: Broker, plan: RestorePlan, name: string): Pr
   );
   return id;
 }
+
+Deno.test("An imported topic has the settings of its original, and none of the cluster's defaults", async () => {
+  const { call, finish, first } = await backedUp("import settings");
+  const defaults = { "log.retention.ms": "3000", "log.cleanup.policy": "compact" };
+  await call((broker) => broker.changeNodeSettings(0, defaults));
+  const settingsOfTopic = (name: string) =>
+    first.node!.inspect().metadata.topics.get(name)!.settings;
+  const original = {
+    "message.timestamp.after.max.ms": "5",
+    "min.insync.replicas": "2",
+    retention_bytes: "7",
+  };
+  await call(async (broker) => {
+    const settings = requestedSettingsOf(original, "metadata");
+    await broker.imports.finish(await broker.imports.begin("copy", { partitions: 1, settings }));
+    await broker.createTopic("new", { partitions: 1, settings: {} });
+  });
+  assert.deepEqual(settingsOfTopic("copy"), original);
+  assert.deepEqual(settingsOfTopic("new"), { cleanup_policy: "compact", retention_ms: "3000" });
+  finish();
+});
+
+Deno.test("A restore fences transactional producers, also those that began after the restore point", async () => {
+  const { bringBack, bucket, call, finish, loseAll, nextMoment, put } = await backedUp("fenced");
+  const init = (name: string, known: ProducerEpoch | null = null) =>
+    call((broker) =>
+      (broker as ClusterBroker).transactionCalls.init(name, {
+        timeoutMs: 600_000,
+        owner: "",
+        known,
+      })
+    );
+  await put(1);
+  const early = await init("early");
+  await nextMoment();
+  bucket.intercept = ({ kind }) => kind === "put" ? "refused" : undefined;
+  const late = await init("late");
+  loseAll();
+  bucket.intercept = () => undefined;
+  await bringBack();
+  await assert.rejects(init("early", early), ProducerFencedError);
+  await assert.rejects(init("late", late), { name: "ProducerFencedError", message: /restore/ });
+  // A producer of this cluster still recovers when its id has expired (KIP-360).
+  for (const name of ["early", "late"]) await init(`expired ${name}`, await init(name));
+  finish();
+});
 
 Deno.test("An imported topic appears whole, gets its replicas, and a failed import leaves nothing", async () => {
   const cluster = await backedUp("import", "", 3);

@@ -86,8 +86,8 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
   }),
   sameIdAfterRestore: bug("rule 8: a restored cluster has a new id", "Rule 8", {
     file: "server/restore/restore.ts",
-    from: "  foundCluster(identity, random);",
-    to: "  foundCluster(identity, random);\n  identity.clusterId = plan.backup.clusterId;",
+    from: "if (ids.tag !== old.tag) return ids;",
+    to: "identity.clusterId = plan.backup.clusterId;\n    return ids;",
   }),
   noNumbersSkipped: bug("rule 8: … and skips the numbers that clients may know", "Rule 8", {
     file: PLAN,

@@ -50,7 +50,7 @@ export function importRoutes(): App {
   const app = newApp();
   app.openapi(begin, async (context) => {
     const { name, partitions = null, settings } = context.req.valid("json");
-    const spec = { partitions, settings: settingsOf(settings) };
+    const spec = { partitions, settings: settingsOf(settings, "metadata") };
     return context.json({ id: await context.var.access.broker().imports.begin(name, spec) }, 201);
   });
   app.openapi(append, async ({ body, req, var: { access } }) => {

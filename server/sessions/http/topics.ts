@@ -267,11 +267,12 @@ async function detailsOf(broker: Broker, name: string): Promise<TopicDetails> {
 /** @throws {InvalidSettingError} */
 export function settingsOf(
   values: Readonly<Record<string, string | number | null>> = {},
+  names: "text" | "metadata" = "text",
 ): SettingChanges {
   const texts = Object.entries(values).map(([name, value]) => (
     { name, value: value === null ? null : `${value}` }
   ));
-  return parseSettings("text", texts);
+  return parseSettings(names, texts);
 }
 
 function settingOf(
