@@ -87,6 +87,15 @@ Deno.test("House rules allow cores to have own members with the names of globals
   assert.deepEqual(rulesBroken(plant("storage/log.ts", `${DOC}${code}\n`)), []);
 });
 
+Deno.test("House rules find a read of a segment's log without a bound", () => {
+  for (const call of ["log.read(0)", "x.#log!.read(0)", "x.lastControl()", "x.readFromOffset(0)"]) {
+    const text = `${DOC}export class A { #log; f(log, x) { return ${call}; } }\n`;
+    assert.deepEqual(rulesBroken(plant("server/mod.ts", text)), [
+      "bounded-log-reads server/mod.ts",
+    ]);
+  }
+});
+
 Deno.test("House rules find a core that imports the real world", () => {
   const text = `${DOC}import "../world/real/mod.ts";\n`;
   assert.deepEqual(rulesBroken(plant("server/mod.ts", text)), [

@@ -8,7 +8,7 @@
 import { type LocatedFrames, type ReadResult, UnreadableFramesError } from "../../storage/mod.ts";
 import { getU32, isObjectStoreError, nextTurn, sleep } from "../../world/mod.ts";
 import { errorCodeOf, RefusedError } from "../common/mod.ts";
-import { logNameOf } from "../replication/mod.ts";
+import { BoundedLog, logNameOf } from "../replication/mod.ts";
 import {
   type BackupContext,
   type LogRange,
@@ -210,23 +210,19 @@ export class Uploader {
   ): Promise<{ frames: LocatedFrames } | { records: ReadResult }> {
     const name = logNameOf(range);
     const log = this.#context.logs.get(name);
-    const lacking = () => new Error(`node ${this.#context.nodeId} lacks records of ${name}`);
-    if (log === undefined || log.endPosition < range.to) throw lacking();
+    if (log === undefined || log.endPosition < range.to) {
+      throw new Error(`node ${this.#context.nodeId} lacks records of ${name}`);
+    }
+    const bounded = new BoundedLog(log, range.to);
     // It is tried again and again, so it doesn't read all that is before the damage.
     const damage = log.damage.find(({ endPosition, firstPosition }) =>
       firstPosition < range.to && endPosition > position
     );
-    if (damage) await log.read(Math.max(position, damage.firstPosition), { maxBytes: 1 });
-    const frames = readsHere ? null : await log.locate(position, range.to);
+    if (damage) await bounded.readAt(Math.max(position, damage.firstPosition), { maxBytes: 1 });
+    const frames = readsHere ? null : await bounded.locateAt(position);
     if (frames !== null) return { frames };
     const maxBytes = Math.min(READ_BYTES, this.#context.blockBytes);
-    const limits = { maxBytes, maxRecords: range.to - position };
-    let read = await log.read(position, limits);
-    // The other replicas may have committed it before this node has written it.
-    if (read.count === 0) read = await log.sync().then(() => log.read(position, limits));
-    const isInside = read.firstPosition === position && position + read.count <= range.to;
-    if (read.count === 0 || !isInside) throw lacking();
-    return { records: read };
+    return { records: await bounded.readAt(position, { maxBytes }) };
   }
 
   /** Returns the time at which the pace has allowed these bytes, too. */

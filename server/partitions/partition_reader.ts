@@ -4,7 +4,7 @@
  * @module
  */
 
-import { type Log, type ReadResult, RecordReader } from "../../storage/mod.ts";
+import { type Log, RecordReader } from "../../storage/mod.ts";
 import { assert, encodeField } from "../../world/mod.ts";
 import {
   NotLeaderError,
@@ -19,6 +19,7 @@ import { packValues } from "../messages/mod.ts";
 import {
   type EntrySource,
   mustBeStored,
+  readMessagesBefore,
   type Segments,
   type SourceValues,
 } from "../replication/mod.ts";
@@ -157,9 +158,15 @@ export async function readSegment(
   }
   const log = mustBeStored(routes.segments.storedLogs, request, { isImpatient });
   const { count, offset } = request, maxBytes = Math.min(request.maxBytes, READ_BYTES_MAX);
-  const read = await log.readFromOffset(offset, { maxBytes, maxRecords: count });
-  const { bytes, ...memory } = routes.buffers.copyOf(read.bytes);
-  return { ...messagesIn({ ...read, bytes }, offset + count), ...memory };
+  let memory = {};
+  const copy = (shared: Uint8Array) => {
+    const { bytes, ...taken } = routes.buffers.copyOf(shared);
+    memory = taken;
+    return bytes;
+  };
+  const limits = { maxBytes, maxRecords: count };
+  const { messages } = await readMessagesBefore(log, { offset, end: offset + count, limits, copy });
+  return { ...messages, ...memory };
 }
 
 async function readHeld(
@@ -273,7 +280,8 @@ export async function readEntries(
 ): Promise<PlacedEntries> {
   const { buffers, count, maxBytes } = limits;
   if (buffers === undefined) {
-    return messagesIn(await log.readFromOffset(offset, { maxBytes }), offset + count);
+    const limits = { maxBytes };
+    return (await readMessagesBefore(log, { offset, end: offset + count, limits })).messages;
   }
   const wanted = { log, offset, count, maxBytes }, next = buffers.next.take(wanted);
   const entries = (next && await next) ?? await readInTurn(buffers, wanted);
@@ -298,8 +306,8 @@ async function readInTurn(buffers: ReadBuffers, wanted: LogRead): Promise<Placed
   try {
     const window = buffers.take(maxBytes);
     const limits = window === undefined ? { maxBytes } : { maxBytes, window };
-    const read = await log.readFromOffset(offset, limits);
-    let found = messagesIn(read, offset + count);
+    const read = await readMessagesBefore(log, { offset, end: offset + count, limits });
+    let found: PlacedEntries = read.messages;
     if (window === undefined) return found;
     const isInWindow = found.bytes.buffer === window.buffer;
     if (isInWindow && read.isCutShort) found = await readOn(found, wanted, window);
@@ -326,43 +334,13 @@ async function readOn(
   const leftBytes = Math.min(maxBytes - length, room.length);
   if (from >= end || leftBytes < READ_ON_BYTES_MIN) return found;
   // What is wrong there, the consumer learns when it asks for these entries.
-  const read = await log.readFromOffset(from, { maxBytes: leftBytes, window: room })
-    .catch(() => null);
-  const more = read && messagesIn(read, end);
+  const limits = { maxBytes: leftBytes, window: room };
+  const read = await readMessagesBefore(log, { offset: from, end, limits }).catch(() => null);
+  const more = read && read.messages;
   if (more === null || more.bytes.length > leftBytes || from + more.count > end) return found;
   room.set(more.bytes);
   const bytes = window.subarray(byteOffset, byteOffset + length + more.bytes.length);
   return { bytes, count: found.count + more.count, firstOffset };
-}
-
-/**
- * What a read brought, without control records and without records from offset `end` on. The first record with messages
- * is there in any case. The bytes are moved together, without new memory.
- */
-function messagesIn(read: ReadResult, end: number): PlacedEntries {
-  const { bytes, firstOffset } = read;
-  const isAll = read.count === read.entryCount && firstOffset + read.count <= end;
-  if (isAll) return { bytes, count: read.count, firstOffset };
-  const reader = new RecordReader(bytes);
-  let count = 0, length = 0;
-  /** Records that are to be moved together: `bytes[start, runEnd)`. */
-  let start = 0, runEnd = 0;
-  const move = () => {
-    if (start !== length) bytes.copyWithin(length, start, runEnd);
-    length += runEnd - start;
-  };
-  while (reader.next()) {
-    if (reader.isControl) {
-      move();
-      start = runEnd = reader.end;
-      continue;
-    }
-    if (count > 0 && firstOffset + count + reader.positions > end) break;
-    runEnd = reader.end;
-    count += reader.positions;
-  }
-  move();
-  return { bytes: bytes.subarray(0, length), count, firstOffset };
 }
 
 /** Takes values from the beginning of a chunk. */

@@ -62,13 +62,13 @@ import type {
 import type { ReplicaLink, Segments } from "./leader/mod.ts";
 import { FENCE_TIMEOUT_MS, type RecoveryLink } from "./recovery/mod.ts";
 import {
+  BoundedLog,
   BUCKET,
   type Digest,
   mustBeStored,
   ProducerTable,
-  readSealedProducers,
-  readSealedQueues,
-  readWholeBatches,
+  readProducers,
+  readQueues,
   type SealedEnd,
   type SealedQueues,
   type SegmentTarget,
@@ -228,20 +228,16 @@ export function replicaHandlers(
       return {};
     }),
     copyRecords: answering(COPY, async ({ target, position, end }) => {
-      const limits = { maxBytes: segments.messageBytes, maxRecords: end - position };
-      return {
-        position,
-        batch: await readWholeBatches(segments.mustHold(target), position, limits),
-      };
+      const log = new BoundedLog(segments.mustHold(target), end);
+      return { position, batch: await log.readAppendsAt(position, segments.messageBytes) };
     }),
     producers: answering(producersCall(clock), ({ target, sealed }) => {
-      const log = segments.mustHold(target);
-      return readSealedProducers(log, { ...sealed, nowMs: clock.nowMs() });
+      const log = new BoundedLog(segments.mustHold(target), sealed.length);
+      return readProducers(log, { baseOffset: sealed.baseOffset, nowMs: clock.nowMs() });
     }),
-    queues: answering(
-      QUEUES,
-      (wanted) => readSealedQueues(segments.mustHold(wanted.target), wanted),
-    ),
+    queues: answering(QUEUES, ({ length, position, target }) => {
+      return readQueues(new BoundedLog(segments.mustHold(target), length), position);
+    }),
     digest: answering(DIGEST, (target) => replicas.digest(target)),
   };
 }
@@ -382,9 +378,8 @@ export class ReplicaCalls implements ReplicaLink {
     if (node !== BUCKET) {
       return await ask(this.#peers, node, COPY, { target, position, end }).catch(failRead);
     }
-    const limits = { maxBytes: READ_BYTES_MAX, maxRecords: end - position };
-    const batch = await mustBeStored(this.#storedLogs, target).read(position, limits);
-    return { position: batch.firstPosition, batch };
+    const log = new BoundedLog(mustBeStored(this.#storedLogs, target), end);
+    return { position, batch: await log.readAt(position, { maxBytes: READ_BYTES_MAX }) };
   }
 
   /**

@@ -21,6 +21,7 @@ import {
 } from "../metadata/mod.ts";
 import { LOST_QUEUES } from "../replication/mod.ts";
 import {
+  BoundedLog,
   type Control,
   decodeControl,
   largestTimestampOf,
@@ -28,7 +29,6 @@ import {
   ProducerTable,
   readProducers,
   readQueues,
-  type SealedLog,
   type StoredLogs,
   targetOf,
 } from "../replication/segment/mod.ts";
@@ -247,7 +247,7 @@ export class RestoredPartition {
   async #lastWith(
     kind: "tableAt" | "queuesAt",
     { before, known }: { before: number; known: number | null },
-  ): Promise<{ log: SealedLog; control: Control; segment: SegmentInfo } | "lost" | null> {
+  ): Promise<{ log: BoundedLog; control: Control; segment: SegmentInfo } | "lost" | null> {
     if (known === null) return null;
     const info = this.#info;
     const candidates = info.segments.filter(({ number }) =>
@@ -257,7 +257,8 @@ export class RestoredPartition {
       const { logs, storedLogs } = this.#parts;
       const log = storedLogs(targetOf(info.name, segment)) ?? logs.get(info, segment);
       const control = await lastControlOf(log);
-      if (control !== null && control[kind] !== null) return { log: log!, control, segment };
+      if (control === null || control[kind] === null) continue;
+      return { log: new BoundedLog(log, segment.length!), control, segment };
     }
     return known < before ? "lost" : null;
   }
@@ -280,7 +281,7 @@ export class RestoredPartition {
     const segment = info.segments.find(({ number }) => number === first.segment);
     const log = segment && logs.get(info, segment), control = this.#atFirst;
     const found = log && control !== null && control.queuesAt !== null
-      ? { log, control }
+      ? { log: new BoundedLog(log, segment.length!), control }
       : await this.#lastWith("queuesAt", { before: first.segment, known: info.queuesSegment });
     if (found === "lost") return { queues: Uint8Array.of(LOST_QUEUES), listsFrom: null };
     const record = found ? await readQueues(found.log, found.control.queuesAt!) : new Uint8Array(0);

@@ -33,6 +33,7 @@ export const fileRules: Readonly<Deno.lint.Plugin> = {
     "no-module-state": { create: noModuleState },
     "module-doc": { create: moduleDoc },
     "contained-requests": { create: containedRequests },
+    "bounded-log-reads": { create: boundedLogReads },
   },
 };
 
@@ -82,6 +83,35 @@ function noImportUp(context: Deno.lint.RuleContext): Deno.lint.LintVisitor {
     if (top === "tests" && isTestCode(path)) return;
     context.report({ node, message: `${PARTS[rank]}/ imports ${target}, which is above it.` });
   });
+}
+
+/** Files of `server/` that may read a log to its own end, and why. */
+const UNBOUNDED_READERS: ReadonlyMap<string, string> = new Map([
+  ["server/replication/segment/bounded_log.ts", "applies the bound"],
+  ["server/replication/segment/whole_batch_read.ts", "serves the writer, or gets a bounded log"],
+  ["server/replication/segment/control_record.ts", "a fenced replica, or a restore's own log"],
+  ["server/replication/segment/timestamps.ts", "the only writer reads its own log"],
+  ["server/replication/leader/open_segment.ts", "the only writer reads its own log"],
+  ["server/replication/follower/fences.ts", "the log is no segment"],
+  ["server/rollback_detection/rollback_counter_log.ts", "the log is no segment"],
+  ["server/repair/scrub.ts", "verifies checksums, and uses no content"],
+]);
+
+function boundedLogReads(context: Deno.lint.RuleContext): Deno.lint.LintVisitor {
+  const path = context.filename;
+  if (!path.startsWith("server/") || isTestCode(path) || UNBOUNDED_READERS.has(path)) return {};
+  return {
+    CallExpression(node) {
+      const callee = context.sourceCode.getText(node.callee);
+      if (!/(\.(readFromOffset|lastControl|locate)|(log|replica)[!?]?\.read)$/i.test(callee)) {
+        return;
+      }
+      context.report({
+        node,
+        message: `${callee}() can read past the sealed length: use segment/bounded_log.ts.`,
+      });
+    },
+  };
 }
 
 /** Classes whose objects have no state. */

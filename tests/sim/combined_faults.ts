@@ -7,7 +7,9 @@
 
 import { ByteWriter } from "../../world/mod.ts";
 import { openSegmentOf } from "../../server/metadata/mod.ts";
+import { STALLED_MS } from "../../server/replication/mod.ts";
 import { batchOf } from "../../storage/mod.ts";
+import { PRODUCED_TOPIC } from "../checkers/kafka_producers.ts";
 import type { SeededRandom, SimClock, SimNetwork } from "./world/mod.ts";
 import type { Machine } from "./machine.ts";
 import type { DiskCorruption } from "./disk_corruption.ts";
@@ -51,6 +53,7 @@ export interface CombinedFaultTools {
 /** One per simulation. */
 export class CombinedFaults {
   readonly #tools: CombinedFaultTools;
+  #isDelayingAppends = false;
 
   constructor(tools: CombinedFaultTools) {
     this.#tools = tools;
@@ -159,10 +162,57 @@ export class CombinedFaults {
     });
   }
 
-  /** The newest open segment of a random topic that any running node knows. The writer is the first replica. */
-  #openSegment(): { topic: string; segment: number; replicas: readonly number[] } | null {
-    const { machines, shape } = this.#tools;
-    const name = this.#tools.random.pick(shape.topics);
+  /**
+   * Delivers appends that a seal has cut off while the next leader reads the sealed segment (spec/DECISIONS.md, 80):
+   *
+   * 1. The writer's appends are delayed at one replica, and a little later at the other one, which gets no metadata.
+   * 2. The writer finds no majority, and seals the segment before those appends.
+   * 3. The second replica has exactly the sealed length, and is asked for the producers, the queues or the aborts.
+   * 4. The delayed appends arrive there during that read.
+   */
+  lateAppends(): void {
+    const { clock, machines, random, shape } = this.#tools;
+    const open = this.#openSegment(PRODUCED_TOPIC);
+    if (open === null || open.replicas.length !== 3 || this.#isDelayingAppends) return;
+    // Leaders take turns, so the replica after the writer probably leads next, and asks the other one.
+    const inTurn = open.replicas.toSorted((a, b) => a - b).map((id) => machines[id - 1]!);
+    const at = inTurn.findIndex(({ nodeId }) => nodeId === open.replicas[0]);
+    const short = inTurn[(at + 1) % 3]!, late = inTurn[(at + 2) % 3]!;
+    if (late.state !== "up" || late.node!.inspect().raft.role === "leader") return;
+    this.#tools.note("lateAppends", `${short.host} and ${late.host}`);
+    this.#isDelayingAppends = true;
+    const forMs = STALLED_MS + 1500;
+    const deliverToShort = delayAppends(short);
+    let deliver = () => {};
+    clock.after(random.between(0, 100), () => deliver = delayAppends(late));
+    clock.after(STALLED_MS - 100, () => this.#tools.blockIncoming([late], 1000));
+    const act = (victim: Machine) => {
+      if (victim !== late) return;
+      this.#tools.callOff(act);
+      this.#tools.note("appends during a sealed read", late.host);
+      // The read must last until the appends are written.
+      late.drive.extraReadSteps = 8;
+      clock.after(random.between(1, 2) * shape.latencyMs.max, deliver);
+    };
+    for (const method of ["producers", "queues", "aborts"] as const) {
+      for (let n = 0; n < 3; n++) {
+        this.#tools.ambush({ method, countdown: 0, victim: "receiver", delayMs: 0, act });
+      }
+    }
+    clock.after(forMs, () => {
+      deliver();
+      deliverToShort();
+      late.drive.extraReadSteps = 0;
+      this.#tools.callOff(act);
+      this.#isDelayingAppends = false;
+    });
+  }
+
+  /** The newest open segment of a topic, by default a random one, that any running node knows. The writer is the first replica. */
+  #openSegment(
+    name = this.#tools.random.pick(this.#tools.shape.topics),
+  ): { topic: string; segment: number; replicas: readonly number[] } | null {
+    const { machines } = this.#tools;
     const states = machines.map(({ node }) => node?.inspect().metadata.partitions.get(name));
     const newest = states.filter((topic) => topic !== undefined)
       .sort((a, b) => openSegmentOf(b).number - openSegmentOf(a).number)[0];
@@ -171,6 +221,28 @@ export class CombinedFaults {
     const replicas = [open.leader, ...open.replicas.filter((id) => id !== open.leader)];
     return { topic: name, segment: open.number, replicas };
   }
+}
+
+/**
+ * Holds back the appends that a machine receives, as a slow link would. Other messages pass, so its connections stay alive.
+ * Returns a function that delivers the appends in their order, and ends the delay.
+ */
+function delayAppends(machine: Machine): () => void {
+  const { node } = machine;
+  if (node === null || machine.state !== "up") return () => {};
+  const { replicas } = node.inspect().segments;
+  const held: Parameters<typeof replicas.append>[] = [];
+  replicas.append = (from, to, streamed, listener) => {
+    const batch = { ...streamed.batch, bytes: streamed.batch.bytes.slice() };
+    held.push([from, { topic: to.topic, index: to.index, segment: to.segment }, {
+      ...streamed,
+      batch,
+    }, listener]);
+  };
+  return () => {
+    Reflect.deleteProperty(replicas, "append");
+    if (machine.node === node) { for (const call of held.splice(0)) replicas.append(...call); }
+  };
 }
 
 /** The bytes of a segment's fence on disk (server/replication/follower/fences.ts). */

@@ -298,6 +298,8 @@ export class Nemesis {
         return this.#combined.isolateWriter();
       case "forgetFence":
         return this.#combined.forgetFence();
+      case "lateAppends":
+        return this.#combined.lateAppends();
       case "forgetWrites":
         return this.#combined.forgetWrites();
       case "hideFiles":

@@ -203,7 +203,7 @@ for (const withIndex of [false, true]) {
       request.kind === "put" && request.name === name ? "refused" : undefined;
     await set({ local_retention_bytes: "0" });
     await clock.runFor(10_000);
-    assert.deepEqual(released(), [2]);
+    assert.deepEqual(released(), [2, 3]);
 
     bucket.objects.set(name, genuine);
     await until(() => holders(1) === 0);

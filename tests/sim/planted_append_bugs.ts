@@ -7,6 +7,7 @@
 import type { Edit, PlantedBug } from "./planted_bugs.ts";
 
 const REPLICAS = "server/replication/follower/replicas.ts";
+const BOUNDED = "server/replication/segment/bounded_log.ts";
 const FORWARDED = "server/partitions/forwarded_values.ts";
 const VALUE_GROUPS = "server/partitions/value_groups.ts";
 
@@ -34,6 +35,23 @@ export const PLANTED_APPEND_BUGS: Readonly<Record<string, PlantedBug>> = {
     seedsMax: 1,
     test: { file: "server/sessions/text/put_shortcut_test.ts", filter: "copied later are whole" },
   },
+  lateAppendRead: {
+    rule: "a read of a sealed segment ends at the sealed length, also if appends arrive meanwhile",
+    edits: [{
+      file: BOUNDED,
+      from: "Math.min(limits.maxRecords ?? Infinity, this.length - position);",
+      to: "limits.maxRecords ?? Infinity;",
+    }, { file: BOUNDED, from: " && position + result.count <= this.length;", to: ";" }],
+    scenario: "lateAppends",
+    seedsMax: 80,
+    firstSeed: 14,
+  },
+  lateControlRead: tested("the last control record of a sealed segment is before its length", {
+    name: "refuses a control record that arrives",
+    file: BOUNDED,
+    from: "if (last === null || last.position < this.length) return",
+    to: "if (last === null || last.position >= 0) return",
+  }),
   followsAfterFence: tested("a replica forgets whom it follows at each fence", {
     name: "refuse the writer forever",
     file: REPLICAS,

@@ -557,13 +557,12 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
   producersBeyondSeal: {
     rule: "what is known of producers follows from the log alone, up to the sealed length",
     edits: [{
-      file: "server/replication/segment/read_producers.ts",
-      from: "if (log?.endPosition === length) return",
-      to: "if (log !== undefined && length >= 0) return",
+      file: "server/replication/segment/bounded_log.ts",
+      from: "this.length = length;",
+      to: "this.length = source.endPosition;",
     }],
-    scenario: "repetitions",
+    scenario: "lateAppends",
     seedsMax: 30,
-    firstSeed: 300,
   },
   repetitionNotCommitted: {
     rule: "a repetition is answered only once the first one is committed",

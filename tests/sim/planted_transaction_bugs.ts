@@ -46,7 +46,7 @@ export const PLANTED_TRANSACTION_BUGS: Readonly<Record<string, PlantedBug>> = {
     name: "retention deletes its beginning",
     of: "tests/sim/transactions.ts",
     file: APPENDER,
-    from: "(this.#table!.size > 0 || isUrgent) &&",
+    from: "(this.#table!.size > 0 || isUrgent || evenIfEmpty) &&",
     to: "false &&",
   }),
   shorterReplicaBelieved: tested("S4: only a replica of the sealed length knows what is open", {

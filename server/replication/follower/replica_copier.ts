@@ -16,10 +16,10 @@ import { type Clock, sleep } from "../../../world/mod.ts";
 import { READ_BYTES_MAX, RemoteCorruptionError, UnavailableError } from "../../common/mod.ts";
 import { type MetadataState, type SegmentInfo, segmentOf } from "../../metadata/mod.ts";
 import {
+  BoundedLog,
   type Digest,
   digestOf,
   isSameDigest,
-  readWholeBatches,
   replacementLogName,
   type SegmentTarget,
 } from "../segment/mod.ts";
@@ -121,17 +121,17 @@ export class ReplicaCopier {
     { target, extent: { end: position } }: Replica,
     { corrupt, end, from, replacement }: CopySource,
   ): Promise<PlacedBatch> {
-    const readHere = async (log: Log, limits: { maxBytes: number; maxRecords?: number }) => ({
+    const readHere = async (log: Log, maxBytes: number) => ({
       position,
-      batch: await readWholeBatches(log, position, limits),
+      batch: await new BoundedLog(log, end).readAppendsAt(position, maxBytes),
     });
-    if (replacement) return await readHere(replacement, { maxBytes: READ_BYTES_MAX });
+    if (replacement) return await readHere(replacement, READ_BYTES_MAX);
     try {
       return await this.#parts.others.copy(from, { ...target, position, end });
     } catch (error) {
       if (!(error instanceof RemoteCorruptionError) || corrupt === undefined) throw error;
       // As little as possible: the next frame may be corrupt here and good there.
-      return await readHere(corrupt, { maxBytes: 1, maxRecords: end - position });
+      return await readHere(corrupt, 1);
     }
   }
 

@@ -28,11 +28,12 @@ import {
 import {
   type AbortedRange,
   type AbortList,
+  BoundedLog,
   encodeStep,
   ProducerTable,
   type ProducerTransaction,
   readProducers,
-  readSealedProducers,
+  replayProducers,
   type SegmentTarget,
   type SequencedBatch,
 } from "../segment/mod.ts";
@@ -369,10 +370,14 @@ export class BatchAppender {
 
   async #load(): Promise<void> {
     const { baseOffset, clock, inherited, writer } = this.#parts;
-    const isOwn = writer.control.tableAt !== null;
-    this.#table = isOwn
-      ? await readProducers(writer.log, { baseOffset, nowMs: clock.nowMs() })
-      : await inherited();
+    const { control: { tableAt }, log } = writer;
+    if (tableAt === null) {
+      this.#table = await inherited();
+      return;
+    }
+    await log.sync();
+    const durable = new BoundedLog(log, log.durablePosition);
+    this.#table = await replayProducers(durable, { tableAt, baseOffset, nowMs: clock.nowMs() });
   }
 
   /** Returns `null`, or a promise that rejects if the log refused the table. */
@@ -467,7 +472,7 @@ export async function inheritedProducers(
   const table = await readInherited(parts, target, {
     what: "producers",
     segmentIn: ({ producersSegment }) => producersSegment,
-    here: (log, sealed) => readSealedProducers(log, { ...sealed, nowMs: parts.clock.nowMs() }),
+    here: (log, sealed) => readProducers(log, { ...sealed, nowMs: parts.clock.nowMs() }),
     there: (node, sealedTarget, sealed) => parts.link.producers(node, sealedTarget, sealed),
   });
   return table ?? new ProducerTable();

@@ -15,7 +15,13 @@ import {
 } from "../../common/mod.ts";
 import { decodeBatchHeader } from "../../messages/mod.ts";
 import { producedBatch, type TestBatch } from "../../../tests/helpers/messages/mod.ts";
-import { type AbortedRange, ProducerTable, readAborts, readProducers } from "../segment/mod.ts";
+import {
+  type AbortedRange,
+  BoundedLog,
+  ProducerTable,
+  readAborts,
+  readProducers,
+} from "../segment/mod.ts";
 import { openWriter } from "../../../tests/helpers/replication/mod.ts";
 import { BatchAppender } from "./batch_appender.ts";
 import type { SegmentWriter } from "./segment_writer.ts";
@@ -156,7 +162,10 @@ Deno.test("BatchAppender.carryOver() keeps producers when the segment that knows
     nowMs: 0,
   });
   await clock.settle(batches.carryOver());
-  const read = readProducers(writer.log, { baseOffset: BASE, nowMs: 0 });
+  const read = readProducers(new BoundedLog(writer.log, writer.log.endPosition), {
+    baseOffset: BASE,
+    nowMs: 0,
+  });
   assert.equal((await clock.settle(read)).size, 1);
   assert.deepEqual(await clock.settle(batches.append(packed(of(4, "a", "b")))), [50]);
 });

@@ -8,9 +8,9 @@ import { sleep } from "../../../world/mod.ts";
 import { errorCodeOf, REQUEST_TIMEOUT_MS, UnavailableError } from "../../common/mod.ts";
 import { isReleased, type PartitionInfo, type SegmentInfo, segmentOf } from "../../metadata/mod.ts";
 import {
+  BoundedLog,
   mustBeStored,
   type SealedEnd,
-  type SealedLog,
   segmentLogName,
   type SegmentTarget,
 } from "../segment/mod.ts";
@@ -32,7 +32,7 @@ export interface Inheritance<T> {
   readonly what: "producers" | "queues" | "delayed messages";
   readonly segmentIn: (partition: PartitionInfo) => number | null;
   /** Reads this node's replica, or the log in the bucket. */
-  readonly here: (log: SealedLog | undefined, sealed: SealedEnd) => Promise<T>;
+  readonly here: (log: BoundedLog, sealed: SealedEnd) => Promise<T>;
   readonly there: (node: number, target: SegmentTarget, sealed: SealedEnd) => Promise<T>;
 }
 
@@ -77,7 +77,8 @@ async function readFromAnyReplica<T>(
   for (const node of [...sealed.replicas].sort((a, b) => isOwn(b) - isOwn(a))) {
     try {
       if (node !== nodeId) return await there(node, target, end);
-      return await here(store.get(segmentLogName(partition, sealed.number)), end);
+      const replica = store.get(segmentLogName(partition, sealed.number));
+      return await here(new BoundedLog(replica, end.length), end);
     } catch (error) {
       const isGone = metadata.state.givenUp.has(node) || !metadata.state.nodes.has(node);
       isLost &&= isGone || errorCodeOf(error) === "corrupt";
@@ -85,7 +86,7 @@ async function readFromAnyReplica<T>(
   }
   if (sealed.stored !== null && (isLost || isReleased(sealed))) {
     try {
-      return await here(mustBeStored(storedLogs, target), end);
+      return await here(new BoundedLog(mustBeStored(storedLogs, target), end.length), end);
     } catch {
       // The reader has logged why. Where all replicas are lost, appends don't wait for the bucket.
     }

@@ -7,10 +7,10 @@
 
 import { type PartitionInfo, segmentOf, topicOfPartition } from "../../metadata/mod.ts";
 import {
+  BoundedLog,
   encodeQueuesRecords,
   type NamedLists,
   readQueues,
-  readSealedQueues,
   type SegmentTarget,
 } from "../segment/mod.ts";
 import { readInherited } from "./inherited.ts";
@@ -51,7 +51,11 @@ export class QueueRecords {
 
   async #own(position: number): Promise<Uint8Array> {
     await this.#writer.allCommitted();
-    return await readQueues(this.#writer.log, position);
+    return await this.#readOwn(position);
+  }
+
+  #readOwn(position: number): Promise<Uint8Array> {
+    return readQueues(new BoundedLog(this.#writer.log, position + 1), position);
   }
 
   async #inherited(): Promise<Uint8Array> {
@@ -70,7 +74,7 @@ export class QueueRecords {
     return readInherited(this.#context, this.#target, {
       what: position === null ? "queues" : "delayed messages",
       segmentIn,
-      here: (log, { length }) => readSealedQueues(log, { length, position }),
+      here: (log) => readQueues(log, position),
       there: (node, target, { length }) => link.queues(node, target, { length, position }),
     });
   }
@@ -83,7 +87,7 @@ export class QueueRecords {
   readPart(
     { position, segment }: { segment: number; position: number },
   ): Promise<Uint8Array | null> {
-    if (segment === this.#target.segment) return readQueues(this.#writer.log, position);
+    if (segment === this.#target.segment) return this.#readOwn(position);
     // A compacted log has other records at these positions.
     return this.#sealed(
       (info) => segmentOf(info, segment)?.generation === 0 ? segment : null,

@@ -49,7 +49,6 @@ import {
   openSegmentLog,
   PRODUCER_SILENT_MS_MIN,
   type SegmentEmitter,
-  segmentLogName,
   type SegmentTarget,
   type StoredLogs,
   SummedLog,
@@ -234,12 +233,7 @@ export class Segments {
     return this.#context.limits.messageBytes ?? READ_BYTES_MAX;
   }
 
-  /** This node's replica of a segment, if it holds one. */
-  replica(partition: string, segment: number): Log | undefined {
-    return this.#context.store.get(segmentLogName(partition, segment));
-  }
-
-  /** The same. @throws {UnavailableError} if this node holds none. */
+  /** This node's replica of a segment, as the source of a `BoundedLog`. @throws {UnavailableError} if it holds none. */
   mustHold(target: SegmentTarget): Log {
     const log = this.#context.store.get(logNameOf(target));
     if (log) return log;

@@ -6,6 +6,7 @@
 
 import type { Crc32c, Log } from "../../../storage/mod.ts";
 import type { Clock } from "../../../world/mod.ts";
+import { BoundedLog } from "./bounded_log.ts";
 
 /** Bytes of one read. */
 const READ_BYTES = 1024 * 1024;
@@ -25,18 +26,20 @@ export function isSameDigest(a: Digest, b: Digest): boolean {
   return a.length === b.length && a.entries === b.entries && a.checksum === b.checksum;
 }
 
-/** Reads the whole log. @throws {CorruptionError} if a frame is corrupt. */
+/**
+ * Reads the log up to its present end. The digest names that length, so a replica that isn't aligned with the seal differs
+ * from the others.
+ *
+ * @throws {CorruptionError} if a frame is corrupt.
+ * @throws {UnavailableError} if the log is cut during the read.
+ */
 export async function digestOf(log: Log, crc32c: Crc32c): Promise<Digest> {
   const length = log.endPosition;
   const entries = log.endOffset;
+  const bounded = new BoundedLog(log, length);
   let checksum = 0;
   for (let position = log.startPosition; position < length;) {
-    const run = await log.read(position, {
-      maxBytes: READ_BYTES,
-      maxRecords: length - position,
-    });
-    // The log may have been cut after a seal since `length` was read.
-    if (run.count === 0) throw new Error(`${log.name} was cut at ${position} while it was read`);
+    const run = await bounded.readAt(position, { maxBytes: READ_BYTES });
     checksum = crc32c(run.bytes, 0, run.bytes.length, checksum);
     position += run.count;
   }

@@ -14,6 +14,7 @@ Deno.test("digestOf() throws if the log is cut during the read", async () => {
     startPosition: 0,
     endPosition: 2,
     endOffset: 2,
+    sync: () => Promise.resolve(),
     read: (position: number): Promise<ReadResult> => {
       assert.ok(++reads < 10, "it reads forever");
       const run = position === 0 ? batch : { bytes: new Uint8Array(0), count: 0, entryCount: 0 };
@@ -25,7 +26,7 @@ Deno.test("digestOf() throws if the log is cut during the read", async () => {
       });
     },
   };
-  await assert.rejects(digestOf(log as unknown as Log, crc32cByTables), /was cut at 1/);
+  await assert.rejects(digestOf(log as unknown as Log, crc32cByTables), /no record at position 1/);
 });
 
 Deno.test("SharedDigests reads a log once for all who ask while that takes, or soon after it", async () => {
@@ -39,7 +40,7 @@ Deno.test("SharedDigests reads a log once for all who ask while that takes, or s
     read: async () => {
       reads++;
       await sleep(clock, 100);
-      return batchOf(new Uint8Array([1]));
+      return { ...batchOf(new Uint8Array([1])), firstPosition: 0 };
     },
   };
   const digests = new SharedDigests({ clock, crc32c: crc32cByTables });

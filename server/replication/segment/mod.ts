@@ -5,6 +5,7 @@
  * @module
  */
 
+export * from "./bounded_log.ts";
 export * from "./control_record.ts";
 export * from "./digest.ts";
 export * from "./disk_space.ts";

@@ -6,11 +6,11 @@
 
 import { RecordReader } from "../../../storage/mod.ts";
 import { assert } from "../../../world/mod.ts";
-import { READ_BYTES_MAX, UnavailableError } from "../../common/mod.ts";
+import { READ_BYTES_MAX } from "../../common/mod.ts";
 import { decodeBatchHeader } from "../../messages/mod.ts";
+import type { BoundedLog } from "./bounded_log.ts";
 import { decodeControl, stepIn, tableIn } from "./control_record.ts";
 import { ProducerTable } from "./producer_table.ts";
-import type { SealedLog } from "./stored_log.ts";
 
 /** A sealed segment whose producers are asked for. */
 export interface SealedEnd {
@@ -20,38 +20,30 @@ export interface SealedEnd {
 }
 
 /**
- * Returns the table of producers at the end of a sealed segment.
+ * Returns the table of producers at the end of a sealed segment. It is empty if the log has none, since the first batch
+ * with a sequence number comes behind a table.
  *
- * @throws {UnavailableError} ⛔ This replica isn't aligned with the seal yet: it lacks batches, or has some that were
- * cut off.
- */
-export function readSealedProducers(
-  log: SealedLog | undefined,
-  { length, baseOffset, nowMs }: SealedEnd & { nowMs: number },
-): Promise<ProducerTable> {
-  if (log?.endPosition === length) return readProducers(log, { baseOffset, nowMs });
-  throw new UnavailableError(`this node's replica doesn't end at ${length} yet`);
-}
-
-/**
- * Returns the table of producers at the log's end. It is empty if the log has none, since the first batch with a
- * sequence number comes behind a table.
- *
+ * @throws {UnavailableError} This replica isn't aligned with the seal yet.
  * @throws {CorruptionError | MalformedError}
  */
 export async function readProducers(
-  log: SealedLog,
+  log: BoundedLog,
   { baseOffset, nowMs }: { baseOffset: number; nowMs: number },
 ): Promise<ProducerTable> {
-  // What is on its way to the disk can't be read yet.
-  await log.sync();
-  const end = log.durablePosition;
-  const last = await log.lastControl();
-  const tableAt = last && decodeControl(last.payload).tableAt;
+  const last = await log.readLastControl();
+  const tableAt = last && decodeControl(last).tableAt;
   if (tableAt === null) return new ProducerTable();
+  return await replayProducers(log, { tableAt, baseOffset, nowMs });
+}
+
+/** Reads the table at the position `tableAt`, and applies all later records. Fails as {@link readProducers} does. */
+export async function replayProducers(
+  log: BoundedLog,
+  { baseOffset, nowMs, tableAt }: { tableAt: number; baseOffset: number; nowMs: number },
+): Promise<ProducerTable> {
   let table: ProducerTable | null = null;
-  for (let position = tableAt; position < end;) {
-    const read = await log.read(position, { maxBytes: READ_BYTES_MAX });
+  for (let position = tableAt; position < log.length;) {
+    const read = await log.readAt(position, { maxBytes: READ_BYTES_MAX });
     const reader = new RecordReader(read.bytes);
     let offset = baseOffset + read.firstOffset;
     while (reader.next()) {

@@ -6,20 +6,15 @@
 
 import type { Log } from "../../../storage/mod.ts";
 import { UnavailableError } from "../../common/mod.ts";
+import type { LogSource } from "./bounded_log.ts";
 import type { Digest } from "./digest.ts";
 import type { SegmentTarget } from "./segment_name.ts";
 
 /** Stands for the bucket where a node is the source of a copy. No node has this id. ⛔ It counts for no majority. */
 export const BUCKET = 0;
 
-/** What readers of a sealed segment need of its log. */
-export type SealedLog = Pick<
-  Log,
-  "durablePosition" | "endOffset" | "endPosition" | "lastControl" | "read" | "sync"
->;
-
 /** Each call fails with an {@link UnavailableError} if the bucket doesn't give the records within some seconds. */
-export interface StoredLog extends SealedLog {
+export interface StoredLog extends LogSource {
   /** `maxRecords` counts offsets here. ⛔ The bytes are shared, and valid only in this turn of the event loop: copy them. */
   readFromOffset: Log["readFromOffset"];
   /** As the object's index has it. */

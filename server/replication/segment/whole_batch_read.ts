@@ -15,7 +15,7 @@ import type { Log, RecordBatch } from "../../../storage/mod.ts";
  * None at the log's end. `maxRecords` must itself be the end of an append.
  */
 export async function readWholeBatches(
-  log: Log,
+  log: Pick<Log, "read">,
   position: number,
   limits: { maxBytes: number; maxRecords?: number },
 ): Promise<RecordBatch> {

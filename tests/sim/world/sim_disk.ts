@@ -203,7 +203,7 @@ export class SimDisk implements Disk {
         checkOpen(read.file);
         checkRange(read);
       }
-      await this.#pass();
+      for (let step = 0; step <= this.#drive.extraReadSteps; step++) await this.#pass();
       for (const read of reads) {
         this.#maybeFail("read", read.file.name);
         const into = read.buffer.subarray(read.bufferOffset, read.bufferOffset + read.length);

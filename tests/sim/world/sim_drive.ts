@@ -52,6 +52,8 @@ export class SimDrive {
   readonly #random: Random;
   /** Duration of each step of an operation. May change at any time, for example to simulate a disk that hangs. */
   latencyMs: { min: number; max: number };
+  /** Makes each read take so many more steps. May change at any time. */
+  extraReadSteps = 0;
   /** How many operations were made to fail. */
   failures = 0;
   /** May change at any time, to simulate a disk that fills up or gets free space again. */
