@@ -1,7 +1,7 @@
 import assert, { deepStrictEqual, throws } from "node:assert/strict";
 import { generateKeyPairSync } from "node:crypto";
 import { makeCertificates } from "../tests/cluster/certificates.ts";
-import { inFolder } from "../tests/helpers/world/mod.ts";
+import { inFolder, testThatNeeds } from "../tests/helpers/world/mod.ts";
 import { secureContextOf } from "../world/real/secured_connection.ts";
 import type { Logger } from "../world/mod.ts";
 import { SimClock } from "../tests/sim/world/mod.ts";
@@ -63,23 +63,26 @@ Deno.test("identityIn() refuses a key of another certificate, no key, and an enc
   throws(find(old), /key of --tls-key is encrypted/);
 });
 
-Deno.test("identityIn() finds certificate and key in one file, whatever else is there", async () => {
-  await inFolder(async (folder) => {
-    const { certificate, key } = await makeCertificates(folder);
-    const [pem, secret] = [certificate, key].map((path) => Deno.readTextFileSync(path));
-    const parameters =
-      "-----BEGIN EC PARAMETERS-----\nBggqhkjOPQMBBw==\n-----END EC PARAMETERS-----\n";
-    const texts = [
-      `${pem}${secret}`,
-      `${secret}${pem}`,
-      `\ufeff${parameters}${secret}Bag Attributes\n  friendlyName: node\n${pem}`,
-      `${secret}${pem}`.replaceAll("\n", "\r\n"),
-    ];
-    for (const text of texts) {
-      const identity = identityIn({ certificate: text, key: text });
-      // What a node does with them.
-      secureContextOf(identity);
-      deepStrictEqual(identity.endMs > Date.now(), true);
-    }
-  });
-});
+testThatNeeds("openssl")(
+  "identityIn() finds certificate and key in one file, whatever else is there",
+  async () => {
+    await inFolder(async (folder) => {
+      const { certificate, key } = await makeCertificates(folder);
+      const [pem, secret] = [certificate, key].map((path) => Deno.readTextFileSync(path));
+      const parameters =
+        "-----BEGIN EC PARAMETERS-----\nBggqhkjOPQMBBw==\n-----END EC PARAMETERS-----\n";
+      const texts = [
+        `${pem}${secret}`,
+        `${secret}${pem}`,
+        `\ufeff${parameters}${secret}Bag Attributes\n  friendlyName: node\n${pem}`,
+        `${secret}${pem}`.replaceAll("\n", "\r\n"),
+      ];
+      for (const text of texts) {
+        const identity = identityIn({ certificate: text, key: text });
+        // What a node does with them.
+        secureContextOf(identity);
+        deepStrictEqual(identity.endMs > Date.now(), true);
+      }
+    });
+  },
+);

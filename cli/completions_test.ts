@@ -1,5 +1,6 @@
 import { deepStrictEqual, match, strictEqual } from "node:assert/strict";
 import { Command } from "commander";
+import { skippable, whyNotInstalled } from "../tests/helpers/world/mod.ts";
 import { completionsFor } from "./completions.ts";
 
 function program(): Command {
@@ -21,9 +22,10 @@ COMP_WORDS=("$@"); COMP_CWORD=$(($# - 1)); _walrus; printf '%s\\n' "\${COMPREPLY
 }
 
 Deno.test({
-  name: "completionsFor() makes a bash script that offers the possible next words" +
-    (Deno.build.os === "windows" ? " (skipped: there is no bash)" : ""),
-  ignore: Deno.build.os === "windows",
+  ...skippable(
+    "completionsFor() makes a bash script that offers the possible next words",
+    whyNotInstalled("bash"),
+  ),
   fn: async () => {
     deepStrictEqual(await completeInBash("walrus", ""), ["serve", "cli", "--verbose", "--help"]);
     deepStrictEqual(await completeInBash("walrus", "se"), ["serve"]);

@@ -3,8 +3,10 @@ import { fileURLToPath } from "node:url";
 import { WalrusClient } from "../../client/mod.ts";
 import { PATIENT, startFakeNode } from "../../tests/helpers/client/mod.ts";
 import { startTestNode } from "../../tests/helpers/test_node.ts";
-import { inFolder } from "../../tests/helpers/world/mod.ts";
+import { inFolder, testThatNeeds } from "../../tests/helpers/world/mod.ts";
 import { writeOwnerToken } from "../common/mod.ts";
+
+const test = testThatNeeds("script");
 
 const MAIN = fileURLToPath(new URL("../../main.ts", import.meta.url));
 const CONFIG = fileURLToPath(new URL("../../deno.json", import.meta.url));
@@ -85,7 +87,7 @@ class Terminal {
   }
 }
 
-Deno.test("walrus cli on a terminal has completion, help, error messages and history", async () => {
+test("walrus cli on a terminal has completion, help, error messages and history", async () => {
   await using standIn = await startTestNode();
   await using client = await WalrusClient.connect(standIn.address, PATIENT);
   await inFolder(async (home) => {
@@ -147,7 +149,7 @@ Deno.test("walrus cli on a terminal has completion, help, error messages and his
   });
 });
 
-Deno.test("walrus cli watch ends at q and at Ctrl-C", async () => {
+test("walrus cli watch ends at q and at Ctrl-C", async () => {
   await using standIn = await startTestNode();
   for (const key of ["q", "\x03"]) {
     const terminal = new Terminal("watch", { WALRUS_ADDR: standIn.address });
@@ -158,7 +160,7 @@ Deno.test("walrus cli watch ends at q and at Ctrl-C", async () => {
   }
 });
 
-Deno.test("walrus cli watch goes on in the background if its output is a file", async () => {
+test("walrus cli watch goes on in the background if its output is a file", async () => {
   await using standIn = await startTestNode();
   const watch =
     `${Deno.execPath()} run -q -A --config ${CONFIG} ${MAIN} cli ${WAITING} watch --json --count 1`;
@@ -171,7 +173,7 @@ Deno.test("walrus cli watch goes on in the background if its output is a file", 
   strictEqual(code, 0);
 });
 
-Deno.test("walrus cli on a terminal returns to the prompt at Ctrl-C", async () => {
+test("walrus cli on a terminal returns to the prompt at Ctrl-C", async () => {
   await using standIn = await startFakeNode();
   await inFolder(async (home) => {
     const terminal = new Terminal(`--addr ${standIn.address}`, { XDG_STATE_HOME: home });
@@ -192,7 +194,7 @@ Deno.test("walrus cli on a terminal returns to the prompt at Ctrl-C", async () =
   });
 });
 
-Deno.test("walrus cli asks for a password without showing or keeping it", async () => {
+test("walrus cli asks for a password without showing or keeping it", async () => {
   await inFolder(async (home) => {
     await using node = await startTestNode({ localToken: writeOwnerToken(home) });
     const environment = { WALRUS_ADDR: node.address, XDG_STATE_HOME: home };
@@ -223,7 +225,7 @@ Deno.test("walrus cli asks for a password without showing or keeping it", async 
   });
 });
 
-Deno.test("walrus cli delete asks for confirmation on a terminal", async () => {
+test("walrus cli delete asks for confirmation on a terminal", async () => {
   await using node = await startTestNode();
   await using client = await WalrusClient.connect(node.address, PATIENT);
   const register = async () => {

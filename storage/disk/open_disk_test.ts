@@ -232,7 +232,7 @@ Deno.test("openDisk() falls back to file calls and says why", () =>
   }));
 
 /** The program of a worker that starts other processes, one after the other. */
-const STARTER = `for (;;) await new Deno.Command("true").output();`;
+const STARTER = `for (;;) await new Deno.Command(Deno.execPath(), { args: ["-V"] }).output();`;
 const REOPENINGS = 100;
 
 Deno.test("openDisk() opens a directory that was just closed, even while other processes start", () =>

@@ -12,7 +12,9 @@ import {
   withCluster,
   withExtraNode,
 } from "./mod.ts";
-import { inFolder } from "../helpers/world/mod.ts";
+import { inFolder, testThatNeeds } from "../helpers/world/mod.ts";
+
+const test = testThatNeeds("openssl");
 
 const MESSAGES = 200;
 
@@ -60,7 +62,7 @@ async function tryWith(addresses: string, options: ClientOptions): Promise<strin
   }
 }
 
-Deno.test("A cluster with TLS and a password works, also while a node is down", async () => {
+test("A cluster with TLS and a password works, also while a node is down", async () => {
   await withGuardedCluster(async ({ cluster, nodes, restart }, { tls }) => {
     const access = { password: "first", tls: tls! };
     await using client = await WalrusClient.connect(cluster.addresses, { ...PATIENT, ...access });
@@ -76,7 +78,7 @@ Deno.test("A cluster with TLS and a password works, also while a node is down", 
   });
 });
 
-Deno.test("Clients and nodes without the password or TLS are refused with a reason", async () => {
+test("Clients and nodes without the password or TLS are refused with a reason", async () => {
   await withGuardedCluster(async (running, { tls, password }) => {
     const { cluster: { addresses }, clientPorts: [port] } = running;
     assert.equal(await tryWith(addresses, { tls: tls!, password: "first" }), "accepted");
@@ -110,7 +112,7 @@ Deno.test("Clients and nodes without the password or TLS are refused with a reas
   });
 });
 
-Deno.test("The password can be changed one node at a time, without an interruption for clients", async () => {
+test("The password can be changed one node at a time, without an interruption for clients", async () => {
   await withGuardedCluster(async ({ cluster, nodes }, { tls, password }) => {
     const { addresses } = cluster;
     /** Restarts one node after the other with a new password file. */

@@ -6,11 +6,6 @@
 
 import assert from "node:assert/strict";
 
-/** Why a test with kcat is skipped; `null`: it is there. */
-export function whyNoKcat(): Promise<string | null> {
-  return kcat(0, ["-V"]).then(() => null, () => "kcat is not installed");
-}
-
 /** Runs it with these lines as its input. Returns the lines that it has printed. */
 export async function kcat(
   port: number,

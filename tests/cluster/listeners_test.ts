@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { readPem } from "../../cli/common/mod.ts";
 import { findFreePorts, LocalNode } from "../../cli/local/mod.ts";
 import { ERROR_CODES } from "../../server/sessions/kafka/codec/mod.ts";
-import { inFolder } from "../helpers/world/mod.ts";
+import { inFolder, testThatNeeds } from "../helpers/world/mod.ts";
 import { makeCertificates } from "./certificates.ts";
 import { connectKafka, nodesOf, READY_TIMEOUT_MS, STOP_TIMEOUT_MS, until } from "./mod.ts";
 
@@ -66,37 +66,40 @@ Deno.test("Clients get the addresses of the listener that they came to, for all 
   });
 });
 
-Deno.test("Kafka clients are served inside TLS, and refused without it", async () => {
-  await inFolder(async (folder) => {
-    const { authority, certificate, key } = await makeCertificates(folder);
-    const tls = { authorities: [readPem("--tls-ca", authority)] };
-    const [raftPort, clientPort] = findFreePorts(2) as [number, number];
-    const node = new LocalNode({
-      nodeId: 1,
-      dataDir: `${folder}/data`,
-      raftPort,
-      clientPort,
-      access: { tls: { authority: tls.authorities[0]! } },
-      environment: {
-        WALRUS_TLS_CERT: certificate,
-        WALRUS_TLS_KEY: key,
-        WALRUS_TLS_CA: authority,
-      },
+testThatNeeds("openssl")(
+  "Kafka clients are served inside TLS, and refused without it",
+  async () => {
+    await inFolder(async (folder) => {
+      const { authority, certificate, key } = await makeCertificates(folder);
+      const tls = { authorities: [readPem("--tls-ca", authority)] };
+      const [raftPort, clientPort] = findFreePorts(2) as [number, number];
+      const node = new LocalNode({
+        nodeId: 1,
+        dataDir: `${folder}/data`,
+        raftPort,
+        clientPort,
+        access: { tls: { authority: tls.authorities[0]! } },
+        environment: {
+          WALRUS_TLS_CERT: certificate,
+          WALRUS_TLS_KEY: key,
+          WALRUS_TLS_CA: authority,
+        },
+      });
+      node.start();
+      try {
+        await node.ready({ timeoutMs: READY_TIMEOUT_MS });
+        const secured = await connectKafka(clientPort, tls);
+        assert.equal((await secured.ask("ApiVersions", 0, {})).errorCode, 0);
+        secured.close();
+        const plain = await connectKafka(clientPort);
+        await assert.rejects(plain.ask("ApiVersions", 0, {}));
+        plain.close();
+      } finally {
+        await node.stop({ timeoutMs: STOP_TIMEOUT_MS });
+      }
     });
-    node.start();
-    try {
-      await node.ready({ timeoutMs: READY_TIMEOUT_MS });
-      const secured = await connectKafka(clientPort, tls);
-      assert.equal((await secured.ask("ApiVersions", 0, {})).errorCode, 0);
-      secured.close();
-      const plain = await connectKafka(clientPort);
-      await assert.rejects(plain.ask("ApiVersions", 0, {}));
-      plain.close();
-    } finally {
-      await node.stop({ timeoutMs: STOP_TIMEOUT_MS });
-    }
-  });
-});
+  },
+);
 
 Deno.test("Kafka clients that must log in and don't get an error with a name", async () => {
   await inFolder(async (folder) => {

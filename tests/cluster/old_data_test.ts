@@ -7,8 +7,8 @@
 
 import assert from "node:assert/strict";
 import type { Cluster } from "../../server/sessions/http/api.ts";
-import { skippable, startS3Server, whyNoS3Server } from "../helpers/world/mod.ts";
-import { kcat, whyNoKcat } from "./kcat.ts";
+import { skippable, startS3Server, whyNoS3Server, whyNotInstalled } from "../helpers/world/mod.ts";
+import { kcat } from "./kcat.ts";
 import {
   askHttp,
   askOnce,
@@ -26,7 +26,7 @@ const QUICK = { WALRUS_BUCKET_SECONDS: "1", WALRUS_MONITOR_CHECK_MS: "500" };
 const PARTITIONS = 3;
 /** Four segments and more of each partition. */
 const LINES = Array.from({ length: 7000 }, (_, at) => `${at} `.padEnd(1000, `${at % 7}`));
-const noKcat = await whyNoKcat();
+const noKcat = whyNotInstalled("kcat");
 
 async function oldDataOf({ clientPorts }: RunningCluster): Promise<string> {
   return (await askHttp<Cluster>(clientPorts[0]!, "GET /v1/cluster")).oldData.join("\n");

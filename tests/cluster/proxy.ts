@@ -20,12 +20,6 @@ export interface ProxyOptions {
   folder: string;
 }
 
-/** Whether the program can be run here. */
-export async function isInstalled(program: ProxyProgram): Promise<boolean> {
-  return await new Deno.Command(program, { args: ["-v"], stdout: "null", stderr: "null" }).output()
-    .then(() => true, () => false);
-}
-
 /** Runs a proxy while `use` runs. */
 export async function withProxyProcess(
   { folder, port, program, settings }: ProxyOptions,

@@ -3,9 +3,9 @@ import { get } from "node:http";
 import { connect } from "node:net";
 import { readOwnerToken } from "../../cli/common/mod.ts";
 import { findFreePorts } from "../../cli/local/mod.ts";
-import { inFolder } from "../helpers/world/mod.ts";
+import { inFolder, skippable, whyNotInstalled } from "../helpers/world/mod.ts";
 import { until, withCluster } from "./mod.ts";
-import { isInstalled, type ProxyProgram, withProxyProcess } from "./proxy.ts";
+import { type ProxyProgram, withProxyProcess } from "./proxy.ts";
 
 /** How a proxy names its clients to the node at this address. */
 const WAYS: readonly {
@@ -67,15 +67,11 @@ function logIn({ from, isHttp, port, token }: {
   });
 }
 
-const missing: string[] = [];
-for (const program of ["nginx", "haproxy"] as const) {
-  if (!await isInstalled(program)) missing.push(program);
-}
-
 Deno.test({
-  name: "A node sees the clients behind a trusted proxy" +
-    (missing.length > 0 ? ` (skipped: ${missing[0]} is not installed)` : ""),
-  ignore: missing.length > 0,
+  ...skippable(
+    "A node sees the clients behind a trusted proxy",
+    whyNotInstalled("nginx", "haproxy"),
+  ),
   fn: () =>
     inFolder(async (folder) => {
       const audit = `${folder}/audit`;

@@ -6,7 +6,7 @@ import { type ClientOptions, WalrusClient } from "../../client/mod.ts";
 import { PATIENT } from "../helpers/client/mod.ts";
 import { makeCertificates } from "./certificates.ts";
 import { askOnce, READY_TIMEOUT_MS, STOP_TIMEOUT_MS, until, withCluster } from "./mod.ts";
-import { inFolder } from "../helpers/world/mod.ts";
+import { inFolder, testThatNeeds } from "../helpers/world/mod.ts";
 
 /** Longer than a graceful shutdown may take. */
 const MAIN = fileURLToPath(new URL("../../main.ts", import.meta.url));
@@ -185,74 +185,77 @@ Deno.test("a node that can't start says why in its log file", async () => {
   });
 });
 
-Deno.test("SIGHUP reopens the log files, and reloads certificates and passwords", async () => {
-  await inFolder(async (folder) => {
-    const later = `${folder}/later`;
-    await Deno.mkdir(later);
-    for (const [place, password] of [[folder, "first"], [later, "second"]] as const) {
-      await makeCertificates(place);
-      await Deno.writeTextFile(`${place}/password`, password);
-    }
-    const accessOf = (place: string, password: string): ClientOptions => ({
-      password,
-      tls: { authority: readPem("--tls-ca", `${place}/ca.crt`) },
-    });
-    const [before, after] = [accessOf(folder, "first"), accessOf(later, "second")];
-    const { child, raftPort, address } = startGuardedNode(folder);
-    const isAccepted = async (access: ClientOptions) => {
-      await using client = await WalrusClient.connect(address, { ...PATIENT, ...access });
-      await client.metrics();
-      return true;
-    };
-    const hangUp = async (expected: RegExp) => {
-      await Deno.rename(`${folder}/log`, `${folder}/log.1`);
-      child.kill("SIGHUP");
-      const said = async () => expected.test(await Deno.readTextFile(`${folder}/log`));
-      await until(`the new log file says ${expected}`, said);
-    };
-    try {
-      await until("it serves", () => isAccepted(before));
-      await using open = await WalrusClient.connect(address, { ...PATIENT, ...before });
-      await open.register("logs");
-      for (const name of ["ca.crt", "node.crt", "node.key", "password"]) {
-        await Deno.copyFile(`${later}/${name}`, `${folder}/${name}`);
+testThatNeeds("openssl")(
+  "SIGHUP reopens the log files, and reloads certificates and passwords",
+  async () => {
+    await inFolder(async (folder) => {
+      const later = `${folder}/later`;
+      await Deno.mkdir(later);
+      for (const [place, password] of [[folder, "first"], [later, "second"]] as const) {
+        await makeCertificates(place);
+        await Deno.writeTextFile(`${place}/password`, password);
       }
-      await Deno.rename(`${folder}/audit`, `${folder}/audit.1`);
-      await hangUp(/INFO .*reloaded.*files="log file, audit log, certificates, passwords"/);
-      await open.register("recorded");
-      assert.match(await Deno.readTextFile(`${folder}/audit`), /recorded/);
-      await open.put("logs", "over a connection that was open");
-      assert.ok(await isAccepted(after));
-      await assert.rejects(isAccepted({ ...after, password: "first" }), /wrong password/);
-      await assert.rejects(isAccepted(before), /certificate/);
-
-      // The new ones are also used between nodes, in both directions.
-      const [ownRaftPort, clientPort] = findFreePorts(2) as [number, number];
-      const second = new LocalNode({
-        nodeId: 2,
-        dataDir: `${folder}/data-2`,
-        raftPort: ownRaftPort,
-        clientPort,
-        joinPort: raftPort,
-        environment: environmentOf(folder),
-        access: after as Required<Pick<ClientOptions, "password" | "tls">>,
+      const accessOf = (place: string, password: string): ClientOptions => ({
+        password,
+        tls: { authority: readPem("--tls-ca", `${place}/ca.crt`) },
       });
-      second.start();
+      const [before, after] = [accessOf(folder, "first"), accessOf(later, "second")];
+      const { child, raftPort, address } = startGuardedNode(folder);
+      const isAccepted = async (access: ClientOptions) => {
+        await using client = await WalrusClient.connect(address, { ...PATIENT, ...access });
+        await client.metrics();
+        return true;
+      };
+      const hangUp = async (expected: RegExp) => {
+        await Deno.rename(`${folder}/log`, `${folder}/log.1`);
+        child.kill("SIGHUP");
+        const said = async () => expected.test(await Deno.readTextFile(`${folder}/log`));
+        await until(`the new log file says ${expected}`, said);
+      };
       try {
-        await second.ready({ timeoutMs: READY_TIMEOUT_MS });
-      } finally {
-        await second.kill();
-      }
+        await until("it serves", () => isAccepted(before));
+        await using open = await WalrusClient.connect(address, { ...PATIENT, ...before });
+        await open.register("logs");
+        for (const name of ["ca.crt", "node.crt", "node.key", "password"]) {
+          await Deno.copyFile(`${later}/${name}`, `${folder}/${name}`);
+        }
+        await Deno.rename(`${folder}/audit`, `${folder}/audit.1`);
+        await hangUp(/INFO .*reloaded.*files="log file, audit log, certificates, passwords"/);
+        await open.register("recorded");
+        assert.match(await Deno.readTextFile(`${folder}/audit`), /recorded/);
+        await open.put("logs", "over a connection that was open");
+        assert.ok(await isAccepted(after));
+        await assert.rejects(isAccepted({ ...after, password: "first" }), /wrong password/);
+        await assert.rejects(isAccepted(before), /certificate/);
 
-      await Deno.copyFile(`${later}/ca.key`, `${folder}/node.key`);
-      await Deno.writeTextFile(`${folder}/password`, "");
-      await hangUp(
-        /ERROR can't reload the certificates.*\n.*ERROR can't reload the passwords.*empty/,
-      );
-      assert.ok(await isAccepted(after), "the old ones stay in use");
-    } finally {
-      child.kill("SIGKILL");
-      await child.status;
-    }
-  });
-});
+        // The new ones are also used between nodes, in both directions.
+        const [ownRaftPort, clientPort] = findFreePorts(2) as [number, number];
+        const second = new LocalNode({
+          nodeId: 2,
+          dataDir: `${folder}/data-2`,
+          raftPort: ownRaftPort,
+          clientPort,
+          joinPort: raftPort,
+          environment: environmentOf(folder),
+          access: after as Required<Pick<ClientOptions, "password" | "tls">>,
+        });
+        second.start();
+        try {
+          await second.ready({ timeoutMs: READY_TIMEOUT_MS });
+        } finally {
+          await second.kill();
+        }
+
+        await Deno.copyFile(`${later}/ca.key`, `${folder}/node.key`);
+        await Deno.writeTextFile(`${folder}/password`, "");
+        await hangUp(
+          /ERROR can't reload the certificates.*\n.*ERROR can't reload the passwords.*empty/,
+        );
+        assert.ok(await isAccepted(after), "the old ones stay in use");
+      } finally {
+        child.kill("SIGKILL");
+        await child.status;
+      }
+    });
+  },
+);

@@ -17,6 +17,7 @@ import {
   seedsFrom,
   skippable,
   testEffort,
+  whyNotInstalled,
   withinTime,
 } from "../helpers/world/mod.ts";
 import {
@@ -434,12 +435,11 @@ function faultsOf(
 const canSplit = await Namespaces.whyNot() === null;
 const canHang = await FaultyVolume.whyNot() === null;
 const FAULTS = ["kills", ...canSplit ? ["split networks"] : [], ...canHang ? ["hung disks"] : []];
-const hasJava = await mustRun("javac", "-version").then(() => true, () => false);
 
 Deno.test({
   ...skippable(
     `Transactions copy each message exactly once, in spite of ${FAULTS.join(", ")}, and a restore`,
-    hasJava ? await whyNoClient("python") ?? await whyNoClient("java") : "java is not installed",
+    whyNotInstalled("java", "javac") ?? await whyNoClient("python") ?? await whyNoClient("java"),
   ),
   fn: (t) =>
     inFolder((bucket) =>

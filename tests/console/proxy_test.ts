@@ -9,7 +9,8 @@ import { WalrusClient } from "../../client/mod.ts";
 import { PATIENT } from "../helpers/client/mod.ts";
 import { makeCertificates } from "../cluster/certificates.ts";
 import { withCluster } from "../cluster/mod.ts";
-import { isInstalled, type ProxyProgram, withProxyProcess } from "../cluster/proxy.ts";
+import { type ProxyProgram, withProxyProcess } from "../cluster/proxy.ts";
+import { whyNotInstalled } from "../helpers/world/mod.ts";
 import { BROWSER_PATH, type TestBrowser, WHY_SKIPPED, withBrowser } from "./browser.ts";
 import { usersBy } from "../helpers/users.ts";
 
@@ -50,11 +51,11 @@ const PROXIES: readonly Proxy[] = [
 ];
 
 for (const proxy of PROXIES) {
-  const isMissing = !await isInstalled(proxy.program);
-  const why = isMissing ? ` (skipped: ${proxy.program} is not installed)` : WHY_SKIPPED;
+  const missing = whyNotInstalled(proxy.program, "openssl");
+  const why = missing === null ? WHY_SKIPPED : ` (skipped: ${missing})`;
   Deno.test({
     name: `The console works behind ${proxy.title}${why}`,
-    ignore: isMissing || BROWSER_PATH === null,
+    ignore: missing !== null || BROWSER_PATH === null,
     // The browser's driver keeps its process and timers for a moment.
     sanitizeOps: false,
     sanitizeResources: false,

@@ -46,25 +46,11 @@ export interface DocRunOptions {
 }
 
 /**
- * Runs the blocks in order. What fails is tried once more: the commands have time limits for people, which a busy machine may
- * miss.
+ * Runs the blocks in order.
  *
  * @throws {Error} with the line of the failed block and its output.
  */
 export async function runBlocks(
-  blocks: readonly DocBlock[],
-  options: DocRunOptions,
-): Promise<void> {
-  try {
-    await runOnce(blocks, options);
-  } catch (error) {
-    // deno-lint-ignore no-console -- otherwise nobody would know
-    console.log(`AGAIN, since it failed: ${(error as Error).message}`);
-    await runOnce(blocks, options);
-  }
-}
-
-async function runOnce(
   blocks: readonly DocBlock[],
   { executable, programs = {}, environment = {} }: DocRunOptions,
 ): Promise<void> {

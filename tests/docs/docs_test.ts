@@ -3,7 +3,9 @@ import { dirname } from "node:path";
 import { fileURLToPath } from "node:url";
 import { buildShim } from "../../ffi/build.ts";
 import { buildExecutable } from "../../packaging/mod.ts";
+import { skippable, whyNotInstalled } from "../helpers/world/mod.ts";
 import { normalizePath, readSourceTree } from "../house_rules/mod.ts";
+import { DOCUMENTED_STEPS } from "../runner/gate.ts";
 import { blocksOf, type DocBlock } from "./doc_blocks.ts";
 import { runBlocks, whyNoDocs } from "./doc_run.ts";
 
@@ -28,7 +30,7 @@ const OTHERS = [
   "spec/PERFORMANCE_NOTES.md",
 ];
 
-const missing = await whyNoDocs() ?? await whyNoExecutable() ?? await whyNoPython();
+const missing = await whyNoDocs() ?? await whyNoExecutable() ?? whyNotInstalled("python3");
 const executable = missing === null ? await Deno.makeTempFile({ prefix: "walrus-docs-exe-" }) : "";
 const built = missing === null ? buildExecutable({ output: executable }) : null;
 // The tests report this error. Without a handler it would end the test run earlier.
@@ -41,16 +43,6 @@ async function whyNoExecutable(): Promise<string | null> {
   return shim.ok ? null : shim.reason;
 }
 
-async function whyNoPython(): Promise<string | null> {
-  try {
-    const { success } = await new Deno.Command("python3", { args: ["--version"] }).output();
-    if (success) return null;
-  } catch {
-    // none
-  }
-  return "python3 is not installed";
-}
-
 async function blocksIn(path: string): Promise<DocBlock[]> {
   try {
     return blocksOf(await Deno.readTextFile(`${ROOT}${path}`));
@@ -61,8 +53,7 @@ async function blocksIn(path: string): Promise<DocBlock[]> {
 
 for (const path of DOCUMENTS) {
   Deno.test({
-    name: missing === null ? `All commands in ${path} work` : `${path} (skipped: ${missing})`,
-    ignore: missing !== null,
+    ...skippable(`All commands in ${path} work`, missing),
     fn: async () => {
       await built;
       await runBlocks(await blocksIn(path), { executable });
@@ -70,17 +61,15 @@ for (const path of DOCUMENTS) {
   });
 }
 
-Deno.test("Files in `run-by:` run the documents' commands", async () => {
+Deno.test("The gate runs the commands that documents mark with `run-by:`", async () => {
+  const commands = Object.values(DOCUMENTED_STEPS).map(({ args }) => args.join(" "));
   for (const path of DOCUMENTS) {
     for (const { kind, detail, text, line } of await blocksIn(path)) {
       if (kind !== "run-by") continue;
-      const runner = await Deno.readTextFile(`${ROOT}${detail}`);
+      assert.equal(detail, ".ci/run", `${path}:${line}`);
       for (const command of text.trim().split("\n")) {
-        const words = /\bdeno(?:@\S+)? (.+)$/.exec(command)?.[1];
-        const runs = [`${words}\n`, `${words} --verbose\n`].some((end) =>
-          runner.includes(`"\${DENO[@]}" ${end}`)
-        );
-        assert.ok(runs, `${path}:${line}: ${command}`);
+        const words = /\bdeno(?:@\S+)? (.+)$/.exec(command)?.[1] ?? "";
+        assert.ok(commands.includes(words), `${path}:${line}: ${command}`);
       }
     }
   }
@@ -136,27 +125,29 @@ function titlesIn(markdown: string): string[] {
   );
 }
 
-Deno.test("runBlocks() fails if a command fails or has another output", async (t) => {
-  if (missing !== null) return;
-  const failing: [string, RegExp][] = [
-    ["```sh\ntrue\n```\n```sh\nfalse\n```\n", /line 5 failed/],
-    ["```sh\necho hello\n```\n```text output\nhallo\n```\n", /line 5 failed[^]*hallo/],
-    ["```sh terminal: Ready\necho Steady\n```\n", /does not show: Ready/],
-    ["```sh prompt\ncat\nwalrus> one\ntwo\n```\n", /line 2 failed/],
-    ["```sh\nfalse | true\n```\n", /line 2 failed/],
-  ];
-  for (const [text, message] of failing) {
-    await t.step(JSON.stringify(text), async () => {
-      await assert.rejects(runBlocks(blocksOf(text), { executable }), message);
+Deno.test(
+  skippable("runBlocks() fails if a command fails or has another output", missing),
+  async (t) => {
+    const failing: [string, RegExp][] = [
+      ["```sh\ntrue\n```\n```sh\nfalse\n```\n", /line 5 failed/],
+      ["```sh\necho hello\n```\n```text output\nhallo\n```\n", /line 5 failed[^]*hallo/],
+      ["```sh terminal: Ready\necho Steady\n```\n", /does not show: Ready/],
+      ["```sh prompt\ncat\nwalrus> one\ntwo\n```\n", /line 2 failed/],
+      ["```sh\nfalse | true\n```\n", /line 2 failed/],
+    ];
+    for (const [text, message] of failing) {
+      await t.step(JSON.stringify(text), async () => {
+        await assert.rejects(runBlocks(blocksOf(text), { executable }), message);
+      });
+    }
+    await t.step("and succeeds otherwise", async () => {
+      const good = "```sh\nx=1\n```\n```sh not-run: never\nfalse\n```\n```sh\necho $x\n```\n" +
+        "```text output\n1\n```\n```sh terminal: Ready\necho Ready; sleep 1000\n```\n" +
+        "```sh prompt\ncat\nwalrus> one\none\n```\n```sh ctrl-c\ntrue\n```\n";
+      await runBlocks(blocksOf(good), { executable });
     });
-  }
-  await t.step("and succeeds otherwise", async () => {
-    const good = "```sh\nx=1\n```\n```sh not-run: never\nfalse\n```\n```sh\necho $x\n```\n" +
-      "```text output\n1\n```\n```sh terminal: Ready\necho Ready; sleep 1000\n```\n" +
-      "```sh prompt\ncat\nwalrus> one\none\n```\n```sh ctrl-c\ntrue\n```\n";
-    await runBlocks(blocksOf(good), { executable });
-  });
-});
+  },
+);
 
 Deno.test("blocksOf() rejects unknown info strings", () => {
   for (const info of ["sh not-run", "sh runby: x", "text file", "sh terminal", "ts output"]) {

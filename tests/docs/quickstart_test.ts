@@ -10,6 +10,7 @@
 
 import assert from "node:assert/strict";
 import { fileURLToPath } from "node:url";
+import { whyNotInstalled } from "../helpers/world/mod.ts";
 import { blocksOf } from "./doc_blocks.ts";
 import { type DocRunOptions, runBlocks, whyNoDocs } from "./doc_run.ts";
 
@@ -89,7 +90,7 @@ const CLIENTS: Readonly<Record<string, Client>> = {
 
 /** Go's caches, the first of which also replaces the network. */
 async function goEnvironment(): Promise<Record<string, string>> {
-  if (!await hasProgram("go")) return {};
+  if (whyNotInstalled("go") !== null) return {};
   const names = ["GOMODCACHE", "GOCACHE"];
   const { stdout } = await new Deno.Command("go", { args: ["env", ...names] }).output();
   const [modules = "", builds = ""] = new TextDecoder().decode(stdout).split("\n");
@@ -101,18 +102,11 @@ async function goEnvironment(): Promise<Record<string, string>> {
   };
 }
 
-async function hasProgram(name: string): Promise<boolean> {
-  const { success } = await new Deno.Command("sh", {
-    args: ["-c", `command -v ${name}`],
-    stdout: "null",
-  }).output();
-  return success;
-}
-
 /** Why this machine can't run a section. `null`: it can. */
 async function whyNot({ tools, file, variables = [] }: Client): Promise<string | null> {
   for (const name of variables) if (!Deno.env.get(name)) return `${name} is not set`;
-  for (const tool of tools) if (!await hasProgram(tool)) return `${tool} is not installed`;
+  const missing = whyNotInstalled(...tools);
+  if (missing !== null) return missing;
   const isThere = file === undefined || await Deno.stat(file).then(() => true, () => false);
   return isThere ? null : "tests/conformance/kafka/install.sh was not run";
 }

@@ -8,7 +8,7 @@
 // deno-lint-ignore-file no-console
 import { parseArgs } from "node:util";
 import { PLANTED_BUGS } from "./planted_bugs.ts";
-import { findPlantedBug } from "./planted_bug_run.ts";
+import { RepositoryCopy } from "./planted_bug_run.ts";
 import {
   addTotals,
   replayCommand,
@@ -178,12 +178,12 @@ async function findPlantedBugs(which: string): Promise<number> {
   if (unknown !== undefined) {
     exitWith(`unknown bug ${unknown}; known: ${Object.keys(PLANTED_BUGS).join(", ")}`);
   }
-  const root = new URL("../..", import.meta.url).pathname;
+  await using copy = await RepositoryCopy.of(new URL("../..", import.meta.url).pathname);
   let missing = 0;
   for (const name of names) {
     const seedsMax = Number(values["bug-seeds"]);
     const options = { isThorough: values.outside, ...(seedsMax > 0 && { seedsMax }) };
-    const { inside, outside, isFound } = await findPlantedBug(name, root, options);
+    const { inside, outside, isFound } = await copy.find(name, options);
     if (!isFound) missing++;
     console.log(`${name}: ${isFound ? "found" : "NOT FOUND"}`);
     console.log(`  by the specification: ${inside ? `seed ${inside.seed}, ${inside.why}` : "not"}`);

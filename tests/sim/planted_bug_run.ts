@@ -41,57 +41,85 @@ export interface SearchOptions {
 }
 
 /**
- * Searches for one planted bug.
- *
- * @throws {Error} if the bug can't be planted because the product's code has changed.
+ * A copy of the repository, in which bugs are planted one at a time. Deno caches compiled modules by their path, so each
+ * search after the first compiles only the edited files.
  */
-export async function findPlantedBug(
-  name: string,
-  root: string,
-  options: SearchOptions = {},
-): Promise<PlantedBugFinding> {
-  const bug = PLANTED_BUGS[name];
-  if (!bug) throw new Error(`There is no bug ${name}: ${Object.keys(PLANTED_BUGS).join(", ")}`);
-  const copy = await Deno.makeTempDir({ prefix: "walrus-bug-" });
-  try {
-    for (const folder of COPIED) await copyFolder(`${root}/${folder}`, `${copy}/${folder}`);
-    for (const file of ROOT_FILES) {
-      await Deno.copyFile(`${root}/${file}`, `${copy}/${file}`).catch(ignoreMissing);
-    }
-    for (const edit of bug.edits) await plant(edit, copy);
-    if (bug.test !== undefined) return await findByTest(name, copy, bug.test);
-    if (bug.scenario === "store" || bug.scenario === "raft" || bug.scenario === "gaps") {
-      return await findInPart(name, copy, PARTS[bug.scenario](bug.seedsMax, bug.firstSeed));
-    }
-    if (bug.scenario === "failovers") {
-      const program = ["tests/sim/failovers.ts", bug.situation!, `${bug.seedsMax}`];
-      return await findInPart(name, copy, program);
-    }
-    const { outside: given = null, seedsMax } = bug;
-    const wanted = given?.isRare && !options.isThorough ? null : given;
-    const isOutside = wanted !== null || options.seedsMax !== undefined;
-    const bound = Math.max(wanted?.seedsMax ?? 0, seedsMax);
-    const args = ["run", "-A", V8_FLAGS, "tests/sim/main.ts", "--until-failure"];
-    const first = options.seedsMax === undefined ? bug.firstSeed ?? 1 : 1;
-    args.push("--seeds", `${first}..${first - 1 + (options.seedsMax ?? bound)}`);
-    if (isOutside) args.push("--outside");
-    if (bug.scenario) args.push("--scenario", bug.scenario);
-    const command = new Deno.Command(Deno.execPath(), { args, cwd: copy });
-    const { success, stdout, stderr } = await command.output();
-    const decoder = new TextDecoder();
-    const report = decoder.decode(stdout) + decoder.decode(stderr);
-    const failed = sightingIn(report, "failed");
-    if (!success && !failed) throw new Error(`The bug ${name} can't be run:\n${report}`);
-    const inside = isOutside ? sightingIn(report, "refused") : failed;
-    const outside = isOutside ? failed : null;
-    const isInTime = (sighting: Sighting | null, seeds: number) =>
-      sighting !== null && sighting.seed < first + seeds;
-    const isFound = isInTime(inside ?? outside, seedsMax) &&
-      (wanted === null || isInTime(outside, wanted.seedsMax));
-    return { name, inside, outside, isFound, report };
-  } finally {
-    await Deno.remove(copy, { recursive: true });
+export class RepositoryCopy implements AsyncDisposable {
+  readonly #root: string;
+  readonly #copy: string;
+
+  private constructor(root: string, copy: string) {
+    this.#root = root;
+    this.#copy = copy;
   }
+
+  /** Copies the source files below `root` into a temporary folder. */
+  static async of(root: string): Promise<RepositoryCopy> {
+    const copy = await Deno.makeTempDir({ prefix: "walrus-bug-" });
+    for (const folder of COPIED) await copyFolder(`${root}/${folder}`, `${copy}/${folder}`);
+    for (const file of ROOT_FILES) await Deno.copyFile(`${root}/${file}`, `${copy}/${file}`);
+    return new RepositoryCopy(root, copy);
+  }
+
+  /**
+   * Plants one bug, searches for it, and removes it. Calls must not overlap.
+   *
+   * @throws {Error} if the bug can't be planted because the product's code has changed.
+   */
+  async find(name: string, options: SearchOptions = {}): Promise<PlantedBugFinding> {
+    const bug = PLANTED_BUGS[name];
+    if (!bug) throw new Error(`There is no bug ${name}: ${Object.keys(PLANTED_BUGS).join(", ")}`);
+    try {
+      for (const edit of bug.edits) await plant(edit, this.#copy);
+      return await search(name, this.#copy, options);
+    } finally {
+      for (const { file } of bug.edits) {
+        await Deno.copyFile(`${this.#root}/${file}`, `${this.#copy}/${file}`);
+      }
+    }
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await Deno.remove(this.#copy, { recursive: true });
+  }
+}
+
+async function search(
+  name: string,
+  copy: string,
+  options: SearchOptions,
+): Promise<PlantedBugFinding> {
+  const bug = PLANTED_BUGS[name]!;
+  if (bug.test !== undefined) return await findByTest(name, copy, bug.test);
+  if (bug.scenario === "store" || bug.scenario === "raft" || bug.scenario === "gaps") {
+    return await findInPart(name, copy, PARTS[bug.scenario](bug.seedsMax, bug.firstSeed));
+  }
+  if (bug.scenario === "failovers") {
+    const program = ["tests/sim/failovers.ts", bug.situation!, `${bug.seedsMax}`];
+    return await findInPart(name, copy, program);
+  }
+  const { outside: given = null, seedsMax } = bug;
+  const wanted = given?.isRare && !options.isThorough ? null : given;
+  const isOutside = wanted !== null || options.seedsMax !== undefined;
+  const bound = Math.max(wanted?.seedsMax ?? 0, seedsMax);
+  const args = ["run", "-A", V8_FLAGS, "tests/sim/main.ts", "--until-failure"];
+  const first = options.seedsMax === undefined ? bug.firstSeed ?? 1 : 1;
+  args.push("--seeds", `${first}..${first - 1 + (options.seedsMax ?? bound)}`);
+  if (isOutside) args.push("--outside");
+  if (bug.scenario) args.push("--scenario", bug.scenario);
+  const command = new Deno.Command(Deno.execPath(), { args, cwd: copy });
+  const { success, stdout, stderr } = await command.output();
+  const decoder = new TextDecoder();
+  const report = decoder.decode(stdout) + decoder.decode(stderr);
+  const failed = sightingIn(report, "failed");
+  if (!success && !failed) throw new Error(`The bug ${name} can't be run:\n${report}`);
+  const inside = isOutside ? sightingIn(report, "refused") : failed;
+  const outside = isOutside ? failed : null;
+  const isInTime = (sighting: Sighting | null, seeds: number) =>
+    sighting !== null && sighting.seed < first + seeds;
+  const isFound = isInTime(inside ?? outside, seedsMax) &&
+    (wanted === null || isInTime(outside, wanted.seedsMax));
+  return { name, inside, outside, isFound, report };
 }
 
 /** The simulations of single parts, and their arguments for so many seeds. */
@@ -158,8 +186,4 @@ async function copyFolder(from: string, to: string): Promise<void> {
       await Deno.copyFile(`${from}/${entry.name}`, `${to}/${entry.name}`);
     }
   }
-}
-
-function ignoreMissing(error: unknown): void {
-  if (!(error instanceof Deno.errors.NotFound)) throw error;
 }

@@ -5,7 +5,9 @@ import { type Connection, isTlsAlert, NetworkError } from "../network.ts";
 import { RealNetwork } from "./network.ts";
 import { HandshakeQueue } from "./handshake_queue.ts";
 import { secureContextOf, SecuredConnection, type TlsIdentity } from "./secured_connection.ts";
-import { inFolder } from "../../tests/helpers/world/mod.ts";
+import { inFolder, testThatNeeds } from "../../tests/helpers/world/mod.ts";
+
+const test = testThatNeeds("openssl");
 
 const LOCAL = { host: "127.0.0.1", port: 0 };
 const SOON = { timeoutMs: 60_000 };
@@ -57,7 +59,7 @@ async function helloOf(network: RealNetwork): Promise<Uint8Array> {
   return hello;
 }
 
-Deno.test("RealNetwork under TLS carries bytes both ways and then the end", async () => {
+test("RealNetwork under TLS carries bytes both ways and then the end", async () => {
   // This takes so long that a slow machine would miss the time limit of the handshake.
   const large = new Uint8Array(LARGE_BYTES).map((_, i) => i % 251);
   await withTls(async (network) => {
@@ -78,7 +80,7 @@ Deno.test("RealNetwork under TLS carries bytes both ways and then the end", asyn
   });
 });
 
-Deno.test("RealNetwork under TLS completes an empty write", async () => {
+test("RealNetwork under TLS completes an empty write", async () => {
   await withTls(async (network) => {
     const listener = await network.listen(LOCAL);
     const accepting = listener.accept();
@@ -97,7 +99,7 @@ Deno.test("RealNetwork under TLS completes an empty write", async () => {
   });
 });
 
-Deno.test("RealNetwork under TLS can close a connection whose client never starts the handshake", async () => {
+test("RealNetwork under TLS can close a connection whose client never starts the handshake", async () => {
   await withTls(async (network) => {
     const listener = await network.listen(LOCAL);
     using stranger = await Deno.connect({ hostname: LOCAL.host, port: listener.address.port });
@@ -110,13 +112,13 @@ Deno.test("RealNetwork under TLS can close a connection whose client never start
   });
 });
 
-Deno.test("RealNetwork.connect() under TLS gives up if the server never answers the handshake", async () => {
+test("RealNetwork.connect() under TLS gives up if the server never answers the handshake", async () => {
   await withTls(async (network) => {
     assert.ok((await helloOf(network)).length > 0);
   });
 });
 
-Deno.test("RealNetwork under TLS can close a connection whose client does not read", async () => {
+test("RealNetwork under TLS can close a connection whose client does not read", async () => {
   await withTls(async (network) => {
     const listener = await network.listen(LOCAL);
     const accepting = listener.accept();
@@ -132,7 +134,7 @@ Deno.test("RealNetwork under TLS can close a connection whose client does not re
   });
 });
 
-Deno.test("RealNetwork under TLS makes the sender wait until its bytes are read", async () => {
+test("RealNetwork under TLS makes the sender wait until its bytes are read", async () => {
   await withTls(async (network) => {
     const listener = await network.listen(LOCAL);
     const accepting = listener.accept();
@@ -149,7 +151,7 @@ Deno.test("RealNetwork under TLS makes the sender wait until its bytes are read"
   });
 });
 
-Deno.test("SecuredConnection closes the connection after the handshake timeout", async () => {
+test("SecuredConnection closes the connection after the handshake timeout", async () => {
   await withTls(async (_network, identity) => {
     const listener = await new RealNetwork().listen(LOCAL);
     using stranger = await Deno.connect({ hostname: LOCAL.host, port: listener.address.port });
@@ -164,7 +166,7 @@ Deno.test("SecuredConnection closes the connection after the handshake timeout",
   });
 });
 
-Deno.test("RealNetwork under TLS answers plain TCP with an alert", async () => {
+test("RealNetwork under TLS answers plain TCP with an alert", async () => {
   await withTls(async (network) => {
     const listener = await network.listen(LOCAL);
     // Their lengths are 8 and 22. 22 is also the first byte of a TLS handshake record.
@@ -180,7 +182,7 @@ Deno.test("RealNetwork under TLS answers plain TCP with an alert", async () => {
   });
 });
 
-Deno.test("RealNetwork under TLS tells a browser without TLS to use it", async () => {
+test("RealNetwork under TLS tells a browser without TLS to use it", async () => {
   await withTls(async (network) => {
     const listener = await network.listen(LOCAL);
     const { host, port } = listener.address;
@@ -197,7 +199,7 @@ Deno.test("RealNetwork under TLS tells a browser without TLS to use it", async (
   });
 });
 
-Deno.test("RealNetwork.listen() refuses a key that does not match the certificate", async () => {
+test("RealNetwork.listen() refuses a key that does not match the certificate", async () => {
   await withTls(async (_network, { certificate }) => {
     await withTls(async (_other, { key }) => {
       const mixed = new RealNetwork({ identity: { certificate, key }, authorities: [] });
@@ -206,7 +208,7 @@ Deno.test("RealNetwork.listen() refuses a key that does not match the certificat
   });
 });
 
-Deno.test("RealNetwork.connect() says what may be wrong with a certificate", async () => {
+test("RealNetwork.connect() says what may be wrong with a certificate", async () => {
   await withTls(async (network) => {
     await withTls(async (stranger) => {
       const listener = await network.listen(LOCAL);
@@ -219,7 +221,7 @@ Deno.test("RealNetwork.connect() says what may be wrong with a certificate", asy
   });
 });
 
-Deno.test("RealNetwork under TLS serves an open connection during a flood of unfinished handshakes", async () => {
+test("RealNetwork under TLS serves an open connection during a flood of unfinished handshakes", async () => {
   await withTls(async (network) => {
     const hello = await helloOf(network);
     const listener = await network.listen(LOCAL);
@@ -247,7 +249,7 @@ Deno.test("RealNetwork under TLS serves an open connection during a flood of unf
   });
 });
 
-Deno.test("RealNetwork under TLS finishes other handshakes while a client has sent only half of its hello", async () => {
+test("RealNetwork under TLS finishes other handshakes while a client has sent only half of its hello", async () => {
   await withTls(async (network) => {
     const hello = await helloOf(network);
     const listener = await network.listen(LOCAL);
@@ -262,7 +264,7 @@ Deno.test("RealNetwork under TLS finishes other handshakes while a client has se
   });
 });
 
-Deno.test("SecuredConnection reads a hello that is longer than its first buffer, and comes in pieces", async () => {
+test("SecuredConnection reads a hello that is longer than its first buffer, and comes in pieces", async () => {
   await withTls(async (network) => {
     const listener = await network.listen(LOCAL);
     const client = await Deno.connect({ port: listener.address.port });
@@ -281,7 +283,7 @@ Deno.test("SecuredConnection reads a hello that is longer than its first buffer,
   });
 });
 
-Deno.test("A plain connection of a network with TLS needs no handshake, and sends nothing", () =>
+test("A plain connection of a network with TLS needs no handshake, and sends nothing", () =>
   withTls(async (network) => {
     const silent = await new RealNetwork().listen(LOCAL);
     (await network.connect(silent.address, { timeoutMs: 60_000, isPlain: true })).close();

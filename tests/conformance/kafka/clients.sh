@@ -33,7 +33,7 @@ for client; do
   { $ready && case $client in kcat) kcat_ready ;; console | verifiable) kafka_tools "$bootstrap" ;; esac; } >"$log.setup" 2>&1 ||
     { report SKIP "$client" 0 "can't be installed here: $log.setup"; continue; }
   start=$SECONDS
-  (cd "$dir" && exec nice -n 10 timeout -k 5 240 "${run[@]}") >"$log.out" 2>"$log.err"
+  (cd "$dir" && exec timeout -k 5 900 "${run[@]}") >"$log.out" 2>"$log.err"
   if verdict=$(python3 "$HERE/clients/check.py" <"$log.out"); then
     report PASS "$client" $((SECONDS - start))
   else

@@ -8,7 +8,7 @@ bootstrap=${1:?usage: compacted.sh BOOTSTRAP [CLIENT…]}
 shift
 need python3
 [ $# -gt 0 ] || set -- java librdkafka aiokafka kafkajs platformatic sarama kafka-go franz-go
-python_ready >&2 || exit 2
+python_ready >&2 || exit "$NOT_INSTALLED"
 
 go_ready() {
   mkdir -p "$CACHE/go-compacted" && (cd "$CACHE/go-compacted" && cp "$HERE/clients/compacted.go" main.go &&
@@ -38,7 +38,7 @@ for client; do
   log=$logs/$client
   $ready >"$log.setup" 2>&1 || { report SKIP "$client" 0 "can't be installed here: $log.setup"; continue; }
   start=$SECONDS
-  if (cd "$dir" && exec nice -n 10 timeout -k 5 400 "${judge[@]}" judge "$bootstrap" "$topic-$codecs" "$logs" "${run[@]}") >"$log" 2>&1; then
+  if (cd "$dir" && exec timeout -k 5 900 "${judge[@]}" judge "$bootstrap" "$topic-$codecs" "$logs" "${run[@]}") >"$log" 2>&1; then
     report PASS "$client" $((SECONDS - start)) "$(tail -n 1 "$log")"
   else
     report FAIL "$client" $((SECONDS - start)) "$(tail -n 1 "$log" | cut -c1-200) ($log)"

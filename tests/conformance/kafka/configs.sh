@@ -6,10 +6,10 @@ bootstrap=${1:?usage: configs.sh BOOTSTRAP [nodes|groups|topics]…}
 shift
 need java mvn
 [ $# -gt 0 ] || set -- nodes groups topics
-kafka_tools "$bootstrap" || exit 2
+kafka_tools "$bootstrap" || exit "$NOT_INSTALLED"
 name=configs$(date +%s)
 
-tool() { timeout 120 $KAFKA_JAVA -XX:TieredStopAtLevel=1 "$1" --bootstrap-server "$bootstrap" "${@:2}" 2>&1; }
+tool() { timeout 600 $KAFKA_JAVA -XX:TieredStopAtLevel=1 "$1" --bootstrap-server "$bootstrap" "${@:2}" 2>&1; }
 configs() { tool org.apache.kafka.tools.ConfigCommand --entity-type "$@"; }
 topic() { tool org.apache.kafka.tools.TopicCommand --topic "$name" "$@"; }
 # shows PATTERN COMMAND…: its output must match

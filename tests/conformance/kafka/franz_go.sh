@@ -40,7 +40,7 @@ export KGO_SEEDS=$bootstrap KGO_TEST_RF=1 KGO_TEST_RECORDS=${KGO_TEST_RECORDS:-1
 run() {
   local log=$1 limit=$2
   shift 2
-  (cd "$logs" && exec nice -n 10 timeout -k 5 $((limit + 20)) "$binary" -test.v -test.timeout "${limit}s" \
+  (cd "$logs" && exec timeout -k 5 $((limit + 20)) "$binary" -test.v -test.timeout "${limit}s" \
     -test.run "^($(echo "$@" | tr ' ' '|'))\$") >"$log" 2>&1
 }
 verdict_of() { sed -nE "s/^--- (PASS|FAIL|SKIP): $2 \(([0-9]+)\..*/\1 \2/p" "$1" | head -n 1; }

@@ -12,6 +12,8 @@ LEFT_OUT=${LEFT_OUT:-}
 # shellcheck disable=SC2034 # the scripts use it
 HERE=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 mkdir -p "$CACHE"
+# Exit code of a script that could not download or build its suite (EX_UNAVAILABLE). main.ts knows it.
+NOT_INSTALLED=69
 pass=0 fail=0 skip=0
 
 # report PASS|FAIL|SKIP NAME SECONDS [WHY]: one line for one test. results.ts reads it.
@@ -42,7 +44,7 @@ build() {
   local name=$1 limit=$((SECONDS_MAX > SECONDS ? SECONDS_MAX - SECONDS : 1))
   shift
   nice -n 10 timeout -k 5 "$limit" "$@" && return
-  may_run "$name" && exit 2
+  may_run "$name" && exit "$NOT_INSTALLED"
   finish
   exit
 }

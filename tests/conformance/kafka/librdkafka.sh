@@ -19,7 +19,7 @@ if [ ! -x "$runner" ]; then
   crate=$CACHE/crate
   mkdir -p "$crate/src" && : >"$crate/src/lib.rs"
   printf '[package]\nname = "x"\nversion = "0.0.0"\nedition = "2021"\n[dependencies]\nrdkafka-sys = "=%s"\n[workspace]\n' "$VERSION" >"$crate/Cargo.toml"
-  (cd "$crate" && cargo fetch -q) || exit 2
+  (cd "$crate" && cargo fetch -q) || exit "$NOT_INSTALLED"
   rm -rf "$source"
   cp -r "$(ls -d "${CARGO_HOME:-$HOME/.cargo}"/registry/src/*/rdkafka-sys-"$VERSION"/librdkafka | head -n 1)" "$source"
   # Topics with the server's own number of replicas, not 3: one broker is enough.
@@ -41,7 +41,8 @@ done
 
 # No -Q: it skips half of the subtests and still says PASSED.
 logs=$(mktemp -d)
-printf 'bootstrap.servers=%s\n' "$bootstrap" >"$logs/test.conf"
+# The tests have time limits of their own, which a busy machine would miss.
+printf 'bootstrap.servers=%s\ntest.timeout.multiplier=5\n' "$bootstrap" >"$logs/test.conf"
 export LD_LIBRARY_PATH=$source/src:$source/src-cpp RDKAFKA_TEST_CONF=$logs/test.conf TEST_KAFKA_VERSION=4.4.0 TEST_SCENARIO=${SCENARIO:-default}
 cd "$logs" || exit 2
 
@@ -56,12 +57,12 @@ for name in $numbers; do
   number=${name%%:*} subtest=${name#"$number"}
   log=$logs/$name.log
   usual=$(awk -F'\t' -v n="$name" '$1 == n && $2 == "PASS" { print $3 }' "$table")
-  limit=$((${usual:-60} * 3 + 40))
+  limit=$((${usual:-60} * 8 + 300))
   unset KAFKA_PATH BROKERS SUBTESTS
   [ -n "$subtest" ] && export SUBTESTS=${subtest#:}
   case $number in 0045 | 0052 | 0077) by_hand >by_hand.log 2>&1 && export KAFKA_PATH=$logs BROKERS=$bootstrap ;; esac
   start=$SECONDS
-  TESTS=$number nice -n 10 timeout -k 5 "$limit" "$runner" -p1 -L 2>&1 | sed -uE 's/\x1b\[[0-9;]*m//g' >"$log"
+  TESTS=$number timeout -k 5 "$limit" "$runner" -p1 -L 2>&1 | sed -uE 's/\x1b\[[0-9;]*m//g' >"$log"
   code=${PIPESTATUS[0]}
   title=$(grep -oE "Running test ${number}_\w+" "$log" | head -n 1 | cut -d' ' -f3)
   title=${title:-$number}$subtest

@@ -47,7 +47,7 @@ for client; do
   { $ready && case $client in kcat) kcat_ready ;; console) kafka_tools "$bootstrap" ;; esac; } >"$log.setup" 2>&1 ||
     { report SKIP "$client" 0 "can't be installed here: $log.setup"; continue; }
   start=$SECONDS
-  (cd "$dir" && exec nice -n 10 timeout -k 5 240 "${run[@]}" ${CA_FILE:+"$CA_FILE"}) >"$log.out" 2>"$log.err"
+  (cd "$dir" && exec timeout -k 5 900 "${run[@]}" ${CA_FILE:+"$CA_FILE"}) >"$log.out" 2>"$log.err"
   wrong=$(judge <"$log.out")
   if [ -z "$wrong" ]; then
     report PASS "$client" $((SECONDS - start))

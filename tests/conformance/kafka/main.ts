@@ -5,10 +5,10 @@
  * | ------ | ------- |
  * | `--minutes N` | starts no test after N minutes, and names those that are left |
  * | `--server HOST:PORT` | tests this running server instead |
+ * | `--results FILE` | also writes the results as JSON |
  *
- * Each suite gets a new node. What fails runs once more at the end, alone on a new node: these tests have time limits of
- * their own, which a busy machine may miss. The last line is "N passed, N failed, N skipped"; a test that fails for a
- * known reason (`results.ts`) counts as skipped.
+ * Each suite gets a new node. Nothing is retried. The last line is the total; a test that fails for a known reason
+ * (`results.ts`) counts as skipped.
  *
  * @module
  */
@@ -18,7 +18,15 @@
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 import { readLines } from "../../../world/mod.ts";
-import { judge, type Judgement, nameOf, parseResult, type SuiteName, SUITES } from "./results.ts";
+import { whyNotInstalled } from "../../helpers/world/mod.ts";
+import {
+  describeResults,
+  type Status,
+  type TestResult,
+  totalOf,
+  withStatus,
+} from "../../runner/results.ts";
+import { judge, parseResult, type SuiteName, SUITES } from "./results.ts";
 import { type Server, withGuardedCluster, withOpenNode } from "./servers.ts";
 
 /** The script of each suite, and the tests that it runs by default. */
@@ -33,14 +41,16 @@ const SCRIPTS: Readonly<Record<SuiteName, readonly string[]>> = {
   streams: ["streams.sh"],
   perf: ["perf.sh", "5"],
 };
-const LABELS: Readonly<Record<Judgement, string>> = {
+const LABELS: Readonly<Record<Status, string>> = {
   passed: "PASS",
-  "passed unexpectedly": "PASS",
   failed: "FAIL",
   skipped: "SKIP",
+  "not run": "LEFT",
 };
+/** Number of lines of a failed test's log that go into its result. */
+const LOG_LINES = 16;
 /** Exit code of a script that could not download or build its suite. */
-const NOT_BUILT = 2;
+const NOT_INSTALLED = 69;
 /** librdkafka's tests use four partitions of topics that they don't create. */
 const PARTITIONS = 4;
 const LOG_FOLDER = fileURLToPath(new URL("../../../.cache/kafka-suites", import.meta.url));
@@ -51,29 +61,39 @@ interface Run {
   /** Empty: the suite's default. */
   tests: readonly string[];
   secondsMax: number;
-  /** What fails is returned instead of counted. */
-  mayRetry: boolean;
-  /** These have failed before. */
-  hasFailed?: boolean;
 }
 
-const counts: Record<Judgement, number> = {
-  passed: 0,
-  "passed unexpectedly": 0,
-  failed: 0,
-  skipped: 0,
-};
+const results: TestResult[] = [];
 
-function count(judgement: Judgement, name: string, rest: string): void {
-  counts[judgement]++;
-  console.log(`${LABELS[judgement]}  ${name.padEnd(44)} ${rest}`);
+function record(
+  suite: SuiteName,
+  { name, status, why, seconds = "0" }: {
+    name: string;
+    status: Status;
+    why: string;
+    seconds?: string;
+  },
+): void {
+  const detail = status === "failed" ? [why, ...logTailOf(why)].join("\n") : why;
+  results.push({ file: `kafka/${suite}`, name, status, detail });
+  console.log(`${LABELS[status]}  ${name.padEnd(44)} ${seconds.padStart(4)}s  ${why}`);
 }
 
-/** Runs a suite's script, and counts its results. Returns the names of tests to try again. */
+/** Returns the last lines of the log whose path ends `why`, if there is one. */
+function logTailOf(why: string): string[] {
+  try {
+    const text = Deno.readTextFileSync(/\/[^\s()]+(?=\)?$)/.exec(why)?.[0] ?? "");
+    return text.split("\n").filter((line) => line.trim() !== "").slice(-LOG_LINES);
+  } catch {
+    return [];
+  }
+}
+
+/** Runs a suite's script, and records its results. */
 async function runSuite(
-  { hasFailed = false, mayRetry, suite, tests, secondsMax }: Run,
+  { suite, tests, secondsMax }: Run,
   { address, environment }: Omit<Server, "isRunning">,
-): Promise<readonly string[]> {
+): Promise<void> {
   const [script, ...byDefault] = SCRIPTS[suite];
   const child = new Deno.Command("bash", {
     args: [`${import.meta.dirname}/${script}`, address, ...tests.length > 0 ? tests : byDefault],
@@ -82,73 +102,63 @@ async function runSuite(
     stdout: "piped",
   }).spawn();
   const decoder = new TextDecoder();
-  let results = 0;
-  const again: string[] = [];
+  let hasTotal = false;
   for await (const bytes of readLines(child.stdout)) {
     const line = decoder.decode(bytes);
     const result = parseResult(line);
-    if (result === null) {
-      if (!/^\d+ passed, /.test(line)) console.log(`      ${line}`);
-      continue;
-    }
-    results++;
-    const { judgement, why } = judge(suite, result, { hasFailed });
-    if (judgement === "failed" && mayRetry) {
-      again.push(nameOf(result));
-      console.log(`AGAIN ${result.name.padEnd(44)} ${result.seconds.padStart(4)}s  ${why}`);
-      continue;
-    }
-    const mark = judgement === "passed unexpectedly" ? "PASSED UNEXPECTEDLY: " : "";
-    count(judgement, result.name, `${result.seconds.padStart(4)}s  ${mark}${why}`);
+    if (result !== null) record(suite, { ...result, ...judge(suite, result) });
+    else if (/^\d+ passed, /.test(line)) hasTotal = true;
+    else console.log(`      ${line}`);
   }
   const { code } = await child.status;
-  if (code === NOT_BUILT) count("skipped", suite, "can't be installed here: see the lines above");
-  else if (results === 0) count("failed", suite, `it ended with code ${code} and without a result`);
-  return again;
+  if (code === NOT_INSTALLED) {
+    record(suite, { name: suite, status: "skipped", why: "can't be installed here" });
+  } else if (!hasTotal) {
+    record(suite, { name: suite, status: "failed", why: `it ended early, with code ${code}` });
+  }
 }
 
 /** Runs a suite against new nodes. */
-async function runWithServer(run: Run): Promise<readonly string[]> {
+async function runWithServer(run: Run): Promise<void> {
   const log = `${LOG_FOLDER}/${run.suite}.log`;
   await Deno.mkdir(LOG_FOLDER, { recursive: true });
   await Deno.writeTextFile(log, "");
   const withServer = run.suite === "logins" ? withGuardedCluster : withOpenNode;
-  return await withServer({
+  await withServer({
     partitions: PARTITIONS,
     onLine: (line) => Deno.writeTextFileSync(log, `${line}\n`, { append: true }),
   }, async (server) => {
-    const again = await runSuite(run, server);
-    if (!server.isRunning()) count("failed", `${run.suite}: node`, `a node has ended (${log})`);
-    return again;
+    await runSuite(run, server);
+    if (server.isRunning()) return;
+    record(run.suite, { name: "node", status: "failed", why: `a node has ended (${log})` });
   });
 }
 
-const { positionals: [suite, ...tests], values: { minutes, server } } = parseArgs({
+const { positionals: [suite, ...tests], values } = parseArgs({
   allowPositionals: true,
-  options: { minutes: { type: "string", default: "1440" }, server: { type: "string" } },
+  options: {
+    minutes: { type: "string", default: "1440" },
+    server: { type: "string" },
+    results: { type: "string" },
+  },
 });
 const suites = SUITES.filter((name) => suite === undefined || name === suite);
-if (suites.length === 0 || !(Number(minutes) > 0)) {
+if (suites.length === 0 || !(Number(values.minutes) > 0)) {
   console.error(`usage: deno task test:kafka [${SUITES.join("|")} [TEST…]] [--minutes N]`);
   Deno.exit(2);
 }
-const endMs = performance.now() + Number(minutes) * 60_000;
-const secondsLeft = () => Math.max(0, endMs - performance.now()) / 1000;
-const again: Run[] = [];
+const endMs = performance.now() + Number(values.minutes) * 60_000;
 for (const suite of suites) {
   console.log(`== ${suite}`);
-  const run = { suite, tests, secondsMax: secondsLeft(), mayRetry: server === undefined };
-  const failed = server === undefined
-    ? await runWithServer(run)
-    : await runSuite(run, { address: server, environment: {} });
-  // The load tools run as a whole.
-  const names = suite === "perf" ? [] : failed;
-  if (failed.length > 0) again.push({ ...run, tests: names, mayRetry: false });
+  const run = { suite, tests, secondsMax: (endMs - performance.now()) / 1000 };
+  const missing = whyNotInstalled("bash", ...suite === "logins" ? ["openssl"] : []);
+  if (missing !== null) record(suite, { name: suite, status: "skipped", why: missing });
+  else if (run.secondsMax <= 0) {
+    const why = `not started within ${values.minutes} minutes`;
+    record(suite, { name: `the suite ${suite}`, status: "not run", why });
+  } else if (values.server === undefined) await runWithServer(run);
+  else await runSuite(run, { address: values.server, environment: {} });
 }
-for (const run of again) {
-  console.log(`== ${run.suite}, once more`);
-  await runWithServer({ ...run, hasFailed: true, secondsMax: secondsLeft() });
-}
-const passed = counts.passed + counts["passed unexpectedly"];
-console.log(`${passed} passed, ${counts.failed} failed, ${counts.skipped} skipped`);
-Deno.exit(counts.failed === 0 ? 0 : 1);
+if (values.results !== undefined) await Deno.writeTextFile(values.results, JSON.stringify(results));
+console.log([...describeResults(results), "", totalOf(results)].join("\n"));
+Deno.exit(withStatus(results, "failed").length === 0 ? 0 : 1);

@@ -8,7 +8,7 @@ set -u
 bootstrap=${1:?usage: perf.sh BOOTSTRAP [SECONDS]}
 limit=${2:-40}
 need java mvn
-kafka_tools "$bootstrap" || exit 2
+kafka_tools "$bootstrap" || exit "$NOT_INSTALLED"
 log=$(mktemp -d)
 
 # tool CLASS ARGUMENT…: runs one of Kafka's tools.
@@ -16,7 +16,7 @@ tool() {
   local class=$1
   shift
   # shellcheck disable=SC2086
-  nice -n 10 timeout -k 5 $((limit * 3 + 30)) $KAFKA_JAVA "org.apache.kafka.tools.$class" "$@"
+  timeout -k 5 $((limit * 3 + 300)) $KAFKA_JAVA "org.apache.kafka.tools.$class" "$@"
 }
 
 # server_cpu: how many milliseconds of processor time the server has used

@@ -5,6 +5,8 @@
  * @module
  */
 
+import type { Status } from "../../runner/results.ts";
+
 /** The suites, in the order in which they run. */
 export const SUITES = [
   "franz-go",
@@ -65,17 +67,7 @@ const EXPECTED: readonly Expectation[] = [
 ];
 
 /** Reasons for which any test may be skipped: limits of the machine, not of the server. */
-const ACCEPTED_SKIP = /^\S+ is not installed$|^can't be installed here|^not reached within /;
-
-/** What a result means. */
-export type Judgement =
-  /** It passed, as it should. */
-  | "passed"
-  /** It passed, and the table says that it doesn't. */
-  | "passed unexpectedly"
-  | "failed"
-  /** It didn't pass, for a reason that we know. Counts as skipped. */
-  | "skipped";
+const ACCEPTED_SKIP = /^\S+ is not installed$|^can't be installed here/;
 
 /** Reads a line of a suite's output. Returns `null` if it isn't a result. */
 export function parseResult(line: string): Result | null {
@@ -85,27 +77,23 @@ export function parseResult(line: string): Result | null {
   return { verdict, name: name!, seconds: seconds!, why: why!.trim() };
 }
 
-/** The name by which a suite's script runs this test alone. Of librdkafka's tests that is the number. */
-export function nameOf({ name }: Pick<Result, "name">): string {
-  return name.replace(/^(\d{4})_\w+/, "$1");
-}
-
-/** Compares a result with what the table expects of this test. `hasFailed`: it is tried again. */
+/** Compares a result with the table. A test that doesn't pass for a known reason counts as skipped. */
 export function judge(
   suite: SuiteName,
   { verdict, name, why }: Result,
-  { hasFailed = false, table = EXPECTED }: { hasFailed?: boolean; table?: readonly Expectation[] },
-): { judgement: Judgement; why: string } {
-  if (hasFailed && verdict === "SKIP" && why.startsWith("not reached ")) {
-    return { judgement: "failed", why: `it has failed, and was then ${why}` };
-  }
-  const id = nameOf({ name });
+  table: readonly Expectation[] = EXPECTED,
+): { status: Status; why: string } {
+  // The table has only the number of a test of librdkafka.
+  const id = name.replace(/^(\d{4})_\w+/, "$1");
   const expected = table.find((row) => row.suite === suite && row.tests.includes(id));
   if (verdict === "PASS") {
-    if (expected === undefined) return { judgement: "passed", why };
-    return { judgement: "passed unexpectedly", why: `the table says: ${expected.why}` };
+    if (expected === undefined) return { status: "passed", why };
+    return { status: "passed", why: `PASSED UNEXPECTEDLY: the table says: ${expected.why}` };
   }
-  if (verdict === expected?.verdict) return { judgement: "skipped", why: expected.why };
-  if (verdict === "SKIP" && ACCEPTED_SKIP.test(why)) return { judgement: "skipped", why };
-  return { judgement: "failed", why: verdict === "SKIP" ? `it was skipped: ${why}` : why };
+  if (verdict === "SKIP" && why.startsWith("not reached within ")) {
+    return { status: "not run", why };
+  }
+  if (verdict === expected?.verdict) return { status: "skipped", why: expected.why };
+  if (verdict === "SKIP" && ACCEPTED_SKIP.test(why)) return { status: "skipped", why };
+  return { status: "failed", why: verdict === "SKIP" ? `it was skipped: ${why}` : why };
 }

@@ -7,7 +7,7 @@ const TABLE: readonly Expectation[] = [
 ];
 
 function judgeLine(suite: Expectation["suite"], line: string) {
-  return judge(suite, parseResult(line) as Result, { table: TABLE });
+  return judge(suite, parseResult(line) as Result, TABLE);
 }
 
 Deno.test("parseResult() reads names with spaces, and lines without a reason or time", () => {
@@ -21,37 +21,31 @@ Deno.test("parseResult() reads names with spaces, and lines without a reason or 
 });
 
 Deno.test("judge() fails what is neither passed nor expected", () => {
-  assert.equal(judgeLine("librdkafka", "PASS  0005_order     1s  ").judgement, "passed");
-  assert.equal(judgeLine("librdkafka", "FAIL  0005_order     1s  x").judgement, "failed");
-  assert.equal(judgeLine("franz-go", "FAIL  0019_list_groups  1s  x").judgement, "failed");
-  assert.equal(judgeLine("franz-go", "FAIL  TestOld  1s  x").judgement, "failed");
-  assert.equal(judgeLine("franz-go", "FAIL  TestOldest  1s  x").judgement, "failed");
+  assert.equal(judgeLine("librdkafka", "PASS  0005_order     1s  ").status, "passed");
+  assert.equal(judgeLine("librdkafka", "FAIL  0005_order     1s  x").status, "failed");
+  assert.equal(judgeLine("franz-go", "FAIL  0019_list_groups  1s  x").status, "failed");
+  assert.equal(judgeLine("franz-go", "FAIL  TestOld  1s  x").status, "failed");
+  assert.equal(judgeLine("franz-go", "FAIL  TestOldest  1s  x").status, "failed");
 });
 
 Deno.test("judge() never counts a skipped test as passed", () => {
   const reasons: [string, string][] = [
     ["go is not installed", "skipped"],
-    ["not reached within 60 s", "skipped"],
+    ["not reached within 60 s", "not run"],
     ["can't be installed here: x.setup", "skipped"],
     ["", "failed"],
   ];
-  for (const [why, judgement] of reasons) {
-    assert.equal(judgeLine("librdkafka", `SKIP  0005_order     0s  ${why}`).judgement, judgement);
+  for (const [why, status] of reasons) {
+    assert.equal(judgeLine("librdkafka", `SKIP  0005_order     0s  ${why}`).status, status);
   }
-});
-
-Deno.test("judge() fails what has failed when there is no time to try it again", () => {
-  const result = parseResult("SKIP  0005_order     0s  not reached within 0 s") as Result;
-  const { judgement } = judge("librdkafka", result, { hasFailed: true, table: TABLE });
-  assert.equal(judgement, "failed");
 });
 
 Deno.test("judge() takes the reason from the table, and reports what passes in spite of it", () => {
   const failed = judgeLine("librdkafka", "FAIL  0019_list_groups      7s  assertion (0019.log)");
-  assert.deepEqual(failed, { judgement: "skipped", why: "needs groups" });
+  assert.deepEqual(failed, { status: "skipped", why: "needs groups" });
   const subtest = judgeLine("librdkafka", "FAIL  0081_admin:Groups      7s  assertion");
-  assert.equal(subtest.judgement, "skipped");
+  assert.equal(subtest.status, "skipped");
   const passed = judgeLine("librdkafka", "PASS  0019_list_groups      7s  ");
-  assert.equal(passed.judgement, "passed unexpectedly");
-  assert.match(passed.why, /needs groups/);
+  assert.equal(passed.status, "passed");
+  assert.match(passed.why, /UNEXPECTEDLY.*needs groups/);
 });

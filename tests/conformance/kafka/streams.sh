@@ -6,19 +6,20 @@ set -u
 bootstrap=${1:?usage: streams.sh BOOTSTRAP}
 need java javac mvn
 dir=$CACHE/streams-$KAFKA
-maven_jars "$dir" "org.apache.kafka:kafka-streams:$KAFKA" "$NO_LOG" >&2 && nice -n 10 javac -cp "$dir/libs/*" -d "$dir/classes" "$HERE/clients/Words.java" || exit 2
+maven_jars "$dir" "org.apache.kafka:kafka-streams:$KAFKA" "$NO_LOG" >&2 || exit "$NOT_INSTALLED"
+nice -n 10 javac -cp "$dir/libs/*" -d "$dir/classes" "$HERE/clients/Words.java" || exit 2
 may_run streams || { finish; exit; }
 name=streams-$(date +%s%N)
 logs=$(mktemp -d)
 cat "$HERE"/../../../spec/*.md >"$logs/text"
 
 words() {
-  exec nice -n 10 java -Xmx256m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -cp "$dir/classes:$dir/libs/*" Words "$1" "$bootstrap" "$name" "$2"
+  exec java -Xmx256m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -cp "$dir/classes:$dir/libs/*" Words "$1" "$bootstrap" "$name" "$2"
 }
 
 # until_says LOG WORD: waits until a program has said it, at most two minutes
 until_says() {
-  timeout 120 sh -c "until grep -qx '$2' '$1'; do sleep 0.2; done"
+  timeout 600 sh -c "until grep -qx '$2' '$1'; do sleep 0.2; done"
 }
 
 start=$SECONDS

@@ -32,7 +32,7 @@ for test; do
   log=$logs/$test
   { python_ready && "${ready[@]}"; } >"$log.setup" 2>&1 || { report SKIP "$test" 0 "can't be installed here: $log.setup"; continue; }
   start=$SECONDS
-  if (cd "$dir" && exec nice -n 10 timeout -k 5 300 "$CACHE/venv/bin/python" "$HERE/clients/transactions.py" "$test" "$bootstrap") >"$log" 2>&1; then
+  if (cd "$dir" && exec timeout -k 5 900 "$CACHE/venv/bin/python" "$HERE/clients/transactions.py" "$test" "$bootstrap") >"$log" 2>&1; then
     report PASS "$test" $((SECONDS - start))
   else
     report FAIL "$test" $((SECONDS - start)) "$(tail -n 1 "$log" | cut -c1-200) ($log)"

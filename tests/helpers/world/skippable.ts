@@ -4,6 +4,9 @@
  * @module
  */
 
+import { existsSync } from "node:fs";
+import { delimiter, join } from "node:path";
+
 /** The first part of a test's definition. `whyNot`: why it can't be run here, or `null`. CI looks for that in its name. */
 export function skippable(
   name: string,
@@ -13,4 +16,20 @@ export function skippable(
     name: whyNot === null ? name : `${name} (skipped: ${whyNot})`,
     ignore: whyNot !== null,
   };
+}
+
+/** Returns the reason to skip a test that needs these programs: the first that is not on `PATH`. `null`: all are there. */
+export function whyNotInstalled(...programs: readonly string[]): string | null {
+  const folders = (Deno.env.get("PATH") ?? "").split(delimiter);
+  const missing = programs.find((name) =>
+    !folders.some((folder) => existsSync(join(folder, name)))
+  );
+  return missing === undefined ? null : `${missing} is not installed`;
+}
+
+/** Returns a replacement for `Deno.test` that skips its tests if one of these programs is not installed. */
+export function testThatNeeds(
+  ...programs: readonly string[]
+): (name: string, fn: (t: Deno.TestContext) => void | Promise<void>) => void {
+  return (name, fn) => Deno.test({ ...skippable(name, whyNotInstalled(...programs)), fn });
 }

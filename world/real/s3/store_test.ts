@@ -6,6 +6,7 @@ import {
   s3Environment,
   skippable,
   startS3Server,
+  testThatNeeds,
   whyNoS3Server,
 } from "../../../tests/helpers/world/mod.ts";
 import {
@@ -178,18 +179,21 @@ Deno.test("S3Store fails if the server answers before a long body is sent", asyn
   await assert.rejects(store.put("a", new Uint8Array(4 * MIB)), { name: "ObjectStoreError" });
 });
 
-Deno.test("S3Store trusts the CA in AWS_CA_BUNDLE, and no unknown one", () =>
-  inFolder(async (folder) => {
-    const files = await makeCertificates(folder);
-    const [cert, key] = [files.certificate, files.key].map((path) => Deno.readTextFileSync(path));
-    const listen = { hostname: "127.0.0.1", port: 0, onListen() {}, cert: cert!, key: key! };
-    await using server = Deno.serve(listen, (request) => new Response(request.body));
-    const variables = s3Environment(`https://127.0.0.1:${server.addr.port}`);
-    await using trusting = open({ ...variables, AWS_CA_BUNDLE: files.authority });
-    await trusting.put("a", ONE);
-    await using other = open(variables);
-    await assert.rejects(other.put("a", ONE), /certificate/);
-  }));
+testThatNeeds("openssl")(
+  "S3Store trusts the CA in AWS_CA_BUNDLE, and no unknown one",
+  () =>
+    inFolder(async (folder) => {
+      const files = await makeCertificates(folder);
+      const [cert, key] = [files.certificate, files.key].map((path) => Deno.readTextFileSync(path));
+      const listen = { hostname: "127.0.0.1", port: 0, onListen() {}, cert: cert!, key: key! };
+      await using server = Deno.serve(listen, (request) => new Response(request.body));
+      const variables = s3Environment(`https://127.0.0.1:${server.addr.port}`);
+      await using trusting = open({ ...variables, AWS_CA_BUNDLE: files.authority });
+      await trusting.put("a", ONE);
+      await using other = open(variables);
+      await assert.rejects(other.put("a", ONE), /certificate/);
+    }),
+);
 
 Deno.test("S3Store finds a bucket's address at AWS, also in another region", async () => {
   const urls: string[] = [], realFetch = globalThis.fetch;

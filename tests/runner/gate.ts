@@ -1,0 +1,199 @@
+/**
+ * The gate: everything that `.ci/run` checks.
+ *
+ * 1. `deno task test`, `test:cluster` and `test:kafka` run as on a machine that has only Deno: `PATH` has no other
+ *    program, and the shim is not built.
+ * 2. The tests of step 1 that use the shim or other programs run with them.
+ * 3. The other test files run with the shim and that `PATH`. A file that skips a test there runs with all programs, too.
+ *
+ * ⛔ A failure in any of these runs fails the gate. A test that is skipped with all programs needs an accepted reason.
+ *
+ * @module
+ */
+
+import { buildShim } from "../../ffi/build.ts";
+import { type TestResult, withoutRepeatedPasses, withStatus } from "./results.ts";
+import { ROOT, type Step } from "./step.ts";
+import {
+  CLUSTER_FILES,
+  fileStep,
+  isReal,
+  isSimulated,
+  largeFiles,
+  queuesOf,
+  runQueues,
+  SHORT_FILES,
+  TYPES,
+  unitStep,
+} from "./suites.ts";
+import type { TestRun } from "./test_run.ts";
+
+/** Reasons to skip a test that are limits of the machine. */
+const ACCEPTED_SKIPS: readonly RegExp[] = [
+  /io_uring is forbidden here|this kernel has no io_uring/,
+  /strace can't be used here/,
+  /temporary files allow no direct writes/,
+  /a (loop device|tmpfs) can't be mounted here/,
+  /network namespaces can't be made here/,
+  /the limit of open files is \d+/,
+  /(python3|curl|Chromium|go|javac?|kcat|nginx|haproxy|psql) is not installed/,
+  /(KARAPACE_PYTHON|CONFLUENT_LIBS) is not set/, // no package manager has them
+  /versitygw is not installed/, // it takes minutes to build; gofakes3 is used
+  /WALRUS_PREVIOUS names no older version/,
+];
+/** Accepted, too, if `.ci/run` has no permission to install packages. */
+const NEEDS_ROOT = /(liburing|Maven) is not installed|there is no (C compiler|cc)/;
+/** Unit tests in these folders use the shim if there is one, and skip nothing without it. */
+const SHIM_USERS = ["cli", "ffi", "storage/disk", "storage/library", "world/real"];
+const DEMO_DATA = "../shared/data/loghub";
+/** Ends the name of a step that has only Deno on its `PATH`. */
+const BARE = " (only Deno)";
+
+/** The steps that documents name with `run-by: .ci/run`. */
+export const DOCUMENTED_STEPS: Readonly<Record<"types" | "test", Step>> = {
+  types: TYPES,
+  test: taskStep("test"),
+};
+
+/** Runs the gate, and returns its results. */
+export async function runGate(run: TestRun): Promise<TestResult[]> {
+  const folder = await Deno.makeTempDir({ prefix: "walrus-bare-" });
+  try {
+    await Deno.symlink(Deno.execPath(), `${folder}/deno`);
+    // `CACHE` is where tests look for Kafka's clients and for S3 servers.
+    const environment = { PATH: folder, CACHE: `${folder}/cache` };
+    const gate = new Gate(run, environment);
+    await gate.runWithOnlyDeno();
+    await gate.runWithPrograms();
+    const canInstall = Deno.env.get("WALRUS_CI_CANNOT_INSTALL") !== "1";
+    return judge(run.results, { skipsToIgnore: gate.settledSkips, canInstall });
+  } finally {
+    await Deno.remove(folder, { recursive: true });
+  }
+}
+
+/** Returns the gate's results. A skipped test without an accepted reason counts as failed. */
+export function judge(
+  results: readonly TestResult[],
+  options: { skipsToIgnore: ReadonlySet<TestResult>; canInstall: boolean },
+): TestResult[] {
+  const accepted = options.canInstall ? ACCEPTED_SKIPS : [...ACCEPTED_SKIPS, NEEDS_ROOT];
+  const isAccepted = ({ detail, file }: TestResult) =>
+    // `test:kafka` has its own table of accepted reasons.
+    file.startsWith("kafka/") || accepted.some((reason) => reason.test(detail));
+  return withoutRepeatedPasses(results).flatMap((result): TestResult[] => {
+    if (result.status !== "skipped") return [result];
+    if (options.skipsToIgnore.has(result)) return [];
+    if (isAccepted(result)) return [result];
+    const detail = `It was skipped without an accepted reason: ${result.detail}`;
+    return [{ ...result, status: "failed", detail }];
+  });
+}
+
+/** Owns the order of the gate's steps. */
+class Gate {
+  /** Tests that were skipped with only Deno. Each has another result, from the run of its file with all programs. */
+  readonly settledSkips = new Set<TestResult>();
+  readonly #run: TestRun;
+  readonly #bareEnvironment: Readonly<Record<string, string>>;
+
+  constructor(run: TestRun, bareEnvironment: Readonly<Record<string, string>>) {
+    this.#run = run;
+    this.#bareEnvironment = bareEnvironment;
+  }
+
+  async runWithOnlyDeno(): Promise<void> {
+    await Deno.remove(`${ROOT}ffi/build`, { recursive: true }).catch((error) => {
+      if (!(error instanceof Deno.errors.NotFound)) throw error;
+    });
+    const checks: Step[] = [
+      { name: "format", args: ["fmt", "--check"], report: "exit code" },
+      { name: "lint", args: ["lint"], report: "exit code" },
+    ];
+    await Promise.all([
+      this.#runInOrder([DOCUMENTED_STEPS.types, this.#bare(DOCUMENTED_STEPS.test)]),
+      this.#runInOrder([
+        ...checks,
+        this.#bare(taskStep("test:kafka")),
+        this.#bare(taskStep("test:cluster")),
+      ]),
+    ]);
+    this.#settleSkips(this.#run.results);
+  }
+
+  async runWithPrograms(): Promise<void> {
+    const hasShim = (await buildShim()).ok;
+    const skippedFiles = [...new Set([...this.settledSkips].map(({ file }) => file))];
+    const isUnit = (file: string) => !isReal(file) && !isSimulated(file) && !/^kafka\//.test(file);
+    await this.#run.step(unitStep([...SHIM_USERS, ...skippedFiles.filter(isUnit)]));
+
+    const hasRun = new Set([...SHORT_FILES, ...CLUSTER_FILES]);
+    const files = largeFiles().filter((file) =>
+      !hasRun.has(file) || isReal(file) || skippedFiles.includes(file)
+    );
+    const stepOf = (file: string) => hasRun.has(file) ? fileStep(file) : this.#bare(fileStep(file));
+    await Promise.all([
+      runQueues(queuesOf(files, stepOf), (step) => this.#runFile(step)),
+      this.#runProducts(hasShim),
+    ]);
+  }
+
+  async #runInOrder(steps: readonly Step[]): Promise<void> {
+    for (const step of steps) await this.#run.step(step);
+  }
+
+  async #runFile(step: Step): Promise<void> {
+    const results = await this.#run.step(step);
+    if (!step.name.endsWith(BARE) || withStatus(results, "skipped").length === 0) return;
+    this.#settleSkips(results);
+    await this.#run.step({ ...step, name: step.name.slice(0, -BARE.length), environment: {} });
+  }
+
+  /** Runs the demo, the single executable and the suites of Kafka's clients. They mostly wait. */
+  async #runProducts(hasShim: boolean): Promise<void> {
+    const demo: Step = {
+      name: "demo",
+      args: ["task", "demo", ...demoFiles()],
+      report: "exit code",
+    };
+    await this.#run.step(demo);
+    const executable = { WALRUS_EXECUTABLE: "dist/walrus" };
+    const withoutUring = { ...executable, WALRUS_DISABLE_IO_URING: "1" };
+    const protocol = fileStep("tests/cluster/protocol_test.ts");
+    // Without a shim, the tests of `packaging/` report why there is no executable.
+    if (hasShim) {
+      await this.#runInOrder([
+        { name: "compile", args: ["task", "compile"], report: "exit code" },
+        { ...protocol, name: "protocol of the executable", environment: executable },
+        { ...demo, name: "demo of the executable", environment: withoutUring },
+      ]);
+    }
+    const minutes = Math.max(1, Math.floor(this.#run.startMinutesLeft));
+    await this.#run.step(taskStep("test:kafka", "--minutes", `${minutes}`));
+  }
+
+  #settleSkips(results: readonly TestResult[]): void {
+    for (const result of withStatus(results, "skipped")) this.settledSkips.add(result);
+  }
+
+  #bare(step: Step): Step {
+    return { ...step, name: `${step.name}${BARE}`, environment: this.#bareEnvironment };
+  }
+}
+
+function taskStep(task: string, ...args: string[]): Step {
+  return { name: `deno task ${task}`, args: ["task", task, ...args], report: "json" };
+}
+
+/** Real log files, if they are there. Without arguments the demo takes the source files. */
+function demoFiles(): string[] {
+  try {
+    const names = [...Deno.readDirSync(`${ROOT}${DEMO_DATA}`)].map(({ name }) => name);
+    return names.filter((name) => name.endsWith(".log")).sort().map((name) =>
+      `${DEMO_DATA}/${name}`
+    );
+  } catch (error) {
+    if (error instanceof Deno.errors.NotFound) return [];
+    throw error;
+  }
+}

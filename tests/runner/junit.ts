@@ -1,0 +1,54 @@
+/**
+ * Reads the report that `deno test --junit-path` writes. Each step of a test is a test case of its own.
+ *
+ * @module
+ */
+
+import type { TestResult } from "./results.ts";
+
+/** Deno escapes `<`, `>` and `"` in all values and texts, so these patterns need no XML parser. */
+const TEST_CASE = /<testcase name="([^"]*)" classname="([^"]*)"[^>]*?(?:\/>|>(.*?)<\/testcase>)/gs;
+const PROBLEM = /<(?:failure|error)(?: message="([^"]*)")?[^>]*?(?:\/>|>([^<]*)<)/;
+const TOTAL = /<testsuites [^>]*?tests="(\d+)"/;
+/** `skippable()` puts the reason into the test's name. */
+const SKIP_REASON = / \(skipped: (.*)\)$/s;
+const ENTITIES: Readonly<Record<string, string>> = {
+  amp: "&",
+  apos: "'",
+  gt: ">",
+  lt: "<",
+  quot: '"',
+};
+
+/**
+ * Returns the results in a report.
+ *
+ * @throws {Error} if the report is incomplete, or has a test case that can't be read.
+ */
+export function parseJunit(xml: string): TestResult[] {
+  const results = [...xml.matchAll(TEST_CASE)].map(([, name, file, body = ""]) =>
+    resultOf(body, { name: decode(name!), file: decode(file!) })
+  );
+  const total = TOTAL.exec(xml)?.[1];
+  if (results.length !== Number(total)) {
+    throw new Error(`The report announces ${total ?? "no"} tests, and has ${results.length}`);
+  }
+  return results;
+}
+
+function resultOf(body: string, test: { name: string; file: string }): TestResult {
+  // An example in a document or comment has its line numbers and an extension behind the path.
+  const file = test.file.replace(/^\.\//, "").replace(/[#$]\d+-\d+\.\w+$/, "");
+  const problem = PROBLEM.exec(body);
+  if (problem !== null) {
+    const detail = decode(problem[2] || problem[1] || "");
+    return { file, name: test.name, status: "failed", detail };
+  }
+  if (!body.includes("<skipped")) return { file, name: test.name, status: "passed", detail: "" };
+  const detail = SKIP_REASON.exec(test.name)?.[1] ?? "the test gives no reason";
+  return { file, name: test.name.replace(SKIP_REASON, ""), status: "skipped", detail };
+}
+
+function decode(text: string): string {
+  return text.replaceAll(/&(\w+);/g, (entity, name) => ENTITIES[name] ?? entity);
+}

@@ -1,0 +1,131 @@
+/**
+ * Test results, and the summary that ends every test task.
+ *
+ * @module
+ */
+
+/**
+ * `skipped`: this machine can't run the test. `not run`: the run had no time left to start it. Neither counts as
+ * passed.
+ */
+export type Status = "passed" | "failed" | "skipped" | "not run";
+
+/** The result of one test, or of one step that has no tests of its own. */
+export interface TestResult {
+  /** The test's file, relative to the repository's root, or the name of its step or suite. */
+  readonly file: string;
+  readonly name: string;
+  readonly status: Status;
+  /** The error of a failed test, or the reason why the test did not run. Empty if it passed. */
+  readonly detail: string;
+}
+
+/** Maximum number of lines for all failures together. The more failures there are, the fewer lines each one gets. */
+const FAILURE_LINES_MAX = 120;
+const LINES_PER_FAILURE_MAX = 20;
+const COLUMNS_MAX = 400;
+/** Maximum number of files that are named for one reason to skip. */
+const FILES_PER_REASON_MAX = 6;
+
+/** Debian's packages, by the name that the reason for a skip gives. Others have the name of their program. */
+const PACKAGES: Readonly<Record<string, string>> = {
+  "c compiler": "gcc libc6-dev",
+  cc: "gcc libc6-dev",
+  go: "golang",
+  ip: "iproute2",
+  java: "default-jre-headless",
+  javac: "default-jdk-headless",
+  liburing: "liburing-dev",
+  mvn: "maven",
+  nginx: "nginx-light",
+  node: "nodejs",
+  script: "bsdutils",
+  zstd: "libzstd-dev",
+};
+/** Other reasons are limits of the machine, which no package changes. */
+const MISSING_PROGRAM = /^there is no (C compiler|cc)|^(\S+) is not installed/;
+
+/** Returns the results with this status. */
+export function withStatus(results: readonly TestResult[], status: Status): TestResult[] {
+  return results.filter((result) => result.status === status);
+}
+
+/**
+ * Counts a test that passed in several environments once. ⛔ Only passes are merged: a failure stays, also if the same
+ * test passed elsewhere.
+ */
+export function withoutRepeatedPasses(results: readonly TestResult[]): TestResult[] {
+  const seen = new Set<string>();
+  return results.filter(({ file, name, status }) => {
+    const key = `${file}\n${name}`;
+    return status !== "passed" || (!seen.has(key) && seen.add(key));
+  });
+}
+
+/** Returns the lines that name what was skipped, what did not run, and what failed. */
+export function describeResults(results: readonly TestResult[]): string[] {
+  const notRun = withStatus(results, "not run").map(({ name, detail }) => `  ${name}: ${detail}`);
+  return [
+    ...section("Skipped:", describeSkips(withStatus(results, "skipped"))),
+    ...section("Not run:", notRun),
+    ...section("Failed:", describeFailures(withStatus(results, "failed"))),
+  ];
+}
+
+/** Returns the total: `12 passed, 0 failed, 3 skipped`, and what to install for the skipped tests. */
+export function totalOf(results: readonly TestResult[]): string {
+  const statuses: Status[] = ["passed", "failed", "skipped"];
+  if (withStatus(results, "not run").length > 0) statuses.push("not run");
+  const packages = new Set(withStatus(results, "skipped").flatMap(packagesFor));
+  const advice = packages.size > 0
+    ? `. To run more: apt-get install ${[...packages].join(" ")}`
+    : "";
+  return `${countsOf(results, statuses)}${advice}`;
+}
+
+/** Returns counts like `12 passed, 0 failed`. */
+export function countsOf(results: readonly TestResult[], statuses: readonly Status[]): string {
+  return statuses.map((status) => `${withStatus(results, status).length} ${status}`).join(", ");
+}
+
+function section(title: string, lines: readonly string[]): string[] {
+  return lines.length === 0 ? [] : ["", title, ...lines];
+}
+
+function describeSkips(skipped: readonly TestResult[]): string[] {
+  return [...Map.groupBy(skipped, ({ detail }) => detail)].flatMap(([reason, tests]) => {
+    const files = [...new Set(tests.map(({ file }) => file))];
+    const names = tests.length <= FILES_PER_REASON_MAX
+      ? tests.map(({ file, name }) => `${file}: ${name}`)
+      : [files.join(", ")];
+    return [
+      `${`${tests.length}`.padStart(5)}  ${reason}`,
+      ...names.map((name) => `         ${name}`),
+    ];
+  });
+}
+
+function describeFailures(failed: readonly TestResult[]): string[] {
+  const share = Math.floor(FAILURE_LINES_MAX / failed.length) - 1;
+  const linesMax = Math.max(0, Math.min(LINES_PER_FAILURE_MAX, share));
+  const lines = failed.slice(0, FAILURE_LINES_MAX).flatMap(({ detail, file, name }) => [
+    `* ${file === name ? name : `${file}: ${name}`}`,
+    ...detail.split("\n").filter((line) => line.trim() !== "").slice(0, linesMax)
+      .map((line) => `    ${line}`),
+  ]);
+  const omitted = failed.length - FAILURE_LINES_MAX;
+  return [...lines.map(shorten), ...omitted > 0 ? [`* and ${omitted} more`] : []];
+}
+
+/** Leaves out the middle of a long line, since its end often has the last observed value. */
+export function shorten(line: string): string {
+  if (line.length <= COLUMNS_MAX) return line;
+  return `${line.slice(0, COLUMNS_MAX / 2)} … ${line.slice(-COLUMNS_MAX / 2)}`;
+}
+
+function packagesFor({ detail }: TestResult): string[] {
+  const match = MISSING_PROGRAM.exec(detail);
+  if (match === null) return [];
+  const program = (match[1] ?? match[2]!).toLowerCase();
+  return (PACKAGES[program] ?? program).split(" ");
+}

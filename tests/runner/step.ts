@@ -1,0 +1,120 @@
+/**
+ * Runs one step of a test run in a process of its own, and reads its results.
+ *
+ * ⛔ A step passes only if its process exits with 0 and its report names no failed test. Nothing is retried.
+ *
+ * @module
+ */
+
+import { spawn } from "node:child_process";
+import { closeSync, openSync } from "node:fs";
+import { getPriority, setPriority } from "node:os";
+import { fileURLToPath } from "node:url";
+import { parseJunit } from "./junit.ts";
+import { type TestResult, withStatus } from "./results.ts";
+
+/** The repository's root, with a trailing slash. Steps run there. */
+export const ROOT: string = fileURLToPath(new URL("../..", import.meta.url));
+
+/** After SIGINT, Deno names the tests that still run. It gets this time before SIGKILL. */
+const INTERRUPT_MS = 10_000;
+/** Number of output lines that explain a failure without a failed test. */
+const TAIL_LINES = 18;
+const NICENESS_MAX = 19;
+
+/** One invocation of Deno. */
+export interface Step {
+  readonly name: string;
+  readonly args: readonly string[];
+  /**
+   * How the step reports its tests. `junit`: it is `deno test`. `json`: it is a task that takes `--results FILE`.
+   * `exit code`: the step counts as one test.
+   */
+  readonly report: "junit" | "json" | "exit code";
+  /** Added to the environment of this process. */
+  readonly environment?: Readonly<Record<string, string>>;
+  /** Added to the niceness of this process. */
+  readonly niceness?: number;
+  /** What the summary lists if the step is not run. Default: its name. */
+  readonly contents?: readonly string[];
+}
+
+/** Where and how long a step runs. */
+export interface StepOptions {
+  /** The file for the step's standard output and error. */
+  readonly log: string;
+  /** Stops the step, which then fails. The signal's reason is part of the error. */
+  readonly signal: AbortSignal;
+}
+
+/** Runs a step. Every way in which it can go wrong gives a failed result. */
+export async function runStep(step: Step, { log, signal }: StepOptions): Promise<TestResult[]> {
+  const report = `${log}.results`;
+  await Deno.remove(report).catch(() => {});
+  const exit = await runProcess(step, { args: argsOf(step, report), log, signal });
+  const problems = exit === 0 ? [] : [`It ended with ${exit}.`];
+  if (signal.aborted) problems.unshift(`It was stopped: ${signal.reason}.`);
+  let results: TestResult[] = [];
+  try {
+    results = await readResults(step, report);
+    if (results.length === 0) problems.push("It ran no test.");
+  } catch (error) {
+    problems.push(`It left no complete report: ${(error as Error).message}.`);
+  }
+  // After an uncaught error Deno reports the file's tests as cancelled. Only the output has the error.
+  const isExplained = withStatus(results, "failed").some(({ detail }) => detail !== "Cancelled");
+  if (problems.length === 0 || isExplained) return results;
+  const detail = [problems.join(" "), ...causeIn(await Deno.readTextFile(log))].join("\n");
+  const failure: TestResult = { file: step.name, name: step.name, status: "failed", detail };
+  return step.report === "exit code" ? [failure] : [failure, ...results];
+}
+
+function argsOf({ args, report }: Step, file: string): readonly string[] {
+  if (report === "junit") return ["test", `--junit-path=${file}`, ...args.slice(1)];
+  return report === "json" ? [...args, "--results", file] : args;
+}
+
+async function readResults({ name, report }: Step, file: string): Promise<TestResult[]> {
+  if (report === "exit code") return [{ file: name, name, status: "passed", detail: "" }];
+  const text = await Deno.readTextFile(file);
+  return report === "junit" ? parseJunit(text) : JSON.parse(text);
+}
+
+/** Resolves to the exit code, or to the signal that ended the process. */
+function runProcess(
+  { environment, niceness = 0 }: Step,
+  { args, log, signal }: StepOptions & { args: readonly string[] },
+): Promise<number | string> {
+  // A file, not a pipe: a pipe stays open as long as any process that a test has left behind.
+  const output = openSync(log, "w");
+  const child = spawn(Deno.execPath(), args, {
+    cwd: ROOT,
+    env: { ...Deno.env.toObject(), NO_COLOR: "1", ...environment },
+    stdio: ["ignore", output, output],
+  });
+  closeSync(output);
+  if (niceness > 0 && child.pid !== undefined) {
+    setPriority(child.pid, Math.min(NICENESS_MAX, getPriority() + niceness));
+  }
+  let killTimer: ReturnType<typeof setTimeout> | undefined;
+  const stop = () => {
+    child.kill("SIGINT");
+    killTimer = setTimeout(() => child.kill("SIGKILL"), INTERRUPT_MS);
+  };
+  if (signal.aborted) stop();
+  signal.addEventListener("abort", stop);
+  return new Promise<number | string>((resolve) => {
+    child.once("error", (error) => resolve(error.message));
+    child.once("exit", (code, name) => resolve(name ?? code!));
+  }).finally(() => {
+    signal.removeEventListener("abort", stop);
+    clearTimeout(killTimer);
+  });
+}
+
+/** Returns the lines of an output that most likely have the cause: Deno's list of errors, or else the last lines. */
+function causeIn(output: string): string[] {
+  const lines = output.split("\n").filter((line) => line.trim() !== "");
+  const start = lines.indexOf(" ERRORS ") + 1;
+  return start > 0 ? lines.slice(start, start + TAIL_LINES) : lines.slice(-TAIL_LINES);
+}

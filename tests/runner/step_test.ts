@@ -1,0 +1,105 @@
+import assert from "node:assert/strict";
+import { inFolder } from "../helpers/world/mod.ts";
+import { judge } from "./gate.ts";
+import { parseJunit } from "./junit.ts";
+import { describeResults, type TestResult, totalOf, withStatus } from "./results.ts";
+import { runStep, type Step } from "./step.ts";
+
+/** Runs a test file with this source as a step. */
+async function resultsOf(
+  source: string,
+  signal = new AbortController().signal,
+): Promise<TestResult[]> {
+  return await inFolder(async (folder) => {
+    await Deno.writeTextFile(`${folder}/a_test.ts`, source);
+    const args = ["test", "-A", "--no-check", "--no-config", `${folder}/a_test.ts`];
+    return await runStep({ name: "a", args, report: "junit" }, { log: `${folder}/log`, signal });
+  });
+}
+
+function result(status: TestResult["status"], detail = ""): TestResult {
+  return { file: "a_test.ts", name: "x", status, detail };
+}
+
+Deno.test("runStep() reads passed, failed and skipped tests, and the steps of tests", async () => {
+  const results = await resultsOf(`
+    Deno.test('a <b> & "c"', () => console.log("FAILED | 0 passed | 7 failed"));
+    Deno.test("d", (t) => t.step("e", () => { throw new Error("1 < 2"); }));
+    Deno.test({ name: "f (skipped: kcat is not installed)", ignore: true, fn() {} });`);
+  assert.deepEqual(results.map(({ name, status }) => `${name}: ${status}`).sort(), [
+    'a <b> & "c": passed',
+    "d > e: failed",
+    "d: failed",
+    "f: skipped",
+  ]);
+  assert.match(describeResults(results).join("\n"), /kcat is not installed[^]*d > e\n.*1 < 2/);
+  assert.equal(
+    totalOf(results),
+    "1 passed, 2 failed, 1 skipped. To run more: apt-get install kcat",
+  );
+});
+
+const PASSES = 'Deno.test("passes", () => {});';
+const BROKEN_FILES: readonly [what: string, source: string, cause: RegExp][] = [
+  ["throws while it loads", `${PASSES} throw new Error("at the top");`, /at the top/],
+  ["has no test", "", /ran no test/],
+  ["is killed", `${PASSES} Deno.test("b", () => Deno.kill(Deno.pid, "SIGKILL"));`, /SIGKILL/],
+  ["exits with 0 while it loads", `${PASSES} Deno.exit(0);`, /./],
+  [
+    "throws in a timer",
+    `${PASSES} Deno.test("b", () => new Promise(() => setTimeout(() => { throw new Error("late"); })));`,
+    /late/,
+  ],
+];
+for (const [what, source, cause] of BROKEN_FILES) {
+  Deno.test(`runStep() fails a test file that ${what}`, async () => {
+    assert.match(withStatus(await resultsOf(source), "failed")[0]!.detail, cause);
+  });
+}
+
+Deno.test("runStep() fails a step that is stopped", async () => {
+  const source = 'Deno.test("hangs", () => new Promise(() => setInterval(() => {}, 1000)));';
+  const [failure] = withStatus(await resultsOf(source, AbortSignal.abort("too slow")), "failed");
+  assert.match(failure!.detail, /too slow/);
+});
+
+Deno.test("runStep() fails a task that reports only passes, but exits with an error", () =>
+  inFolder(async (folder) => {
+    const report = JSON.stringify([result("passed")]);
+    await Deno.writeTextFile(
+      `${folder}/task.ts`,
+      `Deno.writeTextFileSync(Deno.args[1], '${report}'); Deno.exit(3);`,
+    );
+    const step: Step = { name: "task", args: ["run", "-A", `${folder}/task.ts`], report: "json" };
+    const results = await runStep(step, {
+      log: `${folder}/log`,
+      signal: new AbortController().signal,
+    });
+    assert.deepEqual(results.map(({ status }) => status), ["failed", "passed"]);
+  }));
+
+Deno.test("parseJunit() refuses a report that lacks test cases", () => {
+  const xml = '<testsuites name="t" tests="2"><testcase name="a" classname="b"></testcase>';
+  assert.throws(() => parseJunit(xml), /announces 2 tests, and has 1/);
+});
+
+Deno.test("judge() keeps a failure, also if the same test passed in another environment", () => {
+  const results = [result("passed"), result("failed", "once"), result("passed")];
+  const judged = judge(results, { skipsToIgnore: new Set(), canInstall: true });
+  assert.deepEqual(judged.map(({ status }) => status), ["passed", "failed"]);
+});
+
+Deno.test("judge() fails a skipped test unless its reason is a limit of the machine", () => {
+  const settled = result("skipped", "openssl is not installed");
+  const results = [
+    settled,
+    result("skipped", "this kernel has no io_uring"),
+    result("skipped", "liburing is not installed"),
+    result("skipped", "the test gives no reason"),
+    result("not run", "not started within 55 minutes"),
+  ];
+  const statuses = (canInstall: boolean) =>
+    judge(results, { skipsToIgnore: new Set([settled]), canInstall }).map(({ status }) => status);
+  assert.deepEqual(statuses(true), ["skipped", "failed", "failed", "not run"]);
+  assert.deepEqual(statuses(false), ["skipped", "skipped", "failed", "not run"]);
+});
