@@ -3,7 +3,7 @@
  *
  * 1. `deno task test`, `test:cluster` and `test:kafka` run as on a machine that has only Deno: `PATH` has no other
  *    program, and the shim is not built.
- * 2. The tests of step 1 that use the shim or other programs run with them.
+ * 2. The tests of step 1 run with the shim and all programs, except for simulations.
  * 3. The other test files run with the shim and that `PATH`. A file that skips a test there runs with all programs, too.
  *
  * ⛔ A failure in any of these runs fails the gate. A test that is skipped with all programs needs an accepted reason.
@@ -43,8 +43,13 @@ const ACCEPTED_SKIPS: readonly RegExp[] = [
 ];
 /** Accepted, too, if `.ci/run` has no permission to install packages. */
 const NEEDS_ROOT = /(liburing|Maven) is not installed|there is no (C compiler|cc)/;
-/** Unit tests in these folders use the shim if there is one, and skip nothing without it. */
-const SHIM_USERS = ["cli", "ffi", "storage/disk", "storage/library", "world/real"];
+/** These unit tests take long, and use neither the shim nor other programs. They run once. */
+const PURE_UNIT_TESTS = [
+  "raft",
+  "storage/log_store_faults_test.ts",
+  "storage/writing",
+  "tests/sim",
+];
 const DEMO_DATA = "../shared/data/loghub";
 /** Ends the name of a step that has only Deno on its `PATH`. */
 const BARE = " (only Deno)";
@@ -78,9 +83,9 @@ export function judge(
   options: { skipsToIgnore: ReadonlySet<TestResult>; canInstall: boolean },
 ): TestResult[] {
   const accepted = options.canInstall ? ACCEPTED_SKIPS : [...ACCEPTED_SKIPS, NEEDS_ROOT];
-  const isAccepted = ({ detail, file }: TestResult) =>
+  const isAccepted = (result: TestResult) =>
     // `test:kafka` has its own table of accepted reasons.
-    file.startsWith("kafka/") || accepted.some((reason) => reason.test(detail));
+    isOfKafka(result) || accepted.some((reason) => reason.test(result.detail));
   return withoutRepeatedPasses(results).flatMap((result): TestResult[] => {
     if (result.status !== "skipped") return [result];
     if (options.skipsToIgnore.has(result)) return [];
@@ -123,10 +128,9 @@ class Gate {
 
   async runWithPrograms(): Promise<void> {
     const hasShim = (await buildShim()).ok;
-    const skippedFiles = [...new Set([...this.settledSkips].map(({ file }) => file))];
-    const isUnit = (file: string) => !isReal(file) && !isSimulated(file) && !/^kafka\//.test(file);
-    await this.#run.step(unitStep([...SHIM_USERS, ...skippedFiles.filter(isUnit)]));
+    await this.#runUnitTests();
 
+    const skippedFiles = [...this.settledSkips].map(({ file }) => file);
     const hasRun = new Set([...SHORT_FILES, ...CLUSTER_FILES]);
     const files = largeFiles().filter((file) =>
       !hasRun.has(file) || isReal(file) || skippedFiles.includes(file)
@@ -136,6 +140,16 @@ class Gate {
       runQueues(queuesOf(files, stepOf), (step) => this.#runFile(step)),
       this.#runProducts(hasShim),
     ]);
+  }
+
+  async #runUnitTests(): Promise<void> {
+    const results = await this.#run.step(unitStep(PURE_UNIT_TESTS));
+    const names = new Set(results.map(({ name }) => name));
+    // A skipped unit test that has no new result still needs an accepted reason.
+    for (const skip of this.settledSkips) {
+      const isUnitTest = !isReal(skip.file) && !isSimulated(skip.file) && !isOfKafka(skip);
+      if (isUnitTest && !names.has(skip.name)) this.settledSkips.delete(skip);
+    }
   }
 
   async #runInOrder(steps: readonly Step[]): Promise<void> {
@@ -179,6 +193,10 @@ class Gate {
   #bare(step: Step): Step {
     return { ...step, name: `${step.name}${BARE}`, environment: this.#bareEnvironment };
   }
+}
+
+function isOfKafka({ file }: TestResult): boolean {
+  return file.startsWith("kafka/");
 }
 
 function taskStep(task: string, ...args: string[]): Step {

@@ -24,8 +24,8 @@ export interface TestResult {
 const FAILURE_LINES_MAX = 120;
 const LINES_PER_FAILURE_MAX = 20;
 const COLUMNS_MAX = 400;
-/** Maximum number of files that are named for one reason to skip. */
-const FILES_PER_REASON_MAX = 6;
+/** Maximum number of tests that are named for one reason to skip. The logs name all of them. */
+const NAMES_PER_REASON_MAX = 10;
 
 /** Debian's packages, by the name that the reason for a skip gives. Others have the name of their program. */
 const PACKAGES: Readonly<Record<string, string>> = {
@@ -40,6 +40,7 @@ const PACKAGES: Readonly<Record<string, string>> = {
   nginx: "nginx-light",
   node: "nodejs",
   script: "bsdutils",
+  versitygw: "", // Debian has none
   zstd: "libzstd-dev",
 };
 /** Other reasons are limits of the machine, which no package changes. */
@@ -94,14 +95,10 @@ function section(title: string, lines: readonly string[]): string[] {
 
 function describeSkips(skipped: readonly TestResult[]): string[] {
   return [...Map.groupBy(skipped, ({ detail }) => detail)].flatMap(([reason, tests]) => {
-    const files = [...new Set(tests.map(({ file }) => file))];
-    const names = tests.length <= FILES_PER_REASON_MAX
-      ? tests.map(({ file, name }) => `${file}: ${name}`)
-      : [files.join(", ")];
-    return [
-      `${`${tests.length}`.padStart(5)}  ${reason}`,
-      ...names.map((name) => `         ${name}`),
-    ];
+    const names = tests.slice(0, NAMES_PER_REASON_MAX).map(({ file, name }) => `${file}: ${name}`);
+    if (tests.length > names.length) names.push(`and ${tests.length - names.length} more`);
+    const count = `${tests.length}`.padStart(5);
+    return [`${count}  ${reason}`, ...names.map((name) => `         ${name}`)];
   });
 }
 
@@ -127,5 +124,5 @@ function packagesFor({ detail }: TestResult): string[] {
   const match = MISSING_PROGRAM.exec(detail);
   if (match === null) return [];
   const program = (match[1] ?? match[2]!).toLowerCase();
-  return (PACKAGES[program] ?? program).split(" ");
+  return (PACKAGES[program] ?? program).split(" ").filter((name) => name !== "");
 }

@@ -31,6 +31,8 @@ export interface Step {
    * `exit code`: the step counts as one test.
    */
   readonly report: "junit" | "json" | "exit code";
+  /** The step's only test file. Deno names the file that calls `Deno.test()`, which may be a helper. */
+  readonly file?: string;
   /** Added to the environment of this process. */
   readonly environment?: Readonly<Record<string, string>>;
   /** Added to the niceness of this process. */
@@ -74,10 +76,11 @@ function argsOf({ args, report }: Step, file: string): readonly string[] {
   return report === "json" ? [...args, "--results", file] : args;
 }
 
-async function readResults({ name, report }: Step, file: string): Promise<TestResult[]> {
+async function readResults({ file, name, report }: Step, path: string): Promise<TestResult[]> {
   if (report === "exit code") return [{ file: name, name, status: "passed", detail: "" }];
-  const text = await Deno.readTextFile(file);
-  return report === "junit" ? parseJunit(text) : JSON.parse(text);
+  const text = await Deno.readTextFile(path);
+  if (report === "json") return JSON.parse(text);
+  return parseJunit(text).map((result) => ({ ...result, file: file ?? result.file }));
 }
 
 /** Resolves to the exit code, or to the signal that ended the process. */

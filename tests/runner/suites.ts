@@ -70,10 +70,12 @@ const INDEPENDENT = [
 /** Checks types, also of the examples in comments and documents. All other steps run with `--no-check`. */
 export const TYPES: Step = { name: "types", args: ["check", "--doc"], report: "exit code" };
 
-/** Returns the step that runs unit tests: all of them, or those in `paths`. */
-export function unitStep(paths: readonly string[] = []): Step {
-  const ignore = `--ignore=${[...REAL_FOLDERS, "tests/sim/*_test.ts", "dist"].join(",")}`;
-  const args = ["test", "-A", "--no-check", "--parallel", "--doc", ignore, ...paths];
+/** Returns the step that runs the unit tests, except for those in the files and folders of `ignored`. */
+export function unitStep(ignored: readonly string[] = []): Step {
+  const ignore = `--ignore=${
+    [...REAL_FOLDERS, "tests/sim/*_test.ts", "dist", ...ignored].join(",")
+  }`;
+  const args = ["test", "-A", "--no-check", "--parallel", "--doc", ignore];
   return { name: "unit tests", args, report: "junit" };
 }
 
@@ -110,7 +112,13 @@ export interface Queues {
 /** Returns the step that runs one test file. */
 export function fileStep(path: string): Step {
   const niceness = isSimulated(path) ? SIMULATION_NICENESS : 0;
-  return { name: path, args: ["test", "-A", "--no-check", path], report: "junit", niceness };
+  return {
+    name: path,
+    args: ["test", "-A", "--no-check", path],
+    report: "junit",
+    file: path,
+    niceness,
+  };
 }
 
 /** Sorts test files into queues. `stepOf` returns the step for a file. */
