@@ -10,7 +10,7 @@
  * @module
  */
 
-import { type Clock, sleep } from "../../world/mod.ts";
+import { type Clock, type Logger, sleep } from "../../world/mod.ts";
 import {
   InvalidPartitionsError,
   InvalidReplicationFactorError,
@@ -30,6 +30,7 @@ import {
   type CommandOf,
   type FirstNodes,
   firstOffsetOf,
+  isCompacted,
   isInternal,
   type Metadata,
   MetadataState,
@@ -55,9 +56,14 @@ const MANY_PARTITIONS = 1000;
 /** The next such command through this node waits so long for each of them, milliseconds: several times what they take. */
 const MS_PER_PARTITION = 0.1;
 
+const COMPACTED_PARTITIONS_WARNING =
+  "a compacted topic has got more partitions: old values stay in their partitions, " +
+  "and tombstones of Kafka clients no longer remove them. Delete such keys over HTTP";
+
 /** What the administration of topics needs. */
 export interface TopicAdminParts {
   clock: Clock;
+  logger: Logger;
   metadata: Pick<Metadata, "propose" | "refresh" | "state">;
   topicIds: TopicIds;
   defaults: Pick<
@@ -352,6 +358,9 @@ export class TopicAdmin {
     });
     const command = { kind: "addPartitions" as const, topic: name, bornSegment, from, partitions };
     await this.#proposeInShare(command, topic, count - from);
+    if (!isCompacted(topic)) return;
+    const fields = { topic: name, from, to: count };
+    this.#parts.logger.log("warn", COMPACTED_PARTITIONS_WARNING, fields);
   }
 
   async #change(

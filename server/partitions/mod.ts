@@ -9,6 +9,7 @@
 export * from "./appends.ts";
 export * from "./batch_checks.ts";
 export * from "./committed_reads.ts";
+export * from "./fetch_past_holes.ts";
 export * from "./fetch_router.ts";
 export * from "./handlers.ts";
 export type { Isolation } from "./messages.ts";

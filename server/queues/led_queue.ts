@@ -167,12 +167,15 @@ export class LedQueue {
       const untilMs = at.nowMs + (wanted.leaseMs ?? policy.leaseMs);
       const lease = { holder, session, worker, untilMs, isPortable, isKept: false };
       const { next: from } = state.stored;
+      for (const span of read.unreadable) partition.parts.onLost(state.loseWaiting(span));
       const spans = state.take(read, { count: wanted.count, lease }, { at, policy });
       for (const { end, first } of read.unreadable) {
         const count = Math.max(0, Math.min(end, state.stored.next) - Math.max(first, from));
         state.stored.lost += count;
         partition.parts.onLost(count);
       }
+      // Otherwise the next leader would count the loss again.
+      if (read.unreadable.length > 0) partition.changed();
       if (read.tooLateMs > 0) this.#tooLate = { atMs: at.nowMs, dateMs: read.tooLateMs };
       if (spans.length > 0) this.#expiresMs = Math.min(this.#expiresMs, untilMs);
       let ms = Math.min(this.#expiresMs - at.nowMs, this.#lists.tend(at));

@@ -17,7 +17,7 @@ import {
   thinBatch,
   type Unpacking,
 } from "../messages/mod.ts";
-import { routeFetch, type Routes } from "../partitions/mod.ts";
+import { fetchPastHoles, type Routes } from "../partitions/mod.ts";
 import type { Wanted } from "./queue_messages.ts";
 import { DELAY_MS_MAX } from "./queue_settings.ts";
 import type { FoundMessages, Span } from "./queue_state.ts";
@@ -43,6 +43,7 @@ const LONG_BATCH_BYTES = 32 * 1024;
 /** More than a record needs besides its batch. */
 const RECORD_ROOM_BYTES = 32;
 
+const NOTHING_LOST: readonly Span[] = [];
 const DELIVER_AFTER_BYTES = new TextEncoder().encode(DELIVER_AFTER);
 const DECODER = new TextDecoder();
 const TIME_BYTES_MAX = 40;
@@ -51,8 +52,8 @@ const ISO_TIME = /^\d{4}-\d\d-\d\dT[\d:.]+(Z|[+-]\d\d:\d\d)$/;
 /** A span of the log, with all messages in it. */
 export interface ReadSpan extends Span, StoredRecords {
   readonly messages: FoundMessages[];
-  /** Messages in it that no reader can unpack. */
-  readonly unreadable: Span[];
+  /** Messages in it that no reader can unpack, or that a restore has lost. */
+  readonly unreadable: readonly Span[];
   /** The size of its messages, unpacked. */
   readonly sizeBytes: number;
   /** A date in it that is more than a year ahead. That is a mistake, and delays nothing. 0: there is none. */
@@ -125,7 +126,7 @@ export class QueueReads {
     wanted: WantedSpan & { aheadEnd: number },
   ): Promise<ReadSpan> {
     const { aheadEnd, bytesMax, end, first, isUncommitted } = wanted;
-    let rest = this.#restAt(queue, wanted);
+    let rest = this.#restAt(queue, wanted), lost = NOTHING_LOST;
     const isAhead = rest !== null ||
       (aheadEnd > end && (this.#rests.size < RESTS_MAX || this.#rests.has(queue)));
     if (rest === null) {
@@ -136,7 +137,8 @@ export class QueueReads {
         maxBytes,
         isUncommitted,
       };
-      const found = await routeFetch(this.#routes, partition, spec);
+      const found = await fetchPastHoles(this.#routes, partition, spec);
+      lost = found.lost ?? NOTHING_LOST;
       const { bytes, firstOffset = first, leaderEpoch = 0, release = () => {} } = found;
       rest = {
         bytes,
@@ -158,7 +160,7 @@ export class QueueReads {
       first: span.first,
       end: span.end,
       messages: span.messages,
-      unreadable: span.unreadable,
+      unreadable: lost.length === 0 ? span.unreadable : [...span.unreadable, ...lost],
       sizeBytes: span.sizeBytes,
       tooLateMs: span.tooLateMs,
       lend: (span, onLent) => {
@@ -168,7 +170,8 @@ export class QueueReads {
         left = { ...left, bytes: bytes.subarray(last), firstOffset: lastOffset };
         return { bytes: bytes.subarray(start, last), firstOffset: startOffset, end: lastOffset };
       },
-      release: () => isAhead ? this.#keep(queue, left) : leave(memory),
+      // A rest doesn't know what was lost in it.
+      release: () => isAhead && lost.length === 0 ? this.#keep(queue, left) : leave(memory),
     };
   }
 
@@ -348,7 +351,7 @@ export async function readMessages(
   { count, offset }: { offset: number; count: number },
 ): Promise<{ messages: Message[]; end: number }> {
   const { unpacking } = routes;
-  const found = await routeFetch(routes, partition, {
+  const found = await fetchPastHoles(routes, partition, {
     offset,
     count,
     maxBytes: READ_BYTES_MAX,

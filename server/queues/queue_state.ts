@@ -374,13 +374,20 @@ export class QueueState {
     const { stored } = this;
     if (firstOffset <= (stored.runs[0]?.first ?? stored.next)) return 0;
     const before = stored.lost;
-    this.#change({ first: 0, end: firstOffset }, (run) => {
+    this.loseWaiting({ first: 0, end: firstOffset });
+    stored.lost += Math.max(0, firstOffset - stored.next);
+    stored.next = Math.max(stored.next, firstOffset);
+    return stored.lost - before;
+  }
+
+  /** These messages are gone. Counts those that wait in runs as lost, and returns their number. */
+  loseWaiting(span: Span): number {
+    const { stored } = this, before = stored.lost;
+    this.#change(span, (run) => {
       if (!isWaiting(run)) return [run];
       stored.lost += run.end - run.first;
       return [];
     });
-    stored.lost += Math.max(0, firstOffset - stored.next);
-    stored.next = Math.max(stored.next, firstOffset);
     return stored.lost - before;
   }
 

@@ -160,7 +160,8 @@ export function partitionProblems(partition: PartitionHealth): ClusterProblem[] 
     problems.push({
       severity: "note",
       text: `${name}: the backup that was restored lacked ${segments(holes)}, and reads fail there`,
-      advice: `Move readers behind it, or trim it: walrus cli state ${name} shows the offsets`,
+      advice: `Move readers behind it, or trim it: walrus cli state ${name} shows the offsets. ` +
+        "Queues and tables skip it by themselves",
     });
   }
   return problems;

@@ -310,6 +310,8 @@ export const TABLE_RULES: Rules<TableCalls> = {
   newest: { needs: topic("read") },
   changed: { needs: topic("read") },
   page: { needs: topic("read") },
+  // For deletions. The result only decides where tombstones go, and is not sent to the client.
+  partitionsWith: { needs: topic("write") },
 };
 
 /** `broker.imports`. The batches pass none of the checks and quotas that producers have. */

@@ -25,6 +25,8 @@ import type { Disk } from "../../world/mod.ts";
 import { producedBatch } from "../helpers/messages/mod.ts";
 import { forgedSegment } from "../helpers/world/forged_objects.ts";
 import { STEP_MS_MAX } from "./directed_cluster.ts";
+import { sendHttp } from "./http_client.ts";
+import { openTransaction } from "./open_transaction.ts";
 import { Gate, ProcessDisk } from "./process_world.ts";
 import { setUp } from "./queues/directed.ts";
 import type { Shape } from "./shape.ts";
@@ -160,6 +162,67 @@ Deno.test("What a backup lacks is a hole, except at the beginning, and the next 
     assert.deepEqual(await bringBack(), [[8, 12]]);
   }
   finish();
+});
+
+/** Restores the cluster from a backup that lacks these segments of `t`. Returns the holes. */
+async function restoreWithout(
+  cluster: Awaited<ReturnType<typeof backedUp>>,
+  ...segments: number[]
+) {
+  const { bringBack, bucket, loseAll, nextMoment } = cluster;
+  await nextMoment();
+  loseAll();
+  const isLost = (name: string) =>
+    name.includes("/tail/") ||
+    segments.some((segment) => name.includes(`/segments/t~1/0/000000000${segment}-`));
+  for (const name of bucket.names().filter(isLost)) bucket.objects.delete(name);
+  return await bringBack();
+}
+
+Deno.test("A queue goes on behind a hole, and counts its new and its waiting jobs as lost", async () => {
+  const cluster = await backedUp("queue at a hole");
+  const { call, finish, put, report, say, take } = cluster;
+  await put(12);
+  assert.deepEqual(await take("first", 6), upTo(6));
+  assert.ok(await say("first", "accept", 0));
+  await put(8);
+  assert.deepEqual(await restoreWithout(cluster, 2), [[4, 8]]);
+  await put(1);
+  assert.deepEqual((await take("second")).sort((a, b) => a - b), [1, 2, 3, ...upTo(21, 8)]);
+  assert.equal((await report()).lost, 4);
+  assert.equal((await call((broker) => broker.metrics())).queues!.lost, 4);
+  finish();
+});
+
+Deno.test("A queue skips the transactions whose outcome was in a hole, and nothing else", async () => {
+  const cluster = await backedUp("abort in a hole");
+  const { finish, put, report, take } = cluster;
+  await put(1);
+  const abort = await openTransaction(cluster, "aborted", { t: [{ key: "1", value: "never" }] });
+  await put(3);
+  await abort({ isCommit: false });
+  await put(14);
+  assert.deepEqual(await restoreWithout(cluster, 2), [[4, 8]]);
+  assert.deepEqual(await take("worker"), [0, 2, 3, ...upTo(20, 8)]);
+  assert.equal((await report()).lost, 5);
+  finish();
+});
+
+Deno.test("A table goes on behind a hole, and says which answers may be stale", async () => {
+  const cluster = await backedUp("table", "cleanup_policy=compact min_compaction_lag_ms=3600000");
+  await cluster.put(20);
+  assert.deepEqual(await restoreWithout(cluster, 2), [[4, 8]]);
+  await cluster.put(1, "new");
+  const get = async (path: string) =>
+    (await cluster.clock.settle(sendHttp(cluster, { line: `GET /v1/topics/t/${path}` }))).json;
+  const losses = [{ partition: 0, first: 4, end: 8 }];
+  const [before, inside, after] = [await get("keys/3"), await get("keys/5"), await get("keys/new")];
+  assert.deepEqual([before.value, before.losses], ["3", losses]);
+  assert.match(inside.detail, /has no value for 5. A restore has lost .* offsets 4 and 7/);
+  assert.deepEqual([after.value, after.losses], ["new", undefined]);
+  const page = await get("keys");
+  assert.deepEqual([page.messages.length, page.losses], [17, losses]);
+  cluster.finish();
 });
 
 Deno.test("A restore takes no forged segment, by download or by copy", async () => {

@@ -13,6 +13,7 @@ import { errorCodeOf, UnknownTopicError } from "../../common/mod.ts";
 import { type BatchProducer, BatchWriter, type Message } from "../../messages/mod.ts";
 import { numberIn, parsePartitionName, partitionName } from "../../metadata/mod.ts";
 import { explained, HttpError, problemOf } from "./problems.ts";
+import { type RoutedMessage, tombstoneCopies, type TombstoneCopy } from "./tombstone_copies.ts";
 import type { LinesPlace, MessagePlace } from "./messages.ts";
 
 /** A request may be longer than its batch, by its other fields, bytes. */
@@ -61,6 +62,7 @@ export async function appendMessages(
   const { broker, clock } = parts;
   const timestampMs = Math.round(clock.wallMs());
   const batches = new Map<string, { message: Message; index: number }[]>();
+  const routed: RoutedMessage[] = [];
   for (const [index, { headers, key, partition, value }] of messages.entries()) {
     // The next attempt may come from another connection. It must find the same partition.
     const chosenBy = key ??
@@ -69,7 +71,9 @@ export async function appendMessages(
     const batch = batches.get(name) ?? [];
     batch.push({ message: { offset: batch.length, timestampMs, key, value, headers }, index });
     batches.set(name, batch);
+    routed.push({ key, value, partition: name, isPinned: partition !== undefined });
   }
+  const copies = await tombstoneCopies(parts, routed);
   const appends = broker.openAppends();
   const places: MessagePlace[] = new Array(messages.length);
   let stored = 0;
@@ -90,7 +94,32 @@ export async function appendMessages(
   }));
   const errors = results.flatMap((result) => result.status === "rejected" ? [result.reason] : []);
   if (errors.length > 0) throw errorOf(errors, { stored, all: messages.length });
+  if (copies.length > 0) await appendCopies(parts, { appends, copies, timestampMs });
   return places;
+}
+
+/**
+ * ⛔ After the originals, which hide older values meanwhile. And without the `Idempotency-Key`: a repeated request needs only
+ * the copies that are still missing, so its batches differ.
+ */
+async function appendCopies(
+  parts: AppendParts,
+  { appends, copies, timestampMs }: {
+    appends: OrderedAppends;
+    copies: readonly TombstoneCopy[];
+    timestampMs: number;
+  },
+): Promise<void> {
+  const batches = Map.groupBy(copies, ({ partition }) => partition);
+  await Promise.all([...batches].map(([partition, batch]) => {
+    const writer = new BatchWriter();
+    for (const [offset, copy] of batch.entries()) writer.add({ ...copy, offset, timestampMs });
+    return appendBatch(parts, { appends, partition, writer });
+  })).catch((cause) => {
+    const detail = "the messages are stored, but a deleted key may still have a value in another " +
+      `partition (${problemOf(cause).detail}): repeat the deletion`;
+    throw new HttpError(504, "outcomeUnknown", detail, { cause });
+  });
 }
 
 /** ⛔ Most errors say that nothing was done, and clients repeat the request. They would store the rest twice. */

@@ -6,12 +6,12 @@
 
 import { createRoute, z } from "@hono/zod-openapi";
 import { READ_BYTES_MAX } from "../../common/mod.ts";
-import { sizeOf, type TableRow } from "../../tables/mod.ts";
+import { type KeyAnswer, sizeOf, type TableRow } from "../../tables/mod.ts";
 import { Message, messageJson } from "./message_json.ts";
 import { type LongPlaces, takeBytes } from "./messages.ts";
 import { HttpError } from "./problems.ts";
 import { type App, jsonOf, newApp, PROBLEMS } from "./routes.ts";
-import { integer, TopicPath } from "./schemas.ts";
+import { count, integer, TopicPath } from "./schemas.ts";
 
 /** The longest wait for the next message of a key, milliseconds. */
 const WAIT_MS_MAX = 60_000;
@@ -23,10 +23,20 @@ const KEY_CHARS_MAX = 4000;
 const NOTHING_SEEN = "none";
 const ENCODER = new TextEncoder();
 
+const losses = z.array(z.object({ partition: count, first: count, end: count })).optional()
+  .describe(
+    "Offsets from `first` to `end`, exclusive, within which a restore has lost messages. " +
+      "If this is present, the answer may be stale",
+  );
+
+/** The newest message of a key. */
+const KeyValue = Message.extend({ losses }).openapi("KeyValue");
+
 /** Some rows of a table. */
 export const KeyPage = z.object({
   messages: z.array(Message).describe("The newest message of each key. Deleted keys are left out"),
   next: z.string().nullable().describe("`after` of the next page; null: no more"),
+  losses,
 }).openapi("KeyPage");
 export type KeyPage = z.infer<typeof KeyPage>;
 
@@ -65,7 +75,7 @@ const getKey = createRoute({
         ),
     }),
   },
-  responses: { 200: jsonOf(Message, "The newest message with this key"), ...PROBLEMS },
+  responses: { 200: jsonOf(KeyValue, "The newest message with this key"), ...PROBLEMS },
 });
 
 /** Makes the routes. */
@@ -75,7 +85,7 @@ export function keyRoutes(longPlace: LongPlaces): App {
     const { session } = context.env;
     const { signal } = context.req.raw;
     const { after, limit, search } = context.req.valid("query");
-    const { next, rows } = await context.var.access.broker().tables.page(
+    const page = await context.var.access.broker().tables.page(
       context.req.valid("param").topic,
       {
         search: ENCODER.encode(search),
@@ -84,9 +94,11 @@ export function keyRoutes(longPlace: LongPlaces): App {
         bytesMax: takeBytes(session.client, signal),
       },
     );
+    const { rows } = page;
     if (rows.some(isLong)) await longPlace(session, signal).take();
     const messages = rows.map(({ message, partition }) => messageJson(partition, message));
-    return context.json({ messages, next: next?.toBase64({ alphabet: "base64url" }) ?? null }, 200);
+    const next = page.next?.toBase64({ alphabet: "base64url" }) ?? null;
+    return context.json({ messages, next, ...lossesField(page) }, 200);
   });
   app.openapi(getKey, async (context) => {
     const { session } = context.env;
@@ -94,18 +106,45 @@ export function keyRoutes(longPlace: LongPlaces): App {
     const { encoding, seen, wait: waitMs } = context.req.valid("query");
     const key = encoding === "text" ? ENCODER.encode(text) : decode("key", text);
     const { tables } = context.var.access.broker();
-    let { row, stamp } = await tables.newest(topic, key);
-    if (waitMs > 0 && (seen === undefined || seen === placeOf(row))) {
-      row = null; // thousands may wait, and it may be long
+    let answer = await tables.newest(topic, key);
+    if (waitMs > 0 && (seen === undefined || seen === placeOf(answer.row))) {
+      answer = { ...answer, row: null }; // thousands may wait, and it may be long
       const signal = AbortSignal.any([session.finishing, context.req.raw.signal]);
-      await tables.changed(topic, key, { signal, stamp, waitMs });
-      ({ row, stamp } = await tables.newest(topic, key));
+      await tables.changed(topic, key, { signal, stamp: answer.stamp, waitMs });
+      answer = await tables.newest(topic, key);
     }
-    if (row === null) throw new HttpError(404, "unknownKey", `${topic} has no value for ${text}`);
+    const { row } = answer;
+    if (row === null) throw unknownKey(`${topic} has no value for ${text}`, answer);
     if (isLong(row)) await longPlace(session, context.req.raw.signal).take();
-    return context.json(messageJson(row.partition, row.message), 200);
+    return context.json(
+      { ...messageJson(row.partition, row.message), ...lossesField(answer) },
+      200,
+    );
   });
   return app;
+}
+
+function lossesField({ losses }: Pick<KeyAnswer, "losses">): Pick<KeyPage, "losses"> {
+  return losses.length === 0 ? {} : { losses: [...losses] };
+}
+
+function unknownKey(text: string, { hiddenIn, losses }: KeyAnswer): HttpError {
+  const sentences = [text];
+  if (hiddenIn.length > 0) {
+    sentences.push(
+      `Partition ${hiddenIn[0]} still has an older value, which returns when compaction removes ` +
+        "the tombstone: delete the key over HTTP, without a partition",
+    );
+  }
+  if (losses.length > 0) {
+    const { end, first, partition } = losses[0]!;
+    sentences.push(
+      `A restore has lost messages in partition ${partition}, between offsets ${first} and ${
+        end - 1
+      }`,
+    );
+  }
+  return new HttpError(404, "unknownKey", sentences.join(". "));
 }
 
 function isLong({ message }: TableRow): boolean {

@@ -84,7 +84,9 @@ const numbers = {
   deadLetters: count.describe("Dead letters that were not sent back"),
   retried: count.describe("Attempts that have failed and were repeated, ever"),
   dead: count.describe("Messages that have died, ever"),
-  lost: count.describe("Messages that were deleted before they were finished, ever"),
+  lost: count.describe(
+    "Messages that were deleted, or lost in a restore, before they were finished",
+  ),
   oldestTime: time.nullable().describe("The time of the first waiting message"),
   isFull: z.boolean().describe("So many are delayed or dying that no new messages are given out"),
   problem: z.string().nullable().describe(

@@ -16,6 +16,7 @@ import type { HttpParts } from "./open_http.ts";
 import { HttpError } from "./problems.ts";
 import { type App, contentOf, jsonOf, newApp, PROBLEMS } from "./routes.ts";
 import { count, listOf, only, PARTITION_MAX, TopicName } from "./schemas.ts";
+import { type RoutedMessage, tombstoneCopies } from "./tombstone_copies.ts";
 
 /** Partitions that a request writes to. Where its messages are is kept with the commit, in at most 64 KiB. */
 const PARTITIONS_MAX = 1000;
@@ -196,10 +197,9 @@ async function commit(
     resultOf: (offsets) =>
       JSON.stringify([
         digest,
-        ...batches.map((
-          [name, { count, first }],
-          i,
-        ) => [first, parsePartitionName(name).index, offsets[i], count]),
+        ...batches.flatMap(([name, { count, first }], i) =>
+          count === 0 ? [] : [[first, parsePartitionName(name).index, offsets[i], count]]
+        ),
       ]),
   });
   const [committed, ...places]: Result = JSON.parse(result);
@@ -211,24 +211,42 @@ async function commit(
   };
 }
 
-/** The messages by their partitions. `first`: the index of the first of them in the request. */
+/** What a transaction writes to one partition. */
+interface PartitionBatch {
+  readonly writer: BatchWriter;
+  /** The index of its first message in the request. */
+  readonly first: number;
+  /** Number of the request's messages. The copies of tombstones follow them. */
+  count: number;
+  copies: number;
+}
+
+/** The messages by their partitions. */
 async function batchesOf(
   parts: AppendParts,
   messages: z.output<typeof NewTransaction>["messages"],
-): Promise<Map<string, { writer: BatchWriter; first: number; count: number }>> {
+): Promise<Map<string, PartitionBatch>> {
   const nowMs = Math.round(parts.clock.wallMs());
-  const batches = new Map<string, { writer: BatchWriter; first: number; count: number }>();
+  const batches = new Map<string, PartitionBatch>();
+  const batchOf = (name: string, first: number) => {
+    const batch = batches.get(name) ?? { writer: new BatchWriter(), first, count: 0, copies: 0 };
+    if (batches.set(name, batch).size <= PARTITIONS_MAX) return batch;
+    throw new TooLargeError(`a request writes to at most ${PARTITIONS_MAX} partitions`);
+  };
+  const routed: RoutedMessage[] = [];
   for (const [index, { time, topic, ...json }] of messages.entries()) {
     const { headers, key, partition, value } = messageOf(json);
     // To look a partition up takes as long as its topic has partitions.
     const named = partition === undefined ? "" : partitionName(topic, partition);
     const name = batches.has(named) ? named : await partitionFor(parts, topic, { key, partition });
-    const batch = batches.get(name) ?? { writer: new BatchWriter(), first: index, count: 0 };
-    if (batches.set(name, batch).size > PARTITIONS_MAX) {
-      throw new TooLargeError(`a request writes to at most ${PARTITIONS_MAX} partitions`);
-    }
+    const batch = batchOf(name, index);
     const timestampMs = time === undefined ? nowMs : Date.parse(time);
     batch.writer.add({ offset: batch.count++, timestampMs, key, value, headers });
+    routed.push({ key, value, partition: name, isPinned: partition !== undefined });
+  }
+  for (const copy of await tombstoneCopies(parts, routed)) {
+    const batch = batchOf(copy.partition, -1);
+    batch.writer.add({ ...copy, offset: batch.count + batch.copies++, timestampMs: nowMs });
   }
   return batches;
 }
