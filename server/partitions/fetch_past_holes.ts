@@ -39,7 +39,7 @@ export function fetchPastHoles(
     const known = errorCodeOf(error) === "corrupt" ? routes.partitionNow(partition) : undefined;
     if (known === undefined) throw error;
     const { offset } = spec, segment = segmentAt(known, offset);
-    // ⛔ Only metadata can declare a hole. A corrupt replica may be repaired, so its messages are not skipped.
+    // Only metadata can declare a hole. A corrupt replica may be repaired, so its messages are not skipped.
     if (isHole(segment)) return blankUntil(offset, segment.baseOffset + segment.count!);
     const unknownFrom = firstUnknownOutcome(known, offset);
     if (unknownFrom === Infinity || spec.isUncommitted) throw error;

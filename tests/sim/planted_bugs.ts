@@ -15,6 +15,7 @@ import { PLANTED_BUCKET_BUGS } from "./planted_bucket_bugs.ts";
 import { PLANTED_COMPACTION_BUGS } from "./planted_compaction_bugs.ts";
 import { PLANTED_TRANSACTION_BUGS } from "./planted_transaction_bugs.ts";
 import { PLANTED_QUEUE_BUGS } from "./planted_queue_bugs.ts";
+import { PLANTED_REQUEST_BUGS } from "./planted_request_bugs.ts";
 import type { ScenarioName } from "./simulation.ts";
 
 /** One planted bug. */
@@ -80,6 +81,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
   ...PLANTED_COMPACTION_BUGS,
   ...PLANTED_TRANSACTION_BUGS,
   ...PLANTED_QUEUE_BUGS,
+  ...PLANTED_REQUEST_BUGS,
   ...PLANTED_BUCKET_BUGS,
   ...PLANTED_APPEND_BUGS,
   fenceNotDurable: {

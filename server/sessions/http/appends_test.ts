@@ -85,6 +85,7 @@ Deno.test("appendMessages() says whether other partitions have stored some of th
     return 7;
   };
   const broker = {
+    tables: { partitionsWith: () => Promise.resolve(null) },
     openAppends: () => ({ append }),
     partitions: { forKeys: (_name: string, { keys }: { keys: Uint8Array[] }) => `logs/${keys[0]}` },
   } as unknown as Broker;

@@ -1,0 +1,112 @@
+/**
+ * The planted bugs (`planted_bugs.ts`) of the rules for requests, tables, and reads past holes.
+ *
+ * @module
+ */
+
+import type { Edit, PlantedBug } from "./planted_bugs.ts";
+
+const INDEX = "server/tables/key_index.ts";
+const TABLES = "server/tables/tables.ts";
+const HOLES = "server/partitions/fetch_past_holes.ts";
+const BUGS_TEST = "tests/sim/request_bugs_test.ts";
+const TABLES_TEST = "tests/sim/tables_test.ts";
+const RESTORES_TEST = "tests/sim/hard_restores_test.ts";
+
+function tested(rule: string, [file, filter]: [string, string], edit: Edit): PlantedBug {
+  return { rule, edits: [edit], scenario: null, seedsMax: 1, test: { file, filter } };
+}
+
+/** By name. */
+export const PLANTED_REQUEST_BUGS: Readonly<Record<string, PlantedBug>> = {
+  keyWaitThrowsAtAbort: tested("X1: a hang-up ends only the wait", [
+    "tests/sim/hang_ups_test.ts",
+    "A node stops without a bug",
+  ], {
+    file: TABLES,
+    from: "if (signal.aborted) wait.cancel();",
+    to: "if (signal.aborted) wait.cancel.call(signal);",
+  }),
+  abortListenerUnguarded: tested("X1: an exception after an abort fails only its request", [
+    BUGS_TEST,
+    "reaction to a hang-up",
+  ], {
+    file: "server/sessions/http/live.ts",
+    from: "await untilAborted([ended], growth.done);",
+    to: `ended.addEventListener("abort", () => growth.cancel()); await growth.done;`,
+  }),
+  timerUnguarded: tested("X1: an exception in a session's timer ends only its connection", [
+    "server/sessions/connection_guard_test.ts",
+    "in a timer",
+  ], {
+    file: "server/sessions/connection_guard.ts",
+    from: "after(delayMs, this.wrap(task))",
+    to: "after(delayMs, task)",
+  }),
+  requestBugNotLogged: tested(
+    "X1: a bug in a request is logged",
+    [BUGS_TEST, "in an HTTP handler"],
+    {
+      file: "server/sessions/http/app.ts",
+      from: "context.env.session.client.guard.reportIfBug(error);",
+      to: "",
+    },
+  ),
+  brokenInvariantCaught: tested("X2: a broken invariant stops the node, whoever catches it", [
+    "cli/crash_log_test.ts",
+    "broken invariant",
+  ], {
+    file: "cli/crash_log.ts",
+    from: "onBrokenInvariant((error) => reportError(error));",
+    to: "",
+  }),
+  tableEndsAtStableOffset: tested("V1: a table reads past the last stable offset", [
+    TABLES_TEST,
+    "while transactions are open",
+  ], {
+    file: TABLES,
+    from: "index.end < committed.end &&",
+    to: "index.end < end &&",
+  }),
+  tableKeepsAbortedKeys: tested("V1: a table applies a transaction's keys at its commit marker", [
+    TABLES_TEST,
+    "while transactions are open",
+  ], {
+    file: INDEX,
+    from: "if (keys === undefined || !isCommit) return;",
+    to: "if (keys === undefined) return;",
+  }),
+  tombstoneNotCopied: tested("V2: a deletion over HTTP reaches each partition with the key", [
+    TABLES_TEST,
+    "is deleted in each partition",
+  ], {
+    file: "server/sessions/http/tombstone_copies.ts",
+    from: "[...found[at]!, ...own]",
+    to: "own",
+  }),
+  tombstoneCopyHides: tested("V3: the copy of a tombstone hides nothing in other partitions", [
+    TABLES_TEST,
+    "hides no later value",
+  ], {
+    file: TABLES,
+    from: "if (isTombstoneCopy(message)) continue;",
+    to: "",
+  }),
+  holeStopsReaders: tested("V4: queues and tables go on behind a hole", [
+    RESTORES_TEST,
+    "goes on behind a hole",
+  ], {
+    file: HOLES,
+    from: "if (isHole(segment)) return",
+    to: "if (isHole(segment) && offset < 0) return",
+  }),
+  unknownOutcomeDelivered: tested(
+    "V4: a transaction whose outcome was in a hole is not delivered",
+    [RESTORES_TEST, "whose outcome was in a hole"],
+    {
+      file: HOLES,
+      from: "reader.hideMessages();",
+      to: "",
+    },
+  ),
+};
