@@ -225,6 +225,12 @@ class RunningNode implements Node {
       urgent: this.#urgent,
       isMember: this.#identity.clusterId !== null,
     });
+    const checkpoints = this.jobs.register({
+      name: "checkpoint",
+      impact: "the journal grows, and the next start takes longer",
+      advice: "Check the node's disk and its free space",
+    });
+    this.#store.observeCheckpoints((writing) => void checkpoints.track(writing));
     const uuid = random.uuid();
     this.#epochs = await NodeEpochHistory.begin(this.#identityFile, { uuid, logger: this.#logger });
     this.#rollbackDetector = await RollbackDetector.open(this.#store);

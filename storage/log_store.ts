@@ -93,6 +93,7 @@ export class WalStore implements LogStore {
   readonly #logs = new Map<string, WalLog>();
   readonly #deletions = new PendingDeletions();
   readonly #commit: GroupCommit;
+  readonly #checkpointWriter: CheckpointWriter;
   readonly #checkpoints: CheckpointManager;
   readonly #reserve: Reserve;
   #nextLogId: number;
@@ -139,7 +140,7 @@ export class WalStore implements LogStore {
     const checkpoints = new CheckpointManager(parts, {
       ...{ checkpoint, journal, layout, reserve: this.#reserve },
       heldExtents: recovered.heldExtents,
-      checkpointWriter: new CheckpointWriter(parts, {
+      checkpointWriter: this.#checkpointWriter = new CheckpointWriter(parts, {
         mustNotHaveFailed: () => this.#mustNotHaveFailed(),
         sequence: image.sequence,
       }),
@@ -164,6 +165,9 @@ export class WalStore implements LogStore {
   }
   set onStalled(listener: LogStore["onStalled"]) {
     this.#commit.onStalled = listener;
+  }
+  observeCheckpoints(listener: (writing: Promise<void>) => void): void {
+    this.#checkpointWriter.onWrite = listener;
   }
   get backlogged(): boolean {
     return this.#commit.isBacklogged;

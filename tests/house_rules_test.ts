@@ -1,10 +1,12 @@
 import assert from "node:assert/strict";
 import {
   checkTree,
+  EXEMPT_LOOPS,
   FILE_LINES_MAX,
   lateReplacements,
   readSourceTree,
   type SourceFile,
+  unreportedLoops,
 } from "./house_rules/mod.ts";
 
 Deno.test("The repository keeps its house rules", async () => {
@@ -302,3 +304,28 @@ for (const code of IN_A_SESSION) {
     assert.ok(broken.includes("contained-requests server/sessions/mod.ts"), broken.join());
   });
 }
+
+Deno.test("Each periodic loop of a node reports to a background job, or is exempt for a reason", async () => {
+  const files = await readSourceTree(new URL("..", import.meta.url).pathname);
+  const loops = files.flatMap(unreportedLoops);
+  assert.ok(loops.length > 10, "the loops were found");
+  assert.deepEqual(
+    loops.filter((loop) => !(loop in EXEMPT_LOOPS)),
+    [],
+    "register a job (server/common/background_jobs.ts), or add the loop to EXEMPT_LOOPS",
+  );
+});
+
+Deno.test("unreportedLoops() finds timers that repeat and loops that sleep, unless they call a job", () => {
+  const found = (body: string) =>
+    unreportedLoops({ path: "server/a.ts", text: `class A { ${body} }` });
+  const timer = "start() { this.clock.after(1, () => this.#tick()); }";
+  assert.deepEqual(found(`${timer} #tick() { work(); this.start(); }`), ["server/a.ts start"]);
+  assert.deepEqual(found(`${timer} #tick() { this.#job.run(work); this.start(); }`), []);
+  assert.deepEqual(found(`${timer} #tick() { work(); }`), []);
+  const loop = "async #run() { for (;;) { await this.#work(); await sleep(clock, 1); } }";
+  assert.deepEqual(found(`${loop} #work() {} other() { this.#job.run(work); }`), [
+    "server/a.ts #run",
+  ]);
+  assert.deepEqual(found(`${loop} #work() { return this.#job.track(work()); }`), []);
+});

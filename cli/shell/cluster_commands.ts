@@ -1,6 +1,6 @@
 /**
  * The commands that show or change the cluster: `state`, `topics`, `nodes`, `metrics`, `check`, `watch`,
- * `remove-node`, `delete`, `trim`.
+ * `remove-node`, `expect-nodes`, `delete`, `trim`.
  *
  * @module
  */
@@ -44,6 +44,7 @@ export function clusterCommands(parts: ShellParts): Command[] {
     checkCommand(parts),
     watchCommand(parts),
     removeNodeCommand(parts),
+    expectNodesCommand(parts),
     deleteCommand(parts),
     trimCommand(parts),
   ];
@@ -242,6 +243,21 @@ function trimCommand(parts: ShellParts): Command {
         const query = `before=${offset}${partition === null ? "" : `&partition=${partition}`}`;
         const first = firstOf(await client.http(`DELETE ${path}/messages?${query}`));
         printOk(parts.output, ` ${first - before} messages deleted: ${name} begins at ${first}`);
+      })
+    );
+}
+
+function expectNodesCommand(parts: ShellParts): Command {
+  return shellCommand(parts, {
+    name: "expect-nodes",
+    summary: "Set how many nodes the cluster should have.",
+    note: "With fewer nodes, check fails for missing replicas. The number grows when nodes join.",
+    examples: ["expect-nodes 1", "check"],
+  }).argument("<count>", "", integerBetween(1, 2 ** 31 - 1))
+    .action((count: number) =>
+      parts.withClient(async (client) => {
+        await client.http("PUT /v1/cluster/expected-nodes", { count });
+        printOk(parts.output, ` expected nodes: ${count}`);
       })
     );
 }

@@ -74,7 +74,7 @@ groups:
           summary: "Segments with too few replicas: {{ $value }}"
           description: >-
             One more lost disk may lose messages. Bring back the node that is down, or add another one. If all nodes
-            run, the log of the Raft leader says why a repair fails.
+            run, `walrus cli check` says why a repair fails, or that the cluster has fewer nodes than expected.
           runbook: "OPERATIONS.md: A node dies"
 
       - alert: WalrusMessagesLost

@@ -13,6 +13,7 @@ import {
   type PartitionInfo,
   type SegmentInfo,
   segmentOf,
+  topicOfPartition,
 } from "../metadata/mod.ts";
 import {
   type BackupContext,
@@ -45,6 +46,8 @@ const DOUBLINGS_MAX = { segment: 4, pass: 3 } as const;
 const GRACE = { cycles: 3, msMin: 10_000 } as const;
 /** Longer than the time limit for the largest segment, milliseconds. */
 const STALLED_AFTER_MS = 2 * 3_600_000;
+/** The rank of a segment whose last upload was refused. */
+const RANK_REFUSED = 2;
 /** The subject for failures to record uploaded segments. */
 const RECORDING = "the update of metadata";
 
@@ -190,7 +193,7 @@ export class Uploads {
     this.#recordedMs = clock.nowMs();
     const pending = new Set(uploads.map(({ range }) => segmentSubject(range)));
     this.#job.retain((subject) => subject === RECORDING ? pending.size > 0 : pending.has(subject));
-    const due = uploads.filter((upload) => !this.#isBackingOff(upload));
+    const due = this.#dueOf(uploads);
     await this.run(due, { kind: "segments", timeMs: 0, spreadMs: everyMs / 2 });
     await this.#record();
     const failed = due.filter(({ isDone }) => !isDone);
@@ -199,18 +202,34 @@ export class Uploads {
     // Refused uploads come first: a report names the first failure.
     const refused = failed.filter(({ error }) => error !== null);
     for (const { error, range } of refused) this.#job.failed(error, segmentSubject(range));
-    for (const { error, range, reason } of failed) {
-      // It wasn't sent, so it has no backoff, and it goes ahead of those that were refused.
-      if (error === null) this.#job.failed(reason, segmentSubject(range));
+    for (const upload of failed) {
+      const { error, range, rank, reason } = upload;
+      // It wasn't sent, so it gets no backoff. One that was refused earlier keeps that error.
+      const isNews = rank < RANK_REFUSED || this.isLost(upload);
+      if (error === null && isNews) this.#job.failed(reason, segmentSubject(range));
     }
     if (refused.length > 0 && failed.length === due.length) throw refused[0]!.error;
   }
 
-  #isBackingOff({ range }: Upload): boolean {
-    const subject = segmentSubject(range);
+  /**
+   * Leaves out the uploads that are backing off, and ranks the others. ⛔ Refused segments come last, and before them the
+   * others of their topics. A node gets no more uploads after its first failure, so they would block all newer segments.
+   */
+  #dueOf(uploads: readonly Upload[]): Upload[] {
     const backoff = { stepMs: this.#context.everyMs, doublingsMax: DOUBLINGS_MAX.segment };
-    return this.#job.failureOf(subject)?.error instanceof UploadError &&
-      this.#job.isBackingOff(subject, backoff);
+    const refused = new Set(
+      uploads.filter(({ range }) =>
+        this.#job.failureOf(segmentSubject(range))?.error instanceof UploadError
+      ),
+    );
+    const topicOf = ({ range }: Upload) => topicOfPartition(range.partition);
+    const topics = new Set([...refused].map(topicOf));
+    for (const upload of uploads) {
+      upload.rank = refused.has(upload) ? RANK_REFUSED : Number(topics.has(topicOf(upload)));
+    }
+    return uploads.filter((upload) =>
+      !refused.has(upload) || !this.#job.isBackingOff(segmentSubject(upload.range), backoff)
+    );
   }
 
   /** The one that led the segment comes first: it has it in its page cache. */

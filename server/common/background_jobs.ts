@@ -16,7 +16,7 @@
  */
 
 import type { BackgroundJobReport } from "../../client/report_types.ts";
-import { AssertionError, type Clock, type Logger, type Timer } from "../../world/mod.ts";
+import type { Clock, Logger, Timer } from "../../world/mod.ts";
 
 /** Longer than a failover or the restart of a node, milliseconds. */
 const GRACE_MS_DEFAULT = 60_000;
@@ -157,20 +157,9 @@ export class BackgroundJob {
     });
   }
 
-  /**
-   * Runs one attempt, and records its outcome. Attempts may overlap.
-   *
-   * @returns whether `work` ended without an error.
-   * @throws {AssertionError} if `work` throws one: a broken invariant stops the node.
-   */
-  async run(work: () => unknown, subject = ""): Promise<boolean> {
-    try {
-      await this.track((async () => await work())(), subject);
-      return true;
-    } catch (error) {
-      if (error instanceof AssertionError) throw error;
-      return false;
-    }
+  /** Runs one attempt, and records its outcome. Attempts may overlap. Resolves with whether `work` has succeeded. */
+  run(work: () => unknown, subject = ""): Promise<boolean> {
+    return this.track((async () => await work())(), subject).then(() => true, () => false);
   }
 
   /** Records the outcome of an attempt that has begun. Returns `work` itself, whose rejection the caller must handle. */

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { SimClock } from "../../tests/sim/world/mod.ts";
-import { AssertionError, type Logger, silentLogger, sleep } from "../../world/mod.ts";
+import { type Logger, silentLogger, sleep } from "../../world/mod.ts";
 import { BackgroundJobs, type JobDefinition } from "./background_jobs.ts";
 
 const MINUTE_MS = 60_000;
@@ -101,9 +101,15 @@ Deno.test("BackgroundJob.isBackingOff() doubles the backoff up to a limit", asyn
   assert.deepEqual(seconds, [1, 2, 3, 6, 13, 20]);
 });
 
-Deno.test("BackgroundJob.run() passes on a broken invariant", async () => {
-  const broken = new AssertionError("bug");
-  await assert.rejects(setUp().job.run(() => Promise.reject(broken)), broken);
+Deno.test("BackgroundJob fails if no subject succeeds, although none was retried yet", async () => {
+  const { clock, job, report } = setUp();
+  for (let minute = 0; minute < 4; minute += 0.5) {
+    assert.equal(report().state, minute <= 3 ? "ok" : "failing", `${minute}`);
+    if (minute < 2) job.succeeded("another");
+    job.failed("full", `segment ${minute}`);
+    if (minute === 1.5) job.succeeded("another");
+    await clock.runFor(0.5 * MINUTE_MS);
+  }
 });
 
 Deno.test("BackgroundJobs.register() stops an earlier job of the name, and keeps its counters", async () => {

@@ -459,6 +459,8 @@ const COMMANDS = {
       segments: list(struct({ count: u64, bytes: u64, timestampMsMax: timestamp })),
     })),
   }),
+  /** Sets `MetadataState.expectedNodes`. */
+  expectNodes: struct({ count: u32 }),
 };
 
 /** One kind of command, or several. */

@@ -9,6 +9,7 @@
 
 export * from "./command.ts";
 export * from "./compaction_settings.ts";
+export * from "./dead_letter_topics.ts";
 export * from "./handlers.ts";
 export type { LeaderCounts } from "./leader_counts.ts";
 export * from "./machine.ts";

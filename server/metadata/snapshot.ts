@@ -68,6 +68,7 @@ const HEAD = struct({
   nodes: list(nodeInfo),
   draining: list(u32),
   givenUp: list(u32),
+  expectedNodes: u32,
   /** The incarnations of removed nodes. */
   removed: list(string),
   nodeSettings: list(struct({ node: u32, settings: topicSettings })),
@@ -156,6 +157,7 @@ export function* encodeSnapshotInSteps(state: MetadataState): Generator<void, Ui
     nodes: [...state.nodes.values()],
     draining: [...state.draining],
     givenUp: [...state.givenUp],
+    expectedNodes: state.expectedNodes,
     removed: [...state.removed],
     nodeSettings: [...state.nodeSettings].map(([node, settings]) => ({ node, settings })),
   });
@@ -234,6 +236,7 @@ export function decodeSnapshot(bytes: Uint8Array): MetadataState {
   for (const { next, topic } of head.deleted) state.deleted.set(topic, next);
   state.firstSegmentMin = head.firstSegmentMin;
   for (const node of head.nodes) state.nodes.set(node.id, node);
+  state.expectedNodes = head.expectedNodes;
   for (const id of head.draining) state.draining.add(id);
   for (const id of head.givenUp) state.givenUp.add(id);
   for (const incarnation of head.removed) state.removed.add(incarnation);

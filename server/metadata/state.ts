@@ -25,6 +25,7 @@ import {
   retentionIn,
   type TopicSettings,
 } from "./command.ts";
+import { inheritBackupSetting } from "./dead_letter_topics.ts";
 import { applyImport } from "./imports.ts";
 import { LeaderCounts } from "./leader_counts.ts";
 import { isInternal, partitionName, topicOfPartition } from "./partition_name.ts";
@@ -176,6 +177,11 @@ export class MetadataState {
   readonly givenUp: Set<number> = new Set();
   /** Incarnations of removed nodes: they can't register again. */
   readonly removed: Set<string> = new Set();
+  /**
+   * The most nodes that the cluster has had, unless an operator has set another number since. Reports count missing
+   * replicas against it, so that the target doesn't follow the damage. A restore keeps it.
+   */
+  expectedNodes = 0;
   readonly topics: Map<string, TopicInfo> = new Map();
   /** The partitions of all topics by their names. */
   readonly partitions: Map<string, PartitionInfo> = new Map();
@@ -216,6 +222,9 @@ export class MetadataState {
         if (outcome.ok) this.givenUp.add(command.id);
         return outcome;
       }
+      case "expectNodes":
+        this.expectedNodes = command.count;
+        return DONE;
       case "removeNode":
         return this.#removeNode(command.id, changes);
       case "addReplica":
@@ -286,6 +295,8 @@ export class MetadataState {
     }
     if (this.removed.has(node.incarnation)) return refuse(removedText(node.id));
     this.nodes.set(node.id, node);
+    const staying = this.nodes.size - this.draining.size;
+    if (!known) this.expectedNodes = Math.max(this.expectedNodes, staying);
     changes.push({ kind: "node", id: node.id });
     if (known?.nodeEpoch !== node.nodeEpoch) this.#resumeSoleReplicas(node, changes);
     return DONE;
@@ -525,7 +536,8 @@ export class MetadataState {
     if (topic?.bornSegment !== command.bornSegment) return DONE;
     const { before, settings: wanted } = command;
     topic.settings = mergeSettings(topic.settings, { before, wanted });
-    for (const { index, name, segments } of topic.partitions) {
+    const changed = [topic, ...inheritBackupSetting(this, topic)];
+    for (const { index, name, segments } of changed.flatMap(({ partitions }) => partitions)) {
       // Released segments may have to come back now.
       if (index > 0 && !segments.some(isReleased)) continue;
       changes.push({ kind: "partition", partition: name, segment: null });

@@ -272,6 +272,7 @@ const command: fc.Arbitrary<Command> = fc.oneof(
     settings,
     owner: fc.string(),
   }),
+  fc.record({ kind: fc.constant("expectNodes" as const), count: id }),
   fc.record({
     kind: fc.constant("addPartitions" as const),
     topic: fc.string(),

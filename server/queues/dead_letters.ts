@@ -11,20 +11,30 @@ import type { Clock } from "../../world/mod.ts";
 import { errorCodeOf, type Operation, RefusedError } from "../common/mod.ts";
 import { BatchWriter, type Message, RecordBatchError } from "../messages/mod.ts";
 import {
+  defaultLetterTopicOf,
   firstOffsetOf,
+  isBackedUp,
   type Metadata,
+  NOT_BACKED_UP,
   partitionName,
   type QueueInfo,
+  retentionOf,
+  TAKES_DEAD_LETTERS,
+  type TopicInfo,
   type TopicSettings,
 } from "../metadata/mod.ts";
 import type { Routes } from "../partitions/mod.ts";
 import { DELIVER_AFTER, ONLY_FOR, readMessages } from "./queue_reads.ts";
-import { QUEUE_SETTINGS, type QueueSettings, TAKES_DEAD_LETTERS } from "./queue_settings.ts";
+import { QUEUE_SETTINGS, type QueueSettings } from "./queue_settings.ts";
 import type { Run } from "./queue_state.ts";
 
 const HEADER = "__dlq.errors.";
 /** Letters that are written, or read, at a time. */
 const LETTERS_MAX = 256;
+/** Minimum retention that a dead-letter topic inherits, milliseconds. Somebody needs time to notice the failure. */
+const RETENTION_MS_MIN = 14 * 86_400_000;
+/** The header `omitted` of a letter that may not have its message. */
+const OMITTED = "the source topic has remote.storage.enable=false, and this topic is backed up";
 const ENCODER = new TextEncoder();
 const DECODER = new TextDecoder();
 
@@ -74,11 +84,15 @@ export async function sendLetters(
   const { index, queue, settings } = source;
   const topic = settings.valueOf(QUEUE_SETTINGS.deadLetterTopic);
   mustBeAllowed(parts, topic, queue);
-  await mustTakeLetters(parts, topic, queue);
   const partition = partitionName(queue.topic, index);
-  const firstOffset = firstOffsetOf(await parts.routes.mustFindPartition(partition));
+  const info = await parts.routes.mustFindPartition(partition);
+  const target = await mustTakeLetters(parts, topic, { queue, source: info.topic });
+  const firstOffset = firstOffsetOf(info);
   const wanted = { offset: run.first, count: Math.min(run.end - run.first, LETTERS_MAX) };
-  const isCopied = settings.valueOf(QUEUE_SETTINGS.copiesMessage) === "true";
+  const wantsCopy = settings.valueOf(QUEUE_SETTINGS.copiesMessage) === "true";
+  // ⛔ Otherwise any worker could put a message into the bucket by rejecting it.
+  const isOmitted = wantsCopy && !isBackedUp(info.topic) && isBackedUp(target);
+  const isCopied = wantsCopy && !isOmitted;
   // A message that was deleted meanwhile gets a letter with the headers alone.
   const { end, messages } = isCopied && run.first >= firstOffset
     ? await readMessages(parts.routes, partition, wanted)
@@ -87,7 +101,7 @@ export async function sendLetters(
   const send = async (offset: number): Promise<PlacedLetter> => {
     const message = messages.find((each) => each.offset === offset) ?? null;
     const append = (copied: Message | null) =>
-      appends.append(topic, letterOf(parts, { ...source, run, offset }, copied));
+      appends.append(topic, letterOf(parts, { ...source, run, offset, isOmitted }, copied));
     try {
       return { offset, letterOffset: await append(message) };
     } catch (error) {
@@ -117,23 +131,34 @@ function mustBeAllowed(parts: DeadLetterParts, topic: string, queue: QueueInfo):
 async function mustTakeLetters(
   { broker }: DeadLetterParts,
   topic: string,
-  { owner }: QueueInfo,
-): Promise<void> {
-  const spec = { partitions: 1, settings: { [TAKES_DEAD_LETTERS]: "true" } };
+  { queue, source }: { queue: QueueInfo; source: TopicInfo },
+): Promise<{ settings: TopicSettings }> {
+  // A topic with another name may get the letters of other sources, which must be kept for longer.
+  const retentionMs = topic === defaultLetterTopicOf(queue) ? retentionOf(source).ms : null;
+  const settings = {
+    [TAKES_DEAD_LETTERS]: "true",
+    ...!isBackedUp(source) && NOT_BACKED_UP,
+    ...retentionMs !== null && { retention_ms: `${Math.max(retentionMs, RETENTION_MS_MIN)}` },
+  };
   const found = await broker().describeTopic(topic) ??
-    await broker().createTopic(topic, spec, { owner });
-  if (found.settings[TAKES_DEAD_LETTERS] === "true") return;
+    await broker().createTopic(topic, { partitions: 1, settings }, { owner: queue.owner });
+  if (found.settings[TAKES_DEAD_LETTERS] === "true") return found;
   throw new RefusedError(`topic ${topic} takes no dead letters: set its dead_letters to true`);
 }
 
 function letterOf(
   parts: DeadLetterParts,
-  { index, offset, queue, run }: LetterSource & { run: Run; offset: number },
+  { index, isOmitted, offset, queue, run }: LetterSource & {
+    run: Run;
+    offset: number;
+    isOmitted: boolean;
+  },
   copied: Message | null,
 ): Uint8Array {
   const own = Object.entries({
     ...{ topic: queue.topic, partition: index, offset, group: queue.name },
     ...{ "delivery.count": run.attempts, message: run.cause, "queue.id": queue.id },
+    ...isOmitted && { omitted: OMITTED },
   }).map(([name, value]) => ({ name: HEADER + name, value: ENCODER.encode(`${value}`) }));
   const { headers = [], key = null, value = null } = copied ?? {};
   // ⛔ With the date of the death: a message that was sent back may die again, and that letter is no repetition.

@@ -7,19 +7,20 @@
 
 import type { Random } from "../../world/mod.ts";
 import { InvalidSettingError } from "../common/mod.ts";
-import { LETTER_TOPIC_SETTING, type QueueInfo, type TopicSettings } from "../metadata/mod.ts";
+import {
+  DEAD_LETTER_PREFIX,
+  defaultLetterTopicOf,
+  LETTER_TOPIC_SETTING,
+  type QueueInfo,
+  type TopicSettings,
+} from "../metadata/mod.ts";
 import type { QueuePolicy } from "./queue_state.ts";
 
 /** The longest lease, milliseconds. It can be extended again and again. */
 export const LEASE_MS_MAX: number = 12 * 3_600_000;
 /** The longest delay, milliseconds. */
 export const DELAY_MS_MAX: number = 366 * 86_400_000;
-/** The names of topics for dead letters begin like this. */
-export const DEAD_LETTER_PREFIX = "dlq.";
-/** ⛔ A topic takes dead letters only with this setting. Otherwise whoever has a queue could write to any of them. */
-export const TAKES_DEAD_LETTERS = "dead_letters";
 
-const TOPIC_NAME_CHARS_MAX = 249;
 /** Delays differ by this part, so that what has failed together doesn't come back together. */
 const JITTER = 0.2;
 const DURATION =
@@ -200,10 +201,8 @@ export class QueueSettings implements QueuePolicy {
 
   valueOf(setting: QueueSetting): string {
     const value = this.#written(setting);
-    if (value !== QUEUE_SETTINGS.deadLetterTopic.default) return value;
-    const { name, topic } = this.#queue;
-    return `${DEAD_LETTER_PREFIX}${topic}.${name.replace(/[^\w.-]/g, "_")}`
-      .slice(0, TOPIC_NAME_CHARS_MAX);
+    const isDefault = value === QUEUE_SETTINGS.deadLetterTopic.default;
+    return isDefault ? defaultLetterTopicOf(this.#queue) : value;
   }
 
   #written({ default: usual, kafka, kafkaDefault = usual }: QueueSetting): string {

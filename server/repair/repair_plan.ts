@@ -43,8 +43,8 @@ export function wantedReplicas(
 
 /**
  * Returns a test for many segments of a partition: whether too few nodes hold the segment, without those that are lost
- * or being drained. A lost node counts as missing until it is removed, even if there is no other to copy to. A
- * released segment needs no replica, and a hole can't get one.
+ * or being drained. A node counts as missing even if there is no other to copy to, also after its removal and after
+ * a restore (`expectedNodes`). A released segment needs no replica, and a hole can't get one.
  */
 export function underReplication(
   state: MetadataState,
@@ -53,7 +53,7 @@ export function underReplication(
 ): (segment: SegmentInfo) => boolean {
   const wanted = Math.min(
     partition.topic.replicationFactor,
-    state.nodes.size - state.draining.size,
+    Math.max(state.expectedNodes, state.nodes.size - state.draining.size),
   );
   const staying = new Set(
     [...state.nodes.keys()].filter((id) => !state.draining.has(id) && !view.isLost(id)),

@@ -41,10 +41,15 @@ export interface ClusterView {
   /** Of all nodes that have answered. */
   readonly metrics: Iterable<NodeMetrics>;
   readonly partitions: Iterable<PartitionHealth>;
+  /** See `MetadataState.expectedNodes`. */
+  readonly expectedNodes: number;
+  /** The topics with `remote.storage.enable=false`: their number, and the first names. */
+  readonly notBackedUp: { readonly count: number; readonly names: readonly string[] };
 }
 
 /** Returns all problems, those of the asked node first. */
-export function problemsOf({ asked, metrics, nodes, partitions }: ClusterView): ClusterProblem[] {
+export function problemsOf(view: ClusterView): ClusterProblem[] {
+  const { asked, metrics, nodes, partitions } = view;
   const failure = storageFailureOf(asked);
   if (failure !== null) return [failure];
   const others = [...metrics].filter(({ id }) => id !== asked.id);
@@ -53,11 +58,15 @@ export function problemsOf({ asked, metrics, nodes, partitions }: ClusterView): 
     ...diskProblems([asked]),
     ...nodeProblems(nodes, asked.id),
     ...diskProblems(others),
-    ...replicaProblems(all),
+    ...replicaProblems(all, {
+      expected: view.expectedNodes,
+      present: nodes.filter(({ isDraining }) => !isDraining).length,
+    }),
     ...all.flatMap(partitionProblems),
     ...backupProblems([asked, ...others]),
     // Without a majority most jobs fail, and would hide the cause.
     ...asked.current_leader === null ? [] : [asked, ...others].flatMap(jobProblems),
+    ...asked.bucket ? exclusionProblems(view.notBackedUp) : [],
     ...lossProblems(all),
     ...counterProblems([asked, ...others]),
     ...[asked, ...others].flatMap(compactionProblems),
@@ -132,7 +141,10 @@ export function nodeProblems(nodes: readonly NodeReport[], askedId: number): Clu
 }
 
 /** Returns one problem for all partitions that lack replicas, since they lack them for the same reason. */
-export function replicaProblems(partitions: readonly PartitionHealth[]): ClusterProblem[] {
+export function replicaProblems(
+  partitions: readonly PartitionHealth[],
+  { expected, present }: { expected: number; present: number },
+): ClusterProblem[] {
   const short = partitions.filter((partition) => partition.under_replicated_segments > 0);
   if (short.length === 0) return [];
   const count = short.reduce((sum, partition) => sum + partition.under_replicated_segments, 0);
@@ -141,7 +153,21 @@ export function replicaProblems(partitions: readonly PartitionHealth[]): Cluster
   return [{
     severity: "warning",
     text: `${segments(count)} ${count === 1 ? "has" : "have"} too few replicas: ${names}${more}`,
-    advice: "Start or replace the nodes that are down. If none is, wait for the copies",
+    advice: present < expected
+      ? `The cluster has ${present} of ${expected} expected nodes: start or add the others, and wait for the copies. ` +
+        `If it is smaller on purpose: walrus cli expect-nodes ${present}`
+      : "Start or replace the nodes that are down. If none is, wait for the copies",
+  }];
+}
+
+/** `false` is Kafka's default, so settings that were copied from Kafka may have it by accident. */
+function exclusionProblems({ count, names }: ClusterView["notBackedUp"]): ClusterProblem[] {
+  if (count === 0) return [];
+  const more = count > names.length ? ` and ${count - names.length} more` : "";
+  return [{
+    severity: "note",
+    text: `not backed up, because of remote.storage.enable=false: ${names.join(", ")}${more}`,
+    advice: "A restore won't bring their messages back. If it should, set that to true",
   }];
 }
 

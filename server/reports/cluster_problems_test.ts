@@ -70,7 +70,8 @@ Deno.test("replicaProblems() makes one problem of all partitions that lack repli
       under_replicated_segments: 1,
     }));
   const textsOf = (count: number) =>
-    replicaProblems([{ name: "well", ...well }, ...lacking(count)]).map(({ text }) => text);
+    replicaProblems([{ name: "well", ...well }, ...lacking(count)], { expected: 3, present: 3 })
+      .map(({ text }) => text);
   deepStrictEqual(textsOf(0), []);
   deepStrictEqual(textsOf(1), ["1 segment has too few replicas: logs/0"]);
   deepStrictEqual(textsOf(10_000), [

@@ -6,6 +6,7 @@
  */
 
 import {
+  isBackedUp,
   isHole,
   isInternal,
   isLossy,
@@ -21,7 +22,7 @@ import { isBlocked } from "./topics_report.ts";
 const RECENT_PARTITIONS = 12;
 /** Segments of each of them. */
 const RECENT_SEGMENTS = 24;
-/** Partitions with problems that are told. */
+/** Partitions with problems that are told, and topics that are not backed up. */
 const TROUBLED_MAX = 20;
 
 /** See above. */
@@ -38,6 +39,10 @@ export interface ClusterOverview {
   readonly urgentCount: number;
   /** Some partition still has the segment that a restore has ended. */
   readonly isRestored: boolean;
+  /** See `MetadataState.expectedNodes`. */
+  readonly expectedNodes: number;
+  /** The topics with `remote.storage.enable=false`: their number, and the first names. */
+  readonly notBackedUp: { readonly count: number; readonly names: readonly string[] };
 }
 
 /** What the report reads besides metadata. */
@@ -58,7 +63,7 @@ export async function overviewReport(
   state: MetadataState,
   view: OverviewInput,
 ): Promise<ClusterOverview> {
-  const topics = new Set<string>();
+  const topics = new Set<string>(), notBackedUp = new Set<string>();
   let partitions = 0, seen = 0, segments = 0;
   let recent: PartitionInfo[] = [];
   const urgent: PartitionHealth[] = [], lossy: PartitionHealth[] = [];
@@ -80,6 +85,7 @@ export async function overviewReport(
     // Clients know nothing of the cluster's own topics, except that something is wrong with them.
     if (isInternal(partition.topic.name)) continue;
     topics.add(partition.topic.name);
+    if (!isBackedUp(partition.topic)) notBackedUp.add(partition.topic.name);
     partitions++;
     segments += partition.segments.length;
     recent.push(partition);
@@ -87,6 +93,8 @@ export async function overviewReport(
   }
   return {
     ...{ topics: topics.size, partitions, segments, urgentCount, isRestored },
+    expectedNodes: state.expectedNodes,
+    notBackedUp: { count: notBackedUp.size, names: [...notBackedUp].slice(0, TROUBLED_MAX) },
     troubled: [...urgent, ...lossy].slice(0, TROUBLED_MAX),
     troubledCount: urgentCount + lossyCount,
     recent: newestOf(recent).map((partition) => (

@@ -254,6 +254,7 @@ export const BROKER_RULES: Rules<Broker> = {
     audit: ([node, changes, options]) =>
       options?.validateOnly ? [] : audited("change node", `${node || "all"}`, changesText(changes)),
   },
+  expectNodes: { needs: cluster("alter"), audit: ([count]) => audited("expect nodes", `${count}`) },
   removeNode: {
     needs: cluster("alter"),
     audit: ([id, { acceptLoss }]) =>

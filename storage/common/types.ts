@@ -238,6 +238,8 @@ export interface LogStore {
   readonly failed: Promise<Error>;
   /** Called when the disk hasn't finished a commit for more than a second. `resumed` resolves when it has. */
   onStalled: ((resumed: Promise<void>) => void) | null;
+  /** Calls `listener` for each checkpoint that begins. The store handles a failure itself: it keeps its journal. */
+  observeCheckpoints(listener: (writing: Promise<void>) => void): void;
 
   /** For `readFrames()` in the store's own thread. */
   readonly readFile: ReadFile;

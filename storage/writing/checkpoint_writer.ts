@@ -24,6 +24,8 @@ export interface CheckpointPauses {
 
 /** The checkpoint files of one store. */
 export class CheckpointWriter {
+  /** See `LogStore.observeCheckpoints()`. */
+  onWrite: ((writing: Promise<void>) => void) | null = null;
   readonly #store: StoreParts;
   readonly #mustNotHaveFailed: () => void;
   /** Sequence number of the newest checkpoint. */
@@ -71,6 +73,7 @@ export class CheckpointWriter {
       if (this.#writing === writing) this.#writing = null;
     };
     writing.then(clear, clear);
+    this.onWrite?.(writing);
     return writing;
   }
 

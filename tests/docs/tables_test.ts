@@ -4,7 +4,7 @@ import { NODE_SETTINGS, TOPIC_SETTINGS } from "../../server/broker/mod.ts";
 import { makeServeCommand, SERVE_VARIABLES } from "../../cli/serve_options.ts";
 import { makeApp, openApiOf } from "../../server/sessions/http/app.ts";
 import { SERVED } from "../../server/sessions/kafka/frames.ts";
-import { readSourceTree } from "../house_rules/mod.ts";
+import { isTestCode, readSourceTree } from "../house_rules/mod.ts";
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
 const FROM_KAFKA = await Deno.readTextFile(`${ROOT}spec/KAFKA.md`);
@@ -188,4 +188,15 @@ Deno.test("OPERATIONS.md has the limits that the code has", () => {
     Object.fromEntries(listed),
     Object.fromEntries(Object.entries(LIMITS).map(([limit, place]) => [limit, valueOf(place)])),
   );
+});
+
+Deno.test("OPERATIONS.md lists exactly the background jobs that the code has", async () => {
+  const section = OPERATIONS.split("\n## Background jobs\n")[1]!.split("\n## ")[0]!;
+  const documented = [...section.matchAll(/^\| `([a-z-]+)`/gm)].map(([, name]) => name);
+  const definition = /(?:\bname: (?="[a-z-]+",\s+impact:)|\bjobName: |\bregister\()"([a-z-]+)"/g;
+  const registered = (await readSourceTree(ROOT)).filter(({ path }) =>
+    /^(cli|server)\//.test(path) && !isTestCode(path)
+  )
+    .flatMap(({ text }) => [...text.matchAll(definition)].map(([, name]) => name));
+  assert.deepEqual(documented.sort(), registered.sort());
 });

@@ -8,3 +8,4 @@
 export * from "./check.ts";
 export * from "./source_tree.ts";
 export * from "./late_replacements.ts";
+export * from "./unreported_loops.ts";

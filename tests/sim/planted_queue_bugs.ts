@@ -173,4 +173,11 @@ export const PLANTED_QUEUE_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "(state) => state.keepLeases()",
     to: "() => false",
   }),
+  letterEntersBackup: tested("a dead letter takes no excluded message into the bucket", {
+    name: "A shared dead-letter topic",
+    of: "tests/sim/dead_letter_settings_test.ts",
+    file: "server/queues/dead_letters.ts",
+    from: "wantsCopy && !isOmitted;",
+    to: "wantsCopy;",
+  }),
 };

@@ -18,7 +18,7 @@ import {
   transactionProblems,
 } from "../../reports/mod.ts";
 import { HttpError, problemOf } from "./problems.ts";
-import { type App, jsonOf, newApp, PROBLEMS } from "./routes.ts";
+import { type App, contentOf, jsonOf, newApp, PROBLEMS } from "./routes.ts";
 import type { NodeReport } from "../../common/mod.ts";
 import { count, integer, page, pageOf, PageQuery, time } from "./schemas.ts";
 
@@ -95,6 +95,7 @@ export const Cluster = z.object({
   time,
   answeredBy: count,
   nodes: z.array(Node),
+  expectedNodes: count.describe("The most nodes that it has had, unless an operator has set it"),
   topicCount: count,
   partitionCount: count,
   segmentCount: count,
@@ -110,6 +111,11 @@ export const Cluster = z.object({
 }).openapi("Cluster");
 export type Cluster = z.infer<typeof Cluster>;
 
+/** How many nodes the cluster should have. */
+export const ExpectedNodes = z.object({ count: z.int().min(1).max(2 ** 31 - 1) }).strict()
+  .openapi("ExpectedNodes");
+export type ExpectedNodes = z.infer<typeof ExpectedNodes>;
+
 /** The node in a path. */
 const NodePath = z.object({
   id: integer(1, 2 ** 31 - 1).openapi({ example: 1 }),
@@ -121,6 +127,17 @@ const path = "/v1/nodes/{id}";
 const getCluster = createRoute({
   ...{ tags, method: "get", path: "/v1/cluster", summary: "An overview of the cluster" },
   responses: { 200: jsonOf(Cluster, "Its nodes, newest segments and problems"), ...PROBLEMS },
+});
+
+const expectNodes = createRoute({
+  tags,
+  method: "put",
+  path: "/v1/cluster/expected-nodes",
+  summary: "Set the expected number of nodes",
+  description: "With fewer nodes, segments count as under-replicated. " +
+    "The number grows when nodes join. Lower it after you have removed nodes on purpose.",
+  request: { body: { required: true, ...contentOf(ExpectedNodes) } },
+  responses: { 204: { description: "It is set" }, ...PROBLEMS },
 });
 
 const listNodes = createRoute({
@@ -158,7 +175,14 @@ export function nodeRoutes(): App {
       lookAt(broker, listener),
     ]);
     const { partitions, recent, segments, topics, troubled, troubledCount, urgentCount } = overview;
-    const problems = problemsOf({ asked, metrics: metrics.values(), nodes, partitions: troubled });
+    const problems = problemsOf({
+      asked,
+      metrics: metrics.values(),
+      nodes,
+      partitions: troubled,
+      expectedNodes: overview.expectedNodes,
+      notBackedUp: overview.notBackedUp,
+    });
     problems.push(...await oldTransactions(broker, metrics.values()));
     if (overview.isRestored) problems.push(RESTORED_NOTE);
     const hidden = troubledCount - troubled.length;
@@ -174,6 +198,7 @@ export function nodeRoutes(): App {
       id: `${asked["cluster_id"]}`,
       time: new Date(clock.wallMs()).toISOString(),
       answeredBy: asked.id,
+      expectedNodes: overview.expectedNodes,
       nodes: nodes.map((node) => nodeOf(node, metrics.get(node.id))),
       ...{ topicCount: topics, partitionCount: partitions, segmentCount: segments, problems },
       backup: backupLine([...metrics.values()]),
@@ -181,6 +206,10 @@ export function nodeRoutes(): App {
       oldData: oldDataLines(asked),
       segments: recent.map(segmentsOf),
     }, 200);
+  });
+  app.openapi(expectNodes, async (context) => {
+    await context.var.access.broker().expectNodes(context.req.valid("json").count);
+    return context.body(null, 204);
   });
   app.openapi(listNodes, async (context) => {
     const { listener } = context.env.session.client;

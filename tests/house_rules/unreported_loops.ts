@@ -1,0 +1,109 @@
+/**
+ * A house rule: periodic work and retry loops in `server/` report to a background job
+ * (`server/common/background_jobs.ts`). Otherwise they could fail for weeks, and nobody would know.
+ *
+ * The rule finds two forms in a class or function: a loop that sleeps, and a timer whose callback leads back to the method
+ * that has set it. Either is accepted if the code that it runs in the same class calls a job.
+ *
+ * It is a plugin of `deno lint`, which only tests can call.
+ *
+ * @module
+ */
+
+/// <reference lib="deno.unstable" />
+
+import { isTestCode, type SourceFile } from "./source_tree.ts";
+
+const WAITS = /\bsleep\(|\.after\(/;
+const REPORTS = /[jJ]ob\w*\??\.(every|run|track|failed|progressed)\(/;
+/** Sessions belong to a client, which gets their errors. A restore is a command. */
+const CHECKED = /^server\/(?!sessions\/|restore\/|common\/background_jobs\.ts)/;
+
+const CALLER_WAITS = "a caller waits for it, and gets its error";
+const CANNOT_FAIL = "it only changes memory, and can't fail";
+const CONNECTION = "it only talks to other nodes, and `check` reports those that are out of reach";
+const AT_START = "it is a part of the node's start, and logs why it waits";
+
+/** The loops that are no background jobs, as `file method`, with the reason. */
+export const EXEMPT_LOOPS: Readonly<Record<string, string>> = {
+  "server/broker/topic_admin.ts #proposeInShare": CALLER_WAITS,
+  "server/broker/topic_imports.ts finish": CALLER_WAITS,
+  "server/bucket/backup.ts #withhold": CANNOT_FAIL,
+  "server/bucket/backup.ts start": "its failure is `bucket.behind_ms` in METRICS and `check`",
+  "server/bucket/guard.ts #lookAfter": "its failure is `bucket.problem` in METRICS and `check`",
+  "server/bucket/planner.ts #run": "its failure is `bucket.behind_ms` in METRICS and `check`",
+  "server/bucket/survey.ts #ask": CALLER_WAITS,
+  "server/common/wrong_passwords.ts #armTurn": CANNOT_FAIL,
+  "server/common/wrong_passwords.ts #log": CANNOT_FAIL,
+  "server/groups/coordinator.ts #arm": CANNOT_FAIL,
+  "server/membership/availability_announcer.ts #announceAvailable": CONNECTION,
+  "server/membership/availability_announcer.ts announceStalledDisk": CONNECTION,
+  "server/membership/bootstrap_guard.ts makeCluster": AT_START,
+  "server/membership/join.ts askToJoin": AT_START,
+  "server/membership/join.ts isClusterAt": AT_START,
+  "server/messages/unpacking.ts #refillSoon": CANNOT_FAIL,
+  "server/metadata/metadata.ts #propose": CALLER_WAITS,
+  "server/partitions/forwarded_values.ts #sendAhead": CALLER_WAITS,
+  "server/queues/queue_reads.ts #dropOld": CANNOT_FAIL,
+  "server/queues/queues.ts take": CALLER_WAITS,
+  "server/replication/follower/fences.ts settleUncertain": AT_START,
+  "server/replication/leader/end_question.ts #lookAfter": CALLER_WAITS,
+  "server/replication/leader/inherited.ts readInherited": CALLER_WAITS,
+  "server/replication/leader/leases.ts start": CANNOT_FAIL,
+  "server/replication/leader/replica_feed.ts #pause": "its failure is `replication_lag` in METRICS",
+  "server/replication/leader/segments.ts #armMaintenance": CANNOT_FAIL,
+  "server/replication/segment/disk_space.ts refused":
+    "it runs while the disk is full, which `check` reports",
+  "server/rpc/port_probe.ts #awaitAccept": CONNECTION,
+  "server/rpc/rpc_connection.ts #armPing": CONNECTION,
+  "server/rpc/rpc_connection.ts #setTimer": CONNECTION,
+  "server/transactions/whole_transactions.ts #addPositions": CALLER_WAITS,
+};
+
+/** A method or a top-level function. */
+interface Unit {
+  readonly name: string;
+  readonly range: Deno.lint.Range;
+}
+
+/** Returns the loops of a file that report to no job, as `file method`. Only tests can call it. */
+export function unreportedLoops({ path, text }: SourceFile): string[] {
+  if (!CHECKED.test(path) || !path.endsWith(".ts") || isTestCode(path) || !WAITS.test(text)) {
+    return [];
+  }
+  const units: Unit[] = [], loops: Deno.lint.Range[] = [], timers: Deno.lint.Range[] = [];
+  const textOf = (range: Deno.lint.Range) => text.slice(...range);
+  const onLoop = ({ range }: Deno.lint.Node) => void loops.push(range);
+  const create = (): Deno.lint.LintVisitor => ({
+    MethodDefinition: ({ key, range }) => void units.push({ name: textOf(key.range), range }),
+    FunctionDeclaration: ({ id, range }) => void units.push({ name: id?.name ?? "", range }),
+    ForStatement: onLoop,
+    WhileStatement: onLoop,
+    DoWhileStatement: onLoop,
+    CallExpression({ arguments: [, task], callee }) {
+      if (task && textOf(callee.range).endsWith(".after")) timers.push(task.range);
+    },
+  });
+  Deno.lint.runPlugin({ name: "house", rules: { loops: { create } } }, path, text);
+
+  const ownerOf = ([at]: Deno.lint.Range) =>
+    units.findLast(({ range }) => range[0] <= at && at < range[1]);
+  /** The units that this code calls, directly or through others. */
+  const calledBy = (code: string, found = new Set<Unit>()): Set<Unit> => {
+    for (const unit of units) {
+      const isCalled = new RegExp(`(this\\.|[^\\w.#])${unit.name}\\(`).test(code);
+      if (isCalled && !found.has(unit)) calledBy(textOf(unit.range), found.add(unit));
+    }
+    return found;
+  };
+  const reports = (range: Deno.lint.Range) =>
+    [{ range }, ...calledBy(textOf(range))].some((unit) => REPORTS.test(textOf(unit.range)));
+  const periodic = [
+    ...loops.filter((range) => /\bsleep\(/.test(textOf(range))),
+    ...timers.filter((range) => calledBy(textOf(range)).has(ownerOf(range)!)),
+  ];
+  const found = periodic.filter((range) => !reports(range)).map((range) =>
+    `${path} ${ownerOf(range)?.name}`
+  );
+  return [...new Set(found)];
+}

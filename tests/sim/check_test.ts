@@ -1,0 +1,145 @@
+/**
+ * What `walrus cli check` says about background jobs, missing replicas, and topics without a backup.
+ *
+ * @module
+ */
+
+import assert from "node:assert/strict";
+import { isReleased } from "../../server/metadata/mod.ts";
+import { problemLine, problemsOf } from "../../server/reports/mod.ts";
+import { producedBatch } from "../helpers/messages/mod.ts";
+import { setUp as setUpQueues } from "./queues/directed.ts";
+import type { Shape } from "./shape.ts";
+
+const CYCLE_MS = 1000;
+const BUCKET = { everyMs: CYCLE_MS, keepMs: 3_600_000 };
+const OFFLOADED = "local_retention_bytes=0";
+const UNTIL = { maxMs: 120_000 };
+
+/** Segments have four messages. */
+async function setUp(seed: string, settings: string, shape: Partial<Shape>) {
+  const cluster = await setUpQueues(seed, settings, shape);
+  const { call } = cluster;
+  return {
+    ...cluster,
+    write: async (count: number, name = "t") => {
+      for (let left = count; left > 0; left--) {
+        await call((broker) => broker.openAppends().append(name, producedBatch({ values: ["x"] })));
+      }
+    },
+    released: () => cluster.partition().segments.filter(isReleased).length,
+    /** One line for each problem, with its severity. */
+    check: () =>
+      call(async (broker) => {
+        const [metrics, overview] = [await broker.allMetrics(), await broker.overview()];
+        const view = { asked: metrics[0]!, metrics, nodes: await broker.nodes() };
+        return problemsOf({ ...overview, ...view, partitions: overview.troubled })
+          .map((problem) => `${problem.severity} ${problemLine(problem)}`).join("\n");
+      }),
+  };
+}
+
+function isSegmentObject(name: string, topic: string): boolean {
+  return name.includes(`/segments/${topic}~`);
+}
+
+Deno.test("check names segment uploads that the bucket refuses, and they back off", async () => {
+  const cluster = await setUp("refused", OFFLOADED, { bucket: BUCKET, nodes: 1 });
+  let refused = 0;
+  cluster.bucket.intercept = ({ kind, name }) =>
+    kind === "put" && isSegmentObject(name, "t") ? (refused++, "refused") : undefined;
+  await cluster.write(200);
+  await cluster.wait(30 * CYCLE_MS);
+  assert.match(
+    await cluster.check(),
+    /^warning node 1: .* segment-upload .* t, segment \d+: node 1: /,
+  );
+  refused = 0;
+  await cluster.clock.runFor(70 * CYCLE_MS);
+  assert.ok(refused > 0 && refused <= 70, `${refused} uploads in 70 cycles`);
+  cluster.bucket.intercept = () => undefined;
+  await cluster.wait(20 * CYCLE_MS);
+  assert.equal(await cluster.check(), "");
+  assert.ok(cluster.released() >= 48);
+  cluster.finish();
+});
+
+Deno.test("check names the one topic whose segment uploads fail, and the others go on", async () => {
+  const cluster = await setUp("one topic", OFFLOADED, { bucket: BUCKET, nodes: 1 });
+  cluster.bucket.intercept = ({ kind, name }) =>
+    kind === "put" && isSegmentObject(name, "large") ? "refused" : undefined;
+  assert.equal(await cluster.ask("REGISTER large"), "OK");
+  await cluster.write(40, "large");
+  for (let cycle = 0; cycle < 30; cycle++) {
+    await cluster.write(4);
+    await cluster.wait(CYCLE_MS);
+  }
+  assert.ok(cluster.released() >= 20, `${cluster.released()}`);
+  assert.match(await cluster.check(), /^warning node 1: .* segment-upload .* large, segment \d/);
+  await cluster.call((broker) => broker.deleteTopic("large"));
+  await cluster.wait(10 * CYCLE_MS);
+  assert.equal(await cluster.check(), "");
+  cluster.finish();
+});
+
+Deno.test("check fails after one failed read of an offloaded segment, until the object is back", async () => {
+  const cluster = await setUp("unreadable", OFFLOADED, { bucket: BUCKET, nodes: 1 });
+  const { bucket: { objects }, call, check, clock, wait } = cluster;
+  await cluster.write(13);
+  const { store } = cluster.machines[0]!.node!.inspect();
+  await clock.runUntil(() => store.get("segment/t/1") === undefined, UNTIL);
+  const [name, object] = objects.entries().find(([name]) => name.includes("/t~1/0/0000000001-"))!;
+  objects.set(name, { ...object, bytes: object.bytes.map((byte) => byte ^ 1) });
+  await assert.rejects(call((broker) => broker.fetch("t", { offset: 0, count: 1, maxBytes: 1e6 })));
+  await wait(10_000);
+  assert.match(
+    await check(),
+    /^warning node 1: segments can't be read from the bucket.* t, segment 1: /m,
+  );
+  objects.set(name, object);
+  await wait(40_000);
+  assert.doesNotMatch(await check(), /offloaded-read/);
+  cluster.finish();
+});
+
+Deno.test("No background job is failing while nodes are killed and restarted in turn", async () => {
+  const settings = `${OFFLOADED} retention_bytes=4000`;
+  const cluster = await setUp("restarts", settings, { bucket: BUCKET });
+  for (const machine of cluster.machines) {
+    await cluster.write(20);
+    machine.crash();
+    for (let second = 0; second < 12; second++) {
+      if (second === 6) machine.start();
+      await cluster.wait(1000);
+      assert.doesNotMatch(await cluster.check(), /: job /);
+    }
+  }
+  assert.equal(await cluster.check(), "");
+  cluster.finish();
+});
+
+Deno.test("check fails after a node of three is removed, until an operator expects two", async () => {
+  const cluster = await setUp("shrink", "rf=3", {});
+  const { call, check, clock, machines } = cluster;
+  await cluster.write(6);
+  await cluster.removeNode(3);
+  await clock.runUntil(() => machines[0]!.node!.inspect().metadata.nodes.size === 2, UNTIL);
+  await cluster.wait(5000);
+  assert.match(
+    await check(),
+    /^warning .* too few replicas: t.* 2 of 3 expected nodes.* expect-nodes 2$/,
+  );
+  assert.ok((await call((broker) => broker.topics()))[0]!.under_replicated_segments > 0);
+  await call((broker) => broker.expectNodes(2));
+  assert.equal(await check(), "");
+  cluster.finish();
+});
+
+Deno.test("check passes on a single node, and names the topics that its backup leaves out", async () => {
+  const cluster = await setUp("single", "rf=3", { bucket: BUCKET, nodes: 1 });
+  await cluster.write(6);
+  assert.equal(await cluster.check(), "");
+  assert.equal(await cluster.ask("REGISTER cards remote_storage_enable=false"), "OK");
+  assert.match(await cluster.check(), /^note not backed up, .*enable=false: cards\. /);
+  cluster.finish();
+});

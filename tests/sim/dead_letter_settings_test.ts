@@ -1,0 +1,80 @@
+/**
+ * What dead letters inherit from their source topic `t`.
+ *
+ * @module
+ */
+
+import assert from "node:assert/strict";
+import { messagesOf } from "../../server/messages/mod.ts";
+import { setUp as setUpQueues } from "./queues/directed.ts";
+
+const PRIVATE = "remote_storage_enable=false";
+const SECRET = "private-4711";
+const DAY_MS = 86_400_000;
+const DECODER = new TextDecoder();
+
+async function setUp(seed: string, settings: string) {
+  const bucket = { everyMs: 500, keepMs: 3_600_000 };
+  const cluster = await setUpQueues(seed, settings, { bucket, nodes: 1 });
+  const { call, put, say, take, wait } = cluster;
+  return {
+    ...cluster,
+    /** Rejects a new message, and waits for its letter and for the backup. */
+    reject: async (value: string) => {
+      await put(1, value);
+      const [offset] = await take("a");
+      assert.ok(await say("a", "reject", offset!));
+      await wait(3000);
+    },
+    isInBucket: (value: string) =>
+      cluster.bucket.objects.values().some(({ bytes }) => DECODER.decode(bytes).includes(value)),
+    settingsOf: async (topic: string) =>
+      (await call((broker) => broker.describeTopic(topic)))!.settings,
+    letter: async (topic: string, offset: number) => {
+      const range = { offset, count: 1, maxBytes: 1e6 };
+      const { bytes, firstOffset } = await call((broker) => broker.fetch(topic, range));
+      const [letter] = messagesOf({ bytes, firstOffset: firstOffset! }, { offset });
+      return {
+        value: letter!.value && DECODER.decode(letter!.value),
+        isOmitted: letter!.headers.some(({ name }) => name === "__dlq.errors.omitted"),
+      };
+    },
+  };
+}
+
+Deno.test("A new dead-letter topic stays out of the bucket with its source, and inherits a retention", async () => {
+  const cluster = await setUp("inherits", `${PRIVATE} retention_ms=60000`);
+  await cluster.reject(SECRET);
+  assert.deepEqual(await cluster.letter("dlq.t.q", 0), { value: SECRET, isOmitted: false });
+  assert.equal(cluster.isInBucket(SECRET), false);
+  assert.equal((await cluster.settingsOf("dlq.t.q"))["retention_ms"], `${14 * DAY_MS}`);
+  cluster.finish();
+});
+
+Deno.test("A queue's own dead-letter topic leaves the backup when its source does", async () => {
+  const cluster = await setUp("later", "");
+  await cluster.reject("public-4711");
+  assert.ok(cluster.isInBucket("public-4711"));
+  await cluster.call((broker) => broker.changeSettings("t", { remote_storage_enable: "false" }));
+  const { remote_storage_enable: isBackedUp, retention_ms: ms } = await cluster.settingsOf(
+    "dlq.t.q",
+  );
+  assert.deepEqual([isBackedUp, ms], ["false", undefined]);
+  await cluster.reject(SECRET);
+  assert.deepEqual(await cluster.letter("dlq.t.q", 1), { value: SECRET, isOmitted: false });
+  assert.equal(cluster.isInBucket(SECRET), false);
+  cluster.finish();
+});
+
+Deno.test("A shared dead-letter topic that is backed up gets no copy of a message that isn't", async () => {
+  const cluster = await setUp("shared", PRIVATE);
+  assert.equal(await cluster.ask("REGISTER dlq.all dead_letters=true"), "OK");
+  await cluster.configure("dead_letter_topic", "dlq.all");
+  await cluster.reject(SECRET);
+  assert.equal(cluster.isInBucket(SECRET), false);
+  assert.deepEqual(await cluster.letter("dlq.all", 0), { value: null, isOmitted: true });
+  assert.equal((await cluster.settingsOf("dlq.all"))["remote_storage_enable"], undefined);
+  const { sent } = await cluster.call(({ queues }) => queues.sendBack({ queue: "q", topic: "t" }));
+  assert.deepEqual([sent, await cluster.take("b")], [1, [0]]);
+  cluster.finish();
+});
