@@ -31,6 +31,23 @@ async function run(...args: string[]): Promise<{ code: number; out: string; erro
   return { code, ...said };
 }
 
+Deno.test("a usage error doesn't quote the password of a URL", async () => {
+  const commands = [
+    ["serve", "--bucket", "s3://key:a/hunter2@backups/prod"],
+    ["serve", "--buckett=s3://key:hunter2@backups"],
+    ["restore", "--from", "key:hunter2@backups"],
+    ["verify", "--from=https://hunter2@backups"],
+    ["check-bucket", "s3://key:it's@hunter2@backups"],
+    ["cli", "--addr", "http://admin:hunter2@backups:8080", "topics"],
+  ];
+  for (const args of commands) {
+    const { code, error } = await run(...args);
+    strictEqual(code, 2, error);
+    match(error, /\*\*\*@backups/);
+    doesNotMatch(error, /hunter2/);
+  }
+});
+
 /** Runs `walrus cli` with a node. */
 function cliFor(address: string): typeof run {
   const cli: typeof run = async (...args) => {

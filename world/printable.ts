@@ -24,6 +24,14 @@ export function printableJson(value: unknown, options: { indent?: number } = {})
   return JSON.stringify(value, null, options.indent).replace(UNPRINTABLE_IN_JSON, unicodeEscape);
 }
 
+/** A word up to its last `@`, if that follows `scheme://` or `user:`. A secret key may contain `/`. */
+const USER_INFO = /(?<![^\s'"=(])(?:([a-z][\w+.-]*:\/\/)(?!\/)|[^\s'"=(:@]*:(?!\/\/))\S*@/gi;
+
+/** The text with `***` in place of the user name and password of each URL: `https://***@example.com`. */
+export function withoutUrlSecrets(text: string): string {
+  return text.includes("@") ? text.replace(USER_INFO, "$1***@") : text;
+}
+
 function hexEscape(unit: string): string {
   return `\\x${unit.charCodeAt(0).toString(16).padStart(2, "0")}`;
 }

@@ -5,6 +5,7 @@
  */
 
 import { type Argument, type Command, Help, type Option } from "commander";
+import { withoutUrlSecrets } from "../../world/printable.ts";
 import type { Output } from "./terminal.ts";
 
 /** Lines that one command's help may have: one screen. */
@@ -39,7 +40,7 @@ export function prepare(command: Command, { output, complain }: ParserOutput): v
       writeOut: (text) => output.out(text),
       writeErr: (text) => output.error(text),
       getOutHelpWidth: () => Math.max(output.columns ?? HELP_COLUMNS, HELP_COLUMNS),
-      outputError: (text) => complain(oneLine(text), command),
+      outputError: (text) => complain(withoutUrlSecrets(oneLine(text)), command),
     })
     // The parser answers `help` for a wrong word with the whole help, and doesn't say why.
     .addHelpText("before", ({ error }) => {
