@@ -4,6 +4,7 @@
  * @module
  */
 
+import { WORKERS } from "../cli/workers.ts";
 import { BuildError, firstLine, ROOT, run } from "./tools.ts";
 
 const INFO_TIMEOUT_MS = 60_000;
@@ -46,8 +47,8 @@ interface InfoJson {
   modules: { kind?: string; npmPackage?: string }[];
 }
 
-/** Programs that the executable contains: Walrus, and the web console. */
-const ENTRIES = ["main.ts", "console/main.tsx"];
+/** Programs that the executable contains: Walrus, its workers, and the web console. */
+const ENTRIES = ["main.ts", ...Object.values(WORKERS).map(({ href }) => href), "console/main.tsx"];
 
 /** Returns the packages that the programs import, with all their dependencies. */
 async function bundledPackages(): Promise<Package[]> {

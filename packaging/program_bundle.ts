@@ -55,7 +55,9 @@ async function bundle(args: readonly string[]): Promise<void> {
 /** Writes a worker as a text, so that it can be in the bundle. */
 async function writeWorker(folder: string, name: WorkerName): Promise<void> {
   await bundle(["-o", `${folder}/worker.js`, WORKERS[name].href]);
-  const text = withoutPaths(await Deno.readTextFile(`${folder}/worker.js`));
+  // CommonJS packages need `require` for Node's modules. It can't be created for a worker's `blob:` URL.
+  const text = withoutPaths(await Deno.readTextFile(`${folder}/worker.js`))
+    .replace("createRequire(import.meta.url)", 'createRequire("/")');
   mustBeWhole(text);
   await Deno.writeTextFile(`${folder}/${name}.json`, JSON.stringify({ text }));
 }
@@ -130,7 +132,7 @@ function mustBeWhole(text: string): void {
   const inside = String.raw`(?:node:|\.\/part\d+\.js")`;
   const outside = new RegExp(
     String
-      .raw`\bimport\(\s*["'](?!${inside})[^"']+["']|\bnew Worker\((?!address\b)|\bfrom "(?!${inside})[./]`,
+      .raw`\bimport\(\s*["'](?!${inside})[^"']+["']|\bnew Worker\((?!address\b)|\bfrom "(?!${inside})[./]|\b__require\("(?!node:)[^"]+"`,
   ).exec(code);
   if (outside !== null) {
     throw new BuildError(`The bundle is not complete, it loads another file: ${outside[0]}`);
