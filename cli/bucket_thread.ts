@@ -42,7 +42,12 @@ export type FromBucket =
   | { id: number; wantsNext: true }
   | { id: number; fingerprint: Fingerprint }
   | { id: number; result: unknown }
-  | { id: number; kind: ObjectStoreErrorKind | "unreadable"; message: string };
+  | {
+    id: number;
+    kind: ObjectStoreErrorKind | "unreadable";
+    message: string;
+    advice?: string | undefined;
+  };
 
 /** A store with a thread. */
 export interface OpenBucket extends Required<ObjectStore> {
@@ -73,6 +78,8 @@ export function openBucket(
     copy: calling("copy"),
     nowMs: calling("nowMs"),
     lifecycleRules: calling("lifecycleRules"),
+    review: calling("review"),
+    deleteVersions: calling("deleteVersions"),
     close: () => thread.close(),
   };
 }
@@ -160,9 +167,11 @@ class BucketThread {
     clearTimeout(call?.timer);
     if ("result" in message) return call?.resolve(message.result);
     if ("kind" in message) {
-      const { kind, message: text } = message;
+      const { advice, kind, message: text } = message;
       return call?.reject(
-        kind === "unreadable" ? new UnreadableFramesError(text) : new ObjectStoreError(kind, text),
+        kind === "unreadable"
+          ? new UnreadableFramesError(text)
+          : new ObjectStoreError(kind, text, { advice }),
       );
     }
     this.#send(worker, { id, next: await call?.stream?.next().catch(call.reject) ?? null });

@@ -18,7 +18,6 @@ import { DIRECT_BLOCK_BYTES } from "../world/disk.ts";
 import { type ObjectBytes, type ObjectStore, ObjectStoreError } from "../world/object_store.ts";
 import { RealClock } from "../world/real/clock.ts";
 import { DirectoryStore } from "../world/real/directory_store.ts";
-import { S3Store } from "../world/real/s3/mod.ts";
 import type { BucketMethod, BucketSettings, FromBucket, ToBucket } from "./bucket_thread.ts";
 import { lowerPriority } from "./worker_priority.ts";
 
@@ -60,7 +59,8 @@ class BucketWorker {
     } catch (error) {
       const other = error instanceof UnreadableFramesError ? "unreadable" : "unavailable";
       const kind = error instanceof ObjectStoreError ? error.kind : other;
-      this.#scope.postMessage({ id, kind, message: (error as Error).message });
+      const { advice, message } = error as ObjectStoreError;
+      this.#scope.postMessage({ id, kind, message, advice });
     }
   }
 
@@ -72,6 +72,8 @@ class BucketWorker {
       store.put(name, this.#limited(body), options);
     if (method === "put") return await put(args[0], this.#stream(id), args[1]);
     if (method === "lifecycleRules") return await store.lifecycleRules?.(args[0]) ?? [];
+    if (method === "review") return await store.review?.(args[0]) ?? [];
+    if (method === "deleteVersions") return await store.deleteVersions?.(args[0]);
     if (method !== "buildObject") return await Reflect.apply(store[method], store, args);
     const fingerprint = { lengthBytes: -1, checksum: 0 };
     const plan = { ...args[0], fingerprint, steps: this.#stream(id) };
@@ -84,10 +86,17 @@ class BucketWorker {
     const crc32c = opened.ok ? opened.shim.crc32c : crc32cByTables;
     const store = url.startsWith("file://")
       ? new DirectoryStore(url.slice("file://".length))
-      : new S3Store(url, { clock: this.#clock, crc32c, environment: (name) => Deno.env.get(name) });
+      : await this.#openS3(crc32c);
     const newBuffer = (bytes: number) =>
       opened.ok ? opened.shim.newAlignedBuffer(bytes, DIRECT_BLOCK_BYTES) : new Uint8Array(bytes);
     return { store, crc32c, readFile: directReaderOf(dataDir, newBuffer) };
+  }
+
+  /** Only a node with an S3 bucket loads this code, and with it AWS' library. */
+  async #openS3(crc32c: Crc32c): Promise<ObjectStore> {
+    const { S3Store } = await import("../world/real/s3/mod.ts");
+    const environment = (name: string) => Deno.env.get(name);
+    return new S3Store(this.#settings.url, { clock: this.#clock, crc32c, environment });
   }
 
   async *#stream(id: number): AsyncGenerator<unknown> {

@@ -53,7 +53,9 @@ export async function withPlan<T>(
     if (!(error instanceof ObjectStoreError)) throw error;
     const advice = error.kind === "archived"
       ? " Have the bucket make it readable. If it is an old segment, --download needed restores without it."
-      : "";
+      : error.advice === undefined
+      ? ""
+      : ` ${error.advice}.`;
     throw new FailureError(`Can't read ${from}: ${error.message.replace(/\.$/, "")}.${advice}`);
   } finally {
     store.close();

@@ -143,6 +143,11 @@ export const SERVE_VARIABLES = [
   ["WALRUS_BUCKET_SECONDS", 60, "interval of the backup"],
   ["WALRUS_BUCKET_KEEP", "7d", "how long the bucket keeps what was deleted"],
   ["WALRUS_BUCKET_MBPS", 0, "MB per second sent to the bucket; 0: no limit"],
+  ["WALRUS_S3_ADDRESSING_STYLE", "auto", "path, or virtual: the bucket in the host name"],
+  ["WALRUS_S3_ENCRYPTION", "auto", "none, AES256, aws:kms or aws:kms:dsse"],
+  ["WALRUS_S3_KMS_KEY_ID", "none", "the key for aws:kms"],
+  ["WALRUS_S3_CHECKSUM", "auto", "crc32c, md5 or none"],
+  ["WALRUS_S3_CONDITIONAL_WRITES", "auto", "off: send no If-None-Match"],
   ["WALRUS_DISABLE_IO_URING", 0, "1: plain file calls, and the runtime's sockets"],
   ["WALRUS_LOG", "info", "debug, info, warn, error or off"],
 ] as const;

@@ -4,7 +4,7 @@ import { readLines } from "../world/mod.ts";
 import { VERSION } from "../cli/version.ts";
 import { buildShim, exists } from "../ffi/build.ts";
 import { buildExecutable } from "./mod.ts";
-import { inFolder, s3Environment } from "../tests/helpers/world/mod.ts";
+import { inFolder } from "../tests/helpers/world/mod.ts";
 
 const START_TIMEOUT_MS = 60_000;
 const STOP_TIMEOUT_MS = 30_000;
@@ -207,14 +207,20 @@ executableTest("The executable compacts a topic on a thread of its own", async (
   }
 });
 
-executableTest("The executable signs requests to S3 on a thread of its own", async (place) => {
+executableTest("The executable signs requests to S3 with keys from AWS' library", async (place) => {
   const signed = Promise.withResolvers<string | null>();
   await using s3 = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, (request) => {
     signed.resolve(request.headers.get("authorization"));
     return new Response(null, { status: 403 });
   });
   const [raft, client] = findFreePorts(2);
-  const env = { ...place.env, ...s3Environment(`http://127.0.0.1:${s3.addr.port}`) };
+  const env = {
+    ...place.env,
+    AWS_ENDPOINT_URL_S3: `http://127.0.0.1:${s3.addr.port}`,
+    AWS_SHARED_CREDENTIALS_FILE: `${place.folder}/keys`,
+  };
+  const keys = "[default]\naws_access_key_id = walrus\naws_secret_access_key = secret\n";
+  await Deno.writeTextFile(env.AWS_SHARED_CREDENTIALS_FILE, keys);
   const node = await startNode({ ...place, env }, [
     ...["--node-id", "1", "--data-dir", `${place.folder}/data`, "--bucket", "s3://backups"],
     ...["--raft-port", `${raft}`, "--client-port", `${client}`],

@@ -9,6 +9,7 @@ import {
 import { membersOf } from "../server/common/mod.ts";
 import { formatAddress } from "../world/mod.ts";
 import { manPage, programForDocuments } from "./man_page.ts";
+import { makeNotice } from "./notice.ts";
 
 async function textOf(file: string): Promise<string> {
   return await Deno.readTextFile(new URL(`files/${file}`, import.meta.url));
@@ -138,4 +139,10 @@ Deno.test("manPage() has every command and flag, and escapes lines that look lik
   assert.match(page, /^\p{ASCII}+$/u);
   const requests = page.split("\n").filter((line) => /^[.']/.test(line));
   for (const line of requests) assert.match(line, /^\.(TH|SH|SS|B|I|TP|nf|fi)\b/);
+});
+
+Deno.test("NOTICE has the licences of the packages that only a worker uses", async () => {
+  const notice = await makeNotice();
+  assert.match(notice, /^aws4fetch \S+ \(MIT\)$/m);
+  assert.match(notice, /^@aws-sdk\/credential-provider-node \S+ \(Apache-2\.0\)$/m);
 });

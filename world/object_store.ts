@@ -34,9 +34,16 @@ export type ObjectStoreErrorKind =
 export class ObjectStoreError extends Error {
   override readonly name = "ObjectStoreError";
   readonly kind: ObjectStoreErrorKind;
+  /** What the user should change, if the store knows more than the kind says. A sentence without its period. */
+  readonly advice: string | undefined;
 
-  constructor(kind: ObjectStoreErrorKind, message: string) {
+  constructor(
+    kind: ObjectStoreErrorKind,
+    message: string,
+    { advice }: { advice?: string | undefined } = {},
+  ) {
     super(message);
+    this.advice = advice;
     this.kind = kind;
   }
 }
@@ -131,6 +138,18 @@ export interface ObjectStore {
   nowMs(): Promise<number>;
   /** Names settings of the bucket that delete or archive objects under `prefix`, if the store has such and may read them. */
   lifecycleRules?(prefix: string): Promise<string[]>;
+  /** Reports on the store's own features and configuration, for `walrus check-bucket`. It may write to `scratch`. */
+  review?(scratch: string): Promise<StoreFinding[]>;
+  /** Permanently deletes all versions of the objects in a folder, if the store has versions. `folder` isn't empty. */
+  deleteVersions?(folder: string): Promise<void>;
+}
+
+/** One result of `walrus check-bucket`. */
+export interface StoreFinding {
+  /** `warn`: Walrus works, with a drawback. `fail`: the backup doesn't work, or isn't safe. */
+  status: "ok" | "warn" | "fail";
+  text: string;
+  advice?: string | undefined;
 }
 
 /** Whether an object can have this name. Such a name can't lead out of a directory. */

@@ -59,12 +59,11 @@ export interface BucketGuardParts {
 
 /** The bucket lacks a folder that metadata names. */
 class WrongBucketError extends ObjectStoreError {
-  readonly advice: string;
-
   constructor(url: string, folder: string) {
-    super("noBucket", `${url} lacks the folder ${folder}, in which this cluster has stored data`);
-    this.advice = "Check the name in --bucket, or the mount. If that data is gone for good, " +
+    const text = `${url} lacks the folder ${folder}, in which this cluster has stored data`;
+    const advice = "Check the name in --bucket, or the mount. If that data is gone for good, " +
       `create the empty object ${clusterObjectName(folder)} there`;
+    super("noBucket", text, { advice });
   }
 }
 
@@ -270,9 +269,8 @@ export class BucketGuard {
       this.#warnings = await this.#tryAllCalls();
       this.#problem = null;
     } catch (error) {
-      const { kind, message } = error as ObjectStoreError;
-      const advice = error instanceof WrongBucketError ? error.advice : ADVICE[kind];
-      this.#problem = { text: message, advice: advice ?? OUTAGE_ADVICE };
+      const { advice, kind, message } = error as ObjectStoreError;
+      this.#problem = { text: message, advice: advice ?? ADVICE[kind] ?? OUTAGE_ADVICE };
     }
     this.#probedMs = clock.nowMs();
     this.#isProbeDue = this.#problem !== null;

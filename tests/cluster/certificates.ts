@@ -35,6 +35,14 @@ export async function makeCertificates(folder: string): Promise<Certificates> {
   return { authority, certificate, key };
 }
 
+/** Creates a self-signed certificate for 127.0.0.1 with `CA:TRUE`, as `openssl req -x509` does by default. */
+export async function makeSelfSigned(path: string): Promise<Omit<Certificates, "authority">> {
+  const certificate = `${path}.crt`, key = `${path}.key`;
+  const files = ["-subj", "/CN=store", "-keyout", key, "-out", certificate];
+  await openssl("req", "-x509", ...NEW_KEY, ...files, "-addext", "subjectAltName=IP:127.0.0.1");
+  return { certificate, key };
+}
+
 async function openssl(...args: string[]): Promise<void> {
   const { success, stderr } = await new Deno.Command("openssl", { args }).output();
   if (!success) throw new Error(`openssl ${args[0]}: ${new TextDecoder().decode(stderr)}`);

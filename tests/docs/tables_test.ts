@@ -26,7 +26,7 @@ Deno.test("OPERATIONS.md describes exactly the flags of walrus serve", () => {
 
 Deno.test("OPERATIONS.md describes exactly the environment variables of walrus serve", () => {
   const named = SERVE_VARIABLES.map(([name]) => name).sort();
-  assert.deepEqual(firstCells(SETTINGS, /WALRUS_[A-Z_]+/), named);
+  assert.deepEqual(firstCells(SETTINGS, /WALRUS_[A-Z\d_]+/), named);
 });
 
 /** The lines of a section's table, without its head. */

@@ -113,6 +113,22 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
     // The simulated bucket stands in for this code.
     test: { file: "world/real/s3/store_test.ts", filter: "(rule 11)" },
   },
+  deniedCountsAsMissing: {
+    ...bug("S3: a 403 means missing only if a list lacks the object", "", {
+      file: "world/real/s3/store.ts",
+      from: "(error.status === 403 && !isListed)",
+      to: "error.status === 403",
+    }),
+    test: { file: "world/real/s3/features_test.ts", filter: "only if a list lacks it" },
+  },
+  encryptionGuessed: {
+    ...bug("S3: a detected encryption is the bucket's default", "", {
+      file: "world/real/s3/features.ts",
+      from: "      if (!hasNoDefault) return null;\n",
+      to: "",
+    }),
+    test: { file: "world/real/s3/features_test.ts", filter: "never guesses a weaker" },
+  },
   cursorsAskedLast: bug("M1: the topic of cursors answers before the messages", "M1 and M3", {
     file: SURVEY,
     from: `    await this.#ask(others, "second", LATER_STEP_MS);`,

@@ -7,9 +7,11 @@
 import { AwsV4Signer } from "aws4fetch";
 import { type Clock, sleep, type Timer } from "../../clock.ts";
 import { ObjectStoreError, type ObjectStoreErrorKind } from "../../object_store.ts";
-import { awsHost, AwsSettings, type Environment } from "./aws_settings.ts";
-import { CredentialCache, type Credentials } from "./credentials.ts";
+import { adviceForConnection, adviceForRefusal } from "./advice.ts";
+import { type Credentials, CredentialSource } from "./credentials.ts";
 import { readResponseBody } from "./response_body.ts";
+import { type Environment, readSettings, type S3Settings } from "./settings.ts";
+import { CHUNK_BYTES, reasonOf, Transport } from "./transport.ts";
 import { textIn } from "./xml.ts";
 
 /** The longest pause before each further attempt, milliseconds. */
@@ -22,7 +24,6 @@ const STALLED_MS = 15_000;
 const DRAIN_MS = 45_000;
 /** If the server's clock differs by more, requests are signed with its time. S3 accepts 15 minutes. Milliseconds. */
 const SKEW_MS_MAX = 60_000;
-const WRITE_BYTES = 256 * 1024;
 /** Errors that pass, besides those with the status 429 or 5xx. */
 const PASSING_CODES: readonly string[] = [
   "BadDigest",
@@ -70,12 +71,23 @@ export class S3Error extends ObjectStoreError {
   readonly status: number;
   /** Empty if the answer has no body, like that to HEAD. */
   readonly code: string;
+  /** The code and the store's message. */
+  readonly reason: string;
   readonly headers: Headers;
 
-  constructor(what: string, { headers, status, xml }: S3Answer & { xml: string }) {
+  constructor(
+    what: string,
+    { headers, status, xml }: S3Answer & { xml: string },
+    { request, settings }: { request: S3Request; settings: S3Settings },
+  ) {
     const code = textIn(xml, "Code");
-    const reason = [status, code, textIn(xml, "Message")].join(" ").replaceAll(/\s+/g, " ").trim();
-    super(KINDS[code] ?? KINDS[status] ?? "unavailable", `${what}: ${reason.slice(0, 300)}`);
+    const reason = `${code} ${textIn(xml, "Message")}`.replaceAll(/\s+/g, " ").trim().slice(0, 300);
+    const kind = Object.hasOwn(KINDS, code) ? KINDS[code]! : KINDS[status] ?? "unavailable";
+    const advice = kind === "archived"
+      ? undefined
+      : adviceForRefusal({ ...request, reason, status }, settings);
+    super(kind, `${what}: ${status} ${reason}`.trim(), { advice });
+    this.reason = reason;
     this.status = status;
     this.code = code;
     this.headers = headers;
@@ -89,46 +101,17 @@ export interface S3ClientParts {
 }
 
 interface Route {
-  endpoint: string | undefined;
+  settings: S3Settings;
+  /** From the settings, until the store names another. */
   region: string;
-  http: Deno.HttpClient;
-}
-
-/**
- * `fetch` would copy an array twice, which doubles its processor time and takes 160 MB more for two parts at a time. It sends a
- * stream without `Content-Length`, which S3 refuses. Of a blob it asks the size and the stream.
- */
-class UncopiedBody extends Blob {
-  readonly #bytes: Uint8Array<ArrayBuffer>;
-  readonly #onProgress: () => void;
-
-  constructor(bytes: Uint8Array, onProgress: () => void) {
-    super();
-    this.#onProgress = onProgress;
-    this.#bytes = bytes as Uint8Array<ArrayBuffer>;
-  }
-
-  override get size(): number {
-    return this.#bytes.length;
-  }
-
-  override stream(): ReadableStream<Uint8Array<ArrayBuffer>> {
-    let at = 0;
-    return new ReadableStream({
-      pull: (stream) => {
-        this.#onProgress();
-        if (at >= this.size) stream.close();
-        else stream.enqueue(this.#bytes.subarray(at, at += WRITE_BYTES));
-      },
-    });
-  }
+  transport: Transport;
+  credentials: CredentialSource;
 }
 
 /** One for each bucket. */
 export class S3Client {
   readonly #bucket: string;
   readonly #parts: S3ClientParts;
-  readonly #credentials: CredentialCache;
   #route: Promise<Route> | null = null;
   /** The server's clock minus this machine's, if that is much. */
   #skewMs = 0;
@@ -136,7 +119,11 @@ export class S3Client {
   constructor(bucket: string, parts: S3ClientParts) {
     this.#bucket = bucket;
     this.#parts = parts;
-    this.#credentials = new CredentialCache(parts.environment, { wallMs: () => this.#serverMs() });
+  }
+
+  /** The settings are read once. @throws {ObjectStoreError} if one is invalid. */
+  async settings(): Promise<S3Settings> {
+    return (await (this.#route ??= this.#findRoute())).settings;
   }
 
   /** Returns an answer that is no error. @throws {S3Error | ObjectStoreError} */
@@ -146,26 +133,27 @@ export class S3Client {
     const route = await (this.#route ??= this.#findRoute());
     const endMs = clock.nowMs() + ATTEMPTS_MS_MAX;
     for (let attempt = 0;; attempt++) {
-      const credentials = await this.#credentials.get();
+      const credentials = await route.credentials.get();
       const signed = { credentials, region: route.region, skewMs: this.#skewMs };
       let failure: ObjectStoreError;
       try {
-        const answer = await this.#exchange(request, { ...route, credentials });
+        const answer = await this.#exchange(request, { route, credentials });
         const xml = errorIn(answer, request);
         this.#learnFrom(answer, { route, xml });
         if (xml === null) return answer;
-        failure = new S3Error(what, { ...answer, xml });
+        failure = new S3Error(what, { ...answer, xml }, { request, settings: route.settings });
       } catch (error) {
         if (error instanceof ObjectStoreError) {
           throw new ObjectStoreError(error.kind, `${what}: ${error.message}`);
         }
         const { host } = this.#urlOf(request, route);
-        failure = new ObjectStoreError("unavailable", `${what}: ${host}: ${reasonOf(error)}`);
+        const reason = reasonOf(error), advice = adviceForConnection(reason, route.settings);
+        failure = new ObjectStoreError("unavailable", `${what}: ${host}: ${reason}`, { advice });
       }
       if (attempt === BACKOFF_MS.length || clock.nowMs() > endMs) throw failure;
       const mayPass = isPassing(failure) || signed.region !== route.region ||
         signed.skewMs !== this.#skewMs ||
-        (failure.kind === "denied" && await this.#credentials.replace(credentials));
+        (failure.kind === "denied" && await route.credentials.replace(credentials));
       if (!mayPass) throw failure;
       await sleep(clock, BACKOFF_MS[attempt]! * (1 + Math.random()) / 2);
     }
@@ -173,7 +161,7 @@ export class S3Client {
 
   /** Closes the connections. */
   async close(): Promise<void> {
-    (await this.#route?.catch(() => null))?.http.close();
+    (await this.#route?.catch(() => null))?.transport.close();
   }
 
   #serverMs(): number {
@@ -182,34 +170,42 @@ export class S3Client {
 
   async #findRoute(): Promise<Route> {
     try {
-      const settings = await AwsSettings.read(this.#parts.environment);
-      const endpoint = settings.endpoint("S3");
-      return { endpoint, region: settings.region, http: await settings.openHttp() };
+      const { clock, environment } = this.#parts;
+      const settings = await readSettings(environment), { region } = settings;
+      const transport = new Transport(settings.caBundle);
+      const credentials = new CredentialSource({ clock, environment, region, transport });
+      return { settings, region, transport, credentials };
     } catch (error) {
       this.#route = null;
       throw error;
     }
   }
 
-  #urlOf({ key, query = {} }: S3Request, { endpoint, region }: Route): URL {
-    const bucket = this.#bucket;
-    const host = awsHost("s3", region);
+  #urlOf({ key, query = {} }: S3Request, { region, settings }: Route): URL {
+    const bucket = this.#bucket, { addressingStyle, endpoint } = settings;
+    const origin = endpoint ??
+      `https://s3.${region}.amazonaws.com${region.startsWith("cn-") ? ".cn" : ""}`;
     // AWS' certificate doesn't cover names with dots.
-    const base = endpoint !== undefined || !/^[a-z\d-]+$/.test(bucket)
-      ? `${endpoint ?? `https://${host}`}/${bucket}`
-      : `https://${bucket}.${host}`;
+    const isVirtual = addressingStyle === "auto"
+      ? endpoint === undefined && /^[a-z\d-]+$/.test(bucket)
+      : addressingStyle === "virtual";
+    const base = isVirtual ? origin.replace("://", `://${bucket}.`) : `${origin}/${bucket}`;
     const search = Object.entries(query).map((pair) => pair.map(encodeURIComponent).join("="));
     return new URL(`${base}${key && `/${encodeKey(key)}`}?${search.join("&")}`.replace(/\?$/, ""));
   }
 
   async #exchange(
     request: S3Request,
-    route: Route & { credentials: Credentials },
+    { credentials, route }: { route: Route; credentials: Credentials },
   ): Promise<S3Answer> {
-    const { body = null, headers = {}, method, workMs = 0 } = request;
+    const { body, headers = {}, method, workMs = 0 } = request;
     const { clock } = this.#parts;
     const signed = await new AwsV4Signer({
-      ...{ ...route.credentials, method, headers, service: "s3", region: route.region },
+      ...credentials,
+      method,
+      headers,
+      service: "s3",
+      region: route.region,
       url: this.#urlOf(request, route).href,
       datetime: new Date(this.#serverMs()).toISOString().replaceAll(/[:-]|\.\d+/g, ""),
     }).sign();
@@ -222,13 +218,15 @@ export class S3Client {
       limit?.cancel();
       limit = clock.after(STALLED_MS + moreMs, () => abort.abort(new Error(text)));
     };
-    const onSent = () => allow(workMs + (body!.length > WRITE_BYTES ? DRAIN_MS : 0));
+    const onSent = () => allow(workMs + (body!.length > CHUNK_BYTES ? DRAIN_MS : 0));
     try {
       allow(workMs);
-      const response = await fetch(signed.url, {
-        ...{ method, headers: signed.headers, signal: abort.signal, client: route.http },
-        body: body?.length ? new UncopiedBody(body, onSent) : null,
-        redirect: "manual",
+      const response = await route.transport.send(signed.url, {
+        method,
+        headers: signed.headers,
+        body,
+        signal: abort.signal,
+        onProgress: onSent,
       });
       const bytes = await readResponseBody(response, { request, onProgress: () => allow(workMs) });
       return { status: response.status, headers: response.headers, bytes };
@@ -265,11 +263,4 @@ function isPassing(error: ObjectStoreError): boolean {
   if (!(error instanceof S3Error)) return true;
   const { code, status } = error;
   return status === 429 || (status >= 500 && status !== 501) || PASSING_CODES.includes(code);
-}
-
-/** The runtime's messages repeat the address, and have the reason at their end. */
-function reasonOf(error: unknown): string {
-  const { cause, message } = error as Error;
-  if (cause instanceof Error) return reasonOf(cause);
-  return message.replace(/^error sending request.*?\): (client error \(\w+\): )?/, "");
 }

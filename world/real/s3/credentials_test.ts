@@ -1,133 +1,178 @@
 import assert from "node:assert/strict";
-import { setTimeout as sleep } from "node:timers/promises";
 import { inFolder } from "../../../tests/helpers/world/mod.ts";
-import { AwsSettings } from "./aws_settings.ts";
-import { CredentialCache } from "./credentials.ts";
+import { SimClock } from "../../../tests/sim/world/clock.ts";
+import type { ObjectStoreError } from "../../object_store.ts";
+import { CredentialSource } from "./credentials.ts";
+import { Transport } from "./transport.ts";
 
-const END = "1970-01-01T01:00:00Z";
+const END = "2100-01-01T00:00:00Z";
+const LISTEN = { hostname: "127.0.0.1", port: 0, onListen() {} };
 const json = (id: string) =>
-  JSON.stringify({ AccessKeyId: id, SecretAccessKey: "s", Token: "t", Expiration: END });
+  JSON.stringify({
+    Version: 1,
+    AccessKeyId: id,
+    SecretAccessKey: "s",
+    Token: "t",
+    Expiration: END,
+  });
 
-/** Answers like STS, a container's agent and an instance's. The id of the keys says what was asked. */
-async function answer(request: Request): Promise<Response> {
+/** Responds like STS, a container's agent and the instance metadata service. The key's id says what was asked. */
+async function respond(request: Request): Promise<Response> {
   const { headers, method } = request;
   const path = new URL(request.url).pathname;
   if (method === "POST") {
-    const form = new URLSearchParams(await request.text());
+    const form = new URLSearchParams(await request.text()), action = form.get("Action");
     const proof = form.get("WebIdentityToken") ??
       /Credential=([^/]+)/.exec(headers.get("authorization")!)![1];
     return new Response(
-      `<C><AccessKeyId>${form.get("RoleArn")} by ${proof}</AccessKeyId>` +
-        `<SecretAccessKey>s</SecretAccessKey><Expiration>${END}</Expiration></C>`,
+      `<${action}Response><${action}Result><Credentials>` +
+        `<AccessKeyId>${form.get("RoleArn")} by ${proof}</AccessKeyId>` +
+        `<SecretAccessKey>s</SecretAccessKey><Expiration>${END}</Expiration>` +
+        `</Credentials></${action}Result></${action}Response>`,
     );
   }
   if (path === "/agent") return new Response(json(`container ${headers.get("authorization")}`));
-  if (method === "PUT" && path === "/latest/api/token") return new Response("session");
-  if (headers.get("x-aws-ec2-metadata-token") !== "session") {
-    return Response.json({}, { status: 401 });
-  }
-  return new Response(path.endsWith("credentials/") ? "node" : json(path.split("/").at(-1)!));
+  if (path === "/broken") return new Response("hunter2");
+  if (method === "PUT") return new Response("session");
+  return new Response(path.endsWith("credentials/") ? "instance" : json(path.split("/").at(-1)!));
 }
 
-function withAws(test: (home: string, url: string) => Promise<void>): Promise<void> {
-  return inFolder(async (home) => {
-    await using server = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, answer);
-    await Deno.mkdir(`${home}/.aws`);
-    await Deno.writeTextFile(`${home}/token`, "jwt\n");
-    await test(home, `http://127.0.0.1:${server.addr.port}`);
-  });
+/** The library reads the variables of the process, so each lookup with other variables runs in this child. */
+const CHILD = `
+import os from "node:os";
+os.homedir = () => null; // as for a user id that /etc/passwd lacks
+const { CredentialSource } = await import("${import.meta.resolve("./credentials.ts")}");
+const { Transport } = await import("${import.meta.resolve("./transport.ts")}");
+const { RealClock } = await import("${import.meta.resolve("../clock.ts")}");
+for (const variables of JSON.parse(Deno.args[0])) {
+  for (const [name, value] of Object.entries(variables)) Deno.env.set(name, value);
+  const parts = { environment: (name) => Deno.env.get(name), clock: new RealClock(), region: "us-east-1" };
+  const source = new CredentialSource({ ...parts, transport: new Transport() });
+  console.log(await source.get().then((found) => found.accessKeyId, (error) => error.message));
+  for (const name of Object.keys(variables)) Deno.env.delete(name);
+}
+Deno.exit();`;
+
+/** Returns the key's id or the error for each set of variables. `shared` is set before the process starts. */
+async function lookUp(
+  cases: Record<string, string>[],
+  shared: Record<string, string>,
+): Promise<string[]> {
+  const inherited = Object.entries(Deno.env.toObject())
+    .filter(([name]) => !/^AWS_|_PROXY$/i.test(name));
+  const { stderr, stdout } = await new Deno.Command(Deno.execPath(), {
+    args: ["eval", "-q", CHILD, JSON.stringify(cases)],
+    clearEnv: true,
+    env: { ...Object.fromEntries(inherited), ...shared },
+  }).output();
+  assert.equal(new TextDecoder().decode(stderr), "");
+  return new TextDecoder().decode(stdout).trimEnd().split("\n");
 }
 
-function cacheOf(variables: Record<string, string>, wallMs = () => 0): CredentialCache {
-  return new CredentialCache((name) => variables[name], { wallMs });
-}
-
-Deno.test("CredentialCache looks in the order of AWS' tools", () =>
-  withAws(async (home, url) => {
-    const file = "[default]\r\naws_access_key_id = file # mine\r\naws_secret_access_key=s\r\n";
-    await Deno.writeTextFile(`${home}/.aws/credentials`, file);
-    const sources: [string, Record<string, string>][] = [
-      ["node", { AWS_EC2_METADATA_SERVICE_ENDPOINT: url, AWS_ACCESS_KEY_ID: "" }],
+Deno.test("CredentialSource finds each source, and uses the proxy only for STS", () =>
+  inFolder(async (folder) => {
+    await using aws = Deno.serve(LISTEN, respond);
+    const proxied = new Set<string>();
+    await using proxy = Deno.serve(LISTEN, (request) => {
+      proxied.add(new URL(request.url).host);
+      return respond(request);
+    });
+    const url = `http://127.0.0.1:${aws.addr.port}`, token = `${folder}/token`;
+    await Deno.writeTextFile(token, "jwt");
+    await Deno.writeTextFile(
+      `${folder}/config`,
+      `[profile tool]\ncredential_process = echo '${json("tool")}'
+[profile role]\nrole_arn = role\nsource_profile = tool
+[profile broken]\ncredential_process = echo hunter2; echo hunter2 >&2; exit 1\n`,
+    );
+    const noInstance = { AWS_EC2_METADATA_DISABLED: "true" };
+    const cases: [string, Record<string, string>][] = [
+      ["instance", { AWS_EC2_METADATA_SERVICE_ENDPOINT: url }],
       ["container jwt", {
         AWS_CONTAINER_CREDENTIALS_FULL_URI: `${url}/agent`,
-        AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE: `${home}/token`,
+        AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE: token,
       }],
-      ["file", { HOME: home }],
-      ["role by jwt", {
-        AWS_WEB_IDENTITY_TOKEN_FILE: `${home}/token`,
-        AWS_ROLE_ARN: "role",
-        AWS_ENDPOINT_URL_STS: url,
+      ["role by jwt", { AWS_WEB_IDENTITY_TOKEN_FILE: token, AWS_ROLE_ARN: "role" }],
+      ["role by tool", { AWS_PROFILE: "role" }],
+      ["key", { AWS_ACCESS_KEY_ID: "key\n", AWS_SECRET_ACCESS_KEY: "s", AWS_PROFILE: "tool" }],
+      ["no credentials: none were found", noInstance],
+      ["no credentials: there is no profile typo", { AWS_PROFILE: "typo" }],
+      ["no credentials: credential_process of profile broken failed", {
+        ...noInstance,
+        AWS_PROFILE: "broken",
       }],
-      ["variable", { AWS_ACCESS_KEY_ID: "variable", AWS_SECRET_ACCESS_KEY: "s" }],
+      ["no credentials: the lookup by AWS_CONTAINER_CREDENTIALS_FULL_URI failed", {
+        AWS_CONTAINER_CREDENTIALS_FULL_URI: `${url}/broken`,
+      }],
     ];
-    const variables = {};
-    for (const [id, more] of sources) {
-      assert.equal((await cacheOf(Object.assign(variables, more)).get()).accessKeyId, id);
-    }
+    const found = await lookUp(cases.map(([, variables]) => variables), {
+      AWS_CONFIG_FILE: `${folder}/config`,
+      AWS_SHARED_CREDENTIALS_FILE: `${folder}/none`,
+      AWS_ENDPOINT_URL_STS: "http://sts.invalid",
+      HTTP_PROXY: `http://127.0.0.1:${proxy.addr.port}`,
+    });
+    assert.deepEqual(found, cases.map(([expected]) => expected));
+    assert.deepEqual([...proxied], ["sts.invalid"]);
   }));
 
-Deno.test("CredentialCache follows a profile to its process and role", () =>
-  withAws(async (home, url) => {
-    await Deno.writeTextFile(
-      `${home}/.aws/config`,
-      `[profile tool]\ncredential_process = echo '${json("tool")}'\n` +
-        `[profile backup]\nrole_arn = role\nsource_profile = tool\nregion = eu-west-1\n` +
-        `endpoint_url = ${url}/\n[profile sso]\nsso_session = x\n` +
-        `[profile broken]\ncredential_process = echo the-secret\n`,
-    );
-    const of = (profile: string) => ({ HOME: home, AWS_PROFILE: profile });
-    assert.equal((await cacheOf(of("backup")).get()).accessKeyId, "role by tool");
-    const settings = await AwsSettings.read((name) => of("backup")[name as "HOME"]);
-    assert.deepEqual([settings.region, settings.endpoint("S3")], ["eu-west-1", url]);
-    await assert.rejects(cacheOf(of("sso")).get(), { kind: "denied", message: /SSO/ });
-    await assert.rejects(cacheOf(of("typo")).get(), /there is no profile typo/);
-    await assert.rejects(cacheOf(of("broken")).get(), /is no JSON with [\w ]+$/);
+Deno.test("CredentialSource works for a user without a home directory", () =>
+  inFolder(async (folder) => {
+    await using aws = Deno.serve(LISTEN, respond);
+    await Deno.writeTextFile(`${folder}/token`, "jwt");
+    const found = await lookUp([{ HOME: "" }], {
+      AWS_WEB_IDENTITY_TOKEN_FILE: `${folder}/token`,
+      AWS_ROLE_ARN: "role",
+      AWS_ENDPOINT_URL_STS: `http://127.0.0.1:${aws.addr.port}`,
+    });
+    assert.deepEqual(found, ["role by jwt"]);
   }));
 
-Deno.test("CredentialCache gives up a credential_process that hangs, also if its child keeps the output", () =>
-  withAws(async (home) => {
-    await Deno.writeTextFile(
-      `${home}/.aws/config`,
-      "[default]\ncredential_process = sleep 1; true",
-    );
-    const { timeout } = AbortSignal;
-    AbortSignal.timeout = (ms) => timeout.call(AbortSignal, ms / 100);
-    const read = cacheOf({ HOME: home }).get().finally(() => AbortSignal.timeout = timeout);
-    await assert.rejects(read, { kind: "denied", message: /takes too long/ });
-  }));
+function sourceOf(variables: Record<string, string>, clock = new SimClock()) {
+  const transport = new Transport(undefined), environment = (name: string) => variables[name];
+  const source = new CredentialSource({ clock, environment, region: "us-east-1", transport });
+  return Object.assign(source, { [Symbol.dispose]: () => transport.close() });
+}
 
-Deno.test("CredentialCache reads again before the end, and after a refusal", () =>
-  withAws(async (home, url) => {
+Deno.test("CredentialSource looks again after a failure, and after a refusal", () =>
+  inFolder(async (folder) => {
     let nowMs = 0;
-    const cache = cacheOf({
-      AWS_CONTAINER_CREDENTIALS_FULL_URI: `${url}/agent`,
-      AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE: `${home}/token`,
-    }, () => nowMs);
-    const idAt = async (minutes: number) => {
-      nowMs = minutes * 60_000;
-      return (await cache.get()).accessKeyId;
-    };
-    const first = await cache.get();
-    assert.equal(await cache.replace(first), false);
-    await Deno.writeTextFile(`${home}/token`, "2");
-    assert.equal(await cache.replace(first), false, "only once a minute");
-    nowMs = 60_000;
-    assert.equal(await cache.replace(first), true);
-    await Deno.writeTextFile(`${home}/token`, "3");
-    assert.deepEqual([await idAt(54), await idAt(56)], ["container 2", "container 2"]);
-    while (await idAt(56) !== "container 3") await sleep(5); // nobody waits for the reading
-    await Deno.remove(`${home}/token`);
-    assert.equal(await idAt(59), "container 3", "while they last");
-    await assert.rejects(idAt(61), { kind: "denied", message: /token/ });
+    const clock = Object.assign(new SimClock(), { nowMs: () => nowMs }), path = `${folder}/keys`;
+    using source = sourceOf({ AWS_SHARED_CREDENTIALS_FILE: path, AWS_PROFILE: "p" }, clock);
+    const rotate = (id: string) =>
+      Deno.writeTextFile(path, `[p]\naws_access_key_id=${id}\naws_secret_access_key=s\n`);
+    await assert.rejects(source.get(), { kind: "denied", advice: /AWS_PROFILE/ });
+    await rotate("first");
+    await assert.rejects(source.get(), { kind: "denied" }, "the backoff hasn't ended");
+    nowMs = 5000;
+    const first = await source.get();
+    assert.equal(await source.replace(first), false);
+    await rotate("second");
+    assert.equal(await source.replace(first), false, "only once a minute");
+    nowMs += 60_000;
+    assert.equal(await source.replace(first), true);
+    await Deno.remove(path);
+    nowMs += 60_000;
+    assert.equal(await source.replace(await source.get()), false);
+    assert.equal((await source.get()).accessKeyId, "second", "a failed lookup keeps the old keys");
   }));
 
-Deno.test("CredentialCache says what to do, and sends no token in the clear", async () => {
-  const none = cacheOf({ AWS_EC2_METADATA_SERVICE_ENDPOINT: "http://127.0.0.1:2" });
-  await assert.rejects(none.get(), { kind: "denied", message: /^no credentials: set AWS_ACC/ });
-  const keys = { AWS_ACCESS_KEY_ID: "id\n", AWS_SECRET_ACCESS_KEY: "s" };
-  assert.equal((await cacheOf(keys).get()).accessKeyId, "id");
-  const wrapped = cacheOf({ ...keys, AWS_SESSION_TOKEN: "to\nken" });
-  await assert.rejects(wrapped.get(), /has a line break or another odd character$/);
-  const far = cacheOf({ AWS_CONTAINER_CREDENTIALS_FULL_URI: "http://127.0.0.1.example/" });
-  await assert.rejects(far.get(), /needs https/);
+Deno.test("CredentialSource gives up a credential_process that hangs", () =>
+  inFolder(async (folder) => {
+    await Deno.writeTextFile(`${folder}/config`, "[profile p]\ncredential_process = read line\n");
+    const clock = new SimClock();
+    clock.after = (_, task) => {
+      queueMicrotask(task);
+      return { cancel() {} };
+    };
+    using source = sourceOf({ AWS_CONFIG_FILE: `${folder}/config`, AWS_PROFILE: "p" }, clock);
+    await assert.rejects(source.get(), { kind: "denied", message: /timed out/ });
+  }));
+
+Deno.test("CredentialSource doesn't quote a session token that no header can hold", async () => {
+  const keys = { AWS_ACCESS_KEY_ID: "id", AWS_SECRET_ACCESS_KEY: "s" };
+  using source = sourceOf({ ...keys, AWS_SESSION_TOKEN: "hunter2\nmore" });
+  await assert.rejects(
+    source.get(),
+    ({ message }: ObjectStoreError) => /line break/.test(message) && !/hunter2/.test(message),
+  );
 });

@@ -17,19 +17,23 @@ import {
   type ObjectStore,
   ObjectStoreError,
   placeOf,
+  type StoreFinding,
 } from "../../object_store.ts";
+import { ARCHIVES, harmfulRules, reviewBucket, reviewFeatures } from "./bucket_review.ts";
 import { encodeKey, type S3Answer, S3Client, type S3ClientParts, S3Error } from "./client.ts";
+import { encryptionHeaders, StoreFeatures } from "./features.ts";
 import { Uploader, type UploadParts } from "./uploader.ts";
 import { elementsIn, textIn } from "./xml.ts";
 
-/** Storage classes from which an object must be restored before it can be read. */
-const ARCHIVES: readonly string[] = ["GLACIER", "DEEP_ARCHIVE"];
 /** The time that a server gets to copy an object, milliseconds. */
 const COPY_MS = 200_000;
 /** So long after a sign of the bucket, 404 to HEAD means that the object is missing. Milliseconds. */
 const BUCKET_SEEN_MS = 600_000;
 /** Maximum number of pages that one call follows. */
 const PAGES_MAX = 1000;
+/** Maximum number of pages of versions that one call deletes. */
+const VERSION_PAGES_MAX = 10;
+const DELETIONS_IN_FLIGHT = 16;
 
 /** A folder in a bucket. */
 export class S3Store implements ObjectStore {
@@ -39,6 +43,7 @@ export class S3Store implements ObjectStore {
   readonly #folder: string;
   readonly #parts: S3ClientParts;
   readonly #client: S3Client;
+  readonly #features: StoreFeatures;
   readonly #uploader: Uploader;
   #bucketSeenMs = -Infinity;
 
@@ -50,7 +55,8 @@ export class S3Store implements ObjectStore {
     this.#folder = folders.map((name) => `${name}/`).join("");
     this.#parts = parts;
     this.#client = new S3Client(this.#bucket, parts);
-    this.#uploader = new Uploader(this.#client, parts);
+    this.#features = new StoreFeatures(this.#client, parts.clock);
+    this.#uploader = new Uploader(this.#client, { ...parts, features: this.#features });
   }
 
   async put(name: string, body: ObjectBody, { isCreateOnly = false } = {}): Promise<void> {
@@ -62,9 +68,9 @@ export class S3Store implements ObjectStore {
     const key = this.#keyOf(name), bytesMax = bytesMaxOf(range);
     const headers = rangeHeaderOf(range);
     const answer = await this.#client.send({ method: "GET", key, headers, bytesMax }).catch(
-      (error) => {
+      async (error) => {
         if (error instanceof S3Error && error.status === 416) return null;
-        throw error;
+        throw await this.#missingOr(error, name);
       },
     );
     if (answer === null) return await this.#getOutside(name, range);
@@ -82,17 +88,16 @@ export class S3Store implements ObjectStore {
   }
 
   async head(name: string): Promise<ObjectHead | null> {
-    const asked = this.#uploader.hasChecksums ? { "x-amz-checksum-mode": "ENABLED" } : {};
     let headers: Headers;
     try {
-      const key = this.#keyOf(name);
-      ({ headers } = await this.#client.send({ method: "HEAD", key, headers: asked }));
+      ({ headers } = await this.#features.head(this.#keyOf(name)));
     } catch (error) {
       if (!(error instanceof S3Error) || error.status >= 500) throw error;
-      // The answer has no body that says what is wrong. That to a list has.
       const isSeen = this.#parts.clock.nowMs() - this.#bucketSeenMs < BUCKET_SEEN_MS;
-      if (error.status !== 404 || !isSeen) await this.#page({ prefix: name, "max-keys": "1" });
-      if (error.status === 404) return null;
+      if (error.status === 404 && isSeen) return null;
+      // The response has no body that says what is wrong. That of a list has.
+      const isListed = await this.#isListed(name);
+      if (error.status === 404 || (error.status === 403 && !isListed)) return null;
       throw error;
     }
     // That of an object in parts may be a checksum of checksums, with `-` and their number.
@@ -108,7 +113,7 @@ export class S3Store implements ObjectStore {
     };
   }
 
-  async list(prefix: string, { after }: { after?: string } = {}): Promise<ObjectPage> {
+  async list(prefix: string, { after = "" }: { after?: string } = {}): Promise<ObjectPage> {
     const query = { prefix, ...(after && { "start-after": this.#folder + after }) };
     // A page may be empty although more follow.
     for await (const xml of this.#pages(query)) {
@@ -117,7 +122,9 @@ export class S3Store implements ObjectStore {
         lengthBytes: Number(textIn(one, "Size")),
         modifiedMs: Date.parse(textIn(one, "LastModified")),
         isArchived: ARCHIVES.includes(textIn(one, "StorageClass")),
-      })).filter(({ name }) => isObjectName(name)); // some tools make an object for each folder
+      }))
+        // Some tools make an object for each folder. SeaweedFS with versioning also returns `after` itself.
+        .filter(({ name }) => isObjectName(name) && name > after);
       if (objects.length > 0) return { objects, hasMore: textIn(xml, "IsTruncated") === "true" };
     }
     return { objects: [], hasMore: false };
@@ -148,8 +155,14 @@ export class S3Store implements ObjectStore {
 
   /** S3 copies up to 5 GiB. */
   async copy(from: string, to: string): Promise<void> {
-    const headers = { "x-amz-copy-source": `/${this.#bucket}/${encodeKey(this.#keyOf(from))}` };
-    await this.#client.send({ method: "PUT", key: this.#keyOf(to), headers, workMs: COPY_MS });
+    const key = this.#keyOf(to), path = `/${this.#bucket}/${encodeKey(this.#keyOf(from))}`;
+    // A copy doesn't inherit the encryption of its source.
+    await this.#features.write((features) => {
+      const headers = { "x-amz-copy-source": path, ...encryptionHeaders(features) };
+      return { method: "PUT", key, headers, workMs: COPY_MS };
+    }).catch(async (error) => {
+      throw await this.#missingOr(error, from);
+    });
     // ⛔ The status 200 comes before the work is done, and the body may be cut.
     const [source, copy] = await Promise.all([this.head(from), this.head(to)]);
     if (copy !== null && copy.lengthBytes === source?.lengthBytes) return;
@@ -168,14 +181,43 @@ export class S3Store implements ObjectStore {
     throw new ObjectStoreError("unavailable", `the answers of ${this.url} have no Date header`);
   }
 
-  async lifecycleRules(prefix: string): Promise<string[]> {
-    const request = { method: "GET", key: "", query: { lifecycle: "" } } as const;
-    const answer = await this.#client.send(request).catch((error) => {
-      if (error instanceof S3Error && (error.status < 500 || error.status === 501)) return null;
-      throw error;
-    });
-    const rules = answer === null ? [] : elementsIn(textOf(answer), "Rule");
-    return rules.flatMap((rule) => describeRule(rule, this.#folder + prefix) ?? []);
+  lifecycleRules(prefix: string): Promise<string[]> {
+    return harmfulRules(this.#client, this.#folder + prefix);
+  }
+
+  async review(scratch: string): Promise<StoreFinding[]> {
+    const aborting = await this.#uploader.tryAbort(this.#keyOf(scratch)).then(
+      (): StoreFinding => ({ status: "ok", text: "abort a multipart upload" }),
+      ({ advice, message }: ObjectStoreError): StoreFinding => (
+        { status: "warn", text: `abort a multipart upload: ${message}`, advice }
+      ),
+    );
+    return [
+      aborting,
+      ...reviewFeatures(await this.#features.current(), await this.#client.settings()),
+      ...await reviewBucket(this.#client, this.#folder),
+    ];
+  }
+
+  async deleteVersions(folder: string): Promise<void> {
+    const prefix = `${this.#keyOf(folder)}/`;
+    const request = { method: "GET", key: "", query: { versions: "", prefix } } as const;
+    // Each page is deleted, so the next one is again the first.
+    for (let count = 0; count < VERSION_PAGES_MAX; count++) {
+      const xml = textOf(await this.#client.send(request));
+      const versions = [...elementsIn(xml, "Version"), ...elementsIn(xml, "DeleteMarker")]
+        .map((one) => ({ key: textIn(one, "Key"), versionId: textIn(one, "VersionId") }))
+        .filter(({ key }) => key.startsWith(prefix) && isObjectName(key.slice(prefix.length)));
+      if (versions.length === 0) return;
+      for (let at = 0; at < versions.length; at += DELETIONS_IN_FLIGHT) {
+        await Promise.all(
+          versions.slice(at, at + DELETIONS_IN_FLIGHT).map(({ key, versionId }) =>
+            this.#client.send({ method: "DELETE", key, query: { versionId } })
+          ),
+        );
+      }
+    }
+    throw new ObjectStoreError("unavailable", `versions under ${this.url}/${folder}/ remain`);
   }
 
   /** Closes the connections. */
@@ -186,6 +228,25 @@ export class S3Store implements ObjectStore {
   #keyOf(name: string): string {
     checkObjectName(name);
     return this.#folder + name;
+  }
+
+  /**
+   * A store responds with 403 for a missing object if the caller may not list the whole bucket. ⛔ That means "missing" only
+   * if a list succeeds without the object. Otherwise a revoked permission would look like lost data.
+   */
+  async #missingOr(error: unknown, name: string): Promise<unknown> {
+    if (!(error instanceof S3Error) || error.code !== "AccessDenied") return error;
+    if (await this.#isListed(name).catch(() => true)) return error;
+    return new ObjectStoreError("missing", `${this.url}/${name} doesn't exist`);
+  }
+
+  /** A name sorts before all others that begin with it, so the first key decides. */
+  async #isListed(name: string): Promise<boolean> {
+    for await (const xml of this.#pages({ prefix: name, "max-keys": "1" })) {
+      const [first] = elementsIn(xml, "Contents");
+      if (first !== undefined) return textIn(first, "Key") === this.#folder + name;
+    }
+    return false;
   }
 
   /** The server says that the range is outside the object. Some do so if the object is shorter than `last`. */
@@ -229,23 +290,4 @@ function rangeHeaderOf(range: ObjectRange): Record<string, string> {
 
 function textOf({ bytes }: S3Answer): string {
   return new TextDecoder().decode(bytes);
-}
-
-/** What a lifecycle rule does to objects under `prefix`; `null`: no harm. */
-function describeRule(rule: string, prefix: string): string | null {
-  const own = textIn(rule, "Prefix");
-  const overlaps = own.startsWith(prefix) || prefix.startsWith(own);
-  // Our objects have no tags.
-  if (!overlaps || textIn(rule, "Status") !== "Enabled" || rule.includes("<Tag>")) return null;
-  const when = (xml: string) =>
-    textIn(xml, "Days") ? `after ${textIn(xml, "Days")} days` : `on ${textIn(xml, "Date")}`;
-  const effects = [
-    ...elementsIn(rule, "Transition").filter((xml) =>
-      ARCHIVES.includes(textIn(xml, "StorageClass"))
-    )
-      .map((xml) => `archives objects ${when(xml)}`),
-    ...elementsIn(rule, "Expiration").filter((xml) => /<(Days|Date)>/.test(xml))
-      .map((xml) => `deletes objects ${when(xml)}`),
-  ];
-  return effects.length === 0 ? null : `"${textIn(rule, "ID")}" ${effects.join(" and ")}`;
 }

@@ -1,15 +1,15 @@
 /**
  * Writes objects to S3: a small one with one request, a large one in parts. One part is sent while the next is filled.
  *
- * Each request has a CRC-32C, which the server checks. A server that refuses that header gets MD5 from then on, which costs
- * 2 s of processor time for a GiB. One that refuses `If-None-Match` is asked for the object before.
+ * `features.ts` chooses the checksum and the other optional headers.
  *
  * @module
  */
 
 import { createHash } from "node:crypto";
 import { type ObjectBody, type ObjectHead, ObjectStoreError } from "../../object_store.ts";
-import { type S3Answer, type S3Client, S3Error, type S3Request } from "./client.ts";
+import type { S3Client } from "./client.ts";
+import { encryptionHeaders, type StoreFeatures, type WriteFeatures } from "./features.ts";
 import { textIn } from "./xml.ts";
 
 const PART_BYTES = 16 * 1024 * 1024;
@@ -43,7 +43,7 @@ interface Part {
 interface Upload {
   key: string;
   uploadId: string;
-  hasChecksums: boolean;
+  checksum: WriteFeatures["checksum"];
   /** An element of XML for each part that the server has. */
   parts: string[];
   lengthBytes: number;
@@ -52,21 +52,19 @@ interface Upload {
 /** One for each bucket. */
 export class Uploader {
   readonly #client: S3Client;
+  readonly #features: StoreFeatures;
   readonly #crc32c: UploadParts["crc32c"];
   readonly #partBytes: number;
   readonly #spare: Uint8Array[] = [];
-  #hasChecksums = true;
-  #hasConditions = true;
 
-  constructor(client: S3Client, { crc32c, partBytes = PART_BYTES }: UploadParts) {
+  constructor(
+    client: S3Client,
+    { crc32c, features, partBytes = PART_BYTES }: UploadParts & { features: StoreFeatures },
+  ) {
+    this.#features = features;
     this.#client = client;
     this.#crc32c = crc32c;
     this.#partBytes = partBytes;
-  }
-
-  /** Whether the server takes CRC-32C, as far as is known. */
-  get hasChecksums(): boolean {
-    return this.#hasChecksums;
   }
 
   /** See `ObjectStore.put`. */
@@ -102,11 +100,16 @@ export class Uploader {
       await this.#complete({ ...upload, crc: wholeCrc }, target);
     } catch (error) {
       await sending.catch(() => {});
-      if (upload !== null) await this.#abort(upload);
+      if (upload !== null) await this.#abort(upload).catch(() => {});
       throw error;
     } finally {
       this.#spare.push(...memories.slice(0, SPARE_PARTS_MAX - this.#spare.length));
     }
+  }
+
+  /** Begins a multipart upload and aborts it, to test the permission. @throws {ObjectStoreError} */
+  async tryAbort(key: string): Promise<void> {
+    await this.#abort(await this.#begin(key));
   }
 
   #takeMemory(): Uint8Array {
@@ -114,37 +117,42 @@ export class Uploader {
   }
 
   async #putWhole(target: UploadTarget, part: Part): Promise<void> {
-    await this.#sendAdapting(async () => {
-      const checksum = this.#checksumOf(part, this.#hasChecksums);
-      const headers = { ...checksum, ...await this.#conditionFor(target) };
+    await this.#features.write(async (features) => {
+      const headers = {
+        ...checksumHeaders(part, features.checksum),
+        ...encryptionHeaders(features),
+        ...await conditionHeaders(target, features),
+      };
       return { method: "PUT", key: target.key, headers, body: part.bytes };
     });
   }
 
   async #begin(key: string): Promise<Upload> {
-    let hasChecksums = false;
-    const { bytes } = await this.#sendAdapting(() => {
-      hasChecksums = this.#hasChecksums;
-      const headers = hasChecksums
-        ? { "x-amz-checksum-algorithm": "CRC32C", "x-amz-checksum-type": "FULL_OBJECT" }
-        : {};
+    let checksum: Upload["checksum"] = "none";
+    const { bytes } = await this.#features.write((features) => {
+      checksum = features.checksum;
+      const headers = {
+        ...(checksum === "crc32c" &&
+          { "x-amz-checksum-algorithm": "CRC32C", "x-amz-checksum-type": "FULL_OBJECT" }),
+        ...encryptionHeaders(features),
+      };
       return { method: "POST", key, query: { uploads: "" }, headers };
     });
     const uploadId = textIn(new TextDecoder().decode(bytes), "UploadId");
     if (uploadId === "") {
       throw new ObjectStoreError("unavailable", `no id for the upload of ${key}`);
     }
-    return { key, uploadId, hasChecksums, parts: [], lengthBytes: 0 };
+    return { key, uploadId, checksum, parts: [], lengthBytes: 0 };
   }
 
   async #sendPart(upload: Upload, part: Part): Promise<void> {
-    const { hasChecksums, key, parts, uploadId } = upload, body = part.bytes;
+    const { checksum, key, parts, uploadId } = upload, body = part.bytes;
     const query = { partNumber: String(parts.length + 1), uploadId };
-    const headers = this.#checksumOf(part, hasChecksums);
+    const headers = checksumHeaders(part, checksum);
     upload.lengthBytes += body.length;
     const request = { method: "PUT", key, query, headers, body } as const;
     const answer = await this.#client.send(request).catch((error) => {
-      this.#adapt(error, request); // for the caller's next attempt
+      this.#features.onPartFailed(error);
       throw error;
     });
     const crc = headers["x-amz-checksum-crc32c"];
@@ -157,12 +165,13 @@ export class Uploader {
   }
 
   async #complete(upload: Upload & { crc: number }, target: UploadTarget): Promise<void> {
-    const { crc, hasChecksums, key, lengthBytes, parts, uploadId } = upload;
+    const { crc, key, lengthBytes, parts, uploadId } = upload;
+    const hasChecksums = upload.checksum === "crc32c";
     const xml = `<CompleteMultipartUpload>${parts.join("")}</CompleteMultipartUpload>`;
-    await this.#sendAdapting(async () => {
-      const checksum = hasChecksums && this.#hasChecksums &&
+    await this.#features.write(async (features) => {
+      const checksum = hasChecksums && features.checksum === "crc32c" &&
         { "x-amz-checksum-crc32c": crcText(crc), "x-amz-checksum-type": "FULL_OBJECT" };
-      const headers = { ...checksum, ...await this.#conditionFor(target) };
+      const headers = { ...checksum, ...await conditionHeaders(target, features) };
       const body = new TextEncoder().encode(xml);
       return { method: "POST", key, query: { uploadId }, headers, body, workMs: COMPLETE_MS };
     });
@@ -176,48 +185,27 @@ export class Uploader {
 
   /** Parts cost money until their upload is aborted. If this fails, only a lifecycle rule removes them. */
   async #abort({ key, uploadId }: Upload): Promise<void> {
-    await this.#client.send({ method: "DELETE", key, query: { uploadId } }).catch(() => {});
+    await this.#client.send({ method: "DELETE", key, query: { uploadId } });
   }
+}
 
-  #checksumOf({ bytes, crc }: Part, isCrc: boolean): Record<string, string> {
-    return isCrc
-      ? { "x-amz-checksum-crc32c": crcText(crc) }
-      : { "content-md5": createHash("md5").update(bytes).digest("base64") };
-  }
+function checksumHeaders(
+  { bytes, crc }: Part,
+  checksum: WriteFeatures["checksum"],
+): Record<string, string> {
+  if (checksum === "crc32c") return { "x-amz-checksum-crc32c": crcText(crc) };
+  if (checksum === "none") return {};
+  return { "content-md5": createHash("md5").update(bytes).digest("base64") };
+}
 
-  async #conditionFor({ head, isCreateOnly, key }: UploadTarget): Promise<Record<string, string>> {
-    if (!isCreateOnly) return {};
-    if (this.#hasConditions) return { "if-none-match": "*" };
-    if (await head() === null) return {};
-    throw new ObjectStoreError("exists", `${key} exists`);
-  }
-
-  /** Sends a request, and makes it anew without a header that the server doesn't know. */
-  async #sendAdapting(make: () => S3Request | Promise<S3Request>): Promise<S3Answer> {
-    for (;;) {
-      const request = await make();
-      try {
-        return await this.#client.send(request);
-      } catch (error) {
-        if (!this.#adapt(error, request)) throw error;
-      }
-    }
-  }
-
-  /** Returns whether later requests will lack a header of this one. */
-  #adapt(error: unknown, { headers = {} }: S3Request): boolean {
-    if (!(error instanceof S3Error) || error.code === "BadDigest") return false;
-    const { message, status } = error;
-    const reason = message.slice(message.indexOf(": ")); // without the key
-    const blamesCondition = /if-none-match|condition/i.test(reason);
-    const blamesChecksum = /checksum/i.test(reason);
-    if (status !== 501 && !(status === 400 && (blamesChecksum || blamesCondition))) return false;
-    const hasChecksum = Object.keys(headers).some((name) => name.startsWith("x-amz-checksum"));
-    if (hasChecksum && !blamesCondition) this.#hasChecksums = false;
-    else if ("if-none-match" in headers) this.#hasConditions = false;
-    else return false;
-    return true;
-  }
+async function conditionHeaders(
+  { head, isCreateOnly, key }: UploadTarget,
+  { hasConditions }: WriteFeatures,
+): Promise<Record<string, string>> {
+  if (!isCreateOnly) return {};
+  if (hasConditions) return { "if-none-match": "*" };
+  if (await head() === null) return {};
+  throw new ObjectStoreError("exists", `${key} exists`);
 }
 
 function crcText(crc: number): string {

@@ -1,0 +1,120 @@
+/**
+ * A small S3 server in the test's process, with the bucket `backups`. A test gives it the quirk of a real store. It checks
+ * no signatures, and its lists have one page.
+ *
+ * @module
+ */
+
+import { concatBytes } from "../../../world/bytes.ts";
+import { s3Environment } from "./s3_server.ts";
+
+/** A request, with its body read. */
+export interface PlayedRequest {
+  method: string;
+  /** Empty: the bucket itself. */
+  key: string;
+  query: URLSearchParams;
+  headers: Headers;
+  body: Uint8Array;
+  /** Whether the bucket's name is in the host name. */
+  isVirtual: boolean;
+  /** Whether the object exists. */
+  exists: boolean;
+}
+
+/** Responds in place of the server, or returns nothing. */
+export type Quirk = (request: PlayedRequest) => Response | false | undefined;
+
+/** An error response. */
+export function s3Refusal(status: number, code: string, message = ""): Response {
+  const xml = `<Error><Code>${code}</Code><Message>${message}</Message></Error>`;
+  return new Response(xml, { status });
+}
+
+/** The server. A test may change its fields. */
+export class PlayedS3 implements AsyncDisposable {
+  readonly objects: Map<string, Uint8Array> = new Map();
+  readonly requests: PlayedRequest[] = [];
+  /** XML by subresource, such as `versioning`. */
+  readonly configuration: Record<string, string> = {};
+  readonly port: number;
+  /** The variables that let a store use it. */
+  readonly environment: Record<string, string>;
+  quirk: Quirk;
+  readonly #server: Deno.HttpServer<Deno.NetAddr>;
+  readonly #parts = new Map<string, Uint8Array[]>();
+
+  constructor(quirk: Quirk = () => undefined, tls?: Deno.TlsCertifiedKeyPem) {
+    this.quirk = quirk;
+    const listen = { hostname: "127.0.0.1", port: 0, onListen() {}, ...tls };
+    this.#server = Deno.serve(listen, (request) => this.#handle(request));
+    this.port = this.#server.addr.port;
+    this.environment = s3Environment(`${tls ? "https" : "http"}://127.0.0.1:${this.port}`);
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.#server.shutdown();
+  }
+
+  async #handle(raw: Request): Promise<Response> {
+    const { headers, method } = raw, url = new URL(raw.url);
+    const isVirtual = url.hostname.startsWith("backups.");
+    const key = decodeURIComponent(url.pathname).slice(isVirtual ? 1 : "/backups/".length);
+    const request = {
+      method,
+      key,
+      query: url.searchParams,
+      headers: new Headers(headers),
+      body: await raw.bytes(),
+      isVirtual,
+      exists: this.objects.has(key),
+    };
+    this.requests.push(request);
+    return this.quirk(request) || (key === "" ? this.#bucket(request) : this.#object(request));
+  }
+
+  #bucket({ method, query }: PlayedRequest): Response {
+    if (method === "HEAD") return new Response();
+    if (!query.has("list-type")) {
+      const xml = this.configuration[[...query.keys()][0]!];
+      return xml === undefined ? s3Refusal(404, "NoSuchConfiguration") : new Response(xml);
+    }
+    const contents = [...this.objects.keys()].sort()
+      .filter((key) => key.startsWith(query.get("prefix")!))
+      .map((key) => `<Contents><Key>${key}</Key></Contents>`);
+    return new Response(`<ListBucketResult>${contents.join("")}</ListBucketResult>`);
+  }
+
+  #object(request: PlayedRequest): Response {
+    const { body, key, method, query } = request;
+    if (method === "GET" || method === "HEAD") return this.#read(request);
+    if (method === "DELETE") {
+      (query.has("uploadId") ? this.#parts : this.objects).delete(key);
+      return new Response(null, { status: 204 });
+    }
+    if (query.has("uploads")) {
+      this.#parts.set(key, []);
+      return new Response("<Result><UploadId>id</UploadId></Result>");
+    }
+    if (!query.has("partNumber")) return this.#write(request);
+    this.#parts.get(key)!.push(body);
+    return new Response("", { headers: { etag: '"0"' } });
+  }
+
+  #write({ body, exists, headers, key, query }: PlayedRequest): Response {
+    if (exists && headers.has("if-none-match")) return s3Refusal(412, "PreconditionFailed");
+    const source = headers.get("x-amz-copy-source")?.slice("/backups/".length);
+    const whole = query.has("uploadId") ? concatBytes(this.#parts.get(key)!) : body;
+    const bytes = source === undefined ? whole : this.objects.get(decodeURIComponent(source));
+    if (bytes === undefined) return s3Refusal(404, "NoSuchKey");
+    this.objects.set(key, bytes);
+    return new Response();
+  }
+
+  /** It ignores ranges, as a server may. */
+  #read({ key }: PlayedRequest): Response {
+    const bytes = this.objects.get(key);
+    if (bytes === undefined) return s3Refusal(404, "NoSuchKey");
+    return new Response(bytes.slice(), { headers: { "last-modified": new Date().toUTCString() } });
+  }
+}

@@ -1,0 +1,264 @@
+import assert from "node:assert/strict";
+import { makeSelfSigned } from "../../../tests/cluster/certificates.ts";
+import { inFolder, testThatNeeds } from "../../../tests/helpers/world/mod.ts";
+import { crc32cByTables, patternOf } from "../../../tests/helpers/world/object_store_contract.ts";
+import { PlayedS3, type Quirk, s3Refusal } from "../../../tests/helpers/world/played_s3.ts";
+import { RealClock } from "../clock.ts";
+import { S3Store } from "./store.ts";
+
+const ONE = Uint8Array.of(1);
+const WHOLE = { bytesMax: 2 ** 20 };
+const SSE = "x-amz-server-side-encryption";
+const SSE_KEY = "x-amz-server-side-encryption-aws-kms-key-id";
+
+/** Its backoff is short, and it can jump ahead. */
+class TestClock extends RealClock {
+  aheadMs = 0;
+
+  override nowMs(): number {
+    return super.nowMs() + this.aheadMs;
+  }
+
+  override after(delayMs: number, task: () => void) {
+    return super.after(delayMs < 10_000 ? delayMs / 100 : delayMs, task);
+  }
+}
+
+function open(
+  server: PlayedS3,
+  variables: Record<string, string> = {},
+  { clock = new TestClock(), partBytes = 4 } = {},
+): S3Store & AsyncDisposable {
+  const environment = (name: string) => variables[name] ?? server.environment[name];
+  const parts = { clock, crc32c: crc32cByTables, environment, partBytes };
+  const store = new S3Store("s3://backups/prod", parts);
+  return Object.assign(store, { [Symbol.asyncDispose]: () => store.close() });
+}
+
+/** Each kind of request, beginning with a HEAD as a node does. */
+async function useFully(store: S3Store): Promise<void> {
+  assert.equal(await store.head("small"), null);
+  await store.put("small", ONE, { isCreateOnly: true });
+  await assert.rejects(store.put("small", ONE, { isCreateOnly: true }), { kind: "exists" });
+  await store.put("large", patternOf(10), { isCreateOnly: true });
+  await store.copy("large", "copy");
+  assert.deepEqual((await store.get("copy", WHOLE)).bytes, patternOf(10));
+  await store.delete("large");
+  await assert.rejects(store.get("large", WHOLE), { kind: "missing" });
+  await assert.rejects(store.copy("large", "other"), { kind: "missing" });
+}
+
+const hasChecksum = (headers: Headers) =>
+  [...headers.keys()].some((name) => name.startsWith("x-amz-checksum"));
+/** As on AWS: the requests that create an object need the header, and the others must lack it. */
+const requiresEncryption: Quirk = ({ headers, method, query }) => {
+  const creates = query.has("uploads") || (method === "PUT" && !query.has("uploadId"));
+  if (creates) return !headers.has(SSE) && s3Refusal(403, "AccessDenied");
+  return headers.has(SSE) && s3Refusal(400, "InvalidArgument");
+};
+
+const QUIRKS: Readonly<Record<string, Quirk>> = {
+  "refuses checksum headers, also in HEAD": ({ headers }) =>
+    hasChecksum(headers) && s3Refusal(400, "InvalidArgument", "unsupported header"),
+  "refuses checksums and conditions with 501": ({ headers }) =>
+    (hasChecksum(headers) || headers.has("if-none-match")) && s3Refusal(501, "NotImplemented"),
+  "requires Content-MD5": ({ body, headers, method }) =>
+    method === "PUT" && body.length > 0 && !headers.has("content-md5") &&
+    s3Refusal(400, "InvalidRequest", "Object Lock needs Content-MD5"),
+  "responds with 403 for missing objects": ({ exists, key, method }) =>
+    key !== "" && !exists && /GET|HEAD/.test(method) && s3Refusal(403, "AccessDenied"),
+  "requires an encryption header": requiresEncryption,
+};
+
+for (const [name, quirk] of Object.entries(QUIRKS)) {
+  Deno.test(`S3Store works without a setting with a store that ${name}`, async () => {
+    await using server = new PlayedS3(quirk);
+    await using store = open(server);
+    await useFully(store);
+    const before = server.requests.length;
+    await store.put("more", ONE);
+    assert.equal(server.requests.length, before + 1, "it remembers what works");
+  });
+}
+
+Deno.test("S3Store reports a denied object as missing only if a list lacks it", async () => {
+  await using server = new PlayedS3(({ key }) => key !== "" && s3Refusal(403, "AccessDenied"));
+  server.objects.set("prod/a", ONE).set("prod/bb", ONE);
+  await using store = open(server);
+  const denied = { kind: "denied", advice: /s3:GetObject/ };
+  await assert.rejects(store.head("a"), denied);
+  await assert.rejects(store.get("a", WHOLE), denied);
+  assert.equal(await store.head("b"), null);
+  server.quirk = () => s3Refusal(403, "AccessDenied");
+  await assert.rejects(store.head("b"), { kind: "denied", advice: /s3:ListBucket/ });
+  await assert.rejects(store.get("b", WHOLE), denied);
+});
+
+Deno.test("S3Store lists only what follows `after`, also if the store returns more", async () => {
+  await using server = new PlayedS3();
+  server.objects.set("prod/a", ONE).set("prod/b", ONE);
+  await using store = open(server);
+  const { objects } = await store.list("", { after: "a" });
+  assert.deepEqual(objects.map(({ name }) => name), ["b"]);
+});
+
+Deno.test("S3Store never guesses a weaker encryption than the bucket's default", async () => {
+  await using server = new PlayedS3((request) =>
+    request.query.has("encryption") ? s3Refusal(403, "AccessDenied") : requiresEncryption(request)
+  );
+  const clock = new TestClock();
+  await using store = open(server, {}, { clock });
+  await assert.rejects(store.put("a", ONE), { kind: "denied", advice: /WALRUS_S3_ENCRYPTION/ });
+
+  server.quirk = requiresEncryption;
+  for (const key of ["first", "second"]) {
+    server.configuration.encryption =
+      `<SSEAlgorithm>aws:kms</SSEAlgorithm><KMSMasterKeyID>${key}</KMSMasterKeyID>`;
+    await store.put("a", ONE);
+    const { headers } = server.requests.at(-1)!;
+    assert.deepEqual([headers.get(SSE), headers.get(SSE_KEY)], ["aws:kms", key]);
+    clock.aheadMs += 3_600_000;
+  }
+});
+
+Deno.test("S3Store sends the KMS key with uploads, multipart uploads and copies", async () => {
+  await using server = new PlayedS3(requiresEncryption);
+  await using store = open(server, { WALRUS_S3_KMS_KEY_ID: "alias/walrus" });
+  await useFully(store);
+  const sent = server.requests.filter(({ headers }) => headers.has(SSE))
+    .map(({ headers, key }) => `${key} ${headers.get(SSE)} ${headers.get(SSE_KEY)}`);
+  const names = ["small", "small", "large", "copy", "other"];
+  assert.deepEqual(sent, names.map((name) => `prod/${name} aws:kms alias/walrus`));
+});
+
+Deno.test("S3Store sends only the headers that the settings allow", async () => {
+  const cases: [Record<string, string>, string[]][] = [
+    [{ WALRUS_S3_CHECKSUM: "none", WALRUS_S3_CONDITIONAL_WRITES: "off" }, []],
+    [{ AWS_REQUEST_CHECKSUM_CALCULATION: "WHEN_REQUIRED" }, ["content-md5", "if-none-match"]],
+    [{ AWS_RESPONSE_CHECKSUM_VALIDATION: "when_required" }, ["crc32c", "if-none-match"]],
+    [{ WALRUS_S3_ENCRYPTION: "AES256" }, ["crc32c", "checksum-mode", "if-none-match", SSE]],
+  ];
+  for (const [variables, expected] of cases) {
+    await using server = new PlayedS3();
+    await using store = open(server, variables);
+    await useFully(store);
+    const names = server.requests.flatMap(({ headers }) => [...headers.keys()]);
+    const sent = ["content-md5", "crc32c", "checksum-mode", "if-none-match", SSE]
+      .filter((end) => names.some((name) => name.endsWith(end)));
+    assert.deepEqual(sent, expected);
+  }
+});
+
+Deno.test("S3Store keeps its checksum after a refusal that had another cause", async () => {
+  await using server = new PlayedS3(({ key }) =>
+    key === "prod/a" && s3Refusal(400, "InvalidRequest")
+  );
+  await using store = open(server);
+  await assert.rejects(store.put("a", ONE));
+  await store.put("b", ONE);
+  assert.ok(hasChecksum(server.requests.at(-1)!.headers));
+});
+
+Deno.test("S3Store names the setting or the permission that a refusal is about", async () => {
+  const cases: [Response, RegExp, Record<string, string>?][] = [
+    [s3Refusal(403, "SecondLevelDomainForbidden"), /WALRUS_S3_ADDRESSING_STYLE=virtual/],
+    [s3Refusal(400, "InvalidRequest", "needs Content-MD5"), /Set WALRUS_S3_CHECKSUM/],
+    [s3Refusal(400, "KMS.NotFoundException"), /WALRUS_S3_KMS_KEY_ID/],
+    [s3Refusal(403, "AccessDenied"), /s3:PutObject.*WALRUS_S3_ENCRYPTION/],
+    [s3Refusal(403, "InvalidAccessKeyId"), /access key/],
+    [new Response("<html>", { status: 413 }), /16 MiB/],
+    [new Response("<html>", { status: 403 }), /NO_PROXY/, { https_proxy: "http://proxy" }],
+  ];
+  for (const [response, advice, variables] of cases) {
+    await using server = new PlayedS3(() => response.clone());
+    await using store = open(server, variables);
+    await assert.rejects(store.put("a", ONE), { advice });
+  }
+});
+
+Deno.test("S3Store puts the bucket into the host name of an endpoint on request", async () => {
+  await using server = new PlayedS3(({ isVirtual }) => !isVirtual && s3Refusal(403, "Forbidden"));
+  await using store = open(server, {
+    AWS_ENDPOINT_URL_S3: `http://localhost:${server.port}`,
+    WALRUS_S3_ADDRESSING_STYLE: "virtual",
+  });
+  await useFully(store);
+});
+
+testThatNeeds("openssl")(
+  "S3Store trusts a self-signed certificate only by AWS_CA_BUNDLE",
+  () =>
+    inFolder(async (folder) => {
+      const own = await makeSelfSigned(`${folder}/own`);
+      const other = await makeSelfSigned(`${folder}/other`);
+      const [cert, key] = [own.certificate, own.key].map((path) => Deno.readTextFileSync(path));
+      await using server = new PlayedS3(undefined, { cert: cert!, key: key! });
+      const refused = [
+        {},
+        { AWS_CA_BUNDLE: other.certificate },
+        { AWS_CA_BUNDLE: own.certificate, AWS_ENDPOINT_URL_S3: `https://localhost:${server.port}` },
+      ];
+      for (const variables of refused) {
+        await using store = open(server, variables);
+        await assert.rejects(store.put("a", ONE), { advice: /certificate/ });
+      }
+      assert.deepEqual(server.requests, []);
+
+      const trusted = { AWS_CA_BUNDLE: own.certificate };
+      await using store = open(server, trusted);
+      await useFully(store);
+      await using whole = open(server, trusted, { partBytes: 2 ** 20 });
+      await whole.put("chunks", patternOf(700_000));
+      assert.deepEqual((await whole.get("chunks", WHOLE)).bytes, patternOf(700_000));
+    }),
+);
+
+Deno.test("S3Store.review() reports what keeps deleted data", async () => {
+  await using server = new PlayedS3();
+  await using store = open(server);
+  const problems = async () =>
+    (await store.review("scratch")).filter(({ status }) => status !== "ok")
+      .map(({ status, text }) => `${status} ${text}`).join("\n");
+  const rule = (prefix: string, actions: string) =>
+    `<Rule><ID>r</ID><Status>Enabled</Status><Prefix>${prefix}</Prefix>${actions}</Rule>`;
+  const abort = "<AbortIncompleteMultipartUpload></AbortIncompleteMultipartUpload>";
+  const expire = (more = "") =>
+    `<NoncurrentVersionExpiration><NoncurrentDays>7</NoncurrentDays>${more}</NoncurrentVersionExpiration>`;
+  assert.match(await problems(), /^warn no lifecycle rule removes the parts[^\n]*$/);
+
+  server.configuration.versioning = "<Status>Enabled</Status>";
+  const keepsOne = expire("<NewerNoncurrentVersions>1</NewerNoncurrentVersions>");
+  for (
+    const useless of ["", rule("logs/", expire()), rule("prod/a", expire()), rule("", keepsOne)]
+  ) {
+    server.configuration.lifecycle = rule("", abort) + useless;
+    assert.match(await problems(), /^warn versioning keeps deleted data[^\n]*$/);
+  }
+  server.configuration.lifecycle = rule("prod/", abort + expire());
+  assert.equal(await problems(), "");
+
+  server.configuration.lifecycle += rule("", "<Expiration><Days>30</Days></Expiration>");
+  server.configuration["object-lock"] = "<DefaultRetention><Years>2</Years></DefaultRetention>";
+  assert.match(
+    await problems(),
+    /^fail .* deletes objects after 30 days\nwarn Object Lock .* 2 years/,
+  );
+  server.quirk = ({ key, method }) =>
+    (key === "" || method === "DELETE") && s3Refusal(403, "AccessDenied");
+  assert.match(await problems(), /^warn abort a multipart[^]*not checked: versioning/);
+});
+
+Deno.test("S3Store.deleteVersions() deletes nothing outside its folder", async () => {
+  await using server = new PlayedS3(({ method }) => {
+    if (method === "DELETE") server.configuration.versions = "";
+    return undefined;
+  });
+  server.configuration.versions = ["prod/test/a", "prod/tests/a", "prod/test/../a", "prod/a"]
+    .map((key) => `<Version><Key>${key}</Key><VersionId>v1</VersionId></Version>`).join("");
+  await using store = open(server);
+  await store.deleteVersions("test");
+  const deleted = server.requests.filter(({ method }) => method === "DELETE");
+  assert.deepEqual(deleted.map(({ key, query }) => `${key}?${query}`), [
+    "prod/test/a?versionId=v1",
+  ]);
+});

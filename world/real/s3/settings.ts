@@ -1,0 +1,194 @@
+/**
+ * The settings for an S3 store: environment variables first, then the profile in `~/.aws`. A setting has AWS' standard
+ * name if there is one. OPERATIONS.md lists them.
+ *
+ * @module
+ */
+
+import { loadSharedConfigFiles } from "@smithy/core/config";
+import { ObjectStoreError } from "../../object_store.ts";
+import { withoutUrlSecrets } from "../../printable.ts";
+
+/** Returns the value of an environment variable. */
+export type Environment = (name: string) => string | undefined;
+
+/** One section of AWS' files. A nested key has a dot: `s3.addressing_style`. */
+type Section = Readonly<Record<string, string | undefined>>;
+
+/** The profile that `AWS_PROFILE` selects. */
+export interface Profile {
+  name: string;
+  /** `null`: neither file has this profile. */
+  values: Section | null;
+  /** The `services` section that the profile names. */
+  services: Section;
+  configPath: string;
+  credentialsPath: string;
+}
+
+/** Server-side encryption, as the request headers name it. */
+export interface Encryption {
+  algorithm: string;
+  kmsKeyId?: string | undefined;
+}
+
+/** `auto` means that Walrus detects the value from the store's responses (`features.ts`). */
+export interface S3Settings {
+  /** Without a trailing slash; `undefined`: AWS itself. */
+  endpoint: string | undefined;
+  region: string;
+  addressingStyle: "auto" | "path" | "virtual";
+  /** The checksum in write requests. */
+  checksum: "auto" | "crc32c" | "md5" | "none";
+  /** Whether HEAD may ask for the stored checksum. */
+  readsChecksums: boolean;
+  conditionalWrites: "auto" | "off";
+  encryption: "auto" | "none" | Encryption;
+  /** Additional trusted certificates, as PEM. */
+  caBundle: string | undefined;
+  /** Whether the environment names an HTTP proxy. */
+  hasProxy: boolean;
+}
+
+/** A value, and the name under which the user has set it. */
+interface Setting {
+  name: string;
+  value: string;
+}
+
+const PROXY_VARIABLES: readonly string[] = ["HTTP_PROXY", "HTTPS_PROXY", "ALL_PROXY"];
+
+/** Reads and validates all settings. An empty variable counts as unset. @throws {ObjectStoreError} */
+export async function readSettings(environment: Environment): Promise<S3Settings> {
+  const profile = await readProfile(environment);
+  const find = (...names: string[]) => findSetting(names, { environment, profile });
+  // An invalid STS endpoint would reach the credential library, whose errors quote it.
+  endpointOf(find("AWS_ENDPOINT_URL_STS"));
+  const ignoresEndpoints = /^true$/i.test(
+    find("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS", "ignore_configured_endpoint_urls")?.value ?? "",
+  );
+  const endpoint = ignoresEndpoints ? undefined : endpointOf(
+    find("AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "s3.endpoint_url", "endpoint_url"),
+  );
+  const isWhenRequired = (name: string) =>
+    choiceOf(find(`AWS_${name.toUpperCase()}`, name), ["when_supported", "when_required"]) ===
+      "when_required";
+  const checksum = choiceOf(find("WALRUS_S3_CHECKSUM"), ["auto", "crc32c", "md5", "none"]);
+  const style = find("WALRUS_S3_ADDRESSING_STYLE", "s3.addressing_style");
+  const addressingStyle = choiceOf(style, ["auto", "path", "virtual"]);
+  if (addressingStyle === "virtual" && /^https?:\/\/(\[|[\d.]+([:/]|$))/.test(endpoint ?? "")) {
+    throw invalid(style!, "Use path, or an endpoint with a host name in place of the IP address");
+  }
+  return {
+    endpoint,
+    region: regionOf(find("AWS_REGION", "AWS_DEFAULT_REGION", "region")),
+    addressingStyle,
+    // `when_required` exists for stores that refuse the `x-amz-checksum` headers. They all know Content-MD5.
+    checksum: checksum === "auto" && isWhenRequired("request_checksum_calculation")
+      ? "md5"
+      : checksum,
+    readsChecksums: !isWhenRequired("response_checksum_validation"),
+    conditionalWrites: choiceOf(find("WALRUS_S3_CONDITIONAL_WRITES"), ["auto", "off"]),
+    encryption: encryptionOf(find("WALRUS_S3_ENCRYPTION"), find("WALRUS_S3_KMS_KEY_ID")),
+    caBundle: await readCaBundle(find("AWS_CA_BUNDLE", "ca_bundle")),
+    hasProxy: PROXY_VARIABLES.some((name) => environment(name) || environment(name.toLowerCase())),
+  };
+}
+
+/** Reads AWS' two files. A missing file counts as empty. @throws {ObjectStoreError} if a named one is unreadable. */
+export async function readProfile(environment: Environment): Promise<Profile> {
+  const pathOf = async (variable: string, file: string) => {
+    const value = environment(variable);
+    if (!value) return `${environment("HOME") ?? ""}/.aws/${file}`;
+    // AWS' loader treats an unreadable file as empty, which would hide a wrong file mode.
+    await Deno.readFile(value).catch((error) => {
+      if (!(error instanceof Deno.errors.NotFound)) throw unreadable(variable, error);
+    });
+    return value;
+  };
+  const configPath = await pathOf("AWS_CONFIG_FILE", "config");
+  const credentialsPath = await pathOf("AWS_SHARED_CREDENTIALS_FILE", "credentials");
+  const { configFile, credentialsFile } = await loadSharedConfigFiles({
+    configFilepath: configPath,
+    filepath: credentialsPath,
+    ignoreCache: true,
+  });
+  const name = environment("AWS_PROFILE") || "default";
+  const exists = name in configFile || name in credentialsFile;
+  const values = exists ? { ...configFile[name], ...credentialsFile[name] } : null;
+  const services = configFile[`services.${values?.services}`] ?? {};
+  return { name, values, services, configPath, credentialsPath };
+}
+
+/** The first of `names` that is set. Names in capitals are variables, the others are keys of the profile. */
+function findSetting(
+  names: readonly string[],
+  { environment, profile }: { environment: Environment; profile: Profile },
+): Setting | undefined {
+  for (const name of names) {
+    const isVariable = name === name.toUpperCase();
+    const value = isVariable ? environment(name) : profile.services[name] ?? profile.values?.[name];
+    if (value) return { name: isVariable ? name : `${name} of profile ${profile.name}`, value };
+  }
+}
+
+/** The first choice is the default. */
+function choiceOf<const T extends string>(setting: Setting | undefined, choices: readonly T[]): T {
+  if (setting === undefined) return choices[0]!;
+  const choice = choices.find((one) => one.toLowerCase() === setting.value.toLowerCase());
+  if (choice !== undefined) return choice;
+  throw invalid(setting, `Use ${choices.slice(0, -1).join(", ")} or ${choices.at(-1)}`);
+}
+
+function endpointOf(setting: Setting | undefined): string | undefined {
+  if (setting === undefined) return undefined;
+  const { name, value } = setting;
+  if (/^https?:\/\/[^@?#\s]+$/.test(value) && URL.canParse(value)) return value.replace(/\/+$/, "");
+  const advice = value.includes("@")
+    ? "Use a URL such as https://s3.example.com, and put the keys into AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
+    : "Use a URL such as https://s3.example.com";
+  // The value is known to be one URL, so a password may also contain spaces here.
+  const shown = value.replace(/^(\w+:\/\/)?.*@/s, "$1***@");
+  throw invalid({ name, value: shown.replace(/[?#].*/s, "?***") }, advice);
+}
+
+function regionOf(setting: Setting | undefined): string {
+  if (setting === undefined) return "us-east-1";
+  if (/^[\w.-]+$/.test(setting.value)) return setting.value;
+  throw invalid(setting, "Use a region such as eu-west-1");
+}
+
+function encryptionOf(
+  setting: Setting | undefined,
+  kmsKey: Setting | undefined,
+): S3Settings["encryption"] {
+  const choice = choiceOf(setting, ["auto", "none", "AES256", "aws:kms", "aws:kms:dsse"]);
+  if (kmsKey === undefined) {
+    return choice === "auto" || choice === "none" ? choice : { algorithm: choice };
+  }
+  if (choice === "none" || choice === "AES256") {
+    throw invalid(setting!, `Use aws:kms, or unset ${kmsKey.name}`);
+  }
+  if (!/^[!-~]+$/.test(kmsKey.value)) throw invalid(kmsKey, "Use the key's ARN, id or alias");
+  return { algorithm: choice === "auto" ? "aws:kms" : choice, kmsKeyId: kmsKey.value };
+}
+
+async function readCaBundle(setting: Setting | undefined): Promise<string | undefined> {
+  if (setting === undefined) return undefined;
+  const text = await Deno.readTextFile(setting.value).catch((error) => {
+    throw unreadable(setting.name, error);
+  });
+  if (text.includes("-----BEGIN CERTIFICATE-----")) return text;
+  throw invalid(setting, "Name a file with certificates in PEM format");
+}
+
+function invalid({ name, value }: Setting, advice: string): ObjectStoreError {
+  const text = `${name} has the invalid value ${JSON.stringify(withoutUrlSecrets(value))}`;
+  return new ObjectStoreError("unavailable", text, { advice });
+}
+
+function unreadable(name: string, error: Error): ObjectStoreError {
+  return new ObjectStoreError("unavailable", `can't read ${name}: ${error.message}`, {
+    advice: "Check the path, and that the user who runs Walrus may read the file",
+  });
+}

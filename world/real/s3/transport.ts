@@ -1,0 +1,166 @@
+/**
+ * HTTP connections to the store and to AWS' STS and SSO. They trust `AWS_CA_BUNDLE`, and use `HTTP_PROXY`, `HTTPS_PROXY`
+ * and `NO_PROXY`.
+ *
+ * Requests use `fetch`. Its TLS library refuses a self-signed server certificate with `CA:TRUE`, even a trusted one, and
+ * `openssl req -x509` makes such certificates by default. `node:https` verifies them as OpenSSL does, so it serves those
+ * hosts. Verification is never switched off.
+ *
+ * @module
+ */
+
+import type { IncomingMessage } from "node:http";
+import type { Agent } from "node:https";
+import { ObjectStoreError } from "../../object_store.ts";
+import { withoutUrlSecrets } from "../../printable.ts";
+
+/** A request body is sent in chunks of this size, in bytes. */
+export const CHUNK_BYTES = 256 * 1024;
+
+/** See {@link Transport.send}. */
+export interface HttpRequest {
+  method: string;
+  headers: Headers;
+  body?: Uint8Array | undefined;
+  signal: AbortSignal;
+  /** Called when the connection has taken a chunk of the body. */
+  onProgress?: () => void;
+}
+
+/** Owns the connection pools of one `S3Client`. */
+export class Transport {
+  readonly #caBundle: string | undefined;
+  readonly #client: Deno.HttpClient;
+  /** Origins whose certificate `fetch` can't verify. */
+  readonly #selfSigned = new Set<string>();
+  #agent: Agent | null = null;
+
+  /** @param caBundle Additional trusted certificates, as PEM. @throws {ObjectStoreError} if they are malformed. */
+  constructor(caBundle: string | undefined) {
+    this.#caBundle = caBundle;
+    try {
+      const caCerts = caBundle === undefined ? [] : [caBundle];
+      // With HTTP/2 all uploads and reads would share one connection.
+      this.#client = Deno.createHttpClient({ caCerts, http2: false, allowHost: true });
+    } catch (error) {
+      throw new ObjectStoreError("unavailable", `can't use AWS_CA_BUNDLE: ${reasonOf(error)}`, {
+        advice: "Name a file with certificates in PEM format",
+      });
+    }
+  }
+
+  /** Sends one request. It follows no redirect. */
+  async send(address: URL, request: HttpRequest): Promise<Response> {
+    const { body, headers, method, onProgress = () => {}, signal } = request;
+    const url = new URL(address);
+    // Names below `localhost` mean this machine (RFC 6761, section 6.3), but many resolvers don't know that.
+    if (url.hostname.endsWith(".localhost")) {
+      headers.set("host", url.host);
+      url.hostname = "localhost";
+    }
+    if (this.#selfSigned.has(url.origin)) return await this.#sendByNode(url, request);
+    try {
+      return await fetch(url, {
+        method,
+        headers,
+        signal,
+        client: this.#client,
+        body: body?.length ? new UncopiedBody(body, onProgress) : null,
+        redirect: "manual",
+      });
+    } catch (error) {
+      if (this.#caBundle === undefined || !/CaUsedAsEndEntity/.test(reasonOf(error))) throw error;
+      const response = await this.#sendByNode(url, request);
+      this.#selfSigned.add(url.origin);
+      return response;
+    }
+  }
+
+  /** Closes the connections. */
+  close(): void {
+    this.#client.close();
+    this.#agent?.destroy();
+  }
+
+  async #sendByNode(url: URL, request: HttpRequest): Promise<Response> {
+    const { body = new Uint8Array(0), method, onProgress, signal } = request;
+    const https = await import("node:https");
+    const options = { ca: this.#caBundle, keepAlive: true, proxyEnv: Deno.env.toObject() };
+    const agent = this.#agent ??= new https.Agent(options);
+    const headers = Object.fromEntries(request.headers);
+    if (method === "PUT" || method === "POST") headers["content-length"] = `${body.length}`;
+    const incoming = await new Promise<IncomingMessage>((resolve, reject) => {
+      const outgoing = https.request(url, { agent, headers, method, signal }, resolve);
+      outgoing.on("error", (error) => reject(signal.aborted ? signal.reason : error));
+      const writeFrom = (at: number) => {
+        if (at >= body.length) return void outgoing.end();
+        onProgress?.();
+        outgoing.write(body.subarray(at, at + CHUNK_BYTES), (error) => {
+          if (!error) writeFrom(at + CHUNK_BYTES);
+        });
+      };
+      writeFrom(0);
+    });
+    return responseOf(incoming, method);
+  }
+}
+
+/** The cause of a failed request. The runtime's messages repeat the URL, and have the cause at their end. */
+export function reasonOf(error: unknown): string {
+  const { cause, message } = error as Error;
+  if (cause instanceof Error) return reasonOf(cause);
+  const reason = message.replace(/^error sending request.*?\): (client error \(\w+\): )?/, "");
+  return withoutUrlSecrets(reason);
+}
+
+function responseOf(incoming: IncomingMessage, method: string): Response {
+  const status = incoming.statusCode!, headers = new Headers();
+  for (const [name, value] of Object.entries(incoming.headers)) headers.set(name, `${value}`);
+  if (method === "HEAD" || status === 204 || status === 304) {
+    incoming.resume();
+    return new Response(null, { headers, status });
+  }
+  const chunks = incoming[Symbol.asyncIterator]();
+  const body = new ReadableStream({
+    type: "bytes",
+    async pull(stream) {
+      const { done, value } = await chunks.next();
+      // The stream takes the chunk's whole buffer, which other chunks may share.
+      if (!done) return stream.enqueue(new Uint8Array(value));
+      stream.close();
+      stream.byobRequest?.respond(0);
+    },
+    cancel: () => void incoming.destroy(),
+  });
+  return new Response(body, { headers, status });
+}
+
+/**
+ * `fetch` would copy an array twice, which doubles its processor time and takes 160 MB more for two parts at a time. It
+ * sends a stream without `Content-Length`, which S3 refuses. Of a blob it asks the size and the stream.
+ */
+class UncopiedBody extends Blob {
+  readonly #bytes: Uint8Array<ArrayBuffer>;
+  readonly #onProgress: () => void;
+
+  constructor(bytes: Uint8Array, onProgress: () => void) {
+    super();
+    this.#onProgress = onProgress;
+    this.#bytes = bytes as Uint8Array<ArrayBuffer>;
+  }
+
+  override get size(): number {
+    return this.#bytes.length;
+  }
+
+  override stream(): ReadableStream<Uint8Array<ArrayBuffer>> {
+    let at = 0;
+    return new ReadableStream({
+      pull: (stream) => {
+        this.#onProgress();
+        if (at >= this.size) stream.close();
+        else stream.enqueue(this.#bytes.subarray(at, at += CHUNK_BYTES));
+      },
+    });
+  }
+}
