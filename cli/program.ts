@@ -10,6 +10,7 @@ import { Argument, Command } from "commander";
 import type { ConsoleFiles } from "../server/mod.ts";
 import type { DumpFlags } from "./dump.ts";
 import {
+  bucketUrl,
   describeError,
   EXIT,
   exitCodeOf,
@@ -146,6 +147,7 @@ export async function makeProgram(
     makeRestoreCommand(parts).description("Bring a cluster or a topic back from its backup."),
   );
   program.addCommand(makeVerifyCommand(parts));
+  program.addCommand(makeCheckBucketCommand(parts));
   program.addCommand(makeDumpCommand(parts));
   program.addCommand(makeJoinTokenCommand(output));
   program.command("version")
@@ -184,6 +186,18 @@ function makeVerifyCommand(parts: ProgramParts): Command {
       }
       const { runVerify } = await import("./verify.ts");
       onExitCode(await runVerify({ dataDir: flags.dataDir, json: flags.json ?? false }, output));
+    });
+}
+
+function makeCheckBucketCommand(parts: ProgramParts): Command {
+  return new Command("check-bucket")
+    .description("Test a bucket with all requests that a node sends, and say what to change.")
+    .argument("<url>", "s3://name/folder or file:///path, as in --bucket", bucketUrl)
+    .option("--json", "print the report as JSON")
+    .addHelpText("after", CHECK_BUCKET_HELP)
+    .action(async (url: string, { json = false }: { json?: boolean }) => {
+      const { runCheckBucket } = await import("./check_bucket.ts");
+      parts.onExitCode(await runCheckBucket({ url, json }, parts));
     });
 }
 
@@ -244,6 +258,16 @@ Examples:
   walrus verify --data-dir ./data/1
   walrus verify --data-dir ./data/1 --json
   walrus verify --from s3://backups/prod`;
+
+const CHECK_BUCKET_HELP = `
+Run it with the user and the environment of a node. No node needs to run. It
+writes about 1,000 small objects and 35 MB into a new folder, and deletes them.
+
+Exit codes: 0 the bucket works, perhaps with warnings, 1 it doesn't.
+
+Examples:
+  walrus check-bucket s3://backups/prod
+  walrus check-bucket file:///mnt/nas/walrus --json`;
 
 const VERSION_HELP = `
 Examples:

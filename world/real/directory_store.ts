@@ -29,7 +29,8 @@ import {
 } from "../object_store.ts";
 import { IrregularFileError, LinkedFolderError, PinnedFolder } from "./pinned_path.ts";
 
-const UNFINISHED = ".unfinished";
+/** The folder in which files are written before they get their names. */
+export const UNFINISHED = ".unfinished";
 /** The names that this store gives to files there. It removes no others. */
 const UNFINISHED_NAME = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
 /** Maximum number of entries in a folder. A list holds all their names in memory. */

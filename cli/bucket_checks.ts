@@ -1,0 +1,310 @@
+/**
+ * The checks of `walrus check-bucket`: each call of `ObjectStore`, with its result compared. All objects are in one new
+ * folder, which is deleted at the end.
+ *
+ * @module
+ */
+
+import {
+  type Clock,
+  isObjectStoreError,
+  listObjects,
+  type ObjectRange,
+  type ObjectStore,
+  ObjectStoreError,
+  type ObjectStoreErrorKind,
+  PAGE_OBJECTS_MAX,
+  placeOf,
+  sleep,
+  type StoreFinding,
+} from "../world/mod.ts";
+
+/** More than one part of a multipart upload, in bytes. */
+const LARGE_BYTES = 17 * 1024 * 1024;
+const SMALL_BYTES = 1000;
+const REQUESTS_IN_FLIGHT = 16;
+/** A larger difference between the clocks is reported, in milliseconds. */
+const SKEW_MS_MAX = 60_000;
+/** Pauses before a list is repeated, in milliseconds. A list may lack the newest objects. */
+const LIST_BACKOFF_MS: readonly number[] = [1000, 4000, 10_000];
+/** Object names contain these characters, which a signature must encode. */
+const SMALL = "segments/=orders~1/small_0.a";
+
+const KIND_ADVICE: Readonly<Partial<Record<ObjectStoreErrorKind, string>>> = {
+  denied: "Check the credentials, or the owner and the mode of the directory",
+  noBucket: "Check the name, or the mount. Walrus creates neither a bucket nor a directory",
+  unavailable: "Check the network, and AWS_ENDPOINT_URL_S3 or the mount",
+};
+const INCOMPATIBLE_ADVICE = "Remove any cache or proxy before the store, or use another store";
+
+/** See {@link checkBucket}. */
+export interface BucketCheckOptions {
+  clock: Clock;
+  /** The name of a folder that doesn't exist. */
+  folder: string;
+  /** Skips the remaining checks. The folder is still deleted. */
+  signal?: AbortSignal;
+}
+
+/** A check returns nothing if it passes, and throws if it fails. */
+type Check = () => Promise<Omit<StoreFinding, "status"> | void>;
+
+/** Runs all checks, and yields their findings. A failing store causes no exception. */
+export async function* checkBucket(
+  store: ObjectStore,
+  options: BucketCheckOptions,
+): AsyncGenerator<StoreFinding> {
+  const checks = new BucketChecks(store, options);
+  let cleanup: StoreFinding | null;
+  try {
+    yield* checks.run();
+  } finally {
+    cleanup = await checks.cleanUp(); // also if the caller stops early, as after a broken pipe
+  }
+  if (cleanup !== null) yield cleanup;
+}
+
+/** Owns the test objects of one run. */
+class BucketChecks {
+  readonly #store: ObjectStore;
+  readonly #options: BucketCheckOptions;
+  /** Names that may exist. A write that fails may still take effect. */
+  readonly #written = new Set<string>();
+  #mayDelete = true;
+
+  constructor(store: ObjectStore, options: BucketCheckOptions) {
+    this.#store = store;
+    this.#options = options;
+  }
+
+  async *run(): AsyncGenerator<StoreFinding> {
+    // After one of these has failed, all others would repeat its error.
+    const basic: Record<string, Check> = {
+      "list the folder": async () => void await this.#store.folders(""),
+      "write and read an object": () => this.#checkSmall(),
+    };
+    const others: Record<string, Check> = {
+      "HEAD and GET of a missing object": () => this.#checkMissing(),
+      "overwrite an object, and write an empty one": () => this.#checkOverwrite(),
+      "conditional create": () => this.#checkCreateOnly(),
+      "the store's clock": () => this.#checkClock(),
+      "delete an object": () => this.#checkDelete(),
+      "write 17 MiB (multipart), and read it in ranges": () => this.#checkLarge(),
+      "copy an object": () => this.#checkCopy(),
+      "list more than one page": () => this.#checkPaging(),
+    };
+    for (const [name, check] of Object.entries({ ...basic, ...others })) {
+      const finding = await findingOf(name, check);
+      if (this.#options.signal?.aborted) return yield { status: "fail", text: "interrupted" };
+      yield finding;
+      if (finding.status === "fail" && name in basic) return;
+    }
+    yield* await this.#store.review?.(this.#nameOf("aborted")).catch((error) => [
+      failureOf("read the bucket's configuration", error),
+    ]) ?? [];
+  }
+
+  async cleanUp(): Promise<StoreFinding | null> {
+    if (this.#written.size === 0) return null;
+    const store = this.#store, { folder } = this.#options;
+    const advice = `Delete ${store.url}/${folder}/ by hand`;
+    try {
+      await inParallel([...this.#written], (name) => store.delete(name));
+    } catch (error) {
+      const text = `test objects may remain: ${(error as Error).message}`;
+      return { status: "warn", text, advice };
+    }
+    // A node doesn't need the permissions for this. The review has reported versioning.
+    const keepsVersions = await store.deleteVersions?.(folder).then(() => false, () => true);
+    const note = keepsVersions ? ` (with versioning, old versions remain in ${folder}/)` : "";
+    return { status: "ok", text: `delete the test objects${note}` };
+  }
+
+  async #checkSmall(): Promise<void> {
+    const bytes = patternOf(SMALL_BYTES);
+    await this.#mustHave(await this.#put(SMALL, bytes), bytes);
+  }
+
+  async #checkMissing(): Promise<void> {
+    const name = this.#nameOf("missing");
+    expect(await this.#store.head(name) === null, "HEAD finds an object that was never written");
+    const isMissing = await failsWith("missing", this.#store.get(name, { bytesMax: SMALL_BYTES }));
+    expect(isMissing, "GET returns an object that was never written");
+  }
+
+  async #checkOverwrite(): Promise<void> {
+    for (const bytes of [patternOf(20), patternOf(10), patternOf(0)]) {
+      await this.#mustHave(await this.#put("overwritten", bytes), bytes);
+    }
+  }
+
+  async #checkCreateOnly(): ReturnType<Check> {
+    const name = await this.#put("created", patternOf(10), { isCreateOnly: true });
+    if (await failsWith("exists", this.#put("created", patternOf(20), { isCreateOnly: true }))) {
+      return await this.#mustHave(name, patternOf(10));
+    }
+    return {
+      text: "the store ignores If-None-Match, and overwrites the object",
+      advice: "Set WALRUS_S3_CONDITIONAL_WRITES=off: Walrus then sends a HEAD before such a write",
+    };
+  }
+
+  async #checkClock(): ReturnType<Check> {
+    const { clock } = this.#options;
+    const beforeMs = await this.#store.nowMs();
+    const head = await this.#store.head(await this.#put("clock", patternOf(1)));
+    const localMs = clock.wallMs(), storeMs = await this.#store.nowMs();
+    const modifiedMs = head?.modifiedMs ?? NaN;
+    // The sweep compares these two times to decide whether an object is old enough to delete.
+    if (!(modifiedMs >= beforeMs - SKEW_MS_MAX && modifiedMs <= storeMs + SKEW_MS_MAX)) {
+      const text = "the modification time of a new object differs from the store's current time";
+      const advice = "Synchronize the clocks of the store's servers and of its proxy";
+      throw new ObjectStoreError("unavailable", text, { advice });
+    }
+    const skewMs = Math.max(storeMs - clock.wallMs(), localMs - storeMs);
+    if (skewMs <= SKEW_MS_MAX) return;
+    return {
+      text: `it differs from this machine's by ${Math.round(skewMs / 1000)} s`,
+      advice: "Synchronize both clocks. Restore points have the store's time",
+    };
+  }
+
+  async #checkDelete(): ReturnType<Check> {
+    const name = await this.#put("deleted", patternOf(1));
+    try {
+      await this.#store.delete(name);
+    } catch (error) {
+      this.#mayDelete = false;
+      if (!isObjectStoreError(error, "denied")) throw error;
+      const { advice, message } = error as ObjectStoreError;
+      return { text: `deleted data stays, and the bucket only grows: ${message}`, advice };
+    }
+    expect(await this.#store.head(name) === null, "the object still exists after its deletion");
+    await this.#store.delete(name); // a retry must succeed, too
+  }
+
+  async #checkLarge(): Promise<void> {
+    const bytes = patternOf(LARGE_BYTES);
+    const name = await this.#put("large", bytes, { isCreateOnly: true });
+    await this.#mustHave(name, bytes);
+    const ranges: ObjectRange[] = [
+      { start: 1, length: 100 },
+      { start: LARGE_BYTES - 1024 * 1024 - 50, length: 100 }, // across two parts
+      { start: LARGE_BYTES - 10, length: 100 },
+      { start: LARGE_BYTES, length: 100 },
+      { last: 100 },
+    ];
+    for (const range of ranges) await this.#mustRead(name, { bytes, range });
+    const range = { last: 2 * SMALL_BYTES };
+    await this.#mustRead(this.#nameOf(SMALL), { bytes: patternOf(SMALL_BYTES), range });
+  }
+
+  /** Copies the large object, or the small one if that upload has failed. */
+  async #checkCopy(): Promise<void> {
+    const large = await this.#store.head(this.#nameOf("large")), name = this.#nameOf("copy");
+    this.#written.add(name);
+    await this.#store.copy(large?.name ?? this.#nameOf(SMALL), name);
+    await this.#mustHave(name, patternOf(large === null ? SMALL_BYTES : LARGE_BYTES));
+  }
+
+  /** Each object has its own folder, so both kinds of list need a second page. */
+  async #checkPaging(): ReturnType<Check> {
+    if (!this.#mayDelete) return { text: "skipped, since its 1,001 objects couldn't be deleted" };
+    const store = this.#store, prefix = this.#nameOf("pages/");
+    const folders = Array.from({ length: PAGE_OBJECTS_MAX + 1 }, (_, n) => `${10_000 + n}`);
+    await inParallel(folders, (folder) => this.#put(`pages/${folder}/a`, patternOf(1)));
+    const expected = folders.map((folder) => `${prefix}${folder}/a 1`).join();
+    for (let attempt = 0;; attempt++) {
+      const objects = await Array.fromAsync(listObjects(store, prefix));
+      const listed = objects.map(({ lengthBytes, name }) => `${name} ${lengthBytes}`).join();
+      const found = await store.folders(prefix);
+      if (listed === expected && found.join() === folders.join()) {
+        return attempt === 0 ? undefined : { text: "new objects appear in lists with a delay" };
+      }
+      expect(
+        attempt < LIST_BACKOFF_MS.length,
+        `the lists differ from what was written: they have ${objects.length} objects and ` +
+          `${found.length} folders, of ${folders.length} each`,
+      );
+      await sleep(this.#options.clock, LIST_BACKOFF_MS[attempt]!);
+    }
+  }
+
+  #nameOf(name: string): string {
+    return `${this.#options.folder}/${name}`;
+  }
+
+  /** Returns the object's full name. */
+  async #put(short: string, bytes: Uint8Array, options = {}): Promise<string> {
+    this.#options.signal?.throwIfAborted();
+    const name = this.#nameOf(short), isNew = !this.#written.has(name);
+    this.#written.add(name);
+    await this.#store.put(name, bytes, options).catch((error) => {
+      if (isNew && isObjectStoreError(error, "denied")) this.#written.delete(name);
+      throw error;
+    });
+    return name;
+  }
+
+  async #mustHave(name: string, bytes: Uint8Array): Promise<void> {
+    const lengthBytes = (await this.#store.head(name))?.lengthBytes ?? "no";
+    expect(lengthBytes === bytes.length, `HEAD reports ${lengthBytes} bytes, not ${bytes.length}`);
+    await this.#mustRead(name, { bytes, range: { bytesMax: LARGE_BYTES } });
+  }
+
+  async #mustRead(
+    name: string,
+    { bytes, range }: { bytes: Uint8Array; range: ObjectRange },
+  ): Promise<void> {
+    const { end, start } = placeOf(range, { name, lengthBytes: bytes.length });
+    const read = await this.#store.get(name, range);
+    const isEqual = read.lengthBytes === bytes.length && read.bytes.length === end - start &&
+      read.bytes.every((byte, at) => byte === bytes[start + at]);
+    expect(isEqual, `bytes ${start} to ${end} differ from what was written`);
+  }
+}
+
+async function findingOf(name: string, check: Check): Promise<StoreFinding> {
+  try {
+    const warning = await check();
+    if (warning === undefined) return { status: "ok", text: name };
+    return { status: "warn", text: `${name}: ${warning.text}`, advice: warning.advice };
+  } catch (error) {
+    return failureOf(name, error);
+  }
+}
+
+function failureOf(name: string, error: unknown): StoreFinding {
+  const { advice, kind, message } = error as ObjectStoreError;
+  return { status: "fail", text: `${name}: ${message}`, advice: advice ?? KIND_ADVICE[kind] };
+}
+
+/** Fails a check whose requests succeeded with a wrong result. */
+function expect(condition: boolean, text: string): void {
+  if (!condition) throw new ObjectStoreError("invalid", text, { advice: INCOMPATIBLE_ADVICE });
+}
+
+/** Whether a call fails with this kind. Other errors are thrown. */
+async function failsWith(kind: ObjectStoreErrorKind, call: Promise<unknown>): Promise<boolean> {
+  return await call.then(() => false, (error) => {
+    if (isObjectStoreError(error, kind)) return true;
+    throw error;
+  });
+}
+
+/** After an error it waits for the calls in flight, so that no write can follow the cleanup. */
+async function inParallel<T>(items: T[], call: (item: T) => Promise<unknown>): Promise<void> {
+  for (let at = 0; at < items.length; at += REQUESTS_IN_FLIGHT) {
+    const results = await Promise.allSettled(items.slice(at, at + REQUESTS_IN_FLIGHT).map(call));
+    for (const result of results) if (result.status === "rejected") throw result.reason;
+  }
+}
+
+/** Bytes that depend on their position and on the length, so that a shifted range or a stale object differs. */
+function patternOf(lengthBytes: number): Uint8Array {
+  const bytes = new Uint8Array(lengthBytes);
+  for (let at = 0; at < lengthBytes; at++) {
+    bytes[at] = Math.imul(at + lengthBytes, 0x9e3779b1) >>> 24;
+  }
+  return bytes;
+}

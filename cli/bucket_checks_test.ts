@@ -1,0 +1,85 @@
+import assert from "node:assert/strict";
+import { inFolder } from "../tests/helpers/world/mod.ts";
+import { PlayedS3, s3Refusal } from "../tests/helpers/world/played_s3.ts";
+import { SimClock } from "../tests/sim/world/clock.ts";
+import { SimBucket } from "../tests/sim/world/sim_bucket.ts";
+import type { ObjectStore } from "../world/mod.ts";
+import { checkBucket } from "./bucket_checks.ts";
+
+const MAIN = new URL("../main.ts", import.meta.url).pathname;
+
+/** Runs the checks on a simulated bucket. `change` returns the calls that replace the store's own. */
+async function problemsOf(
+  change: (bucket: SimBucket, store: ObjectStore) => Partial<ObjectStore> | void,
+  signal = new AbortController().signal,
+): Promise<{ problems: string; left: string[] }> {
+  const clock = new SimClock(), bucket = new SimBucket({ clock }), store = bucket.store();
+  const changes = change(bucket, store) ?? {};
+  const changed = new Proxy(store, {
+    get: (_, key) => Reflect.get(changes, key) ?? Reflect.get(store, key)?.bind?.(store),
+  });
+  const checks = checkBucket(changed, { clock, folder: "test", signal });
+  const problems = (await clock.settle(Array.fromAsync(checks)))
+    .filter(({ status }) => status !== "ok").map(({ status, text }) => `${status} ${text}`);
+  return { problems: problems.join("\n"), left: bucket.names() };
+}
+
+Deno.test("checkBucket() finds each fault of a store, and deletes its objects", async () => {
+  const { left, problems } = await problemsOf((bucket, store) => {
+    bucket.hasCreateOnly = false;
+    bucket.dateErrorMs = 600_000;
+    return {
+      get: (name, range) => store.get(name, "start" in range ? { ...range, start: 0 } : range),
+      copy: (_, to) => store.put(to, Uint8Array.of(1)),
+      list: async (prefix) => ({ ...await store.list(prefix), hasMore: false }),
+    };
+  });
+  assert.deepEqual(problems.split("\n").map((line) => line.split(":")[0]), [
+    "warn conditional create",
+    "warn the store's clock",
+    "fail write 17 MiB (multipart), and read it in ranges",
+    "fail copy an object",
+    "fail list more than one page",
+  ]);
+  assert.deepEqual(left, []);
+});
+
+Deno.test("checkBucket() leaves few objects in a store that denies deletions", async () => {
+  const { left, problems } = await problemsOf((bucket) => {
+    bucket.intercept = ({ kind }) => kind === "delete" ? "denied" : undefined;
+  });
+  assert.match(problems, /^warn delete an object.*\nwarn list .* skipped.*\nwarn test objects may/);
+  assert.ok(left.length < 10);
+});
+
+Deno.test("checkBucket() deletes its objects after an interruption", async () => {
+  const interrupt = new AbortController();
+  const result = await problemsOf((bucket) => {
+    bucket.onChange = () => void (bucket.objects.size === 3 && interrupt.abort());
+  }, interrupt.signal);
+  assert.deepEqual(result, { problems: "fail interrupted", left: [] });
+});
+
+async function walrus(args: string[], env: Record<string, string> = {}) {
+  const command = new Deno.Command(Deno.execPath(), { args: ["run", "-A", MAIN, ...args], env });
+  const { code, stderr, stdout } = await command.output();
+  return { code, text: new TextDecoder().decode(stdout) + new TextDecoder().decode(stderr) };
+}
+
+Deno.test("walrus check-bucket accepts a directory, and leaves it as it was", () =>
+  inFolder(async (folder) => {
+    await Deno.writeTextFile(`${folder}/mine`, "");
+    const { code, text } = await walrus(["check-bucket", `file://${folder}`]);
+    assert.match(text, /^(OK .*\n){11}Walrus can use .*: 0 warnings\.\n$/);
+    assert.equal(code, 0);
+    assert.deepEqual([...Deno.readDirSync(folder)].map(({ name }) => name), ["mine"]);
+  }));
+
+Deno.test("walrus check-bucket and verify give the store's advice", async () => {
+  await using server = new PlayedS3(() => s3Refusal(403, "SecondLevelDomainForbidden"));
+  for (const command of [["check-bucket"], ["verify", "--from"]]) {
+    const { code, text } = await walrus([...command, "s3://backups/prod"], server.environment);
+    assert.match(text, /Set WALRUS_S3_ADDRESSING_STYLE=virtual\./);
+    assert.equal(code, 1);
+  }
+});

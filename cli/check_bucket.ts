@@ -1,0 +1,67 @@
+/**
+ * `walrus check-bucket`: tests a store through the same worker, with the same settings, as a node.
+ *
+ * @module
+ */
+
+import { existsSync } from "node:fs";
+import { printableJson, printableText, type StoreFinding } from "../world/mod.ts";
+import { UNFINISHED } from "../world/real/directory_store.ts";
+import { RealClock } from "../world/real/mod.ts";
+import { checkBucket } from "./bucket_checks.ts";
+import { openBucket } from "./bucket_thread.ts";
+import { EXIT } from "./common/mod.ts";
+import type { RestoreParts } from "./restore_command.ts";
+import { counted } from "./shell/cluster_view.ts";
+
+const SIGNALS: readonly Deno.Signal[] = ["SIGINT", "SIGTERM"];
+
+/** Prints each finding when it is known. Returns the exit code: 1 if a check has failed. */
+export async function runCheckBucket(
+  { json, url }: { url: string; json: boolean },
+  { output, worker }: RestoreParts,
+): Promise<number> {
+  const store = openBucket(url, worker), interrupt = new AbortController();
+  const folder = `check-bucket-${crypto.randomUUID().slice(0, 8)}`;
+  const onSignal = () => {
+    if (interrupt.signal.aborted) Deno.exit(EXIT.failure);
+    output.error(`Deleting ${url}/${folder}/. A second signal stops at once.\n`);
+    interrupt.abort();
+  };
+  const leftover = newUnfinishedFolder(url);
+  const findings: StoreFinding[] = [];
+  for (const signal of SIGNALS) Deno.addSignalListener(signal, onSignal);
+  try {
+    const options = { clock: new RealClock(), folder, signal: interrupt.signal };
+    for await (const finding of checkBucket(store, options)) {
+      findings.push(finding);
+      if (!json) output.out(lineOf(finding));
+    }
+  } finally {
+    for (const signal of SIGNALS) Deno.removeSignalListener(signal, onSignal);
+    store.close();
+    if (leftover !== null) await Deno.remove(leftover).catch(() => {});
+  }
+  const countOf = (wanted: string) => findings.filter(({ status }) => status === wanted).length;
+  const usable = countOf("fail") === 0;
+  const summary = usable
+    ? `Walrus can use ${url}: ${counted(countOf("warn"), "warning")}.`
+    : `Walrus can't use ${url}: ${counted(countOf("fail"), "check")} failed.`;
+  output.out(`${json ? printableJson({ url, usable, findings }, { indent: 2 }) : summary}\n`);
+  return usable ? EXIT.ok : EXIT.failure;
+}
+
+/**
+ * The folder that a directory store will create, or `null`. The check must remove it: if root runs the check, a node
+ * couldn't write there.
+ */
+function newUnfinishedFolder(url: string): string | null {
+  const path = `${url.slice("file://".length)}/${UNFINISHED}`;
+  return url.startsWith("file://") && !existsSync(path) ? path : null;
+}
+
+/** The text may come from the store. */
+function lineOf({ advice, status, text }: StoreFinding): string {
+  const line = `${status.toUpperCase().padEnd(4)} ${printableText(text)}\n`;
+  return advice === undefined ? line : `${line}     ${printableText(advice)}.\n`;
+}
