@@ -5,10 +5,11 @@
  */
 
 import { messagesOf } from "../server/messages/mod.ts";
-import { isHole, parsePartitionName } from "../server/metadata/mod.ts";
+import { parsePartitionName } from "../server/metadata/mod.ts";
 import {
   bytesOf,
   type CommittedRecords,
+  expectedOf,
   type Hole,
   isoText,
   type PlannedPartition,
@@ -22,7 +23,7 @@ import { BufferedOutput } from "./dump.ts";
 import { alignedTable, counted, grouped } from "./shell/cluster_view.ts";
 import { type FormatFlags, messagePrinter } from "./shell/message_format.ts";
 import type { BackupFlags, RestoreFlags, RestoreParts } from "./restore_command.ts";
-import { bytesText, lossesOf, momentLine, notesOf, withPlan } from "./opened_backup.ts";
+import { bytesText, lossesOf, momentLine, notesOf, offerOf, withPlan } from "./opened_backup.ts";
 import { withProgress } from "./download_progress.ts";
 
 /** Says what a restore would bring back. It reads lists and indexes, and no messages. Returns the exit code. */
@@ -50,6 +51,7 @@ export function describeBackup(flags: RestoreFlags, parts: RestoreParts): Promis
     const missing = await records.findMissing(expectedOf(plan));
     const losses = lossesOf(plan, missing.map(holeOf), { isInPart: true });
     parts.output.out(losses.join(""));
+    if (losses.length > 0) parts.output.out(await offerOf(plan, flags.topic));
     return losses.length > 0 ? EXIT.failure : EXIT.ok;
   });
 }
@@ -82,6 +84,7 @@ export function verifyBackup(
       ...losses.length > 0 ? losses : ["All good: all of it can be read.\n"],
     ];
     output.out(flags.json ? `${JSON.stringify(report, null, 2)}\n` : lines.join(""));
+    if (losses.length > 0 && !flags.json) output.out(await offerOf(plan));
     return losses.length > 0 ? EXIT.failure : EXIT.ok;
   });
 }
@@ -145,11 +148,6 @@ export async function readPartitions(
     done += bytes;
   }
   return holes;
-}
-
-/** A hole that the cluster had is no fault of its backup. */
-function expectedOf({ partitions }: RestorePlan): WantedSegment[] {
-  return partitions.flatMap(wantedOf).filter(({ segment }) => !isHole(segment));
 }
 
 function holeOf({ id, segment }: WantedSegment): Hole {

@@ -7,10 +7,13 @@
 import { openShim } from "../ffi/mod.ts";
 import {
   Backup,
+  DamagedRestorePointError,
   type Hole,
   isoText,
+  lastCompleteBefore,
   planRestore,
   type RestorePlan,
+  withUntrusted,
 } from "../server/restore/mod.ts";
 import { crc32cByTables } from "../storage/mod.ts";
 import { ObjectStoreError, printableText, sha256InBackground } from "../world/mod.ts";
@@ -48,7 +51,23 @@ export async function withPlan<T>(
         runningId,
       },
     );
-    return await use(await planRestore(backup, { atMs: at, topic }));
+    try {
+      const plan = await planRestore(backup, { atMs: at, topic });
+      return await withUntrusted(plan.moment.timeMs, () => use(plan));
+    } catch (error) {
+      if (!(error instanceof DamagedRestorePointError)) throw error;
+      const timeMs = await lastCompleteBefore(backup, {
+        timeMs: error.timeMs,
+        topic,
+        isDamaged: true,
+      });
+      const advice = timeMs === null
+        ? `No earlier restore point is complete. --at can choose any from ${
+          isoText(backup.moments[0]!.timeMs)
+        } on.`
+        : offerText(timeMs);
+      throw new FailureError(`${error.message} ${advice}`);
+    }
   } catch (error) {
     if (!(error instanceof ObjectStoreError)) throw error;
     const advice = error.kind === "archived"
@@ -99,6 +118,24 @@ export function lossesOf(
     texts.push("the backup lacks some commits: groups may be further back than they were");
   }
   return texts.map((text) => `BAD  ${text}\n`);
+}
+
+/** For a restore point that lacks something: a line that offers the last complete one, or nothing if there is none. */
+export async function offerOf(
+  { backup, moment, records }: RestorePlan,
+  topic?: string,
+): Promise<string> {
+  const search = { timeMs: moment.timeMs, topic, lostObjects: records.lostObjects };
+  const timeMs = await lastCompleteBefore(backup, search).catch((error) => {
+    // The command has done its work, so an outage only costs the offer.
+    if (error instanceof ObjectStoreError) return null;
+    throw error;
+  });
+  return timeMs === null ? "" : `NOTE ${offerText(timeMs)}\n`;
+}
+
+function offerText(timeMs: number): string {
+  return `The newest complete restore point before it is --at ${isoText(timeMs)}`;
 }
 
 function few<T>(items: readonly T[], textOf: (item: T) => string): string[] {

@@ -12,7 +12,7 @@ import { RecordBatchBuilder, RecordReader } from "../storage/mod.ts";
 import { accessOf, EXIT, type Output, passwordPrompt } from "./common/mod.ts";
 import { readPartitions } from "./backup_inspection.ts";
 import type { RestoreFlags, RestoreParts } from "./restore_command.ts";
-import { lossesOf, momentLine, notesOf, withPlan } from "./opened_backup.ts";
+import { lossesOf, momentLine, notesOf, offerOf, withPlan } from "./opened_backup.ts";
 import { withProgress } from "./download_progress.ts";
 
 /** The last request waits for thousands of logs and for metadata. Milliseconds. */
@@ -41,6 +41,7 @@ export async function restoreIntoCluster(
       await client.http(`POST /v1/imports/${id}/finish`);
       const losses = lossesOf(plan, holes);
       output.out(`${losses.join("")}Restored ${flags.topic} as ${name}.\n`);
+      if (losses.length > 0) output.out(await offerOf(plan, flags.topic));
       return losses.length > 0 ? EXIT.failure : EXIT.ok;
     });
   } finally {

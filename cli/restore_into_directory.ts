@@ -4,7 +4,13 @@
  * @module
  */
 
-import { leavingInBucket, mustBeFree, restore, type RestorePlan } from "../server/restore/mod.ts";
+import {
+  DamagedRestorePointError,
+  leavingInBucket,
+  mustBeFree,
+  restore,
+  type RestorePlan,
+} from "../server/restore/mod.ts";
 import { openDisk, type RealDisk } from "../storage/disk/mod.ts";
 import { RealClock, RealRandom } from "../world/real/mod.ts";
 import { describeError, EXIT, FailureError } from "./common/mod.ts";
@@ -16,6 +22,7 @@ import {
   lossesOf,
   momentLine,
   notesOf,
+  offerOf,
   withPlan,
 } from "./opened_backup.ts";
 import { withProgress } from "./download_progress.ts";
@@ -46,6 +53,7 @@ export async function restoreIntoDirectory(
         { output, totalBytes: plan.bytes },
         (onProgress) => restore(plan, world, { nodeId, onProgress }),
       ).catch((error) => {
+        if (error instanceof DamagedRestorePointError) throw error;
         const why = describeError(error, { withStack: false }).replace(/\.$/, "");
         throw new FailureError(
           `${why}. The restore has not finished, so no node starts with ${dataDir}. ` +
@@ -67,6 +75,10 @@ export async function restoreIntoDirectory(
           `Start this node, and let the others join it with empty disks:\n` +
           `  walrus serve --node-id ${nodeId} --data-dir ${dataDir} --bucket ${from}\n`,
       );
+      const offer = losses.length > 0 ? await offerOf(plan, flags.topic) : "";
+      if (offer !== "") {
+        output.out(`${offer}To use it instead, restore it into an empty directory.\n`);
+      }
       return losses.length > 0 ? EXIT.failure : EXIT.ok;
     } finally {
       await disk.close();

@@ -65,20 +65,23 @@ export function oneOf<const T>(values: readonly T[]): Field<T> {
 }
 
 /** Reads a length and that many items. The array grows with the items, so a wrong length allocates nothing. */
-export function readList<T>(reader: ByteReader, item: () => T): T[] {
-  const items: T[] = [];
-  for (let left = reader.u32(); left > 0; left--) items.push(item());
+export function readList<T>(reader: ByteReader, item: () => T, { countMax = Infinity } = {}): T[] {
+  const items: T[] = [], count = reader.u32();
+  if (count > countMax) {
+    throw new MalformedError(`A list has ${count} items, and at most ${countMax} are allowed.`);
+  }
+  for (let left = count; left > 0; left--) items.push(item());
   return items;
 }
 
-/** A length in 4 bytes, and that many items. */
-export function list<T>(item: Field<T>): Field<T[]> {
+/** A length in 4 bytes, and that many items. A reader refuses more than `countMax`. */
+export function list<T>(item: Field<T>, limits: { countMax?: number } = {}): Field<T[]> {
   return {
     write(out, values) {
       out.u32(values.length);
       for (const value of values) item.write(out, value);
     },
-    read: (from) => readList(from, () => item.read(from)),
+    read: (from) => readList(from, () => item.read(from), limits),
   };
 }
 

@@ -130,7 +130,7 @@ Deno.test("an index that claims a huge size, or other records than there are, is
 
 Deno.test("a restore point above the size limit is damaged, and is not read", async () => {
   const get = (name: string, range: ObjectRange) =>
-    Promise.resolve().then(() => placeOf(range, { name, lengthBytes: 100e6 })).then(() =>
+    Promise.resolve().then(() => placeOf(range, { name, lengthBytes: 200e6 })).then(() =>
       assert.fail("it is read")
     );
   await assert.rejects(readMoment({ crc32c, store: { get } }, "o"), {

@@ -40,10 +40,13 @@ import {
   partitionName,
 } from "../metadata/mod.ts";
 import { BUCKET_FORMAT, mustKnowFormat, type ObjectSource } from "./data_object.ts";
+import { mustBeValidMoment, mustBeValidState } from "./moment_checks.ts";
 import { type MomentName, parseMomentName, snapshotObjectName } from "./names.ts";
 
-/** Size limit for a restore point's object, in bytes. It has up to 16 MiB of commands, and about 20 bytes a partition. */
-const MOMENT_BYTES_MAX = 64 * 1024 * 1024;
+/** Size limit for a restore point's object, in bytes. It has up to 16 MiB of commands, and names of partitions and tails. */
+const MOMENT_BYTES_MAX = 96 * 1024 * 1024;
+/** A decoded item takes far more memory than its bytes, so the size limit alone isn't enough. */
+const LIST_LIMITS = { countMax: 1_000_000 } as const;
 const IS_SILENT = 1;
 const HAS_NAME = 2;
 const HAS_FIRST = 4;
@@ -101,8 +104,8 @@ export interface Moment {
 
 const HEAD = struct<Omit<Moment, "partitions">>({
   ...{ timeMs: u64, startMs: u64, snapshotIndex: u64, indexBefore: u64, indexAfter: u64 },
-  commands: list(struct<IndexedCommand>({ index: u64, bytes })),
-  tails: list(string),
+  commands: list(struct<IndexedCommand>({ index: u64, bytes }), LIST_LIMITS),
+  tails: list(string, LIST_LIMITS),
 });
 
 /** The bytes of a moment's object. */
@@ -129,7 +132,7 @@ export function encodeMoment(moment: Moment): Uint8Array {
 export async function readMoment(source: ObjectSource, objectName: string): Promise<Moment> {
   const reader = await readChecked(source, { name: objectName, bytesMax: MOMENT_BYTES_MAX });
   let name = "", bornSegment = 0;
-  return {
+  const moment = {
     ...HEAD.read(reader),
     partitions: readList(reader, () => {
       const flags = reader.u8();
@@ -140,8 +143,10 @@ export async function readMoment(source: ObjectSource, objectName: string): Prom
       const first = flags & HAS_FIRST ? readAnswer(reader) : second;
       const isSilent = (flags & IS_SILENT) !== 0;
       return { name, bornSegment, first, second, bytes, firstSegment, isSilent };
-    }),
+    }, LIST_LIMITS),
   };
+  mustBeValidMoment(moment);
+  return moment;
 }
 
 /** A moment in the list of a folder. */
@@ -182,9 +187,11 @@ export async function readStateBefore(
   const name = snapshotObjectName(folder, moment.snapshotIndex);
   const reader = await readChecked(source, { name, bytesMax: GET_BYTES_MAX });
   const state = decodeSnapshot(reader.rest());
+  mustBeValidState(state);
   for (const { bytes, index } of moment.commands) {
     if (index <= moment.indexBefore) state.apply(decodeCommand(bytes), []);
   }
+  mustBeValidState(state);
   return state;
 }
 
@@ -241,6 +248,7 @@ function readNumber(reader: ByteReader): number {
   for (let value = 0, unit = 1;; unit *= 128) {
     const byte = reader.u8();
     value += byte % 128 * unit;
+    if (!Number.isSafeInteger(value)) throw new MalformedError("A number is above 2^53 − 1.");
     if (byte < 128) return value;
   }
 }

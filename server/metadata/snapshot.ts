@@ -294,11 +294,13 @@ function readAssigned(reader: ByteReader, state: MetadataState): Pick<PartitionI
 
 function readSegments(reader: ByteReader, context: Context): SegmentInfo[] {
   let baseOffset = reader.u64();
-  return readList(reader, () => {
+  const segments = readList(reader, () => {
     const segment = readSegment(reader, { baseOffset, ...context });
     baseOffset += segment.count ?? 0;
     return segment;
   });
+  if (segments.at(-1)?.count === null) return segments;
+  throw new MalformedError("metadata snapshot has a partition without an open segment");
 }
 
 function readSegment(

@@ -4,17 +4,67 @@
  * @module
  */
 
-import type { Crc32c } from "../../storage/mod.ts";
-import { type Clock, isObjectStoreError, type ObjectStore, sleep } from "../../world/mod.ts";
+import { type Crc32c, OutOfRangeError } from "../../storage/mod.ts";
+import {
+  AssertionError,
+  type Clock,
+  isObjectStoreError,
+  MalformedError,
+  type ObjectStore,
+  ObjectStoreError,
+  sleep,
+} from "../../world/mod.ts";
 import type { ObjectSource } from "../bucket/data_object.ts";
 import { type ListedMoment, listMoments, readMoment } from "../bucket/moment.ts";
+import { RecordBatchError } from "../messages/mod.ts";
 
 /** A request that gets no answer is repeated after these pauses, milliseconds. */
 const PAUSES_MS: readonly number[] = [100, 200, 500, 1000, 2000, 4000, 8000, 15_000, 30_000];
 
+/** What impossible content causes in decoders, and in the code that uses their results. */
+const CONTENT_ERRORS = [
+  MalformedError,
+  RecordBatchError,
+  OutOfRangeError,
+  AssertionError,
+  RangeError,
+  SyntaxError,
+  TypeError,
+] as const;
+
 /** A restore can't be done as asked. The message says what to do. */
 export class RestoreError extends Error {
   override readonly name = "RestoreError";
+}
+
+/** A restore point, or its metadata, is missing or has impossible content. */
+export class DamagedRestorePointError extends RestoreError {
+  /** The restore point's time, in milliseconds since 1970. */
+  readonly timeMs: number;
+
+  constructor(timeMs: number, cause: Error) {
+    const isExplained = cause instanceof MalformedError || cause instanceof ObjectStoreError;
+    const detail = cause.message.replace(/^Invariant broken: /, "expected: ").replace(/\.$/, "");
+    const reason = isExplained ? detail : `Its content is inconsistent (${detail})`;
+    super(`the restore point of ${isoText(timeMs)} can't be used. ${reason}.`, { cause });
+    this.timeMs = timeMs;
+  }
+}
+
+/**
+ * Runs work on the content of a restore point. That content is input, and it passes through most decoders of the server. So what
+ * would be a bug in a node is a damaged restore point here.
+ *
+ * @throws {DamagedRestorePointError} or any error of `work` that isn't about content, such as that of a disk.
+ */
+export async function withUntrusted<T>(timeMs: number, work: () => Promise<T>): Promise<T> {
+  try {
+    return await work();
+  } catch (error) {
+    const isContent = CONTENT_ERRORS.some((type) => error instanceof type);
+    const isLost = isObjectStoreError(error, "missing") || isObjectStoreError(error, "invalid");
+    throw isContent || isLost ? new DamagedRestorePointError(timeMs, error as Error) : error;
+  }
 }
 
 /** All that a restore does with a bucket. */

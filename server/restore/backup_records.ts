@@ -122,7 +122,7 @@ export class BackupRecords {
     const { clusterId, store } = this.#backup, listed = new Set<string>(), missing: W[] = [];
     for (const folder of new Set([clusterId, ...all.flatMap(({ stored }) => stored ?? [])])) {
       for await (const { isArchived, name } of listObjects(store, `${folder}/segments/`)) {
-        if (!isArchived) listed.add(name);
+        if (!isArchived && !this.lostObjects.has(name)) listed.add(name);
       }
     }
     if (this.#listed.times === 0) await this.#listTails();

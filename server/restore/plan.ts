@@ -5,14 +5,16 @@
  */
 
 import { RecordReader } from "../../storage/mod.ts";
-import { isObjectStoreError, MalformedError } from "../../world/mod.ts";
+import { MalformedError } from "../../world/mod.ts";
 import {
   type Answer,
+  type ListedMoment,
   type Moment,
   type MomentPartition,
   readMoment,
   readStateBefore,
 } from "../bucket/moment.ts";
+import { mustBeValidState } from "../bucket/moment_checks.ts";
 import { segmentIdOf } from "../bucket/names.ts";
 import { transactionNumber } from "../common/mod.ts";
 import { CURSORS_TOPIC, CursorTable, decodeEntry } from "../cursors/mod.ts";
@@ -21,14 +23,16 @@ import {
   type Change,
   type CommandOf,
   decodeCommand,
+  isHole,
   isInternal,
   type MetadataState,
   openSegmentOf,
   type PartitionInfo,
   type SegmentInfo,
+  WRITABLE_SEGMENT_NUMBER_MAX,
 } from "../metadata/mod.ts";
 import { stepIn } from "../replication/segment/mod.ts";
-import { type Backup, isoText, RestoreError } from "./backup.ts";
+import { type Backup, isoText, RestoreError, withUntrusted } from "./backup.ts";
 import { BackupRecords, type Wanted } from "./backup_records.ts";
 import { CoordinatorState } from "./coordinator_state.ts";
 
@@ -87,10 +91,18 @@ export async function planRestore(
   backup: Backup,
   { atMs, topic }: { atMs?: number | undefined; topic?: string | undefined } = {},
 ): Promise<RestorePlan> {
-  const { moment, state } = await readMetadata(backup, atMs);
+  const listed = backup.momentAt(atMs), hasTime = atMs !== undefined;
+  return await withUntrusted(listed.timeMs, () => planListed(backup, { listed, topic, hasTime }));
+}
+
+async function planListed(
+  backup: Backup,
+  { hasTime, listed, topic }: { listed: ListedMoment; topic: string | undefined; hasTime: boolean },
+): Promise<RestorePlan> {
+  const { moment, state } = await readMetadata(backup, listed);
   const round = replayRound(state, moment);
   if (topic !== undefined) {
-    await mustBeMeant(backup, { moment, state, topic, hasTime: atMs !== undefined });
+    await mustBeMeant(backup, { moment, state, topic, hasTime });
     keepOnly(state, topic);
   }
   const newest = await newestSegments(backup, moment);
@@ -142,22 +154,21 @@ export function wantedOf(planned: PlannedPartition): WantedSegment[] {
   }));
 }
 
+/** The segments that the backup must have. A hole that the cluster had is no fault of its backup. */
+export function expectedOf({ partitions }: RestorePlan): WantedSegment[] {
+  return partitions.flatMap(wantedOf).filter(({ segment }) => !isHole(segment));
+}
+
 async function readMetadata(
   backup: Backup,
-  atMs: number | undefined,
+  { name, timeMs }: ListedMoment,
 ): Promise<{ moment: Moment; state: MetadataState }> {
-  const { name, timeMs } = backup.momentAt(atMs);
-  try {
-    const moment = await readMoment(backup, name);
-    return { moment, state: await readStateBefore(backup, { folder: backup.clusterId, moment }) };
-  } catch (error) {
-    if (!(error instanceof MalformedError) && !isObjectStoreError(error, "missing")) throw error;
-    const older = backup.moments.findLast((other) => other.timeMs < timeMs && other.isWhole);
-    throw new RestoreError(
-      `the moment of ${isoText(timeMs)} can't be read: ${(error as Error).message}` +
-        (older === undefined ? "" : ` Try the one before: --at ${isoText(older.timeMs)}`),
-    );
+  const moment = await readMoment(backup, name);
+  // Otherwise a copy of an old restore point could pass for the newest one.
+  if (moment.timeMs !== timeMs) {
+    throw new MalformedError(`The object ${name} has the content of ${isoText(moment.timeMs)}.`);
   }
+  return { moment, state: await readStateBefore(backup, { folder: backup.clusterId, moment }) };
 }
 
 /** What metadata said of segments during the round. Both are by {@link keyOf}. */
@@ -190,6 +201,7 @@ function replayRound(state: MetadataState, { commands, indexBefore }: Moment): R
       if (change.kind === "partition") note(state.partitions.get(change.partition));
     }
   }
+  mustBeValidState(state);
   return round;
 }
 
@@ -235,7 +247,7 @@ async function beforeDeletion(
   let lastMs: number | null = null;
   while (low < high) {
     const middle = (low + high) >> 1, { timeMs } = moments[middle]!;
-    const then = await readMetadata(backup, timeMs);
+    const then = await withUntrusted(timeMs, () => readMetadata(backup, moments[middle]!));
     replayRound(then.state, then.moment);
     if (then.state.deleted.get(topic) === next) high = middle;
     else [low, lastMs] = [middle + 1, then.state.topics.has(topic) ? timeMs : null];
@@ -255,7 +267,10 @@ async function newestSegments(backup: Backup, moment: Moment): Promise<Map<strin
   const { name, timeMs } = backup.moments.at(-1)!;
   // It may be damaged, and the reason for `--at`.
   const newest = timeMs === moment.timeMs ? null : await readMoment(backup, name).catch(() => null);
-  return new Map(newest?.partitions.map(({ name, second }) => [name, second.segment]));
+  const ends = newest?.partitions.filter(({ second }) =>
+    second.segment < WRITABLE_SEGMENT_NUMBER_MAX
+  );
+  return new Map(ends?.map(({ name, second }) => [name, second.segment]));
 }
 
 /**
@@ -282,7 +297,12 @@ function planPartition(
   }
   const { first, firstSegment, second } = answered, { segments } = info;
   for (let open = segments.at(-1)!; open.number < second.segment; open = segments.at(-1)!) {
-    const seal = round.seals.get(keyOf(info.name, open.number))!;
+    const seal = round.seals.get(keyOf(info.name, open.number));
+    if (seal === undefined) {
+      throw new MalformedError(
+        `${info.name} ends in segment ${second.segment}, which its metadata lacks.`,
+      );
+    }
     const { abortedFrom, bytes, count, length, mayHaveLost, sealedMs, timestampMsMax } = seal;
     const endOffset = open.baseOffset + count;
     segments.push({ ...open, number: open.number + 1, baseOffset: endOffset });

@@ -25,7 +25,7 @@ import {
   readIdentity,
 } from "../membership/identity.ts";
 import { encodeSnapshot, type MetadataState } from "../metadata/mod.ts";
-import { RestoreError } from "./backup.ts";
+import { RestoreError, withUntrusted } from "./backup.ts";
 import { eachAtOnce } from "./backup_records.ts";
 import { logsLeftInBucket } from "./left_in_bucket.ts";
 import { type RestorePlan, SKIPPED_SEGMENTS } from "./plan.ts";
@@ -63,9 +63,17 @@ export interface Restored {
  * The directory is empty, or a restore into it was interrupted. If that one had the same moment, its whole segments stay.
  *
  * @throws {RestoreError} The directory has a node's data. Nothing was changed.
- * @throws {ObjectStoreError | DiskError | DiskFullError}
+ * @throws {DamagedRestorePointError | ObjectStoreError | DiskError | DiskFullError}
  */
-export async function restore(
+export function restore(
+  plan: RestorePlan,
+  world: RestoreWorld,
+  options: RestoreOptions,
+): Promise<Restored> {
+  return withUntrusted(plan.moment.timeMs, () => writeDirectory(plan, world, options));
+}
+
+async function writeDirectory(
   plan: RestorePlan,
   { crc32c = crc32cByTables, ...world }: RestoreWorld,
   options: RestoreOptions,

@@ -12,6 +12,7 @@
  */
 
 import { type Crc32c, type RecordBatch, RecordReader } from "../../storage/mod.ts";
+import { MalformedError } from "../../world/mod.ts";
 import {
   isHole,
   type MetadataState,
@@ -157,6 +158,13 @@ export class RestoredPartition {
   async close(): Promise<void> {
     const { crc32c, logs, plan, wallMs } = this.#parts, info = this.#info;
     const { endOffset: baseOffset, nextSegment: number } = this.#planned;
+    for (const { segment } of this.wanted) {
+      const { endOffset = segment.count } = logs.get(info, segment) ?? {};
+      if (endOffset === segment.count) continue;
+      throw new MalformedError(
+        `Segment ${segment.number} of ${info.name} has ${endOffset} offsets, and its metadata says ${segment.count}.`,
+      );
+    }
     const last = this.wanted.at(-1)?.segment, log = last && logs.get(info, last);
     if (log !== undefined) {
       const control = await lastControlOf(log);

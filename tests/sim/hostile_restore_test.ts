@@ -1,0 +1,198 @@
+/**
+ * Restores from a bucket that somebody has changed on purpose, so all digests and CRCs are valid. Each restore either works, or
+ * ends with an error that says what is wrong.
+ *
+ * @module
+ */
+
+import assert from "node:assert/strict";
+import type { ClusterBroker } from "../../server/broker/mod.ts";
+import { encodeMoment, type Moment, readMoment, readStateBefore } from "../../server/bucket/mod.ts";
+import { decodeSnapshot, encodeSnapshot } from "../../server/metadata/mod.ts";
+import {
+  Backup,
+  DamagedRestorePointError,
+  lastCompleteBefore,
+  planRestore,
+  restore,
+} from "../../server/restore/mod.ts";
+import { crc32cByTables as crc32c } from "../../storage/mod.ts";
+import { isObjectStoreError, MalformedError, onBrokenInvariant } from "../../world/mod.ts";
+import { producedBatch } from "../helpers/messages/mod.ts";
+import { creation, registration, stateAfter } from "../helpers/metadata/mod.ts";
+import { renewDigest, xorPolynomial } from "../helpers/world/forged_objects.ts";
+import { testEffort } from "../helpers/world/time_budget.ts";
+import { setUp } from "./queues/directed.ts";
+import { SeededRandom } from "./world/mod.ts";
+
+const EVERY_MS = 200;
+/** Changed objects in the random test. */
+const ROUNDS = 300 * testEffort();
+
+/** One node with the topic `t`, whose segments have four messages. */
+async function backedUp(seed: string) {
+  const cluster = await setUp(seed, "", {
+    nodes: 1,
+    bucket: { everyMs: EVERY_MS, keepMs: 86_400_000 },
+  });
+  const { bucket, clock, machines: [machine], shape } = cluster;
+  const store = bucket.store("restore"), source = { store, crc32c };
+  const open = () =>
+    Backup.open({ ...source, clock, onRetry: (error) => assert.fail(`it retries: ${error}`) });
+  const restoreAt = async (atMs?: number) => {
+    machine!.wipe(null);
+    const plan = await planRestore(await open(), { atMs }), disk = machine!.drive.mount();
+    const world = { disk, clock, random: new SeededRandom("restore") };
+    return await restore(plan, world, { nodeId: 1, limits: shape.storage }).finally(() =>
+      disk.close()
+    );
+  };
+  return {
+    ...cluster,
+    source,
+    open: () => clock.settle(open()),
+    restoreAt: (atMs?: number) => clock.settle(restoreAt(atMs), { maxMs: 600_000 }),
+    nextMoment: () => cluster.wait(3 * EVERY_MS),
+    named: (part: string) => bucket.names().filter((name) => name.includes(part)),
+    replace: (name: string, bytes: Uint8Array) =>
+      bucket.objects.set(name, { ...bucket.objects.get(name)!, bytes }),
+    stop: () => machine!.wipe(null),
+  };
+}
+
+Deno.test("A restore refuses a restore point with impossible names or numbers, and says why", async () => {
+  const { clock, finish, named, nextMoment, put, replace, restoreAt, source, stop } =
+    await backedUp("names");
+  await put(6);
+  await nextMoment();
+  stop();
+  const name = named("/moments/").at(-1)!, genuine = await clock.settle(readMoment(source, name));
+  const ending = (change: object) => ({
+    partitions: genuine.partitions.map((each) =>
+      each.name === "t" ? { ...each, second: { ...each.second, ...change } } : each
+    ),
+  });
+  const cases: [Partial<Moment>, RegExp][] = [
+    [
+      { tails: ["tail/minutes/../../../../etc/passwd"] },
+      /invalid object name: "tail\/minutes\/\.\./,
+    ],
+    [{ tails: ["tail/minutes/\0\n"] }, /invalid object name/],
+    [{ tails: Array(1_000_001).fill("") }, /1000001 items/],
+    [{ timeMs: 2 ** 53 - 1 }, /invalid time/],
+    [{ timeMs: genuine.timeMs - 1 }, /has the content of/],
+    [{ snapshotIndex: 999_999 }, /meta\/0+999999 doesn't exist/],
+    [ending({ segment: 2 ** 40 }), /invalid end of the partition: "t"/],
+    [ending({ segment: 99 }), /t ends in segment 99/],
+    [ending({ position: 2 ** 60 }), /above 2\^53/],
+    [ending({ offset: 1 }), /has 2 offsets, and its metadata says 1/],
+  ];
+  for (const [change, message] of cases) {
+    replace(name, encodeMoment({ ...genuine, ...change }));
+    await assert.rejects(restoreAt(), { name: "RestoreError", message });
+  }
+  replace(name, encodeMoment(genuine));
+  assert.deepEqual((await restoreAt()).holes, []);
+  finish();
+});
+
+Deno.test("A snapshot without an open segment is malformed, and breaks no invariant of its reader", () => {
+  const state = stateAfter([registration(1), creation([1])]);
+  Object.assign(state.partitions.get("t")!.segments[0]!, { count: 0, length: 0, bytes: 0 });
+  assert.throws(() => decodeSnapshot(encodeSnapshot(state)), MalformedError);
+});
+
+Deno.test("Random changes with valid checksums end a restore with a clear error, and stop no node", async () => {
+  const cluster = await backedUp("random");
+  const { bucket, call, clock, finish, named, nextMoment, put, replace, restoreAt, source } =
+    cluster;
+  await put(9);
+  await cluster.take("a");
+  const transactionalId = "open", start = { timeoutMs: 600_000, owner: "" };
+  const producer = await call((broker) =>
+    (broker as ClusterBroker).transactionCalls.init(transactionalId, start)
+  );
+  const batch = producedBatch({ ...producer, isTransactional: true });
+  await call((broker) =>
+    broker.openAppends().append("t", batch, { transactionalId, mayAdd: true })
+  );
+  await nextMoment();
+  cluster.stop();
+  // A restore is a process of its own, so its failed assertions are no failures of the cluster.
+  finish();
+  const moment = named("/moments/").at(-1)!, folder = moment.split("/")[0]!;
+  const random = new SeededRandom("changes"), outcomes = new Set<string>();
+  for (let round = 0; round < ROUNDS; round++) {
+    const tails = named("/tail/");
+    const name = [moment, named("/meta/").at(-1)!, tails[random.below(tails.length)]!][round % 3]!;
+    const genuine = bucket.objects.get(name)!.bytes, bytes = genuine.slice();
+    const at = 1 + random.below(bytes.length - 33), what = `round ${round}, byte ${at} of ${name}`;
+    if (name.includes("/tail/")) xorPolynomial(bytes, at);
+    else {
+      bytes.fill([0xff, 0x7f, 0x2f, 0, 1][random.below(5)]!, at, at + 1 + random.below(4));
+      renewDigest(bytes);
+    }
+    replace(name, bytes);
+    // As a node's sweep reads it. There a failed assertion stops the node, also if it is caught.
+    const broken: Error[] = [], unsubscribe = onBrokenInvariant((error) => broken.push(error));
+    const read = readMoment(source, moment).then((moment) =>
+      readStateBefore(source, { folder, moment })
+    );
+    await clock.settle(read).catch((error) => {
+      if (!(error instanceof MalformedError) && !isObjectStoreError(error, "missing")) {
+        broken.push(error);
+      }
+    }).finally(unsubscribe);
+    assert.deepEqual(broken, [], what);
+    const error = await restoreAt().then(() => null, (error) => error);
+    assert.ok(
+      error === null || error instanceof DamagedRestorePointError,
+      `${what}: ${error?.stack}`,
+    );
+    assert.doesNotMatch(`${error}`, /Invariant broken/, what);
+    outcomes.add(error === null ? "restored" : "refused");
+    replace(name, genuine);
+  }
+  assert.equal(outcomes.size, 2);
+});
+
+Deno.test("The newest complete restore point is offered for one that lacks an object", async () => {
+  const { bucket, clock, finish, named, nextMoment, open, put, restoreAt, stop } = await backedUp(
+    "offer",
+  );
+  /** For each message, the objects that it has added, and the last restore point before it. */
+  const steps: { added: string[]; beforeMs: number }[] = [];
+  await nextMoment();
+  for (let count = 0; count < 11; count++) {
+    const before = bucket.names(), beforeMs = (await open()).moments.at(-1)!.timeMs;
+    await put(1);
+    await nextMoment();
+    steps.push({ added: bucket.names().filter((name) => !before.includes(name)), beforeMs });
+  }
+  stop();
+  const objects = new Map(bucket.objects),
+    backup = await open(),
+    { timeMs } = backup.moments.at(-1)!;
+  const offer = (lostObjects = new Set<string>()) =>
+    clock.settle(lastCompleteBefore(backup, { timeMs, lostObjects }));
+  assert.equal(await offer(), null);
+  for (const first of [10, 9, 5, 1]) {
+    // A copy of the bucket that lags has the restore points, and not yet their records.
+    const lacking = steps.slice(first).flatMap(({ added }) => added).filter((name) =>
+      /\/(tail|segments)\//.test(name)
+    );
+    assert.equal(
+      await offer(new Set(lacking)),
+      steps[first]!.beforeMs,
+      "damaged objects count as missing",
+    );
+    for (const name of lacking) bucket.objects.delete(name);
+    assert.equal(await offer(), steps[first]!.beforeMs);
+    assert.notDeepEqual((await restoreAt()).holes, []);
+    assert.deepEqual((await restoreAt(steps[first]!.beforeMs)).holes, []);
+    for (const [name, object] of objects) bucket.objects.set(name, object);
+  }
+  for (const name of named("/meta/")) bucket.objects.delete(name);
+  assert.equal(await offer(), null);
+  finish();
+});
