@@ -14,6 +14,7 @@ import {
   ChunkPool,
   type Cycle,
   CycleLayout,
+  Eraser,
   ExtentPlacer,
   FrameAllocator,
   GroupCommit,
@@ -96,6 +97,7 @@ export class WalStore implements LogStore {
   readonly #checkpointWriter: CheckpointWriter;
   readonly #checkpoints: CheckpointManager;
   readonly #reserve: Reserve;
+  readonly #eraser: Eraser;
   #nextLogId: number;
   #isClosed = false;
   #closing: Promise<void> | null = null;
@@ -149,6 +151,13 @@ export class WalStore implements LogStore {
     this.#checkpoints = checkpoints;
     this.#commit = new GroupCommit(parts, { checkpoints, journal, layout, mover });
     checkpoints.commit = this.#commit;
+    this.#eraser = new Eraser(parts, {
+      checkpoints,
+      commit: this.#commit,
+      journal,
+      logs: () => this.#logs.values(),
+      isNew: this.#isNew,
+    });
     if (recovered.journaled.size === 0) return;
     const byId = new Map([...this.#logs.values()].map((state) => [state.id, state]));
     for (const [logId, data] of recovered.journaled) this.#adopt(byId.get(logId)!, data);
@@ -173,11 +182,14 @@ export class WalStore implements LogStore {
     return this.#commit.isBacklogged;
   }
   get stats(): StoreStats {
-    const commit = this.#commit;
+    const commit = this.#commit, { files } = this.#parts, eraser = this.#eraser;
     return {
       ...commit.counts,
-      fileBytes: this.#parts.files.totalBytes,
-      files: this.#parts.files.count,
+      // It takes time to count, and frequent callers want only the counters.
+      get fileBytes() {
+        return files.totalBytes - files.holeBytes - eraser.returningBytes;
+      },
+      files: files.count,
       nextLogId: this.#nextLogId,
       pendingBytes: commit.pendingBytes,
       commitLatencyMsP50: commit.latency.quantileMs(0.5),
@@ -186,7 +198,7 @@ export class WalStore implements LogStore {
   }
 
   get unusedBytes(): number {
-    return this.#parts.files.freeBytes;
+    return this.#parts.files.freeBytes - this.#eraser.returningBytes;
   }
 
   drained(): Promise<void> {
@@ -231,6 +243,10 @@ export class WalStore implements LogStore {
       begun: entry === undefined ? null : this.#delete(name, entry),
       sync: () => this.#reserve.watch("vital", this.#commit.sync()),
     });
+  }
+
+  erase(onProgress: () => void = () => {}): Promise<void> {
+    return this.#eraser.erase(onProgress);
   }
 
   close(): Promise<void> {
@@ -410,6 +426,7 @@ export class WalStore implements LogStore {
     const { point, extentIndex, usedBytes, lastControl } = cut;
     log.changes++;
     this.#parts.mark.keep(log);
+    this.#eraser.noteCut(log);
     const { filling } = this.#commit;
     // A cut at the very beginning of an extent leaves nothing of it.
     const kept = usedBytes === 0 ? extentIndex : extentIndex + 1;
@@ -424,6 +441,7 @@ export class WalStore implements LogStore {
       }
       // Frames after the cut are still valid. The extent must end here, so that nobody accepts them.
       tail.sizeBytes = tail.usedBytes;
+      tail.markRestStale();
       const start = tail.start + tail.range.length;
       const length = before.length - tail.range.length;
       if (length > 0) filling.releases.push({ file: tail.file, start, length });
@@ -465,6 +483,7 @@ export class WalStore implements LogStore {
   }
 
   #release(cycle: Cycle, extents: Extent[]): void {
+    this.#eraser.noteDeletion();
     for (const extent of extents) {
       extent.isGone = true;
       cycle.releases.push(extent.range);
@@ -493,6 +512,7 @@ export class WalStore implements LogStore {
     this.#isClosed = true;
     const { failure } = this.#commit;
     try {
+      await this.#eraser.stop();
       if (failure === null) {
         await this.#moveAllToExtents().catch(() => {});
       }

@@ -20,6 +20,15 @@ export interface DiskFile {
   readonly handle: number;
   /** Its length: what `open` found, or what the last `allocate` set. */
   sizeBytes: number;
+  /** `open` found fewer allocated bytes than the file's length: it may have holes. */
+  readonly isSparse?: boolean;
+}
+
+/** A range of bytes within a file's length. */
+export interface DiskRange {
+  file: DiskFile;
+  fileOffset: number;
+  length: number;
 }
 
 /**
@@ -85,6 +94,19 @@ export interface Disk {
    * @throws {DiskError} `NoSpace`.
    */
   allocate(file: DiskFile, sizeBytes: number, tail?: Uint8Array): Promise<void>;
+  /**
+   * Returns the blocks of a range to the file system. The range reads as zeroes afterwards, durably after the next sync.
+   * ⛔ No write to the range may be in flight.
+   *
+   * @returns false if the platform or the file system can't do it. Any part of the range may be a hole then.
+   */
+  punchHole(range: DiskRange): Promise<boolean>;
+  /**
+   * Reserves the blocks of a range again, so that writes to it find room. The range must hold nothing that is needed.
+   *
+   * @throws {DiskError} `NoSpace`.
+   */
+  fillHole(range: DiskRange): Promise<void>;
   closeFile(file: DiskFile): Promise<void>;
   /** Deletes a closed file, durably. Does nothing if it doesn't exist. */
   remove(name: string): Promise<void>;

@@ -205,7 +205,7 @@ export interface StoreStats {
   payloadBytes: number;
   commits: number;
   syncs: number;
-  /** Bytes of files on disk. */
+  /** Bytes of files on disk, without holes, and without the freed space that the next `erase` returns. */
   fileBytes: number;
   files: number;
   /** The id that the next log gets. See `WRITABLE_LOG_ID_MAX`. */
@@ -227,7 +227,7 @@ export interface LogOptions {
 export interface LogStore {
   readonly recovery: RecoveryReport;
   readonly stats: StoreStats;
-  /** Room in the store's files that no log uses, bytes. */
+  /** The part of `stats.fileBytes` that no log uses, bytes. */
   readonly unusedBytes: number;
   /** Set after a sync failed or an invariant broke. Every later append is refused with it. */
   readonly failure: Error | null;
@@ -259,6 +259,15 @@ export interface LogStore {
    * @throws {DiskFullError}
    */
   delete(name: string): Promise<void>;
+  /**
+   * Removes deleted data from the files, durably, and returns freed space to the file system. It covers the logs that were
+   * deleted or cut before the call, also by earlier processes, and the extents that a trim has freed. Appends go on
+   * meanwhile. Call it regularly: without a deletion it does nothing.
+   *
+   * @param onProgress Called after each step.
+   * @throws {Error} if anything is left, for example on a full disk or behind a corrupt frame. The next call tries again.
+   */
+  erase(onProgress?: () => void): Promise<void>;
   /** Syncs, writes the checkpoint, marks the directory as clean and releases it. */
   close(): Promise<void>;
 }

@@ -11,6 +11,7 @@ import {
   type Disk,
   type DiskError,
   type DiskFile,
+  type DiskRange,
   type DiskWrite,
   type OpenOptions,
 } from "../../world/mod.ts";
@@ -20,6 +21,7 @@ import { type Crc32c, crc32cByTables } from "../common/mod.ts";
 import { openDescriptor, settle, syncDirectory, writeWhole } from "./calls.ts";
 import { type DirectoryLock, LOCK_FILE } from "./directory_lock.ts";
 import { diskError, diskErrorFrom } from "./disk_errors.ts";
+import { allocateRange, punchHole } from "./holes.ts";
 import { fileIdOf, NameWatch } from "./name_watch.ts";
 import { acquire, OpenFile, release } from "./open_file.ts";
 import { forgetCached } from "./page_cache.ts";
@@ -28,6 +30,8 @@ import { SmallFiles, TEMPORARY_SUFFIX } from "./small_files.ts";
 const NAME_PATTERN = /^[A-Za-z0-9_-][A-Za-z0-9._-]{0,200}$/;
 /** Bytes to write at a time where space must be filled with zeroes. */
 const ZEROES_BYTES = 1 << 20;
+/** The unit of `st_blocks`, bytes. */
+const STAT_BLOCK_BYTES = 512;
 /** Errors of file systems without `fallocate`: ext2, NFS 3, older ZFS. Node reports EOPNOTSUPP as ENOTSUP. */
 const NO_FALLOCATE_ERRORS = ["ENOTSUP", "ENOSYS"];
 
@@ -125,12 +129,13 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
       const directFd = this.#isReadOnly ? null : await this.openDirect(path);
       if (directFd !== null) opened.push(directFd);
       const syncFd = this.#isReadOnly ? null : directFd ?? await openOne(O_RDWR);
-      const sizeBytes = fs.fstatSync(handle).size;
+      const { blocks, size: sizeBytes } = fs.fstatSync(handle);
+      const isSparse = blocks * STAT_BLOCK_BYTES < sizeBytes;
       // Direct writes of a killed process may still be in flight, to space that is free by now. Reserving
       // existing space changes nothing, but waits for them (ext4, XFS).
       if (sizeBytes > 0 && !this.#isReadOnly) await this.#tryReserve(handle, 0, 1);
       const id = await fileIdOf(handle, path);
-      const file = new OpenFile(name, { handle, directFd, syncFd, id, sizeBytes });
+      const file = new OpenFile(name, { handle, directFd, syncFd, id, sizeBytes, isSparse });
       this.#files.add(file);
       return file;
     } catch (error) {
@@ -175,6 +180,32 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
       file.sizeBytes = sizeBytes;
     } catch (error) {
       throw this.noteFailure(diskErrorFrom(error, "allocate", file.name));
+    } finally {
+      release([], [file]);
+    }
+  }
+
+  async punchHole(range: DiskRange): Promise<boolean> {
+    this.mustTakeChanges();
+    acquire([], [range.file]);
+    try {
+      return await punchHole(range);
+    } finally {
+      release([], [range.file]);
+    }
+  }
+
+  async fillHole(range: DiskRange): Promise<void> {
+    const { file, fileOffset, length } = range;
+    this.mustTakeChanges();
+    acquire([], [file]);
+    try {
+      if (await allocateRange(range)) return;
+      await writeZeroes(file.handle, fileOffset, fileOffset + length);
+    } catch (error) {
+      // Free what was reserved before the disk was full: checkpoints need that room.
+      await punchHole(range);
+      throw diskErrorFrom(error, "allocate", file.name);
     } finally {
       release([], [file]);
     }

@@ -145,6 +145,25 @@ function testDisks(what: string, check: (disk: Disk, place: Place) => Promise<vo
   }
 }
 
+testDisks("punches a hole that reads as zeroes, and fills it again", async (disk) => {
+  const file = await disk.open("data", { create: true }), block = DIRECT_BLOCK_BYTES;
+  await disk.allocate(file, 3 * block);
+  const expected = new Uint8Array(3 * block).fill(7);
+  await disk.commit([writeOf(file, 0, expected.slice())], [file]);
+  const range = { file, fileOffset: block, length: block };
+  // Some file systems have no holes.
+  if (await disk.punchHole(range)) expected.fill(0, block, 2 * block);
+  const read = { ...writeOf(file, 0, new Uint8Array(3 * block)), got: 0 };
+  await disk.read([read]);
+  assert.deepEqual(read.buffer, expected);
+  await disk.fillHole(range);
+  await disk.commit([writeOf(file, block, expected.fill(9, block, 2 * block).slice(block))], [
+    file,
+  ]);
+  await disk.read([read]);
+  assert.deepEqual([read.got, read.buffer], [3 * block, expected]);
+});
+
 function writeOf(file: DiskFile, fileOffset: number, bytes: Uint8Array) {
   return { file, fileOffset, buffer: bytes, bufferOffset: 0, length: bytes.length };
 }

@@ -21,6 +21,7 @@ export class OpenFile implements DiskFile {
   /** See {@link FileId}. */
   readonly id: FileId | null;
   sizeBytes: number;
+  readonly isSparse: boolean;
   /** Operations in flight. The descriptor stays open until they are done: the system would reuse its number. */
   users = 0;
   closed = false;
@@ -30,7 +31,9 @@ export class OpenFile implements DiskFile {
 
   constructor(
     name: string,
-    opened: Pick<OpenFile, "handle" | "directFd" | "syncFd" | "id" | "sizeBytes">,
+    opened: Pick<OpenFile, "handle" | "directFd" | "syncFd" | "id" | "sizeBytes"> & {
+      isSparse?: boolean;
+    },
   ) {
     this.name = name;
     this.handle = opened.handle;
@@ -38,6 +41,7 @@ export class OpenFile implements DiskFile {
     this.syncFd = opened.syncFd;
     this.id = opened.id;
     this.sizeBytes = opened.sizeBytes;
+    this.isSparse = opened.isSparse ?? false;
   }
 }
 

@@ -267,7 +267,7 @@ function addExtent(log: LogImage, record: RecordOf<"extent">, journalEpoch: numb
   if (record.previousBytes === 0) log.extents.pop();
   const { fileNumber, first, generation, sizeBytes, start } = record;
   const place = { fileNumber, start, sizeBytes, journalEpoch, generation, first };
-  log.extents.push({ ...place, usedBytes: 0, lastControl: -1 });
+  log.extents.push({ ...place, usedBytes: 0, lastControl: -1, hasStaleRest: true });
 }
 
 function cutTail(log: LogImage, record: RecordOf<"tailCut">): void {
@@ -280,6 +280,7 @@ function cutTail(log: LogImage, record: RecordOf<"tailCut">): void {
     last.sizeBytes = record.sizeBytes;
     last.usedBytes = record.usedBytes;
     last.lastControl = record.lastControl;
+    last.hasStaleRest = true;
   }
   // Everything before the cut was synced before the cut was written.
   log.known = { ...record.end };

@@ -14,7 +14,7 @@
  * | 1 + 4 + n + 5 | 1: clean, 0: not clean · boot id · durability |
  * | 4 | logs |
  * | … | each: id (4), name (4 + n), own durability? (1), durability (5, if it has one), uncertain? (1), start (24), known (24) |
- * | … | number of its extents (4), each: file (4), start (8), size (8), journal epoch (4), generation (4), first (24), used (8), last control + 1 (8) |
+ * | … | number of its extents (4), each: file (4), start (8), size (8), journal epoch (4), generation (4), first (24), used (8), last control + 1 (8), stale rest? (1) |
  * | … | number of its damaged ranges (4), each: file (4), file offset (8), first (24), next (24) |
  *
  * The format version is about the whole directory. Raise it with any change of what is on disk. A process writes both
@@ -80,14 +80,30 @@ const HEAD = struct<Omit<StoreImage, "logs">>({
   ...{ sequence: u64, storeId: string, salt: u32, journalEpoch: u32, nextGeneration: u32 },
   ...{ nextLogId: u32, isClean: bool, bootId: string, durability: DURABILITY },
 });
-const EXTENT = struct<Omit<ExtentImage, "closed">>({
+const EXTENT_PLACE = struct<Omit<ExtentImage, "closed" | "hasStaleRest">>({
   ...{ fileNumber: u32, start: u64, sizeBytes: u64, journalEpoch: u32, generation: u32 },
   ...{ first: POINT, usedBytes: u64, lastControl: ORDINAL },
 });
+const EXTENT: Field<ExtentImage> = {
+  write(out, extent) {
+    EXTENT_PLACE.write(out, extent);
+    out.bool(extent.hasStaleRest === true);
+  },
+  read(from) {
+    const extent: ExtentImage = EXTENT_PLACE.read(from);
+    if (from.bool()) extent.hasStaleRest = true;
+    return extent;
+  },
+};
 const DAMAGE = struct<DamageImage>({ fileNumber: u32, fileOffset: u64, first: POINT, next: POINT });
 const LOG = struct<LogImage>({
   ...{ id: u32, name: string, durability: orNull(DURABILITY), isUncertain: bool },
-  ...{ start: POINT, known: POINT, extents: list(EXTENT), damage: list(DAMAGE) },
+  ...{
+    start: POINT,
+    known: POINT,
+    extents: list(EXTENT),
+    damage: list(DAMAGE),
+  },
 });
 
 /** Writes what {@link LOG} reads. With thousands of logs, the table would take a tenth of a busy node's time. */
@@ -103,7 +119,7 @@ function writeLog(out: ByteWriter, log: LogImage): void {
     out.u32(extent.fileNumber).u64(extent.start).u64(extent.sizeBytes);
     out.u32(extent.journalEpoch).u32(extent.generation);
     writePoint(out, extent.first);
-    out.u64(extent.usedBytes).u64(extent.lastControl + 1);
+    out.u64(extent.usedBytes).u64(extent.lastControl + 1).bool(extent.hasStaleRest ?? false);
   }
   out.u32(damage.length);
   for (const range of damage) DAMAGE.write(out, range);

@@ -7,7 +7,7 @@
 import { assert, type Disk, DiskError, type DiskFile, type ReadableDisk } from "../../world/mod.ts";
 import type { ByteRange } from "./extent.ts";
 import { decodeFileFooter, encodeFileFooter, FILE_FOOTER_BYTES } from "./file_footer.ts";
-import { FreeSpace } from "./free_space.ts";
+import { FreeSpace, type Span } from "./free_space.ts";
 import { isLostSector } from "./lost_sector.ts";
 import { alignExtent, EXTENT_SHRINK_MAX, type StorageLimits } from "./limits.ts";
 
@@ -34,7 +34,14 @@ export class DataFile {
   readonly disk: DiskFile | null;
   /** Which file it says that it is: see {@link decodeFileFooter}. */
   readonly identity: ReturnType<typeof decodeFileFooter>;
+  /** Space that no extent has, and that is allocated in the file system. */
   readonly free: FreeSpace;
+  /** Space that no extent has, and that may not be allocated. ⛔ It becomes `free` only through `DataFiles.fillHole`. */
+  readonly holes: FreeSpace = new FreeSpace(0);
+  /** Ranges that may hold deleted data, whoever has them now. The next pass of the eraser erases them. */
+  readonly stale: FreeSpace = new FreeSpace(0);
+  /** The stale ranges that the running pass has yet to erase. */
+  readonly erasing: FreeSpace = new FreeSpace(0);
   /** Written since its last sync. */
   isDirty = false;
   /** Changes when a write begins, and when it ends. If it does not change during a sync, that has covered everything. */
@@ -71,10 +78,31 @@ export class DataFile {
   }
 
   get isUnused(): boolean {
-    return this.free.freeBytes === this.sizeBytes;
+    return this.free.freeBytes + this.holes.freeBytes === this.sizeBytes;
+  }
+
+  /** Whether `[start, end)` may hold deleted data. */
+  mayBeStale(start: number, end: number): boolean {
+    return this.stale.overlaps(start, end) || this.erasing.overlaps(start, end);
+  }
+
+  /** `[start, end)` has only zeroes now. */
+  noteErased(start: number, end: number): void {
+    this.stale.claim(start, end);
+    this.erasing.claim(start, end);
+  }
+
+  /** Moves all stale ranges to `erasing`. */
+  beginErasure(): void {
+    for (const { start, length } of this.stale.within(0, Infinity)) {
+      this.erasing.add(start, start + length);
+    }
+    this.stale.claim(0, Infinity);
   }
 }
 
+/** Holes are filled for so many extents of the largest size at a time. */
+const FILLED_EXTENTS = 4;
 /** Number of files that are opened at the same time. */
 const OPENED_AT_ONCE = 32;
 
@@ -124,6 +152,7 @@ export class DataFiles {
   async allowChanges(disk: Disk, storeId: string): Promise<void> {
     this.#writable = disk;
     this.#storeId = storeId;
+    for (const file of this.#byNumber.values()) this.#distrustFree(file);
     for (const file of [...this.#byNumber.values()]) {
       if (!file.isUnused) continue;
       if (isOwn(file, storeId)) {
@@ -139,11 +168,34 @@ export class DataFiles {
     }
   }
 
+  /** No checkpoint says which free space was erased, or where the holes are. */
+  #distrustFree(file: DataFile): void {
+    for (const span of [...file.free.within(0, Infinity)]) {
+      file.stale.add(span.start, span.start + span.length);
+      const units = file.disk?.isSparse ? this.#unitsIn(span) : null;
+      if (units === null) continue;
+      file.free.claim(units.start, units.start + units.length);
+      file.holes.give(units.start, units.start + units.length);
+    }
+  }
+
   get count(): number {
     return this.#byNumber.size;
   }
   get totalBytes(): number {
     return this.#totalBytes;
+  }
+
+  /** The part of {@link totalBytes} that is returned to the file system. */
+  get holeBytes(): number {
+    let bytes = 0;
+    for (const file of this.#byNumber.values()) bytes += file.holes.freeBytes;
+    return bytes;
+  }
+
+  /** False once the file is being deleted. */
+  has(file: DataFile): boolean {
+    return this.#byNumber.get(file.number) === file;
   }
 
   all(): IterableIterator<DataFile> {
@@ -200,10 +252,91 @@ export class DataFiles {
 
   give(range: ByteRange): void {
     range.file.free.give(range.start, range.start + range.length);
+    range.file.stale.add(range.start, range.start + range.length);
   }
 
-  /** Adds a file with room for an extent of `length`. @throws {DiskError} `NoSpace` among others. */
+  /** The free ranges among `ranges` that can become holes. */
+  punchable(file: DataFile, ranges: FreeSpace): Span[] {
+    if (file.free.longBytes === 0) return [];
+    return [...ranges.shared(file.free)].flatMap((span) => this.#unitsIn(span) ?? []);
+  }
+
+  /** Removes the first whole units in `[from, to)` from `source`, which is the file's free space or its holes. */
+  takeUnits(
+    file: DataFile,
+    source: FreeSpace,
+    { bytesMax, from, to }: { from: number; to: number; bytesMax: number },
+  ): ByteRange | null {
+    if (!this.has(file)) return null;
+    for (const { start, length } of source.within(from, to)) {
+      const units = this.#unitsIn({ start, length });
+      if (units === null) continue;
+      const unitsMax = Math.max(1, Math.floor(bytesMax / this.#holeUnitBytes));
+      const taken = Math.min(units.length, unitsMax * this.#holeUnitBytes);
+      source.claim(units.start, units.start + taken);
+      return { file, start: units.start, length: taken };
+    }
+    return null;
+  }
+
+  /** Allocates a range of the file's holes, and makes it free space. @throws {DiskError} It stays a hole then. */
+  async fillHole({ file, start, length }: ByteRange): Promise<void> {
+    file.holes.claim(start, start + length);
+    let target = file.holes;
+    try {
+      await this.#changeable.fillHole({ file: file.disk!, fileOffset: start, length });
+      target = file.free;
+    } finally {
+      target.give(start, start + length);
+    }
+  }
+
+  /**
+   * Holes begin and end on multiples of this. So the short gaps between extents are never holes, and a restart finds
+   * all ranges that may be.
+   */
+  get #holeUnitBytes(): number {
+    return alignExtent(this.#limits.extentBytesMax / EXTENT_SHRINK_MAX);
+  }
+
+  #unitsIn({ start, length }: Span): Span | null {
+    const unit = this.#holeUnitBytes;
+    const from = Math.ceil(start / unit) * unit, to = Math.floor((start + length) / unit) * unit;
+    return from < to ? { start: from, length: to - from } : null;
+  }
+
+  /** Fills the first holes that help a log which wants `length` bytes. Returns whether there were any. */
+  async #fillHoles(length: number): Promise<boolean> {
+    const { extentBytesMax } = this.#limits, unit = this.#holeUnitBytes;
+    const inUnits = (bytes: number) => Math.ceil(bytes / unit) * unit;
+    // A log accepts a shorter extent than it wants, unless one frame needs all of it.
+    const lengthMin = length > extentBytesMax ? length : unit;
+    const wanted = inUnits(Math.max(length, FILLED_EXTENTS * extentBytesMax));
+    let filled = 0;
+    for (const file of [...this.#byNumber.values()]) {
+      while (filled < wanted && this.has(file)) {
+        const hole = file.holes.within(0, Infinity).find((span) => span.length >= lengthMin);
+        if (hole === undefined) break;
+        const range = { file, start: hole.start, length: Math.min(hole.length, wanted) };
+        try {
+          await this.fillHole(range);
+        } catch (error) {
+          if (!(error instanceof DiskError && error.code === "NoSpace")) throw error;
+          return filled > 0;
+        }
+        filled += range.length;
+      }
+    }
+    return filled > 0;
+  }
+
+  /**
+   * Adds free space: it fills holes, or else adds a file with room for an extent of `length`.
+   *
+   * @throws {DiskError} `NoSpace` among others.
+   */
   async grow(length: number): Promise<void> {
+    if (this.holeBytes > 0 && await this.#fillHoles(length)) return;
     const { fileBytesMin, fileBytesMax, fileShare } = this.#limits;
     const share = 2 ** Math.floor(Math.log2(Math.max(1, this.#totalBytes / fileShare)));
     const wanted = Math.min(fileBytesMax, Math.max(fileBytesMin, share));
@@ -226,7 +359,7 @@ export class DataFiles {
   takeUnused(): DataFile[] {
     const unused = [...this.#byNumber.values()].filter((file) => file.isUnused);
     const isSpare = unused.length === this.#byNumber.size ||
-      this.#longBytes - unused.reduce((sum, file) => sum + file.sizeBytes, 0) <
+      this.#longBytes - unused.reduce((sum, file) => sum + file.free.freeBytes, 0) <
         this.#limits.extentBytesMax;
     if (isSpare) unused.pop();
     for (const file of unused) this.#drop(file);

@@ -180,6 +180,17 @@ export class Extent implements ExtentFields {
     return this.file.number;
   }
 
+  /** See `ExtentImage`. */
+  get hasStaleRest(): boolean {
+    const { start } = this;
+    return this.file.mayBeStale(start + this.usedBytes, start + alignExtent(this.sizeBytes));
+  }
+
+  /** Notes that the space behind its frames may hold deleted data. */
+  markRestStale(): void {
+    this.file.stale.add(this.start + this.usedBytes, this.start + alignExtent(this.sizeBytes));
+  }
+
   /** The range to free. After a tail cut `sizeBytes` may end anywhere, so it is aligned here. */
   get range(): ByteRange {
     return { file: this.file, start: this.start, length: alignExtent(this.sizeBytes) };

@@ -6,7 +6,13 @@
 
 import { assert } from "../../world/mod.ts";
 
-/** The free ranges of a file. */
+/** A range of bytes, without its file. */
+export interface Span {
+  readonly start: number;
+  readonly length: number;
+}
+
+/** The free ranges of a file. It also serves as the set of a file's holes, and of its stale ranges. */
 export class FreeSpace {
   readonly #starts: number[] = [];
   readonly #ends: number[] = [];
@@ -98,6 +104,36 @@ export class FreeSpace {
     this.#longBytes += this.#ifLong(to - from) - this.#ifLong(start - from) -
       this.#ifLong(to - end);
     this.#longestAtMost = Math.max(this.#longestAtMost, to - from);
+  }
+
+  /** Adds `[start, end)`. Any part of it may be in the set already. */
+  add(start: number, end: number): void {
+    if (start >= end) return;
+    this.claim(start, end);
+    this.give(start, end);
+  }
+
+  /** Whether any byte of `[start, end)` is in the set. */
+  overlaps(start: number, end: number): boolean {
+    if (start >= end || this.#freeBytes === 0) return false;
+    return (this.#starts[this.#firstEndingAfter(start)] ?? end) < end;
+  }
+
+  /** The parts of `[from, to)` that are in the set, ascending. ⚠ The set must not change during the iteration. */
+  *within(from: number, to: number): Generator<Span> {
+    for (let index = this.#firstEndingAfter(from); index < this.#starts.length; index++) {
+      const start = Math.max(from, this.#starts[index]!);
+      if (start >= to) return;
+      yield { start, length: Math.min(to, this.#ends[index]!) - start };
+    }
+  }
+
+  /** The ranges that are in both sets, ascending. ⚠ Neither may change during the iteration. */
+  *shared(other: FreeSpace): Generator<Span> {
+    if (other.#freeBytes === 0) return;
+    for (const { start, length } of this.within(0, Infinity)) {
+      yield* other.within(start, start + length);
+    }
   }
 
   #ifLong(length: number): number {

@@ -19,6 +19,8 @@ export interface StorageLimits {
    * full disk has no room for checkpoints, and without them nothing works.
    */
   fileSpareBytes: number;
+  /** Erasure keeps about so much freed space allocated, for the next extents. It returns the rest to the file system. */
+  freeBytesKept: number;
   /** Size of a log's first extent. Each further one is as large as all before it together. */
   extentBytesMin: number;
   extentBytesMax: number;
@@ -89,6 +91,7 @@ export const DEFAULT_LIMITS: StorageLimits = {
   fileBytesMax: 1024 * MIB,
   fileShare: 32,
   fileSpareBytes: 4 * MIB,
+  freeBytesKept: 40 * MIB,
   extentBytesMin: 4 * KIB,
   extentBytesMax: 10 * MIB,
   journalExtentBytesMin: 64 * KIB,

@@ -15,6 +15,7 @@ export * from "./extent_cursor.ts";
 export * from "./file_footer.ts";
 export * from "./frame.ts";
 export * from "./frame_indexes.ts";
+export * from "./free_space.ts";
 export * from "./limits.ts";
 export * from "./log_name.ts";
 export * from "./lost_sector.ts";

@@ -23,6 +23,8 @@ export interface ExtentImage {
   first: LogPoint;
   usedBytes: number;
   lastControl: number;
+  /** The space behind its frames may hold deleted data of an earlier owner. Default: false. */
+  hasStaleRest?: boolean;
   /** Only during replay: the last two values when the log moved on to its next extent. */
   closed?: { usedBytes: number; lastControl: number };
 }
@@ -80,7 +82,7 @@ export function forgetTrimmedDamage(log: LogImage): void {
 export function copyLogImage(log: LogImage): LogImage {
   const extents = log.extents.map((extent) => {
     const { fileNumber, start, sizeBytes, journalEpoch, generation, first } = extent;
-    const { usedBytes, lastControl } = extent;
+    const { usedBytes, lastControl, hasStaleRest = false } = extent;
     return {
       fileNumber,
       start,
@@ -90,6 +92,7 @@ export function copyLogImage(log: LogImage): LogImage {
       first,
       usedBytes,
       lastControl,
+      hasStaleRest,
     };
   });
   return { ...log, known: { ...log.known }, extents };

@@ -6,12 +6,14 @@
 
 import { emptyExtent } from "./frame_allocator.ts";
 import { DIRECT_BLOCK_BYTES, nextTurn } from "../../world/mod.ts";
+import { DiskFullError } from "../common/mod.ts";
 import type { CheckpointContent, CheckpointWriter } from "./checkpoint_writer.ts";
 import type { Cycle, CycleLayout } from "./cycle.ts";
 import { isNoSpace } from "./extent_placer.ts";
 import {
   alignExtent,
   copyLogImage,
+  type DataFile,
   Extent,
   type ExtentImage,
   type LogImage,
@@ -58,7 +60,18 @@ interface BegunCheckpoint {
   journal: LogImage;
   tail: Extent | null;
   isWriting: boolean;
+  start: ReplayStart;
 }
+
+/** Where a checkpoint's replay begins: so many bytes into an extent of the journal. */
+interface ReplayStart {
+  /** See {@link CheckpointManager.serial}. */
+  readonly serial: number;
+  readonly extent: Extent | null;
+  readonly bytes: number;
+}
+
+const NO_REPLAY_START: ReplayStart = { serial: 0, extent: null, bytes: 0 };
 
 /** Writes checkpoints when they are due, and begins journal epochs. */
 export class CheckpointManager {
@@ -90,6 +103,16 @@ export class CheckpointManager {
   /** False on a full disk, until the next checkpoint begins. Otherwise each cycle would try it in vain. */
   #isMovingBusy = true;
   #isFullLogged = false;
+  /** Of the two checkpoints on disk. */
+  #newerStart = NO_REPLAY_START;
+  #olderStart = NO_REPLAY_START;
+  /** See {@link writeNow}. */
+  #isRequested = false;
+  #writeFailure: unknown = null;
+  /** Empty data files that could not be deleted. */
+  readonly #unremoved: DataFile[] = [];
+  /** The number of checkpoints and journal epochs that this process has begun. */
+  serial = 0;
   /** The commit cycle that it serves. Set by the store. */
   commit!: GroupCommit;
 
@@ -102,6 +125,37 @@ export class CheckpointManager {
       files.hold(extent.range);
       this.#heldExtents.push(extent);
     }
+  }
+
+  /** The {@link serial} with which the older checkpoint on disk began. No recovery reads the journal before it. */
+  get olderSerial(): number {
+    return this.#olderStart.serial;
+  }
+
+  /** The first bytes of a journal extent, which ⛔ not even the older checkpoint needs. Earlier extents are free. */
+  get passedJournal(): { extent: Extent; bytes: number } | null {
+    const { extent, bytes } = this.#olderStart;
+    const isKept = extent !== null && this.#options.journal.log.extents.includes(extent);
+    return isKept ? { extent, bytes } : null;
+  }
+
+  /** Writes a checkpoint that begins after this call, also if none is due. @throws {DiskFullError | DiskError} */
+  async writeNow(): Promise<void> {
+    const { serial } = this;
+    this.#isRequested = true;
+    this.#writeFailure = null;
+    try {
+      while (this.#newerStart.serial <= serial && (this.#isRequested || this.#begun !== null)) {
+        await this.commit.runBetweenCycles(() => {});
+        await this.commit.inFlightDone();
+        await this.#writing;
+      }
+    } finally {
+      this.#isRequested = false;
+    }
+    if (this.#newerStart.serial > serial) return;
+    throw this.#writeFailure ??
+      new DiskFullError("There is no room on disk for a checkpoint. Make room first.");
   }
 
   /**
@@ -162,6 +216,7 @@ export class CheckpointManager {
     const { limits } = this.#store;
     const every = Math.max(limits.checkpointEveryBytes, checkpointWriter.lengthBytes * 16);
     return !checkpointWriter.isWriting && (
+      this.#isRequested ||
       this.commit.frameBytes - this.#frameBytes > every ||
       this.commit.journalBytes - this.#journalBytes > this.#journalBytesMax()
     );
@@ -202,12 +257,21 @@ export class CheckpointManager {
       const remove = async () => {
         if (this.commit.failure === null) await files.remove(file);
       };
-      this.#background = this.#background.then(remove).catch((error) =>
+      this.#background = this.#background.then(remove).catch((error) => {
+        this.#unremoved.push(file);
         logger.log("warn", "an empty data file could not be deleted", {
           file: file.name,
           error: String(error),
-        })
-      );
+        });
+      });
+    }
+  }
+
+  /** Waits until the empty data files are deleted, and retries those that failed. @throws {DiskError} */
+  async finishRemovals(): Promise<void> {
+    await this.#background;
+    for (; this.#unremoved.length > 0; this.#unremoved.shift()) {
+      await this.#store.files.remove(this.#unremoved[0]!);
     }
   }
 
@@ -285,6 +349,7 @@ export class CheckpointManager {
   async begin(cycle: Cycle | null): Promise<void> {
     const { journal, checkpointWriter } = this.#options;
     const { epoch, random } = this.#store;
+    const serial = ++this.serial;
     this.#endCheckpoint();
     await this.commit.syncDirtyFiles();
     await this.#settleIndex();
@@ -323,6 +388,7 @@ export class CheckpointManager {
     if (cycle !== null && cycle.releases.length > 0) this.giveBack(cycle);
     // ⛔ Not the journal's current tail: the copied records may have taken several extents.
     this.#checkpointTail = startTail;
+    this.#olderStart = this.#newerStart = { ...NO_REPLAY_START, serial };
     this.#noteCheckpoint();
   }
 
@@ -410,7 +476,9 @@ export class CheckpointManager {
   #beginCheckpoint(): void {
     const { describe, journal } = this.#options;
     const tail = journal.log.tail ?? null;
-    this.#begun = { journal: this.#journalImage(), tail, isWriting: false };
+    const start = { serial: ++this.serial, extent: tail, bytes: tail?.usedBytes ?? 0 };
+    this.#begun = { journal: this.#journalImage(), tail, isWriting: false, start };
+    this.#isRequested = false;
     this.#store.mark.set(describe().nextLogId);
     this.commit.journaled.markOld();
     this.#isMovingBusy = true;
@@ -445,8 +513,10 @@ export class CheckpointManager {
       const olderTail = this.#checkpointTail;
       this.#checkpointTail = begun.tail;
       this.#dropBefore(olderTail);
+      [this.#olderStart, this.#newerStart] = [this.#newerStart, begun.start];
     } catch (error) {
       if (this.#begun !== begun) return;
+      this.#writeFailure = error;
       // The journal since the older checkpoint is kept: nothing is lost, a restart only takes longer.
       logger.log("warn", "the checkpoint could not be written", { error: String(error) });
     }

@@ -5,7 +5,7 @@
  * @module
  */
 
-import { nextTurn, type Timer } from "../../world/mod.ts";
+import { assert, nextTurn, type Timer } from "../../world/mod.ts";
 import type { CheckpointManager } from "./checkpoint_manager.ts";
 import { CommitDelay } from "./commit_delay.ts";
 import { Cycle, type CycleLayout } from "./cycle.ts";
@@ -87,6 +87,10 @@ export class GroupCommit {
   #drainWaiters: (() => void)[] = [];
   #idleWaiters: (() => void)[] = [];
   #cycleWaiters: (() => void)[] = [];
+  /** See {@link runBetweenCycles}. `run` never rejects. */
+  #between: { run: () => Promise<void>; reject: (error: Error) => void } | null = null;
+  /** The running {@link syncWritten}. It never rejects. */
+  #syncingWritten: Promise<void> | null = null;
 
   constructor(
     store: StoreParts,
@@ -173,6 +177,29 @@ export class GroupCommit {
     this.#busyMoveBytes = bytes;
   }
 
+  /**
+   * Runs `work` at the end of a cycle. No frame is laid out or in flight then, and the next cycle waits for it. Only one
+   * call may be in flight.
+   *
+   * @throws {DiskFullError} if no journal epoch could begin. ⛔ Until one has, recovery may need what is on disk as it is.
+   */
+  runBetweenCycles<T>(work: () => T | Promise<T>): Promise<T> {
+    if (this.failure !== null) return Promise.reject(this.failure);
+    assert(this.#between === null, "one task waits for the end of a cycle");
+    return new Promise((resolve, reject) => {
+      this.#between = { run: () => Promise.try(work).then(resolve, reject), reject };
+      this.#filling.done().catch(() => {}); // so there is a cycle, also on an idle store
+      this.schedule();
+    });
+  }
+
+  async #runBetween(cycle: Cycle): Promise<void> {
+    const { reject, run } = this.#between!;
+    this.#between = null;
+    if (cycle.isDurable && !this.#needsRestart) await run();
+    else reject(new DiskFullError("There is no room on disk for the journal. Make room first."));
+  }
+
   /** Resolves when fewer bytes wait than the limit allows, in the order of the calls. */
   drained(): Promise<void> {
     if (!this.isBacklogged && this.#drainWaiters.length === 0) return Promise.resolve();
@@ -211,11 +238,19 @@ export class GroupCommit {
   }
 
   /**
-   * Syncs everything written so far while cycles run.
+   * Syncs everything written so far while cycles run. ⛔ Calls run one after the other: they share a descriptor, and the
+   * system would report a lost write to only one of them.
    *
    * @throws {DiskError} The store has failed then.
    */
-  async syncWritten(): Promise<void> {
+  syncWritten(): Promise<void> {
+    if (this.#syncingWritten !== null) return this.#syncingWritten.then(() => this.syncWritten());
+    const syncing = this.#syncWritten(), clear = () => void (this.#syncingWritten = null);
+    this.#syncingWritten = syncing.then(clear, clear);
+    return syncing;
+  }
+
+  async #syncWritten(): Promise<void> {
     const dirty = [...this.#store.files.all()].filter((file) => file.isDirty);
     const writes = dirty.map((file) => file.writes);
     const logs = [this.#journal].concat(this.#unsynced);
@@ -265,6 +300,8 @@ export class GroupCommit {
     }
     this.#filling.close();
     this.#filling.clear();
+    this.#between?.reject(this.failure);
+    this.#between = null;
     this.#wake(this.#drainWaiters);
     this.#onFailed(this.failure);
   }
@@ -319,6 +356,7 @@ export class GroupCommit {
     const acknowledged = this.#acknowledge(cycle);
     if (acknowledged !== undefined) await acknowledged;
     if (this.#mover.isMoving) await this.#finishMoving();
+    if (this.#between !== null) await this.#runBetween(cycle);
     if (this.failure === null) this.#checkpoints.afterCycle(cycle);
     this.#inFlight = null;
     if (cycle.isAcknowledged) this.#recycle(cycle);

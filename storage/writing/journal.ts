@@ -12,6 +12,7 @@
 import { assert, asU32, ByteWriter, type DiskWrite } from "../../world/mod.ts";
 import {
   alignExtent,
+  type ByteRange,
   type CatalogRecord,
   DATA_RECORD_BYTES,
   encodeCatalogRecord,
@@ -112,6 +113,13 @@ export class Journal {
     this.#extent = extent;
     this.#buffer.startExtent();
     this.#buffer.settle();
+  }
+
+  /** Call it between cycles, for each range that is erased. Otherwise the next cycle would write old records again. */
+  noteErased({ file, start, length }: ByteRange): void {
+    const extent = this.#extent;
+    if (extent?.file !== file) return;
+    this.#buffer.erase(start - extent.start, start + length - extent.start);
   }
 
   /**

@@ -75,6 +75,19 @@ export class JournalBuffer {
     this.#dirtyFrom = this.#end - this.#end % DIRECT_BLOCK_BYTES;
   }
 
+  /**
+   * Zeroes `[from, to)` of the extent in the last block, which the next cycle writes again. Call it between cycles. It
+   * changes a copy: journaled records may still refer to the buffer.
+   */
+  erase(from: number, to: number): void {
+    const lead = this.#end % DIRECT_BLOCK_BYTES, blockPlace = this.#place - lead;
+    const start = Math.max(0, from - blockPlace), end = Math.min(lead, to - blockPlace);
+    if (this.#chunk === null || start >= end) return;
+    this.#nextChunk(DIRECT_BLOCK_BYTES + TERMINATOR_BYTES, []);
+    this.#chunk.bytes.fill(0, start, end);
+    this.#chunk.used = this.#end;
+  }
+
   #nextChunk(need: number, writes: BlockWrite[]): void {
     const before = this.#chunk;
     const lead = this.#end % DIRECT_BLOCK_BYTES;

@@ -97,6 +97,9 @@ export class LogState {
     this.extents = image.extents.map((extent) =>
       new Extent({ ...extent, file: files.get(extent.fileNumber) })
     );
+    for (const [index, { hasStaleRest }] of image.extents.entries()) {
+      if (hasStaleRest) this.extents[index]!.markRestStale();
+    }
   }
 
   /** See `world/prefetch.ts`: what a cycle needs. */

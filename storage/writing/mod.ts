@@ -1,7 +1,8 @@
 /**
  * From an append to a synced disk. Appends are staged (`staging.ts`). A commit cycle takes all that is
  * staged (`group_commit.ts`), gives each frame a place in its log's extents or in the journal
- * (`cycle.ts`, `journal.ts`), writes and syncs. Uses `common/` and `layout/`.
+ * (`cycle.ts`, `journal.ts`), writes and syncs. `eraser.ts` removes deleted data from the files.
+ * Uses `common/` and `layout/`.
  *
  * @module
  */
@@ -10,6 +11,7 @@ export * from "./checkpoint_manager.ts";
 export * from "./checkpoint_mark.ts";
 export * from "./checkpoint_writer.ts";
 export * from "./cycle.ts";
+export * from "./eraser.ts";
 export * from "./extent_placer.ts";
 export * from "./frame_allocator.ts";
 export * from "./group_commit.ts";

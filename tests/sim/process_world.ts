@@ -16,6 +16,7 @@ import type {
   Disk,
   DiskError,
   DiskFile,
+  DiskRange,
   DiskRead,
   DiskWrite,
   Listener,
@@ -307,6 +308,14 @@ export class ProcessDisk implements Disk {
   allocate(file: DiskFile, sizeBytes: number, tail?: Uint8Array): Promise<void> {
     this.#onChange("allocate");
     return this.#gate.answer(this.#base.allocate(file, sizeBytes, tail));
+  }
+  punchHole(range: DiskRange): Promise<boolean> {
+    this.#onChange("punchHole");
+    return this.#gate.answer(this.#base.punchHole(range));
+  }
+  fillHole(range: DiskRange): Promise<void> {
+    this.#onChange("fillHole");
+    return this.#gate.answer(this.#base.fillHole(range));
   }
   closeFile(file: DiskFile): Promise<void> {
     return this.#gate.answer(this.#base.closeFile(file));

@@ -14,6 +14,7 @@ export const TINY_LIMITS: StorageLimits = {
   fileBytesMax: 64 * KIB,
   fileShare: 4,
   fileSpareBytes: 0,
+  freeBytesKept: 8 * KIB,
   extentBytesMin: 4 * KIB,
   extentBytesMax: 16 * KIB,
   journalExtentBytesMin: 4 * KIB,

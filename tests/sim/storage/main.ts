@@ -1,6 +1,6 @@
 /**
  * Runs seeds: `main.ts FROM COUNT [--full-disk] [--refused-writes] [--refused-changes] [--failing-disk]
- * [--rotten-index] [--plain] [--no-journal-data]`. For each seed that fails it prints the command that
+ * [--rotten-index] [--erasure] [--plain] [--no-journal-data]`. For each seed that fails it prints the command that
  * repeats it.
  *
  * @module
@@ -16,6 +16,7 @@ const options: SimulationOptions = {
   withRefusedChanges: Deno.args.includes("--refused-changes"),
   withFailingDisk: Deno.args.includes("--failing-disk"),
   withCorruptCheckpoint: Deno.args.includes("--rotten-index"),
+  withErasure: Deno.args.includes("--erasure"),
   isPlain: Deno.args.includes("--plain"),
   limits: Deno.args.includes("--no-journal-data") ? { extentWriteBytesMin: 0 } : {},
 };

@@ -25,6 +25,7 @@ import {
 } from "../../../storage/mod.ts";
 import { positionOf } from "../../helpers/storage/mod.ts";
 import { mustHaveBeenSeen, type SeenLogs, verifyClosedStore } from "./closed_store.ts";
+import { ErasureModel } from "./erasure_model.ts";
 import { compareRecords, LogModel, type OpenChange, recordsOf } from "./log_model.ts";
 import { addRecord, startOf } from "./model_record.ts";
 import { RandomBatches } from "./random_batches.ts";
@@ -49,6 +50,8 @@ export interface SimulationOptions {
   withFailingDisk?: boolean;
   /** One of the two checkpoints may be corrupted after the store has stopped. */
   withCorruptCheckpoint?: boolean;
+  /** Passes of the eraser run beside the other operations, and more logs are deleted. Punches fail sometimes. */
+  withErasure?: boolean;
   /** Write only entries and control records, like seeds that failed before there were others. */
   isPlain?: boolean;
 }
@@ -74,6 +77,7 @@ export class StoreSimulation {
   readonly #limits: StorageLimits;
   readonly #moves: SeededRandom;
   readonly #absences: SeededRandom;
+  readonly #erasure = new ErasureModel();
   #models = new Map<string, LogModel>();
   #store!: LogStore;
   #boot = 1;
@@ -107,6 +111,7 @@ export class StoreSimulation {
       random: this.random.fork("drive"),
       latencyMs: { min: 0, max: 1 },
     });
+    if (options.withErasure) this.drive.canPunch = this.random.below(4) > 0;
   }
 
   /** Runs the simulation. Throws if the store differs from the model. */
@@ -119,6 +124,12 @@ export class StoreSimulation {
       await this.#until(this.#open());
     });
     await this.#checkAll();
+    if (this.#options.withErasure) {
+      this.drive.capacityBytes = Infinity;
+      await this.#until(this.#erase({ mustSucceed: true }));
+      if (this.#failure !== null) throw this.#failure;
+      await this.#checkAll();
+    }
     await this.#isClosed();
   }
 
@@ -147,6 +158,7 @@ export class StoreSimulation {
         this.#note("a write in the background failed");
       }
     }
+    if (this.#failure !== null) throw this.#failure;
     const { failure } = this.#store;
     this.drive.clearFaults();
     // Refused writes reach the disk, and are synced, before the callers learn of the refusal.
@@ -336,6 +348,8 @@ export class StoreSimulation {
   }
 
   async #operate(): Promise<void> {
+    if (this.#options.withErasure) await this.#maybeErase();
+    if (this.#store.failure !== null) return;
     const what = this.random.below(100);
     if (what < 62) return await this.#append();
     if (what < 72) return await this.#steps(this.random.below(12));
@@ -345,6 +359,32 @@ export class StoreSimulation {
     if (what < 95) return await this.#change("trim");
     if (what < 97) return await this.#change("delete");
     await this.#settleAll();
+  }
+
+  async #maybeErase(): Promise<void> {
+    const what = this.random.below(100);
+    if (what < 8) await this.#change("delete");
+    else if (what < 9) this.drive.fail({ op: "punch", code: "Io" });
+    else if (what < 17) void this.#erase();
+    else if (what < 19) await this.#until(this.#erase());
+    else if (what < 40) await this.#steps(this.random.below(40));
+  }
+
+  /** Never rejects. A pass may fail for a fault, or because other operations change the logs meanwhile. */
+  async #erase({ mustSucceed = false } = {}): Promise<void> {
+    const succeeded = this.#erasure.beginPass();
+    this.#note("erase");
+    try {
+      await this.#store.erase();
+      this.#note("erase done");
+      succeeded();
+      this.#erasure.check(this.drive);
+    } catch (error) {
+      const { name, message } = error as Error;
+      const isBug = mustSucceed || name === "AssertionError" || name === "TypeError";
+      if (isBug && !this.#isPlanned(error) && !this.#isPlannedFault(error)) this.#failure ??= error;
+      this.#note(`erase failed: ${message}`);
+    }
   }
 
   async #append(): Promise<void> {
@@ -358,6 +398,7 @@ export class StoreSimulation {
     assert.equal(log.endPosition, position, `${model.name}: the end before an append`);
     const records = model.records;
     model.append(batch);
+    if (this.#options.withErasure) this.#erasure.noteAppend(model, batch);
     const end = model.end;
     this.#note(`append ${model.name} ${position} +${batch.length}`);
     const answer = log.append(builder);
@@ -415,6 +456,7 @@ export class StoreSimulation {
     const answered = done.then(() => {
       model.change = null;
       this.#note(`${kind} ${model.name} done`);
+      if (kind === "delete") this.#erasure.noteDeletion(model);
       if (kind === "truncate") model.cut(position);
       else if (kind === "trim") model.start = Math.max(model.start, position);
       else if (this.#models.get(model.name) === model) this.#models.delete(model.name);
@@ -472,6 +514,7 @@ export class StoreSimulation {
   async #checkAll(): Promise<void> {
     this.#note(`check: ${this.#store.recovery.torn.length} torn`);
     assert.deepEqual(this.#store.recovery.damaged, [], "nothing is corrupt on this drive");
+    this.#erasure.check(this.drive);
     for (const model of [...this.#models.values()]) await this.#check(model);
     for (const { name } of this.#store.list()) {
       assert(this.#models.has(name), `log ${name} exists, but nobody created it`);
@@ -486,6 +529,7 @@ export class StoreSimulation {
       assert(mayBeGone, `log ${name} is gone`);
       assert(change?.kind === "delete" || model.durable === 0, `log ${name} is gone with entries`);
       this.#models.delete(name);
+      this.#erasure.noteDeletion(model);
       return;
     }
     const isForgotten = model.isUncertain && log.certain;
@@ -662,6 +706,7 @@ export function commandOf(seed: number, options: SimulationOptions): string {
     (options.withRefusedChanges ? " --refused-changes" : "") +
     (options.withFailingDisk ? " --failing-disk" : "") +
     (options.withCorruptCheckpoint ? " --rotten-index" : "") +
+    (options.withErasure ? " --erasure" : "") +
     (options.isPlain ? " --plain" : "") +
     (options.limits?.extentWriteBytesMin === 0 ? " --no-journal-data" : "");
 }

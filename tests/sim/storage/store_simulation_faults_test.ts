@@ -37,6 +37,12 @@ Deno.test("LogStore keeps its promises when one of its two checkpoints is corrup
   await tryStores(2, { ...options, withFullDisk: true });
 });
 
+Deno.test("LogStore keeps its promises while it erases, and no file has what it has erased", async () => {
+  await tryStores(3, { withErasure: true, withCorruptCheckpoint: true });
+  await tryStores(1, { withErasure: true, withFailingDisk: true });
+  await tryStores(1, { withErasure: true, withFullDisk: true, withRefusedChanges: true });
+});
+
 Deno.test("LogStore keeps its promises with seeds that failed before", async () => {
   // When a new epoch failed after it had taken over the journaled frames, they were released twice.
   for (const from of [1002213, 2002726]) {

@@ -9,6 +9,7 @@ import {
   type Disk,
   DiskError,
   type DiskFile,
+  type DiskRange,
   type DiskRead,
   type DiskWrite,
   type OpenOptions,
@@ -17,7 +18,7 @@ import { type SimDescriptor, SimInode } from "./sim_disk_inode.ts";
 import type { InFlightWrite, SimDrive } from "./sim_drive.ts";
 
 /** Operations that can be made to fail. */
-export type FaultyOp = "open" | "allocate" | "write" | "sync" | "read" | "remove";
+export type FaultyOp = "open" | "allocate" | "write" | "sync" | "read" | "remove" | "punch";
 
 /** A fault that will happen later. */
 export interface DiskFault {
@@ -47,10 +48,12 @@ class SimFile implements DiskFile {
   readonly second: SimDescriptor;
   constructor(readonly name: string, readonly handle: number, readonly inode: SimInode) {
     this.sizeBytes = inode.sizeBytes;
+    this.isSparse = inode.holeBytes > 0;
     this.descriptor = inode.openDescriptor();
     this.second = inode.openDescriptor();
   }
   sizeBytes: number;
+  readonly isSparse: boolean;
 }
 
 /** {@link Disk} on a {@link SimDrive}. The drive's `mount` creates it, and `crash` ends it. */
@@ -124,6 +127,30 @@ export class SimDisk implements Disk {
       inode.sync();
       this.#syncNames(name);
       diskFile.sizeBytes = sizeBytes;
+    });
+  }
+
+  punchHole({ file, fileOffset, length }: DiskRange): Promise<boolean> {
+    return this.#change(async () => {
+      const { inode, name } = checkOpen(file);
+      await this.#pass();
+      if (!this.#drive.canPunch) return false;
+      // A punch that fails may have freed a part of its range.
+      const hasFailed = this.#drive.maybeFault("punch", name) !== null;
+      inode.punch(fileOffset, hasFailed ? length / 2 : length);
+      await this.#pass();
+      return !hasFailed;
+    });
+  }
+
+  fillHole({ file, fileOffset, length }: DiskRange): Promise<void> {
+    return this.#change(async () => {
+      const { inode, name } = checkOpen(file);
+      await this.#pass();
+      this.#maybeFail("allocate", name);
+      const bytes = inode.holeBytesIn(fileOffset, length);
+      if (bytes > 0) this.#drive.mustHaveRoom("allocate", name, bytes);
+      inode.fill(fileOffset, length);
     });
   }
 
@@ -251,6 +278,10 @@ export class SimDisk implements Disk {
     for (const write of writes) {
       const { inode } = checkOpen(write.file);
       checkRange(write);
+      assert(
+        inode.holeBytesIn(write.fileOffset, write.length) === 0,
+        "a hole is filled before it is written",
+      );
       const { buffer, bufferOffset, length } = write;
       const bytes = buffer.slice(bufferOffset, bufferOffset + length);
       const landing = { inode, offset: write.fileOffset, bytes };
@@ -304,7 +335,7 @@ export class SimDisk implements Disk {
     if (fault) throw fault;
   }
 
-  #change(work: () => Promise<void>): Promise<void> {
+  #change<T>(work: () => Promise<T>): Promise<T> {
     return this.#run(() => {
       this.#mustTakeChanges();
       return work();

@@ -85,6 +85,37 @@ export class SimInode {
   /** How often unsynced writes were lost, and whether any descriptor was told of the last time. */
   #losses = 0;
   #isLossTold = true;
+  /** Pages without blocks. Unlike their content, this survives a power loss at once. */
+  readonly #holes = new Set<number>();
+
+  get holeBytes(): number {
+    return this.#holes.size * PAGE_BYTES;
+  }
+
+  /** Bytes of the holes that a range touches. */
+  holeBytesIn(offset: number, length: number): number {
+    if (this.#holes.size === 0) return 0;
+    let bytes = 0;
+    for (let page = Math.floor(offset / PAGE_BYTES); page * PAGE_BYTES < offset + length; page++) {
+      if (this.#holes.has(page)) bytes += PAGE_BYTES;
+    }
+    return bytes;
+  }
+
+  /** Zeroes a range like an unsynced write, and frees its whole pages. */
+  punch(offset: number, length: number): void {
+    assert(offset + length <= this.sizeBytes, "a hole is inside its file");
+    this.write(offset, new Uint8Array(length));
+    const end = Math.floor((offset + length) / PAGE_BYTES);
+    for (let page = Math.ceil(offset / PAGE_BYTES); page < end; page++) this.#holes.add(page);
+  }
+
+  /** Allocates the pages that a range touches. */
+  fill(offset: number, length: number): void {
+    for (let page = Math.floor(offset / PAGE_BYTES); page * PAGE_BYTES < offset + length; page++) {
+      this.#holes.delete(page);
+    }
+  }
 
   get sizeBytes(): number {
     return this.#cached.size;
@@ -123,6 +154,7 @@ export class SimInode {
       this.#pending = this.#pending.filter(({ offset }) => offset < size)
         .map(({ offset, bytes }) => ({ offset, bytes: bytes.subarray(0, size - offset) }));
     }
+    this.fill(size, this.#cached.size - size);
     this.#cached.resize(size);
     this.#pendingSizes.push(size);
   }
@@ -258,6 +290,7 @@ export class SimInode {
   /** Replaces the whole content, durably. */
   replace(bytes: Uint8Array): void {
     this.#forgetPending();
+    this.#holes.clear();
     this.#cached.resize(0);
     this.#cached.write(0, bytes);
     this.#durable.copyFrom(this.#cached);

@@ -58,6 +58,8 @@ export class SimDrive {
   failures = 0;
   /** May change at any time, to simulate a disk that fills up or gets free space again. */
   capacityBytes: number;
+  /** False: like a file system that can't punch holes. */
+  canPunch = true;
   /** The directory as processes see it. */
   #names = new Map<string, SimInode>();
   /** The directory after a power loss that loses all unsynced changes. */
@@ -159,7 +161,7 @@ export class SimDrive {
 
   get usedBytes(): number {
     let used = 0;
-    for (const inode of this.#names.values()) used += inode.sizeBytes;
+    for (const inode of this.#names.values()) used += inode.sizeBytes - inode.holeBytes;
     return used;
   }
 
@@ -271,7 +273,7 @@ export class SimDrive {
       }
       if (--fault.times === 0) this.#faults = this.#faults.filter((other) => other !== fault);
       this.failures++;
-      return simError(op, fault.code, file);
+      return simError(op === "punch" ? "allocate" : op, fault.code, file);
     }
     return null;
   }
