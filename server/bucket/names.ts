@@ -9,6 +9,7 @@
  * | `segments/orders~1/3/0000000057-4711000-0` | a sealed segment: topic~first segment, partition, number-base offset-generation |
  * | `tail/minutes/2026-12-22/100107000-n2-6f3a91c0-481` | what many segments got between two moments |
  * | `tail/days/2026-12-22/100107000-n2-6f3a91c0-482` | the same once more, for a day |
+ * | `tail/days/2026-12-22/100107000-n2-6f3a91c0-482-r7` | the 7 pieces that are left of it, or of a `minutes` object |
  * | `tail/pieces/orders~1/3/0000000057-900-950` | a long piece of one segment: number, first position, end |
  * | `meta/0000000000918000` | a snapshot of metadata at this Raft index |
  * | `moments/2026-12-22/100107000-918273-918000-n2-6f3a91c0` | a moment: time, index before step 1, snapshot, node epoch |
@@ -104,6 +105,14 @@ export function sharedTailName(
   name: { kind: "minutes" | "days"; timeMs: number; writer: string; sequence: number },
 ): string {
   return `${folder}/tail/${name.kind}/${timePath(name.timeMs)}-${name.writer}-${name.sequence}`;
+}
+
+/**
+ * The copy of a shared tail object that has only `count` of its pieces. ⛔ The count determines the content: a piece that
+ * is gone stays gone, so of any two copies one has all pieces of the other.
+ */
+export function reducedTailName(name: string, count: number): string {
+  return `${name.replace(/-r\d+$/, "")}-r${count}`;
 }
 
 /** `null`: it is no tail object. */

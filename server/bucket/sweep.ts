@@ -4,7 +4,8 @@
  *
  * ⛔ Records are deleted only if they are gone for all offered moments, or for the sake of an object that is higher in this
  * order: minutes, then days and long pieces, then the segment's object. So two sweeps can't each rely on what the other
- * deletes. A list that lacks the newest objects only makes a sweep delete less.
+ * deletes. A shared object also goes for the sake of its own copy with fewer pieces (`tail_erasure.ts`).
+ * A list that lacks the newest objects only makes a sweep delete less.
  *
  * @module
  */
@@ -38,6 +39,7 @@ import {
   sweepObjectName,
   timeInName,
 } from "./names.ts";
+import { reduceTail } from "./tail_erasure.ts";
 import { Upload, type Uploads } from "./uploads.ts";
 
 /** Requests at a time. */
@@ -126,7 +128,9 @@ export class Sweeper {
     const oldest = await this.#expireMoments(nowMs);
     await this.#deleteTails(oldest);
     if (oldest !== null) await this.#deleteSegments(oldest);
-    if (!isRewritten || this.missing.length > 0) return null;
+    // Last, because it needs room in the bucket.
+    const isReduced = oldest === null || await this.#reduceTails(oldest);
+    if (!isRewritten || !isReduced || this.missing.length > 0) return null;
     const mark = sweepObjectName(folder, nowMs);
     await store.put(mark, new Uint8Array(0));
     for (const { name } of marks) if (name !== mark) await store.delete(name);
@@ -287,6 +291,27 @@ export class Sweeper {
       }
       await this.#context.store.delete(name);
     });
+  }
+
+  /** Removes the pieces that are gone from the shared objects that are left. Returns whether none remains. */
+  async #reduceTails(oldest: MetadataState): Promise<boolean> {
+    let isDone = true;
+    const damaged: MalformedError[] = [];
+    const reduce = async ({ name }: ObjectInfo) => {
+      const pieces = await this.#piecesOf(name) ?? [];
+      const kept = pieces.filter((piece) => !oldest.isGone(piece));
+      if (kept.length === pieces.length || kept.length === 0) return;
+      const isReduced = await reduceTail(this.#context, { name, kept }).catch((error) => {
+        // One damaged object doesn't keep deleted records in all others.
+        if (error instanceof MalformedError) damaged.push(error);
+        // Another sweep was faster.
+        else if (!isObjectStoreError(error, "missing")) throw error;
+      });
+      if (!isReduced) isDone = false;
+    };
+    for (const kind of ["days", "minutes"]) await this.#forEach(`tail/${kind}/`, reduce);
+    if (damaged.length > 0) throw damaged[0];
+    return isDone;
   }
 
   /** ⛔ M6. Only the object of generation 0 has the records of a piece. */
