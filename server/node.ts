@@ -62,6 +62,7 @@ import {
   RpcServer,
 } from "./rpc/mod.ts";
 import { openNodeStore } from "./open_node_store.ts";
+import { startErasure } from "./repair/mod.ts";
 import { handlerOf, type NodeHandlers } from "./rpc_handlers.ts";
 import { olderCopyText } from "./rpc/node_epochs.ts";
 import { restartEvent, restoreEvent } from "./replication/mod.ts";
@@ -131,6 +132,7 @@ class RunningNode implements Node {
   /** Set when the cluster has rejected this node for good. */
   #rejection: DirectoryRejectedError | null = null;
   /** Aborts a start, with the reason. */
+  #stopErasure: (() => void) | null = null;
   readonly #startEnd = new AbortController();
   #isServing = false;
 
@@ -231,6 +233,12 @@ class RunningNode implements Node {
       advice: "Check the node's disk and its free space",
     });
     this.#store.observeCheckpoints((writing) => void checkpoints.track(writing));
+    this.#stopErasure = startErasure({
+      store: this.#store,
+      jobs: this.jobs,
+      clock: this.#world.clock,
+      checkIntervalMs: this.#config.monitorCheckMs,
+    });
     const uuid = random.uuid();
     this.#epochs = await NodeEpochHistory.begin(this.#identityFile, { uuid, logger: this.#logger });
     this.#rollbackDetector = await RollbackDetector.open(this.#store);
@@ -701,6 +709,7 @@ class RunningNode implements Node {
     this.#rpcServer?.close();
     await this.#raft?.stop();
     this.#peers?.close();
+    this.#stopErasure?.();
     await this.#store?.close();
     this.#logger.log("info", "stopped", {
       raft: this.#self ? formatAddress(this.raftAddress) : undefined,

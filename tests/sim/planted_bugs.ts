@@ -13,6 +13,7 @@ import { PLANTED_FAILOVER_BUGS } from "./planted_failover_bugs.ts";
 import { PLANTED_APPEND_BUGS } from "./planted_append_bugs.ts";
 import { PLANTED_BUCKET_BUGS } from "./planted_bucket_bugs.ts";
 import { PLANTED_COMPACTION_BUGS } from "./planted_compaction_bugs.ts";
+import { PLANTED_ERASURE_BUGS } from "./planted_erasure_bugs.ts";
 import { PLANTED_TRANSACTION_BUGS } from "./planted_transaction_bugs.ts";
 import { PLANTED_QUEUE_BUGS } from "./planted_queue_bugs.ts";
 import { PLANTED_REQUEST_BUGS } from "./planted_request_bugs.ts";
@@ -83,6 +84,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
   ...PLANTED_QUEUE_BUGS,
   ...PLANTED_REQUEST_BUGS,
   ...PLANTED_BUCKET_BUGS,
+  ...PLANTED_ERASURE_BUGS,
   ...PLANTED_APPEND_BUGS,
   fenceNotDurable: {
     rule: "a replica makes the fence durable before it answers",

@@ -27,6 +27,11 @@ import { CURSOR_RECORD_BYTES } from "../segment/mod.ts";
  * have read every few seconds: Kafka Streams does.
  */
 const HIDDEN_BYTES_MIN = 16 * 1024 * 1024;
+/**
+ * A smaller segment is sealed when all its entries are hidden at so many consecutive checks: by default for a minute.
+ * Otherwise a quiet partition would keep deleted messages without a time limit.
+ */
+export const HIDDEN_CHECKS_MIN = 6;
 
 /** Minimum size of a segment that `local.retention.bytes` seals, bytes. */
 const LOCAL_SEAL_BYTES_MIN = 1024 * 1024;
@@ -184,6 +189,14 @@ export function isSealedBySize(
   { openBytes, openEntries }: OpenPart,
 ): boolean {
   if (openBytes >= (segmentBytesOf(partition.topic, Infinity))) return true;
+  return openBytes >= HIDDEN_BYTES_MIN && isAllHidden(partition, { openEntries });
+}
+
+/** Whether the open segment has entries, and a client has hidden all of them. */
+export function isAllHidden(
+  partition: PartitionInfo,
+  { openEntries }: Pick<OpenPart, "openEntries">,
+): boolean {
   const end = openSegmentOf(partition).baseOffset + openEntries;
-  return openBytes >= HIDDEN_BYTES_MIN && partition.hiddenBefore >= end;
+  return openEntries > 0 && partition.hiddenBefore >= end;
 }

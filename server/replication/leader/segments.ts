@@ -35,6 +35,8 @@ import {
 import {
   entryBytesOf,
   firstKept,
+  HIDDEN_CHECKS_MIN,
+  isAllHidden,
   isSealedByAge,
   isSealedBySize,
   localSealAgeMs,
@@ -148,6 +150,8 @@ export class Segments {
   readonly #toInform: Set<OpenSegment> = new Set();
   #timer: Timer | null = null;
   #isHandingOver = false;
+  /** The number of consecutive checks at which all entries of a segment were hidden. */
+  readonly #hiddenChecks: WeakMap<OpenSegment, number> = new WeakMap();
   #isStopped = false;
 
   constructor(
@@ -360,7 +364,8 @@ export class Segments {
       hasBucket ? localSealAgeMs(partition, openPartOf(segment)) : Infinity,
     );
     const isDue = segment.isOlderThan(ageMsMax, dateMs);
-    if (isOld || isLong || isDue || advice.isMisplaced(partition, segment.replicas)) {
+    const isHidden = this.#hasStayedHidden(partition, segment);
+    if (isOld || isLong || isDue || isHidden || advice.isMisplaced(partition, segment.replicas)) {
       segment.seal();
     }
     // Ask this also for a segment that is being sealed: metadata still counts it as led here.
@@ -374,6 +379,17 @@ export class Segments {
     const unpinning = unpinningOf(partition, { ...openPartOf(segment), wallMs: dateMs });
     if (unpinning !== null && !segment.isSealedHere) this.#unpin(name, segment, unpinning);
     return isGiven;
+  }
+
+  /** Counts one check. See {@link HIDDEN_CHECKS_MIN}. */
+  #hasStayedHidden(partition: PartitionInfo, segment: OpenSegment): boolean {
+    if (!isAllHidden(partition, openPartOf(segment))) {
+      this.#hiddenChecks.delete(segment);
+      return false;
+    }
+    const checks = (this.#hiddenChecks.get(segment) ?? 0) + 1;
+    this.#hiddenChecks.set(segment, checks);
+    return checks >= HIDDEN_CHECKS_MIN;
   }
 
   /** Copies the producers and the queues into the open segment, so that the sealed ones with them can be offloaded. */

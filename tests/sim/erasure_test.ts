@@ -1,0 +1,194 @@
+/**
+ * Searches all files of three nodes, and all objects of their bucket, for marked values after each kind of deletion. Beside
+ * them are a queue, transactions, and topics that have fallen quiet: these share files and objects with the marked values.
+ *
+ * @module
+ */
+
+import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
+import { parseMomentName } from "../../server/bucket/mod.ts";
+import { BackedUpSite } from "./bucket/backed_up_site.ts";
+import { DELAY_MS, JOBS, TABLE } from "./bucket/clients.ts";
+import type { Content } from "./bucket/history.ts";
+import { drawBucketShape } from "./bucket/shape.ts";
+import { BrokenPromiseError } from "./bucket/site.ts";
+import { SeededRandom } from "./world/mod.ts";
+
+const MARK = "personal-data";
+const PEOPLE = "people";
+const QUIET = "quiet";
+const QUIET_TABLE = "quiet-table";
+const SEGMENT_ENTRIES = 8;
+const KEYS = Array.from({ length: SEGMENT_ENTRIES + 3 }, (_, index) => `person ${index}`);
+
+/** A cluster whose minutes and days are fractions of a second. Node 2 leads all partitions. */
+class ErasureSite extends BackedUpSite {
+  readonly own: SeededRandom = new SeededRandom("erasure clients");
+
+  constructor() {
+    const random = new SeededRandom("erasure");
+    super({
+      random,
+      shape: {
+        ...drawBucketShape(random.fork("shape"), "briefBucket"),
+        maxSegmentEntries: SEGMENT_ENTRIES,
+        clockRates: [],
+        keyBytes: 1e6,
+        bucket: { everyMs: 300, keepMs: 600 },
+        bucketBounds: { roundMsMax: 600, sweepEveryMs: 600, blockBytes: 300 },
+      },
+    });
+    this.clients.isCalm = true;
+  }
+
+  /** Starts the cluster, and writes the marked values: a sealed segment of them, and some in the open one. */
+  async prepare(topic: string, content: Partial<Content> = {}): Promise<void> {
+    const { clients, own } = this;
+    await this.begin({ hasLocalRetention: false, leaders: { all: 2 } });
+    const topics = { [PEOPLE]: {}, [QUIET]: {}, [QUIET_TABLE]: { cleanup_policy: "compact" } };
+    for (const [name, settings] of Object.entries(topics)) {
+      const options = { partitions: 1, settings, assigned: [[2, 1, 3]] };
+      await this.settle("a topic is created", this.broker.createTopic(name, options));
+    }
+    await this.append(topic, KEYS.slice(0, -1).map((key) => ({ writer: MARK, key, ...content })));
+    await this.settle("an order", clients.order(own));
+    await this.settle("a job of the queue", clients.work(own));
+    await this.settle("a transaction", clients.copy(JOBS[0], own));
+    await this.awaitSweep();
+    // The next sweep moves these to one shared object.
+    await this.settle(
+      "the last messages",
+      Promise.all([
+        clients.append(topic, [{ writer: MARK, key: KEYS.at(-1)!, ...content }], own),
+        clients.append(QUIET, [{ writer: QUIET }], own),
+        clients.append(QUIET_TABLE, [{ writer: QUIET, key: "key" }], own),
+      ]),
+    );
+    const isShared = ([name, { bytes }]: [string, { bytes: Uint8Array }]) =>
+      name.includes("/tail/days/") && has(bytes, MARK) && has(bytes, `${QUIET} `);
+    await this.poll(
+      "a quiet topic shares an object",
+      () => this.bucket.objects.entries().some(isShared),
+    );
+    const places = this.search();
+    for (const place of ["n1/", "n2/", "n3/", "/segments/"]) {
+      assert.ok(places.some((name) => name.includes(place)), `${place} has the marked values`);
+    }
+  }
+
+  /** One append for each message, so that segments end in time. */
+  async append(partition: string, contents: readonly Content[]): Promise<void> {
+    for (const content of contents) {
+      await this.settle("an append", this.clients.append(partition, [content], this.own));
+    }
+  }
+
+  /** The files and objects that have a marked value. */
+  search(): string[] {
+    const files = this.machines.flatMap(({ drive, host }) =>
+      drive.names().filter((name) => has(drive.copyFile(name), MARK)).map((name) =>
+        `${host}/${name}`
+      )
+    );
+    const objects = [...this.bucket.objects].filter(([, { bytes }]) => has(bytes, MARK));
+    return [...files, ...objects.map(([name]) => name)];
+  }
+
+  /** No client writes meanwhile: nothing overwrites the values by chance. */
+  async awaitErased(): Promise<void> {
+    await this.poll(() => `the values leave ${this.search()}`, () => this.search().length === 0);
+    for (const machine of this.machines) machine.crash("lost");
+    assert.deepEqual(this.search(), [], "a power loss brings nothing back");
+    await this.start();
+    await this.restoreEach();
+  }
+
+  async awaitSweep(): Promise<void> {
+    const last = () => this.bucket.names(`${this.folder}/sweeps/`).at(-1), before = last();
+    await this.poll("a sweep ends", () => last() !== before);
+  }
+
+  /** Restores the oldest and the newest restore point, and compares them with all that clients were told. */
+  async restoreEach(): Promise<void> {
+    const times = this.bucket.names().flatMap((name) => parseMomentName(name)?.timeMs ?? []);
+    for (const timeMs of new Set([times[0]!, times.at(-1)!])) {
+      assert.ok(await this.restore({ at: () => timeMs }));
+    }
+  }
+
+  /** Like `until`, for a condition that is too expensive for each step of the simulation. */
+  poll(what: string | (() => string), condition: () => boolean): Promise<void> {
+    let dueMs = 0;
+    return this.until(what, () => {
+      if (this.clock.nowMs() < dueMs) return false;
+      dueMs = this.clock.nowMs() + 100;
+      return condition();
+    });
+  }
+
+  deletePeople(): Promise<unknown> {
+    return this.settle("the deletion", this.broker.deleteTopic(PEOPLE));
+  }
+}
+
+function has(bytes: Uint8Array, text: string): boolean {
+  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).includes(text);
+}
+
+function test(name: string, play: (site: ErasureSite) => Promise<void>): void {
+  Deno.test(name, async () => {
+    const site = new ErasureSite();
+    try {
+      await play(site);
+    } catch (error) {
+      if (!(error instanceof BrokenPromiseError)) throw error;
+    } finally {
+      site.end();
+    }
+    assert.ok(site.problems.length === 0, site.problems.join("\n"));
+  });
+}
+
+test("No file and no object has a value of a deleted topic", async (site) => {
+  await site.prepare(PEOPLE, { dueMs: site.clock.wallMs() + DELAY_MS });
+  await site.deletePeople();
+  await site.awaitErased();
+});
+
+test("No file and no object has a value that retention has deleted", async (site) => {
+  await site.prepare(PEOPLE);
+  await site.settle("a setting", site.broker.changeSettings(PEOPLE, { retention_ms: "1000" }));
+  await site.awaitErased();
+});
+
+test("No file and no object has a value that was trimmed, also of the open segment", async (site) => {
+  await site.prepare(PEOPLE);
+  await site.settle("the trim", site.broker.deleteRecords(PEOPLE, KEYS.length));
+  await site.awaitErased();
+});
+
+test("No file and no object has a value whose key has a tombstone, in any generation", async (site) => {
+  await site.prepare(TABLE);
+  const lag = { max_compaction_lag_ms: "500" };
+  await site.settle("a setting", site.broker.changeSettings(TABLE, lag));
+  await site.append(TABLE, [{ writer: MARK, key: KEYS[0]! }, { writer: "stays", key: "other" }]);
+  const isRewritten = (name: string) => name.includes(`/segments/${TABLE}~`) && !/-0$/.test(name);
+  await site.poll("compaction copies the values", () => site.search().some(isRewritten));
+  await site.append(TABLE, KEYS.map((key) => ({ writer: "eraser", key, isTombstone: true })));
+  await site.awaitErased();
+});
+
+test("No file has a deleted value after power losses, also of a node that was off", async (site) => {
+  await site.prepare(PEOPLE);
+  const [, second, third] = site.machines;
+  third!.crash();
+  await site.deletePeople();
+  await site.poll(
+    "node 2 has deleted its logs",
+    () => !second!.node!.inspect().store.list().some(({ name }) => name.includes(PEOPLE)),
+  );
+  second!.crash();
+  await site.start();
+  await site.awaitErased();
+});
