@@ -14,6 +14,7 @@ const DOCUMENTS = [
   "README.md",
   "CONTRIBUTING.md",
   "spec/OPERATIONS.md",
+  "spec/ERASURE.md",
   "spec/PROTOCOL.md",
   "spec/ARCHITECTURE.md",
 ];
