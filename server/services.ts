@@ -359,13 +359,17 @@ export class Services {
         return settings.compactionBytesPerSecond;
       },
       keyBytesMax: config.bounds?.keyBytes,
+      backup: this.#backup
+        ? { everyMs: config.bucket!.everyMs, upload: (log) => this.#backup!.uploadNewLog(log) }
+        : null,
     };
     this.#compactor = new Compactor(compaction);
-    // No setting stops it: each new coordinator would read more.
+    // No setting stops it, and neither does the bucket: each new coordinator would read more.
     this.#cursorsCompactor = new Compactor({
       ...compaction,
       jobName: "offset-compaction",
       partitions: () => [CURSORS_TOPIC],
+      backup: null,
       bytesPerSecond: COMPACTION_BYTES_PER_SECOND_DEFAULT,
     });
     this.membership = new Membership({

@@ -94,6 +94,7 @@ Trim(c) == \E s \in Now(c).segments :
   /\ Commit(c, [Now(c) EXCEPT !.segments = @ \ {s}])
   /\ UNCHANGED <<disks, objects, uploads, proposed, releases, history, told>>
 
+\* Without an object, as for $cursors. For other topics see SendNewLog and SwapStored.
 Compact(c) == \E s \in Now(c).segments :
   LET new == [s EXCEPT !.generation = @ + 1, !.isStored = FALSE, !.isLocal = TRUE] IN
   /\ s.generation < MaxGenerations
@@ -113,6 +114,23 @@ Send(c) == \E index \in 1..Len(log[c]) : \E s \in log[c][index].segments :
   /\ puts' = puts \cup {Object(c, s)}
   /\ waiting' = waiting \cup {<<c, s>>}
   /\ UNCHANGED <<log, disks, objects, proposed, releases, history, told>>
+
+\* Rules B1 and B2: compaction uploads its new log while metadata still has the old one.
+SendNewLog(c) == \E s \in Now(c).segments :
+  LET new == [s EXCEPT !.generation = @ + 1, !.isStored = FALSE, !.isLocal = TRUE] IN
+  /\ HasSlowUploads /\ s.isStored /\ s.generation < MaxGenerations
+  /\ puts' = puts \cup {Object(c, new)}
+  /\ waiting' = waiting \cup {<<c, new>>}
+  /\ UNCHANGED <<log, disks, objects, proposed, releases, history, told>>
+
+\* One command swaps it in, and records its object. A sweep may have run since the upload.
+SwapStored(c) == \E s \in Now(c).segments :
+  LET new == [s EXCEPT !.generation = @ + 1, !.isStored = TRUE, !.isLocal = TRUE] IN
+  /\ Command("store", c, new) \in proposed
+  /\ proposed' = proposed \ {Command("store", c, new)}
+  /\ Change(c, s, new)
+  /\ disks' = disks \cup {<<c, Bytes(new)>>}
+  /\ UNCHANGED <<objects, uploads, releases, history, told>>
 
 SendTwin == \E s \in Now("A").segments :
   /\ HasTwin
@@ -217,7 +235,7 @@ Restore == \E m \in moments :
 Next ==
   \/ \E c \in Running :
        \/ Seal(c) \/ Trim(c) \/ Compact(c) \/ Send(c) \/ UploadAtOnce(c) \/ Release(c)
-       \/ BeginRound(c) \/ BeginSweep(c) \/ Delete(c)
+       \/ SendNewLog(c) \/ SwapStored(c) \/ BeginRound(c) \/ BeginSweep(c) \/ Delete(c)
   \/ SendTwin \/ Arrive \/ Finish \/ Apply \/ Expire \/ WriteMoment \/ PassHour \/ Restore
 
 Spec == Init /\ [][Next]_vars

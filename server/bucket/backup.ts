@@ -5,6 +5,8 @@
  * @module
  */
 
+import type { StoredObject } from "../metadata/mod.ts";
+import { type NewLogUpload, uploadNewLog } from "./new_log_upload.ts";
 import type { RaftNode } from "../../raft/mod.ts";
 import type { Timer } from "../../world/mod.ts";
 import { type BucketBounds, type BucketConfig, RefusedError } from "../common/mod.ts";
@@ -132,6 +134,11 @@ export class Backup {
   get status(): BackupStatus {
     const behindMs = this.#context.clock.nowMs() - (this.#currentMs ?? this.#startedMs);
     return { ...this.#status, behindMs: Math.round(behindMs) };
+  }
+
+  /** For compaction: see {@link uploadNewLog}. */
+  uploadNewLog(log: NewLogUpload): Promise<StoredObject> {
+    return uploadNewLog(this.#context, { ...log, signal: this.#stop.signal });
   }
 
   /** Whether a log that is gone stays for the round in progress. Clients need the room more than the backup does. */

@@ -16,5 +16,6 @@ export * from "./failed_reads.ts";
 export * from "./guard.ts";
 export * from "./moment.ts";
 export * from "./names.ts";
+export type { NewLogUpload } from "./new_log_upload.ts";
 export * from "./object_builder.ts";
 export * from "./tiers.ts";

@@ -5,6 +5,7 @@
  * @module
  */
 
+import { CURSORS_TOPIC } from "../cursors/mod.ts";
 import {
   MalformedError,
   nextTurn,
@@ -402,7 +403,9 @@ export class Planner {
         const ownBytes = bytesOf(uploads);
         // Partitions with little to upload don't wait behind one with much.
         const rank = Math.ceil(Math.log2(Math.max(1, ownBytes / sharedBytes)) / 4);
-        for (const upload of uploads) upload.rank = rank;
+        for (const upload of uploads) {
+          upload.rank = partition.info.name === CURSORS_TOPIC ? -1 : rank;
+        }
         bytes += ownBytes;
         if ((count += uploads.length) <= uploadsMax) planned.push({ partition, uploads });
       },
@@ -485,7 +488,10 @@ export class Planner {
       if (now?.bornSegment !== bornSegment) return problem;
       failingSinceMs.set(name, this.#failingSinceMs.get(name) ?? clock.nowMs());
       const isDue = failed.isPostponed || clock.nowMs() - failingSinceMs.get(name)! >= silentMs;
-      if (!isDue) return problem;
+      // ⛔ B3. This topic is compacted without the bucket. If it ended at a sealed segment, it would lack keys.
+      const losesKeys = name === CURSORS_TOPIC && failed.segment.count !== null &&
+        partition.info.compaction.generation > 0;
+      if (!isDue || losesKeys) return problem;
       [isSilent, second] = [true, this.#standing(partition, failed.segment)];
     }
     const old = this.#newest?.partitions.get(name)?.first;

@@ -8,6 +8,7 @@
 import type { CompactionReport } from "../../client/report_types.ts";
 import { RecordBatchBuilder } from "../../storage/mod.ts";
 import { type Logger, nextTurn, sleep, type Timer, visitInTurns } from "../../world/mod.ts";
+import type { NewLogUpload } from "../bucket/mod.ts";
 import {
   type BackgroundJob,
   type BackgroundJobs,
@@ -18,9 +19,11 @@ import type { StoredRecords } from "../messages/mod.ts";
 import {
   copiesNeeded,
   firstOffsetOf,
+  isBackedUp,
   isCompacted,
   isInternal,
   type PartitionInfo,
+  type StoredObject,
 } from "../metadata/mod.ts";
 import { routeFetch, type Routes } from "../partitions/mod.ts";
 import type { Liveness, Placer } from "../placement/mod.ts";
@@ -47,13 +50,18 @@ const AFTER_CHANGE_MS = 1000;
 const BACKOFF_FAILURES_MAX = 5;
 /** The cleaner's thread ends when it had no work for so long, milliseconds. */
 const IDLE_MS = 30_000;
+/** A sealed segment that isn't in the bucket after so many backup cycles is reported. */
+const UPLOAD_CYCLES_MAX = 5;
 /** Partitions that a report names. */
 const NAMED_MAX = 20;
 const SWITCHED_OFF = "WALRUS_COMPACTION_MBPS is 0";
 
 /** What a compactor is made from. */
-export interface CompactorParts
-  extends Omit<RunParts, "carryOver" | "cleaner" | "keyBytesMax" | "others" | "read"> {
+export interface CompactorParts extends
+  Omit<
+    RunParts,
+    "carryOver" | "cleaner" | "keyBytesMax" | "onSwapped" | "others" | "read" | "upload"
+  > {
   clock: SegmentClock;
   routes: Routes;
   liveness: Pick<Liveness, "availableNodes" | "isLive">;
@@ -70,6 +78,16 @@ export interface CompactorParts
   /** How much is read; 0: nothing is compacted. */
   bytesPerSecond: number;
   keyBytesMax?: number | undefined;
+  /** `null`: compaction doesn't wait for the bucket. */
+  backup: CompactionBackup | null;
+}
+
+/** What compaction needs of the backup, so that it takes nothing from restore points. */
+export interface CompactionBackup {
+  /** Time between two backup cycles, milliseconds. */
+  readonly everyMs: number;
+  /** Resolves when the bucket has the log. */
+  readonly upload: (log: NewLogUpload) => Promise<StoredObject>;
 }
 
 /** A node has one for the topic of cursors, and one for all others, whose runs may take hours. */
@@ -148,11 +166,12 @@ export class Compactor {
     return { ...this.#totals, running: this.#running, dirty_bytes: dirtyBytes, waiting, keyless };
   }
 
-  #reasonToWait(partition: string, { isDue, isHeldBack }: Plan): string | null {
+  #reasonToWait(partition: string, { isDue, isHeldBack, isWaitingForBackup }: Plan): string | null {
     if (isDue && this.#parts.bytesPerSecond === 0) return SWITCHED_OFF;
     const failure = isDue ? this.#job.failureOf(partition) : undefined;
-    return failure?.error.message ??
-      (isHeldBack ? "a transaction is open in a sealed segment" : null);
+    if (failure !== undefined) return failure.error.message;
+    if (isHeldBack) return "a transaction is open in a sealed segment";
+    return isWaitingForBackup ? "the backup has not uploaded its sealed segments yet" : null;
   }
 
   async #check(): Promise<void> {
@@ -180,12 +199,18 @@ export class Compactor {
     if (led === undefined) return null;
     const hasQueues = this.#parts.metadata.state.queues.of(partition.topic.name).size > 0;
     const listsFrom = hasQueues ? partition.listsFrom : null;
+    const backup = this.#backupOf(partition);
     return planOf(partition, {
       wallMs: earliestWallMs(clock),
       stableEnd: led.stableEnd,
       highWatermark: led.committedEnd,
       listsFrom,
+      uploadDelayMs: backup === null ? undefined : UPLOAD_CYCLES_MAX * backup.everyMs,
     });
+  }
+
+  #backupOf({ topic }: PartitionInfo): CompactionBackup | null {
+    return isBackedUp(topic) ? this.#parts.backup : null;
   }
 
   /** Ends a run in metadata that nobody works on, so that the nodes delete the log that it has begun. */
@@ -235,7 +260,7 @@ export class Compactor {
     const { name } = partition;
     const led = routes.segments.led(name)!;
     const startMs = clock.nowMs();
-    let run = null as CompactionRun | null;
+    let removedBytes = 0;
     this.#running = name;
     const compact = async () => {
       this.#othersFor(partition); // before all the reading
@@ -246,11 +271,18 @@ export class Compactor {
         read: (range) => this.#read(partition, range),
         carryOver: () => led.batches.carryOver().then(() => led.queues.carryOver()),
         others: () => this.#othersFor(partition),
+        upload: async (log) => {
+          const { bytesPerSecond } = this.#parts;
+          if (bytesPerSecond === 0) throw new UnavailableError(SWITCHED_OFF);
+          return await this.#backupOf(partition)?.upload({ ...log, bytesPerSecond }) ?? null;
+        },
+        onSwapped: (bytes) => {
+          removedBytes += bytes;
+          this.#totals.removed_bytes += Math.max(0, bytes);
+        },
       } satisfies RunParts;
-      run = new CompactionRun(parts, partition, plan);
-      await run.run();
+      await new CompactionRun(parts, partition, plan).run();
       this.#totals.runs++;
-      const { removedBytes } = run;
       const ms = Math.round(clock.nowMs() - startMs);
       logger.log("debug", "a partition was compacted", { partition: name, removedBytes, ms });
     };
@@ -259,7 +291,6 @@ export class Compactor {
       this.#closeCleaner();
       if (!this.#stop.signal.aborted) this.#totals.failed++;
     });
-    this.#totals.removed_bytes += Math.max(0, run?.removedBytes ?? 0);
     this.#releaseRead();
     this.#running = null;
     this.#lastRunMs = clock.nowMs();

@@ -6,6 +6,7 @@
 
 import {
   compactionSettingsOf,
+  isHole,
   openSegmentOf,
   type PartitionInfo,
   retentionOf,
@@ -27,6 +28,8 @@ export interface PlanView {
   readonly highWatermark: number;
   /** `PartitionInfo.listsFrom`, if the topic has queues. */
   readonly listsFrom?: number | null;
+  /** Only if the partition is backed up: a sealed segment usually reaches the bucket within this time, milliseconds. */
+  readonly uploadDelayMs?: number | undefined;
 }
 
 /** What a run would do. */
@@ -46,11 +49,13 @@ export interface Plan {
   readonly isDue: boolean;
   /** Whether an open transaction keeps sealed segments from being compacted. */
   readonly isHeldBack: boolean;
+  /** Whether a segment that is overdue for the bucket does so. */
+  readonly isWaitingForBackup: boolean;
 }
 
 /** Plans the next run of a partition of a compacted topic. */
 export function planOf(partition: PartitionInfo, view: PlanView): Plan {
-  const { highWatermark, listsFrom, stableEnd, wallMs } = view;
+  const { highWatermark, listsFrom, stableEnd, uploadDelayMs, wallMs } = view;
   const { compaction, topic } = partition;
   const { dirtyRatioMin, lagMsMax, lagMsMin, tombstoneMs } = compactionSettingsOf(topic);
   const sealed = partition.segments.slice(0, -1);
@@ -58,7 +63,16 @@ export function planOf(partition: PartitionInfo, view: PlanView): Plan {
   const lastOld = sealed.findLast(({ sealedMs }) => lagMsMin === 0 || isOlder(sealedMs, lagMsMin));
   // ⛔ An undecided message must not replace a value: if its transaction is aborted, the key is gone.
   const decidedBefore = Math.min(stableEnd, openSegmentOf(partition).baseOffset);
-  const readBefore = Math.min(decidedBefore, lastOld === undefined ? 0 : endOf(lastOld));
+  // ⛔ B1. A message that the bucket lacks replaces nothing. A restore point that ends before it would lack the key.
+  const unstored = uploadDelayMs === undefined
+    ? undefined
+    : sealed.find((segment) => segment.stored === null && !isHole(segment));
+  const storedBefore = unstored?.baseOffset ?? Infinity;
+  const readBefore = Math.min(
+    decidedBefore,
+    storedBefore,
+    lastOld === undefined ? 0 : endOf(lastOld),
+  );
   // ⛔ The last offset that can be read never becomes a gap. A client would stand before it, and never reach the end.
   const lastOffset = stableEnd - 1;
   // Before an open transaction, that offset may hold an aborted record, which a new log can't keep. Its segment waits.
@@ -91,6 +105,7 @@ export function planOf(partition: PartitionInfo, view: PlanView): Plan {
     dirtyRatio,
     isDue: isDue && cleanBefore > sealed[0]!.baseOffset,
     isHeldBack: stableEnd < openSegmentOf(partition).baseOffset,
+    isWaitingForBackup: unstored !== undefined && isOlder(unstored.sealedMs, uploadDelayMs!),
   };
 }
 

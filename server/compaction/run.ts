@@ -7,6 +7,7 @@
 
 import { RecordBatchBuilder } from "../../storage/mod.ts";
 import type { Clock, Random } from "../../world/mod.ts";
+import type { NewLogUpload } from "../bucket/mod.ts";
 import { REQUEST_TIMEOUT_MS } from "../common/mod.ts";
 import type { StoredRecords } from "../messages/mod.ts";
 import {
@@ -17,6 +18,7 @@ import {
   type PartitionInfo,
   segmentBytesOf,
   type SegmentInfo,
+  type StoredObject,
 } from "../metadata/mod.ts";
 import { wallStamp } from "../replication/mod.ts";
 import { addGap, type Cleaned, type CleanerThread, EMPTY_LOG, type LogEnd } from "./cleaner.ts";
@@ -43,12 +45,14 @@ export interface RunParts extends NewLogParts {
   carryOver: () => Promise<void>;
   /** The other nodes that a new log should be on. */
   others: () => readonly number[];
+  /** Resolves when the bucket has a new log; `null`: the partition is compacted without the backup. */
+  upload: (log: Omit<NewLogUpload, "bytesPerSecond">) => Promise<StoredObject | null>;
+  /** Called after each swap, with the bytes by which the partition has become shorter. */
+  onSwapped: (removedBytes: number) => void;
 }
 
 /** See the top of this file. */
 export class CompactionRun {
-  /** By how much the partition has become shorter, bytes. */
-  removedBytes = 0;
   readonly #parts: RunParts;
   readonly #partition: PartitionInfo;
   readonly #plan: Plan;
@@ -198,17 +202,23 @@ export class CompactionRun {
     addGap(gap, end);
     await log.append(gap);
     const replicas = await log.finish();
+    const { baseOffset, number: segment } = joined[0]!;
+    const { count } = log, timestampMsMax = end.timestampMs;
+    const header = { ...this.#names, segment, baseOffset, count, length: count, timestampMsMax };
+    // ⛔ B2. Restore points name only the newest generation, so they would end at this log until its upload.
+    const object = await this.#parts.upload({ header, replicas });
     await this.#propose({
       kind: "replaceSegments",
       ...this.#names,
       segments: joined.map(({ generation, number }) => ({ number, generation })),
-      count: log.count,
+      count,
       bytes: log.bytes,
-      timestampMsMax: end.timestampMs,
+      timestampMsMax,
       replicas,
       carriedOver: this.#carriedOver,
+      object,
     });
-    this.removedBytes += joined.reduce((sum, { bytes }) => sum + bytes!, 0) - log.bytes;
+    this.#parts.onSwapped(joined.reduce((sum, { bytes }) => sum + bytes!, 0) - log.bytes);
   }
 
   /** ⛔ Refused if another run has begun one since this run's last: then this run ends. */

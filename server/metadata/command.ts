@@ -233,6 +233,12 @@ const repair = struct({
   expectedChanges: u32,
 });
 
+/** A segment's object in the bucket: see `SegmentInfo.stored` and `SegmentInfo.sha256`. */
+export interface StoredObject {
+  readonly folder: string;
+  readonly sha256: string;
+}
+
 /** Names a log that compaction writes. */
 const REWRITE = { partition: string, bornSegment: u32, generation: u32 };
 
@@ -398,6 +404,8 @@ const COMMANDS = {
     replicas: nodeIds,
     /** Up to this segment, a later one knows the producers and the queues, too; 0: none. */
     carriedOver: u32,
+    /** The log's object in the bucket; `null`: the partition is compacted without the backup. */
+    object: orNull(struct<StoredObject>({ folder: string, sha256: sha256Field })),
   }),
   /** Ends a run of compaction, whose last log had this generation. */
   endCompaction: struct({

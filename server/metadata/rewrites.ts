@@ -170,9 +170,9 @@ function replace(
     ...first,
     generation,
     replicas: state.shared(holders),
-    // ⛔ The bucket has only the old logs. Otherwise the new one could be released without ever being uploaded.
-    stored: null,
-    sha256: null,
+    // ⛔ The objects of the old logs don't count. Otherwise the new one could be released without ever being uploaded.
+    stored: command.object?.folder ?? null,
+    sha256: command.object?.sha256 ?? null,
     count,
     length: count,
     bytes: command.bytes,

@@ -5,9 +5,12 @@
  */
 
 import assert from "node:assert/strict";
+import { compactionProblems } from "../../server/reports/mod.ts";
+import { CURSORS_TOPIC } from "../../server/cursors/mod.ts";
 import {
   type ListedMoment,
   listMoments,
+  parseSegmentObjectName,
   readBlocks,
   readMoment,
   readSegmentIndex,
@@ -353,6 +356,96 @@ for (
     finish();
   });
 }
+
+const TABLE = "cleanup_policy=compact min_cleanable_dirty_ratio=0";
+
+/** Makes the uploads of objects with this text in their names take so long. */
+function delayUploads(
+  { bucket, clock }: Awaited<ReturnType<typeof setUp>>,
+  { ms, text }: { text: string; ms: number },
+): void {
+  bucket.intercept = ({ kind, name }) =>
+    kind === "put" && name.includes(text)
+      ? new Promise((resolve) => clock.after(ms, () => resolve(undefined)))
+      : undefined;
+}
+
+Deno.test("Backup: each restore point has the whole table while compaction uploads slowly", async () => {
+  const settings = `${TABLE} min_compaction_lag_ms=3600000`;
+  const cluster = await setUp("slow table", settings, { silentMs: 2000 });
+  const { administer, ask, backedUp, bucket, clock, inspect, newest, until, write } = cluster;
+  const table = () => inspect().metadata.partitions.get("t")!;
+  assert.equal(await ask("REGISTER orders"), "OK");
+  await write(12);
+  await write(4, { key: "0" });
+  await write(1);
+  await until(() => table().segments.slice(0, -1).every(({ stored }) => stored !== null));
+  await backedUp();
+  const before = (await contentsOf(bucket)).length;
+  delayUploads(cluster, { text: "/segments/t~", ms: 40_000 });
+  await administer((broker) => broker.changeSettings("t", { min_compaction_lag_ms: "0" }));
+  await clock.runFor(5000);
+  await write(1, { name: "orders" });
+  await clock.runFor(5000);
+  assert.equal(await newest("orders"), "17", "other topics stay current during the upload");
+  await until(() => table().compaction.cleanedBefore === 16);
+  await backedUp();
+  const compacted = "1 2 3 4 5 6 7 8 9 10 11 15 16";
+  assert.deepEqual(
+    new Set((await contentsOf(bucket)).slice(before)),
+    new Set([upTo(17), compacted]),
+  );
+  cluster.finish();
+});
+
+Deno.test("Backup: a message that the bucket lacks replaces no value, and check says that compaction waits", async () => {
+  const cluster = await setUp("table without bucket", TABLE, { silentMs: 2000 });
+  const { administer, backedUp, bucket, clock, inspect, newest, until, write } = cluster;
+  const table = () => inspect().metadata.partitions.get("t")!;
+  const problems = async () =>
+    (await administer((broker) => broker.allMetrics())).flatMap(compactionProblems)
+      .map(({ text }) => text);
+  await write(4);
+  await until(() => table().compaction.cleanedBefore === 4);
+  await backedUp();
+  // Only logs that compaction has written reach the bucket.
+  bucket.intercept = ({ kind, name }) => {
+    const generation = parseSegmentObjectName(name)?.generation;
+    return kind === "put" && (generation === 0 || name.includes("/tail/")) ? "refused" : undefined;
+  };
+  await write(4, { key: "0" });
+  await clock.runFor(20_000);
+  assert.deepEqual([table().compaction.readBefore, table().segments[0]!.generation], [4, 0]);
+  assert.match((await newest())!, /^(partial )?0 1 2 3$/);
+  assert.deepEqual(await problems(), [
+    "t: compaction waits: the backup has not uploaded its sealed segments yet",
+  ]);
+  bucket.intercept = () => undefined;
+  await until(() => table().compaction.cleanedBefore === 8);
+  await backedUp();
+  assert.deepEqual([await newest(), await problems()], ["1 2 3 7", []]);
+  cluster.finish();
+});
+
+Deno.test("Backup: $cursors is compacted without the bucket, and no restore point has a part of it", async () => {
+  const cluster = await setUp("cursors without bucket", "", { silentMs: 2000 });
+  const { ask, backedUp, bucket, clock, inspect, until, write } = cluster;
+  const cursors = () => inspect().metadata.partitions.get(CURSORS_TOPIC)!;
+  await write(20);
+  assert.equal(await ask("MOVE t old 1"), "OK");
+  await backedUp();
+  bucket.intercept = ({ kind, name }) =>
+    kind === "put" && (parseSegmentObjectName(name)?.generation ?? 0) > 0 ? "refused" : undefined;
+  for (let at = 0; at < 20; at++) assert.equal(await ask(`MOVE t busy ${at}`), "OK");
+  await until(() => cursors().segments[0]!.generation > 0);
+  await clock.runFor(15_000);
+  assert.match(`${inspect().backup!.error}`, /cursors could not be uploaded/);
+  const moments = await listMoments(bucket.copy().store(), bucket.names()[0]!.split("/")[0]!);
+  assert.deepEqual(moments.filter(({ isWhole }) => !isWhole), []);
+  bucket.intercept = () => undefined;
+  await backedUp();
+  cluster.finish();
+});
 
 Deno.test("Backup: a round that stood still for too long leaves no moment", async () => {
   const { backedUp, bucket, clock, finish, names, until, write } = await setUp("late", "", SWEEPS);

@@ -96,7 +96,8 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
   }),
   compactedCountsAsStored: bug("rule 9: a log is stored only in its own generation", "Rule 9:", {
     file: "server/metadata/rewrites.ts",
-    from: "    stored: null,\n    sha256: null,",
+    from:
+      "    stored: command.object?.folder ?? null,\n    sha256: command.object?.sha256 ?? null,",
     to: "",
   }),
   cursorBehindEnd: bug("rule 10: a restored cursor never points behind the end", "Rule 10:", {

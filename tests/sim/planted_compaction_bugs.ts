@@ -24,6 +24,7 @@ function rare(rule: string, test: NonNullable<PlantedBug["test"]>, ...edits: Edi
 
 const rewrites = (filter: string) => ({ file: "server/metadata/rewrites_test.ts", filter });
 const situation = (filter: string) => ({ file: "tests/sim/compaction_test.ts", filter });
+const backup = (filter: string) => ({ file: "tests/sim/backup_test.ts", filter });
 const cursors = (filter: string) => ({ file: "tests/sim/named_cursors_test.ts", filter });
 
 /** By name. */
@@ -35,6 +36,29 @@ export const PLANTED_COMPACTION_BUGS: Readonly<Record<string, PlantedBug>> = {
     file: PLAN,
     from: "Math.min(stableEnd, openSegmentOf(partition).baseOffset)",
     to: "openSegmentOf(partition).baseOffset",
+  }),
+  unstoredReplaces: rare(
+    "B1: only messages in the bucket replace others",
+    backup("replaces no value"),
+    {
+      file: PLAN,
+      from: "unstored?.baseOffset ?? Infinity",
+      to: "Infinity",
+    },
+  ),
+  swapBeforeUpload: rare(
+    "B2: the bucket has a new log before the swap",
+    backup("the whole table"),
+    {
+      file: RUN,
+      from: "await this.#parts.upload({ header, replicas })",
+      to: "header && null",
+    },
+  ),
+  compactedCursorsCut: rare("B3: no restore point has a part of $cursors", backup("a part of it"), {
+    file: "server/bucket/planner.ts",
+    from: "!isDue || losesKeys",
+    to: "!isDue",
   }),
   abortedReplaces: bug("aborted messages replace no others, and go", {
     file: COMPACTOR,
