@@ -98,6 +98,29 @@ Deno.test("House rules find a read of a segment's log without a bound", () => {
   }
 });
 
+Deno.test("House rules find integers that are truncated silently", () => {
+  const rulesOf = (code: string) =>
+    rulesBroken(
+      plant("storage/log.ts", `${DOC}export const f = (v: any, n: number) => ${code};\n`),
+    );
+  const silent = [
+    "v.setUint32(0, n, true)",
+    "v.view.setInt16(0, Math.floor(n))",
+    "n >>> 0",
+    "n | 0",
+    "~~n",
+    "v[1] = n >>> 8",
+    "new Uint32Array(n)",
+    '({ read: { parameters: ["buffer", "u32"] } })',
+  ];
+  for (const code of silent) {
+    assert.deepEqual(rulesOf(code), ["no-silent-truncation storage/log.ts"], code);
+  }
+  for (const code of ["v.setUint32(0, asU32(n))", "v.setUint16(0, 0)", "n >>> 1", "wrapU32(n)"]) {
+    assert.deepEqual(rulesOf(code), [], code);
+  }
+});
+
 Deno.test("House rules find a core that imports the real world", () => {
   const text = `${DOC}import "../world/real/mod.ts";\n`;
   assert.deepEqual(rulesBroken(plant("server/mod.ts", text)), [

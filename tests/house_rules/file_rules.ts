@@ -6,6 +6,7 @@
 
 /// <reference lib="deno.unstable" />
 
+import { noSilentTruncation } from "./fixed_widths.ts";
 import { isGranted, WORLD_GLOBALS, WORLD_MEMBERS } from "./permissions.ts";
 import { containedRequests } from "./request_rules.ts";
 import { folderOf, isTestCode, normalizePath } from "./source_tree.ts";
@@ -31,6 +32,7 @@ export const fileRules: Readonly<Deno.lint.Plugin> = {
     "world-only-through-twins": { create: worldOnlyThroughTwins },
     "no-import-up": { create: noImportUp },
     "no-module-state": { create: noModuleState },
+    "no-silent-truncation": { create: noSilentTruncation },
     "module-doc": { create: moduleDoc },
     "contained-requests": { create: containedRequests },
     "bounded-log-reads": { create: boundedLogReads },

@@ -1,6 +1,7 @@
 /**
  * A cluster with gaps among its messages, and with the ends of transactions: offsets that have no message. The test
- * appends them itself, so that they come in any order. All kinds of clients must pass them.
+ * appends them itself, so that they come in any order. All kinds of clients must pass them. Most partitions begin at a
+ * large offset, and some gaps have billions of offsets.
  *
  * `gaps.ts FROM COUNT` runs seeds.
  *
@@ -8,6 +9,8 @@
  */
 
 import assert from "node:assert/strict";
+import { addGap } from "../../server/compaction/cleaner.ts";
+import { FIRST_OFFSETS, importTopic, LARGE_GAPS } from "./large_offsets.ts";
 import { readFetched } from "../../client/offset_requests.ts";
 import type { SegmentInfo } from "../../server/metadata/mod.ts";
 import { batchesIn, decodeBatchHeader, readMessages } from "../../server/messages/mod.ts";
@@ -52,7 +55,10 @@ class GapRun {
   /** Offsets of the ends of transactions. */
   readonly #markers = new Set<number>();
 
+  readonly #firstOffset: number;
+
   constructor(cluster: DirectedCluster, random: SeededRandom) {
+    this.#firstOffset = random.pick(FIRST_OFFSETS);
     this.#cluster = cluster;
     this.#random = random;
   }
@@ -60,8 +66,11 @@ class GapRun {
   async write(): Promise<void> {
     const random = this.#random;
     const { clock } = this.#cluster;
-    const first = await this.#connect();
-    await clock.settle(first.ask((out) => out.addCommand("REGISTER t")));
+    // Only compaction and imports make large gaps.
+    const firstOffset = this.#firstOffset;
+    const offsets = random.chance(0.5) ? [firstOffset, firstOffset + random.pick(LARGE_GAPS)] : [];
+    await importTopic(this.#cluster, { firstOffset, offsets });
+    for (const offset of offsets) this.#messages.push([offset, "imported"]);
     for (let step = 0; step < STEPS; step++) {
       if (random.chance(0.4)) await this.#appendBlank();
       else if (random.chance(0.1)) await this.#restart();
@@ -74,11 +83,14 @@ class GapRun {
     while (!await this.#appendBlank());
     await clock.runFor(100);
     await this.#append(1);
-    const { entries, firstOffset } = readFetched((await clock.settle(waiting)).subarray(OK_BYTES), {
-      hasId: false,
-    })!;
+    const { entries, firstOffset: foundOffset } = readFetched(
+      (await clock.settle(waiting)).subarray(OK_BYTES),
+      {
+        hasId: false,
+      },
+    )!;
     assert.deepEqual(
-      [[firstOffset, DECODER.decode(entries[0])]],
+      [[foundOffset, DECODER.decode(entries[0])]],
       this.#messages.slice(-1),
       "a client that waits passes a gap",
     );
@@ -88,7 +100,7 @@ class GapRun {
     const client = await this.#connect();
     const found: Messages = [];
     const end = this.#messages.at(-1)![0] + 1;
-    for (let offset = 0; offset < end;) {
+    for (let offset = this.#firstOffset; offset < end;) {
       const limits = { maxEntries: 1 + this.#random.below(20) };
       const answer = await this.#cluster.clock.settle(
         client.askForBytes((out) => out.addFetch("t", offset, limits)),
@@ -110,7 +122,7 @@ class GapRun {
     const { clock, network } = this.#cluster;
     const found: Messages = [];
     const end = this.#messages.at(-1)![0] + 1;
-    for (let offset = 0; offset < end;) {
+    for (let offset = this.#firstOffset; offset < end;) {
       const host = `n${this.#segment().leader}`;
       const client = await clock.settle(SimKafkaClient.connect({ clock, network }, "kafka", host));
       const partition = { partition: 0, fetchOffset: offset, partitionMaxBytes: 500 };
@@ -168,9 +180,9 @@ class GapRun {
     const isMarker = this.#random.chance(0.3);
     const batch = isMarker ? producedBatch() : new Uint8Array(0);
     if (isMarker) batch[CONTROL_AT] = CONTROL_BIT;
-    const messages = isMarker ? 1 : 1 + this.#random.below(9);
-    const records = new RecordBatchBuilder();
-    records.addBatch(batch, { messages, timestampMs: led.writer.timestampMsMax, isBlank: true });
+    const records = new RecordBatchBuilder(), timestampMs = led.writer.timestampMsMax;
+    if (isMarker) records.addBatch(batch, { messages: 1, timestampMs, isBlank: true });
+    else addGap(records, { gap: 1 + this.#random.below(9), timestampMs });
     const appended = Promise.withResolvers<number>();
     led.writer.appendWhole(appended, records);
     const offset = baseOffset + await clock.settle(appended.promise);

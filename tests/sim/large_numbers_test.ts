@@ -5,10 +5,19 @@
  */
 
 import assert from "node:assert/strict";
+import { SimKafkaClient } from "./kafka_client.ts";
+import { batchesIn, decodeBatchHeader, messagesOf } from "../../server/messages/mod.ts";
+import { SeededRandom } from "./world/mod.ts";
+import { FIRST_OFFSETS, importTopic, LARGE_GAPS } from "./large_offsets.ts";
 import { WRITABLE_SEGMENT_NUMBER_MAX } from "../../server/metadata/mod.ts";
 import { counterProblems } from "../../server/reports/counters_report.ts";
 import { keyedBatch } from "../helpers/messages/mod.ts";
-import { ENTRIES_PER_SEGMENT, startedCluster } from "./directed_cluster.ts";
+import {
+  type DirectedCluster,
+  ENTRIES_PER_SEGMENT,
+  startedCluster,
+  STEP_MS_MAX,
+} from "./directed_cluster.ts";
 
 Deno.test("A partition at the end of its segment numbers refuses messages, and can be read", async () => {
   const { administer, ask, finish, machines } = await startedCluster("segment numbers");
@@ -31,3 +40,103 @@ Deno.test("A partition at the end of its segment numbers refuses messages, and c
   for (let at = 0; at < ENTRIES_PER_SEGMENT; at++) assert.equal(await ask("GET t"), `OK ${at}`);
   finish();
 });
+
+/** The messages of topic `t` as a node serves them: `offset key=value`. */
+function readAll({ administer }: DirectedCluster, host: string): Promise<string[]> {
+  const decode = (bytes: Uint8Array | null) => new TextDecoder().decode(bytes ?? undefined);
+  return administer(async (broker) => {
+    const rows: string[] = [];
+    for (let offset = await broker.firstOffset("t");;) {
+      const found = await broker.fetch("t", { offset, count: 2 ** 40, maxBytes: 1e6 });
+      if (found.count === 0) return rows;
+      const records = { bytes: found.bytes, firstOffset: found.firstOffset! };
+      for (const message of messagesOf(records, { offset })) {
+        rows.push(`${message.offset} ${decode(message.key)}=${decode(message.value)}`);
+      }
+      offset = records.firstOffset + found.count;
+    }
+  }, host);
+}
+
+Deno.test("An import splits a large gap into segments, and refuses offsets that don't fit", async () => {
+  const cluster = await startedCluster("large import", { nodes: 1 });
+  const offsets = [7, 2 ** 31 + 6, 2 ** 31 + 7, 2 ** 33 + 99];
+  await importTopic(cluster, { firstOffset: 7, offsets });
+  const { segments } = cluster.machines[0]!.node!.inspect().metadata.partitions.get("t")!;
+  assert.deepEqual(segments.map(({ count }) => count), [...Array(4).fill(2 ** 31), 93, null]);
+  assert.deepEqual(await readAll(cluster, "n1"), offsets.map((at) => `${at} old-${at}=imported`));
+  const refusals = [
+    [[0, 2 ** 50], /at most 25000 segments of at most 2147483648 offsets/],
+    [[2 ** 53 - 1], /end above the limit of 4503599627370496/],
+  ] as const;
+  for (const [offsets, message] of refusals) {
+    const refused = importTopic(cluster, { topic: "other", firstOffset: 0, offsets });
+    await assert.rejects(refused, { name: "RefusedError", message });
+  }
+  cluster.finish();
+});
+
+Deno.test("A Kafka consumer and GET pass a gap of many segments", async () => {
+  const cluster = await startedCluster("many gaps", { nodes: 1 });
+  const { ask, clock, network } = cluster, last = 2 ** 36;
+  await importTopic(cluster, { firstOffset: 0, offsets: [0, last] });
+  const client = await clock.settle(SimKafkaClient.connect({ clock, network }, "kafka", "n1"));
+  for (let offset = 0; offset <= last;) {
+    const partitions = [{ partition: 0, fetchOffset: offset, partitionMaxBytes: 2 ** 20 }];
+    const { responses } = await clock.settle(client.ask("Fetch", 12, {
+      ...{ replicaId: -1, maxWaitMs: 0, minBytes: 1, maxBytes: 2 ** 20 },
+      topics: [{ topic: "t", partitions }],
+    }));
+    const batch = [...batchesIn(responses[0]!.partitions[0]!.records!)].at(-1);
+    assert.ok(batch !== undefined, `the consumer stands still at ${offset}`);
+    const { baseOffset, lastOffsetDelta } = decodeBatchHeader(batch);
+    offset = baseOffset + lastOffsetDelta + 1;
+  }
+  assert.deepEqual([await ask("GET t"), await ask("GET t")], ["OK imported", "OK imported"]);
+  cluster.finish();
+});
+
+for (const firstOffset of FIRST_OFFSETS) {
+  Deno.test(`A table that begins at ${firstOffset} and has large gaps survives compaction and crashes`, async () => {
+    const seed = `large table ${firstOffset}`, random = new SeededRandom(seed);
+    const cluster = await startedCluster(seed, { shape: { monitorCheckMs: 500, keyBytes: 1e6 } });
+    const { administer, clock, machines } = cluster;
+    const until = (isDone: () => boolean) => clock.runUntil(isDone, { maxMs: 5 * STEP_MS_MAX });
+    const table = () => machines[0]!.node!.inspect().metadata.partitions.get("t")!;
+    // The last imported message is just below a multiple of 2^32, so the new ones cross it.
+    const second = firstOffset + random.pick(LARGE_GAPS);
+    const offsets = [firstOffset, second, 2 ** 32 * Math.ceil((second + 20) / 2 ** 32) - 10];
+    const settings = { cleanup_policy: "compact", min_cleanable_dirty_ratio: "0" };
+    await importTopic(cluster, { firstOffset, offsets, settings });
+    await until(() => table().segments.every(({ replicas }) => replicas.length === 3));
+    const newest = new Map(offsets.map((at) => [`old-${at}`, `${at} old-${at}=imported`]));
+    let end = 0;
+    for (let step = 0; step < 6 * ENTRIES_PER_SEGMENT; step++) {
+      const key = step === 5 ? `old-${second}` : `k${random.below(3)}`;
+      const batch = keyedBatch([{ key, value: `${step}` }]);
+      const offset = await administer((broker) => broker.openAppends().append("t", batch));
+      newest.set(key, `${offset} ${key}=${step}`);
+      end = offset + 1;
+      await clock.runFor(random.between(0, 400));
+      if (step % 8 !== 7) continue;
+      const machine = random.pick(machines);
+      machine.kill();
+      machine.start();
+      await until(() => machine.state === "up");
+      await clock.runFor(3000);
+    }
+    // These seal the segment with the last of them.
+    const filler = Array.from({ length: ENTRIES_PER_SEGMENT }, () => ({ key: "z", value: "z" }));
+    await administer((broker) => broker.openAppends().append("t", keyedBatch(filler)));
+    await until(() => table().compaction.cleanedBefore >= end);
+    for (const machine of machines) machine.kill();
+    await cluster.start();
+    const expected = [...newest.values()].sort((a, b) => parseInt(a) - parseInt(b));
+    for (const { host } of machines) {
+      const rows = await readAll(cluster, host);
+      assert.deepEqual(rows.filter((row) => !row.endsWith("z=z")), expected, host);
+    }
+    assert.ok(table().segments.every(({ count }) => (count ?? 0) <= 2 ** 31));
+    cluster.finish();
+  });
+}

@@ -176,3 +176,23 @@ Deno.test("Replicas.digest() reads a log from its extents, not from the journal'
   log.syncToExtents = () => syncToExtents().then(() => corruptText(holder.drive, "a short entry"));
   await assert.rejects(holder.replicas.digest(target), { name: "CorruptionError" });
 });
+
+Deno.test("Replicas reads the new copy from its extents before it deletes a corrupt replica", async () => {
+  const holder = await Holder.start();
+  await holder.append(0, "a short entry");
+  sealAt(holder.state, 1);
+  const whole = await holder.replicas.digest(target);
+  const name = segmentLogName("t", 1), corrupt = holder.store.get(name)!;
+  corruptText(holder.drive, "a short entry");
+  await assert.rejects(corrupt.read(0, { maxBytes: 1 }), { name: "CorruptionError" });
+  holder.copyRecords = (position) => Promise.resolve(placed(position, "a short entry"));
+  let wasInExtents = false;
+  holder.digestAt = async () => {
+    wasInExtents = await holder.store.get(replacementLogName(target))!.locate(0, 1) !== null;
+    return whole;
+  };
+  await holder.replicas.complete(target, { from: 2, end: 1 });
+  assert.notEqual(holder.store.get(name), corrupt);
+  assert.ok(wasInExtents, "the replacement was compared from memory");
+  assert.notEqual(await holder.store.get(name)!.locate(0, 1), null);
+});

@@ -1,0 +1,44 @@
+/**
+ * Lets a simulated partition begin at the offsets that it has after years.
+ *
+ * @module
+ */
+
+import { RecordBatchBuilder } from "../../storage/mod.ts";
+import { keyedBatch } from "../helpers/messages/mod.ts";
+import type { DirectedCluster } from "./directed_cluster.ts";
+
+/** A few messages later, offsets no longer fit into 31 or 32 bits. */
+export const FIRST_OFFSETS: readonly number[] = [0, 2 ** 31 - 5, 2 ** 32 - 5, 2 ** 51 - 5];
+
+/** Numbers of adjacent offsets without a message. */
+export const LARGE_GAPS: readonly number[] = [2 ** 31 - 1, 2 ** 32 - 1, 2 ** 32, 2 ** 33 + 1];
+
+/** See {@link importTopic}. */
+export interface ImportedTopic {
+  /** Default: `t`. */
+  readonly topic?: string;
+  /** Where it begins if it has no messages. */
+  readonly firstOffset: number;
+  /** Each gets a message with the key `old-OFFSET` and the value `imported`. */
+  readonly offsets?: readonly number[];
+  readonly settings?: Record<string, string>;
+}
+
+/** Creates a topic with one partition by an import at the first node. */
+export function importTopic(
+  { administer }: DirectedCluster,
+  { firstOffset, offsets = [], settings = {}, topic = "t" }: ImportedTopic,
+): Promise<void> {
+  return administer(async ({ imports }) => {
+    const id = await imports.begin(topic, { partitions: 1, settings });
+    await imports.append(id, { partition: 0, offset: firstOffset, bytes: new Uint8Array(0) });
+    for (const offset of offsets) {
+      const records = new RecordBatchBuilder();
+      const batch = keyedBatch([{ key: `old-${offset}`, value: "imported" }]);
+      records.addBatch(batch, { messages: 1, timestampMs: 0 });
+      await imports.append(id, { partition: 0, offset, bytes: records.bytes });
+    }
+    await imports.finish(id);
+  });
+}
