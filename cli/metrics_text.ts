@@ -316,6 +316,13 @@ function* bucketMetrics({ bucket }: NodeMetrics): Iterable<Metric> {
       bucket.behind_ms / 1000,
     ],
     ["behind_max_seconds", "From when on the backup is late.", behindMsMaxOf(bucket) / 1000],
+    [
+      "unverified_seconds",
+      "Time since the last verification of the backup that found no damage.",
+      bucket.unverified_ms / 1000,
+    ],
+    ["damaged", "Whether the newest restore point is known to be damaged.", bucket.damage !== null],
+    ["conflict", "Whether another cluster with this id has stopped the backup.", bucket.is_copy],
     ["pending_bytes", "What the round in progress still has to upload.", bucket.pending_bytes],
     ["usable", "Whether the node's last probe has worked.", bucket.problem === null],
     ["unseen_nodes", "Nodes whose probes the node doesn't find there.", bucket.unseen_nodes.length],

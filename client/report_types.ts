@@ -306,6 +306,14 @@ export interface BucketReport extends BucketHealth {
   missing: readonly string[];
   /** Why the last sweep has failed; `null`: it hasn't. */
   sweep_error: string | null;
+  /** The folder of the bucket that the backup is written to. */
+  folder: string;
+  /** Why the newest restore point can't be restored until the cluster has repaired it; `null`: no damage is known. */
+  damage: string | null;
+  /** Time since the last verification that found no damage, or else since the node's start. */
+  unverified_ms: number;
+  /** Whether the node has heard of such a verification. */
+  is_verified: boolean;
 }
 
 /** The used share of the counters that have an end. Above 1, appends are refused. */

@@ -310,6 +310,9 @@ class RunningNode implements Node {
       get backup() {
         return services!.backupStatus;
       },
+      get bucket() {
+        return services!.bucketReport;
+      },
       get raft() {
         return raft!.status;
       },

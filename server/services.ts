@@ -4,6 +4,7 @@
  * @module
  */
 
+import type { BucketReport } from "../client/report_types.ts";
 import type { RaftNode } from "../raft/mod.ts";
 import { crc32cByTables, type LogStore } from "../storage/mod.ts";
 import { type Logger, type ObjectStore, OncePerTurn } from "../world/mod.ts";
@@ -307,7 +308,7 @@ export class Services {
     this.#backup = bucket && new bucket.Backup({
       ...{ ...objects, nodeId, raft, peers, machine, metadata, segments, clock, logger },
       ...{ config: config.bucket!, bounds: config.bounds?.bucket },
-      ...{ folder: clusterId, nodeEpoch: self.nodeEpoch, logs: store, meter },
+      ...{ clusterId, nodeEpoch: self.nodeEpoch, logs: store, meter },
       buildObject: guard!.guarded(
         world.buildObject ??
           bucket.objectBuilderOf({
@@ -318,6 +319,8 @@ export class Services {
           }),
       ),
       jobs,
+      random: world.random,
+      recheckBucket: () => guard!.recheck(),
       unseenNodes: () => guard!.health.unseen_nodes,
       isLive: (node) => liveness.isLive(node),
       isDiskFull: () => this.availability.isDiskFull,
@@ -434,7 +437,7 @@ export class Services {
         store,
         jobs,
         repair: () => this.#repair.progress,
-        bucket: () => guard ? bucketReport(guard.health, this.#backup!.status) : null,
+        bucket: () => this.bucketReport,
         tiers: () =>
           this.#tiers
             ? { waiting: this.#tiers.problems, hasMoment: this.#backup!.status.momentMs !== null }
@@ -480,6 +483,11 @@ export class Services {
   /** `undefined`: the node has no bucket. */
   get backupStatus(): BackupStatus | undefined {
     return this.#backup?.status;
+  }
+
+  /** The key `bucket` of `METRICS`; `null`: the node has no bucket. */
+  get bucketReport(): BucketReport | null {
+    return this.#backup ? bucketReport(this.#bucketGuard!.health, this.#backup.status) : null;
   }
 
   start(): void {

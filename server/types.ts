@@ -4,6 +4,7 @@
  * @module
  */
 
+import type { BucketReport } from "../client/report_types.ts";
 import type { RaftStatus } from "../raft/mod.ts";
 import type { LogStore } from "../storage/mod.ts";
 import type { Address, Logger, ObjectStore, World } from "../world/mod.ts";
@@ -66,4 +67,6 @@ export interface NodeInspection {
   readonly raft: RaftStatus;
   /** `undefined`: the node has no bucket. */
   readonly backup: BucketCode.BackupStatus | undefined;
+  /** The key `bucket` of `METRICS`. */
+  readonly bucket: BucketReport | null;
 }

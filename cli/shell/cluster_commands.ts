@@ -1,6 +1,6 @@
 /**
  * The commands that show or change the cluster: `state`, `topics`, `nodes`, `metrics`, `check`, `watch`,
- * `remove-node`, `expect-nodes`, `delete`, `trim`.
+ * `remove-node`, `expect-nodes`, `new-backup-folder`, `delete`, `trim`.
  *
  * @module
  */
@@ -9,7 +9,7 @@ import { type Command, Option } from "commander";
 import { ForbiddenError } from "../../client/errors.ts";
 import type { WalrusClient } from "../../client/mod.ts";
 import { splitPartition } from "../../client/wire/mod.ts";
-import type { TopicDetails } from "../../server/sessions/http/api.ts";
+import type { BackupFolder, TopicDetails } from "../../server/sessions/http/api.ts";
 import { printableJson } from "../../world/mod.ts";
 import { FailureError, integerBetween } from "../common/mod.ts";
 import { problemLine, storageFailureOf } from "../../server/reports/cluster_problems.ts";
@@ -45,6 +45,7 @@ export function clusterCommands(parts: ShellParts): Command[] {
     watchCommand(parts),
     removeNodeCommand(parts),
     expectNodesCommand(parts),
+    newBackupFolderCommand(parts),
     deleteCommand(parts),
     trimCommand(parts),
   ];
@@ -258,6 +259,31 @@ function expectNodesCommand(parts: ShellParts): Command {
       parts.withClient(async (client) => {
         await client.http("PUT /v1/cluster/expected-nodes", { count });
         printOk(parts.output, ` expected nodes: ${count}`);
+      })
+    );
+}
+
+function newBackupFolderCommand(parts: ShellParts): Command {
+  return shellCommand(parts, {
+    name: "new-backup-folder",
+    summary: "Continue the backup in a new folder.",
+    note: "Run it on the real cluster when a copy of its machines has stopped the backup,\n" +
+      "or after you have put back copies of all data directories. It deletes nothing.\n" +
+      "If standard input is a terminal, it asks for confirmation first.",
+    examples: ["new-backup-folder", "check --within 600"],
+  }).option("-y, --yes", "don't ask for confirmation")
+    .action(({ yes }: { yes?: boolean }) =>
+      parts.withClient(async (client) => {
+        const question = "Is this the real cluster, and should its backup move to a new folder?";
+        if (!yes && parts.confirm !== null && !await parts.confirm(question)) {
+          throw new FailureError("Nothing was changed.");
+        }
+        const moved = await client.http<BackupFolder>("POST /v1/backup/folders");
+        printOk(
+          parts.output,
+          ` the backup continues in ${moved.folder}. Keep ${moved.previousFolder} ` +
+            `while ${parts.prefix}check says so, and while you need its restore points`,
+        );
       })
     );
 }

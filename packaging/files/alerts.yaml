@@ -117,6 +117,33 @@ groups:
           description: "What is newer is only on the disks. `walrus cli check` says why."
           runbook: "OPERATIONS.md: When the backup fails"
 
+      - alert: WalrusBackupConflict
+        expr: max by (job) (walrus_bucket_conflict) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "The backup has stopped: a copy of the cluster uses its folder"
+          description: "Stop the copy. Then run `walrus cli new-backup-folder` on the real cluster."
+          runbook: "OPERATIONS.md: A copy of the cluster"
+
+      - alert: WalrusBackupDamaged
+        # It stays for an hour after the repair: what has deleted the objects may do it again.
+        expr: max by (job) (max_over_time(walrus_bucket_damaged[1h])) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "The bucket has lost objects of the newest restore point"
+          description: >-
+            The cluster uploads them again, and `walrus cli check` fails until that is verified. Find out what deletes
+            or changes objects.
+          runbook: "OPERATIONS.md: What check knows"
+
+      - alert: WalrusBackupUnverified
+        expr: min by (job) (walrus_bucket_unverified_seconds) > 36 * 3600
+        labels: { severity: warning }
+        annotations:
+          summary: "The backup was not verified for {{ $value | humanizeDuration }}"
+          description: "`walrus cli check` says why. `walrus verify --from` reads the whole backup."
+          runbook: "OPERATIONS.md: What check knows"
+
       - alert: WalrusBackupIncomplete
         expr: >-
           walrus_bucket_usable == 0 or walrus_bucket_unseen_nodes > 0 or walrus_bucket_silent_partitions > 0

@@ -10,6 +10,7 @@ import { type NewLogUpload, uploadNewLog } from "./new_log_upload.ts";
 import type { RaftNode } from "../../raft/mod.ts";
 import type { Timer } from "../../world/mod.ts";
 import { type BucketBounds, type BucketConfig, RefusedError } from "../common/mod.ts";
+import { backupFolderOf } from "../metadata/mod.ts";
 import type { AppendMeter, Segments } from "../replication/mod.ts";
 import type { MethodHandler, Peers } from "../rpc/mod.ts";
 import {
@@ -43,11 +44,16 @@ export const BUCKET_BOUNDS: Readonly<BucketBounds> = {
   sharedBytes: 15 * 1024 * 1024,
   blockBytes: BLOCK_BYTES,
   sealedUploadsMax: 50_000,
+  sampleObjectsMax: 128,
 };
 
-const UNKNOWN: Omit<ToldStatus, "behindMs"> = {
-  ...{ momentMs: null, pendingBytes: 0, error: null, isCopy: false },
-  ...{ silent: [], missing: [], sweepError: null },
+const UNKNOWN: Omit<ToldStatus, "behindMs" | "unverifiedMs"> = {
+  momentMs: null,
+  pendingBytes: 0,
+  error: null,
+  silent: [],
+  missing: [],
+  sweepError: null,
 };
 
 /** What the backup is made from. */
@@ -71,7 +77,8 @@ export class Backup {
   readonly #context: BackupContext;
   readonly #stop = new AbortController();
   readonly #uploader: Uploader;
-  readonly #startedMs: number;
+  /** When this node started, or the backup moved. */
+  #startedMs: number;
   #timer: Timer | null = null;
   #planning: { planner: Planner; tenure: string; end: Timer | null } | null = null;
   /** On Raft's leader: whom it has appointed, and how many before. */
@@ -80,6 +87,10 @@ export class Backup {
   #status = UNKNOWN;
   /** By this node's clock: the bucket has all that was acknowledged before. */
   #currentMs: number | null = null;
+  /** By this node's clock: when the last verification without damage began. */
+  #verifiedMs: number | null = null;
+  /** The folder that the status is about. */
+  #folder: string | null = null;
   /** Logs that are gone, and stay until the end of the round. `null`: there is no round. */
   #withheld: { names: Set<string>; end: Timer } | null = null;
   /** Those of earlier rounds, until they are deleted. */
@@ -130,10 +141,34 @@ export class Backup {
     this.#endPlanning();
   }
 
-  /** As Raft's leader has told it last. */
+  /** As metadata has it, and as Raft's leader has told it last. */
   get status(): BackupStatus {
-    const behindMs = this.#context.clock.nowMs() - (this.#currentMs ?? this.#startedMs);
-    return { ...this.#status, behindMs: Math.round(behindMs) };
+    const folder = this.#followFolder(), { clock, metadata } = this.#context;
+    const { conflict, damage, missing } = metadata.state.backup;
+    const ageOf = (ms: number | null) => Math.round(clock.nowMs() - (ms ?? this.#startedMs));
+    return {
+      ...this.#status,
+      folder,
+      behindMs: ageOf(this.#currentMs),
+      error: conflict ?? this.#status.error,
+      isCopy: conflict !== null,
+      damage,
+      missing: [...new Set([...missing, ...this.#status.missing])],
+      unverifiedMs: ageOf(this.#verifiedMs),
+      isVerified: this.#verifiedMs !== null,
+    };
+  }
+
+  /** Returns the backup's folder. If the backup has moved, this forgets all about the old folder. */
+  #followFolder(): string {
+    const folder = backupFolderOf(this.#context.metadata.state, this.#context.clusterId);
+    if (folder === this.#folder) return folder;
+    this.#endPlanning();
+    if (this.#folder !== null) this.#startedMs = this.#context.clock.nowMs();
+    this.#folder = folder;
+    this.#status = UNKNOWN;
+    this.#currentMs = this.#verifiedMs = null;
+    return folder;
   }
 
   /** For compaction: see {@link uploadNewLog}. */
@@ -163,37 +198,37 @@ export class Backup {
   }
 
   async #appoint(): Promise<void> {
-    const { call, clock, isLive, logger, metadata, nodeId } = this.#context;
+    const { call, clock, isLive, metadata, nodeId } = this.#context;
     const { term } = this.#parts.raft.status;
     if (term !== this.#appointed.term) {
       this.#appointed = { node: nodeId, term, count: 0, sweepsAtOnce: false };
     }
     const { count, node, sweepsAtOnce } = this.#appointed;
-    const behindMs = this.#currentMs === null ? null : clock.nowMs() - this.#currentMs;
+    const folder = this.#followFolder();
+    const ageOf = (ms: number | null) => ms === null ? null : clock.nowMs() - ms;
+    const ages = { behindMs: ageOf(this.#currentMs), unverifiedMs: ageOf(this.#verifiedMs) };
     const told = {
-      ...{ planner: this.#status.isCopy ? 0 : node, tenure: `${term} ${count}` },
-      ...{ status: { ...this.#status, behindMs }, wasUnshared: this.#wasUnshared, sweepsAtOnce },
+      planner: node,
+      tenure: `${term} ${count}`,
+      folder,
+      status: { ...this.#status, ...ages },
+      wasUnshared: this.#wasUnshared,
+      sweepsAtOnce,
     };
     const nodes = [...metadata.state.nodes.keys()].filter(isLive);
     const replies = await Promise.all(
       nodes.map((id) => call(id, "appoint", told).catch(() => null)),
     );
-    const conflict = replies.find((reply) => reply?.conflict)?.conflict ?? null;
+    if (folder !== this.#followFolder()) return;
     const planned = replies[nodes.indexOf(node)]?.planned;
-    if (conflict !== null) {
-      if (!this.#status.isCopy) logger.log("error", `the backup has stopped: ${conflict}`);
-      this.#status = { ...this.#status, pendingBytes: 0, error: conflict, isCopy: true };
-      return;
-    }
     if (planned) {
       const { isCutOff: _, ...status } = planned;
       // A new planner knows less than the last one did.
       const isNew = status.behindMs === null && status.error === null;
       this.#learn(isNew ? { ...told.status, pendingBytes: status.pendingBytes } : status);
     }
-    this.#status = { ...this.#status, isCopy: false };
     const isUnshared = replies.some((reply) => reply?.isUnshared);
-    // ⛔ What went to another bucket is missing in this one. Only a sweep finds that, and has it uploaded again.
+    // ⛔ What went to another bucket is missing in this one. A new planner verifies the backup, and repairs it.
     if (this.#wasUnshared && !isUnshared) {
       this.#appointed = { node, term, count: count + 1, sweepsAtOnce: true };
     }
@@ -203,7 +238,8 @@ export class Backup {
     if (next !== node) this.#appointed = { ...this.#appointed, node: next, count: count + 1 };
   }
 
-  #learn({ behindMs, ...status }: ToldStatus): void {
+  #learn({ behindMs, unverifiedMs, ...status }: ToldStatus): void {
+    if (unverifiedMs !== null) this.#verifiedMs = this.#context.clock.nowMs() - unverifiedMs;
     this.#status = { ...status, momentMs: status.momentMs ?? this.#status.momentMs };
     if (behindMs === null) return;
     const currentMs = this.#context.clock.nowMs() - behindMs;
@@ -211,17 +247,19 @@ export class Backup {
   }
 
   #onAppoint(
-    { planner, status, sweepsAtOnce, tenure, wasUnshared }: Parameters<BackupCalls["appoint"]>[0],
+    told: Parameters<BackupCalls["appoint"]>[0],
   ): Awaited<ReturnType<BackupCalls["appoint"]>> {
+    const { planner, status, sweepsAtOnce, tenure, wasUnshared } = told;
     const { clock, nodeId, raft } = this.#parts, uploader = this.#uploader;
-    if (!raft.isLeader) this.#learn(status);
+    const folder = this.#followFolder();
+    if (!raft.isLeader && told.folder === folder) this.#learn(status);
     this.#wasUnshared = wasUnshared;
-    const { conflict } = uploader, isUnshared = this.#parts.unseenNodes().length > 0;
-    const isAppointed = planner === nodeId && conflict === null && !this.#stop.signal.aborted;
+    const isUnshared = this.#parts.unseenNodes().length > 0;
+    const isAppointed = planner === nodeId && told.folder === folder && !this.#stop.signal.aborted;
     if (!isAppointed || this.#planning?.tenure !== tenure) this.#endPlanning();
-    if (!isAppointed) return { conflict, isUnshared, planned: null };
+    if (!isAppointed) return { isUnshared, planned: null };
     const planning = this.#planning ??= {
-      planner: new Planner(this.#context, {
+      planner: new Planner({ ...this.#context, folder }, {
         uploader,
         sweepsAtOnce,
         applied: () => raft.status.applied,
@@ -230,7 +268,7 @@ export class Backup {
     };
     planning.end?.cancel();
     planning.end = clock.after(TENURE_MS, () => this.#endPlanning());
-    return { conflict, isUnshared, planned: planning.planner.status };
+    return { isUnshared, planned: planning.planner.status };
   }
 
   #endPlanning(): void {

@@ -5,7 +5,7 @@
  */
 
 import type { Crc32c, LogStore } from "../../storage/mod.ts";
-import type { Clock, Logger, ObjectStore } from "../../world/mod.ts";
+import type { Clock, Logger, ObjectStore, Random } from "../../world/mod.ts";
 import {
   type BackgroundJobs,
   type BucketBounds,
@@ -36,7 +36,7 @@ export interface BackupStatus {
   pendingBytes: number;
   /** Why the last round has left no moment; `null`: it has. */
   error: string | null;
-  /** Another cluster with this id writes to the bucket, so this one has stopped. `error` says how that was found. */
+  /** Another cluster with this id uses the folder, so the backup has stopped. `error` has the evidence. */
   isCopy: boolean;
   /** The first partitions that the newest moment is without. */
   silent: string[];
@@ -44,10 +44,25 @@ export interface BackupStatus {
   missing: string[];
   /** Why the last sweep failed; `null`: it didn't. */
   sweepError: string | null;
+  /** The folder that the backup is written to. */
+  folder: string;
+  /** Why the newest restore point can't be restored until the cluster has repaired it; `null`: no damage is known. */
+  damage: string | null;
+  /** Time since the last verification that found no damage, or else since the node's start. */
+  unverifiedMs: number;
+  /** Whether this node has heard of such a verification. */
+  isVerified: boolean;
 }
 
-/** The same between nodes. `behindMs`: `null` if it isn't known. */
-export type ToldStatus = Omit<BackupStatus, "behindMs"> & { behindMs: number | null };
+/** What the planner knows of it, and metadata doesn't. Times are `null` if they aren't known. */
+export interface ToldStatus extends
+  Pick<
+    BackupStatus,
+    "error" | "missing" | "momentMs" | "pendingBytes" | "silent" | "sweepError"
+  > {
+  behindMs: number | null;
+  unverifiedMs: number | null;
+}
 
 /** A committed end of a segment's log. */
 export interface LogEnd {
@@ -65,6 +80,8 @@ export interface LogRange extends SegmentId {
 
 /** One object to write. Only `minutes` and `days` have several ranges. */
 export interface UploadJob {
+  /** The planner has claimed it. The metadata of the node that uploads may be older. */
+  readonly folder: string;
   readonly object:
     | { kind: "segment"; header: SegmentHeader }
     | { kind: "piece" }
@@ -84,18 +101,19 @@ export interface UploadResult {
 
 /** What a node does for the backup. */
 export interface BackupCalls {
-  /** From Raft's leader: who plans (0: nobody), since when, and how the backup is doing. */
+  /** From Raft's leader: who plans, since when, and how the backup is doing. */
   appoint(
     told: {
       planner: number;
       tenure: string;
+      /** As the leader knows it. A node with other metadata doesn't plan. */
+      folder: string;
       status: ToldStatus;
       /** Some node has had another bucket, and no sweep has followed yet. */
       wasUnshared: boolean;
       sweepsAtOnce: boolean;
     },
   ): Promise<{
-    conflict: string | null;
     isUnshared: boolean;
     planned: (ToldStatus & { isCutOff: boolean }) | null;
   }>;
@@ -117,8 +135,7 @@ export type CallNode = <Name extends keyof BackupCalls>(
 /** What all parts of a node's backup share. */
 export interface BackupContext extends BucketConfig, BucketBounds {
   readonly nodeId: number;
-  /** The cluster's id. ⛔ Nothing is written or deleted elsewhere. */
-  readonly folder: string;
+  readonly clusterId: string;
   /** See `writerOf()`. */
   readonly writer: string;
   readonly store: ObjectStore;
@@ -129,11 +146,20 @@ export interface BackupContext extends BucketConfig, BucketBounds {
   readonly isLive: (node: number) => boolean;
   /** The nodes that don't seem to have this node's bucket. */
   readonly unseenNodes: () => readonly number[];
+  /** The next request first checks that this is the right bucket. */
+  readonly recheckBucket: () => void;
   readonly call: CallNode;
+  readonly random: Random;
   readonly clock: Clock;
   readonly crc32c: Crc32c;
   readonly logger: Logger;
   readonly jobs: BackgroundJobs;
+}
+
+/** The context of work in one folder. A planner ends when the backup moves. */
+export interface FolderContext extends BackupContext {
+  /** ⛔ Nothing is uploaded or deleted elsewhere. */
+  readonly folder: string;
 }
 
 /** Returns what calls the nodes. */

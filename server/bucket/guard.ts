@@ -21,7 +21,7 @@ import {
   type Timer,
 } from "../../world/mod.ts";
 import { REQUEST_TIMEOUT_MS } from "../common/mod.ts";
-import { isReleased, type Metadata, type NodeInfo } from "../metadata/mod.ts";
+import { backupFolderOf, isReleased, type Metadata, type NodeInfo } from "../metadata/mod.ts";
 import { BUCKET_FORMAT } from "./data_object.ts";
 import { clusterObjectName, probeObjectName } from "./names.ts";
 import type { ObjectBuilder } from "./object_builder.ts";
@@ -41,6 +41,9 @@ const ADVICE: Readonly<Partial<Record<ObjectStoreErrorKind, string>>> = {
   noBucket:
     "Check the name in --bucket, or the mount. Walrus creates neither a bucket nor a directory",
 };
+const UNWRITABLE_ADVICE =
+  "Reads work, but writes fail. If the bucket is full, raise its quota, or lower WALRUS_BUCKET_KEEP: " +
+  "the sweep then deletes older restore points. Otherwise check its credentials, and its right to write there";
 const OUTAGE_ADVICE =
   "Check the network, and AWS_ENDPOINT_URL_S3 or the mount. Appends go on, and the backup catches up";
 
@@ -75,6 +78,8 @@ export class BucketGuard {
   readonly #counts = { calls: 0, failed_calls: 0, uploaded_bytes: 0, downloaded_bytes: 0 };
   /** The latest look for `cluster.json`, and until when its result holds. */
   #acceptance = { done: Promise.resolve(), endMs: -Infinity };
+  /** The folder of `#acceptance`, `#others` and the last probe. */
+  #folder: string;
   #wasAccepted = false;
   #problem: BucketHealth["problem"] = null;
   #warnings: string[] = [];
@@ -91,6 +96,7 @@ export class BucketGuard {
 
   constructor(parts: BucketGuardParts) {
     this.#parts = parts;
+    this.#folder = backupFolderOf(parts.metadata.state, parts.clusterId);
     const { store } = parts;
     const counts = this.#counts;
     async function* counted(body: AsyncIterable<Uint8Array>) {
@@ -131,6 +137,7 @@ export class BucketGuard {
 
   /** For `METRICS`. */
   get health(): BucketHealth {
+    this.#followFolder();
     const { everyMs, store } = this.#parts;
     return {
       ...{ url: store.url, every_ms: everyMs, problem: this.#problem },
@@ -143,6 +150,7 @@ export class BucketGuard {
 
   /** Why not all nodes that run are known to have this node's bucket; `null`: they are. */
   get whyNotShared(): string | null {
+    this.#followFolder();
     const [other] = this.#unfound();
     return other ? `it is not known that node ${other.id} has the same bucket` : null;
   }
@@ -154,6 +162,24 @@ export class BucketGuard {
   stop(): void {
     this.#state = "stopped";
     this.#timer?.cancel();
+  }
+
+  /** The next call looks for `cluster.json` first. */
+  recheck(): void {
+    this.#acceptance = { done: Promise.resolve(), endMs: -Infinity };
+  }
+
+  /** Begins anew if the backup has moved. Returns whether it has. */
+  #followFolder(): boolean {
+    const folder = backupFolderOf(this.#parts.metadata.state, this.#parts.clusterId);
+    if (folder === this.#folder) return false;
+    this.#folder = folder;
+    this.#wasAccepted = false;
+    this.#others.clear();
+    this.#isProbeDue = true;
+    this.recheck();
+    this.#lookAfter(0);
+    return true;
   }
 
   /** A node has joined, left or restarted. */
@@ -188,6 +214,7 @@ export class BucketGuard {
 
   #mustBeAccepted(): Promise<void> {
     const { clock, everyMs } = this.#parts;
+    this.#followFolder();
     if (clock.nowMs() < this.#acceptance.endMs) return this.#acceptance.done;
     const acceptance = this.#acceptance = { done: this.#accept(), endMs: Infinity };
     acceptance.done.then(() => ACCEPTED_ROUNDS, () => FIRST_PAUSE_ROUNDS)
@@ -200,16 +227,21 @@ export class BucketGuard {
    * isn't mounted, would look like the loss of all objects, and the backup would go on where nobody looks for it.
    */
   async #accept(): Promise<void> {
-    const { clusterId, store } = this.#parts;
-    const name = clusterObjectName(clusterId);
+    const { clusterId, logger, store } = this.#parts;
+    const name = clusterObjectName(this.#folder);
     const found = await store.head(name);
     if (found === null) {
-      for (const folder of await this.#neededFolders()) {
+      const needed = await this.#neededFolders();
+      // This node's metadata was behind.
+      this.#followFolder();
+      if (name !== clusterObjectName(this.#folder)) return await this.#accept();
+      for (const folder of needed) {
         // A lifecycle rule deletes `cluster.json` first, since it is the oldest object.
         const isThere = await store.head(clusterObjectName(folder)) !== null ||
           (await store.list(`${folder}/`)).objects.length > 0;
         if (!isThere) throw new WrongBucketError(store.url, folder);
       }
+      if (this.#wasAccepted) logger.log("warn", "the bucket has lost an object", { object: name });
     }
     if (found === null || found.lengthBytes === 0) {
       // Without a time: several nodes may write it, and a name has one content.
@@ -218,19 +250,19 @@ export class BucketGuard {
         if (!isObjectStoreError(error, "exists")) throw error;
       });
     }
-    this.#wasAccepted = true;
+    this.#wasAccepted ||= name === clusterObjectName(this.#folder);
   }
 
   /** The cluster's own, if it has used it. After a restore, also those that have the only copy of a segment. */
   async #neededFolders(): Promise<Set<string>> {
-    const { clusterId, metadata } = this.#parts;
+    const { metadata } = this.#parts;
     await metadata.refresh({ timeoutMs: REQUEST_TIMEOUT_MS }).catch(() => {
       throw new ObjectStoreError("unavailable", "a first use needs a majority of the nodes");
     });
-    const folders = new Set(this.#wasAccepted ? [clusterId] : []);
+    const folders = new Set(this.#wasAccepted ? [this.#folder] : []);
     for (const { segments } of metadata.state.partitions.values()) {
       for (const segment of segments) {
-        if (segment.stored === clusterId || isReleased(segment)) folders.add(segment.stored!);
+        if (segment.stored === this.#folder || isReleased(segment)) folders.add(segment.stored!);
       }
     }
     return folders;
@@ -264,6 +296,7 @@ export class BucketGuard {
   async #probe(): Promise<void> {
     const { clock, logger, store } = this.#parts;
     const before = { problem: this.#problem, warnings: this.#warnings, ms: this.#probedMs };
+    const folder = this.#folder;
     try {
       await this.#mustBeAccepted();
       this.#warnings = await this.#tryAllCalls();
@@ -273,7 +306,7 @@ export class BucketGuard {
       this.#problem = { text: message, advice: advice ?? ADVICE[kind] ?? OUTAGE_ADVICE };
     }
     this.#probedMs = clock.nowMs();
-    this.#isProbeDue = this.#problem !== null;
+    this.#isProbeDue = this.#problem !== null || folder !== this.#folder;
     if (this.#state === "stopped") return;
     if (this.#problem !== null) {
       const { advice, text } = this.#problem;
@@ -290,17 +323,23 @@ export class BucketGuard {
 
   /** Leaves this node's object. Returns what is wrong, but doesn't stop the backup. */
   async #tryAllCalls(): Promise<string[]> {
-    const { clusterId, self, store } = this.#parts;
-    const name = probeObjectName(clusterId, self), scratch = `${name}-test`;
+    const { self, store } = this.#parts, folder = this.#folder;
+    const name = probeObjectName(folder, self), scratch = `${name}-test`;
     const bytes = jsonBytes({ node: self.id });
-    await store.put(scratch, bytes);
+    await store.put(scratch, bytes).catch(async (error) => {
+      // Stores report a quota in many ways, often as a missing right.
+      const isReadable = error.advice === undefined &&
+        await store.head(clusterObjectName(folder)).then(Boolean, () => false);
+      if (!isReadable) throw error;
+      throw new ObjectStoreError(error.kind, error.message, { advice: UNWRITABLE_ADVICE });
+    });
     if ((await store.get(scratch, { bytesMax: bytes.length })).bytes.join() !== bytes.join()) {
       throw new ObjectStoreError("unavailable", `${scratch} has other bytes than were written`);
     }
     await store.put(name, bytes);
-    const all = await Array.fromAsync(listObjects(store, `${clusterId}/probes/`));
+    const all = await Array.fromAsync(listObjects(store, `${folder}/probes/`));
     const oldMs = await store.nowMs() - ABANDONED_MS;
-    const warnings = (await store.lifecycleRules?.(`${clusterId}/`) ?? [])
+    const warnings = (await store.lifecycleRules?.(`${folder}/`) ?? [])
       .map((rule) => `the lifecycle rule ${rule}`);
     try {
       await store.delete(scratch);
@@ -313,7 +352,7 @@ export class BucketGuard {
   }
 
   async #seekOthers(): Promise<void> {
-    const { clock, clusterId, logger, self, store } = this.#parts;
+    const { clock, logger, self, store } = this.#parts, folder = this.#folder;
     let isAnyNew = false;
     for (const { id, nodeEpoch } of this.#unfound()) {
       const askedMs = clock.nowMs();
@@ -322,7 +361,7 @@ export class BucketGuard {
         isAnyNew = true;
       }
       const other = this.#others.get(id)!;
-      if (await store.head(probeObjectName(clusterId, { id, nodeEpoch }))) other.state = "found";
+      if (await store.head(probeObjectName(folder, { id, nodeEpoch }))) other.state = "found";
       else if (other.state === "sought" && askedMs - other.sinceMs >= OTHERS_MS) {
         other.state = "overdue";
         const text = "another node's probe is not in this node's bucket: it must be shared by all";
@@ -330,7 +369,7 @@ export class BucketGuard {
       }
     }
     // A node that has just started looks for this one's object, which somebody may have deleted.
-    if (isAnyNew && !await store.head(probeObjectName(clusterId, self))) this.#isProbeDue = true;
+    if (isAnyNew && !await store.head(probeObjectName(folder, self))) this.#isProbeDue = true;
   }
 
   /** The other nodes whose objects weren't found. */

@@ -8,7 +8,7 @@ import { nextTurn } from "../../world/mod.ts";
 import { UnavailableError } from "../common/mod.ts";
 import { encodeSnapshot, encodeSnapshotInSteps } from "../metadata/mod.ts";
 import type { BackupContext } from "./backup_calls.ts";
-import { encodeSnapshotObject, type IndexedCommand } from "./moment.ts";
+import { checksumIn, encodeSnapshotObject, type IndexedCommand } from "./moment.ts";
 
 /** Moments repeat at least so many bytes of commands before a new snapshot is worth its request. */
 const REPEATED_BYTES_MIN = 64 * 1024;
@@ -22,6 +22,8 @@ export interface Snapshot {
   readonly index: number;
   /** The bytes of its object; `null`: the bucket has it. */
   object: Uint8Array | null;
+  /** The checksum at the end of its object. */
+  readonly checksum: string;
   /** The bucket's time of the last round that has made it, or written a moment with it. */
   usedMs: number;
   /** How many more bytes of commands the moments may repeat. */
@@ -70,6 +72,7 @@ export class MetadataLog {
     const { machine } = this.#context, object = encodeSnapshotObject(encoded);
     return this.#snapshot = {
       ...{ index: machine.index, object, usedMs: startMs, commands: [], commandBytes: 0 },
+      checksum: checksumIn(object),
       budgetBytes: Math.max(object.length, REPEATED_BYTES_MIN),
     };
   }

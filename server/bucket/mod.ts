@@ -2,7 +2,9 @@
  * The backup in a bucket. `names.ts` has the names of all objects, `data_object.ts` the format of those with records, and
  * `moment.ts` that of moments and metadata. `backup.ts` is a node's part. One node runs `planner.ts`, which asks how far the
  * partitions are (`survey.ts`), gives the uploads to nodes (`uploads.ts`, `uploader.ts`, `object_builder.ts`), and deletes what
- * is no longer needed (`sweep.ts`). Old data: `bucket_reads.ts` reads segments there, and `tiers.ts` lets them leave the disks.
+ * is no longer needed (`sweep.ts`). `claims.ts` keeps copies of the cluster out of its folder. `verifier.ts` and
+ * `inspection.ts` verify the newest restore point.
+ * Old data: `bucket_reads.ts` reads segments there, and `tiers.ts` lets them leave the disks.
  * Uses metadata and replication. A node loads this part only if it has a bucket.
  *
  * @module

@@ -195,6 +195,16 @@ export async function readStateBefore(
   return state;
 }
 
+/** The SHA-256 at the end of a moment's or a snapshot's bytes. */
+export function checksumIn(object: Uint8Array): string {
+  return object.subarray(-SHA256_BYTES).toHex();
+}
+
+/** Reads a moment or a snapshot, and returns its verified checksum. @throws {ObjectStoreError | MalformedError} */
+export async function readChecksum(source: ObjectSource, name: string): Promise<string> {
+  return checksumIn(await readIntact(source, { name, bytesMax: GET_BYTES_MAX }));
+}
+
 /** Whether both name the same place. */
 export function isSameAnswer(a: Answer, b: Answer): boolean {
   return a.segment === b.segment && a.position === b.position;
@@ -206,9 +216,16 @@ function withDigest(writer: ByteWriter): Uint8Array {
 }
 
 async function readChecked(
+  source: ObjectSource,
+  object: { name: string; bytesMax: number },
+): Promise<ByteReader> {
+  return new ByteReader((await readIntact(source, object)).subarray(1, -SHA256_BYTES));
+}
+
+async function readIntact(
   { sha256, store }: ObjectSource,
   { bytesMax, name }: { name: string; bytesMax: number },
-): Promise<ByteReader> {
+): Promise<Uint8Array> {
   const { bytes } = await store.get(name, { bytesMax }).catch((error) => {
     if (!isObjectStoreError(error, "invalid")) throw error;
     throw new MalformedError(`The object ${name} is damaged: ${error.message}.`);
@@ -221,7 +238,7 @@ async function readChecked(
   ) {
     throw new MalformedError(`The object ${name} is damaged: it has a wrong checksum.`);
   }
-  return new ByteReader(bytes.subarray(1, end));
+  return bytes;
 }
 
 function nameAfter(name: string): string {

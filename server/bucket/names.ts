@@ -1,10 +1,12 @@
 /**
- * The names of a cluster's objects. All begin with the cluster's id, its _folder_. Numbers have leading zeros, so a list
- * returns them in order.
+ * The names of a cluster's objects. All begin with its _folder_: the cluster's id, and a suffix if the backup has moved.
+ * Numbers have leading zeros, so a list returns them in order.
  *
  * | name in the folder | object |
  * | ------------------ | ------ |
  * | `cluster.json` | format and cluster id. It says that this is the right bucket |
+ * | `claims/000000000042-5e1c09a7b2d4f836` | empty: a claim on the folder, with its number and token (`claims.ts`) |
+ * | `claims/closed` | empty: no cluster writes or deletes here any more |
  * | `probes/n2-6f3a91c0` | a node epoch was here. The other nodes look for it |
  * | `segments/orders~1/3/0000000057-4711000-0` | a sealed segment: topic~first segment, partition, number-base offset-generation |
  * | `tail/minutes/2026-12-22/100107000-n2-6f3a91c0-481` | what many segments got between two moments |
@@ -13,7 +15,7 @@
  * | `tail/pieces/orders~1/3/0000000057-900-950` | a long piece of one segment: number, first position, end |
  * | `meta/0000000000918000` | a snapshot of metadata at this Raft index |
  * | `moments/2026-12-22/100107000-918273-918000-n2-6f3a91c0` | a moment: time, index before step 1, snapshot, node epoch |
- * | `sweeps/2026-12-22/100107000` | empty: the last sweep that found nothing missing |
+ * | `sweeps/2026-12-22/100107000` | empty: the last complete sweep |
  *
  * The cluster's own topics are under `internal/`, without their `$`. ⛔ A name has one content: it follows from what the
  * object holds, or only one node epoch can make it.
@@ -68,6 +70,16 @@ const MOMENT_NAME = /^[^/]+\/moments\/[^/]+\/\d{9}-(\d+)-(\d+)-(n\d+-[0-9a-f]+)(
 /** The object that says whose folder this is. */
 export function clusterObjectName(folder: string): string {
   return `${folder}/cluster.json`;
+}
+
+/** The object of a claim. */
+export function claimObjectName(folder: string, claim: { number: number; token: string }): string {
+  return `${folder}/claims/${`${claim.number}`.padStart(12, "0")}-${claim.token}`;
+}
+
+/** The object that stops all clusters that use the folder. A list returns it after all claims. */
+export function closedObjectName(folder: string): string {
+  return `${folder}/claims/closed`;
 }
 
 /** The object that shows to other nodes that this one has the same bucket. */

@@ -7,17 +7,20 @@
 
 import { CURSORS_TOPIC } from "../cursors/mod.ts";
 import {
+  AssertionError,
   MalformedError,
   nextTurn,
   ObjectStoreError,
   sleep,
   visitInTurns,
 } from "../../world/mod.ts";
-import { REQUEST_TIMEOUT_MS, UnavailableError } from "../common/mod.ts";
+import { type BackgroundJob, REQUEST_TIMEOUT_MS, UnavailableError } from "../common/mod.ts";
 import type { SegmentInfo } from "../metadata/mod.ts";
-import type { BackupContext, LogEnd, ToldStatus } from "./backup_calls.ts";
+import type { FolderContext, LogEnd, ToldStatus } from "./backup_calls.ts";
+import { Claims, reportConflict } from "./claims.ts";
 import { MetadataLog, type Snapshot } from "./metadata_log.ts";
 import {
+  checksumIn,
   encodeMoment,
   isSameAnswer,
   type ListedMoment,
@@ -31,11 +34,14 @@ import { type FailingSince, NO_END, Survey, type Surveyed } from "./survey.ts";
 import { Sweeper } from "./sweep.ts";
 import type { Uploader } from "./uploader.ts";
 import { bytesOf, Upload, Uploads } from "./uploads.ts";
+import { Verifier } from "./verifier.ts";
 
 /** The pause after a failed round doubles from this up to a quarter of the time between rounds, milliseconds. */
 const RETRY_MS_MIN = 100;
 /** After so many rounds in which the bucket didn't answer this node, another one should plan. */
 const CUT_OFF_ROUNDS = 3;
+/** After this number of consecutive failed cycles the bucket may be full, and a sweep frees what it can. */
+const FULL_CYCLES = 3;
 /** For so many rounds' time at most, nodes keep the logs that a round may need. */
 const WITHHELD_ROUNDS = 5;
 /** Names in the status, and tail objects that a moment names. */
@@ -61,18 +67,21 @@ interface Asked extends Pick<Moment, "commands" | "indexAfter" | "indexBefore" |
 }
 
 /** The newest moment. */
-interface Newest extends Pick<Moment, "indexAfter" | "indexBefore" | "timeMs"> {
+interface Newest extends Pick<Moment, "indexBefore" | "timeMs"> {
   readonly partitions: ReadonlyMap<string, MomentPartition>;
 }
 
 /** Runs from its creation until {@link stop}. */
 export class Planner {
-  readonly #context: BackupContext;
+  readonly #context: FolderContext;
   readonly #parts: PlannerParts;
   readonly #stop = new AbortController();
   readonly #uploads: Uploads;
   readonly #log: MetadataLog;
   readonly #sweeper: Sweeper;
+  readonly #claims: Claims;
+  readonly #verifier: Verifier;
+  readonly #job: BackgroundJob;
   readonly #silentSinceMs: FailingSince = new Map();
   #failingSinceMs: FailingSince = new Map();
   /** ⛔ Rule 3. How far the pieces in the bucket go without a gap, by {@link keyOf}. */
@@ -85,6 +94,8 @@ export class Planner {
   #plannedMs = -Infinity;
   /** The same by the moment of an earlier planner. It isn't shown at once, since nothing may have changed for days. */
   #inherited: { currentMs: number; shownFromMs: number } | null = null;
+  /** The Raft index of the last command that was no claim. A claim alone needs no new restore point. */
+  #changedIndex: number;
   #isIdle = true;
   #isMomentDue = false;
   /** The time of the last moment that was begun. ⛔ One that failed may arrive later, and must not count as the newest then. */
@@ -99,41 +110,69 @@ export class Planner {
   #unanswered = 0;
   #warnedMs = -Infinity;
 
-  constructor(context: BackupContext, parts: PlannerParts) {
+  constructor(context: FolderContext, parts: PlannerParts) {
     this.#context = context;
     this.#parts = parts;
-    this.#uploads = new Uploads(context, this.#stop.signal);
+    const { everyMs, jobs, machine, metadata } = context, { signal } = this.#stop;
+    const claims = this.#claims = new Claims(context);
+    const uploads = this.#uploads = new Uploads(context, { claims, signal });
     this.#log = new MetadataLog(context);
+    const nowMs = () => this.#bucketMs();
+    const renew = () => {
+      this.#isMomentDue = true;
+      this.#log.renew();
+    };
+    this.#verifier = new Verifier(context, { uploads, signal, nowMs, renew });
     this.#sweeper = new Sweeper(context, {
-      ...{ uploads: this.#uploads, signal: this.#stop.signal, sweepsAtOnce: parts.sweepsAtOnce },
-      nowMs: () => this.#bucketMs(),
+      uploads,
+      claims,
+      signal,
+      sweepsAtOnce: parts.sweepsAtOnce,
+      nowMs,
       coveredOf: (partition, segment) => this.#coveredOf(partition, segment),
-      // A rule of the bucket may have deleted or archived the newest moment, or its snapshot.
-      onListed: () => {
-        this.#isMomentDue = true;
-        this.#log.renew();
-      },
+      isDamaged: (name) => this.#verifier.isDamaged(name),
+      renew,
     });
+    this.#job = jobs.register({
+      name: "backup-cycle",
+      impact: "no new restore point is written",
+      advice: 'It tries again by itself. See "When the backup fails" in OPERATIONS.md',
+      // `check` fails when the backup is late. That age continues when another node becomes the planner.
+      severity: "note",
+      // Most failovers cost a cycle or two.
+      graceMs: 2 * everyMs,
+      stalledAfterMs: Math.max(context.roundMsMax, 10 * everyMs),
+    });
+    this.#changedIndex = machine.index;
+    let { claimCount } = metadata.state.backup;
+    const unfollow = machine.follow((applied) => {
+      const before = claimCount;
+      ({ claimCount } = metadata.state.backup);
+      if (applied === null || claimCount !== before + 1) this.#changedIndex = machine.index;
+    });
+    signal.addEventListener("abort", unfollow);
     this.#run();
   }
 
   stop(): void {
     this.#stop.abort(new UnavailableError("this node no longer plans the backup"));
     this.#log.close();
+    this.#job.stop();
   }
 
   /** `isCutOff`: this node doesn't reach the bucket. */
   get status(): ToldStatus & { isCutOff: boolean } {
     const nowMs = this.#context.clock.nowMs(), old = this.#inherited;
     const currentMs = this.#currentMs ?? (old && nowMs >= old.shownFromMs ? old.currentMs : null);
+    const { verifiedMs } = this.#verifier;
     return {
+      unverifiedMs: verifiedMs === null ? null : nowMs - verifiedMs,
       behindMs: currentMs === null ? null : nowMs - currentMs,
       momentMs: this.#newest?.timeMs ?? null,
       pendingBytes: this.#backlogBytes + bytesOf(this.#running.filter(({ isDone }) => !isDone)),
       error: this.#error,
-      isCopy: false,
       silent: this.#silent,
-      missing: [...this.#sweeper.missing, ...this.#lost].slice(0, SHOWN_MAX),
+      missing: this.#lost.slice(0, SHOWN_MAX),
       sweepError: this.#sweeper.error,
       isCutOff: this.#unanswered >= CUT_OFF_ROUNDS,
     };
@@ -148,14 +187,17 @@ export class Planner {
       const cancel = () => timer.cancel();
       signal.addEventListener("abort", cancel);
       try {
-        await this.#round();
-        if (this.#failingSinceMs.size === 0) this.#currentMs = beganMs;
+        await this.#job.track(this.#round());
+        const isRestorable = this.#context.metadata.state.backup.damage === null;
+        if (this.#failingSinceMs.size === 0 && isRestorable) this.#currentMs = beganMs;
         [this.#plannedMs, this.#error, this.#unanswered, failures] = [beganMs, null, 0, 0];
         this.#sweeper.maybeSweep();
       } catch (error) {
+        if (error instanceof AssertionError) throw error;
         failures++;
         if (!signal.aborted) this.#onFailed(error as Error, failures);
       }
+      if (this.#isBucketUsable) this.#verifier.maybeVerify();
       signal.removeEventListener("abort", cancel);
       cancel();
       this.#storeSegments();
@@ -167,18 +209,21 @@ export class Planner {
   }
 
   #onFailed(error: Error, failures: number): void {
-    const { clock, logger } = this.#context;
     this.#error = error.message;
     if (error instanceof ObjectStoreError) {
       this.#unanswered++;
       // It wasn't their fault.
       this.#failingSinceMs.clear();
     }
-    // Most failovers cost a round or two.
-    const isDue = failures >= CUT_OFF_ROUNDS && clock.nowMs() - this.#warnedMs >= WARNING_MS;
-    if (isDue) this.#warnedMs = clock.nowMs();
-    const text = "a round of the backup failed, the next one tries again";
-    logger.log(isDue ? "warn" : "debug", text, { reason: error.message });
+    // ⛔ A full bucket refuses every cycle, and only a sweep can end that.
+    if (failures >= FULL_CYCLES && this.#isBucketUsable) this.#sweeper.maybeFreeSpace();
+  }
+
+  /** Whether the bucket answers reads, and the folder is this cluster's. */
+  get #isBucketUsable(): boolean {
+    const { conflict } = this.#context.metadata.state.backup;
+    const isRunning = !this.#stop.signal.aborted && this.#newest !== undefined;
+    return isRunning && conflict === null && this.#unanswered < CUT_OFF_ROUNDS;
   }
 
   async #storeSegments(): Promise<void> {
@@ -188,7 +233,8 @@ export class Planner {
     try {
       this.#lost = await this.#uploads.storeSegments();
     } catch (error) {
-      if (error !== this.#stop.signal.reason) throw error;
+      // The job of the segment uploads has recorded it.
+      if (error instanceof AssertionError) throw error;
     } finally {
       this.#isStoring = false;
     }
@@ -196,15 +242,19 @@ export class Planner {
 
   async #round(): Promise<void> {
     const { everyMs } = this.#context;
+    await this.#claims.mustHaveNoConflict();
     if (this.#newest === undefined) await this.#takeOver();
-    // An idle cluster sends nothing to the bucket.
-    if (this.#isIdle && !this.#isMomentDue && await this.#isStillIdle()) return;
+    await this.#verifier.checkNewest();
+    // An idle cluster writes nothing to the bucket.
+    if (this.#isIdle && !this.#isMomentDue && await this.#isStillIdle()) {
+      return void await this.#claims.mustOwnFolder();
+    }
     const startMs = await this.#bucketMs();
     this.#unanswered = 0;
     await this.#withhold(Math.max(WITHHELD_ROUNDS * everyMs, REQUEST_TIMEOUT_MS));
     try {
       const asked = await this.#ask(startMs);
-      this.#isIdle = this.#isUnchanged(asked);
+      this.#isIdle = this.#isUnchanged(asked.partitions);
       if (!this.#isIdle || this.#isMomentDue) await this.#writeMoment(asked);
     } finally {
       this.#running = [];
@@ -224,9 +274,13 @@ export class Planner {
       const isGone = error.kind === "missing" || error.kind === "archived";
       if (!isGone && !(error instanceof MalformedError)) throw error;
     });
-    if (!moment) return void (this.#newest = null);
-    const currentMs = clock.nowMs() - Math.max(0, await store.nowMs() - moment.startMs);
     await this.#confirm();
+    const isClaimed = await this.#claims.mustOwnFolder();
+    if (!moment) return void (this.#newest = null);
+    // Its claim was written before it. Without that, nothing says whose history it is.
+    if (!isClaimed) throw await reportConflict(this.#context, `${listed!.name} has no claim`);
+    this.#verifier.onTails(moment.tails.map((name) => `${folder}/${name}`));
+    const currentMs = clock.nowMs() - Math.max(0, await store.nowMs() - moment.startMs);
     let isAhead = moment.indexAfter > this.#parts.applied();
     await visitInTurns(clock, moment.partitions, {
       perTurn: PARTITIONS_PER_TURN,
@@ -246,16 +300,18 @@ export class Planner {
         }
       },
     });
-    if (isAhead) throw this.#parts.uploader.foundCopy(`${listed!.name} is ahead of this cluster`);
+    if (isAhead) {
+      throw await reportConflict(this.#context, `${listed!.name} is ahead of this cluster`);
+    }
     this.#plannedMs = currentMs;
     if (listed!.isWhole) this.#inherited = { currentMs, shownFromMs: clock.nowMs() + everyMs };
     await this.#remember(moment);
   }
 
-  async #remember({ indexAfter, indexBefore, partitions: all, timeMs }: Moment): Promise<void> {
+  async #remember({ indexBefore, partitions: all, timeMs }: Moment): Promise<void> {
     await nextTurn(this.#context.clock);
     const partitions = new Map(all.map((partition) => [partition.name, partition]));
-    this.#newest = { indexAfter, indexBefore, timeMs, partitions };
+    this.#newest = { indexBefore, timeMs, partitions };
     this.#silent = all.filter(({ isSilent }) => isSilent).slice(0, SHOWN_MAX).map(({ name }) =>
       name
     );
@@ -295,23 +351,20 @@ export class Planner {
   }
 
   async #isStillIdle(): Promise<boolean> {
-    const { machine } = this.#context;
     await this.#confirm();
-    if (machine.index !== this.#newest?.indexBefore) return false;
+    if (!this.#isUnchanged([])) return false;
     const survey = this.#survey();
     await survey.askFirst().finally(survey.close);
     const partitions = survey.result();
     for (const partition of partitions) partition.second = partition.first;
-    const indexes = { indexBefore: survey.indexBefore, indexAfter: machine.index };
-    return this.#isUnchanged({ ...indexes, partitions });
+    return this.#isUnchanged(partitions);
   }
 
-  #isUnchanged(asked: Pick<Asked, "indexAfter" | "indexBefore" | "partitions">): boolean {
+  /** Whether the newest moment has the present metadata, and these answers. */
+  #isUnchanged(partitions: readonly Surveyed[]): boolean {
     const newest = this.#newest;
-    if (newest?.indexBefore !== asked.indexBefore || newest.indexAfter !== asked.indexAfter) {
-      return false;
-    }
-    return asked.partitions.every(({ first, info, isSilent, second }) => {
+    if (!newest || newest.indexBefore < this.#changedIndex) return false;
+    return partitions.every(({ first, info, isSilent, second }) => {
       const old = newest.partitions.get(info.name);
       if (old?.isSilent !== isSilent) return false;
       return isSilent || (isSameAnswer(old.first, first) && isSameAnswer(old.second, second));
@@ -356,9 +409,9 @@ export class Planner {
     const wasDue = this.#isMomentDue;
     // ⛔ M4. All that the moment names is in the bucket before it.
     const partitions = await this.#upload(surveyed, timeMs);
+    const snapshotName = snapshotObjectName(folder, snapshot.index);
     if (snapshot.object !== null) {
-      const name = snapshotObjectName(folder, snapshot.index);
-      await uploader.put(name, snapshot.object, { looksFirst: true });
+      await uploader.put(snapshotName, snapshot.object, { looksFirst: true });
       snapshot.object = null;
     }
     const tails = this.#uploads.tails.slice(-TAILS_MAX).map((name) =>
@@ -370,7 +423,8 @@ export class Planner {
     if (await this.#isLate(asked)) throw tooLong();
     this.#stop.signal.throwIfAborted();
     await nextTurn(clock);
-    const failure = await uploader.put(name, encodeMoment(moment), { looksFirst: false })
+    const object = encodeMoment(moment);
+    const failure = await uploader.put(name, object, { looksFirst: false })
       .then(() => null, (error: Error) => error);
     if (await this.#isLate(asked)) {
       await store.delete(name);
@@ -378,9 +432,22 @@ export class Planner {
     }
     if (failure !== null) throw failure;
     snapshot.usedMs = asked.startMs;
-    this.#uploads.tails.length = 0;
+    // A repair may have added others meanwhile.
+    const named = new Set(tails.map((name) => `${folder}/${name}`));
+    this.#verifier.onTails([...named]);
+    const later = this.#uploads.tails.splice(0).filter((name) => !named.has(name));
+    this.#uploads.tails.push(...later);
     if (wasDue && snapshot.budgetBytes > 0) this.#isMomentDue = false;
     await this.#remember(moment);
+    this.#verifier.onRestorePoint({
+      indexBefore: moment.indexBefore,
+      objects: [
+        { name, checksum: checksumIn(object) },
+        { name: snapshotName, checksum: snapshot.checksum },
+      ],
+      surveyed,
+      partitions: this.#newest!.partitions,
+    });
   }
 
   /** ⛔ M5. Otherwise a planner stands still for eight days, and then writes a moment whose segments the sweep has deleted. */
@@ -400,6 +467,10 @@ export class Planner {
       perTurn,
       visit: (partition) => {
         const uploads = this.#plan(partition, covered);
+        if (uploads === null) {
+          const evidence = `it has more of ${partition.info.name} than this cluster`;
+          return reportConflict(this.#context, evidence).then((error) => Promise.reject(error));
+        }
         const ownBytes = bytesOf(uploads);
         // Partitions with little to upload don't wait behind one with much.
         const rank = Math.ceil(Math.log2(Math.max(1, ownBytes / sharedBytes)) / 4);
@@ -438,8 +509,8 @@ export class Planner {
     return partitions;
   }
 
-  /** Returns what is to be uploaded of a partition. `covered` gets what is still of use. */
-  #plan(partition: Surveyed, covered: Map<string, LogEnd>): Upload[] {
+  /** Returns what is to be uploaded of a partition. `covered` gets what is still of use. `null`: the bucket has more. */
+  #plan(partition: Surveyed, covered: Map<string, LogEnd>): Upload[] | null {
     const { info, segments } = partition, uploads: Upload[] = [];
     if (partition.isSilent) partition.second = this.#standing(partition, segments.at(-1)!);
     for (const segment of segments) {
@@ -449,9 +520,7 @@ export class Planner {
       // Without replicas it is a hole that a restore has left.
       if (this.#uploads.hasObject(segment) || segment.replicas.length === 0) continue;
       const to = endIn(partition, segment), bytes = to.bytes - from.bytes;
-      if (to.position < from.position && segment.count === null) {
-        throw this.#parts.uploader.foundCopy(`it has more of ${info.name} than this cluster`);
-      }
+      if (to.position < from.position && segment.count === null) return null;
       if (to.position <= from.position) continue;
       // Its object is needed anyway. If most of it would be in the tail, too, only the object is written.
       const isObject = segment.generation > 0 || (segment.count !== null &&
@@ -479,7 +548,8 @@ export class Planner {
       } else if (now?.bornSegment === bornSegment && segment.number < now.segments[0]!.number) {
         // It was trimmed before its upload. With a retention of seconds there would hardly be any moment otherwise.
         [firstSegment, failed] = [segment.number + 1, undefined];
-      } else if (!this.#uploads.isLost(upload)) failed ??= upload;
+      } else if (this.#uploads.isLost(upload)) this.#verifier.onLost(segment);
+      else failed ??= upload;
     }
     let { first, isSilent, second } = partition;
     if (failed !== undefined) {

@@ -1,6 +1,6 @@
 /**
- * The daily work on the bucket: it writes the tails of open segments again in larger pieces, finds objects that are missing,
- * and deletes what no offered moment needs.
+ * The daily work on the bucket: it writes the tails of open segments again in larger pieces, and deletes what no
+ * offered moment needs. ⛔ It deletes before it writes, because the bucket may be full.
  *
  * ⛔ Records are deleted only if they are gone for all offered moments, or for the sake of an object that is higher in this
  * order: minutes, then days and long pieces, then the segment's object. So two sweeps can't each rely on what the other
@@ -17,7 +17,7 @@ import {
   type ObjectInfo,
   visitInTurns,
 } from "../../world/mod.ts";
-import { REQUEST_TIMEOUT_MS } from "../common/mod.ts";
+import type { BackgroundJob } from "../common/mod.ts";
 import {
   isBackedUp,
   type MetadataState,
@@ -25,15 +25,16 @@ import {
   type SegmentInfo,
   segmentOf,
 } from "../metadata/mod.ts";
-import type { BackupContext, LogEnd } from "./backup_calls.ts";
+import type { FolderContext, LogEnd } from "./backup_calls.ts";
+import type { Claims } from "./claims.ts";
 import { type Piece, readSegmentIndex, readTailIndex } from "./data_object.ts";
+import { inLanes } from "./lanes.ts";
 import { type ListedMoment, listMoments, readMoment, readStateBefore } from "./moment.ts";
 import {
   parseSegmentObjectName,
   parseTailName,
   type PieceId,
   type SegmentId,
-  segmentIdOf,
   segmentObjectName,
   snapshotObjectName,
   sweepObjectName,
@@ -42,21 +43,18 @@ import {
 import { reduceTail } from "./tail_erasure.ts";
 import { Upload, type Uploads } from "./uploads.ts";
 
-/** Requests at a time. */
-const REQUESTS_MAX = 8;
 /** A sweep that has failed, or has missed something, is repeated after this part of its period. */
 const RETRY_SHARE = 1 / 24;
 /** The rewriting reads for this part of the period. */
 const REWRITE_SHARE = 1 / 48;
 /** Lengths of segments' objects that a sweep remembers. */
 const LENGTHS_MAX = 100_000;
-/** Segments in one command, and missing objects that are named. */
-const NAMED_MAX = 500;
 const PARTITIONS_PER_TURN = 256;
 
 /** What sweeps need of their planner. */
 export interface SweepParts {
   readonly uploads: Uploads;
+  readonly claims: Claims;
   readonly signal: AbortSignal;
   /** The first sweep doesn't ask when the last one was. */
   readonly sweepsAtOnce: boolean;
@@ -64,8 +62,10 @@ export interface SweepParts {
   readonly nowMs: () => Promise<number>;
   /** How far the moments have a segment. */
   readonly coveredOf: (partition: string, segment: SegmentInfo) => LogEnd;
-  /** Called when a sweep has looked for missing objects. */
-  readonly onListed: () => void;
+  /** Whether a verification has found the object damaged. */
+  readonly isDamaged: (name: string) => boolean;
+  /** Requests a new restore point, so that those of an idle cluster expire, too. */
+  readonly renew: () => void;
 }
 
 /** The ranges of positions that larger pieces have, by partition: only of this segment, which was open. */
@@ -73,41 +73,56 @@ type Larger = Map<string, { segment: number; ranges: [from: number, to: number][
 
 /** One per planner. */
 export class Sweeper {
-  /** Objects that the last sweep has missed, and that no node can upload again. */
-  missing: string[] = [];
   /** Why the last sweep failed. */
   error: string | null = null;
-  readonly #context: BackupContext;
+  readonly #context: FolderContext;
   readonly #parts: SweepParts;
-  /** By the node's clock. */
+  readonly #job: BackgroundJob;
+  /** When the next sweep and the next {@link maybeFreeSpace} are due, by the node's clock. */
   #dueMs = -Infinity;
+  #freeingDueMs = -Infinity;
   #hasSwept = false;
   /** Of the objects of segments of generation 0, by their names; −1: there is none that can be read. */
   readonly #lengths: Map<string, Promise<number>> = new Map();
 
-  constructor(context: BackupContext, parts: SweepParts) {
+  constructor(context: FolderContext, parts: SweepParts) {
     this.#context = context;
     this.#parts = parts;
+    this.#job = context.jobs.register({
+      name: "bucket-sweep",
+      impact: "expired and deleted data stays in the bucket",
+      advice: 'It tries again by itself. See "When the backup fails" in OPERATIONS.md',
+      // Two failures in a row count.
+      graceMs: RETRY_SHARE * context.sweepEveryMs / 2,
+      stalledAfterMs: Math.max(context.sweepEveryMs, context.roundMsMax),
+    });
+    parts.signal.addEventListener("abort", () => this.#job.stop());
   }
 
   /** Begins a sweep if one is due. Call it after a good round. */
   async maybeSweep(): Promise<void> {
-    const { clock, logger, sweepEveryMs } = this.#context;
-    if (clock.nowMs() < this.#dueMs) return;
-    this.#dueMs = Infinity;
+    const { clock, sweepEveryMs } = this.#context;
+    if (this.#job.isRunning || clock.nowMs() < this.#dueMs) return;
     let pauseMs = RETRY_SHARE * sweepEveryMs;
-    try {
-      pauseMs = await this.#sweepIfDue() ?? pauseMs;
-      this.error = null;
-    } catch (error) {
-      if (this.#parts.signal.aborted) return;
-      this.error = (error as Error).message;
-      logger.log("warn", "the sweep of the bucket failed", { reason: this.error });
-      // Some buckets allow no deletions.
-      if (isObjectStoreError(error, "denied")) pauseMs = sweepEveryMs;
-    }
-    this.#lengths.clear();
+    await this.#run(async () => pauseMs = await this.#sweepIfDue() ?? pauseMs);
     this.#dueMs = clock.nowMs() + pauseMs;
+  }
+
+  /** Deletes what has expired, whenever the last sweep was, and writes nothing. Call it when cycles keep failing. */
+  async maybeFreeSpace(): Promise<void> {
+    const { clock, sweepEveryMs } = this.#context;
+    if (this.#job.isRunning || clock.nowMs() < this.#freeingDueMs) return;
+    await this.#run(async () => {
+      const nowMs = await this.#parts.nowMs();
+      if (await this.#mayDelete()) await this.#deleteTails(await this.#deleteExpired(nowMs));
+    });
+    this.#freeingDueMs = clock.nowMs() + RETRY_SHARE * sweepEveryMs;
+  }
+
+  async #run(work: () => Promise<unknown>): Promise<void> {
+    await this.#job.run(work);
+    this.error = this.#job.failureOf()?.error.message ?? null;
+    this.#lengths.clear();
   }
 
   /** Returns the time until the next one; `null`: it should be repeated. The bucket knows the last one: planners change. */
@@ -118,23 +133,43 @@ export class Sweeper {
     const sinceMs = nowMs - timeInName(marks.at(-1)?.name ?? "");
     const isForced = this.#parts.sweepsAtOnce && !this.#hasSwept;
     if (!isForced && sinceMs >= 0 && sinceMs < sweepEveryMs) return sweepEveryMs - sinceMs;
-    // First what needs no right to delete.
+    // If the bucket allows no deletions, the sweep doesn't list the moments of years.
+    const mayDelete = await this.#mayDelete();
+    const oldest = mayDelete ? await this.#deleteExpired(nowMs) : null;
     const isRewritten = await this.#rewrite(nowMs);
-    await this.#findMissing();
     this.#hasSwept ||= isRewritten;
-    this.#parts.onListed();
-    // If the bucket allows no deletions, the sweep ends here, and doesn't list the moments of years.
-    await store.delete(sweepObjectName(folder, 0));
-    const oldest = await this.#expireMoments(nowMs);
-    await this.#deleteTails(oldest);
-    if (oldest !== null) await this.#deleteSegments(oldest);
+    this.#parts.renew();
+    if (mayDelete) await this.#deleteTails(oldest);
     // Last, because it needs room in the bucket.
     const isReduced = oldest === null || await this.#reduceTails(oldest);
-    if (!isRewritten || !isReduced || this.missing.length > 0) return null;
+    if (!isRewritten || !isReduced) return null;
     const mark = sweepObjectName(folder, nowMs);
     await store.put(mark, new Uint8Array(0));
-    for (const { name } of marks) if (name !== mark) await store.delete(name);
+    for (const { name } of mayDelete ? marks : []) if (name !== mark) await store.delete(name);
     return sweepEveryMs;
+  }
+
+  /** False if the bucket allows no deletions: the guard reports that. @throws if the folder isn't this cluster's. */
+  async #mayDelete(): Promise<boolean> {
+    const { folder, store } = this.#context;
+    // ⛔ Rule 12. What has expired for this cluster may be the only copy of another cluster's segment.
+    await this.#parts.claims.mustOwnFolder();
+    return await store.delete(sweepObjectName(folder, 0)).then(() => true, (error) => {
+      if (isObjectStoreError(error, "denied")) return false;
+      throw error;
+    });
+  }
+
+  /** Deletes all that has expired, except tail objects. Returns what {@link #expireMoments} does. */
+  async #deleteExpired(nowMs: number): Promise<MetadataState | null> {
+    const { store } = this.#context, { oldestName } = this.#parts.claims;
+    const oldest = await this.#expireMoments(nowMs);
+    if (oldest !== null) await this.#deleteSegments(oldest);
+    await this.#forEach(
+      "claims/",
+      ({ name }) => name < oldestName ? store.delete(name) : undefined,
+    );
+    return oldest;
   }
 
   /** Uploads what no larger piece has of the open segments. That also replaces tail objects that have vanished. */
@@ -155,6 +190,7 @@ export class Sweeper {
       },
     });
     const spreadMs = REWRITE_SHARE * sweepEveryMs;
+    if (uploads.length === 0) return true;
     await this.#parts.uploads.run(uploads, { kind: "days", timeMs, spreadMs });
     return uploads.every(({ isDone, range }) => isDone || metadata.state.isGone(range));
   }
@@ -172,7 +208,7 @@ export class Sweeper {
     };
     for (const kind of ["days", "pieces"]) {
       await this.#forEach(`tail/${kind}/`, async ({ isArchived, name }) => {
-        const parsed = isArchived ? null : parseTailName(name);
+        const parsed = isArchived || this.#parts.isDamaged(name) ? null : parseTailName(name);
         if (parsed?.kind === "pieces") add(parsed.piece);
         else if (parsed !== null) {
           for (const piece of await this.#piecesOf(name) ?? []) add(piece);
@@ -181,49 +217,6 @@ export class Sweeper {
     }
     for (const { ranges } of larger.values()) ranges.sort((a, b) => a[0] - b[0]);
     return larger;
-  }
-
-  /** Has the segments uploaded again whose objects are missing, archived or too short. */
-  async #findMissing(): Promise<void> {
-    const { clock, folder, logger, metadata, store } = this.#context;
-    const listed = new WeakSet<SegmentInfo>();
-    await this.#forEach("segments/", (object) => {
-      const id = parseSegmentObjectName(object.name);
-      const segment = id && infoOf(metadata.state, id);
-      if (segment && mayHold(object, segment)) listed.add(segment);
-    });
-    const missing: string[] = [], segments: SegmentId[] = [];
-    const forget = async () => {
-      if (segments.length === 0) return;
-      const fields = { objects: segments.length, first: segmentObjectName(folder, segments[0]!) };
-      logger.log("warn", "the bucket has lost objects: they are uploaded again", fields);
-      const command = {
-        kind: "storeSegments" as const,
-        folder: null,
-        segments: segments.splice(0).map((id) => ({ ...id, sha256: null })),
-      };
-      await metadata.propose(command, { timeoutMs: REQUEST_TIMEOUT_MS });
-    };
-    await visitInTurns(clock, metadata.state.partitions.values(), {
-      perTurn: PARTITIONS_PER_TURN,
-      visit: async (partition) => {
-        for (
-          const segment of partition.segments.filter((s) => s.stored === folder && !listed.has(s))
-        ) {
-          this.#parts.signal.throwIfAborted();
-          const id = segmentIdOf(partition, segment), name = segmentObjectName(folder, id);
-          // The list may lack the newest ones.
-          if (mayHold(await store.head(name), segment)) continue;
-          if (segment.replicas.length > 0) segments.push(id);
-          else if (missing.length < NAMED_MAX) missing.push(name);
-          if (segments.length === NAMED_MAX) await forget();
-        }
-      },
-    });
-    this.missing = missing;
-    await forget();
-    if (missing.length === 0) return;
-    logger.log("error", "the bucket has lost objects that no node has", { first: missing[0] });
   }
 
   /**
@@ -346,25 +339,21 @@ export class Sweeper {
   }
 
   /** Ends at the first failure, when all requests have ended. */
-  async #inLanes<T>(
+  #inLanes<T>(
     items: Iterator<T> | AsyncIterator<T>,
     visit: (item: T) => Promise<void> | void,
   ): Promise<void> {
-    const errors: unknown[] = [];
-    const lane = async () => {
-      for (let next; errors.length === 0 && !(next = await items.next()).done;) {
-        this.#parts.signal.throwIfAborted();
-        await visit(next.value);
-      }
-    };
-    const lanes = Array.from({ length: REQUESTS_MAX }, () => lane().catch((e) => errors.push(e)));
-    await Promise.all(lanes);
-    if (errors.length > 0) throw errors[0];
+    return inLanes(items, async (item) => {
+      this.#parts.signal.throwIfAborted();
+      // A cycle may find a conflict during the sweep.
+      await this.#parts.claims.mustHaveNoConflict();
+      await visit(item);
+    });
   }
 }
 
 /** The parts of `wanted` that none of the ranges has. These are in the order of their beginnings. */
-function gapsIn(
+export function gapsIn(
   ranges: readonly (readonly [number, number])[],
   wanted: { from: number; to: number },
 ): [from: number, to: number][] {
@@ -378,12 +367,8 @@ function gapsIn(
   return from < wanted.to ? [...gaps, [from, wanted.to]] : gaps;
 }
 
-function mayHold(object: ObjectInfo | null, { bytes }: SegmentInfo): boolean {
-  return object !== null && !object.isArchived && object.lengthBytes > (bytes ?? 0);
-}
-
 /** The segment, if it has this log. */
-function infoOf(state: MetadataState, id: SegmentId): SegmentInfo | undefined {
+export function infoOf(state: MetadataState, id: SegmentId): SegmentInfo | undefined {
   const partition = state.partitions.get(id.partition);
   const segment = partition && segmentOf(partition, id.segment);
   return segment?.generation === id.generation ? segment : undefined;

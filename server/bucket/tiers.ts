@@ -21,6 +21,7 @@ import {
   segmentSubject,
 } from "../common/mod.ts";
 import {
+  backupFolderOf,
   isPinned,
   isReleased,
   localRetentionOf,
@@ -93,8 +94,8 @@ interface Pass {
 export class Tiers {
   readonly #parts: TiersParts;
   readonly #passes: readonly Pass[];
-  /** Only a restore leaves objects in another folder. So once there are none, there will be none. */
-  #mayHaveOthers = true;
+  /** The folder that has all objects. Only a restore and a move leave objects elsewhere, and both change the folder. */
+  #completeFolder: string | null = null;
   #isStopped = false;
 
   constructor(parts: TiersParts) {
@@ -156,7 +157,7 @@ export class Tiers {
 
   /** The stored segments of the partitions led here that the disks need not keep. */
   async #findExpired(): Promise<Due[]> {
-    const { clock, clusterId, metadata, segments } = this.#parts;
+    const { clock, metadata, segments } = this.#parts;
     const topics = metadata.state.topics.values().filter((topic) =>
       localRetentionOf(topic) !== null
     );
@@ -170,7 +171,7 @@ export class Tiers {
         const first = firstKeptLocally(partition, view);
         for (const segment of partition.segments) {
           if (segment.number >= first) break;
-          const mayGo = segment.stored === clusterId && !isPinned(partition, segment);
+          const mayGo = segment.stored === this.#folder && !isPinned(partition, segment);
           if (mayGo && !isReleased(segment)) found.push({ partition, segment });
         }
       },
@@ -185,7 +186,7 @@ export class Tiers {
    * 3. In June the local retention ends, and the last replicas would go.
    */
   async #release(due: Due): Promise<void> {
-    const { clock, clusterId: folder, logger, metadata, sharingProblem } = this.#parts;
+    const { clock, logger, metadata, sharingProblem } = this.#parts, folder = this.#folder;
     const { partition, segment } = due;
     const target = targetOf(partition.name, segment);
     if (isReleased(segment) || segment.stored !== folder || metadata.state.isGone(target)) return;
@@ -224,39 +225,44 @@ export class Tiers {
     }
   }
 
-  /** The segments whose objects are in the folder of the cluster that this one was restored from. */
+  get #folder(): string {
+    return backupFolderOf(this.#parts.metadata.state, this.#parts.clusterId);
+  }
+
+  /** The segments whose objects are in an earlier folder: after a restore, or after the backup has moved. */
   async #findInOtherFolders(): Promise<Due[]> {
-    const { clock, clusterId, isRaftLeader, metadata } = this.#parts;
-    if (!this.#mayHaveOthers || !isRaftLeader()) return [];
+    const { clock, isRaftLeader, metadata } = this.#parts;
+    if (this.#completeFolder === this.#folder || !isRaftLeader()) return [];
     // A new Raft leader may have applied little.
     const isFresh = await metadata.refresh({ timeoutMs: REQUEST_TIMEOUT_MS }).then(
       () => true,
       () => false,
     );
     if (!isFresh) return [];
+    const own = this.#folder;
     const found: Due[] = [];
     await visitInTurns(clock, metadata.state.partitions.values(), {
       perTurn: CHECKED_PER_TURN,
       visit: (partition) => {
         for (const segment of partition.segments) {
-          if ((segment.stored ?? clusterId) !== clusterId) found.push({ partition, segment });
+          if ((segment.stored ?? own) !== own) found.push({ partition, segment });
         }
       },
     });
-    this.#mayHaveOthers = found.length > 0;
+    if (found.length === 0) this.#completeFolder = own;
     // Those without replicas first: the old cluster may still run, and delete them.
     return found.sort((a, b) => a.segment.replicas.length - b.segment.replicas.length);
   }
 
   /** ⛔ After this the old folder may be deleted. So the copy is checked as before a release. */
   async #copy(due: Due): Promise<void> {
-    const { clusterId, isRaftLeader, metadata, store } = this.#parts;
+    const { isRaftLeader, metadata, store } = this.#parts, own = this.#folder;
     const { partition, segment } = due,
       id = segmentIdOf(partition, segment),
       { sha256, stored: folder } = segment;
-    if (!isRaftLeader() || folder === null || folder === clusterId) return;
+    if (!isRaftLeader() || folder === null || folder === own) return;
     if (metadata.state.isGone(id)) return;
-    const name = segmentObjectName(clusterId, id);
+    const name = segmentObjectName(own, id);
     await store.copy(segmentObjectName(folder, id), name).catch((error) => {
       // An earlier attempt may have copied it.
       if (!isUnusable(error)) throw error;
@@ -267,7 +273,7 @@ export class Tiers {
       if (!needsUpload(error) || isReleased(segment)) throw error;
       return await this.#propose(MISSING, due);
     }
-    await this.#propose({ kind: "storeSegments", folder: clusterId }, due);
+    await this.#propose({ kind: "storeSegments", folder: own }, due);
   }
 
   #propose(

@@ -7,7 +7,7 @@
 
 import { type LocatedFrames, type ReadResult, UnreadableFramesError } from "../../storage/mod.ts";
 import { getU32, isObjectStoreError, nextTurn, sleep } from "../../world/mod.ts";
-import { errorCodeOf, RefusedError } from "../common/mod.ts";
+import { errorCodeOf } from "../common/mod.ts";
 import { BoundedLog, logNameOf } from "../replication/mod.ts";
 import {
   type BackupContext,
@@ -16,8 +16,11 @@ import {
   type UploadJob,
   type UploadResult,
 } from "./backup_calls.ts";
+import { reportConflict } from "./claims.ts";
+import { readBlocks, readTailIndex } from "./data_object.ts";
 import {
   parseSegmentObjectName,
+  parseTailName,
   pieceObjectName,
   segmentObjectName,
   sharedTailName,
@@ -50,8 +53,6 @@ class UnreadableError extends Error {}
 
 /** One per node. */
 export class Uploader {
-  /** What shows that another cluster with this id writes to the bucket. From then on this node writes nothing. */
-  conflict: string | null = null;
   readonly #context: BackupContext;
   readonly #signal: AbortSignal;
   /** Whoever asks again, after a timeout or as the next planner, gets the result of the same upload. */
@@ -84,15 +85,8 @@ export class Uploader {
     await this.#putOnce(name, write, options);
   }
 
-  /** Notes a {@link conflict}, and returns the error to throw. */
-  foundCopy(evidence: string): RefusedError {
-    this.conflict ??= `another cluster with this id writes to the bucket: ${evidence}. ` +
-      `If these machines are copies of others, start them without --bucket, or with another one`;
-    return new RefusedError(this.conflict);
-  }
-
-  #nameOf({ object, ranges }: UploadJob): string {
-    const { folder, writer } = this.#context;
+  #nameOf({ folder, object, ranges }: UploadJob): string {
+    const { writer } = this.#context;
     if (object.kind === "segment") return segmentObjectName(folder, object.header);
     if (object.kind === "piece") return pieceObjectName(folder, ranges[0]!);
     return sharedTailName(folder, { ...object, writer, sequence: ++this.#sequence });
@@ -126,7 +120,6 @@ export class Uploader {
     write: Write,
     options: { looksFirst: boolean },
   ): Promise<Fingerprint> {
-    if (this.conflict !== null) throw new RefusedError(this.conflict);
     const own = { lengthBytes: -1, checksum: 0 };
     let found = options.looksFirst ? await this.#look(name) : null;
     if (found === null || found === "unusable") {
@@ -145,7 +138,8 @@ export class Uploader {
     }
     const expected = own.lengthBytes < 0 ? await fingerprintOf(write) : own;
     if (isSameObject(found, expected)) return expected;
-    throw this.foundCopy(`${name} has other bytes than this cluster has for it`);
+    const context = { ...this.#context, folder: name.slice(0, name.indexOf("/")) };
+    throw await reportConflict(context, `${name} has other bytes than this cluster has for it`);
   }
 
   /**
@@ -156,6 +150,12 @@ export class Uploader {
     try {
       const { bytes, lengthBytes } = await this.#context.store.get(name, { last: 4 });
       const found = { lengthBytes, checksum: getU32(bytes, 0) };
+      // Its last bytes don't show damage in its blocks, and a repair uploads the same name again.
+      if (parseTailName(name)?.kind === "pieces") {
+        for (const piece of await readTailIndex(this.#context, name)) {
+          await readBlocks(this.#context, name, [piece]);
+        }
+      }
       if (parseSegmentObjectName(name) === null) return found;
       const { sha256 } = await checkedIndexOf(this.#context, { name, sha256: null });
       return { ...found, sha256 };

@@ -16,12 +16,13 @@ import {
   topicOfPartition,
 } from "../metadata/mod.ts";
 import {
-  type BackupContext,
+  type FolderContext,
   type LogRange,
   RANGE_COST_BYTES,
   type UploadJob,
   type UploadResult,
 } from "./backup_calls.ts";
+import type { Claims } from "./claims.ts";
 import { segmentIdOf, segmentObjectName } from "./names.ts";
 
 /** Objects that a node writes at a time for one purpose. Each takes a request, or some tens of milliseconds. */
@@ -105,8 +106,9 @@ interface Purpose {
 export class Uploads {
   /** The tail objects that were written. The planner empties this. */
   readonly tails: string[] = [];
-  readonly #context: BackupContext;
+  readonly #context: FolderContext;
   readonly #signal: AbortSignal;
+  readonly #claims: Claims;
   /** The SHA-256 of each uploaded segment that metadata doesn't know yet. */
   readonly #uploaded: WeakMap<SegmentInfo, string> = new WeakMap();
   readonly #failedMs: Map<number, number> = new Map();
@@ -116,7 +118,8 @@ export class Uploads {
   #unrecorded: Upload[] = [];
   #recordedMs = 0;
 
-  constructor(context: BackupContext, signal: AbortSignal) {
+  constructor(context: FolderContext, { claims, signal }: { claims: Claims; signal: AbortSignal }) {
+    this.#claims = claims;
     this.#context = context;
     this.#signal = signal;
     this.#job = context.jobs.register({
@@ -141,8 +144,10 @@ export class Uploads {
       segment.replicas.every((node) => tried.get(node) || givenUp.has(node) || !nodes.has(node));
   }
 
-  /** Resolves when each one is done, or all its holders were asked. */
+  /** Resolves when each one is done, or all its holders were asked. @throws as `Claims.claim()` does. */
   async run(uploads: readonly Upload[], purpose: Purpose): Promise<void> {
+    // ⛔ Rule 12. All uploads pass here. So does each restore point, also if it needs no upload.
+    await this.#claims.claim();
     for (let left = uploads, { spreadMs } = purpose; left.length > 0; spreadMs /= 8) {
       const byNode = new Map<number, Upload[]>();
       // ⛔ What such a node writes would count as uploaded, and be nowhere for a restore.
@@ -194,7 +199,8 @@ export class Uploads {
     const pending = new Set(uploads.map(({ range }) => segmentSubject(range)));
     this.#job.retain((subject) => subject === RECORDING ? pending.size > 0 : pending.has(subject));
     const due = this.#dueOf(uploads);
-    await this.run(due, { kind: "segments", timeMs: 0, spreadMs: everyMs / 2 });
+    // An idle cluster makes no claim.
+    if (due.length > 0) await this.run(due, { kind: "segments", timeMs: 0, spreadMs: everyMs / 2 });
     await this.#record();
     const failed = due.filter(({ isDone }) => !isDone);
     this.#lost = failed.filter((upload) => this.isLost(upload))
@@ -367,13 +373,13 @@ export class Uploads {
   async #send(
     node: number,
     group: readonly Upload[],
-    job: Omit<UploadJob, "ranges">,
+    job: Omit<UploadJob, "folder" | "ranges">,
   ): Promise<UploadResult> {
-    const { call, silentMs } = this.#context;
+    const { call, folder, silentMs } = this.#context;
     const timeoutMs = Math.max(silentMs, REQUEST_TIMEOUT_MS) +
       Math.ceil(costOf(group) / SLOWEST_BYTES_PER_MS);
     const ranges = group.map(({ range }) => range);
-    const result = await call(node, "upload", { ...job, ranges }, timeoutMs);
+    const result = await call(node, "upload", { ...job, folder, ranges }, timeoutMs);
     for (const { isDamaged, range, reason } of result.failures) {
       group[range]!.tried.set(node, isDamaged);
       group[range]!.reason = reason;

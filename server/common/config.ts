@@ -166,6 +166,8 @@ export interface BucketBounds {
   readonly blockBytes: number;
   /** A round that would upload more sealed segments waits until fewer lack their objects. */
   readonly sealedUploadsMax: number;
+  /** Maximum number of objects whose records one verification reads. */
+  readonly sampleObjectsMax: number;
 }
 
 /** The sizes of the lists in which queues keep delayed messages (queues/queue_lists.ts). */

@@ -469,6 +469,17 @@ const COMMANDS = {
   }),
   /** Sets `MetadataState.expectedNodes`. */
   expectNodes: struct({ count: u32 }),
+  /**
+   * Adds the next claim on the backup's folder. `suffix` names the folder, as in the next three commands: they are
+   * refused for another one. See `backup_history.ts`.
+   */
+  claimBackup: struct({ suffix: string, number: u64, token: string }),
+  /** Stops the backup until it moves to a new folder. */
+  reportBackupConflict: struct({ suffix: string, conflict: string }),
+  /** Records the result of a verification. */
+  reportBackupDamage: struct({ suffix: string, damage: orNull(string), missing: list(string) }),
+  /** Begins a new folder. Stored segments stay in the old one until they are copied. */
+  moveBackup: struct({ suffix: string, newSuffix: string }),
 };
 
 /** One kind of command, or several. */

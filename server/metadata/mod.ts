@@ -7,6 +7,7 @@
  * @module
  */
 
+export * from "./backup_history.ts";
 export * from "./command.ts";
 export * from "./compaction_settings.ts";
 export * from "./dead_letter_topics.ts";
@@ -14,6 +15,7 @@ export * from "./handlers.ts";
 export type { LeaderCounts } from "./leader_counts.ts";
 export * from "./machine.ts";
 export * from "./metadata.ts";
+export * from "./node_refusals.ts";
 export * from "./partition_name.ts";
 export * from "./rewrites.ts";
 export * from "./queues.ts";

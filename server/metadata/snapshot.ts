@@ -46,6 +46,7 @@ import {
   type TopicInfo,
 } from "./state.ts";
 import type { QueueInfo, QueueSettingsInfo } from "./queues.ts";
+import type { BackupHistory } from "./backup_history.ts";
 import type { UserInfo } from "./users.ts";
 
 const STATE_OPEN = 0;
@@ -72,6 +73,15 @@ const HEAD = struct({
   /** The incarnations of removed nodes. */
   removed: list(string),
   nodeSettings: list(struct({ node: u32, settings: topicSettings })),
+  backup: struct<BackupHistory>({
+    suffix: string,
+    unclosed: list(string),
+    claimCount: u64,
+    tokens: list(string),
+    conflict: orNull(string),
+    damage: orNull(string),
+    missing: list(string),
+  }),
 });
 
 const TOPIC: Field<Omit<TopicInfo, "leads" | "partitions">> = struct({
@@ -160,6 +170,7 @@ export function* encodeSnapshotInSteps(state: MetadataState): Generator<void, Ui
     expectedNodes: state.expectedNodes,
     removed: [...state.removed],
     nodeSettings: [...state.nodeSettings].map(([node, settings]) => ({ node, settings })),
+    backup: state.backup,
   });
   USERS.write(writer, {
     ...{ lastVersion, secret, users: [...byName.values()] },
@@ -235,6 +246,7 @@ export function decodeSnapshot(bytes: Uint8Array): MetadataState {
   const head = HEAD.read(reader);
   for (const { next, topic } of head.deleted) state.deleted.set(topic, next);
   state.firstSegmentMin = head.firstSegmentMin;
+  state.backup = head.backup;
   for (const node of head.nodes) state.nodes.set(node.id, node);
   state.expectedNodes = head.expectedNodes;
   for (const id of head.draining) state.draining.add(id);

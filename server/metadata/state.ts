@@ -15,6 +15,7 @@ import { SEGMENT_NUMBER_MAX } from "./segment_numbers.ts";
 import type { Durability } from "../../storage/common/mod.ts";
 import { unreachable } from "../../world/mod.ts";
 import { Shares } from "../quotas/shares.ts";
+import { applyBackupCommand, type BackupHistory, NEW_BACKUP_HISTORY } from "./backup_history.ts";
 import {
   type Command,
   type CommandOf,
@@ -28,6 +29,7 @@ import {
 import { inheritBackupSetting } from "./dead_letter_topics.ts";
 import { applyImport } from "./imports.ts";
 import { LeaderCounts } from "./leader_counts.ts";
+import { otherDiskText, removedText } from "./node_refusals.ts";
 import { isInternal, partitionName, topicOfPartition } from "./partition_name.ts";
 import { applyRewrite, type CompactionInfo, isPassed, NEVER_COMPACTED } from "./rewrites.ts";
 import { QueueTable } from "./queues.ts";
@@ -197,6 +199,7 @@ export class MetadataState {
   readonly queues: QueueTable = new QueueTable();
   /** The settings that were changed for each node, and for all under 0 (broker/node_settings.ts). */
   readonly nodeSettings: Map<number, TopicSettings> = new Map();
+  backup: BackupHistory = NEW_BACKUP_HISTORY;
   /** The format of new commands and snapshots. Only commands and snapshots change it. */
   format = 1;
   /** ⛔ Another object after each command. What was looked up here may be used again while this is the same. */
@@ -262,13 +265,12 @@ export class MetadataState {
         return this.#configureNodes(command);
       case "storeSegments":
       case "releaseSegments":
-        for (const { partition: name, segment: number, ...log } of command.segments) {
-          const partition = this.partitions.get(name);
-          const segment = partition && segmentOf(partition, number);
-          if (!segment || !applyStored(command, { ...log, partition, segment })) continue;
-          changes.push({ kind: "partition", partition: name, segment: number });
-        }
-        return DONE;
+        return outcomeOf(applyStored(this, command, changes));
+      case "claimBackup":
+      case "reportBackupConflict":
+      case "reportBackupDamage":
+      case "moveBackup":
+        return outcomeOf(applyBackupCommand(this, command));
       default:
         return unreachable(command);
     }
@@ -682,18 +684,6 @@ export class MetadataState {
       timestampMsMax: -1,
     };
   }
-}
-
-/** The error text for a node whose id is registered with another data directory. */
-export function otherDiskText(known: NodeInfo, incarnation: string): string {
-  return `node id ${known.id} belongs to another data directory (incarnation ${known.incarnation}, ` +
-    `not ${incarnation}): was the disk wiped? Remove the old node first ` +
-    `(walrus cli remove-node ${known.id}), or start this one with a new --node-id`;
-}
-
-/** The error text for a removed node, on both sides. */
-export function removedText(id: number): string {
-  return `node ${id} was removed from the cluster: to have it back, start it with a new data directory and --join`;
 }
 
 /** A segment with a table of producers is sealed. Any other one leaves transactions as they are. */

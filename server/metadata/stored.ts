@@ -8,14 +8,21 @@
  * | `null` | none | a *hole*: the backup from which the cluster was restored lacked it |
  * | an id | none | *released*: only in the bucket |
  *
- * The id is the cluster's own, except after a restore: then it is the old one, until the object is copied.
+ * The id names the cluster's own folder. After a restore or a move it names the old one, until the object is copied.
  *
  * @module
  */
 
 import { type CommandOf, KEEP_ALL, numberIn, type Retention } from "./command.ts";
 import { isInternal } from "./partition_name.ts";
-import type { PartitionInfo, SegmentInfo, TopicInfo } from "./state.ts";
+import {
+  type Change,
+  type MetadataState,
+  type PartitionInfo,
+  type SegmentInfo,
+  segmentOf,
+  type TopicInfo,
+} from "./state.ts";
 
 /** Whether the topic goes to the bucket, if the cluster has one: `remote.storage.enable`. */
 export function isBackedUp({ settings }: Pick<TopicInfo, "settings">): boolean {
@@ -74,8 +81,27 @@ export function storedEndOf({ segments }: PartitionInfo): number {
   return last === undefined ? 0 : last.baseOffset + last.count!;
 }
 
-/** Applies a command to one of the logs that it names. Returns whether that has changed anything. */
+/** Applies a command to all logs that it names. Returns why it is refused; `null`: it isn't. */
 export function applyStored(
+  state: MetadataState,
+  command: CommandOf<"storeSegments" | "releaseSegments">,
+  changes: Change[],
+): string | null {
+  // ⛔ The operator deletes the old folder when no segment needs it. A late command must not name it again.
+  if (command.folder?.endsWith(state.backup.suffix) === false) {
+    return "the backup has moved to a new folder";
+  }
+  for (const { partition: name, segment: number, ...log } of command.segments) {
+    const partition = state.partitions.get(name);
+    const segment = partition && segmentOf(partition, number);
+    if (!segment || !applyToLog(command, { ...log, partition, segment })) continue;
+    changes.push({ kind: "partition", partition: name, segment: number });
+  }
+  return null;
+}
+
+/** Returns whether the command has changed anything. */
+function applyToLog(
   command: CommandOf<"storeSegments" | "releaseSegments">,
   log: {
     partition: PartitionInfo;

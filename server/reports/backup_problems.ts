@@ -10,6 +10,8 @@ import type { ClusterProblem } from "./cluster_problems.ts";
 /** The backup is late after five minutes, or after five rounds if those are longer. */
 const BEHIND_MS_MAX = 300_000;
 const BEHIND_ROUNDS_MAX = 5;
+/** A verification is due after a day at most, and may take hours. */
+const UNVERIFIED_MS_MAX = 36 * 3_600_000;
 const NAMED_MAX = 3;
 const SEE = 'See "When the backup fails" in OPERATIONS.md';
 
@@ -17,6 +19,16 @@ const SEE = 'See "When the backup fails" in OPERATIONS.md';
 export function backupLine(metrics: readonly NodeMetrics[]): string | null {
   const report = newestOf(metrics);
   return report && `${report.url}: ${progressText(report)}`;
+}
+
+/** Says what the last verification has shown. It is one sentence, or none without a bucket. */
+export function verificationLines(metrics: readonly NodeMetrics[]): string[] {
+  const report = newestOf(metrics);
+  if (report === null) return [];
+  const state = report.is_verified
+    ? `was verified ${spanText(report.unverified_ms)} ago`
+    : "is not verified yet";
+  return [`the folder ${report.folder} ${state}`];
 }
 
 /** Returns all problems. */
@@ -80,13 +92,14 @@ function sharingProblems(nodes: readonly (BucketReport & { id: number })[]): Clu
 
 function progressProblems(report: BucketReport | null): ClusterProblem[] {
   if (report === null) return [];
-  const { error, missing, silent, sweep_error: sweepError } = report;
+  const { damage, error, missing, silent } = report;
   const problems: ClusterProblem[] = [];
   if (report.is_copy) {
     problems.push({
       severity: "error",
       text: `the backup has stopped: ${error}`,
-      advice: `If this is a copy of other machines, start it without --bucket. ${SEE}`,
+      advice: "On the real cluster, run: walrus cli new-backup-folder. " +
+        `Start copies of its machines without --bucket. ${SEE}`,
     });
   } else if (report.behind_ms > behindMsMaxOf(report)) {
     problems.push({
@@ -95,8 +108,22 @@ function progressProblems(report: BucketReport | null): ClusterProblem[] {
       advice: `What is newer is only on the disks. ${SEE}`,
     });
   }
+  if (damage !== null) {
+    problems.push({
+      severity: "error",
+      text: `the newest restore point can't be restored: ${damage}`,
+      advice:
+        `The cluster repairs it from the disks. Find out what deletes or changes objects. ${SEE}`,
+    });
+  } else if (report.unverified_ms > UNVERIFIED_MS_MAX && problems.length + missing.length === 0) {
+    problems.push({
+      severity: "warning",
+      text: `the backup was not verified for ${spanText(report.unverified_ms)}`,
+      advice: `Verify it now: walrus verify --from ${report.url}. ${SEE}`,
+    });
+  }
   if (missing.length > 0) {
-    const text = `objects that no disk has are missing in the bucket, or archived: ${
+    const text = `objects that no disk has are missing in the bucket, damaged or archived: ${
       some(missing)
     }`;
     const advice = `Bring them back from older versions or the archive. ${SEE}`;
@@ -106,14 +133,6 @@ function progressProblems(report: BucketReport | null): ClusterProblem[] {
     const text = `the backup goes on without the newest messages of ${some(silent)}`;
     const advice = "Start the nodes that have them. If these run, wait for their upload";
     problems.push({ severity: "warning", text, advice });
-  }
-  if (sweepError !== null) {
-    const text = `the daily sweep of the bucket has failed: ${sweepError}`;
-    problems.push({
-      severity: "note",
-      text,
-      advice: "It is repeated. Until then the bucket grows",
-    });
   }
   return problems;
 }

@@ -1,11 +1,15 @@
 import { deepStrictEqual, strictEqual } from "node:assert/strict";
 import type { BucketReport, NodeMetrics } from "../../client/report_types.ts";
-import { backupLine, backupProblems } from "./backup_problems.ts";
+import { backupLine, backupProblems, verificationLines } from "./backup_problems.ts";
 
 const WELL: BucketReport = {
   ...{ url: "s3://b", every_ms: 60_000, problem: null, warnings: [], unseen_nodes: [] },
   ...{ calls: 0, failed_calls: 0, uploaded_bytes: 0, downloaded_bytes: 0, behind_ms: 42_000 },
   ...{ pending_bytes: 0, error: null, is_copy: false, silent: [], missing: [], sweep_error: null },
+  folder: "c",
+  damage: null,
+  unverified_ms: 200_000,
+  is_verified: true,
 };
 
 /** The first one leads Raft. */
@@ -46,12 +50,28 @@ Deno.test("backupProblems() names the cause, and not its effects", () => {
 });
 
 Deno.test("backupProblems() tells what is lost or left behind, and each warning once", () => {
-  const ill = { missing: [..."abcd"], silent: ["t"], sweep_error: "500", warnings: ["a rule"] };
+  const ill = { missing: [..."abcd"], silent: ["t"], warnings: ["a rule"] };
   deepStrictEqual(found(ill, ill), [
-    "error objects that no disk has are missing in the bucket, or archived: a, b, c and more",
+    "error objects that no disk has are missing in the bucket, damaged or archived: a, b, c and more",
     "warning the backup goes on without the newest messages of t",
-    "note the daily sweep of the bucket has failed: 500",
     "note in the bucket, a rule",
+  ]);
+});
+
+Deno.test("backupProblems() fails for a backup that is damaged, or was not verified for 36 hours", () => {
+  deepStrictEqual(found({ damage: "the bucket has lost x" }), [
+    "error the newest restore point can't be restored: the bucket has lost x",
+  ]);
+  deepStrictEqual(found({ unverified_ms: 36 * 3_600_000 }), []);
+  deepStrictEqual(found({ unverified_ms: 37 * 3_600_000 }), [
+    "warning the backup was not verified for 37 h",
+  ]);
+});
+
+Deno.test("verificationLines() claims no verification before the first one", () => {
+  deepStrictEqual(verificationLines(nodes({})), ["the folder c was verified 3 min ago"]);
+  deepStrictEqual(verificationLines(nodes({ is_verified: false })), [
+    "the folder c is not verified yet",
   ]);
 });
 

@@ -167,6 +167,10 @@ export function bucketReport(health: BucketHealth, status: BackupStatus): Bucket
   return {
     ...{ ...health, behind_ms: behindMs, pending_bytes: pendingBytes, error, is_copy: isCopy },
     ...{ silent, missing, sweep_error: sweepError },
+    folder: status.folder,
+    damage: status.damage,
+    unverified_ms: status.unverifiedMs,
+    is_verified: status.isVerified,
   };
 }
 

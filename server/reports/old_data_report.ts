@@ -5,7 +5,12 @@
  */
 
 import type { NodeMetrics, OldDataReport } from "../../client/report_types.ts";
-import { isReleased, localRetentionOf, type MetadataState } from "../metadata/mod.ts";
+import {
+  backupFolderOf,
+  isReleased,
+  localRetentionOf,
+  type MetadataState,
+} from "../metadata/mod.ts";
 
 /** What a node with a bucket knows besides metadata. */
 export interface TiersStatus {
@@ -20,13 +25,13 @@ export function oldDataReport(
   { clusterId, tiers }: { clusterId: string | null; tiers: TiersStatus | null },
 ): OldDataReport {
   const counts = { released_segments: 0, released_bytes: 0, returning_segments: 0 };
-  const others: Record<string, number> = {};
+  const others: Record<string, number> = {}, own = backupFolderOf(state, clusterId ?? "");
   for (const topic of state.topics.values()) {
     const isReturning = localRetentionOf(topic) === null;
     for (const { segments } of topic.partitions) {
       for (const segment of segments) {
         const { stored } = segment;
-        if (stored !== null && stored !== clusterId) others[stored] = (others[stored] ?? 0) + 1;
+        if (stored !== null && stored !== own) others[stored] = (others[stored] ?? 0) + 1;
         if (!isReleased(segment)) continue;
         counts.released_segments++;
         counts.released_bytes += segment.bytes!;

@@ -16,6 +16,7 @@ import {
 } from "../../world/mod.ts";
 import type { ObjectSource } from "../bucket/data_object.ts";
 import { type ListedMoment, listMoments, readMoment } from "../bucket/moment.ts";
+import { closedObjectName } from "../bucket/names.ts";
 import { RecordBatchError } from "../messages/mod.ts";
 
 /** A request that gets no answer is repeated after these pauses, milliseconds. */
@@ -87,11 +88,14 @@ export class Backup {
   readonly store: ReadOnlyStore;
   readonly crc32c: Crc32c;
   readonly sha256: ObjectSource["sha256"];
+  /** The folder: the cluster's id, and a suffix if its backup has moved. */
   readonly clusterId: string;
   /** The oldest first. There is at least one. */
   readonly moments: readonly ListedMoment[];
+  readonly #isClosed: boolean;
 
-  private constructor(parts: BackupParts, { clusterId, moments }: FoundCluster) {
+  private constructor(parts: BackupParts, { clusterId, isClosed, moments }: FoundCluster) {
+    this.#isClosed = isClosed;
     this.store = parts.store;
     this.crc32c = parts.crc32c;
     this.sha256 = parts.sha256;
@@ -101,6 +105,7 @@ export class Backup {
 
   /**
    * ⛔ It never chooses among several clusters. The newest backup may be that of a node which has started with an empty disk.
+   * Of one cluster's folders it takes the one that isn't closed, unless `clusterId` is the whole name of another one.
    *
    * @param options.clusterId The id, or its beginning.
    * @param options.runningId The cluster that a topic is restored into. Of several, that one is meant.
@@ -114,12 +119,20 @@ export class Backup {
   ): Promise<Backup> {
     // The first request isn't repeated: a wrong address is more likely than a short outage.
     const folders = await parts.store.folders("");
-    const store = repeating(parts), found: FoundCluster[] = [];
+    const store = repeating(parts), matching: FoundCluster[] = [];
     for (const clusterId of folders.filter((name) => name.startsWith(wanted))) {
       const moments = await listMoments(store, clusterId);
-      if (moments.length > 0) found.push({ clusterId, moments });
+      if (moments.length === 0) continue;
+      const isClosed = (await store.list(closedObjectName(clusterId))).objects.length > 0;
+      matching.push({ clusterId, moments, isClosed });
     }
-    const own = found.length === 1 ? found[0] : found.find((one) => one.clusterId === runningId);
+    const found = matching.filter((one) =>
+      one.clusterId === wanted || !one.isClosed ||
+      !matching.some((other) => !other.isClosed && idOf(other) === idOf(one))
+    );
+    const running = found.filter((one) => idOf(one) === runningId);
+    const own = found.find(({ clusterId }) => clusterId === wanted) ??
+      [found, running].find(({ length }) => length === 1)?.[0];
     if (own !== undefined) return new Backup({ ...parts, store }, own);
     if (found.length > 1) {
       const all = await Promise.all(found.map((one) => choiceText({ ...parts, store }, one)));
@@ -137,7 +150,7 @@ export class Backup {
   /**
    * The newest moment, or the newest one at `atMs` by the bucket's clock.
    *
-   * @throws {RestoreError} There is none. Or `atMs` is missing, and the newest one lacks partitions.
+   * @throws {RestoreError} There is none. Or `atMs` is missing, and the newest one lacks partitions or the folder is closed.
    */
   momentAt(atMs: number | undefined): ListedMoment {
     const { moments } = this;
@@ -147,6 +160,14 @@ export class Backup {
         `the backup has nothing of ${isoText(atMs!)}: its oldest moment is --at ${
           isoText(moments[0]!.timeMs)
         }`,
+      );
+    }
+    // ⛔ Rule 12. The folder has one history, but it may be that of a test system, or one that was undone.
+    if (this.#isClosed && atMs === undefined) {
+      throw new RestoreError(
+        `the folder ${this.clusterId} is closed: its cluster was copied, or its backup has moved to a new folder. ` +
+          "The newest restore points here may be those of a copy. Choose a time before the copy was started " +
+          `with --at, or the newest one with --at ${isoText(found.timeMs)}`,
       );
     }
     if (found.isWhole || atMs !== undefined) return found;
@@ -162,6 +183,12 @@ export class Backup {
 interface FoundCluster {
   readonly clusterId: string;
   readonly moments: readonly ListedMoment[];
+  readonly isClosed: boolean;
+}
+
+/** The id of the cluster that has written the folder. */
+function idOf({ clusterId }: FoundCluster): string {
+  return clusterId.split(".")[0]!;
 }
 
 async function choiceText(

@@ -24,7 +24,7 @@ import {
   newIdentity,
   readIdentity,
 } from "../membership/identity.ts";
-import { encodeSnapshot, type MetadataState } from "../metadata/mod.ts";
+import { encodeSnapshot, type MetadataState, NEW_BACKUP_HISTORY } from "../metadata/mod.ts";
 import { RestoreError, withUntrusted } from "./backup.ts";
 import { eachAtOnce } from "./backup_records.ts";
 import { logsLeftInBucket } from "./left_in_bucket.ts";
@@ -183,6 +183,7 @@ function snapshotFor(state: MetadataState, { incarnation, nodeId: id }: Identity
     ...{ id, incarnation, nodeEpoch: "" },
     ...{ raftHost: "", raftPort: 0, clientHost: "", clientPort: 0 },
   });
+  state.backup = NEW_BACKUP_HISTORY;
   // Clients may know topics that were created after the moment.
   state.firstSegmentMin += SKIPPED_SEGMENTS;
   for (const [name, next] of state.deleted) state.deleted.set(name, next + SKIPPED_SEGMENTS);

@@ -255,6 +255,7 @@ export const BROKER_RULES: Rules<Broker> = {
       options?.validateOnly ? [] : audited("change node", `${node || "all"}`, changesText(changes)),
   },
   expectNodes: { needs: cluster("alter"), audit: ([count]) => audited("expect nodes", `${count}`) },
+  moveBackup: { needs: cluster("alter"), audit: () => audited("move backup", "new folder") },
   removeNode: {
     needs: cluster("alter"),
     audit: ([id, { acceptLoss }]) =>

@@ -5,6 +5,7 @@
  */
 
 import assert from "node:assert/strict";
+import type { BackupFolder } from "../../server/sessions/http/api.ts";
 import { cpSync, existsSync } from "node:fs";
 import type { LocalNode } from "../../cli/local/mod.ts";
 import type { NodeMetrics } from "../../client/mod.ts";
@@ -125,11 +126,24 @@ Deno.test("A node with a wrong name, expired objects or a copy of its disk keeps
         await restart(bucket, async () => {
           await Deno.remove(dataDir, { recursive: true });
           await Deno.rename(`${folder}/copy`, dataDir);
-          before = await namesIn(bucket, /^(?!.*\/probes\/)/);
+          before = await namesIn(bucket, /^(?!.*\/(probes|claims)\/)/);
         });
         await operator.put(4);
         await operator.told(/^error the backup has stopped/m);
-        assert.deepEqual(await namesIn(bucket, /^(?!.*\/probes\/)/), before);
+        assert.deepEqual(await namesIn(bucket, /^(?!.*\/(probes|claims)\/)/), before);
+        assert.match(await operator.scrape(), /^walrus_bucket_conflict 1$/m);
+      });
+
+      await step("the operator says that this is the real cluster", async () => {
+        const moved = await askHttp<BackupFolder>(
+          running.clientPorts[0]!,
+          "POST /v1/backup/folders",
+        );
+        await until("the new folder is verified", async () => {
+          const { oldData, problems } = await operator.overview();
+          const isVerified = oldData[0]!.startsWith(`the folder ${moved.folder} was verified`);
+          return isVerified && problems.length === 0;
+        });
       });
     }, { nodes: 1 });
   }));

@@ -129,7 +129,7 @@ async function mustAllBeComplete(bucket: SimBucket, name = "t"): Promise<void> {
   assert.deepEqual((await contentsOf(bucket, name)).filter((values) => values.includes("?")), []);
 }
 
-Deno.test("Backup: a moment has all that was acknowledged, and an idle cluster sends nothing", async () => {
+Deno.test("Backup: a moment has all that was acknowledged, and an idle cluster writes nothing", async () => {
   const cluster = await setUp("plain");
   const { backedUp, bucket, clock, inspect, names, newest, write } = cluster;
   for (const count of [2, 3, 9]) {
@@ -145,7 +145,8 @@ Deno.test("Backup: a moment has all that was acknowledged, and an idle cluster s
   const requests: string[] = [];
   bucket.intercept = ({ kind, name }) => void (name.includes("probes/") || requests.push(kind));
   await clock.runFor(20 * EVERY_MS);
-  assert.deepEqual(requests, []);
+  assert.deepEqual(requests.filter((kind) => !["get", "head", "list"].includes(kind)), []);
+  assert.ok(requests.length < 20 * 6, `${requests.length} requests`);
   for (const { node } of cluster.machines) {
     assert.ok(node!.inspect().backup!.behindMs < 3 * EVERY_MS);
   }
@@ -342,7 +343,7 @@ for (
     await backedUp();
     bucket.latencyMs = { min: 200, max: 200 };
     const before = (await contentsOf(bucket)).length;
-    for (let left = 60; left > 0; left--) {
+    for (let left = 100; left > 0; left--) {
       await write(4, { key: "k" });
       await clock.runFor(250);
     }
@@ -485,7 +486,8 @@ Deno.test("Sweep: it rewrites the tail, and deletes a topic only with its last m
   }
   await write(1);
   await clock.runFor(3 * KEEP_MS);
-  assert.deepEqual([names("tail/"), names("meta/").length, names("sweeps/").length], [[], 1, 1]);
+  assert.deepEqual([names("tail/"), names("sweeps/").length], [[], 1]);
+  assert.ok(names("meta/").length <= names("moments/").length);
   assert.equal(await newest(), `${upTo(7)} 12`);
   cluster.finish();
 });
@@ -541,7 +543,7 @@ Deno.test("Backup: a copy of all machines finds that the bucket is ahead, before
   for (const [name, object] of original.bucket.objects) copy.bucket.objects.set(name, object);
   for (const machine of copy.machines) machine.start();
   await copy.until(() => copy.machines.every(({ node }) => node?.inspect().backup?.isCopy));
-  assert.match(copy.inspect().backup!.error!, /is ahead of this cluster/);
+  assert.match(copy.inspect().backup!.error!, /doesn't know the claim/);
   for (const part of ["moments/", "segments/", "tail/", "meta/"]) {
     assert.deepEqual(copy.names(part), original.names(part));
   }

@@ -42,7 +42,7 @@ export interface MachineEnvironment {
   readonly shape: Shape;
   readonly transcript: Transcript;
   /** Nodes use it if the shape has settings for it. */
-  readonly bucket?: SimBucket;
+  readonly bucket?: Pick<SimBucket, "store">;
   /** Replaces parts of the bucket's code. */
   readonly bucketCode?: Partial<typeof bucketCode>;
   /** Called when a node does something that it must never do. */

@@ -179,7 +179,7 @@ Deno.test("Nothing leaves the disks whose object is missing, archived, damaged o
   await until(() => released().length === 6);
   assert.match(
     await check(),
-    /^node \d: segments stay on the disks: job offload .* was replaced/,
+    /^node \d: segments stay on the disks: job offload .* was replaced/m,
   );
   objects.delete(other!);
   await until(() => released().length === 7);

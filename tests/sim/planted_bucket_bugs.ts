@@ -10,6 +10,8 @@ const PLANNER = "server/bucket/planner.ts";
 const SURVEY = "server/bucket/survey.ts";
 const SWEEP = "server/bucket/sweep.ts";
 const UPLOADER = "server/bucket/uploader.ts";
+const CLAIMS = "server/bucket/claims.ts";
+const INSPECTION = "server/bucket/inspection.ts";
 const CLOSING = "server/restore/closing_segment.ts";
 const COORDINATOR = "server/restore/coordinator_state.ts";
 const PLAN = "server/restore/plan.ts";
@@ -19,6 +21,12 @@ const PARTITION = "server/restore/restored_partition.ts";
 function bug(rule: string, filter: string, ...edits: Edit[]): PlantedBug {
   const test = { file: "tests/sim/bucket/rules_test.ts", filter };
   return { rule, edits, scenario: "briefBucket", test, seedsMax: 1 };
+}
+
+/** The same for the tests of rules 12 and 13. */
+function restorableBug(rule: string, filter: string, ...edits: Edit[]): PlantedBug {
+  const test = { file: "tests/sim/bucket/restorable_test.ts", filter };
+  return { ...bug(rule, filter, ...edits), test };
 }
 
 /** By name. */
@@ -130,6 +138,91 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
     }),
     test: { file: "world/real/s3/features_test.ts", filter: "never guesses a weaker" },
   },
+  uploadWithoutClaim: restorableBug(
+    "rule 12: a claim precedes each upload",
+    "running nodes that starts later",
+    {
+      file: "server/bucket/uploads.ts",
+      from: "    await this.#claims.claim();",
+      to:
+        "    if (this.#context.metadata.state.backup.claimCount === 0) await this.#claims.claim();",
+    },
+  ),
+  claimNotListed: restorableBug(
+    "rule 12: … and is checked after it is written",
+    "claim at the same time",
+    {
+      file: CLAIMS,
+      from: "claim));\n    await this.mustOwnFolder();",
+      to: "claim));",
+    },
+  ),
+  claimsAreCounters: restorableBug("rule 12: … and has a random token", "claim at the same time", {
+    file: CLAIMS,
+    from: 'random.uuid().replaceAll("-", "").slice(-16)',
+    to: "`${claimCount}`",
+  }),
+  conflictForgotten: restorableBug(
+    "rule 12: a conflict survives a restart",
+    "a clone that starts first",
+    {
+      file: "server/metadata/state.ts",
+      from: "    this.nodes.set(node.id, node);",
+      to:
+        "    this.nodes.set(node.id, node);\n    this.backup = { ...this.backup, conflict: null };",
+    },
+  ),
+  otherClusterGoesOn: restorableBug(
+    "rule 12: … and stops both clusters",
+    "a clone that starts first",
+    {
+      file: CLAIMS,
+      from: "    if (!this.#isClosed) await this.#put(closedObjectName(folder));",
+      to: "",
+    },
+  ),
+  oldFolderStaysOpen: restorableBug("rule 12: a move closes the old folder", "after a move", {
+    file: CLAIMS,
+    from: "for (const old of unclosed)",
+    to: "for (const old of [])",
+  }),
+  newestNotChecked: restorableBug(
+    "rule 13: each cycle checks the newest restore point",
+    "an emptied bucket",
+    {
+      file: PLANNER,
+      from: "    await this.#verifier.checkNewest();",
+      to: "",
+    },
+  ),
+  tailsNotVerified: restorableBug(
+    "rule 13: the verification finds gaps",
+    "tail/minutes/ is deleted",
+    {
+      file: INSPECTION,
+      from: "    await this.#findGaps(point, findings);",
+      to: "",
+    },
+  ),
+  sampleNotRead: restorableBug("rule 13: … and changed bytes", "segments/ is changed", {
+    file: INSPECTION,
+    from: "    await this.#readSample(sample);",
+    to: "",
+  }),
+  repairNotVerified: restorableBug(
+    "rule 13: only a verification ends known damage",
+    "rolled back",
+    {
+      file: "server/bucket/verifier.ts",
+      from: "      return await this.#repair(findings)",
+      to: "      await this.#record(null, missing);\n      return await this.#repair(findings)",
+    },
+  ),
+  fullBucketNotSwept: restorableBug("rule 13: the sweep needs no write", "A full bucket", {
+    file: PLANNER,
+    from: "this.#sweeper.maybeFreeSpace();",
+    to: "this.#sweeper.maybeSweep();",
+  }),
   cursorsAskedLast: bug("M1: the topic of cursors answers before the messages", "M1 and M3", {
     file: SURVEY,
     from: `    await this.#ask(others, "second", LATER_STEP_MS);`,

@@ -16,6 +16,7 @@ import {
   problemsOf,
   RESTORED_NOTE,
   transactionProblems,
+  verificationLines,
 } from "../../reports/mod.ts";
 import { HttpError, problemOf } from "./problems.ts";
 import { type App, contentOf, jsonOf, newApp, PROBLEMS } from "./routes.ts";
@@ -102,7 +103,9 @@ export const Cluster = z.object({
   problems: z.array(ClusterProblem),
   backgroundJobs: z.array(BackgroundJob).describe("Of all nodes that answer"),
   backup: z.string().nullable().describe("With a bucket: where it is, and how far behind"),
-  oldData: z.array(z.string()).describe("With a bucket: what the cluster needs of it, in words"),
+  oldData: z.array(z.string()).describe(
+    "With a bucket: when it was verified, what the cluster needs of it, in words",
+  ),
   segments: z.array(z.object({
     topic: z.string(),
     partition: count,
@@ -163,6 +166,25 @@ const removeNode = createRoute({
   responses: { 202: jsonOf(Node, "It has begun to leave"), ...PROBLEMS },
 });
 
+/** The result of `POST /v1/backup/folders`. */
+export const BackupFolder = z.object({
+  folder: z.string().describe("The folder of the bucket that the backup is written to from now on"),
+  previousFolder: z.string().describe("Keep it for as long as `GET /v1/cluster` names it"),
+}).openapi("BackupFolder");
+
+/** See {@link BackupFolder}. */
+export type BackupFolder = z.infer<typeof BackupFolder>;
+
+const createBackupFolder = createRoute({
+  tags,
+  method: "post",
+  path: "/v1/backup/folders",
+  summary: "Move the backup to a new folder",
+  description: "Declares this cluster the real one after a conflict with a copy of its machines. " +
+    "The old folder is closed, and its segments are copied.",
+  responses: { 202: jsonOf(BackupFolder, "The move has begun"), ...PROBLEMS },
+});
+
 /** Makes the routes. */
 export function nodeRoutes(): App {
   const app = newApp();
@@ -203,7 +225,7 @@ export function nodeRoutes(): App {
       ...{ topicCount: topics, partitionCount: partitions, segmentCount: segments, problems },
       backup: backupLine([...metrics.values()]),
       backgroundJobs: [...metrics.values()].sort((a, b) => a.id - b.id).flatMap(jobsOf),
-      oldData: oldDataLines(asked),
+      oldData: [...verificationLines([...metrics.values()]), ...oldDataLines(asked)],
       segments: recent.map(segmentsOf),
     }, 200);
   });
@@ -235,6 +257,9 @@ export function nodeRoutes(): App {
     const acceptLoss = context.req.valid("query").acceptLoss === "true";
     await broker.removeNode(id, { acceptLoss });
     return context.json(await findNode(broker, { id, listener }), 202);
+  });
+  app.openapi(createBackupFolder, async (context) => {
+    return context.json(await context.var.access.broker().moveBackup(), 202);
   });
   return app;
 }

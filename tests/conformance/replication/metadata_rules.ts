@@ -53,7 +53,8 @@ function isAside({ kind }: Command): boolean {
     kind === "giveUpNode" || kind === "removeNode" || kind === "raiseFormat" ||
     kind === "expectNodes" ||
     kind === "changeSettings" || kind === "beginRewrite" || kind === "replaceSegments" ||
-    kind === "endCompaction" || kind === "storeSegments" || kind === "releaseSegments";
+    kind === "endCompaction" || kind === "storeSegments" || kind === "releaseSegments" ||
+    kind.includes("Backup");
 }
 
 function learnAside(model: Model, event: EventOf<"learn">): void {

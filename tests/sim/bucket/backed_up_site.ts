@@ -75,7 +75,7 @@ export class BackedUpSite extends Site {
     this.bucket.onChange = (request) => this.#onChange(request);
   }
 
-  /** The cluster's id. */
+  /** The folder of its backup. */
   get folder(): string {
     return this.#folder;
   }
@@ -92,6 +92,20 @@ export class BackedUpSite extends Site {
     this.transcript.add("bucket", `${name} vanishes`);
     this.bucket.objects.delete(name);
     this.changes.push({ name, object: undefined, isVanished: true });
+  }
+
+  /** Replaces or deletes an object. Unlike after {@link vanish}, restores must still be whole. */
+  harm(name: string, object: SimObject | undefined): void {
+    this.transcript.add("bucket", `${name} is ${object ? "replaced" : "deleted"}`);
+    if (object === undefined) this.bucket.objects.delete(name);
+    else this.bucket.objects.set(name, object);
+    this.changes.push({ name, object, isVanished: false });
+  }
+
+  /** As `walrus cli new-backup-folder`. */
+  async moveBackup(): Promise<void> {
+    const moved = this.insist(this.random, (broker) => broker.moveBackup());
+    this.#folder = (await this.settle("the backup moves", moved)).folder;
   }
 
   /** Waits until an object whose name has this text is written, and returns its name. Meanwhile a client writes keys. */

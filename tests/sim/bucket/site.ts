@@ -4,10 +4,14 @@
  * @module
  */
 
+import type { NodeMetrics } from "../../../client/report_types.ts";
 import type { ClusterBroker } from "../../../server/broker/mod.ts";
+import type { BackupStatus } from "../../../server/bucket/mod.ts";
 import { withLimit } from "../../../server/common/mod.ts";
 import type { MetadataState } from "../../../server/metadata/mod.ts";
 import type { Node } from "../../../server/mod.ts";
+import { backupProblems } from "../../../server/reports/backup_problems.ts";
+import { problemLine } from "../../../server/reports/cluster_problems.ts";
 import type { MethodName } from "../../../server/rpc/mod.ts";
 import { sleep } from "../../../world/mod.ts";
 import { Machine, type MachineEnvironment, RAFT_PORT } from "../machine.ts";
@@ -39,11 +43,13 @@ export interface SiteOptions extends Partial<Pick<MachineEnvironment, "onAppend"
   readonly random: SeededRandom;
   readonly shape: Shape;
   readonly onLine?: ((line: string) => void) | undefined;
+  /** This one has the other's clock and bucket, and a network of its own. The bucket sees its nodes as `clone n1`. */
+  readonly cloneOf?: Site;
 }
 
 /** Its machines are not started yet. */
 export class Site {
-  readonly clock: SimClock = new SimClock({ stepsMax: STEPS_MAX });
+  readonly clock: SimClock;
   readonly network: SimNetwork;
   readonly bucket: SimBucket;
   readonly machines: readonly Machine[];
@@ -58,8 +64,9 @@ export class Site {
   onStep: StepListener = () => {};
   readonly #givenUp: Set<() => boolean> = new Set();
 
-  constructor({ onLine, ...options }: SiteOptions) {
-    const { clock } = this, { random, shape } = options;
+  constructor({ cloneOf, onLine, ...options }: SiteOptions) {
+    const clock = this.clock = cloneOf?.clock ?? new SimClock({ stepsMax: STEPS_MAX });
+    const { random, shape } = options;
     this.random = random;
     this.shape = shape;
     const transcript = this.transcript = new Transcript(() => clock.nowMs(), onLine);
@@ -67,9 +74,12 @@ export class Site {
       latencyMsMin: shape.latencyMs.min,
       latencyMsMax: shape.latencyMs.max,
     });
-    const bucket = this.bucket = new SimBucket({ clock, random: random.fork("bucket") });
-    bucket.onFate = ({ from, kind, name }, fate) =>
-      transcript.add(from, `${kind} ${name}: ${fate}`);
+    this.bucket = cloneOf?.bucket ?? new SimBucket({ clock, random: random.fork("bucket") });
+    if (cloneOf === undefined) {
+      this.bucket.onFate = ({ from, kind, name }, fate) =>
+        transcript.add(from, `${kind} ${name}: ${fate}`);
+    }
+    const bucket = { store: (host: string) => this.bucket.store(cloneOf ? `clone ${host}` : host) };
     const environment: MachineEnvironment = {
       ...{ bucket, clock, network, transcript, onFailure: (message) => this.fail(message) },
       ...{ onSpecEvent: () => {}, onBytes: (...all) => this.#onBytes(...all), onDisk: () => {} },
@@ -120,6 +130,34 @@ export class Site {
       () => `the cluster forms ${machines.map(({ refusal }) => refusal).join(" ")}`,
       () => machines.every(({ node }) => node?.inspect().voters.length === machines.length),
     );
+  }
+
+  /** Copies all drives at one instant, as disk snapshots do. The result writes the copies to a site's drives. */
+  copyDrives(): (to: Site) => void {
+    const copies = this.machines.map(({ drive }) =>
+      drive.names().map((name) => [name, drive.copyFile(name)] as const)
+    );
+    return (to) => {
+      for (const [at, { drive }] of to.machines.entries()) {
+        for (const name of drive.names()) drive.loseFile(name);
+        for (const [name, bytes] of copies[at]!) drive.putFile(name, bytes.slice());
+      }
+    };
+  }
+
+  /** What `check` says of the backup, without its notes. */
+  backupProblems(): string[] {
+    const metrics = this.machines.flatMap(({ node, nodeId: id }) => {
+      if (node === null) return [];
+      const { bucket, raft } = node.inspect();
+      return { id, bucket, state: raft.role === "leader" ? "Leader" : "Follower" } as NodeMetrics;
+    });
+    return backupProblems(metrics).filter(({ severity }) => severity !== "note").map(problemLine);
+  }
+
+  /** As any node that runs knows it. */
+  get backup(): BackupStatus {
+    return this.#running.inspect().backup!;
   }
 
   end(): void {

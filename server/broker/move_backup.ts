@@ -1,0 +1,47 @@
+/**
+ * Moves the backup to a new folder of the bucket. With this an administrator says which of two clusters with the same id
+ * is the real one (`server/bucket/claims.ts`).
+ *
+ * @module
+ */
+
+import type { Logger, Random } from "../../world/mod.ts";
+import { RefusedError, REQUEST_TIMEOUT_MS } from "../common/mod.ts";
+import { backupFolderOf, type Metadata } from "../metadata/mod.ts";
+import type { MetricsParts } from "../reports/mod.ts";
+
+/** The folders before and after a move. */
+export interface MovedBackup {
+  readonly previousFolder: string;
+  readonly folder: string;
+}
+
+/**
+ * Ends a conflict, and begins a new folder. The planner then closes the old folder, so that no cluster deletes there,
+ * and the bucket copies the stored segments from it. This doesn't wait for either.
+ *
+ * @throws {RefusedError} if the node has no bucket, or the backup has moved at the same time.
+ * @throws {UnavailableError | OutcomeUnknownError} without a majority.
+ */
+export async function moveBackup(
+  { clusterId, logger, metadata, metrics, random }: {
+    clusterId: string;
+    logger: Logger;
+    metadata: Pick<Metadata, "propose" | "refresh" | "state">;
+    metrics: Pick<MetricsParts, "bucket">;
+    random: Random;
+  },
+): Promise<MovedBackup> {
+  if (metrics.bucket() === null) {
+    throw new RefusedError("this node has no backup: start the nodes with --bucket first");
+  }
+  const wait = { timeoutMs: REQUEST_TIMEOUT_MS };
+  await metadata.refresh(wait);
+  const previousFolder = backupFolderOf(metadata.state, clusterId);
+  // Random, because a copy of this cluster may move its backup, too.
+  const newSuffix = `.${random.uuid().slice(-12)}`, folder = clusterId + newSuffix;
+  const { suffix } = metadata.state.backup;
+  await metadata.propose({ kind: "moveBackup", suffix, newSuffix }, wait);
+  logger.log("info", "the backup has moved to a new folder", { previousFolder, folder });
+  return { previousFolder, folder };
+}

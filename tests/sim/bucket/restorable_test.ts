@@ -1,0 +1,419 @@
+/**
+ * "The backup is fine" means that its newest restore point can be restored: rules 12 and 13 of spec/DESIGN.md, "The
+ * bucket", and a full bucket. Each test plays one situation. `damage_test.ts` mixes them at random.
+ *
+ * @module
+ */
+
+import assert from "node:assert/strict";
+import { claimObjectName } from "../../../server/bucket/mod.ts";
+import type { BucketBounds } from "../../../server/common/mod.ts";
+import { messagesOf } from "../../../server/messages/mod.ts";
+import { CLAIMS_MAX, isReleased } from "../../../server/metadata/mod.ts";
+import { Backup, planRestore, readCommitted, wantedOf } from "../../../server/restore/mod.ts";
+import { crc32cByTables as crc32c } from "../../../storage/mod.ts";
+import { keyedBatch } from "../../helpers/messages/mod.ts";
+import { SeededRandom } from "../world/mod.ts";
+import { drawBucketShape } from "./shape.ts";
+import { Site } from "./site.ts";
+
+const EVERY_MS = 300;
+const NEVER_MS = 1e9;
+const SWEEPS = { roundMsMax: 600, sweepEveryMs: 600 };
+
+interface Setting {
+  readonly nodes?: number;
+  readonly bounds?: Partial<BucketBounds>;
+  /** Of the topic `t`. */
+  readonly settings?: Record<string, string>;
+}
+
+/** A cluster with the topic `t`, whose segments have four messages. */
+class Cluster extends Site {
+  /** The values that were acknowledged. */
+  values: string[] = [];
+  readonly clones: Cluster[] = [];
+  readonly #setting: Setting;
+
+  constructor(setting: Setting, cloneOf?: Cluster) {
+    const { bounds, nodes = 1 } = setting;
+    super({
+      random: new SeededRandom(cloneOf ? "clone" : "original"),
+      shape: {
+        ...drawBucketShape(new SeededRandom("restorable"), "briefBucket"),
+        nodes,
+        maxSegmentEntries: 4,
+        clockRates: [],
+        bucket: { everyMs: EVERY_MS, keepMs: 600 },
+        bucketBounds: { roundMsMax: NEVER_MS, sweepEveryMs: NEVER_MS, ...bounds },
+      },
+      ...cloneOf && { cloneOf },
+    });
+    this.#setting = setting;
+  }
+
+  /** Returns machines with copies of this cluster's drives. They are not started. */
+  clone(): Cluster {
+    const clone = new Cluster(this.#setting, this);
+    this.copyDrives()(clone);
+    clone.values = [...this.values];
+    this.clones.push(clone);
+    return clone;
+  }
+
+  async write(label: string, count: number): Promise<void> {
+    for (; count > 0; count--) {
+      const value = `${label}${this.values.length}`, batch = keyedBatch([{ key: value, value }]);
+      const append = this.insist(this.random, (broker) => broker.openAppends().append("t", batch));
+      await this.settle("an append", append);
+      this.values.push(value);
+    }
+  }
+
+  /** Waits for a cycle that began after the call. */
+  backedUp(): Promise<void> {
+    const sinceMs = this.clock.nowMs();
+    return this.until("a backup", () => this.backup.behindMs < this.clock.nowMs() - sinceMs - 10);
+  }
+
+  /** Waits for a verification that began after the call, and has found no damage. */
+  verified(): Promise<void> {
+    const sinceMs = this.clock.nowMs();
+    return this.until(
+      () => `a verification: ${JSON.stringify(this.backup)}`,
+      () => this.backup.isVerified && this.backup.unverifiedMs < this.clock.nowMs() - sinceMs - 10,
+    );
+  }
+
+  checkFails(text: RegExp): Promise<void> {
+    return this.until(
+      () => `check fails with ${text}, not with "${this.backupProblems()}"`,
+      () => this.backupProblems().some((line) => text.test(line)),
+    );
+  }
+
+  async restart(): Promise<void> {
+    this.end();
+    await this.start();
+  }
+
+  async moveBackup(): Promise<string> {
+    const moved = this.insist(this.random, (broker) => broker.moveBackup());
+    return (await this.settle("the backup moves", moved)).folder;
+  }
+
+  names(part: string): string[] {
+    return this.bucket.names().filter((name) => name.includes(`/${part}`));
+  }
+
+  flipBit(name: string): void {
+    const object = this.bucket.objects.get(name)!, bytes = object.bytes.slice();
+    // In a tail object and in a segment's object, the last record ends with a value.
+    const at = name.includes("/moments/") || name.includes("/meta/")
+      ? 5
+      : new TextDecoder("latin1").decode(bytes).lastIndexOf("real");
+    bytes[at]! ^= 1;
+    this.bucket.objects.set(name, { ...object, bytes });
+  }
+
+  /** As `walrus dump t --from`. */
+  async dump(options: { folder?: string; atMs?: number } = {}): Promise<string[]> {
+    const plan = await planRestore(await this.#open(options.folder), { atMs: options.atMs });
+    const values: string[] = [], planned = plan.partitions.find(({ info }) => info.name === "t");
+    await readCommitted(plan, { segments: planned ? wantedOf(planned) : [] }, (records) => {
+      for (const { value } of messagesOf(records)) values.push(new TextDecoder().decode(value!));
+    });
+    return values;
+  }
+
+  /** Each restore point of the first folder has a beginning of one cluster's values, and all have the same cluster's. */
+  async mustHaveOneHistory(clone: Cluster): Promise<void> {
+    const folder = this.bucket.names()[0]!.slice(0, 36), dumps: string[][] = [];
+    for (const { timeMs } of (await this.#open(folder)).moments) {
+      dumps.push(await this.dump({ folder, atMs: timeMs }));
+    }
+    const has = ({ values }: Cluster) => dumps.flat().every((value) => values.includes(value));
+    assert.ok(has(this) || has(clone), dumps.join("\n"));
+  }
+
+  #open(clusterId: string | undefined): Promise<Backup> {
+    const store = this.bucket.copy().store();
+    return Backup.open({ store, clock: this.clock, crc32c }, { clusterId });
+  }
+}
+
+function test(name: string, setting: Setting, play: (site: Cluster) => Promise<void>): void {
+  Deno.test(name, async () => {
+    const site = new Cluster(setting);
+    try {
+      await site.start();
+      const topic = { partitions: 1, settings: setting.settings ?? {} };
+      await site.settle("a topic", site.broker.createTopic("t", topic));
+      await site.write("real", 6);
+      await site.backedUp();
+      await play(site);
+    } finally {
+      for (const each of [site, ...site.clones]) each.end();
+    }
+    assert.deepEqual([site, ...site.clones].flatMap(({ problems }) => problems), []);
+  });
+}
+
+const STOPPED = /the backup has stopped: another cluster .*new-backup-folder/;
+
+test(
+  "Rule 12: a clone that starts first and the original both stop, also after restarts",
+  {},
+  async (site) => {
+    site.end();
+    const clone = site.clone();
+    await clone.start();
+    await clone.write("TEST", 1);
+    await clone.backedUp();
+    // The original's Raft index and lengths overtake those of the clone before it reaches the bucket.
+    site.bucket.intercept = ({ from }) => from === "n1" ? "refused" : undefined;
+    for (let left = 8; left > 0; left--) await site.restart();
+    await site.write("real", 1);
+    site.bucket.intercept = () => undefined;
+    await site.write("real", 8);
+    await site.checkFails(STOPPED);
+    await clone.checkFails(STOPPED);
+    // Not even the loss of the evidence ends the conflict.
+    for (const name of site.names("claims/")) site.bucket.objects.delete(name);
+    const before = site.names("moments/");
+    await site.restart();
+    await site.write("real", 1);
+    await site.wait(4 * EVERY_MS);
+    assert.match(site.backupProblems().join(), STOPPED);
+    assert.deepEqual(site.names("moments/"), before);
+    await site.mustHaveOneHistory(clone);
+    await assert.rejects(site.dump(), /is closed: .*may be those of a copy/);
+  },
+);
+
+for (const nodes of [1, 3]) {
+  test(
+    `Rule 12: a snapshot of ${nodes} running nodes that starts later writes no data`,
+    { nodes },
+    async (site) => {
+      const clone = site.clone(), written: string[] = [];
+      await site.write("real", 1);
+      await site.backedUp();
+      site.bucket.onChange = ({ from, name }) => {
+        if (from.startsWith("clone") && !/\/(probes|claims)\//.test(name)) written.push(name);
+      };
+      site.bucket.intercept = ({ from }) => from.startsWith("clone") ? "refused" : undefined;
+      await clone.start();
+      await clone.write("TEST", 1);
+      await clone.restart();
+      site.bucket.intercept = () => undefined;
+      await clone.write("TEST", 8);
+      await clone.checkFails(STOPPED);
+      assert.deepEqual(written, []);
+      // The original is idle. A conflict outlives its planner.
+      await site.checkFails(STOPPED);
+      await site.restart();
+      await site.checkFails(STOPPED);
+    },
+  );
+}
+
+test(
+  "Rule 12: of two clusters that claim at the same time, at most one uploads",
+  {},
+  async (site) => {
+    site.end();
+    const clone = site.clone(), claimCount = site.names("claims/").length;
+    const next = claimObjectName("", { number: claimCount + 1, token: "" });
+    const both = Promise.withResolvers<undefined>(), waiting = new Set<string>();
+    const { promise: written, resolve } = Promise.withResolvers<undefined>();
+    site.bucket.intercept = ({ from, kind, name }) => {
+      if (kind === "folders") return written;
+      if (kind !== "put" || !name.includes(next)) return;
+      if (waiting.add(from).size === 2) both.resolve(undefined);
+      return both.promise;
+    };
+    await site.start();
+    await clone.start();
+    await site.write("real", 1);
+    await clone.write("TEST", 1);
+    const writers = new Set<string>();
+    site.bucket.onChange = ({ from, name }) => void (name.includes("/tail/") && writers.add(from));
+    resolve(undefined);
+    await site.checkFails(STOPPED);
+    await clone.checkFails(STOPPED);
+    assert.deepEqual([waiting.size, writers.size < 2], [2, true]);
+    await site.mustHaveOneHistory(clone);
+  },
+);
+
+test("Rule 12: copies that were put back continue in a new folder", {}, async (site) => {
+  site.end();
+  const putBack = site.copyDrives(), values = [...site.values];
+  await site.start();
+  await site.write("undone", 3);
+  await site.backedUp();
+  const undone = [...site.values], old = site.backup.folder;
+  site.end();
+  putBack(site);
+  site.values = values;
+  await site.start();
+  await site.write("real", 7);
+  await site.checkFails(STOPPED);
+  await site.moveBackup();
+  await site.verified();
+  assert.deepEqual(site.backupProblems(), []);
+  // A restore takes the new folder by itself. The old one keeps its history.
+  assert.deepEqual(await site.dump(), site.values);
+  assert.deepEqual(await site.dump({ folder: old, atMs: Infinity }), undone);
+});
+
+test("Rule 12: after a move, a clone doesn't sweep the offloaded segments of the old folder", {
+  bounds: SWEEPS,
+  settings: { local_retention_bytes: "0" },
+}, async (site) => {
+  const segments = () => site.metadata.partitions.get("t")!.segments;
+  await site.write("real", 10);
+  await site.until("segments are offloaded", () => segments().filter(isReleased).length >= 2);
+  await site.backedUp();
+  const old = site.backup.folder;
+  // The clone knows all claims on the old folder.
+  site.bucket.intercept = () => "refused";
+  await site.wait(2 * EVERY_MS);
+  const clone = site.clone(), folder = await site.moveBackup();
+  await site.wait(EVERY_MS);
+  site.bucket.intercept = ({ kind }) => kind === "copy" ? "refused" : undefined;
+  await site.verified();
+  await clone.start();
+  await clone.settle("a deletion", clone.insist(clone.random, (b) => b.deleteTopic("t")));
+  await site.wait(8 * SWEEPS.sweepEveryMs);
+  assert.deepEqual(await site.dump({ folder }), site.values);
+  assert.match(clone.backupProblems().join(), STOPPED);
+  site.bucket.intercept = () => undefined;
+  await site.until("all are copied", () => segments().every(({ stored }) => stored !== old));
+  for (const name of site.bucket.names(`${old}/`)) site.bucket.objects.delete(name);
+  clone.end();
+  await site.restart();
+  await site.verified();
+  assert.deepEqual([site.backupProblems(), await site.dump()], [[], site.values]);
+});
+
+test("Claims: an outage leaves no conflict, and the sweep deletes old claims", {
+  bounds: { sweepEveryMs: 10_000 },
+}, async (site) => {
+  site.bucket.intercept = ({ kind }) => kind === "put" ? "refused" : undefined;
+  await site.write("real", 1);
+  await site.wait(CLAIMS_MAX * EVERY_MS / 2);
+  site.bucket.intercept = () => undefined;
+  await site.restart();
+  await site.backedUp();
+  while (site.metadata.backup.claimCount < CLAIMS_MAX + 5) {
+    await site.write("real", 1);
+    await site.wait(EVERY_MS);
+  }
+  await site.until("a sweep", () => site.names("claims/").length <= CLAIMS_MAX + 1);
+  await site.verified();
+  assert.deepEqual([site.backupProblems(), await site.dump()], [[], site.values]);
+});
+
+test("Rule 13: an idle cluster notices an emptied bucket within two cycles", {}, async (site) => {
+  await site.verified();
+  site.bucket.objects.clear();
+  await site.wait(2 * EVERY_MS);
+  assert.match(site.backupProblems().join(), /can't be restored: the bucket has lost/);
+  // It may be a disk that isn't mounted, so the operator decides.
+  await site.checkFails(/lacks the folder/);
+  await site.restart();
+  assert.match(site.backupProblems().join(), /can't be restored/);
+  assert.deepEqual(site.bucket.names(), []);
+  await site.moveBackup();
+  await site.verified();
+  assert.deepEqual([site.backupProblems(), await site.dump()], [[], site.values]);
+});
+
+test(
+  "Rule 13: a bucket that is rolled back is noticed within two cycles, and repaired",
+  {},
+  async (site) => {
+    const old = new Map(site.bucket.objects);
+    await site.write("real", 9);
+    await site.verified();
+    site.bucket.objects.clear();
+    for (const [name, object] of old) site.bucket.objects.set(name, object);
+    const sinceMs = site.clock.nowMs();
+    await site.checkFails(/can't be restored/);
+    assert.ok(site.clock.nowMs() - sinceMs < 2 * EVERY_MS);
+    await site.until("check passes", () => site.backupProblems().length === 0);
+    assert.deepEqual(await site.dump(), site.values);
+  },
+);
+
+for (const part of ["segments/", "tail/minutes/", "tail/pieces/", "meta/", "moments/"]) {
+  for (const harm of ["deleted", "changed"]) {
+    const bounds = part === "tail/pieces/" ? { pieceBytes: 1 } : {};
+    test(
+      `Rule 13: ${part} is ${harm}: check fails until it is repaired`,
+      { bounds },
+      async (site) => {
+        await site.write("real", 1);
+        await site.verified();
+        const name = site.names(part).at(-1)!;
+        if (harm === "deleted") site.bucket.objects.delete(name);
+        else site.flipBit(name);
+        await site.checkFails(/can't be restored/);
+        await site.until("check passes", () => site.backupProblems().length === 0);
+        assert.deepEqual(await site.dump(), site.values);
+      },
+    );
+  }
+}
+
+test("Rule 13: a damaged offloaded segment fails check across a restart, until it is back", {
+  settings: { local_retention_bytes: "0" },
+}, async (site) => {
+  await site.write("real", 8);
+  await site.until(
+    "it is offloaded",
+    () => site.metadata.partitions.get("t")!.segments.some(isReleased),
+  );
+  const name = site.names("segments/")[0]!, good = site.bucket.objects.get(name)!;
+  site.flipBit(name);
+  await site.checkFails(/no disk has/);
+  await site.restart();
+  await site.backedUp();
+  await site.wait(20 * EVERY_MS);
+  assert.deepEqual([site.backup.missing, site.backup.isVerified], [[name], false]);
+  site.bucket.objects.set(name, good);
+  await site.verified();
+  assert.deepEqual(site.backupProblems(), []);
+});
+
+test("Verification: its cost per cycle doesn't grow with the backup", {}, async (site) => {
+  await site.write("real", 800);
+  await site.verified();
+  await site.verified();
+  const count = () => Object.values(site.bucket.requests).reduce((sum, each) => sum + each, 0);
+  const before = count(), sinceMs = site.clock.nowMs();
+  await site.verified();
+  const perCycle = (count() - before) / ((site.clock.nowMs() - sinceMs) / EVERY_MS);
+  assert.ok(site.names("segments/").length >= 200 && perCycle < 30, `${perCycle} requests`);
+});
+
+test("A full bucket is swept, and the backup goes on", {
+  bounds: { roundMsMax: 600, sweepEveryMs: 48_000 },
+}, async (site) => {
+  const [old] = site.names("segments/t~");
+  await site.settle("a deletion", site.broker.deleteTopic("t"));
+  await site.backedUp();
+  // The next sweep is not due for a long time, and no object fits, not even an empty one.
+  const isFull = () => site.bucket.objects.has(old!);
+  site.bucket.intercept = ({ kind }) => kind === "put" && isFull() ? "denied" : undefined;
+  const sinceMs = site.clock.nowMs();
+  await site.settle("a topic", site.broker.createTopic("t", { partitions: 1, settings: {} }));
+  site.values = [];
+  await site.write("new", 2);
+  await site.checkFails(/If the bucket is full, raise its quota, or lower WALRUS_BUCKET_KEEP/);
+  await site.backedUp();
+  assert.ok(site.clock.nowMs() - sinceMs < 10_000);
+  assert.deepEqual(await site.dump(), site.values);
+});
