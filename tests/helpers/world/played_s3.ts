@@ -35,6 +35,8 @@ export function s3Refusal(status: number, code: string, message = ""): Response 
 export class PlayedS3 implements AsyncDisposable {
   readonly objects: Map<string, Uint8Array> = new Map();
   readonly requests: PlayedRequest[] = [];
+  /** One for each connection. */
+  readonly clientPorts: Set<number> = new Set();
   /** XML by subresource, such as `versioning`. */
   readonly configuration: Record<string, string> = {};
   readonly port: number;
@@ -47,7 +49,10 @@ export class PlayedS3 implements AsyncDisposable {
   constructor(quirk: Quirk = () => undefined, tls?: Deno.TlsCertifiedKeyPem) {
     this.quirk = quirk;
     const listen = { hostname: "127.0.0.1", port: 0, onListen() {}, ...tls };
-    this.#server = Deno.serve(listen, (request) => this.#handle(request));
+    this.#server = Deno.serve(listen, (request, { remoteAddr }) => {
+      this.clientPorts.add(remoteAddr.port);
+      return this.#handle(request);
+    });
     this.port = this.#server.addr.port;
     this.environment = s3Environment(`${tls ? "https" : "http"}://127.0.0.1:${this.port}`);
   }

@@ -207,6 +207,9 @@ testThatNeeds("openssl")(
       const trusted = { AWS_CA_BUNDLE: own.certificate };
       await using store = open(server, trusted);
       await useFully(store);
+      server.clientPorts.clear();
+      for (let n = 0; n < 10; n++) await store.delete("a");
+      assert.ok(server.clientPorts.size < 5, "it reuses connections");
       await using whole = open(server, trusted, { partBytes: 2 ** 20 });
       await whole.put("chunks", patternOf(700_000));
       assert.deepEqual((await whole.get("chunks", WHOLE)).bytes, patternOf(700_000));

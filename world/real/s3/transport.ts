@@ -101,7 +101,7 @@ export class Transport {
       };
       writeFrom(0);
     });
-    return responseOf(incoming, method);
+    return await responseOf(incoming, method);
   }
 }
 
@@ -113,11 +113,11 @@ export function reasonOf(error: unknown): string {
   return withoutUrlSecrets(reason);
 }
 
-function responseOf(incoming: IncomingMessage, method: string): Response {
+async function responseOf(incoming: IncomingMessage, method: string): Promise<Response> {
   const status = incoming.statusCode!, headers = new Headers();
   for (const [name, value] of Object.entries(incoming.headers)) headers.set(name, `${value}`);
   if (method === "HEAD" || status === 204 || status === 304) {
-    incoming.resume();
+    await incoming.toArray(); // its end frees the connection for the next request
     return new Response(null, { headers, status });
   }
   const chunks = incoming[Symbol.asyncIterator]();
