@@ -373,10 +373,10 @@ export class DataFiles {
   }
 
   async close(): Promise<void> {
-    for (const file of this.#byNumber.values()) {
-      if (file.disk !== null) await this.#disk.closeFile(file.disk);
-    }
+    // First: an upload that still runs must find a file missing, not closed.
+    const files = [...this.#byNumber.values()];
     this.#byNumber.clear();
+    for (const file of files) if (file.disk !== null) await this.#disk.closeFile(file.disk);
   }
 
   get #changeable(): Disk {
