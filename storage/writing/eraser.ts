@@ -46,8 +46,8 @@ const UNSYNCED_BYTES_MAX = 8 * 1024 * 1024;
 const PUNCH_BYTES_MAX = 32 * 1024 * 1024;
 /** Number of extents that are checked between two pauses. */
 const EXTENTS_PER_PAUSE = 8192;
-/** A range escapes a round only if it changes its owner during that round. */
-const ROUNDS_MAX = 3;
+/** A range escapes a round only if it changes its owner during that round. Each round is shorter than the last. */
+const ROUNDS_MAX = 8;
 
 /** What an {@link Eraser} works with. */
 export interface EraserOptions {
