@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { SimClock } from "../../tests/sim/world/mod.ts";
+import type { Clock } from "../../world/mod.ts";
 import { UnavailableError } from "../common/mod.ts";
 import { ConnectionGuard } from "./connection_guard.ts";
 
@@ -10,9 +10,11 @@ function bug(): never {
 }
 
 function setUp() {
-  const clock = new SimClock(), events: unknown[] = [];
+  const events: unknown[] = [], tasks: (() => void)[] = [];
+  const soon = (task: () => void) => void tasks.push(task);
+  const clock = { soon, after: (_ms: number, task: () => void) => soon(task) } as unknown as Clock;
   const report = (error: unknown) => events.push(error), close = () => events.push("closed");
-  return { clock, events, guard: new ConnectionGuard({ clock, report, close }) };
+  return { events, tasks, guard: new ConnectionGuard({ clock, report, close }) };
 }
 
 const ESCAPES: Readonly<Record<string, (guard: ConnectionGuard) => unknown>> = {
@@ -25,9 +27,10 @@ const ESCAPES: Readonly<Record<string, (guard: ConnectionGuard) => unknown>> = {
 
 for (const [name, run] of Object.entries(ESCAPES)) {
   Deno.test(`ConnectionGuard reports an exception in ${name}, and closes the connection`, async () => {
-    const { clock, events, guard } = setUp();
+    const { events, guard, tasks } = setUp();
     run(guard);
-    await clock.runFor(10);
+    for (const task of tasks) assert.doesNotThrow(task);
+    await Promise.resolve();
     assert.deepEqual(events, [BUG, "closed"]);
   });
 }

@@ -53,11 +53,11 @@ export const PLANTED_REQUEST_BUGS: Readonly<Record<string, PlantedBug>> = {
     },
   ),
   brokenInvariantCaught: tested("X2: a broken invariant stops the node, whoever catches it", [
-    "cli/crash_log_test.ts",
+    BUGS_TEST,
     "broken invariant",
   ], {
-    file: "cli/crash_log.ts",
-    from: "onBrokenInvariant((error) => reportError(error));",
+    file: "world/assert.ts",
+    from: "globalThis.dispatchEvent?.(new CustomEvent(BROKEN_INVARIANT, { detail: error }));",
     to: "",
   }),
   tableEndsAtStableOffset: tested("V1: a table reads past the last stable offset", [

@@ -45,6 +45,13 @@ Deno.test("A bug in an HTTP handler is logged, and answered with status 500", as
 Deno.test("A bug in the reaction to a hang-up is logged, and ends nothing else", async () => {
   const cluster = await setUp("abort");
   cluster.broker.growth = () => ({ done: new Promise(() => {}), cancel: bug });
+  // An uncaught error would end the test's process without a result.
+  const onError = (event: ErrorEvent) => {
+    event.preventDefault();
+    cluster.failures.push(`uncaught: ${event.message}`);
+  };
+  globalThis.addEventListener("error", onError);
+  using _listener = { [Symbol.dispose]: () => globalThis.removeEventListener("error", onError) };
   const request = { line: "GET /v1/topics/t/messages/live" };
   const { status } = await cluster.clock.settle(sendHttp(cluster, request, cluster.leader.host));
   assert.equal(status, 200);
