@@ -49,6 +49,7 @@ const BODIES: Readonly<Record<string, unknown>> = {
   "POST /v1/topics/{topic}/messages": [{ key: "k", value: "v" }, { key: "gone", value: null }],
   "POST /v1/imports": { name: "imported" },
   "POST /v1/imports/{id}/records": "x".repeat(200),
+  "PUT /v1/cluster/expected-nodes": { count: 3 },
   "POST /v1/session": { name: "nobody", password: "wrong" },
   "POST /v1/groups/{group}/reset": { topic: "busy", to: "first" },
   "POST /v1/transactions": { messages: [{ topic: "busy", key: "k", value: "v" }] },
