@@ -103,6 +103,21 @@ testCli("walrus cli shows the cluster, and registers topics with settings", asyn
   strictEqual((await cli("remove-node", "x")).code, 2);
 });
 
+testCli(
+  "walrus cli check lists jobs, and fails while nodes that are expected are missing",
+  async (cli) => {
+    strictEqual((await cli("register", "t", "--replication-factor", "3")).code, 0);
+    const { code, out } = await cli("check", "--jobs");
+    strictEqual(code, 0, out);
+    match(out, /^ +1 +checkpoint +ok /m);
+    strictEqual((await cli("check", "--nodes", "2")).code, 1);
+    strictEqual((await cli("nodes", "expect", "3")).code, 0);
+    match((await cli("check")).out, /^BAD .* too few replicas: t\. .* 1 of 3 expected nodes/);
+    strictEqual((await cli("nodes", "expect", "1")).code, 0);
+    strictEqual((await cli("check")).code, 0);
+  },
+);
+
 Deno.test("walrus verify refuses a path that is no data directory", async () => {
   const { code, out, error } = await run("verify", "--data-dir", "/nonexistent/walrus");
   deepStrictEqual([code, out], [1, ""]);

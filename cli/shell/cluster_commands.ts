@@ -1,6 +1,6 @@
 /**
  * The commands that show or change the cluster: `state`, `topics`, `nodes`, `metrics`, `check`, `watch`,
- * `remove-node`, `expect-nodes`, `new-backup-folder`, `delete`, `trim`.
+ * `remove-node`, `new-backup-folder`, `delete`, `trim`.
  *
  * @module
  */
@@ -44,7 +44,6 @@ export function clusterCommands(parts: ShellParts): Command[] {
     checkCommand(parts),
     watchCommand(parts),
     removeNodeCommand(parts),
-    expectNodesCommand(parts),
     newBackupFolderCommand(parts),
     deleteCommand(parts),
     trimCommand(parts),
@@ -110,7 +109,8 @@ function nodesCommand(parts: ShellParts): Command {
   }).option("--json", "print JSON, which has more details")
     .action((flags: JsonFlag) =>
       printList(parts, flags, "nodes", (nodes) => nodesTable(nodes, parts.output.paint))
-    );
+    )
+    .addCommand(expectNodesCommand(parts));
 }
 
 function printList<Name extends "nodes" | "topics">(
@@ -138,7 +138,7 @@ function ifAllowed<T>(answer: Promise<T>): Promise<T | null> {
 function checkCommand(parts: ShellParts): Command {
   return shellCommand(parts, {
     name: "check",
-    summary: "Check that no node and no replica is missing.",
+    summary: "Check nodes, replicas and background jobs.",
     note: "The exit code is 0 if all is well, otherwise 1. Each problem is one line.",
     examples: ["check --jobs", "check --within 60 --nodes 3"],
   }).option(
@@ -250,10 +250,11 @@ function trimCommand(parts: ShellParts): Command {
 
 function expectNodesCommand(parts: ShellParts): Command {
   return shellCommand(parts, {
-    name: "expect-nodes",
+    name: "expect",
     summary: "Set how many nodes the cluster should have.",
-    note: "With fewer nodes, check fails for missing replicas. The number grows when nodes join.",
-    examples: ["expect-nodes 1", "check"],
+    note: "With fewer nodes, check fails if topics lack replicas.\n" +
+      "The number grows by itself when nodes join.",
+    examples: ["nodes expect 1", "nodes expect 3"],
   }).argument("<count>", "", integerBetween(1, 2 ** 31 - 1))
     .action((count: number) =>
       parts.withClient(async (client) => {

@@ -155,7 +155,7 @@ export function replicaProblems(
     text: `${segments(count)} ${count === 1 ? "has" : "have"} too few replicas: ${names}${more}`,
     advice: present < expected
       ? `The cluster has ${present} of ${expected} expected nodes: start or add the others, and wait for the copies. ` +
-        `If it is smaller on purpose: walrus cli expect-nodes ${present}`
+        `If it is smaller on purpose: walrus cli nodes expect ${present}`
       : "Start or replace the nodes that are down. If none is, wait for the copies",
   }];
 }

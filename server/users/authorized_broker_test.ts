@@ -52,6 +52,7 @@ const BEFORE_LOGIN: readonly string[] = [
 ];
 
 const METRICS = {
+  background_jobs: [{ last_error: "secret: failed", problem: { error: "secret: failed" } }],
   open_transactions: [{ partition: "logs/1" }, { partition: "secret" }],
   cursors: { trimmed: [{ topic: "logs", cursor: "billing" }, { topic: "logs", cursor: "secret" }] },
   groups: {

@@ -252,6 +252,9 @@ testThatNeeds("openssl")(
           /ERROR can't reload the certificates.*\n.*ERROR can't reload the passwords.*empty/,
         );
         assert.ok(await isAccepted(after), "the old ones stay in use");
+        await using client = await WalrusClient.connect(address, { ...PATIENT, ...after });
+        const { background_jobs: jobs } = await client.metrics();
+        assert.equal(jobs!.find(({ name }) => name === "file-reload")!.problem?.subjects, 2);
       } finally {
         child.kill("SIGKILL");
         await child.status;

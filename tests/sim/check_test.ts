@@ -102,18 +102,22 @@ Deno.test("check fails after one failed read of an offloaded segment, until the 
   cluster.finish();
 });
 
-Deno.test("No background job is failing while nodes are killed and restarted in turn", async () => {
-  const settings = `${OFFLOADED} retention_bytes=4000`;
-  const cluster = await setUp("restarts", settings, { bucket: BUCKET });
-  for (const machine of cluster.machines) {
+Deno.test("No background job is failing after a failover, or a short outage of a majority", async () => {
+  const cluster = await setUp("restarts", `${OFFLOADED} retention_bytes=400`, { bucket: BUCKET });
+  const { machines } = cluster;
+  const jobs = () => machines.flatMap(({ node, state }) => state === "up" ? node!.jobs.report : []);
+  let failures = 0;
+  for (const victims of [machines.slice(0, 1), machines.slice(1)]) {
     await cluster.write(20);
-    machine.crash();
-    for (let second = 0; second < 12; second++) {
-      if (second === 6) machine.start();
+    for (const machine of victims) machine.crash();
+    for (let second = 0; second < 30; second++) {
+      if (second === 20) { for (const machine of victims) machine.start(); }
       await cluster.wait(1000);
-      assert.doesNotMatch(await cluster.check(), /: job /);
+      assert.deepEqual(jobs().filter(({ problem }) => problem && problem.severity !== "note"), []);
+      failures += jobs().filter((job) => job.failures > 0).length;
     }
   }
+  assert.ok(failures > 0, "some attempts have failed");
   assert.equal(await cluster.check(), "");
   cluster.finish();
 });
@@ -127,7 +131,7 @@ Deno.test("check fails after a node of three is removed, until an operator expec
   await cluster.wait(5000);
   assert.match(
     await check(),
-    /^warning .* too few replicas: t.* 2 of 3 expected nodes.* expect-nodes 2$/,
+    /^warning .* too few replicas: t.* 2 of 3 expected nodes.* nodes expect 2$/,
   );
   assert.ok((await call((broker) => broker.topics()))[0]!.under_replicated_segments > 0);
   await call((broker) => broker.expectNodes(2));

@@ -34,6 +34,7 @@ const NO_LINK: ReplicaLink = {
 class Lone {
   readonly clock = new SimClock();
   readonly machine = new MetadataMachine();
+  readonly jobs = silentJobs(this.clock);
   segments!: Segments;
   /** The leader of next segments. */
   nextLeader = 1;
@@ -41,6 +42,7 @@ class Lone {
   readonly log: string[] = [];
   /** Partitions whose seals get no answer. */
   isStuck: (partition: string) => boolean = () => false;
+  refusesTrims = false;
   #index = 0;
 
   static async start(link = NO_LINK): Promise<Lone> {
@@ -81,6 +83,9 @@ class Lone {
         if (command.kind === "sealSegment" && lone.isStuck(command.partition)) {
           return new Promise<void>(() => {});
         }
+        if (command.kind === "trimPartition" && lone.refusesTrims) {
+          return Promise.reject(new Error("refused"));
+        }
         lone.apply(command);
         lone.segments.metadataChanged();
         return Promise.resolve();
@@ -107,7 +112,7 @@ class Lone {
       isFullEverywhere: () => false,
       sourceOf: () => ({ read: NEVER }),
       onReadable: () => {},
-    }, { replicas, fences, jobs: silentJobs(clock) });
+    }, { replicas, fences, jobs: lone.jobs });
     replicas.start();
     lone.segments.start();
     await clock.runFor(100);
@@ -367,4 +372,35 @@ Deno.test("Segments.check() looks at some segments in each turn, while partition
   assert.ok(most < MANY / 5, `${most} in one turn`);
   assert.equal(looks.length, MANY);
   assert.ok(!looks.includes("many-1"));
+});
+
+Deno.test("Segments reports a trim that keeps failing, and a seal that hangs", async () => {
+  const lone = await Lone.start();
+  const { clock, jobs, segments } = lone;
+  const problems = () =>
+    jobs.report.flatMap(({ name, problem, state }) =>
+      problem ? `${name} ${state}: ${problem.error}` : []
+    );
+  const checkFor = async (minutes: number) => {
+    for (let left = minutes; left > 0; left--) {
+      segments.check({ isMisplaced: () => false, nextLeaderOf: () => null });
+      await clock.runFor(60_000);
+    }
+  };
+  const { settings: before } = lone.machine.state.topics.get("t")!;
+  const settings = { ...before, retention_bytes: "1" };
+  lone.apply({ kind: "changeSettings", topic: "t", bornSegment: 1, before, settings });
+  for (let i = 0; i < 2; i++) {
+    await clock.settle(segments.led("t")!.writer.append(entry));
+    await clock.settle(segments.led("t")!.seal());
+    await clock.runFor(100);
+  }
+  lone.refusesTrims = true;
+  await checkFor(3);
+  assert.deepEqual(problems(), ["retention failing: t: refused"]);
+  lone.refusesTrims = false;
+  lone.isStuck = () => true;
+  segments.led("t")!.seal();
+  await checkFor(11);
+  assert.deepEqual(problems(), ["rollover stalled: t: an attempt makes no progress"]);
 });
