@@ -528,9 +528,7 @@ Deno.test("walrus cli --wait chooses the address of a node that is ready", async
   await using ready = await startFakeNode();
   starting.node.behaviour = "unable";
   const addresses = `${starting.address},${ready.address}`;
-  const startMs = performance.now();
-  const { code } = await run("cli", "--addr", addresses, "--wait", "20", "register", "t");
-  const waitedMs = performance.now() - startMs;
+  // If it waited for the first node, the test would not end.
+  const { code } = await run("cli", "--addr", addresses, "--wait", "3600", "register", "t");
   deepStrictEqual([code, ready.node.topics.has("t")], [0, true]);
-  ok(waitedMs < 10_000, `${waitedMs} ms`);
 });

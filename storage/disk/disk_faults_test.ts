@@ -468,12 +468,12 @@ async function withTmpfs(
 }
 
 /**
- * Waits up to 10 s until `isOver`. Another test's worker may be starting a child process, which has copies of
+ * Waits up to two minutes until `isOver`. Another test's worker may be starting a child process, which has copies of
  * all open files until its exec. Meanwhile the file system is busy, and deleted files still take space.
  */
 async function whileChildrenStart(isOver: () => Promise<boolean>): Promise<void> {
   const start = performance.now();
-  while (!await isOver() && performance.now() - start < 10_000) await delay(20);
+  while (!await isOver() && performance.now() - start < 120_000) await delay(20);
 }
 
 async function unmount(directory: string): Promise<void> {

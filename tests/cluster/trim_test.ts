@@ -74,7 +74,8 @@ Deno.test("A topic can be deleted under load, and a new topic of the same name s
     const { history, load } = await loadTopics(clientPorts, ["gone", "stays"], shape);
     await untilAcknowledged(history, 300);
     await askHttp(other, "DELETE /v1/topics/gone");
-    await pause(300);
+    const isRefused = () => load.errors.some((error) => error.startsWith("ERR unknown topic gone"));
+    await until("its writers are refused", isRefused);
     await load.stop();
     const unexpected = load.errors.filter((error) =>
       !/^ERR (unknown topic gone|outcome unknown: gone\/\d+ was taken from its leader)/.test(error)

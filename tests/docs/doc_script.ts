@@ -45,9 +45,15 @@ export function scriptOf(blocks: readonly DocBlock[]): string {
   let lastRun = -1;
   const parts = blocks.map((block, i) => {
     if (block.kind === "run" || block.kind === "ctrl-c") lastRun = i;
-    return partOf(block, i, lastRun);
+    return partOf(block.kind === "output" ? block : withLongerWaits(block), i, lastRun);
   });
   return [HEAD, ...parts, "block 0 none", ""].join("\n");
+}
+
+/** `--wait` and `--within` end as soon as their condition holds. A document's limits suit people, not a busy test machine. */
+function withLongerWaits(block: DocBlock): DocBlock {
+  const text = block.text.replaceAll(/(--wait|--within) \d+/g, `$1 ${TERMINAL_WAIT_TENTHS / 10}`);
+  return { ...block, text };
 }
 
 function partOf(block: DocBlock, i: number, lastRun: number): string {

@@ -7,9 +7,10 @@
 
 import { PLANTED_BUGS } from "./planted_bugs.ts";
 
-const SHARES = 8;
-/** The first share advances by one after this time. It divides no day, so a nightly run rotates, too. */
-const ROTATION_MS = 7 * 3_600_000;
+/** It has no common divisor with the 24 hours of a day, so a nightly run rotates, too. */
+const SHARES = 7;
+/** The first share advances by one after this time. */
+const ROTATION_MS = 3_600_000;
 
 /** Some of the planted bugs. */
 export interface PlantedBugShare {
