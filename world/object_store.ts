@@ -70,7 +70,7 @@ export interface ObjectHead extends ObjectInfo {
 }
 
 /**
- * What a read returns. ⛔ Each form has a size limit, because the bucket is not trusted.
+ * What a read returns. ⛔ U1. Each form has a size limit, because the bucket is not trusted.
  *
  * - `start`, `length`: that range. Bytes beyond the object's end are left out. `length` is at least 1.
  * - `last`: the last bytes, at least 1.

@@ -14,7 +14,7 @@
  *
  * A block ends with the record that takes it to 1 MiB, or with the segment or piece.
  *
- * ⛔ A segment's object is a hash tree of two levels. Its index has the SHA-256 of each block, and the cluster's metadata has
+ * ⛔ U3. A segment's object is a hash tree of two levels. Its index has the SHA-256 of each block, and the cluster's metadata has
  * the SHA-256 of the index. So a read of one block detects a deliberate change. Tail objects have only CRCs.
  *
  * @module
@@ -69,8 +69,11 @@ export interface ObjectSource {
   readonly sha256?: ((bytes: Uint8Array) => Promise<string>) | undefined;
 }
 
+/** Bytes have valid CRCs and a wrong SHA-256. That is no accident. */
+export class DigestMismatchError extends MalformedError {}
+
 /** A segment's object is well-formed, but it isn't the one that this cluster has uploaded. */
-export class ReplacedObjectError extends MalformedError {}
+export class ReplacedObjectError extends DigestMismatchError {}
 
 /** A segment's object, and what it must contain. */
 export interface SegmentObject {
@@ -327,7 +330,9 @@ async function checkedRecords(
     throw damaged(name, `the block at byte ${at} has a wrong checksum`);
   }
   if ("sha256" in block && await (sha256 ?? sha256Of)(bytes) !== block.sha256) {
-    throw damaged(name, `the block at byte ${at} has a wrong SHA-256`);
+    throw new DigestMismatchError(
+      `The object ${name} was changed: the block at byte ${at} has a wrong SHA-256.`,
+    );
   }
   // Readers of records assert their framing.
   const found = countRecords(bytes);

@@ -1,5 +1,5 @@
 /**
- * Checks the content of a restore point and its metadata. A valid digest only shows that the bytes are complete: whoever can
+ * ⛔ U4. Checks the content of a restore point and its metadata. A valid digest only shows that the bytes are complete: whoever can
  * write to the bucket can compute one. The code that uses these values asserts their invariants, and a failed assertion stops a
  * node.
  *

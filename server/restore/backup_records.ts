@@ -11,7 +11,13 @@
 
 import { type RecordBatch, RecordReader } from "../../storage/mod.ts";
 import { isObjectStoreError, listObjects, MalformedError } from "../../world/mod.ts";
-import { type Block, readBlocks, readSegmentIndex, readTailIndex } from "../bucket/data_object.ts";
+import {
+  type Block,
+  DigestMismatchError,
+  readBlocks,
+  readSegmentIndex,
+  readTailIndex,
+} from "../bucket/data_object.ts";
 import { parseTailName, type SegmentId, segmentObjectName } from "../bucket/names.ts";
 import type { Backup } from "./backup.ts";
 import { type Span, TailPieces } from "./tail_pieces.ts";
@@ -69,6 +75,8 @@ export class BackupRecords {
   readonly #pieces: Map<string, TailPieces> = new Map();
   /** Objects that can't be read at once. They fail a read only if nothing else has their records. */
   readonly #archived: Map<string, unknown> = new Map();
+  /** ⛔ U3. Objects that were changed on purpose. Tails don't replace them: they have no digest, and may be forged too. */
+  readonly #tampered: Set<string> = new Set();
   /** How often the tail was listed, and how many objects were unusable when that began last. */
   #listed = { times: 0, lost: 0 };
 
@@ -94,7 +102,10 @@ export class BackupRecords {
         else await read();
       });
       await eachAtOnce(long, SEGMENTS_TOGETHER, (read) => read());
-      const rest = unread().filter(({ id }) => id.generation === 0);
+      const rest = unread().filter((wanted) =>
+        wanted.id.generation === 0 &&
+        !this.#objectsOf(wanted).some((name) => this.#tampered.has(name))
+      );
       if (rest.length === 0) break;
       if (this.#listed.times === 0) await this.#listTails();
       await this.#readTails(rest, take);
@@ -275,6 +286,7 @@ export class BackupRecords {
         const isDamaged = error instanceof MalformedError || isObjectStoreError(error, "invalid");
         if (!isMissing && !isDamaged) throw error;
         if (isMissing && mayBeMissing) break;
+        if (error instanceof DigestMismatchError) this.#tampered.add(object);
         if (isMissing || isRepeated) this.lostObjects.add(object);
       }
     }

@@ -26,6 +26,7 @@ import {
   stepsOf,
   STOP_TIMEOUT_MS,
   until,
+  walrus,
   withCluster,
 } from "./mod.ts";
 
@@ -200,3 +201,36 @@ Deno.test({
     }, { nodes: 1 });
   },
 });
+
+Deno.test("walrus restore offers the last complete restore point, if the newest lacks an object", () =>
+  inFolder(async (folder) => {
+    const bucket = `${folder}/bucket`, from = ["--from", `file://${bucket}`];
+    await Deno.mkdir(bucket);
+    let before: string[] = [];
+    await withCluster(
+      { WALRUS_BUCKET_SECONDS: "1", WALRUS_BUCKET: `file://${bucket}` },
+      async (running) => {
+        const operator = operatorOf(running);
+        await operator.put(1);
+        await operator.backedUp();
+        before = await namesIn(bucket);
+        await operator.put(1);
+        await operator.backedUp();
+      },
+      { nodes: 1 },
+    );
+    for (const name of await namesIn(bucket, /\/(tail|segments)\//)) {
+      if (!before.includes(name)) await Deno.remove(`${bucket}/${name}`);
+    }
+    const offerIn = (text: string) =>
+      /newest complete restore point before it is --at (\S+)/.exec(text)?.[1];
+    const lacking = await walrus(["restore", ...from, "--data-dir", `${folder}/lacking`]);
+    assert.match(lacking.out, /BAD +t: the backup lacks offsets 1 to 1/);
+    const at = offerIn(lacking.out)!;
+    const whole = await walrus(["restore", ...from, "--at", at, "--data-dir", `${folder}/whole`]);
+    assert.deepEqual([lacking.code, whole.code], [1, 0], whole.error);
+    await Deno.truncate(`${bucket}/${(await namesIn(bucket, /\/moments\//)).at(-1)}`, 2e9);
+    const damaged = await walrus(["restore", ...from, "--dry-run"]);
+    assert.match(damaged.error, /restore point of .* can't be used.*exceeds the limit/);
+    assert.equal(offerIn(damaged.error), at);
+  }));

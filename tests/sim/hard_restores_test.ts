@@ -228,10 +228,10 @@ Deno.test("A table goes on behind a hole, and says which answers may be stale", 
 Deno.test("A restore takes no forged segment, by download or by copy", async () => {
   const cluster = await backedUp("forged");
   const { bringBack, bucket, clock, finish, first, keysFrom, loseAll, partition, shape } = cluster;
-  await cluster.put(20);
+  // So the tails have the records too.
+  for (const _ of upTo(20)) await cluster.put(1).then(cluster.nextMoment);
   await cluster.wait(10 * EVERY_MS);
   loseAll();
-  for (const name of bucket.names()) if (name.includes("/tail/")) bucket.objects.delete(name);
   for (const [segment, withIndex] of [[2, false], [3, true]] as const) {
     const name = bucket.names().find((name) => name.includes(`/t~1/0/000000000${segment}-`))!;
     const object = bucket.objects.get(name)!;

@@ -3,7 +3,7 @@
  *
  * A file is written in `.unfinished/`, synced, and then gets its name. So an object appears whole or not at all.
  *
- * ⛔ Nothing in the directory leads out of it. Every call reaches its file through `pinned_path.ts`, which follows no symbolic
+ * ⛔ U2. Nothing in the directory leads out of it. Every call reaches its file through `pinned_path.ts`, which follows no symbolic
  * link and opens only regular files. No existing file is ever written, so a hard link changes nothing outside. Files with
  * hard links are read, since snapshots by `cp -al` or `rsync --link-dest` consist of them.
  *
