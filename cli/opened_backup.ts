@@ -16,8 +16,8 @@ import {
   withUntrusted,
 } from "../server/restore/mod.ts";
 import { crc32cByTables } from "../storage/mod.ts";
-import { ObjectStoreError, printableText, sha256InBackground } from "../world/mod.ts";
-import { RealClock } from "../world/real/mod.ts";
+import { ObjectStoreError, printableText } from "../world/mod.ts";
+import { RealClock, sha256InBackground } from "../world/real/mod.ts";
 import { openBucket } from "./bucket_thread.ts";
 import { FailureError } from "./common/mod.ts";
 import { counted, grouped } from "./shell/cluster_view.ts";

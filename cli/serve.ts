@@ -14,7 +14,7 @@ import {
 } from "../server/mod.ts";
 import { openDisk } from "../storage/disk/mod.ts";
 import type { BackgroundJob } from "../server/common/mod.ts";
-import { formatAddress, isLoopback, type Logger, sha256InBackground } from "../world/mod.ts";
+import { formatAddress, isLoopback, type Logger } from "../world/mod.ts";
 import {
   bootId,
   ConsoleLogger,
@@ -23,6 +23,7 @@ import {
   RealClock,
   RealNetwork,
   RealRandom,
+  sha256InBackground,
   type TlsSettings,
   unblockedStderrSink,
 } from "../world/real/mod.ts";

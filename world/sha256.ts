@@ -4,7 +4,7 @@
  * @module
  */
 
-import { createHash } from "node:crypto";
+import type { Hash } from "node:crypto";
 import type { Field } from "./fields.ts";
 
 /** Size of a digest, in bytes. */
@@ -16,13 +16,15 @@ export const sha256Field: Field<string> = {
   read: (reader) => reader.raw(SHA256_BYTES).toHex(),
 };
 
-/** Computes a digest on the calling thread. That takes 1 to 3 ms for each MiB. */
-export function sha256Of(bytes: Uint8Array): string {
-  return createHash("sha256").update(bytes).digest("hex");
+/** The state of a digest whose input comes in parts. */
+export type Sha256 = Hash;
+
+/** Begins a digest. `node:crypto` is loaded here, because an import would delay the start of every command and worker. */
+export function newSha256(): Sha256 {
+  return process.getBuiltinModule("node:crypto").createHash("sha256");
 }
 
-/** Computes a digest on the runtime's thread pool. A simulation can't use it: its timing isn't deterministic. */
-export async function sha256InBackground(bytes: Uint8Array): Promise<string> {
-  const digest = await crypto.subtle.digest("SHA-256", bytes as Uint8Array<ArrayBuffer>);
-  return new Uint8Array(digest).toHex();
+/** Computes a digest on the calling thread. That takes 1 to 3 ms for each MiB. */
+export function sha256Of(bytes: Uint8Array): string {
+  return newSha256().update(bytes).digest("hex");
 }

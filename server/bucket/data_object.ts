@@ -20,7 +20,6 @@
  * @module
  */
 
-import { createHash, type Hash } from "node:crypto";
 import {
   countRecords,
   type Crc32c,
@@ -36,7 +35,9 @@ import {
   getU32,
   list,
   MalformedError,
+  newSha256,
   type ObjectStore,
+  type Sha256,
   sha256Field,
   sha256Of,
   string,
@@ -155,7 +156,7 @@ export class DataObjectWriter {
   #at: number;
   #blocks: Block[] = [];
   /** One for each block of a segment. */
-  readonly #hashes: Hash[] = [];
+  readonly #hashes: Sha256[] = [];
   /** Thousands would take a long turn of the event loop if they were encoded at the end. */
   readonly #pieces: ByteWriter = new ByteWriter();
   #pieceCount = 0;
@@ -218,7 +219,7 @@ export class DataObjectWriter {
     const timestampMsMax = last?.timestampMsMax ?? -1;
     const empty = { count: 0, entryCount: 0, lengthBytes: 0, checksum: 0 };
     this.#blocks.push({ position, offset, at: this.#at, timestampMsMax, ...empty });
-    if (this.#isSegment) this.#hashes.push(createHash("sha256"));
+    if (this.#isSegment) this.#hashes.push(newSha256());
     return this.#blocks.at(-1)!;
   }
 }

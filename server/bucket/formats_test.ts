@@ -8,8 +8,8 @@ import {
   concatBytes,
   type ObjectRange,
   placeOf,
-  sha256InBackground,
 } from "../../world/mod.ts";
+import { sha256InBackground } from "../../world/real/mod.ts";
 import {
   BLOCK_BYTES,
   DataObjectWriter,

@@ -36,6 +36,7 @@ const GRANTS: readonly Grant[] = [
   { place: "client/scram_keys.ts", may: ["random"], because: "hashes only compute" },
   { place: "client/client.ts", may: ["real"], because: "gives programs a default clock" },
   { place: "storage/library/walrus.ts", may: EVERYTHING, because: "the library's own world" },
+  { place: "world/sha256.ts", may: ["node"], because: "hashes only compute" },
   { place: "server/messages/codecs.ts", may: ["node"], because: "zlib only computes" },
   { place: "server/metadata/topic_id.ts", may: ["node"], because: "hashes only compute" },
   { place: "server/queues/dead_letters.ts", may: ["node"], because: "hashes only compute" },

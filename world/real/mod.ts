@@ -6,6 +6,7 @@
  * @module
  */
 
+export { sha256InBackground } from "./background_sha256.ts";
 export * from "./clock.ts";
 export { LazyTimers } from "./lazy_timers.ts";
 export { openLibc } from "./libc.ts";
