@@ -83,7 +83,7 @@ Deno.test("LogStore keeps records after a refused append, and none of the refuse
   }
 });
 
-const FAULTS: [FaultyOp, DiskError["code"]][] = [
+const FAULTS: [FaultyOp, DiskError["code"], step?: 1 | 2][] = [
   ["write", "Io"],
   ["write", "NoSpace"],
   ["sync", "Io"],
@@ -92,15 +92,21 @@ const FAULTS: [FaultyOp, DiskError["code"]][] = [
   ["allocate", "Io"],
   ["open", "Io"],
   ["remove", "Io"],
+  ["allocate", "NoSpace", 1],
+  ["allocate", "NoSpace", 2],
+  ["allocate", "Io", 2],
+  ["open", "NoSpace", 1],
+  ["remove", "NoSpace", 1],
 ];
 
-for (const [op, code] of FAULTS) {
-  Deno.test(`LogStore loses no acknowledged entry when any ${op} fails with ${code}`, async () => {
+for (const [op, code, step = 0] of FAULTS) {
+  const when = step === 0 ? "" : ` after step ${step}`;
+  Deno.test(`LogStore loses no acknowledged entry when any ${op} fails with ${code}${when}`, async () => {
     let tried = 0;
     for (let struck = true; struck; tried++) {
       for (const restart of ["machine", "process"] as const) {
         const drive = newDrive();
-        drive.fail({ op, code, after: tried });
+        drive.fail({ op, code, step, after: tried });
         const store = await open(drive).catch((error) => {
           assert(error instanceof DiskError, String(error));
           return null;

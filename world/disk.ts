@@ -18,7 +18,7 @@ export interface DiskFile {
   readonly name: string;
   /** A small number, unique among the disk's open files. */
   readonly handle: number;
-  /** Its length: what `open` found, or what the last `allocate` set. */
+  /** Its length: what `open` found, or what the last `allocate` left, also a failed one. */
   sizeBytes: number;
   /** `open` found fewer allocated bytes than the file's length: it may have holes. */
   readonly isSparse?: boolean;
@@ -91,6 +91,9 @@ export interface Disk {
    * Sets the file's length to `sizeBytes` and reserves its blocks. New bytes read as zeroes. A smaller size truncates
    * the file. When it resolves, length and directory entry are durable, and so is `tail`, with which the file ends then.
    *
+   * ⛔ If it fails, `file.sizeBytes` is the real length: mostly the former one, but a file that was truncated stays short,
+   * and the rollback of a growth can fail, too. The tail is undefined then. A retry with any size is correct.
+   *
    * @throws {DiskError} `NoSpace`.
    */
   allocate(file: DiskFile, sizeBytes: number, tail?: Uint8Array): Promise<void>;
@@ -108,7 +111,7 @@ export interface Disk {
    */
   fillHole(range: DiskRange): Promise<void>;
   closeFile(file: DiskFile): Promise<void>;
-  /** Deletes a closed file, durably. Does nothing if it doesn't exist. */
+  /** Deletes a closed file, durably. Does nothing if it doesn't exist. If it fails, the file may be gone: retry. */
   remove(name: string): Promise<void>;
   /**
    * Does all `writes` completely, then one fdatasync for each of `syncs`, then resolves. Only one commit may be in

@@ -1,10 +1,11 @@
 /**
- * System calls that the real disks share.
+ * System calls that the real disks share. They go through the default export of `node:fs`, so that
+ * `failed_calls_test.ts` can make each one fail.
  *
  * @module
  */
 
-import * as fs from "node:fs";
+import fs from "node:fs";
 import { diskErrorFrom } from "./disk_errors.ts";
 
 /** Writes `bytes[start, end)` at `fileOffset`. Continues after a short write. Throws the system's error. */
@@ -42,6 +43,18 @@ export function openDescriptor(path: string, flags: number): Promise<number> {
   );
 }
 
+/**
+ * Closes a descriptor, and ignores an error. Linux releases the descriptor in any case, so it must never be closed again.
+ * The error can only concern writes that no sync has covered, and nothing relies on those.
+ */
+export function closeDescriptor(fd: number): void {
+  try {
+    fs.closeSync(fd);
+  } catch {
+    // See above.
+  }
+}
+
 /** Makes the names in a directory durable. @throws {DiskError} `op: "sync"`, or the system's error if it can't be opened. */
 export async function syncDirectory(path: string): Promise<void> {
   const fd = await openDescriptor(path, fs.constants.O_RDONLY);
@@ -50,6 +63,6 @@ export async function syncDirectory(path: string): Promise<void> {
   } catch (error) {
     throw diskErrorFrom(error, "sync", "");
   } finally {
-    fs.closeSync(fd);
+    closeDescriptor(fd);
   }
 }

@@ -5,7 +5,7 @@
  * @module
  */
 
-import * as fs from "node:fs";
+import fs from "node:fs";
 import {
   assert,
   type Disk,
@@ -18,7 +18,7 @@ import {
 import type { Shim } from "../../ffi/mod.ts";
 import { CHECKPOINT_NAMES, isCheckpoint } from "../layout/mod.ts";
 import { type Crc32c, crc32cByTables } from "../common/mod.ts";
-import { openDescriptor, settle, syncDirectory, writeWhole } from "./calls.ts";
+import { closeDescriptor, openDescriptor, settle, syncDirectory, writeWhole } from "./calls.ts";
 import { type DirectoryLock, LOCK_FILE } from "./directory_lock.ts";
 import { diskError, diskErrorFrom } from "./disk_errors.ts";
 import { allocateRange, punchHole } from "./holes.ts";
@@ -32,6 +32,8 @@ const NAME_PATTERN = /^[A-Za-z0-9_-][A-Za-z0-9._-]{0,200}$/;
 const ZEROES_BYTES = 1 << 20;
 /** The unit of `st_blocks`, bytes. */
 const STAT_BLOCK_BYTES = 512;
+/** A rollback survives one failed system call of its own. */
+const ROLLBACK_ATTEMPTS = 2;
 /** Errors of file systems without `fallocate`: ext2, NFS 3, older ZFS. Node reports EOPNOTSUPP as ENOTSUP. */
 const NO_FALLOCATE_ERRORS = ["ENOTSUP", "ENOSYS"];
 
@@ -58,6 +60,8 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
   readonly #lock: DirectoryLock;
   readonly #files = new Set<OpenFile>();
   readonly #small: SmallFiles;
+  /** The targets of links whose removal has failed, by the link's name. The retry may find no link any more. */
+  readonly #linkTargets = new Map<string, string>();
   readonly #watch: NameWatch | null;
   /** The first sync that failed. */
   #failedSync: DiskError | null = null;
@@ -139,7 +143,7 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
       this.#files.add(file);
       return file;
     } catch (error) {
-      for (const fd of opened) fs.closeSync(fd);
+      for (const fd of opened) closeDescriptor(fd);
       // Otherwise each try of a store that needs room would leave an empty file.
       if (mustBeNew && opened.length > 0) await fs.promises.rm(path).catch(() => {});
       throw diskErrorFrom(error, "open", name);
@@ -148,37 +152,25 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
 
   async allocate(diskFile: DiskFile, sizeBytes: number, tail?: Uint8Array): Promise<void> {
     const file = diskFile as OpenFile;
+    const formerBytes = file.sizeBytes;
     this.mustTakeChanges();
     acquire([], [file]);
     try {
-      const fd = file.handle;
-      if (sizeBytes < file.sizeBytes) {
-        await settle((done) => fs.ftruncate(fd, sizeBytes, done));
-      } else if (sizeBytes > file.sizeBytes) {
-        try {
-          await this.#reserve(file, sizeBytes);
-        } catch (error) {
-          // Free what was reserved before the disk was full: the file's length must match its `sizeBytes`.
-          fs.ftruncateSync(fd, file.sizeBytes);
-          throw error;
-        }
-      }
+      await this.#resize(file, sizeBytes);
       if (tail !== undefined) {
         const fileOffset = sizeBytes - tail.length;
-        writeWhole(fd, { bytes: tail, start: 0, end: tail.length, fileOffset });
+        writeWhole(file.handle, { bytes: tail, start: 0, end: tail.length, fileOffset });
       }
-      await settle((done) => fs.fdatasync(fd, done)).catch((error) => {
-        // Some file systems say only now that they are full. Only the tail was written. ⛔ It may be lost, so it must not stay
-        // the file's end: the next try may want a shorter file.
+      await settle((done) => fs.fdatasync(file.handle, done)).catch((error) => {
+        // Some file systems say only now that they are full. Only the tail was written, so the failure isn't final.
         const { code } = diskErrorFrom(error, "allocate", file.name);
-        if (code !== "NoSpace") throw diskErrorFrom(error, "sync", file.name);
-        if (sizeBytes > file.sizeBytes) fs.ftruncateSync(fd, file.sizeBytes);
-        throw error;
+        throw code === "NoSpace" ? error : diskErrorFrom(error, "sync", file.name);
       });
       if (!file.entrySynced) await syncDirectory(this.directory);
       file.entrySynced = true;
       file.sizeBytes = sizeBytes;
     } catch (error) {
+      rollBack(file, formerBytes);
       throw this.noteFailure(diskErrorFrom(error, "allocate", file.name));
     } finally {
       release([], [file]);
@@ -257,8 +249,9 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
     file.closed = true;
     this.#files.delete(file);
     if (file.users > 0) await new Promise<void>((resolve) => file.onIdle = resolve);
-    if (file.syncFd !== null) fs.closeSync(file.syncFd);
-    await settle((done) => fs.close(file.handle, done));
+    if (file.syncFd !== null) closeDescriptor(file.syncFd);
+    // On another thread: the last close of a deleted file frees its blocks. For the error, see `closeDescriptor`.
+    await settle((done) => fs.close(file.handle, done)).catch(() => {});
   }
 
   async remove(name: string): Promise<void> {
@@ -266,13 +259,14 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
     this.mustTakeChanges();
     try {
       this.#lock.mustBeIn(this.directory);
-      await this.#small.forget(name);
-      const path = this.#path(name);
-      const moved = await linkedFile(path);
-      await fs.promises.rm(path, { force: true });
+      const moved = await linkedFile(this.#path(name));
+      if (moved !== null) this.#linkTargets.set(name, moved);
+      await this.#small.remove(name);
       await syncDirectory(this.directory);
       // Also delete the file that a link led to. Do this last: a link to nothing would be in the way of a new file.
-      if (moved !== null) await fs.promises.rm(moved, { force: true });
+      const target = this.#linkTargets.get(name);
+      if (target !== undefined) await fs.promises.rm(target, { force: true });
+      this.#linkTargets.delete(name);
     } catch (error) {
       throw this.noteFailure(diskErrorFrom(error, "remove", name));
     }
@@ -340,9 +334,12 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
   /** Called if the file system has no `fallocate`: then nothing would wait for a killed process's direct writes. */
   protected avoidDirectWrites(): void {}
 
-  /** Allocates `[file.sizeBytes, sizeBytes)`. If it throws, the caller undoes it. */
-  async #reserve(file: OpenFile, sizeBytes: number): Promise<void> {
-    const from = file.sizeBytes;
+  /** Sets the file's length, and allocates its new blocks. If it throws, the length is unknown. */
+  async #resize(file: OpenFile, sizeBytes: number): Promise<void> {
+    // ⛔ The real length decides. After a rollback that failed, it may differ from the remembered one.
+    const from = fs.fstatSync(file.handle).size;
+    if (sizeBytes < from) await settle((done) => fs.ftruncate(file.handle, sizeBytes, done));
+    if (sizeBytes <= from) return;
     const error = await this.#tryReserve(file.handle, from, sizeBytes - from);
     if (error === "unsupported") return await writeZeroes(file.handle, from, sizeBytes);
     if (error !== null) throw diskError(error, "allocate", file.name);
@@ -359,6 +356,23 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
 
   #path(name: string): string {
     return `${this.directory}/${name}`;
+  }
+}
+
+/**
+ * Frees what a failed `allocate` has added, and sets `sizeBytes` to the real length. A file that was truncated stays short.
+ * ⛔ Otherwise a retry with a smaller size leaves the file longer than the store knows, with its footer in the middle.
+ */
+function rollBack(file: OpenFile, formerBytes: number): void {
+  for (let attempt = 0; attempt < ROLLBACK_ATTEMPTS; attempt++) {
+    try {
+      file.sizeBytes = fs.fstatSync(file.handle).size;
+      if (file.sizeBytes > formerBytes) fs.ftruncateSync(file.handle, formerBytes);
+      file.sizeBytes = Math.min(file.sizeBytes, formerBytes);
+      return;
+    } catch {
+      // The caller reports the first error. The next `allocate` reads the length again.
+    }
   }
 }
 

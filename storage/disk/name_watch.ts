@@ -7,7 +7,7 @@
  * @module
  */
 
-import * as fs from "node:fs";
+import fs from "node:fs";
 import { DiskError } from "../../world/mod.ts";
 import type { OpenFile } from "./open_file.ts";
 

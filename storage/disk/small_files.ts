@@ -5,9 +5,9 @@
  * @module
  */
 
-import * as fs from "node:fs";
+import fs from "node:fs";
 import type { DiskError } from "../../world/mod.ts";
-import { openDescriptor, settle, writeWhole } from "./calls.ts";
+import { closeDescriptor, openDescriptor, settle, writeWhole } from "./calls.ts";
 import { diskErrorFrom } from "./disk_errors.ts";
 
 /** The end of the name of a file that is not complete yet. */
@@ -51,9 +51,11 @@ export class SmallFiles {
     }
   }
 
-  /** Call it before the store itself deletes the file, so that it is not restored. */
-  async forget(name: string): Promise<void> {
-    if (this.#written.has(name)) await this.#inTurn(() => Promise.resolve(this.#keep(name, null)));
+  /** Deletes any file of the directory. One of these files is restored until its deletion has succeeded. */
+  remove(name: string): Promise<void> {
+    const unlink = () => fs.promises.rm(`${this.#directory}/${name}`, { force: true });
+    if (!this.#written.has(name)) return unlink();
+    return this.#inTurn(() => unlink().then(() => this.#keep(name, null)));
   }
 
   async close(): Promise<void> {
@@ -99,7 +101,7 @@ export class SmallFiles {
       if (isOurs) await fs.promises.rm(temporary, { force: true }).catch(() => {});
       throw this.#owner.noteFailure(diskErrorFrom(error, op, name));
     } finally {
-      for (const open of [fd, directory]) if (open !== null) fs.closeSync(open);
+      for (const open of [fd, directory]) if (open !== null) closeDescriptor(open);
     }
   }
 
@@ -107,7 +109,7 @@ export class SmallFiles {
     const former = this.#written.get(name);
     if (fd === null) this.#written.delete(name);
     else this.#written.set(name, fd);
-    if (former !== undefined) fs.closeSync(former);
+    if (former !== undefined) closeDescriptor(former);
   }
 }
 

@@ -159,6 +159,8 @@ export class Reserve {
     try {
       await this.#world.disk.allocate(file, bytes);
     } finally {
+      // A failed call may have truncated the file.
+      this.#heldBytes = Math.min(this.#heldBytes, file.sizeBytes);
       await this.#world.disk.closeFile(file);
     }
     this.#heldBytes = bytes;

@@ -327,6 +327,10 @@ export class StoreSimulation {
     if (this.random.below(8) > 0) return;
     const [after, times] = [this.random.below(8), 1 + this.random.below(3)];
     this.drive.fail({ op: "write", code: "NoSpace", after, times });
+    // File systems that copy on write can also refuse an operation between its system calls.
+    if (after < 4) {
+      this.drive.fail({ op: "allocate", code: "NoSpace", step: after % 2 ? 1 : 2, times });
+    }
   }
 
   async #open(): Promise<void> {

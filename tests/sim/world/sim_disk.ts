@@ -30,6 +30,15 @@ export interface DiskFault {
   times?: number;
   /** Only operations on this file count. */
   file?: string;
+  /**
+   * For `open`, `allocate` and `remove`: how many of their system calls have had their effect. Default 0: none.
+   *
+   * | step | `allocate` | `open` | `remove` |
+   * | ---- | ---------- | ------ | -------- |
+   * | 1 | has resized, and rolls a growth back | has created the file, and leaves it | has unlinked, not durably |
+   * | 2 | has written half of the tail, and can't roll back | | |
+   */
+  step?: 0 | 1 | 2;
 }
 
 /** Steps that {@link Disk.sync} takes for each file. Several commits are done meanwhile. */
@@ -109,6 +118,7 @@ export class SimDisk implements Disk {
         if (!options.create) throw simError("open", "NotFound", name);
         inode = new SimInode();
         this.#drive.setName(name, inode);
+        this.#maybeFail("open", name, 1);
       }
       return new SimFile(name, ++this.#handles, inode);
     });
@@ -120,13 +130,25 @@ export class SimDisk implements Disk {
       await this.#pass();
       this.#maybeFail("allocate", name);
       this.#drive.mustHaveRoom("allocate", name, sizeBytes - inode.sizeBytes);
+      const formerBytes = inode.sizeBytes;
       inode.resize(sizeBytes);
-      if (tail !== undefined) inode.write(sizeBytes - tail.length, tail);
+      try {
+        this.#maybeFail("allocate", name, 1);
+      } catch (error) {
+        if (sizeBytes > formerBytes) inode.resize(formerBytes);
+        throw error;
+      } finally {
+        diskFile.sizeBytes = inode.sizeBytes;
+      }
+      const fault = this.#drive.maybeFault("allocate", name, 2);
+      if (tail !== undefined) {
+        inode.write(sizeBytes - tail.length, fault ? tail.subarray(0, tail.length >> 1) : tail);
+      }
+      if (fault) throw fault;
       await this.#pass();
       this.#mustSync(diskFile as SimFile, descriptor);
       inode.sync();
       this.#syncNames(name);
-      diskFile.sizeBytes = sizeBytes;
     });
   }
 
@@ -167,6 +189,7 @@ export class SimDisk implements Disk {
       this.#maybeFail("remove", name);
       if (this.#drive.lookUp(name)) this.#drive.setName(name, null);
       await this.#pass();
+      this.#maybeFail("remove", name, 1);
       this.#syncNames(name);
     });
   }
@@ -330,8 +353,8 @@ export class SimDisk implements Disk {
     if (this.#dead) await new Promise<never>(() => {});
   }
 
-  #maybeFail(op: FaultyOp, file: string): void {
-    const fault = this.#drive.maybeFault(op, file);
+  #maybeFail(op: FaultyOp, file: string, step = 0): void {
+    const fault = this.#drive.maybeFault(op, file, step);
     if (fault) throw fault;
   }
 

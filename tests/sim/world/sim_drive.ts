@@ -122,8 +122,8 @@ export class SimDrive {
 
   /** Makes a later operation fail. Several faults may be pending. */
   fail(fault: DiskFault): void {
-    const { op, code, after = 0, times = 1, file } = fault;
-    this.#faults.push({ op, code, after, times, file });
+    const { op, code, after = 0, times = 1, file, step = 0 } = fault;
+    this.#faults.push({ op, code, after, times, file, step });
   }
 
   /** Cancels all pending faults. Returns their number. */
@@ -264,9 +264,10 @@ export class SimDrive {
   }
 
   /** @internal The pending error for this operation, if there is one. */
-  maybeFault(op: FaultyOp, file: string): DiskError | null {
+  maybeFault(op: FaultyOp, file: string, step = 0): DiskError | null {
     for (const fault of this.#faults) {
-      if (fault.op !== op || (fault.file !== undefined && fault.file !== file)) continue;
+      if (fault.op !== op || fault.step !== step) continue;
+      if (fault.file !== undefined && fault.file !== file) continue;
       if (fault.after > 0) {
         fault.after--;
         continue;
