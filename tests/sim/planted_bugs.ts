@@ -9,6 +9,7 @@
  */
 
 import type { SituationName } from "./failovers.ts";
+import { PLANTED_DISK_BUGS } from "./planted_disk_bugs.ts";
 import { PLANTED_FAILOVER_BUGS } from "./planted_failover_bugs.ts";
 import { PLANTED_APPEND_BUGS } from "./planted_append_bugs.ts";
 import { PLANTED_BUCKET_BUGS } from "./planted_bucket_bugs.ts";
@@ -80,6 +81,7 @@ const FORGETFUL_DISK: Edit = {
 
 /** All planted bugs, by name. */
 export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
+  ...PLANTED_DISK_BUGS,
   ...PLANTED_FAILOVER_BUGS,
   ...PLANTED_COMPACTION_BUGS,
   ...PLANTED_INTEGER_BUGS,
@@ -217,17 +219,6 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     }, FORGETFUL_DISK],
     scenario: "store",
     seedsMax: 300,
-  },
-  fileNotSynced: {
-    rule: "a commit syncs all files that its records are in",
-    edits: [{
-      file: "storage/writing/group_commit.ts",
-      from: "return this.#store.disk.commit(writes, this.#syncing.map((file) => file.disk!));",
-      to: `const files = this.#syncing.map((file) => file.disk!);
-    return this.#store.disk.commit(writes, files.slice(files.length > 1 ? 1 : 0));`,
-    }],
-    scenario: "blackouts",
-    seedsMax: 60,
   },
   countFromAnyOne: {
     rule: "R − W + 1 certain answers before a count is taken",

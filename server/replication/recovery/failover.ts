@@ -45,6 +45,11 @@ const TEXTS = {
     many: "recovering segments whose leaders are gone",
   },
   done: { level: "info", one: "segment recovered", many: "segments recovered" },
+  mayHaveLost: {
+    level: "error",
+    one: "acknowledged entries may be lost: too few replicas are sure of what they had",
+    many: "acknowledged entries may be lost: too few replicas of these segments are certain",
+  },
   failed: {
     level: "warn",
     one: "a segment can't be recovered yet",
@@ -53,7 +58,7 @@ const TEXTS = {
 } as const satisfies Record<string, SummedText>;
 
 /** What failover needs besides what a recovery needs. */
-export interface FailoverParts extends Omit<RecoveryParts, "timers" | "stampMs"> {
+export interface FailoverParts extends Omit<RecoveryParts, "timers" | "stampMs" | "onMayHaveLost"> {
   clock: Clock;
   jobs: BackgroundJobs;
   isRaftLeader: () => boolean;
@@ -101,7 +106,12 @@ export class Failover {
   constructor(parts: FailoverParts) {
     const { clock } = parts;
     const stamp = new OncePerTurn(clock, () => wallStamp(clock));
-    this.#parts = { ...parts, timers: new SharedTimers(clock), stampMs: () => stamp.value };
+    this.#parts = {
+      ...parts,
+      timers: new SharedTimers(clock),
+      stampMs: () => stamp.value,
+      onMayHaveLost: (target, sealed) => this.#log.add("mayHaveLost", target, sealed),
+    };
     this.#log = new SummedLog(parts, TEXTS);
     this.#job = parts.jobs.register({
       name: "failover",

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { silentLogger } from "../../../world/mod.ts";
+import { type Logger, silentLogger } from "../../../world/mod.ts";
 import { silentJobs } from "../../../tests/helpers/silent_jobs.ts";
 import { SimClock } from "../../../tests/sim/world/mod.ts";
 import { RefusedError } from "../../common/mod.ts";
@@ -17,6 +17,8 @@ function setUp({
   patienceOf = (_node: number): number => 0,
   fenced = Promise.resolve(),
   isRaftLeader = (): boolean => true,
+  isCertain = true,
+  logger = silentLogger,
 } = {}) {
   const clock = new SimClock();
   const state = new MetadataState();
@@ -35,7 +37,7 @@ function setUp({
     length: 0,
     entries: 0,
     bytes: 0,
-    isCertain: true,
+    isCertain,
     cursor: null,
     hasProducers: false,
     hasQueues: false,
@@ -58,7 +60,7 @@ function setUp({
     },
     placeNext: () => ({ leader: 1, replicas: [1, 2, 3] }),
     clock,
-    logger: silentLogger,
+    logger,
     isRaftLeader,
     silenceMsLeft: (node) => dead.has(node) ? patienceOf(node) : 1000,
   });
@@ -182,5 +184,20 @@ Deno.test("Failover begins no more recoveries when its node no longer leads Raft
   failover.changed();
   await clock.runFor(1000);
   assert.ok(proposals.length >= STUCK);
+  failover.stop();
+});
+
+Deno.test("Failover logs one error for many segments that may have lost entries", async () => {
+  const errors: unknown[] = [];
+  const logger: Logger = {
+    ...silentLogger,
+    log: (level, _message, fields) => void (level === "error" && errors.push(fields?.["segments"])),
+  };
+  const { clock, dead, failover } = setUp({ stuck: 49, isCertain: false, logger });
+  failover.start();
+  await clock.runFor(1000);
+  dead.clear();
+  await clock.runFor(20_000);
+  assert.deepEqual(errors, [50]);
   failover.stop();
 });

@@ -51,6 +51,8 @@ export interface RecoveryParts {
   /** For time limits. */
   timers: SharedTimers;
   logger: Logger;
+  /** Called after a seal for which too few replicas were certain. `entries`: how many the segment has. */
+  onMayHaveLost?: (target: SegmentTarget, sealed: { entries: number }) => void;
   events?: SegmentEvents | undefined;
 }
 
@@ -124,16 +126,7 @@ async function sealLongest(
     return await sealLongest(parts, target, { ...segment, answers: others });
   }
   await seal(parts, target, { ...decision, answers });
-  if (decision.mayHaveLost) {
-    parts.logger.log(
-      "error",
-      "acknowledged entries may be lost: too few replicas are sure of what they had",
-      {
-        ...target,
-        entries: decision.longest.entries,
-      },
-    );
-  }
+  if (decision.mayHaveLost) parts.onMayHaveLost?.(target, { entries: decision.longest.entries });
 }
 
 const NOTHING = {

@@ -1,0 +1,29 @@
+/**
+ * The planted bugs (`planted_bugs.ts`) of calls to the disk.
+ *
+ * @module
+ */
+
+import type { PlantedBug } from "./planted_bugs.ts";
+
+/** By name. */
+export const PLANTED_DISK_BUGS: Readonly<Record<string, PlantedBug>> = {
+  fileNotSynced: {
+    rule: "a commit syncs all files that its records are in",
+    edits: [{
+      file: "storage/writing/group_commit.ts",
+      from: "return this.#store.disk.commit(writes, this.#syncing.map((file) => file.disk!));",
+      to: `const files = this.#syncing.map((file) => file.disk!);
+    return this.#store.disk.commit(writes, files.slice(files.length > 1 ? 1 : 0));`,
+    }],
+    scenario: "blackouts",
+    seedsMax: 60,
+  },
+  allocateNotRolledBack: {
+    rule: "after a failed allocate, the remembered length of a file is the real one",
+    edits: [{ file: "storage/disk/directory.ts", from: "rollBack(file, formerBytes);", to: "" }],
+    scenario: null,
+    seedsMax: 1,
+    test: { file: "storage/disk/failed_calls_test.ts", filter: "length of a new file" },
+  },
+};
