@@ -6,6 +6,7 @@
  */
 
 import {
+  asU8,
   type Clock,
   isObjectStoreError,
   listObjects,
@@ -304,7 +305,7 @@ async function inParallel<T>(items: T[], call: (item: T) => Promise<unknown>): P
 function patternOf(lengthBytes: number): Uint8Array {
   const bytes = new Uint8Array(lengthBytes);
   for (let at = 0; at < lengthBytes; at++) {
-    bytes[at] = Math.imul(at + lengthBytes, 0x9e3779b1) >>> 24;
+    bytes[at] = asU8(Math.imul(at + lengthBytes, 0x9e3779b1) >>> 24);
   }
   return bytes;
 }

@@ -3,7 +3,8 @@
  * number silently. So each value that is written into a fixed width passes one of these functions first, and
  * `tests/house_rules/fixed_widths.ts` enforces that. `ByteWriter` and the `put…` functions call them.
  *
- * A failed check is a bug. Validate client input before it gets here, and return an error.
+ * A failed check is a bug, and fails the caller as `assertLocal` does: a request ends, and a commit cycle fails its store.
+ * Validate client input before it gets here, and return an error.
  *
  * Each check is one comparison that V8 inlines. The message is built only after a failure.
  *
