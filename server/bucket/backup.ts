@@ -173,7 +173,8 @@ export class Backup {
 
   /** For compaction: see {@link uploadNewLog}. */
   uploadNewLog(log: NewLogUpload): Promise<StoredObject> {
-    return uploadNewLog(this.#context, { ...log, signal: this.#stop.signal });
+    const context = { ...this.#context, folder: this.#followFolder() };
+    return uploadNewLog(context, { ...log, signal: this.#stop.signal });
   }
 
   /** Whether a log that is gone stays for the round in progress. Clients need the room more than the backup does. */

@@ -7,7 +7,7 @@
 
 import { CallTimeoutError, REQUEST_TIMEOUT_MS, UnavailableError } from "../common/mod.ts";
 import type { StoredObject } from "../metadata/mod.ts";
-import type { BackupContext, UploadJob } from "./backup_calls.ts";
+import type { FolderContext, UploadJob } from "./backup_calls.ts";
 import type { SegmentHeader } from "./data_object.ts";
 
 /** One call waits this long, milliseconds. The next call joins the same upload. */
@@ -29,7 +29,7 @@ export interface NewLogUpload {
  * @throws {UnavailableError} if no replica can upload it.
  */
 export async function uploadNewLog(
-  context: BackupContext,
+  context: FolderContext,
   { bytesPerSecond, header, replicas, signal }: NewLogUpload & { signal: AbortSignal },
 ): Promise<StoredObject> {
   const { call, folder, isLive, metadata, unseenNodes } = context;
@@ -37,6 +37,7 @@ export async function uploadNewLog(
   const range = { partition, bornSegment, segment, baseOffset, generation, from: 0, to: length };
   const job: UploadJob = {
     object: { kind: "segment", header },
+    folder,
     ranges: [range],
     pace: { key: "compaction", bytesPerSecond },
   };
