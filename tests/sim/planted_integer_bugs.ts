@@ -42,6 +42,19 @@ export const PLANTED_INTEGER_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "this.count + count <= FRAME_POSITIONS_MAX",
     to: "count >= 0",
   }),
+  joinedLogTooLong: bug("a compacted log joins at most 2^31 offsets", {
+    file: "server/compaction/plan_test.ts",
+    filter: "at most 2^31 offsets",
+  }, {
+    file: "server/compaction/plan.ts",
+    from: ".baseOffset > LOG_OFFSETS_MAX) return false;",
+    to: ".baseOffset < 0) return false;",
+  }),
+  logIdsOverflow: bug("a store refuses appends before its log ids end", store("its log ids"), {
+    file: "storage/log_store.ts",
+    from: "log.id > WRITABLE_LOG_ID_MAX && ",
+    to: "log.id < 0 && ",
+  }),
   importedLogTooLong: bug("an imported log has at most 2^31 offsets", cluster("An import splits"), {
     file: "server/broker/topic_imports.ts",
     from: "while (offset + reader.offsets > logStart + LOG_OFFSETS_MAX) {",
