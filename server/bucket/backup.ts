@@ -5,7 +5,7 @@
  * @module
  */
 
-import type { StoredObject } from "../metadata/mod.ts";
+import { backupFolderOf, type StoredObject } from "../metadata/mod.ts";
 import { type NewLogUpload, uploadNewLog } from "./new_log_upload.ts";
 import type { RaftNode } from "../../raft/mod.ts";
 import type { Timer } from "../../world/mod.ts";

@@ -36,6 +36,7 @@ export async function uploadNewLog(
   const { baseOffset, bornSegment, generation, length, partition, segment } = header;
   const range = { partition, bornSegment, segment, baseOffset, generation, from: 0, to: length };
   const job: UploadJob = {
+    folder,
     object: { kind: "segment", header },
     folder,
     ranges: [range],

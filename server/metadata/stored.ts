@@ -15,14 +15,8 @@
 
 import { type CommandOf, KEEP_ALL, numberIn, type Retention } from "./command.ts";
 import { isInternal } from "./partition_name.ts";
-import {
-  type Change,
-  type MetadataState,
-  type PartitionInfo,
-  type SegmentInfo,
-  segmentOf,
-  type TopicInfo,
-} from "./state.ts";
+import { segmentOf } from "./segment_lookup.ts";
+import type { Change, MetadataState, PartitionInfo, SegmentInfo, TopicInfo } from "./state.ts";
 
 /** Whether the topic goes to the bucket, if the cluster has one: `remote.storage.enable`. */
 export function isBackedUp({ settings }: Pick<TopicInfo, "settings">): boolean {
