@@ -101,7 +101,7 @@ async function thereAndBack(
     assert.equal(await askOnce(port, "REGISTER old local_retention_bytes=-2"), "OK");
     await until(
       "check says so",
-      async () => /^all segments are on the disks/.test(await oldDataOf(running)),
+      async () => /^all segments are on the disks/m.test(await oldDataOf(running)),
     );
   });
 }
