@@ -10,7 +10,6 @@ import { type NewLogUpload, uploadNewLog } from "./new_log_upload.ts";
 import type { RaftNode } from "../../raft/mod.ts";
 import type { Timer } from "../../world/mod.ts";
 import { type BucketBounds, type BucketConfig, RefusedError } from "../common/mod.ts";
-import { backupFolderOf } from "../metadata/mod.ts";
 import type { AppendMeter, Segments } from "../replication/mod.ts";
 import type { MethodHandler, Peers } from "../rpc/mod.ts";
 import {

@@ -142,3 +142,12 @@ Deno.test("endCompaction keeps few dates of tombstones, and none gets an earlier
   end(101, 100);
   assert.deepEqual(partition.compaction.tombstones, [{ before: 101, ms: 10_100 }]);
 });
+
+Deno.test("replaceSegments records the new log's object, unless the backup has moved meanwhile", () => {
+  const { apply, partition, state } = setUp();
+  const sha256 = "ab".repeat(32);
+  state.backup = { ...state.backup, suffix: ".2" };
+  assert.match(apply(swap({ object: { folder: "a", sha256 } })), /has moved to a new folder/);
+  assert.equal(apply(swap({ object: { folder: "a.2", sha256 } })), "done");
+  assert.deepEqual([partition.segments[0]!.stored, partition.segments[0]!.sha256], ["a.2", sha256]);
+});
