@@ -38,7 +38,6 @@ export async function uploadNewLog(
   const job: UploadJob = {
     folder,
     object: { kind: "segment", header },
-    folder,
     ranges: [range],
     pace: { key: "compaction", bytesPerSecond },
   };
