@@ -41,9 +41,10 @@ const ADVICE: Readonly<Partial<Record<ObjectStoreErrorKind, string>>> = {
   noBucket:
     "Check the name in --bucket, or the mount. Walrus creates neither a bucket nor a directory",
 };
-const UNWRITABLE_ADVICE =
-  "Reads work, but writes fail. If the bucket is full, raise its quota, or lower WALRUS_BUCKET_KEEP: " +
-  "the sweep then deletes older restore points. Otherwise check its credentials, and its right to write there";
+const FULL_ADVICE =
+  "If the bucket is full, raise its quota, or lower WALRUS_BUCKET_KEEP: the sweep then deletes older restore points";
+/** Matches the errors of a full bucket or disk. It only chooses the advice: the sweep doesn't depend on it. */
+const FULL_ERROR = /quota|storage ?full|no space|cap exceeded|\b507\b/i;
 const OUTAGE_ADVICE =
   "Check the network, and AWS_ENDPOINT_URL_S3 or the mount. Appends go on, and the backup catches up";
 
@@ -327,11 +328,15 @@ export class BucketGuard {
     const name = probeObjectName(folder, self), scratch = `${name}-test`;
     const bytes = jsonBytes({ node: self.id });
     await store.put(scratch, bytes).catch(async (error) => {
-      // Stores report a quota in many ways, often as a missing right.
-      const isReadable = error.advice === undefined &&
-        await store.head(clusterObjectName(folder)).then(Boolean, () => false);
-      if (!isReadable) throw error;
-      throw new ObjectStoreError(error.kind, error.message, { advice: UNWRITABLE_ADVICE });
+      // Some stores report a quota as a missing right. Then reads still work.
+      const { advice, kind, message } = error as ObjectStoreError;
+      if (FULL_ERROR.test(message)) {
+        throw new ObjectStoreError(kind, message, { advice: FULL_ADVICE });
+      }
+      const isReadable = await store.head(clusterObjectName(folder)).then(Boolean, () => false);
+      if (advice !== undefined || !isReadable) throw error;
+      const both = `${ADVICE[kind] ?? "Reads work, but writes fail"}. ${FULL_ADVICE}`;
+      throw new ObjectStoreError(kind, message, { advice: both });
     });
     if ((await store.get(scratch, { bytesMax: bytes.length })).bytes.join() !== bytes.join()) {
       throw new ObjectStoreError("unavailable", `${scratch} has other bytes than were written`);

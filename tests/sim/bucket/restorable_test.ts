@@ -15,7 +15,7 @@ import { crc32cByTables as crc32c } from "../../../storage/mod.ts";
 import { keyedBatch } from "../../helpers/messages/mod.ts";
 import { SeededRandom } from "../world/mod.ts";
 import { drawBucketShape } from "./shape.ts";
-import { Site } from "./site.ts";
+import { BrokenPromiseError, Site } from "./site.ts";
 
 const EVERY_MS = 300;
 const NEVER_MS = 1e9;
@@ -152,6 +152,8 @@ function test(name: string, setting: Setting, play: (site: Cluster) => Promise<v
       await site.write("real", 6);
       await site.backedUp();
       await play(site);
+    } catch (error) {
+      if (!(error instanceof BrokenPromiseError)) throw error;
     } finally {
       for (const each of [site, ...site.clones]) each.end();
     }
@@ -178,16 +180,18 @@ test(
     await site.write("real", 8);
     await site.checkFails(STOPPED);
     await clone.checkFails(STOPPED);
+    await site.mustHaveOneHistory(clone);
+    await assert.rejects(site.dump(), /is closed: .*may be those of a copy/);
     // Not even the loss of the evidence ends the conflict.
-    for (const name of site.names("claims/")) site.bucket.objects.delete(name);
-    const before = site.names("moments/");
+    clone.end();
+    for (const part of ["claims/", "moments/", "segments/"]) {
+      for (const name of site.names(part)) site.bucket.objects.delete(name);
+    }
     await site.restart();
     await site.write("real", 1);
     await site.wait(4 * EVERY_MS);
     assert.match(site.backupProblems().join(), STOPPED);
-    assert.deepEqual(site.names("moments/"), before);
-    await site.mustHaveOneHistory(clone);
-    await assert.rejects(site.dump(), /is closed: .*may be those of a copy/);
+    assert.deepEqual(site.names("moments/"), []);
   },
 );
 

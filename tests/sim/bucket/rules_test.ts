@@ -305,10 +305,18 @@ test(
     await site.order(1);
     await site.wait(10);
     site.onStep = ({ from, to }) =>
-      from === 1 && to ? Promise.reject(new Error("cut off")) : undefined;
+      to && (from === 1) !== (to === 1) ? Promise.reject(new Error("cut off")) : undefined;
     resume(undefined);
     site.machines[0]!.resume();
-    await site.wait(EVERY_MS);
+    // It has asked itself by now. Its claim needs the others, and its next round would hide the wrong moment.
+    await site.wait(10);
+    let moments = 0;
+    site.bucket.intercept = ({ from, kind, name }) => {
+      const isLater = kind === "put" && name.includes("/moments/") && ++moments > 1;
+      return from !== "n1" || isLater ? "refused" : undefined;
+    };
+    site.network.healAll();
+    await site.wait(10 * EVERY_MS);
     await site.restore();
   },
 );
