@@ -101,6 +101,7 @@ testCli("walrus cli shows the cluster, and registers topics with settings", asyn
   match((await cli("remove-node", "1")).error, /last/);
   strictEqual((await cli("register", "t", "--fsync", "often")).code, 2);
   strictEqual((await cli("remove-node", "x")).code, 2);
+  match((await cli("new-backup-folder", "--yes")).error, /this node has no backup: .*--bucket/);
 });
 
 testCli(

@@ -224,6 +224,21 @@ test("Rule 7 and M6: a sweep leaves what any moment needs", {
 });
 
 test(
+  "Rule 7: the tail of a deleted topic stays for its restore points",
+  { bounds: SWEEPS },
+  async (site) => {
+    await site.wait(1500);
+    await site.times(1, (random) => site.clients.append(BRIEF, [{ writer: "x" }], random));
+    await site.wait(2 * EVERY_MS);
+    await site.settle("a deletion", site.broker.deleteTopic(BRIEF));
+    for (let sweeps = 0; sweeps < 2; sweeps++) {
+      await site.awaitObject("/sweeps/");
+      await site.restoreEach();
+    }
+  },
+);
+
+test(
   "Rule 8 and M9: clients go on in a cluster with a folder and epochs of its own",
   {},
   async (site) => {
@@ -300,12 +315,12 @@ test(
     };
     await site.order(1);
     await site.until("a round begins", () => isHeld);
+    site.onStep = ({ from, to }) =>
+      to && (from === 1) !== (to === 1) ? Promise.reject(new Error("cut off")) : undefined;
     site.machines[0]!.pause();
     site.isolateFirst();
     await site.order(1);
     await site.wait(10);
-    site.onStep = ({ from, to }) =>
-      to && (from === 1) !== (to === 1) ? Promise.reject(new Error("cut off")) : undefined;
     resume(undefined);
     site.machines[0]!.resume();
     // It has asked itself by now. Its claim needs the others, and its next round would hide the wrong moment.
