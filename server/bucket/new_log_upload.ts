@@ -8,6 +8,7 @@
 import { CallTimeoutError, REQUEST_TIMEOUT_MS, UnavailableError } from "../common/mod.ts";
 import type { StoredObject } from "../metadata/mod.ts";
 import type { FolderContext, UploadJob } from "./backup_calls.ts";
+import { Claims } from "./claims.ts";
 import type { SegmentHeader } from "./data_object.ts";
 
 /** One call waits this long, milliseconds. The next call joins the same upload. */
@@ -27,6 +28,7 @@ export interface NewLogUpload {
  * would begin with a new log, so a time limit would keep a slow bucket from ever getting one.
  *
  * @throws {UnavailableError} if no replica can upload it.
+ * @throws {RefusedError | ObjectStoreError} if another cluster uses the folder, or its claims can't be listed.
  */
 export async function uploadNewLog(
   context: FolderContext,
@@ -46,6 +48,8 @@ export async function uploadNewLog(
   if (other !== undefined) {
     throw new UnavailableError(`node ${other} has another bucket: give all nodes the same one`);
   }
+  // ⛔ Rule 12. It needs no claim of its own: no restore point names this object before metadata has its SHA-256.
+  await new Claims(context).mustOwnFolder();
   let reason = "its replicas are unavailable";
   for (const node of replicas) {
     while (isLive(node) && !metadata.state.isGone(range)) {

@@ -146,7 +146,7 @@ export class Uploads {
 
   /** Resolves when each one is done, or all its holders were asked. @throws as `Claims.claim()` does. */
   async run(uploads: readonly Upload[], purpose: Purpose): Promise<void> {
-    // ⛔ Rule 12. All uploads pass here. So does each restore point, also if it needs no upload.
+    // ⛔ Rule 12. All uploads of the planner pass here. So does each restore point, also if it needs no upload.
     await this.#claims.claim();
     for (let left = uploads, { spreadMs } = purpose; left.length > 0; spreadMs /= 8) {
       const byNode = new Map<number, Upload[]>();

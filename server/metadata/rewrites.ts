@@ -128,6 +128,10 @@ function replace(
   const old = at < 0 ? [] : segments.slice(at, at + command.segments.length);
   if (old[0]?.generation === generation) return null; // a repetition
   if (!isCompacted(topic)) return `${name} is no longer compacted`;
+  // ⛔ The operator deletes the old folder when no segment needs it. A late command must not name it again.
+  if (command.object?.folder.endsWith(state.backup.suffix) === false) {
+    return "the backup has moved to a new folder";
+  }
   // ⛔ Otherwise what was trimmed meanwhile would be back.
   const areSame = old.length > 0 &&
     command.segments.every(({ generation, number }, i) =>

@@ -181,6 +181,15 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
       to: "",
     },
   ),
+  compactionIgnoresClaims: restorableBug(
+    "rule 12: … and their compaction",
+    "compaction of a clone",
+    {
+      file: "server/bucket/new_log_upload.ts",
+      from: "  await new Claims(context).mustOwnFolder();",
+      to: "",
+    },
+  ),
   oldFolderStaysOpen: restorableBug("rule 12: a move closes the old folder", "after a move", {
     file: CLAIMS,
     from: "for (const old of unclosed)",
@@ -209,6 +218,14 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "    await this.#readSample(sample);",
     to: "",
   }),
+  segmentsNotVerified: {
+    ...bug("rule 13: … and lost segments", "", {
+      file: INSPECTION,
+      from: "    await this.#findStored(listed, findings);",
+      to: "",
+    }),
+    test: { file: "tests/sim/bucket/damage_test.ts", filter: "Random damage" },
+  },
   repairNotVerified: restorableBug(
     "rule 13: only a verification ends known damage",
     "rolled back",

@@ -43,6 +43,7 @@ class Cluster extends Site {
         ...drawBucketShape(new SeededRandom("restorable"), "briefBucket"),
         nodes,
         maxSegmentEntries: 4,
+        keyBytes: 1e6,
         clockRates: [],
         bucket: { everyMs: EVERY_MS, keepMs: 600 },
         bucketBounds: { roundMsMax: NEVER_MS, sweepEveryMs: NEVER_MS, ...bounds },
@@ -63,7 +64,7 @@ class Cluster extends Site {
 
   async write(label: string, count: number): Promise<void> {
     for (; count > 0; count--) {
-      const value = `${label}${this.values.length}`, batch = keyedBatch([{ key: value, value }]);
+      const value = `${label}${this.values.length}`, batch = keyedBatch([{ key: label, value }]);
       const append = this.insist(this.random, (broker) => broker.openAppends().append("t", batch));
       await this.settle("an append", append);
       this.values.push(value);
@@ -250,6 +251,28 @@ test(
     await site.mustHaveOneHistory(clone);
   },
 );
+
+test("Rule 12: the compaction of a clone uploads nothing", {
+  settings: { cleanup_policy: "compact", min_compaction_lag_ms: "3600000" },
+}, async (site) => {
+  // Compaction takes only stored segments.
+  await site.until(
+    "it is stored",
+    () => site.metadata.partitions.get("t")!.segments[0]!.stored !== null,
+  );
+  const clone = site.clone(), written: string[] = [];
+  await site.write("real", 1);
+  await site.backedUp();
+  site.bucket.onChange = ({ from, name }) => {
+    if (from.startsWith("clone") && name.includes("/segments/")) written.push(name);
+  };
+  await clone.start();
+  const atOnce = { min_compaction_lag_ms: "0", min_cleanable_dirty_ratio: "0" };
+  await clone.settle("a change", clone.insist(clone.random, (b) => b.changeSettings("t", atOnce)));
+  await clone.checkFails(STOPPED);
+  await site.wait(10 * EVERY_MS);
+  assert.deepEqual(written, []);
+});
 
 test("Rule 12: copies that were put back continue in a new folder", {}, async (site) => {
   site.end();
