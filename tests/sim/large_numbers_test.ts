@@ -76,13 +76,13 @@ Deno.test("An import splits a large gap into segments, and refuses offsets that 
   cluster.finish();
 });
 
-Deno.test("A Kafka consumer and GET pass a gap of many segments", async () => {
+Deno.test("A Kafka consumer with a small fetch limit and GET pass a gap of many segments", async () => {
   const cluster = await startedCluster("many gaps", { nodes: 1 });
-  const { ask, clock, network } = cluster, last = 2 ** 36;
+  const { ask, clock, network } = cluster, last = 2 ** 39;
   await importTopic(cluster, { firstOffset: 0, offsets: [0, last] });
   const client = await clock.settle(SimKafkaClient.connect({ clock, network }, "kafka", "n1"));
   for (let offset = 0; offset <= last;) {
-    const partitions = [{ partition: 0, fetchOffset: offset, partitionMaxBytes: 2 ** 20 }];
+    const partitions = [{ partition: 0, fetchOffset: offset, partitionMaxBytes: 500 }];
     const { responses } = await clock.settle(client.ask("Fetch", 12, {
       ...{ replicaId: -1, maxWaitMs: 0, minBytes: 1, maxBytes: 2 ** 20 },
       topics: [{ topic: "t", partitions }],

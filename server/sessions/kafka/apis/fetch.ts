@@ -59,6 +59,12 @@ const QUICK_PARTITIONS = 16;
  * behind gigabytes.
  */
 const HIDDEN_READS_MAX = 64;
+/**
+ * After a fetch has passed this many offsets without a record, it reads at least {@link GAP_READ_BYTES} at a time, which
+ * covers a whole segment of gaps. With a client's limit of one byte, a gap would cost a read for each 2^19 offsets.
+ */
+const LONG_GAP_OFFSETS = 2 ** 24;
+const GAP_READ_BYTES = 64 * 1024;
 /** The isolation level of those who read committed messages only. */
 export const READ_COMMITTED = 1;
 const NO_LIMITS = { bytes: Infinity, count: Number.MAX_SAFE_INTEGER } as const;
@@ -345,7 +351,8 @@ class FetchRound implements Look {
     const isFull = leftBytes <= 0 && this.bytes > 0;
     const isOffsets = partition === CURSORS_TOPIC;
     const { bytes, count } = isOffsets ? OFFSETS_READ_MAX : NO_LIMITS;
-    const maxBytes = Math.max(1, Math.min(partitionMaxBytes, leftBytes, bytes));
+    const bytesMin = offset - askedOffset >= LONG_GAP_OFFSETS ? GAP_READ_BYTES : 1;
+    const maxBytes = Math.max(bytesMin, Math.min(partitionMaxBytes, leftBytes, bytes));
     // ⛔ Behind aborted batches it waits for the bucket. The next look would begin before them, and may never get further.
     const all = { offset, count, maxBytes, isImpatient: hiddenReads === 0, ...this.#isolation };
     const batches = isFull ? null : await this.#readBatches(() => broker.fetch(partition, all));
