@@ -269,6 +269,7 @@ function newBackupFolderCommand(parts: ShellParts): Command {
     name: "new-backup-folder",
     summary: "Continue the backup in a new folder.",
     note: "Run it on the real cluster when a copy of its machines has stopped the backup,\n" +
+      "when the bucket was emptied for good,\n" +
       "or after you have put back copies of all data directories. It deletes nothing.\n" +
       "If standard input is a terminal, it asks for confirmation first.",
     examples: ["new-backup-folder", "check --within 600"],

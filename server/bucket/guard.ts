@@ -39,7 +39,8 @@ const OTHERS_MS = 15_000;
 const ADVICE: Readonly<Partial<Record<ObjectStoreErrorKind, string>>> = {
   denied: "Check its credentials, and its rights to write, read and list there",
   noBucket:
-    "Check the name in --bucket, or the mount. Walrus creates neither a bucket nor a directory",
+    "Check the name in --bucket, or the mount. Walrus creates neither a bucket nor a directory. " +
+    "If the bucket was emptied for good, run: walrus cli new-backup-folder",
 };
 const FULL_ADVICE =
   "If the bucket is full, raise its quota, or lower WALRUS_BUCKET_KEEP: the sweep then deletes older restore points";
