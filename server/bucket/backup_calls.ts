@@ -83,7 +83,8 @@ export interface UploadJob {
   /** The planner has claimed it. The metadata of the node that uploads may be older. */
   readonly folder: string;
   readonly object:
-    | { kind: "segment"; header: SegmentHeader }
+    /** `isRepair`: an earlier object was found missing or damaged. An existing one counts only if all its blocks are intact. */
+    | { kind: "segment"; header: SegmentHeader; isRepair?: boolean }
     | { kind: "piece" }
     | { kind: "minutes" | "days"; timeMs: number };
   readonly ranges: readonly LogRange[];

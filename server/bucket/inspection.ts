@@ -116,6 +116,11 @@ export class Inspector {
     await this.#indexTails(tails);
     await this.#findStored(listed, findings);
     await this.#findGaps(point, findings);
+    if (findings.gaps.length === 0) return findings;
+    // A sweep may replace listed objects with reduced copies for a long time, so a second inspection would miss others.
+    await this.#addTails(await this.#listTails(new Sample(this.#context)));
+    findings.gaps.length = 0;
+    await this.#findGaps(point, findings);
     return findings;
   }
 
@@ -218,9 +223,14 @@ export class Inspector {
       this.#indexed.clear();
       this.#covered.clear();
     }
+    await this.#addTails(tails);
+  }
+
+  /** Reads the indexes of the intact objects that aren't in `#covered` yet. */
+  async #addTails(tails: Map<string, string | null>): Promise<void> {
     await inLanes(tails.entries(), async ([name, version]) => {
       this.#signal.throwIfAborted();
-      if (this.#indexed.has(name)) return;
+      if (this.#indexed.has(name) || this.#damaged.has(name)) return;
       const pieces = await unlessUnusable(readTailIndex(this.#context, name));
       if (pieces === null) return void this.unlisted.delete(name);
       await this.#mustFitName(name, pieces);

@@ -28,6 +28,12 @@ export interface CheckSource extends ObjectSource {
   readonly store: Pick<ObjectStore, "get" | "head">;
 }
 
+/** Options of {@link checkedIndexOf}. */
+export interface CheckOptions {
+  /** ⛔ Rule 13. Set it for a suspect object: the store's checksum is from the upload, and a forgery keeps it. */
+  readonly readsBlocks?: boolean;
+}
+
 /**
  * Checks the object, and returns its index. ⛔ An index says only what was meant to be uploaded. So the
  * store's own checksum of the whole object must agree with it. If the store keeps none, all blocks are read back.
@@ -37,11 +43,12 @@ export interface CheckSource extends ObjectSource {
 export async function checkedIndexOf(
   source: CheckSource,
   object: SegmentObject,
+  { readsBlocks = false }: CheckOptions = {},
 ): Promise<SegmentIndex> {
   const { name } = object;
   const head = await mustBeReadable(source, name);
   const index = await readSegmentIndex(source, object);
-  if (await isVouchedFor(source, head, index)) return index;
+  if (!readsBlocks && await isVouchedFor(source, head, index)) return index;
   for (let at = 0; at < index.blocks.length; at += BLOCKS_PER_READ) {
     await readBlocks(source, name, index.blocks.slice(at, at + BLOCKS_PER_READ));
   }

@@ -190,6 +190,8 @@ export class Tiers {
     const { partition, segment } = due;
     const target = targetOf(partition.name, segment);
     if (isReleased(segment) || segment.stored !== folder || metadata.state.isGone(target)) return;
+    // ⛔ Rule 12. The other cluster's sweep goes on until its next cycle finds the folder closed.
+    if (metadata.state.backup.conflict !== null) throw new ReportedError("the backup has stopped");
     const problem = sharingProblem();
     if (problem !== null) throw new ReportedError(problem);
     const name = segmentObjectName(folder, segmentIdOf(partition, segment));

@@ -31,7 +31,7 @@ import {
   type ObjectTarget,
   writeBody,
 } from "./object_builder.ts";
-import { checkedIndexOf, isUnusable } from "./object_check.ts";
+import { checkedIndexOf, type CheckOptions, isUnusable } from "./object_check.ts";
 
 /** Bytes of one read by this thread. Checking and copying them takes about a tenth of a millisecond. */
 const READ_BYTES = 256 * 1024;
@@ -98,7 +98,9 @@ export class Uploader {
     const write: Write = (target, fingerprint) =>
       buildObject({ header, blockBytes, fingerprint, steps: this.#paced(job, attempt) }, target);
     try {
-      const { sha256 = null } = await this.#putOnce(name, write, { looksFirst: header !== null });
+      const readsBlocks = job.object.kind === "segment" && job.object.isRepair === true;
+      const options = { looksFirst: header !== null, readsBlocks };
+      const { sha256 = null } = await this.#putOnce(name, write, options);
       return { name, failures, sha256 };
     } catch (error) {
       if (error instanceof UnreadableError) return { name, failures, sha256: null };
@@ -118,10 +120,10 @@ export class Uploader {
   async #putOnce(
     name: string,
     write: Write,
-    options: { looksFirst: boolean },
+    options: { looksFirst: boolean } & CheckOptions,
   ): Promise<Fingerprint> {
     const own = { lengthBytes: -1, checksum: 0 };
-    let found = options.looksFirst ? await this.#look(name) : null;
+    let found = options.looksFirst ? await this.#look(name, options) : null;
     if (found === null || found === "unusable") {
       try {
         await write({ name, isCreateOnly: found === null }, own);
@@ -129,7 +131,7 @@ export class Uploader {
       } catch (error) {
         const mayBeThere = isObjectStoreError(error, "exists") ||
           (isObjectStoreError(error, "unavailable") && own.lengthBytes >= 0);
-        found = mayBeThere ? await this.#look(name) : null;
+        found = mayBeThere ? await this.#look(name, options) : null;
         if (found === "unusable" && !options.looksFirst) {
           return await this.#putOnce(name, write, { looksFirst: true });
         }
@@ -146,7 +148,7 @@ export class Uploader {
    * `unusable`: it is archived or damaged, and is written again. ⛔ It is never deleted for that: the request may arrive once
    * more when the new object is the only copy.
    */
-  async #look(name: string): Promise<Fingerprint | "unusable" | null> {
+  async #look(name: string, options: CheckOptions): Promise<Fingerprint | "unusable" | null> {
     try {
       const { bytes, lengthBytes } = await this.#context.store.get(name, { last: 4 });
       const found = { lengthBytes, checksum: getU32(bytes, 0) };
@@ -157,7 +159,7 @@ export class Uploader {
         }
       }
       if (parseSegmentObjectName(name) === null) return found;
-      const { sha256 } = await checkedIndexOf(this.#context, { name, sha256: null });
+      const { sha256 } = await checkedIndexOf(this.#context, { name, sha256: null }, options);
       return { ...found, sha256 };
     } catch (error) {
       if (isObjectStoreError(error, "missing")) return null;

@@ -399,6 +399,8 @@ function costOf(uploads: readonly Upload[]): number {
 
 function objectOf({ range, segment }: Upload): UploadJob["object"] {
   const { from: _, to: length, ...id } = range;
-  const { count, timestampMsMax } = segment;
-  return { kind: "segment", header: { ...id, count: count!, length, timestampMsMax } };
+  const { count, sha256, timestampMsMax } = segment;
+  const header = { ...id, count: count!, length, timestampMsMax };
+  // A segment keeps its digest when it no longer counts as stored.
+  return { kind: "segment", header, ...sha256 !== null && { isRepair: true } };
 }

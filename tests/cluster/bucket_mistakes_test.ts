@@ -135,7 +135,7 @@ Deno.test("A node with a wrong name, expired objects or a copy of its disk keeps
         assert.match(await operator.scrape(), /^walrus_bucket_conflict 1$/m);
       });
 
-      await step("the operator says that this is the real cluster", async () => {
+      const moveBackup = async () => {
         const moved = await askHttp<BackupFolder>(
           running.clientPorts[0]!,
           "POST /v1/backup/folders",
@@ -145,6 +145,16 @@ Deno.test("A node with a wrong name, expired objects or a copy of its disk keeps
           const isVerified = oldData[0]!.startsWith(`the folder ${moved.folder} was verified`);
           return isVerified && problems.length === 0;
         });
+      };
+
+      await step("the operator says that this is the real cluster", moveBackup);
+
+      await step("the directory is emptied, and the backup begins anew", async () => {
+        for (const name of await new DirectoryStore(bucket).folders("")) {
+          await Deno.rename(`${bucket}/${name}`, `${other}/${name}`);
+        }
+        await operator.told(/can't use the bucket: there is no directory/);
+        await moveBackup();
       });
     }, { nodes: 1 });
   }));

@@ -69,7 +69,7 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
   }),
   timeoutCountsAsDone: bug("rule 6: after a timeout the object is compared", "that is cut", {
     file: UPLOADER,
-    from: "found = mayBeThere ? await this.#look(name) : null;",
+    from: "found = mayBeThere ? await this.#look(name, options) : null;",
     to: "found = mayBeThere ? own : null;",
   }),
   otherBytesAccepted: bug("rule 6: … and after a 412", "Rule 6:", {
@@ -209,8 +209,8 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
     "tail/minutes/ is deleted",
     {
       file: INSPECTION,
-      from: "    await this.#findGaps(point, findings);",
-      to: "",
+      from: "    await this.#findGaps(point, findings);\n    if (findings.gaps.length === 0)",
+      to: "    if (findings.gaps.length === 0)",
     },
   ),
   sampleNotRead: restorableBug("rule 13: … and changed bytes", "segments/ is changed", {

@@ -263,6 +263,7 @@ export class DirectoryStore implements ObjectStore {
         if ((error as { code?: string }).code !== "ENOENT" || attempt === NAMING_ATTEMPTS) {
           throw error;
         }
+        await this.#forgetIfDeleted(topOf(name));
       }
     }
   }
@@ -307,6 +308,14 @@ export class DirectoryStore implements ObjectStore {
     return names.sort();
   }
 
+  /** An unmounted disk takes all folders with it. So a folder that has vanished beside another known one was deleted. */
+  async #forgetIfDeleted(top: string): Promise<void> {
+    const exists = (folder: string) => isDirectory(resolve(this.#root, folder));
+    const others = [...this.#tops].filter((other) => other !== top && other !== "");
+    if (!this.#tops.has(top) || others.length === 0 || await exists(top)) return;
+    if ((await Promise.all(others.map(exists))).includes(true)) this.#tops.delete(top);
+  }
+
   /** Turns the errors of `work` into those of a store. */
   async #doing<T>(verb: string, name: string, work: () => Promise<T>): Promise<T> {
     try {
@@ -322,8 +331,9 @@ export class DirectoryStore implements ObjectStore {
         throw new ObjectStoreError("invalid", text);
       }
       if (code === "ENOENT" || code === "ENOTDIR") {
+        await this.#forgetIfDeleted(topOf(name));
         const needed = resolve(this.#root, this.#tops.has(topOf(name)) ? topOf(name) : "");
-        if (!(await Deno.stat(needed).catch(() => null))?.isDirectory) {
+        if (!await isDirectory(needed)) {
           throw new ObjectStoreError("noBucket", `there is no directory ${needed}`);
         }
         if (verb !== "write") throw new ObjectStoreError("missing", text);
@@ -382,6 +392,10 @@ function infoOf(name: string, { isFile, mtime, size }: Deno.FileInfo): ObjectInf
 function nullIfMissing(error: ObjectStoreError): null {
   if (error.kind === "missing") return null;
   throw error;
+}
+
+function isDirectory(path: string): Promise<boolean> {
+  return Deno.stat(path).then((info) => info.isDirectory, () => false);
 }
 
 async function makeFolder(path: string): Promise<void> {

@@ -63,6 +63,19 @@ Deno.test("DirectoryStore doesn't go on below a disk that was unmounted", () =>
     await writer.put("c/tail/a", new Uint8Array(1));
   }));
 
+Deno.test("DirectoryStore takes a vanished folder for deleted if another one is still there", () =>
+  inFolder(async (path) => {
+    const writer = new DirectoryStore(path), reader = new DirectoryStore(path);
+    await writer.put("old/first", new Uint8Array(1));
+    await reader.head("old/first");
+    // The bucket is emptied, and the backup moves to a new folder.
+    await Deno.remove(`${path}/old`, { recursive: true });
+    await writer.put("new/first", new Uint8Array(1));
+    await reader.head("new/first");
+    await assert.rejects(reader.copy("old/first", "new/copy"), { kind: "missing" });
+    await writer.put("old/claims/closed", new Uint8Array(0));
+  }));
+
 /** A bucket, and a folder outside with a file that no call may read, change or delete. */
 async function besideSecret(path: string) {
   const bucket = `${path}/bucket`, outside = `${path}/outside`;

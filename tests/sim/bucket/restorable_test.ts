@@ -7,12 +7,14 @@
 
 import assert from "node:assert/strict";
 import { claimObjectName } from "../../../server/bucket/mod.ts";
+import { reducedTailName } from "../../../server/bucket/names.ts";
 import type { BucketBounds } from "../../../server/common/mod.ts";
 import { messagesOf } from "../../../server/messages/mod.ts";
 import { CLAIMS_MAX, isReleased } from "../../../server/metadata/mod.ts";
 import { Backup, planRestore, readCommitted, wantedOf } from "../../../server/restore/mod.ts";
 import { crc32cByTables as crc32c } from "../../../storage/mod.ts";
 import { keyedBatch } from "../../helpers/messages/mod.ts";
+import { forgedSegment } from "../../helpers/world/forged_objects.ts";
 import { SeededRandom } from "../world/mod.ts";
 import { drawBucketShape } from "./shape.ts";
 import { BrokenPromiseError, Site } from "./site.ts";
@@ -23,12 +25,14 @@ const SWEEPS = { roundMsMax: 600, sweepEveryMs: 600 };
 
 interface Setting {
   readonly nodes?: number;
+  /** Messages in a segment. Default: 4. */
+  readonly entries?: number;
   readonly bounds?: Partial<BucketBounds>;
   /** Of the topic `t`. */
   readonly settings?: Record<string, string>;
 }
 
-/** A cluster with the topic `t`, whose segments have four messages. */
+/** A cluster with the topic `t`, whose segments are short. */
 class Cluster extends Site {
   /** The values that were acknowledged. */
   values: string[] = [];
@@ -36,13 +40,13 @@ class Cluster extends Site {
   readonly #setting: Setting;
 
   constructor(setting: Setting, cloneOf?: Cluster) {
-    const { bounds, nodes = 1 } = setting;
+    const { bounds, entries = 4, nodes = 1 } = setting;
     super({
       random: new SeededRandom(cloneOf ? "clone" : "original"),
       shape: {
         ...drawBucketShape(new SeededRandom("restorable"), "briefBucket"),
         nodes,
-        maxSegmentEntries: 4,
+        maxSegmentEntries: entries,
         keyBytes: 1e6,
         clockRates: [],
         bucket: { everyMs: EVERY_MS, keepMs: 600 },
@@ -274,6 +278,33 @@ test("Rule 12: the compaction of a clone uploads nothing", {
   assert.deepEqual(written, []);
 });
 
+test("Rule 12: a cluster with a conflict offloads nothing", { bounds: SWEEPS }, async (site) => {
+  await site.write("real", 8);
+  await site.backedUp();
+  site.end();
+  const clone = site.clone(), { promise: delay, resolve } = Promise.withResolvers<undefined>();
+  let isSweeping = false;
+  site.bucket.intercept = ({ kind, name }) => {
+    if (kind !== "delete" || !name.includes("/segments/t~")) return;
+    isSweeping = true;
+    return delay;
+  };
+  await clone.start();
+  await clone.settle("a deletion", clone.insist(clone.random, (b) => b.deleteTopic("t")));
+  await clone.until("the clone sweeps", () => isSweeping);
+  await site.start();
+  await site.checkFails(STOPPED);
+  const offload = { local_retention_bytes: "0" };
+  await site.settle("a change", site.insist(site.random, (b) => b.changeSettings("t", offload)));
+  await site.wait(10 * EVERY_MS);
+  resolve(undefined);
+  await site.until("the objects are deleted", () => site.names("segments/t~").length === 0);
+  assert.deepEqual(site.metadata.partitions.get("t")!.segments.filter(isReleased), []);
+  await site.moveBackup();
+  await site.verified();
+  assert.deepEqual(await site.dump(), site.values);
+});
+
 test("Rule 12: copies that were put back continue in a new folder", {}, async (site) => {
   site.end();
   const putBack = site.copyDrives(), values = [...site.values];
@@ -413,6 +444,53 @@ test("Rule 13: a damaged offloaded segment fails check across a restart, until i
   site.bucket.objects.set(name, good);
   await site.verified();
   assert.deepEqual(site.backupProblems(), []);
+});
+
+// A store reports the checksum that it computed at the upload. A forgery shows the same as later corruption.
+test("Rule 13: a repair doesn't accept the store's checksum for a damaged segment", {
+  entries: 6,
+  bounds: { blockBytes: 1 },
+}, async (site) => {
+  await site.write("real", 1);
+  await site.until("it is stored", () => site.names("segments/t~").length > 0);
+  await site.verified();
+  const name = site.names("segments/t~")[0]!, good = site.bucket.objects.get(name)!;
+  site.bucket.objects.set(name, { ...good, bytes: forgedSegment(good.bytes) });
+  await site.checkFails(/can't be restored/);
+  const offload = { local_retention_bytes: "0" };
+  await site.settle("a change", site.insist(site.random, (b) => b.changeSettings("t", offload)));
+  await site.write("real", 12);
+  await site.until(
+    "it is offloaded",
+    () => isReleased(site.metadata.partitions.get("t")!.segments[0]!),
+  );
+  assert.deepEqual(site.bucket.objects.get(name)!.bytes, good.bytes);
+  await site.verified();
+  assert.deepEqual(await site.dump(), site.values);
+});
+
+test("Verification: tail objects that the sweep replaces meanwhile are no damage", {
+  entries: 100,
+}, async (site) => {
+  for (let left = 8; left > 0; left--) {
+    await site.write("real", 1);
+    await site.backedUp();
+  }
+  await site.verified();
+  const { objects } = site.bucket, originals = site.names("tail/minutes/");
+  // As `reduceTail()` does: one before each inspection lists the tail, and one after that.
+  const reduceNext = () => {
+    const name = originals.pop();
+    if (name === undefined) return;
+    objects.set(reducedTailName(name, 1), objects.get(name)!);
+    objects.delete(name);
+  };
+  site.bucket.intercept = ({ kind, name }) => {
+    if (kind === "list" && /\/(tail|segments)\/$/.test(name)) reduceNext();
+  };
+  const damages = new Set<string | null>();
+  await site.until("verifications", () => damages.add(site.backup.damage) && !originals.length);
+  assert.deepEqual([...damages], [null]);
 });
 
 test("Verification: its cost per cycle doesn't grow with the backup", {}, async (site) => {
