@@ -4,7 +4,14 @@
  * @module
  */
 
-import { assert, type Disk, DiskError, type DiskFile, type ReadableDisk } from "../../world/mod.ts";
+import {
+  assert,
+  type Disk,
+  DiskError,
+  type DiskFile,
+  type DiskRange,
+  type ReadableDisk,
+} from "../../world/mod.ts";
 import type { ByteRange } from "./extent.ts";
 import { decodeFileFooter, encodeFileFooter, FILE_FOOTER_BYTES } from "./file_footer.ts";
 import { FreeSpace, type Span } from "./free_space.ts";
@@ -280,11 +287,12 @@ export class DataFiles {
   }
 
   /** Allocates a range of the file's holes, and makes it free space. @throws {DiskError} It stays a hole then. */
-  async fillHole({ file, start, length }: ByteRange): Promise<void> {
+  async fillHole(range: ByteRange): Promise<void> {
+    const { file, start, length } = range;
     file.holes.claim(start, start + length);
     let target = file.holes;
     try {
-      await this.#changeable.fillHole({ file: file.disk!, fileOffset: start, length });
+      await this.#changeable.fillHole(diskRangeOf(range));
       target = file.free;
     } finally {
       target.give(start, start + length);
@@ -303,6 +311,36 @@ export class DataFiles {
     const unit = this.#holeUnitBytes;
     const from = Math.ceil(start / unit) * unit, to = Math.floor((start + length) / unit) * unit;
     return from < to ? { start: from, length: to - from } : null;
+  }
+
+  /**
+   * Like {@link #fillHoles}, but leaves `fileSpareBytes` free on the disk: it allocates that much first, and punches it again
+   * afterwards. Otherwise short holes would take all of a freed reserve, and no checkpoint could be written.
+   */
+  async #fillHolesWithSpare(length: number): Promise<boolean> {
+    const disk = this.#changeable, held: ByteRange[] = [];
+    let bytesMax = this.#limits.fileSpareBytes;
+    try {
+      for (const file of [...this.#byNumber.values()]) {
+        while (bytesMax > 0) {
+          const range = this.takeUnits(file, file.holes, { from: 0, to: Infinity, bytesMax });
+          if (range === null) break;
+          held.push(range);
+          bytesMax -= range.length;
+          await disk.fillHole(diskRangeOf(range));
+        }
+      }
+      return await this.#fillHoles(length);
+    } catch (error) {
+      if (error instanceof DiskError && error.code === "NoSpace") return false;
+      throw error;
+    } finally {
+      for (const range of held) {
+        // A hole may be allocated, so a failure costs only space.
+        await disk.punchHole(diskRangeOf(range)).catch(() => {});
+        range.file.holes.give(range.start, range.start + range.length);
+      }
+    }
   }
 
   /** Fills the first holes that help a log which wants `length` bytes. Returns whether there were any. */
@@ -336,7 +374,7 @@ export class DataFiles {
    * @throws {DiskError} `NoSpace` among others.
    */
   async grow(length: number): Promise<void> {
-    if (this.holeBytes > 0 && await this.#fillHoles(length)) return;
+    if (this.holeBytes > 0 && await this.#fillHolesWithSpare(length)) return;
     const { fileBytesMin, fileBytesMax, fileShare } = this.#limits;
     const share = 2 ** Math.floor(Math.log2(Math.max(1, this.#totalBytes / fileShare)));
     const wanted = Math.min(fileBytesMax, Math.max(fileBytesMin, share));
@@ -455,6 +493,10 @@ export class DataFiles {
     this.#totalBytes += file.sizeBytes;
     this.#nextNumber = Math.max(this.#nextNumber, file.number + 1);
   }
+}
+
+function diskRangeOf({ file, start, length }: ByteRange): DiskRange {
+  return { file: file.disk!, fileOffset: start, length };
 }
 
 /** Whether a file belongs to a store, as far as it says. A damaged header proves nothing. */

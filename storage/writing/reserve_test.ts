@@ -61,6 +61,45 @@ Deno.test("A full disk accepts appends to vital logs, also after a restart, and 
   await settle(store.close());
 });
 
+Deno.test("Filled holes leave room for checkpoints when the reserve is freed", async () => {
+  const fileBytes = { fileBytesMin: 256 * KIB, fileBytesMax: 256 * KIB };
+  const options = {
+    limits: { ...TINY_LIMITS, ...fileBytes, fileSpareBytes: 32 * KIB, extentBytesMax: 80 * KIB },
+    reserve: { ...RESERVE, bytes: 120 * KIB, aheadBytes: { min: 32 * KIB, max: 32 * KIB } },
+  };
+  for (const roomBytes of [100 * KIB, 110 * KIB]) {
+    const clock = new SimClock(), random = new SeededRandom("spare");
+    const drive = new SimDrive({ clock, random, latencyMs: { min: 0.1, max: 0.1 } });
+    const open = () => clock.settle(openLogStore({ disk: drive.mount(), clock, random }, options));
+    let store = await open();
+    const append = (name: string, bytes: number) =>
+      clock.settle(
+        (store.get(name) ?? store.create(name)).append(batchOf(new Uint8Array(bytes))),
+      );
+    for (let log = 0; log < 60; log++) {
+      await append(`deleted ${log}`, 24_000);
+      await append(`kept ${log}`, 2100);
+    }
+    for (let log = 0; log < 60; log++) {
+      await clock.settle(store.delete(`deleted ${log}`));
+    }
+    await clock.settle(store.erase());
+    drive.capacityBytes = drive.usedBytes + roomBytes;
+    await assert.rejects(async () => {
+      for (;;) await append("other", 3000);
+    }, { name: "DiskFullError" });
+    while (drive.names().includes("reserve")) await append("vital", 600).catch(() => {});
+    await clock.runFor(2000);
+    await append("vital", 600);
+    await clock.runFor(100);
+    drive.kill();
+
+    store = await open();
+    await clock.settle(store.delete("other"));
+    await append("vital", 600);
+  }
+});
+
 Deno.test("LogStore.delete() makes room on a full disk", async () => {
   const { drive, open, settle } = setUp(330 * KIB);
   const store = await open();
