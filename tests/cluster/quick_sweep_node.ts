@@ -1,0 +1,12 @@
+/**
+ * `walrus serve` with a bucket that is swept every few seconds instead of daily. No setting does that.
+ *
+ * @module
+ */
+
+import { start } from "../../cli/mod.ts";
+import { BUCKET_BOUNDS } from "../../server/bucket/backup.ts";
+
+Object.assign(BUCKET_BOUNDS, { roundMsMax: 5000, sweepEveryMs: 2000 });
+
+Deno.exit(await start(Deno.args));
