@@ -166,11 +166,13 @@ export class Compactor {
     return { ...this.#totals, running: this.#running, dirty_bytes: dirtyBytes, waiting, keyless };
   }
 
-  #reasonToWait(partition: string, { isDue, isHeldBack, isWaitingForBackup }: Plan): string | null {
+  #reasonToWait(partition: string, plan: Plan): string | null {
+    const { isDue, isHeldBack, isWaitingForBackup, isWaitingForQueue } = plan;
     if (isDue && this.#parts.bytesPerSecond === 0) return SWITCHED_OFF;
     const failure = isDue ? this.#job.failureOf(partition) : undefined;
     if (failure !== undefined) return failure.error.message;
     if (isHeldBack) return "a transaction is open in a sealed segment";
+    if (isWaitingForQueue) return "a queue has delayed messages";
     return isWaitingForBackup ? "the backup has not uploaded its sealed segments yet" : null;
   }
 

@@ -51,6 +51,8 @@ export interface Plan {
   readonly isHeldBack: boolean;
   /** Whether a segment that is overdue for the bucket does so. */
   readonly isWaitingForBackup: boolean;
+  /** Whether delayed messages keep a segment beyond `max.compaction.lag.ms`. */
+  readonly isWaitingForQueue: boolean;
 }
 
 /** Plans the next run of a partition of a compacted topic. */
@@ -77,9 +79,10 @@ export function planOf(partition: PartitionInfo, view: PlanView): Plan {
   const lastOffset = stableEnd - 1;
   // Before an open transaction, that offset may hold an aborted record, which a new log can't keep. Its segment waits.
   const cleanableEnd = Math.min(readBefore, stableEnd < highWatermark ? lastOffset : stableEnd);
+  const listedFrom = listsFrom ?? Infinity;
   const cleanable = sealed.filter((segment) => endOf(segment) <= cleanableEnd)
     // ⛔ A new log has no control records, and delayed messages are listed in those.
-    .filter(({ number }) => number < (listsFrom ?? Infinity));
+    .filter(({ number }) => number < listedFrom);
   const cleanBefore = cleanable.length === 0 ? 0 : endOf(cleanable.at(-1)!);
   const isDirty = (segment: SegmentInfo) => endOf(segment) > compaction.cleanedBefore;
   const dirtyRatio = bytesOf(cleanable.filter(isDirty)) / Math.max(1, bytesOf(cleanable));
@@ -106,6 +109,9 @@ export function planOf(partition: PartitionInfo, view: PlanView): Plan {
     isDue: isDue && cleanBefore > sealed[0]!.baseOffset,
     isHeldBack: stableEnd < openSegmentOf(partition).baseOffset,
     isWaitingForBackup: unstored !== undefined && isOlder(unstored.sealedMs, uploadDelayMs!),
+    isWaitingForQueue: sealed.some(({ count, number, sealedMs }) =>
+      number >= listedFrom && count! > 0 && isOlder(sealedMs, lagMsMax)
+    ),
   };
 }
 
@@ -125,7 +131,7 @@ export function mayJoin(
   next: SegmentInfo,
   { partition, segmentBytes }: { partition: PartitionInfo; segmentBytes: number },
 ): boolean {
-  if (segments.length >= JOINED_MAX) return false;
+  if (segments.length >= JOINED_MAX || isHole(next)) return false;
   if (endOf(next) - segments[0]!.baseOffset > LOG_OFFSETS_MAX) return false;
   if (bytes >= segmentBytes / 2 && bytes + next.bytes! > segmentBytes) return false;
   // A log has the date of its last segment. If each run joined newer ones, the retention would never delete it.

@@ -13,6 +13,7 @@ import type { StoredRecords } from "../messages/mod.ts";
 import {
   type Command,
   copiesNeeded,
+  isHole,
   isInternal,
   type Metadata,
   type PartitionInfo,
@@ -122,6 +123,7 @@ export class CompactionRun {
     let noted = { endOffset: start, firstTombstone: Infinity, isFull: false };
     for (const segment of this.#segments) {
       const end = Math.min(endOf(segment), this.#plan.readBefore);
+      if (isHole(segment) && !noted.isFull) noted.endOffset = Math.max(noted.endOffset, end);
       while (noted.endOffset < end && !noted.isFull) {
         noted = await cleaner.note(await read({ offset: noted.endOffset, end }));
       }
@@ -132,6 +134,8 @@ export class CompactionRun {
   /** Cleans the first of these segments, and joins some behind it. Returns how many are done. */
   async #cleanFirst(segments: readonly SegmentInfo[]): Promise<number> {
     const [first, second] = segments as [SegmentInfo, SegmentInfo?];
+    // A hole has no records. It stays, so that readers are still told of the loss.
+    if (isHole(first)) return 1;
     const partition = this.#partition;
     const { topic } = partition;
     const limits = { partition, segmentBytes: segmentBytesOf(topic, this.#parts.segmentBytes) };

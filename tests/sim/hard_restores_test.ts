@@ -225,6 +225,23 @@ Deno.test("A table goes on behind a hole, and says which answers may be stale", 
   cluster.finish();
 });
 
+Deno.test("Compaction goes on behind a hole, and leaves the hole", async () => {
+  const cluster = await backedUp(
+    "compaction",
+    "cleanup_policy=compact min_compaction_lag_ms=3600000",
+  );
+  const { call, finish, keysFrom, put, wait } = cluster;
+  await put(16);
+  assert.deepEqual(await restoreWithout(cluster, 2), [[4, 8]]);
+  for (const key of ["1", "9"]) await put(1, key);
+  const settings = { min_compaction_lag_ms: "0", max_compaction_lag_ms: "1000" };
+  await call((broker) => broker.changeSettings("t", settings));
+  await wait(10_000);
+  assert.deepEqual(await keysFrom(0), [0, 2, 3, "hole"]);
+  assert.deepEqual(await keysFrom(8), [8, ...upTo(16, 10), "1 at 16", "9 at 17"]);
+  finish();
+});
+
 Deno.test("A restore takes no forged segment, by download or by copy", async () => {
   const cluster = await backedUp("forged");
   const { bringBack, bucket, clock, finish, first, keysFrom, loseAll, partition, shape } = cluster;

@@ -151,7 +151,7 @@ export const PLANTED_QUEUE_BUGS: Readonly<Record<string, PlantedBug>> = {
     name: "Compaction ends before",
     of: LISTS_TEST,
     file: "server/compaction/plan.ts",
-    from: "(listsFrom ?? Infinity)",
+    from: "listsFrom ?? Infinity",
     to: "Infinity",
   }),
   sentBackWhileDying: tested("Q15: a letter is sent back only when its message is finished", {

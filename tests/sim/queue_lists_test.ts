@@ -75,6 +75,24 @@ Deno.test("Compaction ends before a list that is in use, and goes on after it", 
   finish();
 });
 
+Deno.test("A quiet partition reports that it waits for a list, and is compacted after it", async () => {
+  const cluster = await setUp("lists quiet", "cleanup_policy=compact max_compaction_lag_ms=1000");
+  const { clock, finish, leader, partition, put, say, take, wait } = cluster;
+  const waiting = async () =>
+    (await clock.settle(leader().node!.broker.metrics())).compaction!.waiting;
+  await listInEmptySegment(cluster);
+  await put(2, "key");
+  await wait(LATER_MS);
+  const reported = await waiting();
+  assert.equal([...await take("a"), ...await take("a")].length, 6);
+  assert.ok(await say("a", "accept", 0, 6));
+  await wait(10_000);
+  assert.equal(partition().compaction.cleanedBefore, 6);
+  assert.deepEqual(reported, [{ partition: "t", reason: "a queue has delayed messages" }]);
+  assert.deepEqual(await waiting(), []);
+  finish();
+});
+
 Deno.test("What is trimmed while it is in a list counts as lost, with its list or at its date", async () => {
   const cluster = await setUp("lists trimmed");
   const { call, finish, partition, put, report, say, take, wait } = cluster;

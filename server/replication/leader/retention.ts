@@ -20,7 +20,7 @@ import {
   segmentOf,
   type TopicInfo,
 } from "../../metadata/mod.ts";
-import { CURSOR_RECORD_BYTES } from "../segment/mod.ts";
+import { type Control, CURSOR_RECORD_BYTES } from "../segment/mod.ts";
 
 /**
  * How many bytes an open segment must have to be sealed because all its entries are hidden. Some clients hide what they
@@ -190,6 +190,19 @@ export function isSealedBySize(
 ): boolean {
   if (openBytes >= (segmentBytesOf(partition.topic, Infinity))) return true;
   return openBytes >= HIDDEN_BYTES_MIN && isAllHidden(partition, { openEntries });
+}
+
+/**
+ * Whether to seal an open segment without entries, so that compaction goes on. Metadata learns only by a seal that the
+ * delayed messages of earlier segments are no longer listed there, and a quiet partition has no other reason for one.
+ */
+export function isSealedForLists(
+  { listsFrom, topic }: PartitionInfo,
+  { control, openEntries }: { control: Control; openEntries: number },
+): boolean {
+  if (listsFrom === null || control.queuesAt === null || openEntries > 0) return false;
+  if (!isCompacted(topic) || compactionSettingsOf(topic).lagMsMax === Infinity) return false;
+  return (control.listsFrom ?? Infinity) > listsFrom;
 }
 
 /** Whether the open segment has entries, and a client has hidden all of them. */

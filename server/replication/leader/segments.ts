@@ -39,6 +39,7 @@ import {
   isAllHidden,
   isSealedByAge,
   isSealedBySize,
+  isSealedForLists,
   localSealAgeMs,
   openAgeMsMax,
   type OpenPart,
@@ -363,7 +364,9 @@ export class Segments {
       openAgeMsMax(partition.topic, { hasBucket }),
       hasBucket ? localSealAgeMs(partition, openPartOf(segment)) : Infinity,
     );
-    const isDue = segment.isOlderThan(ageMsMax, dateMs);
+    const { committed: { offset: openEntries }, control } = segment.writer;
+    const isDue = segment.isOlderThan(ageMsMax, dateMs) ||
+      isSealedForLists(partition, { control, openEntries });
     const isHidden = this.#hasStayedHidden(partition, segment);
     if (isOld || isLong || isDue || isHidden || advice.isMisplaced(partition, segment.replicas)) {
       segment.seal();
