@@ -194,7 +194,7 @@ Deno.test({
     await withCluster({ ...environment, ...bucket }, async (running) => {
       const operator = operatorOf(running);
       await operator.told(/node 1 can't use the bucket: GET s3:\/\/backups\/: 403 AccessDenied/);
-      assert.equal(operator.logged(/the bucket can't be used: .*Check its credentials/).length, 1);
+      assert.equal(operator.logged(/the bucket can't be used: .*Allow s3:ListBucket/).length, 1);
       const recover = async () => {
         await operator.put(4);
         refusal = null;
