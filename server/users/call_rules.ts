@@ -660,9 +660,11 @@ function visibleMetrics({ seesGroup, seesTopic }: RightsCheck, metrics: NodeMetr
   // The same object where possible: all who ask at the same time share its JSON.
   const isAll = trimmed?.length === cursors?.trimmed.length && lags?.length === groups?.lags.length;
   const seesRest = open?.length === all?.length && led?.length === queues?.led.length;
-  if (isAll && seesCompaction && seesRest && !jobs?.some(hasError)) return metrics;
+  const hidden = metrics.counters && !isShown(metrics.counters) ? metrics.counters : undefined;
+  if (isAll && seesCompaction && seesRest && !hidden && !jobs?.some(hasError)) return metrics;
   return {
     ...metrics,
+    ...hidden && { counters: { ...hidden, partition: null } },
     ...jobs && { background_jobs: jobs.map(withoutErrors) },
     ...open && { open_transactions: open },
     ...queues && { queues: { ...queues, led: led! } },
