@@ -5,7 +5,7 @@
  */
 
 import { type Log, RecordReader } from "../../storage/mod.ts";
-import { assert, encodeField } from "../../world/mod.ts";
+import { assertLocal, encodeField } from "../../world/mod.ts";
 import {
   NotLeaderError,
   READ_BYTES_MAX,
@@ -108,7 +108,7 @@ export class PartitionReader implements EntrySource {
       throw error;
     });
     if (entries === null) return await this.#fetch(offset, count);
-    assert(entries.count > 0, "a read of committed entries brings at least one");
+    assertLocal(entries.count > 0, "a read of committed entries brings at least one");
     // The chunk is kept for a while, so it gets memory of its own size.
     const stored = entries.release === undefined ? entries.bytes : entries.bytes.slice();
     entries.release?.();

@@ -5,7 +5,7 @@
  */
 
 import { RecordReader } from "../../../storage/mod.ts";
-import { assert } from "../../../world/mod.ts";
+import { assertLocal } from "../../../world/mod.ts";
 import { READ_BYTES_MAX } from "../../common/mod.ts";
 import { decodeBatchHeader } from "../../messages/mod.ts";
 import type { BoundedLog } from "./bounded_log.ts";
@@ -62,6 +62,6 @@ export async function replayProducers(
     }
     position += read.count;
   }
-  assert(table !== null, "the log has the table that its last control record names");
+  assertLocal(table !== null, "the log has the table that its last control record names");
   return table;
 }

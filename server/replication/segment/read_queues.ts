@@ -5,7 +5,7 @@
  */
 
 import { RecordReader } from "../../../storage/mod.ts";
-import { assert } from "../../../world/mod.ts";
+import { assertLocal } from "../../../world/mod.ts";
 import type { BoundedLog } from "./bounded_log.ts";
 import { decodeControl, tableIn } from "./control_record.ts";
 
@@ -21,7 +21,10 @@ export async function readQueues(log: BoundedLog, position: number | null): Prom
   if (queuesAt === null) return new Uint8Array(0);
   const { bytes } = await log.readAt(queuesAt, { maxBytes: 1, maxRecords: 1 });
   const reader = new RecordReader(bytes);
-  assert(reader.next() && reader.isControl, "the log has the queues that a control record names");
+  assertLocal(
+    reader.next() && reader.isControl,
+    "the log has the queues that a control record names",
+  );
   return tableIn(reader.payload()).rest().slice();
 }
 
