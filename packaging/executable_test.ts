@@ -4,7 +4,7 @@ import { readLines } from "../world/mod.ts";
 import { VERSION } from "../cli/version.ts";
 import { buildShim, exists } from "../ffi/build.ts";
 import { buildExecutable } from "./mod.ts";
-import { inFolder } from "../tests/helpers/world/mod.ts";
+import { inFolder, whyNotInstalled } from "../tests/helpers/world/mod.ts";
 
 const START_TIMEOUT_MS = 60_000;
 const STOP_TIMEOUT_MS = 30_000;
@@ -30,7 +30,7 @@ for (const build of [built, uncompressed]) build?.catch(() => {});
 
 async function whyNoShim(): Promise<string | null> {
   const shim = await buildShim();
-  return shim.ok ? null : shim.reason;
+  return shim.ok ? whyNotInstalled("cc") : shim.reason;
 }
 
 interface Place {

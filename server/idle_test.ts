@@ -84,9 +84,9 @@ async function idle(size: number): Promise<{ wakes: number; commits: number }[]>
   }));
 }
 
-Deno.test("A single idle node wakes up at most twice a second and writes nothing", async () => {
+Deno.test("A single idle node wakes up at most twice a second, and once a minute for erasure, and writes nothing", async () => {
   const [node] = await idle(1);
-  assert.ok(node!.wakes <= 120, `${node!.wakes} timers in a minute`);
+  assert.ok(node!.wakes <= 120 + 1, `${node!.wakes} timers in a minute`);
   assert.equal(node!.commits, 0);
 });
 

@@ -149,8 +149,7 @@ function explainRefusedToken(error: unknown, dataDir: string): unknown {
 }
 
 const SHELL_HELP = `
-Exit codes: 0 done, 1 the node or connection reported an error, 2 wrong usage,
-3 nothing to read, 4 answer lost: the command may have taken effect or not.
+Exit codes: 0 done, 1 error, 2 wrong usage, 3 nothing to read, 4 outcome unknown
 Environment: WALRUS_ADDR, WALRUS_TLS_CA, WALRUS_USER, WALRUS_PASSWORD_FILE.
 
 Examples:

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { SimClock } from "../../tests/sim/world/mod.ts";
+import { silentLogger } from "../../world/mod.ts";
 import {
   InvalidPartitionsError,
   InvalidReplicationFactorError,
@@ -28,6 +29,7 @@ function setUp({ autoCreatePartitions = 1, end = 10 } = {}) {
   const clock = new SimClock();
   const admin = new TopicAdmin({
     clock,
+    logger: silentLogger,
     metadata: { state, propose, refresh: () => Promise.resolve() },
     topicIds: new TopicIds("00000000-0000-4000-8000-000000000000"),
     defaults: {

@@ -28,6 +28,7 @@ async function rateOf({ appended, asked }: { appended: number; asked: number }):
   await clock.settle(
     callerOf({ clock, nodeId: 2, peers } as never, null!)(1, "upload", {
       ...{ object: { kind: "piece" }, ranges: [{ ...id, from: 0, to: 500 }] },
+      folder: "cluster",
       pace: { key: "", bytesPerSecond: asked * MB },
     }),
   );

@@ -4,7 +4,6 @@
  * @module
  */
 
-import { counterProblems } from "./counters_report.ts";
 import type { NodeMetrics } from "../../client/report_types.ts";
 import type { NodeReport, PartitionRow } from "../common/mod.ts";
 import { backupProblems } from "./backup_problems.ts";
@@ -14,6 +13,9 @@ import { jobProblems } from "./job_problems.ts";
 const VOTERS_MAX = 7;
 /** Partitions that are named among those with too few replicas. A dead node can affect all of them. */
 const NAMED_MAX = 3;
+
+/** `check` warns above this used share of a counter. At 100 new segments a second, more than 100 days are left then. */
+const COUNTER_WARNING_RATIO = 0.5;
 
 /** Something that needs attention. */
 export interface ClusterProblem {
@@ -264,4 +266,33 @@ export function queueProblems({ queues }: NodeMetrics): ClusterProblem[] {
 
 function segments(count: number): string {
   return count === 1 ? "1 segment" : `${count} segments`;
+}
+
+/** Returns the counters that approach their end. Segment numbers are the cluster's, so the first node speaks for all. */
+export function counterProblems(nodes: readonly NodeMetrics[]): ClusterProblem[] {
+  const { partition = null, segment_numbers: segments = 0 } = nodes[0]?.counters ?? {};
+  return [
+    ...nodes.flatMap(({ counters, id }) =>
+      counterProblemAt(counters?.log_ids ?? 0, {
+        text: (share) => `node ${id} has used ${share} of the log ids of its data directory`,
+        advice:
+          "At 100 % it stores no new segments. Replace it: add a node with a new directory, " +
+          `then walrus cli remove-node ${id}`,
+      })
+    ),
+    ...counterProblemAt(segments, {
+      text: (share) => `${partition} has used ${share} of its segment numbers`,
+      advice: "At 100 % it is read-only. Raise segment_bytes and segment_ms, " +
+        "or move to a topic with another name",
+    }),
+  ];
+}
+
+function counterProblemAt(
+  ratio: number,
+  { advice, text }: { text: (share: string) => string; advice: string },
+): ClusterProblem[] {
+  if (ratio <= COUNTER_WARNING_RATIO) return [];
+  const severity = ratio > 1 ? "error" : "warning";
+  return [{ severity, text: text(`${Math.floor(100 * Math.min(ratio, 1))} %`), advice }];
 }

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import type { NodeMetrics } from "../../client/report_types.ts";
-import { counterProblems, countersReport } from "./counters_report.ts";
+import { counterProblems } from "./cluster_problems.ts";
+import { countersReport } from "./counters_report.ts";
 
 Deno.test("counterProblems() warns from half of the log ids on, and reports their end as an error", () => {
   const problemsAt = (nextLogId: number) => {

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { findFreePorts, LocalNode } from "../../cli/local/mod.ts";
+import { testThatNeeds } from "../helpers/world/mod.ts";
 import {
   appendRequest,
   askOnce,
@@ -254,40 +255,43 @@ function repeated(bytes: Uint8Array, times: number): Uint8Array {
 /** The node's limit of open files. */
 const DESCRIPTORS = 256;
 
-Deno.test("A node survives clients that use all its file descriptors, and then serves all ports again", async () => {
-  const dataDir = await Deno.makeTempDir({ prefix: "walrus-test-" });
-  const [raftPort, clientPort] = findFreePorts(2) as [number, number];
-  const script = `ulimit -n ${DESCRIPTORS}; exec "$@"`;
-  const prefix = ["sh", "-c", script, "sh"];
-  const place = { host: "127.0.0.1", joinHost: "127.0.0.1", prefix };
-  const node = new LocalNode({ nodeId: 1, dataDir, raftPort, clientPort, place });
-  const connections: Deno.Conn[] = [];
-  const crowd = async (port: number) => {
-    for (let i = 0; i < DESCRIPTORS; i++) connections.push(await Deno.connect({ port }));
-  };
-  const scrape = async () => {
-    const response = await fetch(`http://127.0.0.1:${clientPort}/metrics`);
-    return { status: response.status, text: await response.text() };
-  };
-  try {
-    node.start();
-    await node.ready({ timeoutMs: READY_TIMEOUT_MS });
-    await crowd(clientPort);
-    const scraped = scrape(); // waits in the kernel's queue
-    await crowd(raftPort).catch(() => {}); // these wait, too, until the queue is full
-    assert.ok(node.isRunning);
-    for (const connection of connections) connection.close();
-    assert.equal((await scraped).status, 200);
-    await until("a topic", async () => (await askOnce(clientPort, "REGISTER t")) === "OK");
-    assert.equal((await scrape()).status, 200);
-    assert.ok(node.isRunning);
-  } finally {
-    for (const connection of connections.splice(0)) {
-      try {
-        connection.close();
-      } catch { /* closed */ }
+testThatNeeds("sh")(
+  "A node survives clients that use all its file descriptors, and then serves all ports again",
+  async () => {
+    const dataDir = await Deno.makeTempDir({ prefix: "walrus-test-" });
+    const [raftPort, clientPort] = findFreePorts(2) as [number, number];
+    const script = `ulimit -n ${DESCRIPTORS}; exec "$@"`;
+    const prefix = ["sh", "-c", script, "sh"];
+    const place = { host: "127.0.0.1", joinHost: "127.0.0.1", prefix };
+    const node = new LocalNode({ nodeId: 1, dataDir, raftPort, clientPort, place });
+    const connections: Deno.Conn[] = [];
+    const crowd = async (port: number) => {
+      for (let i = 0; i < DESCRIPTORS; i++) connections.push(await Deno.connect({ port }));
+    };
+    const scrape = async () => {
+      const response = await fetch(`http://127.0.0.1:${clientPort}/metrics`);
+      return { status: response.status, text: await response.text() };
+    };
+    try {
+      node.start();
+      await node.ready({ timeoutMs: READY_TIMEOUT_MS });
+      await crowd(clientPort);
+      const scraped = scrape(); // waits in the kernel's queue
+      await crowd(raftPort).catch(() => {}); // these wait, too, until the queue is full
+      assert.ok(node.isRunning);
+      for (const connection of connections) connection.close();
+      assert.equal((await scraped).status, 200);
+      await until("a topic", async () => (await askOnce(clientPort, "REGISTER t")) === "OK");
+      assert.equal((await scrape()).status, 200);
+      assert.ok(node.isRunning);
+    } finally {
+      for (const connection of connections.splice(0)) {
+        try {
+          connection.close();
+        } catch { /* closed */ }
+      }
+      await node.kill();
+      await Deno.remove(dataDir, { recursive: true });
     }
-    await node.kill();
-    await Deno.remove(dataDir, { recursive: true });
-  }
-});
+  },
+);

@@ -17,6 +17,7 @@ import {
   s3Environment,
   skippable,
   startS3Server,
+  testThatNeeds,
   whyNoS3Server,
 } from "../helpers/world/mod.ts";
 import {
@@ -159,20 +160,29 @@ Deno.test("A node with a wrong name, expired objects or a copy of its disk keeps
     }, { nodes: 1 });
   }));
 
-Deno.test("Nodes find that their directory isn't shared", () =>
-  inFolder(async (folder) => {
-    // The same path is another directory for each node.
-    const placeOf = (id: number) => {
-      Deno.mkdirSync(`${folder}/${id}/bucket`, { recursive: true });
-      return { host: "127.0.0.1", joinHost: "127.0.0.1", prefix: ["env", "-C", `${folder}/${id}`] };
-    };
-    const environment = { ...SETTINGS, WALRUS_BUCKET: "file:///proc/self/cwd/bucket" };
-    await withCluster(environment, async (running) => {
-      const operator = operatorOf(running);
-      await operator.told(/^error file:\S+ is not shared: node 1 doesn't see what node 2 writes/m);
-      assert.match(await operator.scrape(), /^walrus_bucket_unseen_nodes 1$/m);
-    }, { nodes: 2, placeOf });
-  }));
+testThatNeeds("env")(
+  "Nodes find that their directory isn't shared",
+  () =>
+    inFolder(async (folder) => {
+      // The same path is another directory for each node.
+      const placeOf = (id: number) => {
+        Deno.mkdirSync(`${folder}/${id}/bucket`, { recursive: true });
+        return {
+          host: "127.0.0.1",
+          joinHost: "127.0.0.1",
+          prefix: ["env", "-C", `${folder}/${id}`],
+        };
+      };
+      const environment = { ...SETTINGS, WALRUS_BUCKET: "file:///proc/self/cwd/bucket" };
+      await withCluster(environment, async (running) => {
+        const operator = operatorOf(running);
+        await operator.told(
+          /^error file:\S+ is not shared: node 1 doesn't see what node 2 writes/m,
+        );
+        assert.match(await operator.scrape(), /^walrus_bucket_unseen_nodes 1$/m);
+      }, { nodes: 2, placeOf });
+    }),
+);
 
 Deno.test({
   ...skippable("Appends go on without rights at S3 and in an outage", whyNoS3Server()),

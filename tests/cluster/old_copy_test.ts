@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import type { LocalNode } from "../../cli/local/local_node.ts";
+import { testThatNeeds } from "../helpers/world/mod.ts";
 import {
   assertAllThere,
   exitCodeOf,
@@ -85,107 +86,123 @@ async function assertWhole(
   await assertAllThere(clientPorts, history, [TOPIC]);
 }
 
-Deno.test("A node with an older copy of its data directory is refused, and holds everything after it was removed and joined again", async () => {
-  await withCluster(ENVIRONMENT, async (running) => {
-    const [first, second, third] = running.nodes as [LocalNode, LocalNode, LocalNode];
-    const [port] = running.clientPorts as [number];
-    const { dataDir } = third.options;
-    const { history, load } = await loadTopics(running.clientPorts, [TOPIC]);
-    await untilAcknowledged(history, ACKNOWLEDGED);
-    await third.stop({ timeoutMs: STOP_TIMEOUT_MS });
-    await copyDirectory(dataDir, `${dataDir}-copy`);
-    await running.restart();
-    await untilAcknowledged(history, ACKNOWLEDGED);
-    await third.stop({ timeoutMs: STOP_TIMEOUT_MS });
-    // Restarts the others, so that only metadata knows what the node has written.
-    for (const node of [first, second]) {
-      await node.stop({ timeoutMs: STOP_TIMEOUT_MS });
-      node.start();
-      await node.ready({ timeoutMs: READY_TIMEOUT_MS });
+testThatNeeds("cp")(
+  "A node with an older copy of its data directory is refused, and holds everything after it was removed and joined again",
+  async () => {
+    await withCluster(ENVIRONMENT, async (running) => {
+      const [first, second, third] = running.nodes as [LocalNode, LocalNode, LocalNode];
+      const [port] = running.clientPorts as [number];
+      const { dataDir } = third.options;
+      const { history, load } = await loadTopics(running.clientPorts, [TOPIC]);
       await untilAcknowledged(history, ACKNOWLEDGED);
-    }
-    await putBack(`${dataDir}-copy`, dataDir);
-    await assertRefused(running, { node: third, why: /node 3 is an older copy/, history });
-    await replace(third, port);
-    await assertWhole(running, { history, load });
-  });
-});
-
-Deno.test("A node is refused at every start with a copy that was made while it ran", async () => {
-  await withCluster(ENVIRONMENT, async (running) => {
-    const node = await followerOf(running);
-    const [port] = running.clientPorts as [number];
-    const { dataDir } = node.options;
-    const { history, load } = await loadTopics(running.clientPorts, [TOPIC]);
-    await untilAcknowledged(history, ACKNOWLEDGED);
-    await copyAtOnce(node);
-    await untilAcknowledged(history, 4 * ACKNOWLEDGED);
-    await node.kill();
-    await putBack(`${dataDir}-copy`, dataDir);
-    // Either the other nodes' rollback counters or the Raft leader reveal it, whichever answers first.
-    const why = /is an older copy|disk has gone back: .* end at/;
-    await assertRefused(running, { node, why, history });
-    await replace(node, port);
-    await assertWhole(running, { history, load });
-  });
-});
-
-Deno.test("A node is refused with an older copy that lacks only messages, also after the others have restarted", async () => {
-  // No segment is ever full, so only messages are written.
-  await withCluster({}, async (running) => {
-    const node = await followerOf(running);
-    const [port] = running.clientPorts as [number];
-    const { dataDir } = node.options;
-    const others = running.nodes.filter((other) => other !== node);
-    const { history, load } = await loadTopics(running.clientPorts, [TOPIC]);
-    await untilAcknowledged(history, ACKNOWLEDGED);
-    const { last_log_index: lastIndex } = await metricsOf(port);
-    await copyAtOnce(node);
-    await untilAcknowledged(history, 4 * ACKNOWLEDGED);
-    await pause(MARKED_AFTER_MS);
-    assert.equal((await metricsOf(port)).last_log_index, lastIndex, "metadata has not changed");
-    await node.kill();
-    await putBack(`${dataDir}-copy`, dataDir);
-    const refused = { node, why: /is an older copy: the cluster has seen what it wrote/, history };
-    await assertRefused(running, refused);
-    for (const other of others) {
-      await other.kill();
-      other.start();
-      await other.ready({ timeoutMs: READY_TIMEOUT_MS });
-    }
-    await assertRefused(running, refused);
-    await replace(node, port);
-    await assertWhole(running, { history, load });
-  });
-});
-
-Deno.test("A copy of a data directory that is started while the original runs ends, and doesn't affect the original", async () => {
-  await withCluster(ENVIRONMENT, async (running) => {
-    const original = await followerOf(running);
-    const { nodeId, dataDir } = original.options;
-    const { history, load } = await loadTopics(running.clientPorts, [TOPIC]);
-    await untilAcknowledged(history, ACKNOWLEDGED);
-    await copyAtOnce(original);
-    await untilAcknowledged(history, 2 * ACKNOWLEDGED);
-    await withExtraNode(
-      running,
-      { nodeId, dataDir: `${dataDir}-copy` },
-      async ({ node, lines }) => {
+      await third.stop({ timeoutMs: STOP_TIMEOUT_MS });
+      await copyDirectory(dataDir, `${dataDir}-copy`);
+      await running.restart();
+      await untilAcknowledged(history, ACKNOWLEDGED);
+      await third.stop({ timeoutMs: STOP_TIMEOUT_MS });
+      // Restarts the others, so that only metadata knows what the node has written.
+      for (const node of [first, second]) {
+        await node.stop({ timeoutMs: STOP_TIMEOUT_MS });
         node.start();
-        assert.equal(await exitCodeOf(node), 1);
-        assert.match(
-          lines.at(-1)!,
-          new RegExp(`another process with .* of node ${nodeId} is running`),
-        );
-      },
-    );
-    await untilAcknowledged(history, ACKNOWLEDGED);
-    assert.equal(original.isRunning, true);
-    // The original can still restart, after a kill and after a graceful shutdown.
-    await original.kill();
-    await running.restart();
-    await original.stop({ timeoutMs: STOP_TIMEOUT_MS });
-    await running.restart();
-    await assertWhole(running, { history, load });
-  });
-});
+        await node.ready({ timeoutMs: READY_TIMEOUT_MS });
+        await untilAcknowledged(history, ACKNOWLEDGED);
+      }
+      await putBack(`${dataDir}-copy`, dataDir);
+      await assertRefused(running, { node: third, why: /node 3 is an older copy/, history });
+      await replace(third, port);
+      await assertWhole(running, { history, load });
+    });
+  },
+);
+
+testThatNeeds("cp")(
+  "A node is refused at every start with a copy that was made while it ran",
+  async () => {
+    await withCluster(ENVIRONMENT, async (running) => {
+      const node = await followerOf(running);
+      const [port] = running.clientPorts as [number];
+      const { dataDir } = node.options;
+      const { history, load } = await loadTopics(running.clientPorts, [TOPIC]);
+      await untilAcknowledged(history, ACKNOWLEDGED);
+      await copyAtOnce(node);
+      await untilAcknowledged(history, 4 * ACKNOWLEDGED);
+      await node.kill();
+      await putBack(`${dataDir}-copy`, dataDir);
+      // Either the other nodes' rollback counters or the Raft leader reveal it, whichever answers first.
+      const why = /is an older copy|disk has gone back: .* end at/;
+      await assertRefused(running, { node, why, history });
+      await replace(node, port);
+      await assertWhole(running, { history, load });
+    });
+  },
+);
+
+testThatNeeds("cp")(
+  "A node is refused with an older copy that lacks only messages, also after the others have restarted",
+  async () => {
+    // No segment is ever full, so only messages are written.
+    await withCluster({}, async (running) => {
+      const node = await followerOf(running);
+      const [port] = running.clientPorts as [number];
+      const { dataDir } = node.options;
+      const others = running.nodes.filter((other) => other !== node);
+      const { history, load } = await loadTopics(running.clientPorts, [TOPIC]);
+      await untilAcknowledged(history, ACKNOWLEDGED);
+      const { last_log_index: lastIndex } = await metricsOf(port);
+      await copyAtOnce(node);
+      await untilAcknowledged(history, 4 * ACKNOWLEDGED);
+      await pause(MARKED_AFTER_MS);
+      assert.equal((await metricsOf(port)).last_log_index, lastIndex, "metadata has not changed");
+      await node.kill();
+      await putBack(`${dataDir}-copy`, dataDir);
+      const refused = {
+        node,
+        why: /is an older copy: the cluster has seen what it wrote/,
+        history,
+      };
+      await assertRefused(running, refused);
+      for (const other of others) {
+        await other.kill();
+        other.start();
+        await other.ready({ timeoutMs: READY_TIMEOUT_MS });
+      }
+      await assertRefused(running, refused);
+      await replace(node, port);
+      await assertWhole(running, { history, load });
+    });
+  },
+);
+
+testThatNeeds("cp")(
+  "A copy of a data directory that is started while the original runs ends, and doesn't affect the original",
+  async () => {
+    await withCluster(ENVIRONMENT, async (running) => {
+      const original = await followerOf(running);
+      const { nodeId, dataDir } = original.options;
+      const { history, load } = await loadTopics(running.clientPorts, [TOPIC]);
+      await untilAcknowledged(history, ACKNOWLEDGED);
+      await copyAtOnce(original);
+      await untilAcknowledged(history, 2 * ACKNOWLEDGED);
+      await withExtraNode(
+        running,
+        { nodeId, dataDir: `${dataDir}-copy` },
+        async ({ node, lines }) => {
+          node.start();
+          assert.equal(await exitCodeOf(node), 1);
+          assert.match(
+            lines.at(-1)!,
+            new RegExp(`another process with .* of node ${nodeId} is running`),
+          );
+        },
+      );
+      await untilAcknowledged(history, ACKNOWLEDGED);
+      assert.equal(original.isRunning, true);
+      // The original can still restart, after a kill and after a graceful shutdown.
+      await original.kill();
+      await running.restart();
+      await original.stop({ timeoutMs: STOP_TIMEOUT_MS });
+      await running.restart();
+      await assertWhole(running, { history, load });
+    });
+  },
+);

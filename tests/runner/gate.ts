@@ -42,7 +42,7 @@ const ACCEPTED_SKIPS: readonly RegExp[] = [
   /WALRUS_PREVIOUS names no older version/,
 ];
 /** Accepted, too, if `.ci/run` has no permission to install packages. */
-const NEEDS_ROOT = /(liburing|Maven) is not installed|there is no (C compiler|cc)/;
+const NEEDS_ROOT = /(cc|liburing|Maven) is not installed|there is no (C compiler|cc)/;
 /** These unit tests take long, and use neither the shim nor other programs. They run once. */
 const PURE_UNIT_TESTS = [
   "raft",

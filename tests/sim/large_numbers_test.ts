@@ -10,7 +10,7 @@ import { batchesIn, decodeBatchHeader, messagesOf } from "../../server/messages/
 import { SeededRandom } from "./world/mod.ts";
 import { FIRST_OFFSETS, importTopic, LARGE_GAPS } from "./large_offsets.ts";
 import { WRITABLE_SEGMENT_NUMBER_MAX } from "../../server/metadata/mod.ts";
-import { counterProblems } from "../../server/reports/counters_report.ts";
+import { counterProblems } from "../../server/reports/cluster_problems.ts";
 import { keyedBatch } from "../helpers/messages/mod.ts";
 import {
   type DirectedCluster,
