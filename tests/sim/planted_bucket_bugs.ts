@@ -181,6 +181,15 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
       to: "",
     },
   ),
+  offloadedInConflict: restorableBug(
+    "rule 12: … and their offloading",
+    "a conflict offloads nothing",
+    {
+      file: "server/bucket/tiers.ts",
+      from: "if (metadata.state.backup.conflict !== null) throw new ReportedError(",
+      to: "if (false) throw new ReportedError(",
+    },
+  ),
   compactionIgnoresClaims: restorableBug(
     "rule 12: … and their compaction",
     "compaction of a clone",
@@ -211,6 +220,15 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
       file: INSPECTION,
       from: "    await this.#findGaps(point, findings);\n    if (findings.gaps.length === 0)",
       to: "    if (findings.gaps.length === 0)",
+    },
+  ),
+  repairTrustsChecksum: restorableBug(
+    "rule 13: a repair reads the blocks back",
+    "a repair doesn't accept",
+    {
+      file: "server/bucket/object_check.ts",
+      from: "if (!readsBlocks && await isVouchedFor(",
+      to: "if (await isVouchedFor(",
     },
   ),
   sampleNotRead: restorableBug("rule 13: … and changed bytes", "segments/ is changed", {
