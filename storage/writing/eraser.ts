@@ -66,7 +66,7 @@ export class Eraser {
   /** Something was deleted since the last successful pass began. A store that was reopened can't know, and assumes so. */
   #isNeeded: boolean;
   /** The journal has deleted records unless both checkpoints have a higher serial number than this. */
-  #deletedAtSerial = -1;
+  #deletedAtSerial: number;
   /** Logs whose last cut may not be durable. */
   #cutLogs = new WeakSet<LogState>();
   /** The last pass failed, or the file system refused to punch a hole. */
@@ -83,6 +83,8 @@ export class Eraser {
     this.#store = store;
     this.#options = options;
     this.#isNeeded = !options.isNew;
+    // ⛔ A start on a full disk begins no epoch. The old journal may then still have records of deleted logs.
+    this.#deletedAtSerial = options.isNew ? -1 : 0;
   }
 
   /** Bytes of free space that the next pass returns to the file system. 0 if the last pass could not return any. */

@@ -121,7 +121,7 @@ export class TestRun {
 
 function showOutput(log: string): void {
   const lines = Deno.readTextFileSync(log).split("\n").filter((line) =>
-    !/ \.\.\. ok \(/.test(line)
+    !/ \.\.\. (ok|ignored) \(/.test(line)
   );
   for (const line of lines.slice(-OUTPUT_LINES_MAX)) console.log(`       | ${shorten(line)}`);
 }

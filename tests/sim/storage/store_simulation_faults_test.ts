@@ -48,6 +48,8 @@ Deno.test("LogStore keeps its promises with seeds that failed before", async () 
   for (const from of [1002213, 2002726]) {
     await runSeeds([from], { isPlain: true, withFullDisk: true });
   }
+  // After a start on a full disk, erasure left the journal of the previous process.
+  await runSeeds([12], { withErasure: true, withFullDisk: true, withRefusedChanges: true });
   // A refused frame hid records that were acknowledged after it.
   await runSeeds([100], { isPlain: true, withFullDisk: true, withRefusedWrites: true });
   // The power failed while an epoch began after refused writes. The journal had the link to an extent that was
