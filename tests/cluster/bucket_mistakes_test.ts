@@ -232,6 +232,9 @@ Deno.test("walrus restore offers the last complete restore point, if the newest 
       async (running) => {
         const operator = operatorOf(running);
         await operator.put(1);
+        // Until the first restore point, the lag counts from the start of the backup.
+        const hasRestorePoint = async () => (await namesIn(bucket, /\/moments\//)).length > 0;
+        await until("there is a restore point", hasRestorePoint);
         await operator.backedUp();
         before = await namesIn(bucket);
         await operator.put(1);

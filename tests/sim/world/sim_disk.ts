@@ -129,7 +129,9 @@ export class SimDisk implements Disk {
       const { inode, name, descriptor } = checkOpen(diskFile);
       await this.#pass();
       this.#maybeFail("allocate", name);
-      this.#drive.mustHaveRoom("allocate", name, sizeBytes - inode.sizeBytes);
+      // A drive may be over its capacity. An allocation that keeps the size needs no blocks, so it works there, too.
+      const growthBytes = sizeBytes - inode.sizeBytes;
+      if (growthBytes !== 0) this.#drive.mustHaveRoom("allocate", name, growthBytes);
       const formerBytes = inode.sizeBytes;
       inode.resize(sizeBytes);
       try {
