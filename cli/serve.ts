@@ -39,6 +39,7 @@ import {
   writeOwnerToken,
 } from "./common/mod.ts";
 import { logCrashes } from "./crash_log.ts";
+import { chooseMemoryBytes, readMemoryLimits } from "./memory_limit.ts";
 import { watchOldGarbage } from "./old_garbage.ts";
 import { hideFromOthers, prepareDataDirectory, volumeOf } from "./data_directory.ts";
 import { firstSteps } from "./first_steps.ts";
@@ -184,8 +185,10 @@ async function serveFrom(
   try {
     certificateWatch.start();
     logger.log("info", `Walrus ${VERSION}`, { node: plan.config.nodeId, dataDir });
+    const memoryBytes = chooseMemoryBytes(plan.memoryBytes, { ...readMemoryLimits(), logger });
     const config = {
       ...plan.config,
+      memoryBytes,
       loadConsole,
       metricsText,
       passwords,

@@ -16,6 +16,7 @@ import {
   FAILOVER_MS_DEFAULT,
   GROUP_INITIAL_DELAY_MS_DEFAULT,
   MAX_FRAME_BYTES_MAX,
+  MEMORY_BYTES_MIN,
   NODE_ID_MAX,
   type NodeConfig,
   REPAIR_AFTER_MS_DEFAULT,
@@ -86,6 +87,7 @@ export interface ServeFlags {
   logFormat: LogFormat;
   auditLog?: string;
   maxFrameBytes: number;
+  memory?: number;
 }
 
 /** Text for people, or one JSON object per line. */
@@ -108,6 +110,8 @@ export interface ServePlan {
   tls: TlsFiles | null;
   /** File with one password per line; `null`: anyone who reaches a port has full access. */
   passwordFile: string | null;
+  /** Value of `--memory`, in bytes; `null`: derive the budget from the cgroup or the machine. */
+  memoryBytes: number | null;
   disableUring: boolean;
   logThreshold: LogThreshold;
   logFile: string | null;
@@ -168,6 +172,7 @@ export function makeServeCommand(): Command {
     .option("--join-token <token>", "lets a new node join a cluster with users", joinToken)
     .option("--zone <name>", "rack or data centre, to spread replicas over", zone)
     .option("--bucket <url>", "back up to s3://name/folder or file:///path", bucketUrl)
+    .option("--memory <size>", "such as 2GiB (default: the cgroup's limit)", memorySize)
     .option("--client-port <port>", "port for clients", port, CLIENT_PORT_DEFAULT)
     .option("--client-host <host>", "listen address", host, LOOPBACK)
     .option("--client-advertise-host <host>", "host that clients are told to use", host)
@@ -271,6 +276,20 @@ function trustedProxies(text: string): TrustedProxies {
   }
 }
 
+/** Parses a size such as `512MiB`. As in systemd, Docker and the JVM, `M` and `G` are powers of 1024. */
+function memorySize(text: string): number {
+  const [, number, prefix = "", suffix = ""] =
+    /^(\d+(?:\.\d+)?) ?(?:([KMGT])(iB|i|B)?)?$/i.exec(text) ?? [];
+  const base = suffix.toUpperCase() === "B" ? 1000 : 1024;
+  const bytes = Math.floor(
+    Number(number) * base ** ("KMGT".indexOf(prefix.toUpperCase() || "-") + 1),
+  );
+  if (Number.isSafeInteger(bytes) && bytes >= MEMORY_BYTES_MIN) return bytes;
+  throw new InvalidArgumentError(
+    `It must be a size of at least ${MEMORY_BYTES_MIN / 1024 ** 2}MiB, such as 512MiB or 4GiB.`,
+  );
+}
+
 /** Parses a zone's name. */
 function zone(text: string): string {
   if (/^[A-Za-z0-9._-]{1,255}$/.test(text)) return text;
@@ -333,6 +352,7 @@ export function planServe(flags: ServeFlags, environment: Environment): ServePla
     proxies: flags.trustedProxy ?? null,
     tls: tlsFiles(flags),
     passwordFile: flags.passwordFile || null,
+    memoryBytes: flags.memory ?? null,
     disableUring: isSwitchedOn(environment("WALRUS_DISABLE_IO_URING")),
     logThreshold: logThreshold(environment),
     logFile: flags.logFile ?? null,

@@ -102,9 +102,18 @@ export interface NodeMetrics {
   login_required?: boolean;
   /** Number of messages that clients of the text protocol didn't get, because a Kafka client's batch can't be unpacked. */
   unreadable_messages?: number;
+  /** The node's memory budget. */
+  memory?: MemoryReport;
   /** The node's version of Walrus. */
   version?: string;
   [more: string]: unknown;
+}
+
+/** The memory budget of a node (`--memory`), in `METRICS`. */
+export interface MemoryReport {
+  budget_bytes: number;
+  /** One entry for each part that has a share. `waiting`: number of requests or jobs that wait for it. */
+  shares: { name: string; limit_bytes: number; used_bytes: number; waiting: number }[];
 }
 
 /** A background job of a node, in `METRICS`. Counts begin with the node's start. Dates are milliseconds since 1970. */

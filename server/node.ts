@@ -27,6 +27,7 @@ import {
   HANDOVER_TIMEOUT_MS,
   LAST_HANDOVER_TIMEOUT_MS,
   membersOf,
+  MemoryBudget,
   type NodeConfig,
   Passwords,
   REQUEST_TIMEOUT_MS,
@@ -116,6 +117,7 @@ class RunningNode implements Node {
   readonly #bugs: RequestBugs;
   readonly #access: AccessControl;
   readonly #unpacking: Unpacking;
+  readonly #memory: MemoryBudget;
   readonly #machine: MetadataMachine;
   readonly #refusals = new Refusals();
   /** For calls of other nodes. */
@@ -162,6 +164,7 @@ class RunningNode implements Node {
     this.jobs = new BackgroundJobs({ clock: world.clock, logger: this.#logger });
     this.#passwords = config.passwords ?? new Passwords();
     this.#unpacking = new Unpacking(world.clock);
+    this.#memory = new MemoryBudget(world.clock, config.memoryBytes);
     this.#bootstrapGuard = new BootstrapGuard(world.clock);
     this.#wrongPasswords = new WrongPasswords({ ...world, logger: this.#logger });
     this.#bugs = new RequestBugs({ clock: world.clock, logger: this.#logger });
@@ -267,6 +270,7 @@ class RunningNode implements Node {
       bugs: this.#bugs,
       connections: () => this.#clients!.connections,
       unpacking: this.#unpacking,
+      memory: this.#memory,
       events: this.#world.segmentEvents,
     });
     Object.assign(this.#handlers, this.#services.handlers);
@@ -417,6 +421,7 @@ class RunningNode implements Node {
       clock: this.#world.clock,
       logger: this.#logger,
       bugs: this.#bugs,
+      memory: this.#memory,
       maxFrameBytes,
       openAccess: (...client) => this.#access.open(...client),
       quotas: new UserQuotas({

@@ -13,6 +13,7 @@ import {
   BALANCE_AFTER_MS_DEFAULT,
   COMPACTION_BYTES_PER_SECOND_DEFAULT,
   membersOf,
+  type MemoryBudget,
   type NodeConfig,
   RefusedError,
   REQUEST_TIMEOUT_MS,
@@ -101,6 +102,7 @@ export interface ServicesParts {
   /** Number of client connections by protocol. */
   connections: () => Record<string, number>;
   unpacking: Unpacking;
+  memory: MemoryBudget;
   events?: SegmentEvents | undefined;
 }
 
@@ -260,6 +262,7 @@ export class Services {
       ...{ nodeId, clusterId, metadata, segments, peers, clock },
       nodeEpoch: self.nodeEpoch,
       unpacking: parts.unpacking,
+      memory: parts.memory,
       bugs: parts.bugs,
       joinTransaction: (join) => this.broker.transactionCalls.join(join),
     });
@@ -458,6 +461,7 @@ export class Services {
         wrongPasswords: parts.wrongPasswords,
         bugs: parts.bugs,
         connections: parts.connections,
+        memory: parts.memory,
         unpacking: parts.unpacking,
         queues: new QueueMeter({ clock, metadata, led }),
         isDiskFull: () => this.availability.isDiskFull,

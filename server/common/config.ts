@@ -74,6 +74,8 @@ export interface NodeConfig {
   compactionBytesPerSecond?: number;
   /** What the node does with the `objectStore` of its world. Default: it has none. */
   bucket?: BucketConfig;
+  /** Memory budget of the process, in bytes (memory_budget.ts). Default: 4 GiB. */
+  memoryBytes?: number;
   /** Largest frame that a client may send, bytes. */
   maxFrameBytes: number;
   /** The passwords that clients and other nodes must give. They may change while the node runs. Default: none. */

@@ -9,6 +9,8 @@ export * from "./background_jobs.ts";
 export * from "./call_errors.ts";
 export * from "./config.ts";
 export * from "./errors.ts";
+export * from "./memory_budget.ts";
+export * from "./memory_pool.ts";
 export * from "./name_reader.ts";
 export * from "./partition_table.ts";
 export * from "./passwords.ts";

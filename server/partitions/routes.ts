@@ -9,6 +9,7 @@ import { type Clock, nextTurn, type Timer } from "../../world/mod.ts";
 import {
   type BornPartition,
   type JoinTransaction,
+  type MemoryBudget,
   NotLeaderError,
   OutcomeUnknownError,
   REQUEST_TIMEOUT_MS,
@@ -68,6 +69,7 @@ export interface RoutesParts {
   peers: Peers;
   clock: Clock;
   unpacking: Unpacking;
+  memory: MemoryBudget;
   bugs: RequestBugs;
   joinTransaction: JoinTransaction;
 }
@@ -119,6 +121,7 @@ export class Routes {
   readonly peers: Peers;
   readonly topicIds: TopicIds;
   readonly unpacking: Unpacking;
+  readonly memory: MemoryBudget;
   readonly bugs: RequestBugs;
   readonly joinTransaction: JoinTransaction;
   readonly aborts: AbortLists = new AbortLists();
@@ -148,6 +151,7 @@ export class Routes {
     this.peers = parts.peers;
     this.topicIds = new TopicIds(parts.clusterId);
     this.unpacking = parts.unpacking;
+    this.memory = parts.memory;
     this.bugs = parts.bugs;
     this.joinTransaction = parts.joinTransaction;
     this.#metadata = parts.metadata;

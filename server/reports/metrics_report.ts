@@ -32,6 +32,7 @@
  * | `queues` | lost, led: the queues of partitions led here (queues/queue_metrics.ts) |
  * | `open_transactions` | [{partition, producer_id, transaction, open_ms, stable_end, held_messages}]: the oldest one of partitions led here (reports/transactions_report.ts) |
  * | `client_connections` | {text, kafka, http, tls, unknown}: open connections by protocol (sessions/client_listener.ts) |
+ * | `memory` | budget_bytes, shares: [{name, limit_bytes, used_bytes, waiting}] (common/memory_budget.ts) |
  * | `wrong_passwords` | wrong passwords from clients and nodes since the start |
  * | `request_bugs` | requests that failed with an unexpected exception since the start (common/request_bugs.ts) |
  * | `login_required` | whether there is a user or a password; otherwise whoever reaches a node has full access |
@@ -57,6 +58,7 @@ import type { BackupStatus } from "../bucket/mod.ts";
 import {
   type BackgroundJobs,
   durabilityText,
+  type MemoryBudget,
   type NodeConfig,
   type OpenTransaction,
   type RequestBugs,
@@ -86,6 +88,7 @@ export interface MetricsParts {
   wrongPasswords: () => number;
   bugs: RequestBugs;
   connections: () => Record<string, number>;
+  memory: MemoryBudget;
   unpacking: Unpacking;
   jobs: Pick<BackgroundJobs, "report">;
   repair: () => RepairProgress;
@@ -148,6 +151,7 @@ export function metricsReport(
     counters: countersReport(state, stats),
     disk_full: parts.isDiskFull(),
     client_connections: parts.connections(),
+    memory: parts.memory.report,
     wrong_passwords: parts.wrongPasswords(),
     request_bugs: parts.bugs.count,
     login_required: config.passwords?.areNeeded === true || state.users.byName.size > 0,

@@ -25,6 +25,7 @@ import {
   CLIENTS_MOVE_MS,
   errorCodeOf,
   isBug,
+  type MemoryBudget,
   type RequestBugs,
   TurnScheduler,
   UnavailableError,
@@ -81,6 +82,7 @@ export interface ClientListenerParts {
   clock: Clock;
   logger: Logger;
   bugs: RequestBugs;
+  memory: MemoryBudget;
   sessions: ProtocolSessions;
   /** Largest request, bytes. */
   maxFrameBytes: number;
@@ -126,6 +128,7 @@ export class ClientListener {
     this.#listeners = listeners;
     this.#parts = parts;
     this.#budgets = {
+      memory: parts.memory,
       reads: new BufferBudget(RETAINED_BUFFER_BYTES_MAX),
       responses: new BufferBudget(LARGE_RESPONSE_BYTES_MAX),
       longMessages: new LongMessageRoom(LONG_MESSAGE_BYTES_MAX, parts.clock),

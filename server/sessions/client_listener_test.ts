@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { NO_QUOTA, RequestBugs } from "../common/mod.ts";
+import { MemoryBudget, NO_QUOTA, RequestBugs } from "../common/mod.ts";
 import { crc32cByTables } from "../../storage/mod.ts";
 import {
   ACCEPTS_PER_ROUND,
@@ -42,6 +42,7 @@ function partsWith(
   });
   return {
     sessions: { text, kafka: null, http: null, tls: null },
+    memory: new MemoryBudget(clock),
     clock,
     logger,
     bugs: new RequestBugs({ clock, logger }),

@@ -15,7 +15,7 @@ import {
 } from "../../world/mod.ts";
 import { SeededRandom, SimClock, SimNetwork } from "../../tests/sim/world/mod.ts";
 import { type Broker, unavailableBroker } from "../broker/mod.ts";
-import { RequestBugs, type Right, UnauthenticatedError } from "../common/mod.ts";
+import { MemoryBudget, RequestBugs, type Right, UnauthenticatedError } from "../common/mod.ts";
 import { Unpacking } from "../messages/mod.ts";
 import { producedBatch } from "../../tests/helpers/messages/mod.ts";
 import { UserQuotas } from "../quotas/mod.ts";
@@ -279,6 +279,7 @@ async function run(seed: number): Promise<void> {
     },
   };
   const clients = new ClientListener([await clock.settle(listening)], {
+    memory: new MemoryBudget(clock),
     sessions: {
       text: openText(parts),
       kafka: openKafka({ ...parts, self: { nodeId: 1, addresses: [ADDRESS] } }),

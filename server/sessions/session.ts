@@ -11,7 +11,7 @@ import type { BufferBudget } from "./buffer_budget.ts";
 import type { ClientConnection } from "./client_connection.ts";
 import type { ConnectionGuard } from "./connection_guard.ts";
 import type { LongMessageRoom } from "./long_messages.ts";
-import type { TurnScheduler } from "../common/mod.ts";
+import type { MemoryBudget, TurnScheduler } from "../common/mod.ts";
 
 /** What each idle session may hold in its buffers, bytes. */
 export const IDLE_SESSION_BYTES_MAX: number = 12 * 1024;
@@ -55,6 +55,7 @@ export interface Session {
 
 /** What the sessions of one node share. */
 export interface SessionBudgets {
+  memory: MemoryBudget;
   reads: BufferBudget;
   responses: BufferBudget;
   longMessages: LongMessageRoom;

@@ -6,7 +6,7 @@
 
 import { type Clock, TurnBudget } from "../../../world/mod.ts";
 import type { Broker } from "../../../server/broker/mod.ts";
-import { TurnScheduler } from "../../../server/common/mod.ts";
+import { MemoryBudget, TurnScheduler } from "../../../server/common/mod.ts";
 import { ReportQueue } from "../../../server/reports/mod.ts";
 import type { Access } from "../../../server/users/mod.ts";
 import {
@@ -20,6 +20,7 @@ import {
 /** Budgets of one session's own. Those for reads and large responses are empty unless given. */
 export function testBudgets(clock: Clock, budgets: Partial<SessionBudgets> = {}): SessionBudgets {
   return {
+    memory: new MemoryBudget(clock),
     reads: new BufferBudget(0),
     responses: new BufferBudget(0),
     longMessages: new LongMessageRoom(1e8, clock),

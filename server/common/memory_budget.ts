@@ -1,0 +1,130 @@
+/**
+ * The memory budget of a node (`--memory`), and the share that each part gets of it. No part has a node-wide limit
+ * in bytes of its own.
+ *
+ * @module
+ */
+
+import type { MemoryReport } from "../../client/report_types.ts";
+import { assert, type Clock } from "../../world/mod.ts";
+import { MemoryPool } from "./memory_pool.ts";
+
+const MIB = 1024 * 1024;
+
+/** Smallest budget, in bytes. */
+export const MEMORY_BYTES_MIN: number = 256 * MIB;
+/** Budget of a node whose configuration has none, in bytes. The command line always sets one. */
+export const MEMORY_BYTES_DEFAULT: number = 4096 * MIB;
+/** Memory of the runtime, the program and the worker threads, in bytes. The shares divide the rest of the budget. */
+export const RUNTIME_BYTES: number = 128 * MIB;
+/** Percentage that no share gets. It holds metadata, partitions, replication, temporary copies and garbage. */
+const UNSHARED_PERCENT = 26;
+
+/** The share of each part: a percentage of the budget above {@link RUNTIME_BYTES}, up to a size where more is useless. */
+export const MEMORY_SHARES = {
+  /** Buffers of client connections. It also limits their number. */
+  connections: { percent: 12, mibMax: 512 },
+  /** Requests above 1 MiB that are being read or handled. */
+  longRequests: { percent: 6, mibMax: 128 },
+  /** State of requests that name many partitions or other items. */
+  requestState: { percent: 4, mibMax: 256 },
+  /** Responses that clients have not read yet. */
+  responses: { percent: 4, mibMax: 32 },
+  /** Messages above 1 MiB, decompressed, from their read until the client has received them. */
+  longMessages: { percent: 8, mibMax: 256 },
+  /** Records that were read ahead for consumers. */
+  readAhead: { percent: 3, mibMax: 64 },
+  /** Records of sealed segments that were read from other nodes. */
+  remoteReads: { percent: 2, mibMax: 32 },
+  /** Idle buffers for appends. */
+  appendBuffers: { percent: 2, mibMax: 32 },
+  /** Records and indexes that were read from the bucket. */
+  bucketReads: { percent: 4, mibMax: 80 },
+  /** Keys of one compaction run. */
+  compaction: { percent: 4, mibMax: 128 },
+  /** Key indexes of tables. */
+  tables: { percent: 8, mibMax: 1024 },
+  /** State of queues. */
+  queues: { percent: 4, mibMax: 1024 },
+  /** Dead letters that are being written. */
+  deadLetters: { percent: 4, mibMax: 128 },
+  /** Groups and their committed offsets, at the coordinator. */
+  groups: { percent: 6, mibMax: 192 },
+  /** Transactional ids, at the coordinator. */
+  transactionalIds: { percent: 3, mibMax: 96 },
+} as const;
+
+/** A row of {@link MEMORY_SHARES}. */
+export type MemoryShare = keyof typeof MEMORY_SHARES;
+
+assert(
+  Object.values(MEMORY_SHARES).reduce((sum, { percent }) => sum + percent, UNSHARED_PERCENT) ===
+    100,
+  "the shares add up to the budget",
+);
+
+/** Size of a share in bytes, for a budget of `totalBytes`. */
+export function shareBytes(share: MemoryShare, totalBytes: number = MEMORY_BYTES_DEFAULT): number {
+  const { mibMax, percent } = MEMORY_SHARES[share];
+  return MIB * Math.min(mibMax, Math.floor((totalBytes - RUNTIME_BYTES) / MIB * percent / 100));
+}
+
+/**
+ * The budget of one node. A part with its own eviction asks for the size of its share. Work that holds bytes for a
+ * while reserves them in the share's pool.
+ *
+ * @example
+ * ```ts
+ * import { RealClock } from "../../world/real/mod.ts";
+ *
+ * const memory = new MemoryBudget(new RealClock(), 512 * 1024 * 1024);
+ * const reservation = await memory.pool("deadLetters").reserve(1000, { owner: "alice" });
+ * reservation.release();
+ * ```
+ */
+export class MemoryBudget {
+  readonly totalBytes: number;
+  readonly #clock: Clock;
+  readonly #pools: Map<MemoryShare, MemoryPool> = new Map();
+  readonly #observers: Map<MemoryShare, () => number> = new Map();
+
+  constructor(clock: Clock, totalBytes: number = MEMORY_BYTES_DEFAULT) {
+    assert(totalBytes >= MEMORY_BYTES_MIN, "the memory budget is at least the minimum");
+    this.totalBytes = totalBytes;
+    this.#clock = clock;
+  }
+
+  /** Size of a share, in bytes. */
+  bytesOf(share: MemoryShare): number {
+    return shareBytes(share, this.totalBytes);
+  }
+
+  /** The pool of a share. Every call returns the same one. */
+  pool(share: MemoryShare): MemoryPool {
+    let pool = this.#pools.get(share);
+    if (pool === undefined) {
+      pool = new MemoryPool(this.bytesOf(share), this.#clock);
+      this.#pools.set(share, pool);
+    }
+    return pool;
+  }
+
+  /** Reports the bytes that a part holds outside of a pool. A later call for the same share replaces the function. */
+  observe(share: MemoryShare, usedBytes: () => number): void {
+    this.#observers.set(share, usedBytes);
+  }
+
+  /** The key `memory` of `METRICS`. */
+  get report(): MemoryReport {
+    const shares = (Object.keys(MEMORY_SHARES) as MemoryShare[]).map((share) => {
+      const pool = this.#pools.get(share);
+      return {
+        name: share.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`),
+        limit_bytes: this.bytesOf(share),
+        used_bytes: (pool?.usedBytes ?? 0) + (this.#observers.get(share)?.() ?? 0),
+        waiting: pool?.waiting ?? 0,
+      };
+    });
+    return { budget_bytes: this.totalBytes, shares };
+  }
+}

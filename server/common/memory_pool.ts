@@ -1,0 +1,226 @@
+/**
+ * A number of bytes that concurrent work reserves, with fair waiting between users.
+ *
+ * @module
+ */
+
+import { type Clock, type Timer, untilAborted } from "../../world/mod.ts";
+import { UnavailableError } from "./errors.ts";
+
+/** Part of a pool that one owner may hold with several reservations. The rest stays free for other owners. */
+const OWNER_FRACTION_MAX = 3 / 4;
+/** Interval at which a pool with waiters looks for a stalled holder, in milliseconds. */
+export const EVICTION_CHECK_MS = 500;
+
+/** The client that a reservation is for. A pool evicts it if it is stalled while others wait. */
+export interface Holder {
+  /** Whether the client has stopped sending its request or reading its response. */
+  readonly isStalled: boolean;
+  /** Disconnects the client. Its reservations are released soon afterwards. */
+  evict(): void;
+}
+
+/** Who reserves, and how long it waits. */
+export interface ReserveOptions {
+  /** The user. `null`: clients without a login, or the node itself. */
+  readonly owner: string | null;
+  readonly holder?: Holder | undefined;
+  readonly signal?: AbortSignal | undefined;
+  /** Maximum time to wait, in milliseconds. Default: no limit. */
+  readonly timeoutMs?: number | undefined;
+}
+
+/** Bytes that are reserved in a pool. */
+export interface Reservation {
+  readonly bytes: number;
+  /** Changes the size without waiting. It may exceed the pool: grow only for bytes that are in memory already. */
+  resize(bytes: number): void;
+  /** Returns the bytes to the pool. Further calls do nothing. */
+  release(): void;
+}
+
+interface Account {
+  readonly owner: string | null;
+  heldBytes: number;
+  readonly held: Set<Entry>;
+  /** In order of arrival. */
+  readonly waiting: Set<Entry>;
+}
+
+interface Entry {
+  readonly account: Account;
+  readonly holder: Holder | undefined;
+  bytes: number;
+  onGranted?: () => void;
+}
+
+/**
+ * The rules:
+ *
+ * - The owner that holds the fewest bytes is served first. Each owner's requests are served in order.
+ * - ⛔ An empty pool grants any size. Otherwise the largest message would wait forever on a small node.
+ * - ⛔ While somebody waits, stalled holders are evicted, those of the largest owner first. Otherwise a client that
+ *   reads nothing would block all others.
+ * - ⛔ A caller must not wait for a pool while it holds a reservation of that pool. Two such callers deadlock.
+ */
+export class MemoryPool {
+  readonly capacityBytes: number;
+  readonly #clock: Clock;
+  /** Only owners that hold or wait. The one that was served last is at the end. */
+  readonly #accounts: Map<string | null, Account> = new Map();
+  #usedBytes = 0;
+  #waiting = 0;
+  #evictionCheck: Timer | null = null;
+
+  constructor(capacityBytes: number, clock: Clock) {
+    this.capacityBytes = capacityBytes;
+    this.#clock = clock;
+  }
+
+  get usedBytes(): number {
+    return this.#usedBytes;
+  }
+
+  /** Number of callers that wait. */
+  get waiting(): number {
+    return this.#waiting;
+  }
+
+  /** Reserves bytes if that is possible without waiting. */
+  tryReserve(bytes: number, owner: string | null, holder?: Holder): Reservation | null {
+    const account = this.#accounts.get(owner) ?? newAccount(owner);
+    if (account.waiting.size > 0 || !this.#isWithinShare(account, bytes) || !this.#fits(bytes)) {
+      return null;
+    }
+    const next = this.#waiting > 0 ? this.#nextWaiter() : null;
+    if (next !== null && next.account.heldBytes <= account.heldBytes) return null;
+    return this.charge(bytes, owner, holder);
+  }
+
+  /** Counts bytes that are in memory already. It may exceed the pool; later callers then wait. */
+  charge(bytes: number, owner: string | null, holder?: Holder): Reservation {
+    const entry = { account: this.#accountOf(owner), holder, bytes };
+    this.#hold(entry);
+    return this.#reservationOf(entry);
+  }
+
+  /**
+   * Waits until the bytes are reserved.
+   *
+   * @throws {UnavailableError} after `timeoutMs`.
+   * @throws the reason of `signal`.
+   */
+  async reserve(bytes: number, options: ReserveOptions): Promise<Reservation> {
+    const { holder, owner, signal, timeoutMs } = options;
+    signal?.throwIfAborted();
+    const immediate = this.tryReserve(bytes, owner, holder);
+    if (immediate !== null) return immediate;
+    const { promise, resolve } = Promise.withResolvers<void>();
+    const account = this.#accountOf(owner);
+    const entry: Entry = { account, holder, bytes, onGranted: resolve };
+    account.waiting.add(entry);
+    this.#waiting++;
+    this.#grant();
+    const timer = timeoutMs === undefined ? null : this.#clock.after(timeoutMs, resolve);
+    await untilAborted(signal === undefined ? [] : [signal], promise);
+    timer?.cancel();
+    if (!account.waiting.delete(entry)) return this.#reservationOf(entry);
+    this.#waiting--;
+    this.#changed(account);
+    signal?.throwIfAborted();
+    throw new UnavailableError(
+      `this node had no memory for ${bytes} more bytes within ${timeoutMs} ms: ` +
+        "retry later, or give the node more with --memory",
+    );
+  }
+
+  #accountOf(owner: string | null): Account {
+    const account = this.#accounts.get(owner) ?? newAccount(owner);
+    this.#accounts.set(owner, account);
+    return account;
+  }
+
+  #fits(bytes: number): boolean {
+    return this.#usedBytes === 0 || this.#usedBytes + bytes <= this.capacityBytes;
+  }
+
+  #isWithinShare({ heldBytes }: Account, bytes: number): boolean {
+    return heldBytes === 0 || heldBytes + bytes <= OWNER_FRACTION_MAX * this.capacityBytes;
+  }
+
+  #hold(entry: Entry): void {
+    entry.account.held.add(entry);
+    entry.account.heldBytes += entry.bytes;
+    this.#usedBytes += entry.bytes;
+  }
+
+  #reservationOf(entry: Entry): Reservation {
+    const { account } = entry;
+    const resize = (bytes: number, isReleased: boolean) => {
+      if (!account.held.has(entry)) return;
+      if (isReleased) account.held.delete(entry);
+      account.heldBytes += bytes - entry.bytes;
+      this.#usedBytes += bytes - entry.bytes;
+      entry.bytes = bytes;
+      this.#changed(account);
+    };
+    return {
+      get bytes() {
+        return entry.bytes;
+      },
+      resize: (bytes) => resize(bytes, false),
+      release: () => resize(0, true),
+    };
+  }
+
+  #changed(account: Account): void {
+    if (account.held.size + account.waiting.size === 0) this.#accounts.delete(account.owner);
+    this.#grant();
+  }
+
+  /** The oldest waiter of the owner that holds the fewest bytes. Owners at their limit are left out. */
+  #nextWaiter(): Entry | null {
+    let next: Entry | null = null;
+    for (const account of this.#accounts.values()) {
+      const [first] = account.waiting;
+      if (first === undefined || !this.#isWithinShare(account, first.bytes)) continue;
+      if (next === null || account.heldBytes < next.account.heldBytes) next = first;
+    }
+    return next;
+  }
+
+  #grant(): void {
+    for (let next; this.#waiting > 0 && (next = this.#nextWaiter()) && this.#fits(next.bytes);) {
+      const { account } = next;
+      account.waiting.delete(next);
+      this.#waiting--;
+      this.#hold(next);
+      // Owners that hold equally much take turns.
+      this.#accounts.delete(account.owner);
+      this.#accounts.set(account.owner, account);
+      next.onGranted!();
+    }
+    if (this.#waiting > 0) {
+      this.#evictionCheck ??= this.#clock.after(EVICTION_CHECK_MS, () => this.#evictStalled());
+    } else {
+      this.#evictionCheck?.cancel();
+      this.#evictionCheck = null;
+    }
+  }
+
+  /** Evicts the stalled holders of one owner: the largest that has any. */
+  #evictStalled(): void {
+    this.#evictionCheck = null;
+    const largest = [...this.#accounts.values()].sort((a, b) => b.heldBytes - a.heldBytes);
+    for (const { held } of largest) {
+      const stalled = [...held].filter(({ holder }) => holder?.isStalled);
+      for (const { holder } of stalled) holder!.evict();
+      if (stalled.length > 0) break;
+    }
+    this.#grant();
+  }
+}
+
+function newAccount(owner: string | null): Account {
+  return { owner, heldBytes: 0, held: new Set(), waiting: new Set() };
+}
