@@ -1,8 +1,8 @@
 /**
  * The queues of a partition that this node leads: their state in memory, and the records that make it durable.
  *
- * Memory is always ahead of the log, and each record has all of it. So after a record has failed, the next one makes up for
- * it. ⛔ Memory holds only while this node epoch leads one segment after the other, and none of them has lost anything.
+ * Memory is always ahead of the log, and a record has all that has changed. After a record is lost, the next one is a
+ * snapshot. ⛔ Memory holds only while this node epoch leads one segment after the other, and none of them has lost anything.
  *
  * @module
  */
@@ -25,20 +25,22 @@ import {
   topicOfPartition,
 } from "../metadata/mod.ts";
 import { isNotLeading, routeOffsetAt } from "../partitions/mod.ts";
-import { earliestWallMs, LOST_QUEUES, type OpenSegment } from "../replication/mod.ts";
+import {
+  earliestWallMs,
+  LOST_QUEUES,
+  type OpenSegment,
+  type RecordPlace,
+} from "../replication/mod.ts";
 import type { DeadLetterParts } from "./dead_letters.ts";
 import type { NodeLists } from "./led_lists.ts";
 import { LedQueue } from "./led_queue.ts";
 import type { StoredList } from "./queue_lists.ts";
 import type { QueueReads } from "./queue_reads.ts";
-import { decodeQueues, encodeQueues } from "./queue_record.ts";
+import { decodeQueues } from "./queue_record.ts";
 import type { QueueSettings } from "./queue_settings.ts";
 import { type Moment, QueueState } from "./queue_state.ts";
+import { RecordChain } from "./record_chain.ts";
 
-/** After a longer record the next one waits, by {@link PAUSE_MS_PER_KIB}. Records stay as long as the messages around them. */
-const SHORT_RECORD_BYTES = 4096;
-const PAUSE_MS_PER_KIB = 4;
-const PAUSE_MS_MAX = 100;
 /** The wait after a record that has failed doubles up to this, milliseconds. */
 const RETRY_MS_MAX = 250;
 /** How long a caller waits for its record, milliseconds. It gets an answer before its own time limit. */
@@ -80,6 +82,9 @@ export class PartitionQueues {
   /** Resolves when the next record is committed; `null`: none is needed. */
   #next: PromiseWithResolvers<void> | null = null;
   #isWriting = false;
+  /** What the log has of the queues, and where its last record is; `null`: the next record is a snapshot. */
+  readonly #chain = new RecordChain();
+  #lastRecord: RecordPlace | null = null;
 
   constructor(parts: QueueParts, partition: PartitionInfo) {
     const open = openSegmentOf(partition);
@@ -291,18 +296,16 @@ export class PartitionQueues {
     this.#isWriting = true;
     await undefined; // a request may change several things
     for (let retryMs = 1; this.#next !== null && !this.#hasEnded;) {
-      const bytes = await this.#write();
-      retryMs = bytes === null ? Math.min(2 * retryMs, RETRY_MS_MAX) : 1;
-      const pauseMs = Math.min(PAUSE_MS_PER_KIB * (bytes ?? 0) / 1024, PAUSE_MS_MAX);
-      if (bytes === null) await sleep(this.parts.clock, retryMs);
-      else if (bytes > SHORT_RECORD_BYTES) await sleep(this.parts.clock, pauseMs);
+      const isCommitted = await this.#write();
+      retryMs = isCommitted ? 1 : Math.min(2 * retryMs, RETRY_MS_MAX);
+      if (!isCommitted) await sleep(this.parts.clock, retryMs);
     }
     this.#isWriting = false;
     this.parts.stateJob.forget(this.name);
   }
 
-  /** Appends a record before it returns. Resolves with its length; `null`: it has failed. */
-  async #write(): Promise<number | null> {
+  /** Appends a record before it returns. Resolves with whether it is committed. */
+  async #write(): Promise<boolean> {
     const waiting = this.#next!;
     this.#next = null;
     try {
@@ -317,30 +320,42 @@ export class PartitionQueues {
         parts.push(...list.unsaved!);
       }
       const places = unsaved.map(({ position }) => position);
-      const stored = this.#states!.entries().map(([id, { stored }]) => [id, stored] as const);
-      const record = encodeQueues(stored, at);
       const oldest = lists.reduce((least, { segment }) => Math.min(least, segment), number);
-      await queues.append(record, { parts, listsFrom: lists.length > 0 ? oldest : null });
+      await this.#append(queues, { at, parts, listsFrom: lists.length > 0 ? oldest : null });
       // `handOver()` may have given them another place meanwhile, which isn't committed yet.
       for (const [index, list] of unsaved.entries()) {
         if (list.segment === number && list.position === places[index]) list.unsaved = null;
       }
       this.parts.stateJob.succeeded(this.name);
       waiting.resolve();
-      return record.length;
+      return true;
     } catch (error) {
       if (!isNotLeading(error)) {
         const reason = (error as Error).message;
         waiting.reject(
           new OutcomeUnknownError(`the queues of ${this.name} may be stored: ${reason}`),
         );
-        if (this.#hasEnded) return null;
+        if (this.#hasEnded) return false;
         this.parts.stateJob.failed(error, this.name);
         this.#mustWrite();
       } else if (this.#hasEnded) waiting.reject(error);
       else if (this.#next === null) this.#next = waiting;
       else waiting.resolve((this.#next as PromiseWithResolvers<void>).promise);
-      return null;
+      return false;
     }
+  }
+
+  #append(
+    log: OpenSegment["queues"],
+    { at, listsFrom, parts }: { at: Moment; parts: Uint8Array[]; listsFrom: number | null },
+  ): Promise<void> {
+    const place = log.nextPlace(parts.length);
+    // ⛔ Changes follow only the record from which they differ. A new segment lacks it, and a failed append removes it.
+    const mayContinue = this.#lastRecord !== null && log.isLast(this.#lastRecord);
+    this.#lastRecord = null;
+    const { bytes, isSnapshot } = this.#chain.next(this.#states!, { at, mayContinue });
+    const appended = log.append(bytes, { parts, listsFrom, isChange: !isSnapshot });
+    if (log.isLast(place)) this.#lastRecord = place;
+    return appended;
   }
 }

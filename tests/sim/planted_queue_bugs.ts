@@ -34,8 +34,8 @@ function bug(rule: string, ...edits: Edit[]): PlantedBug {
 export const PLANTED_QUEUE_BUGS: Readonly<Record<string, PlantedBug>> = {
   takenNotRecorded: bug("Q2: a record has all that isn't finished", {
     file: "server/queues/queue_record.ts",
-    from: "    writeRuns(writer, runs, at);",
-    to: "    writeRuns(writer, runs.filter(({ lease }) => lease === null), at);",
+    from: "storedRunsOf(runs),",
+    to: "storedRunsOf(runs.filter(({ lease }) => lease === null)),",
   }),
   leasesEndAtRollover: bug("Q8: a leader that stays keeps its leases", {
     file: PARTITION,
@@ -55,7 +55,7 @@ export const PLANTED_QUEUE_BUGS: Readonly<Record<string, PlantedBug>> = {
   }),
   delayNotStored: bug("Q14: the dates of delays outlive the leader", {
     file: "server/queues/queue_record.ts",
-    from: "DYING : dateMs > at.dateMs ? DELAYED : DUE;",
+    from: "DYING : dateMs > 0 ? DELAYED : DUE;",
     to: "DYING : DUE;",
   }),
   delayedSkipped: bug("Q2: a queue passes a message only as that enters its runs", {
@@ -102,8 +102,8 @@ export const PLANTED_QUEUE_BUGS: Readonly<Record<string, PlantedBug>> = {
   }),
   listInLaterRecord: bug("Q7: a message leaves the runs and enters a list in one record", {
     file: "server/queues/queue_record.ts",
-    from: "writeLists(writer, { lists, mark });",
-    to: "writeLists(writer, { lists: lists.filter(({ unsaved }) => !unsaved), mark });",
+    from: "lists: listFieldsOf(queue),",
+    to: "lists: listFieldsOf({ ...queue, lists: queue.lists.filter(({ unsaved }) => !unsaved) }),",
   }),
   takenEntersList: bug("Q9: what is taken never enters a list", {
     file: STATE,

@@ -14,7 +14,7 @@ export * from "./commit_tracker.ts";
 export * from "./end_question.ts";
 export * from "./leases.ts";
 export * from "./open_segment.ts";
-export { LOST_QUEUES } from "./queue_records.ts";
+export { LOST_QUEUES, type RecordPlace } from "./queue_records.ts";
 export * from "./replica_feed.ts";
 export * from "./retention.ts";
 export * from "./segment_writer.ts";

@@ -1,6 +1,6 @@
 /**
- * The records with a partition's queues, for the leader of its open segment. The last one alone is their whole state. What
- * is in it is the business of `server/queues/`.
+ * The records with a partition's queues, for the leader of its open segment. The last snapshot and the changes
+ * after it are their whole state. Their content is the business of `server/queues/`.
  *
  * @module
  */
@@ -20,6 +20,13 @@ import type { SegmentWriter } from "./segment_writer.ts";
 /** A record with only this byte stands for one whose replicas are all lost. No other one begins with it. */
 export const LOST_QUEUES = 0;
 
+/** Identifies a record of the queues. The position alone doesn't: a log takes failed appends back. */
+export interface RecordPlace {
+  readonly segment: number;
+  readonly position: number;
+  readonly takenBack: number;
+}
+
 /** For one open segment. */
 export class QueueRecords {
   readonly #context: SegmentContext;
@@ -33,7 +40,7 @@ export class QueueRecords {
   }
 
   /**
-   * Returns what the partition's last record has; no bytes if there is none, or {@link LOST_QUEUES}.
+   * Returns the last snapshot and the changes after it; no bytes if there is none, or {@link LOST_QUEUES}.
    *
    * @throws {NotLeaderError | SegmentClosedError | UnavailableError}
    */
@@ -106,15 +113,28 @@ export class QueueRecords {
     return this.#writer.log.endPosition;
   }
 
+  /** The place of a record that {@link append} would put after so many parts now. @throws {SegmentClosedError} */
+  nextPlace(parts: number): RecordPlace {
+    const position = this.nextPosition() + parts;
+    return { segment: this.#target.segment, position, takenBack: this.#writer.takenBack };
+  }
+
+  /** Whether this is the segment's last record of the queues, so that changes can follow it. */
+  isLast({ position, segment, takenBack }: RecordPlace): boolean {
+    const writer = this.#writer;
+    return segment === this.#target.segment && takenBack === writer.takenBack &&
+      position === writer.control.queuesAt;
+  }
+
   /** Appends a record before it returns. Resolves when that is committed. @throws like `SegmentWriter.append`. */
-  append(queues: Uint8Array, { listsFrom, parts }: NamedLists): Promise<void> {
+  append(queues: Uint8Array, { isChange = false, listsFrom, parts }: NamedLists): Promise<void> {
     return this.#writer.appendControl((before, position) =>
-      encodeQueuesRecords(before, { listsFrom, parts, queues, position })
+      encodeQueuesRecords(before, { isChange, listsFrom, parts, queues, position })
     );
   }
 
   /**
-   * Writes the last record into this segment, since the one that has it is to be deleted. Resolves when it is committed.
+   * Writes the last state into this segment, since the one that has it is to be deleted. Resolves when it is committed.
    * `evenIfEmpty`: also if the topic has no queue any more.
    */
   async carryOver({ evenIfEmpty = false } = {}): Promise<void> {

@@ -4,15 +4,16 @@
  *
  * | bytes | field |
  * | ----- | ----- |
- * | 1 | kind: 1 cursor; 2 cursor and producers; 3 a transaction begins; 4 a transaction has ended; 5 queues; 6 a part of a queue's list |
+ * | 1 | kind: 1 cursor; 2 cursor and producers; 3 a transaction begins; 4 a transaction has ended; 5 queues; 6 a part of a queue's list; 7 changes of queues |
  * | 8 | the shared cursor: offset of the entry that the next `GET` returns. Kind 1 ends here |
  * | 8 | 1 + position of the last record with a table of producers; 0: none. It may be this one |
- * | 8 | the same for the last record with the queues |
+ * | 8 | the same for the last record of kind 5 or 7 |
  * | 4 | if that isn't 0: the oldest segment with a list that it names; 0: none |
  * | 8 | by how much the control records before this one are longer than records of kind 1, bytes |
  * | 1… | {@link transactionSummary} |
  * | … | kind 2, if the position is its own: the table (`producer_table.ts`) |
- * | … | kind 5: the queues (`queues/queue_record.ts`) |
+ * | … | kind 5: a snapshot of the queues (`queues/queue_record.ts`) |
+ * | 8, … | kind 7: position of the record of kind 5 or 7 before it, and the changes since that one |
  * | … | kind 6: the part (`queues/list_part.ts`) |
  * | 8, 4, 8 | kinds 3, 4: producer id, epoch, the transaction's number |
  * | 1… | kinds 3, 4: whether it aborts messages, and then an {@link abortList} |
@@ -45,6 +46,7 @@ const KIND_BEGINS = 3;
 const KIND_ENDED = 4;
 const KIND_QUEUES = 5;
 const KIND_LIST_PART = 6;
+const KIND_QUEUE_CHANGES = 7;
 
 /** What readers must know of transactions, at some place in a segment. Offsets are those of the partition. */
 export interface TransactionSummary {
@@ -180,12 +182,17 @@ export interface NamedLists {
   readonly parts: readonly Uint8Array[];
   /** See {@link Control}. */
   readonly listsFrom: number | null;
+  /** Whether the record has only the changes since the segment's last record of the queues. Default: it is a snapshot. */
+  readonly isChange?: boolean;
 }
 
 /** The bytes of the records that follow `before`, from `position` on: the parts, and then the queues. */
 export function encodeQueuesRecords(
   before: Control,
-  { listsFrom, parts, position, queues }: NamedLists & { queues: Uint8Array; position: number },
+  { isChange, listsFrom, parts, position, queues }: NamedLists & {
+    queues: Uint8Array;
+    position: number;
+  },
 ): Uint8Array[] {
   let last = before;
   const records = parts.map((part) => {
@@ -194,7 +201,20 @@ export function encodeQueuesRecords(
     return record;
   });
   const control = { ...last, queuesAt: position + parts.length, listsFrom };
-  return [...records, beginRecord(KIND_QUEUES, control).raw(queues).view];
+  const writer = beginRecord(isChange ? KIND_QUEUE_CHANGES : KIND_QUEUES, control);
+  if (isChange) writer.u64(before.queuesAt!);
+  return [...records, writer.raw(queues).view];
+}
+
+/**
+ * Returns the content of a record of kind 5, 6 or 7, and the position of the record that it continues, if any.
+ *
+ * @throws {MalformedError}
+ */
+export function queuesIn(payload: Uint8Array): { bytes: Uint8Array; previousAt: number | null } {
+  const reader = tableIn(payload);
+  const previousAt = payload[0] === KIND_QUEUE_CHANGES ? reader.u64() : null;
+  return { bytes: reader.rest(), previousAt };
 }
 
 function beginRecord(kind: number, control: Control): ByteWriter {
