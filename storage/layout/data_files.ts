@@ -108,7 +108,7 @@ export class DataFile {
   }
 }
 
-/** Holes are filled for so many extents of the largest size at a time. */
+/** Number of extents of the largest size for which holes are filled at a time. */
 const FILLED_EXTENTS = 4;
 /** Number of files that are opened at the same time. */
 const OPENED_AT_ONCE = 32;
@@ -248,12 +248,17 @@ export class DataFiles {
     return null;
   }
 
-  /** The same as {@link take}, from a new file if there is no room. @throws {DiskError} `NoSpace` among others. */
+  /**
+   * The same as {@link take}, from a new file if there is no room. That file may fill the disk: a new journal epoch needs
+   * it, and without one nothing can be deleted.
+   *
+   * @throws {DiskError} `NoSpace` among others.
+   */
   async takeOrGrow(length: number): Promise<ByteRange> {
     for (;;) {
       const range = this.take(length);
       if (range !== null) return range;
-      await this.grow(length);
+      await this.grow(length, { mayFillDisk: true });
     }
   }
 
@@ -371,9 +376,11 @@ export class DataFiles {
   /**
    * Adds free space: it fills holes, or else adds a file with room for an extent of `length`.
    *
+   * @param options.lengthMin The size of the smallest file, if the disk is nearly full. Default: `length`.
+   * @param options.mayFillDisk Whether the smallest file may leave no room for checkpoints. Default: false.
    * @throws {DiskError} `NoSpace` among others.
    */
-  async grow(length: number): Promise<void> {
+  async grow(length: number, { lengthMin = length, mayFillDisk = false } = {}): Promise<void> {
     if (this.holeBytes > 0 && await this.#fillHolesWithSpare(length)) return;
     const { fileBytesMin, fileBytesMax, fileShare } = this.#limits;
     const share = 2 ** Math.floor(Math.log2(Math.max(1, this.#totalBytes / fileShare)));
@@ -383,7 +390,9 @@ export class DataFiles {
       await this.#allocate(number, {
         wanted: Math.max(wanted, alignExtent(length)),
         length,
+        lengthMin,
         disk,
+        spareBytesMin: mayFillDisk ? 0 : this.#limits.fileSpareBytes,
       });
     } catch (error) {
       await this.#changeable.closeFile(disk).catch(() => {});
@@ -438,22 +447,22 @@ export class DataFiles {
   /** Where the disk is nearly full, it makes a smaller file. */
   async #allocate(
     number: number,
-    { wanted, length, disk }: { wanted: number; length: number; disk: DataFile["disk"] & object },
+    options:
+      & { disk: DiskFile }
+      & Record<"wanted" | "length" | "lengthMin" | "spareBytesMin", number>,
   ): Promise<void> {
-    const least = alignExtent(length);
+    const { disk, length, lengthMin, spareBytesMin, wanted } = options;
+    const least = alignExtent(wanted > alignExtent(length) ? length : lengthMin);
     const tail = encodeFileFooter({ number, storeId: this.#storeId });
     const sizeBytes = wanted + FILE_FOOTER_BYTES;
-    const spareBytes = wanted > least ? this.#limits.fileSpareBytes : 0;
+    const spareBytes = wanted > least ? this.#limits.fileSpareBytes : spareBytesMin;
     try {
       await this.#changeable.allocate(disk, sizeBytes + spareBytes, tail);
       if (spareBytes > 0) await this.#changeable.allocate(disk, sizeBytes, tail);
     } catch (error) {
       if (wanted <= least) throw error;
-      await this.#allocate(number, {
-        wanted: Math.max(least, alignExtent(wanted / 8)),
-        length,
-        disk,
-      });
+      const smaller = Math.max(least, alignExtent(wanted / 8));
+      await this.#allocate(number, { ...options, wanted: smaller });
     }
   }
 

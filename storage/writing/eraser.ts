@@ -38,9 +38,9 @@ import type { StoreParts } from "./store_parts.ts";
 const STEP_BYTES = 256 * 1024;
 /** The pause after each {@link STEP_BYTES} of I/O, milliseconds. It limits the rate to 64 MiB/s. */
 const PAUSE_MS = 4;
-/** For the rate limit, a shorter range counts as so many bytes. */
+/** Minimum number of bytes that the rate limit charges for a range. */
 const RANGE_COST_BYTES_MIN = 16 * 1024;
-/** Zeroes are synced after so many bytes, so that no commit has to sync more of them. */
+/** Number of zeroed bytes after which the eraser syncs, so that no commit has to sync more of them. */
 const UNSYNCED_BYTES_MAX = 8 * 1024 * 1024;
 /** Maximum length of one punch, bytes. The file system blocks writes to the file meanwhile. */
 const PUNCH_BYTES_MAX = 32 * 1024 * 1024;

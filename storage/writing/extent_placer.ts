@@ -101,13 +101,13 @@ export class ExtentPlacer {
         return layOut();
       } catch (error) {
         if (!(error instanceof ExtentSpaceNeeded)) throw error;
-        const { bytes } = error;
+        const { bytes, bytesMin } = error;
         // On a full disk, each of ten thousand logs would try it in vain, and appends would wait for all of them.
         if (this.#refusal !== null && bytes >= this.#refusal.bytes) {
           return this.#withLeastRoom(layOut, this.#refusal.error);
         }
         try {
-          await this.#store.files.grow(bytes);
+          await this.#store.files.grow(bytes, { lengthMin: bytesMin });
         } catch (failure) {
           if (!isNoSpace(failure)) throw failure;
           this.#refusal = { bytes, error: failure };

@@ -24,9 +24,9 @@ import type { LogState } from "./log_state.ts";
 import type { Chunk } from "./staging.ts";
 import type { JournalEpoch, StoreParts } from "./store_parts.ts";
 
-/** Thrown when no data file has room: the log needs an extent of so many bytes. */
+/** Thrown when no data file has room. The log wants an extent of `bytes`, and accepts one of `bytesMin`. */
 export class ExtentSpaceNeeded {
-  constructor(readonly bytes: number) {}
+  constructor(readonly bytes: number, readonly bytesMin: number) {}
 }
 
 /** What an extent is needed for. */
@@ -133,7 +133,7 @@ export class FrameAllocator {
     const range = this.#takePreferred(log, wanted) ?? this.#take(wanted, alignExtent(bytesMin));
     if (range === null) {
       if (spare !== null) this.#store.files.claim(spare);
-      throw new ExtentSpaceNeeded(wanted);
+      throw new ExtentSpaceNeeded(wanted, this.#floorOf(wanted, alignExtent(bytesMin)));
     }
     const isFresh = range.start >= range.file.writtenBytes;
     range.file.writtenBytes = Math.max(range.file.writtenBytes, range.start + range.length);
@@ -152,15 +152,19 @@ export class FrameAllocator {
 
   /** Accepts a smaller extent than wanted at the end of a file, or if nothing else is left. */
   #take(wanted: number, least: number): ByteRange | null {
-    const floor = this.acceptsSmallest
-      ? least
-      : Math.max(least, this.#store.limits.extentBytesMin, alignExtent(wanted / EXTENT_SHRINK_MAX));
+    const floor = this.acceptsSmallest ? least : this.#floorOf(wanted, least);
     for (let length = wanted; length > floor; length = alignExtent(length / 2)) {
       const range = this.#store.files.take(length);
       if (range !== null) return range;
       if (length === alignExtent(length / 2)) break;
     }
     return this.#store.files.take(floor);
+  }
+
+  /** The shortest extent that a log accepts while the disk isn't full. */
+  #floorOf(wanted: number, least: number): number {
+    const { extentBytesMin } = this.#store.limits;
+    return Math.max(least, extentBytesMin, alignExtent(wanted / EXTENT_SHRINK_MAX));
   }
 
   /** Makes the body the log's next frame, at the end of the laid out part of the extent. Returns its place. */

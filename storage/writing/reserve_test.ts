@@ -195,3 +195,41 @@ Deno.test("Urgent logs get their part of the reserve, and vital logs the rest", 
   assert.ok(await fill("vital") > 1000);
   assert.equal(heldBytes(), 0);
 });
+
+Deno.test("The smallest data file leaves room for a restart and a deletion", async () => {
+  const options = {
+    limits: {
+      ...TINY_LIMITS,
+      fileBytesMin: 256 * KIB,
+      fileBytesMax: 256 * KIB,
+      fileSpareBytes: 32 * KIB,
+      extentBytesMax: 80 * KIB,
+    },
+    reserve: { ...RESERVE, bytes: 120 * KIB, aheadBytes: { min: 32 * KIB, max: 32 * KIB } },
+  };
+  for (let roomBytes = 100 * KIB; roomBytes < 140 * KIB; roomBytes += 5 * KIB) {
+    const clock = new SimClock(), random = new SeededRandom("r");
+    const drive = new SimDrive({ clock, random, latencyMs: { min: 0.1, max: 0.1 } });
+    const open = () => clock.settle(openLogStore({ disk: drive.mount(), clock, random }, options));
+    let store = await open();
+    const append = (name: string, bytes: number) =>
+      clock.settle((store.get(name) ?? store.create(name)).append(batchOf(new Uint8Array(bytes))));
+    for (let log = 0; log < 5; log++) await append(`log with a long name ${log}`, 50);
+    for (let log = 0; log < 60; log++) {
+      await append(`gone${log}`, 24_000);
+      await append(`kept${log}`, 2100);
+      await append("vital", 50);
+    }
+    drive.capacityBytes = drive.usedBytes + roomBytes;
+    await assert.rejects(async () => {
+      for (;;) await append("other", 3000);
+    }, { name: "DiskFullError" });
+    for (let count = 0; count < 30; count++) await append("vital", 600).catch(() => {});
+    drive.kill();
+
+    store = await open();
+    // The first attempt may find no room. It frees the reserve then.
+    await clock.settle(store.delete("other")).catch(() => clock.settle(store.delete("other")));
+    await append("vital", 100).catch(() => append("vital", 100));
+  }
+});
