@@ -45,6 +45,7 @@ import type { NodeSettings } from "./node_settings.ts";
 import {
   changesSettings,
   mustAgree,
+  mustBeConsistent,
   mustBeInSync,
   parseDurability,
   type SettingChanges,
@@ -334,6 +335,7 @@ export class TopicAdmin {
     const isOwn = isInternal(topic) || settings["dead_letters"] === "true";
     // ⛔ M10. In metadata "no limit" is the same as "not set", so a default retention would delete the restored copy.
     const inherited = isOwn || isImport ? {} : defaults.ofNewTopics;
+    if (!isImport) mustBeConsistent(withSettings(inherited, settings));
     return {
       kind: "createTopic",
       topic,
@@ -369,9 +371,10 @@ export class TopicAdmin {
     { validateOnly }: ChangeOptions = {},
   ): Promise<void> {
     mustBeInSync(requested, this.#parts.metadata.state.replicasFor(topic.replicationFactor));
-    if (validateOnly || !changesSettings(topic.settings, requested)) return;
     const { bornSegment, name, settings: before } = topic;
     const settings = withSettings(before, requested);
+    mustBeConsistent(settings);
+    if (validateOnly || !changesSettings(before, requested)) return;
     await this.#propose({ kind: "changeSettings", topic: name, bornSegment, before, settings });
   }
 }

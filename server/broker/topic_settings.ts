@@ -11,7 +11,12 @@
 
 import type { Durability } from "../../storage/mod.ts";
 import { durabilityText, InvalidSettingError, REPLICATION_FACTOR_MAX } from "../common/mod.ts";
-import { COMPACTION_DEFAULTS, type TopicInfo, type TopicSettings } from "../metadata/mod.ts";
+import {
+  COMPACTION_DEFAULTS,
+  compactionSettingsOf,
+  type TopicInfo,
+  type TopicSettings,
+} from "../metadata/mod.ts";
 import { majorityOf } from "../../raft/mod.ts";
 import { TIME_LIMITS } from "../partitions/mod.ts";
 
@@ -64,6 +69,9 @@ const TUNING: readonly (readonly [kafka: string, defaultValue: string, meaning: 
   ["index.interval.bytes", "4096", "the same"],
   ["file.delete.delay.ms", "60000", "the space of deleted messages is free within seconds"],
 ];
+
+/** Kafka's default level of each codec (KIP-390). */
+const COMPRESSION_LEVELS = [["gzip", "-1"], ["lz4", "9"], ["zstd", "3"]] as const;
 
 /** All settings, in the order in which they are shown. */
 export const TOPIC_SETTINGS: readonly TopicSetting[] = [
@@ -212,6 +220,20 @@ export const TOPIC_SETTINGS: readonly TopicSetting[] = [
     default: "1",
     holds: (value) => isLong(value) && value !== "0",
   }),
+  accepted("preallocate", {
+    type: "truth",
+    meaning: "data files are always preallocated",
+    default: "false",
+    holds: (value) => value === "true" || value === "false",
+  }),
+  ...COMPRESSION_LEVELS.map(([codec, defaultValue]) =>
+    accepted(`compression.${codec}.level`, {
+      type: "number",
+      meaning: "nodes don't recompress batches",
+      default: defaultValue,
+      holds: (value) => /^-?\d{1,6}$/.test(value),
+    })
+  ),
   ...TUNING.map(([kafka, defaultValue, meaning]) =>
     accepted(kafka, { type: "number", meaning, default: defaultValue, holds: isLong })
   ),
@@ -230,8 +252,10 @@ export function parseSettings(
 ): SettingChanges {
   const changes: Record<string, string | null> = { ...given };
   const nameOf = (row: TopicSetting) => names === "metadata" ? keyOf(row) : row[names];
-  for (const { name, value } of entries) {
+  for (const { name, value: text } of entries) {
     const setting = TOPIC_SETTINGS.find((row) => nameOf(row) === name);
+    // As Kafka's `ConfigDef`: values are trimmed, and booleans have any case. Python writes `False`.
+    const value = text && (setting?.type === "truth" ? text.toLowerCase() : text).trim();
     // Kafka's clients write −1 or the largest number for "no limit", and 0 for "as little as possible".
     const isLimit = names === "kafka" && setting?.default === NO_LIMIT;
     const isNone = value === null || (isLimit && (value === NO_LIMIT || value === LONG_MAX));
@@ -284,6 +308,15 @@ export function mustBeInSync(requested: SettingChanges, replicas: number): void 
       `it, ${majorityOf(replicas)} of ${replicas} replicas. That takes ${
         2 * wanted - 1
       } replicas, on as many nodes`,
+  );
+}
+
+/** @throws {InvalidSettingError} if the settings of one topic contradict each other. */
+export function mustBeConsistent(settings: TopicSettings): void {
+  const { lagMsMax, lagMsMin } = compactionSettingsOf({ settings });
+  if (lagMsMin <= lagMsMax) return;
+  throw new InvalidSettingError(
+    `min.compaction.lag.ms=${lagMsMin} is above max.compaction.lag.ms=${lagMsMax}: change one of them`,
   );
 }
 
@@ -367,7 +400,9 @@ function duration(
 
 function parseRatio(value: string): string {
   // Java writes small numbers with an exponent.
-  if (/^\d(\.\d{1,17})?([eE]-\d{1,2})?$/.test(value) && Number(value) <= 1) return value;
+  if (/^(\d(\.\d{0,20})?|\.\d{1,20})([eE][-+]?\d{1,2})?$/.test(value) && Number(value) <= 1) {
+    return value;
+  }
   throw new InvalidSettingError(`min_cleanable_dirty_ratio=${value} is not a number from 0 to 1`);
 }
 
@@ -419,7 +454,8 @@ export function parseDurability(value: string): Durability {
 function parsePolicy(value: string): string | null {
   const policies = [...new Set(value.split(",").map((policy) => policy.trim()))].sort().join();
   if (policies === "delete") return null;
-  if (policies === "compact" || policies === "compact,delete") return policies;
+  // An empty list keeps everything (KIP-1161).
+  if (["", "compact", "compact,delete"].includes(policies)) return policies;
   throw new InvalidSettingError(
     `cleanup_policy=${value} is invalid: use delete, compact, or compact,delete`,
   );

@@ -1,8 +1,9 @@
 import assert from "node:assert/strict";
 import { InvalidSettingError } from "../common/mod.ts";
-import type { TopicInfo } from "../metadata/mod.ts";
+import { isCompacted, retentionOf, type TopicInfo } from "../metadata/mod.ts";
 import {
   mustAgree,
+  mustBeConsistent,
   parseSettings,
   settingValues,
   TOPIC_SETTINGS,
@@ -96,4 +97,35 @@ Deno.test("parseSettings() takes no numbers for Kafka that are longer than any o
     kafka({ [name]: longest });
     assert.throws(() => kafka({ [name]: `${longest}0` }), InvalidSettingError);
   }
+});
+
+Deno.test("parseSettings() accepts the spellings and the tuning that Kafka accepts", () => {
+  assert.deepEqual(
+    kafka({
+      "remote.storage.enable": " False",
+      "min.cleanable.dirty.ratio": ".01",
+      "preallocate": "TRUE",
+      "compression.zstd.level": "-5",
+    }),
+    {
+      "remote_storage_enable": "false",
+      "min_cleanable_dirty_ratio": ".01",
+      "preallocate": "true",
+      "compression.zstd.level": "-5",
+    },
+  );
+});
+
+Deno.test("An empty cleanup.policy neither deletes nor compacts", () => {
+  const settings = withSettings({}, kafka({ "cleanup.policy": "", "retention.ms": "5" }));
+  assert.equal(isCompacted({ settings }), false);
+  assert.deepEqual(retentionOf({ settings }), retentionOf({ settings: {} }));
+});
+
+Deno.test("mustBeConsistent() refuses a minimum compaction lag above the maximum", () => {
+  mustBeConsistent({ min_compaction_lag_ms: "5", max_compaction_lag_ms: "5" });
+  assert.throws(
+    () => mustBeConsistent({ min_compaction_lag_ms: "6", max_compaction_lag_ms: "5" }),
+    /min.compaction.lag.ms=6 is above max.compaction.lag.ms=5/,
+  );
 });

@@ -39,7 +39,7 @@ type Topic = { readonly settings: TopicSettings };
 
 /** Whether the topic keeps the newest message of each key. Its policy is `compact`, or `compact,delete`. */
 export function isCompacted({ settings }: Topic): boolean {
-  return settings["cleanup_policy"] !== undefined;
+  return settings["cleanup_policy"]?.startsWith("compact") === true;
 }
 
 /** The topic's settings, or their defaults. */

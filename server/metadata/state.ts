@@ -744,7 +744,9 @@ const outcomeOf = (problem: string | null): Outcome => problem === null ? DONE :
 /** What is kept of the topic at least. */
 export function retentionOf({ settings }: Pick<TopicInfo, "settings">): Retention {
   // ⛔ With `compact` alone, the newest value of a key stays, whatever the retention says.
-  return settings["cleanup_policy"] === "compact" ? KEEP_ALL : retentionIn(settings);
+  return settings["cleanup_policy"]?.endsWith("delete") === false
+    ? KEEP_ALL
+    : retentionIn(settings);
 }
 
 /**
