@@ -12,6 +12,7 @@ import {
   type BackgroundJobs,
   BALANCE_AFTER_MS_DEFAULT,
   COMPACTION_BYTES_PER_SECOND_DEFAULT,
+  GuardedClock,
   membersOf,
   type MemoryBudget,
   type NodeConfig,
@@ -54,6 +55,7 @@ import {
   RaftLeadership,
 } from "./placement/mod.ts";
 import {
+  fetchPastHoles,
   PartitionEndWatcher,
   PartitionReader,
   Routes,
@@ -250,7 +252,7 @@ export class Services {
       storedLogs,
       placeNext: (partition, leader) => placer.placeNext(partition, leader),
       isFullEverywhere: (replicas) => liveness.isFullEverywhere(replicas),
-      sourceOf: (partition) => new PartitionReader(routes, partition),
+      sourceOf: (partition) => new PartitionReader(routes, partition, fetchPastHoles),
       onReadable: (partition, end, stableEnd) => {
         endWatcher.grown(partition, end, stableEnd);
         led.grown(partition);
@@ -272,7 +274,8 @@ export class Services {
       ...{ clock, metadata, peers, endWatcher },
       isLeaving: (id) => !liveness.isLive(id) || unavailableNodes.has(machine.state.nodes.get(id)!),
     });
-    const queueParts = { clock, logger, metadata, routes, random: world.random };
+    const queueClock = new GuardedClock(clock, { bugs: parts.bugs, part: "queues" });
+    const queueParts = { clock: queueClock, logger, metadata, routes, random: world.random };
     const led = this.#queues = new LedQueues({
       ...queueParts,
       jobs,

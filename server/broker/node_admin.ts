@@ -15,7 +15,7 @@ export interface NodeAdminParts {
   isLive: (node: number) => boolean;
 }
 
-/** One per node. The broker delegates to it. */
+/** Removes nodes, and sets the expected size of the cluster. The broker delegates to it. */
 export class NodeAdmin {
   readonly #parts: NodeAdminParts;
 

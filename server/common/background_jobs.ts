@@ -16,7 +16,7 @@
  */
 
 import type { BackgroundJobReport } from "../../client/report_types.ts";
-import type { Clock, Logger, Timer } from "../../world/mod.ts";
+import { type Clock, type Logger, ObjectStoreError, type Timer } from "../../world/mod.ts";
 
 /** Longer than a failover or the restart of a node, milliseconds. */
 const GRACE_MS_DEFAULT = 60_000;
@@ -128,6 +128,8 @@ export class BackgroundJob {
   /** The subjects in `#failures` whose grace period is over, in the order in which it ended. */
   readonly #failing: Set<string> = new Set();
   readonly #attempts: Set<Attempt> = new Set();
+  /** The attempts for the job as a whole. */
+  readonly #passes: Set<Attempt> = new Set();
   /** When the first failure since the last success of any subject happened. It counts while `#failures` has entries. */
   #allFailSinceMs = Infinity;
   #timer: Timer | null = null;
@@ -166,9 +168,14 @@ export class BackgroundJob {
   track<T>(work: Promise<T>, subject = ""): Promise<T> {
     const attempt = { subject, progressMs: this.#clock.nowMs() };
     this.#attempts.add(attempt);
+    if (subject === "") this.#passes.add(attempt);
+    const end = () => {
+      this.#passes.delete(attempt);
+      return this.#attempts.delete(attempt);
+    };
     work.then(
-      () => this.#attempts.delete(attempt) && this.succeeded(subject),
-      (error) => this.#attempts.delete(attempt) && this.failed(error, subject),
+      () => end() && this.succeeded(subject),
+      (error) => end() && this.failed(error, subject),
     );
     return work;
   }
@@ -314,7 +321,8 @@ export class BackgroundJob {
       problem: problem && {
         severity,
         impact,
-        advice,
+        // The store knows better what to change, for example its encryption.
+        advice: (problem.error instanceof ObjectStoreError && problem.error.advice) || advice,
         for_ms: Math.round(nowMs - problem.sinceMs),
         subjects: Math.max(1, this.#failing.size),
         error: errorText(problem),
@@ -340,9 +348,7 @@ export class BackgroundJob {
 
   /** A pass over all subjects makes progress with each subject that ends. */
   #passProgressed(): void {
-    for (const attempt of this.#attempts) {
-      if (attempt.subject === "") attempt.progressMs = this.#clock.nowMs();
-    }
+    for (const pass of this.#passes) pass.progressMs = this.#clock.nowMs();
   }
 
   #maybeLogRecovery(): void {
@@ -355,6 +361,7 @@ export class BackgroundJob {
     this.#failures.clear();
     this.#failing.clear();
     this.#attempts.clear();
+    this.#passes.clear();
   }
 }
 

@@ -15,6 +15,7 @@ export * from "./name_reader.ts";
 export * from "./partition_table.ts";
 export * from "./passwords.ts";
 export type * from "./report_types.ts";
+export * from "./guarded_clock.ts";
 export * from "./request_bugs.ts";
 export * from "./rights.ts";
 export * from "./sasl_text.ts";

@@ -37,7 +37,7 @@ export function rethrowBug(error: unknown): void {
   if (isBug(error)) throw error;
 }
 
-/** Counts and logs the bugs. One per node; client connections and the handlers of other nodes' calls report to it. */
+/** Counts and logs the node's bugs. Client connections and the handlers of other nodes' calls report to it. */
 export class RequestBugs {
   /** Number of bugs since the start, including those that were not logged. */
   count = 0;

@@ -1,8 +1,8 @@
 /**
  * Reads past the holes that a restore has left (`metadata/stored.ts`).
  *
- * A client's fetch fails at a hole, and the client decides where to continue. Queues and tables keep their position in the
- * node, where no client can move it. So they read here, and report what they have skipped.
+ * A client's fetch fails at a hole, and the client decides where to continue. Queues, tables and `GET` keep their position
+ * in the node, where no client can move it. So they read here. `check` reports the hole.
  *
  * @module
  */

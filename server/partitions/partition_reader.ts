@@ -7,6 +7,7 @@
 import { type Log, RecordReader } from "../../storage/mod.ts";
 import { assertLocal, encodeField } from "../../world/mod.ts";
 import {
+  errorCodeOf,
   NotLeaderError,
   READ_BYTES_MAX,
   RemoteCorruptionError,
@@ -15,8 +16,9 @@ import {
 } from "../common/mod.ts";
 import { segmentAt } from "../metadata/mod.ts";
 import { METHOD, type ReplyMemory } from "../rpc/mod.ts";
-import { packValues } from "../messages/mod.ts";
+import { packValues, type StoredRecords } from "../messages/mod.ts";
 import {
+  type Entries,
   type EntrySource,
   mustBeStored,
   readMessagesBefore,
@@ -56,15 +58,24 @@ interface Chunk {
   left: number;
 }
 
+type ReadPastHoles = (
+  routes: Routes,
+  partition: string,
+  spec: { offset: number; count: number; maxBytes: number },
+) => Promise<Entries & { readonly firstOffset?: number }>;
+
 /** Reads one partition, mostly sequentially. One read at a time. */
 export class PartitionReader implements EntrySource {
   readonly #routes: Routes;
   readonly #partition: string;
+  readonly #readPastHoles: ReadPastHoles | undefined;
   #chunk: Chunk | null = null;
   /** The most messages to read ahead. It begins anew when some were read in vain: thousands of readers can't all keep theirs. */
   #aheadMax = Infinity;
 
-  constructor(routes: Routes, partition: string) {
+  /** @param readPastHoles `fetchPastHoles`. Without it, a read fails at a hole. */
+  constructor(routes: Routes, partition: string, readPastHoles?: ReadPastHoles) {
+    this.#readPastHoles = readPastHoles;
     this.#routes = routes;
     this.#partition = partition;
   }
@@ -89,6 +100,31 @@ export class PartitionReader implements EntrySource {
   }
 
   async #fetch(offset: number, count: number): Promise<Chunk> {
+    const records = await this.#readStored(offset, count).catch(async (error) => {
+      if (errorCodeOf(error) !== "corrupt" || this.#readPastHoles === undefined) throw error;
+      // The cursor is in the node, so no client can move it behind a hole.
+      const spec = { offset, count, maxBytes: READ_AHEAD_BYTES };
+      const found = await this.#readPastHoles(this.#routes, this.#partition, spec);
+      const bytes = found.bytes.slice();
+      found.release?.();
+      if (found.count === 0) throw error;
+      return { bytes, firstOffset: found.firstOffset! };
+    });
+    const { unpacking } = this.#routes;
+    const limits = { count: Infinity, maxBytes: VALUE_BYTES_MAX, unpacking };
+    for (let from = offset;;) {
+      // Batches are unpacked once, and not for each message that is taken.
+      const { bytes, count, firstOffset, mustWait } = packValues(records, {
+        ...limits,
+        offset: from,
+      });
+      if (!mustWait) return { bytes, nextOffset: firstOffset, left: count };
+      from = firstOffset;
+      await unpacking.next();
+    }
+  }
+
+  async #readStored(offset: number, count: number): Promise<StoredRecords> {
     const partition = await this.#routes.mustFindPartition(this.#partition);
     const segment = segmentAt(partition, offset);
     const view = viewOf(this.#routes, partition);
@@ -107,25 +143,14 @@ export class PartitionReader implements EntrySource {
       if (await this.#routes.isReplaced(partition, segment)) return null;
       throw error;
     });
-    if (entries === null) return await this.#fetch(offset, count);
+    if (entries === null) return await this.#readStored(offset, count);
     assertLocal(entries.count > 0, "a read of committed entries brings at least one");
     // The chunk is kept for a while, so it gets memory of its own size.
     const stored = entries.release === undefined ? entries.bytes : entries.bytes.slice();
     entries.release?.();
     const records = { bytes: stored, firstOffset: segment.baseOffset + entries.firstOffset };
     await hideAborted(this.#routes, view, { ...records, count: entries.count });
-    const { unpacking } = this.#routes;
-    const limits = { count: Infinity, maxBytes: VALUE_BYTES_MAX, unpacking };
-    for (let from = offset;;) {
-      // Batches are unpacked once, and not for each message that is taken.
-      const { bytes, count, firstOffset, mustWait } = packValues(records, {
-        ...limits,
-        offset: from,
-      });
-      if (!mustWait) return { bytes, nextOffset: firstOffset, left: count };
-      from = firstOffset;
-      await unpacking.next();
-    }
+    return records;
   }
 }
 

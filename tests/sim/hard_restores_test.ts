@@ -194,6 +194,18 @@ Deno.test("A queue goes on behind a hole, and counts its new and its waiting job
   finish();
 });
 
+Deno.test("GET goes on behind a hole", async () => {
+  const cluster = await backedUp("GET at a hole");
+  await cluster.put(12);
+  assert.deepEqual(await restoreWithout(cluster, 2), [[4, 8]]);
+  let count = 0;
+  for (const _ of upTo(5)) {
+    count += (await cluster.call((broker) => broker.consume("t", 100))).count;
+  }
+  assert.equal(count, 8);
+  cluster.finish();
+});
+
 Deno.test("A queue skips the transactions whose outcome was in a hole, and nothing else", async () => {
   const cluster = await backedUp("abort in a hole");
   const { finish, put, report, take } = cluster;

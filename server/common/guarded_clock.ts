@@ -1,0 +1,71 @@
+/**
+ * A clock for state that clients share, such as groups, transactions and queues. Requests shape that state, so a bug in
+ * its timers must not end the process (spec/DECISIONS.md, 82). A failed `assert` still does.
+ *
+ * @module
+ */
+
+import type { Clock, Timer } from "../../world/mod.ts";
+import type { RequestBugs } from "./request_bugs.ts";
+
+/** The backoff before a task that has thrown runs again, milliseconds. It doubles up to the maximum. */
+const RETRY_MS = { min: 1000, max: 60_000 };
+
+/** A node's clock also knows the dates of the other nodes. */
+type DatedClock = Clock & { earliestWallMs?(): number };
+
+/**
+ * Reports an exception in a timer as a bug, and runs the timer's task again: a task that has thrown has not set its next
+ * timer, so leases and sessions would never expire. ⛔ Each task must check whether it is still due.
+ */
+export class GuardedClock implements Clock {
+  readonly #clock: DatedClock;
+  readonly #report: (error: unknown) => void;
+
+  /** @param options.part Names the owner of the timers in the log. */
+  constructor(
+    clock: DatedClock,
+    { bugs, part }: { bugs: Pick<RequestBugs, "report">; part: string },
+  ) {
+    this.#clock = clock;
+    this.#report = (error) => bugs.report(error, { timer: part });
+  }
+
+  nowMs(): number {
+    return this.#clock.nowMs();
+  }
+
+  wallMs(): number {
+    return this.#clock.wallMs();
+  }
+
+  earliestWallMs(): number {
+    return this.#clock.earliestWallMs?.() ?? this.#clock.wallMs();
+  }
+
+  after(delayMs: number, task: () => void): Timer {
+    let retryMs = RETRY_MS.min;
+    const run = () => {
+      if (this.#succeeds(task)) return;
+      timer = this.#clock.after(retryMs, run);
+      retryMs = Math.min(2 * retryMs, RETRY_MS.max);
+    };
+    let timer = this.#clock.after(delayMs, run);
+    return { cancel: () => timer.cancel() };
+  }
+
+  soon(task: () => void): void {
+    this.#clock.soon(() => this.#succeeds(task) || this.after(RETRY_MS.min, task));
+  }
+
+  #succeeds(task: () => unknown): boolean {
+    try {
+      const result = task();
+      if (result instanceof Promise) result.catch(this.#report);
+      return true;
+    } catch (error) {
+      this.#report(error);
+      return false;
+    }
+  }
+}

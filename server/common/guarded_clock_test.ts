@@ -1,0 +1,28 @@
+import assert from "node:assert/strict";
+import { SimClock } from "../../tests/sim/world/mod.ts";
+import { GuardedClock } from "./guarded_clock.ts";
+
+function guarded() {
+  const clock = new SimClock(), reported: unknown[] = [];
+  const bugs = { report: (error: unknown) => void reported.push(error) };
+  return { clock, reported, guard: new GuardedClock(clock, { bugs, part: "groups" }) };
+}
+
+Deno.test("GuardedClock reports a timer's exception, and repeats its task with a backoff", async () => {
+  const { clock, guard, reported } = guarded();
+  const startMs = clock.nowMs(), runsMs: number[] = [];
+  guard.after(10, () => {
+    if (runsMs.push(Math.round(clock.nowMs() - startMs)) < 3) throw new TypeError("bug");
+  });
+  await clock.runFor(100_000);
+  assert.deepEqual([runsMs, reported.length], [[10, 1010, 3010], 2]);
+});
+
+Deno.test("GuardedClock doesn't repeat a task whose timer is cancelled", async () => {
+  const { clock, guard, reported } = guarded();
+  const timer = guard.after(10, () => assert.fail("bug"));
+  await clock.runFor(500);
+  timer.cancel();
+  await clock.runFor(100_000);
+  assert.equal(reported.length, 1);
+});
