@@ -303,6 +303,8 @@ export interface BucketHealth {
 export interface BucketReport extends BucketHealth {
   /** The bucket has all that was acknowledged so long ago. */
   behind_ms: number;
+  /** Whether the node knows of a restore point in `folder`. */
+  has_restore_point: boolean;
   /** What the round in progress still has to upload. */
   pending_bytes: number;
   /** Why the last round has failed; `null`: it hasn't. */

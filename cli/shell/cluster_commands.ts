@@ -227,7 +227,7 @@ function trimCommand(parts: ShellParts): Command {
   return shellCommand(parts, {
     name: "trim",
     summary: "Delete the messages before an offset.",
-    note: "Their space is free when nothing is left of their segment: see state.",
+    note: "Their bytes stay on the disks until their whole segment is deleted: see state.",
     examples: ["trim logs 1000000", "trim logs/3 1200"],
   }).argument("<topic>", "name of the topic, or of a partition: logs/3", partitionOrTopic)
     .argument(

@@ -24,7 +24,7 @@ export interface FailedRead {
   readonly retry: () => Promise<unknown>;
 }
 
-/** One per node that has a bucket. `bucket_reads.ts` tells it the outcome of each read. */
+/** Tracks failed reads of offloaded segments. `bucket_reads.ts` tells it the outcome of each read. */
 export class FailedReads {
   readonly #job: BackgroundJob;
   readonly #reads: Map<string, FailedRead> = new Map();

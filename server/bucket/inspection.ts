@@ -275,7 +275,7 @@ export class Inspector {
         for (const segment of suspects) {
           const isOffloaded = segment.replicas.length === 0;
           if (isOffloaded && missing.length >= DAMAGED_MAX) continue;
-          // After so many, a request for each costs more than a needless upload, which finds the object.
+          // Above this number, a request for each costs more than a needless upload, which finds the object.
           const isAsked = isOffloaded || stored.length < DAMAGED_MAX;
           if (isAsked && await this.#hasObject(partition, segment)) continue;
           const id = segmentIdOf(partition, segment);

@@ -136,7 +136,7 @@ export class Planner {
     this.#job = jobs.register({
       name: "backup-cycle",
       impact: "no new restore point is written",
-      advice: 'It tries again by itself. See "When the backup fails" in OPERATIONS.md',
+      advice: 'See "When the backup fails" in OPERATIONS.md',
       // `check` fails when the backup is late. That age continues when another node becomes the planner.
       severity: "note",
       // Most failovers cost a cycle or two.

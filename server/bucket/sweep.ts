@@ -289,21 +289,22 @@ export class Sweeper {
   /** Removes the pieces that are gone from the shared objects that are left. Returns whether none remains. */
   async #reduceTails(oldest: MetadataState): Promise<boolean> {
     let isDone = true;
-    const damaged: MalformedError[] = [];
+    const unreadable: Error[] = [];
+    // The sweep fails at its end, so that `check` reports the object. It doesn't keep deleted records in other objects.
+    const onError = (error: unknown) => {
+      if (error instanceof MalformedError || isObjectStoreError(error, "archived")) {
+        unreadable.push(error as Error);
+      } else if (!isObjectStoreError(error, "missing")) throw error; // Another sweep was faster.
+    };
     const reduce = async ({ name }: ObjectInfo) => {
-      const pieces = await this.#piecesOf(name) ?? [];
+      const pieces = await readTailIndex(this.#context, name).catch(onError) ?? [];
       const kept = pieces.filter((piece) => !oldest.isGone(piece));
       if (kept.length === pieces.length || kept.length === 0) return;
-      const isReduced = await reduceTail(this.#context, { name, kept }).catch((error) => {
-        // One damaged object doesn't keep deleted records in all others.
-        if (error instanceof MalformedError) damaged.push(error);
-        // Another sweep was faster.
-        else if (!isObjectStoreError(error, "missing")) throw error;
-      });
+      const isReduced = await reduceTail(this.#context, { name, kept }).catch(onError);
       if (!isReduced) isDone = false;
     };
     for (const kind of ["days", "minutes"]) await this.#forEach(`tail/${kind}/`, reduce);
-    if (damaged.length > 0) throw damaged[0];
+    if (unreadable.length > 0) throw unreadable[0];
     return isDone;
   }
 

@@ -50,7 +50,7 @@ const AFTER_CHANGE_MS = 1000;
 const BACKOFF_FAILURES_MAX = 5;
 /** The cleaner's thread ends when it had no work for so long, milliseconds. */
 const IDLE_MS = 30_000;
-/** A sealed segment that isn't in the bucket after so many backup cycles is reported. */
+/** Number of backup cycles after which a sealed segment that isn't in the bucket is reported. */
 const UPLOAD_CYCLES_MAX = 5;
 /** Partitions that a report names. */
 const NAMED_MAX = 20;

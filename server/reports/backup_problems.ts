@@ -25,6 +25,7 @@ export function backupLine(metrics: readonly NodeMetrics[]): string | null {
 export function verificationLines(metrics: readonly NodeMetrics[]): string[] {
   const report = newestOf(metrics);
   if (report === null) return [];
+  if (report.damage !== null) return [`the folder ${report.folder} is damaged`];
   const state = report.is_verified
     ? `was verified ${spanText(report.unverified_ms)} ago`
     : "is not verified yet";
@@ -106,6 +107,12 @@ function progressProblems(report: BucketReport | null): ClusterProblem[] {
       severity: "warning",
       text: `the backup is ${progressText(report)}${error === null ? "" : `: ${error}`}`,
       advice: `What is newer is only on the disks. ${SEE}`,
+    });
+  } else if (!report.has_restore_point) {
+    problems.push({
+      severity: "warning",
+      text: `the backup has no known restore point yet${error === null ? "" : `: ${error}`}`,
+      advice: "Wait for the first backup cycle: walrus cli check --within 600",
     });
   }
   if (damage !== null) {

@@ -6,6 +6,7 @@ const WELL: BucketReport = {
   ...{ url: "s3://b", every_ms: 60_000, problem: null, warnings: [], unseen_nodes: [] },
   ...{ calls: 0, failed_calls: 0, uploaded_bytes: 0, downloaded_bytes: 0, behind_ms: 42_000 },
   ...{ pending_bytes: 0, error: null, is_copy: false, silent: [], missing: [], sweep_error: null },
+  has_restore_point: true,
   folder: "c",
   damage: null,
   unverified_ms: 200_000,
@@ -79,4 +80,14 @@ Deno.test("backupProblems() reminds a restored cluster that it has no backup", (
   const [restored, other] = nodes(null, null);
   const problems = backupProblems([other!, { ...restored!, awaits_bucket: true }]);
   deepStrictEqual(problems.map(({ advice }) => advice), ["Start its nodes with --bucket"]);
+});
+
+Deno.test("backupProblems() fails until the first restore point exists", () => {
+  deepStrictEqual(found({ has_restore_point: false, behind_ms: 1000 }), [
+    "warning the backup has no known restore point yet",
+  ]);
+});
+
+Deno.test("verificationLines() doesn't cite a verification from before the damage", () => {
+  deepStrictEqual(verificationLines(nodes({ damage: "x" })), ["the folder c is damaged"]);
 });

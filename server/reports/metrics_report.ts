@@ -171,6 +171,7 @@ export function bucketReport(health: BucketHealth, status: BackupStatus): Bucket
   return {
     ...{ ...health, behind_ms: behindMs, pending_bytes: pendingBytes, error, is_copy: isCopy },
     ...{ silent, missing, sweep_error: sweepError },
+    has_restore_point: status.momentMs !== null,
     folder: status.folder,
     damage: status.damage,
     unverified_ms: status.unverifiedMs,

@@ -93,8 +93,15 @@ export class Backup {
   /** The oldest first. There is at least one. */
   readonly moments: readonly ListedMoment[];
   readonly #isClosed: boolean;
+  /** The folder in which the cluster has continued its backup, if the name of this one is also the cluster's id. */
+  readonly #successor: FoundCluster | undefined;
 
-  private constructor(parts: BackupParts, { clusterId, isClosed, moments }: FoundCluster) {
+  private constructor(
+    parts: BackupParts,
+    { clusterId, isClosed, moments }: FoundCluster,
+    successor?: FoundCluster,
+  ) {
+    this.#successor = successor;
     this.#isClosed = isClosed;
     this.store = parts.store;
     this.crc32c = parts.crc32c;
@@ -133,7 +140,10 @@ export class Backup {
     const running = found.filter((one) => idOf(one) === runningId);
     const own = found.find(({ clusterId }) => clusterId === wanted) ??
       [found, running].find(({ length }) => length === 1)?.[0];
-    if (own !== undefined) return new Backup({ ...parts, store }, own);
+    if (own !== undefined) {
+      const successor = found.find((one) => !one.isClosed && one !== own && idOf(one) === wanted);
+      return new Backup({ ...parts, store }, own, successor);
+    }
     if (found.length > 1) {
       const all = await Promise.all(found.map((one) => choiceText({ ...parts, store }, one)));
       throw new RestoreError(
@@ -168,6 +178,14 @@ export class Backup {
         `the folder ${this.clusterId} is closed: its cluster was copied, or its backup has moved to a new folder. ` +
           "The newest restore points here may be those of a copy. Choose a time before the copy was started " +
           `with --at, or the newest one with --at ${isoText(found.timeMs)}`,
+      );
+    }
+    const later = this.#successor?.moments.findLast(({ timeMs }) => timeMs <= (atMs ?? Infinity));
+    if (Number.isFinite(atMs) && later !== undefined && later.timeMs > found.timeMs) {
+      throw new RestoreError(
+        `the backup had moved to a new folder by then. Choose that one, --cluster ${
+          this.#successor!.clusterId
+        }, or the last restore point of this one, --at ${isoText(found.timeMs)}`,
       );
     }
     if (found.isWhole || atMs !== undefined) return found;

@@ -142,6 +142,8 @@ Deno.test("check fails after a node of three is removed, until an operator expec
 Deno.test("check passes on a single node, and names the topics that its backup leaves out", async () => {
   const cluster = await setUp("single", "rf=3", { bucket: BUCKET, nodes: 1 });
   await cluster.write(6);
+  assert.match(await cluster.check(), /^warning the backup has no known restore point yet/);
+  await cluster.wait(3 * BUCKET.everyMs);
   assert.equal(await cluster.check(), "");
   assert.equal(await cluster.ask("REGISTER cards remote_storage_enable=false"), "OK");
   assert.match(await cluster.check(), /^note not backed up, .*enable=false: cards\. /);

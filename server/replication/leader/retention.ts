@@ -28,7 +28,7 @@ import { type Control, CURSOR_RECORD_BYTES } from "../segment/mod.ts";
  */
 const HIDDEN_BYTES_MIN = 16 * 1024 * 1024;
 /**
- * A smaller segment is sealed when all its entries are hidden at so many consecutive checks: by default for a minute.
+ * A smaller segment is sealed when all its entries are hidden at this number of consecutive checks: by default for a minute.
  * Otherwise a quiet partition would keep deleted messages without a time limit.
  */
 export const HIDDEN_CHECKS_MIN = 6;

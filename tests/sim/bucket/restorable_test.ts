@@ -522,3 +522,19 @@ test("A full bucket is swept, and the backup goes on", {
   assert.ok(site.clock.nowMs() - sinceMs < 10_000);
   assert.deepEqual(await site.dump(), site.values);
 });
+
+test(
+  "After a move, check fails until the new folder has a restore point, and --at finds that folder",
+  {},
+  async (site) => {
+    const id = site.bucket.names()[0]!.slice(0, 36);
+    const folder = await site.moveBackup();
+    assert.match(site.backupProblems().join(), /no known restore point yet/);
+    await site.write("real", 2);
+    await site.backedUp();
+    assert.deepEqual(site.backupProblems(), []);
+    const atMs = site.clock.wallMs() + 1000;
+    await assert.rejects(site.dump({ folder: id, atMs }), new RegExp(`--cluster ${folder}`));
+    assert.deepEqual(await site.dump({ folder, atMs }), site.values);
+  },
+);
