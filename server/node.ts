@@ -38,7 +38,7 @@ import {
 } from "./common/mod.ts";
 import { NodeEpochHistory } from "./membership/node_epoch_history.ts";
 import { type Identity, type IdentityFile, openIdentity } from "./membership/identity.ts";
-import { UserQuotas } from "./quotas/mod.ts";
+import { StorageQuotas, UserQuotas } from "./quotas/mod.ts";
 import { RollbackDetector } from "./rollback_detection/mod.ts";
 import {
   admit,
@@ -116,6 +116,7 @@ class RunningNode implements Node {
   readonly #wrongPasswords: WrongPasswords;
   readonly #bugs: RequestBugs;
   readonly #access: AccessControl;
+  readonly #storageQuotas: StorageQuotas;
   readonly #unpacking: Unpacking;
   readonly #memory: MemoryBudget;
   readonly #machine: MetadataMachine;
@@ -174,7 +175,17 @@ class RunningNode implements Node {
         events?.emit({ kind: "learn", index, command, isDone }),
       onRestored: (index, state) => events?.emit(restoreEvent(index, state)),
     });
+    this.#storageQuotas = new StorageQuotas({
+      clock: world.clock,
+      rateOf: (user) => this.#machine.state.users.byName.get(user)?.quota.inBytesPerSecond ?? null,
+      broadcast: (message) => {
+        for (const id of this.#machine.state.nodes.keys()) {
+          if (id !== this.nodeId) this.#peers?.send(id, METHOD.storageCharges, message);
+        }
+      },
+    });
     this.#access = new AccessControl({
+      storageQuotas: this.#storageQuotas,
       auditLog: world.auditLogger &&
         new AuditLog(world.auditLogger.child({ node: config.nodeId }), world.clock),
       broker: () => this.#broker,
@@ -265,6 +276,7 @@ class RunningNode implements Node {
       peers: this.#peers!,
       store: this.#store,
       urgent: this.#urgent,
+      storageQuotas: this.#storageQuotas,
       rollbackDetector: this.#rollbackDetector,
       wrongPasswords: () => this.#wrongPasswords.count,
       bugs: this.#bugs,

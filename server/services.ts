@@ -64,6 +64,7 @@ import {
   ValueGroups,
 } from "./partitions/mod.ts";
 import { LedQueues, NodeLists, QueueMeter, Queues } from "./queues/mod.ts";
+import type { StorageQuotas } from "./quotas/mod.ts";
 import type { NodeHandlers } from "./rpc_handlers.ts";
 import { transactionHandlers } from "./transactions/mod.ts";
 import { Housekeeping, Repair, Scrub } from "./repair/mod.ts";
@@ -105,6 +106,7 @@ export interface ServicesParts {
   connections: () => Record<string, number>;
   unpacking: Unpacking;
   memory: MemoryBudget;
+  storageQuotas: StorageQuotas;
   events?: SegmentEvents | undefined;
 }
 
@@ -153,12 +155,12 @@ export class Services {
     this.#parts = parts;
     this.#fences = fences;
     const { config, events, identity, logger, machine, peers, raft, self, store, world } = parts;
-    const { jobs } = parts;
+    const { jobs, storageQuotas } = parts;
     const clock = new ClusterClock(world.clock, { othersMs: () => peers.wallsMs(), logger });
     const unavailableNodes = new UnavailableNodes(clock);
     this.availability = new AvailabilityAnnouncer({ ...parts, clock });
     store.onStalled = (resumed) => void this.availability.announceStalledDisk(resumed);
-    const metadata = this.#metadata = new Metadata({ machine, raft, peers, clock });
+    const metadata = this.#metadata = new Metadata({ machine, raft, peers, clock, storageQuotas });
     const state = () => metadata.state;
     const nodeId = self.id, clusterId = identity.clusterId!;
     const liveness = this.liveness = new Liveness({
@@ -279,6 +281,7 @@ export class Services {
     const led = this.#queues = new LedQueues({
       ...queueParts,
       jobs,
+      storageQuotas,
       lists: new NodeLists(config.bounds?.lists),
       crc32c: world.crc32c ?? crc32cByTables,
       broker: () => this.broker,
@@ -409,6 +412,7 @@ export class Services {
       ...groupHandlers({ coordinator: () => this.broker.groups }),
       ...transactionHandlers(() => this.broker.transactionCalls),
       ...led.handlers(),
+      storageCharges: (body) => storageQuotas.handleCharges(body),
       ...metricsHandlers(() => this.broker.metrics()),
       backup: this.#backup?.handler ??
         (() => Promise.reject(new RefusedError(`node ${nodeId} was started without --bucket`))),
@@ -423,6 +427,7 @@ export class Services {
       values,
       endWatcher,
       endQuestions,
+      storageQuotas,
       takeovers: this.#takeovers,
       metadata,
       queues: new Queues({ ...queueParts, led, isLive: (node) => liveness.isLive(node) }),
@@ -561,6 +566,7 @@ export class Services {
   stop(): void {
     this.#isStopped = true;
     this.#parts.jobs.stop();
+    this.#parts.storageQuotas.stop();
     this.availability.stop();
     this.#housekeeping.stop();
     this.broker.transactions.stop();

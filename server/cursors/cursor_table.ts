@@ -104,6 +104,12 @@ export class CursorTable {
     else this.#names.set(cursor, named);
   }
 
+  /** Whether an earlier entry with the same key has a value. */
+  has(entry: CursorEntry): boolean {
+    if (entry.kind === "move") return this.placeOf(entry.partition, entry.cursor) !== undefined;
+    return this.#transactionalIds.has(entry.name);
+  }
+
   /** The states of the transactional ids, by their names. */
   get transactionalIds(): ReadonlyMap<string, Uint8Array> {
     return this.#transactionalIds;

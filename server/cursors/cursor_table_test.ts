@@ -30,7 +30,9 @@ type Steps = typeof steps extends fc.Arbitrary<infer T> ? T : never;
 
 /** The log, and the last position or state of everything in it. */
 function written(steps: Steps): { log: KeyedMessage[]; expected: Map<string, unknown> } {
-  const append = new CursorAppend(0, () => -1);
+  const storageQuotas = { isLimited: () => false, charge: () => {} };
+  const parts = { storedBefore: () => -1, isNew: () => true, storageQuotas };
+  const append = new CursorAppend(0, { parts, payer: "" });
   const expected = new Map<string, unknown>();
   for (const { metadata, name, offset, owner, partition } of steps) {
     const note = metadata === null ? null : { leaderEpoch: -1, committedMs: 5, metadata };

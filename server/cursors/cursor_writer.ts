@@ -6,11 +6,14 @@
  * transaction's offset that a later commit has replaced, or the tombstone of a cursor that has moved since it was found
  * unused. Appends that are still on their way count for that, too.
  *
+ * Each entry is charged to the quota of its append's payer. The first entry of a key also pays for its later tombstone.
+ *
  * @module
  */
 
 import { isRefusal, type SegmentOwner } from "../coordination/mod.ts";
 import { KeyedEntries } from "../messages/mod.ts";
+import { ENTRY_OVERHEAD_BYTES, type StorageQuotas } from "../quotas/mod.ts";
 import {
   type CursorEntry,
   type CursorKey,
@@ -26,24 +29,51 @@ import type { CursorPosition, CursorTable } from "./cursor_table.ts";
 export const ENTRIES_TOGETHER = 1000;
 /** Where a cursor was stored that isn't there. */
 const NOWHERE = -1;
+/** What a batch adds to the key and value of each entry, bytes. */
+const FRAMING_BYTES = 10;
+/** The payer of tombstones that the coordinator writes by itself: they were charged with the entries that they remove. */
+export const PREPAID = "";
+
+/** Whose share a cursor is part of, and whose quota counts its entries. */
+export interface Accounting {
+  /** Empty: the same as before. */
+  readonly owner: string;
+  readonly payer: string;
+}
+
+/** What an append asks its writer. */
+interface AppendParts {
+  readonly storedBefore: (key: CursorKey, id: string) => number;
+  readonly isNew: (entry: CursorEntry) => boolean;
+  readonly storageQuotas: Pick<StorageQuotas, "charge" | "isLimited">;
+}
 
 /** One per coordinator. Use it within `SegmentOwner.serve()`. */
 export class CursorWriter {
   readonly #log: SegmentOwner;
   readonly #table: CursorTable;
+  readonly #appendParts: AppendParts;
   /** What the log has taken and the table doesn't have yet, in the log's order. */
   #unread: CursorAppend[] = [];
 
-  constructor(log: SegmentOwner, table: CursorTable) {
+  constructor(
+    log: SegmentOwner,
+    { storageQuotas, table }: Pick<AppendParts, "storageQuotas"> & { table: CursorTable },
+  ) {
+    this.#appendParts = {
+      storedBefore: this.#storedAt,
+      isNew: (entry) => !table.has(entry),
+      storageQuotas,
+    };
     this.#log = log;
     this.#table = table;
     log.keep({ load: () => {}, release: () => this.#unread = [] });
   }
 
   /** Begins an append. ⛔ Pass it to {@link append} in the same turn. */
-  begin(): CursorAppend {
+  begin(payer: string): CursorAppend {
     const { baseOffset, index } = this.#log.next;
-    return new CursorAppend(baseOffset + index, this.#storedAt);
+    return new CursorAppend(baseOffset + index, { payer, parts: this.#appendParts });
   }
 
   readonly #storedAt = ({ cursor, partition }: CursorKey, id: string): number =>
@@ -73,21 +103,21 @@ export class CursorWriter {
     }
   }
 
-  /** Appends moves, all or none. `owner`: whose share their cursors are part of. */
-  appendMoves(moves: readonly Move[], owner: string = ""): Promise<void> {
-    const append = this.begin();
+  /** Appends moves, all or none. */
+  appendMoves(moves: readonly Move[], { owner, payer }: Accounting): Promise<void> {
+    const append = this.begin(payer);
     for (const move of moves) append.move(move, owner);
     return this.append(append);
   }
 
-  /** Adds entries for any number of items, one append after the other. It waits for `SegmentOwner.serve()` itself. */
+  /** Adds tombstones for any number of items, one append after the other. It waits for `SegmentOwner.serve()` itself. */
   async appendEach<T>(
     items: Iterator<T>,
     add: (append: CursorAppend, item: T) => void,
   ): Promise<void> {
     for (let next = items.next(); !next.done;) {
       await this.#log.serve(() => {
-        const append = this.begin();
+        const append = this.begin(PREPAID);
         for (; !next.done && append.entries.count < ENTRIES_TOGETHER; next = items.next()) {
           add(append, next.value);
         }
@@ -104,14 +134,19 @@ export class CursorAppend {
   readonly said: CursorEntry[] = [];
   /** The offset of the first one. */
   readonly start: number;
-  readonly #storedBefore: (key: CursorKey, id: string) => number;
+  /** The user whose quota counts the next entries. */
+  payer: string;
+  readonly #parts: AppendParts;
+  /** Who has paid for the previous entry. Each payer pays for the header of a batch. */
+  #lastPayer: string | null = null;
   #stored: Map<string, number> | null = null;
   /** So many entries are in `#stored`. */
   #indexed = 0;
 
-  constructor(start: number, storedBefore: (key: CursorKey, id: string) => number) {
+  constructor(start: number, { parts, payer }: { parts: AppendParts; payer: string }) {
     this.start = start;
-    this.#storedBefore = storedBefore;
+    this.payer = payer;
+    this.#parts = parts;
   }
 
   /** The offset that the next entry gets. */
@@ -142,16 +177,14 @@ export class CursorAppend {
       storedAt: undefined,
       note,
     } as const;
-    this.entries.addMessage(encodeCursorKey(entry), encodePosition(entry, owner));
-    this.said.push(entry);
+    this.#add(entry, { key: encodeCursorKey(entry), value: encodePosition(entry, owner) });
   }
 
   /** Adds a transaction's offset, unless the cursor has a position that was stored later. */
   commit(pending: CursorKey & { storedAt: number; value: Uint8Array | null }): void {
     if (this.#storedAt(pending) > pending.storedAt) return;
     const key = encodeCursorKey(pending), { value } = pending;
-    this.entries.addMessage(key, value);
-    this.said.push(decodeEntry({ key, value }));
+    this.#add(decodeEntry({ key, value }), { key, value });
   }
 
   /** Adds the tombstone of a position that was found in the table, unless the cursor has moved since. */
@@ -161,13 +194,25 @@ export class CursorAppend {
 
   /** Adds the state of a transactional id; `null`: it is forgotten. */
   saveId(name: string, state: Uint8Array | null): void {
-    this.entries.addMessage(encodeIdKey(name), state);
-    this.said.push({ kind: "id", name, state });
+    this.#add({ kind: "id", name, state }, { key: encodeIdKey(name), value: state });
+  }
+
+  /** ⛔ The only way to add an entry, so that none is stored without a charge. */
+  #add(entry: CursorEntry, { key, value }: { key: Uint8Array; value: Uint8Array | null }): void {
+    const { isNew, storageQuotas } = this.#parts;
+    this.entries.addMessage(key, value);
+    this.said.push(entry);
+    if (!storageQuotas.isLimited(this.payer)) return;
+    const keyCount = value !== null && isNew(entry) ? 2 : 1;
+    const headerBytes = this.payer === this.#lastPayer ? 0 : ENTRY_OVERHEAD_BYTES;
+    const bytes = headerBytes + keyCount * (FRAMING_BYTES + key.length) + (value?.length ?? 0);
+    storageQuotas.charge(this.payer, "state", bytes);
+    this.#lastPayer = this.payer;
   }
 
   #storedAt(key: CursorKey): number {
     const id = idOf(key);
-    return this.stored.get(id) ?? this.#storedBefore(key, id);
+    return this.stored.get(id) ?? this.#parts.storedBefore(key, id);
   }
 }
 

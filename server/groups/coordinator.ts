@@ -6,10 +6,9 @@
  */
 
 import type { Clock, Logger, Random, Timer } from "../../world/mod.ts";
-import { NotLeaderError, OffsetOutOfRangeError } from "../common/mod.ts";
+import { NotLeaderError } from "../common/mod.ts";
 import { SegmentOwner } from "../coordination/mod.ts";
 import {
-  type CommitNote,
   type CommittedPosition,
   type Cursors,
   CURSORS_TOPIC,
@@ -17,9 +16,11 @@ import {
   ENTRIES_TOGETHER,
   GROUP_ITSELF,
   type Move,
+  PREPAID,
 } from "../cursors/mod.ts";
 import { type MetadataState, openSegmentOf, topicOfPartition } from "../metadata/mod.ts";
 import type { Routes } from "../partitions/mod.ts";
+import type { StorageQuotas } from "../quotas/mod.ts";
 import { earliestWallMs } from "../replication/mod.ts";
 import type { PartitionId } from "./assignor.ts";
 import {
@@ -43,6 +44,7 @@ import type { Group, MemberIdentity, MemberOfGeneration, Reply } from "./group.t
 import { errorOf, GroupError, noGroup } from "./group_error.ts";
 import { findUnused, type Forgetting, GROUP_BYTES, GroupShares } from "./group_shares.ts";
 import { type MembersReport, membersReport, membersText, sentReport } from "./member_report.ts";
+import { FORGOTTEN, movesOf, type OffsetToCommit } from "./offset_moves.ts";
 import { type ShareAnswer, ShareGroup, type ShareHeartbeat } from "./share_group.ts";
 import { heartbeatOf, type TextAnswer, textAnswerOf, type TextHeartbeat } from "./text_member.ts";
 import { TopicCatalog, type TopicSource } from "./topic_catalog.ts";
@@ -52,8 +54,6 @@ import { TopicCatalog, type TopicSource } from "./topic_catalog.ts";
  * more than 64 KiB: all cursors and groups would be lost.
  */
 export const NAME_CHARS_MAX = 1000;
-/** Characters of the client's own text in a commit. As in Kafka. */
-const METADATA_CHARS_MAX = 4096;
 /** A group without members is forgotten after seven days. As in Kafka. */
 const FORGET_MS = 7 * 24 * 3600 * 1000;
 const EXPIRY_CHECK_MS = 3600 * 1000;
@@ -62,8 +62,8 @@ const REPORTED_CHARS = 256 * 1024;
 /** How often the coordinator checks whether it still is one while members wait for an answer, milliseconds. */
 const CHECK_MS = 1000;
 
-/** What a tombstone says. */
-const FORGOTTEN = { offset: null, note: null } as const;
+/** How the coordinator accounts for its own tombstones. */
+const TOMBSTONES = { owner: "", payer: PREPAID } as const;
 /** In a list, the queues of a name are a share group. */
 const UNUSED_QUEUE = { kind: "share", protocolType: "share", state: "empty" } as const;
 
@@ -77,6 +77,7 @@ export interface GroupCoordinatorParts {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly random: Random;
+  readonly storageQuotas: StorageQuotas;
   readonly initialDelayMs: () => number;
   readonly isLive: (node: number) => boolean;
   /** See `Takeovers`. */
@@ -93,12 +94,6 @@ export interface GroupCoordinatorParts {
   readonly passOn: (groupId: string, moves: readonly Move[], caller: string) => Promise<void>;
 }
 
-/** An offset to be committed. */
-export interface OffsetToCommit extends Omit<CommitNote, "committedMs"> {
-  readonly partition: string;
-  readonly offset: number;
-}
-
 /** A group in a list. */
 export interface ListedGroup extends Pick<Group, "kind" | "protocolType" | "state"> {
   readonly groupId: string;
@@ -111,6 +106,8 @@ interface Coordinated {
   readonly group: AnyGroup;
   /** Whose share the group is part of. */
   owner: string;
+  /** Whose quota counts its saved states: the user of its last request. */
+  payer: string;
   /** What it takes of the share in this node's memory, beside what the table of cursors counts. */
   bytes: number;
   /** When it was made or saved last, by the wall clock. */
@@ -140,7 +137,7 @@ export class GroupCoordinator {
     this.#topics = new TopicCatalog({ source, clock, idOf: (topic) => routes.topicIds.of(topic) });
     this.log = new SegmentOwner({ topic: CURSORS_TOPIC, clock, routes });
     this.log.keep({ load: () => this.#load(), release: () => this.#release() });
-    this.writer = new CursorWriter(this.log, parts.cursors.table);
+    this.writer = new CursorWriter(this.log, { ...parts, table: parts.cursors.table });
     this.#shares = new GroupShares({
       ...parts,
       metadata: () => source.state,
@@ -302,32 +299,7 @@ export class GroupCoordinator {
 
   #movesOf(groupId: string, offsets: readonly OffsetToCommit[]): Promise<(Move | Error)[]> {
     mustBeNames(groupId);
-    const committedMs = this.#wallMs;
-    return Promise.all(
-      offsets.map((offset) =>
-        this.#moveOf(groupId, offset, committedMs).catch((error) => error as Error)
-      ),
-    );
-  }
-
-  async #moveOf(
-    cursor: string,
-    { leaderEpoch, metadata, offset, partition }: OffsetToCommit,
-    committedMs: number,
-  ): Promise<Move> {
-    const { bornSegment, name } = await this.#parts.routes.mustFindPartition(partition);
-    if (offset > Number.MAX_SAFE_INTEGER) {
-      throw new OffsetOutOfRangeError(`${offset} is no offset of ${partition}`);
-    }
-    if (metadata.length > METADATA_CHARS_MAX) {
-      const text = `metadata has more than ${METADATA_CHARS_MAX} characters`;
-      throw new GroupError("metadataTooLarge", text);
-    }
-    const move = { cursor, partition: { bornSegment, name } };
-    // ⛔ A negative offset means that there is none. KafkaJS commits it after its place was deleted, and ends if that fails.
-    if (offset < 0) return { ...move, ...FORGOTTEN };
-    const note = { leaderEpoch: Math.max(-1, leaderEpoch), metadata, committedMs };
-    return { ...move, offset, note };
+    return movesOf(offsets, { groupId, committedMs: this.#wallMs, routes: this.#parts.routes });
   }
 
   /**
@@ -361,7 +333,11 @@ export class GroupCoordinator {
     return this.#serveInShare(groupId, caller, async (nowMs, owner) => {
       const errors = this.#refusalsOf({ groupId, member }, moves, nowMs);
       const allowed = moves.filter((_, i) => errors[i] === null);
-      await this.#shares.write(owner, allowed, () => this.writer.appendMoves(allowed, owner));
+      await this.#shares.write(
+        owner,
+        allowed,
+        () => this.writer.appendMoves(allowed, { owner, payer: caller }),
+      );
       return errors;
     }, segment);
   }
@@ -498,7 +474,7 @@ export class GroupCoordinator {
       // ⛔ In memory first: who joins from here on makes a new group, whose state comes later. Otherwise it would wait in a group
       // that nobody knows any more.
       this.#remove(groupId);
-      await this.writer.appendMoves(moves);
+      await this.writer.appendMoves(moves, TOMBSTONES);
     }, segment);
     // One append can't hold the tombstones of a large group with a long name.
     if (positions.size > ENTRIES_TOGETHER) await this.delete(null, groupId);
@@ -518,7 +494,7 @@ export class GroupCoordinator {
       const free = partitions.filter((name) =>
         !topics.has(topicOfPartition(name)) && positions.has(name)
       );
-      await this.writer.appendMoves(this.#forgetting(groupId, free));
+      await this.writer.appendMoves(this.#forgetting(groupId, free), TOMBSTONES);
       return [...topics];
     }, segment);
   }
@@ -621,6 +597,7 @@ export class GroupCoordinator {
           const coordinated = mayMake
             ? this.#findOrMake(groupId, kind, owner)
             : this.#mustFind(groupId);
+          if (caller !== "") coordinated.payer = caller;
           const answer = new Promise<T>((resolve, reject) => {
             const reply = (result: T | Error) =>
               result instanceof Error ? reject(result) : resolve(result);
@@ -663,7 +640,7 @@ export class GroupCoordinator {
   ): Coordinated {
     this.#remove(group.id);
     this.#shares.add(options.owner, options.bytes);
-    const coordinated = { group, ...options, timer: null, timerMs: Infinity };
+    const coordinated = { group, ...options, payer: options.owner, timer: null, timerMs: Infinity };
     this.#groups.set(group.id, coordinated);
     return coordinated;
   }
@@ -710,12 +687,17 @@ export class GroupCoordinator {
   /** ⛔ Only while the group is the one that this coordinator has loaded, or made. */
   async #saveNow(groupId: string, state: string): Promise<void> {
     const coordinated = this.#mustFind(groupId);
+    const { group, payer } = coordinated;
+    // Heartbeats cause these writes, and are never throttled. Such a group has one write in flight, so none overtakes it.
+    const wait = group.kind === "consumer" &&
+      this.#parts.storageQuotas.admit(payer, "state", "finish");
+    if (wait) await wait;
     const committedMs = coordinated.savedMs = this.#wallMs;
     const note = { leaderEpoch: -1, committedMs, metadata: state };
     const move = { partition: GROUP_ITSELF, cursor: groupId, offset: 0, note };
     await this.log.serve(() => {
       if (this.#groups.get(groupId) !== coordinated) throw this.log.notOwner();
-      return this.writer.appendMoves([move], coordinated.owner);
+      return this.writer.appendMoves([move], { owner: coordinated.owner, payer });
     });
   }
 

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import type { RecordBatch } from "../../storage/mod.ts";
 import { type KeyedMessage, keyedMessagesOf } from "../../tests/helpers/keyed_messages.ts";
+import { noStorageQuotas } from "../../tests/helpers/no_storage_quotas.ts";
 import { silentLogger } from "../../world/mod.ts";
 import { SeededRandom, SimClock } from "../../tests/sim/world/mod.ts";
 import {
@@ -142,6 +143,7 @@ class Pair {
     const coordinator: GroupCoordinator = new GroupCoordinator({
       ...{ routes, cursors, clock: this.clock, random: new SeededRandom(`${nodeId}`) },
       logger: silentLogger,
+      storageQuotas: noStorageQuotas(this.clock),
       ...{
         initialDelayMs: () => 0,
         isLive: () => true,

@@ -20,3 +20,4 @@ export * from "./member_report.ts";
 export type { ShareHeartbeat } from "./share_group.ts";
 export type { TextAnswer, TextHeartbeat } from "./text_member.ts";
 export { compilePattern, type TopicSource } from "./topic_catalog.ts";
+export type { OffsetToCommit } from "./offset_moves.ts";

@@ -23,6 +23,7 @@ import {
   u64,
 } from "../../world/mod.ts";
 import { OutcomeUnknownError, RefusedError, UnavailableError } from "../common/mod.ts";
+import { ENTRY_OVERHEAD_BYTES, type StorageQuotas } from "../quotas/mod.ts";
 import { METHOD, type Peers, PeerUnavailableError, RemoteError } from "../rpc/mod.ts";
 import { type Command, decodeCommand, encodeCommand } from "./command.ts";
 import type { MetadataMachine } from "./machine.ts";
@@ -51,12 +52,23 @@ export const PROPOSE_REPLY: Field<ProposeReply> = orNull(
   }),
 );
 
+/** What {@link Metadata} needs. */
+export interface MetadataParts {
+  readonly machine: MetadataMachine;
+  readonly raft: RaftNode;
+  readonly peers: Peers;
+  readonly clock: Clock;
+  /** Is charged for each command that has an owner. Default: nobody is. */
+  readonly storageQuotas?: Pick<StorageQuotas, "charge">;
+}
+
 /** One per node. */
 export class Metadata {
   readonly #machine: MetadataMachine;
   readonly #raft: RaftNode;
   readonly #peers: Peers;
   readonly #clock: Clock;
+  readonly #storageQuotas: MetadataParts["storageQuotas"];
   readonly #waiters: PartitionWaiters;
   #refresh: Promise<void> | null = null;
   #refreshedMs = -Infinity;
@@ -65,7 +77,8 @@ export class Metadata {
   readonly #unanswered: Set<Promise<void>> = new Set();
   #isStopped = false;
 
-  constructor(parts: { machine: MetadataMachine; raft: RaftNode; peers: Peers; clock: Clock }) {
+  constructor(parts: MetadataParts) {
+    this.#storageQuotas = parts.storageQuotas;
     this.#machine = parts.machine;
     this.#raft = parts.raft;
     this.#peers = parts.peers;
@@ -140,6 +153,9 @@ export class Metadata {
     const deadlineMs = this.#clock.nowMs() + options.timeoutMs;
     const bytes = encodeCommand(command, this.state.format);
     mustBeReadable(bytes);
+    if ("owner" in command) {
+      this.#storageQuotas?.charge(command.owner, "state", ENTRY_OVERHEAD_BYTES + bytes.length);
+    }
     let isSent = false;
     for (;;) {
       const timeoutMs = deadlineMs - this.#clock.nowMs();

@@ -57,6 +57,8 @@ type WantedInTime = Wanted & { readonly deadlineMs: number };
 
 /** See the top of this file. Calls throw `NotLeaderError` or `SegmentClosedError` if they have done nothing. */
 export class LedQueue {
+  /** The user whose quota counts what the queue stores: the last caller, or the queue's owner before the first call. */
+  payer: string;
   readonly #partition: PartitionQueues;
   readonly #info: QueueInfo;
   readonly #state: QueueState;
@@ -79,6 +81,7 @@ export class LedQueue {
   constructor(partition: PartitionQueues, { info, state }: { info: QueueInfo; state: QueueState }) {
     this.#partition = partition;
     this.#info = info;
+    this.payer = info.owner;
     this.#state = state;
     this.#lists = new LedLists(partition, {
       queue: info.name,

@@ -216,6 +216,7 @@ export class LedQueues {
         const partition = this.#partitionOf(name);
         const queue = partition &&
           (partition.opened(info.id) ?? await this.#openSoon(partition, info));
+        if (queue) queue.payer = request.payer;
         const hasSome = request.hasSome || taken.length > 0;
         for (
           const some of await queue?.take({ ...inTime, bytesMax, count, hasSome }) ??
@@ -277,13 +278,14 @@ export class LedQueues {
 
   /** Resolves when the change is committed. `null`: this node doesn't lead the partition, and has done nothing. */
   async change(
-    { args, call, id, partition: name }: QueueChange,
+    { args, call, id, partition: name, payer }: QueueChange,
   ): Promise<{ result: unknown } | null> {
     const info = this.#parts.metadata.state.queues.byId.get(id) ?? await this.#mustFind(id);
     try {
       const partition = this.#partitionOf(name);
       if (partition === undefined) return null;
       const queue = partition.opened(id) ?? await partition.open(info);
+      queue.payer = payer;
       return { result: await (queue[call] as (...all: unknown[]) => Promise<unknown>)(...args) };
     } catch (error) {
       if (isNotLeading(error)) return null;

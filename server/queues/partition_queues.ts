@@ -31,6 +31,7 @@ import {
   type OpenSegment,
   type RecordPlace,
 } from "../replication/mod.ts";
+import type { StorageQuotas } from "../quotas/mod.ts";
 import type { DeadLetterParts } from "./dead_letters.ts";
 import type { NodeLists } from "./led_lists.ts";
 import { LedQueue } from "./led_queue.ts";
@@ -56,6 +57,7 @@ export interface QueueParts extends DeadLetterParts {
   readonly delayJob: BackgroundJob;
   readonly stateJob: BackgroundJob;
   readonly lists: NodeLists;
+  readonly storageQuotas: StorageQuotas;
   readonly reads: QueueReads;
   readonly settingsOf: (queue: QueueInfo) => QueueSettings;
   /** So many messages were deleted, or can't be read, and weren't finished. */

@@ -54,6 +54,8 @@ export interface TakenMessages extends StoredRecords {
 /** Asks a node for messages of the partitions that it leads. */
 export interface TakeHere extends Wanted {
   readonly id: number;
+  /** The caller: see `LedQueue.payer`. */
+  readonly payer: string;
   /** `null`: any. */
   readonly partitions: readonly number[] | null;
 }
@@ -109,6 +111,8 @@ export interface QueueChanges {
 export interface QueueChange<Name extends keyof QueueChanges = keyof QueueChanges> {
   readonly id: number;
   readonly partition: string;
+  /** The caller: see `LedQueue.payer`. */
+  readonly payer: string;
   readonly call: Name;
   readonly args: Parameters<QueueChanges[Name]>;
 }

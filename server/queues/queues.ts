@@ -58,13 +58,13 @@ const CHANGED_TOGETHER = 64;
 /** Partitions whose unfinished messages are shown together. */
 const SHOWN_PARTITIONS_MAX = 4;
 
-/** Whose share something new is part of. Default: nobody's. */
-interface Owned {
+/** The caller, whose share and quota count what the call creates and stores. Default: nobody. */
+export interface Owned {
   readonly owner?: string;
 }
 
 /** Names a queue. */
-export interface QueueName {
+export interface QueueName extends Owned {
   readonly queue: string;
   readonly topic: string;
 }
@@ -183,6 +183,7 @@ export class Queues {
       const { info: { id, topic }, node, partitions } = asked[(turn + i) % asked.length]!;
       const wanted = {
         id,
+        payer: owner,
         partitions,
         holder,
         isPortable,
@@ -318,7 +319,8 @@ export class Queues {
   ): Promise<ReturnType<QueueChanges[Name]>> {
     const { led, routes } = this.#parts;
     const { id } = this.#find(place) ?? await this.#mustFind(place);
-    const change = { id, partition: partitionName(place.topic, place.partition), call, args };
+    const partition = partitionName(place.topic, place.partition);
+    const change = { id, partition, payer: place.owner ?? "", call, args };
     const { result } = await routes.callLeader(
       change.partition,
       ({ leader }, timeoutMs) =>

@@ -45,6 +45,11 @@ export class Shares {
     const free = this.max - this.#total;
     const used = this.usedBy(owner);
     if (quota !== null) return Math.min(free, quota - used);
-    return Math.floor((PER_FREE * free - used) / (PER_FREE + 1));
+    return roomIn({ max: this.max, total: this.#total, used });
   }
+}
+
+/** How much more an owner may have of `max`, if it has `used`, and all owners together have `total`. */
+export function roomIn({ max, total, used }: { max: number; total: number; used: number }): number {
+  return Math.floor((PER_FREE * (max - total) - used) / (PER_FREE + 1));
 }

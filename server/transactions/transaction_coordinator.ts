@@ -37,6 +37,7 @@ import {
   type CursorWriter,
   encodePosition,
   type Move,
+  PREPAID,
 } from "../cursors/mod.ts";
 import {
   type GroupCoordinator,
@@ -457,7 +458,7 @@ export class TransactionCoordinator {
     const { baseOffset, segment } = this.#log.next;
     const { clock, producerIds: { isOwnProducerId, newProducerId } } = this.#parts;
     const wallMs = Math.max(0, Math.round(clock.wallMs()));
-    const append = this.#writer.begin();
+    const append = this.#writer.begin(PREPAID);
     const writes: Write[] = [];
     for (const [name, asked] of this.#asked) {
       if (term.writing.has(name)) continue;
@@ -479,6 +480,7 @@ export class TransactionCoordinator {
       term.writing.set(name, id);
       writes.push({ id, growthBytes, asked, answers });
       // ⛔ One append. If this node died between a decision and its offsets, the group would do committed work again.
+      append.payer = id.saved.owner;
       append.saveId(name, id.encode());
       for (const { bornSegment, groupId: cursor, partition, ...pending } of id.committedOffsets) {
         append.commit({ partition: { name: partition, bornSegment }, cursor, ...pending });
@@ -637,7 +639,7 @@ export class TransactionCoordinator {
     await this.#log.serve(() => {
       const { ids, writing } = this.#term;
       const beforeMs = earliestWallMs(this.#parts.clock) - FORGET_MS;
-      const append = this.#writer.begin();
+      const append = this.#writer.begin(PREPAID);
       for (const idle of ids.idle.values()) {
         for (const { name, saved } of idle) {
           if (saved.usedMs >= beforeMs || append.entries.count === FORGOTTEN_TOGETHER) break;

@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { DiskFullError, type RecordBatch } from "../../storage/mod.ts";
 import { silentJobs } from "../../tests/helpers/silent_jobs.ts";
 import { type KeyedMessage, keyedMessagesOf } from "../../tests/helpers/keyed_messages.ts";
+import { noStorageQuotas } from "../../tests/helpers/no_storage_quotas.ts";
 import { SeededRandom, SimClock } from "../../tests/sim/world/mod.ts";
 import { silentLogger, sleep } from "../../world/mod.ts";
 import {
@@ -83,7 +84,13 @@ class World {
         return Promise.resolve(new Map(place === undefined ? [] : [["t", place]]));
       },
     } as unknown as Cursors;
-    const parts = { clock, cursors, routes, logger: silentLogger };
+    const parts = {
+      clock,
+      cursors,
+      routes,
+      logger: silentLogger,
+      storageQuotas: noStorageQuotas(clock),
+    };
     const state = new MetadataState();
     this.groups = new GroupCoordinator({
       ...parts,

@@ -19,6 +19,7 @@ import {
   type UserInfo,
   type UserTable,
 } from "../metadata/mod.ts";
+import type { StorageQuotas } from "../quotas/mod.ts";
 import { type Access, CLUSTER_OWNER, LOCAL_OWNER } from "./access.ts";
 import type { AuditLog } from "./audit_log.ts";
 import { AnonymousCaller, type BrokerCaller, OwnerCaller, UserCaller } from "./callers.ts";
@@ -47,6 +48,8 @@ export interface AccessControlParts {
   readonly localToken?: string | undefined;
   /** Whether the host is a proxy that may name its clients. */
   readonly isProxy?: ((host: string) => boolean) | undefined;
+  /** Throttles the calls of users that store state. Default: none is throttled. */
+  readonly storageQuotas?: StorageQuotas | undefined;
   readonly wrong: WrongPasswords;
   readonly random: Random;
 }
@@ -219,7 +222,7 @@ export class AccessControl {
     if (this.findUser(name)?.version !== version) return null;
     const known = this.#callers.get(name);
     if (known?.version === version) return known;
-    const caller = new UserCaller({ name, version }, this.#parts.users);
+    const caller = new UserCaller({ name, version }, this.#parts);
     this.#callers.set(name, caller);
     return caller;
   }

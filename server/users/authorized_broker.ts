@@ -5,10 +5,26 @@
  * Rights are asked for at each call, and again before it returns what it has waited for. So a change applies at once,
  * also to open connections.
  *
+ * Calls that may store state also wait here for the caller's quota: see `call_costs.ts`.
+ *
  * @module
  */
 
-import type { Broker } from "../broker/mod.ts";
+import type { Broker, QueueCalls } from "../broker/mod.ts";
+import {
+  BROKER_COSTS,
+  COMMAND,
+  type Cost,
+  type Costs,
+  GROUP_COSTS,
+  IMPORT_COSTS,
+  PARTITION_COSTS,
+  QUEUE_COSTS,
+  TABLE_COSTS,
+  TRANSACTION_COSTS,
+  TRANSACTION_QUESTION_COSTS,
+  USER_COSTS,
+} from "./call_costs.ts";
 import {
   BROKER_RULES,
   GROUP_RULES,
@@ -27,21 +43,67 @@ import { type Caller, RightsCheck } from "./rights_check.ts";
 /** Returns the broker with the rights of `caller`. All connections of a user may share it. */
 export function authorizedBroker(broker: Broker, caller: Caller): Broker {
   const check = new RightsCheck(broker, caller);
+  const queues = guarded(broker.queues, { rules: QUEUE_RULES, costs: QUEUE_COSTS }, check);
   return {
-    ...checked(broker, BROKER_RULES, check),
+    ...guarded(broker, { rules: BROKER_RULES, costs: BROKER_COSTS }, check),
     isAway: broker.isAway,
-    partitions: checked(broker.partitions, PARTITION_RULES, check),
-    groups: checked(broker.groups, GROUP_RULES, check),
-    transactions: checked(broker.transactions, TRANSACTION_RULES, check),
-    transactionCalls: checked(broker.transactionCalls, TRANSACTION_QUESTION_RULES, check),
-    tables: checked(broker.tables, TABLE_RULES, check),
-    imports: checked(broker.imports, IMPORT_RULES, check),
-    queues: checked(broker.queues, QUEUE_RULES, check),
-    users: checked(broker.users, USER_RULES, check),
+    partitions: guarded(
+      broker.partitions,
+      { rules: PARTITION_RULES, costs: PARTITION_COSTS },
+      check,
+    ),
+    groups: guarded(broker.groups, { rules: GROUP_RULES, costs: GROUP_COSTS }, check),
+    transactions: guarded(broker.transactions, {
+      rules: TRANSACTION_RULES,
+      costs: TRANSACTION_COSTS,
+    }, check),
+    transactionCalls: guarded(broker.transactionCalls, {
+      rules: TRANSACTION_QUESTION_RULES,
+      costs: TRANSACTION_QUESTION_COSTS,
+    }, check),
+    tables: guarded(broker.tables, { rules: TABLE_RULES, costs: TABLE_COSTS }, check),
+    imports: guarded(broker.imports, { rules: IMPORT_RULES, costs: IMPORT_COSTS }, check),
+    queues: paidBy(caller.name, queues),
+    users: guarded(broker.users, { rules: USER_RULES, costs: USER_COSTS }, check),
   };
 }
 
 type AnyCall = (...args: unknown[]) => unknown;
+
+/** Names the caller in each call about a queue. The partitions' leaders charge its quota for what the queue stores. */
+function paidBy(owner: string, queues: QueueCalls): QueueCalls {
+  const calls = Object.entries(queues as unknown as Record<string, AnyCall>).map(([name, call]) => [
+    name,
+    (...args: unknown[]) => {
+      const [first] = args;
+      if (first instanceof Object && "queue" in first) args[0] = { ...first, owner };
+      return call(...args);
+    },
+  ]);
+  return Object.fromEntries(calls);
+}
+
+/** The calls with the caller's rights and quota. Rights are checked after the wait for the quota. */
+function guarded<Calls extends object>(
+  calls: Calls,
+  { costs, rules }: { costs: Costs<Calls>; rules: Rules<Calls> },
+  check: RightsCheck,
+): Calls {
+  const allowed = checked(calls, rules, check);
+  const { broker, caller: { name: user, storageQuotas } } = check;
+  if (storageQuotas === undefined) return allowed;
+  return Object.fromEntries(
+    Object.entries(allowed as Record<string, AnyCall>).map(([name, call]) => {
+      const { [name]: cost = COMMAND } = costs as Record<string, Cost<unknown[]>>;
+      if (cost === null) return [name, call];
+      return [name, (...args: unknown[]) => {
+        const admission = typeof cost === "function" ? cost(args, broker) : cost;
+        if (admission === null) return call(...args);
+        return storageQuotas.run(user, admission, () => call(...args) as Promise<unknown>);
+      }];
+    }),
+  ) as Calls;
+}
 
 function checked<Calls extends object>(
   calls: Calls,

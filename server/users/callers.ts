@@ -82,10 +82,15 @@ export class OwnerCaller extends BrokerCaller {
 export class UserCaller extends BrokerCaller {
   readonly name: string;
   readonly version: number;
+  readonly storageQuotas: Caller["storageQuotas"];
   readonly #users: () => UserTable;
 
-  constructor({ name, version }: Pick<UserInfo, "name" | "version">, users: () => UserTable) {
+  constructor(
+    { name, version }: Pick<UserInfo, "name" | "version">,
+    { storageQuotas, users }: Pick<Caller, "storageQuotas"> & { readonly users: () => UserTable },
+  ) {
     super();
+    this.storageQuotas = storageQuotas;
     this.name = name;
     this.version = version;
     this.#users = users;

@@ -13,6 +13,7 @@ import {
 } from "../common/mod.ts";
 import { CURSORS_TOPIC } from "../cursors/mod.ts";
 import { topicOfPartition } from "../metadata/mod.ts";
+import type { StorageQuotas } from "../quotas/mod.ts";
 
 /** Who calls the broker, and what it may do at the moment. */
 export interface Caller {
@@ -24,6 +25,8 @@ export interface Caller {
   readonly mayChangeUsers: boolean;
   /** Whether it may describe a topic. Another function after each change of its rights. */
   readonly seesTopic: (topic: string) => boolean;
+  /** Throttles its calls that store state. Missing: it is no user, so it has no quota. */
+  readonly storageQuotas?: Pick<StorageQuotas, "run"> | undefined;
   /** `name`: that of the topic or one of its partitions, or of the group; "" for the cluster. */
   may(operation: Operation, resource: Resource, name: string): boolean;
 }

@@ -125,7 +125,7 @@ export const PLANTED_TRANSACTION_BUGS: Readonly<Record<string, PlantedBug>> = {
     file: COORDINATOR,
     from: "append.commit({ partition: { name: partition, bornSegment }, cursor, ...pending });",
     to: `answers.push(() => {
-        const later = this.#writer.begin();
+        const later = this.#writer.begin(PREPAID);
         later.commit({ partition: { name: partition, bornSegment }, cursor, ...pending });
         void this.#writer.append(later);
       });`,

@@ -13,6 +13,7 @@ import {
 } from "../../../common/mod.ts";
 import { GroupError, type GroupProblem } from "../../../groups/mod.ts";
 import { RecordBatchError } from "../../../messages/mod.ts";
+import { ThrottledError } from "../../../quotas/mod.ts";
 import { ERROR_CODES, type ErrorName } from "../codec/mod.ts";
 
 /**
@@ -172,6 +173,10 @@ export function errorFields(error: unknown, side: Side = "change"): ErrorFields 
     const { message: errorMessage, problem } = error;
     const name = problem === "unavailable" ? ASK_AGAIN[side] : GROUP_ERRORS[problem];
     return { errorCode: ERROR_CODES[name], errorMessage };
+  }
+  // ⛔ After NOT_COORDINATOR a member closes the connection, and sends no heartbeats until it has a new one.
+  if (error instanceof ThrottledError && side === "group") {
+    return { errorCode: ERROR_CODES.COORDINATOR_LOAD_IN_PROGRESS, errorMessage: error.message };
   }
   if (error instanceof KafkaError || error instanceof RecordBatchError) {
     return { errorCode: ERROR_CODES[error.code], errorMessage: error.message };
