@@ -277,7 +277,8 @@ export class Services {
       isLeaving: (id) => !liveness.isLive(id) || unavailableNodes.has(machine.state.nodes.get(id)!),
     });
     const queueClock = new GuardedClock(clock, { bugs: parts.bugs, part: "queues" });
-    const queueParts = { clock: queueClock, logger, metadata, routes, random: world.random };
+    const dates = () => clock.presentDates();
+    const queueParts = { clock: queueClock, dates, logger, metadata, routes, random: world.random };
     const led = this.#queues = new LedQueues({
       ...queueParts,
       jobs,

@@ -11,7 +11,7 @@
  */
 
 import type { Clock, Logger, Timer } from "../../world/mod.ts";
-import { SteadyDate } from "./steady_date.ts";
+import { type DateRange, SteadyDate } from "./steady_date.ts";
 
 /** A larger difference between clocks is logged, milliseconds. */
 const WRONG_BY_MS = 60_000;
@@ -40,15 +40,19 @@ export class ClusterClock implements Clock {
    * The latest possible date, for stamps. If a stamp is too late, those of later segments replace it (retention.ts).
    */
   wallMs(): number {
-    return Math.max(this.#dates().latestMs, this.#steady.now().latestMs);
+    return Math.max(this.presentDates().latestMs, this.#steady.now().latestMs);
   }
 
   /** The earliest possible date, to compute ages. */
   earliestWallMs(): number {
-    return Math.min(this.#dates().earliestMs, this.#steady.now().earliestMs);
+    return Math.min(this.presentDates().earliestMs, this.#steady.now().earliestMs);
   }
 
-  #dates(): { earliestMs: number; latestMs: number } {
+  /**
+   * The own date and the median, without the dates from before a jump. Due dates use this: once a clock is corrected,
+   * its former date must not delay a job.
+   */
+  presentDates(): DateRange {
     const ownMs = this.#own.wallMs();
     const all = [ownMs, ...this.#othersMs()].sort((a, b) => a - b);
     // An even number of clocks has two medians.

@@ -86,6 +86,11 @@ export class MessageReader {
     return this.#batch?.isOnlyValue ?? true;
   }
 
+  /** The producer epoch of the current message's batch, or -1. */
+  get producerEpoch(): number {
+    return this.#batch?.header.producerEpoch ?? -1;
+  }
+
   get hasHeaders(): boolean {
     return (this.#batch?.headerCount ?? 0) > 0;
   }

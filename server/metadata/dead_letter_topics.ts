@@ -7,6 +7,7 @@
  * @module
  */
 
+import { createHash } from "node:crypto";
 import type { TopicSettings } from "./command.ts";
 import type { QueueInfo } from "./queues.ts";
 import type { MetadataState, TopicInfo } from "./state.ts";
@@ -20,11 +21,21 @@ export const TAKES_DEAD_LETTERS = "dead_letters";
 export const NOT_BACKED_UP: Readonly<TopicSettings> = { remote_storage_enable: "false" };
 
 const TOPIC_NAME_CHARS_MAX = 249;
+const HASH_CHARS = 24;
+const HASH = new RegExp(`^[0-9a-f]{${HASH_CHARS}}$`);
 
-/** Returns the queue's dead-letter topic unless a setting names another one: `dlq.<topic>.<queue>`. */
+/**
+ * Returns the queue's dead-letter topic unless a setting names another one: `dlq.<topic>.<queue>`.
+ *
+ * ⛔ O3: two queues never get the same name. The part after the last dot decides. It is the queue's whole name, or a hash
+ * of both names: if the queue's name has a dot or a character that topics can't have, looks like a hash, or is too long.
+ */
 export function defaultLetterTopicOf({ name, topic }: Pick<QueueInfo, "name" | "topic">): string {
-  return `${DEAD_LETTER_PREFIX}${topic}.${name.replace(/[^\w.-]/g, "_")}`
-    .slice(0, TOPIC_NAME_CHARS_MAX);
+  const readable = `${DEAD_LETTER_PREFIX}${topic}.${name.replace(/[^\w.-]/g, "_")}`;
+  const isPlain = /^[\w-]+$/.test(name) && !HASH.test(name);
+  if (isPlain && readable.length <= TOPIC_NAME_CHARS_MAX) return readable;
+  const hash = createHash("sha256").update(JSON.stringify([topic, name])).digest("hex");
+  return `${readable.slice(0, TOPIC_NAME_CHARS_MAX - HASH_CHARS - 1)}.${hash.slice(0, HASH_CHARS)}`;
 }
 
 /**

@@ -24,9 +24,10 @@ import {
   type TopicSettings,
 } from "../metadata/mod.ts";
 import type { Routes } from "../partitions/mod.ts";
-import { DELIVER_AFTER, ONLY_FOR, readMessages } from "./queue_reads.ts";
+import { readMessages } from "./queue_reads.ts";
 import { QUEUE_SETTINGS, type QueueSettings } from "./queue_settings.ts";
 import type { Run } from "./queue_state.ts";
+import { DELIVER_AFTER, ONLY_FOR, SERVER_EPOCH } from "./steering_headers.ts";
 
 const HEADER = "__dlq.errors.";
 /** Letters that are written, or read, at a time. */
@@ -200,7 +201,7 @@ function batchOnce(
   const writer = new BatchWriter();
   writer.add({ ...message, offset: 0, timestampMs: Math.round(clock.wallMs()) });
   const producerId = createHash("sha256").update(id).digest().readBigUInt64BE() >> 1n;
-  const producer = { producerId, producerEpoch: 0, baseSequence: 0 };
+  const producer = { producerId, producerEpoch: SERVER_EPOCH, baseSequence: 0 };
   return writer.finish({ leaderEpoch: 0, crc32c, producer });
 }
 

@@ -26,7 +26,13 @@ import type {
   UnfinishedJob,
   Wanted,
 } from "./queue_messages.ts";
-import { messagesWith, readMessages, recordsWith } from "./queue_reads.ts";
+import {
+  HELD_DATE_MS,
+  messagesWith,
+  readMessages,
+  type ReadSpan,
+  recordsWith,
+} from "./queue_reads.ts";
 import type { QueueSettings } from "./queue_settings.ts";
 import {
   type Acknowledgement,
@@ -47,8 +53,10 @@ const LETTERS_RETRY_MS_MIN = 50;
 const LETTERS_RETRY_MS_MAX = 5000;
 /** How long one call sends dead letters back, milliseconds. */
 const SEND_BACK_MS = 500;
-/** How long reports tell of an impossible `deliver-after`, milliseconds. */
-const TOO_LATE_SHOWN_MS = 3_600_000;
+/** How long reports show an invalid `deliver-after`, milliseconds. */
+const INVALID_SHOWN_MS = 3_600_000;
+/** Reports show that the nodes' dates differ by more than this, milliseconds. */
+const CLOCK_SKEW_MS_MAX = 60_000;
 /** Workers in a report. */
 const WORKERS_MAX = 100;
 
@@ -74,8 +82,8 @@ export class LedQueue {
   /** Why dead letters can't be written. */
   #problem: string | null = null;
   #oldest = { offset: -1, timestampMs: -1 };
-  /** When a `deliver-after` was last found to be more than a year ahead, and what it said. */
-  #tooLate = { atMs: -Infinity, dateMs: 0 };
+  /** When a `deliver-after` was last found to be invalid, and why. */
+  #invalid = { atMs: -Infinity, problem: "" };
   #hasEnded = false;
 
   constructor(partition: PartitionQueues, { info, state }: { info: QueueInfo; state: QueueState }) {
@@ -179,7 +187,7 @@ export class LedQueue {
       }
       // Otherwise the next leader would count the loss again.
       if (read.unreadable.length > 0) partition.changed();
-      if (read.tooLateMs > 0) this.#tooLate = { atMs: at.nowMs, dateMs: read.tooLateMs };
+      if (read.invalid.length > 0) this.#handleInvalid(read, at);
       if (spans.length > 0) this.#expiresMs = Math.min(this.#expiresMs, untilMs);
       let ms = Math.min(this.#expiresMs - at.nowMs, this.#lists.tend(at));
       for (const { dateMs } of read.messages) if (dateMs > 0) ms = Math.min(ms, dateMs - at.dateMs);
@@ -202,6 +210,23 @@ export class LedQueue {
     } finally {
       read.release();
     }
+  }
+
+  /**
+   * ⛔ O1: a message with an invalid `deliver-after` is never delivered by itself. It becomes a dead letter. A queue
+   * without dead letters would drop it, so that one holds it until an operator decides.
+   */
+  #handleInvalid({ invalid }: ReadSpan, at: Moment): void {
+    const state = this.#state, policy = this.#settings;
+    for (const { offset, problem } of invalid) {
+      // It has not entered the runs yet, or an operator has released or redriven it.
+      if (state.runAt(offset)?.dateMs !== HELD_DATE_MS) continue;
+      const outcome = policy.hasDeadLetters ? "is a dead letter" : "is held";
+      const job = `job ${this.#partition.index}/${offset}`;
+      this.#invalid = { atMs: at.nowMs, problem: `${job} ${outcome}, because its ${problem}` };
+      if (policy.hasDeadLetters) state.decide(offset, "reject", { at, policy, cause: problem });
+    }
+    this.#review(at);
   }
 
   /**
@@ -470,19 +495,24 @@ export class LedQueue {
   }
 
   #problemOfDates({ dateMs, nowMs }: Moment): string | null {
+    if (nowMs - this.#invalid.atMs <= INVALID_SHOWN_MS) return this.#invalid.problem;
     const { lists, runs } = this.#state.stored;
     const { ms } = retentionOf(this.#partition.topic);
     const latestMs = Math.max(
       ...lists.map(({ lastMs }) => lastMs),
       ...runs.map((run) => run.dateMs),
     );
+    if (latestMs >= HELD_DATE_MS) {
+      return "jobs are held, because their deliver-after is invalid: release, reject or purge them";
+    }
     if (ms !== null && latestMs > dateMs + ms) {
       return `messages are delayed until ${new Date(latestMs).toISOString()}, ` +
         `and retention_ms=${ms} lets them be deleted before that`;
     }
-    if (nowMs - this.#tooLate.atMs > TOO_LATE_SHOWN_MS) return null;
-    return `deliver-after=${this.#tooLate.dateMs} is more than a year ahead, and was ignored: ` +
-      `give milliseconds since 1970`;
+    const { skewMs } = this.#partition;
+    if (latestMs <= dateMs || skewMs <= CLOCK_SKEW_MS_MAX) return null;
+    return `the leader's date differs from the other nodes' by ${Math.round(skewMs / 1000)} s, ` +
+      `so delayed jobs may be late: correct the clock that is wrong`;
   }
 
   async #timeOf(offset: number): Promise<number | null> {

@@ -7,6 +7,7 @@
  * - At the partition's leader: `led_queue.ts` runs one queue, with `queue_reads.ts`, `dead_letters.ts` and `queue_jobs.ts`;
  *   `partition_queues.ts` writes the records; `led_queues.ts` has all partitions of the node.
  * - At any node: `queues.ts` is what clients call. `queue_messages.ts` is what it asks the leaders.
+ * - `steering_headers.ts` parses the headers that change what a queue does.
  * - `queue_settings.ts` has the settings, `queue_reports.ts` the sums, `queue_metrics.ts` a node's part of them.
  *
  * Uses `partitions/`, `replication/`, `metadata/` and `messages/`.
@@ -19,9 +20,9 @@ export * from "./led_queues.ts";
 export * from "./queue_lists.ts";
 export * from "./queue_messages.ts";
 export * from "./queue_metrics.ts";
-export { DELIVER_AFTER } from "./queue_reads.ts";
 export * from "./queue_record.ts";
 export * from "./queue_reports.ts";
 export * from "./queue_settings.ts";
 export * from "./queue_state.ts";
 export * from "./queues.ts";
+export * from "./steering_headers.ts";

@@ -25,12 +25,7 @@ import {
   topicOfPartition,
 } from "../metadata/mod.ts";
 import { isNotLeading, routeOffsetAt } from "../partitions/mod.ts";
-import {
-  earliestWallMs,
-  LOST_QUEUES,
-  type OpenSegment,
-  type RecordPlace,
-} from "../replication/mod.ts";
+import { LOST_QUEUES, type OpenSegment, type RecordPlace } from "../replication/mod.ts";
 import type { StorageQuotas } from "../quotas/mod.ts";
 import type { DeadLetterParts } from "./dead_letters.ts";
 import type { NodeLists } from "./led_lists.ts";
@@ -53,6 +48,8 @@ const DOUBT_MS_MAX = 1000;
 /** What the queues of a node share. */
 export interface QueueParts extends DeadLetterParts {
   readonly logger: Logger;
+  /** The earlier and the later of this node's date and that of most nodes, milliseconds since 1970. */
+  readonly dates: () => { readonly earliestMs: number; readonly latestMs: number };
   readonly deadLetterJob: BackgroundJob;
   readonly delayJob: BackgroundJob;
   readonly stateJob: BackgroundJob;
@@ -143,14 +140,17 @@ export class PartitionQueues {
   }
 
   now(): Moment {
-    const { clock } = this.parts;
-    return { nowMs: clock.nowMs(), dateMs: earliestWallMs(clock), doubtMs: this.#doubtMs };
+    const { clock, dates } = this.parts;
+    return { nowMs: clock.nowMs(), dateMs: dates().earliestMs, doubtMs: this.#doubtMs };
   }
 
-  readonly #doubtMs = (): number => {
-    const { clock } = this.parts;
-    return Math.min(Math.max(0, clock.wallMs() - earliestWallMs(clock)), DOUBT_MS_MAX);
-  };
+  /** How far this node's date is from that of most nodes, milliseconds. */
+  get skewMs(): number {
+    const { earliestMs, latestMs } = this.parts.dates();
+    return latestMs - earliestMs;
+  }
+
+  readonly #doubtMs = (): number => Math.min(this.skewMs, DOUBT_MS_MAX);
 
   /** ⛔ A closed segment gives out nothing: the next leader may have begun. @throws {NotLeaderError | SegmentClosedError} */
   mustLead(): OpenSegment {

@@ -42,6 +42,7 @@ export async function unfinishedJobs(
     });
     read.release();
     if (read.unreadable.length > 0) break; // a take counts these as lost
+    if (read.invalid.length > 0) break; // a take reports these
     state.pass(read);
   }
   const { dateMs } = partition.now();

@@ -19,14 +19,11 @@ import {
 } from "../messages/mod.ts";
 import { fetchPastHoles, type Routes } from "../partitions/mod.ts";
 import type { Wanted } from "./queue_messages.ts";
-import { DELAY_MS_MAX } from "./queue_settings.ts";
 import type { FoundMessages, Span } from "./queue_state.ts";
+import { deliverAfterIn, isForOtherQueue, SERVER_EPOCH } from "./steering_headers.ts";
 
-/** No queue gives out a message before the time in this header: milliseconds since 1970, or ISO 8601 with a zone. */
-export const DELIVER_AFTER = "deliver-after";
-
-/** A message whose first header has this name is for the queue that it names. All others pass it. */
-export const ONLY_FOR = "__dlq.queue";
+/** The due date of a message whose `deliver-after` is invalid: the end of the year 9999. */
+export const HELD_DATE_MS = 253_402_300_799_000;
 
 /** Reads whose rest a node keeps, each of about a megabyte. Further queues read only what a worker wants. */
 const RESTS_MAX = 16;
@@ -44,10 +41,6 @@ const LONG_BATCH_BYTES = 32 * 1024;
 const RECORD_ROOM_BYTES = 32;
 
 const NOTHING_LOST: readonly Span[] = [];
-const DELIVER_AFTER_BYTES = new TextEncoder().encode(DELIVER_AFTER);
-const DECODER = new TextDecoder();
-const TIME_BYTES_MAX = 40;
-const ISO_TIME = /^\d{4}-\d\d-\d\dT[\d:.]+(Z|[+-]\d\d:\d\d)$/;
 
 /** A span of the log, with all messages in it. */
 export interface ReadSpan extends Span, StoredRecords {
@@ -56,8 +49,8 @@ export interface ReadSpan extends Span, StoredRecords {
   readonly unreadable: readonly Span[];
   /** The size of its messages, unpacked. */
   readonly sizeBytes: number;
-  /** A date in it that is more than a year ahead. That is a mistake, and delays nothing. 0: there is none. */
-  readonly tooLateMs: number;
+  /** Messages in it whose `deliver-after` is invalid. They are due at {@link HELD_DATE_MS}. */
+  readonly invalid: readonly { readonly offset: number; readonly problem: string }[];
   readonly leaderEpoch: number;
   /**
    * Hands over the records of a span except the last one, which the next worker may need too. They may be changed, and are
@@ -162,7 +155,7 @@ export class QueueReads {
       messages: span.messages,
       unreadable: lost.length === 0 ? span.unreadable : [...span.unreadable, ...lost],
       sizeBytes: span.sizeBytes,
-      tooLateMs: span.tooLateMs,
+      invalid: span.invalid,
       lend: (span, onLent) => {
         const { last, lastOffset, start, startOffset } = placesOf(left, span);
         if (last - start < LENT_BYTES_MIN || !this.#lend(memory, onLent)) return undefined;
@@ -244,22 +237,26 @@ function spanOf(
   records: StoredRecords,
   wanted: WantedSpan,
   unpacking: Unpacking,
-): Pick<ReadSpan, "end" | "first" | "messages" | "sizeBytes" | "tooLateMs" | "unreadable"> {
+): Pick<ReadSpan, "end" | "first" | "invalid" | "messages" | "sizeBytes" | "unreadable"> {
   const { bytesMax: maxBytes, first: offset } = wanted;
   const messages: { first: number; end: number; dateMs: number }[] = [];
   const unreadable: Span[] = [];
   const onUnreadable = (count: number, first: number) =>
     unreadable.push({ first, end: first + count });
   const reader = new MessageReader(records, { offset, onUnreadable, unpacking });
-  let sizeBytes = 0, tooLateMs = 0, end: number | null = null;
+  const invalid: { offset: number; problem: string }[] = [];
+  let sizeBytes = 0, end: number | null = null;
   let last: (typeof messages)[number] | undefined;
   while (end === null && reader.next()) {
     let dateMs = 0;
-    if (reader.hasHeaders) {
-      const fields = reader.fields();
-      if (isForOther(fields, wanted.queue)) continue;
-      dateMs = deliverAfterIn(fields, wanted.dateMs);
-      if (dateMs > wanted.dateMs + DELAY_MS_MAX) [dateMs, tooLateMs] = [0, dateMs];
+    if (reader.hasHeaders && reader.producerEpoch === SERVER_EPOCH) {
+      if (isForOtherQueue(reader.fields(), wanted.queue)) continue;
+    } else if (reader.hasHeaders) {
+      const time = deliverAfterIn(reader.fields(), wanted.dateMs);
+      if (typeof time === "string") {
+        invalid.push({ offset: reader.offset, problem: time });
+        dateMs = HELD_DATE_MS;
+      } else if (time > wanted.dateMs) dateMs = time;
     }
     if (last?.end === reader.offset && last.dateMs === dateMs) last.end++;
     else messages.push(last = { first: reader.offset, end: reader.offset + 1, dateMs });
@@ -272,28 +269,8 @@ function spanOf(
     messages,
     unreadable,
     sizeBytes,
-    tooLateMs,
+    invalid,
   };
-}
-
-function isForOther([, , name, value]: readonly (Uint8Array | null)[], queue: string): boolean {
-  return name?.length === ONLY_FOR.length && DECODER.decode(name) === ONLY_FOR &&
-    !!value && DECODER.decode(value) !== queue;
-}
-
-/** Returns 0 unless the fields have a time that is ahead. */
-function deliverAfterIn(fields: readonly (Uint8Array | null)[], nowMs: number): number {
-  for (let index = 2; index < fields.length; index += 2) {
-    const name = fields[index]!, value = fields[index + 1];
-    if (name.length !== DELIVER_AFTER_BYTES.length || !value || value.length > TIME_BYTES_MAX) {
-      continue;
-    }
-    if (!name.every((byte, at) => byte === DELIVER_AFTER_BYTES[at])) continue;
-    const text = DECODER.decode(value);
-    const ms = /^\d+$/.test(text) ? Number(text) : ISO_TIME.test(text) ? Date.parse(text) : 0;
-    return ms > nowMs ? ms : 0;
-  }
-  return 0;
 }
 
 /** Where the first and the last record begin that have some of these offsets, and where the last one ends. */

@@ -289,11 +289,12 @@ export class QueueState {
   decide(
     offset: number,
     action: "release" | "reject",
-    now: { at: Moment; policy: QueuePolicy },
+    now: { at: Moment; policy: QueuePolicy; cause?: string },
   ): boolean {
     if (this.runAt(offset)?.cause !== null) return false;
     const isLast = action === "reject";
-    const cause = isLast ? "an operator has put it aside" : "an operator has released it";
+    const cause = now.cause ??
+      (isLast ? "an operator has put it aside" : "an operator has released it");
     this.#change({ first: offset, end: offset + 1 }, (run) => {
       if (run.lease === null && !isLast) return [{ ...run, dateMs: 0 }];
       // No attempt ends unless a worker has it.

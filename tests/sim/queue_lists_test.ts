@@ -180,7 +180,7 @@ Deno.test("A report says when retention ends before a date, and when a date is i
   assert.equal(await ask("REGISTER t retention_ms=50000"), "OK");
   assert.equal((await report()).problem, null);
   await delay(2 * DELAY_MS_MAX);
-  assert.deepEqual(await take("a"), [1]);
+  assert.deepEqual(await take("a"), []);
   assert.match((await report()).problem!, /more than a year ahead/);
   finish();
 });

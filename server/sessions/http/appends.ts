@@ -12,6 +12,7 @@ import type { Broker, OrderedAppends } from "../../broker/mod.ts";
 import { errorCodeOf, UnknownTopicError } from "../../common/mod.ts";
 import { type BatchProducer, BatchWriter, type Message } from "../../messages/mod.ts";
 import { numberIn, parsePartitionName, partitionName } from "../../metadata/mod.ts";
+import { problemWithHeaders } from "../../queues/mod.ts";
 import { explained, HttpError, problemOf } from "./problems.ts";
 import { type RoutedMessage, tombstoneCopies, type TombstoneCopy } from "./tombstone_copies.ts";
 import type { LinesPlace, MessagePlace } from "./messages.ts";
@@ -64,6 +65,7 @@ export async function appendMessages(
   const batches = new Map<string, { message: Message; index: number }[]>();
   const routed: RoutedMessage[] = [];
   for (const [index, { headers, key, partition, value }] of messages.entries()) {
+    mustHaveValidHeaders(headers, { dateMs: timestampMs, index });
     // The next attempt may come from another connection. It must find the same partition.
     const chosenBy = key ??
       (idempotencyKey ? new TextEncoder().encode(idempotencyKey) : null);
@@ -96,6 +98,20 @@ export async function appendMessages(
   if (errors.length > 0) throw errorOf(errors, { stored, all: messages.length });
   if (copies.length > 0) await appendCopies(parts, { appends, copies, timestampMs });
   return places;
+}
+
+/** @throws {HttpError} if a header that steers queues is invalid. `index`: the message's place in the request. */
+export function mustHaveValidHeaders(
+  headers: Message["headers"],
+  { dateMs, index }: { dateMs: number; index: number },
+): void {
+  const problem = problemWithHeaders(headers, dateMs);
+  if (problem === null) return;
+  throw new HttpError(
+    400,
+    "invalidRequest",
+    `message ${index + 1}: ${problem}. Nothing was stored`,
+  );
 }
 
 /**

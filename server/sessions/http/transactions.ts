@@ -10,7 +10,13 @@ import { TooLargeError } from "../../../storage/mod.ts";
 import type { TransactionsReport } from "../../common/mod.ts";
 import { BatchWriter } from "../../messages/mod.ts";
 import { parsePartitionName, partitionName } from "../../metadata/mod.ts";
-import { type AppendParts, keyReusedError, packBatch, partitionFor } from "./appends.ts";
+import {
+  type AppendParts,
+  keyReusedError,
+  mustHaveValidHeaders,
+  packBatch,
+  partitionFor,
+} from "./appends.ts";
 import { messageOf, NewMessage } from "./message_json.ts";
 import type { HttpParts } from "./open_http.ts";
 import { HttpError } from "./problems.ts";
@@ -236,6 +242,7 @@ async function batchesOf(
   const routed: RoutedMessage[] = [];
   for (const [index, { time, topic, ...json }] of messages.entries()) {
     const { headers, key, partition, value } = messageOf(json);
+    mustHaveValidHeaders(headers, { dateMs: nowMs, index });
     // To look a partition up takes as long as its topic has partitions.
     const named = partition === undefined ? "" : partitionName(topic, partition);
     const name = batches.has(named) ? named : await partitionFor(parts, topic, { key, partition });

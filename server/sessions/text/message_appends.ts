@@ -19,6 +19,7 @@ import type { Broker, OrderedAppends } from "../../broker/mod.ts";
 import { RefusedError } from "../../common/mod.ts";
 import { BatchWriter, type Unpacking } from "../../messages/mod.ts";
 import { parsePartitionName } from "../../metadata/mod.ts";
+import { deliverAfterIn } from "../../queues/mod.ts";
 import { errorText } from "./error_text.ts";
 
 /** What the appends of a connection need. */
@@ -81,7 +82,7 @@ export class MessageAppends {
     );
   }
 
-  /** @throws {RefusedError} if an entry is not a message. */
+  /** @throws {RefusedError} if an entry is not a message, or has an invalid `deliver-after`. */
   #batchOf({ count, packed }: PackedEntries): Uint8Array {
     const { clock, crc32c, unpacking } = this.#parts;
     const nowMs = clock.wallMs();
@@ -91,6 +92,10 @@ export class MessageAppends {
       try {
         const timestampMs = packedTimestamp(entry);
         const fields = packedFields(entry);
+        const time = deliverAfterIn(fields, nowMs);
+        if (typeof time === "string") {
+          throw new RefusedError(`APPEND: entry ${offset + 1} of ${count}: ${time}`);
+        }
         fieldCount += fields.length;
         const place = { offset, timestampMs: timestampMs === NO_TIMESTAMP ? nowMs : timestampMs };
         writer.addFields(place, fields);

@@ -101,3 +101,22 @@ Deno.test("MessageAppends looks into a request only after its right was checked,
   assert.match(await answerTo(noMessage), /entry 1 of 1 is not a message: it begins with a time/);
   assert.equal(appended, 0);
 });
+
+Deno.test("MessageAppends refuses an invalid deliver-after", async () => {
+  const clock = new SimClock();
+  const broker: Broker = Object.assign(unavailableBroker("not needed"), {
+    partitions: { ...unavailableBroker("").partitions, forKeys: () => Promise.resolve("t") },
+    openAppends: () => ({ append: () => Promise.resolve(0) }),
+  });
+  const unpacking = new Unpacking(clock);
+  const appends = new MessageAppends({ clock, crc32c, connection: 1, unpacking });
+  const packed = new FrameWriter(), writer = new ResponseWriter();
+  const headers = [{ name: "deliver-after", value: new TextEncoder().encode("soon") }];
+  addPackedMessage(packed, message("job", { headers }));
+  appends.add(broker, "t", { packed: packed.bytes, count: 1 });
+  await clock.settle(appends.finish({ writer }), { maxMs: 1000 });
+  assert.match(
+    textOf(writer.bytes),
+    /ERR .*entry 1 of 1: header deliver-after="soon" is not a time/,
+  );
+});

@@ -23,6 +23,11 @@ export const QUEUE = { queue: "q", topic: "t" };
 const HOUR_MS = 3_600_000;
 const ENCODER = new TextEncoder();
 
+interface Produced {
+  readonly headers?: Readonly<Record<string, string>>;
+  readonly timestampMs?: number;
+}
+
 /** A cluster with the topic `t`, and workers that use the brokers' own calls. */
 // deno-lint-ignore explicit-module-boundary-types -- the type would repeat each call
 export async function setUp(seed: string, settings = "", shape: Partial<Shape> = {}) {
@@ -46,6 +51,15 @@ export async function setUp(seed: string, settings = "", shape: Partial<Shape> =
   };
   return {
     ...{ ...cluster, call, partition },
+    /** Appends one message as a Kafka producer does: no header is validated. */
+    produce: ({ headers = {}, timestampMs = clock.wallMs() }: Produced, name = "t") => {
+      const writer = new BatchWriter(), value = ENCODER.encode("job");
+      const encoded = Object.entries(headers)
+        .map(([name, value]) => ({ name, value: ENCODER.encode(value) }));
+      writer.add({ offset: 0, timestampMs, key: null, value, headers: encoded });
+      const batch = writer.finish({ leaderEpoch: 0, crc32c: crc32cByTables });
+      return call((broker) => broker.openAppends().append(name, batch));
+    },
     leader: () => machines[openSegmentOf(partition()).leader - 1]!,
     wait: (ms: number) => clock.settle(sleep(clock, ms)),
     /** Each has a key of its own, unless one is given. */
