@@ -442,6 +442,10 @@ const COMMANDS = {
     owner: string,
     settings: topicSettings,
     before: topicSettings,
+    /** See `LetterChoice.user`. */
+    chooser: orNull(string),
+    /** Settings that become the chooser's choice although their value stays. */
+    confirmed: list(string),
   }),
   /** The same for the settings of a node that can change while it runs; 0: of all nodes. */
   configureNodes: struct({ node: u32, settings: topicSettings, before: topicSettings }),

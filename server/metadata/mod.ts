@@ -13,6 +13,7 @@ export * from "./compaction_settings.ts";
 export * from "./dead_letter_topics.ts";
 export * from "./handlers.ts";
 export type { LeaderCounts } from "./leader_counts.ts";
+export * from "./letter_choices.ts";
 export * from "./machine.ts";
 export * from "./metadata.ts";
 export * from "./node_refusals.ts";

@@ -6,15 +6,13 @@
 
 import { Shares } from "../quotas/shares.ts";
 import { type CommandOf, mergeSettings, type TopicSettings } from "./command.ts";
+import { LETTER_SETTINGS, type LetterChoice, withChoice } from "./letter_choices.ts";
 import type { MetadataState } from "./state.ts";
 
 /** Queues of one topic. Each record of a partition has the state of all of them. */
 export const TOPIC_QUEUES_MAX = 50;
 /** Queues of a cluster. The settings of a name count as one more. */
 export const CLUSTER_QUEUES_MAX = 20_000;
-
-/** The setting that names the topic for dead letters. */
-export const LETTER_TOPIC_SETTING = "errors.deadletterqueue.topic.name";
 
 /** A queue on a topic. It never changes. */
 export interface QueueInfo extends Omit<CommandOf<"createQueue">, "bornSegment" | "kind"> {
@@ -29,8 +27,8 @@ export interface QueueSettingsInfo {
   readonly name: string;
   readonly owner: string;
   readonly settings: TopicSettings;
-  /** Who has changed {@link LETTER_TOPIC_SETTING} last. */
-  readonly letterTopicBy: string;
+  /** Who has chosen the settings of dead letters. A reset may remain here when `settings` is empty. */
+  readonly choices: readonly LetterChoice[];
 }
 
 /** The commands about queues. */
@@ -110,18 +108,22 @@ export class QueueTable {
   }
 
   #configure(
-    { before, name, owner, settings: wanted }: CommandOf<"configureQueue">,
+    { before, chooser, confirmed, name, owner, settings: wanted }: CommandOf<"configureQueue">,
   ): string | null {
     const known = this.settings.get(name);
     const problem = known === undefined ? this.problemWith({ owner }) : null;
     if (problem !== null) return problem;
     const settings = mergeSettings(known?.settings ?? {}, { before, wanted });
     if (known !== undefined) this.#shares.add(known.owner, -1);
-    const isSameTopic = known !== undefined &&
-      known.settings[LETTER_TOPIC_SETTING] === settings[LETTER_TOPIC_SETTING];
-    const letterTopicBy = isSameTopic ? known.letterTopicBy : owner;
-    if (Object.keys(settings).length === 0) this.settings.delete(name);
-    else this.addSettings({ name, owner: known?.owner ?? owner, settings, letterTopicBy });
+    let choices = known?.choices ?? [];
+    for (const setting of LETTER_SETTINGS) {
+      const value = settings[setting];
+      const isConfirmed = confirmed.includes(setting) && value === wanted[setting];
+      if (value === known?.settings[setting] && !isConfirmed) continue;
+      choices = withChoice(choices, { setting, user: chooser, isReset: value === undefined });
+    }
+    if (Object.keys(settings).length + choices.length === 0) this.settings.delete(name);
+    else this.addSettings({ name, owner: known?.owner ?? owner, settings, choices });
     return null;
   }
 }

@@ -4,7 +4,15 @@ import { CLUSTER_QUEUES_MAX, QueueTable } from "./queues.ts";
 Deno.test("QueueTable gives each user a share of the cluster's queues, and counts settings as one", () => {
   const table = new QueueTable();
   const configure = (owner: string, name: string) =>
-    table.apply({ kind: "configureQueue", name, owner, before: {}, settings: { a: "1" } }, {
+    table.apply({
+      kind: "configureQueue",
+      name,
+      owner,
+      before: {},
+      settings: { a: "1" },
+      chooser: owner,
+      confirmed: [],
+    }, {
       topics: new Map(),
     });
   let count = 0;

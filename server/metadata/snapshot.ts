@@ -130,7 +130,7 @@ const QUEUES = struct({
       name: string,
       owner: string,
       settings: topicSettings,
-      letterTopicBy: string,
+      choices: list(struct({ setting: string, user: orNull(string), isOverride: bool })),
     }),
   ),
 });

@@ -8,14 +8,14 @@
 import { createHash } from "node:crypto";
 import type { Crc32c } from "../../storage/mod.ts";
 import type { Clock } from "../../world/mod.ts";
-import { errorCodeOf, type Operation, RefusedError } from "../common/mod.ts";
+import { errorCodeOf, RefusedError, UnavailableError } from "../common/mod.ts";
 import { BatchWriter, type Message, RecordBatchError } from "../messages/mod.ts";
 import {
   defaultLetterTopicOf,
   firstOffsetOf,
   isBackedUp,
-  type Metadata,
   NOT_BACKED_UP,
+  type PartitionInfo,
   partitionName,
   type QueueInfo,
   retentionOf,
@@ -24,14 +24,22 @@ import {
   type TopicSettings,
 } from "../metadata/mod.ts";
 import type { Routes } from "../partitions/mod.ts";
-import { readMessages } from "./queue_reads.ts";
+import type { StorageQuotas } from "../quotas/mod.ts";
+import { type LetterReads, withLetterMemory } from "./letter_reads.ts";
+import { type LetterRightsParts, mustAllowLetters } from "./letter_rights.ts";
 import { QUEUE_SETTINGS, type QueueSettings } from "./queue_settings.ts";
 import type { Run } from "./queue_state.ts";
 import { DELIVER_AFTER, ONLY_FOR, SERVER_EPOCH } from "./steering_headers.ts";
 
 const HEADER = "__dlq.errors.";
-/** Letters that are written, or read, at a time. */
+/** Maximum number of letters that one read returns. */
 const LETTERS_MAX = 256;
+/** Maximum number of letters that one step writes. They are encoded in one turn of the event loop. */
+const STEP_LETTERS_MAX = 512;
+/** Maximum number of reads of the source in one step. */
+const STEP_READS_MAX = 32;
+/** Dead messages with at most this many offsets between them are read together. */
+const NEAR_OFFSETS = 256;
 /** Minimum retention that a dead-letter topic inherits, milliseconds. Somebody needs time to notice the failure. */
 const RETENTION_MS_MIN = 14 * 86_400_000;
 /** The header `omitted` of a letter that may not have its message. */
@@ -40,12 +48,11 @@ const ENCODER = new TextEncoder();
 const DECODER = new TextDecoder();
 
 /** What dead letters need. */
-export interface DeadLetterParts {
+export interface DeadLetterParts extends LetterRightsParts {
   readonly routes: Routes;
   readonly clock: Clock;
   readonly crc32c: Crc32c;
-  readonly metadata: Pick<Metadata, "state">;
-  readonly rightsOf: (user: string) => { may(what: Operation, on: "topic", name: string): boolean };
+  readonly storageQuotas: StorageQuotas;
   /** Checks no rights. */
   readonly broker: () => {
     describeTopic(topic: string): Promise<{ settings: TopicSettings } | null>;
@@ -63,6 +70,8 @@ export interface DeadLetterParts {
 export interface LetterSource {
   readonly queue: QueueInfo;
   readonly index: number;
+  /** The user whose quota the appended bytes count toward. */
+  readonly payer: string;
 }
 
 /** A letter, and the offset of its message. */
@@ -76,56 +85,110 @@ export interface FoundLetter extends PlacedLetter {
   readonly copy: Pick<Message, "headers" | "key" | "value"> | null;
 }
 
-/** Writes the letters for the first messages of a dying run. Resolves when they are committed. */
+/** A letter that is committed, with the run of its message. */
+export interface SentLetter extends PlacedLetter {
+  readonly run: Run;
+}
+
+/** A message that gets a letter. `message`: `null` if it isn't copied, or was deleted. */
+interface DeadMessage {
+  readonly run: Run;
+  readonly offset: number;
+  readonly message: Message | null;
+}
+
+/**
+ * Writes the letters for the first messages of the dying runs, which are in the order of their offsets. Resolves when
+ * they are committed; with none, if the payer has exceeded its quota meanwhile.
+ */
 export async function sendLetters(
   parts: DeadLetterParts,
   source: LetterSource & { settings: QueueSettings },
-  run: Run,
-): Promise<{ topic: string; letters: PlacedLetter[] }> {
-  const { index, queue, settings } = source;
+  runs: readonly Run[],
+): Promise<{ topic: string; letters: SentLetter[] }> {
+  const { index, payer, queue, settings } = source;
   const topic = settings.valueOf(QUEUE_SETTINGS.deadLetterTopic);
-  mustBeAllowed(parts, topic, queue);
-  const partition = partitionName(queue.topic, index);
-  const info = await parts.routes.mustFindPartition(partition);
+  mustAllowLetters(parts, source);
+  const info = await parts.routes.mustFindPartition(partitionName(queue.topic, index));
   const target = await mustTakeLetters(parts, topic, { queue, source: info.topic });
-  const firstOffset = firstOffsetOf(info);
-  const wanted = { offset: run.first, count: Math.min(run.end - run.first, LETTERS_MAX) };
   const wantsCopy = settings.valueOf(QUEUE_SETTINGS.copiesMessage) === "true";
   // ⛔ Otherwise any worker could put a message into the bucket by rejecting it.
   const isOmitted = wantsCopy && !isBackedUp(info.topic) && isBackedUp(target);
   const isCopied = wantsCopy && !isOmitted;
-  // A message that was deleted meanwhile gets a letter with the headers alone.
-  const { end, messages } = isCopied && run.first >= firstOffset
-    ? await readMessages(parts.routes, partition, wanted)
-    : { messages: [], end: isCopied ? firstOffset : Infinity };
   const appends = parts.broker().openAppends();
-  const send = async (offset: number): Promise<PlacedLetter> => {
-    const message = messages.find((each) => each.offset === offset) ?? null;
-    const append = (copied: Message | null) =>
-      appends.append(topic, letterOf(parts, { ...source, run, offset, isOmitted }, copied));
-    try {
-      return { offset, letterOffset: await append(message) };
-    } catch (error) {
-      // The topic would never take it. The letter still says where the message is.
-      if (!isNeverTaken(error)) throw error;
-      return { offset, letterOffset: await append(null) };
-    }
+  const send = ({ message, offset, run }: DeadMessage): Promise<SentLetter> => {
+    const batch = letterOf(parts, { index, payer, queue, run, offset, isOmitted }, message);
+    charge(parts, payer, batch);
+    const isCopy = message !== null;
+    return appends.append(topic, batch).then(
+      (letterOffset) => ({ run, offset, letterOffset }),
+      // The topic would never take the copy. The letter still says where the message is.
+      (error) =>
+        isCopy && isNeverTaken(error)
+          ? send({ run, offset, message: null })
+          : Promise.reject(error),
+    );
   };
-  const length = Math.min(wanted.count, end - run.first);
-  const letters = await Promise.all(Array.from({ length }, (_, at) => send(run.first + at)));
-  return { topic, letters };
+  const step = async (reads: LetterReads) => {
+    if (copyDelayMs(parts, payer) > 0) return [];
+    const first = firstMessagesOf(runs);
+    const dead = isCopied ? await withMessages(reads, info, first) : first;
+    if (dead.length === 0) throw new UnavailableError(`${info.name} can't be read now`);
+    // ⛔ In the turn of the charge. Otherwise the steps of all partitions would pass together.
+    return copyDelayMs(parts, payer) > 0 ? [] : await allOf(dead.map(send));
+  };
+  return { topic, letters: await withLetterMemory(parts.routes, { payer, step }) };
 }
 
-/** ⛔ Settings hold for queues on topics that come later, too. Whoever has named his own topic must not get their messages. */
-function mustBeAllowed(parts: DeadLetterParts, topic: string, queue: QueueInfo): void {
-  const given = parts.metadata.state.queues.settings.get(queue.name);
-  if (given?.settings[QUEUE_SETTINGS.deadLetterTopic.kafka] !== topic) return;
-  const user = given.letterTopicBy, rights = parts.rightsOf(user);
-  if (!rights.may("write", "topic", topic) || rights.may("read", "topic", queue.topic)) return;
-  throw new RefusedError(
-    `${user} has chosen topic ${topic} for them, and may not read ${queue.topic}: ` +
-      `set another dead_letter_topic, or grant that right`,
-  );
+/** Returns how long the user's quota delays further letters and redriven messages, in milliseconds. */
+export function copyDelayMs({ storageQuotas }: DeadLetterParts, payer: string): number {
+  return storageQuotas.delayMs(payer, "copies");
+}
+
+function charge({ storageQuotas }: DeadLetterParts, payer: string, batch: Uint8Array): void {
+  storageQuotas.charge(payer, "copies", batch.length);
+}
+
+function firstMessagesOf(runs: readonly Run[]): DeadMessage[] {
+  const dead: DeadMessage[] = [];
+  for (const run of runs) {
+    for (let offset = run.first; offset < run.end; offset++) {
+      if (dead.push({ run, offset, message: null }) === STEP_LETTERS_MAX) return dead;
+    }
+  }
+  return dead;
+}
+
+/** Returns the first of `dead` with their messages, as many as one step reads. */
+async function withMessages(
+  reads: LetterReads,
+  partition: PartitionInfo,
+  dead: readonly DeadMessage[],
+): Promise<DeadMessage[]> {
+  // A message that was deleted meanwhile gets a letter with the headers alone.
+  const firstOffset = firstOffsetOf(partition);
+  const found = dead.filter(({ offset }) => offset < firstOffset);
+  for (let left = STEP_READS_MAX; left > 0 && !reads.isFull && found.length < dead.length; left--) {
+    const offsets = [dead[found.length]!.offset];
+    for (const { offset } of dead.slice(found.length + 1)) {
+      if (offset - offsets.at(-1)! > NEAR_OFFSETS) break;
+      offsets.push(offset);
+    }
+    const { end, messages } = await reads.read(partition.name, offsets);
+    const byOffset = new Map(messages.map((message) => [message.offset, message]));
+    for (const offset of offsets) {
+      if (offset < end) {
+        found.push({ ...dead[found.length]!, message: byOffset.get(offset) ?? null });
+      }
+    }
+  }
+  return found;
+}
+
+/** Like `Promise.all()`, but waits for all after a failure, too: until then their bytes are in memory. */
+export async function allOf<T>(promises: readonly Promise<T>[]): Promise<T[]> {
+  await Promise.allSettled(promises);
+  return await Promise.all(promises);
 }
 
 /** Creates the topic if it isn't there. It is part of the share of whoever has created the queue. */
@@ -170,7 +233,7 @@ function letterOf(
 /** Appends the message of a letter to its partition again, for this queue only. Resolves when that is committed; with false, if the topic never takes it. */
 export async function appendAgain(
   parts: DeadLetterParts,
-  { index, queue }: LetterSource,
+  { index, payer, queue }: LetterSource,
   { copy, letterOffset, offset }: FoundLetter,
 ): Promise<boolean> {
   const headers = [
@@ -179,6 +242,7 @@ export async function appendAgain(
   ];
   const id = `again ${queue.id} ${index} ${offset} ${letterOffset}`;
   const batch = batchOnce(parts, id, { ...copy!, headers });
+  charge(parts, payer, batch);
   try {
     await parts.broker().openAppends().append(partitionName(queue.topic, index), batch);
     return true;
@@ -207,11 +271,12 @@ function batchOnce(
 
 /** Reads some letters from an offset on, and returns those of the source. `end`: where to go on. */
 export async function findLetters(
-  { routes }: DeadLetterParts,
+  reads: LetterReads,
   { index, queue }: LetterSource,
   { offset, topic }: { topic: string; offset: number },
 ): Promise<{ letters: FoundLetter[]; end: number }> {
-  const { end, messages } = await readMessages(routes, topic, { offset, count: LETTERS_MAX });
+  const offsets = Array.from({ length: LETTERS_MAX }, (_, at) => offset + at);
+  const { end, messages } = await reads.read(topic, offsets);
   const letters = messages.flatMap(({ headers, key, offset: letterOffset, value }) => {
     const numberOf = (name: string) => {
       const value = headers.find((header) => header.name === HEADER + name)?.value;

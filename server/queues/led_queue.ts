@@ -15,8 +15,9 @@ import {
 } from "../common/mod.ts";
 import { isCompacted, type QueueInfo, retentionOf } from "../metadata/mod.ts";
 import { isNotLeading } from "../partitions/mod.ts";
-import { appendAgain, findLetters, sendLetters } from "./dead_letters.ts";
+import { allOf, appendAgain, copyDelayMs, findLetters, sendLetters } from "./dead_letters.ts";
 import { LedLists } from "./led_lists.ts";
+import { type LetterReads, withLetterMemory } from "./letter_reads.ts";
 import type { PartitionQueues } from "./partition_queues.ts";
 import { unfinishedJobs } from "./queue_jobs.ts";
 import type {
@@ -51,6 +52,8 @@ const TIMER_MS_MAX = 10_000;
 /** The wait after dead letters couldn't be written doubles from the first to the second, milliseconds. */
 const LETTERS_RETRY_MS_MIN = 50;
 const LETTERS_RETRY_MS_MAX = 5000;
+/** Maximum time between two checks of the quota that dead letters wait for, in milliseconds. */
+const QUOTA_CHECK_MS = 500;
 /** How long one call sends dead letters back, milliseconds. */
 const SEND_BACK_MS = 500;
 /** How long reports show an invalid `deliver-after`, milliseconds. */
@@ -78,7 +81,9 @@ export class LedQueue {
   #expiresMs = 0;
   #isBurying = false;
   /** Another attempt to write their letters needs no record. */
-  #committedDying: readonly Run[] = [];
+  #committedDying: ReadonlySet<Run> = new Set();
+  /** Who pays for the letters of the dying runs, by the date of their death: the {@link payer} at that time. */
+  #letterPayers: ReadonlyMap<number, string> = new Map();
   /** Why dead letters can't be written. */
   #problem: string | null = null;
   #oldest = { offset: -1, timestampMs: -1 };
@@ -315,7 +320,7 @@ export class LedQueue {
     const { runs } = this.#state.stored;
     this.#expiresMs = runs.reduce((ms, { lease }) => Math.min(ms, lease?.untilMs ?? ms), Infinity);
     this.#arm(at, Math.min(this.#lists.tend(at), this.#state.msUntilChange(at)));
-    if (!this.#isBurying && runs.some(({ cause }) => cause !== null)) this.#buryAll();
+    if (runs.some(({ cause }) => cause !== null)) this.#noteDying();
     this.#offerWork();
   }
 
@@ -351,6 +356,15 @@ export class LedQueue {
     }
   }
 
+  #noteDying(): void {
+    const payers = new Map<number, string>();
+    for (const { cause, dateMs } of this.#state.stored.runs) {
+      if (cause !== null) payers.set(dateMs, this.#letterPayers.get(dateMs) ?? this.payer);
+    }
+    this.#letterPayers = payers;
+    if (!this.#isBurying) this.#buryAll();
+  }
+
   /** Writes the dead letters. A message stays in its run until it has one, however long that takes. */
   async #buryAll(): Promise<void> {
     const { clock, deadLetterJob } = this.#partition.parts;
@@ -358,8 +372,11 @@ export class LedQueue {
     this.#isBurying = true;
     for (let retryMs = LETTERS_RETRY_MS_MIN; !this.#hasEnded;) {
       try {
-        if (!await deadLetterJob.track(this.#burySome(), subject)) break;
+        const delayMs = await deadLetterJob.track(this.#burySome(), subject);
+        if (delayMs === null) break;
         retryMs = LETTERS_RETRY_MS_MIN;
+        // Meanwhile the quota may be raised, or another user may reject a job.
+        if (delayMs > 0) await sleep(clock, Math.min(delayMs, QUOTA_CHECK_MS));
       } catch (error) {
         if (retryMs === LETTERS_RETRY_MS_MAX) {
           this.#problem = `dead letters can't be written: ${wireMessage(error)}`;
@@ -373,21 +390,33 @@ export class LedQueue {
     this.#problem = null;
   }
 
-  /** Returns false if nothing is dying. */
-  async #burySome(): Promise<boolean> {
-    const partition = this.#partition, state = this.#state, settings = this.#settings;
-    const dying = state.stored.runs.filter(({ cause }) => cause !== null).slice(0, READS_MAX);
-    if (dying.length === 0) return false;
+  /** Returns how long the next step must wait for a quota, in milliseconds; `null` if nothing is dying. */
+  async #burySome(): Promise<number | null> {
+    const partition = this.#partition, state = this.#state;
+    const dying = state.stored.runs.filter(({ cause }) => cause !== null);
+    if (dying.length === 0) return null;
+    const payers = Map.groupBy(dying, ({ dateMs }) => this.#letterPayers.get(dateMs) ?? this.payer);
     // ⛔ The date of the death comes first. With another one, the next leader's letter wouldn't count as a repetition.
-    if (!dying.every((run) => this.#committedDying.includes(run))) await partition.commit();
-    this.#committedDying = dying;
+    if (!dying.every((run) => this.#committedDying.has(run))) await partition.commit();
+    this.#committedDying = new Set(dying);
+    const settings = this.#settings;
     if (settings.hasDeadLetters) {
-      const source = { queue: this.#info, index: partition.index, settings };
-      const sent = await Promise.all(dying.map((run) => sendLetters(partition.parts, source, run)));
-      for (const [index, { letters, topic }] of sent.entries()) {
-        for (const { letterOffset, offset } of letters) {
-          state.bury(offset, dying[index]!, { topic, offset: letterOffset });
-        }
+      const delays = [...payers.keys()].map((payer) => ({
+        payer,
+        ms: copyDelayMs(partition.parts, payer),
+      }));
+      const { ms, payer } = delays.reduce((first, each) => each.ms < first.ms ? each : first);
+      if (ms > LETTERS_RETRY_MS_MAX) {
+        this.#problem =
+          `dead letters wait for the quota of ${payer}: walrus cli users quota raises it`;
+      }
+      if (ms > 0) return ms;
+      const source = { queue: this.#info, index: partition.index, payer, settings };
+      const { letters, topic } = await sendLetters(partition.parts, source, payers.get(payer)!);
+      if (letters.length === 0) return 0;
+      this.#problem = null;
+      for (const { letterOffset, offset, run } of letters) {
+        state.bury(offset, run, { topic, offset: letterOffset });
       }
     } else {
       for (const run of dying) {
@@ -396,18 +425,20 @@ export class LedQueue {
     }
     partition.changed();
     this.#review(partition.now()); // lists may have waited for room
-    return true;
+    return 0;
   }
 
   /** Lets the messages of some dead letters wait again. How far that has come is in the same record, so each comes once. */
   async sendBack({ mayAppend }: { mayAppend: boolean }): Promise<SentBack> {
     const partition = this.#partition, { stored } = this.#state;
-    const { clock } = partition.parts;
+    const { clock, routes } = partition.parts, { payer } = this;
     const result = { sent: 0, deleted: 0, left: 0 };
     const deadlineMs = clock.nowMs() + SEND_BACK_MS;
     try {
       while (stored.letters.length > 0 && clock.nowMs() < deadlineMs) {
-        if (!await this.#sendSomeBack(result, mayAppend)) break;
+        const step = (reads: LetterReads) =>
+          this.#sendSomeBack(result, { mayAppend, payer, reads });
+        if (!await withLetterMemory(routes, { payer, step })) break;
       }
     } catch (error) {
       if (result.sent + result.deleted === 0) throw error;
@@ -420,7 +451,7 @@ export class LedQueue {
   /** Returns whether it can go on. */
   async #sendSomeBack(
     result: { sent: number; deleted: number },
-    mayAppend: boolean,
+    { mayAppend, payer, reads }: { mayAppend: boolean; payer: string; reads: LetterReads },
   ): Promise<boolean> {
     const partition = this.#partition, state = this.#state, { parts } = partition;
     const all = state.stored.letters, known = all[0]!, { topic } = known;
@@ -429,9 +460,9 @@ export class LedQueue {
       return { first: 0, next: 0, stable: 0 };
     });
     const offset = Math.max(known.from, first);
-    const source = { queue: this.#info, index: partition.index };
+    const source = { queue: this.#info, index: partition.index, payer };
     const { end, letters } = offset < stable
-      ? await findLetters(parts, source, { topic, offset })
+      ? await findLetters(reads, source, { topic, offset })
       : { letters: [], end: offset };
     const ends = partition.mustFindEnds();
     // ⛔ In a compacted topic the old value would replace a newer one.
@@ -444,7 +475,8 @@ export class LedQueue {
           `only a user who may write to it can send them back`,
       );
     }
-    const fits = await Promise.all(appended.map((letter) => appendAgain(parts, source, letter)));
+    if (appended.length > 0 && copyDelayMs(parts, payer) > 0) return false;
+    const fits = await allOf(appended.map((letter) => appendAgain(parts, source, letter)));
     // Another call has sent them back, more have died, or more were deleted.
     if (state.stored.letters !== all || partition.mustFindEnds().first > ends.first) return true;
     if (end === offset && offset < stable) throw new UnavailableError(`${topic} can't be read now`);

@@ -4,7 +4,7 @@
  * - `queue_state.ts` is one queue in one partition, pure. `queue_record.ts` encodes its changes, and
  *   `record_chain.ts` decides when a snapshot is due.
  * - `queue_lists.ts` keeps its delayed messages out of memory, in records of `list_part.ts`. `led_lists.ts` reads and merges them.
- * - At the partition's leader: `led_queue.ts` runs one queue, with `queue_reads.ts`, `dead_letters.ts` and `queue_jobs.ts`;
+ * - At the partition's leader: `led_queue.ts` runs one queue, with `queue_reads.ts`, `dead_letters.ts` (and `letter_*.ts`) and `queue_jobs.ts`;
  *   `partition_queues.ts` writes the records; `led_queues.ts` has all partitions of the node.
  * - At any node: `queues.ts` is what clients call. `queue_messages.ts` is what it asks the leaders.
  * - `steering_headers.ts` parses the headers that change what a queue does.

@@ -26,7 +26,6 @@ import {
 } from "../metadata/mod.ts";
 import { isNotLeading, routeOffsetAt } from "../partitions/mod.ts";
 import { LOST_QUEUES, type OpenSegment, type RecordPlace } from "../replication/mod.ts";
-import type { StorageQuotas } from "../quotas/mod.ts";
 import type { DeadLetterParts } from "./dead_letters.ts";
 import type { NodeLists } from "./led_lists.ts";
 import { LedQueue } from "./led_queue.ts";
@@ -54,7 +53,6 @@ export interface QueueParts extends DeadLetterParts {
   readonly delayJob: BackgroundJob;
   readonly stateJob: BackgroundJob;
   readonly lists: NodeLists;
-  readonly storageQuotas: StorageQuotas;
   readonly reads: QueueReads;
   readonly settingsOf: (queue: QueueInfo) => QueueSettings;
   /** So many messages were deleted, or can't be read, and weren't finished. */

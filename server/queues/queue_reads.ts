@@ -328,17 +328,23 @@ export async function readMessages(
   { count, offset }: { offset: number; count: number },
 ): Promise<{ messages: Message[]; end: number }> {
   const { unpacking } = routes;
-  const found = await fetchPastHoles(routes, partition, {
-    offset,
-    count,
-    maxBytes: READ_BYTES_MAX,
-    isUncommitted: true,
-  });
-  const records = { bytes: found.bytes.slice(), firstOffset: found.firstOffset ?? offset };
-  found.release?.();
+  const records = await readRecords(routes, partition, { offset, count });
   if (unpacking.isSpent) await unpacking.next();
   const reader = new MessageReader(records, { offset, unpacking });
   const messages: Message[] = [];
   while (messages.length < count && reader.next()) messages.push(reader.message());
   return { messages, end: messages.length < count ? reader.endOffset : reader.offset + 1 };
+}
+
+/** Like {@link readMessages}, but returns a copy of the records that hold them. */
+export async function readRecords(
+  routes: Routes,
+  partition: string,
+  { count, offset }: { offset: number; count: number },
+): Promise<StoredRecords> {
+  const spec = { offset, count, maxBytes: READ_BYTES_MAX, isUncommitted: true };
+  const found = await fetchPastHoles(routes, partition, spec);
+  const records = { bytes: found.bytes.slice(), firstOffset: found.firstOffset ?? offset };
+  found.release?.();
+  return records;
 }

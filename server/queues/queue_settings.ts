@@ -10,6 +10,7 @@ import { InvalidSettingError } from "../common/mod.ts";
 import {
   DEAD_LETTER_PREFIX,
   defaultLetterTopicOf,
+  LETTER_COPY_SETTING,
   LETTER_TOPIC_SETTING,
   type QueueInfo,
   type TopicSettings,
@@ -104,7 +105,7 @@ export const QUEUE_SETTINGS = {
     ],
   },
   copiesMessage: {
-    ...{ text: "dead_letter_copy", kafka: "errors.deadletterqueue.copy.record.enable" },
+    ...{ text: "dead_letter_copy", kafka: LETTER_COPY_SETTING },
     meaning: "whether a dead letter has the key, value and headers of its message",
     ...{ default: "true", kafkaDefault: "false", ...oneOf("true", "false") },
   },

@@ -63,6 +63,11 @@ export interface Owned {
   readonly owner?: string;
 }
 
+/** The user whose rights the settings of dead letters depend on (`LetterChoice.user`). */
+interface Chosen {
+  readonly chooser?: string | null;
+}
+
 /** Names a queue. */
 export interface QueueName extends Owned {
   readonly queue: string;
@@ -401,32 +406,49 @@ export class Queues {
   /** The names that were given settings. */
   async configured(): Promise<string[]> {
     await this.#parts.routes.refresh("the settings may have changed");
-    return [...this.#parts.metadata.state.queues.settings.keys()];
+    const all = [...this.#parts.metadata.state.queues.settings.values()];
+    return all.filter(({ settings }) => Object.keys(settings).length > 0).map(({ name }) => name);
   }
 
   /** Changes the settings of all queues of this name. `changes`: from `parseQueueSettings()`. */
   async configure(
     name: string,
     changes: Readonly<Record<string, string | null>>,
-    { owner = "" }: Owned = {},
+    { owner = "", chooser = owner || null }: Owned & Chosen = {},
   ): Promise<void> {
     mustBeName(name);
     const before = await this.givenSettings(name);
+    // A user takes over another user's choice by setting the same value.
+    const confirmed = (this.#parts.metadata.state.queues.settings.get(name)?.choices ?? [])
+      .filter(({ setting, user }) => user !== chooser && Object.hasOwn(changes, setting))
+      .map(({ setting }) => setting);
     const all = Object.entries({ ...before, ...changes });
-    if (all.every(([key, value]) => value === (before[key] ?? null))) return;
+    const isSame = all.every(([key, value]) => value === (before[key] ?? null));
+    if (isSame && confirmed.length === 0) return;
     const settings = Object.fromEntries(all.filter(([, value]) => value !== null)) as typeof before;
-    await this.#propose({ kind: "configureQueue", name, owner, before, settings });
+    await this.#propose({
+      kind: "configureQueue",
+      name,
+      owner,
+      before,
+      settings,
+      chooser,
+      confirmed,
+    });
   }
 
   /** Deletes the queue. The topic keeps its messages. `withSettings`: these go with the last queue of the name. */
-  async delete(name: QueueName, { withSettings }: { withSettings: boolean }): Promise<void> {
+  async delete(
+    name: QueueName,
+    { chooser = null, withSettings }: Chosen & { withSettings: boolean },
+  ): Promise<void> {
     const before = await this.givenSettings(name.queue);
     const info = this.#find(name);
     if (info !== undefined) await this.#propose({ kind: "deleteQueue", id: info.id });
     const { byId } = this.#parts.metadata.state.queues;
     const isUnused = withSettings && !byId.values().some((other) => other.name === name.queue);
     if (isUnused && Object.keys(before).length > 0) {
-      const command = { name: name.queue, owner: "", before, settings: {} };
+      const command = { name: name.queue, owner: "", before, settings: {}, chooser, confirmed: [] };
       await this.#propose({ kind: "configureQueue", ...command });
     } else if (info === undefined) throw unknownQueue(name);
   }

@@ -169,7 +169,15 @@ function callerWith(rights: readonly Right[], fields: Partial<Caller> = {}): Cal
   const may = (operation: Operation, resource: Resource, name: string) =>
     compiled.may(operation, resource, name);
   const seesTopic = (topic: string) => may("describe", "topic", topic);
-  return { name: "alice", mustLogIn: false, mayChangeUsers: false, may, seesTopic, ...fields };
+  return {
+    name: "alice",
+    grantee: "alice",
+    mustLogIn: false,
+    mayChangeUsers: false,
+    may,
+    seesTopic,
+    ...fields,
+  };
 }
 
 function rightTo(operation: Operation, name: string, resource: Resource = "topic"): Right {

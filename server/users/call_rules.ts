@@ -542,7 +542,10 @@ export const QUEUE_RULES: Rules<QueueCalls> = {
       const queues = await check.broker.queues.list({ queue: name });
       for (const { topic } of queues) check.must("read", "topic", topic);
     },
-    passes: owned(2),
+    passes: (
+      { caller },
+      [name, changes],
+    ) => [name, changes, { owner: caller.name, chooser: caller.grantee }],
     audit: ([name, changes]) => audited("change queue", name, textOf(changes)),
   },
   delete: {
@@ -550,6 +553,7 @@ export const QUEUE_RULES: Rules<QueueCalls> = {
       check.must("delete", "group", queue);
       check.must("read", "topic", topic);
     },
+    passes: ({ caller }, [name, options]) => [name, { ...options, chooser: caller.grantee }],
     audit: ([name]) => auditedQueue("delete queue", name),
   },
   list: {

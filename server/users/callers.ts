@@ -28,6 +28,10 @@ export abstract class BrokerCaller implements Caller {
   #granted: UserRights | null = null;
   #seesTopic: Caller["seesTopic"] | null = null;
 
+  get grantee(): string | null {
+    return this.name;
+  }
+
   /** The rights that it was granted. */
   protected abstract grants(): readonly Right[];
 
@@ -71,6 +75,10 @@ export class OwnerCaller extends BrokerCaller {
 
   constructor(readonly name: string) {
     super();
+  }
+
+  override get grantee(): null {
+    return null;
   }
 
   protected grants(): readonly Right[] {
@@ -162,6 +170,10 @@ export class AnonymousCaller extends BrokerCaller {
   /** ⛔ Not in an open cluster: whoever came first could take it over. */
   get mayChangeUsers(): boolean {
     return !this.#parts.isOpen() && this.may("alter", "cluster", "");
+  }
+
+  override get grantee(): string | null {
+    return this.#parts.isOpen() ? null : this.name;
   }
 
   override get rights(): readonly Right[] {

@@ -19,6 +19,8 @@ import type { StorageQuotas } from "../quotas/mod.ts";
 export interface Caller {
   /** For error messages. */
   readonly name: string;
+  /** The user whose granted rights it has; `null`: it has full access without any grant. */
+  readonly grantee: string | null;
   /** Whether it must log in before it gets anything. */
   readonly mustLogIn: boolean;
   /** Whether it may change users and rights. */

@@ -44,7 +44,7 @@ export const PLANTED_QUEUE_BUGS: Readonly<Record<string, PlantedBug>> = {
   }),
   finishedBeforeLetter: bug("Q6: a dead letter is committed before its message is finished", {
     file: QUEUE,
-    from: "    this.#committedDying = dying;\n    if (settings.hasDeadLetters) {",
+    from: "    if (settings.hasDeadLetters) {",
     to:
       "    for (const run of dying) state.bury(run.first, run, null);\n    if (settings.hasDeadLetters) {",
   }),
@@ -172,6 +172,35 @@ export const PLANTED_QUEUE_BUGS: Readonly<Record<string, PlantedBug>> = {
     file: PARTITION,
     from: "(state) => state.keepLeases()",
     to: "() => false",
+  }),
+  revokeOpensLetters: tested("revoking a right never lets dead letters pass", {
+    name: "may not read their source",
+    of: "tests/sim/dead_letters_test.ts",
+    file: "server/queues/letter_rights.ts",
+    from: "    const rights = rightsOf(user);\n",
+    to:
+      '    const rights = rightsOf(user);\n    if (!rights.may("write", "topic", topic)) continue;\n',
+  }),
+  resetIsNoChoice: tested("whoever resets another user's setting of dead letters has chosen it", {
+    name: "switched on",
+    of: "tests/sim/dead_letters_test.ts",
+    file: "server/metadata/letter_choices.ts",
+    from: "isReset && !isOverride ?",
+    to: "isReset ?",
+  }),
+  lettersIgnoreMemory: tested("dead letters are written within the node's memory for them", {
+    name: "within the node's memory",
+    of: "tests/sim/dead_letters_test.ts",
+    file: "server/queues/letter_reads.ts",
+    from: "if (more === null) throw new StepTooLargeError(neededBytes);",
+    to: "if (more === null) return reservation.resize(neededBytes);",
+  }),
+  lettersAreFree: tested("dead letters count toward the quota of the user who rejects", {
+    name: "count toward the quota",
+    of: "tests/sim/dead_letters_test.ts",
+    file: "server/queues/dead_letters.ts",
+    from: '"copies", batch.length);',
+    to: '"copies", 0 * batch.length);',
   }),
   letterEntersBackup: tested("a dead letter takes no excluded message into the bucket", {
     name: "A shared dead-letter topic",

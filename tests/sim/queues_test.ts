@@ -1,11 +1,7 @@
 import assert from "node:assert/strict";
 import type { Broker, ClusterBroker } from "../../server/broker/mod.ts";
 import { batchesIn, BatchReader, messagesOf } from "../../server/messages/mod.ts";
-import {
-  LETTER_TOPIC_SETTING,
-  openSegmentOf,
-  TOPIC_QUEUES_MAX,
-} from "../../server/metadata/mod.ts";
+import { openSegmentOf, TOPIC_QUEUES_MAX } from "../../server/metadata/mod.ts";
 import { WAITING_MAX } from "../../server/queues/mod.ts";
 import { ERROR_CODES } from "../../server/sessions/kafka/codec/mod.ts";
 import { producedBatch } from "../helpers/messages/mod.ts";
@@ -195,28 +191,6 @@ Deno.test("A dead letter waits for a topic that takes it, and is sent back once"
   assert.deepEqual(await take("b"), [0]);
   assert.ok(await say("b", "accept", 0));
   assert.deepEqual([(await sendBack()).sent, await take("c")], [0, []]);
-  finish();
-});
-
-Deno.test("No dead letter goes to a topic that was chosen by a user who may not read its message", async () => {
-  const { call, configure, finish, put, report, say, take, wait } = await setUp("chosen");
-  const grant = (operation: "read" | "write", name: string) => {
-    const add = [{ operation, resource: "topic", name, isPrefix: false } as const];
-    return call(({ users }) => users.changeRights("anonymous", { add }));
-  };
-  await put(1);
-  await grant("write", "dlq.mine");
-  const changes = { [LETTER_TOPIC_SETTING]: "dlq.mine" };
-  await call(({ queues }) => queues.configure("q", changes, { owner: "anonymous" }));
-  await configure("attempts", "2");
-  await take("a");
-  assert.ok(await say("a", "reject", 0));
-  await wait(15_000);
-  assert.match((await report()).problem!, /anonymous has chosen topic dlq.mine .* may not read t/);
-  assert.equal(await call((broker) => broker.describeTopic("dlq.mine")), null);
-  await grant("read", "t");
-  await wait(6000);
-  assert.equal((await report()).deadLetters, 1);
   finish();
 });
 

@@ -1,0 +1,52 @@
+/**
+ * Authorizes dead letters with the current rights of the users who have chosen their settings.
+ *
+ * @module
+ */
+
+import { type Operation, RefusedError } from "../common/mod.ts";
+import {
+  defaultLetterTopicOf,
+  LETTER_TOPIC_SETTING,
+  type Metadata,
+  type QueueInfo,
+} from "../metadata/mod.ts";
+import { QUEUE_SETTINGS, type QueueSettings } from "./queue_settings.ts";
+
+/** What {@link mustAllowLetters} needs. */
+export interface LetterRightsParts {
+  readonly metadata: Pick<Metadata, "state">;
+  /** A user that doesn't exist has no rights. */
+  readonly rightsOf: (user: string) => { may(what: Operation, on: "topic", name: string): boolean };
+}
+
+/**
+ * ⛔ Whoever has chosen the letters' topic, or that they are copies, must be allowed to read the source. Each condition
+ * requires a right, so revoking a right or removing a user never lets letters pass.
+ *
+ * @throws {RefusedError}
+ */
+export function mustAllowLetters(
+  { metadata, rightsOf }: LetterRightsParts,
+  { queue, settings }: { queue: QueueInfo; settings: QueueSettings },
+): void {
+  const topic = settings.valueOf(QUEUE_SETTINGS.deadLetterTopic);
+  const isCopied = settings.valueOf(QUEUE_SETTINGS.copiesMessage) === "true";
+  for (const { setting, user } of metadata.state.queues.settings.get(queue.name)?.choices ?? []) {
+    const isTopic = setting === LETTER_TOPIC_SETTING;
+    if (user === null || !(isTopic || isCopied)) continue;
+    const rights = rightsOf(user);
+    const refuse = (right: string): never => {
+      const [choice, name] = isTopic
+        ? [`topic ${topic}`, QUEUE_SETTINGS.deadLetterTopic.text]
+        : ["copies of the messages", QUEUE_SETTINGS.copiesMessage.text];
+      throw new RefusedError(
+        `${user} has chosen ${choice} for them, and may not ${right}: ` +
+          `grant that right, or set ${name} as a user who has it`,
+      );
+    };
+    if (!rights.may("read", "topic", queue.topic)) refuse(`read ${queue.topic}`);
+    const needsWrite = isTopic && topic !== defaultLetterTopicOf(queue);
+    if (needsWrite && !rights.may("write", "topic", topic)) refuse(`write to ${topic}`);
+  }
+}
