@@ -123,7 +123,7 @@ function deleteCommand(parts: ShellParts): Command {
   return shellCommand(parts, {
     name: "delete",
     summary: "Delete a queue. The topic keeps its messages.",
-    note: "The next worker creates it again, and gets all messages of the topic once more.\n" +
+    note: "Workers get an error until `queues set` creates it again.\n" +
       "If standard input is a terminal, it asks for confirmation first.",
     examples: ["queues delete mails senders", "queues delete mails senders --yes"],
   }).argument("<topic>").argument("<queue>")

@@ -174,8 +174,9 @@ function DeleteDialog({ onClose, queue: { name, topic } }: DialogProps): JSX.Ele
       onSubmit={remove}
     >
       <p>
-        The topic keeps its messages. The next worker creates the queue again, and gets all of them
-        once more.
+        The topic keeps its messages. Workers get an error until you create the queue again, with
+        {" "}
+        <code>walrus cli queues set</code>.
       </p>
     </Dialog>
   );

@@ -158,6 +158,19 @@ export const TOPIC_SETTINGS: readonly TopicSetting[] = [
       throw new InvalidSettingError(`dead_letters=${value} is impossible: write true or false`);
     },
   },
+  {
+    text: "auto_create_queues",
+    kafka: null,
+    type: "truth",
+    meaning: "a worker's first take creates its queue; false: a mistyped name is an error",
+    default: "true",
+    parse: (value) => {
+      if (value === "true" || value === "false") return value === "false" ? value : null;
+      throw new InvalidSettingError(
+        `auto_create_queues=${value} is impossible: write true or false`,
+      );
+    },
+  },
   duration("segment.ms", {
     meaning: "a segment is sealed when its first message is so old",
     defaultMs: COMPACTION_DEFAULTS.segmentMs,

@@ -423,7 +423,10 @@ const COMMANDS = {
       keyless: u64,
     })),
   }),
-  /** Does nothing if the topic has a queue of that name, or if the topic's name belongs to another topic now. */
+  /**
+   * Does nothing if the topic has a queue of that name, if the topic's name belongs to another topic now, or if a worker
+   * may not create the queue (`QueueTable.refusalOf()`).
+   */
   createQueue: struct({
     name: string,
     topic: string,
@@ -434,8 +437,13 @@ const COMMANDS = {
     isShareGroup: bool,
     /** It begins at the first message of this time or later, milliseconds since 1970; `null`: at the end. */
     fromMs: orNull(u64),
+    /** The earliest that the date was when it was proposed, milliseconds since 1970. */
+    createdMs: u64,
+    /** False: a worker's take creates it. */
+    isExplicit: bool,
   }),
-  deleteQueue: struct({ id: u32 }),
+  /** `mayRejoin`: see `DeletedQueue`. */
+  deleteQueue: struct({ id: u32, mayRejoin: bool }),
   /** Changes the settings of all queues of a name, as `changeSettings` does. */
   configureQueue: struct({
     name: string,

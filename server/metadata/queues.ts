@@ -6,16 +6,21 @@
 
 import { Shares } from "../quotas/shares.ts";
 import { type CommandOf, mergeSettings, type TopicSettings } from "./command.ts";
+import { DeletedQueues } from "./deleted_queues.ts";
 import { LETTER_SETTINGS, type LetterChoice, withChoice } from "./letter_choices.ts";
-import type { MetadataState } from "./state.ts";
+import type { MetadataState, TopicInfo } from "./state.ts";
 
 /** Queues of one topic. Each record of a partition has the state of all of them. */
 export const TOPIC_QUEUES_MAX = 50;
 /** Queues of a cluster. The settings of a name count as one more. */
 export const CLUSTER_QUEUES_MAX = 20_000;
 
+/** The topic setting that says whether a worker's first take creates a queue. */
+export const AUTO_CREATE_QUEUES = "auto_create_queues";
+
 /** A queue on a topic. It never changes. */
-export interface QueueInfo extends Omit<CommandOf<"createQueue">, "bornSegment" | "kind"> {
+export interface QueueInfo
+  extends Omit<CommandOf<"createQueue">, "bornSegment" | "isExplicit" | "kind"> {
   /** ⛔ No two queues ever have the same. So one that is created again, or whose topic is, knows nothing of the old one. */
   readonly id: number;
   /** How many partitions the topic had then. In later ones the queue begins at the first message. */
@@ -40,6 +45,7 @@ const NONE: ReadonlyMap<string, QueueInfo> = new Map();
 export class QueueTable {
   readonly byId: Map<number, QueueInfo> = new Map();
   readonly settings: Map<string, QueueSettingsInfo> = new Map();
+  readonly deleted: DeletedQueues = new DeletedQueues();
   lastId = 0;
   readonly #byTopic: Map<string, Map<string, QueueInfo>> = new Map();
   readonly #shares: Shares = new Shares(CLUSTER_QUEUES_MAX);
@@ -52,17 +58,40 @@ export class QueueTable {
   /** Returns why the command is refused, or `null`. */
   apply(command: QueueCommand, { topics }: Pick<MetadataState, "topics">): string | null {
     if (command.kind === "deleteQueue") {
-      this.#delete(command.id);
+      const { id, mayRejoin } = command, queue = this.byId.get(id);
+      if (queue === undefined) return null;
+      this.#delete(id);
+      this.deleted.add({ topic: queue.topic, name: queue.name, owner: queue.owner, mayRejoin });
       return null;
     }
     if (command.kind === "configureQueue") return this.#configure(command);
-    const { bornSegment, kind: _, ...queue } = command;
+    const { bornSegment, isExplicit, kind: _, ...queue } = command;
     const topic = topics.get(queue.topic);
     if (topic?.bornSegment !== bornSegment || this.of(queue.topic).has(queue.name)) return null;
+    if (!isExplicit && this.refusalOf(topic, queue) !== null) return null;
     const problem = this.problemWith(queue);
     if (problem !== null) return problem;
     this.add({ ...queue, id: ++this.lastId, partitions: topic.partitions.length });
+    this.deleted.remove(queue.topic, queue.name);
     return null;
+  }
+
+  /**
+   * Says why a worker may not create this queue by taking from it; `null`: it may, or the queue exists.
+   * ⛔ O4: a deleted queue stays deleted. Otherwise a worker that still runs gets all finished jobs again.
+   */
+  refusalOf(
+    topic: Pick<TopicInfo, "name" | "settings">,
+    { isShareGroup, name }: Pick<QueueInfo, "isShareGroup" | "name">,
+  ): string | null {
+    if (this.of(topic.name).has(name)) return null;
+    const deleted = this.deleted.find(topic.name, name);
+    const isDeleted = deleted !== undefined && !(isShareGroup && deleted.mayRejoin);
+    if (!isDeleted && topic.settings[AUTO_CREATE_QUEUES] !== "false") return null;
+    const reason = isDeleted
+      ? `queue ${name} of ${topic.name} was deleted`
+      : `${topic.name} has no queue ${name}, and has ${AUTO_CREATE_QUEUES}=false`;
+    return `${reason}. To create the queue, PUT it, or run walrus cli queues set`;
   }
 
   /** Why there is no room for another queue, or for the settings of another name; `null`: there is. */
@@ -94,6 +123,7 @@ export class QueueTable {
   deleteAllOf(topic: string): boolean {
     const all = [...this.of(topic).values()];
     for (const { id } of all) this.#delete(id);
+    this.deleted.removeAllOf(topic);
     return all.length > 0;
   }
 

@@ -18,7 +18,7 @@ Deno.test("QueueTable gives each user a share of the cluster's queues, and count
   let count = 0;
   for (; table.problemWith({ owner: "greedy", topic: `${count}` }) === null; count++) {
     const queue = { name: "q", topic: `${count}`, isShareGroup: false, fromMs: 0, partitions: 1 };
-    table.add({ ...queue, id: count + 1, owner: "greedy" });
+    table.add({ ...queue, id: count + 1, createdMs: 0, owner: "greedy" });
   }
   assert.equal(count, Math.floor(2 * CLUSTER_QUEUES_MAX / 3));
   assert.match(configure("greedy", "more")!, /13333 of them are those of greedy: delete some/);

@@ -47,6 +47,7 @@ import {
 } from "./state.ts";
 import type { QueueInfo, QueueSettingsInfo } from "./queues.ts";
 import type { BackupHistory } from "./backup_history.ts";
+import type { DeletedQueue } from "./deleted_queues.ts";
 import type { UserInfo } from "./users.ts";
 
 const STATE_OPEN = 0;
@@ -124,7 +125,11 @@ const QUEUES = struct({
   queues: list(struct<QueueInfo>({
     ...{ id: u32, name: string, topic: string, owner: string, partitions: u32 },
     ...{ isShareGroup: bool, fromMs: orNull(u64) },
+    createdMs: u64,
   })),
+  deleted: list(
+    struct<DeletedQueue>({ topic: string, name: string, owner: string, mayRejoin: bool }),
+  ),
   settings: list(
     struct<QueueSettingsInfo>({
       name: string,
@@ -177,7 +182,12 @@ export function* encodeSnapshotInSteps(state: MetadataState): Generator<void, Ui
     rights: [...state.users.rights].map(([name, rights]) => ({ name, rights })),
   });
   const { byId, lastId, settings } = state.queues;
-  QUEUES.write(writer, { lastId, queues: [...byId.values()], settings: [...settings.values()] });
+  QUEUES.write(writer, {
+    lastId,
+    queues: [...byId.values()],
+    deleted: state.queues.deleted.values(),
+    settings: [...settings.values()],
+  });
   return writer.raw(topics.view).view;
 }
 
@@ -257,7 +267,8 @@ export function decodeSnapshot(bytes: Uint8Array): MetadataState {
   Object.assign(state.users, { lastVersion, secret });
   for (const user of users) state.users.byName.set(user.name, user);
   for (const { name, rights: ofName } of rights) state.users.rights.set(name, ofName);
-  const { lastId, queues, settings } = QUEUES.read(reader);
+  const { deleted, lastId, queues, settings } = QUEUES.read(reader);
+  for (const queue of deleted) state.queues.deleted.add(queue);
   state.queues.lastId = lastId;
   for (const queue of queues) state.queues.add(queue);
   for (const ofName of settings) state.queues.addSettings(ofName);

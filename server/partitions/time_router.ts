@@ -11,6 +11,7 @@ import { READ_BYTES_MAX } from "../common/mod.ts";
 import { MessageReader, type StoredRecords } from "../messages/mod.ts";
 import {
   firstOffsetOf,
+  isHole,
   isReleased,
   openSegmentOf,
   type PartitionInfo,
@@ -40,12 +41,14 @@ interface Range {
 /**
  * Finds the first message at or after a time, or the first one with the largest timestamp; `null`: there is none.
  *
+ * @param options `stopsAtHole`: if the message may be in a hole of a restore, return the hole's first offset. Default: throw.
  * @throws errors like `routeFetch`.
  */
 export async function routeOffsetAt(
   routes: Routes,
   partition: string,
   time: number | "largest",
+  { stopsAtHole = false } = {},
 ): Promise<TimedOffset | null> {
   const firstOffset = () => {
     const known = routes.partitionNow(partition);
@@ -54,7 +57,7 @@ export async function routeOffsetAt(
   for (;;) {
     const before = firstOffset();
     try {
-      return await findOffsetAt(routes, partition, time);
+      return await findOffsetAt(routes, partition, { time, stopsAtHole });
     } catch (error) {
       // If messages were deleted during the search, what is wanted may be among those that are left.
       if (firstOffset() === before) throw error;
@@ -65,7 +68,7 @@ export async function routeOffsetAt(
 async function findOffsetAt(
   routes: Routes,
   partition: string,
-  time: number | "largest",
+  { stopsAtHole, time }: { time: number | "largest"; stopsAtHole: boolean },
 ): Promise<TimedOffset | null> {
   const timestampMs = time === "largest"
     ? await largestTimestamp(routes, partition)
@@ -79,6 +82,9 @@ async function findOffsetAt(
     const isOlder = timestampMsMax >= 0 && timestampMsMax < timestampMs;
     if (count !== null && isOlder) continue;
     const end = count === null ? openEnd : baseOffset + count;
+    if (stopsAtHole && isHole(segment) && end > first) {
+      return { offset: Math.max(first, baseOffset), timestampMs };
+    }
     const lookup = new TimeLookup(routes, { partition, topicId, timestampMs });
     const found = await lookup.find({ start: Math.max(first, baseOffset), end }, segment);
     if (found !== null) return found;

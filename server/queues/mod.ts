@@ -7,6 +7,7 @@
  * - At the partition's leader: `led_queue.ts` runs one queue, with `queue_reads.ts`, `dead_letters.ts` (and `letter_*.ts`) and `queue_jobs.ts`;
  *   `partition_queues.ts` writes the records; `led_queues.ts` has all partitions of the node.
  * - At any node: `queues.ts` is what clients call. `queue_messages.ts` is what it asks the leaders.
+ * - `queue_start.ts` finds where a new queue begins.
  * - `steering_headers.ts` parses the headers that change what a queue does.
  * - `queue_settings.ts` has the settings, `queue_reports.ts` the sums, `queue_metrics.ts` a node's part of them.
  *

@@ -24,7 +24,7 @@ import {
   type TopicInfo,
   topicOfPartition,
 } from "../metadata/mod.ts";
-import { isNotLeading, routeOffsetAt } from "../partitions/mod.ts";
+import { isNotLeading } from "../partitions/mod.ts";
 import { LOST_QUEUES, type OpenSegment, type RecordPlace } from "../replication/mod.ts";
 import type { DeadLetterParts } from "./dead_letters.ts";
 import type { NodeLists } from "./led_lists.ts";
@@ -33,6 +33,7 @@ import type { StoredList } from "./queue_lists.ts";
 import type { QueueReads } from "./queue_reads.ts";
 import { decodeQueues } from "./queue_record.ts";
 import type { QueueSettings } from "./queue_settings.ts";
+import { startOffsetOf } from "./queue_start.ts";
 import { type Moment, QueueState } from "./queue_state.ts";
 import { RecordChain } from "./record_chain.ts";
 
@@ -219,7 +220,8 @@ export class PartitionQueues {
       await (this.#loading ??= this.#load().finally(() => this.#loading = null));
     }
     const fromMs = this.index < info.partitions ? info.fromMs : 0;
-    const state = this.#states!.get(info.id) ?? QueueState.at(await this.#startAt(fromMs));
+    const state = this.#states!.get(info.id) ??
+      QueueState.at(await startOffsetOf(this, { fromMs, createdMs: info.createdMs }));
     // Without a record, the next leader wouldn't count what retention deletes until then.
     if (fromMs === 0 && !this.#states!.has(info.id)) this.changed();
     this.#states!.set(info.id, state);
@@ -246,15 +248,6 @@ export class PartitionQueues {
     const queues = this.parts.metadata.state.queues.of(topicOfPartition(this.name));
     this.#states = new Map(queues.values().map(({ id }) => [id, QueueState.at(first)]));
     this.changed();
-  }
-
-  async #startAt(fromMs: number | null): Promise<number> {
-    const { first, end } = this.mustFindEnds();
-    if (fromMs === 0 || fromMs === null) return fromMs === 0 ? first : end;
-    return Math.min(
-      end,
-      (await routeOffsetAt(this.parts.routes, this.name, fromMs))?.offset ?? end,
-    );
   }
 
   /** Memory has changed: a record follows. It is written again until one is committed. */

@@ -41,8 +41,10 @@ import {
   type UnfinishedJob,
   type Wanted,
 } from "./queue_messages.ts";
+import type { QueueParts } from "./partition_queues.ts";
 import { type QueueReport, queueReport } from "./queue_reports.ts";
 import { QueueSettings } from "./queue_settings.ts";
+import { PROMPT_START_MS } from "./queue_start.ts";
 import type { Acknowledgement } from "./queue_state.ts";
 
 /** Characters in the name of a queue. */
@@ -79,7 +81,7 @@ export interface QueuePartition extends QueueName {
   readonly partition: number;
 }
 
-/** What a worker asks for. A queue that doesn't exist is created. */
+/** What a worker asks for. A queue that doesn't exist is created, unless {@link Queues.refusalOf} objects. */
 export interface TakeRequest extends Omit<Wanted, "bytesMax" | "hasSome">, Owned {
   readonly queue: string;
   /** Is asked again after each wait: memory may be short by then. */
@@ -111,7 +113,7 @@ interface RemoteWait {
 }
 
 /** What {@link Queues} needs. */
-export interface QueuesParts {
+export interface QueuesParts extends Pick<QueueParts, "dates" | "logger"> {
   readonly clock: Clock;
   readonly random: Random;
   readonly metadata: Metadata;
@@ -147,6 +149,7 @@ export class Queues {
    * Takes messages for a time.
    *
    * @throws {UnavailableError} if there are none, and some partition can't be asked.
+   * @throws {UnknownQueueError} See {@link refusalOf}.
    */
   async take(request: TakeRequest): Promise<Taken[]> {
     const { clock } = this.#parts;
@@ -177,7 +180,11 @@ export class Queues {
     const asked: { node: number; info: QueueInfo; partitions: readonly number[] | null }[] = [];
     for (const { partitions, topic } of request.topics) {
       const info = this.#find({ queue, topic }) ??
-        await this.#create({ queue, topic }, { isShareGroup: !isPortable, owner });
+        await this.#create({ queue, topic }, {
+          isShareGroup: !isPortable,
+          isExplicit: false,
+          owner,
+        });
       for (const node of this.#leadersOf(topic, partitions)) asked.push({ node, info, partitions });
     }
     const round = { taken: [] as Taken[], empty: [] as EmptyPlace[], isCut: false };
@@ -336,15 +343,16 @@ export class Queues {
     return result as ReturnType<QueueChanges[Name]>;
   }
 
-  /** Creates the queue unless it exists. `isShareGroup`: with Kafka's defaults. */
+  /** Creates the queue unless it exists, also after a deletion. `isShareGroup`: with Kafka's defaults. */
   async create(
     name: QueueName,
     { isShareGroup, owner = "" }: { isShareGroup: boolean } & Owned,
   ): Promise<void> {
     await this.#parts.routes.refresh("the queue may have been deleted");
-    const info = this.#find(name) ?? await this.#create(name, { isShareGroup, owner });
+    const info = this.#find(name) ??
+      await this.#create(name, { isShareGroup, isExplicit: true, owner });
     if (isShareGroup || info.fromMs !== null) return;
-    // ⛔ The caller relies on it that all later messages are jobs. A leader that hasn't heard of the queue would skip some.
+    // ⛔ The caller relies on it that all later messages are jobs. A leader that hears late must go by their timestamps.
     const [report] = await this.#reportsOf([info]);
     if (report!.unavailable === 0) return;
     throw new UnavailableError(
@@ -356,16 +364,27 @@ export class Queues {
 
   async #create(
     { queue: name, topic }: QueueName,
-    { isShareGroup, owner }: { isShareGroup: boolean; owner: string },
+    { isExplicit, isShareGroup, owner }: {
+      isExplicit: boolean;
+      isShareGroup: boolean;
+      owner: string;
+    },
   ): Promise<QueueInfo> {
-    const { clock, metadata, routes } = this.#parts;
+    const { clock, dates, logger, metadata, routes } = this.#parts;
+    const mustBeAllowed = () => {
+      const refusal = isExplicit ? null : this.refusalOf({ queue: name, topic }, { isShareGroup });
+      if (refusal !== null) throw new UnknownQueueError(refusal);
+    };
     mustBeName(name);
     if (isInternal(topic)) throw new UnknownTopicError(topic);
     // ⛔ The settings say where it begins, and may just have been changed through another node.
     await routes.refresh(`queue ${name} is not known here`);
     const { bornSegment } = await routes.mustFindPartition(topic);
-    const fromMs = this.settings({ queue: name, topic }, { isShareGroup }).fromMs(clock.wallMs());
+    const createdMs = Math.max(0, Math.floor(dates().earliestMs));
+    const promptUntilMs = clock.nowMs() + PROMPT_START_MS;
+    const fromMs = this.settings({ queue: name, topic }, { isShareGroup }).fromMs(createdMs);
     if (this.#find({ queue: name, topic }) === undefined) {
+      mustBeAllowed();
       const problem = metadata.state.queues.problemWith({ owner, topic });
       if (problem !== null) throw new ShareFullError(problem);
       await this.#propose({
@@ -376,13 +395,28 @@ export class Queues {
         owner,
         isShareGroup,
         fromMs,
+        createdMs,
+        isExplicit,
       });
+      mustBeAllowed(); // it may have been created and deleted meanwhile
+      if (!isExplicit) logger.log("info", "a worker created a queue", { topic, queue: name });
     }
     const info = this.#find({ queue: name, topic });
     if (info === undefined) throw new UnknownTopicError(topic);
     // Each leader notes where its partitions end now.
-    if (info.fromMs === null) await this.#reportsOf([info]);
+    if (info.fromMs === null && (await this.#reportsOf([info]))[0]!.unavailable > 0) {
+      await sleep(clock, Math.max(0, promptUntilMs - clock.nowMs()));
+    }
     return info;
+  }
+
+  /** Says why a take doesn't create this queue, as far as this node knows; `null`: it does, or the queue exists. */
+  refusalOf(
+    { queue, topic }: QueueName,
+    { isShareGroup }: { isShareGroup: boolean },
+  ): string | null {
+    const { queues, topics } = this.#parts.metadata.state, known = topics.get(topic);
+    return known === undefined ? null : queues.refusalOf(known, { name: queue, isShareGroup });
   }
 
   /** What holds for the queue as far as this node knows. `isShareGroup`: whose defaults, if there is no such queue. */
@@ -437,14 +471,22 @@ export class Queues {
     });
   }
 
-  /** Deletes the queue. The topic keeps its messages. `withSettings`: these go with the last queue of the name. */
+  /**
+   * Deletes the queue. The topic keeps its messages. Only {@link create} creates the queue again.
+   *
+   * @param options `withSettings`: these go with the last queue of the name. `mayRejoin`: the share group has no
+   * members, and a new one may create the queue.
+   */
   async delete(
     name: QueueName,
-    { chooser = null, withSettings }: Chosen & { withSettings: boolean },
+    { chooser = null, mayRejoin = false, withSettings }: Chosen & {
+      withSettings: boolean;
+      mayRejoin?: boolean;
+    },
   ): Promise<void> {
     const before = await this.givenSettings(name.queue);
     const info = this.#find(name);
-    if (info !== undefined) await this.#propose({ kind: "deleteQueue", id: info.id });
+    if (info !== undefined) await this.#propose({ kind: "deleteQueue", id: info.id, mayRejoin });
     const { byId } = this.#parts.metadata.state.queues;
     const isUnused = withSettings && !byId.values().some((other) => other.name === name.queue);
     if (isUnused && Object.keys(before).length > 0) {

@@ -126,6 +126,7 @@ const ARGUMENTS: Readonly<Record<string, unknown[]>> = {
       "create",
       "decide",
       "delete",
+      "refusalOf",
       "releaseAll",
       "reset",
       "sendBack",
@@ -205,7 +206,14 @@ Deno.test("authorizedBroker() lets a client without rights, or without a login, 
         const result = await call(...ARGUMENTS[name] ?? ANY_ARGUMENTS);
         assert.doesNotMatch(JSON.stringify(result) ?? "", /logs|secret|billing/, name);
         const isHarmless = FOR_EVERYBODY.includes(name) ||
-          ["appendNow", "describeOffsetsTopic", "growth", "nothingFrom", "showsCursor"].includes(
+          [
+            "appendNow",
+            "describeOffsetsTopic",
+            "growth",
+            "nothingFrom",
+            "queues.refusalOf",
+            "showsCursor",
+          ].includes(
             name,
           );
         assert.ok(isHarmless, `${name} is not refused`);

@@ -131,7 +131,7 @@ export const IMPORT_COSTS: Costs<ImportCalls> = free("append");
 
 /** `broker.queues`. */
 export const QUEUE_COSTS: Costs<QueueCalls> = {
-  ...free("newHolder", "workerOf", "settings", "configured", "givenSettings"),
+  ...free("newHolder", "workerOf", "refusalOf", "settings", "configured", "givenSettings"),
   ...free("list", "reports", "unfinished"),
   take: START,
   acknowledge: FINISH,

@@ -531,6 +531,14 @@ export const QUEUE_RULES: Rules<QueueCalls> = {
       return check.broker.queues.settings(name, options);
     },
   },
+  // For a caller without the rights it says nothing: the take refuses that caller.
+  refusalOf: {
+    by: (check) => (name, options) => {
+      const { queues } = check.mustBeServed();
+      const sees = check.seesGroup(name.queue) && check.seesTopic(name.topic);
+      return sees ? queues.refusalOf(name, options) : null;
+    },
+  },
   configured: { needs: served, shows: ({ seesGroup }, names) => names.filter(seesGroup) },
   givenSettings: { needs: group("describe") },
   configure: {

@@ -129,6 +129,7 @@ Deno.test("A queue is forgotten with its topic or by a command, and the next one
   assert.ok(await say("a", "accept", 0));
   await call(({ queues }) => queues.delete(QUEUE, { withSettings: true }));
   await assert.rejects(say("a", "accept", 1), /t has no queue q/);
+  await call(({ queues }) => queues.create(QUEUE, { isShareGroup: false }));
   assert.deepEqual(await take("b"), [0, 1]);
   assert.ok(await say("b", "accept", 0, 2));
   await call((broker) => broker.deleteTopic("t"));

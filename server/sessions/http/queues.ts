@@ -188,14 +188,15 @@ const putQueue = createRoute({
 const deleteQueue = createRoute({
   ...{ tags, method: "delete", path, summary: "Delete a queue" },
   description:
-    "The topic keeps its messages. The next worker creates a new queue, which begins anew.",
+    "The topic keeps its messages. Workers get `unknownQueue` until PUT creates the queue again.",
   request: { params },
   responses: { 204: { description: "It is gone" }, ...PROBLEMS },
 });
 
 const take = createRoute({
   ...{ tags, method: "post", path: `${path}/take`, summary: "Take messages for a time" },
-  description: "Creates the queue if it doesn't exist. It begins at the topic's oldest message.",
+  description:
+    "Creates the queue, unless it was deleted or the topic has `auto_create_queues=false`.",
   request: {
     params,
     query: z.object({

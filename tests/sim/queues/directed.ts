@@ -16,10 +16,13 @@ import {
 import { crc32cByTables } from "../../../storage/mod.ts";
 import { sleep } from "../../../world/mod.ts";
 import { startedCluster } from "../directed_cluster.ts";
+import { SimKafkaClient } from "../kafka_client.ts";
 import type { Shape } from "../shape.ts";
 
 /** The queue of these tests. */
 export const QUEUE = { queue: "q", topic: "t" };
+/** How long a fetch of {@link shareMember} waits, milliseconds. */
+export const SHARE_WAIT_MS = 500;
 const HOUR_MS = 3_600_000;
 const ENCODER = new TextEncoder();
 
@@ -106,5 +109,32 @@ export async function setUp(seed: string, settings = "", shape: Partial<Shape> =
     report: async () => (await call(({ queues }) => queues.reports([QUEUE])))[0]!,
     configure: (name: string, value: string) =>
       call(({ queues }) => queues.configure("q", parseQueueSettings("text", [{ name, value }]))),
+  };
+}
+
+/** Connects a member of the share group `q`. The result fetches from partition 0 of `t`, and returns its part of the response. */
+// deno-lint-ignore explicit-module-boundary-types -- the type would repeat the response's schema
+export async function shareMember(
+  cluster: Pick<Awaited<ReturnType<typeof setUp>>, "call" | "clock" | "network">,
+  memberId = "m",
+) {
+  const { call, clock } = cluster;
+  const { topicId } = (await call((broker) => broker.describeTopic("t")))!;
+  const kafka = await clock.settle(SimKafkaClient.connect(cluster, memberId, "n1"));
+  let epoch = 0;
+  return async () => {
+    const { responses } = await clock.settle(kafka.ask("ShareFetch", 2, {
+      groupId: "q",
+      memberId,
+      shareSessionEpoch: epoch++,
+      maxRecords: 100,
+      maxWaitMs: SHARE_WAIT_MS,
+      topics: [{ topicId, partitions: [{ partitionIndex: 0, acknowledgementBatches: [] }] }],
+    }));
+    const { acquiredRecords, errorCode, errorMessage } = responses[0]!.partitions[0]!;
+    const offsets = acquiredRecords.flatMap(({ firstOffset, lastOffset }) =>
+      Array.from({ length: lastOffset + 1 - firstOffset }, (_, at) => firstOffset + at)
+    );
+    return { offsets, errorCode, errorMessage };
   };
 }

@@ -33,7 +33,7 @@ async function deleteOne(broker: Broker, queue: string): Promise<void> {
     const queues = isUnknown ? await broker.queues.list({ queue }) : [];
     if (queues.length === 0) throw error;
     for (const { topic } of queues) {
-      await broker.queues.delete({ queue, topic }, { withSettings: true });
+      await broker.queues.delete({ queue, topic }, { withSettings: true, mayRejoin: true });
     }
   }
 }

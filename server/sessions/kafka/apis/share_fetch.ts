@@ -256,8 +256,10 @@ async function take(
   context: Context,
 ): Promise<void> {
   const { answers, call, session } = context;
-  const topics = await topicsOf(context);
-  if (maxRecords <= 0 || maxBytes <= 0 || topics.length === 0) return;
+  const known = await topicsOf(context);
+  if (maxRecords <= 0 || maxBytes <= 0 || known.length === 0) return;
+  // If none is left, the take only waits. Otherwise the member would ask again at once.
+  const topics = known.filter((topic) => mayTakeFrom(topic, context));
   const { responses } = call.budgets;
   const left = new AbortController();
   const taking = call.broker.queues.take({
@@ -282,12 +284,29 @@ async function take(
   } catch (error) {
     // Another leader is about to begin, and this node will find it.
     if (errorCodeOf(error) === "unavailable") return;
+    // A queue was just deleted. The next fetch says which one.
+    if (errorCodeOf(error) === "unknownQueue") return;
     if (error instanceof ForbiddenError && error.resource === "group") throw error;
     const fetched = errorFields(error, "read");
     for (const { partitions, topicId } of topics) {
       for (const index of partitions) answers.of(topicId, index).fetched = fetched;
     }
   }
+}
+
+/** If the queue is deleted, its partitions get an error that clients log and retry. Their other topics continue. */
+function mayTakeFrom(
+  { partitions, topic, topicId }: { topicId: string; topic: string; partitions: number[] },
+  { answers, call: { broker }, session }: Context,
+): boolean {
+  const refusal = broker.queues.refusalOf({ queue: session.groupId, topic }, OF_KAFKA);
+  if (refusal === null) return true;
+  const fetched = errorFields(new KafkaError("UNKNOWN_TOPIC_OR_PARTITION", refusal));
+  // The text is long, so only the first partition has it.
+  for (const [at, index] of partitions.entries()) {
+    answers.of(topicId, index).fetched = at === 0 ? fetched : { ...fetched, errorMessage: null };
+  }
+  return false;
 }
 
 /** The partitions of the session that exist. The others get an error. */

@@ -168,7 +168,10 @@ export const deleteShareGroupOffsets = api({
       topicName,
       ...await outcomeOf(async () => {
         const { topicId } = await mustFindTopic(broker, topicName);
-        await broker.queues.delete({ queue, topic: topicName }, { withSettings: false });
+        await broker.queues.delete({ queue, topic: topicName }, {
+          withSettings: false,
+          mayRejoin: true,
+        });
         return { topicId };
       }, "group"),
     }));
