@@ -6,8 +6,8 @@
  * @module
  */
 
+import type { Clock, Scheduler } from "../world/mod.ts";
 import process from "node:process";
-import { setTimeout } from "node:timers/promises";
 import {
   type BackgroundJobReport,
   isTopicName,
@@ -17,14 +17,11 @@ import {
   type WaitingPartition,
 } from "../client/mod.ts";
 import type { NodeReport, PartitionRow } from "../server/common/report_types.ts";
-import { type MetricsText, ReportQueue } from "../server/mod.ts";
+import { type MetricsText, SharedReports } from "../server/mod.ts";
 import { behindMsMaxOf } from "../server/reports/backup_problems.ts";
-import { RealClock } from "../world/real/mod.ts";
 import { volumeOf } from "./data_directory.ts";
 
 const TYPE = "text/plain; version=0.0.4; charset=utf-8";
-/** After this time, let the node serve its clients, milliseconds. With 10,000 topics there are 100,000 samples. */
-const TURN_MS = 2;
 
 type Sample = [value: number, labels?: Readonly<Record<string, string | number>>];
 /** Names of counters end with `_total`. Without a sample, a metric is left out. */
@@ -145,13 +142,13 @@ export interface NodeReports {
 /**
  * Returns the function that makes the text. With many topics it is long, so scrapers that ask at the same time share one.
  *
- * @param certificateEndMs See {@link NodeReports}.
+ * @param options `certificateEndMs`: see {@link NodeReports}.
  */
 export function metricsTextOf(
   dataDir: string,
-  certificateEndMs: () => number | null,
+  { certificateEndMs, clock }: { certificateEndMs: () => number | null; clock: Clock },
 ): MetricsText {
-  const texts = new ReportQueue(new RealClock());
+  const texts = new SharedReports(clock);
   return async (reports) => {
     const text = await texts.ask(reports, async () => {
       const metrics = await reports.metrics();
@@ -164,16 +161,15 @@ export function metricsTextOf(
         partitions,
         volume,
         certificateEndMs: certificateEndMs(),
-      });
+      }, clock.turns);
     });
     return { text, type: TYPE };
   };
 }
 
-/** Makes the text. */
-export async function expositionOf(source: NodeReports): Promise<string> {
+/** Makes the text, in several turns: with 10,000 topics there are 100,000 samples. */
+export async function expositionOf(source: NodeReports, turns: Scheduler): Promise<string> {
   const lines: string[] = [];
-  let endMs = performance.now() + TURN_MS;
   for (const [name, help, given] of metricsOf(source)) {
     const samples: Iterable<Sample> = typeof given === "object" ? given : [[Number(given)]];
     let isFirst = true;
@@ -192,10 +188,7 @@ export async function expositionOf(source: NodeReports): Promise<string> {
         `${label}=${JSON.stringify(`${text}`)}`
       );
       lines.push(`${name}${pairs.length === 0 ? "" : `{${pairs}}`} ${value}`);
-      if (performance.now() < endMs) continue;
-      // Not setImmediate: it may run before the runtime handles I/O (world/real/server_clock.ts).
-      await setTimeout(1);
-      endMs = performance.now() + TURN_MS;
+      if (turns.isTimeUp) await turns.next("request");
     }
   }
   return `${lines.join("\n")}\n`;

@@ -1,9 +1,13 @@
+import { RealClock } from "../world/real/mod.ts";
 import assert from "node:assert/strict";
 import { setImmediate } from "node:timers/promises";
 import type { NodeMetrics } from "../client/mod.ts";
 import { expositionOf, metricsTextOf } from "./metrics_text.ts";
 
-const metricsText = metricsTextOf(".", () => Date.UTC(2027, 0, 1));
+const metricsText = metricsTextOf(".", {
+  certificateEndMs: () => Date.UTC(2027, 0, 1),
+  clock: new RealClock(),
+});
 
 const TOPIC = {
   segments: 3,
@@ -108,7 +112,7 @@ Deno.test("expositionOf() lets other tasks run while it formats many topics", as
   const text = await expositionOf({
     ...{ metrics, nodes: [], partitions, volume: null },
     certificateEndMs: null,
-  });
+  }, new RealClock().turns);
   assert.doesNotMatch(text, /certificate/);
   isOver = true;
   await counting;

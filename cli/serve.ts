@@ -160,7 +160,10 @@ async function serveFrom(
   let endMs = tls && tls.certificateEndMs;
   let makeText: MetricsText | null = null;
   const metricsText: MetricsText = async (reports) => {
-    makeText ??= (await import("./metrics_text.ts")).metricsTextOf(dataDir, () => endMs);
+    makeText ??= (await import("./metrics_text.ts")).metricsTextOf(dataDir, {
+      certificateEndMs: () => endMs,
+      clock,
+    });
     return await makeText(reports);
   };
   const reloaded: ReloadedFile[] = [];

@@ -5,7 +5,7 @@
  */
 
 import { NativeNetwork, openShim, Reactor } from "../ffi/mod.ts";
-import type { Clock, Network, Timer } from "../world/mod.ts";
+import type { Clock, Network, Scheduler, Timer } from "../world/mod.ts";
 import {
   KEEP_ALIVE_MS,
   LazyTimers,
@@ -28,12 +28,14 @@ export interface Sockets {
 
 /** Its `soon` runs a task after the I/O that the reactor finds, however busy the process is. */
 class ReactorClock extends RealClock {
+  override readonly turns: Scheduler;
   readonly #reactor: Reactor;
   readonly #limits = new LazyTimers(new RealClock());
 
   constructor(reactor: Reactor) {
     super();
     this.#reactor = reactor;
+    this.turns = reactor.scheduler;
   }
 
   override after(delayMs: number, task: () => void): Timer {

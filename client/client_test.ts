@@ -506,6 +506,7 @@ Deno.test("WalrusClient accepts time limits that are longer than the runtime's t
     nowMs: () => bench.clock.nowMs(),
     wallMs: () => bench.clock.wallMs(),
     soon: (task: () => void) => bench.clock.soon(task),
+    turns: bench.clock.turns,
     after: (delayMs: number, task: () => void) => {
       delays.push(delayMs);
       return bench.clock.after(delayMs, task);

@@ -67,6 +67,7 @@ Deno.test("WalrusClient.get() loses no message if the process stands still until
       nowMs: () => clock.nowMs(),
       wallMs: () => clock.wallMs(),
       soon: (task) => clock.soon(task),
+      turns: clock.turns,
       after: (delayMs, task) => clock.after(delayMs, () => isStill ? late.push(task) : task()),
     },
     network: {

@@ -6,6 +6,7 @@
 
 import { getSystemErrorMap } from "node:util";
 import {
+  admitConnection,
   asInt32,
   assertLocal,
   type Connection,
@@ -144,7 +145,8 @@ export class NativeConnection implements Connection, DirectConnection {
 
   readonly #onReady = (events: number): void => {
     const isEnd = !this.#hasEnded && (events & ~(WRITABLE | READABLE)) !== 0;
-    const turn = isEnd ? this.#reactor.ends.take() : undefined;
+    // A thousand connections may end with their client.
+    const turn = isEnd ? admitConnection(this.#reactor.scheduler) : undefined;
     if (turn === undefined) this.#handle(events);
     else turn.then(this.#handle.bind(this, events));
   };

@@ -21,7 +21,7 @@
  */
 
 import { Socket } from "node:net";
-import { assert, type Clock, TurnBudget } from "../world/mod.ts";
+import { assert, type Clock, Scheduler } from "../world/mod.ts";
 import { LongSends } from "./long_sends.ts";
 import { errnoName } from "./shim.ts";
 
@@ -31,8 +31,6 @@ const WAIT_MS = 1;
 const QUIET_MS = 2;
 /** The shim returns at most so many events at once (EVENTS_MAX). */
 const EVENTS_MAX = 256;
-/** Connections that are told of their end in one turn. Each takes up to 0.3 ms, and a thousand end with their client. */
-const ENDS_PER_TURN = 8;
 /** Stand for the runtime's epoll set, and for the eventfd with which the runtime's threads report results. */
 const RUNTIME = 0xffffffff;
 const RUNTIME_THREADS = 0xfffffffe;
@@ -86,8 +84,12 @@ export type ReadyHandler = (events: number) => void;
 
 /** One per process, since it belongs to the event loop. */
 export class Reactor {
-  /** For sockets whose other side has ended. */
-  readonly ends: TurnBudget = new TurnBudget({ soon: (task) => this.soon(task) }, ENDS_PER_TURN);
+  /** The scheduler of the event loop. Its turns are those of the reactor. */
+  readonly scheduler: Scheduler = new Scheduler({
+    nowMs: () => this.#clock.nowMs(),
+    after: (delayMs, task) => this.#clock.after(delayMs, task),
+    soon: (task) => this.soon(task),
+  });
   readonly longSends: LongSends;
   readonly #clock: Clock;
   readonly #library: Library;

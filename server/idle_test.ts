@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { type Clock, silentLogger, type Timer } from "../world/mod.ts";
+import { type Clock, Scheduler, silentLogger, type Timer } from "../world/mod.ts";
 import { SeededRandom, SimClock, SimDrive, SimNetwork } from "../tests/sim/world/mod.ts";
 import { FAILOVER_MS_DEFAULT, type NodeConfig, REPAIR_AFTER_MS_DEFAULT } from "./common/mod.ts";
 import { startNode } from "./node.ts";
@@ -10,6 +10,7 @@ const MINUTE_MS = 60_000;
 
 /** Counts the timers that fire. */
 class CountingClock implements Clock {
+  readonly turns: Scheduler = new Scheduler(this);
   wakes = 0;
   readonly #clock: SimClock;
 

@@ -4,7 +4,8 @@
  * @module
  */
 
-import { type Clock, nextTurn, sleep } from "./clock.ts";
+import type { Scheduler } from "./scheduler.ts";
+import { type Clock, sleep } from "./clock.ts";
 import type { Logger } from "./logger.ts";
 import { type Connection, formatAddress, type Listener } from "./network.ts";
 
@@ -17,11 +18,18 @@ const ACCEPT_PAUSE_MS = 100;
  * end: ten lines a second could fill the disk.
  */
 const FAILURE_LOG_MS = 60_000;
+/** Estimate for accepting a connection, for its first request, or for its end, in milliseconds. */
+export const CONNECTION_STEP_MS = 0.25;
+
 /**
- * Connections that are accepted in one round of the event loop, if so many wait. With one per round, a thousand new
- * clients would wait for seconds beside busy ones. Each takes 0.1 to 0.3 ms, and as much again for its login.
+ * Admits the accept of a connection, its first request, or its end. See `Scheduler.admit()`.
+ *
+ * ⛔ Accepts wait in the same lane as first requests, so they can't run ahead. Connections that wait for their first
+ * request have not logged in, and there is a limit for those.
  */
-export const ACCEPTS_PER_ROUND = 8;
+export function admitConnection(turns: Scheduler): Promise<void> | undefined {
+  return turns.admit("connection", CONNECTION_STEP_MS);
+}
 
 /** What {@link acceptAll} needs. `who`: the kind of peers that connect here, for the log. */
 export interface AcceptOptions {
@@ -37,15 +45,13 @@ export async function acceptAll(
   serve: (connection: Connection) => void,
 ): Promise<void> {
   let loggedMs = -Infinity;
-  for (let accepted = 1;; accepted++) {
+  for (;;) {
     try {
       const connection = await listener.accept();
       if (connection === null) return;
       serve(connection);
       // Let existing connections run, however many new ones arrive.
-      if (accepted % ACCEPTS_PER_ROUND === 0) {
-        await nextTurn(clock);
-      }
+      await admitConnection(clock.turns);
     } catch (error) {
       if (clock.nowMs() - loggedMs >= FAILURE_LOG_MS) {
         loggedMs = clock.nowMs();

@@ -78,13 +78,8 @@ Deno.test("acceptAll() accepts many waiting clients in a few rounds, and lets ot
     close: () => {},
   };
   let rounds = 0;
-  const counting = Object.assign(Object.create(clock), {
-    soon: (task: () => void) => {
-      rounds++;
-      return clock.soon(task);
-    },
-  });
-  const options = { clock: counting, logger: silentLogger, who: "clients" };
+  clock.soon = (task) => void clock.after(0, () => (rounds++, task()));
+  const options = { clock, logger: silentLogger, who: "clients" };
   await clock.settle(acceptAll(listener, options, () => void served++));
   assert.equal(served, clients);
   assert.ok(rounds >= 100 && rounds <= 200, `${rounds} rounds`);

@@ -4,6 +4,8 @@
  * @module
  */
 
+import type { Scheduler } from "./scheduler.ts";
+
 /** A scheduled call that can be cancelled. */
 export interface Timer {
   /** Prevents the task from running. Does nothing if it already ran. */
@@ -20,9 +22,11 @@ export interface Clock {
   after(delayMs: number, task: () => void): Timer;
   /** Runs `task` once, after the I/O events that are already waiting. Cheaper than a timer. */
   soon(task: () => void): void;
+  /** The scheduler of this event loop. All work that can be long takes its turns from it. */
+  readonly turns: Scheduler;
 }
 
-/** Resolves after the I/O events that are already waiting: others get their turn. */
+/** Resolves after the I/O events that are already waiting: others get their turn. Long work uses `clock.turns` instead. */
 export function nextTurn(clock: Pick<Clock, "soon">): Promise<void> {
   return new Promise((resolve) => clock.soon(resolve));
 }

@@ -4,6 +4,7 @@
  * @module
  */
 
+import type { Scheduler } from "./scheduler.ts";
 import type { Clock, Timer } from "./clock.ts";
 
 /**
@@ -33,6 +34,10 @@ export class CoarseClock implements Clock {
 
   after(delayMs: number, task: () => void): Timer {
     return this.#clock.after(delayMs, task);
+  }
+
+  get turns(): Scheduler {
+    return this.#clock.turns;
   }
 
   soon(task: () => void): void {

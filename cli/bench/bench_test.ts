@@ -161,6 +161,7 @@ Deno.test("OpenLoad counts latency from the due time, also for requests that a s
     wallMs: () => nowMs,
     after: () => ({ cancel: () => {} }),
     soon: queueMicrotask,
+    turns: new RealClock().turns,
   };
   const answer = Uint8Array.of(2, 0, 0, 0, 0x4f, 0x4b);
   let requests = 0;

@@ -11,7 +11,7 @@
  * @module
  */
 
-import { listObjects, MalformedError, type ObjectInfo, visitInTurns } from "../../world/mod.ts";
+import { listObjects, MalformedError, type ObjectInfo } from "../../world/mod.ts";
 import { type PartitionInfo, type SegmentInfo, segmentOf } from "../metadata/mod.ts";
 import type { FolderContext } from "./backup_calls.ts";
 import { reportConflict } from "./claims.ts";
@@ -43,7 +43,6 @@ const SAMPLE_BYTES_MAX = 8 * 1024 * 1024;
 const BLOCKS_PER_READ = 4;
 /** Maximum number of damaged objects that are remembered, and of missing objects that one inspection looks for. */
 const DAMAGED_MAX = 1000;
-const PARTITIONS_PER_TURN = 256;
 
 /** A restore point that this planner has written. */
 export interface RestorePoint {
@@ -145,10 +144,10 @@ export class Inspector {
   async #listSegments(sample: Sample): Promise<WeakSet<SegmentInfo>> {
     const { clock, folder: own, metadata, store } = this.#context;
     const folders = new Set([own]), listed = new WeakSet<SegmentInfo>();
-    await visitInTurns(clock, metadata.state.partitions.values(), {
-      perTurn: PARTITIONS_PER_TURN,
-      visit: ({ segments }) => segments.forEach(({ stored }) => folders.add(stored ?? own)),
-    });
+    await clock.turns.forEach(
+      metadata.state.partitions.values(),
+      ({ segments }) => segments.forEach(({ stored }) => folders.add(stored ?? own)),
+    );
     for (const folder of folders) {
       for await (const object of listObjects(store, `${folder}/segments/`)) {
         this.#signal.throwIfAborted();
@@ -268,53 +267,47 @@ export class Inspector {
     const isSuspect = (partition: PartitionInfo, segment: SegmentInfo) =>
       !listed.has(segment) ||
       (this.#damaged.size > 0 && this.#damaged.has(this.#objectOf(partition, segment)));
-    await visitInTurns(clock, metadata.state.partitions.values(), {
-      perTurn: PARTITIONS_PER_TURN,
-      visit: async (partition) => {
-        const suspects = partition.segments.filter((s) => s.stored && isSuspect(partition, s));
-        for (const segment of suspects) {
-          const isOffloaded = segment.replicas.length === 0;
-          if (isOffloaded && missing.length >= DAMAGED_MAX) continue;
-          // Above this number, a request for each costs more than a needless upload, which finds the object.
-          const isAsked = isOffloaded || stored.length < DAMAGED_MAX;
-          if (isAsked && await this.#hasObject(partition, segment)) continue;
-          const id = segmentIdOf(partition, segment);
-          if (metadata.state.isGone(id)) continue;
-          const name = this.#objectOf(partition, segment);
-          if (segment.replicas.length === 0) missing.push(name);
-          else if (this.#replaced.has(name)) replaced.push(name);
-          else stored.push(id);
-        }
-      },
+    await clock.turns.forEach(metadata.state.partitions.values(), async (partition) => {
+      const suspects = partition.segments.filter((s) => s.stored && isSuspect(partition, s));
+      for (const segment of suspects) {
+        const isOffloaded = segment.replicas.length === 0;
+        if (isOffloaded && missing.length >= DAMAGED_MAX) continue;
+        // Above this number, a request for each costs more than a needless upload, which finds the object.
+        const isAsked = isOffloaded || stored.length < DAMAGED_MAX;
+        if (isAsked && await this.#hasObject(partition, segment)) continue;
+        const id = segmentIdOf(partition, segment);
+        if (metadata.state.isGone(id)) continue;
+        const name = this.#objectOf(partition, segment);
+        if (segment.replicas.length === 0) missing.push(name);
+        else if (this.#replaced.has(name)) replaced.push(name);
+        else stored.push(id);
+      }
     });
   }
 
   async #findGaps({ partitions, surveyed }: RestorePoint, { gaps }: Findings): Promise<void> {
     const { clock, metadata } = this.#context;
-    await visitInTurns(clock, surveyed, {
-      perTurn: PARTITIONS_PER_TURN,
-      visit: async ({ info, segments }) => {
-        const { bytes, second } = partitions.get(info.name)!;
-        for (const segment of segments) {
-          const id = segmentIdOf(info, segment),
-            partition = metadata.state.partitions.get(info.name);
-          // The next restore point is without a segment that is gone.
-          const isCurrent = partition && segmentOf(partition, segment.number) === segment;
-          if (!isCurrent || segment.number > second.segment || segment.stored !== null) continue;
-          if (segment.replicas.length === 0 || this.lost.has(segment)) continue;
-          const isLast = segment.number === second.segment;
-          const to = Math.min(isLast ? second.position : Infinity, segment.length ?? Infinity);
-          const covered = segment.generation > 0 ? [] : this.#covered.get(keyOf(id)) ?? [];
-          const ranges = gapsIn(covered, { from: 0, to });
-          if (ranges.length === 0) continue;
-          if (segment.count !== null && await this.#hasObject(info, segment)) continue;
-          if (segment.generation > 0) gaps.push(new Upload(info, segment, null));
-          for (const [from, end] of segment.generation > 0 ? [] : ranges) {
-            const share = (isLast ? bytes : segment.bytes!) * (end - from) / to;
-            gaps.push(new Upload(info, segment, { from, to: end, bytes: share }));
-          }
+    await clock.turns.forEach(surveyed, async ({ info, segments }) => {
+      const { bytes, second } = partitions.get(info.name)!;
+      for (const segment of segments) {
+        const id = segmentIdOf(info, segment),
+          partition = metadata.state.partitions.get(info.name);
+        // The next restore point is without a segment that is gone.
+        const isCurrent = partition && segmentOf(partition, segment.number) === segment;
+        if (!isCurrent || segment.number > second.segment || segment.stored !== null) continue;
+        if (segment.replicas.length === 0 || this.lost.has(segment)) continue;
+        const isLast = segment.number === second.segment;
+        const to = Math.min(isLast ? second.position : Infinity, segment.length ?? Infinity);
+        const covered = segment.generation > 0 ? [] : this.#covered.get(keyOf(id)) ?? [];
+        const ranges = gapsIn(covered, { from: 0, to });
+        if (ranges.length === 0) continue;
+        if (segment.count !== null && await this.#hasObject(info, segment)) continue;
+        if (segment.generation > 0) gaps.push(new Upload(info, segment, null));
+        for (const [from, end] of segment.generation > 0 ? [] : ranges) {
+          const share = (isLast ? bytes : segment.bytes!) * (end - from) / to;
+          gaps.push(new Upload(info, segment, { from, to: end, bytes: share }));
         }
-      },
+      }
     });
   }
 

@@ -12,7 +12,6 @@ import {
   nextTurn,
   ObjectStoreError,
   sleep,
-  visitInTurns,
 } from "../../world/mod.ts";
 import { type BackgroundJob, REQUEST_TIMEOUT_MS, UnavailableError } from "../common/mod.ts";
 import type { SegmentInfo } from "../metadata/mod.ts";
@@ -47,7 +46,6 @@ const WITHHELD_ROUNDS = 5;
 /** Names in the status, and tail objects that a moment names. */
 const SHOWN_MAX = 10;
 const TAILS_MAX = 1000;
-const PARTITIONS_PER_TURN = 512;
 const WARNING_MS = 30_000;
 /** A bucket whose clock is further ahead of the cluster's may be wrong, milliseconds. */
 const AHEAD_MS_MAX = 86_400_000;
@@ -282,23 +280,20 @@ export class Planner {
     this.#verifier.onTails(moment.tails.map((name) => `${folder}/${name}`));
     const currentMs = clock.nowMs() - Math.max(0, await store.nowMs() - moment.startMs);
     let isAhead = moment.indexAfter > this.#parts.applied();
-    await visitInTurns(clock, moment.partitions, {
-      perTurn: PARTITIONS_PER_TURN,
-      visit: ({ bytes, name, second }) => {
-        const info = metadata.state.partitions.get(name);
-        for (const segment of info?.segments ?? []) {
-          if (segment.number > second.segment || segment.generation > 0) continue;
-          const end = segment.number === second.segment ? { ...second, bytes } : endOf(segment);
-          if (segment.count !== null && !segment.mayHaveLost) {
-            isAhead ||= segment.length! < end.position;
-          } else isAhead ||= segment.count === null && segment.number < second.segment;
-          // An older one may have had an object that has vanished. Its pieces are deleted.
-          const isYoung = segment.count === null || clock.wallMs() - segment.sealedMs < roundMsMax;
-          if (segment.stored === null && isYoung) {
-            this.#covered.set(keyOf(name, segment.number), end);
-          }
+    await clock.turns.forEach(moment.partitions, ({ bytes, name, second }) => {
+      const info = metadata.state.partitions.get(name);
+      for (const segment of info?.segments ?? []) {
+        if (segment.number > second.segment || segment.generation > 0) continue;
+        const end = segment.number === second.segment ? { ...second, bytes } : endOf(segment);
+        if (segment.count !== null && !segment.mayHaveLost) {
+          isAhead ||= segment.length! < end.position;
+        } else isAhead ||= segment.count === null && segment.number < second.segment;
+        // An older one may have had an object that has vanished. Its pieces are deleted.
+        const isYoung = segment.count === null || clock.wallMs() - segment.sealedMs < roundMsMax;
+        if (segment.stored === null && isYoung) {
+          this.#covered.set(keyOf(name, segment.number), end);
         }
-      },
+      }
     });
     if (isAhead) {
       throw await reportConflict(this.#context, `${listed!.name} is ahead of this cluster`);
@@ -457,29 +452,25 @@ export class Planner {
 
   /** Uploads what the bucket lacks up to the second answers, and returns the partitions as the moment has them. */
   async #upload(surveyed: readonly Surveyed[], timeMs: number): Promise<MomentPartition[]> {
-    const { clock, everyMs, sealedUploadsMax, sharedBytes, silentMs } = this.#context,
-      perTurn = PARTITIONS_PER_TURN;
+    const { clock, everyMs, sealedUploadsMax, sharedBytes, silentMs } = this.#context;
     const uploadsMax = surveyed.length + sealedUploadsMax;
     const covered = new Map<string, LogEnd>();
     const planned: { partition: Surveyed; uploads: Upload[] }[] = [];
     let count = 0, bytes = 0;
-    await visitInTurns(clock, surveyed, {
-      perTurn,
-      visit: (partition) => {
-        const uploads = this.#plan(partition, covered);
-        if (uploads === null) {
-          const evidence = `it has more of ${partition.info.name} than this cluster`;
-          return reportConflict(this.#context, evidence).then((error) => Promise.reject(error));
-        }
-        const ownBytes = bytesOf(uploads);
-        // Partitions with little to upload don't wait behind one with much.
-        const rank = Math.ceil(Math.log2(Math.max(1, ownBytes / sharedBytes)) / 4);
-        for (const upload of uploads) {
-          upload.rank = partition.info.name === CURSORS_TOPIC ? -1 : rank;
-        }
-        bytes += ownBytes;
-        if ((count += uploads.length) <= uploadsMax) planned.push({ partition, uploads });
-      },
+    await clock.turns.forEach(surveyed, (partition) => {
+      const uploads = this.#plan(partition, covered);
+      if (uploads === null) {
+        const evidence = `it has more of ${partition.info.name} than this cluster`;
+        return reportConflict(this.#context, evidence).then((error) => Promise.reject(error));
+      }
+      const ownBytes = bytesOf(uploads);
+      // Partitions with little to upload don't wait behind one with much.
+      const rank = Math.ceil(Math.log2(Math.max(1, ownBytes / sharedBytes)) / 4);
+      for (const upload of uploads) {
+        upload.rank = partition.info.name === CURSORS_TOPIC ? -1 : rank;
+      }
+      bytes += ownBytes;
+      if ((count += uploads.length) <= uploadsMax) planned.push({ partition, uploads });
     });
     this.#covered = covered;
     this.#backlogBytes = count > uploadsMax ? bytes : 0;
@@ -496,13 +487,10 @@ export class Planner {
     this.#uploads.tails.splice(0, this.#uploads.tails.length - TAILS_MAX);
     const failingSinceMs: FailingSince = new Map(), partitions: MomentPartition[] = [];
     let problem: string | undefined;
-    await visitInTurns(clock, planned, {
-      perTurn,
-      visit: ({ partition, uploads }) => {
-        const result = this.#conclude(partition, uploads, failingSinceMs);
-        if (typeof result === "string") problem ??= result;
-        else partitions.push(result);
-      },
+    await clock.turns.forEach(planned, ({ partition, uploads }) => {
+      const result = this.#conclude(partition, uploads, failingSinceMs);
+      if (typeof result === "string") problem ??= result;
+      else partitions.push(result);
     });
     this.#failingSinceMs = failingSinceMs;
     if (problem !== undefined) throw new UnavailableError(problem);

@@ -15,7 +15,6 @@ import {
   listObjects,
   MalformedError,
   type ObjectInfo,
-  visitInTurns,
 } from "../../world/mod.ts";
 import type { BackgroundJob } from "../common/mod.ts";
 import {
@@ -49,7 +48,6 @@ const RETRY_SHARE = 1 / 24;
 const REWRITE_SHARE = 1 / 48;
 /** Lengths of segments' objects that a sweep remembers. */
 const LENGTHS_MAX = 100_000;
-const PARTITIONS_PER_TURN = 256;
 
 /** What sweeps need of their planner. */
 export interface SweepParts {
@@ -176,18 +174,15 @@ export class Sweeper {
   async #rewrite(timeMs: number): Promise<boolean> {
     const { clock, metadata, sweepEveryMs } = this.#context;
     const larger = await this.#listLarger(), uploads: Upload[] = [];
-    await visitInTurns(clock, metadata.state.partitions.values(), {
-      perTurn: PARTITIONS_PER_TURN,
-      visit: (partition) => {
-        const open = openSegmentOf(partition), known = larger.get(partition.name);
-        if (!isBackedUp(partition.topic)) return;
-        const end = this.#parts.coveredOf(partition.name, open);
-        const ranges = known?.segment === open.number ? known.ranges : [];
-        for (const [from, to] of gapsIn(ranges, { from: 0, to: end.position })) {
-          const bytes = end.bytes * (to - from) / end.position;
-          uploads.push(new Upload(partition, open, { from, to, bytes }));
-        }
-      },
+    await clock.turns.forEach(metadata.state.partitions.values(), (partition) => {
+      const open = openSegmentOf(partition), known = larger.get(partition.name);
+      if (!isBackedUp(partition.topic)) return;
+      const end = this.#parts.coveredOf(partition.name, open);
+      const ranges = known?.segment === open.number ? known.ranges : [];
+      for (const [from, to] of gapsIn(ranges, { from: 0, to: end.position })) {
+        const bytes = end.bytes * (to - from) / end.position;
+        uploads.push(new Upload(partition, open, { from, to, bytes }));
+      }
     });
     const spreadMs = REWRITE_SHARE * sweepEveryMs;
     if (uploads.length === 0) return true;

@@ -12,7 +12,6 @@ import {
   MalformedError,
   type ObjectStore,
   ObjectStoreError,
-  visitInTurns,
 } from "../../world/mod.ts";
 import {
   type BackgroundJob,
@@ -47,8 +46,6 @@ import { checkedIndexOf, type CheckSource, isUnusable, mustBeReadable } from "./
 
 /** Segments that are released, or copied, at the same time. */
 const RUNNING_MAX = 4;
-/** Partitions that are looked at in one turn of the event loop. */
-const CHECKED_PER_TURN = 256;
 /** After so many failures in a row a segment is tried at every 2^n-th check, and no rarer. A try may read it whole. */
 const BACKOFF_FAILURES_MAX = 8;
 /** ⛔ A look at an object that is older than this releases nothing, milliseconds: the process may have stood still. */
@@ -162,19 +159,16 @@ export class Tiers {
       localRetentionOf(topic) !== null
     );
     const found: Due[] = [];
-    await visitInTurns(clock, topics.flatMap(({ partitions }) => partitions), {
-      perTurn: CHECKED_PER_TURN,
-      visit: (partition) => {
-        const led = segments.led(partition.name);
-        if (led === undefined) return;
-        const view = { ...openPartOf(led), wallMs: earliestWallMs(clock) };
-        const first = firstKeptLocally(partition, view);
-        for (const segment of partition.segments) {
-          if (segment.number >= first) break;
-          const mayGo = segment.stored === this.#folder && !isPinned(partition, segment);
-          if (mayGo && !isReleased(segment)) found.push({ partition, segment });
-        }
-      },
+    await clock.turns.forEach(topics.flatMap(({ partitions }) => partitions), (partition) => {
+      const led = segments.led(partition.name);
+      if (led === undefined) return;
+      const view = { ...openPartOf(led), wallMs: earliestWallMs(clock) };
+      const first = firstKeptLocally(partition, view);
+      for (const segment of partition.segments) {
+        if (segment.number >= first) break;
+        const mayGo = segment.stored === this.#folder && !isPinned(partition, segment);
+        if (mayGo && !isReleased(segment)) found.push({ partition, segment });
+      }
     });
     return found.sort((a, b) => a.segment.sealedMs - b.segment.sealedMs);
   }
@@ -243,13 +237,10 @@ export class Tiers {
     if (!isFresh) return [];
     const own = this.#folder;
     const found: Due[] = [];
-    await visitInTurns(clock, metadata.state.partitions.values(), {
-      perTurn: CHECKED_PER_TURN,
-      visit: (partition) => {
-        for (const segment of partition.segments) {
-          if ((segment.stored ?? own) !== own) found.push({ partition, segment });
-        }
-      },
+    await clock.turns.forEach(metadata.state.partitions.values(), (partition) => {
+      for (const segment of partition.segments) {
+        if ((segment.stored ?? own) !== own) found.push({ partition, segment });
+      }
     });
     if (found.length === 0) this.#completeFolder = own;
     // Those without replicas first: the old cluster may still run, and delete them.

@@ -5,7 +5,6 @@
  * @module
  */
 
-import { visitInTurns } from "../../world/mod.ts";
 import { type BackgroundJob, REQUEST_TIMEOUT_MS, segmentSubject } from "../common/mod.ts";
 import {
   isBackedUp,
@@ -40,7 +39,6 @@ const AVOIDED_ROUNDS = 5;
 /** Segments in one pass of {@link Uploads.storeSegments}, and in one command. */
 const PASS_SEGMENTS_MAX = 20_000;
 const COMMAND_SEGMENTS_MAX = 500;
-const PARTITIONS_PER_TURN = 256;
 /** The backoff after refused uploads doubles this many times, up to 15 cycles for a segment and 7 for all of them. */
 const DOUBLINGS_MAX = { segment: 4, pass: 3 } as const;
 /** Uploads are failing after this many cycles, and no sooner than after this time in milliseconds. */
@@ -152,14 +150,11 @@ export class Uploads {
       const byNode = new Map<number, Upload[]>();
       // ⛔ What such a node writes would count as uploaded, and be nowhere for a restore.
       const unseen = this.#context.unseenNodes();
-      await visitInTurns(this.#context.clock, left, {
-        perTurn: 4 * PARTITIONS_PER_TURN,
-        visit: (upload) => {
-          const node = this.#holderOf(upload.segment, [...upload.tried.keys(), ...unseen]);
-          if (node === undefined) return;
-          upload.tried.set(node, false);
-          byNode.get(node)?.push(upload) ?? byNode.set(node, [upload]);
-        },
+      await this.#context.clock.turns.forEach(left, (upload) => {
+        const node = this.#holderOf(upload.segment, [...upload.tried.keys(), ...unseen]);
+        if (node === undefined) return;
+        upload.tried.set(node, false);
+        byNode.get(node)?.push(upload) ?? byNode.set(node, [upload]);
       });
       const wave = { ...purpose, spreadMs };
       await Promise.all([...byNode].map(([node, own]) => this.#runAt(node, own, wave)));
@@ -184,15 +179,12 @@ export class Uploads {
   async #storeDue(): Promise<void> {
     const { clock, everyMs, folder, metadata } = this.#context;
     const uploads: Upload[] = [];
-    await visitInTurns(clock, metadata.state.partitions.values(), {
-      perTurn: PARTITIONS_PER_TURN,
-      visit: (partition) => {
-        for (const segment of isBackedUp(partition.topic) ? partition.segments : []) {
-          const isDue = segment.stored === null && segment.count !== null &&
-            segment.replicas.length > 0 && uploads.length < PASS_SEGMENTS_MAX;
-          if (isDue) uploads.push(new Upload(partition, segment, null));
-        }
-      },
+    await clock.turns.forEach(metadata.state.partitions.values(), (partition) => {
+      for (const segment of isBackedUp(partition.topic) ? partition.segments : []) {
+        const isDue = segment.stored === null && segment.count !== null &&
+          segment.replicas.length > 0 && uploads.length < PASS_SEGMENTS_MAX;
+        if (isDue) uploads.push(new Upload(partition, segment, null));
+      }
     });
     uploads.sort((a, b) => a.segment.sealedMs - b.segment.sealedMs);
     this.#recordedMs = clock.nowMs();

@@ -5,7 +5,7 @@
  * @module
  */
 
-import type { Clock, Timer } from "../../world/mod.ts";
+import type { Clock, Scheduler, Timer } from "../../world/mod.ts";
 import type { RequestBugs } from "./request_bugs.ts";
 
 /** The backoff before a task that has thrown runs again, milliseconds. It doubles up to the maximum. */
@@ -52,6 +52,10 @@ export class GuardedClock implements Clock {
     };
     let timer = this.#clock.after(delayMs, run);
     return { cancel: () => timer.cancel() };
+  }
+
+  get turns(): Scheduler {
+    return this.#clock.turns;
   }
 
   soon(task: () => void): void {

@@ -22,5 +22,4 @@ export * from "./sasl_text.ts";
 export * from "../../client/scram_keys.ts";
 export * from "./time_limit.ts";
 export * from "./transactions.ts";
-export * from "./turn_scheduler.ts";
 export * from "./wrong_passwords.ts";

@@ -7,7 +7,7 @@
 
 import type { CompactionReport } from "../../client/report_types.ts";
 import { RecordBatchBuilder } from "../../storage/mod.ts";
-import { type Logger, nextTurn, sleep, type Timer, visitInTurns } from "../../world/mod.ts";
+import { type Logger, nextTurn, sleep, type Timer } from "../../world/mod.ts";
 import type { NewLogUpload } from "../bucket/mod.ts";
 import {
   type BackgroundJob,
@@ -42,8 +42,6 @@ const CHARGED_BYTES_MIN = 16 * 1024;
 const PAUSE_MS_MAX = 1000;
 /** Memory for the keys of a run, bytes. */
 const KEY_BYTES_MAX = 128 * 1024 * 1024;
-/** Partitions that are looked at in one turn of the event loop. */
-const CHECKED_PER_TURN = 256;
 /** After a segment of a compacted topic was sealed, the next check comes within this time, milliseconds. */
 const AFTER_CHANGE_MS = 1000;
 /** After so many failures in a row a partition is tried at every 2^n-th check, and no rarer. */
@@ -179,13 +177,10 @@ export class Compactor {
   async #check(): Promise<void> {
     const { clock, partitions } = this.#parts;
     const plans = new Map<string, Plan>();
-    await visitInTurns(clock, partitions(), {
-      perTurn: CHECKED_PER_TURN,
-      visit: (name) => {
-        this.#maybeWithdraw(name);
-        const plan = this.#planOf(name);
-        if (plan !== null) plans.set(name, plan);
-      },
+    await clock.turns.forEach(partitions(), (name) => {
+      this.#maybeWithdraw(name);
+      const plan = this.#planOf(name);
+      if (plan !== null) plans.set(name, plan);
     });
     this.#plans = plans;
     this.#job.retain((name) => plans.get(name)?.isDue === true);

@@ -9,7 +9,7 @@
  * @module
  */
 
-import { type Clock, type Logger, visitInTurns } from "../../world/mod.ts";
+import type { Clock, Logger } from "../../world/mod.ts";
 import {
   bytesOf,
   type CursorPosition,
@@ -38,9 +38,6 @@ const ATTEMPTS = 10;
 /** It is logged at most so often that old groups were forgotten, milliseconds. */
 const LOGGED_MS = 60_000;
 
-/** Positions that are looked at in one turn of the event loop: there may be a million. */
-const POSITIONS_PER_TURN = 1000;
-
 /** The positions and saved states to forget, by the names of their groups. */
 export type Forgetting = ReadonlyMap<string, readonly CursorPosition[]>;
 
@@ -54,16 +51,13 @@ export async function findUnused(
   isMeant: (name: string, usedMs: number | null) => boolean,
 ): Promise<Forgetting> {
   const found = new Map<string, CursorPosition[]>();
-  await visitInTurns(clock, table.places(), {
-    perTurn: POSITIONS_PER_TURN,
-    visit: (position) => {
-      const { cursor, note } = position;
-      const savedMs = table.placeOf(GROUP_ITSELF, cursor)?.note?.committedMs ?? 0;
-      if (!isMeant(cursor, note && Math.max(note.committedMs, savedMs))) return;
-      const positions = found.get(cursor) ?? [];
-      positions.push(position);
-      found.set(cursor, positions);
-    },
+  await clock.turns.forEach(table.places(), (position) => {
+    const { cursor, note } = position;
+    const savedMs = table.placeOf(GROUP_ITSELF, cursor)?.note?.committedMs ?? 0;
+    if (!isMeant(cursor, note && Math.max(note.committedMs, savedMs))) return;
+    const positions = found.get(cursor) ?? [];
+    positions.push(position);
+    found.set(cursor, positions);
   });
   return found;
 }

@@ -9,7 +9,7 @@
  */
 
 import { RE2JS } from "re2js";
-import { type Clock, nextTurn } from "../../world/mod.ts";
+import type { Clock } from "../../world/mod.ts";
 import { isInternal, type PartitionInfo, partitionName, type TopicInfo } from "../metadata/mod.ts";
 import { Shares } from "../quotas/mod.ts";
 import {
@@ -37,8 +37,6 @@ const CLASS_CHARS = 100;
 const PATTERNS_MAX = 1000;
 /** An expression without a member can be dropped after so long, milliseconds. */
 const UNUSED_MS = 10 * 60_000;
-/** How long names are matched without a pause, milliseconds. */
-const MATCH_MS = 2;
 
 /** Where the topics come from. */
 export interface TopicSource {
@@ -169,7 +167,7 @@ export class TopicCatalog implements GroupTopics {
   }
 
   async #match(patterns: readonly Pattern[]): Promise<void> {
-    let startMs = this.#clock.nowMs();
+    const { turns } = this.#clock;
     for (const pattern of patterns) {
       this.#numberTopics();
       const { topicsVersion: version } = this.#source;
@@ -180,9 +178,7 @@ export class TopicCatalog implements GroupTopics {
       for (const [name, number] of this.#numbers) {
         if (number > last) break; // it was added during a pause
         if (number > first && pattern.regex.testExact(name)) matching.push(name);
-        if (this.#clock.nowMs() - startMs < MATCH_MS) continue;
-        await nextTurn(this.#clock);
-        startMs = this.#clock.nowMs();
+        if (turns.isTimeUp) await turns.next("request");
       }
       if (version < pattern.version) continue; // another call was faster
       Object.assign(pattern, { matching, version, lastNumber: last });

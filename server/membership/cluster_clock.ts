@@ -10,7 +10,7 @@
  * @module
  */
 
-import type { Clock, Logger, Timer } from "../../world/mod.ts";
+import type { Clock, Logger, Scheduler, Timer } from "../../world/mod.ts";
 import { type DateRange, SteadyDate } from "./steady_date.ts";
 
 /** A larger difference between clocks is logged, milliseconds. */
@@ -64,6 +64,10 @@ export class ClusterClock implements Clock {
 
   after(delayMs: number, task: () => void): Timer {
     return this.#own.after(delayMs, task);
+  }
+
+  get turns(): Scheduler {
+    return this.#own.turns;
   }
 
   soon(task: () => void): void {

@@ -7,13 +7,20 @@
  * @module
  */
 
+import { unpackedBytesMaxOf } from "./unpacked_size.ts";
 import { RecordReader } from "../../storage/mod.ts";
 import { NO_TIMESTAMP, PACKED_VALUE_HEAD_BYTES } from "../../client/wire/mod.ts";
 import { assertLocal } from "../../world/mod.ts";
 import type { Message, MessageHeader } from "./message.ts";
-import { maxTimestampOf, RecordBatchError } from "./record_batch.ts";
+import {
+  BATCH_HEADER_BYTES,
+  codecOf,
+  maxTimestampOf,
+  RecordBatchError,
+  recordCountOf,
+} from "./record_batch.ts";
 import { BatchReader } from "./records.ts";
-import type { Unpacking } from "./unpacking.ts";
+import { ELEMENT_BYTES, type Unpacking } from "./unpacking.ts";
 
 /** Records as a log has them. Control records among them are skipped. */
 export interface StoredRecords {
@@ -112,7 +119,8 @@ export class MessageReader {
         continue;
       }
       if (isBatch) {
-        this.isCut = unpacking?.isSpent === true;
+        this.isCut = unpacking?.isSpent === true &&
+          !unpacking.mayPass(workBytesMaxOf(this.#records.payload()));
         if (this.isCut) this.#recordEndOffset = Math.max(offset, this.#fromOffset);
         else this.#openBatch(offset);
         continue;
@@ -162,7 +170,8 @@ export class MessageReader {
     const startMs = unpacking?.nowMs();
     try {
       const batch = new BatchReader(this.#records.payload(), this.#options.unpackedBytesMax);
-      unpacking?.spend(batch.bytes.length, batch.header.recordCount);
+      const workBytes = batch.bytes.length + ELEMENT_BYTES * batch.header.recordCount;
+      unpacking?.spendSince(startMs!, workBytes);
       this.#batch = batch;
       this.bytes = batch.bytes;
     } catch (error) {
@@ -198,6 +207,17 @@ export class MessageReader {
     const { onUnreadable, unpacking } = this.#options;
     onUnreadable?.(messages, firstOffset);
     if (unpacking !== undefined) unpacking.unreadable += messages;
+  }
+}
+
+/** Upper bound for the work of opening a batch, in bytes. */
+function workBytesMaxOf(batch: Uint8Array): number {
+  try {
+    const codec = codecOf(batch), records = batch.subarray(BATCH_HEADER_BYTES);
+    const bytes = codec === "none" ? records.length : unpackedBytesMaxOf(codec, records);
+    return bytes + ELEMENT_BYTES * recordCountOf(batch);
+  } catch {
+    return Infinity; // The batch is damaged. Opening it reports that.
   }
 }
 

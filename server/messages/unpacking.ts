@@ -2,23 +2,20 @@
  * Shares the work of looking into batches between all that a node does. A few kilobytes may unpack to megabytes, and a
  * request may ask for thousands of such batches: nothing else would run meanwhile.
  *
- * Each turn of the event loop has a share. Whoever has used it up ends with what it has, or waits for `next()`. So limits
- * count what a batch unpacks to, whichever protocol or node asks for it.
+ * This work counts in the scheduler's lane `decompress`. Whoever finds its share used up ends with what it has, or waits for `next()`.
+ * So limits count what a batch unpacks to, whichever protocol or node asks for it.
  *
  * @module
  */
 
 import type { Clock } from "../../world/mod.ts";
 
-/** What is unpacked in one turn of the event loop, bytes: more only if a single batch has more. */
-const TURN_BYTES = 8 * 1024 * 1024;
 /** What a message takes besides its bytes, and each of its headers. Many small ones are as much work as a long one. */
 export const ELEMENT_BYTES = 64;
-/**
- * About how much is unpacked in a millisecond, bytes. A batch beyond the share keeps the node busy for many milliseconds.
- * Then all others have as long before the next one: a `PUT` needs several turns.
- */
+/** Bytes that count as one millisecond of work. */
 const BYTES_PER_MS = 1024 * 1024;
+/** Work of at most this many bytes doesn't wait behind larger work. */
+const SMALL_BYTES_MAX = 128 * 1024;
 
 /**
  * What may be looked at when it is produced, and needn't be: so many bytes in so many milliseconds. That is one hundredth of the
@@ -33,32 +30,31 @@ const BATCHES_PER_LOOK = 16;
 export class Unpacking {
   /** Messages that their readers didn't get, since their batch can't be unpacked. It counts each time it is read. */
   unreadable = 0;
-  readonly #clock: Pick<Clock, "after" | "nowMs" | "soon">;
-  readonly #turnBytes: number;
-  readonly #waiting: (() => void)[] = [];
-  #leftBytes: number;
-  #willRefill = false;
+  readonly #clock: Pick<Clock, "nowMs" | "turns">;
   #checkedBytes = 0;
   #checkedSinceMs = -Infinity;
   #unchecked = 0;
 
-  constructor(
-    clock: Pick<Clock, "after" | "nowMs" | "soon">,
-    { turnBytes = TURN_BYTES }: { turnBytes?: number } = {},
-  ) {
+  constructor(clock: Pick<Clock, "nowMs" | "turns">) {
     this.#clock = clock;
-    this.#turnBytes = this.#leftBytes = turnBytes;
   }
 
   /** Whether this turn's share is used up: open no more batches now. */
   get isSpent(): boolean {
-    return this.#leftBytes <= 0;
+    return this.#clock.turns.isSpent("decompress");
+  }
+
+  /** Whether work of `bytes` may be done now although the share is used up. Small work has a reserve in each turn. */
+  mayPass(bytes: number): boolean {
+    const { turns } = this.#clock;
+    if (bytes > SMALL_BYTES_MAX || turns.isSpent("short")) return false;
+    turns.spend("short", SMALL_BYTES_MAX / BYTES_PER_MS);
+    return true;
   }
 
   /** Call this for each batch, with its unpacked bytes and the number of its messages and headers. */
   spend(bytes: number, elements: number): void {
-    this.#leftBytes -= bytes + ELEMENT_BYTES * elements;
-    this.#refillSoon();
+    this.#clock.turns.spend("decompress", (bytes + ELEMENT_BYTES * elements) / BYTES_PER_MS);
   }
 
   /** Whether there is time for a check that can be left out, of so many bytes and messages. */
@@ -79,33 +75,16 @@ export class Unpacking {
     return this.#clock.nowMs();
   }
 
-  /** Call this for a batch that can't be unpacked: only the time tells how much work it was. */
-  spendSince(startMs: number): void {
-    this.spend((this.nowMs() - startMs) * BYTES_PER_MS, 0);
+  /** Like {@link spend}, but counts the time since `startMs` if that is more. Some codecs are slow, and some batches fail. */
+  spendSince(startMs: number, workBytes: number = 0): void {
+    const bytes = Math.max(workBytes, (this.nowMs() - startMs) * BYTES_PER_MS);
+    // ⛔ A batch may lie about its size, and pass as small work.
+    if (this.isSpent) this.#clock.turns.spend("short", bytes / BYTES_PER_MS);
+    this.spend(bytes, 0);
   }
 
   /** Resolves when there is a share for the caller. It must use it at once. They wait in the order of their calls. */
   next(): Promise<void> {
-    return new Promise((resolve) => {
-      this.#waiting.push(resolve);
-      this.#refillSoon();
-    });
-  }
-
-  #refillSoon(): void {
-    if (this.#willRefill) return;
-    this.#willRefill = true;
-    this.#clock.soon(() => {
-      const restMs = Math.floor(-this.#leftBytes / BYTES_PER_MS);
-      if (restMs > 0) this.#clock.after(restMs, () => this.#refill());
-      else this.#refill();
-    });
-  }
-
-  #refill(): void {
-    this.#leftBytes = this.#turnBytes;
-    this.#willRefill = false;
-    this.#waiting.shift()?.();
-    if (this.#waiting.length > 0) this.#refillSoon();
+    return this.#clock.turns.next("decompress");
   }
 }

@@ -1,5 +1,8 @@
 import assert from "node:assert/strict";
+import { crc32cByTables, RecordBatchBuilder } from "../../storage/mod.ts";
+import { encodeBatch } from "../../tests/helpers/messages/mod.ts";
 import { SimClock } from "../../tests/sim/world/mod.ts";
+import { MessageReader } from "./message_reader.ts";
 import { Unpacking } from "./unpacking.ts";
 
 const MIB = 1024 * 1024;
@@ -34,4 +37,22 @@ Deno.test("Unpacking leaves others as much time as a batch has taken that was to
   await clock.settle(unpacking.next(), { maxMs: 100 });
   assert.ok(clock.nowMs() - startMs >= 24);
   assert.ok(!unpacking.isSpent);
+});
+
+Deno.test("Unpacking lets a small batch pass large ones, within a reserve", () => {
+  const unpacking = new Unpacking(new SimClock());
+  unpacking.spend(32 * MIB, 0);
+  const isCut = (valueBytes: number) => {
+    const value = new Uint8Array(valueBytes);
+    const message = { offset: 0, timestampMs: 1, key: null, value, headers: [] };
+    const records = new RecordBatchBuilder();
+    records.addBatch(encodeBatch([message], { leaderEpoch: 0, crc32c: crc32cByTables }), {
+      messages: 1,
+      timestampMs: 1,
+    });
+    const reader = new MessageReader({ ...records.copy(), firstOffset: 0 }, { unpacking });
+    return !reader.next();
+  };
+  assert.deepEqual([isCut(MIB), isCut(100)], [true, false]);
+  assert.ok(Array.from({ length: 20 }, () => isCut(100)).at(-1));
 });

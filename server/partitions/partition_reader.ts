@@ -326,7 +326,7 @@ export async function readEntries(
 
 async function readInTurn(buffers: ReadBuffers, wanted: LogRead): Promise<PlacedEntries> {
   const { count, log, maxBytes, offset } = wanted;
-  const turn = buffers.begin();
+  const turn = buffers.begin(count);
   if (turn !== undefined) await turn;
   try {
     const window = buffers.take(maxBytes);
@@ -340,7 +340,7 @@ async function readInTurn(buffers: ReadBuffers, wanted: LogRead): Promise<Placed
     const roomBefore = isInWindow ? found.bytes.byteOffset : 0;
     return { ...found, roomBefore, release: () => buffers.give(window) };
   } finally {
-    buffers.end();
+    buffers.end(count);
   }
 }
 

@@ -5,8 +5,7 @@
  * @module
  */
 
-import type { Clock } from "../../world/mod.ts";
-import { WORK_MS } from "../common/mod.ts";
+import type { Clock, Scheduler } from "../../world/mod.ts";
 import type { Entries } from "../replication/mod.ts";
 import { NextReads } from "./next_reads.ts";
 
@@ -24,68 +23,47 @@ const ROOM_BYTES = 64;
 const IDLE_BUFFERS_MAX = 16;
 /** Concurrent reads. Each one loads whole frames, however little it returns. Further ones wait. */
 const READS_MAX = 32;
-/**
- * Reads that begin together. The next one begins when one of them has ended, or in the next turn: only then does the clock
- * show what they took.
- */
-const UNMEASURED_MAX = 2;
+/** Estimates for a large and for a small read, in milliseconds. */
+const READ_MS = { read: 1, short: 0.25 } as const;
+/** A read of at most this many messages counts as small. */
+const SMALL_READ_MESSAGES_MAX = 16;
 /** Bound for all readers that read ahead, bytes. */
 const READ_AHEAD_BYTES_MAX = 64 * 1024 * 1024;
 
 /** Reusable buffers for reads whose bytes are sent and then no longer needed. One per node. */
 export class ReadBuffers {
   readonly next: NextReads;
-  readonly #clock: Pick<Clock, "nowMs" | "soon">;
+  readonly #turns: Scheduler;
   readonly #idle: Uint8Array[] = [];
   #reads = 0;
   readonly #queue: (() => void)[] = [];
-  /** When the first read of this turn of the event loop began; `null`: none has. */
-  #turnStartMs: number | null = null;
-  /** Reads that began in this turn, less those that ended in it. */
-  #unmeasured = 0;
 
-  constructor(clock: Pick<Clock, "nowMs" | "soon">) {
-    this.#clock = clock;
+  constructor(clock: Pick<Clock, "nowMs" | "turns">) {
+    this.#turns = clock.turns;
     this.next = new NextReads(clock);
   }
 
   /**
-   * Call before a read. Returns `undefined` if it may start now, otherwise a promise for its turn. ⛔ Without turns, a
-   * thousand clients that ask at once for a megabyte each keep all others waiting for seconds.
+   * Call before a read of `count` messages. Returns `undefined` if it may start now, otherwise a promise for its turn.
+   * ⛔ Without turns, a thousand clients that ask at once for a megabyte each keep all others waiting for seconds.
    */
-  begin(): Promise<void> | undefined {
-    if (this.#queue.length === 0 && this.#tryBegin()) return undefined;
-    return new Promise((resolve) => this.#queue.push(resolve));
+  begin(count: number): Promise<void> | undefined {
+    const lane = laneOf(count);
+    return this.#turns.admit(lane, READ_MS[lane])?.then(this.#takeSlot) ?? this.#takeSlot();
   }
 
-  /** Call after each read: the next one may start. */
-  end(): void {
-    this.#reads--;
-    if (this.#unmeasured > 0) this.#unmeasured--;
-    this.#beginWaiting();
+  /** Call after each read, with the same count: the next one may start. */
+  end(count: number): void {
+    const waiting = this.#queue.shift(), lane = laneOf(count);
+    if (waiting === undefined) this.#reads--;
+    else waiting();
+    this.#turns.finish(lane, READ_MS[lane]);
   }
 
-  #beginWaiting(): void {
-    while (this.#queue.length > 0 && this.#tryBegin()) this.#queue.shift()!();
-  }
-
-  #tryBegin(): boolean {
-    if (this.#reads === READS_MAX || this.#unmeasured === UNMEASURED_MAX) return false;
-    const nowMs = this.#clock.nowMs();
-    if (this.#turnStartMs === null) {
-      this.#turnStartMs = nowMs;
-      this.#clock.soon(this.#beginTurn);
-    }
-    if (nowMs - this.#turnStartMs >= WORK_MS) return false;
+  readonly #takeSlot = (): Promise<void> | undefined => {
+    if (this.#reads === READS_MAX) return new Promise((resolve) => this.#queue.push(resolve));
     this.#reads++;
-    this.#unmeasured++;
-    return true;
-  }
-
-  readonly #beginTurn = (): void => {
-    this.#turnStartMs = null;
-    this.#unmeasured = 0;
-    this.#beginWaiting();
+    return undefined;
   };
 
   /** Returns a buffer for a read of so many bytes, or `undefined` if the read should allocate its own. */
@@ -114,6 +92,10 @@ export class ReadBuffers {
     if (buffer.length !== BUFFER_BYTES) return;
     if (this.#idle.length < IDLE_BUFFERS_MAX) this.#idle.push(buffer);
   }
+}
+
+function laneOf(count: number): keyof typeof READ_MS {
+  return count <= SMALL_READ_MESSAGES_MAX ? "short" : "read";
 }
 
 /** Drops what was read ahead. It can be fetched again. */

@@ -5,24 +5,27 @@ import { ReadAhead, ReadBuffers } from "./read_memory.ts";
 Deno.test("ReadBuffers.begin() limits concurrent reads, and lets others start in order", async () => {
   const clock = new SimClock();
   const buffers = new ReadBuffers(clock);
-  await clock.settle(Promise.all(Array.from({ length: 32 }, () => buffers.begin())));
+  await clock.settle(Promise.all(Array.from({ length: 32 }, () => buffers.begin(1000))));
   await clock.runFor(1);
   const begun: number[] = [];
-  const waiting = [1, 2].map((i) => buffers.begin()!.then(() => begun.push(i)));
-  buffers.end();
+  const waiting = [1, 2].map((i) => buffers.begin(1000)!.then(() => begun.push(i)));
+  buffers.end(1000);
   await waiting[0];
   assert.deepEqual(begun, [1]);
-  buffers.end();
+  buffers.end(1000);
   await waiting[1];
   assert.deepEqual(begun, [1, 2]);
-  for (let i = 0; i < 32; i++) buffers.end();
-  assert.equal(buffers.begin(), undefined);
+  for (let i = 0; i < 32; i++) buffers.end(1000);
+  assert.equal(buffers.begin(1000), undefined);
 });
 
 Deno.test("ReadBuffers: when reads have taken their time, others have a turn before the next one", async () => {
   const rounds: (() => void)[] = [];
   let nowMs = 0;
-  const clock = { nowMs: () => nowMs, soon: (task: () => void) => rounds.push(task) };
+  const clock = Object.assign(new SimClock(), {
+    nowMs: () => nowMs,
+    soon: (task: () => void) => rounds.push(task),
+  });
   const endRound = async () => {
     for (const task of rounds.splice(0)) task();
     await new Promise((resolve) => setTimeout(resolve));
@@ -30,10 +33,10 @@ Deno.test("ReadBuffers: when reads have taken their time, others have a turn bef
   const buffers = new ReadBuffers(clock);
   let done = 0;
   const read = async () => {
-    await buffers.begin();
+    await buffers.begin(1000);
     nowMs += 3;
     done++;
-    buffers.end();
+    buffers.end(1000);
   };
   for (let i = 0; i < 100; i++) read();
   for (let most = 4, round = 0; done < 100; most = done + 2, round++) {

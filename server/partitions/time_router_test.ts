@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { type Log, RecordBatchBuilder } from "../../storage/mod.ts";
 import { SimClock } from "../../tests/sim/world/mod.ts";
 import { Unpacking } from "../messages/mod.ts";
-import { producedBatch } from "../../tests/helpers/messages/mod.ts";
+import { producedBatch, TightUnpacking } from "../../tests/helpers/messages/mod.ts";
 import { type MetadataState, openSegmentOf } from "../metadata/mod.ts";
 import { creation, sealing, stateAfter } from "../../tests/helpers/metadata/mod.ts";
 import type { Routes } from "./routes.ts";
@@ -108,7 +108,7 @@ Deno.test("routeOffsetAt() unpacks few of many batches that say a wrong time", a
       Promise.resolve({ bytes: records.copy().bytes, count, entryCount: count, firstOffset: 0 }),
   } as unknown as Log;
   const clock = new SimClock();
-  const unpacking = new Unpacking(clock, { turnBytes: 1 });
+  const unpacking: Unpacking = new TightUnpacking(clock, 1);
   let unpacked = 0;
   const spend = unpacking.spend.bind(unpacking);
   unpacking.spend = (...work) => (unpacked++, spend(...work));

@@ -30,11 +30,11 @@ export interface GroupsView {
   /** The next offset to come, for partitions whose leaders have answered. */
   readonly ends: ReadonlyMap<string, { readonly next: number }>;
   /** Called now and then. Others get their turn. */
-  readonly pause: () => Promise<void>;
+  readonly pause: () => Promise<void> | undefined;
 }
 
-/** Groups and partitions between two pauses. */
-const ROWS_PER_TURN = 1000;
+/** Groups and partitions between two calls of `pause`. */
+const ROWS_PER_CHECK = 1000;
 
 /** Lists positions, of which there may be a million: some hundred groups that all read ten thousand partitions. */
 export async function collectPositions(
@@ -43,7 +43,7 @@ export async function collectPositions(
 ): Promise<CursorPosition[]> {
   const positions: CursorPosition[] = [];
   for (const position of all) {
-    if (positions.push(position) % ROWS_PER_TURN === 0) await pause();
+    if (positions.push(position) % ROWS_PER_CHECK === 0) await pause();
   }
   return positions;
 }
@@ -71,7 +71,7 @@ export async function groupsReport(view: GroupsView): Promise<GroupReport[]> {
     rows.set(group, own.set(name, rowOf(known, view.ends.get(name)?.next ?? null, position)));
   };
   for (const { cursor, note, offset, partition } of positions) {
-    if (++made % ROWS_PER_TURN === 0) await pause();
+    if (++made % ROWS_PER_CHECK === 0) await pause();
     if (partitionNow(partition.name)?.bornSegment !== partition.bornSegment) continue;
     const committed_ms = note?.committedMs ?? null;
     put(cursor, partition.name, { committed: offset, committed_ms, member: null });
@@ -80,7 +80,7 @@ export async function groupsReport(view: GroupsView): Promise<GroupReport[]> {
   for (const { group, members: each, ...head } of members) {
     for (const { id, partitions } of each) {
       for (const name of namesOf(partitions)) {
-        if (++made % ROWS_PER_TURN === 0) await pause();
+        if (++made % ROWS_PER_CHECK === 0) await pause();
         const { committed = null, committed_ms = null } = rows.get(group)?.get(name) ?? {};
         put(group, name, { committed, committed_ms, member: id });
       }
@@ -95,7 +95,7 @@ export async function groupsReport(view: GroupsView): Promise<GroupReport[]> {
     const own = [...rows.get(group)?.values() ?? []].sort(byPartition);
     const head = heads.get(group) ?? { group, kind: null, state: "empty", members: [] };
     reports.push({ ...head, positions: own, lag: sumOf(own) });
-    if ((made += own.length) < ROWS_PER_TURN) continue;
+    if ((made += own.length) < ROWS_PER_CHECK) continue;
     await pause();
     made = 0;
   }

@@ -52,11 +52,11 @@ export interface OverviewInput {
   readonly isLive: (node: number) => boolean;
   readonly underReplication: (partition: PartitionInfo) => (segment: SegmentInfo) => boolean;
   /** Called now and then. Others get their turn. */
-  readonly pause: () => Promise<void>;
+  readonly pause: () => Promise<void> | undefined;
 }
 
-/** Partitions between two pauses. */
-const ROWS_PER_TURN = 1000;
+/** Partitions between two calls of `pause`. */
+const ROWS_PER_CHECK = 1000;
 
 /** Makes the report. */
 export async function overviewReport(
@@ -70,7 +70,7 @@ export async function overviewReport(
   let urgentCount = 0, lossyCount = 0, isRestored = false;
   for (const partition of [...state.partitions.values()]) {
     if (!view.isVisible(partition.topic.name)) continue;
-    if (++seen % ROWS_PER_TURN === 0) await view.pause();
+    if (++seen % ROWS_PER_CHECK === 0) await view.pause();
     const health = healthOf(partition, view);
     const { lossy_segments, recovering, under_replicated_segments } = health;
     if (recovering || under_replicated_segments > 0) {

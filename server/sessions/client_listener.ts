@@ -6,7 +6,6 @@
 
 import {
   acceptAll,
-  ACCEPTS_PER_ROUND,
   assert,
   type Clock,
   type Connection,
@@ -18,7 +17,6 @@ import {
   PendingConnections,
   sleep,
   type Timer,
-  TurnBudget,
 } from "../../world/mod.ts";
 import type { Access } from "../users/mod.ts";
 import {
@@ -27,19 +25,18 @@ import {
   isBug,
   type MemoryBudget,
   type RequestBugs,
-  TurnScheduler,
   UnavailableError,
   wireMessage,
   withLimit,
 } from "../common/mod.ts";
 import type { UserQuotas } from "../quotas/mod.ts";
-import { ReportQueue } from "../reports/mod.ts";
+import { SharedReports } from "../reports/mod.ts";
 import { BufferBudget } from "./buffer_budget.ts";
 import { ClientConnection } from "./client_connection.ts";
 import { ConnectionGuard } from "./connection_guard.ts";
 import { DetectedSession, type ProtocolSessions } from "./detected_session.ts";
 import { LongMessageRoom } from "./long_messages.ts";
-import { LONG_READS_PER_TURN, LONG_REQUEST_BYTES_MAX } from "./long_request.ts";
+import { LONG_REQUEST_BYTES_MAX } from "./long_request.ts";
 import type { Protocol } from "./protocol.ts";
 import { DisconnectError, IDLE_SESSION_BYTES_MAX, type SessionBudgets } from "./session.ts";
 
@@ -133,11 +130,8 @@ export class ClientListener {
       responses: new BufferBudget(LARGE_RESPONSE_BYTES_MAX),
       longMessages: new LongMessageRoom(LONG_MESSAGE_BYTES_MAX, parts.clock),
       longRequests: new LongMessageRoom(LONG_REQUEST_BYTES_MAX, parts.clock),
-      turns: new TurnScheduler(parts.clock),
-      // ⛔ No fewer than are accepted: those that wait here haven't logged in, and there is a limit for them.
-      newSessions: new TurnBudget(parts.clock, ACCEPTS_PER_ROUND * listeners.length),
-      longReads: new TurnBudget(parts.clock, LONG_READS_PER_TURN),
-      reports: new ReportQueue(parts.clock),
+      turns: parts.clock.turns,
+      reports: new SharedReports(parts.clock),
     };
   }
 

@@ -2,14 +2,15 @@ import assert from "node:assert/strict";
 import { MemoryBudget, NO_QUOTA, RequestBugs } from "../common/mod.ts";
 import { crc32cByTables } from "../../storage/mod.ts";
 import {
-  ACCEPTS_PER_ROUND,
   type Clock,
   type Connection,
+  CONNECTION_STEP_MS,
   type Listener,
   type Logger,
   NetworkError,
   silentLogger,
   sleep,
+  TURN_MS,
 } from "../../world/mod.ts";
 import { SimClock } from "../../tests/sim/world/mod.ts";
 import { type Broker, unavailableBroker } from "../broker/mod.ts";
@@ -92,13 +93,14 @@ Deno.test("ClientListener logs clients without TLS, or that can't be told what i
 Deno.test("ClientListener refuses a connection above the limit with `unavailable`", async () => {
   const idle = new FakeConnection();
   const last = new FakeConnection();
+  const refused = [last, new FakeConnection()];
   let accepted = 0;
   const listener: Listener = {
     address: { host: "n1", port: 8080 },
     accept: () => {
       accepted++;
       if (accepted <= CLIENT_CONNECTIONS_MAX) return Promise.resolve(idle);
-      return Promise.resolve(accepted <= CLIENT_CONNECTIONS_MAX + 2 ? last : null);
+      return Promise.resolve(refused[accepted - CLIENT_CONNECTIONS_MAX - 1] ?? null);
     },
     close: () => {},
   };
@@ -108,7 +110,7 @@ Deno.test("ClientListener refuses a connection above the limit with `unavailable
   const clients = listenerWith(listener, clock, unavailableBroker("not needed"), { logger });
   clients.start();
   await clock.runFor(1);
-  assert.equal(last.responses.length, 2);
+  assert.deepEqual(refused.map(({ responses }) => responses.length), [1, 1]);
   assert.deepEqual(lines, ["this node refuses clients: it serves as many as it can"]);
   // Because of this text a client uses another node, and a tail continues there.
   assert.match(last.responses[0]!, /^ERR unavailable: /);
@@ -297,7 +299,8 @@ function listenerOf(clients: readonly Connection[]): Listener {
 
 Deno.test("ClientListener lets new connections take turns if they send their first request together", async () => {
   const clock = new SimClock();
-  const connections = Array.from({ length: 5 * ACCEPTS_PER_ROUND }, () => new FakeConnection());
+  const perTurn = TURN_MS / CONNECTION_STEP_MS;
+  const connections = Array.from({ length: 5 * perTurn }, () => new FakeConnection());
   const waiting = [...connections];
   const clients = listenerWith(
     {
@@ -313,7 +316,7 @@ Deno.test("ClientListener lets new connections take turns if they send their fir
   const answered = () => connections.filter(({ responses }) => responses.length > 0).length;
   for (const connection of connections) connection.requests("PING");
   await new Promise((resolve) => setTimeout(resolve));
-  assert.equal(answered(), ACCEPTS_PER_ROUND);
+  assert.equal(answered(), perTurn);
   await clock.runFor(1);
   assert.equal(answered(), connections.length);
   clients.close();

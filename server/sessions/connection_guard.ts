@@ -7,7 +7,7 @@
  * @module
  */
 
-import type { Clock, Timer } from "../../world/mod.ts";
+import type { Clock, Scheduler, Timer } from "../../world/mod.ts";
 import { isBug } from "../common/mod.ts";
 
 /** What a guard does with errors. */
@@ -66,6 +66,10 @@ export class ConnectionGuard implements Clock {
 
   after(delayMs: number, task: () => void): Timer {
     return this.#parts.clock.after(delayMs, this.wrap(task));
+  }
+
+  get turns(): Scheduler {
+    return this.#parts.clock.turns;
   }
 
   soon(task: () => void): void {

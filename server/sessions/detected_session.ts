@@ -5,6 +5,7 @@
  * @module
  */
 
+import { admitConnection } from "../../world/mod.ts";
 import { ResponseWriter } from "../../client/wire/mod.ts";
 import { mayAwaitResponse, type Protocol, protocolOf } from "./protocol.ts";
 import { type AcceptedClient, DisconnectError, type OpenSession, type Session } from "./session.ts";
@@ -84,7 +85,7 @@ export class DetectedSession implements Session {
       const protocol = this.#protocol = await this.#detect();
       if (protocol === null) return;
       // A thousand clients may connect first, and then log in at the same moment.
-      await this.#client.budgets.newSessions.take();
+      await admitConnection(this.#client.budgets.turns);
       if (this.#isEnded) return;
       this.#client.connection.unread(this.#first.subarray(0, this.#firstCount));
       const open = this.#sessions[protocol];

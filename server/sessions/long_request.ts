@@ -5,7 +5,7 @@
  * @module
  */
 
-import type { TurnBudget } from "../../world/mod.ts";
+import type { Scheduler } from "../../world/mod.ts";
 import type { LongMessageRoom } from "./long_messages.ts";
 import type { AcceptedClient, SessionBudgets } from "./session.ts";
 
@@ -13,25 +13,25 @@ import type { AcceptedClient, SessionBudgets } from "./session.ts";
 export const LONG_REQUEST_BYTES_MIN: number = 1024 * 1024;
 /** Bound for long requests of all connections that are being read or handled, bytes. Others are read later. */
 export const LONG_REQUEST_BYTES_MAX: number = 128 * 1024 * 1024;
-/** Reads of long requests that begin in one turn of the event loop. Each may copy megabytes into new memory. */
-export const LONG_READS_PER_TURN = 4;
+/** Estimate for a read of a long request, in milliseconds. It may copy megabytes into new memory. */
+const READ_MS = 0.5;
 /** How long a request waits for room, milliseconds. Kafka's clients give up then, too. */
 const WAIT_MS = 30_000;
 
 /** The long request that one connection is sending. */
 export class LongRequest {
   readonly #room: LongMessageRoom;
-  readonly #reads: TurnBudget;
+  readonly #turns: Scheduler;
   readonly #awaitQuota: () => Promise<void>;
   /** Bytes of room that it has. */
   #bytes = 0;
 
   constructor(
-    budgets: Pick<SessionBudgets, "longReads" | "longRequests">,
+    budgets: Pick<SessionBudgets, "turns" | "longRequests">,
     { awaitQuota }: Pick<AcceptedClient, "awaitQuota">,
   ) {
     this.#room = budgets.longRequests;
-    this.#reads = budgets.longReads;
+    this.#turns = budgets.turns;
     this.#awaitQuota = awaitQuota;
   }
 
@@ -42,7 +42,7 @@ export class LongRequest {
    */
   begin(lengthBytes: number): Promise<void> | undefined {
     if (lengthBytes < LONG_REQUEST_BYTES_MIN) return undefined;
-    if (this.#bytes > 0) return this.#reads.take();
+    if (this.#bytes > 0) return this.#turns.admit("receive", READ_MS);
     return this.#take(Math.min(lengthBytes, LONG_REQUEST_BYTES_MAX));
   }
 
@@ -51,7 +51,7 @@ export class LongRequest {
     await this.#awaitQuota();
     await this.#room.wait(bytes, WAIT_MS);
     this.#bytes = bytes;
-    await this.#reads.take();
+    await this.#turns.admit("receive", READ_MS);
   }
 
   /** The request has arrived. Returns the function to call when it is handled; `null`: it wasn't long. */

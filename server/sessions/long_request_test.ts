@@ -1,6 +1,6 @@
+import { SimClock } from "../../tests/sim/world/mod.ts";
 import assert from "node:assert/strict";
 import { testBudgets } from "../../tests/helpers/sessions/mod.ts";
-import { TurnBudget } from "../../world/mod.ts";
 import { RealClock } from "../../world/real/mod.ts";
 import { LONG_REQUEST_BYTES_MAX, LongMessageRoom, LongRequest } from "./mod.ts";
 
@@ -42,13 +42,11 @@ Deno.test("LongRequest takes no room from others while its user's quota is used 
   limited.arrived()!();
 });
 
-Deno.test("LongRequest takes a turn for each read", async () => {
-  const turn: (() => void)[] = [];
-  const longReads = new TurnBudget({ soon: (task) => turn.push(task) }, 1);
-  const request = new LongRequest(testBudgets(new RealClock(), { longReads }), UNLIMITED);
+Deno.test("LongRequest takes only a few reads in one turn", async () => {
+  const clock = new SimClock();
+  const request = new LongRequest(testBudgets(clock), UNLIMITED);
   await request.begin(2e6);
-  const next = request.begin(2e6);
-  assert.ok(next instanceof Promise);
-  turn.pop()!();
-  await next;
+  const reads = Array.from({ length: 10 }, () => request.begin(2e6));
+  assert.equal(reads.filter((read) => read === undefined).length, 3);
+  await clock.settle(Promise.all(reads));
 });

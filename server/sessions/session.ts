@@ -4,14 +4,14 @@
  * @module
  */
 
-import type { Clock, TurnBudget } from "../../world/mod.ts";
-import type { ReportQueue } from "../reports/mod.ts";
+import type { Clock, Scheduler } from "../../world/mod.ts";
+import type { SharedReports } from "../reports/mod.ts";
 import type { Access } from "../users/mod.ts";
 import type { BufferBudget } from "./buffer_budget.ts";
 import type { ClientConnection } from "./client_connection.ts";
 import type { ConnectionGuard } from "./connection_guard.ts";
 import type { LongMessageRoom } from "./long_messages.ts";
-import type { MemoryBudget, TurnScheduler } from "../common/mod.ts";
+import type { MemoryBudget } from "../common/mod.ts";
 
 /** What each idle session may hold in its buffers, bytes. */
 export const IDLE_SESSION_BYTES_MAX: number = 12 * 1024;
@@ -60,13 +60,9 @@ export interface SessionBudgets {
   responses: BufferBudget;
   longMessages: LongMessageRoom;
   longRequests: LongMessageRoom;
-  turns: TurnScheduler;
-  /** For the first request of a connection. */
-  newSessions: TurnBudget;
-  /** For each read of a long request. */
-  longReads: TurnBudget;
+  turns: Scheduler;
   /** Makes the JSON of reports. */
-  reports: ReportQueue;
+  reports: SharedReports;
 }
 
 /** What a session gets from the listener. */

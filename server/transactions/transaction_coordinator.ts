@@ -11,7 +11,7 @@
  * @module
  */
 
-import { type Clock, type Logger, type Timer, visitInTurns } from "../../world/mod.ts";
+import type { Clock, Logger, Timer } from "../../world/mod.ts";
 import {
   type BackgroundJob,
   type BackgroundJobs,
@@ -69,8 +69,6 @@ const TICK_MS = 1000;
 const APPEND_BYTES = 256 * 1024;
 /** UTF-8 of the result that is kept with a commit, bytes. */
 export const RESULT_BYTES_MAX = 64 * 1024;
-/** Ids that are loaded or listed in one turn of the event loop: there may be 150,000. */
-const IDS_PER_TURN = 1000;
 /** Transactions in a list for another node, and the partitions and groups of each. */
 const LISTED_MAX = 1000;
 const LISTED_PARTS_MAX = 10;
@@ -665,7 +663,7 @@ export class TransactionCoordinator {
   }
 
   #inTurns<T>(items: readonly T[], visit: (item: T) => void): Promise<void> {
-    return visitInTurns(this.#parts.clock, items, { perTurn: IDS_PER_TURN, visit });
+    return this.#parts.clock.turns.forEach(items, visit);
   }
 
   #release(): void {

@@ -4,6 +4,7 @@
  * @module
  */
 
+import { RealClock } from "../../world/real/mod.ts";
 import assert from "node:assert/strict";
 import { parse } from "yaml";
 import { expositionOf, type NodeReports } from "../../cli/metrics_text.ts";
@@ -91,7 +92,7 @@ function unknownIn(expr: string, shown: readonly string[]): string[] {
     const labels = [...known.get(name!) ?? [], ...TARGET_LABELS];
     return labelsIn(selector!).filter((label) => !labels.includes(label))
       .map((label) => `${name}{${label}}`);
-  });
+  }, new RealClock().turns);
   const kept = [...expr.matchAll(/\b(?:by|on) \(([^)]*)\)/g)]
     .flatMap(([, labels]) => labels!.split(", "));
   const all = [...names.flatMap((name) => known.get(name) ?? []), ...TARGET_LABELS];

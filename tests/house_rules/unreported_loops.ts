@@ -40,7 +40,6 @@ export const EXEMPT_LOOPS: Readonly<Record<string, string>> = {
   "server/membership/bootstrap_guard.ts makeCluster": AT_START,
   "server/membership/join.ts askToJoin": AT_START,
   "server/membership/join.ts isClusterAt": AT_START,
-  "server/messages/unpacking.ts #refillSoon": CANNOT_FAIL,
   "server/metadata/metadata.ts #propose": CALLER_WAITS,
   "server/partitions/forwarded_values.ts #sendAhead": CALLER_WAITS,
   "server/queues/queue_reads.ts #dropOld": CANNOT_FAIL,

@@ -1,6 +1,5 @@
 import assert from "node:assert/strict";
 import type { Broker, ClusterBroker } from "../../server/broker/mod.ts";
-import { TurnScheduler } from "../../server/common/mod.ts";
 import {
   batchesIn,
   decodeBatchHeader,
@@ -217,7 +216,7 @@ Deno.test("HTTP passes a long gap in a few reads, in both directions", async () 
         },
         topic: (await broker.describeTopic("t"))!,
         places: new Map([[0, isBackward ? 5002 : 0]]),
-        ...{ isBackward, filter: null, turns: new TurnScheduler(clock) },
+        ...{ isBackward, filter: null, turns: clock.turns },
         long: { read: (read) => read() } as LongMessages,
         unpacking: new Unpacking(clock),
       });

@@ -6,7 +6,6 @@
 
 import assert from "node:assert/strict";
 import type { ClusterBroker } from "../../server/broker/mod.ts";
-import { TurnScheduler } from "../../server/common/mod.ts";
 import { messagesOf, Unpacking } from "../../server/messages/mod.ts";
 import { isReleased } from "../../server/metadata/mod.ts";
 import { jobProblems, oldDataLines, oldDataProblems } from "../../server/reports/mod.ts";
@@ -279,7 +278,7 @@ Deno.test("One Fetch, and one reader of HTTP, wait for the old data of many part
   assert.equal(responses[0]!.partitions.filter(({ records }) => records!.length > 0).length, 20);
   assert.ok(clock.nowMs() - startMs < 200, `${clock.nowMs() - startMs} ms`);
   await cluster.administer(async (broker) => {
-    const startMs = clock.nowMs(), turns = new TurnScheduler(clock);
+    const startMs = clock.nowMs(), turns = clock.turns;
     const reader = new MergedReader({
       ...{ broker, turns, unpacking: new Unpacking(clock), filter: null, isBackward: false },
       topic: { name: "t", topicId: (await broker.offsets("t")).topicId },

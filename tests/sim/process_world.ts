@@ -8,22 +8,23 @@
  * @module
  */
 
-import type {
-  Address,
-  Clock,
-  Connection,
-  ConnectOptions,
-  Disk,
-  DiskError,
-  DiskFile,
-  DiskRange,
-  DiskRead,
-  DiskWrite,
-  Listener,
-  Network,
-  ObjectStore,
-  OpenOptions,
-  Timer,
+import {
+  type Address,
+  type Clock,
+  type Connection,
+  type ConnectOptions,
+  type Disk,
+  type DiskError,
+  type DiskFile,
+  type DiskRange,
+  type DiskRead,
+  type DiskWrite,
+  type Listener,
+  type Network,
+  type ObjectStore,
+  type OpenOptions,
+  Scheduler,
+  type Timer,
 } from "../../world/mod.ts";
 import type { SimClock } from "./world/mod.ts";
 
@@ -113,6 +114,7 @@ const LOOK_MS = 1e-4;
  * timer can be early by the same amount.
  */
 export class ProcessClock implements Clock {
+  readonly turns: Scheduler = new Scheduler(this);
   readonly #base: SimClock;
   readonly #gate: Gate;
   #rate: number;

@@ -4,6 +4,7 @@
  * @module
  */
 
+import { Scheduler } from "../scheduler.ts";
 import { setImmediate } from "node:timers";
 import type { Clock, Timer } from "../clock.ts";
 
@@ -15,6 +16,8 @@ const DELAY_MS_MAX = 2 ** 31 - 1;
  * days.
  */
 export class RealClock implements Clock {
+  readonly turns: Scheduler = new Scheduler(this);
+
   nowMs(): number {
     return performance.now();
   }

@@ -6,13 +6,7 @@
  */
 
 import { type Crc32c, DiskFullError, type LogStore } from "../../../storage/mod.ts";
-import {
-  type Clock,
-  type Logger,
-  type Prefetched,
-  sleep,
-  visitInTurns,
-} from "../../../world/mod.ts";
+import { type Clock, type Logger, type Prefetched, sleep } from "../../../world/mod.ts";
 import {
   type BackgroundJob,
   type BackgroundJobs,
@@ -71,9 +65,6 @@ const COMPLETE_RETRY_MS_MAX = 5000;
  * nothing but refuse them.
  */
 const READY_WAIT_MS = 3000;
-
-/** Logs that regular work looks at in one turn of the event loop. That takes about a millisecond. */
-const CHECKED_PER_TURN = 256;
 
 /** Logs of trimmed segments and deleted topics are looked for at most so often, milliseconds. */
 const REMOVAL_EVERY_MS = 250;
@@ -547,21 +538,17 @@ export class Replicas {
    */
   async collectGarbage(): Promise<void> {
     const { clock, store } = this.#parts;
-    const perTurn = CHECKED_PER_TURN;
     this.#unregisteredCopies.expire();
     // Nothing else removes these from `#live`: copies that were never registered, and replicas without a log that a
     // late fence has created.
-    await visitInTurns(clock, this.#live, {
-      perTurn,
-      visit: ([name, target]) => {
-        const isNeedless = this.#isHeldElsewhere(target) && !this.#unregisteredCopies.has(name);
-        if (isNeedless || this.#parts.metadata().isGone(target)) this.#live.delete(name);
-      },
+    await clock.turns.forEach(this.#live, ([name, target]) => {
+      const isNeedless = this.#isHeldElsewhere(target) && !this.#unregisteredCopies.has(name);
+      if (isNeedless || this.#parts.metadata().isGone(target)) this.#live.delete(name);
     });
-    await visitInTurns(clock, store.list(), {
-      perTurn,
-      visit: ({ name }) => this.#isNeedless(name) ? this.#deleteNeedless(name) : undefined,
-    });
+    await clock.turns.forEach(
+      store.list(),
+      ({ name }) => this.#isNeedless(name) ? this.#deleteNeedless(name) : undefined,
+    );
     // Before, the fences are renewed for another reason: see `settleUncertain`.
     if (this.#isReady) await this.#parts.fences.shrink(this.#parts.isEnded);
   }
@@ -617,12 +604,9 @@ export class Replicas {
    */
   async repairCorrupt(): Promise<void> {
     const { clock, store } = this.#parts;
-    await visitInTurns(clock, store.list(), {
-      perTurn: CHECKED_PER_TURN,
-      visit: ({ name, damage }) => {
-        const target = damage.length > 0 ? parseSegmentLogName(name) : null;
-        if (target !== null && !this.#live.has(name)) this.#maybeAlignWithSeal(target);
-      },
+    await clock.turns.forEach(store.list(), ({ name, damage }) => {
+      const target = damage.length > 0 ? parseSegmentLogName(name) : null;
+      if (target !== null && !this.#live.has(name)) this.#maybeAlignWithSeal(target);
     });
   }
 

@@ -6,7 +6,7 @@
  */
 
 import { DiskFullError, type Log } from "../../../storage/mod.ts";
-import { CoarseClock, type Timer, TurnTasks, visitInTurns } from "../../../world/mod.ts";
+import { CoarseClock, type Timer, TurnTasks } from "../../../world/mod.ts";
 import {
   type BackgroundJob,
   type BackgroundJobs,
@@ -71,12 +71,10 @@ const INFORMED_MAX = 64;
 /** Busy segments that are checked at a time. If there are more, each has its turn less often. */
 const MAINTAINED_MAX = 1024;
 /**
- * Segments that are opened in one turn of the event loop. A node may be given thousands at once, and others would take
- * it for dead if it answered nothing before it has opened them all.
+ * Estimate for opening a segment, in milliseconds. A node may get thousands at once. Other nodes would take it for dead
+ * if it answered nothing until all are open.
  */
-const OPENED_PER_TURN = 32;
-/** Segments that the regular check looks at in one turn of the event loop. That takes about a millisecond. */
-const CHECKED_PER_TURN = 128;
+const OPENING_MS = 1 / 16;
 /**
  * Segments that a stopping node seals at a time. The others take appends meanwhile, and what can't be sealed before the
  * node has stopped costs nothing.
@@ -141,10 +139,6 @@ export class Segments {
   #unanswered: SegmentWriter | null = null;
   /** Partitions whose open segment is being opened here. */
   readonly #opening: Set<string> = new Set();
-  /** Those of them that wait for a later turn of the event loop. */
-  readonly #toOpen: string[] = [];
-  /** How many were opened in this turn. */
-  #openedInTurn = 0;
   /** Segments with appends or replicas that need maintenance. */
   readonly #busy: Set<OpenSegment> = new Set();
   /** Segments whose replicas may not know yet how much is committed. */
@@ -286,25 +280,20 @@ export class Segments {
     this.replicas.partitionChanged(partition, segment);
     if (this.#led.has(name) || this.#opening.has(name) || !this.#isMine(open)) return;
     this.#opening.add(name);
-    this.#toOpen.push(name);
-    this.#openSome();
+    this.#openInTurn(name);
   }
 
-  /** Opens what waits, as many as this turn of the event loop has room for. The next turn continues. */
-  #openSome(): void {
-    while (this.#toOpen.length > 0 && this.#openedInTurn < OPENED_PER_TURN) {
-      if (this.#openedInTurn++ === 0) {
-        this.#context.clock.soon(() => {
-          this.#openedInTurn = 0;
-          this.#openSome();
-        });
-      }
-      const name = this.#toOpen.pop()!;
+  /** Opens a waiting segment when the scheduler admits it. */
+  #openInTurn(name: string): void {
+    const open = () => {
       const partition = this.#context.metadata.state.partitions.get(name);
       if (partition && !this.#isStopped && this.#isMine(openSegmentOf(partition))) {
         this.#open(partition);
       } else this.#opening.delete(name);
-    }
+    };
+    const turn = this.#context.clock.turns.admit("takeover", OPENING_MS);
+    if (turn === undefined) open();
+    else turn.then(open);
   }
 
   /**
@@ -317,9 +306,8 @@ export class Segments {
    */
   async check(advice: PlacementAdvice): Promise<number> {
     const { clock, metadata } = this.#context;
-    const perTurn = CHECKED_PER_TURN;
     const names = metadata.state.partitions.keys();
-    await visitInTurns(clock, names, { perTurn, visit: (name) => this.#checkLeader(name) });
+    await clock.turns.forEach(names, (name) => this.#checkLeader(name));
     this.#retentionJob.retain((name) => this.#led.has(name));
     this.#context.rolloverJob.retain((name) => {
       const partition = metadata.state.partitions.get(name);
@@ -327,12 +315,9 @@ export class Segments {
     });
     const dateMs = earliestWallMs(clock);
     let given = 0;
-    await visitInTurns(clock, [...this.#led.keys()].reverse(), {
-      perTurn,
-      visit: (name) => {
-        const segment = this.#led.get(name);
-        if (segment && this.#checkLed(name, segment, { dateMs, advice })) given++;
-      },
+    await clock.turns.forEach([...this.#led.keys()].reverse(), (name) => {
+      const segment = this.#led.get(name);
+      if (segment && this.#checkLed(name, segment, { dateMs, advice })) given++;
     });
     return given;
   }

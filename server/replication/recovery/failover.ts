@@ -21,10 +21,12 @@ const CHECK_MS_MIN = 5;
  */
 const RECOVERIES_MAX = 1024;
 /**
- * Recoveries that begin in one turn of the event loop. If all began together, they would also wait for their disks
- * together, and the processors would have nothing to do meanwhile.
+ * Recoveries that the scheduler admits together. If all began together, they would also wait for their disks together,
+ * and the processors would have nothing to do meanwhile.
  */
-const BEGUN_PER_TURN = 64;
+const BEGUN_TOGETHER_MAX = 64;
+/** Estimate for beginning one recovery, in milliseconds. */
+const BEGIN_MS = 1 / 32;
 /**
  * If a check is late by more than this, it says nothing about the other nodes, milliseconds. This process was busy or
  * suspended, and hasn't read yet what they sent meanwhile.
@@ -99,8 +101,8 @@ export class Failover {
   /** Metadata has changed since the last check of all partitions. */
   #hasChanged = false;
   #wasLate = false;
-  /** How many recoveries have begun in this turn of the event loop. */
-  #begunInTurn = 0;
+  /** Whether due recoveries wait for the scheduler. */
+  #awaitsTurn = false;
   #isStopped = false;
 
   constructor(parts: FailoverParts) {
@@ -228,16 +230,25 @@ export class Failover {
     // Nothing can be committed now. Whoever leads Raft next finds these segments again. Without this, the last node of a
     // cluster that stops would be busy with thousands of recoveries, each for as long as a request may wait.
     if (!this.#parts.isRaftLeader()) this.#due = [];
-    while (
-      this.#running.size < RECOVERIES_MAX && this.#due.length > 0 && !this.#isStopped &&
-      this.#begunInTurn < BEGUN_PER_TURN
-    ) {
-      if (this.#begunInTurn++ === 0) {
-        this.#parts.clock.soon(() => {
-          this.#begunInTurn = 0;
-          this.#startDue();
-        });
-      }
+    while (this.#startable > 0 && !this.#awaitsTurn) {
+      const count = Math.min(this.#startable, BEGUN_TOGETHER_MAX);
+      const turn = this.#parts.clock.turns.admit("takeover", count * BEGIN_MS);
+      this.#awaitsTurn = turn !== undefined;
+      if (turn === undefined) this.#start(count);
+      turn?.then(() => {
+        this.#awaitsTurn = false;
+        if (this.#parts.isRaftLeader()) this.#start(count);
+        this.#startDue();
+      });
+    }
+  }
+
+  get #startable(): number {
+    return this.#isStopped ? 0 : Math.min(this.#due.length, RECOVERIES_MAX - this.#running.size);
+  }
+
+  #start(count: number): void {
+    for (let left = count; left > 0 && this.#startable > 0; left--) {
       const { partition, open } = this.#due.pop()!;
       this.#recover(partition, open);
     }

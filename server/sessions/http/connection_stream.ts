@@ -5,8 +5,7 @@
  */
 
 import { Duplex } from "node:stream";
-import { hostOf, joinBytes } from "../../../world/mod.ts";
-import type { TurnScheduler } from "../../common/mod.ts";
+import { hostOf, joinBytes, type Scheduler } from "../../../world/mod.ts";
 import type { AcceptedClient, ClientConnection, ConnectionGuard } from "../mod.ts";
 
 /** Size of a read, bytes. A silent connection holds one. */
@@ -35,7 +34,7 @@ export class ConnectionStream extends Duplex {
   readonly remoteAddress: string;
   readonly #connection: ClientConnection;
   readonly #guard: ConnectionGuard;
-  readonly #turns: TurnScheduler;
+  readonly #turns: Scheduler;
   #readBytes = READ_BYTES_MIN;
 
   constructor({ budgets, connection, guard }: AcceptedClient) {
@@ -57,7 +56,9 @@ export class ConnectionStream extends Duplex {
     const into = new Uint8Array(this.#readBytes);
     this.#connection.read(into).then(async (count) => {
       // One read can bring many requests, and each takes time before it is answered.
-      if (this.#turns.isTimeUp) await this.#turns.next();
+      if (this.#turns.isTimeUp) {
+        await this.#turns.next((count ?? 0) < READ_BYTES_MIN ? "short" : "request");
+      }
       this.isReading = false;
       this.reads++;
       if (count === null) return this.push(null);

@@ -157,7 +157,7 @@ export class HttpSession implements Session {
     this.#answered = promise;
     await before;
     const { turns } = this.client.budgets;
-    if (turns.isTimeUp) await turns.next();
+    if (turns.isTimeUp) await turns.nextAfter(this.#open.size);
     try {
       if (!this.stream.destroyed) await answer().then(() => closed);
     } finally {

@@ -5,13 +5,9 @@
  * @module
  */
 
+import type { Scheduler } from "../../../world/mod.ts";
 import type { Broker } from "../../broker/mod.ts";
-import {
-  errorCodeOf,
-  READ_BYTES_MAX,
-  type TurnScheduler,
-  UnavailableError,
-} from "../../common/mod.ts";
+import { errorCodeOf, READ_BYTES_MAX, UnavailableError } from "../../common/mod.ts";
 import { partitionName } from "../../metadata/mod.ts";
 import { MessageReader, type StoredRecords, type Unpacking } from "../../messages/mod.ts";
 import type { FoundEntries } from "../../partitions/mod.ts";
@@ -46,7 +42,7 @@ export interface ReaderOptions {
   /** `null`: all messages. */
   readonly filter: MessageFilter | null;
   readonly long: LongMessages;
-  readonly turns: TurnScheduler;
+  readonly turns: Scheduler;
   readonly unpacking: Unpacking;
   /** What it may read ahead, bytes. Default: {@link READ_BYTES_MAX}. */
   readonly aheadBytesMax?: number;
@@ -186,7 +182,7 @@ class PartitionSource {
     const most = filter === null ? CHUNK_MESSAGES : FILTERED_CHUNK_MESSAGES;
     for (let reads = 1;; reads++) {
       const count = reads === 1 ? Math.min(this.#chunkMessages, most) : FILTERED_CHUNK_MESSAGES;
-      if (turns.isTimeUp) await turns.next();
+      if (turns.isTimeUp) await turns.next("request");
       const before = this.place;
       if (isBackward) await this.#readBefore(count);
       else await this.#readAfter(count);
@@ -224,7 +220,7 @@ class PartitionSource {
       const { bytes, end, gapStart, messages } = await this.#read(at, { count: this.place - at });
       if (at === start) before = Math.max(first, gapStart ?? start);
       allBytes += bytes;
-      if (this.#options.turns.isTimeUp) await this.#options.turns.next();
+      if (this.#options.turns.isTimeUp) await this.#options.turns.next("request");
       // Otherwise messages would be missing, and nobody would notice.
       if (end === at && at < stable) {
         throw new UnavailableError(`${this.#name} can't be read at ${at}`);

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { encodeBatch } from "../../../tests/helpers/messages/mod.ts";
+import { encodeBatch, TightUnpacking } from "../../../tests/helpers/messages/mod.ts";
 import fc from "fast-check";
 import { crc32cByTables, RecordBatchBuilder, RecordReader } from "../../../storage/mod.ts";
 import { RealClock } from "../../../world/real/mod.ts";
@@ -49,7 +49,7 @@ async function readAll(
   const clock = new RealClock();
   const { longMessages, turns } = testBudgets(clock);
   // So small that each batch must wait for the one before it.
-  const unpacking = new Unpacking(clock, { turnBytes: 1 });
+  const unpacking = new TightUnpacking(clock, 1);
   const reader = new MergedReader({
     ...{ broker, places, isBackward, filter, turns, topic: { name: "logs", topicId } },
     long: new LongMessages(longMessages),

@@ -295,7 +295,7 @@ export class KafkaSession implements Session {
           this.#limitFrames();
           this.#longRequest.arrived()?.();
         }
-        if (this.#reader.isMidFrame && turns.isTimeUp) await turns.next();
+        if (this.#reader.isMidFrame && turns.isTimeUp) await turns.next("request");
       }
       if (status === "impossible") await this.#serveLong();
       // ⛔ Before it rests: what a read brings that began while a request waited is handled by the next round.
@@ -373,7 +373,7 @@ export class KafkaSession implements Session {
   #inTurns<T>(steps: Steps<T>): T | Promise<T> {
     const step = steps.next();
     if (step.done) return step.value;
-    return this.#client.budgets.turns.next().then(() => this.#inTurns(steps));
+    return this.#client.budgets.turns.next("request").then(() => this.#inTurns(steps));
   }
 
   async #handleAfterAll(request: Request): Promise<void> {

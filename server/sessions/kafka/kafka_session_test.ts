@@ -1,7 +1,8 @@
+import { type Lane, Scheduler } from "../../../world/mod.ts";
 import assert from "node:assert/strict";
 import { producedBatch } from "../../../tests/helpers/messages/mod.ts";
 import { RealClock } from "../../../world/real/mod.ts";
-import { TurnScheduler, UnavailableError } from "../../common/mod.ts";
+import { UnavailableError } from "../../common/mod.ts";
 import { BufferBudget, DisconnectError, LONG_REQUEST_BYTES_MIN, LongMessageRoom } from "../mod.ts";
 import type { HeldRequest } from "../../groups/mod.ts";
 import { ELEMENTS_PER_STEP, ERROR_CODES } from "./codec/mod.ts";
@@ -118,7 +119,7 @@ Deno.test("KafkaSession answers requests that come while a Fetch waits", async (
 
 Deno.test("KafkaSession answers a request that comes while it rests after a Fetch", async () => {
   const { broker } = await clientWithTopic();
-  const turns = new TurnScheduler(new RealClock());
+  const turns = new RealClock().turns;
   const rests: (() => void)[] = [];
   turns.rest = () => new Promise((resolve) => rests.push(resolve));
   Object.defineProperty(turns, "isTimeUp", { get: () => true });
@@ -228,7 +229,7 @@ Deno.test("KafkaSession lets others work while it handles a request with many pa
   // Each look at the clock costs some time, however fast the machine is.
   let nowMs = 0;
   const clock = Object.assign(new RealClock(), { nowMs: () => nowMs += 0.05 });
-  const client = new TestClient(broker, { turns: new TurnScheduler(clock) });
+  const client = new TestClient(broker, { turns: clock.turns });
   const many = <T>(item: T) => Array.from({ length: 20_000 }, () => item);
   const named = <T>(itemOf: (name: string) => T) =>
     Array.from({ length: 20_000 }, (_, i) => itemOf(`t${i}`));
@@ -507,14 +508,14 @@ Deno.test("KafkaSession gives the room for long requests back when groups count 
 Deno.test("KafkaSession decodes and encodes a message with many elements in several turns", async () => {
   const elements = 5 * ELEMENTS_PER_STEP;
   let taken = 0;
-  class CountedTurns extends TurnScheduler {
-    override next(): Promise<void> {
+  class CountedTurns extends Scheduler {
+    override next(lane: Lane): Promise<void> {
       taken++;
-      return super.next();
+      return super.next(lane);
     }
   }
   // The time is never up.
-  const turns = new CountedTurns({ nowMs: () => 0, soon: (task) => new RealClock().soon(task) });
+  const turns = new CountedTurns(Object.assign(new RealClock(), { nowMs: () => 0 }));
   const client = new TestClient(new MemoryBroker(), { turns });
   const topics = Array.from({ length: elements }, (_, i) => ({ name: `t${i}` }));
   const all = await client.ask("Metadata", 4, { topics, allowAutoTopicCreation: false });

@@ -23,13 +23,19 @@ import {
   type TopicNames,
 } from "../../../client/wire/mod.ts";
 import { type Crc32c, RecordReader } from "../../../storage/mod.ts";
-import { assertLocal, type Clock, hostOf, unreachable } from "../../../world/mod.ts";
+import {
+  assertLocal,
+  type Clock,
+  hostOf,
+  type Scheduler,
+  unreachable,
+} from "../../../world/mod.ts";
 import type { Broker } from "../../broker/mod.ts";
 import type { Access } from "../../users/mod.ts";
-import { READ_BYTES_MAX, type TurnScheduler } from "../../common/mod.ts";
+import { READ_BYTES_MAX } from "../../common/mod.ts";
 import type { Unpacking } from "../../messages/mod.ts";
 import { parsePartitionName } from "../../metadata/mod.ts";
-import type { ReportQueue } from "../../reports/mod.ts";
+import type { SharedReports } from "../../reports/mod.ts";
 import {
   type FetchSpec,
   type Growth,
@@ -93,8 +99,8 @@ export class ClientSession implements Session {
   readonly #sharedPacks: SharedPacks;
   readonly #clock: Clock;
   readonly #guard: ConnectionGuard;
-  readonly #turns: TurnScheduler;
-  readonly #reports: ReportQueue;
+  readonly #turns: Scheduler;
+  readonly #reports: SharedReports;
   readonly #request = new Request();
   readonly #topics: TopicNames;
   readonly #learnedIds = new LearnedTopicIds();
@@ -569,7 +575,10 @@ export class ClientSession implements Session {
     const limited = this.#limitResponses();
     if (limited !== undefined) await limited;
     // Also after the last FETCH: clients that read much get their responses in fewer and longer writes.
-    if (this.#turns.isTimeUp) await this.#turns.next();
+    if (!this.#turns.isTimeUp) return;
+    const isShort = this.#reader.bufferedBytes === 0 &&
+      this.#responses.bufferedBytes <= SMALL_FETCH_BYTES;
+    await this.#turns.next(isShort ? "short" : "request");
   }
 
   /** Sends responses when there are many. */

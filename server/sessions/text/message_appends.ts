@@ -71,7 +71,7 @@ export class MessageAppends {
         keys: keysOf(messages),
         connection,
       });
-      if (unpacking.isSpent) await unpacking.next();
+      if (unpacking.isSpent && !unpacking.mayPass(messages.packed.length)) await unpacking.next();
       return { partition, appended: ordered.append(partition, this.#batchOf(messages)) };
     });
     this.#isQueued = queued.catch(() => {});

@@ -5,7 +5,7 @@ import { RecordBatchBuilder } from "../../../storage/mod.ts";
 import { SimClock } from "../../../tests/sim/world/mod.ts";
 import { type Broker, unavailableBroker } from "../../broker/mod.ts";
 import { Unpacking } from "../../messages/mod.ts";
-import { addValues, producedBatch } from "../../../tests/helpers/messages/mod.ts";
+import { addValues, producedBatch, TightUnpacking } from "../../../tests/helpers/messages/mod.ts";
 import type { FetchSpec, FoundEntries } from "../../partitions/mod.ts";
 import { fetchPacked, type SharedPacks } from "./packed_fetch.ts";
 
@@ -122,7 +122,7 @@ Deno.test("fetchPacked() finds the same messages, however little may be unpacked
     const broker = Object.assign(unavailableBroker("not needed"), { fetch });
     const clock = new SimClock();
     const { turnBytes, hasMeta, isShared, ...limits } = reader;
-    const unpacking = new Unpacking(clock, { turnBytes });
+    const unpacking = new TightUnpacking(clock, turnBytes);
     const shared: SharedPacks | null = isShared ? new WeakMap() : null;
     const packing = { hasMeta, shared, unpacking };
     const found: [number, string][] = [];

@@ -1,3 +1,4 @@
+import { Scheduler } from "../../../world/mod.ts";
 import assert from "node:assert/strict";
 import { RequestWriter } from "../../../client/wire/mod.ts";
 import {
@@ -10,7 +11,6 @@ import {
 import { RealClock } from "../../../world/real/mod.ts";
 import { type Broker, unavailableBroker } from "../../broker/mod.ts";
 import type { FoundEntries, Growth, ValueAppend } from "../../partitions/mod.ts";
-import { TurnScheduler } from "../../common/mod.ts";
 import { ClientConnection, type SessionBudgets } from "../mod.ts";
 import { ClientSession } from "./client_session.ts";
 import { PutShortcut } from "./put_shortcut.ts";
@@ -252,7 +252,7 @@ Deno.test("A connection that must count its bytes from now on goes the usual way
 });
 
 /** A session's time is always used up. It continues when the test says so. */
-class BusyTurns extends TurnScheduler {
+class BusyTurns extends Scheduler {
   continue: () => void = () => {};
   override get isTimeUp(): boolean {
     return true;

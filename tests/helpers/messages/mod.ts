@@ -139,3 +139,4 @@ export async function recordedBatches(): Promise<RecordedBatch[]> {
     return { client, codec, records: Uint8Array.fromHex(digits) };
   });
 }
+export * from "./tight_unpacking.ts";

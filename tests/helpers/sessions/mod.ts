@@ -4,10 +4,10 @@
  * @module
  */
 
-import { type Clock, TurnBudget } from "../../../world/mod.ts";
+import type { Clock } from "../../../world/mod.ts";
 import type { Broker } from "../../../server/broker/mod.ts";
-import { MemoryBudget, TurnScheduler } from "../../../server/common/mod.ts";
-import { ReportQueue } from "../../../server/reports/mod.ts";
+import { MemoryBudget } from "../../../server/common/mod.ts";
+import { SharedReports } from "../../../server/reports/mod.ts";
 import type { Access } from "../../../server/users/mod.ts";
 import {
   BufferBudget,
@@ -25,10 +25,8 @@ export function testBudgets(clock: Clock, budgets: Partial<SessionBudgets> = {})
     responses: new BufferBudget(0),
     longMessages: new LongMessageRoom(1e8, clock),
     longRequests: new LongMessageRoom(LONG_REQUEST_BYTES_MAX, clock),
-    turns: new TurnScheduler(clock),
-    newSessions: new TurnBudget(clock, Infinity),
-    longReads: new TurnBudget(clock, Infinity),
-    reports: new ReportQueue(clock),
+    turns: clock.turns,
+    reports: new SharedReports(clock),
     ...budgets,
   };
 }

@@ -4,6 +4,7 @@
  * @module
  */
 
+import { Scheduler } from "../../../world/scheduler.ts";
 import { setImmediate } from "node:timers";
 import { assert } from "../../../world/assert.ts";
 import type { Clock, Timer } from "../../../world/clock.ts";
@@ -29,6 +30,7 @@ interface Event extends Timer {
  * If a task throws, the step that ran it throws the same error.
  */
 export class SimClock implements Clock {
+  readonly turns: Scheduler = new Scheduler(this);
   #nowMs = 0;
   #wallOffsetMs = WALL_START_MS;
   #order = 0;

@@ -7,8 +7,7 @@
  */
 
 import type { Crc32c } from "../../../../storage/mod.ts";
-import type { TurnScheduler } from "../../../common/mod.ts";
-import type { Address, Clock } from "../../../../world/mod.ts";
+import type { Address, Clock, Scheduler } from "../../../../world/mod.ts";
 import type { Broker, OrderedAppends } from "../../../broker/mod.ts";
 import type { HeldRequest } from "../../../groups/mod.ts";
 import type { Growth } from "../../../partitions/mod.ts";
@@ -127,14 +126,14 @@ const AT_ONCE = 64;
  */
 export async function eachOnce<T>(
   items: readonly T[],
-  turns: TurnScheduler,
+  turns: Scheduler,
   nameOf: (item: T) => string,
 ): Promise<T[]> {
   const byName = new Map<string, T>();
   let count = 0;
   for (const item of items) {
     byName.set(nameOf(item), item);
-    if (++count % ELEMENTS_PER_STEP === 0) await turns.next();
+    if (++count % ELEMENTS_PER_STEP === 0) await turns.next("request");
   }
   return [...byName.values()];
 }
@@ -147,7 +146,7 @@ export async function eachOnce<T>(
  */
 export async function askAll<T, R>(
   items: readonly T[],
-  turns: TurnScheduler,
+  turns: Scheduler,
   ask: (item: T) => Promise<R>,
   atOnce: number = AT_ONCE,
 ): Promise<R[]> {
@@ -159,7 +158,9 @@ export async function askAll<T, R>(
       const index = next++;
       results[index] = await ask(items[index]!);
       // All wait for the same turn: the request has only one place in the queue.
-      if (pause === null && turns.isTimeUp) pause = turns.next().finally(() => pause = null);
+      if (pause === null && turns.isTimeUp) {
+        pause = turns.nextAfter(items.length).finally(() => pause = null);
+      }
       if (pause !== null) await pause;
     }
   };

@@ -273,7 +273,7 @@ class FetchRound implements Look {
         results.push(nothing ?? await this.#readPartition(name, partition));
         // A request may name 100,000 partitions, also of as many topics.
         const isLong = nothing === null || this.places.length % QUICK_PARTITIONS === 0;
-        if (isLong && turns.isTimeUp) await turns.next();
+        if (isLong && turns.isTimeUp) await turns.nextAfter(this.places.length);
       }
       this.responses.push({ topic, partitions: results });
     }

@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { TurnScheduler } from "../../../common/mod.ts";
+import type { Scheduler } from "../../../../world/mod.ts";
 import type { OffsetToCommit } from "../../../groups/mod.ts";
 import { partitionName } from "../../../metadata/mod.ts";
 import { api, codeOf } from "./api.ts";
@@ -80,13 +80,13 @@ export function offsetsOf(
 /** Calls `commit` for some offsets at a time. Returns an error or `null` for each. */
 export async function commitAll(
   offsets: readonly OffsetToCommit[],
-  turns: TurnScheduler,
+  turns: Scheduler,
   commit: (some: OffsetToCommit[]) => Promise<readonly unknown[]>,
 ): Promise<unknown[]> {
   const errors: unknown[] = [];
   try {
     while (errors.length < offsets.length) {
-      if (errors.length > 0) await turns.next();
+      if (errors.length > 0) await turns.next("request");
       errors.push(
         ...await commit(offsets.slice(errors.length, errors.length + COMMITTED_TOGETHER)),
       );

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { SimClock } from "../../tests/sim/world/mod.ts";
-import { ReportQueue } from "./report_queue.ts";
+import { SharedReports } from "./shared_reports.ts";
 
 /** Duration of a report, milliseconds. */
 const REPORT_MS = 10;
@@ -13,9 +13,9 @@ class BusyClock extends SimClock {
   }
 }
 
-Deno.test("ReportQueue.ask() makes one report for all waiting requests, and never returns an older one", async () => {
+Deno.test("SharedReports.ask() makes one report for all waiting requests, and never returns an older one", async () => {
   const clock = new SimClock();
-  const queue = new ReportQueue(clock);
+  const queue = new SharedReports(clock);
   let entries = 0;
   const ask = () => queue.ask("topics", () => `${entries}`);
   const waiting = [ask(), ask()];
@@ -25,9 +25,9 @@ Deno.test("ReportQueue.ask() makes one report for all waiting requests, and neve
   assert.equal(await clock.settle(ask()), "2");
 });
 
-Deno.test("ReportQueue leaves most of the time to other work under many requests", async () => {
+Deno.test("SharedReports leaves most of the time to other work under many requests", async () => {
   const clock = new BusyClock();
-  const queue = new ReportQueue(clock);
+  const queue = new SharedReports(clock);
   const make = () => {
     clock.busyMs += REPORT_MS;
     return "";
@@ -41,9 +41,9 @@ Deno.test("ReportQueue leaves most of the time to other work under many requests
   assert.ok(share > 0.1 && share <= 0.25, `${share}`);
 });
 
-Deno.test("ReportQueue.ask() makes the next report after one has failed", async () => {
+Deno.test("SharedReports.ask() makes the next report after one has failed", async () => {
   const clock = new SimClock();
-  const queue = new ReportQueue(clock);
+  const queue = new SharedReports(clock);
   const failing = queue.ask("topics", () => {
     throw new Error("no metadata");
   });

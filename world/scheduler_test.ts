@@ -1,0 +1,109 @@
+import assert from "node:assert/strict";
+import { SimClock } from "../tests/sim/world/mod.ts";
+import { type Lane, TURN_MS } from "./scheduler.ts";
+
+/** A clock that advances by work, and records how much work each turn has had. */
+class WorkClock extends SimClock {
+  readonly turnsMs: number[] = [0];
+  #workedMs = 0;
+
+  override nowMs(): number {
+    return super.nowMs() + this.#workedMs;
+  }
+
+  override soon(task: () => void): void {
+    super.soon(() => {
+      this.turnsMs.push(0);
+      task();
+    });
+  }
+
+  work(durationMs: number): void {
+    this.#workedMs += durationMs;
+    this.turnsMs[this.turnsMs.length - 1]! += durationMs;
+  }
+
+  /** Works for `totalMs` in steps of half a millisecond. */
+  async workIn(lane: Lane, totalMs: number, onStep = () => {}): Promise<void> {
+    for (let step = 0; step < 2 * totalMs; step++) {
+      if (this.turns.isTimeUp) await this.turns.next(lane);
+      this.work(0.5);
+      onStep();
+    }
+  }
+}
+
+Deno.test("Scheduler bounds the work of all lanes together in each turn", async () => {
+  const clock = new WorkClock();
+  const read = async () => {
+    await clock.turns.admit("read", 1);
+    clock.work(0.5);
+    clock.turns.finish("read", 1);
+  };
+  await clock.settle(Promise.all([
+    ...(["request", "request", "background", "decompress"] as const).map((lane) =>
+      clock.workIn(lane, 50)
+    ),
+    ...Array.from({ length: 100 }, read),
+    clock.turns.forEach(Array.from({ length: 500 }), () => clock.work(1 / 16)),
+  ]));
+  assert.ok(Math.max(...clock.turnsMs.slice(1)) <= TURN_MS + 1, `${clock.turnsMs}`);
+});
+
+Deno.test("Scheduler gives each lane the same share, however many wait in another", async () => {
+  const clock = new WorkClock();
+  let requestSteps = 0;
+  for (let i = 0; i < 100; i++) clock.workIn("request", 1000, () => requestSteps++);
+  const seen = clock.workIn("background", 100).then(() => requestSteps);
+  assert.ok(await clock.settle(seen) <= 210);
+});
+
+Deno.test("Scheduler gives the waiters of a lane the same time", async () => {
+  const clock = new WorkClock();
+  let steps = 0;
+  clock.workIn("request", 1000, () => steps++);
+  const seen = await clock.settle(clock.workIn("request", 100).then(() => steps));
+  assert.ok(Math.abs(seen - 200) <= 10, `${seen}`);
+});
+
+Deno.test("Scheduler lets a short request and a resting session pass long requests", async () => {
+  const clock = new WorkClock();
+  for (let i = 0; i < 100; i++) clock.workIn("request", 1000);
+  const turnsFor = (wait: Promise<void>) => {
+    const before = clock.turnsMs.length;
+    return clock.settle(wait.then(() => clock.turnsMs.length - before));
+  };
+  assert.equal(await turnsFor(clock.turns.nextAfter(1)), 1);
+  assert.equal(await turnsFor(clock.turns.rest()), 1);
+  assert.ok(await turnsFor(clock.turns.nextAfter(1000)) >= 100);
+});
+
+Deno.test("Scheduler.admit() bounds steps that the clock doesn't show, in their order", async () => {
+  const clock = new WorkClock();
+  const turnOf: number[] = [];
+  await clock.settle(Promise.all(Array.from({ length: 6 }, async (_, step) => {
+    await clock.turns.admit("receive", TURN_MS / 2);
+    turnOf[step] = clock.turnsMs.length;
+  })));
+  assert.deepEqual(turnOf, [1, 1, 2, 2, 3, 3]);
+});
+
+Deno.test("Scheduler pauses a lane that has exceeded its budget, and no other", async () => {
+  const clock = new SimClock(), { turns } = clock;
+  turns.spend("decompress", 38);
+  await clock.settle(turns.next("request"));
+  assert.deepEqual([clock.nowMs(), turns.isSpent("decompress")], [0, true]);
+  await clock.settle(turns.next("decompress"));
+  assert.deepEqual([clock.nowMs(), turns.isSpent("decompress")], [30, false]);
+});
+
+Deno.test("Scheduler.forEach() yields although the clock stands still, and sees changes", async () => {
+  const clock = new SimClock();
+  const items = new Set(Array.from({ length: 3000 }, (_, i) => i));
+  let visited = 0;
+  const done = clock.turns.forEach(items, () => void visited++);
+  assert.equal(visited, 1024);
+  items.delete(1024);
+  await clock.settle(done);
+  assert.equal(visited, 2999);
+});
