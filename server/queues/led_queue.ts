@@ -16,6 +16,7 @@ import {
 import { isCompacted, type QueueInfo, retentionOf } from "../metadata/mod.ts";
 import { isNotLeading } from "../partitions/mod.ts";
 import { allOf, appendAgain, copyDelayMs, findLetters, sendLetters } from "./dead_letters.ts";
+import { addTo, hasRoom } from "./delivery.ts";
 import { LedLists } from "./led_lists.ts";
 import { type LetterReads, withLetterMemory } from "./letter_reads.ts";
 import type { PartitionQueues } from "./partition_queues.ts";
@@ -60,6 +61,8 @@ const SEND_BACK_MS = 500;
 const INVALID_SHOWN_MS = 3_600_000;
 /** Reports show that the nodes' dates differ by more than this, milliseconds. */
 const CLOCK_SKEW_MS_MAX = 60_000;
+/** Maximum number of offsets in one call's late and repeated acknowledgements: twice the largest `taken_max`. */
+const LATE_OFFSETS_MAX = 8000;
 /** Workers in a report. */
 const WORKERS_MAX = 100;
 
@@ -125,6 +128,11 @@ export class LedQueue {
     return this.#state.hasWork(end, at, this.#settings) || this.#lists.isBusy(at);
   }
 
+  /** See {@link QueueState.isDeferred}. */
+  get isDeferred(): boolean {
+    return this.#state.isDeferred;
+  }
+
   /** Gives messages to a worker. It writes nothing. */
   take(wanted: WantedInTime): Promise<TakenMessages[]> {
     const taken = this.#taking.then(() => this.#take(wanted));
@@ -134,17 +142,18 @@ export class LedQueue {
 
   async #take(wanted: WantedInTime): Promise<TakenMessages[]> {
     const all: TakenMessages[] = [];
-    let { bytesMax, count } = wanted;
+    const delivery = { ...wanted };
     try {
-      for (let reads = 0; reads < READS_MAX && count > 0 && bytesMax > 0; reads++) {
+      for (let reads = 0; reads < READS_MAX && hasRoom(delivery); reads++) {
+        const { count } = delivery;
         const offsets = reads > 0 && all.length === 0 ? Math.max(count, SKIPPED_OFFSETS) : count;
-        const hasSome = wanted.hasSome || all.length > 0;
-        const taken = await this.#takeSome({ ...wanted, bytesMax, count, hasSome }, offsets);
+        const taken = await this.#takeSome(delivery, offsets);
         if (taken === null) break;
-        if (taken.spans.length === 0) continue;
-        all.push(taken);
-        for (const { end, first } of taken.spans) count -= end - first;
-        bytesMax -= taken.sizeBytes;
+        if (taken.spans.length > 0) {
+          all.push(taken);
+          addTo(delivery, taken);
+        }
+        if (this.isDeferred) break;
       }
     } catch (error) {
       if (all.length === 0) throw error;
@@ -161,7 +170,7 @@ export class LedQueue {
     const leftMs = wanted.deadlineMs - before.nowMs;
     const reading = leftMs > 0 && partition.parts.reads.read(this, partition.name, {
       aheadEnd: next.end,
-      hasSome: wanted.hasSome,
+      hasSome: wanted.delivered > 0,
       // A message behind the end was given out while the queue had another isolation.
       isUncommitted: policy.isUncommitted || next.first >= end,
       first: next.first,
@@ -176,7 +185,7 @@ export class LedQueue {
     }
     const read = await reading;
     try {
-      if (wanted.hasSome && read.end <= read.first) return null;
+      if (wanted.delivered > 0 && read.end <= read.first) return null;
       partition.mustLead();
       const at = partition.now();
       const { holder, isPortable, session, worker } = wanted;
@@ -184,7 +193,9 @@ export class LedQueue {
       const lease = { holder, session, worker, untilMs, isPortable, isKept: false };
       const { next: from } = state.stored;
       for (const span of read.unreadable) partition.parts.onLost(state.loseWaiting(span));
-      const spans = state.take(read, { count: wanted.count, lease }, { at, policy });
+      const { count, delivered } = wanted;
+      const spans = state.take(read, { count, delivered, lease }, { at, policy });
+      const deliveryMax = state.deliveryMaxFor(spans, policy);
       for (const { end, first } of read.unreadable) {
         const count = Math.max(0, Math.min(end, state.stored.next) - Math.max(first, from));
         state.stored.lost += count;
@@ -211,6 +222,7 @@ export class LedQueue {
         lent,
         spans,
         sizeBytes,
+        deliveryMax,
       };
     } finally {
       read.release();
@@ -235,7 +247,8 @@ export class LedQueue {
   }
 
   /**
-   * Does what workers say. ⛔ Resolves when that is committed, with whether each of them had its messages.
+   * Does what workers say. ⛔ Resolves when that is committed, with whether each acknowledgement counts.
+   * A repeated one waits, too: the first may not be committed yet.
    *
    * @param options `isAllOrNothing`: as Kafka's clients expect it.
    */
@@ -245,7 +258,11 @@ export class LedQueue {
   ): Promise<boolean[]> {
     const state = this.#state, settings = this.#settings;
     const { at } = this.#update();
-    if (isAllOrNothing && !said.every((each) => state.holds(each))) return said.map(() => false);
+    let lateOffsets = 0;
+    const isValid = (each: Acknowledgement) =>
+      state.holds(each) ||
+      ((lateOffsets += each.end - each.first) <= LATE_OFFSETS_MAX && state.isValid(each, settings));
+    if (isAllOrNothing && !said.every(isValid)) return said.map(() => false);
     const done = said.map((each) => {
       const ms = each.ms ?? (each.action === "extend" ? settings.leaseMs : undefined);
       return state.acknowledge({ ...each, ms }, at, settings);
@@ -256,10 +273,13 @@ export class LedQueue {
     return done;
   }
 
-  /** Ends all leases of a holder who has left. */
-  async releaseAll(holder: string): Promise<void> {
-    const { at } = this.#update();
-    if (!this.#state.expire(at, this.#settings, holder)) return;
+  /** Ends all leases of a holder or session that has left. */
+  async releaseAll(holder: string, { isOrderly }: { isOrderly: boolean }): Promise<void> {
+    const { at } = this.#update(), policy = this.#settings;
+    const isChanged = isOrderly
+      ? this.#state.closeSession(holder, { at, policy })
+      : this.#state.expire(at, policy, holder);
+    if (!isChanged) return;
     this.#review(at);
     await this.#partition.commit();
   }

@@ -23,6 +23,7 @@ import {
 } from "../metadata/mod.ts";
 import { isNotLeading } from "../partitions/mod.ts";
 import { answering, type MethodHandlers } from "../rpc/mod.ts";
+import { addTo, hasRoom } from "./delivery.ts";
 import type { LedQueue } from "./led_queue.ts";
 import { PartitionQueues, type QueueParts } from "./partition_queues.ts";
 import {
@@ -50,6 +51,8 @@ const NO_SETTINGS: Readonly<TopicSettings> = {};
 /** The partitions in which a queue may have work, those that have waited for longest first. */
 class ReadyPartitions {
   readonly partitions: Set<PartitionInfo["name"]> = new Set();
+  /** Those with a job that needs a smaller delivery. They come first, or the others' new jobs would starve it. */
+  readonly deferred: Set<PartitionInfo["name"]> = new Set();
   version = 0;
   readonly waiting: Set<() => void> = new Set();
 
@@ -196,18 +199,18 @@ export class LedQueues {
     const visited = new Set<string>();
     const startMs = clock.nowMs(), deadlineMs = startMs + REQUEST_TIMEOUT_MS / 2;
     const taken: TakenMessages[] = [];
-    // A copy that only changes fields is many times faster than one that adds some.
-    const inTime = { ...request, deadlineMs };
-    let { bytesMax, count } = request;
+    const delivery = { ...request, deadlineMs };
     let isCut = false, problem: string | null = null;
-    for (const name of ready.partitions) {
+    const { deferred, partitions } = ready;
+    for (const name of deferred.size === 0 ? partitions : [...deferred, ...partitions]) {
       if (visited.has(name) || wanted?.has(name) === false) continue;
-      const isDone = count <= 0 || bytesMax <= 0 || visited.size === VISITS_MAX;
+      const isDone = !hasRoom(delivery) || visited.size === VISITS_MAX;
       if (isDone || clock.nowMs() > startMs + TAKE_MS) {
         isCut = true;
         break;
       }
       visited.add(name);
+      deferred.delete(name);
       // To the end at once. Otherwise all workers would follow each other through the same partitions.
       ready.partitions.delete(name);
       ready.partitions.add(name);
@@ -217,19 +220,15 @@ export class LedQueues {
         const queue = partition &&
           (partition.opened(info.id) ?? await this.#openSoon(partition, info));
         if (queue) queue.payer = request.payer;
-        const hasSome = request.hasSome || taken.length > 0;
-        for (
-          const some of await queue?.take({ ...inTime, bytesMax, count, hasSome }) ??
-            []
-        ) {
+        for (const some of await queue?.take(delivery) ?? []) {
           taken.push(some);
-          for (const { end, first } of some.spans) count -= end - first;
-          bytesMax -= some.sizeBytes;
+          addTo(delivery, some);
         }
         mayHaveMore = queue?.hasWork() ?? false;
         isCut ||= mayHaveMore;
         // Its next batch doesn't fit. Those of the other partitions would be read in vain, too.
-        if (mayHaveMore && (hasSome || taken.length > 0)) bytesMax = 0;
+        if (mayHaveMore && delivery.delivered > 0) delivery.bytesMax = 0;
+        if (mayHaveMore && queue!.isDeferred) deferred.add(name);
       } catch (error) {
         problem ??= wireMessage(error);
       }

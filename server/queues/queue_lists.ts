@@ -64,7 +64,8 @@ export class QueueLists {
   wantsList(at: Moment): boolean {
     const state = this.#state, { lists } = state.stored, { runsDelayed } = this.#bounds;
     if (state.untaken <= runsDelayed || lists.length >= LISTS_MAX) return false;
-    const { delayed } = state.counts(at);
+    const lapsed = state.lapsedRuns(at).reduce((sum, { end, first }) => sum + end - first, 0);
+    const delayed = state.counts(at).delayed - lapsed;
     return delayed > runsDelayed && leftIn(lists) + delayed <= DELAYED_MAX;
   }
 

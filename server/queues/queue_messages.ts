@@ -25,15 +25,12 @@ import {
 } from "../../world/mod.ts";
 import type { StoredRecords } from "../messages/mod.ts";
 import type { NodeCall } from "../rpc/mod.ts";
+import type { Delivery } from "./delivery.ts";
 import type { Acknowledgement, Lease, TakenSpan } from "./queue_state.ts";
 
 /** What a worker asks for. */
-export interface Wanted extends Pick<Lease, "holder" | "isPortable" | "session" | "worker"> {
-  readonly count: number;
-  /** Only the first batch that the worker gets may exceed it: clients drop a connection with a longer answer. */
-  readonly bytesMax: number;
-  /** It has got that batch already. */
-  readonly hasSome: boolean;
+export interface Wanted
+  extends Readonly<Delivery>, Pick<Lease, "holder" | "isPortable" | "session" | "worker"> {
   /** `null`: as the queue's settings say. */
   readonly leaseMs: number | null;
   /** If the leader is this node, it may lend its memory then. This gets a function that must be called to give it back. */
@@ -49,6 +46,8 @@ export interface TakenMessages extends StoredRecords {
   readonly spans: readonly TakenSpan[];
   /** What they count for `bytesMax`. */
   readonly sizeBytes: number;
+  /** Maximum number of jobs in the whole delivery that has these. */
+  readonly deliveryMax: number;
 }
 
 /** Asks a node for messages of the partitions that it leads. */
@@ -100,7 +99,7 @@ export interface UnfinishedJob {
 /** The calls that change a queue in one partition, with their results. */
 export interface QueueChanges {
   acknowledge(said: readonly Acknowledgement[], options: { isAllOrNothing: boolean }): boolean[];
-  releaseAll(holder: string): void;
+  releaseAll(holder: string, options: { isOrderly: boolean }): void;
   reset(offset: number): number;
   sendBack(options: { mayAppend: boolean }): SentBack;
   unfinished(): UnfinishedJob[];
@@ -166,6 +165,7 @@ export const TAKE: Readonly<NodeCall<TakeHere, TakenHere>> = {
   reply: struct<TakenHere>({
     taken: list(struct<Omit<TakenMessages, "lent">>({
       ...{ partition: u32, leaderEpoch: u32, firstOffset: u64, bytes, sizeBytes: u32 },
+      deliveryMax: u32,
       spans: list(struct<TakenSpan>({ first: u64, end: u64, attempt: u32 })),
     })),
     version: u64,

@@ -66,7 +66,9 @@ interface LentRecords extends StoredRecords {
   readonly end: number;
 }
 
-type WantedSpan = Span & Pick<Wanted, "bytesMax" | "hasSome"> & {
+type WantedSpan = Span & Pick<Wanted, "bytesMax"> & {
+  /** The delivery has a batch already, so no further one may exceed `bytesMax`. */
+  readonly hasSome: boolean;
   readonly dateMs: number;
   /** The queue's name. */
   readonly queue: string;

@@ -13,9 +13,14 @@
  *  release, or the lease ends              its dead letter is committed
  * ```
  *
+ * A job that no worker has begun is returned: it waits again with the same attempts. An acknowledgement after the end
+ * of the lease counts while the job waits (spec/DECISIONS.md, 88).
+ *
  * @module
  */
 
+import { DELIVERY_UNLIMITED, deliveryMaxOf, FREE_CLOSES_MAX } from "./delivery.ts";
+import { EndedLeases } from "./ended_leases.ts";
 import type { ListKey } from "./list_part.ts";
 import type { StoredList } from "./queue_lists.ts";
 
@@ -27,6 +32,10 @@ const LETTER_TOPICS_MAX = 8;
 
 /** Due messages with at most so many offsets between them are read together. */
 const NEAR_OFFSETS = 32;
+
+/** Jobs whose lease has lapsed stay out of the lists, up to this number, if their backoff ends within this time. */
+const LAPSED_MAX = WAITING_MAX / 2;
+const LAPSED_DELAY_MS_MAX = 120_000;
 
 /** A moment. Leases follow the steady clock. Delays are dates, since they outlive the leader. */
 export interface Moment {
@@ -83,6 +92,10 @@ export interface Run extends Span {
   readonly dateMs: number;
   readonly lease: Lease | null;
   readonly cause: string | null;
+  /** The lease of the last attempt, if it ended without an acknowledgement. Not stored. */
+  readonly lapsed?: Lease | undefined;
+  /** Number of share sessions that held it when they closed in order. Not stored. */
+  readonly closes?: number;
 }
 
 /** Adjacent messages in the log, with the same `deliver-after`; 0: none. */
@@ -98,8 +111,9 @@ export interface TakenSpan extends Span {
 /** What a worker says about messages that it has. */
 export interface Acknowledgement extends Span {
   readonly holder: string;
-  readonly action: "accept" | "release" | "reject" | "extend";
-  /** Release: the delay, in place of the queue's. Extend: how long from now on. */
+  /** `return`: a release of jobs that the worker has not begun. */
+  readonly action: "accept" | "release" | "return" | "reject" | "extend";
+  /** Release, return: the delay, in place of the queue's. Extend: how long from now on. */
   readonly ms?: number | undefined;
   /** For the dead letter. */
   readonly reason?: string | undefined;
@@ -147,9 +161,13 @@ export class QueueState {
   #listed = 0;
   #taken = 0;
   #isTurnOfNew = false;
+  #isDeferred = false;
+  readonly #ended: EndedLeases;
 
   constructor(stored: StoredQueue) {
     this.stored = stored;
+    const hasDead = stored.letters.length > 0 || stored.runs.some(({ cause }) => cause !== null);
+    this.#ended = new EndedLeases(hasDead ? stored.next : 0);
     for (const run of stored.runs) this.#count(run, 1);
   }
 
@@ -177,6 +195,11 @@ export class QueueState {
     return Math.max(0, WAITING_MAX - this.untaken);
   }
 
+  /** Whether the last {@link take} stopped at a job that needs a smaller delivery. That job comes first in the next. */
+  get isDeferred(): boolean {
+    return this.#isDeferred;
+  }
+
   counts({ dateMs }: Moment): QueueCounts {
     const counts = { due: 0, delayed: 0, taken: this.#taken, dying: 0 };
     for (const run of this.stored.runs) {
@@ -195,7 +218,7 @@ export class QueueState {
     if (this.#taken >= policy.takenMax) return null;
     const { next, runs } = this.stored;
     const hasNew = next < end && this.room > 0;
-    this.#isTurnOfNew = !this.#isTurnOfNew;
+    this.#isTurnOfNew = !this.#isTurnOfNew && !this.#isDeferred;
     let index = hasNew && this.#isTurnOfNew ? -1 : runs.findIndex((run) => isDue(run, at));
     if (index < 0) return hasNew ? { first: next, end } : null;
     const due = { first: runs[index]!.first, end: runs[index]!.end };
@@ -216,18 +239,25 @@ export class QueueState {
    * Gives out up to `count` of the messages that were read.
    *
    * @param read All messages in a span of the log, in order. Offsets of the span without a message are finished.
+   * @param wanted `delivered`: number of jobs that the delivery has already.
    */
   take(
     read: Span & { readonly messages: readonly FoundMessages[] },
-    wanted: { count: number; lease: Lease },
+    wanted: { count: number; lease: Lease; delivered?: number },
     { at, policy }: { at: Moment; policy: QueuePolicy },
   ): TakenSpan[] {
     let left = Math.min(wanted.count, policy.takenMax - this.#taken);
     const taken: TakenSpan[] = [];
+    let { delivered = 0 } = wanted;
+    this.#isDeferred = false;
     const give = (run: Run): Run[] => {
       if (left <= 0 || !isDue(run, at)) return [run];
+      left = Math.min(left, deliveryMaxOf(run, policy) - delivered);
+      this.#isDeferred = left <= 0;
+      if (this.#isDeferred) return [run];
       const end = Math.min(run.end, run.first + left);
       left -= end - run.first;
+      delivered += end - run.first;
       taken.push({ first: run.first, end, attempt: run.attempts + 1 });
       const given = { ...run, end, dateMs: 0, lease: wanted.lease };
       return end === run.end ? [given] : [given, { ...run, first: end }];
@@ -258,6 +288,13 @@ export class QueueState {
     return taken;
   }
 
+  /** The limit that these jobs set for their delivery. Call it right after {@link take}. */
+  deliveryMaxFor(taken: readonly TakenSpan[], policy: QueuePolicy): number {
+    let max = DELIVERY_UNLIMITED;
+    for (const { first } of taken) max = Math.min(max, deliveryMaxOf(this.runAt(first)!, policy));
+    return max;
+  }
+
   /** Whether the holder has all these messages. Call {@link expire} first. */
   holds({ end, first, holder }: Acknowledgement): boolean {
     const { runs } = this.stored;
@@ -269,18 +306,67 @@ export class QueueState {
     return first < end;
   }
 
-  /** Does what a worker says. Returns false, and does nothing, unless it {@link holds} the messages. */
+  /** Whether an acknowledgement counts: in time, late or repeated. A late one takes time for each of its offsets. */
+  isValid(said: Acknowledgement, policy: QueuePolicy): boolean {
+    if (this.holds(said)) return true;
+    let taken = this.#taken;
+    for (let offset = said.first; offset < said.end; offset++) {
+      const run = this.runAt(offset);
+      if (run?.lease?.holder === said.holder) continue;
+      if (!this.#isValidLate(offset, run, said)) return false;
+      if (said.action === "extend" && ++taken > policy.takenMax) return false;
+    }
+    return said.first < said.end;
+  }
+
+  #isValidLate(offset: number, run: Run | undefined, { action, holder }: Acknowledgement): boolean {
+    // ⛔ Q20: only while the job waits. Another worker relies on its lease, and a dead letter may be written already.
+    const isFree = run !== undefined && isWaiting(run);
+    if (isFree && run.lapsed?.holder === holder) return true;
+    const ending = this.#ended.endingOf(offset, holder);
+    if (action !== "accept") return ending === action;
+    if (run !== undefined) return isFree && ending === "lapse";
+    if (ending !== undefined) return ending === "accept";
+    // ⛔ Q21: a job that is in no run may be new, in a list, or a dead letter. Then it may be delivered again.
+    const { lists, next } = this.stored;
+    const mayBeListed = lists.some(({ lowestOffset }) => lowestOffset <= offset);
+    return offset < next && !mayBeListed && !this.#ended.mayBeDead(offset);
+  }
+
+  /** Does what a worker says. Returns false, and does nothing, unless it {@link isValid}. */
   acknowledge(said: Acknowledgement, at: Moment, policy: QueuePolicy): boolean {
-    if (!this.holds(said)) return false;
-    const { action, ms, reason } = said;
+    if (!this.isValid(said, policy)) return false;
+    const { action, holder, ms, reason } = said;
     this.#change(said, (run) => {
-      if (action === "accept") return [];
-      if (action !== "extend") {
-        const cause = reason ?? (action === "reject" ? "it was rejected" : "it was released");
-        return this.#failed(run, { at, policy, cause, ms, isLast: action === "reject" });
+      const isLate = run.lease?.holder !== holder;
+      if (!isLate && action === "accept") {
+        this.#ended.accepted(run, holder);
+        return [];
       }
-      const lease = run.lease!;
-      return [{ ...run, lease: { ...lease, untilMs: at.nowMs + ms!, isKept: lease.isPortable } }];
+      const mayBeLate = isWaiting(run) && (action === "accept" || run.lapsed?.holder === holder);
+      if (isLate && !mayBeLate) return [run]; // it is repeated
+      if (action !== "extend") this.#ended.add(run, { holder, ending: action });
+      if (action === "accept") return [];
+      // The end of the lease has counted this attempt already.
+      const held = isLate
+        ? { ...run, attempts: run.attempts - 1, dateMs: 0, lease: run.lapsed!, lapsed: undefined }
+        : run;
+      const lease = held.lease!;
+      if (action === "extend") {
+        return [{
+          ...held,
+          lease: { ...lease, untilMs: at.nowMs + ms!, isKept: lease.isPortable },
+        }];
+      }
+      // ⛔ Q19: no attempt was made, so none counts.
+      if (action === "return") {
+        return [{ ...held, lease: null, dateMs: ms ? dateAfter(at, ms) : 0 }];
+      }
+      if (isLate && action === "release") {
+        return [{ ...run, lapsed: undefined, dateMs: ms ? dateAfter(at, ms) : ms ?? run.dateMs }];
+      }
+      const cause = reason ?? (action === "reject" ? "it was rejected" : "it was released");
+      return this.#failed(held, { at, policy, cause, ms, isLast: action === "reject" });
     });
     return true;
   }
@@ -297,6 +383,7 @@ export class QueueState {
       (isLast ? "an operator has put it aside" : "an operator has released it");
     this.#change({ first: offset, end: offset + 1 }, (run) => {
       if (run.lease === null && !isLast) return [{ ...run, dateMs: 0 }];
+      if (run.lease !== null) this.#ended.add(run, { holder: run.lease.holder, ending: "revoke" });
       // No attempt ends unless a worker has it.
       const attempts = run.attempts - Number(run.lease === null);
       return this.#failed({ ...run, attempts }, { ...now, cause, isLast, ms: 0 });
@@ -322,12 +409,34 @@ export class QueueState {
     this.#change({ first: 0, end: Infinity }, (run) => {
       if (!isOver(run)) return [run];
       const cause = run.lease!.untilMs > at.nowMs ? "its worker has left" : "its lease has ended";
-      return this.#failed(run, { at, policy, cause, isLast: false });
+      return this.#lapse(run, { at, policy, cause });
     });
     return true;
   }
 
-  /** ⛔ An attempt counts however it ends. Otherwise a message that kills its workers would be delivered without end. */
+  /**
+   * Returns the jobs of a share session that has closed in order. Returns whether there were any.
+   *
+   * ⛔ Q19: the protocol doesn't say which of them were begun. So only a job's first closes are free.
+   */
+  closeSession(session: string, now: { at: Moment; policy: QueuePolicy }): boolean {
+    const takenBefore = this.#taken;
+    this.#change({ first: 0, end: Infinity }, (run) => {
+      if (run.lease?.session !== session) return [run];
+      const closes = (run.closes ?? 0) + 1;
+      if (closes <= FREE_CLOSES_MAX) return [{ ...run, lease: null, closes }];
+      return this.#lapse(run, { ...now, cause: "its consumers keep closing without finishing it" });
+    });
+    return this.#taken < takenBefore;
+  }
+
+  #lapse(run: Run, how: { at: Moment; policy: QueuePolicy; cause: string }): Run[] {
+    const lapsed = run.lease!;
+    this.#ended.add(run, { holder: lapsed.holder, ending: "lapse" });
+    return this.#failed(run, { ...how, isLast: false }).map((failed) => ({ ...failed, lapsed }));
+  }
+
+  /** ⛔ A begun attempt counts however it ends. Otherwise a message that kills its workers would be delivered without end. */
   #failed(
     run: Run,
     { at, cause, isLast, ms, policy }: {
@@ -339,13 +448,14 @@ export class QueueState {
     },
   ): Run[] {
     const attempts = run.attempts + 1;
-    const failed = { ...run, attempts, lease: null };
+    const failed = { ...run, attempts, lease: null, lapsed: undefined };
     if (!isLast && attempts < policy.attemptsMax) {
       this.stored.retried += run.end - run.first;
       const delayMs = ms ?? policy.delayMs(attempts);
       return [{ ...failed, dateMs: delayMs > 0 ? dateAfter(at, delayMs) : 0 }];
     }
     this.stored.dead += run.end - run.first;
+    this.#ended.died(run);
     return policy.hasDeadLetters ? [{ ...failed, dateMs: Math.ceil(at.dateMs), cause }] : [];
   }
 
@@ -398,10 +508,21 @@ export class QueueState {
     return run !== undefined && run.first <= offset ? run : undefined;
   }
 
+  /** The delayed runs that stay out of the lists: in a list, a late acknowledgement can't find its job. */
+  lapsedRuns({ dateMs }: Moment): Run[] {
+    let count = 0;
+    return this.stored.runs.filter((run) =>
+      run.lapsed !== undefined && isWaiting(run) && run.dateMs > dateMs &&
+      run.dateMs <= dateMs + LAPSED_DELAY_MS_MAX && (count += run.end - run.first) <= LAPSED_MAX
+    );
+  }
+
   /** Removes the delayed runs, and returns them. ⛔ No others: a list would bring back what a worker accepts meanwhile. */
-  removeDelayed({ dateMs }: Moment): Run[] {
-    const delayed: Run[] = [];
+  removeDelayed(at: Moment): Run[] {
+    const delayed: Run[] = [], lapsed = new Set(this.lapsedRuns(at));
+    const { dateMs } = at;
     this.#change({ first: 0, end: Infinity }, (run) => {
+      if (lapsed.has(run)) return [run];
       if (!isWaiting(run) || run.dateMs <= dateMs) return [run];
       delayed.push(run);
       return [];
@@ -421,6 +542,7 @@ export class QueueState {
 
   /** Forgets all runs and lists, and goes on at this offset. */
   reset(next: number): void {
+    this.#ended.clear(); // ⛔ Q20: a late accept must not finish a job that is replayed
     this.#change({ first: 0, end: Infinity }, () => []);
     Object.assign(this.stored, { next, lists: [], mark: { dateMs: 0, first: 0 } });
   }

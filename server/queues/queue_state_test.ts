@@ -32,16 +32,24 @@ interface Naive {
   holder: string;
   untilMs: number;
   isKept: boolean;
+  /** How each holder's last lease has ended, as far as this leader knows. */
+  endings: Map<string, string>;
+  /** The holder whose lease ended without an acknowledgement, if that was the last attempt that counted. */
+  lapsed: string | null;
 }
 
 /** Does everything to a queue and to a list of all messages, and compares them. */
 class Both {
   state = QueueState.at(0);
   nowMs = 0;
+  /** The last leader had dead jobs, and had looked at the offsets before this. */
+  doubtBefore = 0;
   /** Each seventh offset has no message, and each fifth is for later. */
   readonly all: Naive[] = Array.from({ length: END }, (_, offset) => ({
     state: offset % 7 === 3 ? "finished" : "waiting",
     ...{ attempts: 0, dueMs: offset % 5 === 1 ? 30 : 0, holder: "", untilMs: 0, isKept: false },
+    endings: new Map(),
+    lapsed: null,
   }));
 
   take(holder: string, count: number): number {
@@ -54,7 +62,9 @@ class Both {
     ));
     const lease = leaseOf(holder, this.nowMs + 20);
     const spans = this.state.take({ ...read, messages }, { count, lease }, { at, policy: POLICY });
+    const size = spans.flatMap(offsetsIn).length;
     for (const span of spans) {
+      assert.ok(size <= [Infinity, 8, 1][span.attempt - 1]!, `attempt ${span.attempt} of ${size}`);
       for (const message of offsetsIn(span).map((offset) => this.all[offset]!)) {
         assert.ok(message.state === "waiting" && message.dueMs <= this.nowMs && count-- > 0);
         assert.equal(span.attempt, message.attempts + 1);
@@ -66,26 +76,54 @@ class Both {
   }
 
   acknowledge(said: Acknowledgement): void {
-    const messages = offsetsIn(said).map((offset) => this.all[offset]);
-    const holds = messages.every((each) => each?.state === "taken" && each.holder === said.holder);
-    const ms = said.action === "extend" ? 50 : undefined;
-    assert.equal(this.state.acknowledge({ ...said, ms }, momentAt(this.nowMs), POLICY), holds);
-    for (const message of holds ? messages as Naive[] : []) {
-      if (said.action === "accept") message.state = "finished";
-      else if (said.action !== "extend") this.#fail(message, said.action === "reject");
-      else Object.assign(message, { untilMs: this.nowMs + 50, isKept: true });
+    const { action, holder } = said;
+    const standings = offsetsIn(said).map((offset) => this.#standingOf(offset, said));
+    const taken = this.all.filter(({ state }) => state === "taken").length +
+      standings.filter((standing) => standing === "late").length;
+    const isValid = !standings.includes("lost") &&
+      (action !== "extend" || taken <= POLICY.takenMax);
+    const ms = action === "extend" ? 50 : undefined;
+    assert.equal(this.state.acknowledge({ ...said, ms }, momentAt(this.nowMs), POLICY), isValid);
+    for (const [index, standing] of isValid ? standings.entries() : []) {
+      if (standing === "repeated") continue;
+      const message = this.all[said.first + index]!, isLate = standing === "late";
+      if (action !== "extend") message.endings.set(holder, action);
+      if (isLate) message.lapsed = null;
+      if (isLate && action === "release") continue;
+      if (isLate) message.attempts--;
+      if (action === "accept") message.state = "finished";
+      else if (action === "return") Object.assign(message, { state: "waiting", dueMs: 0 });
+      else if (action !== "extend") this.#fail(message, action === "reject");
+      else {
+        const untilMs = this.nowMs + 50;
+        Object.assign(message, { state: "taken", holder, untilMs, isKept: true, dueMs: 0 });
+      }
     }
+  }
+
+  #standingOf(offset: number, { action, holder }: Acknowledgement) {
+    const message = this.all[offset]!, ending = message.endings.get(holder);
+    if (message.state === "taken" && message.holder === holder) return "held";
+    const isLapsed = message.lapsed === holder || (action === "accept" && ending === "lapse");
+    if (message.state === "waiting" && isLapsed) return "late";
+    const isFinished = message.state === "finished" && offset < this.state.stored.next;
+    const isInDoubt = offset < this.doubtBefore;
+    const first = ending ?? (isFinished && !isInDoubt ? "accept" : "none");
+    return first === action ? "repeated" : "lost";
   }
 
   #fail(message: Naive, isLast: boolean): void {
     message.state = ++message.attempts >= POLICY.attemptsMax || isLast ? "dying" : "waiting";
+    message.lapsed = null;
     message.dueMs = this.nowMs + POLICY.delayMs(message.attempts);
   }
 
   wait(ms: number): void {
     this.state.expire(momentAt(this.nowMs += ms), POLICY);
     for (const message of this.all) {
-      if (message.state === "taken" && message.untilMs <= this.nowMs) this.#fail(message, false);
+      if (message.state !== "taken" || message.untilMs > this.nowMs) continue;
+      this.#fail(message, false);
+      message.endings.set(message.lapsed = message.holder, "lapse");
     }
   }
 
@@ -93,8 +131,12 @@ class Both {
     const at = momentAt(this.nowMs);
     const record = encodeQueues([[7, this.state.stored]], at);
     this.state = new QueueState(decodeQueues(record, at).get(7)!);
+    const hasDead = this.all.some(({ state }) => state === "dying");
+    this.doubtBefore = hasDead ? this.state.stored.next : 0;
     for (const message of this.all) {
       if (message.state === "taken" && !message.isKept) message.state = "waiting";
+      message.endings.clear();
+      message.lapsed = null;
     }
   }
 
@@ -114,7 +156,7 @@ const STEP = fc.oneof(
     .map(([holder, count]) => (both: Both) => void both.take(holder, count)),
   fc.record({
     ...{ holder: HOLDER, first: fc.nat(20), length: fc.integer({ min: 1, max: 2 }) },
-    action: fc.constantFrom("accept", "release", "reject", "extend"),
+    action: fc.constantFrom("accept", "release", "return", "reject", "extend"),
   }).map((said) => (both: Both) => both.acknowledge({ ...said, end: said.first + said.length })),
   fc.nat(12).map((ms) => (both: Both) => both.wait(ms)),
   fc.constant((both: Both) => both.changeLeader()),

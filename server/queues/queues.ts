@@ -26,6 +26,7 @@ import {
 } from "../metadata/mod.ts";
 import type { Routes } from "../partitions/mod.ts";
 import { ask } from "../rpc/mod.ts";
+import { addTo, hasRoom } from "./delivery.ts";
 import type { LedQueues } from "./led_queues.ts";
 import {
   AWAIT_WORK,
@@ -82,7 +83,7 @@ export interface QueuePartition extends QueueName {
 }
 
 /** What a worker asks for. A queue that doesn't exist is created, unless {@link Queues.refusalOf} objects. */
-export interface TakeRequest extends Omit<Wanted, "bytesMax" | "hasSome">, Owned {
+export interface TakeRequest extends Omit<Wanted, "bytesMax" | "delivered">, Owned {
   readonly queue: string;
   /** Is asked again after each wait: memory may be short by then. */
   readonly bytesMax: () => number;
@@ -90,7 +91,7 @@ export interface TakeRequest extends Omit<Wanted, "bytesMax" | "hasSome">, Owned
   readonly topics: readonly { topic: string; partitions: readonly number[] | null }[];
   /** How long to wait if there is nothing, milliseconds. */
   readonly waitMs: number;
-  /** Each of them ends the wait. */
+  /** Each of them ends the wait. Jobs that were taken meanwhile are given back. */
   readonly signals: readonly AbortSignal[];
 }
 
@@ -156,7 +157,8 @@ export class Queues {
     const startMs = clock.nowMs();
     for (let failingMs = Infinity, retryMs = 1; !request.signals.some(isAborted);) {
       const { empty, isCut, problem, taken } = await this.#takeOnce(request);
-      if (taken.length > 0) return taken;
+      if (taken.length > 0 && !request.signals.some(isAborted)) return taken;
+      if (taken.length > 0) return await this.giveBack(request, taken).then(() => []);
       const nowMs = clock.nowMs();
       const leftMs = startMs + request.waitMs - nowMs;
       failingMs = problem === null ? Infinity : Math.min(failingMs, nowMs);
@@ -174,6 +176,25 @@ export class Queues {
     return [];
   }
 
+  /**
+   * Returns the jobs of a {@link take} whose response will not be sent. ⛔ Q19: they keep their attempts.
+   * Never rejects: a job that is not returned now comes back when its lease ends.
+   */
+  async giveBack(
+    { holder, owner = "", queue }: Pick<TakeRequest, "holder" | "owner" | "queue">,
+    taken: readonly Taken[],
+  ): Promise<void> {
+    await Promise.allSettled(taken.map(({ partition, spans, topic }) => {
+      const said = spans.map(({ end, first }) => ({
+        first,
+        end,
+        holder,
+        action: "return" as const,
+      }));
+      return this.acknowledge({ owner, queue, topic, partition }, said, { isAllOrNothing: false });
+    }));
+  }
+
   /** Asks one leader after the other, until the worker has enough. */
   async #takeOnce(request: TakeRequest) {
     const { holder, isPortable, leaseMs, onLent, owner = "", queue, session, worker } = request;
@@ -189,9 +210,10 @@ export class Queues {
     }
     const round = { taken: [] as Taken[], empty: [] as EmptyPlace[], isCut: false };
     let problem: string | null = null;
-    let { count } = request, bytesMax = Math.min(request.bytesMax(), READ_BYTES_MAX);
+    const bytesMax = Math.min(request.bytesMax(), READ_BYTES_MAX);
+    const delivery = { count: request.count, delivered: 0, bytesMax };
     const turn = this.#turn++;
-    for (let i = 0; i < asked.length && count > 0 && bytesMax > 0; i++) {
+    for (let i = 0; i < asked.length && hasRoom(delivery); i++) {
       const { info: { id, topic }, node, partitions } = asked[(turn + i) % asked.length]!;
       const wanted = {
         id,
@@ -203,15 +225,15 @@ export class Queues {
         worker,
         leaseMs,
         onLent,
-        count,
-        bytesMax,
+        count: delivery.count,
+        delivered: delivery.delivered,
+        bytesMax: delivery.bytesMax,
       };
       try {
-        const answer = await this.#takeAt(node, { ...wanted, hasSome: round.taken.length > 0 });
+        const answer = await this.#takeAt(node, wanted);
         for (const some of answer.taken) {
           round.taken.push(Object.assign(some, { topic }));
-          for (const { end, first } of some.spans) count -= end - first;
-          bytesMax -= some.sizeBytes;
+          addTo(delivery, some);
         }
         round.empty.push({ node, id, version: answer.version });
         round.isCut ||= answer.isCut;
@@ -271,7 +293,7 @@ export class Queues {
     return () => wait.waiting.delete(wake);
   }
 
-  /** Does what workers say. Resolves when that is committed, with whether each of them still had its messages. */
+  /** Does what workers say. Resolves when that is committed, with whether each acknowledgement counts. */
   acknowledge(
     place: QueuePartition,
     said: readonly Acknowledgement[],
@@ -280,9 +302,9 @@ export class Queues {
     return this.#change(place, "acknowledge", [said, options]);
   }
 
-  /** Ends all leases of a holder or session that has left. Each counts as an attempt. */
-  releaseAll(place: QueuePartition, holder: string): Promise<void> {
-    return this.#change(place, "releaseAll", [holder]);
+  /** Ends all leases of a share session. Each counts as an attempt, unless `isOrderly`: the member has closed it. */
+  releaseAll(place: QueuePartition, session: string, { isOrderly = false } = {}): Promise<void> {
+    return this.#change(place, "releaseAll", [session, { isOrderly }]);
   }
 
   /** Lets the queue go on at an offset, as if nothing from there on was ever taken. Returns the offset that it has got. */

@@ -118,6 +118,7 @@ const ARGUMENTS: Readonly<Record<string, unknown[]>> = {
   "transactions.addOffsets": [PRODUCER, { groupId: "billing", offsets: [] }],
   "transactions.addPartitions": [PRODUCER, ["logs"]],
   "transactions.end": [PRODUCER, {}],
+  "queues.giveBack": [{ queue: "billing" }, [{ topic: "logs" }]],
   "queues.take": [{ queue: "billing", topics: [{ topic: "logs" }] }],
   "queues.reports": [[QUEUE]],
   ...Object.fromEntries(

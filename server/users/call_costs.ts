@@ -135,6 +135,7 @@ export const QUEUE_COSTS: Costs<QueueCalls> = {
   ...free("list", "reports", "unfinished"),
   take: START,
   acknowledge: FINISH,
+  giveBack: FINISH,
   releaseAll: FINISH,
 };
 

@@ -493,10 +493,20 @@ export const QUEUE_RULES: Rules<QueueCalls> = {
       const mustBeAllowed = () =>
         mustRead(check, request.queue, request.topics.map(({ topic }) => topic));
       mustBeAllowed();
-      const taken = await check.broker.queues.take({ ...request, owner: check.caller.name });
-      mustBeAllowed(); // it may have waited for long
+      const { queues } = check.broker, owned = { ...request, owner: check.caller.name };
+      const taken = await queues.take(owned);
+      try {
+        mustBeAllowed(); // it may have waited for long
+      } catch (error) {
+        await queues.giveBack(owned, taken);
+        throw error;
+      }
       return taken;
     },
+  },
+  giveBack: {
+    needs: (check, [{ queue }, taken]) => mustRead(check, queue, taken.map(({ topic }) => topic)),
+    passes: (check, [taker, taken]) => [{ ...taker, owner: check.caller.name }, taken],
   },
   newHolder: { by: (check) => () => check.mustBeServed().queues.newHolder() },
   workerOf: {

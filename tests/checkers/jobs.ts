@@ -85,13 +85,13 @@ export class JobHistory {
     const record = this.#of(hold.job);
     if (action !== "extend") hold.untilMs = Math.min(hold.untilMs, askedMs);
     else if (code === "done") hold.untilMs = askedMs + leaseMs;
-    if (isLate && code === "done") this.#failures.push(`${hold.receipt} counted after its lease`);
+    if (isLate && code === "done") this.count("late answers that counted");
     if (code === "leaseLost") return this.count("answers that were refused");
     if (action === "reject" && code === "done") record.rejectedMs = answeredMs;
-    if (action !== "accept" || isLate) return;
+    if (action !== "accept") return;
     if (code !== "done") record.mayBeAccepted = true;
-    else if (record.acceptedMs === Infinity) record.acceptedMs = answeredMs;
-    else this.#failures.push(`${hold.receipt} was accepted a second time`);
+    // A second `done` is no fault: the next leader only knows that the job is finished, and not by whom.
+    else record.acceptedMs = Math.min(record.acceptedMs, answeredMs);
   }
 
   leaderDied(death: Death): void {

@@ -47,7 +47,8 @@ const JOBS_MAX = 1000;
 const WAIT_MS_MAX = 50_000;
 const REASON_CHARS_MAX = 200;
 const RECEIPT = /^(\d{1,5})\.(\d{1,15})\.(\w{16})$/;
-const LEASE_LOST = "the lease is over: the message may be with another worker";
+const LEASE_LOST =
+  "the lease has ended, and the job is with another worker, finished, dead or queued again";
 const OF_HTTP = { isShareGroup: false };
 
 /** A message that a worker has taken. */
@@ -61,6 +62,10 @@ export type Job = z.infer<typeof Job>;
 export const Jobs = z.object({
   jobs: z.array(Job),
   leaseMs: count.describe("Nobody else gets them for so long"),
+  attemptsMax: count.describe("The queue's `attempts`"),
+  alone: z.boolean().describe(
+    "The only job is a retry that must be isolated: run it while the process runs no other job",
+  ),
 }).openapi("Jobs");
 export type Jobs = z.infer<typeof Jobs>;
 
@@ -226,7 +231,13 @@ function acknowledgeRoute<
 const accept = acknowledgeRoute("accept", { summary: "Finish jobs", more: {} });
 const release = acknowledgeRoute("release", {
   summary: "Give jobs back for another attempt",
-  more: { reason, delayMs: count.max(DELAY_MS_MAX).optional().describe("Default: the queue's") },
+  more: {
+    reason,
+    delayMs: count.max(DELAY_MS_MAX).optional().describe("Default: the queue's"),
+    begun: z.boolean().optional().describe(
+      "false: the worker has not begun these jobs. They lose no attempt, and have no default delay",
+    ),
+  },
 });
 const reject = acknowledgeRoute("reject", {
   summary: "Send jobs to the dead letters",
@@ -350,15 +361,11 @@ function addWorkerRoutes(app: App): void {
       bytesMax: () => pageBytes(client.budgets.responses),
       signals: [closed, session.finishing],
     });
-    if (closed.aborted) {
-      // Nobody gets the answer. Others needn't wait for the end of the lease.
-      const partitions = new Set(taken.map(({ partition }) => partition));
-      for (const partition of partitions) {
-        queues.releaseAll({ ...name, partition }, holder).catch(() => {});
-      }
-    } else if (taken.length > 0) takeBytes(client, closed);
+    if (taken.length > 0) takeBytes(client, closed);
     const jobs = taken.flatMap((some) => jobsOf(some, holder));
-    return context.json({ jobs, leaseMs: leaseMs ?? queues.settings(name, OF_HTTP).leaseMs }, 200);
+    const { attemptsMax, leaseMs: defaultMs } = queues.settings(name, OF_HTTP);
+    const alone = taken.some(({ deliveryMax }) => deliveryMax === 1);
+    return context.json({ jobs, leaseMs: leaseMs ?? defaultMs, attemptsMax, alone }, 200);
   });
   app.openapi(accept, async (context) => {
     const said = { ...context.req.valid("json"), action: "accept" as const };
@@ -368,8 +375,8 @@ function addWorkerRoutes(app: App): void {
     );
   });
   app.openapi(release, async (context) => {
-    const { delayMs: ms, ...rest } = context.req.valid("json");
-    const said = { ...rest, ms, action: "release" as const };
+    const { begun = true, delayMs: ms, ...rest } = context.req.valid("json");
+    const said = { ...rest, ms, action: begun ? "release" as const : "return" as const };
     return context.json(
       await acknowledge(context.var.access.broker(), context.req.valid("param"), said),
       200,

@@ -186,7 +186,7 @@ export class KafkaSession implements Session {
       this.#noteFailure(error);
     } finally {
       this.#wait?.cancel();
-      this.#shareSessions?.close();
+      this.#shareSessions?.close({ isOrderly: this.#isFinishing });
       connection.close();
       this.#responses.discard();
       this.#retained.release();

@@ -1,6 +1,6 @@
 /**
- * The load of the scenario `queues`: workers that accept, release, reject, extend, hang and answer late, at any node. An
- * operator sends dead letters back. `history.ts` checks what they are told.
+ * The load of the scenario `queues`: workers that accept, release, return, reject, extend, hang and answer late, at any
+ * node. An operator sends dead letters back. `history.ts` checks what they are told.
  *
  * @module
  */
@@ -224,6 +224,7 @@ export class QueueLoad {
       "release",
       "release",
       "reject",
+      "return",
       "hang",
       "late",
       "long",
@@ -236,7 +237,7 @@ export class QueueLoad {
       if (await say("extend", 1500)) delivery.heldUntilMs = earliestEnd(askedMs, 1500);
       await sleep(clock, random.between(0, 800));
     }
-    if (plan === "reject") return void await say("reject");
+    if (plan === "reject" || plan === "return") return void await say(plan);
     if (plan === "release") {
       const delayMs = random.pick([0, 300, 3000]), dueMs = earliestEnd(clock.nowMs(), delayMs);
       if (!await say("release", delayMs) || attempt >= ATTEMPTS) return;

@@ -104,9 +104,10 @@ export const shareFetch = api({
     if (session.size > sizeBefore) call.shareSessions().mustHaveRoomFor(session);
     const answers = new Answers();
     // The next messages are read while the acknowledgements go to the disks.
+    const acknowledged = acknowledgeAll(request, { answers, call, session });
     await Promise.all([
-      acknowledgeAll(request, { answers, call, session }),
-      epoch !== CLOSES && !isRenewAck && take(request, { answers, call, session }),
+      acknowledged,
+      epoch !== CLOSES && !isRenewAck && take(request, { answers, call, session, acknowledged }),
     ]);
     return {
       acquisitionLockTimeoutMs: settingsOf(session).leaseMs,
@@ -216,11 +217,11 @@ async function acknowledgeAll(
       const [isDone] = await broker.queues.acknowledge(place, said, { isAllOrNothing: true })
         .catch((error) => errorCodeOf(error) === "unknownQueue" ? [false] : Promise.reject(error));
       if (isDone) return;
-      const text = "the lease is over: the message may be with another consumer";
+      const text = "the lease has ended, and the record is with another consumer, finished or dead";
       throw new KafkaError("INVALID_RECORD_STATE", text);
     }, "read");
   });
-  if (request.shareSessionEpoch === CLOSES) await session.releaseAll();
+  if (request.shareSessionEpoch === CLOSES) await session.releaseAll({ isOrderly: true });
 }
 
 /** A batch has one type for all its offsets, or one for each. @throws {KafkaError} */
@@ -253,9 +254,9 @@ function acknowledgementsOf(
 
 async function take(
   { maxBytes, maxRecords, maxWaitMs }: { maxBytes: number; maxRecords: number; maxWaitMs: number },
-  context: Context,
+  context: Context & { readonly acknowledged: Promise<void> },
 ): Promise<void> {
-  const { answers, call, session } = context;
+  const { acknowledged, answers, call, session } = context;
   const known = await topicsOf(context);
   if (maxRecords <= 0 || maxBytes <= 0 || known.length === 0) return;
   // If none is left, the take only waits. Otherwise the member would ask again at once.
@@ -272,8 +273,14 @@ async function take(
     signals: [left.signal],
     onLent: call.onSent,
   });
-  await call.wait({ done: taking.then(() => {}, () => {}), cancel: () => left.abort() });
+  // The response waits for both, and the member may hang up until then.
+  const done = Promise.allSettled([taking, acknowledged]).then(() => {});
+  await call.wait({ done, cancel: () => left.abort() });
   try {
+    if (left.signal.aborted) {
+      const taker = { queue: session.groupId, holder: session.memberId };
+      return await call.broker.queues.giveBack(taker, await taking);
+    }
     for (const taken of await taking) {
       const { bytes, lent, partition, topic } = taken;
       const length = bytes.length + (lent?.bytes.length ?? 0);

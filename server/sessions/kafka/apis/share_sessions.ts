@@ -71,13 +71,13 @@ export class ShareSession {
     this.#held.set(topic, (this.#held.get(topic) ?? new Set<number>()).add(index));
   }
 
-  /** Never rejects: what isn't released now is when its lease ends. */
-  async releaseAll(): Promise<void> {
+  /** Never rejects: what isn't released now is when its lease ends. `isOrderly`: the member has closed it. */
+  async releaseAll({ isOrderly }: { isOrderly: boolean }): Promise<void> {
     const { broker, groupId: queue } = this;
     await Promise.allSettled(
       [...this.#held].flatMap(([topic, indexes]) =>
         [...indexes].map(async (partition) =>
-          await broker.queues.releaseAll({ queue, topic, partition }, this.id)
+          await broker.queues.releaseAll({ queue, topic, partition }, this.id, { isOrderly })
         )
       ),
     );
@@ -174,10 +174,10 @@ export class ShareSessions {
     this.#all.delete(key);
   }
 
-  /** The connection has ended. */
-  close(): void {
+  /** The connection has ended. `isOrderly`: the node has closed it, so no job has crashed its member. */
+  close({ isOrderly = false } = {}): void {
     for (const key of [...this.#own]) {
-      this.#all.get(key)!.session.releaseAll();
+      this.#all.get(key)!.session.releaseAll({ isOrderly });
       this.#remove(key);
     }
   }

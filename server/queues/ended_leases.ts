@@ -1,0 +1,68 @@
+/**
+ * How the latest leases of one queue in one partition have ended. `QueueState` answers late and repeated
+ * acknowledgements from this. It is kept in the leader's memory only. Pure.
+ *
+ * An accept in time is not recorded, so the common case costs nothing: a finished job without an entry was accepted,
+ * unless it may be dead.
+ *
+ * @module
+ */
+
+import type { Span } from "./queue_state.ts";
+
+/** Maximum number of spans of leases, and of dead jobs. The oldest is evicted. */
+const SPANS_MAX = 512;
+
+/** The holder's own action; or `lapse`: the lease expired or its session closed; or `revoke`: an operator ended it. */
+export type LeaseEnding = "accept" | "release" | "return" | "reject" | "lapse" | "revoke";
+
+/** One per `QueueState`. */
+export class EndedLeases {
+  /** The oldest first. */
+  readonly #spans: { first: number; end: number; holder: string; ending: LeaseEnding }[] = [];
+  readonly #dead: Span[] = [];
+  /** Jobs before this offset may be dead without an entry in `#dead`. */
+  #unknownBefore: number;
+  /** No job from this offset on is dead, or has an entry. */
+  #knownBefore: number;
+
+  /** @param unknownBefore Jobs before this offset may have died under an earlier leader. */
+  constructor(unknownBefore: number) {
+    this.#unknownBefore = this.#knownBefore = unknownBefore;
+  }
+
+  /** Records an accept in time, if the job may have an older entry that would contradict it. */
+  accepted(span: Span, holder: string): void {
+    if (span.first < this.#knownBefore) this.add(span, { holder, ending: "accept" });
+  }
+
+  died({ end, first }: Span): void {
+    this.#knownBefore = Math.max(this.#knownBefore, end);
+    if (this.#dead.push({ first, end }) <= SPANS_MAX) return;
+    this.#unknownBefore = Math.max(this.#unknownBefore, this.#dead.shift()!.end);
+  }
+
+  mayBeDead(offset: number): boolean {
+    return offset < this.#unknownBefore ||
+      this.#dead.some(({ end, first }) => first <= offset && offset < end);
+  }
+
+  add({ end, first }: Span, { ending, holder }: { holder: string; ending: LeaseEnding }): void {
+    if (ending !== "accept") this.#knownBefore = Math.max(this.#knownBefore, end);
+    const last = this.#spans.at(-1);
+    if (last?.end === first && last.holder === holder && last.ending === ending) last.end = end;
+    else if (this.#spans.push({ first, end, holder, ending }) > SPANS_MAX) this.#spans.shift();
+  }
+
+  /** How the holder's latest lease of this job has ended; `undefined`: accepted in time, or unknown. */
+  endingOf(offset: number, holder: string): LeaseEnding | undefined {
+    return this.#spans.findLast((span) =>
+      span.first <= offset && offset < span.end && span.holder === holder
+    )?.ending;
+  }
+
+  /** Forgets the leases. Dead letters remain, and can still be redriven. */
+  clear(): void {
+    this.#spans.length = 0;
+  }
+}

@@ -1,0 +1,279 @@
+import assert from "node:assert/strict";
+import { partitionName } from "../../server/metadata/mod.ts";
+import { FREE_CLOSES_MAX } from "../../server/queues/mod.ts";
+import type { Jobs } from "../../server/sessions/http/queues.ts";
+import { producedBatch } from "../helpers/messages/mod.ts";
+import { STEP_MS_MAX } from "./directed_cluster.ts";
+import { connectTo, encodeHttpRequest, sendHttp } from "./http_client.ts";
+import { SimKafkaClient } from "./kafka_client.ts";
+import { QUEUE, setUp } from "./queues/directed.ts";
+
+const PATH = "/v1/topics/t/queues/q";
+const LEASE_MS = 1000;
+
+/** A queue with jobs in each partition, and its workers. */
+async function withJobs(seed: string, { attempts = 5, count = 100, nodes = 1, partitions = 1 }) {
+  const shape = { nodes, maxSegmentEntries: 10_000 };
+  const cluster = await setUp(seed, `partitions=${partitions}`, shape);
+  const { call, clock } = cluster;
+  const http = async (line: string, body?: object) => {
+    const { host } = cluster.machines.find(({ state }) => state === "up")!;
+    const { json, status } = await clock.settle(sendHttp(cluster, { line, body }, host));
+    assert.ok(status < 300, JSON.stringify(json));
+    return json;
+  };
+  const add = (partition: number, count: number) => {
+    const batch = producedBatch({ values: Array<string>(count).fill("job") });
+    return call((broker) => broker.openAppends().append(partitionName("t", partition), batch));
+  };
+  await http(`PUT ${PATH}`, { settings: { attempts, backoff: "off", lease_ms: LEASE_MS } });
+  for (let partition = 0; partition < partitions; partition++) {
+    await add(partition, count);
+  }
+  const { topicId } = (await call((broker) => broker.describeTopic("t")))!;
+  return {
+    ...cluster,
+    add,
+    http,
+    takeJobs: (count = 1000): Promise<Jobs> => http(`POST ${PATH}/take?count=${count}`),
+    /** Returns the distinct codes. */
+    tell: async (action: string, jobs: Jobs["jobs"], more = {}) => {
+      const receipts = jobs.map(({ receipt }) => receipt);
+      const { results } = await http(`POST ${PATH}/${action}`, { receipts, ...more });
+      return [...new Set(results.map(({ code }: { code: string }) => code))].join();
+    },
+    /** Opens a share session on partition 0. */
+    join: async (host = "n1") => {
+      const kafka = await clock.settle(SimKafkaClient.connect(cluster, "member", host));
+      const session = { groupId: "q", memberId: "m" };
+      const topicsWith = (acknowledgementBatches: object[]) => [
+        { topicId, partitions: [{ partitionIndex: 0, acknowledgementBatches }] },
+      ];
+      let epoch = 0;
+      const acknowledge = async (shareSessionEpoch: number, offsets: number[]) => {
+        const topics = topicsWith(offsets.map((firstOffset) => (
+          { firstOffset, lastOffset: firstOffset, acknowledgeTypes: [1] }
+        )));
+        const request = { ...session, shareSessionEpoch, topics };
+        const { responses } = await clock.settle(kafka.ask("ShareAcknowledge", 2, request));
+        return responses[0]?.partitions[0]?.errorCode;
+      };
+      const fetch = async (maxWaitMs = 10) => {
+        const request = { shareSessionEpoch: epoch++, maxRecords: 500, topics: topicsWith([]) };
+        const { responses } = await kafka.ask("ShareFetch", 2, {
+          ...session,
+          ...request,
+          maxWaitMs,
+        });
+        return (responses[0]?.partitions[0]?.acquiredRecords ?? []).flatMap((range) =>
+          Array.from({ length: range.lastOffset - range.firstOffset + 1 }, (_, at) => (
+            { offset: range.firstOffset + at, attempt: range.deliveryCount }
+          ))
+        );
+      };
+      return {
+        fetch,
+        poll: () => clock.settle(fetch()),
+        accept: (offsets: number[]) => acknowledge(epoch++, offsets),
+        close: () => acknowledge(-1, []).then(() => kafka.close()),
+        hangUp: () => kafka.close(),
+      };
+    },
+  };
+}
+
+Deno.test("A job that crashes its HTTP worker dies alone, with partitions on several nodes", async () => {
+  const { finish, report, takeJobs, tell, wait } = await withJobs("poison", {
+    nodes: 3,
+    partitions: 4,
+    count: 25,
+  });
+  const sizes: number[] = [];
+  let done = 0;
+  for (let taken; (taken = await takeJobs()).jobs.length > 0;) {
+    const { alone, jobs } = taken;
+    assert.equal(alone, jobs.some(({ attempt }) => attempt === 5));
+    assert.ok(!alone || jobs.length === 1);
+    if (jobs.some(({ offset, partition }) => partition === 2 && offset === 10)) {
+      sizes.push(jobs.length);
+      await wait(2 * LEASE_MS);
+    } else if (await tell("accept", jobs) === "done") done += jobs.length;
+  }
+  assert.deepEqual([done, (await report()).dead, sizes.length], [99, 1, 5]);
+  assert.ok([100, 100, 64, 8, 1].every((max, index) => sizes[index]! <= max), `${sizes}`);
+  finish();
+});
+
+Deno.test("A last attempt is not starved by new jobs", async () => {
+  const { add, finish, takeJobs, tell } = await withJobs("starved", {
+    attempts: 2,
+    partitions: 2,
+    count: 1,
+  });
+  assert.equal(await tell("release", (await takeJobs()).jobs), "done");
+  let retries = 0;
+  for (let round = 0; round < 6; round++) {
+    for (const partition of [0, 1]) await add(partition, 1);
+    const { jobs } = await takeJobs();
+    if (jobs.some(({ attempt }) => attempt === 2)) retries += jobs.length;
+    await tell("accept", jobs);
+  }
+  assert.equal(retries, 2);
+  finish();
+});
+
+Deno.test("A job that was not begun keeps its attempts, also if the worker says so late or twice", async () => {
+  const { finish, report, takeJobs, tell, wait } = await withJobs("not begun", { attempts: 2 });
+  for (let round = 0; round < 10; round++) {
+    const { jobs } = await takeJobs();
+    assert.deepEqual(jobs.map(({ attempt }) => attempt), Array(100).fill(1));
+    if (round % 2 === 1) await wait(2 * LEASE_MS);
+    assert.equal(await tell("release", jobs, { begun: false }), "done");
+    assert.equal(await tell("release", jobs, { begun: false }), "done");
+  }
+  assert.equal((await report()).waiting, 100);
+  finish();
+});
+
+Deno.test("A take whose client hangs up before the response costs no attempt", async () => {
+  const cluster = await withJobs("hang-up", { attempts: 1, count: 1, nodes: 3 });
+  const { clock, finish, join, leader, machines, report, takeJobs, wait } = cluster;
+  const { host } = machines.find((machine) => machine !== leader())!;
+  const hangUps = [async () => {
+    const connection = await clock.settle(connectTo(cluster, host));
+    await clock.settle(connection.write(encodeHttpRequest({ line: `POST ${PATH}/take` })));
+    return () => connection.close();
+  }, async () => {
+    const member = await join(host);
+    member.fetch(5000).catch(() => {});
+    return member.hangUp;
+  }];
+  for (const begin of hangUps) {
+    const slow = leader(), hangUp = await begin();
+    slow.pause();
+    await wait(20);
+    hangUp();
+    await wait(20);
+    slow.resume();
+    await wait(2 * LEASE_MS);
+    const { dead, waiting } = await report();
+    assert.deepEqual({ dead, waiting }, { dead: 0, waiting: 1 });
+  }
+  assert.equal((await takeJobs()).jobs[0]!.attempt, 1);
+  finish();
+});
+
+Deno.test("A share consumer that closes in order costs no attempt", async () => {
+  const { finish, join, report } = await withJobs("closes", { attempts: 1 });
+  for (let done = 0; done < 100;) {
+    const member = await join();
+    for (const goal = done + 10; done < goal;) {
+      const jobs = (await member.poll()).slice(0, goal - done);
+      assert.ok(jobs.length > 0, `only ${done} jobs were delivered`);
+      assert.equal(await member.accept(jobs.map(({ offset }) => offset)), 0);
+      done += jobs.length;
+    }
+    await member.close();
+  }
+  const { dead, retried } = await report();
+  assert.deepEqual({ dead, retried }, { dead: 0, retried: 0 });
+  finish();
+});
+
+Deno.test("A node that stops in order costs its share sessions no attempt", async () => {
+  const cluster = await withJobs("node stops", { attempts: 1, nodes: 3 });
+  const { clock, configure, finish, join, leader, machines, report } = cluster;
+  await configure("lease_ms", "600000");
+  const other = machines.find((machine) => machine !== leader())!;
+  assert.equal((await (await join(other.host)).poll()).length, 100);
+  other.stop();
+  await clock.runUntil(() => other.node === null, { maxMs: STEP_MS_MAX });
+  const { dead, waiting } = await report();
+  assert.deepEqual({ dead, waiting }, { dead: 0, waiting: 100 });
+  finish();
+});
+
+Deno.test("A job that makes its share consumer close in order dies, and alone", async () => {
+  const { finish, join, report } = await withJobs("throws", {});
+  let done = 0, closes = 0;
+  for (let member = await join(), jobs; (jobs = await member.poll()).length > 0;) {
+    if (jobs.some(({ offset }) => offset === 40)) {
+      assert.ok(++closes <= FREE_CLOSES_MAX + 5, "it is delivered without end");
+      await member.close();
+      member = await join();
+    } else if (await member.accept(jobs.map(({ offset }) => offset)) === 0) done += jobs.length;
+  }
+  assert.deepEqual([done, (await report()).dead], [99, 1]);
+  finish();
+});
+
+Deno.test("A late acknowledgement counts while the job waits, and only then", async () => {
+  const cluster = await withJobs("late", { count: 1000 });
+  const { call, configure, finish, report, takeJobs, tell, wait } = cluster;
+  await configure("backoff", "fixed");
+  const { jobs } = await takeJobs();
+  await wait(1.2 * LEASE_MS); // so many delayed jobs would enter a list
+  assert.equal(await tell("accept", jobs.slice(4)), "done");
+  assert.equal(await tell("extend", [jobs[3]!], { leaseMs: 600_000 }), "done");
+  await wait(3000);
+  const { jobs: again } = await takeJobs(1);
+  assert.deepEqual(again.map(({ attempt, offset }) => [offset, attempt]), [[0, 2]]);
+  assert.equal(await tell("accept", [jobs[0]!]), "leaseLost");
+  assert.equal(await tell("accept", again), "done");
+  assert.equal(await tell("accept", [jobs[0]!]), "leaseLost");
+  const forged = { ...jobs[1]!, receipt: jobs[1]!.receipt.replace(/\w+$/, "x".repeat(16)) };
+  assert.equal(await tell("accept", [forged]), "leaseLost");
+  const { taken, waiting } = await report();
+  assert.deepEqual({ taken, waiting }, { taken: 1, waiting: 2 });
+  // After a seek the job is to be done again.
+  await call(({ queues }) => queues.reset({ ...QUEUE, partition: 0 }, 0));
+  await tell("release", (await takeJobs(3)).jobs);
+  assert.equal(await tell("accept", [jobs[1]!]), "leaseLost");
+  finish();
+});
+
+Deno.test("A share consumer's late accept counts", async () => {
+  const { finish, join, wait } = await withJobs("late member", { count: 2 });
+  const member = await join();
+  assert.equal((await member.poll()).length, 2);
+  await wait(2 * LEASE_MS);
+  assert.equal(await member.accept([0, 1]), 0);
+  assert.deepEqual(await member.poll(), []);
+  finish();
+});
+
+Deno.test("A repeated acknowledgement gets the first result, and an accept also at the next leader", async () => {
+  const cluster = await withJobs("repeated", { count: 4, nodes: 3 });
+  const { configure, finish, leader, report, takeJobs, tell, wait } = cluster;
+  await configure("lease_ms", "600000");
+  const [accepted, released, rejected, lost] = (await takeJobs()).jobs.map((job) => [job]);
+  for (let round = 0; round < 2; round++, await wait(500)) {
+    assert.equal(await tell("accept", accepted!), "done");
+    assert.equal(await tell("release", released!), "done");
+    assert.equal(await tell("reject", rejected!), "done");
+  }
+  assert.deepEqual([(await report()).retried, (await report()).dead], [1, 1]);
+  await cluster.call(({ queues }) => queues.sendBack(QUEUE));
+  leader().kill();
+  await wait(3000);
+  assert.equal(await tell("accept", accepted!), "done");
+  assert.equal(await tell("accept", lost!), "leaseLost");
+  finish();
+});
+
+Deno.test("An accept is not done if its job may be delivered again", async () => {
+  const cluster = await withJobs("not finished", { count: 3, nodes: 3 });
+  const { configure, finish, leader, say, take, wait } = cluster;
+  await configure("lease_ms", "600000");
+  assert.deepEqual(await take("a", 2), [0, 1]);
+  assert.equal(await say("a", "accept", 2), false, "it is new");
+  assert.ok(await say("a", "reject", 0));
+  await wait(500);
+  assert.equal(await say("b", "accept", 0), false, "it is a dead letter");
+  const first = leader();
+  first.kill();
+  await wait(3000);
+  assert.notEqual(leader(), first);
+  assert.equal(await say("a", "accept", 0), false, "it is still a dead letter");
+  finish();
+});
