@@ -94,7 +94,7 @@ export class HttpServer implements SessionServer {
   ): Promise<void> {
     const { guard } = session.client;
     const gone = new AbortController();
-    const body = new RequestBody(incoming, session, this.#bodyBytesMax);
+    const body = new RequestBody(incoming, session, bodyBytesMaxOf(incoming, this.#bodyBytesMax));
     // It may have happened already, while the request waited for its turn.
     guard.detach(closed.then(() => {
       gone.abort(GONE);
@@ -156,6 +156,13 @@ function bodyTypeOf({ headers, url = "/" }: IncomingMessage): { "content-type"?:
   const isLikeJson = /^application\/.*json/.test(type) && type !== JSON_TYPE && type !== LINES_TYPE;
   if (isMessage && (isLikeJson || type === "")) return { "content-type": BYTES_TYPE };
   return isLikeJson ? { "content-type": JSON_TYPE } : {};
+}
+
+/** JSON has bytes in base64. Its limit allows for that, so it can carry every message that the other protocols can. */
+function bodyBytesMaxOf({ headers, url = "/" }: IncomingMessage, frameBytesMax: number): number {
+  const hasMessages = /^[^?]*\/(messages|transactions)(\?|$)/.test(url);
+  const isJson = mediaTypeOf(headers["content-type"]) === JSON_TYPE;
+  return hasMessages && isJson ? Math.ceil(frameBytesMax * 4 / 3) : frameBytesMax;
 }
 
 /** Returns an error if nobody could answer it. */
