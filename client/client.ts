@@ -35,7 +35,7 @@ import type { AddedPartitionsParts } from "./added_partitions.ts";
 import { ConsumerGroup, type HeartbeatAnswer } from "./consumer_group.ts";
 import { Dispatcher } from "./dispatcher.ts";
 import { ClientClosedError, ConnectError, InvalidRequestError } from "./errors.ts";
-import { callHttp, type HttpOptions, type HttpParts, type HttpRequest } from "./http.ts";
+import { type HttpOptions, type HttpRequest, HttpTransport } from "./http_transport.ts";
 import { LongPollConnections } from "./long_poll_connections.ts";
 import {
   type Bytes,
@@ -49,6 +49,7 @@ import {
   refusalOfMessage,
 } from "./message.ts";
 import { NamedCursor } from "./named_cursor.ts";
+import { NodeSelector } from "./node_selector.ts";
 import {
   type Fetched,
   OffsetRequests,
@@ -57,7 +58,9 @@ import {
   readMessagePlace,
   type TopicOffsets,
 } from "./offset_requests.ts";
-import { Queue, type QueueOptions } from "./queue.ts";
+import { Queue } from "./queue.ts";
+import type { QueueOptions } from "./queue_options.ts";
+import { RunningWorkers } from "./running_workers.ts";
 import { tailPartitions } from "./partition_tails.ts";
 import { tailEntries, type TailOptions } from "./tail.ts";
 import { runTransaction, type Transaction, type TransactionOptions } from "./transaction.ts";
@@ -129,14 +132,17 @@ const SPACES_BYTES_MAX = 2;
  */
 export class WalrusClient {
   readonly #dispatcher: Dispatcher;
-  readonly #http: HttpParts;
+  readonly #http: HttpTransport;
   readonly #longPolls: LongPollConnections;
   readonly #offsets = new OffsetRequests();
   readonly #clock: Clock;
   readonly #timeoutMs: number;
   readonly #maxFrameBytes: number;
   #closing: Promise<void> | null = null;
+  /** New requests are refused. */
+  #isClosed = false;
   readonly #closed = new AbortController();
+  readonly #workers = new RunningWorkers();
   readonly #tails = { count: 0 };
 
   private constructor(addresses: readonly Address[], options: ClientOptions) {
@@ -147,15 +153,15 @@ export class WalrusClient {
       TIMEOUT_MS_MAX,
     );
     this.#maxFrameBytes = options.maxFrameBytes ?? MAX_FRAME_BYTES_DEFAULT;
-    const reached = { index: 0 };
+    const nodes = new NodeSelector(addresses, this.#clock);
     const login = { user: options.user, password: options.password };
-    const common = { clock: this.#clock, connectTimeoutMs, reached, timeoutMs: this.#timeoutMs };
+    const common = { clock: this.#clock, connectTimeoutMs, timeoutMs: this.#timeoutMs };
     const network = networkOf(options);
-    this.#http = { ...common, ...login, addresses, network };
+    this.#http = new HttpTransport(nodes, { ...common, ...login, network });
     const knowsOthers = addresses.length > 1;
     const verified = new VerifiedNetwork(network, { ...login, clock: this.#clock, knowsOthers });
     const makeDispatcher = () =>
-      new Dispatcher(addresses, {
+      new Dispatcher(nodes, {
         ...common,
         maxInFlight: options.maxInFlight ?? IN_FLIGHT_MAX_DEFAULT,
         maxWaiting: options.maxWaiting ?? WAITING_MAX_DEFAULT,
@@ -510,12 +516,8 @@ export class WalrusClient {
         partitions: (topic) => this.partitions(topic),
         place: (name, group) => this.#request("CURSOR", name, this.#offsets.place(name, group)),
         fetch: (name, offset, limits) => this.fetch(name, offset, limits),
-        commit: (body, { attempt, key }) => {
-          if (this.#closing !== null) throw new ClientClosedError("The client is closed.");
-          const parts = { ...this.#http, reached: { index: this.#http.reached.index + attempt } };
-          const headers = { "idempotency-key": key };
-          return callHttp(parts, "POST /v1/transactions", { body, headers });
-        },
+        commit: (body, { key }) =>
+          this.http("POST /v1/transactions", body, { headers: { "idempotency-key": key } }),
         pause: (delayMs) => sleep(this.#clock, delayMs, this.#closed.signal).catch(() => {}),
       },
       work,
@@ -527,6 +529,7 @@ export class WalrusClient {
    * Returns the queue of this name on a topic. Each message goes to one of its workers, until one has finished it. The first
    * worker creates the queue, which begins at the oldest message.
    *
+   * @throws {InvalidRequestError} if an option is out of range.
    * @example
    * ```ts ignore
    * for await (const job of client.queue("mails", "senders")) await send(job.value);
@@ -534,10 +537,10 @@ export class WalrusClient {
    */
   queue(topic: string, name: string, options: QueueOptions = {}): Queue {
     return new Queue({ ...options, topic, name }, {
-      http: (request, body, more) => this.http(request, body, more),
+      transport: this.#http,
+      workers: this.#workers,
       clock: this.#clock,
-      closed: this.#closed.signal,
-      waitMs: Math.floor(Math.min(this.#http.timeoutMs, TIMEOUT_MS_DEFAULT) / 2),
+      timeoutMs: this.#timeoutMs,
     });
   }
 
@@ -599,23 +602,31 @@ export class WalrusClient {
    * ```
    */
   http<T = unknown>(request: HttpRequest, body?: unknown, options: HttpOptions = {}): Promise<T> {
-    if (this.#closing !== null) {
+    if (this.#isClosed) {
       return Promise.reject(new ClientClosedError("The client is closed."));
     }
-    return callHttp<T>(this.#http, request, { ...options, body });
+    return this.#http.send<T>(request, { ...options, body });
   }
 
   /**
    * Closes the client. It waits until all requests have an answer or have timed out, then closes the connection. New requests
    * are refused. Fetches with `waitMs` reject with {@link ClientClosedError} at once, and so do all readers after the message
    * that they handle. Members leave their groups.
+   *
+   * Workers of queues stop gracefully before all that, so their handlers can still use the client. It waits for each of
+   * them for at most its `drainMs`. A handler may call `close()`, but should not await it.
    */
   close(): Promise<void> {
-    if (this.#closing === null) {
-      this.#longPolls.close();
-      this.#closed.abort(); // members of groups send that they leave
-    }
-    return this.#closing ??= this.#dispatcher.close();
+    return this.#closing ??= this.#workers.close()?.then(() => this.#closeConnections()) ??
+      this.#closeConnections();
+  }
+
+  async #closeConnections(): Promise<void> {
+    this.#longPolls.close();
+    // Members of groups send that they leave, before requests are refused.
+    this.#closed.abort();
+    this.#isClosed = true;
+    await Promise.all([this.#dispatcher.close(), this.#http.close()]);
   }
 
   /** The same as `close()`, for `await using`. */
@@ -634,7 +645,7 @@ export class WalrusClient {
     { signal, ...options }: RequestOptions<T> & { signal: AbortSignal | null },
   ): Promise<T> {
     signal?.throwIfAborted();
-    if (this.#closing !== null) throw new ClientClosedError("The client is closed.");
+    if (this.#isClosed) throw new ClientClosedError("The client is closed.");
     const dispatcher = await this.#longPolls.take(signal);
     const giveUp = () => dispatcher.abandon(signal!.reason);
     signal?.addEventListener("abort", giveUp);
@@ -679,7 +690,7 @@ export class WalrusClient {
   }
 
   #refusalOf(command: Command, topic: string, bodyBytes: number): Error | null {
-    if (this.#closing !== null) return new ClientClosedError("The client is closed.");
+    if (this.#isClosed) return new ClientClosedError("The client is closed.");
     const { hasTopic, isWholeTopic } = COMMANDS[command];
     const isName = isWholeTopic ? isTopicName(topic) : splitPartition(topic) !== null;
     if (topic === "" ? hasTopic : !isName) {

@@ -7,7 +7,7 @@
 
 import type { Clock, Timer } from "../world/clock.ts";
 import { errorFrom, isUnavailable } from "./response_values.ts";
-import { type Address, type Connection, formatAddress, type Network } from "../world/network.ts";
+import { type Connection, formatAddress, type Network } from "../world/network.ts";
 import {
   ClientClosedError,
   OutcomeUnknownError,
@@ -15,6 +15,7 @@ import {
   RequestTimeoutError,
   TooManyRequestsError,
 } from "./errors.ts";
+import type { KnownNode, NodeSelector } from "./node_selector.ts";
 import { type PendingRequest, Pipeline } from "./pipeline.ts";
 import type { Command, Response } from "./wire/mod.ts";
 
@@ -32,7 +33,7 @@ export const QUIET_MS = 5_000;
  * If a deadline's timer is later than this, the process stood still: it was stopped, or busy. Answers may have come meanwhile, so
  * it reads for this time before it gives up, milliseconds.
  */
-const STOOD_STILL_MS = 100;
+export const STOOD_STILL_MS = 100;
 /** Sent requests stay at the front of the queue until there are so many. Then they are removed together. */
 const WAITING_COMPACT_AT = 1024;
 
@@ -44,17 +45,14 @@ export interface DispatcherOptions {
   maxWaiting: number;
   network: Pick<Network, "connect">;
   clock: Clock;
-  /** Index of the address that any dispatcher of the client connected to last. New dispatchers begin there. */
-  reached: { index: number };
 }
 
 /** Has at most one connection, and makes a new one when a request needs it. */
 export class Dispatcher {
-  readonly #addresses: readonly Address[];
+  readonly #nodes: NodeSelector;
   readonly #options: DispatcherOptions;
-  #nextAddress: number;
   #pipeline: Pipeline | null = null;
-  #connectedTo: Address | null = null;
+  #connectedTo: KnownNode | null = null;
   #isConnecting = false;
   /** The node answered `unavailable`. The connection ends when all sent requests are answered. */
   #isUnavailable = false;
@@ -78,14 +76,13 @@ export class Dispatcher {
   #nextRound: Timer | null = null;
   #onIdle: (() => void) | null = null;
 
-  constructor(addresses: readonly Address[], options: DispatcherOptions) {
-    this.#addresses = addresses;
+  constructor(nodes: NodeSelector, options: DispatcherOptions) {
+    this.#nodes = nodes;
     this.#options = options;
-    this.#nextAddress = options.reached.index;
   }
 
   get address(): string | null {
-    return this.#connectedTo === null ? null : formatAddress(this.#connectedTo);
+    return this.#connectedTo === null ? null : formatAddress(this.#connectedTo.address);
   }
 
   get outstanding(): number {
@@ -108,19 +105,18 @@ export class Dispatcher {
   /** Tries each address once. Returns `null` when connected, otherwise the errors of all addresses. */
   async connectOnce(): Promise<string | null> {
     const failures: string[] = [];
-    for (let i = 0; i < this.#addresses.length && !this.#isFinished; i++) {
-      const address = this.#addresses[this.#nextAddress]!;
+    for (const node of this.#nodes.candidates()) {
+      if (this.#isFinished) break;
       try {
-        const connection = await this.#options.network.connect(address, {
+        const connection = await this.#options.network.connect(node.address, {
           timeoutMs: this.#options.connectTimeoutMs,
         });
-        this.#options.reached.index = this.#nextAddress;
         if (this.#isFinished) connection.close();
-        else this.#adopt(connection, address);
+        else this.#adopt(connection, node);
         return null;
       } catch (error) {
         failures.push((error as Error).message);
-        this.#moveToNextAddress();
+        this.#nodes.onFailure(node);
       }
     }
     return failures.join(" ");
@@ -166,7 +162,7 @@ export class Dispatcher {
     const pipeline = this.#pipeline;
     if (pipeline === null) {
       if (this.#hasWaiting()) this.#reconnect();
-    } else if (this.#isUnavailable && this.#addresses.length > 1) {
+    } else if (this.#isUnavailable && this.#nodes.count > 1) {
       // Wait for the sent requests first. Otherwise the outcome of those that can't be repeated would be unknown.
       if (pipeline.unanswered().every((request) => request.settled)) {
         pipeline.end(new ProtocolError(`${this.address} can't serve now.`));
@@ -186,8 +182,10 @@ export class Dispatcher {
     if (this.#unsettled === 0) this.#onIdle?.();
   }
 
+  /** Whether the connection was silent for long, or since another connection to its node failed. */
   #isQuiet(): boolean {
-    return this.#options.clock.nowMs() - this.#receivedMs >= QUIET_MS;
+    return this.#options.clock.nowMs() - this.#receivedMs >= QUIET_MS ||
+      this.#connectedTo!.failedMs > this.#receivedMs;
   }
 
   /** Sends `PING` first: if the connection is dead, the outcome of a `PUT` on it would be unknown. */
@@ -222,8 +220,8 @@ export class Dispatcher {
     this.#waitingHead = 0;
   }
 
-  #adopt(connection: Connection, address: Address): void {
-    this.#connectedTo = address;
+  #adopt(connection: Connection, node: KnownNode): void {
+    this.#connectedTo = node;
     this.#isUnavailable = false;
     this.#receivedMs = this.#options.clock.nowMs();
     this.#pipeline = new Pipeline(connection, {
@@ -248,7 +246,7 @@ export class Dispatcher {
       return false;
     }
     // Give up if all nodes have refused it.
-    if (request.refusals + 1 >= this.#addresses.length) return false;
+    if (request.refusals + 1 >= this.#nodes.count) return false;
     this.#isUnavailable = true;
     const { clock, timeoutMs } = this.#options;
     // A node without a majority refuses after half of the timeout. The next node would not answer in time.
@@ -266,10 +264,6 @@ export class Dispatcher {
       if (!request.settled) this.#fail(request, errorFrom(request.refusal!));
     }
     if (this.#refused.length > 0) this.#refused = [];
-  }
-
-  #moveToNextAddress(): void {
-    this.#nextAddress = (this.#nextAddress + 1) % this.#addresses.length;
   }
 
   /** Tries to connect until it succeeds, or until no request is waiting. */
@@ -297,10 +291,10 @@ export class Dispatcher {
     const isLastUseless = this.#pipeline?.hasAnswer === false;
     const lost = `the connection to ${this.address} ended: ${reason.message}`;
     this.#endQuietTest();
+    if (!this.#isFinished) this.#nodes.onFailure(this.#connectedTo!);
     this.#pipeline = null;
     this.#connectedTo = null;
     this.#lastFailure = reason.message;
-    this.#moveToNextAddress();
     const again: PendingRequest[] = [];
     for (const request of unanswered) {
       if (isRestUndone || isRepeatable(request.command)) again.push(request);

@@ -5,6 +5,8 @@
  * @module
  */
 
+import type { Message } from "./message.ts";
+
 /** Base class of all errors of the client. */
 export class ClientError extends Error {
   override readonly name: string = "ClientError";
@@ -100,6 +102,29 @@ export class TooManyRequestsError extends ClientError {
 /** The arguments are wrong, for example a bad topic name or a message that is too long. Nothing was sent. */
 export class InvalidRequestError extends ClientError {
   override readonly name: string = "InvalidRequestError";
+}
+
+/**
+ * Reports jobs to a worker's `onError`. `outcome` says what became of them:
+ *
+ * - `failed`: the handler threw `cause`, or the loop was left during the job. The attempt counts.
+ * - `lost`: the lease was lost, so the result doesn't count. Another worker may do the job again.
+ * - `unconfirmed`: no node confirmed the result in time. It may count or not.
+ * - `running`: `close()` has stopped waiting for the handler.
+ */
+export class JobError extends ClientError {
+  override readonly name: string = "JobError";
+  readonly outcome: "failed" | "lost" | "unconfirmed" | "running";
+  readonly jobs: readonly Message[];
+
+  constructor(
+    message: string,
+    { jobs, outcome, ...options }: Pick<JobError, "jobs" | "outcome"> & ErrorOptions,
+  ) {
+    super(message, options);
+    this.outcome = outcome;
+    this.jobs = jobs;
+  }
 }
 
 /** The other side doesn't speak this protocol. */

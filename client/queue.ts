@@ -1,213 +1,145 @@
 /**
- * A worker of a queue.
+ * A queue, as a program sees it: a loop over jobs, or a handler for each of them (spec/QUEUES.md).
+ *
+ * Each loop runs one `QueueWorker`. That takes jobs in batches, which `Prefetch` sizes. `LeaseKeeper` extends their
+ * leases, and `Acknowledger` sends their results. All requests go through the client's `HttpTransport`.
  *
  * @module
  */
 
-import { type Clock, sleep } from "../world/clock.ts";
-import {
-  ClientClosedError,
-  OutcomeUnknownError,
-  RequestTimeoutError,
-  UnavailableError,
-} from "./errors.ts";
-import type { HttpOptions, HttpRequest } from "./http.ts";
-import type { Message } from "./message.ts";
+import type { Clock } from "../world/clock.ts";
+import { InvalidRequestError } from "./errors.ts";
+import type { HttpTransport } from "./http_transport.ts";
+import type { Job } from "./job.ts";
+import { emptyReport, type QueueOptions, type WorkerReport } from "./queue_options.ts";
+import { QueueRequests, REQUEST_JOBS_MAX } from "./queue_requests.ts";
+import { QueueWorker } from "./queue_worker.ts";
+import type { RunningWorkers } from "./running_workers.ts";
 
-/** A lease is extended after this part of its time. */
-const EXTEND_AFTER = 1 / 3;
-/** The wait after no node could be asked, milliseconds. */
-const RETRY_MS = 250;
-
-/** A message that this worker has taken. Nobody else gets it while the worker lives and works on it. */
-export interface Job extends Message {
-  /** 1 the first time. */
-  readonly attempt: number;
-  /** Is aborted if the lease is lost: another worker may have the message now. */
-  readonly lost: AbortSignal;
-  /** Finishes it. These three resolve with whether this worker still had it, and only the first of them counts. */
-  accept(): Promise<boolean>;
-  /** Gives it back for another attempt. `delayMs`: in place of the queue's delay. */
-  release(options?: { delayMs?: number; reason?: string }): Promise<boolean>;
-  /** Sends it to the dead letters. */
-  reject(reason?: string): Promise<boolean>;
-}
-
-/** How a worker takes jobs. */
-export interface QueueOptions {
-  /** Ends the loop after the job in hand. */
-  readonly signal?: AbortSignal;
-  /** If the worker dies, others get its job after this time, milliseconds. Default: the queue's `lease_ms`. */
-  readonly leaseMs?: number;
-  /** What reports call this worker. Default: its address. */
-  readonly worker?: string;
-}
+const CONCURRENCY_MAX = 10_000;
+/** The runtime ends a longer timer at once. */
+const DRAIN_MS_MAX = 2 ** 31 - 1;
+const LEFT_LOOP = "its worker has left the loop, by an error or by break before accept()";
 
 /** What a queue needs from its client. */
 export interface QueueParts {
-  readonly http: <T>(request: HttpRequest, body?: unknown, options?: HttpOptions) => Promise<T>;
+  readonly transport: HttpTransport;
+  readonly workers: RunningWorkers;
   readonly clock: Clock;
-  readonly closed: AbortSignal;
-  /** How long one request may wait for a job, milliseconds. */
-  readonly waitMs: number;
-}
-
-type BytesJson = string | { base64: string } | null;
-
-interface JobJson {
-  partition: number;
-  offset: number;
-  time: string | null;
-  key: BytesJson;
-  value: BytesJson;
-  headers: { name: string; value: BytesJson }[];
-  receipt: string;
-  attempt: number;
+  /** The client's time limit of a request, milliseconds. */
+  readonly timeoutMs: number;
 }
 
 /**
- * The jobs of a queue, one at a time. A job is accepted when the loop asks for the next one, and released if the loop is left,
- * by an error or by `break`. Its lease is extended for as long as the work takes. A job may come twice, for example after its
- * worker has died.
+ * The jobs of a queue, one at a time. A job is accepted when the loop goes on to the next one. Its lease is extended for as
+ * long as the work takes. Jobs are taken and acknowledged in batches if the work is fast. A job may come twice, for example
+ * after its worker has died.
+ *
+ * A loop can't tell `break` from an error, so both release the current job as failed. Call `job.accept()` before `break`.
  */
 export class Queue implements AsyncIterable<Job> {
   readonly #topic: string;
-  readonly #path: `/${string}`;
   readonly #options: QueueOptions;
   readonly #parts: QueueParts;
+  readonly #requests: QueueRequests;
+  readonly #total = emptyReport();
 
   /** Use `client.queue()`. */
-  constructor(
-    { name, topic, ...options }: QueueOptions & { topic: string; name: string },
-    parts: QueueParts,
-  ) {
-    this.#topic = topic;
-    this.#path = `/v1/topics/${encodeURIComponent(topic)}/queues/${encodeURIComponent(name)}`;
+  constructor(options: QueueOptions & { topic: string; name: string }, parts: QueueParts) {
+    mustBeWithin("prefetchMax", options.prefetchMax ?? 0, { min: 0, max: REQUEST_JOBS_MAX });
+    mustBeWithin("drainMs", options.drainMs ?? 0, { min: 0, max: DRAIN_MS_MAX });
+    this.#topic = options.topic;
     this.#options = options;
     this.#parts = parts;
+    this.#requests = new QueueRequests(parts.transport, options);
   }
 
-  /** Waits while no node can be reached. Throws what a node refuses, such as an unknown topic. */
-  [Symbol.asyncIterator](): AsyncGenerator<Job, void, undefined> {
-    return this.#jobs([]);
+  /** What became of the jobs of all loops of this object, so far. It is complete when they have ended. */
+  get report(): WorkerReport {
+    return { ...this.#total };
+  }
+
+  /**
+   * Waits while no node can be reached. Ends after a graceful stop, when all results are final.
+   *
+   * @throws {ServerError} if a node refuses the worker, for example because the topic is unknown.
+   */
+  async *[Symbol.asyncIterator](): AsyncGenerator<Job, void, undefined> {
+    const worker = this.#startWorker(1);
+    try {
+      for (let running; (running = await worker.next()) !== null;) {
+        let isLeft = true;
+        try {
+          yield running.taken.job;
+          isLeft = false;
+        } finally {
+          await worker.finish(running, isLeft ? { reason: LEFT_LOOP } : null);
+        }
+      }
+    } finally {
+      await worker.end();
+    }
   }
 
   /**
    * Calls `handle` for each job, for `concurrency` of them at a time. If it throws, the job is released with the error as its
-   * reason, and the work goes on. Resolves when the signal is aborted or the client is closed.
+   * reason, and the work goes on.
+   *
+   * @returns What became of the jobs, after a graceful stop by `signal` or `client.close()`.
+   * @throws {ServerError} if a node refuses the worker. It stops gracefully first.
    */
   async each(
     handle: (job: Job) => unknown,
     { concurrency = 1 }: { concurrency?: number } = {},
-  ): Promise<void> {
-    const failed = new AbortController();
+  ): Promise<WorkerReport> {
+    mustBeWithin("concurrency", concurrency, { min: 1, max: CONCURRENCY_MAX });
+    const worker = this.#startWorker(concurrency);
     const work = async () => {
-      for await (const job of this.#jobs([failed.signal])) {
+      for (let running; (running = await worker.next()) !== null;) {
+        let failure = null;
         try {
-          await handle(job);
-        } catch (error) {
-          await job.release({ reason: `${error}` });
+          await handle(running.taken.job);
+        } catch (cause) {
+          failure = { reason: reasonOf(cause), cause };
         }
+        await worker.finish(running, failure);
       }
     };
-    const all = Array.from(
-      { length: concurrency },
-      () => work().catch((error) => failed.abort(error)),
-    );
-    await Promise.all(all);
-    failed.signal.throwIfAborted();
+    await Promise.all(Array.from({ length: concurrency }, work));
+    return await worker.end();
   }
 
-  async *#jobs(ends: readonly AbortSignal[]): AsyncGenerator<Job, void, undefined> {
-    const { clock, closed, http, waitMs } = this.#parts;
-    const { leaseMs, signal: given, worker } = this.#options;
-    const signal = AbortSignal.any([closed, ...ends, ...given ? [given] : []]);
-    const query = new URLSearchParams({ waitMs: `${waitMs}` });
-    if (leaseMs !== undefined) query.set("leaseMs", `${leaseMs}`);
-    if (worker !== undefined) query.set("worker", worker);
-    while (!signal.aborted) {
-      let taken: { jobs: JobJson[]; leaseMs: number };
-      try {
-        taken = await http(`POST ${this.#path}/take?${query}`, undefined, { signal });
-      } catch (error) {
-        if (!signal.aborted && !mayPass(error)) throw error;
-        await sleep(clock, RETRY_MS, signal).catch(() => {});
-        continue;
-      }
-      if (taken.jobs.length === 0) continue;
-      const job = this.#hold(taken.jobs[0]!, taken.leaseMs);
-      try {
-        yield job;
-        await job.accept();
-      } finally {
-        await job.release({ reason: "its worker has left the loop" });
-      }
-    }
-  }
-
-  #hold({ receipt, ...json }: JobJson, leaseMs: number): Job {
-    const { clock, closed } = this.#parts;
-    const lost = new AbortController(), over = new AbortController();
-    closed.addEventListener("abort", () => over.abort(), { signal: over.signal });
-    let untilMs = clock.nowMs() + leaseMs;
-    let ending: Promise<boolean> | null = null;
-    const say = (action: string, more: object) =>
-      this.#say(action, { receipts: [receipt], ...more }, untilMs);
-    const end = (action: string, more: object) => {
-      over.abort();
-      return ending ??= say(action, more);
-    };
-    const keep = async () => {
-      for (;;) {
-        await sleep(clock, EXTEND_AFTER * leaseMs, over.signal).catch(() => {});
-        if (over.signal.aborted) return;
-        const askedMs = clock.nowMs();
-        if (!await say("extend", { leaseMs }).catch(() => false)) break;
-        untilMs = askedMs + leaseMs;
-      }
-      if (!over.signal.aborted) lost.abort();
-    };
-    keep();
-    return {
-      ...{ topic: this.#topic, partition: json.partition, offset: json.offset },
-      timestampMs: json.time === null ? null : Date.parse(json.time),
-      ...{ key: bytesOf(json.key), value: bytesOf(json.value) },
-      headers: json.headers.map(({ name, value }) => ({ name, value: bytesOf(value) })),
-      attempt: json.attempt,
-      lost: lost.signal,
-      accept: () => end("accept", {}),
-      release: (options = {}) => end("release", options),
-      reject: (reason) => end("reject", { reason }),
-    };
-  }
-
-  /** Repeats it until there is an answer, or the lease is over. Returns whether it was done. */
-  async #say(action: string, body: object, untilMs: number): Promise<boolean> {
-    const { clock, closed, http } = this.#parts;
-    for (;;) {
-      try {
-        const { results } = await http<{ results: { code: string }[] }>(
-          `POST ${this.#path}/${action}`,
-          body,
-        );
-        const { code } = results[0]!;
-        if (code === "done" || code === "leaseLost") return code === "done";
-      } catch (error) {
-        if (!mayPass(error)) throw error;
-      }
-      if (closed.aborted || clock.nowMs() >= untilMs) return false;
-      await sleep(clock, RETRY_MS, closed).catch(() => {});
-    }
+  #startWorker(concurrency: number): QueueWorker {
+    const { clock, timeoutMs, workers } = this.#parts;
+    const worker = new QueueWorker({
+      topic: this.#topic,
+      requests: this.#requests,
+      total: this.#total,
+      clock,
+      timeoutMs,
+      concurrency,
+    }, this.#options);
+    workers.add(worker);
+    return worker;
   }
 }
 
-function mayPass(error: unknown): boolean {
-  return error instanceof OutcomeUnknownError || error instanceof RequestTimeoutError ||
-    error instanceof UnavailableError || error instanceof ClientClosedError;
+/** A handler can throw anything, also an object that has no text. */
+function reasonOf(thrown: unknown): string {
+  try {
+    return String(thrown);
+  } catch {
+    return "the handler threw an object without a text";
+  }
 }
 
-function bytesOf(json: BytesJson): Uint8Array | null {
-  if (json === null) return null;
-  if (typeof json === "string") return new TextEncoder().encode(json);
-  return Uint8Array.from(atob(json.base64), (char) => char.charCodeAt(0));
+function mustBeWithin(
+  name: string,
+  value: number,
+  { max, min }: { min: number; max: number },
+): void {
+  if (Number.isInteger(value) && value >= min && value <= max) return;
+  throw new InvalidRequestError(
+    `${name} is ${value}: it must be a whole number from ${min} to ${max}.`,
+  );
 }

@@ -5,14 +5,10 @@
  * @module
  */
 
-import {
-  InvalidRequestError,
-  OutcomeUnknownError,
-  PositionMovedError,
-  RequestTimeoutError,
-  UnavailableError,
-} from "./errors.ts";
+import { InvalidRequestError, OutcomeUnknownError, PositionMovedError } from "./errors.ts";
 import type { FetchOptions } from "./client_options.ts";
+import { isRetriable } from "./http_transport.ts";
+import { encodeJsonBytes } from "./json_bytes.ts";
 import {
   type Bytes,
   isNewMessage,
@@ -27,14 +23,14 @@ import { splitPartition, TOPIC_NAME_RULE } from "./wire/topic_name.ts";
 const READ_MESSAGES_DEFAULT = 500;
 /** A read takes about so many bytes from all partitions together. What is made of them must fit into one request. */
 const READ_BYTES = 1024 * 1024;
+/** Each partition gives at least one message, of any size. Beyond this sum, partitions are left for the next read. */
+const READ_BYTES_MAX = 4 * READ_BYTES;
 /** How often the function runs while others move the group first. */
 const RUNS_MAX = 10;
 /** How often a commit is sent while no node can say what became of it. The pauses add up to half a minute. */
 const SENDS_MAX = 20;
 /** Pause before a repetition, milliseconds. It doubles from the minimum to the maximum. */
 const RETRY_MS = { min: 50, max: 2000 };
-/** Arguments of one call of `String.fromCharCode`. */
-const CHARS_TOGETHER = 8192;
 
 /** What a transaction needs from its client. */
 export interface TransactionParts {
@@ -42,8 +38,8 @@ export interface TransactionParts {
   partitions: (topic: string) => Promise<PartitionOffsets[]>;
   place: (partition: string, group: string) => Promise<CursorPlace | null>;
   fetch: (partition: string, offset: number, options: FetchOptions) => Promise<Fetched>;
-  /** Sends the request. `attempt` counts from 0: each one begins with another node. */
-  commit: (body: unknown, options: { key: string; attempt: number }) => Promise<unknown>;
+  /** Sends the request with this `Idempotency-Key`. */
+  commit: (body: unknown, options: { key: string }) => Promise<unknown>;
   pause: (delayMs: number) => Promise<void>;
 }
 
@@ -69,6 +65,14 @@ interface Position {
   /** Where the group was; `null`: nowhere. */
   from: number | null;
   to: number;
+}
+
+/** The messages of one partition from `start` to `to`. `bytes`: those of their keys and values. */
+interface PartitionRead {
+  start: Position;
+  to: number;
+  messages: Message[];
+  bytes: number;
 }
 
 /** What the function of `WalrusClient.transaction` gets. Nothing is written until that function has returned. */
@@ -116,15 +120,13 @@ async function commit(parts: TransactionParts, body: unknown): Promise<void> {
   let unknown: OutcomeUnknownError | null = null;
   for (let attempt = 0;; attempt++) {
     try {
-      return void await parts.commit(body, { key, attempt });
+      return void await parts.commit(body, { key });
     } catch (error) {
       // The node has looked for an earlier attempt before it says so.
       if (error instanceof PositionMovedError) throw error;
       if (error instanceof OutcomeUnknownError) unknown = error;
-      const isPassing = error === unknown || error instanceof UnavailableError ||
-        error instanceof RequestTimeoutError;
       // ⛔ Other errors say that nothing was done, but they only know of their own attempt.
-      if (!isPassing || attempt + 1 === SENDS_MAX) throw unknown ?? error;
+      if (!isRetriable(error) || attempt + 1 === SENDS_MAX) throw unknown ?? error;
     }
     await parts.pause(Math.min(RETRY_MS.min * 2 ** attempt, RETRY_MS.max));
   }
@@ -154,8 +156,8 @@ class Collected implements Transaction {
       ? message
       : { value: message };
     this.#messages.push({
-      ...{ topic, key: jsonOf(key), value: jsonOf(value) },
-      headers: headers.map(({ name, value }) => ({ name, value: jsonOf(value) })),
+      ...{ topic, key: encodeJsonBytes(key), value: encodeJsonBytes(value) },
+      headers: headers.map(({ name, value }) => ({ name, value: encodeJsonBytes(value) })),
       ...partition !== null && { partition },
       ...timestampMs !== null && { time: new Date(timestampMs).toISOString() },
     });
@@ -196,17 +198,18 @@ class Collected implements Transaction {
     };
     const reads = await Promise.all(partitions.map(async (offsets) => {
       const start = await this.#start({ group, topic }, offsets);
-      return { start, ...await this.#fetch(start, { ...limits, end: offsets.next }) };
+      return await this.#fetch(start, { ...limits, end: offsets.next });
     }));
     if (waitMs > 0 && reads.every(({ messages }) => messages.length === 0)) {
       await this.#waitForAny(reads.map(({ start, to }) => ({ ...start, to })), waitMs);
       return await this.#read(name, { maxMessages });
     }
     // ⛔ Only now: if one partition fails, the caller has no message of the others.
-    for (const { start, to } of reads) {
+    const used = withinLimit(reads);
+    for (const { start, to } of used) {
       if (to > start.to) this.#positions.set(nameOf(start), { ...start, to });
     }
-    return reads.flatMap(({ messages }) => messages);
+    return used.flatMap(({ messages }) => messages);
   }
 
   /** Where the transaction stands in a partition. */
@@ -226,10 +229,10 @@ class Collected implements Transaction {
   async #fetch(
     start: Position,
     { end, maxBytes, maxEntries }: { end: number; maxBytes: number; maxEntries: number },
-  ): Promise<{ messages: Message[]; to: number }> {
+  ): Promise<PartitionRead> {
     const messages: Message[] = [];
-    let { to } = start;
-    for (let bytes = 0; to < end && messages.length < maxEntries && bytes < maxBytes;) {
+    let { to } = start, bytes = 0;
+    while (to < end && messages.length < maxEntries && bytes < maxBytes) {
       const left = { maxEntries: maxEntries - messages.length, maxBytes: maxBytes - bytes };
       const fetched = await this.#parts.fetch(nameOf(start), to, { ...left, ...idOf(start) });
       if (fetched.nextOffset === to) break;
@@ -239,7 +242,7 @@ class Collected implements Transaction {
         bytes += (message.key?.length ?? 0) + (message.value?.length ?? 0);
       }
     }
-    return { messages, to };
+    return { start, to, messages, bytes };
   }
 
   async #waitForAny(positions: readonly Position[], waitMs: number): Promise<void> {
@@ -261,20 +264,23 @@ class Collected implements Transaction {
   }
 }
 
+/** Returns the reads that one commit can copy. The oldest messages come first, so no partition starves. */
+function withinLimit(reads: readonly PartitionRead[]): PartitionRead[] {
+  const timeOf = ({ messages }: PartitionRead) => messages[0]?.timestampMs ?? 0;
+  const used = new Set<PartitionRead>();
+  let bytes = 0;
+  for (const read of [...reads].sort((a, b) => timeOf(a) - timeOf(b))) {
+    if (bytes > 0 && bytes + read.bytes > READ_BYTES_MAX) break;
+    bytes += read.bytes;
+    used.add(read);
+  }
+  return reads.filter((read) => used.has(read));
+}
+
 function nameOf({ partition, topic }: Pick<Position, "partition" | "topic">): string {
   return `${topic}/${partition}`;
 }
 
 function idOf({ topicId }: Position): { topicId: string } {
   return { topicId };
-}
-
-/** Bytes as the HTTP API takes them. Node 20 has no `toBase64()`. */
-function jsonOf(bytes: Bytes | null): string | { base64: string } | null {
-  if (bytes === null || typeof bytes === "string") return bytes;
-  let text = "";
-  for (let at = 0; at < bytes.length; at += CHARS_TOGETHER) {
-    text += String.fromCharCode(...bytes.subarray(at, at + CHARS_TOGETHER));
-  }
-  return { base64: btoa(text) };
 }

@@ -78,3 +78,20 @@ Deno.test("runTransaction() gives up if others always come first", async () => {
   await assert.rejects(put(), PositionMovedError);
   assert.equal(sent.length, 10);
 });
+
+Deno.test("runTransaction() reads no more long messages than one commit can copy", async () => {
+  const value = new Uint8Array(13e6);
+  const { parts } = clusterWith([], {
+    fetch: (name, offset) => {
+      const partition = Number(name.at(-1)), timestampMs = 10 - partition;
+      const message = { partition, offset, timestampMs, key: null, headers: [], value };
+      return Promise.resolve({ messages: [message], nextOffset: offset + 1, topicId: "id" });
+    },
+  });
+  const reads = await runTransaction(
+    parts,
+    async (each) => [await each.read("in"), await each.read("in")],
+    { group: "g" },
+  );
+  assert.deepEqual(reads.map((read) => read.map(({ partition }) => partition)), [[1], [0]]);
+});

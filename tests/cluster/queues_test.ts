@@ -24,7 +24,7 @@ Deno.test("client.queue() accepts, extends, and releases what has failed", async
     await client.register("mails");
     await client.http(`PUT ${PATH}`, { settings: { attempts: 2, backoff: "off" } });
     await client.appendBatch("mails", ["long", "bad"]);
-    const queue = client.queue("mails", "senders", { leaseMs: 3000 });
+    const queue = client.queue("mails", "senders", { leaseMs: 3000, onError() {} });
     const seen: string[] = [];
     const work = async () => {
       for await (const job of queue) {
@@ -65,7 +65,7 @@ Deno.test("client.queue().each() finishes each job, while nodes are killed", asy
     const done = new Set<string>();
     const ending = new AbortController();
     let turn = 0, sent = 0;
-    const working = client.queue("mails", "senders", { signal: ending.signal }).each(
+    const working = client.queue("mails", "senders", { signal: ending.signal, onError() {} }).each(
       async (job) => {
         if (++turn % 7 === 0) throw new Error("it fails");
         if (turn % 11 === 0) return await job.reject();

@@ -88,7 +88,7 @@ export class FakeNode {
   readonly topics = new Map<string, FakeTopic>();
   /** Answers HTTP. A request is `GET /v1/nodes`, without its query. */
   httpResponse: (request: string) => string = () => "HTTP/1.1 404 Not Found\r\n\r\n{}";
-  /** All requests except `PING` and empty ones, as `COMMAND topic argument`, without the payload of a `PUT`. */
+  /** All requests except `PING`, `GET /live` and empty ones, as `COMMAND topic argument`, without the payload of a `PUT`. */
   readonly requests: string[] = [];
   pings = 0;
   /** Largest number of requests that one read returned. */
@@ -178,12 +178,15 @@ export class FakeNode {
     }
   }
 
-  /** It doesn't read the body. */
+  /** It doesn't read the body, so the connection serves one request. */
   async #answerHttp(connection: Connection, head: Uint8Array): Promise<void> {
     const [, request] = /^(\w+ [^ ?]+)/.exec(text(head))!;
-    this.requests.push(request!);
+    const isProbe = request === "GET /live";
+    if (!isProbe) this.requests.push(request!);
     if (this.behaviour === "hung") return void await connection.read(new Uint8Array(1));
-    await connection.write(new TextEncoder().encode(this.httpResponse(request!)));
+    const response = isProbe ? "HTTP/1.1 200 OK\r\n\r\nlive\n" : this.httpResponse(request!);
+    const closing = response.replace("\r\n", "\r\nConnection: close\r\n");
+    await connection.write(new TextEncoder().encode(closing));
   }
 
   #handle(

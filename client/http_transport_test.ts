@@ -1,8 +1,9 @@
-import { deepStrictEqual, match, rejects, strictEqual } from "node:assert/strict";
+import { deepStrictEqual, match, ok, rejects, strictEqual } from "node:assert/strict";
 import { WalrusClient } from "./client.ts";
 import {
   ClientClosedError,
   ForbiddenError,
+  InvalidRequestError,
   OutcomeUnknownError,
   ProtocolError,
   RequestTimeoutError,
@@ -30,6 +31,7 @@ Deno.test("WalrusClient.http() sends its login and a body, as other servers unde
     { hostname: "127.0.0.1", port: 0, onListen() {} },
     async (request) => {
       const { headers, method, url } = request;
+      if (url.endsWith("/live")) return new Response("live");
       const login = atob(headers.get("authorization")!.replace("Basic ", ""));
       heard.push(
         `${method} ${new URL(url).pathname} ${login} ${JSON.stringify(await request.json())}`,
@@ -82,4 +84,22 @@ Deno.test("WalrusClient.http() gives up a node that doesn't answer", async () =>
   const startMs = bench.clock.nowMs();
   strictEqual(await bench.run(client.http("GET /v1/topics")), undefined);
   match(`${Math.round((bench.clock.nowMs() - startMs) / TIMEOUT_MS)}`, /^1$/);
+});
+
+Deno.test("WalrusClient.http() sends no change to a frozen node, and tells the other connections", async () => {
+  const { bench, client } = await benchWith("HTTP/1.1 204 No Content\r\n\r\n");
+  bench.a.behaviour = "hung";
+  await bench.run(client.http("DELETE /v1/topics/t"));
+  const startMs = bench.clock.nowMs();
+  await bench.run(client.http("DELETE /v1/topics/u"));
+  ok(bench.clock.nowMs() - startMs < TIMEOUT_MS / 2, "the second request doesn't wait");
+  await bench.run(client.register("t"));
+  deepStrictEqual(bench.a.requests, []);
+  deepStrictEqual(bench.b.requests, ["DELETE /v1/topics/t", "DELETE /v1/topics/u", "REGISTER t"]);
+});
+
+Deno.test("WalrusClient.http() refuses a line break in a path or header", async () => {
+  const { client } = await benchWith("");
+  await rejects(client.http("GET /a HTTP/1.1\r\n\r\nGET /b"), InvalidRequestError);
+  await rejects(client.http("GET /a", undefined, { headers: { a: "\n" } }), InvalidRequestError);
 });

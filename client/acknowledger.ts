@@ -1,0 +1,165 @@
+/**
+ * Sends the results of jobs in batches, and retries them until a node confirms them. ⛔ Every result ends in the report,
+ * and one that doesn't count is an error for the program.
+ *
+ * Results that arrive while a request is in flight share the next one, as in a group commit.
+ *
+ * @module
+ */
+
+import { type Clock, sleep, type Timer } from "../world/clock.ts";
+import { JobError } from "./errors.ts";
+import { isRetriable } from "./http_transport.ts";
+import { describeJobs, type JobResult, type TakenJob } from "./job.ts";
+import type { WorkerReport } from "./queue_options.ts";
+import { type QueueRequests, REQUEST_JOBS_MAX, RETRY_MS } from "./queue_requests.ts";
+
+/** Maximum time that a result waits for the requests before it, milliseconds. */
+const LINGER_MS = 50;
+const REQUESTS_IN_FLIGHT_MAX = 16;
+/** A result is retried for at least this many of the client's time limits, so that it outlasts a frozen node. */
+const RETRY_TIMEOUTS = 3;
+
+/** What an {@link Acknowledger} needs from its worker. */
+export interface AcknowledgerParts {
+  readonly requests: QueueRequests;
+  readonly clock: Clock;
+  /** The client's time limit of a request, milliseconds. */
+  readonly timeoutMs: number;
+  readonly isStopping: () => boolean;
+  /** Jobs have reached their final state. `error` is `null` if their results count. */
+  readonly onSettled: (kind: keyof WorkerReport, count: number, error: JobError | null) => void;
+  /** A node has refused a request, and a retry won't help. */
+  readonly onRefused: (error: unknown) => void;
+}
+
+interface Entry {
+  readonly taken: TakenJob;
+  readonly endedMs: number;
+  readonly resolve: (isConfirmed: boolean) => void;
+}
+
+/** One per worker. */
+export class Acknowledger {
+  readonly #parts: AcknowledgerParts;
+  /** Results that are not sent yet, by action and fields. The oldest come first. */
+  readonly #unsent: Map<string, { result: JobResult; entries: Entry[] }> = new Map();
+  #unsettled = 0;
+  #inFlight = 0;
+  #isFlushQueued = false;
+  #linger: Timer | null = null;
+
+  constructor(parts: AcknowledgerParts) {
+    this.#parts = parts;
+  }
+
+  /** Number of results without a final state. */
+  get unsettled(): number {
+    return this.#unsettled;
+  }
+
+  /** Resolves with whether a node has confirmed the result. */
+  add(taken: TakenJob, result: JobResult): Promise<boolean> {
+    const { action, fields } = result;
+    const key = action === "accept" ? action : `${action} ${JSON.stringify(fields)}`;
+    const batch = this.#unsent.get(key) ?? { result, entries: [] };
+    this.#unsent.set(key, batch);
+    this.#unsettled++;
+    this.#scheduleFlush();
+    const endedMs = this.#parts.clock.nowMs();
+    return new Promise((resolve) => batch.entries.push({ taken, endedMs, resolve }));
+  }
+
+  #scheduleFlush(): void {
+    const { clock } = this.#parts;
+    if (this.#inFlight > 0) this.#linger ??= clock.after(LINGER_MS, () => this.#flush());
+    else if (!this.#isFlushQueued) {
+      this.#isFlushQueued = true;
+      clock.soon(() => this.#flush());
+    }
+  }
+
+  #flush(): void {
+    this.#isFlushQueued = false;
+    this.#linger?.cancel();
+    this.#linger = null;
+    for (const [key, { entries, result }] of this.#unsent) {
+      while (entries.length > 0) {
+        if (this.#inFlight >= REQUESTS_IN_FLIGHT_MAX) return;
+        this.#send(result, entries.splice(0, REQUEST_JOBS_MAX));
+      }
+      this.#unsent.delete(key);
+    }
+  }
+
+  async #send(result: JobResult, entries: readonly Entry[]): Promise<void> {
+    this.#inFlight++;
+    while ((entries = await this.#sendOnce(result, entries)).length > 0) {
+      await sleep(this.#parts.clock, RETRY_MS);
+    }
+    this.#inFlight--;
+    if (this.#unsent.size > 0) this.#flush();
+  }
+
+  /** Returns the entries to retry. */
+  async #sendOnce(result: JobResult, entries: readonly Entry[]): Promise<readonly Entry[]> {
+    const { onRefused, requests } = this.#parts;
+    let open = entries, cause: unknown;
+    try {
+      const results = await requests.update(entries.map(({ taken }) => taken), result);
+      const withCode = (code: string) => entries.filter((_, at) => results[at]!.code === code);
+      const isOpen = ({ code }: { code: string }) => code !== "done" && code !== "leaseLost";
+      open = entries.filter((_, at) => isOpen(results[at]!));
+      cause = results.find(isOpen)?.detail;
+      this.#confirm(withCode("done"), result);
+      this.#fail(withCode("leaseLost"), { result, outcome: "lost" });
+    } catch (error) {
+      cause = error;
+      if (!isRetriable(error)) {
+        onRefused(error);
+        this.#fail(open, { result, outcome: "unconfirmed", cause });
+        return [];
+      }
+    }
+    const nowMs = this.#parts.clock.nowMs();
+    const isOverdue = (entry: Entry) => nowMs >= this.#deadlineMsOf(entry);
+    const retried = open.filter((entry) => !isOverdue(entry));
+    this.#fail(open.filter(isOverdue), { result, outcome: "unconfirmed", cause });
+    return retried;
+  }
+
+  /** A stop doesn't wait for the end of a lease, which may be hours away. */
+  #deadlineMsOf({ endedMs, taken }: Entry): number {
+    const { isStopping, timeoutMs } = this.#parts;
+    return Math.max(endedMs + RETRY_TIMEOUTS * timeoutMs, isStopping() ? 0 : taken.leaseEndMs);
+  }
+
+  #confirm(entries: readonly Entry[], { kind }: JobResult): void {
+    for (const { resolve } of entries) resolve(true);
+    this.#unsettled -= entries.length;
+    this.#parts.onSettled(kind, entries.length, null);
+  }
+
+  #fail(
+    entries: readonly Entry[],
+    { cause, outcome, result }: {
+      result: JobResult;
+      outcome: "lost" | "unconfirmed";
+      cause?: unknown;
+    },
+  ): void {
+    if (entries.length === 0) return;
+    const jobs = entries.map(({ taken }) => taken.job);
+    const what = `The result "${result.kind}" of ${describeJobs(jobs)}`;
+    const message = outcome === "lost"
+      ? `${what} doesn't count: the lease was lost. Another worker may do the work again.`
+      : `${what} is not confirmed (${cause}). Another worker may do the work again.`;
+    const error = new JobError(message, { jobs, outcome, cause });
+    for (const { resolve, taken } of entries) {
+      taken.lost.abort(error);
+      resolve(false);
+    }
+    this.#unsettled -= entries.length;
+    this.#parts.onSettled(outcome, entries.length, error);
+  }
+}

@@ -1,0 +1,197 @@
+/**
+ * The client's side of one persistent HTTP/1.1 connection (RFC 9112). It works over any `Connection`: TCP, TLS or a
+ * simulation. It has one request in flight at a time.
+ *
+ * @module
+ */
+
+import { concatBytes } from "../world/bytes.ts";
+import type { Clock, Timer } from "../world/clock.ts";
+import type { Connection } from "../world/network.ts";
+import { STOOD_STILL_MS } from "./dispatcher.ts";
+
+const HEAD_BYTES_MAX = 64 * 1024;
+const BODY_BYTES_MAX = 128 * 1024 * 1024;
+const READ_BYTES = 64 * 1024;
+/** A long request is written in parts of this size. Each part counts as progress. */
+const WRITE_BYTES = 256 * 1024;
+const LINE_FEED = 0x0a;
+const STATUS_LINE = /^HTTP\/1\.([01]) (\d{3})\b/;
+const STATUSES_WITHOUT_BODY: readonly number[] = [204, 304];
+
+/** A complete response. */
+export interface HttpResponse {
+  readonly status: number;
+  readonly text: string;
+}
+
+/** Limits of one exchange. */
+export interface ExchangeOptions {
+  /** Maximum time without a byte sent or received, milliseconds. */
+  readonly timeoutMs: number;
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** Owned by `HttpTransport`. */
+export class HttpConnection {
+  readonly #connection: Connection;
+  readonly #clock: Clock;
+  readonly #decoder = new TextDecoder();
+  readonly #buffer = new Uint8Array(READ_BYTES);
+  /** The part of the buffer that is received and not parsed. */
+  #unread: Uint8Array = this.#buffer.subarray(0, 0);
+  /** The read that is pending between two exchanges. It detects that the node closes the connection. */
+  #idleRead: Promise<boolean> | null = null;
+  #progressMs = 0;
+  #timer: Timer | null = null;
+  #isOpen = true;
+
+  constructor(connection: Connection, clock: Clock) {
+    this.#connection = connection;
+    this.#clock = clock;
+  }
+
+  /** Whether it can take another request. */
+  get isOpen(): boolean {
+    return this.#isOpen;
+  }
+
+  /** When bytes were last sent or received. */
+  get progressMs(): number {
+    return this.#progressMs;
+  }
+
+  /** Sends a request. Returns `null`, and closes the connection, if no complete response arrives. */
+  async exchange(
+    request: Uint8Array,
+    { signal, timeoutMs }: ExchangeOptions,
+  ): Promise<HttpResponse | null> {
+    const close = () => this.close();
+    signal?.addEventListener("abort", close);
+    this.#progressMs = this.#clock.nowMs();
+    this.#watch(timeoutMs);
+    // A node may refuse a long request before it has read it. So the response doesn't wait for the write.
+    let isWritten = false;
+    this.#write(request).then(() => isWritten = true, () => {});
+    const response = await this.#readResponse().catch(() => null);
+    this.#timer?.cancel();
+    signal?.removeEventListener("abort", close);
+    if (response === null || !isWritten || this.#unread.length > 0) this.close();
+    if (this.#isOpen) this.#readWhileIdle();
+    return response;
+  }
+
+  close(): void {
+    this.#isOpen = false;
+    this.#connection.close();
+  }
+
+  /** Closes the connection after `timeoutMs` without progress. */
+  #watch(timeoutMs: number): void {
+    const clock = this.#clock, sinceMs = this.#progressMs, atMs = sinceMs + timeoutMs;
+    const expire = () => this.#progressMs === sinceMs ? this.close() : this.#watch(timeoutMs);
+    this.#timer = clock.after(Math.max(0, atMs - clock.nowMs()), () => {
+      // ⛔ A late timer means that this process was blocked, for example by a handler. The response may have arrived.
+      if (clock.nowMs() - atMs <= STOOD_STILL_MS) expire();
+      else this.#timer = clock.after(STOOD_STILL_MS, expire);
+    });
+  }
+
+  async #write(bytes: Uint8Array): Promise<void> {
+    for (let at = 0; at < bytes.length; at += WRITE_BYTES) {
+      if (at > 0) this.#progressMs = this.#clock.nowMs();
+      await this.#connection.write(bytes.subarray(at, at + WRITE_BYTES));
+    }
+  }
+
+  #readWhileIdle(): void {
+    const read = this.#idleRead = this.#receive().catch(() => false);
+    read.then(() => this.#idleRead === read && this.close());
+  }
+
+  /** Returns false at the end of the stream. */
+  async #receive(): Promise<boolean> {
+    const count = await this.#connection.read(this.#buffer);
+    // ⛔ After a timeout the stream ends, too. That must not look like the end of a body without a length.
+    if (!this.#isOpen) throw new Error("The connection is closed.");
+    if (count === null) return false;
+    this.#unread = this.#buffer.subarray(0, count);
+    this.#progressMs = this.#clock.nowMs();
+    return true;
+  }
+
+  async #readResponse(): Promise<HttpResponse> {
+    const idleRead = this.#idleRead;
+    this.#idleRead = null;
+    if (idleRead !== null && !await idleRead) throw new Error("The connection is closed.");
+    const head = await this.#readUntil(/\n\r?\n$/);
+    const [, minorVersion, code] = STATUS_LINE.exec(head) ?? [];
+    if (code === undefined) throw new Error("The response is not HTTP.");
+    const status = Number(code);
+    if (status < 200) return this.#readResponse();
+    const body = STATUSES_WITHOUT_BODY.includes(status) ? [] : await this.#readBody(head);
+    if (minorVersion === "0" || /^connection:.*close/im.test(head)) this.close();
+    return { status, text: this.#decoder.decode(concatBytes(body)) };
+  }
+
+  /** Nodes send a length. Proxies may use the other two forms. */
+  async #readBody(head: string): Promise<Uint8Array[]> {
+    if (/^transfer-encoding:.*chunked/im.test(head)) return this.#readChunks();
+    const [, length] = /^content-length:[ \t]*(\d+)/im.exec(head) ?? [];
+    if (length !== undefined) return [await this.#readBytes(Number(length), BODY_BYTES_MAX)];
+    const parts: Uint8Array[] = [];
+    for (let room = BODY_BYTES_MAX; this.#unread.length > 0 || await this.#receive();) {
+      parts.push(await this.#readBytes(this.#unread.length, room));
+      room -= parts.at(-1)!.length;
+    }
+    this.close();
+    return parts;
+  }
+
+  async #readChunks(): Promise<Uint8Array[]> {
+    const chunks: Uint8Array[] = [];
+    for (let room = BODY_BYTES_MAX;; room -= chunks.at(-1)!.length) {
+      const length = parseInt(await this.#readUntil(/\n$/), 16);
+      if (length === 0) break;
+      chunks.push(await this.#readBytes(length, room));
+      await this.#readUntil(/\n$/);
+    }
+    await this.#readUntil(/(^|\n)\r?\n$/); // trailers
+    return chunks;
+  }
+
+  /** Reads whole lines until their text matches. */
+  async #readUntil(end: RegExp): Promise<string> {
+    for (let text = ""; text.length <= HEAD_BYTES_MAX;) {
+      if (this.#unread.length === 0) await this.#mustReceive();
+      const length = this.#unread.indexOf(LINE_FEED) + 1 || this.#unread.length;
+      text += this.#decoder.decode(this.#consume(length));
+      if (end.test(text)) return text;
+    }
+    throw new Error("The head of the response is too long.");
+  }
+
+  async #readBytes(length: number, lengthMax: number): Promise<Uint8Array> {
+    if (!(length >= 0 && length <= lengthMax)) {
+      throw new Error("The length of the body is invalid.");
+    }
+    const bytes = new Uint8Array(length);
+    for (let at = 0; at < length;) {
+      if (this.#unread.length === 0) await this.#mustReceive();
+      const part = this.#consume(length - at);
+      bytes.set(part, at);
+      at += part.length;
+    }
+    return bytes;
+  }
+
+  async #mustReceive(): Promise<void> {
+    if (!await this.#receive()) throw new Error("The response is incomplete.");
+  }
+
+  #consume(lengthMax: number): Uint8Array {
+    const bytes = this.#unread.subarray(0, lengthMax);
+    this.#unread = this.#unread.subarray(bytes.length);
+    return bytes;
+  }
+}

@@ -1,0 +1,280 @@
+/**
+ * Sends all HTTP requests of a client (spec/HTTP.md): those of workers, of transactions and of `client.http()`. It keeps
+ * connections for the next request, and fails over to the next node. A request whose repetition could do harm is sent at
+ * most once.
+ *
+ * @module
+ */
+
+import { concatBytes } from "../world/bytes.ts";
+import type { Clock, Timer } from "../world/clock.ts";
+import { formatAddress, type Network } from "../world/network.ts";
+import { QUIET_MS } from "./dispatcher.ts";
+import {
+  InvalidRequestError,
+  OutcomeUnknownError,
+  ProtocolError,
+  RequestTimeoutError,
+  UnavailableError,
+} from "./errors.ts";
+import { type ExchangeOptions, HttpConnection, type HttpResponse } from "./http_connection.ts";
+import type { KnownNode, NodeSelector } from "./node_selector.ts";
+import { errorFrom } from "./response_values.ts";
+
+/** Idle connections that are kept to one node. Further ones are closed. */
+const IDLE_CONNECTIONS_MAX = 64;
+/** The request had no effect, and another node may serve it: 408 closes an idle connection. */
+const STATUSES_TO_FAIL_OVER: readonly number[] = [408, 429, 503];
+/** A proxy got no response from the node. */
+const STATUSES_OF_LOST_RESPONSE: readonly number[] = [502, 504];
+
+/** Method and path, such as `GET /v1/topics?limit=10`. */
+export type HttpRequest = `${"GET" | "POST" | "PUT" | "PATCH" | "DELETE"} /${string}`;
+
+/** What a request may have besides its body. */
+export interface HttpOptions {
+  headers?: Readonly<Record<string, string>>;
+  /** Ends the wait for the response. The request may take effect all the same. */
+  signal?: AbortSignal;
+}
+
+/** Options of {@link HttpTransport.send}. */
+export interface SendOptions<T> extends HttpOptions {
+  /** Sent as JSON, unless it is a `Uint8Array`. */
+  body?: unknown;
+  /** Replaces the client's time limit, milliseconds. */
+  timeoutMs?: number;
+  /** Whether a successful response reports failures of single items. The next request then goes to another node. */
+  isPartialFailure?: (json: T) => boolean;
+}
+
+/** See `ClientOptions`. */
+export interface HttpTransportOptions {
+  network: Pick<Network, "connect">;
+  clock: Clock;
+  user: string | undefined;
+  password: string | undefined;
+  timeoutMs: number;
+  connectTimeoutMs: number;
+}
+
+/** The result of one attempt at one node. Only after `lost` may a request that wasn't served have taken effect. */
+type Outcome =
+  | { kind: "served"; json: unknown }
+  | { kind: "failed"; error: Error }
+  | { kind: "unsent" | "unavailable" | "lost"; reason: string };
+
+/** One per client. */
+export class HttpTransport {
+  readonly #nodes: NodeSelector;
+  readonly #options: HttpTransportOptions;
+  readonly #login: Readonly<Record<string, string>>;
+  /** Idle connections. The last one of a node was used last. */
+  readonly #idle: Map<KnownNode, HttpConnection[]> = new Map();
+  /** Requests in flight that change something. */
+  readonly #changes: Set<Promise<unknown>> = new Set();
+  #sweep: Timer | null = null;
+  #isClosed = false;
+
+  constructor(nodes: NodeSelector, options: HttpTransportOptions) {
+    this.#nodes = nodes;
+    this.#options = options;
+    this.#login = loginOf(options);
+  }
+
+  /**
+   * Tries one node after the other, until one serves the request. Returns the JSON of the response; `undefined` if it
+   * has none. A `waitMs` in the query is added to the time limit.
+   *
+   * @throws {OutcomeUnknownError} if the response is lost, unless the request is a `GET`.
+   * @throws {UnavailableError} if the nodes that respond are unavailable.
+   * @throws {RequestTimeoutError} if no node responds.
+   */
+  send<T>(request: HttpRequest, options: SendOptions<T> = {}): Promise<T> {
+    const response = this.#send(request, options);
+    if (isRead(request)) return response;
+    this.#changes.add(response);
+    return response.finally(() => this.#changes.delete(response));
+  }
+
+  /** Closes idle connections, and keeps no more. Resolves when all requests that change something have ended. */
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    this.#sweep?.cancel();
+    this.#closeUnusable();
+    await Promise.allSettled(this.#changes);
+  }
+
+  async #send<T>(request: HttpRequest, options: SendOptions<T>): Promise<T> {
+    const { body, headers, signal, timeoutMs = this.#options.timeoutMs } = options;
+    const bytes = encodeRequest(request, { body, headers: { ...this.#login, ...headers } });
+    const limits = { signal, timeoutMs: timeoutMs + waitMsOf(request) };
+    const candidates = this.#nodes.candidates();
+    const failures: string[] = [];
+    let refusal: UnavailableError | null = null;
+    for (const node of candidates) {
+      // If all others are silent, this node gets the whole time limit: the network may just be slow.
+      const mustProbe: boolean = node !== candidates.at(-1) || refusal !== null;
+      const outcome: Outcome = await this.#sendTo(node, bytes, {
+        ...limits,
+        mustProbe,
+        isRead: isRead(request),
+      });
+      if (outcome.kind === "served") {
+        if (options.isPartialFailure?.(outcome.json as T)) this.#nodes.onFailure(node);
+        return outcome.json as T;
+      }
+      if (outcome.kind === "failed") {
+        if (outcome.error instanceof OutcomeUnknownError) this.#nodes.onFailure(node);
+        throw outcome.error;
+      }
+      if (!signal?.aborted) this.#nodes.onFailure(node);
+      if (outcome.kind === "lost" && !isRead(request)) {
+        throw new OutcomeUnknownError(`${request}: ${outcome.reason} So it may be done or not.`);
+      }
+      signal?.throwIfAborted();
+      if (outcome.kind === "unavailable") refusal = new UnavailableError(outcome.reason);
+      failures.push(outcome.reason);
+    }
+    throw refusal ?? new RequestTimeoutError(`${request}: ${failures.join(" ")}`);
+  }
+
+  async #sendTo(
+    node: KnownNode,
+    request: Uint8Array,
+    options: ExchangeOptions & { mustProbe: boolean; isRead: boolean },
+  ): Promise<Outcome> {
+    const { clock } = this.#options, idle = this.#takeIdle(node), startMs = clock.nowMs();
+    const connection = idle ?? await this.#connect(node, options).catch((error: Error) => error);
+    if (connection instanceof Error) return { kind: "unsent", reason: connection.message };
+    try {
+      options.signal?.throwIfAborted();
+      const response = await connection.exchange(request, options);
+      // The node may have closed a kept connection just now. A read can be repeated on another one.
+      const isStale = response === null && idle !== null &&
+        clock.nowMs() - startMs < options.timeoutMs;
+      if (isStale && options.isRead) return await this.#sendTo(node, request, options);
+      return outcomeOf(response, formatAddress(node.address));
+    } finally {
+      this.#keep(node, connection);
+    }
+  }
+
+  /** The operating system accepts connections for a frozen process, too. The probe detects that before a request is at stake. */
+  async #connect(
+    node: KnownNode,
+    { mustProbe, timeoutMs: requestMs }: { mustProbe: boolean; timeoutMs: number },
+  ): Promise<HttpConnection> {
+    const { clock, connectTimeoutMs, network } = this.#options;
+    const timeoutMs = mustProbe ? Math.min(connectTimeoutMs, requestMs) : connectTimeoutMs;
+    const open = async () =>
+      new HttpConnection(await network.connect(node.address, { timeoutMs }), clock);
+    const connection = await open();
+    if (!mustProbe) return connection;
+    if (await connection.exchange(encodeRequest("GET /live", {}), { timeoutMs }) === null) {
+      throw new Error(`${formatAddress(node.address)} did not answer within ${timeoutMs} ms.`);
+    }
+    return connection.isOpen ? connection : await open();
+  }
+
+  #takeIdle(node: KnownNode): HttpConnection | null {
+    const idle = this.#idle.get(node) ?? [];
+    for (let connection; (connection = idle.pop()) !== undefined; connection.close()) {
+      if (this.#isUsable(node, connection)) return connection;
+    }
+    return null;
+  }
+
+  /** Load balancers drop idle connections silently. The outcome of a request on such a connection would be unknown. */
+  #isUsable(node: KnownNode, { isOpen, progressMs }: HttpConnection): boolean {
+    return isOpen && !this.#isClosed && this.#options.clock.nowMs() - progressMs < QUIET_MS &&
+      (progressMs > node.failedMs || this.#nodes.count === 1);
+  }
+
+  #keep(node: KnownNode, connection: HttpConnection): void {
+    const idle = this.#idle.get(node) ?? [];
+    if (this.#isClosed || !connection.isOpen || idle.length >= IDLE_CONNECTIONS_MAX) {
+      return connection.close();
+    }
+    idle.push(connection);
+    this.#idle.set(node, idle);
+    this.#sweep ??= this.#options.clock.after(QUIET_MS, () => this.#closeUnusable());
+  }
+
+  #closeUnusable(): void {
+    this.#sweep = null;
+    for (const [node, idle] of this.#idle) {
+      for (const connection of idle.splice(0)) {
+        if (this.#isUsable(node, connection)) this.#keep(node, connection);
+        else connection.close();
+      }
+    }
+  }
+}
+
+/** Whether a later attempt may succeed. After {@link OutcomeUnknownError} only an idempotent request may be repeated. */
+export function isRetriable(error: unknown): boolean {
+  return error instanceof OutcomeUnknownError || error instanceof RequestTimeoutError ||
+    error instanceof UnavailableError;
+}
+
+function outcomeOf(response: HttpResponse | null, address: string): Outcome {
+  const lost = { kind: "lost", reason: `${address} did not answer.` } as const;
+  if (response === null) return lost;
+  const { status, text } = response, parsed = parseJson(text);
+  if (status < 300) return parsed === null ? lost : { kind: "served", json: parsed.json };
+  const { detail } = (parsed?.json ?? {}) as { detail?: string };
+  const summary = `${address} responded with status ${status}`;
+  if (STATUSES_TO_FAIL_OVER.includes(status)) {
+    return { kind: "unavailable", reason: detail ?? `unavailable: ${summary}` };
+  }
+  if (detail !== undefined) return { kind: "failed", error: errorFrom(detail) };
+  if (STATUSES_OF_LOST_RESPONSE.includes(status)) return lost;
+  return { kind: "failed", error: new ProtocolError(`${summary}: is this Walrus?`) };
+}
+
+function isRead(request: HttpRequest): boolean {
+  return request.startsWith("GET ");
+}
+
+function waitMsOf(request: HttpRequest): number {
+  return Number(/[?&]waitMs=(\d{1,6})(&|$)/.exec(request)?.[1] ?? 0);
+}
+
+/** Returns `null` if the text is not JSON. */
+function parseJson(text: string): { json: unknown } | null {
+  try {
+    return { json: text === "" ? undefined : JSON.parse(text) };
+  } catch {
+    return null;
+  }
+}
+
+function loginOf({ password, user = "" }: HttpTransportOptions): Record<string, string> {
+  if (password === undefined) return {};
+  const bytes = new TextEncoder().encode(`${user}:${password}`);
+  return { authorization: `Basic ${btoa(String.fromCharCode(...bytes))}` };
+}
+
+function encodeRequest(
+  request: HttpRequest,
+  { body, headers }: { body?: unknown; headers?: Readonly<Record<string, string>> },
+): Uint8Array {
+  const encoder = new TextEncoder(), isBytes = body instanceof Uint8Array;
+  const content = isBytes ? body : encoder.encode(JSON.stringify(body));
+  const fields = Object.entries({
+    // A node in an open cluster answers browsers only if it knows the name. This one is always known.
+    host: "localhost",
+    "content-type": isBytes ? "application/octet-stream" : "application/json",
+    "content-length": `${content.length}`,
+    ...headers,
+  }).map(([name, value]) => `${name}: ${value}`);
+  const lines = [`${request} HTTP/1.1`, ...fields];
+  // ⛔ A line break could begin a second request. Its response would go to the next user of the connection.
+  if (lines.some((line) => /[\r\n]/.test(line))) {
+    throw new InvalidRequestError(
+      `${JSON.stringify(request)} has a line break in its path or in a header: encode it.`,
+    );
+  }
+  return concatBytes([encoder.encode(`${lines.join("\r\n")}\r\n\r\n`), content]);
+}

@@ -1,0 +1,302 @@
+/**
+ * One worker: it takes jobs in batches, and hands them to its handlers one by one.
+ *
+ * ```text
+ *        take              next()             finish()
+ * node ────────► prefetched ──────► running ───────────► result ──► Acknowledger
+ *                    └── stop, or held too long: "not begun" ──┘
+ * ```
+ *
+ * A crash of the process costs each job that it holds an attempt. So a last attempt gets special care: it is never
+ * prefetched, and its handler gets no other job until its result is confirmed.
+ *
+ * @module
+ */
+
+import type { Clock, Timer } from "../world/clock.ts";
+import { JobError } from "./errors.ts";
+import { isRetriable } from "./http_transport.ts";
+import { Acknowledger } from "./acknowledger.ts";
+import { type Delivery, describeJobs, TakenJob } from "./job.ts";
+import { LeaseKeeper } from "./lease_keeper.ts";
+import { Prefetch } from "./prefetch.ts";
+import { emptyReport, type QueueOptions, type WorkerReport } from "./queue_options.ts";
+import {
+  type QueueRequests,
+  REQUEST_JOBS_MAX,
+  RETRY_MS,
+  type TakeResponse,
+} from "./queue_requests.ts";
+
+const PREFETCH_MAX_DEFAULT = 250;
+const DRAIN_MS_DEFAULT = 30_000;
+/** Prefetched jobs go back after this time, or after a third of their lease, milliseconds. */
+const HOLD_MS_MAX = 1000;
+/** With so many unconfirmed results, the worker takes no more jobs. */
+const UNSETTLED_MAX = 1000;
+/** Maximum time for which a retry on its last attempt keeps the other handlers from new jobs, milliseconds. */
+const ALONE_MS_MAX = 10_000;
+
+/** What a {@link QueueWorker} needs from its queue. */
+export interface QueueWorkerParts {
+  readonly topic: string;
+  readonly requests: QueueRequests;
+  readonly clock: Clock;
+  /** The client's time limit of a request, milliseconds. */
+  readonly timeoutMs: number;
+  readonly concurrency: number;
+  /** The queue's report, which the worker adds to. */
+  readonly total: WorkerReport;
+}
+
+/** A job that a handler has. */
+export interface RunningJob {
+  readonly taken: TakenJob;
+  readonly begunMs: number;
+}
+
+/** Owned by one loop of a `Queue`. */
+export class QueueWorker {
+  /** Resolves after a stop, when no request is in flight, no handler runs, and all results are final. */
+  readonly drained: Promise<void>;
+  readonly #parts: QueueWorkerParts;
+  readonly #options: QueueOptions;
+  readonly #report = emptyReport();
+  readonly #prefetch: Prefetch;
+  readonly #acknowledger: Acknowledger;
+  readonly #leases: LeaseKeeper;
+  /** Jobs that no handler has begun. The next one is the last. */
+  #prefetched: TakenJob[] = [];
+  #hold: { timer: Timer; untilMs: number } | null = null;
+  readonly #running: Set<RunningJob> = new Set();
+  /** Handlers that wait for a job. */
+  readonly #idle: ((job: RunningJob | null) => void)[] = [];
+  #isTaking = false;
+  /** While it runs, no `take` is sent: a backoff, or a job that runs alone. */
+  #pause: { timer: Timer; job: TakenJob | null } | null = null;
+  /** The queue's `attempts`, from the latest response. */
+  #attemptsMax = 1;
+  #isOutageReported = false;
+  #isStopping = false;
+  #failure: { error: unknown } | null = null;
+  #onDrained: () => void = () => {};
+
+  constructor(parts: QueueWorkerParts, options: QueueOptions) {
+    this.#parts = parts;
+    this.#options = options;
+    const countMax = options.prefetchMax ?? PREFETCH_MAX_DEFAULT;
+    this.#prefetch = new Prefetch({ concurrency: parts.concurrency, countMax });
+    this.#leases = new LeaseKeeper(parts);
+    this.#acknowledger = new Acknowledger({
+      ...parts,
+      isStopping: () => this.#isStopping,
+      onSettled: (kind, count, error) => {
+        this.#report[kind] += count;
+        parts.total[kind] += count;
+        if (error !== null) this.#notify(error);
+        this.#advance();
+      },
+      onRefused: (error) => this.#fail(error),
+    });
+    const { signal } = options, stop = () => this.stop();
+    this.drained = new Promise((resolve) =>
+      this.#onDrained = () => {
+        signal?.removeEventListener("abort", stop);
+        this.#leases.stop();
+        resolve();
+      }
+    );
+    signal?.addEventListener("abort", stop);
+    if (signal?.aborted) stop();
+  }
+
+  /** Waits for a job. Returns `null` when the worker stops. Pass each job to {@link finish}. */
+  next(): Promise<RunningJob | null> {
+    const job = new Promise<RunningJob | null>((resolve) => this.#idle.push(resolve));
+    this.#advance();
+    return job;
+  }
+
+  /**
+   * The handler has ended. Accepts the job, or releases it after a failure, unless it has a result already. Await what
+   * this returns before the handler's next job.
+   */
+  finish(
+    running: RunningJob,
+    failure: { reason: string; cause?: unknown } | null,
+  ): Promise<unknown> | undefined {
+    const { begunMs, taken } = running, { job } = taken;
+    this.#prefetch.onHandled(this.#parts.clock.nowMs() - begunMs);
+    const isReported = failure !== null && (!taken.hasResult || "cause" in failure);
+    const result = failure === null ? job.accept() : job.release({ reason: failure.reason });
+    if (isReported) {
+      const message = `Attempt ${job.attempt} of ${describeJobs([job])} failed: ${failure.reason}`;
+      this.#notify(new JobError(message, { jobs: [job], outcome: "failed", cause: failure.cause }));
+    }
+    const remove = () => {
+      this.#running.delete(running);
+      if (this.#pause?.job === taken) this.#resume();
+      else this.#advance();
+    };
+    // ⛔ If the next job crashed the process before this result is sent, a finished job would be dead.
+    if (taken.isLastAttempt) return result.then(remove);
+    remove();
+  }
+
+  /** Begins the graceful stop. `signal`, `client.close()`, `break` and fatal errors all come here. */
+  stop(): void {
+    this.#isStopping = true;
+    this.#resume();
+  }
+
+  /** Stops, and returns the report when the worker is drained. @throws the error that has stopped it. */
+  async end(): Promise<WorkerReport> {
+    this.stop();
+    await this.drained;
+    if (this.#failure !== null) throw this.#failure.error;
+    return this.#report;
+  }
+
+  /** Stops, and waits for at most `drainMs`: the caller may be one of the handlers. */
+  close(): Promise<void> {
+    const { drainMs = DRAIN_MS_DEFAULT } = this.#options;
+    this.stop();
+    return new Promise((resolve) => {
+      const timer = this.#parts.clock.after(drainMs, () => {
+        const jobs = [...this.#running].map(({ taken }) => taken.job);
+        const what = jobs.length > 0 ? describeJobs(jobs) : "a response";
+        const message = `close() has waited ${drainMs} ms for ${what}. ` +
+          "Raise drainMs, and don't await close() in a handler.";
+        this.#notify(new JobError(message, { jobs, outcome: "running" }));
+        resolve();
+      });
+      this.drained.then(() => resolve(timer.cancel()));
+    });
+  }
+
+  /** Does whatever the state allows. Called after each change. */
+  #advance(): void {
+    if (this.#isStopping) return this.#drain();
+    const nowMs = this.#parts.clock.nowMs();
+    // Handlers that compute without a pause keep the timer from firing.
+    if (this.#hold !== null && nowMs >= this.#hold.untilMs) this.#giveBackStale();
+    while (this.#idle.length > 0 && this.#prefetched.length > 0) {
+      const running = { taken: this.#prefetched.pop()!, begunMs: nowMs };
+      this.#begin(running);
+      this.#idle.shift()!(running);
+    }
+    if (this.#prefetched.length === 0) this.#endHold();
+    const isBlocked = this.#isTaking || this.#pause !== null ||
+      this.#acknowledger.unsettled >= UNSETTLED_MAX;
+    // ⛔ Only for an idle handler: the response may have a last attempt, which must begin at once.
+    if (this.#idle.length > 0 && !isBlocked) this.#take();
+  }
+
+  #begin(running: RunningJob): void {
+    const { taken } = running;
+    this.#running.add(running);
+    this.#leases.add(taken);
+    // The job may have crashed its earlier workers. Or a neighbour has, which must not do it again.
+    if (taken.isLastAttempt && taken.job.attempt > 1) this.#pauseFor(ALONE_MS_MAX, taken);
+  }
+
+  #drain(): void {
+    this.#giveBack(this.#prefetched.splice(0));
+    this.#endHold();
+    for (const resolve of this.#idle.splice(0)) resolve(null);
+    const isBusy = this.#isTaking || this.#running.size > 0 || this.#acknowledger.unsettled > 0;
+    if (!isBusy) this.#onDrained();
+  }
+
+  async #take(): Promise<void> {
+    const ahead = this.#attemptsMax > 1 ? this.#prefetch.count : 0;
+    this.#isTaking = true;
+    try {
+      // Other handlers may become idle in this turn.
+      await Promise.resolve();
+      const count = Math.min(this.#idle.length + ahead, REQUEST_JOBS_MAX);
+      if (!this.#isStopping) this.#receive(await this.#parts.requests.take(count));
+    } catch (error) {
+      this.#handleTakeError(error);
+    }
+    this.#isTaking = false;
+    this.#advance();
+  }
+
+  #handleTakeError(error: unknown): void {
+    if (!isRetriable(error)) return this.#fail(error);
+    if (!this.#isOutageReported) this.#notify(error as Error);
+    this.#isOutageReported = true;
+    if (!this.#isStopping) this.#pauseFor(RETRY_MS, null);
+  }
+
+  #receive({ attemptsMax, jobs, leaseMs }: TakeResponse): void {
+    const { clock, topic } = this.#parts;
+    const delivery: Delivery = {
+      topic,
+      leaseMs,
+      attemptsMax,
+      receivedMs: clock.nowMs(),
+      acknowledge: (taken, result) => {
+        this.#leases.delete(taken);
+        return this.#acknowledger.add(taken, result);
+      },
+    };
+    this.#isOutageReported = false;
+    this.#attemptsMax = attemptsMax;
+    const all = jobs.map((json) => new TakenJob(json, delivery));
+    // Last attempts are left over only if the queue's `attempts` has just been lowered.
+    const isLeftOver = (taken: TakenJob, at: number) =>
+      at >= this.#idle.length && taken.isLastAttempt;
+    this.#giveBack(all.filter(isLeftOver));
+    this.#prefetched = all.filter(({ hasResult }) => !hasResult).reverse();
+    if (this.#prefetched.length <= this.#idle.length) return;
+    const holdMs = Math.min(HOLD_MS_MAX, leaseMs / 3);
+    const timer = clock.after(holdMs, () => this.#giveBackStale());
+    this.#hold = { timer, untilMs: delivery.receivedMs + holdMs };
+  }
+
+  #giveBackStale(): void {
+    this.#prefetch.reset();
+    this.#giveBack(this.#prefetched.splice(0));
+    this.#endHold();
+  }
+
+  #giveBack(jobs: readonly TakenJob[]): void {
+    for (const { job } of jobs) job.giveBack();
+  }
+
+  #endHold(): void {
+    this.#hold?.timer.cancel();
+    this.#hold = null;
+  }
+
+  #pauseFor(delayMs: number, job: TakenJob | null): void {
+    this.#pause?.timer.cancel();
+    this.#pause = { timer: this.#parts.clock.after(delayMs, () => this.#resume()), job };
+  }
+
+  #resume(): void {
+    this.#pause?.timer.cancel();
+    this.#pause = null;
+    this.#advance();
+  }
+
+  #notify(error: Error): void {
+    try {
+      (this.#options.onError ?? warn)(error);
+    } catch (thrown) {
+      this.#fail(thrown);
+    }
+  }
+
+  #fail(error: unknown): void {
+    this.#failure ??= { error };
+    this.stop();
+  }
+}
+
+function warn({ cause, message }: Error): void {
+  // deno-lint-ignore no-console
+  console.warn(`Walrus worker: ${message}`, ...cause instanceof Error ? [cause] : []);
+}

@@ -1,0 +1,57 @@
+/**
+ * The planted bugs (`planted_bugs.ts`) of the TypeScript client's workers. A directed test finds each.
+ *
+ * @module
+ */
+
+import type { Edit, PlantedBug } from "./planted_bugs.ts";
+
+const WORKER = "client/queue_worker.ts";
+
+/** `filter`: a part of the name of the test that finds it. */
+function workerBug(rule: string, filter: string, ...edits: Edit[]): PlantedBug {
+  const test = { file: "tests/sim/queue_workers_test.ts", filter };
+  return { rule, edits, scenario: null, test, seedsMax: 1 };
+}
+
+/** By name. */
+export const PLANTED_WORKER_BUGS: Readonly<Record<string, PlantedBug>> = {
+  stopDropsTake: workerBug("J1: a stop waits for a take in flight", "hundred deployments", {
+    file: WORKER,
+    from: "const isBusy = this.#isTaking || ",
+    to: "const isBusy = ",
+  }),
+  closeSkipsWorkers: workerBug("J1: close() waits for handlers", "close() waits for handlers", {
+    file: "client/running_workers.ts",
+    from: "return Promise.all([...this.#workers].map((worker) => worker.close()));",
+    to: "for (const worker of this.#workers) worker.stop();\n    return null;",
+  }),
+  lastAttemptPrefetched: workerBug("J2: a last attempt is never prefetched", "alone: 1 attempts", {
+    file: WORKER,
+    from: "    this.#giveBack(all.filter(isLeftOver));\n",
+    to: "",
+  }, {
+    file: WORKER,
+    from: "this.#attemptsMax > 1 ? this.#prefetch.count : 0",
+    to: "this.#prefetch.count",
+  }),
+  lastResultUnconfirmed: workerBug(
+    "J2: the result of a last attempt comes first",
+    "result is lost",
+    {
+      file: WORKER,
+      from: "    if (taken.isLastAttempt) return result.then(remove);\n",
+      to: "",
+    },
+  ),
+  lastAttemptInCompany: workerBug("J2: no job begins beside a last retry", "2 attempts, 10", {
+    file: WORKER,
+    from: "taken.isLastAttempt && taken.job.attempt > 1",
+    to: "false",
+  }),
+  lostResultUnreported: workerBug("J3: a result that doesn't count is reported", "late result", {
+    file: WORKER,
+    from: "        if (error !== null) this.#notify(error);\n",
+    to: "",
+  }),
+};

@@ -1,0 +1,113 @@
+/**
+ * The TypeScript client's workers on a simulated cluster.
+ *
+ * @module
+ */
+
+// Nodes load this on their first HTTP request. Simulated time would pass while it is read from disk.
+import "../../../server/sessions/http/http_server.ts";
+import { type Clock, type Job, WalrusClient } from "../../../client/mod.ts";
+import type { QueueDetails } from "../../../server/sessions/http/api.ts";
+import { sleep } from "../../../world/mod.ts";
+import { startedCluster } from "../directed_cluster.ts";
+import { CLIENT_PORT } from "../machine.ts";
+
+/** The path of the queue `senders` on the topic `mails`. */
+export const PATH = "/v1/topics/mails/queues/senders";
+
+/** What a client has sent. */
+export interface Traffic {
+  connections: number;
+  /** The end of each POST's path, such as `accept`, with the query. */
+  requests: string[];
+  /** The next such request breaks its connection, and never arrives. */
+  toLose?: string;
+}
+
+/** A program with a client, on its own machine. */
+export interface WorkerProcess {
+  readonly host: string;
+  readonly client: WalrusClient;
+  readonly traffic: Traffic;
+  /** Ends it at once. Its timers don't fire any more. The result never resolves. */
+  crash(): Promise<never>;
+}
+
+/** The number that {@link workerCluster}'s `put` has given a job. */
+export function numberOf({ value }: Job): number {
+  return Number(new TextDecoder().decode(value!));
+}
+
+/** A cluster with the topic `mails`, and the queue `senders` with these settings. */
+// deno-lint-ignore explicit-module-boundary-types -- the type would repeat each call
+export async function workerCluster(
+  seed: string,
+  { nodes = 1, partitions = 1, settings = {} } = {},
+) {
+  const cluster = await startedCluster(seed, {
+    nodes,
+    diskLatencyMs: { min: 0.1, max: 0.5 },
+    shape: { maxSegmentEntries: 1_000_000, monitorCheckMs: 300 },
+  });
+  const { clock, machines, network } = cluster;
+  const run = <T>(promise: Promise<T>) => clock.settle(promise, { maxMs: 600_000 });
+  const addressOf = (host: string) => ({ host, port: CLIENT_PORT });
+  const addresses = machines.map(({ host }) => addressOf(host));
+  let processes = 0, jobs = 0;
+  const startProcess = async (known = addresses): Promise<WorkerProcess> => {
+    const host = `worker${++processes}`, traffic: Traffic = { connections: 0, requests: [] };
+    let isAlive = true;
+    const ownClock: Clock = {
+      nowMs: () => clock.nowMs(),
+      wallMs: () => clock.wallMs(),
+      turns: clock.turns,
+      after: (delayMs, task) => clock.after(delayMs, () => isAlive && task()),
+      soon: (task) => clock.soon(() => isAlive && task()),
+    };
+    const client = await WalrusClient.connect(known, {
+      clock: ownClock,
+      network: {
+        async connect(address, options) {
+          if (!isAlive) return new Promise(() => {});
+          const connection = await network.host(host).connect(address, options);
+          const write = connection.write.bind(connection);
+          traffic.connections++;
+          connection.write = (bytes) => {
+            const text = new TextDecoder().decode(bytes.subarray(0, 200));
+            const [, request] = /^POST \S*\/(\S+) HTTP/.exec(text) ?? [];
+            if (request !== undefined) traffic.requests.push(request);
+            if (request === undefined || request !== traffic.toLose) return write(bytes);
+            delete traffic.toLose;
+            return Promise.resolve(connection.close());
+          };
+          return connection;
+        },
+      },
+    });
+    const crash = () => {
+      isAlive = false;
+      network.killProcess(host);
+      return new Promise<never>(() => {});
+    };
+    return { host, client, traffic, crash };
+  };
+  const { client: admin } = await run(startProcess(addresses.slice(-1)));
+  await run(admin.register("mails", { partitions }));
+  await run(admin.http(`PUT ${PATH}`, { settings: { backoff: "off", ...settings } }));
+  return {
+    ...cluster,
+    addressOf,
+    admin,
+    run,
+    startProcess,
+    pause: (ms: number) => sleep(clock, ms),
+    until: (condition: () => boolean) => clock.runUntil(condition, { maxMs: 600_000 }),
+    /** Appends jobs, which are numbered from 0. */
+    put: (count: number, partition = 0) =>
+      admin.appendBatch(`mails/${partition}`, Array.from({ length: count }, () => `${jobs++}`)),
+    numbers: async () => {
+      const { dead, retried, taken, waiting } = await run(admin.http<QueueDetails>(`GET ${PATH}`));
+      return { waiting, taken, retried, dead };
+    },
+  };
+}
