@@ -13,7 +13,7 @@ import { append, latency, partitionsOn, put } from "./rows/appends.ts";
 import { commits } from "./rows/commits.ts";
 import { compaction } from "./rows/compaction.ts";
 import { consumer, load, producer } from "./rows/kafka.ts";
-import { backlog, queuePartitions, sharesBy, workers } from "./rows/queues.ts";
+import { backlog, queuePartitions, sharesBy, workerLoop, workers } from "./rows/queues.ts";
 import { rollovers, smallTransactions, transactions } from "./rows/transactions.ts";
 import { measureRow, type Peer, type Results } from "./turns.ts";
 import { KafkaDialect } from "./wire/kafka_dialect.ts";
@@ -52,6 +52,7 @@ const GROUPS: Readonly<Record<string, Readonly<Record<string, Row>>>> = {
   more: {
     ...{ put, append, commits, "small-transactions": smallTransactions, rollovers },
     ...{ "shares-100": sharesBy(100), "shares-10": sharesBy(10), workers, backlog },
+    "worker-loop": workerLoop,
     "queue-partitions": queuePartitions(partitions),
   },
 };

@@ -6,9 +6,11 @@
  * @module
  */
 
+import { WalrusClient } from "../../../client/mod.ts";
 import type { JobResults, Jobs } from "../../../server/sessions/http/api.ts";
 import type { Connection } from "../../../world/mod.ts";
 import { RealNetwork } from "../../../world/real/mod.ts";
+import { PATIENT } from "../../helpers/client/mod.ts";
 
 /** Each job. */
 export const VALUE: string = "abcdefghijklmnopqrstuvwxyz".repeat(28).slice(0, 726);
@@ -40,6 +42,35 @@ export async function finishAll(
       left += missing;
     }
   }));
+}
+
+/** Lets loops of the TypeScript client finish so many jobs. `measure` covers the time until the last confirmation. */
+export async function finishInLoops(
+  port: number,
+  { count, loops, measure, topic }: {
+    topic: string;
+    loops: number;
+    count: number;
+    measure(finish: () => Promise<void>): Promise<void>;
+  },
+): Promise<void> {
+  await using client = await WalrusClient.connect(`127.0.0.1:${port}`, PATIENT);
+  const queue = client.queue(topic, "workers"), handled = Promise.withResolvers<void>();
+  let left = count;
+  const loop = async () => {
+    for await (const job of queue) {
+      if (job.value!.length !== VALUE.length) throw new Error("A job is wrong.");
+      if (--left === 0) handled.resolve();
+    }
+  };
+  await measure(async () => {
+    for (let started = 0; started < loops; started++) loop().catch(handled.reject);
+    await handled.promise;
+    for (let report; (report = queue.report).accepted < count;) {
+      if (report.lost + report.unconfirmed > 0) throw new Error(JSON.stringify(report));
+      await new Promise((resolve) => setTimeout(resolve, 1));
+    }
+  });
 }
 
 /** A connection whose answers are lines, and texts of a known length. */

@@ -15,7 +15,14 @@ import type { Server } from "../wire/server.ts";
 import { runProgram } from "../wire/tools.ts";
 import { PartitionsDialect } from "../wire/walrus_dialect.ts";
 import { openPartitions, partitionsOf, SPREAD } from "./appends.ts";
-import { finishAll, httpWorker, NatsWorker, VALUE, type Worker } from "./queue_workers.ts";
+import {
+  finishAll,
+  finishInLoops,
+  httpWorker,
+  NatsWorker,
+  VALUE,
+  type Worker,
+} from "./queue_workers.ts";
 
 const FEATURE = "queues";
 const TOPIC = "jobs";
@@ -72,6 +79,45 @@ export const workers: Row = {
           : fill(turn.server, partitionsOf(TOPIC, PARTITIONS), share);
       const job = { name, count: share * PARTITIONS, each, refill, seconds: 0 };
       turn.counts.note(name, await work(turn, all, job));
+    }
+  },
+};
+
+/** The loop `for await (const job of client.queue(…))`, in turns with bare HTTP. This process runs all workers. */
+export const workerLoop: Row = {
+  title: "the TypeScript client's loop, and workers over HTTP with 100 messages in a request",
+  feature: FEATURE,
+  ratios: ratiosOf(["1 worker", `${WORKERS} workers`], "loop", "HTTP"),
+  goals: { "1 worker: loop ÷ HTTP": ["≥", 0.5], [`${WORKERS} workers: loop ÷ HTTP`]: ["≥", 0.5] },
+  prepare: ({ server }) => createTopic(server, { name: TOPIC, partitions: PARTITIONS }),
+  async load(turn) {
+    using all = await workersOf(turn, TOPIC);
+    for (const [load, length] of [["1 worker", 1], [`${WORKERS} workers`, WORKERS]] as const) {
+      for (const kind of inTurn(["loop", "HTTP"], turn.round)) {
+        const name = `${kind}, ${load}`, share = Math.ceil(turn.counts.of(name) / PARTITIONS);
+        const count = share * PARTITIONS;
+        const measure = async (finish: () => Promise<void>) => {
+          const startMs = performance.now(), ownUs = processorUsOf(Deno.pid);
+          const { us } = await metered(turn, finish);
+          const perSecond = 1000 * count / (performance.now() - startMs);
+          turn.counts.note(name, perSecond);
+          turn.keep(rateOf(name), perSecond);
+          turn.keep(named(name, "µs a message"), us / count);
+          turn.keep(
+            named(name, "workers' µs a message"),
+            (processorUsOf(Deno.pid) - ownUs) / count,
+          );
+        };
+        await fill(turn.server, partitionsOf(TOPIC, PARTITIONS), share);
+        if (kind === "HTTP") {
+          await measure(() => finishAll(all.slice(0, length), { count, each: 100 }));
+        } else {await finishInLoops(turn.server.ports[0]!, {
+            topic: TOPIC,
+            loops: length,
+            count,
+            measure,
+          });}
+      }
     }
   },
 };
