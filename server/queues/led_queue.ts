@@ -17,6 +17,7 @@ import { isCompacted, type QueueInfo, retentionOf } from "../metadata/mod.ts";
 import { isNotLeading } from "../partitions/mod.ts";
 import { allOf, appendAgain, copyDelayMs, findLetters, sendLetters } from "./dead_letters.ts";
 import { addTo, hasRoom } from "./delivery.ts";
+import { GapScanner } from "./gap_scanner.ts";
 import { LedLists } from "./led_lists.ts";
 import { type LetterReads, withLetterMemory } from "./letter_reads.ts";
 import type { PartitionQueues } from "./partition_queues.ts";
@@ -63,6 +64,8 @@ const INVALID_SHOWN_MS = 3_600_000;
 const CLOCK_SKEW_MS_MAX = 60_000;
 /** Maximum number of offsets in one call's late and repeated acknowledgements: twice the largest `taken_max`. */
 const LATE_OFFSETS_MAX = 8000;
+/** Maximum time that a report waits for the scan for gaps, in milliseconds. */
+const SCAN_WAIT_MS_MAX = 1000;
 /** Workers in a report. */
 const WORKERS_MAX = 100;
 
@@ -77,6 +80,7 @@ export class LedQueue {
   readonly #info: QueueInfo;
   readonly #state: QueueState;
   readonly #lists: LedLists;
+  readonly #gaps: GapScanner;
   /** The last take. Two at a time would read the same messages. */
   #taking: Promise<unknown> = Promise.resolve();
   #timer: { timer: Timer; atMs: number } | null = null;
@@ -104,13 +108,22 @@ export class LedQueue {
       state,
       onChange: () => this.#tick(),
     });
+    const settings = () => this.#settings;
+    this.#gaps = new GapScanner(partition, { name: info.name, state, settings });
+    this.#gaps.schedule();
     this.#tick();
+  }
+
+  /** The partition has more messages. */
+  grown(): void {
+    this.#gaps.schedule();
   }
 
   end(): void {
     this.#hasEnded = true;
     this.#timer?.timer.cancel();
     this.#lists.end();
+    this.#gaps.end();
   }
 
   /** A record is about to be encoded. */
@@ -204,6 +217,7 @@ export class LedQueue {
       // Otherwise the next leader would count the loss again.
       if (read.unreadable.length > 0) partition.changed();
       if (read.invalid.length > 0) this.#handleInvalid(read, at);
+      if (state.stored.next > from) this.#gaps.schedule();
       if (spans.length > 0) this.#expiresMs = Math.min(this.#expiresMs, untilMs);
       let ms = Math.min(this.#expiresMs - at.nowMs, this.#lists.tend(at));
       for (const { dateMs } of read.messages) if (dateMs > 0) ms = Math.min(ms, dateMs - at.dateMs);
@@ -322,8 +336,9 @@ export class LedQueue {
     const { end, first } = this.#partition.mustFindEnds(this.#settings);
     const at = this.#partition.now();
     if (this.#state.stored.lists.length > 0) this.#arm(at, this.#lists.tend(at));
-    const lost = this.#state.skipTo(first);
-    if (lost > 0) {
+    const { next } = this.#state.stored;
+    const lost = this.#state.skipTo(first, this.#gaps.jobsIn({ first: next, end: first }));
+    if (lost > 0 || next < first) {
       this.#partition.parts.onLost(lost);
       this.#partition.changed();
       this.#arm(at, 0); // more may leave the lists now
@@ -525,6 +540,10 @@ export class LedQueue {
 
   async report(): Promise<PartitionQueueReport> {
     const partition = this.#partition, state = this.#state;
+    if (state.stored.next < this.#update().end) {
+      const scan = this.#gaps.scan({ isForReport: true });
+      await withLimit(partition.parts.clock, SCAN_WAIT_MS_MAX, scan);
+    }
     const { at, end } = this.#update();
     const { dead, letters, lost, next, retried, runs } = state.stored;
     const { delayed, due, ...counts } = state.counts(at), inLists = this.#lists.counts(at);
@@ -536,7 +555,7 @@ export class LedQueue {
     const oldest = runs.find((run) => isDue(run, at))?.first ?? next;
     return {
       ...{ id: this.#info.id, partition: partition.index, start: state.start, end },
-      waiting: due + inLists.due + Math.max(0, end - next),
+      waiting: due + inLists.due + this.#gaps.jobsIn({ first: next, end }),
       ...{ delayed: delayed + inLists.delayed, ...counts, retried, dead, lost },
       deadLetters: countOf(letters),
       isFull: state.room === 0 && !this.#lists.wantsList(at),

@@ -24,6 +24,7 @@ import {
 import { isNotLeading } from "../partitions/mod.ts";
 import { answering, type MethodHandlers } from "../rpc/mod.ts";
 import { addTo, hasRoom } from "./delivery.ts";
+import { ScanLimiter } from "./gap_scanner.ts";
 import type { LedQueue } from "./led_queue.ts";
 import { PartitionQueues, type QueueParts } from "./partition_queues.ts";
 import {
@@ -80,10 +81,12 @@ export class LedQueues {
   #isStopped = false;
 
   constructor(
-    parts: Omit<QueueParts, "onLost" | "onWork" | "reads" | "settingsOf" | `${string}Job`> & {
-      random: Random;
-      jobs: BackgroundJobs;
-    },
+    parts:
+      & Omit<QueueParts, "onLost" | "onWork" | "reads" | "scans" | "settingsOf" | `${string}Job`>
+      & {
+        random: Random;
+        jobs: BackgroundJobs;
+      },
   ) {
     this.#random = parts.random;
     // Notes: a user's wrong setting must not keep an operator from restarting a node.
@@ -100,6 +103,8 @@ export class LedQueues {
       deadLetterJob: register("dead-letter", "dead letters can't be written"),
       delayJob: register("delayed-message", "a queue's delayed messages may be late"),
       stateJob: register("queue-state", "workers' acknowledgements can't be stored"),
+      scanJob: register("queue-count", "a queue's counts of waiting and lost jobs may be too high"),
+      scans: new ScanLimiter(parts.clock),
       reads: new QueueReads(parts),
       settingsOf: (queue) => this.settingsOf(queue),
       onLost: (count) => this.lost += count,

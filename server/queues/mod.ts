@@ -4,6 +4,7 @@
  * - `queue_state.ts` is one queue in one partition, pure. `queue_record.ts` encodes its changes, and
  *   `record_chain.ts` decides when a snapshot is due.
  * - `delivery.ts` limits the size of deliveries, `ended_leases.ts` serves late and repeated acknowledgements.
+ * - `gap_scanner.ts` finds the offsets without a job, for the counts.
  * - `queue_lists.ts` keeps its delayed messages out of memory, in records of `list_part.ts`. `led_lists.ts` reads and merges them.
  * - At the partition's leader: `led_queue.ts` runs one queue, with `queue_reads.ts`, `dead_letters.ts` (and `letter_*.ts`) and `queue_jobs.ts`;
  *   `partition_queues.ts` writes the records; `led_queues.ts` has all partitions of the node.

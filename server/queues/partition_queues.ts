@@ -27,6 +27,7 @@ import {
 import { isNotLeading } from "../partitions/mod.ts";
 import { LOST_QUEUES, type OpenSegment, type RecordPlace } from "../replication/mod.ts";
 import type { DeadLetterParts } from "./dead_letters.ts";
+import type { ScanLimiter } from "./gap_scanner.ts";
 import type { NodeLists } from "./led_lists.ts";
 import { LedQueue } from "./led_queue.ts";
 import type { StoredList } from "./queue_lists.ts";
@@ -53,6 +54,8 @@ export interface QueueParts extends DeadLetterParts {
   readonly deadLetterJob: BackgroundJob;
   readonly delayJob: BackgroundJob;
   readonly stateJob: BackgroundJob;
+  readonly scanJob: BackgroundJob;
+  readonly scans: ScanLimiter;
   readonly lists: NodeLists;
   readonly reads: QueueReads;
   readonly settingsOf: (queue: QueueInfo) => QueueSettings;
@@ -135,7 +138,10 @@ export class PartitionQueues {
 
   /** The partition has more messages. */
   grown(): void {
-    for (const id of this.#queues.keys()) this.parts.onWork(id, this.name);
+    for (const [id, queue] of this.#queues) {
+      queue.grown();
+      this.parts.onWork(id, this.name);
+    }
   }
 
   now(): Moment {

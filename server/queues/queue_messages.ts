@@ -116,7 +116,7 @@ export interface QueueChange<Name extends keyof QueueChanges = keyof QueueChange
   readonly args: Parameters<QueueChanges[Name]>;
 }
 
-/** The numbers of a queue. Offsets without messages count as waiting until the queue has passed them. */
+/** The numbers of a queue. They count jobs, not offsets: see `gap_scanner.ts`. */
 export interface QueueNumbers {
   /** Messages that a worker could get now. */
   readonly waiting: number;

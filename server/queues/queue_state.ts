@@ -480,13 +480,20 @@ export class QueueState {
     return ms;
   }
 
-  /** The partition has no messages before this offset any more. Returns how many unfinished ones are lost. */
-  skipTo(firstOffset: number): number {
+  /**
+   * The partition has no messages before this offset any more. Returns how many unfinished ones are lost.
+   *
+   * @param newJobs Number of jobs from `next` to there. Default: each offset is one.
+   */
+  skipTo(
+    firstOffset: number,
+    newJobs: number = Math.max(0, firstOffset - this.stored.next),
+  ): number {
     const { stored } = this;
     if (firstOffset <= (stored.runs[0]?.first ?? stored.next)) return 0;
     const before = stored.lost;
     this.loseWaiting({ first: 0, end: firstOffset });
-    stored.lost += Math.max(0, firstOffset - stored.next);
+    stored.lost += newJobs;
     stored.next = Math.max(stored.next, firstOffset);
     return stored.lost - before;
   }
