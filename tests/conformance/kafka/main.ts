@@ -37,6 +37,7 @@ const SCRIPTS: Readonly<Record<SuiteName, readonly string[]>> = {
   configs: ["configs.sh"],
   logins: ["logins.sh"],
   transactions: ["transactions.sh"],
+  workers: ["workers.sh"],
   librdkafka: ["librdkafka.sh", "quick"],
   streams: ["streams.sh"],
   perf: ["perf.sh", "5"],

@@ -15,6 +15,7 @@ export const SUITES = [
   "configs",
   "logins",
   "transactions",
+  "workers",
   "librdkafka",
   "streams",
   "perf",
