@@ -32,6 +32,8 @@ import type { Run } from "./queue_state.ts";
 import { DELIVER_AFTER, ONLY_FOR, SERVER_EPOCH } from "./steering_headers.ts";
 
 const HEADER = "__dlq.errors.";
+/** How much of such a header is read, bytes. */
+const HEADER_BYTES_MAX = 1024;
 /** Maximum number of letters that one read returns. */
 const LETTERS_MAX = 256;
 /** Maximum number of letters that one step writes. They are encoded in one turn of the event loop. */
@@ -82,6 +84,12 @@ export interface PlacedLetter {
 
 /** A letter that was read. `copy`: key, value and headers of its message, if it has any of these. */
 export interface FoundLetter extends PlacedLetter {
+  /** The partition of its message. */
+  readonly partition: number;
+  readonly attempts: number;
+  readonly reason: string;
+  /** When it was written, milliseconds since 1970. */
+  readonly timestampMs: number;
   readonly copy: Pick<Message, "headers" | "key" | "value"> | null;
 }
 
@@ -269,25 +277,32 @@ function batchOnce(
   return writer.finish({ leaderEpoch: 0, crc32c, producer });
 }
 
-/** Reads some letters from an offset on, and returns those of the source. `end`: where to go on. */
+/**
+ * Reads some letters from an offset on, and returns those of the source. `end`: where to go on.
+ *
+ * @param source `index`: `null` for all partitions.
+ */
 export async function findLetters(
   reads: LetterReads,
-  { index, queue }: LetterSource,
-  { offset, topic }: { topic: string; offset: number },
+  { index, queue }: { queue: QueueInfo; index: number | null },
+  { count = LETTERS_MAX, offset, topic }: { topic: string; offset: number; count?: number },
 ): Promise<{ letters: FoundLetter[]; end: number }> {
-  const offsets = Array.from({ length: LETTERS_MAX }, (_, at) => offset + at);
+  const offsets = Array.from({ length: count }, (_, at) => offset + at);
   const { end, messages } = await reads.read(topic, offsets);
-  const letters = messages.flatMap(({ headers, key, offset: letterOffset, value }) => {
-    const numberOf = (name: string) => {
+  const letters = messages.flatMap(({ headers, key, offset: letterOffset, timestampMs, value }) => {
+    const textOf = (name: string) => {
       const value = headers.find((header) => header.name === HEADER + name)?.value;
-      const text = value ? DECODER.decode(value) : "";
-      return /^\d{1,15}$/.test(text) ? Number(text) : null;
+      return value ? DECODER.decode(value.subarray(0, HEADER_BYTES_MAX)) : "";
     };
-    const offset = numberOf("offset");
-    const isOwn = numberOf("queue.id") === queue.id && numberOf("partition") === index;
+    const numberOf = (name: string) =>
+      /^\d{1,15}$/.test(textOf(name)) ? Number(textOf(name)) : null;
+    const offset = numberOf("offset"), partition = numberOf("partition");
+    const isOwn = numberOf("queue.id") === queue.id && partition === (index ?? partition);
+    if (!isOwn || offset === null || partition === null) return [];
     const copied = headers.filter(({ name }) => !name.startsWith(HEADER));
     const copy = key || value || copied.length > 0 ? { key, value, headers: copied } : null;
-    return isOwn && offset !== null ? [{ offset, letterOffset, copy }] : [];
+    const attempts = numberOf("delivery.count") ?? 0, reason = textOf("message");
+    return [{ letterOffset, partition, offset, attempts, reason, timestampMs, copy }];
   });
   return { letters, end };
 }

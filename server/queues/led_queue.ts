@@ -5,25 +5,18 @@
  */
 
 import { sleep, type Timer } from "../../world/mod.ts";
-import {
-  errorCodeOf,
-  ForbiddenError,
-  READ_BYTES_MAX,
-  UnavailableError,
-  wireMessage,
-  withLimit,
-} from "../common/mod.ts";
-import { isCompacted, type QueueInfo, retentionOf } from "../metadata/mod.ts";
+import { READ_BYTES_MAX, UnavailableError, wireMessage, withLimit } from "../common/mod.ts";
+import { type QueueInfo, retentionOf } from "../metadata/mod.ts";
 import { isNotLeading } from "../partitions/mod.ts";
-import { allOf, appendAgain, copyDelayMs, findLetters, sendLetters } from "./dead_letters.ts";
+import { copyDelayMs, sendLetters } from "./dead_letters.ts";
 import { addTo, hasRoom } from "./delivery.ts";
 import { GapScanner } from "./gap_scanner.ts";
 import { LedLists } from "./led_lists.ts";
-import { type LetterReads, withLetterMemory } from "./letter_reads.ts";
 import type { PartitionQueues } from "./partition_queues.ts";
 import { unfinishedJobs } from "./queue_jobs.ts";
 import type {
   PartitionQueueReport,
+  RedriveOutcome,
   SentBack,
   TakenMessages,
   UnfinishedJob,
@@ -44,6 +37,7 @@ import {
   type QueueState,
   type Run,
 } from "./queue_state.ts";
+import { pendingCountOf, Redrive } from "./redrive.ts";
 
 /** Reads for one worker. Then others have their turn. */
 const READS_MAX = 32;
@@ -56,8 +50,6 @@ const LETTERS_RETRY_MS_MIN = 50;
 const LETTERS_RETRY_MS_MAX = 5000;
 /** Maximum time between two checks of the quota that dead letters wait for, in milliseconds. */
 const QUOTA_CHECK_MS = 500;
-/** How long one call sends dead letters back, milliseconds. */
-const SEND_BACK_MS = 500;
 /** How long reports show an invalid `deliver-after`, milliseconds. */
 const INVALID_SHOWN_MS = 3_600_000;
 /** Reports show that the nodes' dates differ by more than this, milliseconds. */
@@ -326,9 +318,18 @@ export class LedQueue {
     const { end, first } = this.#partition.mustFindEnds(this.#settings);
     const next = Math.max(first, Math.min(offset, end));
     this.#state.reset(next);
+    this.#invalid.atMs = -Infinity;
     this.#offerWork();
     await this.#partition.commit();
     return next;
+  }
+
+  /** Drops all waiting and delayed jobs. Resolves when that is committed. */
+  async purge(): Promise<void> {
+    const { end } = this.#update();
+    this.#state.purge(end);
+    this.#invalid.atMs = -Infinity;
+    await this.#partition.commit();
   }
 
   /** Ends leases that are over, and passes what was deleted. */
@@ -463,79 +464,24 @@ export class LedQueue {
     return 0;
   }
 
-  /** Lets the messages of some dead letters wait again. How far that has come is in the same record, so each comes once. */
-  async sendBack({ mayAppend }: { mayAppend: boolean }): Promise<SentBack> {
-    const partition = this.#partition, { stored } = this.#state;
-    const { clock, routes } = partition.parts, { payer } = this;
-    const result = { sent: 0, deleted: 0, left: 0 };
-    const deadlineMs = clock.nowMs() + SEND_BACK_MS;
-    try {
-      while (stored.letters.length > 0 && clock.nowMs() < deadlineMs) {
-        const step = (reads: LetterReads) =>
-          this.#sendSomeBack(result, { mayAppend, payer, reads });
-        if (!await withLetterMemory(routes, { payer, step })) break;
-      }
-    } catch (error) {
-      if (result.sent + result.deleted === 0) throw error;
-    }
-    this.#offerWork();
-    await partition.commit();
-    return { ...result, left: countOf(stored.letters) };
+  /** Redrives as many dead letters as it can in a moment. Resolves when that is committed. */
+  sendBack({ mayAppend }: { mayAppend: boolean }): Promise<SentBack> {
+    return this.#redrive(mayAppend, (redrive) => redrive.all());
   }
 
-  /** Returns whether it can go on. */
-  async #sendSomeBack(
-    result: { sent: number; deleted: number },
-    { mayAppend, payer, reads }: { mayAppend: boolean; payer: string; reads: LetterReads },
-  ): Promise<boolean> {
-    const partition = this.#partition, state = this.#state, { parts } = partition;
-    const all = state.stored.letters, known = all[0]!, { topic } = known;
-    const { first, next, stable } = await parts.broker().offsets(topic).catch((error) => {
-      if (errorCodeOf(error) !== "unknownTopic") throw error;
-      return { first: 0, next: 0, stable: 0 };
-    });
-    const offset = Math.max(known.from, first);
-    const source = { queue: this.#info, index: partition.index, payer };
-    const { end, letters } = offset < stable
-      ? await findLetters(reads, source, { topic, offset })
-      : { letters: [], end: offset };
-    const ends = partition.mustFindEnds();
-    // ⛔ In a compacted topic the old value would replace a newer one.
-    const mayReturn = !isCompacted(partition.topic);
-    const appended = letters.filter(({ copy, offset }) => offset < ends.first && copy && mayReturn);
-    if (appended.length > 0 && !mayAppend) {
-      throw new ForbiddenError(
-        "topic",
-        `messages of dead letters are no longer in ${this.#info.topic}: ` +
-          `only a user who may write to it can send them back`,
-      );
-    }
-    if (appended.length > 0 && copyDelayMs(parts, payer) > 0) return false;
-    const fits = await allOf(appended.map((letter) => appendAgain(parts, source, letter)));
-    // Another call has sent them back, more have died, or more were deleted.
-    if (state.stored.letters !== all || partition.mustFindEnds().first > ends.first) return true;
-    if (end === offset && offset < stable) throw new UnavailableError(`${topic} can't be read now`);
-    let { count } = known, from = end;
-    for (const letter of letters) {
-      const outcome = letter.offset >= ends.first
-        ? state.revive(letter.offset)
-        : fits[appended.indexOf(letter)]
-        ? "done"
-        : "deleted";
-      if (outcome === "later") {
-        from = letter.letterOffset;
-        break;
-      }
-      if (outcome !== "needless") result[outcome === "done" ? "sent" : "deleted"]++;
-      count = Math.max(0, count - 1);
-    }
-    // A letter may be there twice, or not any more. So only the topic's end says that none is left.
-    const isAtEnd = from >= next;
-    if (isAtEnd) result.deleted += count;
-    const rest = isAtEnd ? [] : [{ topic, from, count }];
-    state.stored.letters = [...rest, ...all.slice(1)];
-    partition.changed();
-    return isAtEnd || (from === end && from < stable);
+  /** The same for the letter at this offset of the dead-letter topic. */
+  sendOneBack(
+    { letterOffset, mayAppend, topic }: { mayAppend: boolean; topic: string; letterOffset: number },
+  ): Promise<RedriveOutcome> {
+    return this.#redrive(mayAppend, (redrive) => redrive.one(topic, letterOffset));
+  }
+
+  async #redrive<T>(mayAppend: boolean, run: (redrive: Redrive) => Promise<T>): Promise<T> {
+    const options = { queue: this.#info, state: this.#state, payer: this.payer, mayAppend };
+    const result = await run(new Redrive(this.#partition, options));
+    this.#offerWork();
+    await this.#partition.commit();
+    return result;
   }
 
   async report(): Promise<PartitionQueueReport> {
@@ -557,7 +503,8 @@ export class LedQueue {
       ...{ id: this.#info.id, partition: partition.index, start: state.start, end },
       waiting: due + inLists.due + this.#gaps.jobsIn({ first: next, end }),
       ...{ delayed: delayed + inLists.delayed, ...counts, retried, dead, lost },
-      deadLetters: countOf(letters),
+      deadLetters: pendingCountOf(letters),
+      letters,
       isFull: state.room === 0 && !this.#lists.wantsList(at),
       problem: this.#problem ?? this.#lists.problem ?? this.#problemOfDates(at),
       workers: [...workers].map(([worker, taken]) => ({ worker, taken })),
@@ -595,9 +542,4 @@ export class LedQueue {
     }
     return this.#oldest.timestampMs < 0 ? null : this.#oldest.timestampMs;
   }
-}
-
-/** A topic that wasn't read to its end may have one more. */
-function countOf(letters: readonly { count: number }[]): number {
-  return letters.reduce((sum, { count }) => sum + Math.max(count, 1), 0);
 }

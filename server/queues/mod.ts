@@ -9,7 +9,8 @@
  * - At the partition's leader: `led_queue.ts` runs one queue, with `queue_reads.ts`, `dead_letters.ts` (and `letter_*.ts`) and `queue_jobs.ts`;
  *   `partition_queues.ts` writes the records; `led_queues.ts` has all partitions of the node.
  * - At any node: `queues.ts` is what clients call. `queue_messages.ts` is what it asks the leaders.
- * - `queue_start.ts` finds where a new queue begins.
+ * - `queue_start.ts` finds where a new queue begins, and `queue_seek.ts` where a seek moves it.
+ * - `pending_letters.ts` lists dead letters, and `redrive.ts` sends them back.
  * - `steering_headers.ts` parses the headers that change what a queue does.
  * - `queue_settings.ts` has the settings, `queue_reports.ts` the sums, `queue_metrics.ts` a node's part of them.
  *
@@ -26,7 +27,9 @@ export * from "./queue_messages.ts";
 export * from "./queue_metrics.ts";
 export * from "./queue_record.ts";
 export * from "./queue_reports.ts";
+export type { SeekChange, SeekTarget } from "./queue_seek.ts";
 export * from "./queue_settings.ts";
 export * from "./queue_state.ts";
 export * from "./queues.ts";
+export { REDRIVEN_MAX } from "./redrive.ts";
 export * from "./steering_headers.ts";

@@ -62,8 +62,13 @@ export async function unfinishedJobs(
     if (offset < partition.mustFindEnds().first) continue;
     const { messages: [message] } = await readMessages(routes, name, { offset, count: 1 });
     if (message?.offset !== offset) continue; // compaction has replaced it
-    const preview = message.value && DECODER.decode(message.value.subarray(0, PREVIEW_BYTES));
+    const preview = previewOf(message.value);
     jobs.push({ ...job, timestampMs: message.timestampMs, preview });
   }
   return jobs;
+}
+
+/** The beginning of a value, as text. */
+export function previewOf(value: Uint8Array | null): string | null {
+  return value && DECODER.decode(value.subarray(0, PREVIEW_BYTES));
 }

@@ -26,7 +26,7 @@ import {
 import type { StoredRecords } from "../messages/mod.ts";
 import type { NodeCall } from "../rpc/mod.ts";
 import type { Delivery } from "./delivery.ts";
-import type { Acknowledgement, Lease, TakenSpan } from "./queue_state.ts";
+import type { Acknowledgement, Lease, Letters, TakenSpan } from "./queue_state.ts";
 
 /** What a worker asks for. */
 export interface Wanted
@@ -80,6 +80,9 @@ export interface SentBack {
   readonly left: number;
 }
 
+/** What happened to one dead letter. `deleted`: see {@link SentBack}. `unknown`: it isn't a pending letter of the queue. */
+export type RedriveOutcome = "done" | "deleted" | "unknown";
+
 /** A message that isn't finished. */
 export interface UnfinishedJob {
   readonly partition: number;
@@ -102,6 +105,8 @@ export interface QueueChanges {
   releaseAll(holder: string, options: { isOrderly: boolean }): void;
   reset(offset: number): number;
   sendBack(options: { mayAppend: boolean }): SentBack;
+  sendOneBack(options: { mayAppend: boolean; topic: string; letterOffset: number }): RedriveOutcome;
+  purge(): void;
   unfinished(): UnfinishedJob[];
   decide(offset: number, action: "release" | "reject"): boolean;
 }
@@ -146,6 +151,7 @@ export interface PartitionQueueReport extends QueueNumbers {
   /** All messages before this offset are finished. */
   readonly start: number;
   readonly end: number;
+  readonly letters: readonly Letters[];
 }
 
 const ENCODER = new TextEncoder();

@@ -8,7 +8,7 @@
  * | ------- | ----- | - |
  * | | id, sections | the sum of the sections that follow; 0: the queue is deleted |
  * | 1 | {@link TOTALS} | see `StoredQueue` |
- * | 2 | number of topics with dead letters | for each: its name, their number, and where they begin |
+ * | 2 | number of topics with dead letters | for each: its name, their number, where they begin, the number of redriven ones, and their offsets |
  * | 4 | number of lists | if it isn't 0: date and offset of the mark |
  * | 4 | for each list: segment, position, parts | of what the mark hasn't passed |
  * | 4 | left, date and offset of the head, last date, lowest offset | see `StoredList` |
@@ -60,9 +60,12 @@ export function imageOf(queue: StoredQueue, before: QueueImage = NO_IMAGE): Queu
   const { letters, runs } = queue, isSame = areEqual(runs, before.source);
   return {
     totals: TOTALS.map((name) => queue[name]),
-    letters: letters.length === 0
-      ? NONE
-      : [letters.length, ...letters.flatMap(({ count, from, topic }) => [topic, count, from])],
+    letters: letters.length === 0 ? NONE : [
+      letters.length,
+      ...letters.flatMap((
+        { count, from, redriven, topic },
+      ) => [topic, count, from, redriven.length, ...redriven]),
+    ],
     lists: listFieldsOf(queue),
     runs: isSame ? before.runs : storedRunsOf(runs),
     source: isSame ? before.source : runs.slice(),
@@ -244,7 +247,12 @@ export function decodeQueues(bytes: Uint8Array, at: Moment): Map<number, StoredQ
 function readLetters(reader: ByteReader, queue: StoredQueue): void {
   queue.letters = Array.from(
     { length: readNumber(reader) },
-    () => ({ topic: reader.string(), count: readNumber(reader), from: readNumber(reader) }),
+    () => ({
+      topic: reader.string(),
+      count: readNumber(reader),
+      from: readNumber(reader),
+      redriven: Array.from({ length: readNumber(reader) }, () => readNumber(reader)),
+    }),
   );
 }
 

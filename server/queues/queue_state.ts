@@ -125,6 +125,8 @@ export interface Letters {
   /** None of them lies before this offset of the topic's first partition. */
   readonly from: number;
   readonly count: number;
+  /** Offsets of letters behind `from` that were sent back one by one. They are not in `count`. */
+  readonly redriven: readonly number[];
 }
 
 /** All that a record has of a queue. */
@@ -547,10 +549,18 @@ export class QueueState {
     }
   }
 
-  /** Forgets all runs and lists, and goes on at this offset. */
+  /** Drops all waiting and delayed jobs before `end`, where the partition ends. Taken and dying ones stay. */
+  purge(end: number): void {
+    this.#change({ first: 0, end: Infinity }, (run) => isWaiting(run) ? [] : [run]);
+    const next = Math.max(this.stored.next, end);
+    Object.assign(this.stored, { next, lists: [], mark: { dateMs: 0, first: 0 } });
+  }
+
+  /** Forgets all runs and lists, and goes on at this offset. Dying jobs before it still get their dead letters. */
   reset(next: number): void {
     this.#ended.clear(); // ⛔ Q20: a late accept must not finish a job that is replayed
-    this.#change({ first: 0, end: Infinity }, () => []);
+    this.#change({ first: 0, end: next }, (run) => run.cause === null ? [] : [run]);
+    this.#change({ first: next, end: Infinity }, () => []);
     Object.assign(this.stored, { next, lists: [], mark: { dateMs: 0, first: 0 } });
   }
 
@@ -572,6 +582,7 @@ export class QueueState {
       topic: letter.topic,
       from: Math.min(letter.offset, known?.from ?? Infinity),
       count: (known?.count ?? 0) + 1,
+      redriven: known?.redriven ?? [],
     }];
   }
 

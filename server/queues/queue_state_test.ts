@@ -218,7 +218,7 @@ Deno.test("QueueState.revive() waits until a dying message is finished", () => {
   state.acknowledge({ first: 0, end: 1, holder: "a", action: "reject" }, momentAt(0), POLICY);
   assert.equal(state.revive(0), "later");
   state.bury(0, state.runAt(0)!, { topic: "dlq.t", offset: 4 });
-  assert.deepEqual(state.stored.letters, [{ topic: "dlq.t", from: 4, count: 1 }]);
+  assert.deepEqual(state.stored.letters, [{ topic: "dlq.t", from: 4, count: 1, redriven: [] }]);
   assert.deepEqual([state.revive(0), state.revive(0), state.revive(1)], [
     "done",
     "needless",

@@ -7,6 +7,7 @@
 import { type Clock, type Random, sleep, untilAborted } from "../../world/mod.ts";
 import {
   InvalidSettingError,
+  OutcomeUnknownError,
   READ_BYTES_MAX,
   REQUEST_TIMEOUT_MS,
   ShareFullError,
@@ -28,11 +29,19 @@ import type { Routes } from "../partitions/mod.ts";
 import { ask } from "../rpc/mod.ts";
 import { addTo, hasRoom } from "./delivery.ts";
 import type { LedQueues } from "./led_queues.ts";
+import type { QueueParts } from "./partition_queues.ts";
+import {
+  type LetterSearch,
+  listPendingLetters,
+  partitionOfLetter,
+  type PendingLetters,
+} from "./pending_letters.ts";
 import {
   AWAIT_WORK,
   CHANGE,
   type QueueChange,
   type QueueChanges,
+  type RedriveOutcome,
   REPORT,
   type SentBack,
   TAKE,
@@ -42,9 +51,15 @@ import {
   type UnfinishedJob,
   type Wanted,
 } from "./queue_messages.ts";
-import type { QueueParts } from "./partition_queues.ts";
 import { type QueueReport, queueReport } from "./queue_reports.ts";
-import { QueueSettings } from "./queue_settings.ts";
+import {
+  findSeekChange,
+  mustBeUnambiguous,
+  mustHaveReports,
+  type SeekChange,
+  type SeekTarget,
+} from "./queue_seek.ts";
+import { QUEUE_SETTINGS, QueueSettings } from "./queue_settings.ts";
 import { PROMPT_START_MS } from "./queue_start.ts";
 import type { Acknowledgement } from "./queue_state.ts";
 
@@ -314,20 +329,103 @@ export class Queues {
 
   /** Lets the messages of dead letters wait again, in this queue only. `mayAppend`: the caller may write to the topic. */
   async sendBack(name: QueueName, { mayAppend = true } = {}): Promise<SentBack> {
-    const [report] = await this.#reportsOf([await this.#mustFind(name)]);
-    if (report!.unavailable > 0) {
-      throw new UnavailableError(`${report!.unavailable} partitions of ${name.topic} don't answer`);
+    const reports = mustHaveReports(await this.#reportOf(name), null);
+    const results = await mapTogether(
+      reports.filter(({ deadLetters }) => deadLetters > 0),
+      ({ partition }) => this.#change({ ...name, partition }, "sendBack", [{ mayAppend }]),
+    );
+    const sum = (key: keyof SentBack) => results.reduce((total, some) => total + some[key], 0);
+    return { sent: sum("sent"), deleted: sum("deleted"), left: sum("left") };
+  }
+
+  /** The same for the letter at this offset of the queue's dead-letter topic. */
+  async sendOneBack(
+    name: QueueName,
+    { letterOffset, mayAppend = true }: { letterOffset: number; mayAppend?: boolean },
+  ): Promise<RedriveOutcome> {
+    const search = await this.#letterSearchOf(name), { topic } = search;
+    const partition = await partitionOfLetter(this.#parts.routes, {
+      ...search,
+      offset: letterOffset,
+    });
+    if (partition === null) return "unknown";
+    return await this.#change({ ...name, partition }, "sendOneBack", [{
+      mayAppend,
+      topic,
+      letterOffset,
+    }]);
+  }
+
+  /** A page of the dead letters that were not sent back, from this offset of the dead-letter topic on. */
+  async deadLetters(name: QueueName, { from }: { from: number }): Promise<PendingLetters> {
+    const search = await this.#letterSearchOf(name), report = await this.#reportOf(name);
+    mustHaveReports(report, null);
+    return await listPendingLetters(this.#parts.routes, { ...search, report, from });
+  }
+
+  async #letterSearchOf(name: QueueName): Promise<LetterSearch> {
+    const queue = await this.#mustFind(name);
+    const topic = this.#parts.led.settingsOf(queue).valueOf(QUEUE_SETTINGS.deadLetterTopic);
+    return { queue, topic, payer: name.owner ?? "" };
+  }
+
+  /** Drops all waiting and delayed jobs, and returns how many there were when it began. Workers keep their jobs. */
+  async purge(name: QueueName): Promise<number> {
+    const reports = mustHaveReports(await this.#reportOf(name), null)
+      .filter(({ end, start }) => start < end);
+    await this.#changeAll(
+      reports,
+      ({ partition }) => this.#change({ ...name, partition }, "purge", []),
+    );
+    return reports.reduce((sum, { delayed, waiting }) => sum + waiting + delayed, 0);
+  }
+
+  /**
+   * Moves the queue in one partition, or in all for `null`. Earlier jobs are finished, later messages are new jobs, and
+   * all leases end.
+   *
+   * @throws {OffsetOutOfRangeError | UnavailableError} if nothing has changed.
+   * @throws {OutcomeUnknownError} if some partitions may have moved.
+   */
+  async seek(
+    name: QueueName,
+    { isDryRun, partition, to }: { to: SeekTarget; partition: number | null; isDryRun: boolean },
+  ): Promise<SeekChange[]> {
+    const reports = mustHaveReports(await this.#reportOf(name), partition);
+    mustBeUnambiguous(to, reports.length);
+    const changes = await mapTogether(
+      reports,
+      (report) => findSeekChange(this.#parts.routes, { topic: name.topic, report, to }),
+    );
+    if (isDryRun) return changes;
+    return await this.#changeAll(changes, async (change) => (
+      { ...change, to: await this.reset({ ...name, partition: change.partition }, change.to) }
+    ));
+  }
+
+  /** ⛔ Other errors say that nothing was done, which is untrue once one partition has changed. */
+  async #changeAll<T, R>(
+    partitions: readonly T[],
+    change: (partition: T) => Promise<R>,
+  ): Promise<R[]> {
+    let done = 0;
+    try {
+      return await mapTogether(partitions, async (partition) => {
+        const result = await change(partition);
+        done++;
+        return result;
+      });
+    } catch (error) {
+      if (done === 0) throw error;
+      throw new OutcomeUnknownError(
+        `only ${done} of ${partitions.length} partitions have confirmed the change ` +
+          `(${wireMessage(error)}): repeat the request`,
+      );
     }
-    const all = { sent: 0, deleted: 0, left: 0 };
-    const partitions = report!.partitions.filter(({ deadLetters }) => deadLetters > 0).values();
-    const sendInTurn = async () => {
-      for (const { partition } of partitions) {
-        const some = await this.#change({ ...name, partition }, "sendBack", [{ mayAppend }]);
-        for (const key of ["sent", "deleted", "left"] as const) all[key] += some[key];
-      }
-    };
-    await Promise.all(Array.from({ length: CHANGED_TOGETHER }, sendInTurn));
-    return all;
+  }
+
+  async #reportOf(name: QueueName): Promise<QueueReport> {
+    return (await this.#reportsOf([await this.#mustFind(name)]))[0]!;
   }
 
   /** The first messages that wait, are delayed, and are taken: of one partition, or of the first few that have any. */
@@ -567,6 +665,21 @@ export class Queues {
 /** The error for a queue that doesn't exist. */
 export function unknownQueue({ queue, topic }: QueueName): UnknownQueueError {
   return new UnknownQueueError(`${topic} has no queue ${queue}: walrus cli queues lists them`);
+}
+
+/** Maps {@link CHANGED_TOGETHER} items at a time. After a failure it starts no more, and throws when none is in flight. */
+async function mapTogether<T, R>(items: readonly T[], map: (item: T) => Promise<R>): Promise<R[]> {
+  const results: R[] = [], errors: unknown[] = [];
+  const mapInTurn = async (entries: Iterator<[number, T]> & Iterable<[number, T]>) => {
+    for (const [index, item] of entries) {
+      if (errors.length > 0) return;
+      await map(item).then((result) => results[index] = result, (error) => errors.push(error));
+    }
+  };
+  const entries = items.entries();
+  await Promise.all(Array.from({ length: CHANGED_TOGETHER }, () => mapInTurn(entries)));
+  if (errors.length > 0) throw errors[0];
+  return results;
 }
 
 function isAborted({ aborted }: AbortSignal): boolean {

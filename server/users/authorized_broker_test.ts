@@ -121,12 +121,16 @@ const ARGUMENTS: Readonly<Record<string, unknown[]>> = {
   "queues.giveBack": [{ queue: "billing" }, [{ topic: "logs" }]],
   "queues.take": [{ queue: "billing", topics: [{ topic: "logs" }] }],
   "queues.reports": [[QUEUE]],
+  "queues.seek": [QUEUE, { to: "latest", partition: null, isDryRun: false }],
+  "queues.sendOneBack": [QUEUE, { letterOffset: 0 }],
   ...Object.fromEntries(
     [
       "acknowledge",
       "create",
       "decide",
+      "deadLetters",
       "delete",
+      "purge",
       "refusalOf",
       "releaseAll",
       "reset",
@@ -454,4 +458,21 @@ Deno.test("authorizedBroker() lets a dead letter's message be appended again onl
     await authorizedBroker(inner, callerWith(rights)).queues.sendBack(QUEUE, { mayAppend: true });
   }
   assert.deepEqual(asked, [{ mayAppend: false }, { mayAppend: true }]);
+});
+
+Deno.test("authorizedBroker() shows a dead letter's value only to a reader of its topic", async () => {
+  const page = { topic: "dlq.a", letters: [{ preview: "secret" }], next: null };
+  const queues = { deadLetters: () => Promise.resolve(page) };
+  const inner = new Proxy(recording([]), {
+    get: (target, name: keyof Broker) => name === "queues" ? queues : target[name],
+  });
+  const previewFor = async (...more: Right[]) => {
+    const rights = [rightTo("read", "logs"), rightTo("read", "billing", "group"), ...more];
+    const broker = authorizedBroker(inner, callerWith(rights));
+    return (await broker.queues.deadLetters(QUEUE, { from: 0 })).letters[0]!.preview;
+  };
+  assert.deepEqual([await previewFor(), await previewFor(rightTo("read", "dlq.a"))], [
+    null,
+    "secret",
+  ]);
 });

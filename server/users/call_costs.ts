@@ -132,7 +132,7 @@ export const IMPORT_COSTS: Costs<ImportCalls> = free("append");
 /** `broker.queues`. */
 export const QUEUE_COSTS: Costs<QueueCalls> = {
   ...free("newHolder", "workerOf", "refusalOf", "settings", "configured", "givenSettings"),
-  ...free("list", "reports", "unfinished"),
+  ...free("list", "reports", "unfinished", "deadLetters"),
   take: START,
   acknowledge: FINISH,
   giveBack: FINISH,

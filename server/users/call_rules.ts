@@ -529,6 +529,33 @@ export const QUEUE_RULES: Rules<QueueCalls> = {
     passes: (check, [name]) => [name, { mayAppend: check.may("write", "topic", name.topic) }],
     audit: ([name]) => auditedQueue("send dead letters back", name),
   },
+  sendOneBack: {
+    needs: worker,
+    passes: (
+      check,
+      [name, { letterOffset }],
+    ) => [name, { letterOffset, mayAppend: check.may("write", "topic", name.topic) }],
+    audit: ([name, { letterOffset }]) =>
+      auditedQueue("send dead letter back", name, `letter=${letterOffset}`),
+  },
+  deadLetters: {
+    needs: worker,
+    // ⛔ A letter outlives its message, so the right to read the source is not enough to see the copy.
+    shows: (check, page) =>
+      check.may("read", "topic", page.topic)
+        ? page
+        : { ...page, letters: page.letters.map((letter) => ({ ...letter, preview: null })) },
+  },
+  purge: { needs: worker, audit: ([name]) => auditedQueue("purge queue", name) },
+  seek: {
+    needs: worker,
+    audit: ([name, { isDryRun, partition, to }]) =>
+      isDryRun ? [] : auditedQueue(
+        "move queue",
+        name,
+        `partition=${partition ?? "all"} to=${JSON.stringify(to)}`,
+      ),
+  },
   unfinished: { needs: worker },
   decide: {
     needs: worker,

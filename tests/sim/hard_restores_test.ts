@@ -28,7 +28,7 @@ import { STEP_MS_MAX } from "./directed_cluster.ts";
 import { sendHttp } from "./http_client.ts";
 import { openTransaction } from "./open_transaction.ts";
 import { Gate, ProcessDisk } from "./process_world.ts";
-import { setUp } from "./queues/directed.ts";
+import { QUEUE, setUp, shareMember } from "./queues/directed.ts";
 import type { Shape } from "./shape.ts";
 import { SeededRandom } from "./world/mod.ts";
 
@@ -191,6 +191,30 @@ Deno.test("A queue goes on behind a hole, and counts its new and its waiting job
   assert.deepEqual((await take("second")).sort((a, b) => a - b), [1, 2, 3, ...upTo(21, 8)]);
   assert.equal((await report()).lost, 4);
   assert.equal((await call((broker) => broker.metrics())).queues!.lost, 4);
+  finish();
+});
+
+Deno.test("A share group begins by time at a hole, passes it, and can be moved around it", async () => {
+  const cluster = await backedUp("share group at a hole");
+  const { call, clock, configure, finish, put, report, wait } = cluster;
+  await put(4);
+  await wait(60_000);
+  const timeMs = clock.wallMs();
+  await put(8);
+  assert.deepEqual(await restoreWithout(cluster, 2), [[4, 8]]);
+  await configure("start", "by_duration:PT55S");
+  const fetch = await shareMember(cluster);
+  assert.deepEqual([(await fetch()).offsets, (await report()).lost], [upTo(12, 8), 4]);
+  const seeks = [
+    ["earliest", [...upTo(4), ...upTo(12, 8)]],
+    [{ timeMs }, upTo(12, 8)],
+    [{ offset: 6 }, upTo(12, 8)],
+    [{ offset: 9 }, upTo(12, 9)],
+  ] as const;
+  for (const [to, offsets] of seeks) {
+    await call(({ queues }) => queues.seek(QUEUE, { to, partition: null, isDryRun: false }));
+    assert.deepEqual((await fetch()).offsets, offsets);
+  }
   finish();
 });
 

@@ -11,6 +11,7 @@ export type * from "./message_json.ts";
 export type * from "./messages.ts";
 export type * from "./nodes.ts";
 export type * from "./problems.ts";
+export type * from "./queue_operations.ts";
 export type * from "./queues.ts";
 export type * from "./session_routes.ts";
 export type * from "./topics.ts";

@@ -18,6 +18,7 @@ import { longPlaces, messageRoutes } from "./messages.ts";
 import { nodeRoutes } from "./nodes.ts";
 import type { HttpParts } from "./open_http.ts";
 import { HttpError, problemResponse } from "./problems.ts";
+import { queueOperationRoutes } from "./queue_operations.ts";
 import { queueRoutes } from "./queues.ts";
 import { refusalOf } from "./request_guard.ts";
 import { type App, type AppEnv, newApp, parametersOf } from "./routes.ts";
@@ -115,6 +116,7 @@ export function makeApp(parts: HttpParts): App {
   app.route("/", groupRoutes());
   app.route("/", transactionRoutes(parts));
   app.route("/", queueRoutes());
+  app.route("/", queueOperationRoutes());
   app.route("/", nodeRoutes());
   app.route("/", userRoutes());
   app.route("/", healthRoutes(parts));

@@ -150,7 +150,10 @@ export type UnfinishedJob = z.infer<typeof UnfinishedJob>;
 export const UnfinishedJobs = z.object({ jobs: z.array(UnfinishedJob) }).openapi("UnfinishedJobs");
 export type UnfinishedJobs = z.infer<typeof UnfinishedJobs>;
 
-const params = z.object({
+/** The path of a queue. */
+export const QUEUE_PATH = "/v1/topics/{topic}/queues/{queue}";
+/** Its parameters. */
+export const QueueParams = z.object({
   topic: TopicName,
   queue: z.string().min(1).max(QUEUE_NAME_CHARS_MAX).openapi({ example: "senders" }),
 });
@@ -160,7 +163,7 @@ const reason = z.string().optional()
   .describe(`For the dead letter, which has its first ${REASON_CHARS_MAX} characters`);
 
 const tags = ["Queues"];
-const path = "/v1/topics/{topic}/queues/{queue}";
+const path = QUEUE_PATH, params = QueueParams;
 
 const listQueues = createRoute({
   ...{ tags, method: "get", path: "/v1/queues", summary: "List queues by topic and name" },

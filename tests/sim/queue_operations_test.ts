@@ -1,0 +1,165 @@
+/**
+ * What operators do with a queue over HTTP: purge, seek, and redrive of one dead letter.
+ *
+ * @module
+ */
+
+import assert from "node:assert/strict";
+import { REDRIVEN_MAX } from "../../server/queues/mod.ts";
+import type { DeadLetterPage } from "../../server/sessions/http/api.ts";
+import { sendHttp } from "./http_client.ts";
+import { QUEUE, setUp as setUpQueues } from "./queues/directed.ts";
+
+const upTo = (end: number, first = 0) => Array.from({ length: end - first }, (_, at) => first + at);
+
+async function setUp(...args: Parameters<typeof setUpQueues>) {
+  const cluster = await setUpQueues(...args);
+  const { clock, leader, machines, put, say, take, wait } = cluster;
+  const send = (method: string, path: string, body?: unknown) => {
+    const { host } = machines.findLast(({ state }) => state === "up")!;
+    const line = `${method} /v1/topics/t/queues/q${path}`;
+    return clock.settle(sendHttp(cluster, { line, body }, host));
+  };
+  return {
+    ...cluster,
+    send,
+    letters: async (from = 0): Promise<DeadLetterPage> =>
+      (await send("GET", `/dead-letters?from=${from}`)).json,
+    sendBack: (letterOffset: number) => send("POST", `/dead-letters/${letterOffset}/send-back`),
+    /** The first jobs of the topic become dead letters. */
+    kill: async (count: number) => {
+      await put(count);
+      assert.equal((await take("a", count)).length, count);
+      assert.ok(await say("a", "reject", 0, count));
+      await wait(5000);
+    },
+    failOver: async () => {
+      leader().kill();
+      await wait(5000);
+    },
+  };
+}
+
+Deno.test("A purge drops waiting and delayed jobs for good, and leaves taken ones", async () => {
+  const { delay, failOver, finish, put, report, say, send, take, wait } = await setUp("purge");
+  await delay(...upTo(600).map((index) => 30_000 + index)); // enough for a list
+  await put(5);
+  assert.deepEqual(await take("a", 2), [600, 601]);
+  assert.ok(await say("a", "extend", 600, 602));
+  assert.deepEqual((await send("POST", "/purge")).json, { purged: 603 });
+  await failOver();
+  const { delayed, lost, taken, waiting } = await report();
+  assert.deepEqual({ delayed, lost, taken, waiting }, {
+    delayed: 0,
+    lost: 0,
+    taken: 2,
+    waiting: 0,
+  });
+  assert.ok(await say("a", "accept", 600, 602));
+  await put(1);
+  await wait(30_000);
+  assert.deepEqual(await take("b"), [605]);
+  finish();
+});
+
+Deno.test("A seek replays or skips jobs, by offset, time and end, and outlives the leader", async () => {
+  const { clock, failOver, finish, put, say, send, take, wait } = await setUp("seek");
+  const seek = async (body: object) => (await send("POST", "/seek", body)).json.changes;
+  await put(3);
+  await wait(1000);
+  const time = new Date(clock.wallMs()).toISOString();
+  await put(3);
+  assert.deepEqual(await take("a"), upTo(6));
+  assert.ok(await say("a", "accept", 0, 5));
+  assert.deepEqual(await seek({ time, dryRun: true }), [{ partition: 0, from: 5, to: 3 }]);
+  assert.deepEqual(await take("b"), []);
+  await seek({ time });
+  assert.equal(await say("a", "accept", 5), false);
+  await failOver();
+  assert.deepEqual(await take("b"), [3, 4, 5]);
+  await seek({ to: "earliest" });
+  assert.deepEqual(await take("c", 2), [0, 1]);
+  await seek({ offset: 5 });
+  assert.deepEqual(await take("d"), [5]);
+  assert.deepEqual(await seek({ to: "latest" }), [{ partition: 0, from: 5, to: 6 }]);
+  await put(1);
+  assert.deepEqual(await take("e"), [6]);
+  finish();
+});
+
+Deno.test("A seek that can't be done says why, and moves nothing", async () => {
+  const { finish, put, send, take } = await setUp("bad seeks", "partitions=2", { nodes: 1 });
+  assert.equal((await send("POST", "/seek", { to: "latest" })).json.code, "unknownQueue");
+  await put(2);
+  await send("PUT", "", { settings: {} });
+  const refusals = [
+    [{ offset: 1 }, 400, /an offset belongs to one of the 2 partitions/],
+    [{ offset: 3, partition: 0 }, 410, /t has the offsets 0 to 2, not 3/],
+    [{ to: "latest", partition: 2 }, 404, /t\/2/],
+  ] as const;
+  for (const [body, status, detail] of refusals) {
+    const { json } = await send("POST", "/seek", body);
+    assert.equal(json.status, status);
+    assert.match(json.detail, detail);
+  }
+  assert.deepEqual(await take("a"), [0, 1]);
+  finish();
+});
+
+Deno.test("A purge and a seek keep the jobs whose dead letters aren't written yet", async () => {
+  const { ask, finish, kill, report, send, wait } = await setUp("dying", "", { nodes: 1 });
+  assert.equal(await ask("REGISTER dlq.t.q"), "OK");
+  await kill(1);
+  await send("POST", "/purge");
+  await send("POST", "/seek", { to: "latest" });
+  assert.equal(await ask("REGISTER dlq.t.q dead_letters=true"), "OK");
+  await wait(10_000);
+  assert.equal((await report()).deadLetters, 1);
+  finish();
+});
+
+Deno.test("One dead letter is redriven once, also after a failover and by a later send-back", async () => {
+  const { failOver, finish, kill, letters, report, say, send, sendBack, take } = await setUp("one");
+  await kill(3);
+  const { letters: [, { time: _, ...second } = { time: null }], next, topic } = await letters();
+  assert.deepEqual([topic, next], ["dlq.t.q", null]);
+  const job = { partition: 0, offset: 1, attempts: 1, reason: "it was rejected", preview: "1" };
+  assert.deepEqual(second, { letterOffset: 1, ...job });
+  assert.equal((await sendBack(1)).status, 204);
+  assert.deepEqual(await take("b"), [1]);
+  assert.ok(await say("b", "accept", 1));
+  await failOver();
+  for (const offset of [1, 3]) {
+    assert.equal((await sendBack(offset)).json.code, "unknownDeadLetter");
+  }
+  assert.deepEqual((await letters()).letters.map(({ offset }) => offset), [0, 2]);
+  assert.equal((await report()).deadLetters, 2);
+  assert.deepEqual((await send("POST", "/send-back")).json, { sent: 2, deleted: 0, left: 0 });
+  assert.deepEqual(await take("c"), [0, 2]);
+  finish();
+});
+
+Deno.test("Redriving letters one by one keeps a bounded state, and ends with none", async () => {
+  const count = REDRIVEN_MAX + 2, shape = { nodes: 1, maxSegmentEntries: 1000 };
+  const { finish, kill, letters, report, sendBack, take } = await setUp("bounded", "", shape);
+  await kill(count);
+  const page = await letters();
+  assert.equal((await letters(page.next!)).letters[0]!.letterOffset, page.letters.length);
+  for (const offset of upTo(count - 1, 1)) assert.equal((await sendBack(offset)).status, 204);
+  assert.match((await sendBack(count - 1)).json.detail, /before the older letter 0/);
+  for (const offset of [0, count - 1]) assert.equal((await sendBack(offset)).status, 204);
+  assert.equal((await report()).deadLetters, 0);
+  assert.equal((await take("b", 1000)).length, count);
+  finish();
+});
+
+Deno.test("One dead letter whose message was deleted needs the right to write, and is for its queue only", async () => {
+  const { call, finish, kill, sendBack, take } = await setUp("copy", "", { nodes: 1 });
+  await kill(2);
+  await call((broker) => broker.deleteRecords("t", 2));
+  const options = { letterOffset: 1, mayAppend: false };
+  await assert.rejects(call(({ queues }) => queues.sendOneBack(QUEUE, options)), /may write/);
+  assert.equal((await sendBack(1)).status, 204);
+  assert.deepEqual([await take("b"), await take("c", 10, "other")], [[2], []]);
+  finish();
+});
