@@ -97,6 +97,16 @@ const NODE_NUMBERS: readonly [name: string, help: string, path: string][] = [
     "Wrong passwords that clients and nodes have sent.",
     "wrong_passwords",
   ],
+  [
+    "storage_throttled_calls_total",
+    "Calls that have waited or failed because their user had stored more than its quota.",
+    "quotas.throttled_calls",
+  ],
+  [
+    "evicted_transactional_ids_total",
+    "Idle transactional ids that were evicted because their owner's share was full.",
+    "quotas.evicted_transactional_ids",
+  ],
   ["request_bugs_total", "Requests that failed because of a bug in the node.", "request_bugs"],
   [
     "unreadable_messages_total",

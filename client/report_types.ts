@@ -94,6 +94,13 @@ export interface NodeMetrics {
   queues?: QueueMetrics;
   /** Number of open client connections, by protocol. */
   client_connections?: Record<string, number>;
+  /** What users' quotas and shares have caused at this node since its start. */
+  quotas?: {
+    /** Calls that have waited or failed because their user had stored more than its quota. */
+    throttled_calls: number;
+    /** Idle transactional ids that were evicted because their owner's share was full. */
+    evicted_transactional_ids: number;
+  };
   /** Number of wrong passwords that the node has received since its start. */
   wrong_passwords?: number;
   /** Number of requests that failed because of a bug in the node, since its start. */

@@ -20,8 +20,12 @@
  * | 8 | when, milliseconds since 1970 |
  * | 4, n | the client's own text. Of a group: its state as JSON |
  *
- * The key of a transactional id is the byte 1 and the id (4, n). The value is its whole state
- * (transactions/transactional_id.ts).
+ * | bytes | key of a transactional id | its value (transactions/transactional_id.ts) |
+ * | ----- | ------------------------- | -------------------------------------------- |
+ * | 1, 4, n | 1, the id | its whole state. It replaces all earlier changes |
+ * | 1, 4, n, 4 | 2, the id, the index of the change since that state | what a request has added to the open transaction |
+ *
+ * An append with long keys is compressed (messages/value_batches.ts), so a group's name isn't stored for each partition.
  *
  * ⛔ A key has the topic's number (K1). Otherwise:
  *
@@ -37,7 +41,7 @@ import { APPEND_BYTES_MAX } from "../common/mod.ts";
 import type { Message } from "../messages/mod.ts";
 import type { PartitionInfo } from "../metadata/mod.ts";
 
-const KIND = { cursor: 0, transactionalId: 1 } as const;
+const KIND = { cursor: 0, transactionalId: 1, transactionChange: 2 } as const;
 const HAS_NOTE = 1;
 const IS_FROM_TRANSACTION = 2;
 
@@ -72,10 +76,11 @@ export interface Move extends CursorKey {
   readonly storedAt?: number | undefined;
 }
 
-/** What an entry says. `state`: `null` if the id is forgotten. */
+/** What an entry says. `state`: `null` if the id is forgotten. `change`: `null` if a later state includes it. */
 export type CursorEntry =
   | Move & { readonly kind: "move"; readonly owner: string }
-  | { readonly kind: "id"; readonly name: string; readonly state: Uint8Array | null };
+  | { readonly kind: "id"; readonly name: string; readonly state: Uint8Array | null }
+  | { readonly kind: "change"; readonly name: string; readonly change: Uint8Array | null };
 
 /** Encodes the key of a cursor or a group. */
 export function encodeCursorKey({ cursor, partition }: CursorKey): Uint8Array {
@@ -98,12 +103,17 @@ export function encodeIdKey(name: string): Uint8Array {
   return new ByteWriter().u8(KIND.transactionalId).string(name).view;
 }
 
-/** The state of an id is a view. @throws {MalformedError} */
+/** Encodes the key of a change of its open transaction. */
+export function encodeChangeKey(name: string, index: number): Uint8Array {
+  return new ByteWriter().u8(KIND.transactionChange).string(name).u32(index).view;
+}
+
+/** The state or change of an id is a view. @throws {MalformedError} */
 export function decodeEntry({ key, value }: Pick<Message, "key" | "value">): CursorEntry {
   const names = new ByteReader(key!);
-  if (names.u8() === KIND.transactionalId) {
-    return { kind: "id", name: names.string(), state: value };
-  }
+  const kind = names.u8();
+  if (kind === KIND.transactionalId) return { kind: "id", name: names.string(), state: value };
+  if (kind === KIND.transactionChange) return { kind: "change", name: names.string(), change: value };
   const bornSegment = names.u32();
   const partition = { name: names.string(), bornSegment };
   const cursor = names.string();

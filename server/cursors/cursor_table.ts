@@ -50,6 +50,15 @@ export interface NamedCursors {
   usedAt: number;
 }
 
+/** The entries of a transactional id. */
+export interface StoredId {
+  readonly state: Uint8Array;
+  /** What was added to its open transaction since, in order. */
+  readonly changes: readonly Uint8Array[];
+}
+
+const NO_CHANGES: readonly Uint8Array[] = [];
+
 /** What all entries before `end` say. */
 export class CursorTable {
   /** The offset to read on from. */
@@ -60,7 +69,7 @@ export class CursorTable {
   readonly #partitions: Map<string, PartitionCursors> = new Map();
   /** By the name of the cursors. */
   readonly #names: Map<string, NamedCursors> = new Map();
-  readonly #transactionalIds: Map<string, Uint8Array> = new Map();
+  readonly #transactionalIds: Map<string, StoredId> = new Map();
   /** What the owners have of {@link GROUP_MEMORY_BYTES_MAX}. The coordinator adds what only it knows. */
   readonly shares: Shares = new Shares(GROUP_MEMORY_BYTES_MAX);
 
@@ -77,8 +86,17 @@ export class CursorTable {
   apply(entry: CursorEntry, offset: number): void {
     this.end = offset + 1;
     if (entry.kind === "move") this.#move(entry, offset);
+    else if (entry.kind === "change") this.#change(entry.name, entry.change);
     else if (entry.state === null) this.#transactionalIds.delete(entry.name);
-    else this.#transactionalIds.set(entry.name, entry.state.slice());
+    else this.#transactionalIds.set(entry.name, { state: entry.state.slice(), changes: NO_CHANGES });
+  }
+
+  /** Without a state, the change is outdated: compaction has removed that state because a later one follows. */
+  #change(name: string, change: Uint8Array | null): void {
+    const known = this.#transactionalIds.get(name);
+    if (known === undefined || change === null) return;
+    if (known.changes !== NO_CHANGES) (known.changes as Uint8Array[]).push(change.slice());
+    else this.#transactionalIds.set(name, { state: known.state, changes: [change.slice()] });
   }
 
   #move(move: Move & { owner: string }, at: number): void {
@@ -107,11 +125,11 @@ export class CursorTable {
   /** Whether an earlier entry with the same key has a value. */
   has(entry: CursorEntry): boolean {
     if (entry.kind === "move") return this.placeOf(entry.partition, entry.cursor) !== undefined;
-    return this.#transactionalIds.has(entry.name);
+    return entry.kind === "id" && this.#transactionalIds.has(entry.name);
   }
 
   /** The states of the transactional ids, by their names. */
-  get transactionalIds(): ReadonlyMap<string, Uint8Array> {
+  get transactionalIds(): ReadonlyMap<string, StoredId> {
     return this.#transactionalIds;
   }
 

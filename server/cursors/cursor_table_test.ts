@@ -50,7 +50,7 @@ function contentsOf(table: CursorTable): Map<string, unknown> {
   for (const { cursor, note, offset, partition } of table.places()) {
     found.set(JSON.stringify([partition, cursor]), { offset, note });
   }
-  for (const [name, [byte]] of table.transactionalIds) {
+  for (const [name, { state: [byte] }] of table.transactionalIds) {
     found.set(JSON.stringify([null, name]), byte);
   }
   return found;

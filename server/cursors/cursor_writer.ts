@@ -18,6 +18,7 @@ import {
   type CursorEntry,
   type CursorKey,
   decodeEntry,
+  encodeChangeKey,
   encodeCursorKey,
   encodeIdKey,
   encodePosition,
@@ -195,6 +196,11 @@ export class CursorAppend {
   /** Adds the state of a transactional id; `null`: it is forgotten. */
   saveId(name: string, state: Uint8Array | null): void {
     this.#add({ kind: "id", name, state }, { key: encodeIdKey(name), value: state });
+  }
+
+  /** Adds a change of the id's open transaction; `null`: its tombstone. */
+  saveChange(name: string, { change, index }: { index: number; change: Uint8Array | null }): void {
+    this.#add({ kind: "change", name, change }, { key: encodeChangeKey(name, index), value: change });
   }
 
   /** ⛔ The only way to add an entry, so that none is stored without a charge. */

@@ -179,6 +179,11 @@ export function codecOf(batch: Uint8Array): Codec {
   return CODECS[batch[CODEC_AT]! & 7]!;
 }
 
+/** Names the codec in the header of an uncompressed batch. Compute its checksum after that. */
+export function setCodec(batch: Uint8Array, codec: Codec): void {
+  batch[CODEC_AT]! |= CODECS.indexOf(codec);
+}
+
 /** The number of messages in a batch that was checked. */
 export function recordCountOf(batch: Uint8Array): number {
   return getInt32(batch, RECORD_COUNT_AT);

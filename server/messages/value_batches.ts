@@ -13,7 +13,8 @@ import {
   RecordBatchBuilder,
 } from "../../storage/mod.ts";
 import { asU32, ByteWriter, type Clock, getU32 } from "../../world/mod.ts";
-import { BATCH_HEADER_BYTES, encodeBatchHeader, finishBatch, NO_PRODUCER } from "./record_batch.ts";
+import { packRecords } from "./codecs.ts";
+import { BATCH_HEADER_BYTES, encodeBatchHeader, finishBatch, NO_PRODUCER, setCodec } from "./record_batch.ts";
 
 /** Longer appends get several batches: a read of one message must read a whole one. */
 const BATCH_BYTES_MAX = 16 * 1024;
@@ -25,6 +26,10 @@ const MESSAGE_HEAD_BYTES_MAX = 17;
 const FIXED_BYTES = 3;
 /** The signed number −1: there is no key, or no value. */
 const ABSENT = 1;
+/** {@link KeyedEntries} whose keys have more bytes than this on average are compressed. */
+const LONG_KEY_BYTES = 128;
+/** A batch with fewer messages is never compressed. */
+const COMPRESSED_MESSAGES_MIN = 4;
 /** How long a date is used again, milliseconds. To find one, the clocks of all nodes are compared. */
 const DATE_MS = 1;
 
@@ -32,6 +37,12 @@ const DATE_MS = 1;
 export class KeyedEntries implements RecordBatch {
   count = 0;
   readonly #writer = new ByteWriter(256);
+  #keyBytes = 0;
+
+  /** Whether its batches are compressed. Long keys repeat a name: that of a group, for each of its partitions. */
+  get hasLongKeys(): boolean {
+    return this.#keyBytes > LONG_KEY_BYTES * this.count;
+  }
 
   get entryCount(): number {
     return this.count;
@@ -46,6 +57,7 @@ export class KeyedEntries implements RecordBatch {
     const valueBytes = value === null ? 1 : numberBytes(value.length) + value.length;
     this.#writer.u32(numberBytes(key.length) + key.length + valueBytes);
     this.#addField(key);
+    this.#keyBytes += key.length;
     if (value === null) this.#writer.u8(ABSENT);
     else this.#addField(value);
     this.count++;
@@ -84,6 +96,7 @@ export class ValueBatches implements ValueSink {
   #timestampMs = -1;
   #largestMs = -1;
   #hasKeys = false;
+  #isCompressing = false;
   /** The batch that is being written: where it begins, where it ends so far and at most, and its messages. */
   #start = 0;
   #to = 0;
@@ -121,6 +134,7 @@ export class ValueBatches implements ValueSink {
     if (timestampMs !== this.#timestampMs) this.#setTimestamp(timestampMs);
     this.#largestMs = largestMs;
     this.#hasKeys = entries instanceof KeyedEntries;
+    this.#isCompressing = this.#hasKeys && (entries as KeyedEntries).hasLongKeys;
     this.#to = this.#endMax = this.#messages = 0;
     if ("addTo" in entries) entries.addTo(this);
     else this.addPacked(entries.bytes, 0, entries.bytes.length);
@@ -171,8 +185,10 @@ export class ValueBatches implements ValueSink {
   }
 
   #endBatch(): void {
-    const messages = this.#messages, end = this.#to;
+    const messages = this.#messages;
     if (messages === 0) return;
+    if (this.#isCompressing && messages >= COMPRESSED_MESSAGES_MIN) this.#compress();
+    const end = this.#to;
     this.#messages = 0;
     finishBatch(this.#records.buffer, {
       at: this.#start,
@@ -182,6 +198,16 @@ export class ValueBatches implements ValueSink {
       maxTimestampMs: this.#timestampMs,
     }, this.#crc32c);
     this.#records.endBatch(end, { messages, timestampMs: this.#largestMs });
+  }
+
+  /** Compresses the records of the current batch in place, if that makes them shorter. */
+  #compress(): void {
+    const batch = this.#records.buffer.subarray(this.#start, this.#to);
+    const compressed = packRecords("zstd", batch.subarray(BATCH_HEADER_BYTES));
+    if (BATCH_HEADER_BYTES + compressed.length >= batch.length) return;
+    batch.set(compressed, BATCH_HEADER_BYTES);
+    setCodec(batch, "zstd");
+    this.#to = this.#start + BATCH_HEADER_BYTES + compressed.length;
   }
 
   #setTimestamp(timestampMs: number): void {

@@ -85,6 +85,8 @@ export interface StorageQuotasParts {
 
 /** One per node. It keeps accounts only for users with a quota. */
 export class StorageQuotas {
+  /** Number of calls that have waited for a quota, or failed because of it. */
+  throttledCalls = 0;
   readonly #parts: StorageQuotasParts;
   readonly #accounts: Readonly<Record<AccountName, Map<string, StorageAccount>>> = {
     state: new Map(),
@@ -147,7 +149,10 @@ export class StorageQuotas {
       this.charge(user, "state", admission.bytes);
       return this.#reserving(account, call);
     };
-    return account.enter(admission.priority, admission.waitMsMax)?.then((isAdmitted) => {
+    const turn = account.enter(admission.priority, admission.waitMsMax);
+    if (turn === undefined) return begin();
+    this.throttledCalls++;
+    return turn.then((isAdmitted) => {
       if (isAdmitted) return begin();
       throw new ThrottledError(
         `requests of ${user} have made the cluster store more than its quota of ` +
@@ -155,7 +160,7 @@ export class StorageQuotas {
           `${Math.ceil(account.delayMs(admission.priority) / 1000)} s, or have an administrator ` +
           `raise the quota: walrus cli users quota ${user} --in <bytes>`,
       );
-    }) ?? begin();
+    });
   }
 
   /** Ends all waits. */

@@ -33,6 +33,7 @@
  * | `open_transactions` | [{partition, producer_id, transaction, open_ms, stable_end, held_messages}]: the oldest one of partitions led here (reports/transactions_report.ts) |
  * | `client_connections` | {text, kafka, http, tls, unknown}: open connections by protocol (sessions/client_listener.ts) |
  * | `memory` | budget_bytes, shares: [{name, limit_bytes, used_bytes, waiting}] (common/memory_budget.ts) |
+ * | `quotas` | throttled_calls, evicted_transactional_ids: since the start (quotas/storage_quotas.ts, transactions/id_table.ts) |
  * | `wrong_passwords` | wrong passwords from clients and nodes since the start |
  * | `request_bugs` | requests that failed with an unexpected exception since the start (common/request_bugs.ts) |
  * | `login_required` | whether there is a user or a password; otherwise whoever reaches a node has full access |
@@ -105,7 +106,8 @@ export interface MetricsParts {
 /** `groups`: `null` unless this node coordinates them. `oldest`: the oldest open transaction of each partition led here. */
 export function metricsReport(
   parts: MetricsParts,
-  { cursors, groups, oldest, queues }: {
+  { cursors, groups, oldest, queues, quotas }: {
+    quotas: NonNullable<NodeMetrics["quotas"]>;
     queues: QueueMetrics;
     cursors: TrimmedReport;
     groups: GroupLagList | null;
@@ -160,6 +162,7 @@ export function metricsReport(
     cursors,
     groups,
     queues,
+    quotas,
     open_transactions: waitingPartitions(oldest),
     storage: stats,
   };

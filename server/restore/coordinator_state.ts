@@ -49,8 +49,8 @@ export class CoordinatorState {
   constructor(table: CursorTable, next: TransactionNumber) {
     this.#table = table;
     this.#next = next;
-    for (const [name, encoded] of table.transactionalIds) {
-      const { state, transaction } = TransactionalId.decode(name, encoded).saved;
+    for (const [name, stored] of table.transactionalIds) {
+      const { state, transaction } = TransactionalId.decode(name, stored).saved;
       if (state === "open") this.#last.set(transaction, "open");
       if (state === "committing" || state === "committed") this.#last.set(transaction, "committed");
     }
@@ -92,8 +92,8 @@ export class CoordinatorState {
       if (move === null) continue;
       yield [encodeCursorKey(move), encodePosition(move, table.names.get(move.cursor)!.owner)];
     }
-    for (const [name, encoded] of table.transactionalIds) {
-      const id = TransactionalId.decode(name, encoded);
+    for (const [name, stored] of table.transactionalIds) {
+      const id = TransactionalId.decode(name, stored);
       id.restore({ wallMs, newProducerId: parts.newProducerId });
       yield [encodeIdKey(name), id.encode()];
     }

@@ -46,8 +46,9 @@ import {
   type OffsetToCommit,
 } from "../groups/mod.ts";
 import type { Routes } from "../partitions/mod.ts";
+import { ENTRY_OVERHEAD_BYTES, type StorageQuotas } from "../quotas/mod.ts";
 import { earliestWallMs } from "../replication/mod.ts";
-import { IdTable } from "./id_table.ts";
+import { type IdLimits, IdTable } from "./id_table.ts";
 import {
   type Decision,
   type Moment,
@@ -67,6 +68,10 @@ const ENDING_WAIT_MS = 2000;
 const TICK_MS = 1000;
 /** An append ends with the id that reaches this length, bytes. */
 const APPEND_BYTES = 256 * 1024;
+/** What a partition stores for a transaction besides its batches, bytes: the records of its begin and end, and the marker. */
+const MARKER_BYTES = 200;
+/** Evictions of ids are logged at most this often, milliseconds. */
+const LOGGED_MS = 60_000;
 /** UTF-8 of the result that is kept with a commit, bytes. */
 export const RESULT_BYTES_MAX = 64 * 1024;
 /** Transactions in a list for another node, and the partitions and groups of each. */
@@ -105,7 +110,7 @@ export interface TransactionReport extends Producer {
 }
 
 /** What it is made from. */
-export interface TransactionCoordinatorParts {
+export interface TransactionCoordinatorParts extends IdLimits {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly jobs: BackgroundJobs;
@@ -119,8 +124,7 @@ export interface TransactionCoordinatorParts {
   readonly producerIds: Pick<Moment, "isOwnProducerId" | "newProducerId">;
   /** The longest timeout that a producer may ask for. */
   readonly timeoutMsMax: () => number;
-  /** Replaces `ID_MEMORY_BYTES_MAX`, for tests. */
-  readonly memoryBytesMax?: number;
+  readonly storageQuotas: Pick<StorageQuotas, "charge">;
 }
 
 /** `offset`: of the id's next entry in the log, or of one before it in the same append. */
@@ -155,13 +159,22 @@ class Term {
   /** Ids whose last entry doesn't say that their transaction has ended. */
   readonly unsaved: Set<string> = new Set();
 
-  constructor(memoryBytesMax?: number) {
-    this.ids = new IdTable(memoryBytesMax);
+  constructor(limits: IdLimits) {
+    this.ids = new IdTable(limits);
+  }
+
+  /** A changed copy of the id was discarded. The partitions that it has added no longer count. */
+  onUnwritten(name: string): void {
+    const id = this.ids.get(name);
+    this.ids.openShares.release(name);
+    if (id?.isIdle === false) this.ids.openShares.add(id, id.saved.partitions.values());
   }
 }
 
 /** One per node. Calls fail with {@link NotLeaderError} where another node coordinates. */
 export class TransactionCoordinator {
+  /** Number of idle ids that this node has evicted because their owner's share was full. */
+  evictedIds = 0;
   readonly #parts: TransactionCoordinatorParts;
   readonly #log: SegmentOwner;
   readonly #writer: CursorWriter;
@@ -171,6 +184,7 @@ export class TransactionCoordinator {
   /** What waits to be decided, by the names of the ids. */
   readonly #asked: Map<string, Asked[]> = new Map();
   #isScheduled = false;
+  #evictionLoggedMs = -Infinity;
   #timer: Timer | null = null;
   #isStopped = false;
 
@@ -187,7 +201,7 @@ export class TransactionCoordinator {
       impact: "a transaction that has timed out can't be aborted, so readers wait",
       advice,
     });
-    this.#term = new Term(parts.memoryBytesMax);
+    this.#term = new Term(parts);
     this.#log = parts.groups.log;
     this.#writer = parts.groups.writer;
     this.#log.keep({ load: () => this.#load(), release: () => this.#release() });
@@ -229,7 +243,7 @@ export class TransactionCoordinator {
     const partitions = found.filter((each): each is BornPartition => !(each instanceof Error));
     if (partitions.length === found.length) {
       const { transactionalId } = producer;
-      await this.#change(transactionalId, (id, moment) => id.add(producer, { partitions }, moment));
+      await this.#change(transactionalId, this.#adding(producer, partitions));
     }
     return found.map((each) => each instanceof Error ? each : null);
   }
@@ -240,11 +254,23 @@ export class TransactionCoordinator {
     const partition = { partition: join.partition, bornSegment: join.bornSegment };
     return this.#change(
       join.transactionalId,
-      (id, moment) =>
-        join.mayAdd
-          ? id.add(producer, { partitions: [partition] }, moment)
-          : id.mustBeOpen(producer, partition),
+      join.mayAdd ? this.#adding(producer, [partition]) : (id) => id.mustBeOpen(producer, partition),
     );
+  }
+
+  /** The change that adds partitions to the producer's transaction. Their markers are charged in advance. */
+  #adding(producer: ProducerEpoch, partitions: readonly BornPartition[]): Change<TransactionNumber> {
+    return (id, moment) => {
+      const { openShares } = this.#term.ids;
+      const before = id.saved.partitions.size;
+      id.mustBeProducer(producer);
+      openShares.mustHaveRoom(id, partitions);
+      const transaction = id.add(producer, { partitions }, moment);
+      openShares.add(id, partitions);
+      const markerBytes = MARKER_BYTES * (id.saved.partitions.size - before);
+      this.#parts.storageQuotas.charge(id.saved.owner, "state", markerBytes);
+      return transaction;
+    };
   }
 
   /**
@@ -275,6 +301,11 @@ export class TransactionCoordinator {
         return { groupId, partition, bornSegment, storedAt, value };
       });
       id.add(producer, { offsets: pending }, moment);
+      // The id's owner pays for its entries. It may be another user, and one without a quota.
+      if (caller !== id.saved.owner) {
+        const bytes = pending.reduce((sum, each) => sum + each.partition.length + (each.value?.length ?? 0), 0);
+        this.#parts.storageQuotas.charge(caller, "state", ENTRY_OVERHEAD_BYTES + bytes);
+      }
       return errors;
     });
     if (conditions.length > 0) await this.#mustBeAt(groupId, conditions);
@@ -471,6 +502,7 @@ export class TransactionCoordinator {
       }
       const growthBytes = term.ids.growthBy(id);
       if (!this.#makeRoom(id, growthBytes, append)) {
+        term.onUnwritten(name);
         for (const { reject } of asked) reject(this.#full(id));
         continue;
       }
@@ -479,7 +511,7 @@ export class TransactionCoordinator {
       writes.push({ id, growthBytes, asked, answers });
       // ⛔ One append. If this node died between a decision and its offsets, the group would do committed work again.
       append.payer = id.saved.owner;
-      append.saveId(name, id.encode());
+      id.writeTo(append);
       for (const { bornSegment, groupId: cursor, partition, ...pending } of id.committedOffsets) {
         append.commit({ partition: { name: partition, bornSegment }, cursor, ...pending });
       }
@@ -515,8 +547,10 @@ export class TransactionCoordinator {
     for (const { answers, asked, growthBytes, id } of writes) {
       term.writing.delete(id.name);
       term.ids.shares.add(id.share, -growthBytes);
-      if (failure !== null) { for (const { reject } of asked) reject(failure.error); }
-      else {
+      if (failure !== null) {
+        term.onUnwritten(id.name);
+        for (const { reject } of asked) reject(failure.error);
+      } else {
         if (term === this.#term) this.#put(id);
         for (const answer of answers) answer();
       }
@@ -530,12 +564,24 @@ export class TransactionCoordinator {
     const { saved: { state }, share } = id;
     const hasRoom = () => growthBytes <= 0 || ids.shares.roomFor(share) >= growthBytes;
     if (hasRoom()) return true;
-    for (const { name } of ids.idle.get(share) ?? []) {
-      if (name !== id.name && !writing.has(name)) this.#forget(name, append);
+    append.payer = PREPAID;
+    for (const { name } of ids.evictable(share)) {
+      if (name === id.name || writing.has(name)) continue;
+      this.#forget(name, append);
+      this.#noteEviction(name, id.saved.owner);
       if (hasRoom()) return true;
     }
     // What has begun can always end.
     return state !== "empty" && state !== "open";
+  }
+
+  #noteEviction(name: string, user: string): void {
+    const { clock, logger } = this.#parts;
+    this.evictedIds++;
+    if (clock.nowMs() - this.#evictionLoggedMs < LOGGED_MS) return;
+    this.#evictionLoggedMs = clock.nowMs();
+    const fields = { user, id: name, total: this.evictedIds };
+    logger.log("warn", "idle transactional ids were evicted: their owner's share is full", fields);
   }
 
   /** If the tombstone is lost, the next coordinator knows an id too many. */
@@ -553,8 +599,8 @@ export class TransactionCoordinator {
     );
   }
 
-  /** The id's entry is committed. */
-  #put(id: TransactionalId): void {
+  /** The id's entry is committed. `openMs`: for how long a transaction that is new here has been open. */
+  #put(id: TransactionalId, openMs = 0): void {
     const term = this.#term;
     const { name, saved: { state, timeoutMs, transaction } } = id;
     const isSameTransaction = term.ids.get(name)?.saved.transaction === transaction;
@@ -562,8 +608,9 @@ export class TransactionCoordinator {
     term.ids.put(id);
     term.unsaved.delete(name);
     if (state !== "open") term.deadlinesMs.delete(name);
-    // A new coordinator counts from its own start: it can't trust another node's clock.
-    else if (!isSameTransaction) term.deadlinesMs.set(name, this.#parts.clock.nowMs() + timeoutMs);
+    else if (!isSameTransaction) {
+      term.deadlinesMs.set(name, this.#parts.clock.nowMs() + timeoutMs - openMs);
+    }
     if (id.isEnding) {
       term.endings.set(name, Promise.withResolvers());
       for (const end of id.ends()) this.#send(term, id, end);
@@ -638,7 +685,7 @@ export class TransactionCoordinator {
       const { ids, writing } = this.#term;
       const beforeMs = earliestWallMs(this.#parts.clock) - FORGET_MS;
       const append = this.#writer.begin(PREPAID);
-      for (const idle of ids.idle.values()) {
+      for (const idle of ids.idle) {
         for (const { name, saved } of idle) {
           if (saved.usedMs >= beforeMs || append.entries.count === FORGOTTEN_TOGETHER) break;
           if (!writing.has(name)) this.#forget(name, append);
@@ -656,10 +703,15 @@ export class TransactionCoordinator {
   /** The coordinator of groups has read the log. */
   async #load(): Promise<void> {
     const ids: TransactionalId[] = [];
-    await this.#inTurns([...this.#parts.cursors.table.transactionalIds], ([name, state]) => {
-      ids.push(TransactionalId.decode(name, state));
+    await this.#inTurns([...this.#parts.cursors.table.transactionalIds], ([name, stored]) => {
+      ids.push(TransactionalId.decode(name, stored));
     });
-    await this.#inTurns(ids.sort((a, b) => a.saved.usedMs - b.saved.usedMs), (id) => this.#put(id));
+    await this.#inTurns(ids.sort((a, b) => a.saved.usedMs - b.saved.usedMs), (id) => {
+      if (id.isIdle) return this.#put(id);
+      this.#term.ids.openShares.add(id, id.saved.partitions.values());
+      // ⛔ The start has the latest possible date, and this is the earliest. So one wrong clock aborts nothing early.
+      this.#put(id, Math.max(0, earliestWallMs(this.#parts.clock) - id.saved.startedMs));
+    });
   }
 
   #inTurns<T>(items: readonly T[], visit: (item: T) => void): Promise<void> {
@@ -672,7 +724,7 @@ export class TransactionCoordinator {
     for (const { resolve } of this.#term.endings.values()) resolve();
     // This node may be the owner still, and then nobody else ends these transactions.
     if (this.#term.ids.unfinished.size > 0 || this.#term.writing.size > 0) this.#arm();
-    this.#term = new Term(this.#parts.memoryBytesMax);
+    this.#term = new Term(this.#parts);
   }
 }
 

@@ -8,7 +8,10 @@
  * ```
  *
  * With Kafka's old protocol, a producer keeps its epoch. With the new one (KIP-890), each end gives it the next epoch, so
- * a late request can't hit the next transaction. {@link SAVED} is the layout of the bytes.
+ * a late request can't hit the next transaction.
+ *
+ * {@link SAVED} is the layout of the whole state. What is added to a large open transaction is written as a {@link CHANGE}.
+ * The state is written again when the changes are as long as it is, so the log grows in proportion to the requests.
  *
  * @module
  */
@@ -27,6 +30,7 @@ import {
   struct,
   u32,
   u64,
+  u8,
 } from "../../world/mod.ts";
 import {
   type BornPartition,
@@ -38,6 +42,7 @@ import {
   type TransactionNumber,
   UnknownProducerError,
 } from "../common/mod.ts";
+import type { CursorAppend, StoredId } from "../cursors/mod.ts";
 
 /** The last epoch that a producer gets. The one after it is left for the markers that fence it. */
 export const EPOCH_MAX = 32_766;
@@ -48,6 +53,12 @@ const SIZE_BYTES_MAX = 4 * 1024 * 1024;
 /** What an id, and each partition or offset, takes in the coordinator's memory without its texts, bytes. */
 const ID_BYTES = 600;
 const PART_BYTES = 100;
+/** A state up to this length is always written whole, bytes. A change and its tombstone would take about as much. */
+const WHOLE_BYTES_MAX = 512;
+/** What the log adds to a change besides the id's name, bytes. */
+const CHANGE_OVERHEAD_BYTES = 100;
+/** Transactions of an id are counted up to this number: see `IdTable`. */
+export const USES_MAX = 2;
 
 /** All states. An entry has a state's place in this list. */
 export const TRANSACTION_STATES = [
@@ -120,7 +131,10 @@ interface Saved {
   usedMs: number;
   state: TransactionState;
   transaction: TransactionNumber;
+  /** When the transaction began, by the wall clock. Its timeout counts from then, also at a new coordinator. */
   startedMs: number;
+  /** Number of transactions that it has begun, up to {@link USES_MAX}. */
+  uses: number;
   /** What the markers say, while the transaction ends. */
   marker: ProducerEpoch | null;
   result: string | null;
@@ -130,8 +144,23 @@ interface Saved {
   offsets: Map<string, PendingOffset>;
 }
 
-function keyed<T>(item: Field<T>, keyOf: (item: T) => string): Field<Map<string, T>> {
-  return mapped(list(item), {
+/** What requests have added to the open transaction. */
+export interface TransactionChange {
+  usedMs: number;
+  readonly partitions: BornPartition[];
+  readonly offsets: PendingOffset[];
+}
+
+/** What the log has of an id. */
+interface Logged {
+  readonly stateBytes: number;
+  /** The changes since that state. */
+  readonly changes: number;
+  readonly changeBytes: number;
+}
+
+function keyed<T>(items: Field<T[]>, keyOf: (item: T) => string): Field<Map<string, T>> {
+  return mapped(items, {
     from: (map) => [...map.values()],
     to: (items) => new Map(items.map((each) => [keyOf(each), each])),
   });
@@ -150,6 +179,20 @@ export function offsetKey(
 }
 
 const PRODUCER = struct<ProducerEpoch>({ producerId: bigU64, epoch: u32 });
+const PARTITIONS = list(struct<BornPartition>({ partition: string, bornSegment: u32 }));
+const OFFSET = struct<Omit<PendingOffset, "groupId">>({
+  partition: string,
+  bornSegment: u32,
+  storedAt: u64,
+  value: orNull(bytes),
+});
+/** Each group's name is written once. */
+const OFFSETS = mapped(list(struct({ groupId: string, offsets: list(OFFSET) })), {
+  from: (all: PendingOffset[]) =>
+    Array.from(Map.groupBy(all, ({ groupId }) => groupId), ([groupId, offsets]) => ({ groupId, offsets })),
+  to: (groups) => groups.flatMap(({ groupId, offsets }) => offsets.map((each) => ({ groupId, ...each }))),
+});
+const CHANGE = struct<TransactionChange>({ usedMs: u64, partitions: PARTITIONS, offsets: OFFSETS });
 const SAVED = struct<Saved>({
   owner: string,
   producer: PRODUCER,
@@ -159,30 +202,26 @@ const SAVED = struct<Saved>({
   state: oneOf(TRANSACTION_STATES),
   transaction: bigU64,
   startedMs: u64,
+  uses: u8,
   marker: orNull(PRODUCER),
   result: orNull(string),
-  partitions: keyed(
-    struct<BornPartition>({ partition: string, bornSegment: u32 }),
-    ({ partition }) => partition,
-  ),
-  offsets: keyed(
-    struct<PendingOffset>({
-      groupId: string,
-      partition: string,
-      bornSegment: u32,
-      storedAt: u64,
-      value: orNull(bytes),
-    }),
-    offsetKey,
-  ),
+  partitions: keyed(PARTITIONS, ({ partition }) => partition),
+  offsets: keyed(OFFSETS, offsetKey),
 });
+
+/** @throws {MalformedError} */
+export function decodeTransactionChange(encoded: Uint8Array): TransactionChange {
+  return decodeField(CHANGE, encoded);
+}
 
 /** Each call checks first and changes then: one that throws has changed nothing, unless it says so. */
 export class TransactionalId {
   readonly name: string;
   readonly #saved: Saved;
   #partsBytes: number;
-  #isChanged = false;
+  #logged: Logged = { stateBytes: 0, changes: 0, changeBytes: 0 };
+  /** What the log lacks: only additions to the open transaction, or anything; `null`: nothing. */
+  #unwritten: TransactionChange | "state" | null = null;
   #committedOffsets: readonly PendingOffset[] = [];
 
   private constructor(name: string, saved: Saved, partsBytes: number) {
@@ -202,6 +241,7 @@ export class TransactionalId {
       state: "empty",
       transaction: 0n,
       startedMs: 0,
+      uses: 0,
       marker: null,
       result: null,
       partitions: new Map(),
@@ -210,12 +250,42 @@ export class TransactionalId {
   }
 
   /** @throws {MalformedError} */
-  static decode(name: string, encoded: Uint8Array): TransactionalId {
-    const saved = decodeField(SAVED, encoded);
+  static decode(name: string, { changes, state }: StoredId): TransactionalId {
+    const saved = decodeField(SAVED, state);
     const partsBytes = bytesOf(saved.partitions.values()) + bytesOf(saved.offsets.values());
-    return new TransactionalId(name, saved, partsBytes);
+    const id = new TransactionalId(name, saved, partsBytes);
+    id.#logged = { ...id.#logged, stateBytes: state.length };
+    for (const change of changes) {
+      id.#apply(decodeTransactionChange(change));
+      id.#logged = id.#loggedWith(change);
+    }
+    return id;
   }
 
+  /** Adds the entries that bring the log up to date. Discard this copy if the append fails. */
+  writeTo(append: Pick<CursorAppend, "saveChange" | "saveId">): void {
+    const { changes, stateBytes } = this.#logged;
+    if (this.#unwritten !== "state" && this.#unwritten !== null && stateBytes > WHOLE_BYTES_MAX) {
+      const change = encodeField(CHANGE, this.#unwritten);
+      const logged = this.#loggedWith(change);
+      if (logged.changeBytes <= stateBytes) {
+        this.#logged = logged;
+        return append.saveChange(this.name, { index: changes, change });
+      }
+    }
+    const state = this.encode();
+    append.saveId(this.name, state);
+    for (let index = 0; index < changes; index++) append.saveChange(this.name, { index, change: null });
+    this.#logged = { stateBytes: state.length, changes: 0, changeBytes: 0 };
+  }
+
+  #loggedWith(change: Uint8Array): Logged {
+    const { changeBytes, changes, stateBytes } = this.#logged;
+    const entryBytes = CHANGE_OVERHEAD_BYTES + this.name.length + change.length;
+    return { stateBytes, changes: changes + 1, changeBytes: changeBytes + entryBytes };
+  }
+
+  /** Encodes the whole state. */
   encode(): Uint8Array {
     return encodeField(SAVED, this.#saved);
   }
@@ -225,7 +295,9 @@ export class TransactionalId {
     const saved = { ...this.#saved };
     saved.partitions = new Map(saved.partitions);
     saved.offsets = new Map(saved.offsets);
-    return new TransactionalId(this.name, saved, this.#partsBytes);
+    const copy = new TransactionalId(this.name, saved, this.#partsBytes);
+    copy.#logged = this.#logged;
+    return copy;
   }
 
   /** All that is kept of it. */
@@ -235,7 +307,7 @@ export class TransactionalId {
 
   /** Whether it must be written. */
   get isChanged(): boolean {
-    return this.#isChanged;
+    return this.#unwritten !== null;
   }
 
   /** The offsets of a transaction that this copy has committed. ⛔ They belong into the same append. */
@@ -335,11 +407,26 @@ export class TransactionalId {
       saved.startedMs = moment.wallMs;
       // The producer has heard of its epoch.
       saved.previous = saved.result = null;
+      saved.uses = Math.min(saved.uses + 1, USES_MAX);
+      this.#touch(moment);
     } else if (added.length === 0 && offsets.length === 0) return saved.transaction;
-    for (const each of added) this.#put(saved.partitions, each.partition, each);
-    for (const each of offsets) this.#put(saved.offsets, offsetKey(each), each);
-    this.#touch(moment);
+    const change = { usedMs: moment.wallMs, partitions: added, offsets: [...offsets] };
+    this.#apply(change);
+    const earlier = this.#unwritten;
+    if (earlier === null) this.#unwritten = change;
+    else if (earlier !== "state") {
+      earlier.usedMs = change.usedMs;
+      for (const each of added) earlier.partitions.push(each);
+      for (const each of offsets) earlier.offsets.push(each);
+    }
     return saved.transaction;
+  }
+
+  #apply({ offsets, partitions, usedMs }: TransactionChange): void {
+    const saved = this.#saved;
+    for (const each of partitions) this.#put(saved.partitions, each.partition, each);
+    for (const each of offsets) this.#put(saved.offsets, offsetKey(each), each);
+    saved.usedMs = usedMs;
   }
 
   /**
@@ -438,13 +525,13 @@ export class TransactionalId {
 
   /** Its entry is committed, and so are its {@link committedOffsets}. */
   onWritten(): void {
-    this.#isChanged = false;
+    this.#unwritten = null;
     this.#committedOffsets = [];
   }
 
   /** Has it written as it is. */
   save(): void {
-    this.#isChanged = !this.#isUnknown;
+    if (!this.#isUnknown) this.#unwritten = "state";
   }
 
   /** @throws {UnknownProducerError | ProducerFencedError} unless this is the producer that has the id now. */
@@ -492,7 +579,7 @@ export class TransactionalId {
 
   #touch({ wallMs }: Pick<Moment, "wallMs">): void {
     this.#saved.usedMs = wallMs;
-    this.#isChanged = true;
+    this.#unwritten = "state";
   }
 
   /** Of the transaction's partition with this name; −1: it has none. */

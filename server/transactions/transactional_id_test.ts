@@ -225,7 +225,7 @@ Deno.test("TransactionalId.decode() gives what was encoded, and a copy changes a
   copy.end(it.first, COMMIT, it.now);
   assert.deepEqual(copy.committedOffsets, offsets);
   for (const id of [it.id, copy]) {
-    const decoded = TransactionalId.decode("id", id.encode());
+    const decoded = TransactionalId.decode("id", { state: id.encode(), changes: [] });
     assert.deepEqual([decoded.saved, decoded.sizeBytes], [id.saved, id.sizeBytes]);
   }
   assert.deepEqual([it.id.saved.state, it.id.saved.offsets.size], ["open", 1]);

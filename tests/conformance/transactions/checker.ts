@@ -5,10 +5,11 @@
  * @module
  */
 
+import type { BornPartition } from "../../../server/common/mod.ts";
 import { type CursorEntry, CURSORS_TOPIC, decodeEntry } from "../../../server/cursors/mod.ts";
 import { decodeBatchHeader, isAbortMarker, messagesOf } from "../../../server/messages/mod.ts";
 import { type SegmentEvent, stepIn } from "../../../server/replication/segment/mod.ts";
-import { offsetKey, TransactionalId } from "../../../server/transactions/transactional_id.ts";
+import { decodeTransactionChange, offsetKey, TransactionalId } from "../../../server/transactions/transactional_id.ts";
 import { RecordReader } from "../../../storage/mod.ts";
 import type { Model, SegmentModel } from "../replication/model.ts";
 import { RefusedEventError } from "../replication/refusal.ts";
@@ -83,6 +84,10 @@ function nameOf({ partition: { name, segments } }: SegmentModel): string {
   return `${name} ${segments[0]!.number}`;
 }
 
+function bornName({ bornSegment, partition }: BornPartition): string {
+  return `${partition} ${bornSegment}`;
+}
+
 /** What a partition's record says. */
 function stepsIn(reader: RecordReader): Step[] {
   if (reader.isControl) {
@@ -102,22 +107,30 @@ function stepsIn(reader: RecordReader): Step[] {
 function entriesIn({ bytes, end, isControl, recordStart }: RecordReader): Step[] {
   if (isControl) return [];
   const messages = messagesOf({ bytes: bytes.subarray(recordStart, end), firstOffset: 0 });
-  return Array.from(messages, (message) => stepOfEntry(decodeEntry(message)));
+  return [...messages].flatMap((message) => stepOfEntry(decodeEntry(message)) ?? []);
 }
 
-function stepOfEntry(entry: CursorEntry): Step {
+/** `null`: it is the tombstone of a change, which says nothing. */
+function stepOfEntry(entry: CursorEntry): Step | null {
   if (entry.kind === "move") {
     const key = offsetKey({ groupId: entry.cursor, partition: entry.partition.name });
     return { kind: "position", key };
   }
-  const { name, state: bytes } = entry;
-  const id = bytes === null ? TransactionalId.unknown(name) : TransactionalId.decode(name, bytes);
+  const { name } = entry;
+  if (entry.kind === "change") {
+    if (entry.change === null) return null;
+    const { offsets, partitions } = decodeTransactionChange(entry.change);
+    return { kind: "added", name, partitions: partitions.map(bornName), pending: offsets.map(offsetKey) };
+  }
+  const id = entry.state === null
+    ? TransactionalId.unknown(name)
+    : TransactionalId.decode(name, { state: entry.state, changes: [] });
   const { marker, offsets, partitions, producer, state, transaction } = id.saved;
   return {
     ...{ kind: "id", name, transaction, ...marker ?? producer },
     state: id.isIdle ? "idle" : state as IdEntry["state"],
     isCommit: state === "empty" || state === "open" ? null : state.startsWith("commit"),
-    partitions: [...partitions.values()].map((each) => `${each.partition} ${each.bornSegment}`),
+    partitions: [...partitions.values()].map(bornName),
     pending: [...offsets.keys()],
   };
 }

@@ -22,9 +22,15 @@ export interface IdEntry {
   readonly pending: readonly string[];
 }
 
+/** An entry that only adds to the id's open transaction. In the specification it is an entry with the whole state. */
+export interface Addition extends Pick<IdEntry, "name" | "partitions" | "pending"> {
+  readonly kind: "added";
+}
+
 /** What a record says about transactions. */
 export type Step =
   | IdEntry
+  | Addition
   | { readonly kind: "position"; readonly key: string }
   | { readonly kind: "batch"; readonly producerId: bigint; readonly epoch: number }
   | { readonly kind: "marker"; readonly producerId: bigint; readonly isCommit: boolean }
@@ -72,6 +78,7 @@ export class TransactionRules {
   append(partition: string, steps: readonly Placed[]): void {
     for (const [i, step] of steps.entries()) {
       if (step.kind === "id") this.#entry(step, steps);
+      else if (step.kind === "added") this.#entry(this.#stateAfter(step), steps);
       else if (step.kind === "position") this.#moved(step);
       else if (step.kind === "begins") this.#begins(partition, step, steps[i + 1]);
       else if (step.kind === "ended") this.#ended(partition, step, steps[i + 1]);
@@ -83,6 +90,14 @@ export class TransactionRules {
         need(steps[i - 1]?.kind === "ended", "AppendEnd", "a marker comes without its end");
       }
     }
+  }
+
+  #stateAfter(added: Placed<Addition>): Placed<IdEntry> {
+    const last = this.#ids.get(added.name)?.findLast(({ isInLog }) => isInLog());
+    need(last?.state === "open", "DecidedOnce", `${added.name} has no open transaction`);
+    const partitions = [...new Set([...last!.partitions, ...added.partitions])];
+    const pending = [...new Set([...last!.pending, ...added.pending])];
+    return { ...last!, ...added, kind: "id", partitions, pending };
   }
 
   #entry(entry: Placed<IdEntry>, append: readonly Step[]): void {
