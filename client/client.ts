@@ -132,6 +132,8 @@ const SPACES_BYTES_MAX = 2;
  */
 export class WalrusClient {
   readonly #dispatcher: Dispatcher;
+  /** ⛔ Heartbeats have their own connection: a quota may delay the other one for longer than a session lasts. */
+  readonly #heartbeats: Dispatcher;
   readonly #http: HttpTransport;
   readonly #longPolls: LongPollConnections;
   readonly #offsets = new OffsetRequests();
@@ -168,6 +170,7 @@ export class WalrusClient {
         network: verified,
       });
     this.#dispatcher = makeDispatcher();
+    this.#heartbeats = makeDispatcher();
     this.#longPolls = new LongPollConnections(makeDispatcher, this.#clock);
   }
 
@@ -472,7 +475,10 @@ export class WalrusClient {
     return new ConsumerGroup(name, topics, {
       newId: () => new RealRandom().uuid(),
       heartbeat: (group, member) =>
-        this.#request("HEARTBEAT", "", {
+        // A member leaves behind its last commits.
+        this.#requestOver(member.epoch < 0 ? this.#dispatcher : this.#heartbeats, {
+          command: "HEARTBEAT",
+          topic: "",
           argument: heartbeatText(group, member),
           read: readJson<HeartbeatAnswer>,
         }),
@@ -626,7 +632,7 @@ export class WalrusClient {
     // Members of groups send that they leave, before requests are refused.
     this.#closed.abort();
     this.#isClosed = true;
-    await Promise.all([this.#dispatcher.close(), this.#http.close()]);
+    await Promise.all([this.#dispatcher.close(), this.#heartbeats.close(), this.#http.close()]);
   }
 
   /** The same as `close()`, for `await using`. */

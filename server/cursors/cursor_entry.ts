@@ -113,7 +113,9 @@ export function decodeEntry({ key, value }: Pick<Message, "key" | "value">): Cur
   const names = new ByteReader(key!);
   const kind = names.u8();
   if (kind === KIND.transactionalId) return { kind: "id", name: names.string(), state: value };
-  if (kind === KIND.transactionChange) return { kind: "change", name: names.string(), change: value };
+  if (kind === KIND.transactionChange) {
+    return { kind: "change", name: names.string(), change: value };
+  }
   const bornSegment = names.u32();
   const partition = { name: names.string(), bornSegment };
   const cursor = names.string();

@@ -88,7 +88,10 @@ export class CursorTable {
     if (entry.kind === "move") this.#move(entry, offset);
     else if (entry.kind === "change") this.#change(entry.name, entry.change);
     else if (entry.state === null) this.#transactionalIds.delete(entry.name);
-    else this.#transactionalIds.set(entry.name, { state: entry.state.slice(), changes: NO_CHANGES });
+    else {this.#transactionalIds.set(entry.name, {
+        state: entry.state.slice(),
+        changes: NO_CHANGES,
+      });}
   }
 
   /** Without a state, the change is outdated: compaction has removed that state because a later one follows. */

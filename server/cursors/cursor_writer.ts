@@ -200,7 +200,10 @@ export class CursorAppend {
 
   /** Adds a change of the id's open transaction; `null`: its tombstone. */
   saveChange(name: string, { change, index }: { index: number; change: Uint8Array | null }): void {
-    this.#add({ kind: "change", name, change }, { key: encodeChangeKey(name, index), value: change });
+    this.#add({ kind: "change", name, change }, {
+      key: encodeChangeKey(name, index),
+      value: change,
+    });
   }
 
   /** ⛔ The only way to add an entry, so that none is stored without a charge. */

@@ -6,7 +6,7 @@
  * | -- | ---------------------- | ----- | ------------------------------------------------------------------ |
  * | 0  | base offset            | 8     | assigned by the broker                                             |
  * | 8  | length                 | 4     | of what follows                                                    |
- * | 12 | partition leader epoch | 4     | assigned by the broker                                             |
+ * | 12 | partition leader epoch | 4     | assigned by the leader. Before that: see {@link setWriterTag}      |
  * | 16 | magic                  | 1     | the format: 2. Older formats have theirs at the same place         |
  * | 17 | CRC-32C                | 4     | of what follows                                                    |
  * | 21 | attributes             | 2     | bits 0–2 codec, 3 broker's time, 4 transactional, 5 control        |
@@ -177,6 +177,16 @@ export function producerIdOf(bytes: Uint8Array, at: number): bigint {
 /** How the records of a batch are compressed that was checked. */
 export function codecOf(batch: Uint8Array): Codec {
   return CODECS[batch[CODEC_AT]! & 7]!;
+}
+
+/**
+ * Tells the partition's leader whose batch this is: its producer is part of that user's share. The tag travels in the field
+ * of the leader epoch, which the checksum doesn't cover and the leader overwrites.
+ *
+ * @param tag A signed 32-bit number; 0: nobody's.
+ */
+export function setWriterTag(batch: Uint8Array, tag: number): void {
+  putInt32(batch, LENGTH_END, tag);
 }
 
 /** Names the codec in the header of an uncompressed batch. Compute its checksum after that. */

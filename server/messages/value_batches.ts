@@ -14,7 +14,13 @@ import {
 } from "../../storage/mod.ts";
 import { asU32, ByteWriter, type Clock, getU32 } from "../../world/mod.ts";
 import { packRecords } from "./codecs.ts";
-import { BATCH_HEADER_BYTES, encodeBatchHeader, finishBatch, NO_PRODUCER, setCodec } from "./record_batch.ts";
+import {
+  BATCH_HEADER_BYTES,
+  encodeBatchHeader,
+  finishBatch,
+  NO_PRODUCER,
+  setCodec,
+} from "./record_batch.ts";
 
 /** Longer appends get several batches: a read of one message must read a whole one. */
 const BATCH_BYTES_MAX = 16 * 1024;

@@ -49,6 +49,20 @@ export class Shares {
   }
 }
 
+/**
+ * For a limit that evicts: the largest amount that each owner may keep, so that all together have at most `max`. Owners with
+ * less lose nothing (max-min fairness).
+ */
+export function fairCap(amounts: readonly number[], max: number): number {
+  let left = max, owners = amounts.length;
+  for (const amount of amounts.toSorted((a, b) => a - b)) {
+    if (amount * owners > left) return Math.floor(left / owners);
+    left -= amount;
+    owners--;
+  }
+  return Infinity;
+}
+
 /** How much more an owner may have of `max`, if it has `used`, and all owners together have `total`. */
 export function roomIn({ max, total, used }: { max: number; total: number; used: number }): number {
   return Math.floor((PER_FREE * (max - total) - used) / (PER_FREE + 1));

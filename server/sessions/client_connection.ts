@@ -47,6 +47,8 @@ export class ClientConnection implements Connection {
   writes = 0;
   /** Whether a write has failed. The client gets nothing any more. */
   isBroken = false;
+  /** Whether the session calls {@link awaitQuota} before each request. Then reads don't wait after a response. */
+  isPacedBySession = false;
   readonly #connection: Connection;
   readonly #quota: ConnectionQuota | null;
   /** Bytes to read once more. */
@@ -149,14 +151,17 @@ export class ClientConnection implements Connection {
   async awaitQuota(): Promise<void> {
     this.#countUnowned();
     if (this.delayMs(0) > 0) await this.#delay();
+    else if (this.isPacedBySession) this.#unansweredBytes = 0;
   }
 
   /**
    * Lets the next read begin at once, whatever the user has used. For what can't wait and is short. The next response that
-   * isn't followed by this call delays the client as always.
+   * isn't followed by this call delays the client as always. ⛔ Don't call it if the last read has brought other requests,
+   * too: a client could send a heartbeat behind each of them.
    */
   letPass(): void {
     this.#mayPass = true;
+    this.#wake?.(); // a read may have begun while the request waited
   }
 
   #write(bytes: Uint8Array): Promise<void> {
@@ -216,10 +221,10 @@ export class ClientConnection implements Connection {
   }
 
   async #readMetered(into: Uint8Array): Promise<number | null> {
-    const mayPass = this.#mayPass;
+    const isDue = (this.#isAnswered && !this.isPacedBySession) ||
+      this.#unansweredBytes >= UNANSWERED_BYTES_MAX;
+    if (isDue && !this.#mayPass) await this.#delay(() => this.#mayPass);
     this.#mayPass = false;
-    const isDue = this.#isAnswered || this.#unansweredBytes >= UNANSWERED_BYTES_MAX;
-    if (isDue && !mayPass) await this.#delay();
     const count = await this.#connection.read(into);
     if (count === null) return null;
     const user = this.#quota!.user();
@@ -229,8 +234,9 @@ export class ClientConnection implements Connection {
     return count;
   }
 
-  async #delay(): Promise<void> {
+  async #delay(mayPass = () => false): Promise<void> {
     for (let waitMs; !this.#isClosed && (waitMs = this.delayMs(0)) > 0;) {
+      if (mayPass()) return;
       await new Promise<void>((resolve) => {
         const timer = this.#quota!.clock.after(Math.min(waitMs, STEP_MS), resolve);
         this.#wake = () => {

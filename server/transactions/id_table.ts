@@ -90,7 +90,7 @@ export class IdTable {
     this.shares.add(share, -known.bytes);
     this.#unfinished.delete(known.id);
     const classes = this.#idle.get(share);
-    classes?.[known.id.saved.uses]!.delete(known.id);
+    classes?.[known.id.saved.uses]?.delete(known.id);
     if (classes?.every(({ size }) => size === 0)) this.#idle.delete(share);
   }
 

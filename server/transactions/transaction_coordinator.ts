@@ -254,12 +254,17 @@ export class TransactionCoordinator {
     const partition = { partition: join.partition, bornSegment: join.bornSegment };
     return this.#change(
       join.transactionalId,
-      join.mayAdd ? this.#adding(producer, [partition]) : (id) => id.mustBeOpen(producer, partition),
+      join.mayAdd
+        ? this.#adding(producer, [partition])
+        : (id) => id.mustBeOpen(producer, partition),
     );
   }
 
   /** The change that adds partitions to the producer's transaction. Their markers are charged in advance. */
-  #adding(producer: ProducerEpoch, partitions: readonly BornPartition[]): Change<TransactionNumber> {
+  #adding(
+    producer: ProducerEpoch,
+    partitions: readonly BornPartition[],
+  ): Change<TransactionNumber> {
     return (id, moment) => {
       const { openShares } = this.#term.ids;
       const before = id.saved.partitions.size;
@@ -303,7 +308,10 @@ export class TransactionCoordinator {
       id.add(producer, { offsets: pending }, moment);
       // The id's owner pays for its entries. It may be another user, and one without a quota.
       if (caller !== id.saved.owner) {
-        const bytes = pending.reduce((sum, each) => sum + each.partition.length + (each.value?.length ?? 0), 0);
+        const bytes = pending.reduce(
+          (sum, each) => sum + each.partition.length + (each.value?.length ?? 0),
+          0,
+        );
         this.#parts.storageQuotas.charge(caller, "state", ENTRY_OVERHEAD_BYTES + bytes);
       }
       return errors;

@@ -189,8 +189,12 @@ const OFFSET = struct<Omit<PendingOffset, "groupId">>({
 /** Each group's name is written once. */
 const OFFSETS = mapped(list(struct({ groupId: string, offsets: list(OFFSET) })), {
   from: (all: PendingOffset[]) =>
-    Array.from(Map.groupBy(all, ({ groupId }) => groupId), ([groupId, offsets]) => ({ groupId, offsets })),
-  to: (groups) => groups.flatMap(({ groupId, offsets }) => offsets.map((each) => ({ groupId, ...each }))),
+    Array.from(
+      Map.groupBy(all, ({ groupId }) => groupId),
+      ([groupId, offsets]) => ({ groupId, offsets }),
+    ),
+  to: (groups) =>
+    groups.flatMap(({ groupId, offsets }) => offsets.map((each) => ({ groupId, ...each }))),
 });
 const CHANGE = struct<TransactionChange>({ usedMs: u64, partitions: PARTITIONS, offsets: OFFSETS });
 const SAVED = struct<Saved>({
@@ -275,7 +279,9 @@ export class TransactionalId {
     }
     const state = this.encode();
     append.saveId(this.name, state);
-    for (let index = 0; index < changes; index++) append.saveChange(this.name, { index, change: null });
+    for (let index = 0; index < changes; index++) {
+      append.saveChange(this.name, { index, change: null });
+    }
     this.#logged = { stateBytes: state.length, changes: 0, changeBytes: 0 };
   }
 

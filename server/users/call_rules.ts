@@ -35,10 +35,12 @@ import {
 } from "../common/mod.ts";
 import { GROUP_ITSELF } from "../cursors/mod.ts";
 import { errorOf } from "../groups/mod.ts";
+import { setWriterTag } from "../messages/mod.ts";
 import { topicOfPartition } from "../metadata/mod.ts";
 import { isReservedId, type TransactionReport } from "../transactions/mod.ts";
 import { QUEUE_SETTINGS, type QueueName } from "../queues/mod.ts";
 import type { RightsCheck } from "./rights_check.ts";
+import { writerTagOf } from "./writer_tag.ts";
 
 /** What the audit log says about a call. */
 export interface AuditedChange {
@@ -655,18 +657,21 @@ function mustExist(check: RightsCheck, name: string): Promise<void> | null {
 function openAppends(check: RightsCheck): Broker["openAppends"] {
   return () => {
     const appends = check.broker.openAppends();
+    const tag = writerTagOf(check.caller.name);
     const refusalOf = (partition: string, write?: TransactionalWrite) =>
       check.refusalOf("write", "topic", partition) ??
         (write === undefined ? null : errorOf(() => mustProduceAs(check, write.transactionalId)));
     return {
       append(partition, batch, write) {
         const refused = refusalOf(partition, write);
+        setWriterTag(batch, tag);
         return refused === null ? appends.append(partition, batch, write) : Promise.reject(refused);
       },
       postpone: (partition) => appends.postpone(partition),
       startOffset: (partition) => appends.startOffset(partition),
       begin(partition, batch, waiter, write) {
         const refused = refusalOf(partition, write);
+        setWriterTag(batch, tag);
         if (refused === null) appends.begin(partition, batch, waiter, write);
         else waiter.reject(refused);
       },

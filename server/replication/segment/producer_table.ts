@@ -10,11 +10,12 @@
  * | 8 | producer id |
  * | 4 | how long it was silent, seconds |
  * | 2 | epoch of its batches |
- * | 1 | number of batches, the oldest first; 128 more if a transaction follows them, 64 if they have times, 32 if a gap may follow. For each: |
+ * | 1 | number of batches, the oldest first; 128 more if a transaction follows them, 64 if they have times, 32 if a gap may follow, 16 if a tag follows. For each: |
  * | 4 | sequence number of the first message |
  * | 4 | number of messages |
  * | 8 | offset of the first message in the partition |
  * | 8 | with times: the one that the leader gave the batch, plus 1; 0: none |
+ * | 4 | the tag of its user, unless that is 0 |
  * | … | its newest transaction: {@link STORED_TRANSACTION} |
  *
  * It has ages instead of dates. So a clock that jumps makes no leader forget a producer.
@@ -31,6 +32,7 @@ import {
   struct,
   u32,
   u64,
+  wrapInt32,
 } from "../../../world/mod.ts";
 import {
   InvalidTransactionStateError,
@@ -42,6 +44,7 @@ import {
   UnavailableError,
 } from "../../common/mod.ts";
 import { SEQUENCES } from "../../messages/mod.ts";
+import { fairCap } from "../../quotas/mod.ts";
 
 /** How many batches of each producer are known. Clients of Kafka have at most so many without an answer. */
 export const KNOWN_BATCHES = 5;
@@ -57,7 +60,7 @@ export const PRODUCER_SILENT_MS_MIN: number = 3600 * 1000;
  */
 const SPENT_KEPT = 1000;
 const SPENT_MS_MAX = 300_000;
-/** Above this number, memory counts more: the producers that were silent for longest are forgotten. */
+/** Above this number, memory counts more: the users with the most producers lose those that were silent for longest. */
 const PRODUCERS_MAX = 100_000;
 /** Silent producers are looked for after so many new ones. */
 const SWEEP_EVERY = 10_000;
@@ -72,6 +75,7 @@ export const OPEN_TRANSACTIONS_MAX = 10_000;
 const HAS_TRANSACTION = 128;
 const HAS_TIMES = 64;
 const MAY_LEAVE_GAP = 32;
+const HAS_TAG = 16;
 
 /** What the header of a batch says of its producer. */
 export interface SequencedBatch {
@@ -83,6 +87,8 @@ export interface SequencedBatch {
   /** Number of messages. */
   readonly recordCount: number;
   readonly isTransactional?: boolean;
+  /** Until the batch is accepted, this is the tag of its user (`setWriterTag()`). */
+  readonly leaderEpoch?: number;
   /** Whether `maxTimestampMs` is the time at which a leader appended it. */
   readonly hasAppendTime?: boolean;
   readonly maxTimestampMs?: number;
@@ -130,6 +136,8 @@ interface KnownBatch {
 interface Producer {
   readonly id: bigint;
   heardMs: number;
+  /** Whose share it is part of. 0: nobody's, or it was found in the log behind the last table. */
+  tag: number;
   /** `null`: only the end of a transaction is known. */
   last: KnownBatch | null;
   transaction: KnownTransaction | null;
@@ -165,7 +173,9 @@ export class ProducerTable {
       if (known !== null) return known.offset;
       mustFollow(producer, batch);
     }
-    this.#accepted.push(this.#add(producer, batch, { offset, nowMs }));
+    const added = this.#add(producer, batch, { offset, nowMs });
+    added.tag = batch.leaderEpoch ?? 0;
+    this.#accepted.push(added);
     return offset;
   }
 
@@ -296,28 +306,27 @@ export class ProducerTable {
   forget(nowMs: number): void {
     this.#forgetSilent(nowMs, SILENT_MS_MAX);
     if (this.size > PRODUCERS_KEPT) this.#forgetSilent(nowMs, PRODUCER_SILENT_MS_MIN);
-    for (let silentMs = PRODUCER_SILENT_MS_MIN / 2; this.size > PRODUCERS_MAX; silentMs /= 2) {
-      this.#forgetSilent(nowMs, silentMs);
-    }
+    if (this.size > PRODUCERS_MAX) this.#evict();
     this.#sweepAt = this.size + SWEEP_EVERY;
     this.#sweptMs = nowMs;
   }
 
   write(writer: ByteWriter, nowMs: number): void {
     writer.u32(this.size);
-    for (const { id, heardMs, last, transaction } of this.#producers.values()) {
+    for (const { id, heardMs, last, tag, transaction } of this.#producers.values()) {
       const batches = knownBatches(last);
       bigU64.write(writer, id);
       writer.u32(Math.max(0, Math.floor((nowMs - heardMs) / 1000)));
       const hasTimes = batches.some(({ appendMs }) => appendMs >= 0);
       writer.u16(last?.epoch ?? 0).u8(
         batches.length + (transaction === null ? 0 : HAS_TRANSACTION) + (hasTimes ? HAS_TIMES : 0) +
-          (last?.mayLeaveGap ? MAY_LEAVE_GAP : 0),
+          (last?.mayLeaveGap ? MAY_LEAVE_GAP : 0) + (tag === 0 ? 0 : HAS_TAG),
       );
       for (const { appendMs, sequence, messages, offset } of batches) {
         writer.u32(sequence).u32(messages).u64(offset);
         if (hasTimes) writer.u64(appendMs + 1);
       }
+      if (tag !== 0) writer.u32(tag >>> 0);
       if (transaction === null) continue;
       const ageMs = Math.max(0, Math.floor(nowMs - transaction.sinceMs));
       STORED_TRANSACTION.write(writer, { ...transaction, sinceMs: ageMs });
@@ -335,9 +344,9 @@ export class ProducerTable {
       const producerEpoch = reader.u16();
       const count = reader.u8();
       if (count === 0) throw new MalformedError(`Producer ${producerId} has no batch.`);
-      const producer: Producer = { id: producerId, heardMs, last: null, transaction: null };
+      const producer: Producer = { id: producerId, heardMs, tag: 0, last: null, transaction: null };
       table.#producers.set(producerId, producer);
-      for (let j = 0; j < count % MAY_LEAVE_GAP; j++) {
+      for (let j = 0; j < count % HAS_TAG; j++) {
         const batch = {
           producerId,
           producerEpoch,
@@ -349,6 +358,7 @@ export class ProducerTable {
         table.found({ ...batch, hasAppendTime: true, maxTimestampMs }, { offset, nowMs: heardMs });
       }
       if (producer.last !== null) producer.last.mayLeaveGap = (count & MAY_LEAVE_GAP) !== 0;
+      if ((count & HAS_TAG) !== 0) producer.tag = wrapInt32(reader.u32());
       if (count < HAS_TRANSACTION) continue;
       const stored = STORED_TRANSACTION.read(reader);
       producer.transaction = { ...stored, sinceMs: nowMs - stored.sinceMs };
@@ -381,9 +391,23 @@ export class ProducerTable {
 
   #addProducer(id: bigint, nowMs: number): Producer {
     if (this.size >= this.#sweepAt || nowMs - this.#sweptMs >= SWEEP_MS) this.forget(nowMs);
-    const added = { id, heardMs: nowMs, last: null, transaction: null };
+    const added = { id, heardMs: nowMs, tag: 0, last: null, transaction: null };
     this.#producers.set(id, added);
     return added;
+  }
+
+  /** ⛔ By user. Otherwise one user's new producers evict those of all others, whose retries are then stored twice. */
+  #evict(): void {
+    const closed = this.#producers.values().filter((producer) => !this.#open?.has(producer));
+    const byUser = [...Map.groupBy(closed, ({ tag }) => tag).values()];
+    const cap = fairCap(
+      byUser.map(({ length }) => length),
+      PRODUCERS_MAX - (this.#open?.size ?? 0),
+    );
+    for (const producers of byUser.filter(({ length }) => length > cap)) {
+      producers.sort((a, b) => a.heardMs - b.heardMs);
+      for (const { id } of producers.slice(0, producers.length - cap)) this.#producers.delete(id);
+    }
   }
 
   #forgetSilent(nowMs: number, silentMs: number): void {

@@ -62,6 +62,7 @@ export class HttpSession implements Session {
     { load, number }: { load: () => Promise<SessionServer>; number: number },
   ) {
     this.client = client;
+    client.connection.isPacedBySession = true; // see `accessOf()`
     this.number = number;
     this.#load = load;
     this.stream = new ConnectionStream(client);

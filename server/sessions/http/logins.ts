@@ -12,6 +12,9 @@ import { UnauthenticatedError } from "../../common/mod.ts";
 import type { Access } from "../../users/mod.ts";
 import type { HttpSession } from "./http_session.ts";
 
+const ACKNOWLEDGEMENT_URL =
+  /^\w+:\/\/[^/]*\/v1\/topics\/[^/?]+\/queues\/[^/?]+\/(accept|release|reject|extend)$/;
+
 /** A browser must log in again after so long, milliseconds. */
 const SESSION_MS = 12 * 3600 * 1000;
 
@@ -33,8 +36,13 @@ export async function accessOf(request: Request, session: HttpSession): Promise<
     last.access.user !== null;
   const access = isSame ? last.access : await newAccess(request, { header, session, token });
   // ⛔ Otherwise a client that connects for each request has no limit.
-  await client.awaitQuota();
+  if (!isAcknowledgement(request)) await client.awaitQuota();
   return access;
+}
+
+/** ⛔ No quota for bytes on the wire delays these: a worker that has received much would lose its leases. */
+function isAcknowledgement({ method, url }: Request): boolean {
+  return method === "POST" && ACKNOWLEDGEMENT_URL.test(url);
 }
 
 /**

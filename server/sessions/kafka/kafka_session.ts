@@ -100,6 +100,8 @@ export class KafkaSession implements Session {
   #heldBack: Promise<void> | null = null;
   #isSarama = false;
   #reads = 0;
+  /** The last read that brought a request which the quota applies to. */
+  #delayableRead = -1;
   /** True between a read and the end of its last request. */
   #isServing = false;
   #isReadingLong = false;
@@ -459,6 +461,7 @@ export class KafkaSession implements Session {
   }
 
   #begin(lengthBytes: number): void {
+    this.#delayableRead = this.#reads;
     this.#inFlight++;
     this.#inFlightBytes += lengthBytes;
   }
@@ -474,6 +477,7 @@ export class KafkaSession implements Session {
   async #handle(request: Request): Promise<void> {
     const { api, body, correlationId, version } = request;
     const { handle, isNeverDelayed, isPrompt = false } = schemaOf(api);
+    if (!isNeverDelayed) this.#delayableRead = this.#reads;
     const isProduce = request.api === "Produce";
     const isAnswered = !isProduce || request.body.acks !== 0;
     const respond: Respond | null = isAnswered ? this.#responses.reserve(isPrompt) : null;
@@ -488,7 +492,7 @@ export class KafkaSession implements Session {
       }
       const parts = this.#inTurns(this.#encode({ api, version, correlationId }, response));
       respond(parts instanceof Promise ? await parts : parts, release);
-      if (isNeverDelayed) this.#client.letPass();
+      if (isNeverDelayed && this.#delayableRead !== this.#reads) this.#client.letPass();
       if (this.#login.hasFailed) this.#isFinishing = true;
     } catch (error) {
       release();

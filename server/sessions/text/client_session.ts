@@ -123,6 +123,9 @@ export class ClientSession implements Session {
   #reads = 0;
   /** Requests so far, but those of the shortcut. */
   #frames = 0;
+  /** Requests of the last read that are no heartbeats. */
+  #otherFrames = 0;
+  readonly #letPass: () => void;
   /** True between a read and the last of its responses. */
   #isServing = false;
   #isFinishing = false;
@@ -149,6 +152,7 @@ export class ClientSession implements Session {
       acceptedMs: number;
       listener: number;
       awaitQuota: () => Promise<void>;
+      letPass?: () => void;
     },
   ) {
     this.#connection = connection;
@@ -159,6 +163,7 @@ export class ClientSession implements Session {
     this.#guard = options.guard;
     this.#acceptedMs = options.acceptedMs;
     this.#listener = options.listener;
+    this.#letPass = options.letPass ?? (() => {});
     this.#turns = budgets.turns;
     this.#reports = budgets.reports;
     this.#topics = options.topics;
@@ -251,7 +256,9 @@ export class ClientSession implements Session {
       this.#isServing = true;
       this.#reader.filled(count);
       this.#lastTopic = null;
+      this.#otherFrames = 0;
       let status = this.#reader.next();
+      const hasFrames = status === "frame";
       while (status === "frame") {
         const busy = this.#handleFrame();
         if (busy !== undefined) await busy;
@@ -261,6 +268,8 @@ export class ClientSession implements Session {
       if (flushed !== undefined) await flushed;
       if (this.#reader.pendingBytes < LONG_REQUEST_BYTES_MIN) this.#longRequest.arrived()?.();
       if (status === "impossible") return await this.#endStream(this.#tooLong());
+      // ⛔ A member that has read much must not be taken for dead.
+      if (hasFrames && this.#otherFrames === 0) this.#letPass();
       await this.#responses.send();
       const limited = this.#limitResponses();
       if (limited !== undefined) await limited;
@@ -314,6 +323,7 @@ export class ClientSession implements Session {
     const request = this.#request;
     this.#frames++;
     const kind = parseRequest(bytes, start, end, request);
+    if (kind !== "HEARTBEAT") this.#otherFrames++;
     if (kind === "PUT" || (kind === "APPEND" && !request.hasMeta)) {
       return this.#addToBatch(
         kind,

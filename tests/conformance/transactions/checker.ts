@@ -9,7 +9,11 @@ import type { BornPartition } from "../../../server/common/mod.ts";
 import { type CursorEntry, CURSORS_TOPIC, decodeEntry } from "../../../server/cursors/mod.ts";
 import { decodeBatchHeader, isAbortMarker, messagesOf } from "../../../server/messages/mod.ts";
 import { type SegmentEvent, stepIn } from "../../../server/replication/segment/mod.ts";
-import { decodeTransactionChange, offsetKey, TransactionalId } from "../../../server/transactions/transactional_id.ts";
+import {
+  decodeTransactionChange,
+  offsetKey,
+  TransactionalId,
+} from "../../../server/transactions/transactional_id.ts";
 import { RecordReader } from "../../../storage/mod.ts";
 import type { Model, SegmentModel } from "../replication/model.ts";
 import { RefusedEventError } from "../replication/refusal.ts";
@@ -120,7 +124,12 @@ function stepOfEntry(entry: CursorEntry): Step | null {
   if (entry.kind === "change") {
     if (entry.change === null) return null;
     const { offsets, partitions } = decodeTransactionChange(entry.change);
-    return { kind: "added", name, partitions: partitions.map(bornName), pending: offsets.map(offsetKey) };
+    return {
+      kind: "added",
+      name,
+      partitions: partitions.map(bornName),
+      pending: offsets.map(offsetKey),
+    };
   }
   const id = entry.state === null
     ? TransactionalId.unknown(name)

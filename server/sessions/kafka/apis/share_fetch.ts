@@ -25,6 +25,8 @@ import { CLOSES, OPENS, type ShareSession } from "./share_sessions.ts";
 /** By Kafka's numbers. 0 is for an offset without a message. */
 const ACTIONS = ["accept", "accept", "release", "reject", "extend"] as const;
 const WAIT_MS_MAX = 60_000;
+/** A member above its quota waits up to this time for its empty response, milliseconds. Its next acknowledgements wait, too. */
+const THROTTLED_WAIT_MS = 500;
 /** The limit of a response while the memory for responses is short, bytes. */
 const SMALL_RESPONSE_BYTES = 16 * 1024;
 const OF_KAFKA = { isShareGroup: true };
@@ -56,6 +58,8 @@ export const shareFetch = api({
   versions: [1, 2],
   flexible: 0,
   isPrompt: true,
+  // It carries acknowledgements. A member above its quota gets no messages.
+  isNeverDelayed: true,
   request: {
     ...SESSION,
     maxWaitMs: "int32",
@@ -126,6 +130,7 @@ export const shareAcknowledge = api({
   versions: [1, 2],
   flexible: 0,
   isPrompt: true,
+  isNeverDelayed: true,
   request: { ...SESSION, isRenewAck: IS_RENEW, topics: [TOPIC] },
   response: {
     ...HEAD,
@@ -259,6 +264,8 @@ async function take(
   const { acknowledged, answers, call, session } = context;
   const known = await topicsOf(context);
   if (maxRecords <= 0 || maxBytes <= 0 || known.length === 0) return;
+  const delayMs = call.delayMs(0);
+  if (delayMs > 0) return await pause(call, Math.min(delayMs, THROTTLED_WAIT_MS));
   // If none is left, the take only waits. Otherwise the member would ask again at once.
   const topics = known.filter((topic) => mayTakeFrom(topic, context));
   const { responses } = call.budgets;
@@ -314,6 +321,13 @@ function mayTakeFrom(
     answers.of(topicId, index).fetched = at === 0 ? fetched : { ...fetched, errorMessage: null };
   }
   return false;
+}
+
+/** Waits for the time, or until the session ends. */
+function pause(call: Call, delayMs: number): Promise<void> {
+  const { promise: done, resolve } = Promise.withResolvers<void>();
+  const timer = call.clock.after(delayMs, resolve);
+  return call.wait({ done, cancel: resolve }).finally(() => timer.cancel());
 }
 
 /** The partitions of the session that exist. The others get an error. */
