@@ -7,6 +7,8 @@
 
 /** A batch has work for this time, milliseconds. */
 const BATCH_WORK_MS = 100;
+/** The prefetch is at most this many times the jobs that were measured. So it grows with each batch, as in TCP's slow start. */
+const GROWTH = 4;
 /** Weight of the latest job in the moving average of the handlers' time. */
 const LATEST_WEIGHT = 1 / 8;
 
@@ -15,7 +17,7 @@ export class Prefetch {
   readonly #concurrency: number;
   readonly #countMax: number;
   #averageMs = 0;
-  /** Jobs that the average is based on. The prefetch is no larger, so it doubles with each batch, as in TCP's slow start. */
+  /** Number of jobs that the average is based on. */
   #samples = 0;
 
   constructor({ concurrency, countMax }: { concurrency: number; countMax: number }) {
@@ -26,7 +28,7 @@ export class Prefetch {
   /** Number of jobs to take beyond those that idle handlers begin at once. */
   get count(): number {
     const bySpeed = Math.floor(this.#concurrency * BATCH_WORK_MS / this.#averageMs);
-    return this.#samples === 0 ? 0 : Math.min(bySpeed, this.#samples, this.#countMax);
+    return this.#samples === 0 ? 0 : Math.min(bySpeed, GROWTH * this.#samples, this.#countMax);
   }
 
   /** A handler has ended after this time. */

@@ -25,7 +25,7 @@ async function deploy(times: number, attempts: number): Promise<WorkerReport> {
     done.push(numberOf(job));
   };
   const startWorker = async (way: number) => {
-    const { client } = await startProcess(), stopping = new AbortController();
+    const { client, crash: exit } = await startProcess(), stopping = new AbortController();
     const queue = client.queue("mails", "senders", { ...strict, signal: stopping.signal });
     let mustBreak = false;
     const loop = async () => {
@@ -43,8 +43,8 @@ async function deploy(times: number, attempts: number): Promise<WorkerReport> {
         if (way % 6 === 2) await Promise.race([working, pause(20)]);
         stopping.abort();
         await working;
-        await client.close();
       }
+      exit();
       for (const [kind, count] of Object.entries(queue.report)) {
         total[kind as keyof WorkerReport] += count;
       }

@@ -29,6 +29,8 @@ const TOPIC = "jobs";
 const WORKERS = 20;
 const PARTITIONS = 4;
 const APPENDED_TOGETHER = 1000;
+/** Jobs for each worker in a turn. A new loop begins with small batches, and the row is about its steady rate. */
+const LOOP_JOBS_MIN = 1000;
 const BACKLOGS = { thousand: 1000, million: 1_000_000 } as const;
 
 const rateOf = (load: string) => named(load, "messages/s");
@@ -94,7 +96,10 @@ export const workerLoop: Row = {
     using all = await workersOf(turn, TOPIC);
     for (const [load, length] of [["1 worker", 1], [`${WORKERS} workers`, WORKERS]] as const) {
       for (const kind of inTurn(["loop", "HTTP"], turn.round)) {
-        const name = `${kind}, ${load}`, share = Math.ceil(turn.counts.of(name) / PARTITIONS);
+        const name = `${kind}, ${load}`;
+        const share = Math.ceil(
+          Math.max(turn.counts.of(name), length * LOOP_JOBS_MIN) / PARTITIONS,
+        );
         const count = share * PARTITIONS;
         const measure = async (finish: () => Promise<void>) => {
           const startMs = performance.now(), ownUs = processorUsOf(Deno.pid);
