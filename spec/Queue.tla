@@ -12,18 +12,23 @@
 EXTENDS Naturals, FiniteSets
 
 CONSTANTS Jobs, Workers, MaxAttempts, MaxChanges, MaxSendBacks, BeginsAtEnd, Broken,
-          Failures,  \* how an attempt may fail: some of "left", "delay", "reject"
+          Failures,  \* how an attempt may fail: some of "left", "delay", "reject". More names add steps:
+                     \* "late" and "repeat" for accepts, "return", and "crash" or "throw" for a poison job
           Dates,     \* what a delay may end at. With lists, each message begins with one
           HasLists, MaxTrimmed
 
 Offsets == 1..Jobs
 Keeps(rule) == rule \notin Broken
 Nobody == "nobody"
+Poison == IF Failures \cap {"crash", "throw"} = {} THEN {} ELSE {1}
+FreeCloses == 1
 
 (* What the runs say of one message: "finished" if it is in none. A dying  *)
-(* one has the number of its death, which stands for the date.             *)
+(* one has the number of its death, which stands for the date. The holder  *)
+(* of a waiting one is the worker whose lease has lapsed. That holder and  *)
+(* the number of orderly closes are only in memory.                        *)
 Entry(state, attempts, holder, date) ==
-  [state |-> state, attempts |-> attempts, holder |-> holder, date |-> date]
+  [state |-> state, attempts |-> attempts, holder |-> holder, date |-> date, closes |-> 0]
 Plain(state) == Entry(state, 0, Nobody, 0)
 Fresh(from) ==
   [begun |-> TRUE, sentBack |-> {}, lists |-> {}, mark |-> 0, lost |-> {},
@@ -78,7 +83,7 @@ Set(o, entry) == memory' = [memory EXCEPT !.of[o] = entry]
 Stored(withLeases) ==
   [memory EXCEPT !.lists = IF Keeps("MoveIsOneRecord") THEN @ ELSE @ \cap committed.lists,
                  !.of = [o \in Offsets |->
-    LET e == memory.of[o] IN
+    LET e == [memory.of[o] EXCEPT !.closes = 0, !.holder = IF StateOf(o) = "taken" THEN @ ELSE Nobody] IN
     CASE e.state = "taken" /\ ~withLeases ->
            IF Keeps("TakenIsRecorded") THEN Entry("waiting", e.attempts, Nobody, 0) ELSE Plain("finished")
       [] e.state = "delayed" /\ ~Keeps("DatesAreStored") -> [e EXCEPT !.state = "waiting"]
@@ -96,7 +101,16 @@ Begin ==
        ELSE memory' = Fresh(IF BeginsAtEnd THEN end + 1 ELSE 1)
   /\ UNCHANGED <<end, committed, flying, answers, letters, changes, inherited, aside, history>>
 
+Holds(w, o) == StateOf(o) = "taken" /\ memory.of[o].holder = w
+HeldBy(w) == {o \in Offsets : Holds(w, o)}
+
+(* A retry on its last attempt, or a job whose next close counts. All that *)
+(* a worker holds stands for one delivery.                                 *)
+NeedsIsolation(o) ==
+  LET e == memory.of[o] IN (e.attempts > 0 /\ e.attempts + 1 >= MaxAttempts) \/ e.closes >= FreeCloses
+
 Take(w, o) ==
+  /\ Keeps("LastAttemptIsAlone") /\ HeldBy(w) # {} => \A p \in HeldBy(w) \cup {o} : ~NeedsIsolation(p)
   /\ memory.begun /\ o \in (trimmed + 1)..end /\ StateOf(o) = "waiting"
   /\ BeginsAtEnd /\ Keeps("StartIsCommitted") => committed.begun
   /\ Set(o, [memory.of[o] EXCEPT !.state = "taken", !.holder = w])
@@ -105,11 +119,19 @@ Take(w, o) ==
   /\ UNCHANGED <<end, committed, flying, answers, letters, changes, inherited, aside,
                  told, accepted, deaths, failures, later>>
 
-Holds(w, o) == StateOf(o) = "taken" /\ memory.of[o].holder = w
+IsLate(w, o) ==
+  /\ "late" \in Failures
+  /\ \/ StateOf(o) = "waiting" /\ memory.of[o].holder = w
+     \/ ~Keeps("LateOnlyIfWaiting") /\ StateOf(o) = "taken" /\ memory.of[o].attempts > 0
+
+(* The leader doesn't know who has accepted a finished job.                *)
+IsRepeated(o) ==
+  /\ "repeat" \in Failures /\ memory.begun /\ IsFinished(o)
+  /\ Keeps("DoneIsFinal") => \A letter \in letters \ memory.sentBack : letter[1] # o
 
 Accept(w, o) ==
-  /\ Holds(w, o) /\ Set(o, Plain("finished"))
-  /\ holding' = holding \ {<<w, o>>} /\ accepted' = accepted \cup {o}
+  /\ o \notin Poison /\ (Holds(w, o) \/ IsLate(w, o) \/ IsRepeated(o)) /\ Set(o, Plain("finished"))
+  /\ holding' = holding \ {<<w, o>>} /\ accepted' = IF IsFinished(o) THEN accepted ELSE accepted \cup {o}
   /\ IF Keeps("AnswerAfterCommit")
        THEN answers' = <<answers[1] \cup {o}, answers[2]>> /\ told' = told
        ELSE answers' = answers /\ told' = told \cup {o}
@@ -118,18 +140,44 @@ Accept(w, o) ==
 
 (* A release, a reject, the end of the lease, or a worker that has left.   *)
 Fail(w, o, how, date) ==
-  /\ Holds(w, o)
+  /\ Holds(w, o) /\ how \in {"left", "delay", "reject"}
   /\ LET counts == how # "left" \/ Keeps("EveryEndCounts")
          attempts == memory.of[o].attempts + IF counts THEN 1 ELSE 0
          dies == how = "reject" \/ attempts >= MaxAttempts
      IN /\ Set(o, IF dies THEN Entry("dying", 0, Nobody, deaths[o] + 1)
                   ELSE IF how = "delay" THEN Entry("delayed", attempts, Nobody, date)
-                  ELSE Entry("waiting", attempts, Nobody, 0))
+                  ELSE Entry("waiting", attempts, IF "late" \in Failures THEN w ELSE Nobody, 0))
         /\ deaths' = [deaths EXCEPT ![o] = IF dies THEN @ + 1 ELSE @]
   /\ failures' = [failures EXCEPT ![o] = @ + 1]
   /\ holding' = holding \ {<<w, o>>}
   /\ UNCHANGED <<end, committed, flying, answers, letters, changes, inherited, aside,
                  told, accepted, later, first>>
+
+(* Ends the leases of these jobs. `counted`: those that lose an attempt.   *)
+EndLeases(w, ended, counted, closes) ==
+  LET dying == {o \in counted : memory.of[o].attempts + 1 >= MaxAttempts}
+      entry(o) == IF o \in dying THEN Entry("dying", 0, Nobody, deaths[o] + 1)
+                  ELSE [memory.of[o] EXCEPT !.state = "waiting", !.holder = Nobody,
+                                            !.attempts = IF o \in counted THEN @ + 1 ELSE @,
+                                            !.closes = IF @ < FreeCloses THEN @ + closes ELSE @]
+  IN /\ memory' = [memory EXCEPT !.of = [o \in Offsets |-> IF o \in ended THEN entry(o) ELSE @[o]]]
+     /\ deaths' = [o \in Offsets |-> IF o \in dying THEN deaths[o] + 1 ELSE deaths[o]]
+     /\ holding' = holding \ ({w} \X ended)
+     /\ UNCHANGED <<end, committed, flying, answers, letters, changes, inherited, aside,
+                    told, accepted, later, first>>
+
+(* The worker has not begun the job, or the response was never sent.       *)
+Return(w, o) ==
+  /\ "return" \in Failures /\ Holds(w, o) /\ UNCHANGED failures
+  /\ EndLeases(w, {o}, IF Keeps("ReturnIsFree") THEN {} ELSE {o}, 0)
+
+(* A poison job crashes its worker, or makes it close its session in order. *)
+Poisoned(w, how) ==
+  LET held == HeldBy(w)
+      spent == {o \in held : Keeps("ClosesAreBounded") /\ memory.of[o].closes >= FreeCloses}
+  IN /\ held \cap Poison # {}
+     /\ failures' = [o \in Offsets |-> IF o \in held \cap Poison THEN failures[o] + 1 ELSE failures[o]]
+     /\ IF how = "crash" THEN EndLeases(w, held, held, 0) ELSE EndLeases(w, held, spent, 1)
 
 Due(o) ==
   /\ StateOf(o) = "delayed" /\ Set(o, [memory.of[o] EXCEPT !.state = "waiting", !.date = 0])
@@ -282,8 +330,10 @@ Serve ==
   \/ \E list \in memory.lists : DropList(list) \/ \E item \in Left(list, memory.mark) : Pull(list, item)
   \/ \E w \in Workers, o \in Offsets :
        Take(w, o) \/ Accept(w, o) \/ \E how \in Failures, date \in Dates : Fail(w, o, how, date)
+  \/ \E w \in Workers, how \in Failures \cap {"crash", "throw"} : Poisoned(w, how)
 
 Next ==
+  \/ \E w \in Workers, o \in Offsets : Return(w, o)
   \/ Serve \/ Produce \/ Failover \/ HandOver \/ Trim \/ Delete \/ Recreate
   \/ \E letter \in letters : SendBack(letter)
   \/ \E w \in Workers, o \in Offsets : TakeFromClosed(w, o)
@@ -306,7 +356,11 @@ NothingIsLost ==
 
 NeverEarly == \A lease \in holding : lease[2] \notin later
 
-AttemptsAreBounded == \A o \in Offsets : failures[o] <= MaxAttempts
+AttemptsAreBounded ==
+  \A o \in Offsets : failures[o] <= MaxAttempts + IF "throw" \in Failures THEN FreeCloses ELSE 0
+
+(* For models in which only poison jobs make attempts fail.                *)
+OnlyPoisonDies == \A o \in Offsets \ Poison : deaths[o] = 0
 
 AllAreFinished == <>[](memory.begun /\ \A o \in 1..end : IsFinished(o))
 =============================================================================
