@@ -194,7 +194,7 @@ export class GapScanner {
   }
 
   #add({ end, first, messages, sizeBytes, unreadable }: ReadSpan): void {
-    // ⛔ Unreadable messages are jobs. A take counts them as lost; as a gap they would vanish unreported.
+    // ⛔ Q22: unreadable messages are jobs. A take counts them as lost; as a gap they would vanish unreported.
     const jobs = [...messages, ...unreadable].sort((a, b) => a.first - b.first);
     let after = first, scannedEnd = end;
     for (const job of [...jobs, { first: end, end }]) {

@@ -13,8 +13,8 @@ import { kafka, type ServerKind, walrus } from "./wire/servers.ts";
 import { findTools } from "./wire/tools.ts";
 
 const SCRIPT = fileURLToPath(new URL("../conformance/kafka/workers.sh", import.meta.url));
-/** Time without a job after which a worker gives up, in milliseconds. Kafka assigns partitions within 10 s. */
-const IDLE_MS = 20_000;
+/** Time without a job after which a worker gives up, in milliseconds. A crashed member leaves within 6 s. */
+const IDLE_MS = 30_000;
 
 const { missing, tools } = await findTools(new Set(["kafka"]));
 if (missing.size > 0) throw new Error(`Kafka is not available: ${missing.get("kafka")}`);
@@ -33,5 +33,12 @@ async function runAgainst(name: string, kind: ServerKind): Promise<boolean> {
 }
 
 const isComplete = await runAgainst("Walrus", walrus());
-await runAgainst("Kafka", kafka("group.share.min.record.lock.duration.ms=1000"));
+const settings = [
+  "group.share.min.record.lock.duration.ms=1000",
+  "group.share.min.session.timeout.ms=6000",
+  "group.share.min.heartbeat.interval.ms=1000",
+  "share.coordinator.state.topic.num.partitions=1",
+  "offsets.topic.num.partitions=1",
+];
+await runAgainst("Kafka", kafka(...settings));
 Deno.exit(isComplete ? 0 : 1);

@@ -188,6 +188,7 @@ Deno.test("A queue goes on behind a hole, and counts its new and its waiting job
   await put(8);
   assert.deepEqual(await restoreWithout(cluster, 2), [[4, 8]]);
   await put(1);
+  assert.equal((await report()).waiting, 20, "the jobs in the hole count until they are lost");
   assert.deepEqual((await take("second")).sort((a, b) => a - b), [1, 2, 3, ...upTo(21, 8)]);
   assert.equal((await report()).lost, 4);
   assert.equal((await call((broker) => broker.metrics())).queues!.lost, 4);

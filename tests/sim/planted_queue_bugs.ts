@@ -10,6 +10,7 @@ const STATE = "server/queues/queue_state.ts";
 const QUEUE = "server/queues/led_queue.ts";
 const PARTITION = "server/queues/partition_queues.ts";
 const LISTS = "server/queues/queue_lists.ts";
+const ATTEMPTS_TEST = "tests/sim/queue_attempts_test.ts";
 const LISTS_TEST = "tests/sim/queue_lists_test.ts";
 const WITH_MODEL = {
   name: "gives each message once",
@@ -93,6 +94,76 @@ export const PLANTED_QUEUE_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "      if (!isOver(run)) return [run];\n",
     to:
       "      if (!isOver(run)) return [run];\n      if (holder) return [{ ...run, lease: null }];\n",
+  }),
+  lastAttemptShared: tested("Q18: a retry on its last attempt is delivered alone", {
+    name: "crashes its HTTP worker",
+    of: ATTEMPTS_TEST,
+    file: STATE,
+    from: "deliveryMaxOf(run, policy) - delivered",
+    to: "Infinity",
+  }),
+  deliveryLimitIsLocal: tested("Q18: the limit holds over all partitions and nodes", {
+    name: "crashes its HTTP worker",
+    of: ATTEMPTS_TEST,
+    file: "server/queues/delivery.ts",
+    from: "taken.deliveryMax - delivery.delivered",
+    to: "Infinity",
+  }),
+  returnCostsAttempt: tested("Q19: a job that was not begun loses no attempt", {
+    name: "was not begun",
+    of: ATTEMPTS_TEST,
+    file: "server/sessions/http/queues.ts",
+    from: '"return" as const',
+    to: '"release" as const',
+  }),
+  hangUpCostsAttempt: tested("Q19: a response that is not sent costs no attempt", {
+    name: "hangs up before",
+    of: ATTEMPTS_TEST,
+    file: "server/queues/queues.ts",
+    from: " && !request.signals.some(isAborted)) return taken;",
+    to: ") return taken;",
+  }),
+  closeCostsAttempt: tested("Q19: an orderly close costs no attempt", {
+    name: "closes in order costs",
+    of: ATTEMPTS_TEST,
+    file: "server/sessions/kafka/apis/share_fetch.ts",
+    from: "{ isOrderly: true }",
+    to: "{ isOrderly: false }",
+  }),
+  closesAreUnbounded: tested("Q19: only the first closes are free", {
+    name: "close in order dies",
+    of: ATTEMPTS_TEST,
+    file: STATE,
+    from: "closes <= FREE_CLOSES_MAX",
+    to: "closes <= Infinity",
+  }),
+  lateAcceptWhileTaken: tested("Q20: a late accept counts only while the job waits", {
+    name: "A late acknowledgement",
+    of: ATTEMPTS_TEST,
+    file: STATE,
+    from: 'return isFree && ending === "lapse";',
+    to: 'return ending === "lapse";',
+  }),
+  lateAcceptAfterSeek: tested("Q20: a seek forgets the ended leases", {
+    name: "A late acknowledgement",
+    of: ATTEMPTS_TEST,
+    file: STATE,
+    from: "this.#ended.clear();",
+    to: "",
+  }),
+  deadJobIsDone: tested("Q21: the accept of a dead job is not done", {
+    name: "may be delivered again",
+    of: ATTEMPTS_TEST,
+    file: STATE,
+    from: " && !this.#ended.mayBeDead(offset)",
+    to: "",
+  }),
+  unreadableIsGap: tested("Q22: unreadable messages are no gap", {
+    name: "A queue goes on behind a hole",
+    of: "tests/sim/hard_restores_test.ts",
+    file: "server/queues/gap_scanner.ts",
+    from: "[...messages, ...unreadable]",
+    to: "[...messages]",
   }),
   queueOutlivesTopic: tested("Q5: a queue belongs to one topic, and not to its name", {
     name: "forgotten with its topic",

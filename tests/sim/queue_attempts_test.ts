@@ -227,7 +227,9 @@ Deno.test("A late acknowledgement counts while the job waits, and only then", as
   assert.deepEqual({ taken, waiting }, { taken: 1, waiting: 2 });
   // After a seek the job is to be done again.
   await call(({ queues }) => queues.reset({ ...QUEUE, partition: 0 }, 0));
-  await tell("release", (await takeJobs(3)).jobs);
+  const replayed = (await takeJobs(3)).jobs;
+  assert.deepEqual(replayed.map(({ offset }) => offset), [0, 1, 2]);
+  assert.equal(await tell("release", replayed, { delayMs: 0 }), "done");
   assert.equal(await tell("accept", [jobs[1]!]), "leaseLost");
   finish();
 });

@@ -58,7 +58,11 @@ public class Workers {
 
   static void fill() throws Exception {
     Map<String, Object> settings = Map.of("bootstrap.servers", bootstrap);
-    var group = new ArrayList<>(List.of(new ConfigEntry("share.auto.offset.reset", "earliest")));
+    var group = new ArrayList<>(List.of(
+      new ConfigEntry("share.auto.offset.reset", "earliest"),
+      // A crashed member keeps its partitions until its session ends.
+      new ConfigEntry("share.session.timeout.ms", "6000"),
+      new ConfigEntry("share.heartbeat.interval.ms", "1000")));
     if (scenario.fault == Fault.IS_SLOW) group.add(new ConfigEntry("share.record.lock.duration.ms", "1000"));
     try (var admin = Admin.create(settings)) {
       admin.createTopics(List.of(new NewTopic(name, Optional.of(scenario.partitions), Optional.empty()))).all().get();
