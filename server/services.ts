@@ -372,6 +372,7 @@ export class Services {
         return settings.compactionBytesPerSecond;
       },
       keyBytesMax: config.bounds?.keyBytes,
+      queues: led,
       backup: this.#backup
         ? { everyMs: config.bucket!.everyMs, upload: (log) => this.#backup!.uploadNewLog(log) }
         : null,

@@ -29,8 +29,9 @@ import { routeFetch, type Routes } from "../partitions/mod.ts";
 import type { Liveness, Placer } from "../placement/mod.ts";
 import { earliestWallMs, type SegmentClock } from "../replication/mod.ts";
 import { addGap, type CleanerThread } from "./cleaner.ts";
-import { type Plan, planOf } from "./plan.ts";
+import { IDLE_PLAN, type Plan, planOf } from "./plan.ts";
 import { CompactionRun, type RunParts } from "./run.ts";
+import { statePlanOf } from "./state_plan.ts";
 
 /** Bytes of one read. Clients wait while the node's thread handles it. */
 const READ_BYTES = 128 * 1024;
@@ -58,7 +59,15 @@ const SWITCHED_OFF = "WALRUS_COMPACTION_MBPS is 0";
 export interface CompactorParts extends
   Omit<
     RunParts,
-    "carryOver" | "cleaner" | "keyBytesMax" | "onSwapped" | "others" | "read" | "upload"
+    | "carryLists"
+    | "seal"
+    | "carryOver"
+    | "cleaner"
+    | "keyBytesMax"
+    | "onSwapped"
+    | "others"
+    | "read"
+    | "upload"
   > {
   clock: SegmentClock;
   routes: Routes;
@@ -78,6 +87,15 @@ export interface CompactorParts extends
   keyBytesMax?: number | undefined;
   /** `null`: compaction doesn't wait for the bucket. */
   backup: CompactionBackup | null;
+  queues: CompactionQueues;
+}
+
+/** What compaction needs of the queues, whose state is in the segments that it rewrites. */
+export interface CompactionQueues {
+  /** Copies the snapshot, and the lists of the segments up to this one, into the open segment. Resolves at the commit. */
+  carryLists(partition: string, lastSegment: number): Promise<void>;
+  /** See `StatePlanView.liveBytes`. */
+  liveBytesOf(partition: string): number | null;
 }
 
 /** What compaction needs of the backup, so that it takes nothing from restore points. */
@@ -95,7 +113,7 @@ export class Compactor {
   readonly #totals = { runs: 0, failed: 0, read_bytes: 0, removed_bytes: 0 };
   /** Its subjects are partitions. */
   readonly #job: BackgroundJob;
-  /** The compacted partitions that this node led at the last check. */
+  /** The partitions that this node led at the last check, if they are compacted or a run is due. */
   #plans: ReadonlyMap<string, Plan> = new Map();
   #running: string | null = null;
   #isWorking = false;
@@ -165,12 +183,11 @@ export class Compactor {
   }
 
   #reasonToWait(partition: string, plan: Plan): string | null {
-    const { isDue, isHeldBack, isWaitingForBackup, isWaitingForQueue } = plan;
+    const { isDue, isHeldBack, isWaitingForBackup } = plan;
     if (isDue && this.#parts.bytesPerSecond === 0) return SWITCHED_OFF;
     const failure = isDue ? this.#job.failureOf(partition) : undefined;
     if (failure !== undefined) return failure.error.message;
     if (isHeldBack) return "a transaction is open in a sealed segment";
-    if (isWaitingForQueue) return "a queue has delayed messages";
     return isWaitingForBackup ? "the backup has not uploaded its sealed segments yet" : null;
   }
 
@@ -187,23 +204,24 @@ export class Compactor {
     if (!this.#isWorking && clock.nowMs() - this.#lastRunMs > IDLE_MS) this.#closeCleaner();
   }
 
-  /** `null`: this node doesn't lead it, or it isn't compacted. */
+  /** `null`: this node doesn't lead it, or it isn't compacted and has no old state of queues to remove. */
   #planOf(name: string): Plan | null {
-    const { clock, routes } = this.#parts;
-    const partition = routes.partitionNow(name);
-    if (partition === undefined || !isCompacted(partition.topic)) return null;
-    const led = routes.segments.led(name);
-    if (led === undefined) return null;
-    const hasQueues = this.#parts.metadata.state.queues.of(partition.topic.name).size > 0;
-    const listsFrom = hasQueues ? partition.listsFrom : null;
+    const { clock, queues, routes } = this.#parts;
+    const partition = routes.partitionNow(name), led = routes.segments.led(name);
+    if (partition === undefined || led === undefined) return null;
+    const isKeyed = isCompacted(partition.topic);
+    if (!isKeyed && !partition.segments.some(({ stateBytes }) => stateBytes)) return null;
     const backup = this.#backupOf(partition);
-    return planOf(partition, {
+    const view = {
       wallMs: earliestWallMs(clock),
       stableEnd: led.stableEnd,
       highWatermark: led.committedEnd,
-      listsFrom,
       uploadDelayMs: backup === null ? undefined : UPLOAD_CYCLES_MAX * backup.everyMs,
-    });
+      liveBytes: () => queues.liveBytesOf(name),
+    };
+    const plan = isKeyed ? planOf(partition, view) : null;
+    const statePlan = plan?.isDue ? null : statePlanOf(partition, view);
+    return statePlan === null ? plan : { ...plan ?? IDLE_PLAN, ...statePlan, isDue: true };
   }
 
   #backupOf({ topic }: PartitionInfo): CompactionBackup | null {
@@ -255,7 +273,8 @@ export class Compactor {
   async #compact(partition: PartitionInfo, plan: Plan): Promise<void> {
     const { clock, keyBytesMax = KEY_BYTES_MAX, logger, routes, startCleaner } = this.#parts;
     const { name } = partition;
-    const led = routes.segments.led(name)!;
+    // Copying the lists of queues may fill the segment that is open now.
+    const first = routes.segments.led(name)!, led = () => routes.segments.led(name) ?? first;
     const startMs = clock.nowMs();
     let removedBytes = 0;
     this.#running = name;
@@ -266,7 +285,9 @@ export class Compactor {
         keyBytesMax,
         cleaner: this.#cleaner ??= startCleaner(),
         read: (range) => this.#read(partition, range),
-        carryOver: () => led.batches.carryOver().then(() => led.queues.carryOver()),
+        carryOver: () => led().batches.carryOver().then(() => led().queues.carryOver()),
+        carryLists: (lastSegment) => this.#parts.queues.carryLists(name, lastSegment),
+        seal: () => led().seal(),
         others: () => this.#othersFor(partition),
         upload: async (log) => {
           const { bytesPerSecond } = this.#parts;

@@ -26,8 +26,6 @@ export interface PlanView {
   readonly stableEnd: number;
   /** The offset after the last committed record. It exceeds `stableEnd` while a transaction is open. */
   readonly highWatermark: number;
-  /** `PartitionInfo.listsFrom`, if the topic has queues. */
-  readonly listsFrom?: number | null;
   /** Only if the partition is backed up: a sealed segment usually reaches the bucket within this time, milliseconds. */
   readonly uploadDelayMs?: number | undefined;
 }
@@ -51,38 +49,45 @@ export interface Plan {
   readonly isHeldBack: boolean;
   /** Whether a segment that is overdue for the bucket does so. */
   readonly isWaitingForBackup: boolean;
-  /** Whether delayed messages keep a segment beyond `max.compaction.lag.ms`. */
-  readonly isWaitingForQueue: boolean;
+  /** Only in a run of `state_plan.ts`, which compares no keys. */
+  readonly stateOnly?: {
+    /** The segments to rewrite, oldest first. Those of one group are adjacent, and may be joined. */
+    readonly groups: readonly (readonly SegmentInfo[])[];
+    /** The queues' state moves from the segments up to this one into the open one. */
+    readonly lastSegment: number;
+    /** Whether to seal the open segment then, so that metadata drops the segments that had only state. */
+    readonly mustSeal: boolean;
+  };
 }
+
+/** The plan of a partition that has nothing to do. */
+export const IDLE_PLAN: Plan = {
+  readBefore: 0,
+  cleanBefore: 0,
+  purgeBefore: 0,
+  lastOffset: -1,
+  dirtyBytes: 0,
+  dirtyRatio: 0,
+  isDue: false,
+  isHeldBack: false,
+  isWaitingForBackup: false,
+};
 
 /** Plans the next run of a partition of a compacted topic. */
 export function planOf(partition: PartitionInfo, view: PlanView): Plan {
-  const { highWatermark, listsFrom, stableEnd, uploadDelayMs, wallMs } = view;
+  const { stableEnd, uploadDelayMs, wallMs } = view;
   const { compaction, topic } = partition;
   const { dirtyRatioMin, lagMsMax, lagMsMin, tombstoneMs } = compactionSettingsOf(topic);
   const sealed = partition.segments.slice(0, -1);
   const isOlder = (ms: number, ageMs: number) => ms > 0 && wallMs - ms >= ageMs;
   const lastOld = sealed.findLast(({ sealedMs }) => lagMsMin === 0 || isOlder(sealedMs, lagMsMin));
-  // ⛔ An undecided message must not replace a value: if its transaction is aborted, the key is gone.
-  const decidedBefore = Math.min(stableEnd, openSegmentOf(partition).baseOffset);
-  // ⛔ B1. A message that the bucket lacks replaces nothing. A restore point that ends before it would lack the key.
-  const unstored = uploadDelayMs === undefined
-    ? undefined
-    : sealed.find((segment) => segment.stored === null && !isHole(segment));
-  const storedBefore = unstored?.baseOffset ?? Infinity;
-  const readBefore = Math.min(
-    decidedBefore,
-    storedBefore,
-    lastOld === undefined ? 0 : endOf(lastOld),
-  );
+  const oldBefore = lastOld === undefined ? 0 : endOf(lastOld);
+  const readBefore = readableEndOf(partition, view, oldBefore);
+  const unstored = firstUnstoredOf(partition, view);
   // ⛔ The last offset that can be read never becomes a gap. A client would stand before it, and never reach the end.
   const lastOffset = stableEnd - 1;
-  // Before an open transaction, that offset may hold an aborted record, which a new log can't keep. Its segment waits.
-  const cleanableEnd = Math.min(readBefore, stableEnd < highWatermark ? lastOffset : stableEnd);
-  const listedFrom = listsFrom ?? Infinity;
-  const cleanable = sealed.filter((segment) => endOf(segment) <= cleanableEnd)
-    // ⛔ A new log has no control records, and delayed messages are listed in those.
-    .filter(({ number }) => number < listedFrom);
+  const cleanableEnd = cleanableEndOf(partition, view, oldBefore);
+  const cleanable = sealed.filter((segment) => endOf(segment) <= cleanableEnd);
   const cleanBefore = cleanable.length === 0 ? 0 : endOf(cleanable.at(-1)!);
   const isDirty = (segment: SegmentInfo) => endOf(segment) > compaction.cleanedBefore;
   const dirtyRatio = bytesOf(cleanable.filter(isDirty)) / Math.max(1, bytesOf(cleanable));
@@ -109,10 +114,34 @@ export function planOf(partition: PartitionInfo, view: PlanView): Plan {
     isDue: isDue && cleanBefore > sealed[0]!.baseOffset,
     isHeldBack: stableEnd < openSegmentOf(partition).baseOffset,
     isWaitingForBackup: unstored !== undefined && isOlder(unstored.sealedMs, uploadDelayMs!),
-    isWaitingForQueue: sealed.some(({ count, number, sealedMs }) =>
-      number >= listedFrom && count! > 0 && isOlder(sealedMs, lagMsMax)
-    ),
   };
+}
+
+function firstUnstoredOf(
+  { segments }: PartitionInfo,
+  { uploadDelayMs }: PlanView,
+): SegmentInfo | undefined {
+  if (uploadDelayMs === undefined) return undefined;
+  return segments.find((each) => each.count !== null && each.stored === null && !isHole(each));
+}
+
+/** The offset before which a run may read messages; at most `endMax`. */
+function readableEndOf(partition: PartitionInfo, view: PlanView, endMax: number): number {
+  const { stableEnd } = view;
+  // ⛔ An undecided message must not replace a value: if its transaction is aborted, the key is gone.
+  const decidedBefore = Math.min(stableEnd, openSegmentOf(partition).baseOffset);
+  // ⛔ B1. A message that the bucket lacks replaces nothing. A restore point that ends before it would lack the key.
+  const unstored = firstUnstoredOf(partition, view);
+  const storedBefore = unstored?.baseOffset ?? Infinity;
+  return Math.min(decidedBefore, storedBefore, endMax);
+}
+
+/** The offset before which a run may rewrite segments; at most `endMax`. */
+export function cleanableEndOf(partition: PartitionInfo, view: PlanView, endMax: number): number {
+  const { highWatermark, stableEnd } = view, lastOffset = stableEnd - 1;
+  const readBefore = readableEndOf(partition, view, endMax);
+  // Before an open transaction, the last offset may hold an aborted record, which a new log can't keep. Its segment waits.
+  return Math.min(readBefore, stableEnd < highWatermark ? lastOffset : stableEnd);
 }
 
 /** A log that is being written. */

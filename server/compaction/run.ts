@@ -44,6 +44,10 @@ export interface RunParts extends NewLogParts {
   read: (range: { offset: number; end: number }) => Promise<StoredRecords>;
   /** Resolves when the open segment knows the partition's producers. */
   carryOver: () => Promise<void>;
+  /** Resolves when the queues use no list of delayed messages in the segments up to this one any more. */
+  carryLists: (lastSegment: number) => Promise<void>;
+  /** Seals the open segment. */
+  seal: () => Promise<void>;
   /** The other nodes that a new log should be on. */
   others: () => readonly number[];
   /** Resolves when the bucket has a new log; `null`: the partition is compacted without the backup. */
@@ -78,8 +82,10 @@ export class CompactionRun {
 
   /** Rejects if it is given up. Then metadata may still say that it is in progress. */
   async run(): Promise<void> {
-    const { cleanBefore, purgeBefore } = this.#plan;
+    const { cleanBefore, purgeBefore, stateOnly } = this.#plan;
+    await this.#carryLists();
     await this.#carryOver();
+    if (stateOnly !== undefined) return await this.#removeState(stateOnly);
     // From now on other nodes leave the partition to this one, also if they get to lead it.
     await this.#begin(this.#segments[0]!);
     const { endOffset: readBefore, firstTombstone } = await this.#noteKeys();
@@ -101,6 +107,29 @@ export class CompactionRun {
         keyless: this.#keyless,
       },
     });
+  }
+
+  /** The cleaner knows no keys, so it keeps each committed message. */
+  async #removeState({ groups, mustSeal }: NonNullable<Plan["stateOnly"]>): Promise<void> {
+    const { cleaner, keyBytesMax, random, seal } = this.#parts;
+    const generation = this.#generation;
+    await cleaner.begin({ keyBytesMax, seed: random.nextU32() });
+    for (const group of groups) {
+      for (const left = [...group]; left.length > 0;) left.splice(0, await this.#cleanFirst(left));
+    }
+    if (this.#generation > generation) {
+      await this.#propose({ kind: "endCompaction", ...this.#names, result: null });
+    }
+    if (mustSeal) await seal();
+  }
+
+  /** ⛔ Q13. A new log has no control records, and delayed messages are listed in those. */
+  async #carryLists(): Promise<void> {
+    const { cleanBefore, stateOnly } = this.#plan;
+    const last = stateOnly?.lastSegment ??
+      this.#segments.findLast(({ baseOffset }) => baseOffset < cleanBefore)?.number ?? 0;
+    const hasLists = (this.#partition.listsFrom ?? Infinity) <= last;
+    if (hasLists || stateOnly?.mustSeal) await this.#parts.carryLists(last);
   }
 
   /** ⛔ A new log has no control records. Without the table of producers, a repeated batch would be stored twice. The same holds for the queues. */
@@ -168,6 +197,7 @@ export class CompactionRun {
 
   /** Reads the segment until something would be removed. */
   async #staysAsItIs(segment: SegmentInfo): Promise<boolean> {
+    if (segment.stateBytes !== undefined && segment.count! > 0) return false;
     let keyless = 0;
     for await (const cleaned of this.#cleaned(segment, EMPTY_LOG)) {
       // The blanks of a compacted log are gaps.
@@ -220,6 +250,7 @@ export class CompactionRun {
       timestampMsMax,
       replicas,
       carriedOver: this.#carriedOver,
+      keepsMessages: this.#plan.stateOnly !== undefined,
       object,
     });
     this.#parts.onSwapped(joined.reduce((sum, { bytes }) => sum + bytes!, 0) - log.bytes);

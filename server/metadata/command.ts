@@ -311,6 +311,8 @@ const COMMANDS = {
     hasQueues: bool,
     /** With queues: `PartitionInfo.listsFrom`. */
     listsFrom: orNull(u32),
+    /** Bytes of control records that `bytes` leaves out. See `SegmentInfo.stateBytes`. */
+    extraBytes: u64,
     /** With producers: first offset of the oldest transaction that is open at the segment's end; `null`: none is. */
     undecidedFrom: orNull(u64),
     /** With producers: first offset of the oldest transaction that was aborted in the segment; `null`: none was. */
@@ -404,6 +406,8 @@ const COMMANDS = {
     replicas: nodeIds,
     /** Up to this segment, a later one knows the producers and the queues, too; 0: none. */
     carriedOver: u32,
+    /** Whether the log has all committed messages of the segments. Then the topic needn't be compacted. */
+    keepsMessages: bool,
     /** The log's object in the bucket; `null`: the partition is compacted without the backup. */
     object: orNull(struct<StoredObject>({ folder: string, sha256: sha256Field })),
   }),

@@ -19,6 +19,7 @@ export * from "./metadata.ts";
 export * from "./node_refusals.ts";
 export * from "./partition_name.ts";
 export * from "./rewrites.ts";
+export * from "./queue_state_bytes.ts";
 export * from "./queues.ts";
 export * from "./snapshot.ts";
 export * from "./state.ts";

@@ -127,7 +127,7 @@ function replace(
   const at = segments.findIndex(({ number }) => number === compaction.rewrite!.segment);
   const old = at < 0 ? [] : segments.slice(at, at + command.segments.length);
   if (old[0]?.generation === generation) return null; // a repetition
-  if (!isCompacted(topic)) return `${name} is no longer compacted`;
+  if (!isCompacted(topic) && !command.keepsMessages) return `${name} is no longer compacted`;
   // ⛔ The operator deletes the old folder when no segment needs it. A late command must not name it again.
   if (command.object?.folder.endsWith(state.backup.suffix) === false) {
     return "the backup has moved to a new folder";
@@ -172,7 +172,7 @@ function replace(
   }
   // ⛔ It keeps the lowest number, which is its leader epoch. A client that has read in the first segment asks where that
   // epoch ends. The end of an earlier one would tell it that messages were truncated.
-  const { isCutByRestore: _, ...first } = old[0]!;
+  const { isCutByRestore: _, stateBytes: _removed, ...first } = old[0]!;
   const mayHaveLost = old.some((segment) => segment.mayHaveLost);
   segments.splice(at, old.length, {
     ...first,

@@ -22,6 +22,7 @@ function swap(fields: Partial<CommandOf<"replaceSegments">> = {}): Command {
   return {
     ...{ kind: "replaceSegments", ...NAMES, generation: 1, count: 20, bytes: 5, timestampMsMax: 7 },
     segments: [1, 2].map((number) => ({ number, generation: 0 })),
+    keepsMessages: false,
     ...{ replicas: [1, 2], carriedOver: 0, object: null, ...fields },
   };
 }

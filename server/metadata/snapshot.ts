@@ -232,6 +232,7 @@ function writePartition(writer: ByteWriter, partition: PartitionInfo, epochs: Ep
  * | 8 | largest timestamp |
  * | 4 | 0, or 1 + the index of its folder in the list of all |
  * | 1 or 33 | whether the SHA-256 of its object's index follows, and that |
+ * | 1 or 9 | whether `stateBytes` follows, and that |
  */
 function writeSegment(writer: ByteWriter, segment: SegmentInfo, epochs: Epochs): void {
   writer.u32(segment.number).u32(segment.generation).u32(segment.leader);
@@ -246,6 +247,8 @@ function writeSegment(writer: ByteWriter, segment: SegmentInfo, epochs: Epochs):
   writer.u32(segment.stored === null ? 0 : 1 + placeIn(epochs, segment.stored));
   writer.bool(segment.sha256 !== null);
   if (segment.sha256 !== null) sha256Field.write(writer, segment.sha256);
+  writer.bool(segment.stateBytes !== undefined);
+  if (segment.stateBytes !== undefined) writer.u64(segment.stateBytes);
 }
 
 /** @throws {MalformedError} for an unknown format, or incomplete bytes. */
@@ -363,6 +366,7 @@ function readSegment(
     replicaChanges,
     timestampMsMax,
     ...loss === CUT_BY_RESTORE && { isCutByRestore: true },
+    ...reader.bool() && { stateBytes: reader.u64() },
   };
 }
 

@@ -32,6 +32,7 @@ import { LeaderCounts } from "./leader_counts.ts";
 import { otherDiskText, removedText } from "./node_refusals.ts";
 import { isInternal, partitionName, topicOfPartition } from "./partition_name.ts";
 import { applyRewrite, type CompactionInfo, isPassed, NEVER_COMPACTED } from "./rewrites.ts";
+import { isMostlyState } from "./queue_state_bytes.ts";
 import { QueueTable } from "./queues.ts";
 import { applyStored, isReleased } from "./stored.ts";
 import { UserTable } from "./users.ts";
@@ -66,6 +67,8 @@ export interface SegmentInfo {
   length: number | null;
   /** Payload bytes; `null` until it is sealed. */
   bytes: number | null;
+  /** Bytes of its control records besides, only if these are to be removed: see {@link isMostlyState}. */
+  stateBytes?: number;
   /** Whether it was sealed by a recovery that was not certain to have every acknowledged entry. */
   mayHaveLost: boolean;
   /** It may have lost entries only because a restore has ended it at the backup's moment. See `isLossy` in `stored.ts`. */
@@ -446,6 +449,7 @@ export class MetadataState {
     segment.count = command.count;
     segment.length = command.length;
     segment.bytes = command.bytes;
+    if (isMostlyState(command)) segment.stateBytes = command.extraBytes;
     segment.mayHaveLost = command.mayHaveLost;
     segment.sealedMs = command.sealedMs;
     segment.timestampMsMax = command.timestampMsMax;

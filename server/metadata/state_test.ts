@@ -296,6 +296,7 @@ const command: fc.Arbitrary<Command> = fc.oneof(
     timestampMsMax: fc.integer({ min: -1, max: Number.MAX_SAFE_INTEGER - 1 }),
     hasProducers: fc.boolean(),
     hasQueues: fc.boolean(),
+    extraBytes: fc.constantFrom(0, 2 ** 40),
     listsFrom: fc.option(fc.integer({ min: 1, max: 4 })),
     undecidedFrom: fc.option(fc.nat(50)),
     abortedFrom: fc.option(fc.nat(50)),

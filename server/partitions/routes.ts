@@ -202,7 +202,9 @@ export class Routes {
 
   /** After a read has failed: whether the segment has another log by now. Other nodes may know that before this one. */
   async isReplaced(partition: PartitionInfo, segment: SegmentInfo): Promise<boolean> {
-    if (!isCompacted(partition.topic) && partition.compaction.generation === 0) return false;
+    const mayBeRewritten = isCompacted(partition.topic) || segment.stateBytes !== undefined ||
+      partition.compaction.generation > 0 || partition.queuesSegment !== null;
+    if (!mayBeRewritten) return false;
     const { generation, number } = segment;
     const target = { partition: partition.name, segment: number, generation };
     if (!this.#metadata.state.isGone(target)) await this.refresh("a read failed").catch(() => {});

@@ -5,7 +5,7 @@
  */
 
 import { nextTurn, sleep } from "../../world/mod.ts";
-import { type ListBounds, wireMessage } from "../common/mod.ts";
+import { type ListBounds, UnavailableError, wireMessage } from "../common/mod.ts";
 import { isNotLeading } from "../partitions/mod.ts";
 import { PartReader } from "./list_part.ts";
 import type { PartitionQueues } from "./partition_queues.ts";
@@ -128,7 +128,7 @@ export class LedLists {
     for (const list of before) if (!list.unsaved && list.segment < firstSegment) lists.drop(list);
     const ms = this.#pull(at);
     if (stored.lost > lost) this.#partition.parts.onLost(stored.lost - lost);
-    // Otherwise the list's segment would be kept from compaction until a worker says something.
+    // Otherwise the next leader would count a dropped list's messages as lost again.
     if (stored.lists !== before) this.#partition.changed();
     if (!this.#isMerging && lists.toMerge().length > 0) this.#mergeAll();
     return ms;
@@ -189,10 +189,11 @@ export class LedLists {
     this.#isMerging = true;
     for (let retryMs = RETRY_MS_MIN; !this.#hasEnded && this.#lists.toMerge().length > 0;) {
       const isDone = partition.hasDiskSpace() &&
-        await lists.inTurn(() => delayJob.track(this.#merge(), subject)).then(
-          () => true,
-          () => false,
-        );
+        await lists.inTurn(() => delayJob.track(this.#merge(() => this.#lists.toMerge()), subject))
+          .then(
+            () => true,
+            () => false,
+          );
       if (!isDone) await sleep(clock, retryMs);
       retryMs = isDone ? RETRY_MS_MIN : Math.min(2 * retryMs, RETRY_MS_MAX);
     }
@@ -200,11 +201,26 @@ export class LedLists {
     this.#isMerging = false;
   }
 
-  async #merge(): Promise<void> {
+  /** Writes the lists of the segments up to this one again, into the open one. Resolves when that is committed. */
+  async carry(lastSegment: number): Promise<void> {
+    const partition = this.#partition;
+    const oldest = () =>
+      this.#state.stored.lists.filter(({ segment, unsaved }) => !unsaved && segment <= lastSegment)
+        .slice(0, 1);
+    while (oldest().length > 0) {
+      if (!partition.hasDiskSpace()) {
+        throw new UnavailableError("the disks have no room for the delayed messages of a queue");
+      }
+      await partition.parts.lists.inTurn(() => this.#merge(oldest));
+    }
+  }
+
+  /** Replaces lists by one new list. `choose` returns them. */
+  async #merge(choose: () => StoredList[]): Promise<void> {
     const partition = this.#partition, lists = this.#lists;
     // So no append has two merged lists.
     if (partition.hasUnsavedLists) await partition.commit();
-    const sources = lists.toMerge(), writer = lists.newWriter();
+    const sources = choose(), writer = lists.newWriter();
     const read = (list: StoredList, part: number) =>
       nextTurn(partition.parts.clock).then(() => this.#read(list, part));
     await mergeLists(sources, { mark: this.#state.stored.mark, read, writer });

@@ -123,6 +123,11 @@ export class LedQueue {
     this.#lists.beforeRecord(at);
   }
 
+  /** See {@link LedLists.carry}. */
+  carryLists(lastSegment: number): Promise<void> {
+    return this.#lists.carry(lastSegment);
+  }
+
   get #settings(): QueueSettings {
     return this.#partition.parts.settingsOf(this.#info);
   }

@@ -8,6 +8,7 @@
 import { nextTurn, type Random } from "../../world/mod.ts";
 import {
   type BackgroundJobs,
+  NotLeaderError,
   REQUEST_TIMEOUT_MS,
   UnavailableError,
   UnknownQueueError,
@@ -19,6 +20,7 @@ import {
   openSegmentOf,
   type PartitionInfo,
   type QueueInfo,
+  topicOfPartition,
   type TopicSettings,
 } from "../metadata/mod.ts";
 import { isNotLeading } from "../partitions/mod.ts";
@@ -175,6 +177,23 @@ export class LedQueues {
   /** The partition's segment is about to be closed. */
   handOver(partition: string): void {
     this.#partitions.get(partition)?.handOver();
+  }
+
+  /** For compaction: see {@link PartitionQueues.carryLists}. @throws {NotLeaderError | UnavailableError} */
+  async carryLists(name: string, lastSegment: number): Promise<void> {
+    if (!this.#hasQueues(name)) return;
+    const partition = this.#partitionOf(name);
+    if (partition === undefined) throw new NotLeaderError(`this node doesn't lead ${name} now`);
+    await partition.carryLists(lastSegment);
+  }
+
+  /** For compaction: see {@link PartitionQueues.liveBytes}. `null`: the topic has no queues. */
+  liveBytesOf(name: string): number | null {
+    return this.#hasQueues(name) ? this.#partitionOf(name)?.liveBytes() ?? Infinity : null;
+  }
+
+  #hasQueues(partition: string): boolean {
+    return this.#parts.metadata.state.queues.of(topicOfPartition(partition)).size > 0;
   }
 
   stop(): void {

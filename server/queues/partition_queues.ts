@@ -13,6 +13,7 @@ import {
   NotLeaderError,
   OutcomeUnknownError,
   REQUEST_TIMEOUT_MS,
+  UnavailableError,
   withLimit,
 } from "../common/mod.ts";
 import {
@@ -78,6 +79,7 @@ export class PartitionQueues {
   /** By their ids; `null`: the last record wasn't read yet. */
   #states: Map<number, QueueState> | null = null;
   #loading: Promise<void> | null = null;
+  #loadedBytes = 0;
   readonly #queues: Map<number, LedQueue> = new Map();
   readonly #opening: Map<number, Promise<LedQueue>> = new Map();
   /** Resolves when the next record is committed; `null`: none is needed. */
@@ -222,9 +224,7 @@ export class PartitionQueues {
   }
 
   async #open(info: QueueInfo): Promise<LedQueue> {
-    if (this.#states === null) {
-      await (this.#loading ??= this.#load().finally(() => this.#loading = null));
-    }
+    if (this.#states === null) await this.#loadOnce();
     const fromMs = this.index < info.partitions ? info.fromMs : 0;
     const state = this.#states!.get(info.id) ??
       QueueState.at(await startOffsetOf(this, { fromMs, createdMs: info.createdMs }));
@@ -240,12 +240,60 @@ export class PartitionQueues {
     return queue;
   }
 
+  /** ⛔ Q13. Resolves when a committed record in the open segment names no list of the segments up to this one. */
+  async carryLists(lastSegment: number): Promise<void> {
+    if (this.#states === null) await this.#loadOnce();
+    for (const [id, { stored }] of [...this.#states!]) {
+      if (stored.lists.length === 0 || !this.#states!.has(id)) continue;
+      const info = this.parts.metadata.state.queues.byId.get(id);
+      if (info === undefined) throw new UnavailableError(`a queue of ${this.name} is unknown here`);
+      await (await this.open(info)).carryLists(lastSegment);
+    }
+    // A list may have ended in memory only, or be on its way into the log.
+    await this.commit();
+  }
+
+  /** An upper bound of what {@link carryLists} writes, bytes. Infinity: the state is being loaded. */
+  liveBytes(): number {
+    if (this.#states === null) {
+      // The next check of compaction asks again. Workers see the error.
+      this.#loadOnce().catch(() => {});
+      return Infinity;
+    }
+    const parts = this.#lists().reduce((sum, { part, parts }) => sum + parts - part, 0);
+    return (this.#chain.snapshotBytes || this.#loadedBytes) +
+      parts * this.parts.lists.bounds.partBytes;
+  }
+
+  #loadOnce(): Promise<void> {
+    return this.#loading ??= this.#load().finally(() => this.#loading = null);
+  }
+
   async #load(): Promise<void> {
     const record = await this.mustLead().queues.read();
     if (record[0] === LOST_QUEUES) return this.#beginAnew();
+    this.#loadedBytes = record.length;
     const stored = [...decodeQueues(record, this.now())];
     this.#states = new Map(stored.map(([id, queue]) => [id, new QueueState(queue)]));
     this.#forgetDeleted();
+    for (const state of this.#states.values()) this.#rewindIfListIsGone(state);
+  }
+
+  /**
+   * ⛔ A restore, or the loss of the open segment, can bring back a record whose lists were carried forward and compacted
+   * since. Their messages are still there, so the queue starts again at its oldest unfinished one.
+   */
+  #rewindIfListIsGone(state: QueueState): void {
+    const partition = this.parts.routes.partitionNow(this.name);
+    const isGone = ({ segment }: StoredList) =>
+      segment >= this.firstSegment && segmentOf(partition!, segment)?.generation !== 0;
+    if (partition === undefined || !state.stored.lists.some(isGone)) return;
+    this.parts.logger.log("warn", "a queue repeats jobs: its list of delayed messages is gone", {
+      partition: this.name,
+      offset: state.start,
+    });
+    state.reset(Math.max(state.start, firstOffsetOf(partition)));
+    this.changed();
   }
 
   /** ⛔ At the first message, also queues that once began at the end: they would skip all that waits. */

@@ -131,6 +131,7 @@ const fenceAnswer: Field<FenceAnswer> = struct({
   length: u64,
   entries: u64,
   bytes: u64,
+  extraBytes: u64,
   isCertain: bool,
   cursor: orNull(u64),
   hasProducers: bool,

@@ -25,6 +25,7 @@ import {
   decodeCommand,
   isHole,
   isInternal,
+  isMostlyState,
   type MetadataState,
   openSegmentOf,
   type PartitionInfo,
@@ -307,6 +308,7 @@ function planPartition(
     const endOffset = open.baseOffset + count;
     segments.push({ ...open, number: open.number + 1, baseOffset: endOffset });
     Object.assign(open, { bytes, count, length, mayHaveLost, sealedMs, timestampMsMax });
+    if (isMostlyState(seal)) open.stateBytes = seal.extraBytes;
     if (seal.hasProducers) info.producersSegment = open.number;
     if (seal.hasProducers && abortedFrom !== null && count > 0) {
       info.aborted = [...info.aborted, { segment: open.number, abortedFrom, endOffset }];

@@ -15,6 +15,7 @@ import { type Crc32c, type RecordBatch, RecordReader } from "../../storage/mod.t
 import { MalformedError } from "../../world/mod.ts";
 import {
   isHole,
+  isMostlyState,
   type MetadataState,
   NEVER_COMPACTED,
   type PartitionInfo,
@@ -169,6 +170,7 @@ export class RestoredPartition {
     if (log !== undefined) {
       const control = await lastControlOf(log);
       last!.bytes = log.payloadBytes - (control?.extraBytes ?? 0);
+      noteStateBytes(last!, control);
       last!.timestampMsMax = await largestTimestampOf(log);
       this.#noteAborts(last!, control);
     }
@@ -304,4 +306,12 @@ export class RestoredPartition {
       listsFrom: found?.control.listsFrom ?? null,
     };
   }
+}
+
+/** The last segment is cut, or was open. So no seal has noted how much of it is old state of queues. */
+function noteStateBytes(segment: SegmentInfo, control: Control | null): void {
+  const { extraBytes = 0, queuesAt = null } = control ?? {};
+  if (isMostlyState({ bytes: segment.bytes!, extraBytes, hasQueues: queuesAt !== null })) {
+    segment.stateBytes = extraBytes;
+  } else delete segment.stateBytes;
 }

@@ -39,7 +39,7 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
         const newest = (await bucket.listMoments(objects.store, clusterId)).at(-1);
         const { partitions } = await bucket.readMoment(objects, newest.name);
         const { bytes, second } = partitions.find(({ name }) => name === target.partition);
-        const end = { length: second.position, entries: second.offset, bytes };
+        const end = { length: second.position, entries: second.offset, bytes, extraBytes: 0 };
         return { ...end, isCertain: true, cursor: null, listsFrom: null, transactions: null };
       });
       this.#failover = new Failover({`,

@@ -106,6 +106,8 @@ export interface FenceAnswer {
   isCertain: boolean;
   /** The shared cursor in the last control record, if there is one. */
   cursor: number | null;
+  /** Bytes of control records that `bytes` leaves out. */
+  extraBytes: number;
   /** Whether the segment has a table of producers. */
   hasProducers: boolean;
   /** The same for a record with the queues. */
@@ -349,6 +351,7 @@ export class Replicas {
         length: durable,
         entries: replica.entries,
         bytes: (log?.payloadBytes ?? 0) - (control?.extraBytes ?? 0),
+        extraBytes: control?.extraBytes ?? 0,
         isCertain: this.#isCertain(target),
         cursor: control && control.cursor,
         hasProducers: control === null ? mayHaveAny : control.tableAt !== null,

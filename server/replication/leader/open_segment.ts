@@ -425,6 +425,7 @@ export class OpenSegment {
       count,
       length,
       bytes: bytes - control.extraBytes,
+      extraBytes: control.extraBytes,
       mayHaveLost: false,
       cursor,
       nextLeader: next.leader,

@@ -8,9 +8,11 @@ import {
   compactionSettingsOf,
   isBackedUp,
   isCompacted,
+  isMostlyState,
   KEEP_ALL,
   localRetentionOf,
   numberIn,
+  OPEN_STATE_BYTES_MAX,
   openSegmentOf,
   type PartitionInfo,
   type Retention,
@@ -192,17 +194,11 @@ export function isSealedBySize(
   return openBytes >= HIDDEN_BYTES_MIN && isAllHidden(partition, { openEntries });
 }
 
-/**
- * Whether to seal an open segment without entries, so that compaction goes on. Metadata learns only by a seal that the
- * delayed messages of earlier segments are no longer listed there, and a quiet partition has no other reason for one.
- */
-export function isSealedForLists(
-  { listsFrom, topic }: PartitionInfo,
-  { control, openEntries }: { control: Control; openEntries: number },
-): boolean {
-  if (listsFrom === null || control.queuesAt === null || openEntries > 0) return false;
-  if (!isCompacted(topic) || compactionSettingsOf(topic).lagMsMax === Infinity) return false;
-  return (control.listsFrom ?? Infinity) > listsFrom;
+/** Whether to seal an open segment so that its old records of queues can be removed. Only sealed ones are rewritten. */
+export function isSealedForState({ bytes, control }: { bytes: number; control: Control }): boolean {
+  const { extraBytes, queuesAt } = control;
+  return extraBytes >= OPEN_STATE_BYTES_MAX &&
+    isMostlyState({ bytes: bytes - extraBytes, extraBytes, hasQueues: queuesAt !== null });
 }
 
 /** Whether the open segment has entries, and a client has hidden all of them. */

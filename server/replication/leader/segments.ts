@@ -39,7 +39,7 @@ import {
   isAllHidden,
   isSealedByAge,
   isSealedBySize,
-  isSealedForLists,
+  isSealedForState,
   localSealAgeMs,
   openAgeMsMax,
   type OpenPart,
@@ -349,9 +349,8 @@ export class Segments {
       openAgeMsMax(partition.topic, { hasBucket }),
       hasBucket ? localSealAgeMs(partition, openPartOf(segment)) : Infinity,
     );
-    const { committed: { offset: openEntries }, control } = segment.writer;
     const isDue = segment.isOlderThan(ageMsMax, dateMs) ||
-      isSealedForLists(partition, { control, openEntries });
+      isSealedForState(segment.writer.committed);
     const isHidden = this.#hasStayedHidden(partition, segment);
     if (isOld || isLong || isDue || isHidden || advice.isMisplaced(partition, segment.replicas)) {
       segment.seal();

@@ -42,6 +42,7 @@ function setUp({
     hasProducers: false,
     hasQueues: false,
     listsFrom: null,
+    extraBytes: 0,
     transactions: null,
   };
   const failover = new Failover({

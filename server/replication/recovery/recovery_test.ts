@@ -26,6 +26,7 @@ function answer(node: number, length: number, isCertain = true) {
     hasProducers: false,
     hasQueues: false,
     listsFrom: null,
+    extraBytes: 0,
     transactions: null,
   };
 }

@@ -134,6 +134,7 @@ export function sealing(
     hasProducers: false,
     hasQueues: false,
     listsFrom: null,
+    extraBytes: 0,
     undecidedFrom: null,
     abortedFrom: null,
     cursor,

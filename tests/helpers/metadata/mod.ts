@@ -60,6 +60,7 @@ export function sealing(
     hasProducers: false,
     hasQueues: false,
     listsFrom: null,
+    extraBytes: 0,
     undecidedFrom: null,
     abortedFrom: null,
     ...fields,
