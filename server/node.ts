@@ -320,6 +320,7 @@ class RunningNode implements Node {
     return {
       metadata: this.#machine.state,
       store: this.#store!,
+      storageQuotas: this.#storageQuotas,
       get segments() {
         return services!.segments;
       },

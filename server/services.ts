@@ -283,7 +283,7 @@ export class Services {
       ...queueParts,
       jobs,
       storageQuotas,
-      lists: new NodeLists(config.bounds?.lists),
+      lists: new NodeLists(parts.memory.bytesOf("queues") / 4, config.bounds?.lists),
       crc32c: world.crc32c ?? crc32cByTables,
       broker: () => this.broker,
       rightsOf: (user) => rightsOf(metadata.state.users, user),

@@ -13,6 +13,7 @@ import type * as BucketCode from "./bucket/mod.ts";
 import type { BackgroundJobs } from "./common/mod.ts";
 import type { CleanerThread } from "./compaction/mod.ts";
 import type { MetadataState } from "./metadata/mod.ts";
+import type { StorageQuotas } from "./quotas/mod.ts";
 import type { SegmentEvents, Segments } from "./replication/mod.ts";
 
 /** A running node. */
@@ -62,6 +63,7 @@ export interface NodeInspection {
   metadata: MetadataState;
   store: LogStore;
   segments: Segments;
+  storageQuotas: StorageQuotas;
   /** Ids of Raft's voters. During a configuration change, those of both configurations. */
   voters: readonly number[];
   readonly raft: RaftStatus;

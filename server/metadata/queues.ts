@@ -4,16 +4,18 @@
  * @module
  */
 
-import { Shares } from "../quotas/shares.ts";
+import { roomIn, Shares } from "../quotas/shares.ts";
 import { type CommandOf, mergeSettings, type TopicSettings } from "./command.ts";
 import { DeletedQueues } from "./deleted_queues.ts";
 import { LETTER_SETTINGS, type LetterChoice, withChoice } from "./letter_choices.ts";
 import type { MetadataState, TopicInfo } from "./state.ts";
 
-/** Queues of one topic. Each record of a partition has the state of all of them. */
+/** Queues of one topic. A snapshot has the state of all of them in a partition, and is one append. */
 export const TOPIC_QUEUES_MAX = 50;
 /** Queues of a cluster. The settings of a name count as one more. */
 export const CLUSTER_QUEUES_MAX = 20_000;
+/** The sum of the partitions of all queues. Each takes memory at its leader once it has messages, and space in its log. */
+export const QUEUE_PARTITIONS_MAX = 150_000;
 
 /** The topic setting that says whether a worker's first take creates a queue. */
 export const AUTO_CREATE_QUEUES = "auto_create_queues";
@@ -49,6 +51,9 @@ export class QueueTable {
   lastId = 0;
   readonly #byTopic: Map<string, Map<string, QueueInfo>> = new Map();
   readonly #shares: Shares = new Shares(CLUSTER_QUEUES_MAX);
+  readonly #partitionShares: Shares = new Shares(QUEUE_PARTITIONS_MAX);
+  /** The partitions of each topic with queues, as `#partitionShares` counts them. */
+  readonly #partitionCounts: Map<string, number> = new Map();
 
   /** The topic's queues by their names. */
   of(topic: string): ReadonlyMap<string, QueueInfo> {
@@ -69,7 +74,7 @@ export class QueueTable {
     const topic = topics.get(queue.topic);
     if (topic?.bornSegment !== bornSegment || this.of(queue.topic).has(queue.name)) return null;
     if (!isExplicit && this.refusalOf(topic, queue) !== null) return null;
-    const problem = this.problemWith(queue);
+    const problem = this.problemWith({ ...queue, partitions: topic.partitions.length });
     if (problem !== null) return problem;
     this.add({ ...queue, id: ++this.lastId, partitions: topic.partitions.length });
     this.deleted.remove(queue.topic, queue.name);
@@ -95,10 +100,26 @@ export class QueueTable {
   }
 
   /** Why there is no room for another queue, or for the settings of another name; `null`: there is. */
-  problemWith({ owner, topic = "" }: { owner: string; topic?: string }): string | null {
-    if (this.of(topic).size >= TOPIC_QUEUES_MAX) {
-      return `${topic} has ${TOPIC_QUEUES_MAX} queues, which is the limit: ` +
-        `walrus cli queues lists them, walrus cli queues delete removes one`;
+  problemWith(
+    { owner, partitions = 0, topic = "" }: { owner: string; topic?: string; partitions?: number },
+  ): string | null {
+    const who = owner || "nobody", ofTopic = this.of(topic), total = ofTopic.size;
+    const used = ofTopic.values().reduce((sum, queue) => sum + Number(queue.owner === owner), 0);
+    // Without rights there are no users to leave room for.
+    const room = owner === ""
+      ? TOPIC_QUEUES_MAX - total
+      : Math.max(roomIn({ max: TOPIC_QUEUES_MAX, total, used }), Number(used === 0));
+    if (total >= TOPIC_QUEUES_MAX || room <= 0) {
+      return `${topic} has ${total} of at most ${TOPIC_QUEUES_MAX} queues, and ${used} of them are ` +
+        `those of ${who}, which is its limit: walrus cli queues lists them, ` +
+        `walrus cli queues delete removes one`;
+    }
+    const shares = this.#partitionShares;
+    if (partitions > 0 && partitions > shares.roomFor(owner)) {
+      const { max, total } = shares, used = shares.usedBy(owner);
+      return `a queue on ${topic} needs ${partitions} partitions. The cluster's queues have ` +
+        `${total} of at most ${max}, and ${used} of them are in queues of ${who}: ` +
+        `delete some, or use a topic with fewer partitions`;
     }
     if (this.#shares.roomFor(owner) > 0) return null;
     return `the cluster has ${this.#shares.total} of at most ${CLUSTER_QUEUES_MAX} queues, and ` +
@@ -111,6 +132,27 @@ export class QueueTable {
     const ofTopic = this.#byTopic.get(queue.topic) ?? new Map<string, QueueInfo>();
     this.#byTopic.set(queue.topic, ofTopic.set(queue.name, queue));
     this.#shares.add(queue.owner, 1);
+    const count = this.#partitionCounts.get(queue.topic) ?? queue.partitions;
+    this.#partitionCounts.set(queue.topic, count);
+    this.#partitionShares.add(queue.owner, count);
+  }
+
+  /** The topic has this many partitions now. */
+  notePartitions(topic: string, count: number): void {
+    const before = this.#partitionCounts.get(topic);
+    if (before === undefined) return;
+    this.#partitionCounts.set(topic, count);
+    for (const { owner } of this.of(topic).values()) {
+      this.#partitionShares.add(owner, count - before);
+    }
+  }
+
+  /** Why the topic's queues leave no room for so many more partitions; `null`: they do. */
+  problemWithPartitions(topic: string, count: number): string | null {
+    const { size } = this.of(topic), { max, total } = this.#partitionShares;
+    if (size === 0 || total + size * count <= max) return null;
+    return `${topic} can't get ${count} more partitions: it has ${size} queues, and the cluster's ` +
+      `queues have ${total} of at most ${max} partitions. Delete queues: walrus cli queues lists them`;
   }
 
   /** The same for settings. */
@@ -133,7 +175,11 @@ export class QueueTable {
     this.byId.delete(id);
     const ofTopic = this.#byTopic.get(queue.topic)!;
     ofTopic.delete(queue.name);
-    if (ofTopic.size === 0) this.#byTopic.delete(queue.topic);
+    this.#partitionShares.add(queue.owner, -this.#partitionCounts.get(queue.topic)!);
+    if (ofTopic.size === 0) {
+      this.#byTopic.delete(queue.topic);
+      this.#partitionCounts.delete(queue.topic);
+    }
     this.#shares.add(queue.owner, -1);
   }
 

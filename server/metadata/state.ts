@@ -366,7 +366,9 @@ export class MetadataState {
     if (isInternal(name)) return null;
     const quota = owner === "" ? Infinity : this.users.byName.get(owner)?.quota.partitions ?? null;
     const { max, total } = this.shares;
-    if (count <= this.shares.roomFor(owner, quota)) return null;
+    if (count <= this.shares.roomFor(owner, quota)) {
+      return this.queues.problemWithPartitions(name, count);
+    }
     const used = this.shares.usedBy(owner);
     const who = owner === "" ? "nobody" : owner;
     return `${name} can't get ${count} more partitions: the cluster has ${total} of at most ${max}, and ${used} of ` +
@@ -420,6 +422,7 @@ export class MetadataState {
     this.partitions.set(partition.name, partition);
     this.#leads(partition, openSegmentOf(partition).leader, 1);
     this.shares.add(topic.owner, 1);
+    this.queues.notePartitions(topic.name, topic.partitions.length);
   }
 
   #leads({ topic }: PartitionInfo, node: number, count: 1 | -1): void {

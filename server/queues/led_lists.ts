@@ -12,8 +12,6 @@ import type { PartitionQueues } from "./partition_queues.ts";
 import { LIST_BOUNDS, mergeLists, QueueLists, type StoredList } from "./queue_lists.ts";
 import type { Moment, QueueState } from "./queue_state.ts";
 
-/** Memory of a node for the parts that messages are leaving, bytes. A merge takes up to 13 MB more. */
-export const LIST_MEMORY_BYTES_MAX: number = 16 * 1024 * 1024;
 /** How long workers are told to ask again while a part is read or a list is written, milliseconds. */
 const BUSY_MS_MAX = 200;
 /** The wait after a failure doubles from the first to the second, milliseconds. */
@@ -29,10 +27,13 @@ interface HeldPart {
 /** What the lists of a node share. */
 export class NodeLists {
   readonly bounds: ListBounds;
+  readonly #bytesMax: number;
   readonly #held: Map<StoredList, HeldPart> = new Map();
   #merging: Promise<unknown> = Promise.resolve();
 
-  constructor(bounds: ListBounds = LIST_BOUNDS) {
+  /** @param bytesMax Memory for the parts that messages are leaving, bytes. A merge takes up to 13 MB more. */
+  constructor(bytesMax: number, bounds: ListBounds = LIST_BOUNDS) {
+    this.#bytesMax = bytesMax;
     this.bounds = bounds;
   }
 
@@ -46,7 +47,7 @@ export class NodeLists {
   hold(list: StoredList, held: HeldPart): void {
     this.#held.delete(list);
     this.#held.set(list, held);
-    if (this.#held.size * this.bounds.partBytes <= LIST_MEMORY_BYTES_MAX) return;
+    if (this.#held.size * this.bounds.partBytes <= this.#bytesMax) return;
     this.#held.delete(this.#held.keys().next().value!);
   }
 

@@ -41,6 +41,7 @@ import {
   type TakenMessages,
 } from "./queue_messages.ts";
 import { QueueReads } from "./queue_reads.ts";
+import { emptyReport } from "./queue_reports.ts";
 import { QueueSettings } from "./queue_settings.ts";
 
 /** Partitions that one take looks at, and that a report asks in one turn of the event loop. */
@@ -77,6 +78,8 @@ export class LedQueues {
   readonly #parts: QueueParts;
   readonly #random: Random;
   readonly #partitions: Map<string, PartitionQueues> = new Map();
+  /** Led partitions without any message, whose queues were asked for and not opened. The first message opens them. */
+  readonly #empty: Set<string> = new Set();
   /** By the queue's id. */
   readonly #ready: Map<number, ReadyPartitions> = new Map();
   readonly #settings: WeakMap<QueueInfo, QueueSettings> = new WeakMap();
@@ -143,7 +146,7 @@ export class LedQueues {
 
   /** `null`: anything may have changed. */
   metadataChanged(change: Change | null): void {
-    if (this.#partitions.size + this.#ready.size === 0) return;
+    if (this.#partitions.size + this.#ready.size + this.#empty.size === 0) return;
     const { partitions, queues } = this.#parts.metadata.state;
     if (change?.kind === "partition") return this.#follow(change.partition);
     if (change !== null && change.kind !== "queues") return;
@@ -152,6 +155,7 @@ export class LedQueues {
       this.#ready.delete(id);
       ready.wake();
     }
+    for (const name of this.#empty) if (!this.#hasQueues(name)) this.#empty.delete(name);
     for (const name of [...this.#partitions.keys()]) this.#follow(name);
     if (change === null) { for (const name of partitions.keys()) this.#follow(name); }
   }
@@ -162,6 +166,7 @@ export class LedQueues {
     const partition = state.partitions.get(name);
     if (partition === undefined) return;
     const isHere = openSegmentOf(partition).leader === routes.nodeId;
+    if (!isHere) this.#empty.delete(name);
     for (const { id } of state.queues.of(partition.topic.name).values()) {
       // Workers that wait here must look for the new leader, too.
       if (isHere) this.#ready.get(id)?.add(name);
@@ -171,7 +176,33 @@ export class LedQueues {
 
   /** The partition has more messages. Called in every commit cycle. */
   grown(partition: string): void {
+    if (this.#empty.size > 0 && this.#empty.delete(partition)) this.#openAll(partition);
     if (this.#partitions.size > 0) this.#partitions.get(partition)?.grown();
+  }
+
+  /** From their first record on, the queues count what retention deletes. */
+  #openAll(name: string): void {
+    const { clock, metadata } = this.#parts;
+    for (const info of metadata.state.queues.of(topicOfPartition(name)).values()) {
+      this.#ready.get(info.id)?.add(name);
+      // The writer that calls `grown()` must not be entered again. After a failure, the next take opens the queue.
+      clock.soon(() => void this.#partitionOf(name)?.open(info).catch(() => {}));
+    }
+  }
+
+  /** Whether this node leads the partition, and it has never had a message. Then its first one calls {@link #openAll}. */
+  #noteIfEmpty(name: string): boolean {
+    const led = this.#parts.routes.segments.led(name);
+    if (led?.committedEnd !== 0 || !led.writer.mayBeEnd) return false;
+    this.#empty.add(name);
+    return true;
+  }
+
+  /** Whether the queue has nothing to do in the partition before its first message. It needs no memory and no record there. */
+  #isIdle(info: QueueInfo, { index, name }: PartitionInfo): boolean {
+    const startsAtFirst = info.fromMs === 0 || index >= info.partitions;
+    if (!startsAtFirst && !this.#partitions.get(name)?.hasBegun(info.id)) return false;
+    return this.#noteIfEmpty(name);
   }
 
   /** The partition's segment is about to be closed. */
@@ -240,7 +271,8 @@ export class LedQueues {
       ready.partitions.add(name);
       let mayHaveMore = true;
       try {
-        const partition = this.#partitionOf(name);
+        const known = metadata.state.partitions.get(name);
+        const partition = known && !this.#isIdle(info, known) ? this.#partitionOf(name) : undefined;
         const queue = partition &&
           (partition.opened(info.id) ?? await this.#openSoon(partition, info));
         if (queue) queue.payer = request.payer;
@@ -266,7 +298,7 @@ export class LedQueues {
     const known = this.#ready.get(info.id);
     if (known !== undefined) return known;
     const ready = new ReadyPartitions();
-    for (const { name } of this.#ledOf(info)) ready.add(name);
+    for (const led of this.#ledOf(info)) if (!this.#isIdle(info, led)) ready.add(led.name);
     this.#ready.set(info.id, ready);
     return ready;
   }
@@ -308,7 +340,7 @@ export class LedQueues {
       const partition = this.#partitionOf(name);
       if (partition === undefined) return null;
       const queue = partition.opened(id) ?? await partition.open(info);
-      queue.payer = payer;
+      queue.payer = partition.lastCaller = payer;
       return { result: await (queue[call] as (...all: unknown[]) => Promise<unknown>)(...args) };
     } catch (error) {
       if (isNotLeading(error)) return null;
@@ -321,17 +353,27 @@ export class LedQueues {
     const { clock, metadata } = this.#parts;
     const reports: PartitionQueueReport[] = [];
     const asked: Promise<unknown>[] = [];
+    let visits = 0;
     for (const id of ids) {
       const info = metadata.state.queues.byId.get(id) ?? await this.#mustFind(id).catch(() => null);
-      for (const { name } of info === null ? [] : this.#ledOf(info)) {
-        const reported = this.#partitionOf(name)?.open(info!).then((queue) => queue.report());
-        if (reported === undefined) continue;
-        asked.push(reported.then((report) => reports.push(report), () => {}));
-        if (asked.length % VISITS_MAX === 0) await nextTurn(clock);
+      for (const led of info === null ? [] : this.#ledOf(info)) {
+        if (this.#isIdle(info!, led)) reports.push(emptyReport(id, led.index));
+        else asked.push(this.#reportOf(info!, led).then((each) => reports.push(each), () => {}));
+        if (++visits % VISITS_MAX === 0) await nextTurn(clock);
       }
     }
     await withLimit(clock, REQUEST_TIMEOUT_MS / 2, Promise.all(asked));
     return [...reports];
+  }
+
+  async #reportOf(info: QueueInfo, led: PartitionInfo): Promise<PartitionQueueReport> {
+    const partition = this.#partitionOf(led.name);
+    if (partition === undefined) throw new NotLeaderError(`this node doesn't lead ${led.name} now`);
+    if (this.#noteIfEmpty(led.name)) {
+      await partition.begin(info);
+      if (this.#isIdle(info, led)) return emptyReport(info.id, led.index);
+    }
+    return await (await partition.open(info)).report();
   }
 
   /** The node that asks may have newer metadata. @throws {UnknownQueueError} */

@@ -37,7 +37,7 @@ import { decodeQueues } from "./queue_record.ts";
 import type { QueueSettings } from "./queue_settings.ts";
 import { startOffsetOf } from "./queue_start.ts";
 import { type Moment, QueueState } from "./queue_state.ts";
-import { RecordChain } from "./record_chain.ts";
+import { RECORD_OVERHEAD_BYTES, RecordChain } from "./record_chain.ts";
 
 /** The wait after a record that has failed doubles up to this, milliseconds. */
 const RETRY_MS_MAX = 250;
@@ -71,6 +71,8 @@ export class PartitionQueues {
   readonly name: string;
   readonly index: number;
   readonly parts: QueueParts;
+  /** The user who has asked for a change last. It pays for a record in which no queue has changed. */
+  lastCaller = "";
   readonly #nodeEpoch: string;
   readonly #bornSegment: number;
   /** The open segment, as far as memory holds for it. */
@@ -81,6 +83,7 @@ export class PartitionQueues {
   #loading: Promise<void> | null = null;
   #loadedBytes = 0;
   readonly #queues: Map<number, LedQueue> = new Map();
+  readonly #begun: Set<number> = new Set();
   readonly #opening: Map<number, Promise<LedQueue>> = new Map();
   /** Resolves when the next record is committed; `null`: none is needed. */
   #next: PromiseWithResolvers<void> | null = null;
@@ -125,6 +128,7 @@ export class PartitionQueues {
       // The last record keeps the segments of its lists.
       if (this.#states!.get(id)!.stored.lists.length > 0) this.changed();
       this.#states!.delete(id);
+      this.#begun.delete(id);
       this.#queues.get(id)?.end();
       this.#queues.delete(id);
     }
@@ -223,21 +227,41 @@ export class PartitionQueues {
     return opening;
   }
 
+  /** Commits where the queue starts, and doesn't open it. For a partition without messages. */
+  async begin(info: QueueInfo): Promise<void> {
+    if (this.#begun.has(info.id)) return;
+    await this.#begin(info);
+    this.#begun.add(info.id);
+  }
+
+  /** Whether {@link begin} has succeeded. */
+  hasBegun(id: number): boolean {
+    return this.#begun.has(id);
+  }
+
   async #open(info: QueueInfo): Promise<LedQueue> {
-    if (this.#states === null) await this.#loadOnce();
-    const fromMs = this.index < info.partitions ? info.fromMs : 0;
-    const state = this.#states!.get(info.id) ??
-      QueueState.at(await startOffsetOf(this, { fromMs, createdMs: info.createdMs }));
-    // Without a record, the next leader wouldn't count what retention deletes until then.
-    if (fromMs === 0 && !this.#states!.has(info.id)) this.changed();
-    this.#states!.set(info.id, state);
-    // ⛔ The next leader would find a later end, and skip what has come in between.
-    if (fromMs !== 0) await this.commit();
+    const state = await this.#begin(info);
     this.mustLead();
     const queue = new LedQueue(this, { info, state });
     this.#queues.set(info.id, queue);
     this.#forgetDeleted();
     return queue;
+  }
+
+  async #begin(info: QueueInfo): Promise<QueueState> {
+    if (this.#states === null) await this.#loadOnce();
+    const fromMs = this.index < info.partitions ? info.fromMs : 0;
+    const start = this.#states!.has(info.id)
+      ? 0
+      : await startOffsetOf(this, { fromMs, createdMs: info.createdMs });
+    // Another call may have begun the queue meanwhile.
+    const state = this.#states!.get(info.id) ?? QueueState.at(start);
+    // Without a record, the next leader wouldn't count what retention deletes until then.
+    if (fromMs === 0 && !this.#states!.has(info.id)) this.changed();
+    this.#states!.set(info.id, state);
+    // ⛔ The next leader would find a later end, and skip what has come in between.
+    if (fromMs !== 0) await this.commit();
+    return state;
   }
 
   /** ⛔ Q13. Resolves when a committed record in the open segment names no list of the segments up to this one. */
@@ -400,9 +424,24 @@ export class PartitionQueues {
     // ⛔ Changes follow only the record from which they differ. A new segment lacks it, and a failed append removes it.
     const mayContinue = this.#lastRecord !== null && log.isLast(this.#lastRecord);
     this.#lastRecord = null;
-    const { bytes, isSnapshot } = this.#chain.next(this.#states!, { at, mayContinue });
+    const { bytes, costs, isSnapshot } = this.#chain.next(this.#states!, { at, mayContinue });
+    this.#charge(costs);
     const appended = log.append(bytes, { parts, listsFrom, isChange: !isSnapshot });
     if (log.isLast(place)) this.#lastRecord = place;
     return appended;
+  }
+
+  /** ⛔ Q19. Each byte of a record and of its new lists counts toward some user's quota. */
+  #charge(costs: ReadonlyMap<number, number>): void {
+    const { metadata, storageQuotas } = this.parts;
+    for (const [id, recordBytes] of costs) {
+      const payer = this.#queues.get(id)?.payer ?? metadata.state.queues.byId.get(id)?.owner ??
+        this.lastCaller;
+      let bytes = recordBytes;
+      for (const { unsaved } of this.#states!.get(id)?.stored.lists ?? []) {
+        for (const part of unsaved ?? []) bytes += part.length + RECORD_OVERHEAD_BYTES;
+      }
+      storageQuotas.charge(payer, "state", bytes);
+    }
   }
 }

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { LIST_MEMORY_BYTES_MAX, NodeLists } from "./led_lists.ts";
+import { NodeLists } from "./led_lists.ts";
 import { PartReader } from "./list_part.ts";
 import { DELAYED_MAX, LISTS_MAX, mergeLists, QueueLists, type StoredList } from "./queue_lists.ts";
 import { decodeQueues, encodeQueues } from "./queue_record.ts";
@@ -116,8 +116,8 @@ Deno.test("QueueLists makes no list beyond its bounds", () => {
 });
 
 Deno.test("NodeLists keeps only so many parts in memory", () => {
-  const node = new NodeLists();
-  const length = LIST_MEMORY_BYTES_MAX / node.bounds.partBytes + 1;
+  const bytesMax = 1024 * 1024, node = new NodeLists(bytesMax);
+  const length = bytesMax / node.bounds.partBytes + 1;
   const lists = Array.from({ length }, () => ({ part: 0 }) as StoredList);
   for (const list of lists) node.hold(list, { part: 0, reader: null });
   assert.deepEqual(lists.filter((list) => node.held(list) === undefined).length, 1);

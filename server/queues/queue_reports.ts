@@ -54,3 +54,27 @@ export function queueReport(
       .map(([worker, taken]) => ({ worker, taken })),
   };
 }
+
+/** The report of a queue in a partition that has never had a message. */
+export function emptyReport(id: number, partition: number): PartitionQueueReport {
+  return {
+    id,
+    partition,
+    start: 0,
+    end: 0,
+    waiting: 0,
+    taken: 0,
+    delayed: 0,
+    dying: 0,
+    deadLetters: 0,
+    retried: 0,
+    dead: 0,
+    lost: 0,
+    oldestMs: null,
+    isFull: false,
+    problem: null,
+    workers: NO_WORKERS,
+  };
+}
+
+const NO_WORKERS: PartitionQueueReport["workers"] = [];

@@ -499,13 +499,17 @@ export class Queues {
     if (isInternal(topic)) throw new UnknownTopicError(topic);
     // ⛔ The settings say where it begins, and may just have been changed through another node.
     await routes.refresh(`queue ${name} is not known here`);
-    const { bornSegment } = await routes.mustFindPartition(topic);
+    const { bornSegment, topic: { partitions } } = await routes.mustFindPartition(topic);
     const createdMs = Math.max(0, Math.floor(dates().earliestMs));
     const promptUntilMs = clock.nowMs() + PROMPT_START_MS;
     const fromMs = this.settings({ queue: name, topic }, { isShareGroup }).fromMs(createdMs);
     if (this.#find({ queue: name, topic }) === undefined) {
       mustBeAllowed();
-      const problem = metadata.state.queues.problemWith({ owner, topic });
+      const problem = metadata.state.queues.problemWith({
+        owner,
+        topic,
+        partitions: partitions.length,
+      });
       if (problem !== null) throw new ShareFullError(problem);
       await this.#propose({
         kind: "createQueue",

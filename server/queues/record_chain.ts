@@ -19,6 +19,9 @@ const CHAIN_BYTES_MAX = 1024 * 1024;
 /** What the log stores for a control record besides its content, at most, bytes. */
 export const RECORD_OVERHEAD_BYTES = 64;
 
+/** The key of {@link QueuesRecord.costs} for a record in which no queue has changed. No queue has this id. */
+export const NO_QUEUE = 0;
+
 /** The next record. */
 export interface QueuesRecord {
   readonly bytes: Uint8Array;
@@ -51,6 +54,7 @@ export class RecordChain {
     const changes = this.#encodeChanges(queues, at);
     // A new segment or leader needs a snapshot that no change has paid for. So each queue pays for its own part.
     if (!mayContinue) return this.#encodeSnapshot(at);
+    if (changes.costs.size === 0) changes.costs.set(NO_QUEUE, changes.bytes.length);
     const recordBytes = changes.bytes.length + RECORD_OVERHEAD_BYTES;
     const chainBytesMax = Math.min(CHANGES_PER_SNAPSHOT * this.#snapshotBytes, CHAIN_BYTES_MAX);
     const part = Math.min(1, Math.max(recordBytes / chainBytesMax, 1 / CHAIN_RECORDS_MAX));

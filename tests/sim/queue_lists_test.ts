@@ -11,6 +11,7 @@ import { ByteWriter } from "../../world/mod.ts";
 import { ENTRIES_PER_SEGMENT, STEP_MS_MAX } from "./directed_cluster.ts";
 import { DiskCorruption } from "./disk_corruption.ts";
 import { QUEUE, setUp } from "./queues/directed.ts";
+import { readAll } from "./queues/storage.ts";
 import { SeededRandom } from "./world/mod.ts";
 
 const LATER_MS = 40_000;
@@ -56,40 +57,39 @@ Deno.test("A segment without messages stays while a list in it is in use, and no
   finish();
 });
 
-Deno.test("Compaction ends before a list that is in use, and goes on after it", async () => {
+Deno.test("Compaction carries a list forward, and its jobs come once and on time", async () => {
   const cluster = await setUp(
     "lists compacted",
     "cleanup_policy=compact min_cleanable_dirty_ratio=0",
   );
-  const { clock, finish, leader, partition, put, say, take, wait } = cluster;
+  const { finish, leader, partition, put, report, say, take, wait } = cluster;
   await listInEmptySegment(cluster);
-  await put(3 * ENTRIES_PER_SEGMENT, "key");
+  await put(1);
+  assert.deepEqual([await take("a"), await say("a", "accept", 4)], [[4], true]);
+  await put(3 * ENTRIES_PER_SEGMENT - 1, "key");
   await wait(10_000);
-  assert.equal(partition().compaction.cleanedBefore, 4);
+  assert.equal(partition().compaction.cleanedBefore, 16);
+  assert.deepEqual([await take("a"), await say("a", "accept", 15)], [[15], true]);
   leader().kill();
+  await wait(5000);
+  assert.deepEqual(await take("a"), []);
   await wait(LATER_MS);
-  assert.equal((await take("a")).length, 16);
-  assert.ok(await say("a", "accept", 0, 16));
-  await put(2 * ENTRIES_PER_SEGMENT, "key");
-  await clock.runUntil(() => partition().compaction.cleanedBefore > 4, { maxMs: STEP_MS_MAX });
+  assert.deepEqual([...await take("a"), ...await take("a")], [0, 1, 2, 3]);
+  assert.equal((await report()).lost, 0);
   finish();
 });
 
-Deno.test("A quiet partition reports that it waits for a list, and is compacted after it", async () => {
+Deno.test("A list doesn't postpone max.compaction.lag.ms in a quiet partition", async () => {
   const cluster = await setUp("lists quiet", "cleanup_policy=compact max_compaction_lag_ms=1000");
-  const { clock, finish, leader, partition, put, say, take, wait } = cluster;
-  const waiting = async () =>
-    (await clock.settle(leader().node!.broker.metrics())).compaction!.waiting;
+  const { finish, partition, put, take, wait } = cluster;
   await listInEmptySegment(cluster);
   await put(2, "key");
+  await wait(5000);
+  assert.deepEqual(await readAll(cluster), [0, 1, 2, 3, 5]);
+  const { generation } = partition().compaction;
   await wait(LATER_MS);
-  const reported = await waiting();
-  assert.equal([...await take("a"), ...await take("a")].length, 6);
-  assert.ok(await say("a", "accept", 0, 6));
-  await wait(10_000);
-  assert.equal(partition().compaction.cleanedBefore, 6);
-  assert.deepEqual(reported, [{ partition: "t", reason: "a queue has delayed messages" }]);
-  assert.deepEqual(await waiting(), []);
+  assert.equal(partition().compaction.generation, generation);
+  assert.deepEqual([...await take("a"), ...await take("a")].sort(), [0, 1, 2, 3, 5]);
   finish();
 });
 

@@ -361,7 +361,7 @@ Deno.test("A topic takes only so many queues", async () => {
   const create = (queue: string) =>
     call(({ queues }) => queues.create({ queue, topic: "t" }, { isShareGroup: false }));
   for (let index = 0; index < TOPIC_QUEUES_MAX; index++) await create(`q${index}`);
-  await assert.rejects(create("more"), /t has 50 queues, which is the limit/);
+  await assert.rejects(create("more"), /t has 50 of at most 50 queues/);
   finish();
 });
 
@@ -423,14 +423,14 @@ Deno.test("Memory that is lent to a worker is its own until it gives it back, an
   const { call, finish, say, wait } = await withLongJobs("lent memory");
   const releases: (() => void)[] = [];
   const borrow = async (queue: string) => {
-    const [taken] = await call(({ queues }) =>
+    const taken = await call(({ queues }) =>
       queues.take({
         ...{ queue, topics: [{ topic: "t", partitions: null }], holder: "a", worker: "a" },
         ...{ count: 110, bytesMax: () => 1_000_000, leaseMs: null, isPortable: true },
         ...{ waitMs: 0, signals: [], onLent: (release) => releases.push(release) },
       })
     );
-    return taken!.lent;
+    return taken.find(({ lent }) => lent)?.lent;
   };
   const overwritten = (await borrow("q"))!;
   overwritten.bytes.fill(0);

@@ -1,0 +1,206 @@
+/**
+ * What queues store: how much, for how long, and at whose cost.
+ *
+ * @module
+ */
+
+import assert from "node:assert/strict";
+import type { Broker } from "../../server/broker/mod.ts";
+import { NO_QUOTA } from "../../server/common/mod.ts";
+import { openSegmentOf, STATE_BYTES_KEPT } from "../../server/metadata/mod.ts";
+import type { Acknowledgement } from "../../server/queues/mod.ts";
+import { OVERDRAFT_MS } from "../../server/quotas/mod.ts";
+import { authorizedBroker } from "../../server/users/authorized_broker.ts";
+import { UserCaller } from "../../server/users/callers.ts";
+import { sleep } from "../../world/mod.ts";
+import { STEP_MS_MAX } from "./directed_cluster.ts";
+import { openTransaction } from "./open_transaction.ts";
+import { QUEUE, setUp } from "./queues/directed.ts";
+import { bloat, LONG_SEGMENTS, readAll, storedBytesOf } from "./queues/storage.ts";
+
+const HOUR_MS = 3_600_000;
+const range = (end: number, first = 0) =>
+  Array.from({ length: end - first }, (_, at) => first + at);
+
+Deno.test("An acknowledgement stores its change, and the next leader replays the changes", async () => {
+  const cluster = await setUp("changes", "", LONG_SEGMENTS);
+  const { delay, finish, leader, say, take, wait } = cluster;
+  await delay(...Array(300).fill(0));
+  await take("a", 300);
+  for (const offset of range(300)) assert.ok(await say("a", "extend", offset));
+  const before = storedBytesOf(cluster);
+  for (const offset of range(100)) assert.ok(await say("a", "accept", 2 * offset));
+  // The whole state has 4 kB.
+  assert.ok(storedBytesOf(cluster) - before < 100 * 150);
+  leader().kill();
+  await wait(5000);
+  assert.deepEqual(await take("b"), []);
+  assert.ok(await say("a", "accept", 199));
+  assert.equal((await cluster.report()).taken, 199);
+  finish();
+});
+
+Deno.test("A new segment begins with a snapshot, not with changes", async () => {
+  const cluster = await setUp("broken chain", "", { nodes: 1 });
+  const { delay, finish, machines: [machine], put, report, say, take, wait } = cluster;
+  await delay(...Array(100).fill(0));
+  await take("a");
+  for (const offset of range(100)) assert.ok(await say("a", "extend", offset));
+  await put(4);
+  await wait(1000);
+  for (const offset of range(10)) assert.ok(await say("a", "accept", offset));
+  machine!.kill();
+  machine!.start();
+  await wait(3000);
+  assert.deepEqual([await take("b"), (await report()).taken], [range(104, 100), 94]);
+  finish();
+});
+
+Deno.test("A reader with a quota makes queues store at most twice that, and others aren't slowed", async () => {
+  const RATE = 100_000, SECONDS = 4;
+  const cluster = await setUp("quota", "", { ...LONG_SEGMENTS, diskLatencyMs: [0.05, 0.1] });
+  const { call, clock, delay, finish, machines, wait } = cluster;
+  await call(({ users }) => users.put("eve", { quota: { ...NO_QUOTA, inBytesPerSecond: RATE } }));
+  const add = [
+    { operation: "read", resource: "topic", name: "t", isPrefix: false },
+    { operation: "read", resource: "group", name: "eve", isPrefix: true },
+  ] as const;
+  await call(({ users }) => users.changeRights("eve", { add }));
+  await delay(...Array(1000).fill(0));
+  await wait(100);
+  const brokers = machines.map(({ node }) => {
+    const { metadata, storageQuotas } = node!.inspect(), users = () => metadata.users;
+    const caller = new UserCaller(users().byName.get("eve")!, { storageQuotas, users });
+    return authorizedBroker(node!.broker, caller);
+  });
+  const startMs = clock.nowMs(), before = storedBytesOf(cluster);
+  let calls = 0;
+  /** HTTP workers extend leases one by one. Members of share groups release jobs, which become lists. */
+  const attack = async ({ queues }: Broker, queue: string, isPortable: boolean) => {
+    const worker = { holder: "0123456789abcdef", worker: "w".repeat(100), isPortable };
+    const wanted = { ...worker, count: 1000, leaseMs: HOUR_MS, bytesMax: () => 1e6, waitMs: 0 };
+    const topics = [{ topic: "t", partitions: null }];
+    await queues.create({ queue, topic: "t" }, { isShareGroup: false });
+    for (let round = 0; clock.nowMs() < startMs + 1000 * SECONDS; round++) {
+      const taken = await queues.take({ ...wanted, queue, topics, signals: [] });
+      const offsets = isPortable
+        ? range(1000)
+        : taken.flatMap(({ spans }) => spans).flatMap(({ end, first }) => range(end, first));
+      const said = offsets.map((first): Acknowledgement => ({
+        holder: worker.holder,
+        action: isPortable ? "extend" : "release",
+        ms: isPortable ? HOUR_MS + first : 1 + first % 50,
+        first,
+        end: first + 1,
+      }));
+      for (let left = isPortable ? 10 : 1; left > 0; left--, calls++) {
+        const place = { queue, topic: "t", partition: 0 };
+        await queues.acknowledge(place, said, { isAllOrNothing: false });
+        if (clock.nowMs() >= startMs + 1000 * SECONDS) return;
+      }
+      await sleep(clock, 5);
+    }
+  };
+  const attacks = Promise.all(
+    brokers.flatMap((broker, at) => [
+      attack(broker, `eve-http${at}`, true),
+      attack(broker, `eve-share${at}`, false),
+    ]).map((each) => each.catch((error) => assert.match(error.message, /quota/))),
+  );
+  await wait(2000);
+  const otherMs = clock.nowMs();
+  assert.deepEqual(await cluster.take("other", 1), [0]);
+  assert.ok(await cluster.say("other", "accept", 0));
+  assert.ok(clock.nowMs() - otherMs < 500);
+  await clock.settle(attacks, { maxMs: STEP_MS_MAX });
+  const storedBytes = storedBytesOf(cluster) - before;
+  // An idle user has one second in hand, and acknowledgements may overdraw.
+  const allowedBytes = RATE * (clock.nowMs() - startMs + 1000 + OVERDRAFT_MS) / 1000;
+  assert.ok(calls > 6 && storedBytes > RATE, `${calls} calls stored ${storedBytes} bytes`);
+  assert.ok(storedBytes < 2 * allowedBytes, `${storedBytes} bytes for a quota of ${allowedBytes}`);
+  finish();
+});
+
+for (const settings of ["", "retention_bytes=1000000", "cleanup_policy=compact"]) {
+  Deno.test(`Old records of queues leave sealed segments, and all messages stay: ${settings}`, async () => {
+    const cluster = await setUp(`old records ${settings}`, settings, { maxSegmentBytes: 1e6 });
+    const { clock, delay, finish, leader, partition, put, report, say, take, wait } = cluster;
+    await delay(60_000, 60_001, 60_002);
+    await put(1);
+    assert.deepEqual(await take("a"), [3]);
+    for (let first = 4; first < 16; first += 4) {
+      await bloat(cluster, 3);
+      await put(4);
+      assert.deepEqual(await take("b"), range(first + 4, first));
+      assert.ok(await say("b", "accept", first, first + 4));
+    }
+    await clock.runUntil(() => storedBytesOf(cluster) < STATE_BYTES_KEPT, { maxMs: STEP_MS_MAX });
+    assert.deepEqual(await readAll(cluster), range(16));
+    if (settings === "") assert.ok(partition().segments.length < 5, "short segments are joined");
+    leader().kill();
+    await wait(65_000);
+    assert.deepEqual([...await take("c"), ...await take("c")], [0, 1, 2]);
+    assert.deepEqual([(await report()).lost, await say("a", "accept", 3)], [0, true]);
+    finish();
+  });
+}
+
+Deno.test("Old records of queues leave a partition that gets no messages, though it has a list", async () => {
+  const cluster = await setUp("no messages", "", { maxSegmentBytes: 2 * STATE_BYTES_KEPT });
+  const { clock, delay, finish, partition, put, take, wait } = cluster;
+  await delay(60_000, 60_001, 60_002);
+  await put(1);
+  assert.deepEqual(await take("a"), [3]);
+  for (let round = 0; round < 6; round++) await bloat(cluster, 3).then(() => wait(400));
+  await wait(5000);
+  assert.ok(storedBytesOf(cluster) < 3 * STATE_BYTES_KEPT, `${storedBytesOf(cluster)} bytes`);
+  const { number } = openSegmentOf(partition());
+  await clock.runFor(60_000);
+  assert.equal(openSegmentOf(partition()).number, number, "copying the list causes no more work");
+  assert.deepEqual([...await take("b"), ...await take("b")], [0, 1, 2]);
+  finish();
+});
+
+Deno.test("Removing old records of queues brings no aborted message back", async () => {
+  const cluster = await setUp("aborted", "retention_ms=100000000", { maxSegmentBytes: 1e6 });
+  const { clock, finish, partition, put, take } = cluster;
+  await put(1);
+  const row = { key: "aborted", value: "x", timestampMs: 0 };
+  const end = await openTransaction(cluster, "x", { t: [row] });
+  await put(2);
+  assert.deepEqual(await take("a"), [0]);
+  await bloat(cluster, 0);
+  await end({ isCommit: false });
+  await put(4);
+  const isRewritten = () => partition().segments[1]!.generation > 0;
+  await clock.runUntil(isRewritten, { maxMs: STEP_MS_MAX });
+  assert.deepEqual(await readAll(cluster), [0, 2, 3, 5, 6, 7, 8]);
+  finish();
+});
+
+Deno.test("A queue stores nothing in a partition without messages, and gets the first one", async () => {
+  const cluster = await setUp("empty");
+  const { call, clock, finish, leader, put, report, wait } = cluster;
+  await call(({ queues }) => queues.create(QUEUE, { isShareGroup: false }));
+  assert.deepEqual([await cluster.take("a"), (await report()).unavailable], [[], 0]);
+  await wait(1000);
+  assert.equal(storedBytesOf(cluster), 0);
+  const waiting = leader().node!.broker.queues.take({
+    queue: "q",
+    topics: [{ topic: "t", partitions: null }],
+    holder: "a",
+    worker: "a",
+    count: 1,
+    isPortable: true,
+    leaseMs: null,
+    bytesMax: () => 1000,
+    waitMs: 30_000,
+    signals: [],
+  });
+  await wait(100);
+  const putMs = clock.nowMs();
+  await put(1);
+  assert.equal((await clock.settle(waiting)).length, 1);
+  assert.ok(clock.nowMs() - putMs < 1000, "the message wakes the worker");
+  finish();
+});
