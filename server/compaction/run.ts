@@ -253,7 +253,11 @@ export class CompactionRun {
       keepsMessages: this.#plan.stateOnly !== undefined,
       object,
     });
-    this.#parts.onSwapped(joined.reduce((sum, { bytes }) => sum + bytes!, 0) - log.bytes);
+    const oldBytes = joined.reduce(
+      (sum, { bytes, stateBytes = 0 }) => sum + bytes! + stateBytes,
+      0,
+    );
+    this.#parts.onSwapped(oldBytes - log.bytes);
   }
 
   /** ⛔ Refused if another run has begun one since this run's last: then this run ends. */

@@ -63,7 +63,7 @@ function groupsOf(
   let neededFrom = Infinity, next: SegmentInfo | undefined;
   for (let index = segments.length - 2; index >= 0; index--) {
     const segment = segments[index]!, isAdjacent = next === segments[index + 1];
-    // ⛔ A new log has no list of aborted transactions. So their messages must leave the earlier segments first.
+    // ⛔ QS3. A new log has no list of aborted transactions. So their messages must leave the earlier segments first.
     const isNeeded = (bloated.has(segment) && segment.count! > 0) || endOf(segment) > neededFrom;
     // Otherwise each run would leave one more short segment in metadata.
     const isJoined = joins && isAdjacent && segment.generation > 0 && next!.generation === 0 &&

@@ -1,5 +1,8 @@
 import assert from "node:assert/strict";
+import { creation } from "../../tests/helpers/metadata/mod.ts";
 import { CLUSTER_QUEUES_MAX, QueueTable } from "./queues.ts";
+import { decodeSnapshot, encodeSnapshot } from "./snapshot.ts";
+import { MetadataState } from "./state.ts";
 
 Deno.test("QueueTable gives each user a share of the cluster's queues, and counts settings as one", () => {
   const table = new QueueTable();
@@ -25,4 +28,48 @@ Deno.test("QueueTable gives each user a share of the cluster's queues, and count
   assert.equal(configure("next", "more"), null);
   for (const topic of ["0", "1"]) table.deleteAllOf(topic);
   assert.equal(configure("greedy", "again"), null);
+});
+
+/** Creates queues on the topic until the owner is refused. Returns their number. */
+function fill(state: MetadataState, { owner, topic }: { owner: string; topic: string }): number {
+  for (let count = 0;; count++) {
+    const outcome = state.apply({
+      kind: "createQueue",
+      name: `${owner}${count}`,
+      topic,
+      bornSegment: state.topics.get(topic)!.bornSegment,
+      owner,
+      isShareGroup: false,
+      isExplicit: true,
+      fromMs: 0,
+      createdMs: 0,
+    }, []);
+    if (!outcome.ok) return count;
+  }
+}
+
+function withTopic(partitions: number): MetadataState {
+  const state = new MetadataState();
+  const command = creation();
+  const [first] = command.partitions;
+  assert.ok(state.apply({ ...command, partitions: Array(partitions).fill(first) }, []).ok);
+  return state;
+}
+
+Deno.test("QueueTable gives each user a share of a topic's queues", () => {
+  const state = withTopic(1);
+  const counts = ["a", "b", "c"].map((owner) => fill(state, { owner, topic: "t" }));
+  assert.deepEqual(counts, [33, 11, 4]);
+});
+
+Deno.test("QueueTable counts a queue once for each partition, also after a snapshot", () => {
+  const state = withTopic(10_000);
+  assert.equal(fill(state, { owner: "a", topic: "t" }), 10);
+  for (const each of [decodeSnapshot(encodeSnapshot(state)), state]) {
+    assert.equal(each.shareProblem(each.topics.get("t")!, 5000), null);
+    assert.equal(fill(each, { owner: "b", topic: "t" }), 3);
+    assert.match(each.shareProblem(each.topics.get("t")!, 5000)!, /it has 13 queues/);
+    each.queues.deleteAllOf("t");
+    assert.equal(fill(each, { owner: "c", topic: "t" }), 10);
+  }
 });

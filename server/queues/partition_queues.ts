@@ -421,7 +421,7 @@ export class PartitionQueues {
     { at, listsFrom, parts }: { at: Moment; parts: Uint8Array[]; listsFrom: number | null },
   ): Promise<void> {
     const place = log.nextPlace(parts.length);
-    // ⛔ Changes follow only the record from which they differ. A new segment lacks it, and a failed append removes it.
+    // ⛔ QS1. Changes follow only the record from which they differ. A new segment lacks it, and a failed append removes it.
     const mayContinue = this.#lastRecord !== null && log.isLast(this.#lastRecord);
     this.#lastRecord = null;
     const { bytes, costs, isSnapshot } = this.#chain.next(this.#states!, { at, mayContinue });
@@ -431,7 +431,7 @@ export class PartitionQueues {
     return appended;
   }
 
-  /** ⛔ Q19. Each byte of a record and of its new lists counts toward some user's quota. */
+  /** ⛔ QS2. Each byte of a record and of its new lists counts toward some user's quota. */
   #charge(costs: ReadonlyMap<number, number>): void {
     const { metadata, storageQuotas } = this.parts;
     for (const [id, recordBytes] of costs) {

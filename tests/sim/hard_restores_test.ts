@@ -29,6 +29,7 @@ import { sendHttp } from "./http_client.ts";
 import { openTransaction } from "./open_transaction.ts";
 import { Gate, ProcessDisk } from "./process_world.ts";
 import { QUEUE, setUp, shareMember } from "./queues/directed.ts";
+import { bloat, LONG_HOLDER } from "./queues/storage.ts";
 import type { Shape } from "./shape.ts";
 import { SeededRandom } from "./world/mod.ts";
 
@@ -379,6 +380,28 @@ Deno.test("After a restore, taken jobs are free, and delayed ones keep their tim
   assert.deepEqual([(await take("b")).sort(), (await report()).delayed], [[5, 6], 4]);
   await wait(20_000);
   assert.deepEqual([...await take("b"), ...await take("b")], [0, 1, 2, 3]);
+  finish();
+});
+
+Deno.test("A restore has a queue's changes, and its lists after old records were removed", async () => {
+  const cluster = await backedUp("queue changes", "", 1, { maxSegmentBytes: 1e6 });
+  const { bringBack, clock, delay, finish, keysFrom, loseAll, nextMoment, partition } = cluster;
+  const { put, report, say, take, wait } = cluster;
+  await delay(30_000, 30_001, 30_002);
+  await put(1);
+  assert.deepEqual(await take(LONG_HOLDER), [3]);
+  await bloat(cluster, 3);
+  await put(7);
+  await clock.runUntil(() => partition().segments[1]!.generation > 0, { maxMs: STEP_MS_MAX });
+  assert.deepEqual(await take("a"), upTo(11, 4));
+  for (const offset of [4, 6, 8, 10]) assert.ok(await say("a", "accept", offset));
+  await nextMoment();
+  loseAll();
+  await bringBack();
+  assert.deepEqual(await keysFrom(0), upTo(11));
+  assert.deepEqual([await take("b"), (await report()).delayed], [[3, 5, 7, 9], 3]);
+  await wait(30_000);
+  assert.deepEqual([...await take("b"), ...await take("b")], [0, 1, 2]);
   finish();
 });
 

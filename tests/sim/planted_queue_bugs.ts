@@ -12,6 +12,7 @@ const PARTITION = "server/queues/partition_queues.ts";
 const LISTS = "server/queues/queue_lists.ts";
 const ATTEMPTS_TEST = "tests/sim/queue_attempts_test.ts";
 const LISTS_TEST = "tests/sim/queue_lists_test.ts";
+const STORAGE_TEST = "tests/sim/queue_storage_test.ts";
 const WITH_MODEL = {
   name: "gives each message once",
   of: "server/queues/queue_lists_test.ts",
@@ -218,11 +219,46 @@ export const PLANTED_QUEUE_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "listsFrom: listsFromAtEnd(decision, partition),",
     to: "listsFrom: null,",
   }),
-  listCompacted: tested("Q13: compaction ends before a list that is in use", {
-    name: "Compaction ends before",
+  listCompacted: tested("Q13: compaction carries the lists in use forward first", {
+    name: "carries a list forward",
     of: LISTS_TEST,
-    file: "server/compaction/plan.ts",
-    from: "listsFrom ?? Infinity",
+    file: "server/compaction/run.ts",
+    from: "    await this.#carryLists();\n",
+    to: "",
+  }),
+  compactedListIsLost: tested("Q13: a queue whose list is compacted starts again", {
+    name: "names a compacted list",
+    of: STORAGE_TEST,
+    file: PARTITION,
+    from: "this.#rewindIfListIsGone(state);",
+    to: "void state;",
+  }),
+  changesWithoutBase: tested("QS1: changes follow only the record from which they differ", {
+    name: "begins with a snapshot",
+    of: STORAGE_TEST,
+    file: PARTITION,
+    from: "this.#lastRecord !== null && log.isLast(this.#lastRecord);",
+    to: "this.#lastRecord !== null;",
+  }),
+  onlyLastChangeIsRead: tested("QS1: the next leader reads the snapshot and all changes", {
+    name: "replays the changes",
+    of: STORAGE_TEST,
+    file: "server/replication/segment/read_queues.ts",
+    from: "    at = previousAt;",
+    to: "    at = null;",
+  }),
+  queueRecordsAreFree: tested("QS2: what a queue stores counts toward a user's quota", {
+    name: "at most twice",
+    of: STORAGE_TEST,
+    file: PARTITION,
+    from: "    this.#charge(costs);\n",
+    to: "",
+  }),
+  abortsForgottenWithState: tested("QS3: aborted messages go before the records that list them", {
+    name: "no aborted message back",
+    of: STORAGE_TEST,
+    file: "server/compaction/state_plan.ts",
+    from: "abortedFrom.get(segment.number) ?? Infinity",
     to: "Infinity",
   }),
   sentBackWhileDying: tested("Q15: a letter is sent back only when its message is finished", {

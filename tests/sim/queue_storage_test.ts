@@ -16,7 +16,7 @@ import { sleep } from "../../world/mod.ts";
 import { STEP_MS_MAX } from "./directed_cluster.ts";
 import { openTransaction } from "./open_transaction.ts";
 import { QUEUE, setUp } from "./queues/directed.ts";
-import { bloat, LONG_SEGMENTS, readAll, storedBytesOf } from "./queues/storage.ts";
+import { bloat, LONG_HOLDER, LONG_SEGMENTS, readAll, storedBytesOf } from "./queues/storage.ts";
 
 const HOUR_MS = 3_600_000;
 const range = (end: number, first = 0) =>
@@ -58,7 +58,10 @@ Deno.test("A new segment begins with a snapshot, not with changes", async () => 
 
 Deno.test("A reader with a quota makes queues store at most twice that, and others aren't slowed", async () => {
   const RATE = 100_000, SECONDS = 4;
-  const cluster = await setUp("quota", "", { ...LONG_SEGMENTS, diskLatencyMs: [0.05, 0.1] });
+  const cluster = await setUp("quota", "", {
+    ...LONG_SEGMENTS,
+    diskLatencyMs: { min: 0.05, max: 0.1 },
+  });
   const { call, clock, delay, finish, machines, wait } = cluster;
   await call(({ users }) => users.put("eve", { quota: { ...NO_QUOTA, inBytesPerSecond: RATE } }));
   const add = [
@@ -124,10 +127,10 @@ Deno.test("A reader with a quota makes queues store at most twice that, and othe
 for (const settings of ["", "retention_bytes=1000000", "cleanup_policy=compact"]) {
   Deno.test(`Old records of queues leave sealed segments, and all messages stay: ${settings}`, async () => {
     const cluster = await setUp(`old records ${settings}`, settings, { maxSegmentBytes: 1e6 });
-    const { clock, delay, finish, leader, partition, put, report, say, take, wait } = cluster;
-    await delay(60_000, 60_001, 60_002);
+    const { clock, delay, finish, leader, partition, put, report, say, take } = cluster;
+    await delay(20_000, 20_001, 20_002);
     await put(1);
-    assert.deepEqual(await take("a"), [3]);
+    assert.deepEqual(await take(LONG_HOLDER), [3]);
     for (let first = 4; first < 16; first += 4) {
       await bloat(cluster, 3);
       await put(4);
@@ -138,9 +141,9 @@ for (const settings of ["", "retention_bytes=1000000", "cleanup_policy=compact"]
     assert.deepEqual(await readAll(cluster), range(16));
     if (settings === "") assert.ok(partition().segments.length < 5, "short segments are joined");
     leader().kill();
-    await wait(65_000);
+    await clock.runFor(25_000);
     assert.deepEqual([...await take("c"), ...await take("c")], [0, 1, 2]);
-    assert.deepEqual([(await report()).lost, await say("a", "accept", 3)], [0, true]);
+    assert.deepEqual([(await report()).lost, await say(LONG_HOLDER, "accept", 3)], [0, true]);
     finish();
   });
 }
@@ -148,14 +151,14 @@ for (const settings of ["", "retention_bytes=1000000", "cleanup_policy=compact"]
 Deno.test("Old records of queues leave a partition that gets no messages, though it has a list", async () => {
   const cluster = await setUp("no messages", "", { maxSegmentBytes: 2 * STATE_BYTES_KEPT });
   const { clock, delay, finish, partition, put, take, wait } = cluster;
-  await delay(60_000, 60_001, 60_002);
+  await delay(20_000, 20_001, 20_002);
   await put(1);
-  assert.deepEqual(await take("a"), [3]);
+  assert.deepEqual(await take(LONG_HOLDER), [3]);
   for (let round = 0; round < 6; round++) await bloat(cluster, 3).then(() => wait(400));
   await wait(5000);
   assert.ok(storedBytesOf(cluster) < 3 * STATE_BYTES_KEPT, `${storedBytesOf(cluster)} bytes`);
   const { number } = openSegmentOf(partition());
-  await clock.runFor(60_000);
+  await clock.runFor(20_000);
   assert.equal(openSegmentOf(partition()).number, number, "copying the list causes no more work");
   assert.deepEqual([...await take("b"), ...await take("b")], [0, 1, 2]);
   finish();
@@ -168,7 +171,7 @@ Deno.test("Removing old records of queues brings no aborted message back", async
   const row = { key: "aborted", value: "x", timestampMs: 0 };
   const end = await openTransaction(cluster, "x", { t: [row] });
   await put(2);
-  assert.deepEqual(await take("a"), [0]);
+  assert.deepEqual(await take(LONG_HOLDER), [0]);
   await bloat(cluster, 0);
   await end({ isCommit: false });
   await put(4);
@@ -202,5 +205,27 @@ Deno.test("A queue stores nothing in a partition without messages, and gets the 
   await put(1);
   assert.equal((await clock.settle(waiting)).length, 1);
   assert.ok(clock.nowMs() - putMs < 1000, "the message wakes the worker");
+  finish();
+});
+
+Deno.test("A queue whose record names a compacted list repeats jobs, and loses none", async () => {
+  const cluster = await setUp("list gone", "", { nodes: 1, maxSegmentBytes: 1e6 });
+  const { clock, delay, finish, leader, partition, put, report, take, wait } = cluster;
+  await delay(20_000, 20_001, 20_002);
+  await put(1);
+  assert.deepEqual(await take(LONG_HOLDER), [3]);
+  await wait(100);
+  const records = () => leader().node!.inspect().segments.led("t")!.queues;
+  const old = await clock.settle(records().read());
+  await bloat(cluster, 3);
+  await put(4);
+  await clock.runUntil(() => partition().segments[1]!.generation > 0, { maxMs: STEP_MS_MAX });
+  // A restore can end a partition before the record that has carried the list forward.
+  await clock.settle(records().append(old, { parts: [], listsFrom: 2 }));
+  const machine = leader();
+  machine.kill();
+  machine.start();
+  await wait(25_000);
+  assert.deepEqual([await take("b"), (await report()).lost], [range(8), 0]);
   finish();
 });

@@ -7,12 +7,14 @@
 import assert from "node:assert/strict";
 import { messagesOf } from "../../../server/messages/mod.ts";
 import { STATE_BYTES_KEPT } from "../../../server/metadata/mod.ts";
-import { segmentLogName } from "../../../server/replication/mod.ts";
+import { logNameOf, targetOf } from "../../../server/replication/mod.ts";
 import type { Shape } from "../shape.ts";
-import type { setUp } from "./directed.ts";
+import { QUEUE, type setUp } from "./directed.ts";
 
 type Cluster = Awaited<ReturnType<typeof setUp>>;
 
+/** A holder whose name makes each extension of its lease a long record. */
+export const LONG_HOLDER: string = "a".repeat(400);
 const MIB = 1024 * 1024;
 
 /** The first segment stays open. */
@@ -26,17 +28,19 @@ export const LONG_SEGMENTS: Partial<Shape> = {
 export function storedBytesOf({ leader, partition }: Cluster): number {
   const { store } = leader().node!.inspect();
   return partition().segments.reduce(
-    (sum, { generation, number }) =>
-      sum + (store.get(segmentLogName("t", number, generation))?.payloadBytes ?? 0),
+    (sum, segment) => sum + (store.get(logNameOf(targetOf("t", segment)))?.payloadBytes ?? 0),
     0,
   );
 }
 
-/** Extends the lease that `a` has on the offset, until the open segment has too many records of queues. */
-export async function bloat({ say }: Cluster, offset: number): Promise<void> {
-  const RECORD_BYTES_MIN = 45;
-  for (let bytes = 0; bytes < 1.1 * STATE_BYTES_KEPT; bytes += RECORD_BYTES_MIN) {
-    assert.ok(await say("a", "extend", offset));
+/** Extends the lease that {@link LONG_HOLDER} has on the offset, until the open segment has too many records of queues. */
+export async function bloat({ call }: Pick<Cluster, "call">, offset: number): Promise<void> {
+  const place = { ...QUEUE, partition: 0 }, options = { isAllOrNothing: true };
+  const said = [
+    { holder: LONG_HOLDER, action: "extend", first: offset, end: offset + 1, ms: 1e7 } as const,
+  ];
+  for (let bytes = 0; bytes < STATE_BYTES_KEPT; bytes += 2 * LONG_HOLDER.length) {
+    assert.deepEqual(await call(({ queues }) => queues.acknowledge(place, said, options)), [true]);
   }
 }
 
