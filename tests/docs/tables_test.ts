@@ -155,12 +155,12 @@ const LIMITS: Readonly<Record<string, string>> = {
     "server/transactions/transactional_id.ts TRANSACTION_PARTS_MAX",
   "open transactions": "server/replication/segment/producer_table.ts OPEN_TRANSACTIONS_MAX",
   "queues of a topic": "server/metadata/queues.ts TOPIC_QUEUES_MAX",
+  "partitions of all queues": "server/metadata/queues.ts QUEUE_PARTITIONS_MAX",
   "queues, and names with settings": "server/metadata/queues.ts CLUSTER_QUEUES_MAX",
   "jobs of one HTTP request": "server/sessions/http/queues.ts JOBS_MAX",
   "jobs to retry, dying, or delayed outside lists": "server/queues/queue_state.ts WAITING_MAX",
   "delayed jobs in lists": "server/queues/queue_lists.ts DELAYED_MAX",
   "lists of delayed jobs": "server/queues/queue_lists.ts LISTS_MAX",
-  "memory for these lists": "server/queues/led_lists.ts LIST_MEMORY_BYTES_MAX",
   "share sessions": "server/sessions/kafka/apis/share_sessions.ts SHARE_SESSIONS_MAX",
   "connections of nodes that haven't proved themselves":
     "server/rpc/rpc_server.ts MAX_PENDING_CONNECTIONS",
