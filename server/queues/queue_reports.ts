@@ -73,8 +73,9 @@ export function emptyReport(id: number, partition: number): PartitionQueueReport
     oldestMs: null,
     isFull: false,
     problem: null,
-    workers: NO_WORKERS,
+    workers: NONE,
+    letters: NONE,
   };
 }
 
-const NO_WORKERS: PartitionQueueReport["workers"] = [];
+const NONE: readonly never[] = [];
