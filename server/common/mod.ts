@@ -11,6 +11,7 @@ export * from "./config.ts";
 export * from "./errors.ts";
 export * from "./memory_budget.ts";
 export * from "./memory_pool.ts";
+export * from "./linear_search.ts";
 export * from "./name_reader.ts";
 export * from "./partition_table.ts";
 export * from "./passwords.ts";

@@ -26,11 +26,16 @@ const CHECK_MS = 100;
 /** So many batches pass before another look at the clock, which costs more than to let them pass. */
 const BATCHES_PER_LOOK = 16;
 
+/** Work that keeps more than this many decompressed bytes across turns needs {@link Unpacking.hold}. */
+export const UNHELD_BYTES_MAX: number = 256 * 1024;
+
 /** One per node. */
 export class Unpacking {
   /** Messages that their readers didn't get, since their batch can't be unpacked. It counts each time it is read. */
   unreadable = 0;
   readonly #clock: Pick<Clock, "nowMs" | "turns">;
+  /** Who waits for the right to hold a long batch; `null`: nobody holds one. */
+  #holdQueue: (() => void)[] | null = null;
   #checkedBytes = 0;
   #checkedSinceMs = -Infinity;
   #unchecked = 0;
@@ -81,6 +86,28 @@ export class Unpacking {
     // ⛔ A batch may lie about its size, and pass as small work.
     if (this.isSpent) this.#clock.turns.spend("short", bytes / BYTES_PER_MS);
     this.spend(bytes, 0);
+  }
+
+  /**
+   * Takes the right to keep a long decompressed batch across turns. ⛔ One scan has it at a time. Otherwise each of a
+   * thousand searches would keep 32 MiB while it waits for its turn.
+   *
+   * @returns `undefined` if the caller has it now. Otherwise the caller drops its batch, waits, and opens it again.
+   */
+  hold(): Promise<void> | undefined {
+    const queue = this.#holdQueue;
+    if (queue !== null) {
+      return new Promise<void>((resolve) => queue.push(resolve)).then(() => this.next());
+    }
+    this.#holdQueue = [];
+    return undefined;
+  }
+
+  /** Passes the right of {@link hold} on. */
+  endHold(): void {
+    const next = this.#holdQueue!.shift();
+    if (next === undefined) this.#holdQueue = null;
+    else next();
   }
 
   /** Resolves when there is a share for the caller. It must use it at once. They wait in the order of their calls. */

@@ -10,9 +10,9 @@
  * @module
  */
 
+import type { Scheduler } from "../../world/mod.ts";
 import { RecordReader } from "../../storage/mod.ts";
 import { errorCodeOf, UnavailableError } from "../common/mod.ts";
-import { KeyMap } from "../compaction/mod.ts";
 import {
   isAbortMarker,
   isControlBatch,
@@ -21,6 +21,7 @@ import {
   MessageReader,
   producerIdOf,
   type StoredRecords,
+  UNHELD_BYTES_MAX,
 } from "../messages/mod.ts";
 import { firstOffsetOf } from "../metadata/mod.ts";
 import {
@@ -29,9 +30,16 @@ import {
   type OffsetRange,
   type Routes,
 } from "../partitions/mod.ts";
+import { ShardedKeys } from "./sharded_keys.ts";
+import { KeyScan } from "./table.ts";
 
 /** Bytes of one read. Clients wait while the node's thread handles it. */
 const READ_BYTES = 128 * 1024;
+const NO_KEY = new Uint8Array(0);
+/** Memory of an index without keys, in bytes. */
+const EMPTY_INDEX_BYTES = 512;
+/** Longest key that a table has, in bytes. A URL can't name a longer one. */
+export const TABLE_KEY_BYTES_MAX = 6000;
 
 /** Where the newest message of a key is. */
 export interface KeyPlace {
@@ -45,7 +53,7 @@ interface FetchedRecords extends StoredRecords {
 
 /** The keys of a transaction whose marker was not read yet. */
 interface UndecidedKeys {
-  readonly keys: KeyMap;
+  readonly keys: ShardedKeys;
   /** The offset after its last batch. */
   end: number;
 }
@@ -57,8 +65,10 @@ export class KeyIndex {
   next = 0;
   /** From the first to the last offset that a restore has lost; `null`: none was found. */
   lost: OffsetRange | null = null;
+  /** Whether a key was left out because it is longer than {@link TABLE_KEY_BYTES_MAX}. */
+  hasLongKeys = false;
   /** The offset of a value, or −2 minus that of a tombstone. */
-  readonly #keys: KeyMap;
+  readonly #keys: ShardedKeys;
   /** By producer id. Entries before `next` are outdated. */
   readonly #undecided: Map<bigint, UndecidedKeys> = new Map();
   /** Where `readUnstable` has stopped. */
@@ -66,20 +76,27 @@ export class KeyIndex {
   readonly #routes: Routes;
   readonly #topicId: string;
   readonly #seed: number;
+  readonly #turns: Scheduler;
 
   constructor(
     routes: Routes,
-    { partition, seed, topicId }: { partition: string; topicId: string; seed: number },
+    { partition, seed, topicId, turns }: {
+      partition: string;
+      topicId: string;
+      seed: number;
+      turns: Scheduler;
+    },
   ) {
     this.#routes = routes;
     this.partition = partition;
     this.#topicId = topicId;
     this.#seed = seed;
-    this.#keys = new KeyMap(seed);
+    this.#turns = turns;
+    this.#keys = new ShardedKeys(seed);
   }
 
   get usedBytes(): number {
-    let bytes = this.#keys.usedBytes;
+    let bytes = EMPTY_INDEX_BYTES + this.#keys.usedBytes;
     for (const { keys } of this.#undecided.values()) bytes += keys.usedBytes;
     return bytes;
   }
@@ -91,36 +108,33 @@ export class KeyIndex {
 
   /** Whether the key has a value, or may get one when an open transaction commits. */
   mayHaveValue(key: Uint8Array): boolean {
-    if (this.#keys.get(key, 0, key.length) >= 0) return true;
-    return this.#undecided.values().some(({ keys }) => keys.get(key, 0, key.length) >= this.next);
+    if (key.length > TABLE_KEY_BYTES_MAX) return this.hasLongKeys;
+    if (this.#keys.get(key) >= 0) return true;
+    return this.#undecided.values().some(({ keys }) => keys.get(key) >= this.next);
   }
 
   placeOf(key: Uint8Array): KeyPlace | null {
-    const stored = this.#keys.get(key, 0, key.length);
+    const stored = this.#keys.get(key);
     if (stored === -1) return null;
     return { offset: offsetOf(stored), isTombstone: stored < 0 };
   }
 
-  /** The keys that have a value, as views. */
-  *keys(): Generator<Uint8Array, void, undefined> {
-    for (const [key, stored] of this.#keys.entries()) if (stored >= 0) yield key;
+  /** All keys as views. The number is negative if the key has no value. */
+  entries(): Iterable<[Uint8Array, number]> {
+    return this.#keys.entries();
   }
 
   /** Reads some committed messages. There must be some between `next` and the last stable offset. */
   async readOn(): Promise<void> {
-    const { unpacking } = this.#routes;
     const records = await this.#fetchFrom(this.next, { isUncommitted: false });
     if (records === null) return;
-    const reader = new MessageReader(records, { offset: this.next, unpacking });
-    this.#addAll(this.#keys, reader);
-    this.next = reader.endOffset;
+    this.next = await this.#addAll(this.#keys, records, this.next);
     for (const { end, first } of records.lost) {
       this.lost = { first: this.lost?.first ?? first, end };
     }
     for (const [producerId, { end }] of this.#undecided) {
       if (end <= this.next) this.#undecided.delete(producerId);
     }
-    await unpacking.next();
   }
 
   /**
@@ -130,7 +144,7 @@ export class KeyIndex {
    * may be gone, and an aborted message would be committed with the producer's next transaction.
    */
   async readUnstable(isUncompacted: () => boolean): Promise<void> {
-    const { unpacking } = this.#routes, offset = this.end;
+    const offset = this.end;
     const records = await this.#fetchFrom(offset, { isUncommitted: true });
     if (records === null || !isUncompacted()) return;
     const record = new RecordReader(records.bytes);
@@ -143,43 +157,74 @@ export class KeyIndex {
           ? this.#undecidedKeys(producerIdOf(bytes, start), endOffset)
           : this.#keys;
         const batch = { bytes: bytes.subarray(recordStart, end), firstOffset };
-        const reader = new MessageReader(batch, { offset, unpacking });
-        this.#addAll(keys, reader);
-        if (reader.isCut) break;
+        await this.#addAll(keys, batch, Math.max(offset, firstOffset));
       } else if (isBlank && start < end && isControlBatch(bytes, start)) {
-        this.#endTransaction(producerIdOf(bytes, start), {
+        await this.#endTransaction(producerIdOf(bytes, start), {
           isCommit: !isAbortMarker(bytes, start),
         });
       }
       this.#unstableEnd = endOffset;
     }
-    await unpacking.next();
   }
 
-  #undecidedKeys(producerId: bigint, end: number): KeyMap {
-    const keys = this.#undecided.get(producerId)?.keys ?? new KeyMap(this.#seed);
+  #undecidedKeys(producerId: bigint, end: number): ShardedKeys {
+    const keys = this.#undecided.get(producerId)?.keys ?? new ShardedKeys(this.#seed);
     this.#undecided.set(producerId, { keys, end });
     return keys;
   }
 
-  #endTransaction(producerId: bigint, { isCommit }: { isCommit: boolean }): void {
+  async #endTransaction(producerId: bigint, { isCommit }: { isCommit: boolean }): Promise<void> {
     const keys = this.#undecided.get(producerId)?.keys;
-    this.#undecided.delete(producerId);
+    if (!isCommit) this.#undecided.delete(producerId);
     if (keys === undefined || !isCommit) return;
+    const scan = new KeyScan(this.#turns);
     for (const [key, stored] of keys.entries()) {
       // ⛔ Older ones may be of an earlier transaction, whose marker only `readOn` has passed.
       if (offsetOf(stored) >= this.next) setIfNewer(this.#keys, key, stored);
+      const turn = scan.count(key);
+      if (turn !== undefined) await turn;
+    }
+    this.#undecided.delete(producerId);
+  }
+
+  /** Adds the keys from an offset on, at least those of one batch. Returns the offset after the last one. */
+  async #addAll(keys: ShardedKeys, records: StoredRecords, offset: number): Promise<number> {
+    const { unpacking } = this.#routes, scan = new KeyScan(this.#turns);
+    const open = (offset: number) => new MessageReader(records, { offset, unpacking });
+    let reader = open(offset), isHolding = false;
+    try {
+      for (;;) {
+        if (!reader.next()) {
+          if (!reader.isCut || reader.endOffset > offset) return reader.endOffset;
+          await unpacking.next();
+          reader = open(offset);
+          continue;
+        }
+        if (!isHolding && reader.bytes.length > UNHELD_BYTES_MAX) {
+          isHolding = true;
+          const held = unpacking.hold();
+          if (held !== undefined) {
+            reader = open(offset = reader.offset);
+            await held;
+            continue;
+          }
+        }
+        const message = reader.message();
+        const turn = scan.count(message.key ?? NO_KEY);
+        this.#add(keys, message);
+        if (turn !== undefined) await turn;
+      }
+    } finally {
+      if (isHolding) unpacking.endHold();
     }
   }
 
-  #addAll(keys: KeyMap, reader: MessageReader): void {
-    while (reader.next()) {
-      const { key, offset, value } = reader.message();
-      if (key === null) continue;
-      const stored = value === null ? -2 - offset : offset;
-      if (offset < this.#unstableEnd) setIfNewer(keys, key, stored);
-      else keys.set(key, 0, key.length, stored);
-    }
+  #add(keys: ShardedKeys, { key, offset, value }: Message): void {
+    if (key === null) return;
+    const stored = value === null ? -2 - offset : offset;
+    if (key.length > TABLE_KEY_BYTES_MAX) this.hasLongKeys = true;
+    else if (offset < this.#unstableEnd) setIfNewer(keys, key, stored);
+    else keys.set(key, stored);
   }
 
   /** Returns at least one record; `null`: the offset was trimmed, and `next` has moved. */
@@ -211,7 +256,7 @@ export class KeyIndex {
 
   /** The message that an entry has named is gone, and so is the key unless it has a newer one. */
   forget(key: Uint8Array, { offset }: KeyPlace): void {
-    if (this.placeOf(key)?.offset === offset) this.#keys.set(key, 0, key.length, -1);
+    if (this.placeOf(key)?.offset === offset) this.#keys.set(key, -1);
   }
 
   async #fetch(
@@ -240,9 +285,9 @@ function offsetOf(stored: number): number {
   return stored < 0 ? -2 - stored : stored;
 }
 
-function setIfNewer(keys: KeyMap, key: Uint8Array, stored: number): void {
-  if (offsetOf(stored) > offsetOf(keys.get(key, 0, key.length))) {
-    keys.set(key, 0, key.length, stored);
+function setIfNewer(keys: ShardedKeys, key: Uint8Array, stored: number): void {
+  if (offsetOf(stored) > offsetOf(keys.get(key))) {
+    keys.set(key, stored);
   }
 }
 

@@ -311,11 +311,11 @@ export const BROKER_RULES: Rules<Broker> = {
 
 /** `broker.tables`. */
 export const TABLE_RULES: Rules<TableCalls> = {
-  newest: { needs: topic("read") },
-  changed: { needs: topic("read") },
-  page: { needs: topic("read") },
+  newest: { needs: topic("read"), passes: owned(2) },
+  changed: { needs: topic("read"), passes: owned(2) },
+  page: { needs: topic("read"), passes: owned(1) },
   // For deletions. The result only decides where tombstones go, and is not sent to the client.
-  partitionsWith: { needs: topic("write") },
+  partitionsWith: { needs: topic("write"), passes: owned(2) },
 };
 
 /** `broker.imports`. The batches pass none of the checks and quotas that producers have. */

@@ -11,6 +11,7 @@ const TABLES = "server/tables/tables.ts";
 const HOLES = "server/partitions/fetch_past_holes.ts";
 const BUGS_TEST = "tests/sim/request_bugs_test.ts";
 const TABLES_TEST = "tests/sim/tables_test.ts";
+const LIMITS_TEST = "tests/sim/table_limits_test.ts";
 const RESTORES_TEST = "tests/sim/hard_restores_test.ts";
 
 function tested(rule: string, [file, filter]: [string, string], edit: Edit): PlantedBug {
@@ -23,9 +24,9 @@ export const PLANTED_REQUEST_BUGS: Readonly<Record<string, PlantedBug>> = {
     "tests/sim/hang_ups_test.ts",
     "A node stops without a bug",
   ], {
-    file: TABLES,
-    from: "if (signal.aborted) wait.cancel();",
-    to: "if (signal.aborted) wait.cancel.call(signal);",
+    file: "server/tables/table_watch.ts",
+    from: "if (this.#waiters.size === 0) this.#growth?.cancel();",
+    to: "if (this.#waiters.size === 0) this.#growth?.cancel.call(waiter);",
   }),
   abortListenerUnguarded: tested("X1: an exception after an abort fails only its request", [
     BUGS_TEST,
@@ -92,6 +93,31 @@ export const PLANTED_REQUEST_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "if (isTombstoneCopy(message)) continue;",
     to: "",
   }),
+  tablesEvictOthers: tested("V5: the user whose tables take most memory gives way", [
+    LIMITS_TEST,
+    "evict a smaller table",
+  ], {
+    file: "server/tables/table_cache.ts",
+    from: "each[1] > largest[1]",
+    to: "each[1] < largest[1]",
+  }),
+  keyWaitersWaitAlone: tested("V6: the waiters of a table share one wait", [
+    LIMITS_TEST,
+    "share one wait",
+  ], {
+    file: TABLES,
+    from: "this.#watches.set(topic, watch);",
+    to: "",
+  }),
+  filterKeepsTurn: tested(
+    "V7: a search of a long message takes turns",
+    [LIMITS_TEST, "take turns"],
+    {
+      file: "server/sessions/http/filter_scan.ts",
+      from: "if (sizeBytes > UNHELD_BYTES_MAX) return this.#inTurns(steps);",
+      to: "",
+    },
+  ),
   holeStopsReaders: tested("V4: queues and tables go on behind a hole", [
     RESTORES_TEST,
     "goes on behind a hole",

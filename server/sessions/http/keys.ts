@@ -36,6 +36,9 @@ const KeyValue = Message.extend({ losses }).openapi("KeyValue");
 export const KeyPage = z.object({
   messages: z.array(Message).describe("The newest message of each key. Deleted keys are left out"),
   next: z.string().nullable().describe("`after` of the next page; null: no more"),
+  hasLongKeys: z.boolean().optional().describe(
+    "Present if the topic has keys of more than 6,000 bytes. They are left out",
+  ),
   losses,
 }).openapi("KeyPage");
 export type KeyPage = z.infer<typeof KeyPage>;
@@ -98,7 +101,8 @@ export function keyRoutes(longPlace: LongPlaces): App {
     if (rows.some(isLong)) await longPlace(session, signal).take();
     const messages = rows.map(({ message, partition }) => messageJson(partition, message));
     const next = page.next?.toBase64({ alphabet: "base64url" }) ?? null;
-    return context.json({ messages, next, ...lossesField(page) }, 200);
+    const omitted = page.hasLongKeys ? { hasLongKeys: true } : {};
+    return context.json({ messages, next, ...lossesField(page), ...omitted }, 200);
   });
   app.openapi(getKey, async (context) => {
     const { session } = context.env;

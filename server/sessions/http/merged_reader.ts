@@ -13,6 +13,7 @@ import { MessageReader, type StoredRecords, type Unpacking } from "../../message
 import type { FoundEntries } from "../../partitions/mod.ts";
 import { NotYetError } from "../../replication/mod.ts";
 import type { LongMessages } from "../mod.ts";
+import { FilterScan } from "./filter_scan.ts";
 import type { MessageFilter } from "./message_filter.ts";
 import { type Message, messageJson } from "./message_json.ts";
 import type { UnreadableRange } from "./messages.ts";
@@ -27,8 +28,6 @@ const FILTERED_CHUNK_MESSAGES = 5000;
 const EMPTY_READS_MAX = 8;
 /** So many partitions wait for the bucket at a time. A node keeps 64 blocks. */
 const AWAITED_TOGETHER_MAX = 32;
-/** To look for a text in a message takes so many times as long as to unpack it. */
-const FILTER_COST = 4;
 
 /** By partition: the next message forwards, or the one behind the next backwards. */
 export type Places = Map<number, number>;
@@ -78,8 +77,9 @@ export class MergedReader {
     this.#isBackward = options.isBackward;
     const { aheadBytesMax = READ_BYTES_MAX, places } = options;
     const maxBytes = Math.ceil(Math.min(aheadBytesMax, READ_BYTES_MAX) / places.size);
+    const steps = { count: 0 };
     this.#sources = [...options.places].map(([partition, place]) =>
-      new PartitionSource(options, { partition, place, maxBytes })
+      new PartitionSource(options, { partition, place, maxBytes, steps })
     );
   }
 
@@ -145,11 +145,19 @@ class PartitionSource {
   readonly #name: string;
   readonly #maxBytes: number;
   readonly #options: ReaderOptions;
+  /** Waits of the whole request. */
+  readonly #steps: { count: number };
 
   constructor(
     options: ReaderOptions,
-    { partition, place, maxBytes }: { partition: number; place: number; maxBytes: number },
+    { partition, place, maxBytes, steps }: {
+      partition: number;
+      place: number;
+      maxBytes: number;
+      steps: { count: number };
+    },
   ) {
+    this.#steps = steps;
     this.#options = options;
     this.partition = partition;
     this.place = place;
@@ -182,7 +190,7 @@ class PartitionSource {
     const most = filter === null ? CHUNK_MESSAGES : FILTERED_CHUNK_MESSAGES;
     for (let reads = 1;; reads++) {
       const count = reads === 1 ? Math.min(this.#chunkMessages, most) : FILTERED_CHUNK_MESSAGES;
-      if (turns.isTimeUp) await turns.next("request");
+      if (turns.isTimeUp) await turns.nextAfter(++this.#steps.count);
       const before = this.place;
       if (isBackward) await this.#readBefore(count);
       else await this.#readAfter(count);
@@ -220,7 +228,7 @@ class PartitionSource {
       const { bytes, end, gapStart, messages } = await this.#read(at, { count: this.place - at });
       if (at === start) before = Math.max(first, gapStart ?? start);
       allBytes += bytes;
-      if (this.#options.turns.isTimeUp) await this.#options.turns.next("request");
+      if (this.#options.turns.isTimeUp) await this.#options.turns.nextAfter(++this.#steps.count);
       // Otherwise messages would be missing, and nobody would notice.
       if (end === at && at < stable) {
         throw new UnavailableError(`${this.#name} can't be read at ${at}`);
@@ -286,44 +294,59 @@ class PartitionSource {
     records: StoredRecords,
     { end, mayBeLong, start }: { start: number; end: number; mayBeLong: boolean },
   ): Promise<{ bytes: number; end: number; messages: ReadyMessage[] }> {
-    const { unpacking } = this.#options;
+    const { filter, unpacking } = this.#options;
     const messages: ReadyMessage[] = [];
     let bytes = 0, next = start;
-    while (messages.length === 0 && next < end) {
-      const onUnreadable = (count: number, firstOffset: number) => {
-        const lastOffset = Math.min(firstOffset + count, end) - 1;
-        if (lastOffset < firstOffset) return;
-        messages.push({
-          ...{ offset: firstOffset, endOffset: lastOffset + 1, timestampMs: reader.timestampMs },
-          ...{ sizeBytes: 0, found: null, isLong: false },
-          unreadable: { partition: this.partition, firstOffset, lastOffset },
-        });
-      };
-      const reader = new MessageReader(records, { offset: next, onUnreadable, unpacking });
-      // ⛔ The limit of the fetch is for compressed batches, and some KB can have 32 MB each.
-      while (bytes < this.#maxBytes) {
-        const isOver = !reader.next();
-        next = isOver ? reader.endOffset : reader.offset + Number(reader.offset < end);
-        if (isOver || reader.offset >= end) break;
-        const { sizeBytes } = reader;
-        bytes += sizeBytes;
-        messages.push(this.#look(reader, { isLong: !mayBeLong && sizeBytes > this.#maxBytes }));
+    const scan = filter && new FilterScan(filter, this.#options);
+    try {
+      while (messages.length === 0 && next < end) {
+        const onUnreadable = (count: number, firstOffset: number) => {
+          const lastOffset = Math.min(firstOffset + count, end) - 1;
+          if (lastOffset < firstOffset) return;
+          messages.push({
+            ...{ offset: firstOffset, endOffset: lastOffset + 1, timestampMs: reader.timestampMs },
+            ...{ sizeBytes: 0, found: null, isLong: false },
+            unreadable: { partition: this.partition, firstOffset, lastOffset },
+          });
+        };
+        let reader = new MessageReader(records, { offset: next, onUnreadable, unpacking });
+        // ⛔ The limit of the fetch is for compressed batches, and some KB can have 32 MB each.
+        while (bytes < this.#maxBytes) {
+          const isOver = !reader.next();
+          next = isOver ? reader.endOffset : reader.offset + Number(reader.offset < end);
+          if (isOver || reader.offset >= end) break;
+          const { sizeBytes } = reader;
+          const held = scan?.maybeHold(sizeBytes);
+          if (held !== undefined) {
+            // The new reader has not decompressed the batch yet.
+            reader = new MessageReader(records, { offset: reader.offset, onUnreadable, unpacking });
+            await held;
+            continue;
+          }
+          bytes += sizeBytes;
+          const fits = scan?.fits(reader) ?? true;
+          const isWanted = typeof fits === "boolean" ? fits : await fits;
+          const isLong = !mayBeLong && sizeBytes > this.#maxBytes;
+          messages.push(this.#look(reader, { isLong, isWanted }));
+          if (scan?.isOver) break;
+        }
+        if (messages.length === 0 && reader.isCut) await unpacking.next();
       }
-      if (messages.length === 0 && reader.isCut) await unpacking.next();
+    } finally {
+      scan?.close();
     }
     // Without a message it passes the whole gap.
     return { bytes, end: messages.length === 0 ? next : Math.min(next, end), messages };
   }
 
   /** Looks at the current message. */
-  #look(reader: MessageReader, { isLong }: { isLong: boolean }): ReadyMessage {
-    const { filter, unpacking } = this.#options;
+  #look(
+    reader: MessageReader,
+    { isLong, isWanted }: { isLong: boolean; isWanted: boolean },
+  ): ReadyMessage {
     const { offset, sizeBytes, timestampMs } = reader;
     const place = { offset, endOffset: offset + 1, timestampMs, unreadable: null };
-    if (filter !== null) {
-      unpacking.spend(FILTER_COST * sizeBytes, 0);
-      if (!filter(reader.message())) return { ...place, sizeBytes: 0, found: null, isLong: false };
-    }
+    if (!isWanted) return { ...place, sizeBytes: 0, found: null, isLong: false };
     const found = isLong ? null : messageJson(this.partition, reader.message());
     return { ...place, sizeBytes, found, isLong };
   }

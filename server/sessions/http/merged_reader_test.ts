@@ -129,7 +129,10 @@ Deno.test("MergedReader finds the same messages backwards", async () => {
 Deno.test("MergedReader skips what the filter leaves out, and what was deleted", async () => {
   const topic = await topicOf([[[1, 2, 3, 4], [5, 6]]]);
   const places: Places = new Map([[0, 0]]);
-  const filter: MessageFilter = ({ offset }) => offset % 2 === 1;
+  const filter: MessageFilter = function* ({ offset }) {
+    yield;
+    return offset % 2 === 1;
+  };
   assert.deepEqual(await readAll(topic, { places, filter }), ["0/1", "0/3", "0/5"]);
   await topic.broker.deleteRecords("logs", 3);
   assert.deepEqual(await readAll(topic, { places }), ["0/3", "0/4", "0/5"]);
@@ -170,7 +173,10 @@ Deno.test("MergedReader looks only at a few long messages at once, however short
     const reader = new MergedReader({
       ...{ broker, isBackward, turns, topic: { name: "logs", topicId } },
       places: new Map([[0, isBackward ? messages.length : 0]]),
-      filter: () => ++looks > 0,
+      *filter() {
+        yield;
+        return ++looks > 0;
+      },
       long: new LongMessages(longMessages),
       unpacking: new Unpacking(clock),
     });

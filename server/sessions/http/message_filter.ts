@@ -4,12 +4,13 @@
  * @module
  */
 
+import { LinearSearch } from "../../common/mod.ts";
 import { compareDecimals, decimalFrom, ExactNumber, parseExactJson } from "../../../world/mod.ts";
 import type { Message } from "../../messages/mod.ts";
 import { hasMoreValues } from "./json_limit.ts";
 
-/** Whether a message is wanted. */
-export type MessageFilter = (message: Message) => boolean;
+/** Finds out whether a message is wanted, in steps of bounded time. */
+export type MessageFilter = (message: Message) => Generator<void, boolean, void>;
 
 /** A condition such as `user.id=42`. */
 export const CONDITION = /^([^=!<>]+)(=|!=|<=|>=|<|>)(.*)$/s;
@@ -18,7 +19,13 @@ export const CONDITION = /^([^=!<>]+)(=|!=|<=|>=|<|>)(.*)$/s;
  * others take over from it.
  */
 const VALUES_MAX = 100_000;
+/** Longer JSON fits no condition either, in bytes: parsing is one step. */
+const JSON_BYTES_MAX = 4 * 1024 * 1024;
+/** Bytes that one step searches for a text. */
+const STEP_BYTES = 64 * 1024;
 const DECODER = new TextDecoder();
+/** Keeps a byte order mark: a chunk may begin in the middle of a text. */
+const CHUNK_DECODER = new TextDecoder("utf-8", { ignoreBOM: true });
 
 /** What a client asks for. */
 export interface FilterQuery {
@@ -31,19 +38,45 @@ export interface FilterQuery {
 /** Returns `null` if all messages are wanted. */
 export function filterOf({ field = [], filter }: FilterQuery): MessageFilter | null {
   const conditions = field.map(parseCondition);
-  const text = filter?.toLowerCase();
-  if (conditions.length === 0 && !text) return null;
-  return (message) => {
-    const value = message.value === null ? "" : DECODER.decode(message.value);
-    if (text) {
-      const isInKey = message.key !== null &&
-        DECODER.decode(message.key).toLowerCase().includes(text);
-      if (!isInKey && !value.toLowerCase().includes(text)) return false;
+  const search = filter ? new LinearSearch(folded(filter)) : null;
+  if (conditions.length === 0 && search === null) return null;
+  return function* ({ key, value }) {
+    if (search !== null && !(yield* contains(key, search)) && !(yield* contains(value, search))) {
+      return false;
     }
     if (conditions.length === 0) return true;
-    const json = parseJson(value);
-    return conditions.every((holds) => holds(json));
+    const isParsed = value !== null && value.length <= JSON_BYTES_MAX;
+    const json = isParsed ? parseJson(DECODER.decode(value)) : undefined;
+    for (const holds of conditions) {
+      yield;
+      if (!holds(json)) return false;
+    }
+    return true;
   };
+}
+
+/** Searches UTF-8 for a folded text. */
+function* contains(bytes: Uint8Array | null, search: LinearSearch): Generator<void, boolean, void> {
+  if (bytes === null) return false;
+  for (let start = 0, matched = 0;; yield) {
+    const end = characterStartAt(bytes, start + STEP_BYTES);
+    matched = search.scan(folded(CHUNK_DECODER.decode(bytes.subarray(start, end))), matched);
+    if (matched === search.length) return true;
+    if (end >= bytes.length) return false;
+    start = end;
+  }
+}
+
+/** Moves a place back to the first byte of its character, which has at most three more. */
+function characterStartAt(utf8: Uint8Array, place: number): number {
+  let start = place;
+  while (start < utf8.length && start > place - 3 && (utf8[start]! & 0xc0) === 0x80) start--;
+  return start;
+}
+
+/** Lower case. Sigma has two such forms, and the choice depends on the next letter, which may be in the next chunk. */
+function folded(text: string): string {
+  return text.toLowerCase().replaceAll("ς", "σ");
 }
 
 function parseCondition(text: string): (json: unknown) => boolean {

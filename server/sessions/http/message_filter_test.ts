@@ -6,7 +6,11 @@ const ENCODER = new TextEncoder();
 function fits(query: FilterQuery, value: string | null, key: string | null = null): boolean {
   const bytesOf = (text: string | null) => text === null ? null : ENCODER.encode(text);
   const message = { offset: 0, timestampMs: 0, headers: [] };
-  return filterOf(query)!({ ...message, key: bytesOf(key), value: bytesOf(value) });
+  const steps = filterOf(query)!({ ...message, key: bytesOf(key), value: bytesOf(value) });
+  for (;;) {
+    const step = steps.next();
+    if (step.done) return step.value;
+  }
 }
 
 Deno.test("filterOf() finds a text in the key or value, in capitals or not", () => {
@@ -78,4 +82,11 @@ Deno.test("filterOf() doesn't parse values that would hold up the node", () => {
   const long = (count: number) => `{"a":1,"b":[${"[],".repeat(count)}0]}`;
   assert.equal(fits({ field: ["a=1"] }, long(40_000)), true);
   assert.equal(fits({ field: ["a=1"] }, long(60_000)), false);
+  assert.equal(fits({ field: ["a=1"] }, `{"a":1,"b":"${"x".repeat(5_000_000)}"}`), false);
+});
+
+Deno.test("filterOf() finds a text that spans two steps, wherever its characters are cut", () => {
+  for (let before = 65_520; before <= 65_536; before++) {
+    assert.ok(fits({ filter: "οδυσσευς 🚢" }, `${"x".repeat(before)}ΟΔΥΣΣΕΥΣ 🚢`), `${before}`);
+  }
 });

@@ -117,7 +117,7 @@ const selection = {
   ).openapi({ type: "array", items: { type: "string", pattern: CONDITION.source } })
     .describe(
       "A condition for values in JSON, such as `user.id=42` or `latency>100`. " +
-        "Values with more than 100,000 fields or items never fit",
+        "Values with more than 4 MiB, or 100,000 fields or items, never fit",
     ),
 };
 
