@@ -435,6 +435,10 @@ class RunningNode implements Node {
       logger: this.#logger,
       bugs: this.#bugs,
       memory: this.#memory,
+      partitionCount: (topic) => {
+        const { partitions, topics } = this.#machine.state;
+        return topic === null ? partitions.size : topics.get(topic)?.partitions.length ?? 0;
+      },
       maxFrameBytes,
       openAccess: (...client) => this.#access.open(...client),
       quotas: new UserQuotas({

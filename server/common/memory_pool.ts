@@ -10,12 +10,18 @@ import { UnavailableError } from "./errors.ts";
 /** Part of a pool that one owner may hold with several reservations. The rest stays free for other owners. */
 const OWNER_FRACTION_MAX = 3 / 4;
 /** Interval at which a pool with waiters looks for a stalled holder, in milliseconds. */
-export const EVICTION_CHECK_MS = 500;
+const EVICTION_CHECK_MS = 500;
+/** A holder is evicted after it has stalled this long while another owner waits, or its own, in milliseconds. */
+export const STALL_MS_MAX = { otherOwner: 2000, sameOwner: 10_000 } as const;
 
 /** The client that a reservation is for. A pool evicts it if it is stalled while others wait. */
 export interface Holder {
-  /** Whether the client has stopped sending its request or reading its response. */
-  readonly isStalled: boolean;
+  /**
+   * Time for which the client has made no progress, in milliseconds.
+   *
+   * @param heldMs Time for which it has held the reservation while others waited.
+   */
+  stalledMs(heldMs: number): number;
   /** Disconnects the client. Its reservations are released soon afterwards. */
   evict(): void;
 }
@@ -34,9 +40,9 @@ export interface ReserveOptions {
 export interface Reservation {
   readonly bytes: number;
   /** Changes the size without waiting. It may exceed the pool: grow only for bytes that are in memory already. */
-  resize(bytes: number): void;
+  readonly resize: (bytes: number) => void;
   /** Returns the bytes to the pool. Further calls do nothing. */
-  release(): void;
+  readonly release: () => void;
 }
 
 interface Account {
@@ -51,6 +57,8 @@ interface Entry {
   readonly account: Account;
   readonly holder: Holder | undefined;
   bytes: number;
+  /** When an eviction check first found it held. */
+  seenMs?: number;
   onGranted?: () => void;
 }
 
@@ -84,6 +92,12 @@ export class MemoryPool {
   /** Number of callers that wait. */
   get waiting(): number {
     return this.#waiting;
+  }
+
+  /** Whether an owner holds as much as it may. */
+  isAtLimit(owner: string | null): boolean {
+    const account = this.#accounts.get(owner);
+    return account !== undefined && !this.#isWithinShare(account, 1);
   }
 
   /** Reserves bytes if that is possible without waiting. */
@@ -211,9 +225,14 @@ export class MemoryPool {
   /** Evicts the stalled holders of one owner: the largest that has any. */
   #evictStalled(): void {
     this.#evictionCheck = null;
+    const nowMs = this.#clock.nowMs();
+    const blocked = this.#nextWaiter()?.account;
     const largest = [...this.#accounts.values()].sort((a, b) => b.heldBytes - a.heldBytes);
-    for (const { held } of largest) {
-      const stalled = [...held].filter(({ holder }) => holder?.isStalled);
+    for (const account of largest) {
+      const blocksOther = blocked !== undefined && blocked !== account;
+      if (!blocksOther && account.waiting.size === 0) continue;
+      const limitMs = blocksOther ? STALL_MS_MAX.otherOwner : STALL_MS_MAX.sameOwner;
+      const stalled = [...account.held].filter((entry) => (entry.holder?.stalledMs(nowMs - (entry.seenMs ??= nowMs)) ?? 0) >= limitMs);
       for (const { holder } of stalled) holder!.evict();
       if (stalled.length > 0) break;
     }

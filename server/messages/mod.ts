@@ -31,5 +31,6 @@ export * from "./packed_values.ts";
 export * from "./record_batch.ts";
 export * from "./records.ts";
 export * from "./thinned_batch.ts";
+export * from "./unpacked_size.ts";
 export * from "./unpacking.ts";
 export * from "./value_batches.ts";

@@ -5,8 +5,10 @@
  * @module
  */
 
+import { RecordReader } from "../../storage/mod.ts";
+import { UNPACKED_BYTES_MAX } from "./codecs.ts";
 import { mustBeKafkasLz4, unpackedLz4BytesMax } from "./lz4_frame.ts";
-import type { Codec } from "./record_batch.ts";
+import { BATCH_HEADER_BYTES, type Codec, codecOf } from "./record_batch.ts";
 import { unpackedSnappyBytes } from "./snappy.ts";
 
 /** A gzip file ends with its unpacked length. */
@@ -75,4 +77,20 @@ function zstdBytesMax(packed: Uint8Array): number {
 
 function viewOf(bytes: Uint8Array): DataView {
   return new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+}
+
+/** Returns the most bytes that one batch among these stored records decompresses to, as far as the frames tell. */
+export function largestUnpackedBytes(records: Uint8Array): number {
+  let largest = 0;
+  for (const reader = new RecordReader(records); reader.next();) {
+    if (!reader.isBatch) continue;
+    const batch = reader.payload();
+    try {
+      const bytes = unpackedBytesMaxOf(codecOf(batch), batch.subarray(BATCH_HEADER_BYTES));
+      largest = Math.max(largest, bytes);
+    } catch {
+      // No reader can decompress this batch, so it takes no memory.
+    }
+  }
+  return Math.min(largest, UNPACKED_BYTES_MAX);
 }

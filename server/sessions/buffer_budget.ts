@@ -10,10 +10,15 @@ const RETAINED_BYTES_MAX = 512 * 1024;
 
 /** A number of bytes to take from and give back to. */
 export class BufferBudget {
+  readonly #totalBytes: number;
   #leftBytes: number;
 
   constructor(totalBytes: number) {
-    this.#leftBytes = totalBytes;
+    this.#totalBytes = this.#leftBytes = totalBytes;
+  }
+
+  get usedBytes(): number {
+    return this.#totalBytes - this.#leftBytes;
   }
 
   take(bytes: number): boolean {

@@ -20,10 +20,13 @@ import {
   joinBytes,
   NetworkError,
 } from "../../world/mod.ts";
+import { type Holder, type MemoryPool, type Reservation, UnavailableError } from "../common/mod.ts";
 import type { UserQuotas } from "../quotas/mod.ts";
 
 /** Longer writes are divided, bytes. The listener's sweep closes a client that takes none between two sweeps. */
-const PIECE_BYTES = 1024 * 1024;
+export const PIECE_BYTES = 1024 * 1024;
+/** Time that the node may need for a request, in milliseconds. After it, a request that keeps memory counts as stalled. */
+const HANDLING_MS_MAX = 8000;
 /**
  * After a response, the next read begins a request, or the rest of one that was sent early. Clients that get no response
  * for a long time are delayed after so many bytes. Most requests are shorter, so they are read without a pause.
@@ -32,12 +35,16 @@ const UNANSWERED_BYTES_MAX = 16 * 1024 * 1024;
 /** A delay is computed again after so long, milliseconds: the quota may have changed. */
 const STEP_MS = 1000;
 
+const CLOSED = Object.freeze(new UnavailableError("the client's connection is closed"));
+
 /** Whose quota counts. */
 export interface ConnectionQuota {
   clock: Clock;
   quotas: UserQuotas;
   /** `null`: nobody's. */
   user: () => string | null;
+  /** Called before the connection is closed, because other clients need its memory. */
+  onEvicted?: () => void;
 }
 
 /** One per client. */
@@ -66,6 +73,12 @@ export class ClientConnection implements Connection {
   /** Ends the present delay. */
   #wake: (() => void) | null = null;
   #isClosed = false;
+  /** When the client was given the piece that it must read now. */
+  #writeSinceMs = 0;
+  /** Since when the client must send the next piece of a request; `null`: it needn't. */
+  #readSinceMs: number | null = null;
+  /** Ends waits for memory. */
+  #closing: AbortController | null = null;
 
   constructor(connection: Connection, quota: ConnectionQuota | null = null) {
     this.remote = connection.remote;
@@ -128,7 +141,48 @@ export class ClientConnection implements Connection {
   close(): void {
     this.#isClosed = true;
     this.#wake?.();
+    this.#closing?.abort(CLOSED);
     this.#connection.close();
+  }
+
+  /** The user whose quota and memory count. */
+  get user(): string | null {
+    return this.#quota?.user() ?? null;
+  }
+
+  /**
+   * Waits for memory on behalf of this client.
+   *
+   * @throws {UnavailableError} after `timeoutMs`, or when the connection is closed.
+   */
+  reserve(pool: MemoryPool, bytes: number, timeoutMs: number): Promise<Reservation> {
+    if (this.#isClosed) return Promise.reject(CLOSED);
+    const { signal } = this.#closing ??= new AbortController();
+    return pool.reserve(bytes, { owner: this.user, holder: this.holder(), signal, timeoutMs });
+  }
+
+  /** Returns the holder for one reservation. */
+  holder(): Holder {
+    return {
+      stalledMs: (heldMs) => {
+        const sinceMs = this.isWriting ? this.#writeSinceMs : this.#readSinceMs;
+        if (sinceMs === null) return heldMs - HANDLING_MS_MAX;
+        return this.#nowMs() - sinceMs;
+      },
+      evict: () => {
+        if (!this.#isClosed) this.#quota?.onEvicted?.();
+        this.close();
+      },
+    };
+  }
+
+  /** Says whether the client must send another piece of a request that has reserved memory. */
+  expectPiece(isExpected: boolean): void {
+    this.#readSinceMs = isExpected ? this.#nowMs() : null;
+  }
+
+  #nowMs(): number {
+    return this.#quota?.clock.nowMs() ?? 0;
   }
 
   /** Whether the client waits because of its quota. */
@@ -187,6 +241,7 @@ export class ClientConnection implements Connection {
     const user = this.#quota?.user() ?? null;
     if (user !== null) this.#quota!.quotas.sent(user, bytes.length);
     this.#isAnswered = true;
+    this.#writeSinceMs = this.#nowMs();
     return this.#connection.write(bytes);
   }
 

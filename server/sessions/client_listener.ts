@@ -6,7 +6,6 @@
 
 import {
   acceptAll,
-  assert,
   type Clock,
   type Connection,
   type Listener,
@@ -35,21 +34,13 @@ import { BufferBudget } from "./buffer_budget.ts";
 import { ClientConnection } from "./client_connection.ts";
 import { ConnectionGuard } from "./connection_guard.ts";
 import { DetectedSession, type ProtocolSessions } from "./detected_session.ts";
-import { LongMessageRoom } from "./long_messages.ts";
-import { LONG_REQUEST_BYTES_MAX } from "./long_request.ts";
 import type { Protocol } from "./protocol.ts";
 import { DisconnectError, IDLE_SESSION_BYTES_MAX, type SessionBudgets } from "./session.ts";
 
-/** Connections at the same time. Further ones get an error and are closed. */
+/** Connections at the same time, if the memory budget allows so many. Further ones get an error and are closed. */
 export const CLIENT_CONNECTIONS_MAX = 20_000;
-/** Bound for the buffers of all sessions, bytes. Above it, the largest sessions are closed. */
-const CLIENT_BUFFER_BYTES_MAX = 512 * 1024 * 1024;
-/** The part of it that empty buffers may keep after they have grown. */
-const RETAINED_BUFFER_BYTES_MAX = 256 * 1024 * 1024;
-/** Bound for large responses that clients have not read yet, bytes. Above it, responses are limited to a small size. */
-const LARGE_RESPONSE_BYTES_MAX = 32 * 1024 * 1024;
-/** Bound for messages above 1 MiB that clients have not read yet, bytes. Above it, others are read later. */
-const LONG_MESSAGE_BYTES_MAX = 64 * 1024 * 1024;
+/** Part of the share `connections` that idle sessions may take. Buffers that have grown may keep the rest. */
+const IDLE_FRACTION_MAX = 3 / 4;
 /**
  * Interval of the sweep, milliseconds. A client that makes no progress between two sweeps, in the middle of a frame or
  * with unread responses, is closed.
@@ -68,11 +59,8 @@ const REPEATED_LINE_MS = 60_000;
 /** Such lines in that time, for all hosts together. */
 const REPEATED_LINES_MAX = 20;
 
-assert(
-  RETAINED_BUFFER_BYTES_MAX + CLIENT_CONNECTIONS_MAX * IDLE_SESSION_BYTES_MAX <=
-    CLIENT_BUFFER_BYTES_MAX,
-  "idle sessions alone never exceed the bound",
-);
+const EVICTED = "it made no progress while other clients waited for its memory: " +
+  "check the client's network, or give the node more with --memory";
 
 /** What the listener needs. */
 export interface ClientListenerParts {
@@ -80,6 +68,7 @@ export interface ClientListenerParts {
   logger: Logger;
   bugs: RequestBugs;
   memory: MemoryBudget;
+  partitionCount: SessionBudgets["partitionCount"];
   sessions: ProtocolSessions;
   /** Largest request, bytes. */
   maxFrameBytes: number;
@@ -113,6 +102,7 @@ export class ClientListener {
   readonly #listeners: readonly Listener[];
   readonly #parts: ClientListenerParts;
   readonly #budgets: SessionBudgets;
+  readonly #connectionsMax: number;
   readonly #sessions: Map<DetectedSession, ServedSession> = new Map();
   readonly #unauthenticated = new PendingConnections(UNAUTHENTICATED_MAX);
   #timers: Timer[] = [];
@@ -124,12 +114,19 @@ export class ClientListener {
   constructor(listeners: readonly Listener[], parts: ClientListenerParts) {
     this.#listeners = listeners;
     this.#parts = parts;
+    const { memory } = parts, bufferBytes = memory.bytesOf("connections");
+    const affordable = Math.floor(IDLE_FRACTION_MAX * bufferBytes / IDLE_SESSION_BYTES_MAX);
+    this.#connectionsMax = Math.min(CLIENT_CONNECTIONS_MAX, affordable);
+    memory.observe("connections", () => this.#unreservedBytes());
+    memory.observe("responses", () => this.#budgets.responses.usedBytes);
     this.#budgets = {
-      memory: parts.memory,
-      reads: new BufferBudget(RETAINED_BUFFER_BYTES_MAX),
-      responses: new BufferBudget(LARGE_RESPONSE_BYTES_MAX),
-      longMessages: new LongMessageRoom(LONG_MESSAGE_BYTES_MAX, parts.clock),
-      longRequests: new LongMessageRoom(LONG_REQUEST_BYTES_MAX, parts.clock),
+      memory,
+      reads: new BufferBudget(bufferBytes - this.#connectionsMax * IDLE_SESSION_BYTES_MAX),
+      responses: new BufferBudget(memory.bytesOf("responses")),
+      longMessages: memory.pool("longMessages"),
+      longRequests: memory.pool("longRequests"),
+      partitionCount: parts.partitionCount,
+      onOverdrawn: () => this.#limitBuffers(),
       turns: parts.clock.turns,
       reports: new SharedReports(parts.clock),
     };
@@ -219,7 +216,8 @@ export class ClientListener {
       access = openAccess(accepted, onLogIn, forwardedFor);
     access = open();
     const user = () => access.user;
-    const connection = new ClientConnection(accepted, { clock, quotas, user });
+    const onEvicted = () => this.#onBroken(accepted, new DisconnectError(EVICTED));
+    const connection = new ClientConnection(accepted, { clock, quotas, user, onEvicted });
     if (access.mustLogIn) stopTimer = this.#awaitLogin(connection);
     const onBroken = (error: unknown) => this.#onBroken(connection, error);
     const guard = new ConnectionGuard({ clock, report: onBroken, close: () => connection.close() });
@@ -237,12 +235,12 @@ export class ClientListener {
       letPass: () => connection.letPass(),
     };
     const session = new DetectedSession(client, { ...this.#parts, onBroken });
-    if (this.#sessions.size >= CLIENT_CONNECTIONS_MAX) {
+    if (this.#sessions.size >= this.#connectionsMax) {
       // Clients recognize `unavailable`, and use another node (client/errors.ts).
-      const reason = `this node serves ${CLIENT_CONNECTIONS_MAX} connections already`;
+      const reason = `this node serves ${this.#connectionsMax} connections already`;
       keepOpen();
       this.#log("warn", "this node refuses clients: it serves as many as it can", {
-        connections: CLIENT_CONNECTIONS_MAX,
+        connections: this.#connectionsMax,
       });
       return session.end(wireMessage(new UnavailableError(reason)));
     }
@@ -347,7 +345,7 @@ export class ClientListener {
       this.#visit((session, { isLoggedOut }) => {
         if (isLoggedOut()) session.end("password required: log in again");
       });
-      this.#releaseIdleBuffers();
+      this.#limitBuffers();
       this.#armCheck();
     });
   }
@@ -378,14 +376,32 @@ export class ClientListener {
     });
   }
 
-  #releaseIdleBuffers(): void {
+  /** Bytes in the buffers of sessions that no other share covers. */
+  #unreservedBytes(): number {
+    const { longMessages, longRequests, memory, responses } = this.#budgets;
+    const state = memory.pool("requestState");
     let bytes = 0;
     for (const session of this.#sessions.keys()) bytes += session.bufferedBytes;
-    if (bytes <= CLIENT_BUFFER_BYTES_MAX) return;
-    const largest = [...this.#sessions].sort(([a], [b]) => b.bufferedBytes - a.bufferedBytes);
+    // A request is in its connection's buffer, and once more while it is appended.
+    const reservedBytes = 2 * longRequests.usedBytes + longMessages.usedBytes +
+      responses.usedBytes + Math.min(state.usedBytes, state.capacityBytes);
+    return Math.max(0, bytes - reservedBytes);
+  }
+
+  /** The last line of defense: ends the largest sessions of the users that hold the most. */
+  #limitBuffers(): void {
+    let excessBytes = this.#unreservedBytes() - this.#parts.memory.bytesOf("connections");
+    if (excessBytes <= 0) return;
+    const byUser = new Map<string | null, number>();
+    for (const [{ bufferedBytes }, { user }] of this.#sessions) {
+      byUser.set(user(), (byUser.get(user()) ?? 0) + bufferedBytes);
+    }
+    const largest = [...this.#sessions].sort(([a, ofA], [b, ofB]) =>
+      byUser.get(ofB.user())! - byUser.get(ofA.user())! || b.bufferedBytes - a.bufferedBytes
+    );
     this.#visit((session) => {
-      if (bytes <= CLIENT_BUFFER_BYTES_MAX) return;
-      bytes -= session.bufferedBytes;
+      if (excessBytes <= 0) return;
+      excessBytes -= session.bufferedBytes;
       session.end("too many bytes of unfinished frames wait on this node: try again later");
     }, largest);
   }

@@ -44,6 +44,7 @@ function partsWith(
   return {
     sessions: { text, kafka: null, http: null, tls: null },
     memory: new MemoryBudget(clock),
+    partitionCount: () => 1,
     clock,
     logger,
     bugs: new RequestBugs({ clock, logger }),

@@ -1,145 +1,124 @@
 /**
- * Limits the memory for messages that are longer than the usual limit of a read. Such a message is read whole in any
- * case, and held until its client has received it.
+ * Admits messages that are longer than the usual limit of a read. Such a message is always read whole, and its size is
+ * known only afterwards. So a read that finds no memory drops its result, waits, and reads again.
  *
  * @module
  */
 
-import type { Clock } from "../../world/mod.ts";
-import { READ_BYTES_MAX, REQUEST_TIMEOUT_MS, UnavailableError } from "../common/mod.ts";
+import { type MemoryPool, READ_BYTES_MAX, REQUEST_TIMEOUT_MS, type Reservation } from "../common/mod.ts";
 import type { Entries } from "../replication/mod.ts";
+import type { ClientConnection } from "./client_connection.ts";
 
-interface Waiting {
-  bytes: number;
-  resolve: () => void;
+/** A read whose result may be long. */
+export interface LongRead<Result> {
+  /** @param isRetry Memory is reserved for the result, so the read must not wait for new messages. */
+  readonly read: (isRetry: boolean) => Promise<Result>;
+  readonly bytesOf: (result: Result) => number;
+  /** Undoes a read whose result is dropped. */
+  readonly discard: (result: Result) => void;
+  /** Maximum time to wait for memory, in milliseconds. */
+  readonly timeoutMs: number;
 }
 
-/** The budget for long messages. Readers wait for it in the order of their calls. */
-export class LongMessageRoom {
-  readonly #clock: Clock;
-  readonly #waiting: Waiting[] = [];
-  #leftBytes: number;
-
-  constructor(totalBytes: number, clock: Clock) {
-    this.#leftBytes = totalBytes;
-    this.#clock = clock;
-  }
-
-  /** Takes bytes from the budget; false if there aren't enough now, or others wait for them. */
-  take(bytes: number): boolean {
-    if (this.#waiting.length > 0 || bytes > this.#leftBytes) return false;
-    this.#leftBytes -= bytes;
-    return true;
-  }
-
-  /**
-   * Waits until it can take the bytes. A few clients that read slowly can keep all of the room for minutes, and the
-   * requests after this one wait, too.
-   *
-   * @throws {UnavailableError} if that takes too long.
-   */
-  async wait(bytes: number, limitMs: number = REQUEST_TIMEOUT_MS): Promise<void> {
-    if (this.take(bytes)) return;
-    await new Promise<void>((resolve, reject) => {
-      const waiting = { bytes, resolve: () => (timer.cancel(), resolve()) };
-      const timer = this.#clock.after(limitMs, () => {
-        this.#waiting.splice(this.#waiting.indexOf(waiting), 1);
-        this.give(0); // there may be enough for the next one
-        reject(
-          new UnavailableError(
-            "this node has no room for another long message, since other clients are slow to send or to read theirs: " +
-              "try again later",
-          ),
-        );
-      });
-      this.#waiting.push(waiting);
-    });
-  }
-
-  give(bytes: number): void {
-    this.#leftBytes += bytes;
-    for (let next; (next = this.#waiting[0]) && next.bytes <= this.#leftBytes;) {
-      this.#leftBytes -= next.bytes;
-      this.#waiting.shift();
-      next.resolve();
-    }
-  }
-}
-
-/** The reads of one session. */
+/** The long messages of one connection. It reads one at a time. */
 export class LongMessages {
-  readonly #room: LongMessageRoom;
-  /** Size of the last message if it was long, else 0. The next one is probably as long. */
+  readonly #pool: MemoryPool;
+  readonly #connection: ClientConnection;
+  /** Size of the last result if it was long, else 0. The next one is probably as long. */
   #lastBytes = 0;
 
-  constructor(room: LongMessageRoom) {
-    this.#room = room;
+  constructor(pool: MemoryPool, connection: ClientConnection) {
+    this.#pool = pool;
+    this.#connection = connection;
   }
 
   /**
-   * Returns the result of `read`. If there is no room for a long message, it is dropped, and read again when there is
-   * room.
+   * Returns stored records. Their `release` also frees the memory.
    *
-   * @throws {UnavailableError} if there is none for a long time.
+   * @throws {UnavailableError} if there is no memory in time.
    */
   read<Found extends Entries>(read: () => Promise<Found>): Promise<Found> {
-    if (this.#lastBytes > 0) return this.#readLong(read);
+    const retry = async () => {
+      const bytes = this.#lastBytes;
+      this.#lastBytes = 0; // after a timeout, the next call measures its own result
+      const long = { read, bytesOf: storedBytes, discard, timeoutMs: REQUEST_TIMEOUT_MS };
+      const { reservation, result } = await this.retry(long, bytes);
+      this.#lastBytes = reservation?.bytes ?? 0;
+      return withReservation(result, reservation);
+    };
+    if (this.#lastBytes > 0) return retry();
     return read().then((found) => {
-      this.#lastBytes = longBytes(found);
-      return this.fitting(found) ?? this.#readLong(read);
+      if (storedBytes(found) <= READ_BYTES_MAX) return found;
+      this.#lastBytes = storedBytes(found);
+      return this.fitting(found) ?? retry();
     });
   }
 
-  async #readLong<Found extends Entries>(read: () => Promise<Found>): Promise<Found> {
-    for (;;) {
-      const heldBytes = this.#lastBytes;
-      this.#lastBytes = 0; // if there is no room, the next call looks first how long its message is
-      if (heldBytes > 0) await this.#room.wait(heldBytes);
-      // In a function of its own: a dropped message must not stay referenced while this one waits.
-      const found = await this.#tryRead(read, heldBytes);
-      if (found !== null) return found;
-    }
-  }
-
-  /** Reads with `heldBytes` of room; `null` if the message needs more and there is none. */
-  async #tryRead<Found extends Entries>(
-    read: () => Promise<Found>,
-    heldBytes: number,
-  ): Promise<Found | null> {
-    let found: Found;
-    try {
-      found = await read();
-    } catch (error) {
-      this.#room.give(heldBytes);
-      throw error;
-    }
-    const bytes = this.#lastBytes = longBytes(found);
-    if (bytes > heldBytes) {
-      this.#room.give(heldBytes);
-      return this.fitting(found);
-    }
-    this.#room.give(heldBytes - bytes);
-    return bytes === 0 ? found : this.#held(found, bytes);
-  }
-
-  /** Like `read`, for a caller that must not wait: returns `null` if there is no room. */
+  /** For a caller that must not wait. Releases the records and returns `null` if there is no memory. */
   fitting<Found extends Entries>(found: Found): Found | null {
-    const bytes = longBytes(found);
-    if (bytes === 0) return found;
-    if (this.#room.take(bytes)) return this.#held(found, bytes);
-    found.release?.();
+    if (storedBytes(found) <= READ_BYTES_MAX) return found;
+    const reservation = this.tryReserve(storedBytes(found));
+    if (reservation !== null) return withReservation(found, reservation);
+    discard(found);
     return null;
   }
 
-  #held<Found extends Entries>(found: Found, bytes: number): Found {
-    const release = () => {
-      found.release?.();
-      this.#room.give(bytes);
-    };
-    return { ...found, release };
+  /** Returns `null` if the caller would have to wait. */
+  tryReserve(bytes: number): Reservation | null {
+    return this.#pool.tryReserve(bytes, this.#connection.user, this.#connection.holder());
+  }
+
+  /**
+   * Waits for `bytes` of memory, and reads again. The reservation is `null` if the result is short this time.
+   *
+   * @throws {UnavailableError} if there is no memory in time.
+   */
+  async retry<Result>(
+    long: LongRead<Result>,
+    bytes: number,
+  ): Promise<{ result: Result; reservation: Reservation | null }> {
+    for (let neededBytes = bytes;;) {
+      const held = await this.#connection.reserve(this.#pool, neededBytes, long.timeoutMs);
+      // In a function of its own: a dropped result must not stay referenced during the next wait.
+      const outcome = await this.#readWith(long, held);
+      if (typeof outcome !== "number") return outcome;
+      neededBytes = outcome;
+    }
+  }
+
+  /** Returns the size of the result if it doesn't fit. */
+  async #readWith<Result>(long: LongRead<Result>, held: Reservation) {
+    const result = await long.read(true).catch((error) => {
+      held.release();
+      throw error;
+    });
+    const bytes = long.bytesOf(result);
+    if (bytes > READ_BYTES_MAX && bytes <= held.bytes) {
+      held.resize(bytes);
+      return { result, reservation: held };
+    }
+    held.release();
+    if (bytes <= READ_BYTES_MAX) return { result, reservation: null };
+    const reservation = this.tryReserve(bytes);
+    if (reservation !== null) return { result, reservation };
+    long.discard(result);
+    return bytes;
   }
 }
 
-function longBytes({ bytes }: Entries): number {
-  return bytes.length > READ_BYTES_MAX ? bytes.length : 0;
+function storedBytes({ bytes }: Entries): number {
+  return bytes.length;
+}
+
+function discard(found: Entries): void {
+  found.release?.();
+}
+
+function withReservation<Found extends Entries>(found: Found, held: Reservation | null): Found {
+  if (held === null) return found;
+  const release = () => {
+    found.release?.();
+    held.release();
+  };
+  return { ...found, release };
 }

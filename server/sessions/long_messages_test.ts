@@ -2,25 +2,26 @@ import assert from "node:assert/strict";
 import { batchOf, RECORD_HEADER_BYTES } from "../../storage/mod.ts";
 import { RealClock } from "../../world/real/mod.ts";
 import { SimClock } from "../../tests/sim/world/mod.ts";
-import { READ_BYTES_MAX, REQUEST_TIMEOUT_MS, UnavailableError } from "../common/mod.ts";
+import { MemoryPool, READ_BYTES_MAX, REQUEST_TIMEOUT_MS, UnavailableError } from "../common/mod.ts";
 import { unavailableBroker } from "../broker/mod.ts";
 import type { Entries } from "../replication/mod.ts";
 import { BufferBudget } from "./buffer_budget.ts";
 import { ClientSession } from "./text/client_session.ts";
 import { ClientConnection } from "./client_connection.ts";
-import { LongMessageRoom, LongMessages } from "./long_messages.ts";
+import { LongMessages } from "./long_messages.ts";
+import { idleConnection } from "../../tests/helpers/sessions/mod.ts";
 import { FakeConnection, sessionOptions } from "../../tests/helpers/text/mod.ts";
 
 const LONG_BYTES = 2 * READ_BYTES_MAX;
 const READERS = 20;
-/** How many of them fit into the budget. */
+/** How many of them fit into one user's part of the pool. */
 const AT_ONCE = 4;
 
 const turn = () => new Promise((resolve) => setImmediate(resolve));
 
 Deno.test("LongMessages.read() makes readers of long messages wait for room, but not of short ones", async () => {
-  const room = new LongMessageRoom(AT_ONCE * LONG_BYTES, new RealClock());
-  const sessions = Array.from({ length: READERS }, () => new LongMessages(room));
+  const room = new MemoryPool(4 / 3 * AT_ONCE * LONG_BYTES + 1, new RealClock());
+  const sessions = Array.from({ length: READERS }, () => new LongMessages(room, idleConnection()));
   const read = (lengthBytes: number) => (): Promise<Entries> =>
     Promise.resolve({ bytes: new Uint8Array(lengthBytes), count: 1 });
   const held: Entries[] = [];
@@ -31,45 +32,45 @@ Deno.test("LongMessages.read() makes readers of long messages wait for room, but
     for (let done = 0; done < READERS; done++) {
       await turn();
       assert.equal(held.length, Math.min(AT_ONCE, READERS - done));
-      assert.equal((await new LongMessages(room).read(read(100))).bytes.length, 100);
+      assert.equal((await new LongMessages(room, idleConnection()).read(read(100))).bytes.length, 100);
       held.shift()!.release!();
     }
     await Promise.all(readers);
   }
-  assert.ok(room.take(AT_ONCE * LONG_BYTES), "all of it was given back");
+  assert.equal(room.usedBytes, 0, "all of it was given back");
 });
 
 Deno.test("LongMessages releases its room after a failed read, and fitting() returns null without room", async () => {
-  const room = new LongMessageRoom(LONG_BYTES, new RealClock());
-  const session = new LongMessages(room);
+  const room = new MemoryPool(LONG_BYTES, new RealClock());
+  const session = new LongMessages(room, idleConnection());
   const long: Entries = { bytes: new Uint8Array(LONG_BYTES), count: 1 };
   const first = session.fitting(long);
   assert.equal(session.fitting(long), null);
   first!.release!();
   (await session.read(() => Promise.resolve(long))).release!();
   await assert.rejects(session.read(() => Promise.reject(new Error("trimmed"))), /trimmed/);
-  assert.ok(room.take(LONG_BYTES));
+  assert.equal(room.usedBytes, 0);
 });
 
 Deno.test("LongMessages.read() fails if there is no room for a long time, and lets the next reader go on", async () => {
   const clock = new SimClock();
-  const room = new LongMessageRoom(2 * LONG_BYTES, clock);
+  const room = new MemoryPool(2 * LONG_BYTES, clock);
   const read = (lengthBytes: number) => (): Promise<Entries> =>
     Promise.resolve({ bytes: new Uint8Array(lengthBytes), count: 1 });
-  assert.ok(room.take(LONG_BYTES));
-  const session = new LongMessages(room);
+  const other = room.charge(LONG_BYTES, "other");
+  const session = new LongMessages(room, idleConnection());
   const failed = assert.rejects(session.read(read(2 * LONG_BYTES)), UnavailableError);
   await clock.runFor(REQUEST_TIMEOUT_MS / 2);
-  const small = new LongMessages(room).read(read(LONG_BYTES));
+  const small = new LongMessages(room, idleConnection()).read(read(LONG_BYTES));
   await clock.settle(failed);
   (await clock.settle(small)).release!();
   assert.equal((await session.read(read(100))).bytes.length, 100);
-  room.give(LONG_BYTES);
-  assert.ok(room.take(2 * LONG_BYTES));
+  other.release();
+  assert.equal(room.usedBytes, 0);
 });
 
 Deno.test("ClientSession responds to a FETCH of a long message when there is room for it", async () => {
-  const room = new LongMessageRoom(LONG_BYTES, new RealClock());
+  const room = new MemoryPool(LONG_BYTES, new RealClock());
   const responses = new BufferBudget(READ_BYTES_MAX);
   const connection = new FakeConnection();
   const broker = Object.assign(unavailableBroker("not needed"), {
@@ -80,16 +81,16 @@ Deno.test("ClientSession responds to a FETCH of a long message when there is roo
     sessionOptions(new RealClock(), { broker, longMessages: room, responses }),
   );
   const ended = session.run();
-  assert.ok(room.take(LONG_BYTES));
+  const other = room.charge(LONG_BYTES, "other");
   connection.requests("FETCH t 0");
   for (let i = 0; i < 20; i++) await turn();
   assert.deepEqual(connection.responses, []);
   assert.ok(responses.take(READ_BYTES_MAX), "others can use the budget meanwhile");
   responses.give(READ_BYTES_MAX);
-  room.give(LONG_BYTES);
+  other.release();
   while (connection.responses.length === 0) await turn();
   await turn();
-  assert.ok(room.take(LONG_BYTES), "its client has taken it");
+  assert.equal(room.usedBytes, 0, "its client has taken it");
   connection.close();
   await ended;
 });

@@ -280,6 +280,7 @@ async function run(seed: number): Promise<void> {
   };
   const clients = new ClientListener([await clock.settle(listening)], {
     memory: new MemoryBudget(clock),
+    partitionCount: () => 1,
     sessions: {
       text: openText(parts),
       kafka: openKafka({ ...parts, self: { nodeId: 1, addresses: [ADDRESS] } }),

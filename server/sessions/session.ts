@@ -10,8 +10,7 @@ import type { Access } from "../users/mod.ts";
 import type { BufferBudget } from "./buffer_budget.ts";
 import type { ClientConnection } from "./client_connection.ts";
 import type { ConnectionGuard } from "./connection_guard.ts";
-import type { LongMessageRoom } from "./long_messages.ts";
-import type { MemoryBudget } from "../common/mod.ts";
+import type { MemoryBudget, MemoryPool } from "../common/mod.ts";
 
 /** What each idle session may hold in its buffers, bytes. */
 export const IDLE_SESSION_BYTES_MAX: number = 12 * 1024;
@@ -58,8 +57,12 @@ export interface SessionBudgets {
   memory: MemoryBudget;
   reads: BufferBudget;
   responses: BufferBudget;
-  longMessages: LongMessageRoom;
-  longRequests: LongMessageRoom;
+  longMessages: MemoryPool;
+  longRequests: MemoryPool;
+  /** Number of partitions of a topic; of the cluster for `null`. */
+  partitionCount: (topic: string | null) => number;
+  /** Call it when unread responses exceed their share. The listener may disconnect clients. */
+  onOverdrawn: () => void;
   turns: Scheduler;
   /** Makes the JSON of reports. */
   reports: SharedReports;

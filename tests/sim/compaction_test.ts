@@ -9,7 +9,6 @@ import {
 } from "../../server/messages/mod.ts";
 import { compactionProblems } from "../../server/reports/mod.ts";
 import { MergedReader } from "../../server/sessions/http/merged_reader.ts";
-import type { LongMessages } from "../../server/sessions/mod.ts";
 import { KeyIndex } from "../../server/tables/key_index.ts";
 import { keyedBatch } from "../helpers/messages/mod.ts";
 import { startedCluster } from "./directed_cluster.ts";
@@ -217,7 +216,6 @@ Deno.test("HTTP passes a long gap in a few reads, in both directions", async () 
         topic: (await broker.describeTopic("t"))!,
         places: new Map([[0, isBackward ? 5002 : 0]]),
         ...{ isBackward, filter: null, turns: clock.turns },
-        long: { read: (read) => read() } as LongMessages,
         unpacking: new Unpacking(clock),
       });
       const found: number[] = [];

@@ -10,7 +10,6 @@ import { messagesOf, Unpacking } from "../../server/messages/mod.ts";
 import { isReleased } from "../../server/metadata/mod.ts";
 import { jobProblems, oldDataLines, oldDataProblems } from "../../server/reports/mod.ts";
 import { MergedReader } from "../../server/sessions/http/merged_reader.ts";
-import type { LongMessages } from "../../server/sessions/mod.ts";
 import { ERROR_CODES } from "../../server/sessions/kafka/codec/mod.ts";
 import { keyedBatch, producedBatch } from "../helpers/messages/mod.ts";
 import { forgedSegment } from "../helpers/world/forged_objects.ts";
@@ -283,7 +282,6 @@ Deno.test("One Fetch, and one reader of HTTP, wait for the old data of many part
       ...{ broker, turns, unpacking: new Unpacking(clock), filter: null, isBackward: false },
       topic: { name: "t", topicId: (await broker.offsets("t")).topicId },
       places: new Map(all.map(({ index }) => [index, 0])),
-      long: { read: (read) => read() } as LongMessages,
     });
     assert.equal((await reader.next())!.timestampMs, 0);
     assert.ok(clock.nowMs() - startMs < 200, `${clock.nowMs() - startMs} ms`);

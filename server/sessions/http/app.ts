@@ -14,13 +14,14 @@ import { importRoutes } from "./imports.ts";
 import { accessOf, loginOriginOf } from "./logins.ts";
 import { refusalOfJson } from "./json_limit.ts";
 import { keyRoutes } from "./keys.ts";
-import { longPlaces, messageRoutes } from "./messages.ts";
+import { messageRoutes } from "./messages.ts";
 import { nodeRoutes } from "./nodes.ts";
 import type { HttpParts } from "./open_http.ts";
 import { HttpError, problemResponse } from "./problems.ts";
 import { queueOperationRoutes } from "./queue_operations.ts";
 import { queueRoutes } from "./queues.ts";
 import { refusalOf } from "./request_guard.ts";
+import { admitMemory } from "./request_memory.ts";
 import { type App, type AppEnv, newApp, parametersOf } from "./routes.ts";
 import { sessionRoutes } from "./session_routes.ts";
 import { topicRoutes } from "./topics.ts";
@@ -85,6 +86,7 @@ export function makeApp(parts: HttpParts): App {
     const isServed = NEEDS_LOGIN.test(req.path);
     const refusal = await admit(context) ?? unknownParameterOf(req) ?? refusalOfEncoding(req) ??
       (isServed ? await refusalOfJson(req) : null);
+    if (refusal === null && isServed) await admitMemory(context);
     if (refusal === null) await next();
     else context.res = failureResponse(refusal, context);
     for (const [name, value] of Object.entries(HEADERS)) {
@@ -108,9 +110,8 @@ export function makeApp(parts: HttpParts): App {
   });
   app.route("/", topicRoutes());
   app.route("/", importRoutes());
-  const longPlace = longPlaces();
-  app.route("/", messageRoutes(parts, longPlace));
-  app.route("/", keyRoutes(longPlace));
+  app.route("/", messageRoutes(parts));
+  app.route("/", keyRoutes());
   if (parts.loadConsole !== null) app.route("/", consoleRoutes(parts.loadConsole));
   app.route("/", sessionRoutes(parts));
   app.route("/", groupRoutes());

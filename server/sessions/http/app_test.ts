@@ -1,7 +1,8 @@
 import { SimClock } from "../../../tests/sim/world/mod.ts";
 import assert from "node:assert/strict";
 import { UnauthenticatedError } from "../../common/mod.ts";
-import { testAccess, testGuard } from "../../../tests/helpers/sessions/mod.ts";
+import { idleConnection, testAccess, testBudgets, testGuard } from "../../../tests/helpers/sessions/mod.ts";
+import { Admission } from "../mod.ts";
 import { makeApp } from "./app.ts";
 import type { AppEnv } from "./routes.ts";
 
@@ -51,7 +52,15 @@ Deno.test("makeApp() lets people log in behind a proxy also where everybody may 
 
 Deno.test("makeApp() gives metrics without a login only if the node was started so, and not to borrowed names", async () => {
   const access = testAccess({}, { mustLogIn: true });
-  const env = { session: { client: { access, guard: testGuard(new SimClock()) } } };
+  const clock = new SimClock();
+  const client = {
+    access,
+    budgets: testBudgets(clock),
+    clock,
+    connection: idleConnection(),
+    guard: testGuard(clock),
+  };
+  const env = { session: { admission: new Admission(client, { decompresses: true }), client } };
   const statusOf = async (host: string, hasPublicMetrics: boolean) => {
     const parts = {
       ...{ hasPublicMetrics, loadConsole: null, reports: () => null },

@@ -7,7 +7,6 @@
  */
 
 import { type IncomingMessage, Server, type ServerResponse, STATUS_CODES } from "node:http";
-import type { ConnectionGuard } from "../mod.ts";
 import { makeApp } from "./app.ts";
 import { HttpError, PROBLEM_TYPE, problemOf, problemResponse } from "./problems.ts";
 import { JSON_TYPE, LINES_TYPE, mediaTypeOf, RequestBody } from "./request_body.ts";
@@ -118,10 +117,11 @@ export class HttpServer implements SessionServer {
       return void outgoing.end();
     }
     if (response.headers.get("content-type")?.startsWith(EVENT_STREAM)) {
-      return await sendEvents(response.body!, { guard, outgoing });
+      return await sendEvents(response.body!, { outgoing, session });
     }
     // Every other body is in memory already. So clients get its length.
     const bytes = await response.bytes();
+    guard.detach(closed.then(session.admission.respond(bytes.length)));
     // For people who look at it in a terminal.
     const end = response.headers.get("content-type") === "application/json" ? "\n" : "";
     outgoing.setHeader("content-length", bytes.length + end.length);
@@ -133,8 +133,9 @@ export class HttpServer implements SessionServer {
 /** Reads on only when the client has taken what was read: a thousand of them may be slow. */
 async function sendEvents(
   events: ReadableStream<Uint8Array>,
-  { guard, outgoing }: { guard: ConnectionGuard; outgoing: ServerResponse },
+  { outgoing, session }: { outgoing: ServerResponse; session: HttpSession },
 ): Promise<void> {
+  const { admission, client: { guard } } = session;
   let onTaken = () => {};
   outgoing.on("drain", guard.wrap(() => onTaken()));
   outgoing.on("close", guard.wrap(() => onTaken()));
@@ -142,6 +143,7 @@ async function sendEvents(
   for await (const event of events) {
     if (outgoing.destroyed) return;
     if (!outgoing.write(event)) await new Promise<void>((resolve) => onTaken = resolve);
+    admission.releaseMessage();
   }
   outgoing.end();
 }

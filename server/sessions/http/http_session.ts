@@ -6,7 +6,7 @@
 
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Access } from "../../users/mod.ts";
-import type { AcceptedClient, Session } from "../mod.ts";
+import { type AcceptedClient, Admission, type Session } from "../mod.ts";
 import { ConnectionStream } from "./connection_stream.ts";
 
 /**
@@ -40,6 +40,7 @@ export class HttpSession implements Session {
     /** Whom a proxy had asked for. */
     readonly from: string | null;
   } | null = null;
+  readonly admission: Admission;
   readonly stream: ConnectionStream;
   readonly #load: () => Promise<SessionServer>;
   readonly #ended = Promise.withResolvers<void>();
@@ -65,6 +66,7 @@ export class HttpSession implements Session {
     client.connection.isPacedBySession = true; // see `accessOf()`
     this.number = number;
     this.#load = load;
+    this.admission = new Admission(client, { decompresses: true });
     this.stream = new ConnectionStream(client);
     this.stream.once(
       "close",
@@ -162,6 +164,7 @@ export class HttpSession implements Session {
     try {
       if (!this.stream.destroyed) await answer().then(() => closed);
     } finally {
+      this.admission.end();
       resolve();
     }
   }

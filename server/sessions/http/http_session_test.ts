@@ -4,13 +4,13 @@ import { type Connection, sleep } from "../../../world/mod.ts";
 import { RealClock } from "../../../world/real/mod.ts";
 import { connectedEnds } from "../../../tests/helpers/world/mod.ts";
 import type { Broker } from "../../broker/mod.ts";
-import { InvalidSettingError } from "../../common/mod.ts";
+import { MemoryPool, InvalidSettingError } from "../../common/mod.ts";
 import { Unpacking } from "../../messages/mod.ts";
 import { producedBatch } from "../../../tests/helpers/messages/mod.ts";
 import { type Growth, PartitionEndWait } from "../../partitions/mod.ts";
 import { MemoryBroker } from "../../../tests/helpers/kafka/mod.ts";
 import type { Access } from "../../users/mod.ts";
-import { ClientConnection, LongMessageRoom, type OpenSession, type Session } from "../mod.ts";
+import { ClientConnection, type OpenSession, type Session } from "../mod.ts";
 import { testAccess, testBudgets, testGuard } from "../../../tests/helpers/sessions/mod.ts";
 import { PIPELINED_MAX } from "./http_session.ts";
 import { openHttp } from "./mod.ts";
@@ -38,7 +38,7 @@ class TestClient {
   constructor(
     fields: Partial<Access> = {},
     awaitQuota = () => Promise.resolve(),
-    longRequests?: LongMessageRoom,
+    longRequests?: MemoryPool,
     other?: TestClient,
   ) {
     const [own, served] = connectedEnds();
@@ -164,7 +164,7 @@ Deno.test("HttpSession says what is wrong with a request, and what is possible",
 });
 
 Deno.test("HttpSession refuses JSON with very many values, and stops at the first wrong message", async () => {
-  const client = new TestClient({}, undefined, new LongMessageRoom(5e6, new RealClock()));
+  const client = new TestClient({}, undefined, new MemoryPool(5e6, new RealClock()));
   const ask = async (path: string, body: string, type = "application/json") => {
     const head = `Host: localhost\nContent-Type: ${type}\nContent-Length: ${body.length}\n\n`;
     await client.send(`POST /v1/${path} HTTP/1.1\n${head}${body}`);
@@ -303,7 +303,7 @@ Deno.test("HttpSession answers a body that is too long before its end, and close
 });
 
 Deno.test("HttpSession reads a long body only when there is room for it, and then gives that back", async () => {
-  const room = new LongMessageRoom(5e6, new RealClock());
+  const room = new MemoryPool(5e6, new RealClock());
   const connect = () => new TestClient({}, undefined, room);
   const [first, second, leaving] = [connect(), connect(), connect()];
   const text = "x".repeat(2e6);
@@ -312,8 +312,7 @@ Deno.test("HttpSession reads a long body only when there is room for it, and the
   const chunk = `${text.length.toString(16)}\n${text}\n`;
   await second.send(`${POST}Transfer-Encoding: chunked\n\n${chunk}0\n\n`);
   await until(() => second.session.bufferedBytes > 1e6);
-  const isWaitedFor = () => !room.take(1) || (room.give(1), false);
-  await until(isWaitedFor); // it needs more than is left
+  await until(() => room.waiting > 0); // it needs more than is left
   await leaving.send(`${POST}Content-Length: ${text.length}\n\n${text}`);
   await sleep(new RealClock(), 20);
   for (const { session } of [second, leaving]) assert.ok(session.bufferedBytes < 1.5e6);
@@ -325,7 +324,7 @@ Deno.test("HttpSession reads a long body only when there is room for it, and the
     await client.ended;
   }
   await leaving.ended;
-  await until(() => room.take(5e6));
+  await until(() => room.usedBytes === 0);
 });
 
 Deno.test("HttpSession takes nothing but lines for an endless body", async () => {

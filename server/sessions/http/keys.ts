@@ -5,10 +5,9 @@
  */
 
 import { createRoute, z } from "@hono/zod-openapi";
-import { READ_BYTES_MAX } from "../../common/mod.ts";
-import { type KeyAnswer, sizeOf, type TableRow } from "../../tables/mod.ts";
+import { type KeyAnswer, type TableRow } from "../../tables/mod.ts";
 import { Message, messageJson } from "./message_json.ts";
-import { type LongPlaces, takeBytes } from "./messages.ts";
+import { takeBytes } from "./messages.ts";
 import { HttpError } from "./problems.ts";
 import { type App, jsonOf, newApp, PROBLEMS } from "./routes.ts";
 import { count, integer, TopicPath } from "./schemas.ts";
@@ -82,7 +81,7 @@ const getKey = createRoute({
 });
 
 /** Makes the routes. */
-export function keyRoutes(longPlace: LongPlaces): App {
+export function keyRoutes(): App {
   const app = newApp();
   app.openapi(listKeys, async (context) => {
     const { session } = context.env;
@@ -98,7 +97,6 @@ export function keyRoutes(longPlace: LongPlaces): App {
       },
     );
     const { rows } = page;
-    if (rows.some(isLong)) await longPlace(session, signal).take();
     const messages = rows.map(({ message, partition }) => messageJson(partition, message));
     const next = page.next?.toBase64({ alphabet: "base64url" }) ?? null;
     const omitted = page.hasLongKeys ? { hasLongKeys: true } : {};
@@ -119,7 +117,6 @@ export function keyRoutes(longPlace: LongPlaces): App {
     }
     const { row } = answer;
     if (row === null) throw unknownKey(`${topic} has no value for ${text}`, answer);
-    if (isLong(row)) await longPlace(session, context.req.raw.signal).take();
     return context.json(
       { ...messageJson(row.partition, row.message), ...lossesField(answer) },
       200,
@@ -149,10 +146,6 @@ function unknownKey(text: string, { hiddenIn, losses }: KeyAnswer): HttpError {
     );
   }
   return new HttpError(404, "unknownKey", sentences.join(". "));
-}
-
-function isLong({ message }: TableRow): boolean {
-  return sizeOf(message) > READ_BYTES_MAX;
 }
 
 function placeOf(row: TableRow | null): string {

@@ -32,8 +32,6 @@ export interface LiveParts {
   readonly topic: TopicDescription;
   /** Whether the client wants all partitions. */
   readonly isWhole: boolean;
-  /** Called when the client has all messages that were read. */
-  readonly onTaken: () => void;
   /** Aborts when nothing more shall be sent. */
   readonly ended: AbortSignal;
 }
@@ -54,7 +52,7 @@ export function liveEvents(parts: LiveParts): ReadableStream<Uint8Array> {
 }
 
 async function* eventsOf(
-  { broker, clock, ended, isWhole, onTaken, reader, topic }: LiveParts,
+  { broker, clock, ended, isWhole, reader, topic }: LiveParts,
 ): AsyncGenerator<Uint8Array, void, undefined> {
   const idLine = () => `id: ${placesText({ isWhole, places: reader.places }, topic.topicId)}\n`;
   const hasMorePartitions = async () => {
@@ -85,7 +83,6 @@ async function* eventsOf(
       }
       sentMs = clock.nowMs();
     }
-    if (text === "") onTaken();
     if (!isEnd) continue;
     // The client connects again, and then gets their messages, too.
     if (await hasMorePartitions()) return;

@@ -20,7 +20,6 @@ Deno.test("liveEvents() holds nothing but the event for a client that doesn't ta
   const ended = new AbortController();
   const events = liveEvents({
     ...{ broker, clock, reader, topic, isWhole: true, ended: ended.signal },
-    onTaken: () => void calls.push("taken"),
   }).getReader();
   await events.read();
   assert.deepEqual(calls, []);
@@ -45,7 +44,6 @@ Deno.test("liveEvents() sends what it has on a topic whose end it never reaches"
     forget: () => {},
   };
   const ended = new AbortController().signal;
-  const parts = { broker, clock, reader, topic, isWhole: true, ended, onTaken: () => {} };
   const events = liveEvents(parts).getReader();
   for (let i = 0; i < 3; i++) await clock.settle(events.read(), { maxMs: 50 });
   await events.cancel();

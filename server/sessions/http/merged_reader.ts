@@ -12,7 +12,6 @@ import { partitionName } from "../../metadata/mod.ts";
 import { MessageReader, type StoredRecords, type Unpacking } from "../../messages/mod.ts";
 import type { FoundEntries } from "../../partitions/mod.ts";
 import { NotYetError } from "../../replication/mod.ts";
-import type { LongMessages } from "../mod.ts";
 import { FilterScan } from "./filter_scan.ts";
 import type { MessageFilter } from "./message_filter.ts";
 import { type Message, messageJson } from "./message_json.ts";
@@ -40,13 +39,10 @@ export interface ReaderOptions {
   readonly isBackward: boolean;
   /** `null`: all messages. */
   readonly filter: MessageFilter | null;
-  readonly long: LongMessages;
   readonly turns: Scheduler;
   readonly unpacking: Unpacking;
   /** What it may read ahead, bytes. Default: {@link READ_BYTES_MAX}. */
   readonly aheadBytesMax?: number;
-  /** Called before a long message is read, which takes many times its bytes until the client has it. */
-  readonly awaitRoom?: () => Promise<void>;
 }
 
 /** A message that was looked at, or several that can't be read. */
@@ -178,7 +174,6 @@ class PartitionSource {
     const taken = this.#ready.pop()!;
     this.place = this.#options.isBackward ? taken.offset : taken.endOffset;
     if (!taken.isLong) return taken;
-    if (taken.sizeBytes > READ_BYTES_MAX) await this.#options.awaitRoom?.();
     const { messages } = await this.#read(taken.offset, { count: 1, mayBeLong: true });
     // It may have been deleted meanwhile.
     return messages[0] ?? { ...taken, sizeBytes: 0 };
@@ -254,10 +249,10 @@ class PartitionSource {
     offset: number,
     { count, mayBeLong = false }: { count: number; mayBeLong?: boolean },
   ): Promise<{ bytes: number; end: number; gapStart?: number; messages: ReadyMessage[] }> {
-    const { broker, long, topic: { topicId } } = this.#options;
+    const { broker, topic: { topicId } } = this.#options;
     const spec = { offset, count, maxBytes: this.#maxBytes, topicId };
     const { isImpatient } = this;
-    const fetched = long.read(() => broker.fetch(this.#name, { ...spec, isImpatient }));
+    const fetched = broker.fetch(this.#name, { ...spec, isImpatient });
     const found: FoundEntries = await fetched.catch(async (error) => {
       // It takes two requests. Whoever comes back gets their result, or their failure.
       if (error instanceof NotYetError) {

@@ -6,7 +6,6 @@ import { RealClock } from "../../../world/real/mod.ts";
 import { Unpacking } from "../../messages/mod.ts";
 import { partitionName } from "../../metadata/mod.ts";
 import { MemoryBroker } from "../../../tests/helpers/kafka/mod.ts";
-import { LongMessages } from "../mod.ts";
 import { testBudgets } from "../../../tests/helpers/sessions/mod.ts";
 import { MergedReader, type Places } from "./merged_reader.ts";
 import type { MessageFilter } from "./message_filter.ts";
@@ -47,12 +46,11 @@ async function readAll(
   { filter = null, isBackward = false, places }: ReadOptions,
 ): Promise<string[]> {
   const clock = new RealClock();
-  const { longMessages, turns } = testBudgets(clock);
+  const { turns } = testBudgets(clock);
   // So small that each batch must wait for the one before it.
   const unpacking = new TightUnpacking(clock, 1);
   const reader = new MergedReader({
     ...{ broker, places, isBackward, filter, turns, topic: { name: "logs", topicId } },
-    long: new LongMessages(longMessages),
     unpacking,
   });
   const values: string[] = [];
@@ -79,12 +77,11 @@ Deno.test("MergedReader lets its caller stop among many aborted messages", async
     offsets: () => assert.fail("it reads forwards"),
   };
   const clock = new RealClock();
-  const { longMessages, turns } = testBudgets(clock);
+  const { turns } = testBudgets(clock);
   const reader = new MergedReader({
     ...{ broker, topic: { name: "t", topicId: "" }, places: new Map([[0, 0]]), isBackward: false },
     ...{
       filter: null,
-      long: new LongMessages(longMessages),
       turns,
       unpacking: new Unpacking(clock),
     },
@@ -167,7 +164,7 @@ Deno.test("MergedReader looks only at a few long messages at once, however short
   // Like a compressed batch, it is read as a whole.
   await broker.openAppends().append("logs", batch);
   const clock = new RealClock();
-  const { longMessages, turns } = testBudgets(clock);
+  const { turns } = testBudgets(clock);
   for (const isBackward of [false, true]) {
     let looks = 0;
     const reader = new MergedReader({
@@ -177,7 +174,6 @@ Deno.test("MergedReader looks only at a few long messages at once, however short
         yield;
         return ++looks > 0;
       },
-      long: new LongMessages(longMessages),
       unpacking: new Unpacking(clock),
     });
     assert.equal((await reader.next())?.offset, isBackward ? messages.length - 1 : 0);
@@ -196,12 +192,11 @@ Deno.test("MergedReader names messages that can't be read, in their place", asyn
     return found;
   };
   const clock = new RealClock();
-  const { longMessages, turns } = testBudgets(clock);
+  const { turns } = testBudgets(clock);
   const placesOf = async (isBackward: boolean) => {
     const reader = new MergedReader({
       ...{ broker, isBackward, turns, topic: { name: "logs", topicId }, filter: null },
       places: new Map([[0, isBackward ? 6 : 0]]),
-      long: new LongMessages(longMessages),
       unpacking: new Unpacking(clock),
     });
     const places: string[] = [];
@@ -218,11 +213,10 @@ Deno.test("MergedReader names messages that can't be read, in their place", asyn
 Deno.test("MergedReader.forget() drops what was read ahead, and no message", async () => {
   const { broker, topicId } = await topicOf([[[1, 3, 5], [7]], [[2, 4], [6]]]);
   const clock = new RealClock();
-  const { longMessages, turns } = testBudgets(clock);
+  const { turns } = testBudgets(clock);
   const reader = new MergedReader({
     ...{ broker, isBackward: false, turns, topic: { name: "logs", topicId }, filter: null },
     places: new Map([[0, 0], [1, 0]]),
-    long: new LongMessages(longMessages),
     unpacking: new Unpacking(clock),
   });
   const times: number[] = [];
@@ -241,12 +235,11 @@ Deno.test("MergedReader asks for room before it reads a long message to return i
   const batch = encodeBatch(messages, { leaderEpoch: 0, crc32c: crc32cByTables });
   await broker.openAppends().append("logs", batch);
   const clock = new RealClock();
-  const { longMessages, turns } = testBudgets(clock);
+  const { turns } = testBudgets(clock);
   let asked = 0;
   const reader = new MergedReader({
     ...{ broker, isBackward: false, turns, topic: { name: "logs", topicId }, filter: null },
     places: new Map([[0, 0]]),
-    long: new LongMessages(longMessages),
     unpacking: new Unpacking(clock),
     awaitRoom: () => Promise.resolve(void asked++),
   });

@@ -8,7 +8,7 @@ import { createRoute, z } from "@hono/zod-openapi";
 import type { Broker, TopicDescription } from "../../broker/mod.ts";
 import { type Clock, untilAborted } from "../../../world/mod.ts";
 import { READ_BYTES_MAX } from "../../common/mod.ts";
-import { type AcceptedClient, type BufferBudget, LongMessageRoom, LongMessages } from "../mod.ts";
+import type { AcceptedClient, BufferBudget } from "../mod.ts";
 import { appendLines, appendMessages } from "./appends.ts";
 import type { HttpSession } from "./http_session.ts";
 import { liveEvents } from "./live.ts";
@@ -32,10 +32,6 @@ import { count, integer, listOf, PARTITION_MAX, TopicPath } from "./schemas.ts";
 
 /** Bytes of messages in a page. One long message may exceed it. */
 const PAGE_BYTES_MAX = 4 * READ_BYTES_MAX;
-/** Pages and live events with a message of more than 1 MiB at the same time. Each takes up to 100 MB until the client has it. */
-const LONG_PAGES_MAX = 3;
-/** How long others wait, milliseconds. */
-const LONG_PAGE_WAIT_MS = 30_000;
 /** The limit while the budget for large responses is used up. */
 const SMALL_PAGE_BYTES = 16 * 1024;
 /** How long a request looks for messages that fit its filter, milliseconds. */
@@ -188,21 +184,8 @@ const postMessages = createRoute({
   },
 });
 
-/** Gives a request its place among those with a long message. */
-export type LongPlaces = (session: HttpSession, closed: AbortSignal) => LongPlace;
-
-/** One per node. */
-export function longPlaces(): LongPlaces {
-  let longPages: LongMessageRoom | null = null;
-  return ({ client: { clock, guard } }, closed) => {
-    const place = new LongPlace(longPages ??= new LongMessageRoom(LONG_PAGES_MAX, clock), closed);
-    guard.detach(untilAborted([closed]).then(place.give));
-    return place;
-  };
-}
-
 /** Makes the routes. */
-export function messageRoutes(parts: HttpParts, longPlace: LongPlaces): App {
+export function messageRoutes(parts: HttpParts): App {
   const app = newApp();
   app.openapi(readMessages, async (context) => {
     const { session } = context.env;
@@ -212,7 +195,6 @@ export function messageRoutes(parts: HttpParts, longPlace: LongPlaces): App {
     const reading = await beginReading(parts, session, {
       ...{ broker, query, topic: context.req.valid("param").topic },
       aheadBytesMax: bytesMax,
-      awaitRoom: longPlace(session, context.req.raw.signal).take,
     });
     return context.json(
       await readPage(reading, { bytesMax, clock: session.client.clock, count: query.count }),
@@ -224,13 +206,12 @@ export function messageRoutes(parts: HttpParts, longPlace: LongPlaces): App {
     const { "last-event-id": lastId } = context.req.valid("header");
     const query = { ...context.req.valid("query"), ...(lastId && { after: lastId }) };
     const broker = context.var.access.broker();
-    const { give: onTaken, take: awaitRoom } = longPlace(session, context.req.raw.signal);
     const { reader, selection: { isWhole }, topic } = await beginReading(parts, session, {
-      ...{ awaitRoom, broker, query, topic: context.req.valid("param").topic, isLive: true },
+      ...{ broker, query, topic: context.req.valid("param").topic, isLive: true },
     });
     const ended = AbortSignal.any([session.finishing, context.req.raw.signal]);
     const { clock } = session.client;
-    const body = liveEvents({ broker, clock, ended, isWhole, onTaken, reader, topic });
+    const body = liveEvents({ broker, clock, ended, isWhole, reader, topic });
     // Otherwise nginx would collect the events, and pass them on when there are many.
     const headers = { "content-type": "text/event-stream", "x-accel-buffering": "no" };
     return context.body(body, 200, headers);
@@ -291,9 +272,8 @@ interface Reading {
 async function beginReading(
   parts: HttpParts,
   { client: { budgets } }: HttpSession,
-  { aheadBytesMax, awaitRoom, broker, isLive = false, query, topic: name }: {
+  { aheadBytesMax, broker, isLive = false, query, topic: name }: {
     aheadBytesMax?: number;
-    awaitRoom?: () => Promise<void>;
     broker: Broker;
     isLive?: boolean;
     query: LiveQuery & { before?: string | undefined };
@@ -308,11 +288,9 @@ async function beginReading(
   const reader = new MergedReader({
     ...{ broker, isBackward, places: selection.places, topic },
     filter,
-    long: new LongMessages(budgets.longMessages),
     turns: budgets.turns,
     unpacking: parts.unpacking,
     ...(aheadBytesMax && { aheadBytesMax }),
-    ...(awaitRoom && { awaitRoom }),
   });
   return {
     ...{ isBackward, reader, selection, topic },
@@ -365,31 +343,6 @@ async function readPage(
     before: isBackward ? end : start,
     isEnd,
     scanned,
-  };
-}
-
-/** The room of one request for a long message. It has it until the client has the message, or has left. */
-class LongPlace {
-  readonly #room: LongMessageRoom;
-  readonly #closed: AbortSignal;
-  #isTaken = false;
-
-  constructor(room: LongMessageRoom, closed: AbortSignal) {
-    this.#room = room;
-    this.#closed = closed;
-  }
-
-  /** Waits until there may be another long message. One call at a time. */
-  readonly take = async (): Promise<void> => {
-    if (this.#isTaken) return;
-    await this.#room.wait(1, LONG_PAGE_WAIT_MS);
-    this.#isTaken = true;
-    if (this.#closed.aborted) this.give();
-  };
-
-  readonly give = (): void => {
-    if (this.#isTaken) this.#room.give(1);
-    this.#isTaken = false;
   };
 }
 

@@ -24,8 +24,8 @@ export class RequestBody {
   #isReleased = false;
 
   constructor(incoming: IncomingMessage, session: HttpSession, bytesMax: number) {
-    const { awaitQuota, budgets, guard } = session.client;
-    this.#room = new LongRequest(budgets, { awaitQuota });
+    const { budgets, guard } = session.client;
+    this.#room = new LongRequest(budgets, session.client);
     const { "content-length": length, "content-type": type } = incoming.headers;
     const isEndless = mediaTypeOf(type) === LINES_TYPE;
     const expectedBytes = () => {
@@ -50,11 +50,16 @@ export class RequestBody {
           }),
         );
         incoming.pause();
-        incoming.once("end", guard.wrap(() => this.problem ?? controller.close()));
+        incoming.once("end", guard.wrap(() => {
+ this.#room.received();
+ if (this.problem === null) controller.close();
+ }));
         incoming.once("error", guard.wrap((error) => this.problem ?? controller.error(error)));
       },
       pull: async () => {
-        const room = this.#room.begin(expectedBytes());
+        // A stream of lines may last for days, and holds nothing for each partition.
+        if (isEndless) session.admission.releaseState();
+        const room = this.#isReleased ? undefined : this.#room.begin(expectedBytes(), session.bodyBytes);
         if (room !== undefined) await this.#take(room);
         session.mayPause = isEndless;
         incoming.resume();

@@ -16,9 +16,9 @@ import { isBug } from "../../common/mod.ts";
 import type { Growth } from "../../partitions/mod.ts";
 import {
   type AcceptedClient,
+  Admission,
   DisconnectError,
   LONG_REQUEST_BYTES_MIN,
-  LongMessages,
   LongRequest,
   type OpenSession,
   RetainedBuffer,
@@ -44,6 +44,7 @@ import {
   UnsupportedRequestError,
 } from "./frames.ts";
 import { shortenProduce } from "./long_produce.ts";
+import { estimateOf, isProduceFrame } from "./request_memory.ts";
 import { type Respond, ResponseSender } from "./response_sender.ts";
 import { SingleProduce, type SingleProduceParts, SingleProduceReader } from "./single_produce.ts";
 
@@ -81,7 +82,7 @@ export class KafkaSession implements Session {
   readonly #client: AcceptedClient;
   readonly #parts: KafkaParts;
   readonly #retained: RetainedBuffer;
-  readonly #long: LongMessages;
+  readonly #admission: Admission;
   readonly #reader: FrameReader;
   readonly #longRequest: LongRequest;
   readonly #responses: ResponseSender;
@@ -128,7 +129,7 @@ export class KafkaSession implements Session {
     this.#client = client;
     this.#parts = parts;
     const retained = this.#retained = new RetainedBuffer(client.budgets.reads);
-    this.#long = new LongMessages(client.budgets.longMessages);
+    const { long } = this.#admission = new Admission(client, { decompresses: false });
     this.#longRequest = new LongRequest(client.budgets, client);
     this.#reader = new FrameReader({
       maxFrameBytes: parts.maxFrameBytes,
@@ -140,7 +141,7 @@ export class KafkaSession implements Session {
     this.#host = hostOf(client.connection);
     const { budgets, clock, listener } = client;
     this.#shared = {
-      ...{ parts, login, listener, clock, budgets, long: this.#long, delayMs: client.delayMs },
+      ...{ parts, login, listener, clock, budgets, long, delayMs: client.delayMs },
       served: SERVED,
       takesParts: () => client.connection.direct?.sendParts !== undefined,
       may: (...asked) => this.#client.access.may(...asked),
@@ -152,7 +153,10 @@ export class KafkaSession implements Session {
       setLibrary: (name) => this.#isSarama = name === "sarama",
       held: () => ({
         bytes: this.#reader.bytes.length,
-        onCounted: () => this.#longRequest.arrived()?.(),
+        onCounted: () => {
+          this.#longRequest.arrived()?.();
+          this.#admission.releaseState();
+        },
       }),
       wait: (growth) => this.#waitFor(growth),
     };
@@ -192,6 +196,7 @@ export class KafkaSession implements Session {
       connection.close();
       this.#responses.discard();
       this.#retained.release();
+      this.#admission.end();
       this.#longRequest.arrived()?.();
     }
     if (this.#responses.failure !== null) this.#noteFailure(this.#responses.failure);
@@ -278,7 +283,7 @@ export class KafkaSession implements Session {
   async #serveReads(): Promise<void> {
     const { turns } = this.#client.budgets;
     for (let status: FrameStatus = "more"; !this.#isFinishing;) {
-      const room = this.#longRequest.begin(this.#reader.pendingBytes);
+      const room = this.#longRequest.begin(this.#reader.pendingBytes, this.#reader.bufferedBytes);
       if (room !== undefined) await room;
       const count = await (this.#ahead ?? this.#client.connection.read(this.#reader.space()));
       if (count === null) return;
@@ -317,10 +322,14 @@ export class KafkaSession implements Session {
       throw new DisconnectError(tooLong);
     }
     connection.unread(this.#reader.takeRest().subarray(LENGTH_BYTES));
-    await this.#longRequest.begin(maxFrameBytes);
-    const read = (into: Uint8Array) => {
+    await this.#longRequest.begin(maxFrameBytes, 0);
+    let receivedBytes = 0;
+    const read = async (into: Uint8Array) => {
       this.#reads++;
-      return connection.read(into);
+      await this.#longRequest.begin(maxFrameBytes, receivedBytes);
+      const count = await connection.read(into);
+      receivedBytes += count ?? 0;
+      return count;
     };
     this.#isReadingLong = true;
     const shortened = await shortenProduce({
@@ -359,13 +368,29 @@ export class KafkaSession implements Session {
       this.#produceSingle(lengthBytes);
       return this.#mustWait ? this.#awaitRoom() : undefined;
     }
-    const request = this.#inTurns(this.#decode(bytes.subarray(start, end)));
+    this.#longRequest.received();
+    const request = this.#admitAndDecode(bytes.subarray(start, end));
     if (!(request instanceof Promise)) return this.#serveDecoded(request, lengthBytes);
     return request.then((decoded) => this.#serveDecoded(decoded, lengthBytes));
   }
 
+  /** A Produce request has state worth admitting only if it takes several steps to decode. */
+  #admitAndDecode(frame: Uint8Array): Request | null | Promise<Request | null> {
+    const steps = this.#decode(frame);
+    const first = isProduceFrame(frame) ? steps.next() : null;
+    if (first?.done) return first.value;
+    const { access, budgets } = this.#client;
+    // ⛔ A client that must log in gets no answers about partitions, and must not make others wait.
+    const estimate = estimateOf(frame, budgets.partitionCount(null));
+    const admitted = access.mustLogIn ? undefined : this.#admission.begin(estimate);
+    return admitted?.then(() => this.#inTurns(steps)) ?? this.#inTurns(steps);
+  }
+
   #serveDecoded(request: Request | null, lengthBytes: number): Promise<void> | undefined {
-    if (request === null) return void this.#longRequest.arrived()?.();
+    if (request === null) {
+      this.#admission.end();
+      return void this.#longRequest.arrived()?.();
+    }
     if (request.api !== "Produce") return this.#handleAfterAll(request);
     this.#produce(request, lengthBytes);
     return this.#mustWait ? this.#awaitRoom() : undefined;
@@ -441,6 +466,7 @@ export class KafkaSession implements Session {
     this.#begin(lengthBytes);
     const { recordsEnd, recordsStart } = this.#single;
     const request = new SingleProduce(this.#single, lengthBytes, this.#singleParts);
+    request.onHandled = this.#longRequest.arrived();
     if (request.isAnswered) this.#responses.add(request);
     const batch = this.#reader.bytes.subarray(recordsStart, recordsEnd);
     request.append(batch, this.#orderedAppends());
@@ -449,6 +475,7 @@ export class KafkaSession implements Session {
   #onSingleDone(request: SingleProduce): void {
     // Whatever is wrong ends this connection, and not the others that wait for the same append.
     try {
+      request.onHandled?.();
       this.#done(request.requestBytes);
       if (request.error !== null && this.#isLoggedOut) return this.finish();
       if (request.isAnswered) this.#responses.ready(request, true);
@@ -481,23 +508,29 @@ export class KafkaSession implements Session {
     const isProduce = request.api === "Produce";
     const isAnswered = !isProduce || request.body.acks !== 0;
     const respond: Respond | null = isAnswered ? this.#responses.reserve(isPrompt) : null;
-    const releases: (() => void)[] = [];
+    // Produce requests run concurrently, so each takes its state along.
+    const releases = isProduce ? [this.#admission.detachState()] : [];
     const release = () => releases.forEach((each) => each());
     try {
       const response = await handle(body, this.#callOf(request, releases));
-      if (response === null || respond === null) return;
+      if (response === null || respond === null) return release();
       if (this.#isLoggedOut && !(isProduce && isStored(response as ResponseOf<"Produce">))) {
         release();
         return this.finish();
       }
-      const parts = this.#inTurns(this.#encode({ api, version, correlationId }, response));
-      respond(parts instanceof Promise ? await parts : parts, release);
+      const encoded = this.#inTurns(this.#encode({ api, version, correlationId }, response));
+      const parts = encoded instanceof Promise ? await encoded : encoded;
+      if (api === "Fetch") releases.push(this.#admission.detachState());
+      else if (!isProduce) releases.push(this.#admission.respond(lengthOf(parts)));
+      respond(parts, release);
       if (isNeverDelayed && this.#delayableRead !== this.#reads) this.#client.letPass();
       if (this.#login.hasFailed) this.#isFinishing = true;
     } catch (error) {
       release();
       if (this.#isLoggedOut && !isBug(error)) return this.finish();
       throw error;
+    } finally {
+      if (!isProduce) this.#admission.end();
     }
   }
 
@@ -513,11 +546,12 @@ export class KafkaSession implements Session {
     return yield* encodeInSteps(header, { ...response, throttleTimeMs });
   }
 
-  #callOf({ clientId, version }: Request, releases: (() => void)[]): Call {
+  #callOf({ api, clientId, version }: Request, releases: (() => void)[]): Call {
     const { access } = this.#client;
     return {
       ...this.#shared,
-      broker: access.broker(),
+      // Fetch admits each read by itself: it goes on with other partitions instead of waiting.
+      broker: api === "Fetch" ? access.broker() : this.#admission.broker(access.broker()),
       mustLogIn: access.mustLogIn,
       version,
       client: { id: clientId ?? "", host: this.#host, isSarama: this.#isSarama },

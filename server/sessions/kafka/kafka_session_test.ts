@@ -2,8 +2,8 @@ import { type Lane, Scheduler } from "../../../world/mod.ts";
 import assert from "node:assert/strict";
 import { producedBatch } from "../../../tests/helpers/messages/mod.ts";
 import { RealClock } from "../../../world/real/mod.ts";
-import { UnavailableError } from "../../common/mod.ts";
-import { BufferBudget, DisconnectError, LONG_REQUEST_BYTES_MIN, LongMessageRoom } from "../mod.ts";
+import { MemoryPool, UnavailableError } from "../../common/mod.ts";
+import { BufferBudget, DisconnectError, LONG_REQUEST_BYTES_MIN } from "../mod.ts";
 import type { HeldRequest } from "../../groups/mod.ts";
 import { ELEMENTS_PER_STEP, ERROR_CODES } from "./codec/mod.ts";
 import { decodeResponse } from "./client/mod.ts";
@@ -207,7 +207,7 @@ Deno.test("KafkaSession holds long batches only while there is room for them", a
   for (const partition of ["t", "t/1"]) {
     await broker.openAppends().append(partition, batchOf("a".repeat(2e6)));
   }
-  const longMessages = new LongMessageRoom(3e6, new RealClock());
+  const longMessages = new MemoryPool(3e6, new RealClock());
   const client = new TestClient(broker, { longMessages });
   const fetchBoth = async () => {
     const topics = [fetchFrom(0), fetchFrom(0, 1)];
@@ -215,12 +215,13 @@ Deno.test("KafkaSession holds long batches only while there is room for them", a
     return responses.map(({ partitions }) => partitions[0]!.records!.length > 0);
   };
   assert.deepEqual(await fetchBoth(), [true, false]);
-  assert.ok(longMessages.take(3e6), "all room was given back");
+  assert.equal(longMessages.usedBytes, 0, "all room was given back");
+  const other = longMessages.charge(3e6, "other");
   let isAnswered = false;
   const waiting = fetchBoth().finally(() => isAnswered = true);
   await new Promise((resolve) => setTimeout(resolve));
   assert.equal(isAnswered, false);
-  longMessages.give(3e6);
+  other.release();
   assert.deepEqual(await waiting, [true, false]);
 });
 
@@ -343,12 +344,12 @@ Deno.test("KafkaSession answers a newer ApiVersions with what there is", async (
 
 Deno.test("KafkaSession gives the room of a long request back, also if it was ApiVersions", async () => {
   const lengthBytes = 2 * LONG_REQUEST_BYTES_MIN;
-  const longRequests = new LongMessageRoom(lengthBytes, new RealClock());
+  const longRequests = new MemoryPool(lengthBytes, new RealClock());
   const client = new TestClient(new MemoryBroker(), { longRequests, maxFrameBytes: lengthBytes });
   const request = new Uint8Array(lengthBytes);
   request.set([0, 18, 0, 99]);
   await client.exchange(request);
-  assert.ok(longRequests.take(lengthBytes));
+  assert.equal(longRequests.usedBytes, 0);
 });
 
 Deno.test("KafkaSession names a coordinator for each group and transactional id", async () => {
@@ -484,7 +485,7 @@ Deno.test("KafkaSession.finish() answers also what it reads while it waits for a
 
 Deno.test("KafkaSession gives the room for long requests back when groups count a JoinGroup that waits", async () => {
   const roomBytes = 2 * LONG_REQUEST_BYTES_MIN;
-  const longRequests = new LongMessageRoom(roomBytes, new RealClock());
+  const longRequests = new MemoryPool(roomBytes, new RealClock());
   const broker = new MemoryBroker();
   const held = Promise.withResolvers<HeldRequest>();
   const joined = Promise.withResolvers<never>();
@@ -496,12 +497,12 @@ Deno.test("KafkaSession gives the room for long requests back when groups count 
   });
   const { bytes, onCounted } = await held.promise;
   assert.ok(bytes > LONG_REQUEST_BYTES_MIN);
-  assert.ok(!longRequests.take(roomBytes));
+  assert.ok(longRequests.usedBytes > 0);
   onCounted();
-  assert.ok(longRequests.take(roomBytes));
+  assert.equal(longRequests.usedBytes, 0);
   joined.reject(new UnavailableError("it ends"));
   await answer;
-  assert.ok(!longRequests.take(1), "it is given back once");
+  assert.equal(longRequests.usedBytes, 0, "it is given back once");
   client.close();
 });
 

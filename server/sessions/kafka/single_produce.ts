@@ -224,6 +224,8 @@ export class SingleProduce extends ReservedResponse implements AppendWaiter, Pro
   #appendMs = -1;
   /** Why the batch was refused; `null`: it wasn't. */
   error: unknown = null;
+  /** Releases the memory that the session has reserved for the request. */
+  onHandled: (() => void) | null = null;
   /** The response then. */
   #refusal: readonly Uint8Array[] | null = null;
 

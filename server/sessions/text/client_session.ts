@@ -47,7 +47,6 @@ import {
   type BufferBudget,
   type ClientConnection,
   type ConnectionGuard,
-  LONG_REQUEST_BYTES_MIN,
   LongMessages,
   LongRequest,
   RetainedBuffer,
@@ -168,8 +167,8 @@ export class ClientSession implements Session {
     this.#reports = budgets.reports;
     this.#topics = options.topics;
     this.#responseBudget = budgets.responses;
-    this.#long = new LongMessages(budgets.longMessages);
-    this.#longRequest = new LongRequest(budgets, options);
+    this.#long = new LongMessages(budgets.longMessages, connection);
+    this.#longRequest = new LongRequest(budgets, { awaitQuota: options.awaitQuota, connection });
     const retained = this.#retained = new RetainedBuffer(budgets.reads);
     const mayRetain = (bytes: number) => retained.mayRetain(bytes);
     this.#reader = new FrameReader({ maxFrameBytes, mayRetain });
@@ -247,7 +246,7 @@ export class ClientSession implements Session {
    */
   async #serveReads(): Promise<void> {
     while (!this.#isFinishing) {
-      const room = this.#longRequest.begin(this.#reader.pendingBytes);
+      const room = this.#longRequest.begin(this.#reader.pendingBytes, this.#reader.bufferedBytes);
       const refusal = room === undefined ? undefined : await room.catch(errorText);
       if (refusal !== undefined) return await this.#endStream(refusal);
       const count = await this.#read();
@@ -259,6 +258,7 @@ export class ClientSession implements Session {
       this.#otherFrames = 0;
       let status = this.#reader.next();
       const hasFrames = status === "frame";
+      if (hasFrames) this.#longRequest.received();
       while (status === "frame") {
         const busy = this.#handleFrame();
         if (busy !== undefined) await busy;
@@ -266,7 +266,7 @@ export class ClientSession implements Session {
       }
       const flushed = this.#flushBatches();
       if (flushed !== undefined) await flushed;
-      if (this.#reader.pendingBytes < LONG_REQUEST_BYTES_MIN) this.#longRequest.arrived()?.();
+      if (hasFrames) this.#longRequest.arrived()?.();
       if (status === "impossible") return await this.#endStream(this.#tooLong());
       // ⛔ A member that has read much must not be taken for dead.
       if (hasFrames && this.#otherFrames === 0) this.#letPass();

@@ -11,10 +11,10 @@ import { concatBytes, sleep } from "../../../world/mod.ts";
 import { RealClock } from "../../../world/real/mod.ts";
 import { SimClock } from "../../../tests/sim/world/mod.ts";
 import { type Broker, type NewTopic, unavailableBroker } from "../../broker/mod.ts";
-import { UnknownTopicError } from "../../common/mod.ts";
+import { MemoryPool, UnknownTopicError } from "../../common/mod.ts";
 import type { FetchSpec, Growth } from "../../partitions/mod.ts";
 import type { ConsumedEntries, Entries } from "../../replication/mod.ts";
-import { BufferBudget, ClientConnection, IDLE_SESSION_BYTES_MAX, LongMessageRoom } from "../mod.ts";
+import { BufferBudget, ClientConnection, IDLE_SESSION_BYTES_MAX } from "../mod.ts";
 import { ClientSession } from "./client_session.ts";
 import { storedValues } from "../../../tests/helpers/messages/mod.ts";
 import { FakeConnection, sessionOptions } from "../../../tests/helpers/text/mod.ts";
@@ -206,7 +206,7 @@ Deno.test("ClientSession.isMidRequest is true while a frame is incomplete", asyn
 
 Deno.test("ClientSession gives the room of a long request back although a short one has begun", async () => {
   const clock = new RealClock();
-  const longRequests = new LongMessageRoom(2e6, clock);
+  const longRequests = new MemoryPool(2e6, clock);
   const connection = new FakeConnection();
   const options = { broker: new FakeBroker(), longRequests, maxFrameBytes: 2e6 };
   const session = new ClientSession(
@@ -219,7 +219,7 @@ Deno.test("ClientSession gives the room of a long request back although a short 
   requests.addPut("a", new Uint8Array(1.5e6));
   connection.send(concatBytes([requests.bytes, Uint8Array.of(7, 0, 0, 0)]));
   while (connection.responses.length === 0) await sleep(clock, 1);
-  assert.ok(longRequests.take(2e6));
+  assert.equal(longRequests.usedBytes, 0);
   connection.endOfStream();
   await ended;
 });

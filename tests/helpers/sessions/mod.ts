@@ -6,16 +6,16 @@
 
 import type { Clock } from "../../../world/mod.ts";
 import type { Broker } from "../../../server/broker/mod.ts";
-import { MemoryBudget } from "../../../server/common/mod.ts";
+import { MemoryBudget, MemoryPool } from "../../../server/common/mod.ts";
 import { SharedReports } from "../../../server/reports/mod.ts";
 import type { Access } from "../../../server/users/mod.ts";
 import {
   BufferBudget,
+  ClientConnection,
   ConnectionGuard,
-  LONG_REQUEST_BYTES_MAX,
-  LongMessageRoom,
   type SessionBudgets,
 } from "../../../server/sessions/mod.ts";
+import { connectedEnds } from "../world/mod.ts";
 
 /** Budgets of one session's own. Those for reads and large responses are empty unless given. */
 export function testBudgets(clock: Clock, budgets: Partial<SessionBudgets> = {}): SessionBudgets {
@@ -23,8 +23,10 @@ export function testBudgets(clock: Clock, budgets: Partial<SessionBudgets> = {})
     memory: new MemoryBudget(clock),
     reads: new BufferBudget(0),
     responses: new BufferBudget(0),
-    longMessages: new LongMessageRoom(1e8, clock),
-    longRequests: new LongMessageRoom(LONG_REQUEST_BYTES_MAX, clock),
+    longMessages: new MemoryPool(1e8, clock),
+    longRequests: new MemoryPool(1e8, clock),
+    partitionCount: () => 1,
+    onOverdrawn: () => {},
     turns: clock.turns,
     reports: new SharedReports(clock),
     ...budgets,
@@ -48,6 +50,11 @@ export function testAccess(broker: Partial<Broker>, fields: Partial<Access> = {}
     },
     ...fields,
   };
+}
+
+/** A connection that is never read or written, for code that only reserves memory. */
+export function idleConnection(): ClientConnection {
+  return new ClientConnection(connectedEnds()[0]);
 }
 
 /** A guard for a session without a listener. What it would log fails the test. */

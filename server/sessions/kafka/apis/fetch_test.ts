@@ -4,7 +4,7 @@ import { RealClock } from "../../../../world/real/mod.ts";
 import { addValues, producedBatch } from "../../../../tests/helpers/messages/mod.ts";
 import type { FoundEntries } from "../../../partitions/mod.ts";
 import { BufferBudget, LongMessages } from "../../mod.ts";
-import { testBudgets } from "../../../../tests/helpers/sessions/mod.ts";
+import { idleConnection, testBudgets } from "../../../../tests/helpers/sessions/mod.ts";
 import type { RequestOf } from "../frames.ts";
 import type { Call } from "./api.ts";
 import { fetchMessages } from "./fetch.ts";
@@ -37,7 +37,7 @@ async function answer(found: FoundEntries, { maxBytes = 50_000, takesParts = fal
     ...{ budgets, clock, client: { isSarama: false }, parts: { crc32c: crc32cByTables } },
     broker: Object.assign(new MemoryBroker(), { fetch, nothingFrom: () => null }),
     ...{ delayMs: () => 0, isFinishing: () => false, takesParts: () => takesParts },
-    long: new LongMessages(budgets.longMessages),
+    long: new LongMessages(budgets.longMessages, idleConnection()),
     onSent: (release: () => void) => releases.push(release),
   } as unknown as Call;
   const place = { partition: 0, fetchOffset: 0, currentLeaderEpoch: -1 };

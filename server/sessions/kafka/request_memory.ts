@@ -1,0 +1,66 @@
+/**
+ * Estimates the memory that a Kafka request holds while it is handled (see `admission.ts`).
+ *
+ * @module
+ */
+
+import { PARTITION_STATE_BYTES } from "../mod.ts";
+import { type ApiName, APIS } from "./frames.ts";
+
+/** Bytes of objects for each byte of a request. Measured for Fetch, which needs the most. */
+const STATE_BYTES_PER_BYTE = 16;
+
+/**
+ * APIs that touch only what the request names, and that must not queue behind reports. Any other API, also a new one,
+ * counts as one that touches every partition of the cluster.
+ */
+const PROPORTIONAL_APIS: readonly ApiName[] = [
+  "AddOffsetsToTxn",
+  "AddPartitionsToTxn",
+  "ApiVersions",
+  "ConsumerGroupHeartbeat",
+  "EndTxn",
+  "Fetch",
+  "FindCoordinator",
+  "Heartbeat",
+  "InitProducerId",
+  "JoinGroup",
+  "LeaveGroup",
+  "ListOffsets",
+  "OffsetCommit",
+  "OffsetForLeaderEpoch",
+  "Produce",
+  "SaslAuthenticate",
+  "SaslHandshake",
+  "ShareAcknowledge",
+  "ShareFetch",
+  "ShareGroupHeartbeat",
+  "SyncGroup",
+  "TxnOffsetCommit",
+];
+const PROPORTIONAL_KEYS: ReadonlySet<number> = new Set(
+  PROPORTIONAL_APIS.map((name) => APIS[name].key),
+);
+
+/** Whether a request's frame is a Produce request. Most of its bytes are records, which need no objects. */
+export function isProduceFrame(frame: Uint8Array): boolean {
+  return keyOf(frame) === APIS.Produce.key;
+}
+
+/**
+ * Returns the arguments of `Admission.begin()`.
+ *
+ * @param partitions Number of partitions in the cluster.
+ */
+export function estimateOf(
+  frame: Uint8Array,
+  partitions: number,
+): { bytes: number; mayGrow: boolean } {
+  const mayGrow = !PROPORTIONAL_KEYS.has(keyOf(frame));
+  const clusterBytes = mayGrow ? PARTITION_STATE_BYTES * partitions : 0;
+  return { bytes: STATE_BYTES_PER_BYTE * frame.length + clusterBytes, mayGrow };
+}
+
+function keyOf(frame: Uint8Array): number {
+  return frame[0]! << 8 | frame[1]!;
+}
