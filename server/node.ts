@@ -374,6 +374,7 @@ class RunningNode implements Node {
     this.#rpcServer = await RpcServer.listen({
       ...shared,
       address: config.raft,
+      waitingBytesMax: this.#memory.bytesOf("nodeReplies"),
       wrongPasswords: this.#wrongPasswords,
       handler: handlerOf(this.nodeId, { bugs: this.#bugs, handlers: this.#handlers }),
       onHeard: (nodeId, address) => this.#peers?.onHeard(nodeId, address),

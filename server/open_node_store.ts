@@ -5,9 +5,9 @@
  */
 
 import { RAFT_LOG_NAME } from "../raft/mod.ts";
-import { type LogStore, openLogStore } from "../storage/mod.ts";
+import { DEFAULT_LIMITS, type StorageLimits, type LogStore, openLogStore } from "../storage/mod.ts";
 import type { Logger, World } from "../world/mod.ts";
-import { durabilityText, type NodeConfig } from "./common/mod.ts";
+import { shareBytes, durabilityText, type NodeConfig } from "./common/mod.ts";
 import { isFenceLogName, powerLossLogName } from "./replication/mod.ts";
 
 const MIB = 1024 * 1024;
@@ -22,6 +22,13 @@ function reserveOf({ bounds }: NodeConfig, urgentLogs: ReadonlySet<string>) {
   const mayUseReserve = (name: string) => name === RAFT_LOG_NAME || isFenceLogName(name);
   const urgent = { bytes: 1.5 * bytes, logs: urgentLogs };
   return { reserve: { ...rest, bytes, mayUseReserve, urgent } };
+}
+
+/** The store keeps buffers for one backlog, and for the two chunks at its ends. */
+function memoryLimitsOf({ memoryBytes }: NodeConfig): Partial<StorageLimits> {
+  const { chunkBytes } = DEFAULT_LIMITS;
+  const chunksKept = Math.floor(shareBytes("diskBuffers", memoryBytes) / chunkBytes);
+  return { chunksKept, pendingBytesMax: Math.max(2, chunksKept - 2) * chunkBytes };
 }
 
 /**
@@ -42,7 +49,7 @@ export async function openNodeStore(
     { disk, clock, random, logger, ...(crc32c && { crc: crc32c }) },
     {
       durability: config.durability,
-      limits: config.bounds?.storage ?? {},
+      limits: { ...memoryLimitsOf(config), ...config.bounds?.storage },
       mustExist: isMember,
       ...reserveOf(config, urgent),
       powerLossMarker: powerLossLogName,

@@ -206,6 +206,7 @@ export class Services {
       ...objects,
       metadata: state,
       clock,
+      memory: parts.memory,
       outcomes: new bucket.FailedReads(jobs),
     });
     const calls = new ReplicaCalls({ clock, peers, storedLogs });
@@ -371,7 +372,7 @@ export class Services {
       get bytesPerSecond() {
         return settings.compactionBytesPerSecond;
       },
-      keyBytesMax: config.bounds?.keyBytes,
+      keyBytesMax: config.bounds?.keyBytes ?? parts.memory.bytesOf("compaction"),
       queues: led,
       backup: this.#backup
         ? { everyMs: config.bucket!.everyMs, upload: (log) => this.#backup!.uploadNewLog(log) }

@@ -7,7 +7,7 @@
 
 import { type ReadLimits, type ReadResult, RecordReader } from "../../storage/mod.ts";
 import { assertLocal, type Clock } from "../../world/mod.ts";
-import { REQUEST_TIMEOUT_MS, UnavailableError } from "../common/mod.ts";
+import { type MemoryBudget, REQUEST_TIMEOUT_MS, UnavailableError } from "../common/mod.ts";
 import {
   firstOffsetOf,
   isReleased,
@@ -43,6 +43,8 @@ export interface BucketReadsParts extends ObjectSource {
   clock: Clock;
   /** Gets the outcome of each read. `null`: the caller reports failures itself. */
   outcomes: Pick<FailedReads, "failed" | "succeeded"> | null;
+  /** Missing outside of a node. */
+  memory?: MemoryBudget;
   /** Default: {@link WAIT_MS_MAX}. */
   waitMsMax?: number;
 }
@@ -63,7 +65,7 @@ interface Shared extends BucketReadsParts {
 
 /** Returns what opens the logs in the bucket. One per node. */
 export function storedLogsOf(parts: BucketReadsParts): StoredLogs {
-  const cache = new ObjectCache(parts, parts.clock);
+  const cache = new ObjectCache(parts, parts);
   const shared: Shared = {
     waitMsMax: WAIT_MS_MAX,
     ...parts,

@@ -7,7 +7,7 @@
 
 import type { ReadResult } from "../../storage/mod.ts";
 import { type Clock, sleep } from "../../world/mod.ts";
-import { UnavailableError } from "../common/mod.ts";
+import { type MemoryBudget, shareBytes, UnavailableError } from "../common/mod.ts";
 import { NotYetError } from "../replication/mod.ts";
 import {
   type ObjectSource,
@@ -21,10 +21,10 @@ import {
 export const WINDOW_BYTES = 4 * 1024 * 1024;
 /** The least that a window counts, bytes. It bounds their number, too. */
 export const WINDOW_BYTES_MIN = 64 * 1024;
-/** Bound for all windows, bytes. */
-const WINDOWS_BYTES_MAX = 64 * 1024 * 1024;
-/** The same for all indexes; what one counts, and each of its blocks. */
-const INDEX_BYTES = { max: 16 * 1024 * 1024, each: 1024, block: 224 } as const;
+/** Part of the cache's memory that is for indexes. Windows have the rest. */
+const INDEX_FRACTION = 1 / 5;
+/** What an index counts, and each of its blocks, in bytes. */
+const INDEX_BYTES = { each: 1024, block: 224 } as const;
 /** Indexes that are on their way at the same time. */
 const INDEX_LOADS_MAX = 64;
 /** Readers get a request's failure for so long, before it is repeated, milliseconds. */
@@ -37,9 +37,9 @@ const ROOM_RETRY_MS = 50;
  * others if nobody has used them for `idleMs`. ⛔ Otherwise a consumer of many partitions would push out what it is about to read.
  */
 const CLAIMS = {
-  patient: { bytesMax: WINDOWS_BYTES_MAX, idleMs: 0 },
-  impatient: { bytesMax: WINDOWS_BYTES_MAX, idleMs: 10_000 },
-  ahead: { bytesMax: WINDOWS_BYTES_MAX * 3 / 4, idleMs: 60_000 },
+  patient: { fraction: 1, idleMs: 0 },
+  impatient: { fraction: 1, idleMs: 10_000 },
+  ahead: { fraction: 3 / 4, idleMs: 60_000 },
 } as const;
 
 /** See {@link CLAIMS}. */
@@ -104,6 +104,7 @@ export interface CachedObject extends SegmentIndex {
 export class ObjectCache {
   readonly #source: ObjectSource;
   readonly #clock: Clock;
+  readonly #bytesMax: number;
   /** Both are in the order of their last use. */
   readonly #indexes: Map<string, { load: Load<CachedObject>; heldBytes: number }> = new Map();
   readonly #windows: Set<Window> = new Set();
@@ -112,7 +113,9 @@ export class ObjectCache {
   #windowBytes = 0;
   #roomWait: Promise<void> | null = null;
 
-  constructor(source: ObjectSource, clock: Clock) {
+  constructor(source: ObjectSource, { clock, memory }: { clock: Clock; memory?: MemoryBudget }) {
+    this.#bytesMax = shareBytes("bucketReads", memory?.totalBytes);
+    memory?.observe("bucketReads", () => this.#indexBytes + this.#windowBytes);
     this.#source = source;
     this.#clock = clock;
   }
@@ -141,7 +144,7 @@ export class ObjectCache {
       entry.heldBytes += bytes;
       this.#indexBytes += bytes;
       for (const oldest of this.#indexes.keys()) {
-        if (this.#indexBytes <= INDEX_BYTES.max || oldest === name) break;
+        if (this.#indexBytes <= INDEX_FRACTION * this.#bytesMax || oldest === name) break;
         this.#dropIndex(oldest);
       }
     });
@@ -189,7 +192,8 @@ export class ObjectCache {
   }
 
   #makeRoom(bytes: number, claim: Claim): boolean {
-    const { bytesMax, idleMs } = CLAIMS[claim];
+    const { fraction, idleMs } = CLAIMS[claim];
+    const bytesMax = fraction * (1 - INDEX_FRACTION) * this.#bytesMax;
     // One message may be longer than all that is allowed.
     const isRoom = () => this.#windowBytes + bytes <= bytesMax || this.#windows.size === 0;
     const idleBeforeMs = this.#clock.nowMs() - idleMs;

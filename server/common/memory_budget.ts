@@ -18,26 +18,30 @@ export const MEMORY_BYTES_DEFAULT: number = 4096 * MIB;
 /** Memory of the runtime, the program and the worker threads, in bytes. The shares divide the rest of the budget. */
 export const RUNTIME_BYTES: number = 128 * MIB;
 /** Percentage that no share gets. It holds metadata, partitions, replication, temporary copies and garbage. */
-const UNSHARED_PERCENT = 26;
+const UNSHARED_PERCENT = 20;
 
 /** The share of each part: a percentage of the budget above {@link RUNTIME_BYTES}, up to a size where more is useless. */
 export const MEMORY_SHARES = {
   /** Buffers of client connections. It also limits their number. */
   connections: { percent: 12, mibMax: 512 },
-  /** Requests above 1 MiB that are being read or handled. */
+  /** Requests above 128 KiB that are being read or handled. */
   longRequests: { percent: 6, mibMax: 128 },
-  /** State of requests that name many partitions or other items. */
+  /** State of requests for each partition or item, and their unread responses. */
   requestState: { percent: 4, mibMax: 256 },
-  /** Responses that clients have not read yet. */
+  /** Fetched records and pages that clients have not read yet. */
   responses: { percent: 4, mibMax: 32 },
   /** Messages above 1 MiB, decompressed, from their read until the client has received them. */
   longMessages: { percent: 8, mibMax: 256 },
   /** Records that were read ahead for consumers. */
-  readAhead: { percent: 3, mibMax: 64 },
+  readAhead: { percent: 2, mibMax: 64 },
   /** Records of sealed segments that were read from other nodes. */
   remoteReads: { percent: 2, mibMax: 32 },
   /** Idle buffers for appends. */
-  appendBuffers: { percent: 2, mibMax: 32 },
+  appendBuffers: { percent: 1, mibMax: 32 },
+  /** Idle buffers for writes to the disk. */
+  diskBuffers: { percent: 4, mibMax: 72 },
+  /** Replies that wait for another node, for each connection. */
+  nodeReplies: { percent: 4, mibMax: 128 },
   /** Records and indexes that were read from the bucket. */
   bucketReads: { percent: 4, mibMax: 80 },
   /** Keys of one compaction run. */

@@ -9,12 +9,10 @@ import type { CompactionReport } from "../../client/report_types.ts";
 import { RecordBatchBuilder } from "../../storage/mod.ts";
 import { type Logger, nextTurn, sleep, type Timer } from "../../world/mod.ts";
 import type { NewLogUpload } from "../bucket/mod.ts";
-import {
-  type BackgroundJob,
+import { shareBytes, type BackgroundJob,
   type BackgroundJobs,
   REQUEST_TIMEOUT_MS,
-  UnavailableError,
-} from "../common/mod.ts";
+  UnavailableError, } from "../common/mod.ts";
 import type { StoredRecords } from "../messages/mod.ts";
 import {
   copiesNeeded,
@@ -41,8 +39,6 @@ const TURNS_BETWEEN_READS = 32;
 const CHARGED_BYTES_MIN = 16 * 1024;
 /** After so long a run looks at the rate again, milliseconds. */
 const PAUSE_MS_MAX = 1000;
-/** Memory for the keys of a run, bytes. */
-const KEY_BYTES_MAX = 128 * 1024 * 1024;
 /** After a segment of a compacted topic was sealed, the next check comes within this time, milliseconds. */
 const AFTER_CHANGE_MS = 1000;
 /** After so many failures in a row a partition is tried at every 2^n-th check, and no rarer. */
@@ -271,7 +267,7 @@ export class Compactor {
   }
 
   async #compact(partition: PartitionInfo, plan: Plan): Promise<void> {
-    const { clock, keyBytesMax = KEY_BYTES_MAX, logger, routes, startCleaner } = this.#parts;
+    const { clock, keyBytesMax = shareBytes("compaction"), logger, routes, startCleaner } = this.#parts;
     const { name } = partition;
     // Copying the lists of queues may fill the segment that is open now.
     const first = routes.segments.led(name)!, led = () => routes.segments.led(name) ?? first;

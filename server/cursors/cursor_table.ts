@@ -6,6 +6,7 @@
  */
 
 import { Shares } from "../quotas/mod.ts";
+import { shareBytes } from "../common/mod.ts";
 import {
   type CommitNote,
   type CursorEntry,
@@ -15,11 +16,6 @@ import {
   type PartitionIdentity,
 } from "./cursor_entry.ts";
 
-/**
- * Memory of all groups and cursors of a cluster, bytes. Each node keeps their positions, and one of them the members. The
- * shares of all owners are parts of it.
- */
-export const GROUP_MEMORY_BYTES_MAX = 192 * 1024 * 1024;
 /** What a position or a saved group takes in each node, without its texts, bytes. */
 export const POSITION_BYTES = 400;
 
@@ -70,8 +66,13 @@ export class CursorTable {
   /** By the name of the cursors. */
   readonly #names: Map<string, NamedCursors> = new Map();
   readonly #transactionalIds: Map<string, StoredId> = new Map();
-  /** What the owners have of {@link GROUP_MEMORY_BYTES_MAX}. The coordinator adds what only it knows. */
-  readonly shares: Shares = new Shares(GROUP_MEMORY_BYTES_MAX);
+  /** What the owners have of the memory for groups. The coordinator adds what only it knows. */
+  readonly shares: Shares;
+
+  /** @param bytesMax Memory of all groups and cursors. Each node keeps their positions, and one of them the members. */
+  constructor(bytesMax: number = shareBytes("groups")) {
+    this.shares = new Shares(bytesMax);
+  }
 
   /** Forgets everything, to read the topic from its beginning. */
   restart(): void {

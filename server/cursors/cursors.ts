@@ -65,7 +65,7 @@ export interface CursorsParts {
 export class Cursors {
   readonly #parts: CursorsParts;
   /** As of the last {@link refresh}. */
-  readonly table: CursorTable = new CursorTable();
+  readonly table: CursorTable;
   /** The current refresh, and the next one, which hasn't begun. */
   #refreshing: Promise<void> = Promise.resolve();
   #nextRefresh: Promise<void> | null = null;
@@ -74,6 +74,9 @@ export class Cursors {
 
   constructor(parts: CursorsParts) {
     this.#parts = parts;
+    const { memory } = parts.routes;
+    this.table = new CursorTable(memory.bytesOf("groups"));
+    memory.observe("groups", () => this.table.shares.total);
   }
 
   /**

@@ -1,6 +1,6 @@
 /**
  * The memory of groups and cursors, as the coordinator shares it out. Each owner has a part of
- * {@link GROUP_MEMORY_BYTES_MAX}. Who has no room left loses its oldest groups and cursors without members first, and only
+ * the share `groups` of `--memory`. Who has no room left loses its oldest groups and cursors without members first, and only
  * then is refused.
  *
  * The table of cursors counts what is committed. Two things are added here: what groups keep in the
@@ -145,7 +145,7 @@ export class GroupShares {
         `together ${mib(shares.total)} of at most ${
           mib(shares.max)
         }. Delete some, or have an administrator set ` +
-        `another share: walrus cli users quota <user> --group-bytes <bytes>`,
+        `another share (walrus cli users quota <user> --group-bytes <bytes>) or a larger --memory`,
     );
   }
 
@@ -216,6 +216,8 @@ export class GroupShares {
     const { clock, cursors: { table }, forget } = this.#parts;
     const missing = bytes - this.#roomFor(owner);
     if (missing <= 0) return true;
+    // ⛔ M4: this node has a smaller budget than an earlier coordinator. That must not delete committed offsets.
+    if (table.shares.total > table.shares.max) return false;
     const wanted = Math.max(missing, table.shares.usedBy(owner) * FORGOTTEN_PART);
     const names = this.#oldest(owner, wanted);
     if (names.length === 0) return false;

@@ -34,14 +34,12 @@ import {
   type Timer,
   withItem,
 } from "../../world/mod.ts";
-import {
-  InvalidTransactionStateError,
+import { type MemoryBudget, InvalidTransactionStateError,
   OutcomeUnknownError,
   RefusedError,
   type TransactionalWrite,
   UnavailableError,
-  wireMessage,
-} from "../common/mod.ts";
+  wireMessage, } from "../common/mod.ts";
 import {
   decodeBatchHeader,
   isSequencedBatch,
@@ -66,8 +64,7 @@ export const COPIED_BYTES_MAX: number = 16 * 1024;
 export const GROUP_BYTES_MAX: number = 512 * 1024;
 /** A segment takes its last group whole. So that it isn't much longer than the topic wants, it has at least so many. */
 const GROUPS_PER_SEGMENT_MIN = 16;
-/** Bytes that all buffers may have that are kept while nobody appends, and the largest of them. */
-const IDLE_BYTES_MAX = 32 * 1024 * 1024;
+/** Largest buffer that is kept while nobody appends, in bytes. */
 const CAPACITY_BYTES_MAX = 2 * 1024 * 1024;
 
 /**
@@ -302,7 +299,7 @@ class PartitionAppends {
 export class Appends {
   readonly #routes: Routes;
   readonly #earlyBytes: number;
-  readonly #buffers: GroupBuffers = new GroupBuffers();
+  readonly #buffers: GroupBuffers;
   /** What the next microtask appends. There may be thousands of partitions, so they share it. */
   #turn: BatchGroup[] = listOf();
   /** From this node's segments. That of an early group waits for its turn. */
@@ -317,6 +314,7 @@ export class Appends {
 
   /** @param earlyBytes Only longer groups are appended early. Shorter ones gain more if they join those of others. */
   constructor(routes: Routes, earlyBytes: number = COPIED_BYTES_MAX) {
+    this.#buffers = new GroupBuffers(routes.memory);
     this.#routes = routes;
     this.#earlyBytes = earlyBytes;
   }
@@ -592,7 +590,13 @@ class BatchGroup implements BatchesWaiter {
 /** Reusable buffers for groups. New ones of their size cost more than copying the messages into them. */
 class GroupBuffers {
   readonly #idle: RecordBatchBuilder[] = [];
+  readonly #idleBytesMax: number;
   #idleBytes = 0;
+
+  constructor(memory: MemoryBudget) {
+    this.#idleBytesMax = memory.bytesOf("appendBuffers");
+    memory.observe("appendBuffers", () => this.#idleBytes);
+  }
 
   /** Returns an empty one. */
   take(): RecordBatchBuilder {
@@ -606,7 +610,7 @@ class GroupBuffers {
   give(buffer: RecordBatchBuilder): void {
     const { capacityBytes } = buffer;
     const isKept = capacityBytes <= CAPACITY_BYTES_MAX &&
-      this.#idleBytes + capacityBytes <= IDLE_BYTES_MAX;
+      this.#idleBytes + capacityBytes <= this.#idleBytesMax;
     if (!isKept) return;
     this.#idleBytes += capacityBytes;
     buffer.clear();

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { batchOf } from "../../storage/mod.ts";
 import { sleep } from "../../world/mod.ts";
 import { SimClock } from "../../tests/sim/world/mod.ts";
-import { NotLeaderError, UnavailableError } from "../common/mod.ts";
+import { MemoryBudget, NotLeaderError, UnavailableError } from "../common/mod.ts";
 import { appendTo } from "./appends.ts";
 import { Routes, type RoutesParts } from "./routes.ts";
 
@@ -15,6 +15,7 @@ Deno.test("appendTo() waits once for a silent disk of this node, and not again",
   };
   const routes = new Routes({
     ...{ nodeId: 1, clock, peers: {} },
+    memory: new MemoryBudget(clock),
     segments: { led: () => ({ number: 1, writer: { hasLease: true, append } }) },
     metadata: {
       state: {

@@ -7,6 +7,7 @@
 
 import type { Clock, Scheduler } from "../../world/mod.ts";
 import type { Entries } from "../replication/mod.ts";
+import { shareBytes } from "../common/mod.ts";
 import { NextReads } from "./next_reads.ts";
 
 /** Large enough for a read of {@link READ_BYTES_MAX}, with the rest of its frames. */
@@ -27,8 +28,6 @@ const READS_MAX = 32;
 const READ_MS = { read: 1, short: 0.25 } as const;
 /** A read of at most this many messages counts as small. */
 const SMALL_READ_MESSAGES_MAX = 16;
-/** Bound for all readers that read ahead, bytes. */
-const READ_AHEAD_BYTES_MAX = 64 * 1024 * 1024;
 
 /** Reusable buffers for reads whose bytes are sent and then no longer needed. One per node. */
 export class ReadBuffers {
@@ -110,7 +109,16 @@ export interface ReadAheadOwner {
 export class ReadAhead {
   /** Holders with their bytes, in the order of their last fetch. */
   readonly #holders: Map<ReadAheadOwner, number> = new Map();
+  readonly #bytesMax: number;
   #bytes = 0;
+
+  constructor(bytesMax: number = shareBytes("readAhead")) {
+    this.#bytesMax = bytesMax;
+  }
+
+  get usedBytes(): number {
+    return this.#bytes;
+  }
 
   /** Sets how many bytes `holder` holds now. */
   holds(holder: ReadAheadOwner, bytes: number): void {
@@ -119,7 +127,7 @@ export class ReadAhead {
     if (bytes === 0) return;
     this.#holders.set(holder, bytes);
     for (const [oldest] of this.#holders) {
-      if (this.#bytes <= READ_AHEAD_BYTES_MAX || oldest === holder) return;
+      if (this.#bytes <= this.#bytesMax || oldest === holder) return;
       oldest.drop();
     }
   }

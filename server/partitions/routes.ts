@@ -127,7 +127,7 @@ export class Routes {
   readonly aborts: AbortLists = new AbortLists();
   readonly buffers: ReadBuffers;
   readonly windows: SealedWindows;
-  readonly readAhead: ReadAhead = new ReadAhead();
+  readonly readAhead: ReadAhead;
   readonly forwarded: ForwardedRequests = new ForwardedRequests();
   readonly #metadata: Metadata;
   readonly #clock: Clock;
@@ -157,7 +157,10 @@ export class Routes {
     this.#metadata = parts.metadata;
     this.#clock = parts.clock;
     this.buffers = new ReadBuffers(parts.clock);
-    this.windows = new SealedWindows(this.buffers);
+    this.windows = new SealedWindows(this.buffers, this.memory.bytesOf("remoteReads"));
+    this.readAhead = new ReadAhead(this.memory.bytesOf("readAhead"));
+    this.memory.observe("remoteReads", () => this.windows.usedBytes);
+    this.memory.observe("readAhead", () => this.readAhead.usedBytes);
     this.#startMs = parts.clock.nowMs();
   }
 

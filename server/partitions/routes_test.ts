@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { SimClock } from "../../tests/sim/world/mod.ts";
-import { OutcomeUnknownError, UnavailableError } from "../common/mod.ts";
+import { MemoryBudget, OutcomeUnknownError, UnavailableError } from "../common/mod.ts";
 import type { Metadata, PartitionInfo, SegmentInfo } from "../metadata/mod.ts";
 import { CallTooLongError, ConnectionLostError, PeerUnavailableError } from "../rpc/mod.ts";
 import { Routes, type RoutesParts } from "./routes.ts";
@@ -27,7 +27,7 @@ function setUp() {
     isConnected: () => away.returned === null,
     connected: () => away.returned,
   };
-  const parts = { nodeId: 1, metadata, clock, segments: {}, peers } as unknown as RoutesParts;
+  const parts = { nodeId: 1, metadata, clock, memory: new MemoryBudget(clock), segments: {}, peers } as unknown as RoutesParts;
   const routes = new Routes(parts);
   return { away, clock, routes, silent };
 }

@@ -10,13 +10,11 @@
  */
 
 import { RecordReader } from "../../storage/mod.ts";
-import { READ_BYTES_MAX } from "../common/mod.ts";
+import { shareBytes, READ_BYTES_MAX } from "../common/mod.ts";
 import type { ReplyMemory } from "../rpc/mod.ts";
 import type { PlacedEntries, ReadRequest } from "./messages.ts";
 import type { ReadBuffers } from "./read_memory.ts";
 
-/** Bound for all windows together, bytes. */
-const WINDOWS_BYTES_MAX = 32 * 1024 * 1024;
 /** The least that a window counts, bytes. It bounds their number, too. */
 const WINDOW_BYTES_MIN = 64 * 1024;
 /**
@@ -112,10 +110,17 @@ export class SealedWindows {
   /** The windows of all segments with the key of their segment, in the order of their last use. */
   readonly #windows: Map<SealedWindow, string> = new Map();
   readonly #segments: Map<string, Set<SealedWindow>> = new Map();
+  readonly #bytesMax: number;
   #heldBytes = 0;
 
-  constructor(buffers: ReadBuffers) {
+  /** @param bytesMax Limit for all windows together. */
+  constructor(buffers: ReadBuffers, bytesMax: number = shareBytes("remoteReads")) {
     this.#buffers = buffers;
+    this.#bytesMax = bytesMax;
+  }
+
+  get usedBytes(): number {
+    return this.#heldBytes;
   }
 
   /** Returns entries as `readReplica` does. They may be fewer than the limits allow. */
@@ -205,11 +210,11 @@ export class SealedWindows {
   #makeRoom(bytes: number, { isAhead }: { isAhead: boolean }): boolean {
     for (const wasRead of isAhead ? [true] : [true, false]) {
       for (const window of this.#windows.keys()) {
-        if (this.#heldBytes + bytes <= WINDOWS_BYTES_MAX) return true;
+        if (this.#heldBytes + bytes <= this.#bytesMax) return true;
         if (window.users === 0 && window.readEnd >= 0 === wasRead) this.#remove(window);
       }
     }
-    return this.#heldBytes + bytes <= WINDOWS_BYTES_MAX;
+    return this.#heldBytes + bytes <= this.#bytesMax;
   }
 
   #count(window: SealedWindow, bytes: number): void {

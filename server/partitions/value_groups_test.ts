@@ -8,7 +8,7 @@ import {
 } from "../../storage/mod.ts";
 import { decodeField, encodeField, sleep } from "../../world/mod.ts";
 import { SimClock } from "../../tests/sim/world/mod.ts";
-import { SegmentClosedError } from "../common/mod.ts";
+import { MemoryBudget, SegmentClosedError } from "../common/mod.ts";
 import type { Values } from "../messages/mod.ts";
 import type { Metadata, PartitionInfo, SegmentInfo } from "../metadata/mod.ts";
 import { ConnectionLostError, METHOD, type MethodHandler, OverloadedError } from "../rpc/mod.ts";
@@ -103,6 +103,7 @@ function setUp() {
     new ValueGroups(
       new Routes({
         ...{ nodeId, nodeEpoch: "first", clock, segments: { led } },
+        memory: new MemoryBudget(clock),
         metadata: metadata as unknown as Metadata,
         peers: { call, send, isConnected: () => true },
       } as unknown as RoutesParts),

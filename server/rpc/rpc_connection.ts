@@ -26,6 +26,7 @@ import {
   RpcCode,
   RpcRefusal,
 } from "../common/call_errors.ts";
+import { shareBytes } from "../common/mod.ts";
 import { type FrameHeader, FrameKind, type FrameReader } from "./frame.ts";
 import { decodeRefusal } from "./handshake.ts";
 import { FrameQueue, type LongBody, outgoingBytesMax } from "./frame_queue.ts";
@@ -44,8 +45,6 @@ const PAUSE_READING_BYTES = 8 * 1024 * 1024;
 const HELD_BYTES_MAX = 32 * 1024 * 1024;
 /** What a request that waits takes besides its body, about. */
 const REQUEST_BYTES = 128;
-/** Bytes of replies that may wait for room in the queue. Then further ones are dropped, except short ones. */
-const WAITING_BYTES_MAX = 128 * 1024 * 1024;
 const SHORT_REPLY_BYTES = 4096;
 /** A side that has received or sent nothing for so long sends a ping, milliseconds. */
 export const IDLE_PING_MS = 250;
@@ -93,6 +92,8 @@ export interface RpcConnectionOptions {
   clock: Clock;
   /** Missing if this side only makes calls. Then a request from the other side is an error. */
   dispatch?: Dispatch;
+  /** Bytes of replies that may wait for room in the queue. Then further ones are dropped, except short ones. */
+  waitingBytesMax?: number | undefined;
   /** Called when any bytes have arrived, or the other side takes replies that it must take before we read on. */
   onHeard: () => void;
   /** Called now and then with the other side's wall clock, milliseconds since 1970. */
@@ -383,7 +384,7 @@ export class RpcConnection {
     if (this.#queue.push(header, body)) return;
     const { length } = body;
     const mayWait = length <= SHORT_REPLY_BYTES ||
-      this.#waitingBytes + length <= WAITING_BYTES_MAX;
+      this.#waitingBytes + length <= (this.#options.waitingBytesMax ?? shareBytes("nodeReplies"));
     if (mayWait) this.#queueLater(header, body.slice());
   }
 

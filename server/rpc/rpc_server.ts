@@ -63,6 +63,8 @@ export interface RpcServerOptions extends Omit<HandshakeOptions, "timeoutMs"> {
   /** Where to listen; port 0 lets the system choose. */
   address: Address;
   handler: RpcHandler;
+  /** See `RpcConnectionOptions`. */
+  waitingBytesMax?: number;
   wrongPasswords: WrongPasswordGuard;
   /** Called when something came from a node, with the address that it gives: see `Peers.onHeard`. */
   onHeard: (nodeId: number, address?: Address) => void;
@@ -204,6 +206,7 @@ export class RpcServer {
     const rpc = new RpcConnection(session.connection, reader, {
       clock,
       dispatch: (method, body) => handler(caller, method, body),
+      waitingBytesMax: this.#options.waitingBytesMax,
       onHeard,
       onClosed: (reason) => {
         this.#open.delete(rpc);

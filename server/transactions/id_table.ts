@@ -1,6 +1,6 @@
 /**
  * The transactional ids in the coordinator's memory, as committed entries tell them. Each owner has a share of
- * {@link ID_MEMORY_BYTES_MAX}. If an owner has no room left, its idle ids are evicted.
+ * the memory for them. If an owner has no room left, its idle ids are evicted.
  *
  * Some programs, such as Flink's sink, make a new id for each checkpoint. They must not evict the ids of other programs. So
  * idle ids are in classes by their number of transactions: none, one, or more. The largest class loses the id that was idle
@@ -10,15 +10,13 @@
  */
 
 import { Shares } from "../quotas/mod.ts";
+import { shareBytes } from "../common/mod.ts";
 import { OpenTransactionShares } from "./open_transaction_shares.ts";
 import { type TransactionalId, USES_MAX } from "./transactional_id.ts";
 
-/** Memory of all transactional ids of a cluster, bytes. An owner who is alone has room for about 100,000. */
-export const ID_MEMORY_BYTES_MAX = 96 * 1024 * 1024;
-
-/** Other limits, for tests. */
+/** The limits of the table. */
 export interface IdLimits {
-  /** Replaces {@link ID_MEMORY_BYTES_MAX}. */
+  /** Memory of all ids, in bytes. An id takes about 640. */
   readonly memoryBytesMax?: number;
   /** Replaces the limit of a partition's open transactions. */
   readonly openTransactionsMax?: number;
@@ -35,7 +33,7 @@ export class IdTable {
   /** The others by their shares and classes, the one that was idle longest first. */
   readonly #idle: Map<string, readonly Set<TransactionalId>[]> = new Map();
 
-  constructor({ memoryBytesMax = ID_MEMORY_BYTES_MAX, openTransactionsMax }: IdLimits) {
+  constructor({ memoryBytesMax = shareBytes("transactionalIds"), openTransactionsMax }: IdLimits) {
     this.shares = new Shares(memoryBytesMax);
     this.openShares = new OpenTransactionShares(openTransactionsMax);
   }
