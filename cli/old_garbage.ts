@@ -50,7 +50,7 @@ export function watchOldGarbage(): void {
  * V8 begins to mark when buffers take much memory. Nobody touches this one, so it takes only addresses. `gc()` would mark all
  * at once, and stop the node for longer.
  */
-function beginCollection(): void {
+export function beginCollection(): void {
   try {
     new ArrayBuffer(PRESSURE_BYTES);
   } catch {
@@ -59,7 +59,7 @@ function beginCollection(): void {
 }
 
 /** glibc keeps the memory of the buffers that were collected, unless it is asked to give it back. */
-function trimMalloc(): void {
+export function trimMalloc(): void {
   const libc = openLibc({ malloc_trim: { parameters: ["usize"], result: "i32" } });
   libc?.symbols.malloc_trim(0n);
   libc?.close();

@@ -40,6 +40,7 @@ import {
 } from "./common/mod.ts";
 import { logCrashes } from "./crash_log.ts";
 import { chooseMemoryBytes, readMemoryLimits } from "./memory_limit.ts";
+import { watchMemory } from "./memory_watch.ts";
 import { watchOldGarbage } from "./old_garbage.ts";
 import { hideFromOthers, prepareDataDirectory, volumeOf } from "./data_directory.ts";
 import { firstSteps } from "./first_steps.ts";
@@ -189,6 +190,7 @@ async function serveFrom(
     certificateWatch.start();
     logger.log("info", `Walrus ${VERSION}`, { node: plan.config.nodeId, dataDir });
     const memoryBytes = chooseMemoryBytes(plan.memoryBytes, { ...readMemoryLimits(), logger });
+    watchMemory(memoryBytes, logger);
     const config = {
       ...plan.config,
       memoryBytes,

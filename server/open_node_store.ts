@@ -5,9 +5,9 @@
  */
 
 import { RAFT_LOG_NAME } from "../raft/mod.ts";
-import { DEFAULT_LIMITS, type StorageLimits, type LogStore, openLogStore } from "../storage/mod.ts";
+import { DEFAULT_LIMITS, type LogStore, openLogStore, type StorageLimits } from "../storage/mod.ts";
 import type { Logger, World } from "../world/mod.ts";
-import { shareBytes, durabilityText, type NodeConfig } from "./common/mod.ts";
+import { durabilityText, type NodeConfig, shareBytes } from "./common/mod.ts";
 import { isFenceLogName, powerLossLogName } from "./replication/mod.ts";
 
 const MIB = 1024 * 1024;

@@ -31,7 +31,7 @@ export const MEMORY_SHARES = {
   /** Fetched records and pages that clients have not read yet. */
   responses: { percent: 4, mibMax: 32 },
   /** Messages above 1 MiB, decompressed, from their read until the client has received them. */
-  longMessages: { percent: 8, mibMax: 256 },
+  longMessages: { percent: 8, mibMax: 96 },
   /** Records that were read ahead for consumers. */
   readAhead: { percent: 2, mibMax: 64 },
   /** Records of sealed segments that were read from other nodes. */

@@ -232,7 +232,9 @@ export class MemoryPool {
       const blocksOther = blocked !== undefined && blocked !== account;
       if (!blocksOther && account.waiting.size === 0) continue;
       const limitMs = blocksOther ? STALL_MS_MAX.otherOwner : STALL_MS_MAX.sameOwner;
-      const stalled = [...account.held].filter((entry) => (entry.holder?.stalledMs(nowMs - (entry.seenMs ??= nowMs)) ?? 0) >= limitMs);
+      const stalled = [...account.held].filter((entry) =>
+        (entry.holder?.stalledMs(nowMs - (entry.seenMs ??= nowMs)) ?? 0) >= limitMs
+      );
       for (const { holder } of stalled) holder!.evict();
       if (stalled.length > 0) break;
     }

@@ -9,10 +9,13 @@ import type { CompactionReport } from "../../client/report_types.ts";
 import { RecordBatchBuilder } from "../../storage/mod.ts";
 import { type Logger, nextTurn, sleep, type Timer } from "../../world/mod.ts";
 import type { NewLogUpload } from "../bucket/mod.ts";
-import { shareBytes, type BackgroundJob,
+import {
+  type BackgroundJob,
   type BackgroundJobs,
   REQUEST_TIMEOUT_MS,
-  UnavailableError, } from "../common/mod.ts";
+  shareBytes,
+  UnavailableError,
+} from "../common/mod.ts";
 import type { StoredRecords } from "../messages/mod.ts";
 import {
   copiesNeeded,
@@ -267,7 +270,8 @@ export class Compactor {
   }
 
   async #compact(partition: PartitionInfo, plan: Plan): Promise<void> {
-    const { clock, keyBytesMax = shareBytes("compaction"), logger, routes, startCleaner } = this.#parts;
+    const { clock, keyBytesMax = shareBytes("compaction"), logger, routes, startCleaner } =
+      this.#parts;
     const { name } = partition;
     // Copying the lists of queues may fill the segment that is open now.
     const first = routes.segments.led(name)!, led = () => routes.segments.led(name) ?? first;

@@ -1,4 +1,6 @@
 import assert from "node:assert/strict";
+import { SimClock } from "../../tests/sim/world/mod.ts";
+import { MemoryBudget } from "../common/mod.ts";
 import { type Command, MetadataState } from "../metadata/mod.ts";
 import type { Routes } from "../partitions/mod.ts";
 import { Cursors, CURSORS_TOPIC } from "./cursors.ts";
@@ -25,6 +27,7 @@ Deno.test("Cursors.refresh() ends if a recovery loses moves after their end was 
     transactions: NO_TRANSACTIONS,
   }, { end: 0 }];
   const routes = {
+    memory: new MemoryBudget(new SimClock()),
     partitionNow: (topic: string) => state.partitions.get(topic),
     mustFindPartition: (topic: string) => Promise.resolve(state.partitions.get(topic)),
     nowMs: () => 0,

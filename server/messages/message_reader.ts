@@ -119,7 +119,7 @@ export class MessageReader {
         continue;
       }
       if (isBatch) {
-        this.isCut = unpacking?.isSpent === true &&
+        this.isCut = unpacking?.mustWait(end - start) === true &&
           !unpacking.mayPass(workBytesMaxOf(this.#records.payload()));
         if (this.isCut) this.#recordEndOffset = Math.max(offset, this.#fromOffset);
         else this.#openBatch(offset);

@@ -17,6 +17,9 @@ const BYTES_PER_MS = 1024 * 1024;
 /** Work of at most this many bytes doesn't wait behind larger work. */
 const SMALL_BYTES_MAX = 128 * 1024;
 
+/** ⛔ Nobody waits for a turn while it holds more stored bytes than this. Any number of readers may wait. */
+const HELD_BYTES_MAX = 2 * 1024 * 1024;
+
 /**
  * What may be looked at when it is produced, and needn't be: so many bytes in so many milliseconds. That is one hundredth of the
  * time.
@@ -108,6 +111,30 @@ export class Unpacking {
     const next = this.#holdQueue!.shift();
     if (next === undefined) this.#holdQueue = null;
     else next();
+  }
+
+  /** Whether the holder of so many stored bytes must wait for {@link next} before it opens them. */
+  mustWait(storedBytes: number): boolean {
+    return storedBytes <= HELD_BYTES_MAX && this.isSpent;
+  }
+
+  /**
+   * Reads records that will be opened. If they are above {@link HELD_BYTES_MAX} and this turn's share is used up, it
+   * drops them, waits, and reads again.
+   */
+  readInTurn<Found extends { bytes: Uint8Array; release?: (() => void) | undefined }>(
+    read: () => Promise<Found>,
+  ): Promise<Found> {
+    const readLater = (lengthBytes: number) =>
+      this.next().then(() => {
+        this.spend(lengthBytes, 0);
+        return read();
+      });
+    return read().then((found) => {
+      if (found.bytes.length <= HELD_BYTES_MAX || !this.isSpent) return found;
+      found.release?.();
+      return readLater(found.bytes.length);
+    });
   }
 
   /** Resolves when there is a share for the caller. It must use it at once. They wait in the order of their calls. */

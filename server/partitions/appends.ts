@@ -34,12 +34,15 @@ import {
   type Timer,
   withItem,
 } from "../../world/mod.ts";
-import { type MemoryBudget, InvalidTransactionStateError,
+import {
+  InvalidTransactionStateError,
+  type MemoryBudget,
   OutcomeUnknownError,
   RefusedError,
   type TransactionalWrite,
   UnavailableError,
-  wireMessage, } from "../common/mod.ts";
+  wireMessage,
+} from "../common/mod.ts";
 import {
   decodeBatchHeader,
   isSequencedBatch,

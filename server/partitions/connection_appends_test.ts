@@ -3,7 +3,12 @@ import { gzipSync } from "node:zlib";
 import { crc32cByTables, RecordReader } from "../../storage/mod.ts";
 import { concatBytes, decodeField, encodeField, sleep } from "../../world/mod.ts";
 import { SimClock } from "../../tests/sim/world/mod.ts";
-import { errorCodeOf, OutOfOrderSequenceError, TransactionEndingError } from "../common/mod.ts";
+import {
+  errorCodeOf,
+  MemoryBudget,
+  OutOfOrderSequenceError,
+  TransactionEndingError,
+} from "../common/mod.ts";
 import { type RecordBatchError, Unpacking } from "../messages/mod.ts";
 import { encodeBatch, producedBatch } from "../../tests/helpers/messages/mod.ts";
 import type { SegmentInfo } from "../metadata/mod.ts";
@@ -45,6 +50,7 @@ function setUp(
     }
   };
   const routes = {
+    memory: new MemoryBudget(clock),
     nodeId: 1,
     unpacking: new Unpacking(clock),
     callLeader,

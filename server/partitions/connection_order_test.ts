@@ -3,7 +3,12 @@ import { RecordReader } from "../../storage/mod.ts";
 import { decodeField, encodeField, sleep } from "../../world/mod.ts";
 import { SeededRandom, SimClock } from "../../tests/sim/world/mod.ts";
 import { producedBatch } from "../../tests/helpers/messages/mod.ts";
-import { errorCodeOf, OutcomeUnknownError, SegmentClosedError } from "../common/mod.ts";
+import {
+  errorCodeOf,
+  MemoryBudget,
+  OutcomeUnknownError,
+  SegmentClosedError,
+} from "../common/mod.ts";
 import { Unpacking } from "../messages/mod.ts";
 import type { SegmentInfo } from "../metadata/mod.ts";
 import type { BatchesWaiter } from "../replication/mod.ts";
@@ -63,6 +68,7 @@ async function run(seed: number): Promise<{ log: readonly number[]; sent: readon
     }
   };
   const routes = {
+    memory: new MemoryBudget(clock),
     ...{ callLeader, nodeId: 1 },
     partitionNow: () => undefined,
     segments: { led: () => undefined },
@@ -153,6 +159,7 @@ async function withThreeEarly() {
       if (!(error instanceof SegmentClosedError)) throw error;
     }).then((done) => done ?? sleep(clock, 1).then(() => callLeader(_partition, attempt)));
   const routes = {
+    memory: new MemoryBudget(clock),
     ...{ callLeader, nodeId: 1 },
     unpacking: new Unpacking(clock),
     partitionNow: () => ({ segments, topic: { settings: {} } }),

@@ -35,7 +35,8 @@ export function fetchPastHoles(
   partition: string,
   spec: FetchSpec,
 ): Promise<EntriesAndLoss> {
-  return routeFetch(routes, partition, spec).catch(async (error) => {
+  const read = () => routeFetch(routes, partition, spec);
+  return routes.unpacking.readInTurn(read).catch(async (error) => {
     const known = errorCodeOf(error) === "corrupt" ? routes.partitionNow(partition) : undefined;
     if (known === undefined) throw error;
     const { offset } = spec, segment = segmentAt(known, offset);

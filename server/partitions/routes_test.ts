@@ -27,7 +27,14 @@ function setUp() {
     isConnected: () => away.returned === null,
     connected: () => away.returned,
   };
-  const parts = { nodeId: 1, metadata, clock, memory: new MemoryBudget(clock), segments: {}, peers } as unknown as RoutesParts;
+  const parts = {
+    nodeId: 1,
+    metadata,
+    clock,
+    memory: new MemoryBudget(clock),
+    segments: {},
+    peers,
+  } as unknown as RoutesParts;
   const routes = new Routes(parts);
   return { away, clock, routes, silent };
 }

@@ -176,7 +176,9 @@ class TimeLookup {
   /** The first record mostly has the message. If not, trimmed messages had reached the time before. */
   async #scan({ start, end }: Range): Promise<TimedOffset | null> {
     for (let limits = ONE_RECORD; start < end; limits = MANY_RECORDS) {
-      const { release, ...records } = await this.#fetch(start, limits);
+      const { release, ...records } = await this.#routes.unpacking.readInTurn(() =>
+        this.#fetch(start, limits)
+      );
       const found = await this.#firstIn(records, start).finally(release);
       if (typeof found !== "number") return found;
       start = found;

@@ -27,6 +27,8 @@ export const HELD_DATE_MS = 253_402_300_799_000;
 
 /** Reads whose rest a node keeps, each of about a megabyte. Further queues read only what a worker wants. */
 const RESTS_MAX = 16;
+/** A read of a long message leaves no rest, in bytes. */
+const REST_BYTES_MAX = 2 * READ_BYTES_MAX;
 /** A rest is dropped between once and twice this time after its read, milliseconds. */
 const REST_MS = 1000;
 /** Reads of which workers may have parts, at most. A client that takes no answer keeps a megabyte for each. */
@@ -145,7 +147,8 @@ export class QueueReads {
       };
     }
     const { unpacking } = this.#routes, { bytes, firstOffset, leaderEpoch, memory } = rest;
-    if (unpacking.isSpent) await unpacking.next();
+    if (unpacking.mustWait(bytes.length)) await unpacking.next();
+    const isLong = bytes.length > REST_BYTES_MAX;
     let left = rest;
     const span = spanOf(fitting(rest, wanted), wanted, unpacking);
     return {
@@ -166,7 +169,8 @@ export class QueueReads {
         return { bytes: bytes.subarray(start, last), firstOffset: startOffset, end: lastOffset };
       },
       // A rest doesn't know what was lost in it.
-      release: () => isAhead && lost.length === 0 ? this.#keep(queue, left) : leave(memory),
+      release: () =>
+        isAhead && lost.length === 0 && !isLong ? this.#keep(queue, left) : leave(memory),
     };
   }
 
@@ -331,7 +335,7 @@ export async function readMessages(
 ): Promise<{ messages: Message[]; end: number }> {
   const { unpacking } = routes;
   const records = await readRecords(routes, partition, { offset, count });
-  if (unpacking.isSpent) await unpacking.next();
+  if (unpacking.mustWait(records.bytes.length)) await unpacking.next();
   const reader = new MessageReader(records, { offset, unpacking });
   const messages: Message[] = [];
   while (messages.length < count && reader.next()) messages.push(reader.message());

@@ -5,7 +5,12 @@
  * @module
  */
 
-import { type MemoryPool, READ_BYTES_MAX, REQUEST_TIMEOUT_MS, type Reservation } from "../common/mod.ts";
+import {
+  type MemoryPool,
+  READ_BYTES_MAX,
+  REQUEST_TIMEOUT_MS,
+  type Reservation,
+} from "../common/mod.ts";
 import type { Entries } from "../replication/mod.ts";
 import type { ClientConnection } from "./client_connection.ts";
 

@@ -32,7 +32,10 @@ Deno.test("LongMessages.read() makes readers of long messages wait for room, but
     for (let done = 0; done < READERS; done++) {
       await turn();
       assert.equal(held.length, Math.min(AT_ONCE, READERS - done));
-      assert.equal((await new LongMessages(room, idleConnection()).read(read(100))).bytes.length, 100);
+      assert.equal(
+        (await new LongMessages(room, idleConnection()).read(read(100))).bytes.length,
+        100,
+      );
       held.shift()!.release!();
     }
     await Promise.all(readers);

@@ -7,8 +7,7 @@ import { LongRequest } from "./mod.ts";
 
 const POOL_BYTES = 1e8;
 const UNLIMITED = { awaitQuota: () => Promise.resolve(), connection: idleConnection() };
-const budgetsWith = (longRequests: MemoryPool) =>
-  testBudgets(new RealClock(), { longRequests });
+const budgetsWith = (longRequests: MemoryPool) => testBudgets(new RealClock(), { longRequests });
 
 Deno.test("LongRequest waits until others are handled, and lets short requests through", async () => {
   const room = new MemoryPool(POOL_BYTES, new RealClock());
@@ -34,7 +33,10 @@ Deno.test("LongRequest waits until others are handled, and lets short requests t
 Deno.test("LongRequest takes no room from others while its user's quota is used up", async () => {
   const room = new MemoryPool(POOL_BYTES, new RealClock());
   const quota = Promise.withResolvers<void>();
-  const limited = new LongRequest(budgetsWith(room), { ...UNLIMITED, awaitQuota: () => quota.promise });
+  const limited = new LongRequest(budgetsWith(room), {
+    ...UNLIMITED,
+    awaitQuota: () => quota.promise,
+  });
   const begun = limited.begin(POOL_BYTES, 0);
   const other = new LongRequest(budgetsWith(room), UNLIMITED);
   await other.begin(POOL_BYTES, 0);

@@ -1,7 +1,12 @@
 import { SimClock } from "../../../tests/sim/world/mod.ts";
 import assert from "node:assert/strict";
 import { UnauthenticatedError } from "../../common/mod.ts";
-import { idleConnection, testAccess, testBudgets, testGuard } from "../../../tests/helpers/sessions/mod.ts";
+import {
+  idleConnection,
+  testAccess,
+  testBudgets,
+  testGuard,
+} from "../../../tests/helpers/sessions/mod.ts";
 import { Admission } from "../mod.ts";
 import { makeApp } from "./app.ts";
 import type { AppEnv } from "./routes.ts";

@@ -4,7 +4,7 @@ import { type Connection, sleep } from "../../../world/mod.ts";
 import { RealClock } from "../../../world/real/mod.ts";
 import { connectedEnds } from "../../../tests/helpers/world/mod.ts";
 import type { Broker } from "../../broker/mod.ts";
-import { MemoryPool, InvalidSettingError } from "../../common/mod.ts";
+import { InvalidSettingError, MemoryPool } from "../../common/mod.ts";
 import { Unpacking } from "../../messages/mod.ts";
 import { producedBatch } from "../../../tests/helpers/messages/mod.ts";
 import { type Growth, PartitionEndWait } from "../../partitions/mod.ts";
@@ -28,6 +28,8 @@ class TestClient {
   readonly served: Connection;
   /** Makes sessions of the same node. */
   readonly open: OpenSession;
+  /** One user has room for three messages of 2 MB. */
+  readonly #longMessages: MemoryPool;
   #received = "";
 
   /**
@@ -45,6 +47,7 @@ class TestClient {
     this.#own = own;
     this.served = served;
     const clock = new RealClock();
+    this.#longMessages = other === undefined ? new MemoryPool(9e6, clock) : other.#longMessages;
     const memory = this.memory = other?.memory ?? new MemoryBroker();
     const broker = Object.assign(memory, {
       partitions: {
@@ -70,7 +73,10 @@ class TestClient {
       acceptedMs: clock.nowMs(),
       guard: testGuard(clock),
       clock,
-      budgets: testBudgets(clock, { ...(longRequests && { longRequests }) }),
+      budgets: testBudgets(clock, {
+        longMessages: this.#longMessages,
+        ...(longRequests && { longRequests }),
+      }),
       access,
       openAccess: () => access,
       delayMs: () => 0,

@@ -249,10 +249,10 @@ class PartitionSource {
     offset: number,
     { count, mayBeLong = false }: { count: number; mayBeLong?: boolean },
   ): Promise<{ bytes: number; end: number; gapStart?: number; messages: ReadyMessage[] }> {
-    const { broker, topic: { topicId } } = this.#options;
+    const { broker, topic: { topicId }, unpacking } = this.#options;
     const spec = { offset, count, maxBytes: this.#maxBytes, topicId };
     const { isImpatient } = this;
-    const fetched = broker.fetch(this.#name, { ...spec, isImpatient });
+    const fetched = unpacking.readInTurn(() => broker.fetch(this.#name, { ...spec, isImpatient }));
     const found: FoundEntries = await fetched.catch(async (error) => {
       // It takes two requests. Whoever comes back gets their result, or their failure.
       if (error instanceof NotYetError) {

@@ -226,25 +226,3 @@ Deno.test("MergedReader.forget() drops what was read ahead, and no message", asy
   }
   assert.deepEqual(times, [1, 2, 3, 4, 5, 6, 7]);
 });
-
-Deno.test("MergedReader asks for room before it reads a long message to return it", async () => {
-  const { broker, topicId } = await topicOf([[]]);
-  const messages = [10, 2_000_000].map((length, offset) => (
-    { offset, timestampMs: 1, key: null, value: new Uint8Array(length).fill(97), headers: [] }
-  ));
-  const batch = encodeBatch(messages, { leaderEpoch: 0, crc32c: crc32cByTables });
-  await broker.openAppends().append("logs", batch);
-  const clock = new RealClock();
-  const { turns } = testBudgets(clock);
-  let asked = 0;
-  const reader = new MergedReader({
-    ...{ broker, isBackward: false, turns, topic: { name: "logs", topicId }, filter: null },
-    places: new Map([[0, 0]]),
-    unpacking: new Unpacking(clock),
-    awaitRoom: () => Promise.resolve(void asked++),
-  });
-  assert.equal((await reader.next())?.offset, 0);
-  assert.equal(asked, 0);
-  const long = await reader.next();
-  assert.deepEqual([asked, (long?.found?.value as string).length], [1, 2_000_000]);
-});

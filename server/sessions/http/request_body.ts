@@ -50,16 +50,21 @@ export class RequestBody {
           }),
         );
         incoming.pause();
-        incoming.once("end", guard.wrap(() => {
- this.#room.received();
- if (this.problem === null) controller.close();
- }));
+        incoming.once(
+          "end",
+          guard.wrap(() => {
+            this.#room.received();
+            if (this.problem === null) controller.close();
+          }),
+        );
         incoming.once("error", guard.wrap((error) => this.problem ?? controller.error(error)));
       },
       pull: async () => {
         // A stream of lines may last for days, and holds nothing for each partition.
         if (isEndless) session.admission.releaseState();
-        const room = this.#isReleased ? undefined : this.#room.begin(expectedBytes(), session.bodyBytes);
+        const room = this.#isReleased
+          ? undefined
+          : this.#room.begin(expectedBytes(), session.bodyBytes);
         if (room !== undefined) await this.#take(room);
         session.mayPause = isEndless;
         incoming.resume();

@@ -54,10 +54,12 @@ export async function fetchPacked(
   for (let { offset } = spec, reads = 1;; reads++) {
     const wanted = { ...spec, offset };
     // Many aborted messages may follow. The client's count is for those that it gets.
-    const found = await broker.fetch(
-      topic,
-      reads === 1 ? wanted : { ...wanted, count: Number.MAX_SAFE_INTEGER },
-    );
+    const read = () =>
+      broker.fetch(
+        topic,
+        reads === 1 ? wanted : { ...wanted, count: Number.MAX_SAFE_INTEGER },
+      );
+    const found = await (packing.shared === null ? packing.unpacking.readInTurn(read) : read());
     const packed = await packFound(found, wanted, packing);
     if (packed.count > 0 || found.count === 0 || reads === EMPTY_READS_MAX) return packed;
     packed.release?.();
