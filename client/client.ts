@@ -544,6 +544,7 @@ export class WalrusClient {
   queue(topic: string, name: string, options: QueueOptions = {}): Queue {
     return new Queue({ ...options, topic, name }, {
       transport: this.#http,
+      http: (request, body) => this.http(request, body),
       workers: this.#workers,
       clock: this.#clock,
       timeoutMs: this.#timeoutMs,

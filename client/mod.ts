@@ -18,6 +18,7 @@ export type { Fetched, PartitionOffsets, TopicOffsets } from "./offset_requests.
 export type { Job } from "./job.ts";
 export { Queue } from "./queue.ts";
 export type { QueueOptions, WorkerReport } from "./queue_options.ts";
+export type * from "./queue_types.ts";
 export { VerifiedNetwork } from "./verified_network.ts";
 export type { TailOptions, TrimmedEntries } from "./tail.ts";
 export type { Transaction, TransactionOptions, TransactionReadOptions } from "./transaction.ts";

@@ -9,10 +9,11 @@
 
 import type { Clock } from "../world/clock.ts";
 import { InvalidRequestError } from "./errors.ts";
-import type { HttpTransport } from "./http_transport.ts";
+import type { HttpRequest, HttpTransport } from "./http_transport.ts";
 import type { Job } from "./job.ts";
 import { emptyReport, type QueueOptions, type WorkerReport } from "./queue_options.ts";
 import { QueueRequests, REQUEST_JOBS_MAX } from "./queue_requests.ts";
+import type { DeadLetter, SeekChange, SeekOptions, SeekPosition, SentBack } from "./queue_types.ts";
 import { QueueWorker } from "./queue_worker.ts";
 import type { RunningWorkers } from "./running_workers.ts";
 
@@ -24,6 +25,8 @@ const LEFT_LOOP = "its worker has left the loop, by an error or by break before 
 /** What a queue needs from its client. */
 export interface QueueParts {
   readonly transport: HttpTransport;
+  /** Sends an operator's request. Unlike the transport, it refuses after the client is closed. */
+  readonly http: <T>(request: HttpRequest, body?: unknown) => Promise<T>;
   readonly workers: RunningWorkers;
   readonly clock: Clock;
   /** The client's time limit of a request, milliseconds. */
@@ -107,6 +110,64 @@ export class Queue implements AsyncIterable<Job> {
     };
     await Promise.all(Array.from({ length: concurrency }, work));
     return await worker.end();
+  }
+
+  /**
+   * Drops all waiting and delayed jobs, and returns their number. Workers keep the jobs that they have.
+   *
+   * @throws {ServerError} if the queue doesn't exist, or a partition is unavailable.
+   */
+  async purge(): Promise<number> {
+    return (await this.#parts.http<{ purged: number }>(`POST ${this.#requests.path}/purge`)).purged;
+  }
+
+  /**
+   * Moves the queue. Earlier jobs count as finished, all later messages are new jobs, and all leases end.
+   *
+   * @throws {ServerError} like {@link purge}, or if an offset is out of range.
+   */
+  async seek(to: SeekPosition, options: SeekOptions = {}): Promise<SeekChange[]> {
+    const position = to instanceof Date
+      ? { time: to.toISOString() }
+      : typeof to === "number"
+      ? { offset: to }
+      : { to };
+    const request = `POST ${this.#requests.path}/seek` as const;
+    return (await this.#parts.http<{ changes: SeekChange[] }>(request, { ...options, ...position }))
+      .changes;
+  }
+
+  /**
+   * Iterates over the dead letters that were not sent back, the oldest first.
+   *
+   * @throws {ServerError} like {@link purge}.
+   */
+  async *deadLetters(): AsyncGenerator<DeadLetter, void, undefined> {
+    for (let from: number | null = 0; from !== null;) {
+      const page: { letters: DeadLetter[]; next: number | null } = await this.#parts.http(
+        `GET ${this.#requests.path}/dead-letters?from=${from}`,
+      );
+      yield* page.letters;
+      from = page.next;
+    }
+  }
+
+  /**
+   * Redrives one dead letter: its job waits again, with all its attempts.
+   *
+   * @throws {ServerError} if the queue has no such letter, or it was sent back already.
+   */
+  async sendBack({ letterOffset }: Pick<DeadLetter, "letterOffset">): Promise<void> {
+    await this.#parts.http(`POST ${this.#requests.path}/dead-letters/${letterOffset}/send-back`);
+  }
+
+  /**
+   * Redrives as many dead letters as the queue has room for.
+   *
+   * @throws {ServerError} like {@link purge}.
+   */
+  sendAllBack(): Promise<SentBack> {
+    return this.#parts.http(`POST ${this.#requests.path}/send-back`);
   }
 
   #startWorker(concurrency: number): QueueWorker {

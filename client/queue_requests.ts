@@ -30,8 +30,9 @@ export interface ReceiptResult {
 
 /** One per queue. */
 export class QueueRequests {
+  /** The queue's resource. */
+  readonly path: `/${string}`;
   readonly #transport: HttpTransport;
-  readonly #path: `/${string}`;
   readonly #query: string;
 
   constructor(
@@ -39,7 +40,7 @@ export class QueueRequests {
     { leaseMs, name, topic, worker }: QueueOptions & { topic: string; name: string },
   ) {
     this.#transport = transport;
-    this.#path = `/v1/topics/${encodeURIComponent(topic)}/queues/${encodeURIComponent(name)}`;
+    this.path = `/v1/topics/${encodeURIComponent(topic)}/queues/${encodeURIComponent(name)}`;
     const query = new URLSearchParams({ waitMs: `${TAKE_WAIT_MS}` });
     if (leaseMs !== undefined) query.set("leaseMs", `${leaseMs}`);
     if (worker !== undefined) query.set("worker", worker);
@@ -48,7 +49,7 @@ export class QueueRequests {
 
   /** ⛔ It has no signal. A node may have sent jobs already, and each would lose an attempt if nobody read them. */
   take(count: number): Promise<TakeResponse> {
-    return this.#transport.send(`POST ${this.#path}/take?count=${count}&${this.#query}`);
+    return this.#transport.send(`POST ${this.path}/take?count=${count}&${this.#query}`);
   }
 
   /** Acknowledges or extends jobs. Idempotent. Returns a result for each job, in order. */
@@ -61,7 +62,7 @@ export class QueueRequests {
     },
   ): Promise<ReceiptResult[]> {
     const { results } = await this.#transport.send<{ results: ReceiptResult[] }>(
-      `POST ${this.#path}/${action}`,
+      `POST ${this.path}/${action}`,
       {
         ...limit,
         body: { receipts: jobs.map(({ receipt }) => receipt), ...fields },

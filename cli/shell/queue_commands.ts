@@ -1,18 +1,27 @@
 /**
- * `queues`: shows queues, changes and deletes them, and sends their dead letters back.
+ * `queues`: shows queues, changes, purges, moves and deletes them, and sends their dead letters back.
  *
  * @module
  */
 
-import type { Command } from "commander";
-import type { Queue, QueueDetails, SentBack } from "../../server/sessions/http/api.ts";
+import { type Command, InvalidArgumentError } from "commander";
+import { splitPartition } from "../../client/wire/mod.ts";
+import type {
+  DeadLetterPage,
+  Queue,
+  QueueChanges,
+  QueueDetails,
+  QueuePurge,
+  SentBack,
+} from "../../server/sessions/http/api.ts";
 import { printableText } from "../../world/mod.ts";
-import { FailureError, timeText } from "../common/mod.ts";
+import { FailureError, parseTime, TIME_FORMS, timeText } from "../common/mod.ts";
 import { alignedTable, counted, grouped } from "./cluster_view.ts";
 import { listOf } from "./lists.ts";
-import { printOk, printTable, shellCommand, type ShellParts } from "./parts.ts";
+import { partitionOrTopic, printOk, printTable, shellCommand, type ShellParts } from "./parts.ts";
 
 const COUNTS = ["waiting", "taken", "delayed", "retried", "dead letters", "lost"];
+const ONE_SENT: SentBack = { sent: 1, deleted: 0, left: 0 };
 
 function pathOf(topic: string, queue: string): `/v1/topics/${string}` {
   return `/v1/topics/${encodeURIComponent(topic)}/queues/${encodeURIComponent(queue)}`;
@@ -41,6 +50,9 @@ export function queuesCommand(parts: ShellParts): Command {
       })
     )
     .addCommand(setCommand(parts))
+    .addCommand(purgeCommand(parts))
+    .addCommand(seekCommand(parts))
+    .addCommand(deadLettersCommand(parts))
     .addCommand(sendBackCommand(parts))
     .addCommand(deleteCommand(parts));
 }
@@ -97,17 +109,145 @@ function setCommand(parts: ShellParts): Command {
     );
 }
 
+/** Asks on a terminal, unless `yes` is set. @throws {FailureError} */
+async function mustConfirm(
+  { confirm }: ShellParts,
+  { question, refusal, yes }: { question: string; refusal: string; yes: boolean | undefined },
+): Promise<void> {
+  if (!yes && confirm !== null && !await confirm(question)) throw new FailureError(refusal);
+}
+
+function purgeCommand(parts: ShellParts): Command {
+  return shellCommand(parts, {
+    name: "purge",
+    summary: "Drop all waiting and delayed jobs of a queue.",
+    note: "Workers keep the jobs that they have. Dead letters and the topic don't change.\n" +
+      "If standard input is a terminal, it asks for confirmation first.",
+    examples: ["queues purge mails senders", "queues purge mails senders --yes"],
+  }).argument("<topic>").argument("<queue>")
+    .option("-y, --yes", "don't ask for confirmation")
+    .action((topic: string, queue: string, { yes }: { yes?: boolean }) =>
+      parts.withClient(async (client) => {
+        const question = `Drop all waiting and delayed jobs of ${printableText(queue)}?`;
+        await mustConfirm(parts, { question, refusal: "Nothing was dropped.", yes });
+        const { purged } = await client.http<QueuePurge>(`POST ${pathOf(topic, queue)}/purge`);
+        printOk(parts.output, ` ${counted(purged, "job")} dropped`);
+      })
+    );
+}
+
+interface SeekFlags {
+  to: ReturnType<typeof seekPosition>;
+  dryRun?: boolean;
+  json?: boolean;
+  yes?: boolean;
+}
+
+function seekCommand(parts: ShellParts): Command {
+  return shellCommand(parts, {
+    name: "seek",
+    summary: "Move a queue, to replay or to skip jobs.",
+    note:
+      `A position is earliest, latest, an offset (for one partition), or a time:\n${TIME_FORMS}.\n` +
+      "Earlier jobs count as finished, later messages are new jobs, and leases end.\n" +
+      "If standard input is a terminal, it asks for confirmation first.",
+    examples: [
+      "queues seek mails senders --to 2h --dry-run",
+      "queues seek mails/3 senders --to 1200",
+    ],
+  }).argument("<topic>", "name of the topic, or of a partition: logs/3", partitionOrTopic)
+    .argument("<queue>")
+    .requiredOption("--to <position>", "where it continues", seekPosition)
+    .option("--dry-run", "only show what would change")
+    .option("--json", "print JSON")
+    .option("-y, --yes", "don't ask for confirmation")
+    .action((place: string, queue: string, { dryRun = false, json, to, yes }: SeekFlags) =>
+      parts.withClient(async (client) => {
+        const question = `Move ${printableText(queue)}, and end the leases of its workers?`;
+        await mustConfirm(parts, { question, refusal: "Nothing was moved.", yes: yes || dryRun });
+        const { partition, topic } = splitPartition(place)!;
+        const body = { ...to, dryRun, ...partition !== null && { partition } };
+        const { changes } = await client.http<QueueChanges>(
+          `POST ${pathOf(topic, queue)}/seek`,
+          body,
+        );
+        const counts = dryRun ? ["now", "would be"] : ["before", "after"];
+        const rows = changes.map((
+          { from, partition, to },
+        ) => [`${topic}/${partition}`, grouped(from), grouped(to)]);
+        const table = () => alignedTable(["partition", ...counts], rows, { right: counts });
+        printTable(parts, { changes }, { json, table });
+        if (!json && !dryRun) printOk(parts.output);
+      })
+    );
+}
+
+/** It also takes the words of `groups reset`. @throws {InvalidArgumentError} */
+function seekPosition(text: string): { to: string } | { offset: number } | { time: string } {
+  if (text === "earliest" || text === "beginning") return { to: "earliest" };
+  if (text === "latest" || text === "end") return { to: "latest" };
+  if (/^\d{1,15}$/.test(text)) return { offset: Number(text) };
+  const time = parseTime(text, Date.now());
+  if (time !== null) return { time: new Date(time).toISOString() };
+  throw new InvalidArgumentError(
+    `It must be earliest, latest, an offset, or a time that has passed: ${TIME_FORMS}.`,
+  );
+}
+
+function letterOffset(text: string): number {
+  if (/^\d{1,15}$/.test(text)) return Number(text);
+  throw new InvalidArgumentError("It must be a number, as `queues dead-letters` shows it.");
+}
+
+function deadLettersCommand(parts: ShellParts): Command {
+  return shellCommand(parts, {
+    name: "dead-letters",
+    summary: "List a queue's dead letters that were not sent back.",
+    note: "The oldest come first, up to 50 at a time.",
+    examples: ["queues dead-letters mails senders", "queues dead-letters mails senders --from 50"],
+  }).argument("<topic>").argument("<queue>")
+    .option("--from <letter>", "begin at this letter", letterOffset)
+    .option("--json", "print JSON, which has the beginning of each value")
+    .action((topic: string, queue: string, { from = 0, json }: { from?: number; json?: boolean }) =>
+      parts.withClient(async (client) => {
+        const page = await client.http<DeadLetterPage>(
+          `GET ${pathOf(topic, queue)}/dead-letters?from=${from}`,
+        );
+        const rows = page.letters.map((
+          { attempts, letterOffset, offset, partition, reason, time },
+        ) => [
+          ...[letterOffset, partition, offset, attempts].map(String),
+          time === null ? "-" : timeText(Date.parse(time)),
+          reason,
+        ]);
+        const counts = ["letter", "partition", "offset", "attempts"];
+        const table = () => alignedTable([...counts, "written", "reason"], rows, { right: counts });
+        printTable(parts, page, { json, table });
+        if (page.next !== null) parts.warn(`There may be more: add --from ${Number(page.next)}`);
+      })
+    );
+}
+
 function sendBackCommand(parts: ShellParts): Command {
   return shellCommand(parts, {
     name: "send-back",
     summary: "Let the messages of dead letters wait again.",
     note: "Only this queue gets them, with all their attempts.",
-    examples: ["queues send-back mails senders", "queues send-back mails senders --json"],
+    examples: ["queues send-back mails senders", "queues send-back mails senders 17"],
   }).argument("<topic>").argument("<queue>")
+    .argument("[letter]", "only this one, as `dead-letters` shows it", letterOffset)
     .option("--json", "print JSON")
-    .action((topic: string, queue: string, { json }: { json?: boolean }) =>
+    .action((
+      topic: string,
+      queue: string,
+      letter: number | undefined,
+      { json }: { json?: boolean },
+    ) =>
       parts.withClient(async (client) => {
-        const result = await client.http<SentBack>(`POST ${pathOf(topic, queue)}/send-back`);
+        const path = pathOf(topic, queue);
+        const result = letter === undefined
+          ? await client.http<SentBack>(`POST ${path}/send-back`)
+          : await client.http(`POST ${path}/dead-letters/${letter}/send-back`).then(() => ONE_SENT);
         const names = ["sent back", "no longer there", "left"];
         const row = [result.sent, result.deleted, result.left].map(grouped);
         printTable(parts, result, {
@@ -131,9 +271,7 @@ function deleteCommand(parts: ShellParts): Command {
     .action((topic: string, queue: string, { yes }: { yes?: boolean }) =>
       parts.withClient(async (client) => {
         const question = `Delete ${printableText(queue)}, and forget which messages are finished?`;
-        if (!yes && parts.confirm !== null && !await parts.confirm(question)) {
-          throw new FailureError("Nothing was deleted.");
-        }
+        await mustConfirm(parts, { question, refusal: "Nothing was deleted.", yes });
         await client.http(`DELETE ${pathOf(topic, queue)}`);
         printOk(parts.output);
       })

@@ -12,6 +12,7 @@ const HARMFUL = /[^\P{Cc}\n]|\u202e/u;
 
 /** Its answer to every request of the HTTP API. The keys are those of all of them. */
 const HTTP_ANSWER = {
+  letters: [{ letterOffset: HARM, reason: HARM, time: null }],
   ...{
     nodes: [{ id: 1, address: HARM, raftAddress: HARM, role: HARM, leads: HARM, isLive: true }],
   },
@@ -117,6 +118,7 @@ const COMMANDS = [
   ...["state t", "state t --json", "topics", "topics --json", "nodes", "nodes --json"],
   ...["metrics", "metrics --json", "check", "watch -n 1", "watch -n 1 --json"],
   ...["remove-node 3", "delete t --yes", "trim t 1", "groups", "groups g", "groups --json"],
+  "queues dead-letters t q",
   ...["groups reset g t --to end", "users", "users --json"],
 ];
 

@@ -15,6 +15,7 @@ import {
   usePolled,
 } from "../api/mod.ts";
 import { ago, type Column, count, Dialog, ItemPage, linkTo, Remark, Table } from "../ui/mod.ts";
+import { DeadLetters, QueueActions } from "./queue_operations.tsx";
 import { remarksOf } from "./queues_page.tsx";
 
 const REFRESH_MS = 3000;
@@ -48,11 +49,13 @@ export function QueuePage({ name, topic }: { name: string; topic: string }): JSX
         <div class="scroll queue">
           {remarksOf(queue).map((text) => <Remark key={text} isWarning>{text}</Remark>)}
           <Table columns={NUMBER_COLUMNS} rows={[queue]} />
+          <QueueActions queue={queue} onChange={close} />
           {queue.workers.length > 0 && <h2>Workers</h2>}
           {queue.workers.length > 0 && <Table columns={WORKER_COLUMNS} rows={queue.workers} />}
           <h2>The first jobs that aren't finished</h2>
           {listed.error !== null && <Remark isWarning>{listed.error.message}</Remark>}
           <Table kind="jobs" columns={jobColumns(topic, choose)} rows={listed.value?.jobs ?? []} />
+          {queue.deadLetters > 0 && <DeadLetters queue={queue} onChange={close} />}
           {chosen !== null && (
             <JobDialog
               {...{ chosen, queue }}

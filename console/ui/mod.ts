@@ -14,5 +14,6 @@ export * from "./item_page.tsx";
 export * from "./list_view.tsx";
 export * from "./notices.tsx";
 export * from "./place.ts";
+export * from "./position.tsx";
 export * from "./table.tsx";
 export * from "./virtual_table.tsx";

@@ -49,7 +49,7 @@ export class ClusterClock implements Clock {
   }
 
   /**
-   * The own date and the median, without the dates from before a jump. Due dates use this: once a clock is corrected,
+   * The own date and the median, without the dates from before a jump. ⛔ O7: due dates use this. Once a clock is corrected,
    * its former date must not delay a job.
    */
   presentDates(): DateRange {

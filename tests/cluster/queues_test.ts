@@ -96,6 +96,31 @@ Deno.test("client.queue().each() finishes each job, while nodes are killed", asy
   });
 });
 
+Deno.test("client.queue() lists and redrives dead letters, purges and seeks", async () => {
+  await withCluster({}, async ({ clientPorts }) => {
+    await using client = await connect(clientPorts);
+    await client.register("mails");
+    await client.appendBatch("mails", ["a", "b", "c"]);
+    const queue = client.queue("mails", "senders");
+    const { jobs } = await client.http<Jobs>(`POST ${PATH}/take?count=2&leaseMs=3600000`);
+    await client.http(`POST ${PATH}/reject`, { receipts: jobs.map(({ receipt }) => receipt) });
+    const numbers = () => client.http<QueueDetails>(`GET ${PATH}`);
+    await until("it has its dead letters", async () => (await numbers()).deadLetters === 2);
+    const letters = await Array.fromAsync(queue.deadLetters());
+    assert.deepEqual(letters.map(({ preview }) => preview), ["a", "b"]);
+    await queue.sendBack(letters[1]!);
+    assert.deepEqual(await queue.sendAllBack(), { sent: 1, deleted: 0, left: 0 });
+    assert.equal(await queue.purge(), 3);
+    for (const [position, to] of [["earliest", 0], [new Date(0), 0], [2, 2]] as const) {
+      assert.deepEqual(await queue.seek(position, { dryRun: true }), [{
+        partition: 0,
+        from: 3,
+        to,
+      }]);
+    }
+  }, { nodes: 1 });
+});
+
 Deno.test("One worker holds a job while 100,000 others are finished", async () => {
   await withCluster({ WALRUS_MAX_SEGMENT_ENTRIES: "30000" }, async ({ clientPorts }) => {
     await using client = await connect(clientPorts);

@@ -277,6 +277,16 @@ async function useConsole(
     await dialog.getByRole("button", { name: "Put it aside" }).click();
     await page.getByRole("navigation").getByRole("link", { name: "Queues" }).click();
     await button.waitFor();
+    await page.getByRole("link", { name: "packers" }).click();
+    await row("put it aside").getByRole("button", { name: "Send back…" }).click();
+    await dialog.getByRole("button", { name: "Send it back" }).click();
+    await page.getByRole("heading", { name: "Dead letters" }).waitFor({ state: "detached" });
+    await page.getByRole("button", { name: "Purge…" }).click();
+    await dialog.getByRole("button", { name: "Purge the queue" }).click();
+    await page.getByRole("button", { name: "Put aside…" }).first().waitFor({ state: "detached" });
+    await page.getByRole("button", { name: "Seek…" }).click();
+    await dialog.getByRole("button", { name: "Move the queue" }).click();
+    await page.getByRole("button", { name: "Put aside…" }).first().waitFor();
     // Later steps look for the one topic with "orders" in its name.
     const letters = `http://127.0.0.1:${clientPorts[0]}/v1/topics/dlq.orders.packers`;
     assert.equal((await fetch(letters, { method: "DELETE" })).status, 204);

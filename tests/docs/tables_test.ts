@@ -156,6 +156,7 @@ const LIMITS: Readonly<Record<string, string>> = {
   "open transactions": "server/replication/segment/producer_table.ts OPEN_TRANSACTIONS_MAX",
   "queues of a topic": "server/metadata/queues.ts TOPIC_QUEUES_MAX",
   "partitions of all queues": "server/metadata/queues.ts QUEUE_PARTITIONS_MAX",
+  "deleted queues that stay deleted": "server/metadata/deleted_queues.ts DELETED_QUEUES_MAX",
   "queues, and names with settings": "server/metadata/queues.ts CLUSTER_QUEUES_MAX",
   "jobs of one HTTP request": "server/sessions/http/queues.ts JOBS_MAX",
   "jobs to retry, dying, or delayed outside lists": "server/queues/queue_state.ts WAITING_MAX",

@@ -38,6 +38,8 @@ const GRANTS: readonly Grant[] = [
   { place: "storage/library/walrus.ts", may: EVERYTHING, because: "the library's own world" },
   { place: "world/sha256.ts", may: ["node"], because: "hashes only compute" },
   { place: "server/messages/codecs.ts", may: ["node"], because: "zlib only computes" },
+  { place: "server/metadata/dead_letter_topics.ts", may: ["node"], because: "hashes only compute" },
+  { place: "server/queues/steering_headers.ts", may: ["clock"], because: "Temporal only parses" },
   { place: "server/metadata/topic_id.ts", may: ["node"], because: "hashes only compute" },
   { place: "server/queues/dead_letters.ts", may: ["node"], because: "hashes only compute" },
   { place: "server/rpc/proof.ts", may: ["node"], because: "HMACs only compute" },

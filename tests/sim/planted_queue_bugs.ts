@@ -13,6 +13,8 @@ const LISTS = "server/queues/queue_lists.ts";
 const ATTEMPTS_TEST = "tests/sim/queue_attempts_test.ts";
 const LISTS_TEST = "tests/sim/queue_lists_test.ts";
 const STORAGE_TEST = "tests/sim/queue_storage_test.ts";
+const STEERING_TEST = "tests/sim/queue_steering_test.ts";
+const LIFECYCLE_TEST = "tests/sim/queue_lifecycle_test.ts";
 const WITH_MODEL = {
   name: "gives each message once",
   of: "server/queues/queue_lists_test.ts",
@@ -273,6 +275,62 @@ export const PLANTED_QUEUE_BUGS: Readonly<Record<string, PlantedBug>> = {
     file: PARTITION,
     from: "    if (fromMs !== 0) await this.commit();\n",
     to: "",
+  }),
+  invalidTimeIsNow: tested("O1: a job with an invalid time is never delivered by itself", {
+    name: "holds a job with an invalid",
+    of: STEERING_TEST,
+    file: "server/queues/queue_reads.ts",
+    from: "        dateMs = HELD_DATE_MS;\n",
+    to: "",
+  }),
+  invalidTimeIsStored: tested("O1: HTTP refuses an invalid time", {
+    name: "HTTP refuses an invalid",
+    of: STEERING_TEST,
+    file: "server/sessions/http/appends.ts",
+    from: "problemWithHeaders(headers, dateMs);",
+    to: "null;",
+  }),
+  clientHidesJob: tested("O2: only the server's batches are for one queue", {
+    name: "hides no job",
+    of: STEERING_TEST,
+    file: "server/queues/queue_reads.ts",
+    from: " && reader.producerEpoch === SERVER_EPOCH",
+    to: "",
+  }),
+  letterTopicIsShared: tested("O3: two queues never have the same default dead-letter topic", {
+    name: "never gives two queues",
+    of: "server/metadata/dead_letter_topics_test.ts",
+    file: "server/metadata/dead_letter_topics.ts",
+    from: "if (isPlain && readable",
+    to: "if (readable",
+  }),
+  takeRevivesQueue: tested("O4: a take doesn't create a deleted queue", {
+    name: "stays deleted",
+    of: LIFECYCLE_TEST,
+    file: "server/metadata/queues.ts",
+    from: "const isDeleted = deleted !== undefined &&",
+    to: "const isDeleted = false &&",
+  }),
+  lateLeaderBeginsAtEnd: tested("O5: a late leader begins where the queue was created", {
+    name: "start=latest",
+    of: LIFECYCLE_TEST,
+    file: "server/queues/queue_start.ts",
+    from: "createdMs + PROMPT_START_MS) return end;",
+    to: "Infinity) return end;",
+  }),
+  redrivenTwice: tested("O6: a letter that was redriven by itself is noted", {
+    name: "is redriven once",
+    of: "tests/sim/queue_operations_test.ts",
+    file: "server/queues/redrive.ts",
+    from: "[...known.redriven, letterOffset]",
+    to: "known.redriven",
+  }),
+  dueDateRemembersStep: tested("O7: due dates follow the present clocks", {
+    name: "slow is corrected",
+    of: STEERING_TEST,
+    file: "server/services.ts",
+    from: "() => clock.presentDates();",
+    to: "() => ({ earliestMs: clock.earliestWallMs(), latestMs: clock.wallMs() });",
   }),
   leasesNotHandedOver: tested("Q17: a planned change of the leader keeps the leases", {
     name: "A lease goes on",

@@ -1,0 +1,49 @@
+import assert from "node:assert/strict";
+import { WalrusClient } from "../../client/mod.ts";
+import type { Jobs, QueueDetails } from "../../server/sessions/http/api.ts";
+import { until } from "../../tests/cluster/mod.ts";
+import { PATIENT } from "../../tests/helpers/client/mod.ts";
+import { startTestNode } from "../../tests/helpers/test_node.ts";
+import { painterFor } from "../common/mod.ts";
+import { runProgram } from "../program.ts";
+
+const PATH = "/v1/topics/t/queues/q";
+
+/** Runs `walrus cli queues`, and returns all that it prints. */
+async function queues(address: string, command: string): Promise<string> {
+  let text = "";
+  const say = (part: string) => void (text += part), paint = painterFor(false);
+  const output = {
+    isTerminal: false,
+    out: say,
+    outBytes() {},
+    error: say,
+    paint,
+    paintError: paint,
+  };
+  await runProgram(["cli", "--wait", "60", "--addr", address, "queues", ...command.split(" ")], {
+    output,
+  });
+  return text;
+}
+
+Deno.test("walrus cli queues lists and redrives dead letters, purges and seeks", async () => {
+  await using node = await startTestNode();
+  await using client = await WalrusClient.connect(node.address, PATIENT);
+  const run = (command: string) => queues(node.address, command);
+  await client.register("t");
+  await client.appendBatch("t", ["a", "b", "c"]);
+  const { jobs } = await client.http<Jobs>(`POST ${PATH}/take?waitMs=50000&leaseMs=3600000`);
+  await client.http(`POST ${PATH}/reject`, { receipts: [jobs[0]!.receipt], reason: "no address" });
+  await until(
+    "it has its letter",
+    async () => (await client.http<QueueDetails>(`GET ${PATH}`)).deadLetters === 1,
+  );
+  assert.match(await run("dead-letters t q"), /^letter .* reason\n +0 +0 +0 +1 .* no address\n$/);
+  assert.match(await run("send-back t q 0"), /^sent back .*\n +1 +0 +0\n$/);
+  assert.match(await run("send-back t q 0"), /it was sent back already/);
+  assert.equal(await run("purge t q --yes"), "OK 3 jobs dropped\n");
+  assert.match(await run("seek t q --to earliest --dry-run"), /would be\nt\/0 +3 +0\n$/);
+  assert.match(await run("seek t/0 q --to 1 --yes"), /after\nt\/0 +3 +1\nOK\n$/);
+  assert.match(await run("seek t q --to tomorrow"), /It must be earliest, latest/);
+});

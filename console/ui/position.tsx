@@ -1,0 +1,86 @@
+/**
+ * What the dialogs that move a group or a queue share: the choice of a position, and the dry run.
+ *
+ * @module
+ */
+
+import type { JSX } from "preact";
+import { useEffect, useState } from "preact/hooks";
+import { asRequestError, request } from "../api/mod.ts";
+import { Choice, Input } from "./controls.tsx";
+import { Field } from "./dialog.tsx";
+
+const TARGETS = ["Beginning", "End", "A time", "An offset"] as const;
+
+/** A position as the API takes it. */
+export type Position = { to: string } | { time: string } | { offset: number };
+
+/**
+ * Returns the fields, and the chosen position: `null` while a value is missing.
+ *
+ * @param ends The API's names for the beginning and the end.
+ */
+export function usePosition(
+  label: string,
+  ends: readonly [beginning: string, end: string],
+): { fields: JSX.Element; position: Position | null } {
+  const [target, setTarget] = useState<typeof TARGETS[number]>("Beginning");
+  const [time, setTime] = useState("");
+  const [offset, setOffset] = useState("");
+  const fields = (
+    <>
+      <div class="field">
+        <span>{label}</span>
+        <Choice label={label} options={TARGETS} value={target} onChange={setTarget} />
+      </div>
+      {target === "A time" && (
+        <Field label="Time" hint="The first message at or after it is read next.">
+          <Input
+            type="datetime-local"
+            step={1}
+            max="9999-12-31T23:59:59"
+            value={time}
+            onText={setTime}
+          />
+        </Field>
+      )}
+      {target === "An offset" && (
+        <Field label="Offset">
+          <Input type="number" min={0} value={offset} onText={setOffset} />
+        </Field>
+      )}
+    </>
+  );
+  const positions = {
+    "Beginning": { to: ends[0] },
+    "End": { to: ends[1] },
+    "A time": time === "" ? null : { time: new Date(time).toISOString() },
+    "An offset": /^\d+$/.test(offset) ? { offset: Number(offset) } : null,
+  };
+  return { fields, position: positions[target] };
+}
+
+/** Posts the body with `dryRun` whenever it changes. Both fields are `null` until the response comes. */
+export function useDryRun<T>(
+  path: string,
+  body: object | null,
+): { value: T | null; problem: string | null } {
+  const [state, setState] = useState<{ value: T | null; problem: string | null }>({
+    value: null,
+    problem: null,
+  });
+  useEffect(() => {
+    setState({ value: null, problem: null });
+    if (body === null) return;
+    const aborted = new AbortController();
+    const { signal } = aborted;
+    request<T>(path, { method: "POST", body: { ...body, dryRun: true }, signal }).then(
+      (value) => setState({ value, problem: null }),
+      (error) => {
+        if (!signal.aborted) setState({ value: null, problem: asRequestError(error).message });
+      },
+    );
+    return () => aborted.abort();
+  }, [path, JSON.stringify(body)]);
+  return state;
+}
