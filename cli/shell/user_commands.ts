@@ -231,7 +231,7 @@ function quotaCommand(parts: ShellParts): Command {
       "Limits that you don't name stay.",
     examples: ["users quota alice --in 10000000 --connections 100", "users quota alice --in none"],
   }).argument("<user>", "", userName)
-    .option("--in <bytes>", "bytes per second that it may send, or none", limit)
+    .option("--in <bytes>", "bytes per second that it may send, and store as state, or none", limit)
     .option("--out <bytes>", "bytes per second that it may receive, or none", limit)
     .option("--connections <n>", "connections at the same time, or none", limit)
     .option("--partitions <n>", "partitions of all topics that it creates, or none", limit)

@@ -261,6 +261,16 @@ groups:
           description: "`walrus cli check` shows the error, its consequence, and what to do."
           runbook: "OPERATIONS.md: Background jobs"
 
+      - alert: WalrusTransactionalIdsEvicted
+        expr: increase(walrus_evicted_transactional_ids_total[1h]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "Node {{ $labels.instance }} evicts idle transactional ids"
+          description: >-
+            A user has more than about 100,000 ids. A producer whose id is evicted must be restarted. The node's log
+            names the user.
+          runbook: "OPERATIONS.md: Log lines worth an alarm"
+
       - alert: WalrusRequestBug
         expr: increase(walrus_request_bugs_total[10m]) > 0
         labels: { severity: warning }

@@ -1,6 +1,8 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import { type KeyedMessage, keyedMessagesOf } from "../../tests/helpers/keyed_messages.ts";
+import { crc32cByTables } from "../../storage/mod.ts";
+import { ValueBatches } from "../messages/mod.ts";
 import { decodeEntry, GROUP_ITSELF } from "./cursor_entry.ts";
 import { CursorTable, POSITION_BYTES } from "./cursor_table.ts";
 import { CursorAppend } from "./cursor_writer.ts";
@@ -92,4 +94,25 @@ Deno.test("CursorTable counts for each owner what its cursors and groups take, w
     table.restart();
     assert.deepEqual([table.shares.total, table.names.size], [0, 0]);
   }));
+});
+
+Deno.test("CursorAppend doesn't store a long name for each partition, and charges for the tombstones", () => {
+  let charged = 0;
+  const charge = (_user: string, _account: string, bytes: number) => void (charged += bytes);
+  const storageQuotas = { isLimited: () => true, charge };
+  const parts = { storedBefore: () => -1, isNew: () => true, storageQuotas };
+  const append = new CursorAppend(0, { parts, payer: "ann" });
+  const cursor = fc.sample(fc.string({ minLength: 1000, maxLength: 1000 }), { seed: 1 })[0]!;
+  for (let index = 0; index < 1000; index++) {
+    append.move({
+      partition: { name: `t/${index}`, bornSegment: 1 },
+      cursor,
+      offset: 1,
+      note: null,
+    });
+  }
+  const batches = new ValueBatches({ clock: { wallMs: () => 0 }, crc32c: crc32cByTables });
+  assert.ok(batches.pack(append.entries, 0, 0).bytes.length < 100_000);
+  assert.deepEqual(keyedMessagesOf(append.entries, 0).map(decodeEntry), append.said);
+  assert.ok(charged > 2 * 1000 * cursor.length);
 });

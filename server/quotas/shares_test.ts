@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { Shares } from "./shares.ts";
+import { fairCap, Shares } from "./shares.ts";
 
 Deno.test("Shares.roomFor() leaves something for others, however many take all that they can", () => {
   const shares = new Shares(900);
@@ -21,4 +21,10 @@ Deno.test("Shares.roomFor() takes an operator's quota in place of the share, but
   assert.equal(shares.roomFor("b", 10), 10);
   shares.add("a", -700);
   assert.deepEqual([shares.total, shares.usedBy("a"), shares.roomFor("a")], [0, 0, 666]);
+});
+
+Deno.test("fairCap() takes only from those who have the most", () => {
+  assert.equal(fairCap([10, 20, 30], 60), Infinity);
+  assert.equal(fairCap([500, 10, 200], 110), 50);
+  assert.equal(fairCap([500, 10, 20], 110), 80);
 });

@@ -28,7 +28,7 @@ import {
   wireMessage,
   withLimit,
 } from "../common/mod.ts";
-import type { UserQuotas } from "../quotas/mod.ts";
+import { roomIn, type UserQuotas } from "../quotas/mod.ts";
 import { SharedReports } from "../reports/mod.ts";
 import { BufferBudget } from "./buffer_budget.ts";
 import { ClientConnection } from "./client_connection.ts";
@@ -261,16 +261,21 @@ export class ClientListener {
     this.#armCheck();
   }
 
-  /** @throws {UnavailableError} if the user has too many connections. It may have fewer to another node. */
+  /** @throws {UnavailableError} if the user has more connections than its quota or share. It may have fewer to another node. */
   #mustHaveRoomFor(user: string | null): void {
-    const most = user === null ? Infinity : this.#parts.quotas.connectionsMax(user);
-    if (most === Infinity) return;
+    if (user === null) return;
+    const quota = this.#parts.quotas.connectionsMax(user);
+    const all = { max: CLIENT_CONNECTIONS_MAX, total: this.#sessions.size };
+    // The cluster's owners have no share: their names begin with `@`.
+    const isRoomy = user.startsWith("@") || roomIn({ ...all, used: all.total }) >= 0;
+    if (quota === Infinity && isRoomy) return;
     const count = [...this.#sessions.values()].filter((session) => session.user() === user).length;
+    const most = quota === Infinity ? count + roomIn({ ...all, used: count }) : quota;
     if (count <= most) return;
     // Kafka clients aren't told the reason, and try again soon.
     this.#log("warn", "a user wants more connections than its quota", { user, quota: most });
     throw new UnavailableError(
-      `user ${user} has as many connections to this node as its quota allows: ${most}`,
+      `user ${user} has as many connections to this node as its quota or share allows: ${most}`,
     );
   }
 

@@ -288,6 +288,35 @@ Deno.test("ClientListener refuses a login above the user's quota of connections"
   listening.close();
 });
 
+Deno.test("ClientListener leaves other users a share of the connections", async () => {
+  const clock = new SimClock();
+  const share = Math.floor(CLIENT_CONNECTIONS_MAX * 2 / 3);
+  const [ann, bob] = [new FakeConnection(), new FakeConnection()];
+  const service = unavailableBroker("not needed");
+  const listening = new ClientListener([
+    listenerOf([...Array(share).fill(new FakeConnection()), ann, bob]),
+  ], {
+    ...partsWith(clock, service),
+    openAccess: (_connection, onLogIn) => {
+      const logInWith = (name: Uint8Array) => {
+        access.user = new TextDecoder().decode(name);
+        return Promise.try(onLogIn);
+      };
+      const access = { ...testAccess(service), user: "ann", logInWith };
+      return access;
+    },
+  });
+  listening.start();
+  await clock.runFor(1);
+  bob.requests("AUTH bob");
+  await clock.runFor(1);
+  ann.requests("AUTH ann");
+  await clock.runFor(1);
+  assert.deepEqual(bob.responses, ["OK"]);
+  assert.match(ann.responses[0]!, /^ERR unavailable: user ann has as many connections/);
+  listening.close();
+});
+
 /** A listener that accepts these connections, and then no more. */
 function listenerOf(clients: readonly Connection[]): Listener {
   const connections: (Connection | null)[] = [...clients, null];

@@ -51,6 +51,7 @@ import { earliestWallMs } from "../replication/mod.ts";
 import { type IdLimits, IdTable } from "./id_table.ts";
 import {
   type Decision,
+  isReservedId,
   type Moment,
   type ProducerEpoch,
   type ProducerStart,
@@ -576,7 +577,8 @@ export class TransactionCoordinator {
     for (const { name } of ids.evictable(share)) {
       if (name === id.name || writing.has(name)) continue;
       this.#forget(name, append);
-      this.#noteEviction(name, id.saved.owner);
+      // The ids of HTTP requests are made to be evicted, and have their own share.
+      if (!isReservedId(name)) this.#noteEviction(name, id.saved.owner);
       if (hasRoom()) return true;
     }
     // What has begun can always end.

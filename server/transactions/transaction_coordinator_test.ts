@@ -25,6 +25,8 @@ import { type Producer, TransactionCoordinator } from "./transaction_coordinator
 
 const TIMEOUT_MS = 60_000;
 const DAY_MS = 24 * 3600 * 1000;
+/** Open transactions of a partition. */
+const OPEN_MAX = 30;
 const PARTITION = { name: "t", bornSegment: 1 };
 
 /** The log of one node, which can be restarted, and partitions that note what they are told. */
@@ -114,6 +116,7 @@ class World {
       producerIds: { newProducerId: () => ++this.#producers, isOwnProducerId: () => true },
       timeoutMsMax: () => TIMEOUT_MS,
       memoryBytesMax: this.#memoryBytesMax,
+      openTransactionsMax: OPEN_MAX,
     });
     this.coordinator.check();
   }
@@ -431,4 +434,63 @@ Deno.test("TransactionCoordinator.expire() forgets ids that were idle for a week
   await world.clock.settle(world.coordinator.expire());
   world.restart();
   assert.deepEqual(await world.names(), ["new"]);
+});
+
+Deno.test("TransactionCoordinator counts a timeout from the transaction's start, also after a failover", async () => {
+  const world = new World();
+  await world.open();
+  await world.pass(TIMEOUT_MS - 10_000);
+  world.restart();
+  await world.pass(8000);
+  assert.equal(await world.stateOf(), "open");
+  await world.pass(4000);
+  assert.equal(await world.stateOf(), "aborted");
+});
+
+Deno.test("TransactionCoordinator takes the earliest possible date for a transaction's age", async () => {
+  const world = new World(), { clock } = world;
+  await world.open();
+  const wallMs = clock.wallMs.bind(clock);
+  Object.assign(clock, { earliestWallMs: wallMs, wallMs: () => wallMs() + DAY_MS });
+  world.restart();
+  await world.pass(TIMEOUT_MS - 2000);
+  assert.equal(await world.stateOf(), "open");
+});
+
+Deno.test("TransactionCoordinator evicts ids that are used once before those in use, and counts them", async () => {
+  for (const transactions of [0, 1]) {
+    const world = new World({ memoryBytesMax: 10_000 });
+    const use = async (name: string, count: number) => {
+      let producer = await world.init(name);
+      for (let i = 0; i < count; i++) {
+        await world.clock.settle(world.join(producer));
+        producer = await world.end(producer);
+      }
+      return producer;
+    };
+    const billing = await use("billing", transactions + 1);
+    const fresh = await world.init("fresh");
+    for (let i = 0; i < 15; i++) await use(`flink${i}`, transactions);
+    assert.ok(world.coordinator.evictedIds > 0);
+    world.restart();
+    for (let i = 15; i < 30; i++) await use(`flink${i}`, transactions);
+    await world.clock.settle(world.join(billing));
+    if (transactions > 0) await world.clock.settle(world.join(fresh));
+  }
+});
+
+Deno.test("TransactionCoordinator leaves others a share of a partition's open transactions", async () => {
+  const world = new World();
+  const open: Producer[] = [];
+  for (let i = 0; i < OPEN_MAX * 2 / 3; i++) open.push(await world.open(`ann${i}`));
+  const late = await world.init("late");
+  for (let round = 0; round < 2; round++) {
+    await assert.rejects(world.clock.settle(world.join(late)), UnavailableError);
+    world.restart();
+  }
+  await world.clock.settle(world.join(late, "other"));
+  await world.end(await world.open("bob's", "bob"));
+  await world.end(open[0]!);
+  await world.pass(10);
+  await world.clock.settle(world.join(late));
 });

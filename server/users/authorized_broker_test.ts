@@ -9,7 +9,11 @@ import {
   UnauthenticatedError,
   UnknownTopicError,
 } from "../common/mod.ts";
+import { producedBatch } from "../../tests/helpers/messages/mod.ts";
+import { decodeBatchHeader } from "../messages/mod.ts";
+import type { Admission } from "../quotas/mod.ts";
 import { authorizedBroker } from "./authorized_broker.ts";
+import { COMMAND } from "./call_costs.ts";
 import type { Caller } from "./rights_check.ts";
 import { UserRights } from "./user_rights.ts";
 
@@ -475,4 +479,27 @@ Deno.test("authorizedBroker() shows a dead letter's value only to a reader of it
     null,
     "secret",
   ]);
+});
+
+Deno.test("authorizedBroker() throttles and charges a call that has no line in the tables of costs", async () => {
+  const admitted: Admission[] = [];
+  const run = <T>(_user: string, admission: Admission, call: () => Promise<T>) => {
+    admitted.push(admission);
+    return call();
+  };
+  const caller = { ...callerWith([rightTo("delete", "logs")]), storageQuotas: { run } };
+  const broker = authorizedBroker(recording([]), caller);
+  await broker.offsets("logs");
+  await broker.deleteRecords("logs", 1);
+  assert.deepEqual(admitted, [COMMAND]);
+});
+
+Deno.test("authorizedBroker() tags each batch with its user, whatever the client has put there", () => {
+  const tagOf = (name: string) => {
+    const batch = producedBatch();
+    const appends = authorizedBroker(recording([]), { ...callerWith([]), name }).openAppends();
+    appends.begin("logs", batch, { resolve: () => {}, reject: () => {} });
+    return decodeBatchHeader(batch).leaderEpoch;
+  };
+  assert.equal(new Set([-1, tagOf("ann"), tagOf("ann"), tagOf("bob")]).size, 3);
 });

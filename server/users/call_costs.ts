@@ -73,7 +73,7 @@ export const BROKER_COSTS: Costs<Broker> = {
   ...free("showsCursor", "storedBytes", "settingValues", "describeCluster", "notReadyReason"),
   ...free("nodes", "metrics", "allMetrics", "overview", "nodeSettings"),
   ...free("findCursor", "cursorsOf", "groupReports", "describeGroup"),
-  // The shared cursor writes one short record per commit cycle at most, and the request is about as long.
+  // The shared cursor writes at most one short record for each message, and never moves back.
   consume: FREE,
   describeTopic: ([name, options], broker) =>
     options?.create && !broker.partitions.isKnown(name) ? START : FREE,

@@ -16,6 +16,7 @@ import { PLANTED_BUCKET_BUGS } from "./planted_bucket_bugs.ts";
 import { PLANTED_COMPACTION_BUGS } from "./planted_compaction_bugs.ts";
 import { PLANTED_ERASURE_BUGS } from "./planted_erasure_bugs.ts";
 import { PLANTED_INTEGER_BUGS } from "./planted_integer_bugs.ts";
+import { PLANTED_QUOTA_BUGS } from "./planted_quota_bugs.ts";
 import { PLANTED_TRUST_BUGS } from "./planted_trust_bugs.ts";
 import { PLANTED_WORKER_BUGS } from "./planted_worker_bugs.ts";
 import { PLANTED_TRANSACTION_BUGS } from "./planted_transaction_bugs.ts";
@@ -86,6 +87,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
   ...PLANTED_FAILOVER_BUGS,
   ...PLANTED_COMPACTION_BUGS,
   ...PLANTED_INTEGER_BUGS,
+  ...PLANTED_QUOTA_BUGS,
   ...PLANTED_TRUST_BUGS,
   ...PLANTED_WORKER_BUGS,
   ...PLANTED_TRANSACTION_BUGS,

@@ -234,3 +234,21 @@ Deno.test("ProducerTable.allowGaps() lets each known producer skip sequence numb
   assert.throws(() => log.append(batchOf(600)), OutOfOrderSequenceError);
   assert.equal(log.append(batchOf(502)), 111);
 });
+
+Deno.test("ProducerTable evicts the producers of the user that has the most", () => {
+  let table = new ProducerTable();
+  const accept = (id: number, tag: number) => {
+    const batch = { ...batchOf(0, 1, { id: BigInt(id) }), leaderEpoch: tag };
+    const offset = table.accept(batch, { offset: id, nowMs: id });
+    table.keep();
+    return offset;
+  };
+  accept(0, -5);
+  const writer = new ByteWriter();
+  table.write(writer, 0);
+  table = ProducerTable.read(new ByteReader(writer.view), 0);
+  // Nobody's: the other producer would be one of them if its tag were lost.
+  for (let id = 1; id <= 110_001; id++) accept(id, 0);
+  assert.ok(table.size <= 100_002);
+  assert.equal(table.accept(batchOf(0, 1, { id: 0n }), { offset: 200_000, nowMs: 200_000 }), 0);
+});

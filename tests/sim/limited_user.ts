@@ -1,0 +1,100 @@
+/**
+ * A simulated cluster with a user that has a quota, and clients of that user for each protocol.
+ *
+ * @module
+ */
+
+import assert from "node:assert/strict";
+import { pbkdf2Sync } from "node:crypto";
+import type { Broker } from "../../server/broker/mod.ts";
+import { NO_QUOTA, type Quota, type Right } from "../../server/common/mod.ts";
+import { credentialOfSalted, isPasswordOf } from "../../server/users/scram.ts";
+import type { StoreStats } from "../../storage/mod.ts";
+import { sleep } from "../../world/mod.ts";
+import { producedBatch } from "../helpers/messages/mod.ts";
+import { SimClient } from "./client.ts";
+import { startedCluster } from "./directed_cluster.ts";
+import { sendHttp } from "./http_client.ts";
+import { SimKafkaClient } from "./kafka_client.ts";
+
+/** The user's name. */
+export const USER = "reader";
+const PASSWORD = "password of reader";
+const ENCODER = new TextEncoder();
+const SALTING = { mechanism: "SCRAM-SHA-256", iterations: 4096, salt: new Uint8Array(16) } as const;
+const CREDENTIAL = credentialOfSalted(
+  pbkdf2Sync(PASSWORD, SALTING.salt, SALTING.iterations, 32, "sha256"),
+  SALTING,
+);
+/** It may read all topics and groups, and use all transactional ids. It may write to no topic. */
+const RIGHTS: readonly Right[] = [
+  { operation: "read", resource: "topic", name: "", isPrefix: true },
+  { operation: "read", resource: "group", name: "", isPrefix: true },
+  { operation: "delete", resource: "group", name: "", isPrefix: true },
+  { operation: "alter", resource: "group", name: "", isPrefix: true },
+  { operation: "write", resource: "transaction", name: "", isPrefix: true },
+];
+
+/** See {@link limitedUser}. */
+export type LimitedUser = Awaited<ReturnType<typeof limitedUser>>;
+
+/** Starts three nodes, and creates the user. Clients with different numbers use the nodes in turn. */
+// deno-lint-ignore explicit-module-boundary-types -- the type would repeat each call
+export async function limitedUser(seed: string, quota: Partial<Quota>) {
+  const shape = { maxSegmentEntries: 1_000_000, maxSegmentBytes: 1e9, raftSnapshotEntries: 1e6 };
+  const cluster = await startedCluster(seed, { shape, diskLatencyMs: { min: 0.5, max: 1 } });
+  const { administer, clock, machines } = cluster;
+  const hostOf = (client: number) => machines[client % machines.length]!.host;
+  const headers = { authorization: `Basic ${btoa(`${USER}:${PASSWORD}`)}` };
+  const http = (client: number, line: string, body?: unknown) =>
+    sendHttp(cluster, { line, body, headers }, hostOf(client));
+  const change = (given: Partial<Quota>) =>
+    administer(({ users }) => users.put(USER, { quota: { ...NO_QUOTA, ...given } }));
+  await administer(({ users }) => users.put("admin", { credentials: [CREDENTIAL] }));
+  await administer(({ users }) => users.put(USER, { credentials: [CREDENTIAL] }));
+  await administer(({ users }) => users.changeRights(USER, { add: RIGHTS }));
+  // A node checks a new password on another thread, and simulated time doesn't wait for that. It remembers the result.
+  for (let client = 0; client < machines.length;) {
+    const response = http(client, "GET /v1/topics").catch(() => null);
+    await clock.runFor(5);
+    await isPasswordOf(CREDENTIAL, ENCODER.encode(PASSWORD));
+    if ((await clock.settle(response))?.status === 200) client++;
+  }
+  await change(quota);
+  const coordinator = await administer(({ groups }) => groups.coordinator());
+  const kafka = async (client: number) => {
+    const connection = await SimKafkaClient.connect(cluster, "client", hostOf(client));
+    await connection.ask("SaslHandshake", 1, { mechanism: "PLAIN" });
+    const authBytes = ENCODER.encode(`\0${USER}\0${PASSWORD}`);
+    assert.equal((await connection.ask("SaslAuthenticate", 1, { authBytes })).errorCode, 0);
+    return connection;
+  };
+  const broker = (): Broker => machines[0]!.node!.broker;
+  return {
+    ...cluster,
+    http,
+    kafka,
+    /** Has all rights, and no quota. */
+    broker,
+    /** Connects to the coordinator of groups and transactions. */
+    kafkaCoordinator: () => kafka(coordinator - 1),
+    text: async (client: number) => {
+      const connection = await SimClient.connect(cluster, "client", hostOf(client));
+      const ask = (text: string) => connection.ask((writer) => writer.addCommand(text));
+      assert.equal(await ask(`AUTH ${USER} ${PASSWORD}`), "OK");
+      return ask;
+    },
+    sleep: (ms: number) => sleep(clock, ms),
+    /** Returns the topic's id. */
+    createTopic: async (name: string, partitions: number) =>
+      (await broker().createTopic(name, { partitions, settings: {} })).topicId,
+    /** Appends one batch as another user. */
+    produce: (partition: string, values: string[]) =>
+      broker().openAppends().append(partition, producedBatch({ values })),
+    /** The most bytes that one node has appended to its logs, Raft's included. */
+    appendedBytes: async () => {
+      const all = await Promise.all(machines.map(({ node }) => node!.broker.metrics()));
+      return Math.max(...all.map(({ storage }) => (storage as StoreStats).payloadBytes));
+    },
+  };
+}

@@ -1,0 +1,117 @@
+/**
+ * The planted bugs (`planted_bugs.ts`) of the rules for quotas and shares.
+ *
+ * @module
+ */
+
+import type { Edit, PlantedBug } from "./planted_bugs.ts";
+
+const SIMULATION = "tests/sim/storage_quota_test.ts";
+const COORDINATOR = "server/transactions/transaction_coordinator.ts";
+const COORDINATOR_TEST = "server/transactions/transaction_coordinator_test.ts";
+const CHANGES_TEST = "server/transactions/transaction_changes_test.ts";
+const ID = "server/transactions/transactional_id.ts";
+
+/** `filter`: a part of the name of the test that finds it. */
+function bug(rule: string, [file, filter]: [string, string], edit: Edit): PlantedBug {
+  return { rule, edits: [edit], scenario: "briefBucket", test: { file, filter }, seedsMax: 1 };
+}
+
+/** By name. */
+export const PLANTED_QUOTA_BUGS: Readonly<Record<string, PlantedBug>> = {
+  offsetsNotCharged: bug("B1: stored bytes are charged", [SIMULATION, "ever new groups"], {
+    file: "server/cursors/cursor_writer.ts",
+    from: 'storageQuotas.charge(this.payer, "state", bytes);',
+    to: "",
+  }),
+  chargesStayLocal: bug("B1: … at all nodes", [SIMULATION, "don't coordinate"], {
+    file: "server/services.ts",
+    from: "storageQuotas.handleCharges(body)",
+    to: "void body",
+  }),
+  heartbeatsStoreFreely: bug("B1: … also for heartbeats", [SIMULATION, "changes subscriptions"], {
+    file: "server/groups/coordinator.ts",
+    from: "if (wait) await wait;",
+    to: "",
+  }),
+  newCallIsFree: bug("B2: a call is throttled by default", [
+    "server/users/authorized_broker_test.ts",
+    "has no line",
+  ], { file: "server/users/authorized_broker.ts", from: "cost = COMMAND", to: "cost = null" }),
+  commitBlocksHeartbeats: bug("B3: a throttled member stays", [SIMULATION, "its commits are"], {
+    file: "server/users/call_costs.ts",
+    from: "commit: COORDINATOR_START",
+    to: "commit: START",
+  }),
+  acknowledgementDelayed: bug("B3: … and an HTTP worker", [SIMULATION, "HTTP worker"], {
+    file: "server/sessions/http/logins.ts",
+    from: "if (!isAcknowledgement(request)) await",
+    to: "await",
+  }),
+  shareFetchDelayed: bug("B3: … and a share consumer", [SIMULATION, "share group's member"], {
+    file: "server/sessions/client_connection.ts",
+    from: "if (mayPass()) return;",
+    to: "",
+  }),
+  textHeartbeatDelayed: bug("B3: … and a text member", [SIMULATION, "text member"], {
+    file: "server/sessions/text/client_session.ts",
+    from: "this.#otherFrames === 0",
+    to: "false",
+  }),
+  heartbeatEvadesQuota: bug("B3: … and nothing else passes", [SIMULATION, "behind each request"], {
+    file: "server/sessions/kafka/kafka_session.ts",
+    from: " && this.#delayableRead !== this.#reads",
+    to: "",
+  }),
+  openTransactionsUnshared: bug("B4: open transactions have shares", [
+    COORDINATOR_TEST,
+    "a share of",
+  ], {
+    file: COORDINATOR,
+    from: "openShares.mustHaveRoom(id, partitions);",
+    to: "",
+  }),
+  producersUnshared: bug("B4: … and so do producers", [
+    "server/replication/segment/producer_table_test.ts",
+    "has the most",
+  ], {
+    file: "server/replication/segment/producer_table.ts",
+    from: "({ tag }) => tag",
+    to: "() => 0",
+  }),
+  usedIdEvicted: bug("B4: … and ids in use stay", [COORDINATOR_TEST, "used once"], {
+    file: ID,
+    from: "saved.uses + 1",
+    to: "0",
+  }),
+  transactionWrittenWhole: bug("B5: a transaction is written as changes", [
+    CHANGES_TEST,
+    "in proportion",
+  ], {
+    file: ID,
+    from: "logged.changeBytes <= stateBytes",
+    to: "false",
+  }),
+  outdatedChangeStays: bug("B5: … which a later state removes", [CHANGES_TEST, "compacted log"], {
+    file: ID,
+    from: "index < changes;",
+    to: "index < 0;",
+  }),
+  timeoutRestarts: bug(
+    "B6: a timeout survives a failover",
+    [COORDINATOR_TEST, "after a failover"],
+    {
+      file: COORDINATOR,
+      from: "timeoutMs - openMs",
+      to: "timeoutMs",
+    },
+  ),
+  wrongDateAborts: bug("B6: … and one wrong date aborts nothing", [
+    COORDINATOR_TEST,
+    "earliest possible",
+  ], {
+    file: COORDINATOR,
+    from: "earliestWallMs(this.#parts.clock) - id.saved",
+    to: "this.#parts.clock.wallMs() - id.saved",
+  }),
+};

@@ -1,0 +1,319 @@
+/**
+ * A user with read access and a quota of 100 kB/s makes each call that stores something, as fast as it can. And honest
+ * consumers of such a user keep their memberships and leases.
+ *
+ * @module
+ */
+
+import assert from "node:assert/strict";
+import { OVERDRAFT_MS } from "../../server/quotas/mod.ts";
+import { ERROR_CODES } from "../../server/sessions/kafka/codec/mod.ts";
+import { type LimitedUser, limitedUser } from "./limited_user.ts";
+
+const QUOTA = 100_000;
+/** OPERATIONS.md promises this multiple of the quota, after a burst. */
+const MULTIPLE = 3;
+const BURST_BYTES = QUOTA * (1 + OVERDRAFT_MS / 1000);
+const ATTACK_MS = 4000;
+const BYTES_MAX = MULTIPLE * QUOTA * ATTACK_MS / 1000 + BURST_BYTES;
+const CLIENTS = 6;
+const PARTITIONS = 40;
+/** Each stored offset repeats the topic's name. A request has it once. */
+const TOPIC = "t".repeat(60);
+const NOBODY = { generationIdOrMemberEpoch: -1, memberId: "" };
+
+/** Prepares one client, and returns its step. */
+type Attack = (user: LimitedUser, client: number) => Promise<(step: number) => Promise<unknown>>;
+
+const offsets = (committedOffset: number, committedMetadata = "") => [{
+  name: TOPIC,
+  partitions: Array.from({ length: PARTITIONS }, (_, partitionIndex) => (
+    { partitionIndex, committedOffset, committedMetadata }
+  )),
+}];
+
+/** The same text for the same seed, which doesn't compress. */
+function noise(length: number, seed = 1): string {
+  return Array.from({ length }, () => (seed = seed * 48271 % 2147483647).toString(36).at(-1)).join(
+    "",
+  );
+}
+
+async function transactional(user: LimitedUser, transactionalId: string) {
+  const kafka = await user.kafkaCoordinator();
+  for (;;) {
+    const { errorCode, producerEpoch, producerId } = await kafka.ask("InitProducerId", 4, {
+      transactionalId,
+      transactionTimeoutMs: 60_000,
+    });
+    if (errorCode === 0) return { kafka, producer: { transactionalId, producerId, producerEpoch } };
+  }
+}
+
+const queuePath = (client: number, topic = TOPIC) => `/v1/topics/${topic}/queues/q${client}`;
+
+const ATTACKS: Readonly<Record<string, Attack>> = {
+  "commits offsets for ever new groups": async (user, client) => {
+    const kafka = await user.kafkaCoordinator();
+    return (step) =>
+      kafka.ask("OffsetCommit", 2, {
+        ...NOBODY,
+        groupId: `g${client}-${step}`,
+        topics: offsets(0),
+      });
+  },
+  "commits and forgets offsets through nodes that don't coordinate": async (user, client) => {
+    const kafka = await user.kafka(client);
+    return (step) =>
+      kafka.ask("OffsetCommit", 2, {
+        ...NOBODY,
+        groupId: `g${client}`,
+        topics: offsets(-(step % 2)),
+      });
+  },
+  "resets and deletes groups by HTTP": (user, client) =>
+    Promise.resolve(async () => {
+      await user.http(client, `POST /v1/groups/g${client}/reset`, { topic: TOPIC, to: "first" });
+      await user.http(client, `DELETE /v1/groups/g${client}`);
+    }),
+  "moves and forgets cursors by text": async (user, client) => {
+    const ask = await user.text(client);
+    return (step) =>
+      ask(`MOVE ${TOPIC}${step % 2 ? "" : "/1"} c${client} ${step % 2 ? "forget" : 0}`);
+  },
+  "rebalances classic groups with a large member": async (user, client) => {
+    const kafka = await user.kafkaCoordinator();
+    const groupId = `g${client}`, protocols = [{ name: "p", metadata: new Uint8Array(20_000) }];
+    let memberId = "";
+    return async () => {
+      const join = { groupId, sessionTimeoutMs: 30_000, memberId, protocolType: "p", protocols };
+      const joined = await kafka.ask("JoinGroup", 1, { ...join, rebalanceTimeoutMs: 1000 });
+      const { errorCode, generationId } = joined;
+      if (errorCode !== 0) return;
+      memberId = joined.memberId;
+      await kafka.ask("SyncGroup", 1, { groupId, generationId, memberId, assignments: [] });
+    };
+  },
+  "changes subscriptions with heartbeats in a large group": async (user, client) => {
+    const kafka = await user.kafkaCoordinator();
+    const member = { groupId: `g${client}`, memberId: "m" };
+    const join = { memberEpoch: 0, rebalanceTimeoutMs: 60_000, topicPartitions: [] };
+    const names = Array.from({ length: 100 }, (_, index) => `${index}`.padEnd(200, "n"));
+    const large = { ...member, ...join, memberId: "large", subscribedTopicNames: names };
+    await kafka.ask("ConsumerGroupHeartbeat", 1, large);
+    let memberEpoch = 0;
+    return async (step) => {
+      const beat = { ...member, ...join, memberEpoch, subscribedTopicNames: [`t${step}`] };
+      const response = await kafka.ask("ConsumerGroupHeartbeat", 1, beat);
+      if (response.errorCode === 0) memberEpoch = response.memberEpoch;
+    };
+  },
+  "joins and leaves a large group by text": async (user, client) => {
+    const ask = await user.text(client);
+    const names = Array.from({ length: 50 }, (_, index) => `${index}`.padEnd(200, "n"));
+    await ask(`HEARTBEAT g${client} member=large epoch=0 topics=${names}`);
+    return (step) => ask(`HEARTBEAT g${client} member=m epoch=${-(step % 2)} topics=t`);
+  },
+  "starts ever new transactional ids": async (user, client) => {
+    const kafka = await user.kafkaCoordinator();
+    return (step) =>
+      kafka.ask("InitProducerId", 4, {
+        transactionalId: `${client}-${step}`.padEnd(200, "x"),
+        transactionTimeoutMs: 60_000,
+      });
+  },
+  "adds to a large transaction": async (user, client) => {
+    const { kafka, producer } = await transactional(user, `id${client}`);
+    const add = (topics: ReturnType<typeof offsets>) =>
+      kafka.ask("TxnOffsetCommit", 5, { ...producer, groupId: "g", topics });
+    await add(offsets(0, noise(1000)));
+    const [{ partitions }] = offsets(0) as [ReturnType<typeof offsets>[0]];
+    return () => add([{ name: TOPIC, partitions: partitions.slice(0, 3) }]);
+  },
+  "commits and aborts transactions with offsets": async (user, client) => {
+    const { kafka, producer } = await transactional(user, `id${client}`);
+    return async (step) => {
+      await kafka.ask("TxnOffsetCommit", 5, { ...producer, groupId: "g", topics: offsets(0) });
+      const ended = await kafka.ask("EndTxn", 5, { ...producer, committed: step % 2 === 0 });
+      if (ended.errorCode === 0) producer.producerEpoch = ended.producerEpoch;
+    };
+  },
+  "moves groups in HTTP transactions": (user, client) =>
+    Promise.resolve((step) => {
+      const positions = Array.from({ length: 10 }, (_, partition) => (
+        { topic: TOPIC, partition, from: null, to: 0 }
+      ));
+      const group = { name: `${client}-${step}`.padEnd(100, "g"), positions };
+      return user.http(client, "POST /v1/transactions", { messages: [], group });
+    }),
+  "creates, configures and deletes queues": (user, client) =>
+    Promise.resolve(async (step) => {
+      await user.http(client, `PUT ${queuePath(client)}`, { settings: { attempts: 1 + step % 5 } });
+      await user.http(client, `POST ${queuePath(client)}/take`);
+      await user.http(client, `DELETE ${queuePath(client)}`);
+    }),
+  "extends many leases": async (user, client) => {
+    await user.produce(TOPIC, Array.from({ length: 100 }, () => "job"));
+    const { json } = await user.http(client, `POST ${queuePath(client)}/take?count=100`);
+    const receipts = json.jobs.map(({ receipt }: { receipt: string }) => receipt)
+      .filter((_: string, index: number) => index % 2 === 0);
+    return (step) =>
+      user.http(client, `POST ${queuePath(client)}/extend`, { receipts, leaseMs: 60_000 + step });
+  },
+  "rejects large jobs and sends them back": async (user, client) => {
+    const path = queuePath(client, `jobs${client}`);
+    await user.createTopic(`jobs${client}`, 1);
+    await user.produce(`jobs${client}`, [noise(50_000)]);
+    await user.http(client, `PUT ${path}`, { settings: {} });
+    return async () => {
+      await user.http(client, `POST ${path}/jobs/0/0/reject`);
+      await user.sleep(20);
+      await user.http(client, `POST ${path}/send-back`);
+    };
+  },
+};
+
+for (const [name, attack] of Object.entries(ATTACKS)) {
+  Deno.test(`A reader that ${name} stores a small multiple of its quota`, async () => {
+    const user = await limitedUser(name, { inBytesPerSecond: QUOTA });
+    const { clock } = user;
+    await clock.settle(user.createTopic(TOPIC, PARTITIONS));
+    const clients = Array.from({ length: CLIENTS }, (_, client) => attack(user, client));
+    const steps = await clock.settle(Promise.all(clients));
+    const before = await clock.settle(user.appendedBytes());
+    let isOver = false, stored = 0;
+    const running = Promise.all(steps.map(async (step) => {
+      for (let count = 0; !isOver; count++) {
+        await step(count).catch((error) => isOver || assert.fail(error));
+      }
+    }));
+    for (const endMs = clock.nowMs() + ATTACK_MS; clock.nowMs() < endMs && stored <= BYTES_MAX;) {
+      await clock.runFor(100);
+      stored = await clock.settle(user.appendedBytes()) - before;
+    }
+    isOver = true;
+    await clock.settle(running);
+    user.finish();
+    assert.ok(stored <= BYTES_MAX, `it has stored ${stored} bytes`);
+    assert.ok(stored > QUOTA / 2, `the attack doesn't work: it has stored only ${stored} bytes`);
+  });
+}
+
+Deno.test("A member keeps its group while its commits are above the quota", async () => {
+  const user = await limitedUser("member", { inBytesPerSecond: 1000 });
+  await user.clock.settle(
+    (async () => {
+      await user.createTopic(TOPIC, PARTITIONS);
+      const kafka = await user.kafkaCoordinator(), groupId = "g";
+      const protocols = [{ name: "p", metadata: new Uint8Array() }];
+      const join = { groupId, sessionTimeoutMs: 6000, memberId: "", protocolType: "p", protocols };
+      const { generationId, memberId } = await kafka.ask("JoinGroup", 0, join);
+      await kafka.ask("SyncGroup", 1, { groupId, generationId, memberId, assignments: [] });
+      const commit = { groupId, generationIdOrMemberEpoch: generationId, memberId };
+      const codes = new Set<number>();
+      for (const endMs = user.clock.nowMs() + 30_000; user.clock.nowMs() < endMs;) {
+        const { topics } = await kafka.ask("OffsetCommit", 2, { ...commit, topics: offsets(0) });
+        codes.add(topics[0]!.partitions[0]!.errorCode);
+        const beat = await kafka.ask("Heartbeat", 0, { groupId, generationId, memberId });
+        assert.equal(beat.errorCode, 0);
+      }
+      assert.deepEqual([...codes], [0, ERROR_CODES.COORDINATOR_LOAD_IN_PROGRESS]);
+    })(),
+  );
+  user.finish();
+});
+
+/** One job takes 100 s of this quota. */
+const SLOW_READER = { inBytesPerSecond: 1000, outBytesPerSecond: 1000 };
+const LARGE_JOB = "j".repeat(100_000);
+
+Deno.test("An HTTP worker keeps its lease while it is above the quota", async () => {
+  const user = await limitedUser("worker", SLOW_READER);
+  const { clock, http } = user;
+  await clock.settle(user.createTopic(TOPIC, 1));
+  for (let i = 0; i < 2; i++) await clock.settle(user.produce(TOPIC, [LARGE_JOB]));
+  const { json: { jobs } } = await clock.settle(http(0, `POST ${queuePath(0)}/take?count=2`));
+  const startMs = clock.nowMs();
+  // The first one's dead letter is far above the quota, too.
+  for (const [action, index] of [["reject", 0], ["extend", 1], ["accept", 1]] as const) {
+    const receipts = [jobs[index].receipt];
+    const { json } = await clock.settle(http(0, `POST ${queuePath(0)}/${action}`, { receipts }));
+    assert.equal(json.results[0].code, "done");
+    await clock.runFor(500);
+  }
+  assert.ok(clock.nowMs() - startMs < 5000);
+  await clock.settle(http(0, `POST ${queuePath(0)}/take`), { maxMs: 300_000 });
+  assert.ok(clock.nowMs() - startMs > 150_000, "the next take waits for the quota");
+  user.finish();
+});
+
+Deno.test("A share group's member keeps its lease while it is above the quota", async () => {
+  const user = await limitedUser("share", SLOW_READER);
+  await user.clock.settle(
+    (async () => {
+      const topicId = await user.createTopic(TOPIC, 1), kafka = await user.kafka(0);
+      let epoch = 0;
+      const fetch = async (accepted: number[] = []) => {
+        const acknowledgementBatches = accepted.map((offset) => (
+          { firstOffset: offset, lastOffset: offset, acknowledgeTypes: [1] }
+        ));
+        const { responses, throttleTimeMs } = await kafka.ask("ShareFetch", 2, {
+          groupId: "q",
+          memberId: "m",
+          shareSessionEpoch: epoch++,
+          maxRecords: 1,
+          maxWaitMs: 500,
+          topics: [{ topicId, partitions: [{ partitionIndex: 0, acknowledgementBatches }] }],
+        });
+        assert.equal(throttleTimeMs, 0, "the client would send nothing for that time");
+        return responses[0]?.partitions[0];
+      };
+      await fetch();
+      for (let i = 0; i < 2; i++) await user.produce(TOPIC, [LARGE_JOB]);
+      assert.equal((await fetch())!.acquiredRecords.length, 1);
+      assert.deepEqual((await fetch())!.acquiredRecords, [], "it gets no more jobs");
+      assert.equal((await fetch([0]))!.acknowledgeErrorCode, 0);
+    })(),
+  );
+  user.finish();
+});
+
+Deno.test("A text member keeps its group while it is above the quota", async () => {
+  const user = await limitedUser("text", SLOW_READER);
+  await user.clock.settle(
+    (async () => {
+      await user.createTopic(TOPIC, 1);
+      await user.produce(TOPIC, [LARGE_JOB]);
+      const [member, reader] = [await user.text(0), await user.text(0)];
+      const beat = async (epoch: number) =>
+        JSON.parse(await member(`HEARTBEAT g member=m epoch=${epoch} topics=${TOPIC}`)).epoch;
+      let epoch = await beat(0);
+      await reader(`FETCH ${TOPIC} 0`);
+      const startMs = user.clock.nowMs();
+      for (let i = 0; i < 3; i++) epoch = await beat(epoch);
+      assert.ok(user.clock.nowMs() - startMs < 5000);
+    })(),
+  );
+  user.finish();
+});
+
+Deno.test("A heartbeat behind each request doesn't evade the quota", async () => {
+  const user = await limitedUser("evade", { outBytesPerSecond: 10_000 });
+  await user.clock.settle(
+    (async () => {
+      await user.createTopic(TOPIC, 1);
+      await user.produce(TOPIC, ["j".repeat(10_000)]);
+      const kafka = await user.kafka(0), startMs = user.clock.nowMs();
+      const partitions = [{ partition: 0, fetchOffset: 0, partitionMaxBytes: 100_000 }];
+      const fetch = { maxWaitMs: 0, minBytes: 1, topics: [{ topic: TOPIC, partitions }] };
+      for (let i = 0; i < 10; i++) {
+        await Promise.all(kafka.together(() => [
+          kafka.ask("Fetch", 11, fetch),
+          kafka.ask("Heartbeat", 0, { groupId: "g", generationId: 1, memberId: "m" }),
+        ]));
+      }
+      assert.ok(user.clock.nowMs() - startMs > 7000);
+    })(),
+  );
+  user.finish();
+});
