@@ -19,51 +19,51 @@ function bug(rule: string, [file, filter]: [string, string], edit: Edit): Plante
 
 /** By name. */
 export const PLANTED_QUOTA_BUGS: Readonly<Record<string, PlantedBug>> = {
-  offsetsNotCharged: bug("B1: stored bytes are charged", [SIMULATION, "ever new groups"], {
+  offsetsNotCharged: bug("L1: stored bytes are charged", [SIMULATION, "ever new groups"], {
     file: "server/cursors/cursor_writer.ts",
     from: 'storageQuotas.charge(this.payer, "state", bytes);',
     to: "",
   }),
-  chargesStayLocal: bug("B1: … at all nodes", [SIMULATION, "don't coordinate"], {
+  chargesStayLocal: bug("L1: … at all nodes", [SIMULATION, "don't coordinate"], {
     file: "server/services.ts",
     from: "storageQuotas.handleCharges(body)",
     to: "void body",
   }),
-  heartbeatsStoreFreely: bug("B1: … also for heartbeats", [SIMULATION, "changes subscriptions"], {
+  heartbeatsStoreFreely: bug("L1: … also for heartbeats", [SIMULATION, "changes subscriptions"], {
     file: "server/groups/coordinator.ts",
     from: "if (wait) await wait;",
     to: "",
   }),
-  newCallIsFree: bug("B2: a call is throttled by default", [
+  newCallIsFree: bug("L2: a call is throttled by default", [
     "server/users/authorized_broker_test.ts",
     "has no line",
   ], { file: "server/users/authorized_broker.ts", from: "cost = COMMAND", to: "cost = null" }),
-  commitBlocksHeartbeats: bug("B3: a throttled member stays", [SIMULATION, "its commits are"], {
+  commitBlocksHeartbeats: bug("L3: a throttled member stays", [SIMULATION, "its commits are"], {
     file: "server/users/call_costs.ts",
     from: "commit: COORDINATOR_START",
     to: "commit: START",
   }),
-  acknowledgementDelayed: bug("B3: … and an HTTP worker", [SIMULATION, "HTTP worker"], {
+  acknowledgementDelayed: bug("L3: … and an HTTP worker", [SIMULATION, "HTTP worker"], {
     file: "server/sessions/http/logins.ts",
     from: "if (!isAcknowledgement(request)) await",
     to: "await",
   }),
-  shareFetchDelayed: bug("B3: … and a share consumer", [SIMULATION, "share group's member"], {
+  shareFetchDelayed: bug("L3: … and a share consumer", [SIMULATION, "share group's member"], {
     file: "server/sessions/client_connection.ts",
     from: "if (mayPass()) return;",
     to: "",
   }),
-  textHeartbeatDelayed: bug("B3: … and a text member", [SIMULATION, "text member"], {
+  textHeartbeatDelayed: bug("L3: … and a text member", [SIMULATION, "text member"], {
     file: "server/sessions/text/client_session.ts",
     from: "this.#otherFrames === 0",
     to: "false",
   }),
-  heartbeatEvadesQuota: bug("B3: … and nothing else passes", [SIMULATION, "behind each request"], {
+  heartbeatEvadesQuota: bug("L3: … and nothing else passes", [SIMULATION, "behind each request"], {
     file: "server/sessions/kafka/kafka_session.ts",
     from: " && this.#delayableRead !== this.#reads",
     to: "",
   }),
-  openTransactionsUnshared: bug("B4: open transactions have shares", [
+  openTransactionsUnshared: bug("L4: open transactions have shares", [
     COORDINATOR_TEST,
     "a share of",
   ], {
@@ -71,7 +71,7 @@ export const PLANTED_QUOTA_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "openShares.mustHaveRoom(id, partitions);",
     to: "",
   }),
-  producersUnshared: bug("B4: … and so do producers", [
+  producersUnshared: bug("L4: … and so do producers", [
     "server/replication/segment/producer_table_test.ts",
     "has the most",
   ], {
@@ -79,12 +79,12 @@ export const PLANTED_QUOTA_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "({ tag }) => tag",
     to: "() => 0",
   }),
-  usedIdEvicted: bug("B4: … and ids in use stay", [COORDINATOR_TEST, "used once"], {
+  usedIdEvicted: bug("L4: … and ids in use stay", [COORDINATOR_TEST, "used once"], {
     file: ID,
     from: "saved.uses + 1",
     to: "0",
   }),
-  transactionWrittenWhole: bug("B5: a transaction is written as changes", [
+  transactionWrittenWhole: bug("L5: a transaction is written as changes", [
     CHANGES_TEST,
     "in proportion",
   ], {
@@ -92,13 +92,13 @@ export const PLANTED_QUOTA_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "logged.changeBytes <= stateBytes",
     to: "false",
   }),
-  outdatedChangeStays: bug("B5: … which a later state removes", [CHANGES_TEST, "compacted log"], {
+  outdatedChangeStays: bug("L5: … which a later state removes", [CHANGES_TEST, "compacted log"], {
     file: ID,
     from: "index < changes;",
     to: "index < 0;",
   }),
   timeoutRestarts: bug(
-    "B6: a timeout survives a failover",
+    "L6: a timeout survives a failover",
     [COORDINATOR_TEST, "after a failover"],
     {
       file: COORDINATOR,
@@ -106,7 +106,7 @@ export const PLANTED_QUOTA_BUGS: Readonly<Record<string, PlantedBug>> = {
       to: "timeoutMs",
     },
   ),
-  wrongDateAborts: bug("B6: … and one wrong date aborts nothing", [
+  wrongDateAborts: bug("L6: … and one wrong date aborts nothing", [
     COORDINATOR_TEST,
     "earliest possible",
   ], {
