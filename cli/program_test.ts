@@ -2,7 +2,6 @@ import { deepStrictEqual, doesNotMatch, match, ok, strictEqual } from "node:asse
 import { type FakeNode, startFakeNode } from "../tests/helpers/client/mod.ts";
 import { startTestNode } from "../tests/helpers/test_node.ts";
 import { formatAddress } from "../world/mod.ts";
-import { inFolder } from "../tests/helpers/world/mod.ts";
 import {
   HELP_COLUMNS,
   HELP_LINES_MAX,
@@ -10,7 +9,6 @@ import {
   painterFor,
   pathOf,
   withSubcommands,
-  writeOwnerToken,
 } from "./common/mod.ts";
 import { findFreePorts } from "./local/mod.ts";
 import { makeProgram, runProgram } from "./program.ts";
@@ -205,28 +203,6 @@ testCli("walrus says in the system's words why it can't read a file", async (cli
     strictEqual(code, 1, args.join(" "));
     match(error, /^walrus: Can't read .*\/nonexistent\/x.*: No such file or directory\.[^()]*\n$/m);
   }
-});
-
-Deno.test("walrus cli --data-dir names the directory if it is another node's", async () => {
-  const listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
-  const answer = new TextEncoder().encode("ERR wrong password, or no such user: closing");
-  const node = (async () => {
-    for await (const connection of listener) {
-      await connection.read(new Uint8Array(1024));
-      await connection.write(new Uint8Array([answer.length, 0, 0, 0, ...answer]));
-      connection.close();
-    }
-  })();
-  await inFolder(async (folder) => {
-    writeOwnerToken(folder);
-    const addr = `127.0.0.1:${listener.addr.port}`;
-    const { code, error } = await run("cli", "--addr", addr, "--data-dir", folder, "topics");
-    strictEqual(code, 1);
-    match(error, /^walrus: .*wrong password.* the node that uses \/.*, with --addr\.\n$/);
-    ok(error.includes(folder), error);
-  });
-  listener.close();
-  await node;
 });
 
 Deno.test("walrus returns 1 and prints one line if no node listens", async () => {

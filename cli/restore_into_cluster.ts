@@ -9,7 +9,7 @@ import { settingsOf } from "../server/broker/topic_settings.ts";
 import type { Hole, RestorePlan } from "../server/restore/mod.ts";
 import type { Import } from "../server/sessions/http/api.ts";
 import { RecordBatchBuilder, RecordReader } from "../storage/mod.ts";
-import { accessOf, EXIT, type Output, passwordPrompt } from "./common/mod.ts";
+import { accessOf, EXIT, type Output, OWNER_SOCKET_ADDRESS, passwordPrompt } from "./common/mod.ts";
 import { readPartitions } from "./backup_inspection.ts";
 import type { RestoreFlags, RestoreParts } from "./restore_command.ts";
 import { lossesOf, momentLine, notesOf, offerOf, withPlan } from "./opened_backup.ts";
@@ -29,7 +29,8 @@ export async function restoreIntoCluster(
 ): Promise<number> {
   const { output } = parts, name = flags.as!;
   const access = accessOf(flags, passwordPrompt(output));
-  const client = await WalrusClient.connect(flags.addr, { timeoutMs: TIMEOUT_MS, ...access });
+  const addresses = flags.dataDir ? [OWNER_SOCKET_ADDRESS] : flags.addr;
+  const client = await WalrusClient.connect(addresses, { timeoutMs: TIMEOUT_MS, ...access });
   try {
     const runningId = `${(await client.metrics())["cluster_id"]}`;
     return await withPlan({ ...flags, runningId }, parts, async (plan) => {

@@ -27,12 +27,14 @@ import {
   type TlsSettings,
   unblockedStderrSink,
 } from "../world/real/mod.ts";
+import type { UnixListener } from "../world/real/unix_socket.ts";
 import { CertificateWatch, identityIn, warnOfEnd } from "./certificate.ts";
 import { startCleanerThread } from "./cleaner_thread.ts";
 import {
   describeError,
   EXIT,
   FailureError,
+  listenOnOwnerSocket,
   readPasswords,
   readPem,
   systemReason,
@@ -143,7 +145,9 @@ async function serveFrom(
       ...plan.bucket,
       dataDir,
     });
+  const ownerListener = await ownerSocket(dataDir, logger);
   const world: NodeWorld = {
+    ...(ownerListener && { ownerListener }),
     clock,
     random: new RealRandom(),
     network,
@@ -218,9 +222,21 @@ async function serveFrom(
   } finally {
     certificateWatch.stop();
     objectStore?.close();
+    // ⛔ While the directory is locked: afterwards the socket may be that of the next process.
+    await ownerListener?.[Symbol.asyncDispose]();
     await disk.close();
     reactor?.close();
   }
+}
+
+/** A node starts without its socket if the disk is full or read-only, or the file system has no sockets. */
+function ownerSocket(dataDir: string, logger: Logger): Promise<UnixListener | null> {
+  return listenOnOwnerSocket(dataDir).catch((error) => {
+    logger.log("warn", "can't create the socket for walrus cli --data-dir", {
+      reason: error.message,
+    });
+    return null;
+  });
 }
 
 /** A node whose disk is full or read-only starts without a token. */

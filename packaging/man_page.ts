@@ -33,8 +33,8 @@ const EXIT_STATUS: readonly (readonly [string, string])[] = [
 const FILES: readonly (readonly [string, string])[] = [
   ["./data", "The node's data directory, if there is no --data-dir."],
   [
-    "owner.token in the data directory",
-    "Gives full access at this node: walrus cli --data-dir reads it. Each start writes another one.",
+    "owner.token, owner.sock in the data directory",
+    "The token gives full access at this node: walrus cli --data-dir sends it to the socket. Each start writes another one.",
   ],
   [
     "$XDG_CACHE_HOME/walrus, ~/.cache/walrus, /var/tmp/walrus-UID, /tmp/walrus-UID",

@@ -47,6 +47,7 @@ import {
   isClusterAt,
   joinCluster,
   logExistingMembership,
+  NodeSecret,
   PeerAddresses,
   Refusals,
 } from "./membership/mod.ts";
@@ -144,6 +145,7 @@ class RunningNode implements Node {
   #rollbackDetector!: RollbackDetector;
   #identityFile!: IdentityFile;
   #epochs!: NodeEpochHistory;
+  #secret!: NodeSecret;
   #rpcServer: RpcServer | null = null;
   #peers: Peers | null = null;
   #addresses!: PeerAddresses;
@@ -255,6 +257,8 @@ class RunningNode implements Node {
     });
     const uuid = random.uuid();
     this.#epochs = await NodeEpochHistory.begin(this.#identityFile, { uuid, logger: this.#logger });
+    this.#secret = new NodeSecret(this.#identityFile);
+    await this.#secret.renewKey(random);
     this.#rollbackDetector = await RollbackDetector.open(this.#store);
     const { incarnation } = this.#identity;
     const start = { run: this.#epochs.current, incarnation, durability: this.#config.durability };
@@ -270,6 +274,9 @@ class RunningNode implements Node {
       logger: this.#logger,
       jobs: this.jobs,
       identity: this.#identity,
+      secret: this.#secret,
+      passwords: this.#passwords,
+      rpcServer: this.#rpcServer!,
       self: this.#self,
       machine: this.#machine,
       raft: this.#raft!,
@@ -363,6 +370,7 @@ class RunningNode implements Node {
         passwords: this.#passwords,
         identity: () => this.#identity,
         joinToken: config.joinToken,
+        rotating: this.#secret,
       }),
       admit: this.#admit,
     };
@@ -390,6 +398,7 @@ class RunningNode implements Node {
       otherClientAddresses: this.#clientAddresses.slice(1),
       ...(config.zone !== undefined && { zone: config.zone }),
       nodeEpoch: this.#epochs.current,
+      publicKey: this.#secret.publicKey,
     };
     this.#clients.start();
   }
@@ -411,6 +420,7 @@ class RunningNode implements Node {
     const { loadConsole = null, maxFrameBytes } = this.#config;
     const crc32c = this.#world.crc32c ?? crc32cByTables;
     return new ClientListener(listeners, {
+      ownerListener: this.#world.ownerListener,
       sessions: {
         text: openText({ crc32c, maxFrameBytes, unpacking: this.#unpacking }),
         kafka: openKafka({

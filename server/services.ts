@@ -16,6 +16,7 @@ import {
   membersOf,
   type MemoryBudget,
   type NodeConfig,
+  type Passwords,
   RefusedError,
   REQUEST_TIMEOUT_MS,
   type RequestBugs,
@@ -36,7 +37,14 @@ import type { Identity } from "./membership/identity.ts";
 import type { Unpacking } from "./messages/mod.ts";
 import { bucketReport, metricsHandlers } from "./reports/mod.ts";
 import type { RollbackDetector } from "./rollback_detection/mod.ts";
-import { findPeers, Membership, membershipHandlers, UnavailableNodes } from "./membership/mod.ts";
+import {
+  findPeers,
+  Membership,
+  membershipHandlers,
+  type NodeSecret,
+  SecretRotation,
+  UnavailableNodes,
+} from "./membership/mod.ts";
 import {
   isReleased,
   Metadata,
@@ -46,7 +54,7 @@ import {
   segmentOf,
 } from "./metadata/mod.ts";
 import { AvailabilityAnnouncer } from "./membership/availability_announcer.ts";
-import { type Peers, PROTOCOL_VERSION } from "./rpc/mod.ts";
+import { type Peers, PROTOCOL_VERSION, type RpcServer } from "./rpc/mod.ts";
 import {
   FailureDetector,
   LeaderBalancer,
@@ -93,6 +101,9 @@ export interface ServicesParts {
   logger: Logger;
   jobs: BackgroundJobs;
   identity: Identity;
+  secret: NodeSecret;
+  passwords: Passwords;
+  rpcServer: RpcServer;
   self: NodeInfo;
   machine: MetadataMachine;
   raft: RaftNode;
@@ -118,6 +129,7 @@ export class Services {
   readonly segments: Segments;
   readonly #parts: ServicesParts;
   readonly #metadata: Metadata;
+  readonly #secretRotation: SecretRotation;
   readonly #takeovers: Takeovers;
   readonly #endWatcher: PartitionEndWatcher;
   readonly #queues: LedQueues;
@@ -398,13 +410,21 @@ export class Services {
       silentMs: (node) => liveness.silentMs(node),
       findPeers: () => findPeers(peers, membersOf(config)),
     });
+    this.#secretRotation = new SecretRotation({
+      ...parts,
+      metadata,
+      clock,
+      random: world.random,
+      isLive: (node) => liveness.isLive(node),
+    });
     this.handlers = {
+      ...this.#secretRotation.handlers,
       ...metadataHandlers({ raft, metadata }),
       ...membershipHandlers({
         raft,
         metadata,
         peers,
-        cluster: { clusterId, secret: identity.secret! },
+        cluster: { clusterId, secret: parts.secret, random: world.random },
         unavailableNodes,
         answered: (node) => routes.forwarded.drained(node),
       }),
@@ -432,6 +452,7 @@ export class Services {
       endQuestions,
       storageQuotas,
       takeovers: this.#takeovers,
+      secretRotation: this.#secretRotation,
       metadata,
       queues: new Queues({ ...queueParts, led, isLive: (node) => liveness.isLive(node) }),
       imports: (admin) =>
@@ -521,6 +542,9 @@ export class Services {
       this.#queues.metadataChanged(change);
       this.#failover.changed();
       this.#repair.changed(change);
+      if (change === null || change.kind === "node" || change.kind === "secret") {
+        this.#secretRotation.changed();
+      }
       if (change === null || change.kind === "node") {
         this.membership.nodesChanged();
         this.#bucketGuard?.nodesChanged();
@@ -539,6 +563,7 @@ export class Services {
     // It starts when there is such a topic: an idle node has no timer for it.
     this.#cursorsCompactor.partitionChanged(CURSORS_TOPIC);
     this.membership.start();
+    this.#secretRotation.start();
     this.#housekeeping.start();
     this.#takePart();
   }
@@ -564,6 +589,7 @@ export class Services {
     }
     this.#failover.changed();
     this.#repair.changed(null);
+    this.#secretRotation.changed();
   }
 
   stop(): void {
@@ -577,6 +603,7 @@ export class Services {
     this.broker.imports.stop();
     this.#parts.rollbackDetector.stop();
     this.membership.stop();
+    this.#secretRotation.stop();
     this.#repair.stop();
     this.#bucketGuard?.stop();
     this.#backup?.stop();

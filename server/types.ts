@@ -7,7 +7,7 @@
 import type { BucketReport } from "../client/report_types.ts";
 import type { RaftStatus } from "../raft/mod.ts";
 import type { LogStore } from "../storage/mod.ts";
-import type { Address, Logger, ObjectStore, World } from "../world/mod.ts";
+import type { Address, Listener, Logger, ObjectStore, World } from "../world/mod.ts";
 import type { Broker } from "./broker/mod.ts";
 import type * as BucketCode from "./bucket/mod.ts";
 import type { BackgroundJobs } from "./common/mod.ts";
@@ -40,6 +40,8 @@ export interface Node {
 
 /** A node's world, and what only some nodes have. */
 export interface NodeWorld extends World {
+  /** Serves clients like the first client port, without TLS: the socket in the data directory. The node closes it. */
+  ownerListener?: Listener;
   /** A listener for what the node's segments do (replication/segment/segment_events.ts). */
   segmentEvents?: SegmentEvents;
   /** Gets a line for each change of users, rights, topics and nodes by a client (users/audit_log.ts). */

@@ -9,7 +9,7 @@ import { type Command, Option } from "commander";
 import type { ClientOptions } from "../../client/mod.ts";
 import { MAX_PASSWORD_BYTES } from "../../server/common/passwords.ts";
 import { FailureError, systemReason } from "./exit.ts";
-import { readOwnerToken } from "./owner_token.ts";
+import { ownerAccessOf } from "./owner_socket.ts";
 import { askSecretAtTerminal } from "./secret.ts";
 import type { Output } from "./terminal.ts";
 
@@ -18,12 +18,12 @@ export interface AccessFlags {
   tlsCa?: string;
   user?: string;
   passwordFile?: string;
-  /** Data directory of the node that is asked. Its token gives full access, and needs no user. */
+  /** Data directory of the node that is asked. It replaces the address, TLS and the login. */
   dataDir?: string;
 }
 
 /** The client options that give access to a cluster. */
-export type Access = Pick<ClientOptions, "password" | "tls" | "user">;
+export type Access = Pick<ClientOptions, "network" | "password" | "tls" | "user">;
 
 /** Makes `--tls-ca`, for nodes and for commands that connect to nodes. */
 export function tlsCaOption(description: string): Option {
@@ -53,8 +53,9 @@ export function accessOf(
   { dataDir, tlsCa, ...login }: AccessFlags,
   askPassword: (user: string) => string,
 ): Access {
+  if (dataDir) return ownerAccessOf(dataDir);
   return {
-    ...dataDir ? { password: readOwnerToken(dataDir) } : loginOf(login, askPassword),
+    ...loginOf(login, askPassword),
     ...tlsCa && { tls: { authority: readPem("--tls-ca", tlsCa) } },
   };
 }

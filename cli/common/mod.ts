@@ -8,6 +8,7 @@ export * from "./access.ts";
 export * from "./exit.ts";
 export * from "./flag_values.ts";
 export * from "./nearest.ts";
+export * from "./owner_socket.ts";
 export * from "./owner_token.ts";
 export * from "./parser.ts";
 export * from "./secret.ts";

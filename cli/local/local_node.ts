@@ -9,7 +9,7 @@ import { resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { type NodeMetrics, WalrusClient } from "../../client/mod.ts";
 import { readLines } from "../../world/mod.ts";
-import { type Access, FailureError, readOwnerToken } from "../common/mod.ts";
+import { type Access, FailureError, ownerAccessOf } from "../common/mod.ts";
 
 /** Options of {@link LocalNode}. */
 export interface LocalNodeOptions {
@@ -185,8 +185,7 @@ export class LocalNode {
     try {
       const client = await WalrusClient.connect(this.clientAddress, {
         timeoutMs: POLL_TIMEOUT_MS,
-        ...ownerOf(this.options.dataDir),
-        ...this.options.access,
+        ...ownerOf(this.options.dataDir) ?? this.options.access,
       });
       try {
         const metrics = await client.metrics();
@@ -203,11 +202,11 @@ export class LocalNode {
 }
 
 /** Gets in although there may be users. A node whose disk is full starts without a token. */
-function ownerOf(dataDir: string): Access {
+function ownerOf(dataDir: string): Access | null {
   try {
-    const password = readOwnerToken(dataDir);
-    return password === "" ? {} : { password };
+    const access = ownerAccessOf(dataDir);
+    return access.password === "" ? null : access;
   } catch {
-    return {};
+    return null;
   }
 }

@@ -9,7 +9,7 @@ import { type Command, Option } from "commander";
 import { ForbiddenError } from "../../client/errors.ts";
 import type { WalrusClient } from "../../client/mod.ts";
 import { splitPartition } from "../../client/wire/mod.ts";
-import type { BackupFolder, TopicDetails } from "../../server/sessions/http/api.ts";
+import type { BackupFolder, SecretRotation, TopicDetails } from "../../server/sessions/http/api.ts";
 import { printableJson } from "../../world/mod.ts";
 import { FailureError, integerBetween } from "../common/mod.ts";
 import { problemLine, storageFailureOf } from "../../server/reports/cluster_problems.ts";
@@ -29,6 +29,10 @@ import { watchCluster, type WatchFlags } from "./watch.ts";
 
 const WITHIN_SECONDS_MAX = 86_400;
 const INTERVAL_SECONDS_MAX = 3600;
+
+const SECRETS_OF_REMOVED_NODE =
+  "Then the nodes rotate their secret: its disk and all earlier join tokens give no access.\n" +
+  "If it has a --password-file or a TLS key, you must replace these yourself.\n";
 
 interface JsonFlag {
   json?: boolean;
@@ -110,7 +114,8 @@ function nodesCommand(parts: ShellParts): Command {
     .action((flags: JsonFlag) =>
       printList(parts, flags, "nodes", (nodes) => nodesTable(nodes, parts.output.paint))
     )
-    .addCommand(expectNodesCommand(parts));
+    .addCommand(expectNodesCommand(parts))
+    .addCommand(rotateSecretCommand(parts));
 }
 
 function printList<Name extends "nodes" | "topics">(
@@ -303,6 +308,27 @@ function removeNodeCommand(parts: ShellParts): Command {
         await client.http(`DELETE /v1/nodes/${id}?acceptLoss=${flags.acceptLoss === true}`);
         const nodes = `${parts.prefix}nodes`;
         printOk(parts.output, ` node ${id} leaves when others hold what it has: see ${nodes}`);
+        parts.output.out(SECRETS_OF_REMOVED_NODE);
       })
     );
+}
+
+function rotateSecretCommand(parts: ShellParts): Command {
+  return shellCommand(parts, {
+    name: "rotate-secret",
+    summary: "Replace the secret that nodes prove to each other.",
+    note: "Earlier join tokens become invalid. No client is interrupted. It needs a majority of\n" +
+      "the nodes. remove-node does it by itself. It doesn't change a --password-file.",
+    examples: ["nodes rotate-secret", "check"],
+  }).action(() =>
+    parts.withClient(async (client) => {
+      const { generation, unreachableNodes } = await client.http<SecretRotation>(
+        "POST /v1/cluster/secret-rotations",
+      );
+      printOk(parts.output, ` the nodes have a new secret (generation ${generation})`);
+      for (const id of unreachableNodes) {
+        parts.warn(`node ${id} can't be reached: it gets the new secret when it returns`);
+      }
+    })
+  );
 }

@@ -39,11 +39,13 @@ export interface ReplOptions {
   output: Output;
   /** True: prints a greeting and a prompt, and edits lines. False: only reads lines, and returns 1 if one failed. */
   isInteractive: boolean;
+  /** Names the node in the greeting. Default: its address. */
+  place?: string | undefined;
 }
 
 /** Runs lines until `exit`, `quit` or the end of input. Returns the exit code. */
 export async function runRepl(options: ReplOptions): Promise<number> {
-  const { client, output, isInteractive } = options;
+  const { client, output, isInteractive, place } = options;
   const path = isInteractive ? historyPath((name) => Deno.env.get(name)) : null;
   const history = loadHistory(path);
   const session = new ReplSession(options);
@@ -74,7 +76,9 @@ export async function runRepl(options: ReplOptions): Promise<number> {
   if (isInteractive) await session.learnNames();
   if (isInteractive) {
     output.out(
-      `Connected to ${client.address}. Type help for a list of commands, Tab to complete, Ctrl-D to leave.\n`,
+      `Connected to ${
+        place ?? client.address
+      }. Type help for a list of commands, Tab to complete, Ctrl-D to leave.\n`,
     );
   }
   try {

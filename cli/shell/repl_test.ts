@@ -4,7 +4,6 @@ import { WalrusClient } from "../../client/mod.ts";
 import { PATIENT, startFakeNode } from "../../tests/helpers/client/mod.ts";
 import { startTestNode } from "../../tests/helpers/test_node.ts";
 import { inFolder, testThatNeeds } from "../../tests/helpers/world/mod.ts";
-import { writeOwnerToken } from "../common/mod.ts";
 
 const test = testThatNeeds("script");
 
@@ -196,7 +195,7 @@ test("walrus cli on a terminal returns to the prompt at Ctrl-C", async () => {
 
 test("walrus cli asks for a password without showing or keeping it", async () => {
   await inFolder(async (home) => {
-    await using node = await startTestNode({ localToken: writeOwnerToken(home) });
+    await using node = await startTestNode({}, { dataDir: home });
     const environment = { WALRUS_ADDR: node.address, XDG_STATE_HOME: home };
     const typeTwice = async (terminal: Terminal) => {
       await terminal.shows("New password of alice: ");

@@ -20,6 +20,7 @@ import {
   FailureError,
   integerBetween,
   type Output,
+  OWNER_SOCKET_ADDRESS,
   passwordPrompt,
 } from "../common/mod.ts";
 import { type ShellParts, unknownCommandError } from "./parts.ts";
@@ -63,7 +64,7 @@ export function makeShellCommand(output: Output, onExitCode: (code: number) => v
     .helpCommand(true)
     .addHelpText("after", SHELL_HELP);
   addAccessOptions(shell)
-    .option("--data-dir <path>", "full access at the node with this directory");
+    .option("--data-dir <path>", "full access at this directory's node; no --addr");
   let known: Access | null = null;
   const access = () => {
     const flags = shell.opts<ShellFlags>();
@@ -99,7 +100,9 @@ export function makeShellCommand(output: Output, onExitCode: (code: number) => v
     await withClient(async (client) => {
       const { runRepl } = await import("./repl.ts");
       const isInteractive = Deno.stdin.isTerminal() && Deno.stdout.isTerminal();
-      return await runRepl({ client, output, isInteractive });
+      const { dataDir } = shell.opts<ShellFlags>();
+      const place = dataDir ? `the node of ${dataDir}` : undefined;
+      return await runRepl({ client, output, isInteractive, place });
     });
   });
   for (const command of commands) shell.addCommand(command);
@@ -119,7 +122,10 @@ async function connect(
   const readyUntilMs = performance.now() + wait * 1000;
   const endMs = Math.max(readyUntilMs, connectUntilMs);
   // The first node that answers may not be the first that is ready, so each round begins with the next address.
-  for (let inTurn = addr;; inTurn = [...inTurn.slice(1), inTurn[0]!]) {
+  for (
+    let inTurn = dataDir ? [OWNER_SOCKET_ADDRESS] : addr;;
+    inTurn = [...inTurn.slice(1), inTurn[0]!]
+  ) {
     try {
       const client = await WalrusClient.connect(inTurn, { timeoutMs: timeout, ...access() });
       if (wait === 0) return client;
@@ -133,19 +139,10 @@ async function connect(
       // A node that starts writes its token first.
       const isStarting = error instanceof ConnectError ||
         (dataDir !== undefined && error instanceof FailureError);
-      if (!isStarting || performance.now() >= endMs) {
-        throw dataDir ? explainRefusedToken(error, dataDir) : error;
-      }
+      if (!isStarting || performance.now() >= endMs) throw error;
     }
     await new Promise((resolve) => setTimeout(resolve, CONNECT_POLL_MS));
   }
-}
-
-/** A node only knows the token in its own directory. It calls that of another one a wrong password. */
-function explainRefusedToken(error: unknown, dataDir: string): unknown {
-  if (!(error instanceof ConnectError && error.message.includes("wrong password"))) return error;
-  const hint = `Give the address of the node that uses ${dataDir}, with --addr.`;
-  return new FailureError(`${error.message} ${hint}`, { cause: error });
 }
 
 const SHELL_HELP = `

@@ -2,7 +2,7 @@ import { deepStrictEqual, match, strictEqual } from "node:assert/strict";
 import type { User } from "../../server/sessions/http/api.ts";
 import { startTestNode } from "../../tests/helpers/test_node.ts";
 import { inFolder } from "../../tests/helpers/world/mod.ts";
-import { painterFor, writeOwnerToken } from "../common/mod.ts";
+import { painterFor } from "../common/mod.ts";
 import { runProgram } from "../program.ts";
 
 type Cli = (...args: string[]) => Promise<[code: number, out: string, error: string]>;
@@ -11,7 +11,7 @@ type Cli = (...args: string[]) => Promise<[code: number, out: string, error: str
 async function withCli(test: (cli: Cli, password: string) => Promise<void>): Promise<void> {
   const paint = painterFor(false);
   await inFolder(async (folder) => {
-    await using node = await startTestNode({ localToken: writeOwnerToken(folder) });
+    await using node = await startTestNode({}, { dataDir: folder });
     const password = `${folder}/password`;
     await Deno.writeTextFile(password, "open sesame\r\n");
     await test(async (...args) => {

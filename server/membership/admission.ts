@@ -53,6 +53,21 @@ export function admit(
   hello: Hello,
   side: "incoming" | "outgoing",
 ): Admission {
+  const admission = admitByIdentity(view, hello, side);
+  if ("refuse" in admission || !hello.isOutdated) return admission;
+  // ⛔ Last: a removed node, or an older copy, gets the refusal that stops it.
+  return {
+    refuse:
+      `node ${hello.nodeId} has a secret that was replaced. If this lasts, it can't decrypt the new one: ` +
+      `remove the node, and add it again with an empty data directory`,
+  };
+}
+
+function admitByIdentity(
+  view: AdmissionView,
+  hello: Hello,
+  side: "incoming" | "outgoing",
+): Admission {
   const refusal = side === "outgoing" ? refusalOfWelcome(hello) : refusalOfStranger(view, hello);
   if (refusal !== null) return refusal;
   if (hello.nodeId === view.nodeId) {
@@ -136,7 +151,8 @@ function refusalOfStranger(view: AdmissionView, hello: Hello): Admission | null 
   if (view.clusterId === null || (clusterId !== view.clusterId && !isNew)) return null;
   if (!isNew) return { refuse: `node ${nodeId} can't prove that it belongs to this cluster` };
   if (kind === ClaimKind.token) {
-    const why = `the token of node ${nodeId} has ended, or is for another cluster`;
+    const why =
+      `the token of node ${nodeId} has ended, or is for another cluster or an earlier secret`;
     return { refuse: `${why}: ${TOKEN_TEXT}`, code: RefusalCode.needsToken };
   }
   if (view.isOpen) return null;

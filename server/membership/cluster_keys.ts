@@ -7,12 +7,21 @@
  *
  * `END.KEY`: the time when it ends, in seconds since 1970, and an HMAC of that time with the secret, in Base64url.
  *
+ * A rotation of the secret (secret_rotation.ts) ends all tokens.
+ *
  * @module
  */
 
 import type { Clock } from "../../world/mod.ts";
 import type { Passwords } from "../common/mod.ts";
-import { type Claim, ClaimKind, type NodeKeys, type ProvableClaim, prove } from "../rpc/proof.ts";
+import {
+  type Claim,
+  ClaimKind,
+  type NodeKeys,
+  type ProvableClaim,
+  prove,
+  type RotatingSecret,
+} from "../rpc/proof.ts";
 import type { Identity } from "./identity.ts";
 
 const BASE64_URL = { alphabet: "base64url", omitPadding: true } as const;
@@ -48,6 +57,7 @@ export interface ClusterKeysParts {
   identity: () => Pick<Identity, "secret">;
   /** The token that this node was given, to join. */
   joinToken?: string | undefined;
+  rotating?: RotatingSecret;
 }
 
 /** One per node. */
@@ -56,6 +66,11 @@ export class ClusterKeys implements NodeKeys {
 
   constructor(parts: ClusterKeysParts) {
     this.#parts = parts;
+  }
+
+  /** A cluster with a password doesn't use its secret. */
+  get rotating(): RotatingSecret | undefined {
+    return this.#parts.passwords.areNeeded ? undefined : this.#parts.rotating;
   }
 
   async own(): Promise<ProvableClaim> {

@@ -16,8 +16,8 @@ import type { Metadata } from "../metadata/mod.ts";
 import { answering, METHOD, type MethodHandlers, type Peers } from "../rpc/mod.ts";
 import { tooOldText } from "./admission.ts";
 import type { UnavailableNodes } from "./unavailable_nodes.ts";
-import { admitNewNode } from "./join.ts";
-import { AWAIT_DRAINED, JOIN, type JoinReply, SET_AVAILABILITY } from "./messages.ts";
+import { admitNewNode, type JoinedCluster } from "./join.ts";
+import { AWAIT_DRAINED, JOIN, SET_AVAILABILITY } from "./messages.ts";
 import { writeKnownAddresses } from "./peer_discovery.ts";
 
 /** Time limit to refresh metadata while a node waits to stop, milliseconds. That node waits longer. */
@@ -28,7 +28,7 @@ export interface MembershipHandlerParts {
   raft: RaftNode;
   metadata: Metadata;
   peers: Peers;
-  cluster: Pick<JoinReply, "clusterId" | "secret">;
+  cluster: JoinedCluster;
   unavailableNodes: UnavailableNodes;
   /** Resolves when no call to the node is open for this node's clients. */
   answered: (node: number) => Promise<void>;
@@ -56,6 +56,10 @@ export function membershipHandlers(
       if (tooOld !== null) throw new RefusedError(tooOld);
       const ownBody = body.slice();
       if (!caller.isProved) await mustBeOpen(metadata);
+      // ⛔ A connection with the old secret stays open for a moment after a rotation. It must not get the new one.
+      if (caller.session && caller.session.generation < parts.cluster.secret.generation) {
+        throw new UnavailableError("the nodes' secret was replaced just now: try again");
+      }
       const { role, leader } = raft.status;
       if (role === "leader") return await admitNewNode(parts, decodeField(JOIN.request, ownBody));
       if (leader === null) {

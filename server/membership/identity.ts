@@ -9,6 +9,8 @@
  * | `incarnation` | UUID made with the directory |
  * | `clusterId` | UUID of the cluster; null until the node has created or joined one |
  * | `secret` | what the members prove to each other (cluster_keys.ts); missing: the node has no cluster yet |
+ * | `rotation` | the rotation that brought `secret`, in Base64 (sealed_secret.ts); missing: it is the first one |
+ * | `nodeKey` | {current, previous, isRegistered}: private keys that decrypt the next secret (node_secret.ts) |
  * | `isFounder` | whether this node created the cluster, and may begin its Raft log |
  * | `peers` | [{id, host, port}]: where the other nodes were last, so that a restart finds them |
  * | `runs` | the directory's past node epochs (rpc/node_epochs.ts) |
@@ -30,6 +32,7 @@ import {
 } from "../../storage/mod.ts";
 import type { NodeInfo } from "../metadata/mod.ts";
 import { NO_PAST_NODE_EPOCHS, type PastNodeEpochs } from "../rpc/node_epochs.ts";
+import { newKey } from "./sealed_secret.ts";
 
 const FILE_NAME = "node.json";
 const COPY_NAME = "node.copy";
@@ -40,8 +43,6 @@ const RESTORE_TEXT =
   `data, or print the messages (walrus dump) and put them into a new node`;
 /** Raise it when a key changes its meaning. */
 const IDENTITY_FORMAT = 1;
-/** Length of the secret that the members share. */
-const SECRET_BYTES = 32;
 
 /** The last known address of another node. */
 export interface PeerAddress {
@@ -77,6 +78,8 @@ export interface Identity {
   incarnation: string;
   clusterId: string | null;
   secret?: string;
+  rotation?: string;
+  nodeKey: { current: string; previous: string | null; isRegistered: boolean };
   isFounder: boolean;
   peers: PeerAddress[];
   runs: PastNodeEpochs;
@@ -115,6 +118,7 @@ export function newIdentity(nodeId: number, random: Random): Identity {
     nodeId,
     incarnation: random.uuid(),
     clusterId: null,
+    nodeKey: { current: newKey(random), previous: null, isRegistered: false },
     isFounder: false,
     peers: [],
     runs: NO_PAST_NODE_EPOCHS,
@@ -124,7 +128,7 @@ export function newIdentity(nodeId: number, random: Random): Identity {
 /** Makes the node the first one of a new cluster. */
 export function foundCluster(identity: Identity, random: Random): void {
   identity.clusterId = random.uuid();
-  identity.secret = Uint8Array.from({ length: SECRET_BYTES }, () => random.below(256)).toHex();
+  identity.secret = newKey(random);
   identity.isFounder = true;
 }
 

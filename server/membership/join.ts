@@ -12,6 +12,7 @@ import {
   encodeField,
   formatAddress,
   type Logger,
+  type Random,
   sleep,
 } from "../../world/mod.ts";
 import { errorCodeOf, RefusedError, UnavailableError } from "../common/mod.ts";
@@ -26,6 +27,8 @@ import {
   RemoteError,
 } from "../rpc/mod.ts";
 import { JOIN, type JoinReply } from "./messages.ts";
+import type { NodeSecret } from "./node_secret.ts";
+import { isPublicKey, openSecret, sealSecret } from "./sealed_secret.ts";
 
 /** Time limit for one attempt to join, milliseconds. */
 const JOIN_TIMEOUT_MS = 5000;
@@ -115,8 +118,13 @@ export async function joinCluster(
   { addresses, self }: { addresses: readonly Address[]; self: NodeInfo },
 ): Promise<void> {
   const reply = await askToJoin(parts, addresses, self);
+  const secret = openSecret(reply.secret, [identity.nodeKey.current]);
+  if (secret === null) {
+    throw new RefusedError("the cluster's secret is not encrypted for this node");
+  }
   identity.clusterId = reply.clusterId;
-  identity.secret = reply.secret;
+  identity.secret = secret;
+  if (reply.rotation.length > 0) identity.rotation = reply.rotation.toBase64();
   identity.peers = peersOf(reply.nodes, self.id);
   parts.logger.log("info", "joined a cluster", { cluster: reply.clusterId });
 }
@@ -151,13 +159,20 @@ export async function askToJoin(
   }
 }
 
+/** What a new node gets from the cluster. */
+export interface JoinedCluster {
+  readonly clusterId: string;
+  readonly secret: Pick<NodeSecret, "generation" | "rotation" | "secret">;
+  readonly random: Random;
+}
+
 /** Admits a node, on the Raft leader: registers it, and makes it a learner. */
 export async function admitNewNode(
   parts: {
     raft: RaftNode;
     metadata: Metadata;
     peers: Pick<Peers, "callAddress">;
-    cluster: Pick<JoinReply, "clusterId" | "secret">;
+    cluster: JoinedCluster;
   },
   node: NodeInfo,
 ): Promise<Uint8Array> {
@@ -166,6 +181,10 @@ export async function admitNewNode(
     const { voters, learners } = raft.status.config;
     return [...voters, ...learners].includes(node.id);
   };
+  const { clusterId, random, secret } = cluster, { generation } = secret;
+  const { publicKey = "" } = node;
+  // ⛔ With an invalid key in metadata, no rotation would succeed.
+  if (!isPublicKey(publicKey)) throw new RefusedError(`node ${node.id} has no valid public key`);
   // Check this first: it takes a while, and members may change meanwhile.
   if (!metadata.state.nodes.has(node.id)) await mustBeReachable(parts.peers, node);
   // Decide by everything that is committed: nobody checks the decision again.
@@ -179,11 +198,19 @@ export async function admitNewNode(
   if (!known && isMember()) {
     throw new UnavailableError(`node id ${node.id} is still being removed: try again later`);
   }
+  if (secret.generation !== generation) {
+    throw new UnavailableError("the nodes' secret was replaced just now: try again");
+  }
   await metadata.propose({ kind: "registerNode", ...node }, { timeoutMs: JOIN_TIMEOUT_MS });
   // ⛔ Also for a member: its configuration may not be committed yet. If this leader died now, the next one would not know
   // the node. That would have its reply, and would never ask again.
   await raft.addLearner(node.id, { timeoutMs: JOIN_TIMEOUT_MS });
-  return encodeField(JOIN.reply, { ...cluster, nodes: [...metadata.state.nodes.values()] });
+  return encodeField(JOIN.reply, {
+    clusterId,
+    secret: sealSecret(secret.secret, { recipients: [publicKey], random }),
+    rotation: secret.rotation,
+    nodes: [...metadata.state.nodes.values()],
+  });
 }
 
 /**

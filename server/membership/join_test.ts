@@ -9,8 +9,9 @@ import {
 } from "../rpc/mod.ts";
 import type { Metadata, NodeInfo } from "../metadata/mod.ts";
 import { type Logger, silentLogger } from "../../world/mod.ts";
-import { SimClock } from "../../tests/sim/world/mod.ts";
+import { SeededRandom, SimClock } from "../../tests/sim/world/mod.ts";
 import { admitNewNode, askToJoin, isClusterAt, logExistingMembership } from "./join.ts";
+import { publicKeyOf } from "./sealed_secret.ts";
 
 function nodeOf(incarnation: string): NodeInfo {
   return {
@@ -21,6 +22,7 @@ function nodeOf(incarnation: string): NodeInfo {
     clientHost: "n3",
     clientPort: 8080,
     nodeEpoch: "nodeEpoch",
+    publicKey: publicKeyOf("ab".repeat(32)),
   };
 }
 
@@ -57,7 +59,9 @@ function setUp(members: number[], registered: NodeInfo[], visit: Error = refusal
       return Promise.reject(visit);
     },
   };
-  const parts = { raft, metadata, peers, cluster: { clusterId: "c", secret: "s" } };
+  const secret = { secret: "s", generation: 0, rotation: new Uint8Array(0) };
+  const cluster = { clusterId: "c", secret, random: new SeededRandom("join") };
+  const parts = { raft, metadata, peers, cluster };
   return { done, admitNewNode: (node: NodeInfo) => admitNewNode(parts, node), raft, visited };
 }
 

@@ -3,22 +3,26 @@
  *
  * | method | request | reply |
  * | ------ | ------- | ----- |
- * | 2 join | node (metadata/command.ts) | cluster UUID string, the members' secret string, list of nodes |
+ * | 2 join | node (metadata/command.ts) | cluster UUID string, the members' secret, sealed for the node (sealed_secret.ts), its rotation, list of nodes |
+ * | 19 confirm secret | the newest rotation, proof of its secret for this connection | the same proof of the other side |
  * | 15 set availability | node epoch string of the caller, which stops; empty: it is available | |
  * | 16 await drained | node epoch string of the caller, which leads nothing any more | empty, when no call to it is open |
  *
  * @module
  */
 
-import { list, string, struct } from "../../world/mod.ts";
+import { bytes, list, string, struct } from "../../world/mod.ts";
 import { type NodeInfo, nodeInfo } from "../metadata/mod.ts";
 import type { NodeCall } from "../rpc/mod.ts";
+import { type SealedSecret, sealedSecret } from "./sealed_secret.ts";
 
 /** What a joining node gets. */
 export interface JoinReply {
   clusterId: string;
   /** What its members prove to each other (cluster_keys.ts). */
-  secret: string;
+  secret: SealedSecret;
+  /** The rotation that brought the secret; empty if there was none. */
+  rotation: Uint8Array;
   nodes: NodeInfo[];
 }
 
@@ -26,7 +30,12 @@ export interface JoinReply {
 export const JOIN: NodeCall<NodeInfo, JoinReply> = {
   method: "join",
   request: nodeInfo,
-  reply: struct({ clusterId: string, secret: string, nodes: list(nodeInfo) }),
+  reply: struct({
+    clusterId: string,
+    secret: sealedSecret,
+    rotation: bytes,
+    nodes: list(nodeInfo),
+  }),
 };
 
 /** A node says whether it may get anything new. */
@@ -40,4 +49,11 @@ export const SET_AVAILABILITY: NodeCall<string, object> = {
 export const AWAIT_DRAINED: NodeCall<string, object> = {
   ...SET_AVAILABILITY,
   method: "awaitDrained",
+};
+
+/** After a rotation, both sides of an open connection prove the new secret. */
+export const CONFIRM_SECRET: NodeCall<{ rotation: Uint8Array; proof: Uint8Array }, Uint8Array> = {
+  method: "confirmSecret",
+  request: struct({ rotation: bytes, proof: bytes }),
+  reply: bytes,
 };

@@ -11,5 +11,7 @@ export * from "./cluster_keys.ts";
 export * from "./handlers.ts";
 export * from "./join.ts";
 export * from "./membership.ts";
+export * from "./node_secret.ts";
 export * from "./peer_addresses.ts";
 export * from "./peer_discovery.ts";
+export * from "./secret_rotation.ts";

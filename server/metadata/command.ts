@@ -61,6 +61,8 @@ export interface NodeInfo {
   zone?: string;
   /** UUID made at each start of the node. */
   nodeEpoch: string;
+  /** New secrets are encrypted for this key (membership/sealed_secret.ts). Missing until a restored node starts. */
+  publicKey?: string;
 }
 
 /**
@@ -83,13 +85,15 @@ export const nodeInfo: Field<NodeInfo> = mapped(
     clientPort: u32,
     nodeEpoch: string,
     zone: string,
+    publicKey: string,
     otherClientAddresses: list(struct<Address>({ host: string, port: u32 })),
   }),
   {
-    from: (node) => ({ zone: "", otherClientAddresses: [], ...node }),
-    to: ({ otherClientAddresses: others, zone, ...node }) => ({
+    from: (node) => ({ zone: "", publicKey: "", otherClientAddresses: [], ...node }),
+    to: ({ otherClientAddresses: others, publicKey, zone, ...node }) => ({
       ...node,
       ...zone !== "" && { zone },
+      ...publicKey !== "" && { publicKey },
       ...others.length > 0 && { otherClientAddresses: others },
     }),
   },
@@ -496,6 +500,8 @@ const COMMANDS = {
   reportBackupDamage: struct({ suffix: string, damage: orNull(string), missing: list(string) }),
   /** Begins a new folder. Stored segments stay in the old one until they are copied. */
   moveBackup: struct({ suffix: string, newSuffix: string }),
+  /** Replaces the nodes' secret. `recipients`: the public keys that it is encrypted for, in the order of the nodes. */
+  rotateSecret: struct({ generation: u32, recipients: list(string), rotation: bytes }),
 };
 
 /** One kind of command, or several. */

@@ -21,6 +21,7 @@ export * from "./partition_name.ts";
 export * from "./rewrites.ts";
 export * from "./queue_state_bytes.ts";
 export * from "./queues.ts";
+export * from "./secret_state.ts";
 export * from "./snapshot.ts";
 export * from "./state.ts";
 export * from "./segment_numbers.ts";

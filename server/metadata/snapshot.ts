@@ -74,6 +74,7 @@ const HEAD = struct({
   /** The incarnations of removed nodes. */
   removed: list(string),
   nodeSettings: list(struct({ node: u32, settings: topicSettings })),
+  secret: struct({ generation: u32, rotation: bytes, isDue: bool }),
   backup: struct<BackupHistory>({
     suffix: string,
     unclosed: list(string),
@@ -175,6 +176,7 @@ export function* encodeSnapshotInSteps(state: MetadataState): Generator<void, Ui
     expectedNodes: state.expectedNodes,
     removed: [...state.removed],
     nodeSettings: [...state.nodeSettings].map(([node, settings]) => ({ node, settings })),
+    secret: state.secret,
     backup: state.backup,
   });
   USERS.write(writer, {
@@ -260,6 +262,7 @@ export function decodeSnapshot(bytes: Uint8Array): MetadataState {
   for (const { next, topic } of head.deleted) state.deleted.set(topic, next);
   state.firstSegmentMin = head.firstSegmentMin;
   state.backup = head.backup;
+  state.secret = { ...head.secret, rotation: head.secret.rotation.slice() };
   for (const node of head.nodes) state.nodes.set(node.id, node);
   state.expectedNodes = head.expectedNodes;
   for (const id of head.draining) state.draining.add(id);

@@ -33,6 +33,7 @@ import { otherDiskText, removedText } from "./node_refusals.ts";
 import { isInternal, partitionName, topicOfPartition } from "./partition_name.ts";
 import { applyRewrite, type CompactionInfo, isPassed, NEVER_COMPACTED } from "./rewrites.ts";
 import { isMostlyState } from "./queue_state_bytes.ts";
+import { applyRotation, FIRST_SECRET, type SecretState } from "./secret_state.ts";
 import { QueueTable } from "./queues.ts";
 import { applyStored, isReleased } from "./stored.ts";
 import { UserTable } from "./users.ts";
@@ -163,6 +164,8 @@ export type Change =
   | { kind: "node"; id: number }
   /** Queues were created or deleted, or have other settings. */
   | { kind: "queues" }
+  /** The nodes' secret was replaced. */
+  | { kind: "secret" }
   /** A user, or the rights of that name. */
   | { kind: "user"; user: string }
   /** One segment of the partition changed or was dropped; `null`: any of them, or it was created or deleted. */
@@ -203,6 +206,7 @@ export class MetadataState {
   /** The settings that were changed for each node, and for all under 0 (broker/node_settings.ts). */
   readonly nodeSettings: Map<number, TopicSettings> = new Map();
   backup: BackupHistory = NEW_BACKUP_HISTORY;
+  secret: SecretState = FIRST_SECRET;
   /** The format of new commands and snapshots. Only commands and snapshots change it. */
   format = 1;
   /** ⛔ Another object after each command. What was looked up here may be used again while this is the same. */
@@ -274,6 +278,8 @@ export class MetadataState {
       case "reportBackupDamage":
       case "moveBackup":
         return outcomeOf(applyBackupCommand(this, command));
+      case "rotateSecret":
+        return outcomeOf(applyRotation(this, command, changes));
       default:
         return unreachable(command);
     }
@@ -618,6 +624,7 @@ export class MetadataState {
       if (held) return refuse(`node ${id} still holds segment ${held.number} of ${partition.name}`);
     }
     this.removed.add(node.incarnation);
+    this.secret = { ...this.secret, isDue: true };
     this.nodes.delete(id);
     this.nodeSettings.delete(id);
     this.draining.delete(id);

@@ -24,7 +24,12 @@ import {
   newIdentity,
   readIdentity,
 } from "../membership/identity.ts";
-import { encodeSnapshot, type MetadataState, NEW_BACKUP_HISTORY } from "../metadata/mod.ts";
+import {
+  encodeSnapshot,
+  FIRST_SECRET,
+  type MetadataState,
+  NEW_BACKUP_HISTORY,
+} from "../metadata/mod.ts";
 import { RestoreError, withUntrusted } from "./backup.ts";
 import { eachAtOnce } from "./backup_records.ts";
 import { logsLeftInBucket } from "./left_in_bucket.ts";
@@ -184,6 +189,7 @@ function snapshotFor(state: MetadataState, { incarnation, nodeId: id }: Identity
     ...{ raftHost: "", raftPort: 0, clientHost: "", clientPort: 0 },
   });
   state.backup = NEW_BACKUP_HISTORY;
+  state.secret = FIRST_SECRET;
   // Clients may know topics that were created after the moment.
   state.firstSegmentMin += SKIPPED_SEGMENTS;
   for (const [name, next] of state.deleted) state.deleted.set(name, next + SKIPPED_SEGMENTS);

@@ -5,13 +5,16 @@
  * | frame | from | body |
  * | ----- | ---- | ---- |
  * | `hello` | the connecting side | see below |
- * | `challenge` | the other side | nonce uuid |
- * | `proof` | the connecting side | HMAC over the two frames before (proof.ts); empty: it has no key |
+ * | `challenge` | the other side | nonce uuid; the newest rotation of the nodes' secret, if the hello claims that |
+ * | `proof` | the connecting side | HMAC over the two frames before (proof.ts), then its newest rotation, if that is another; empty: it has no key |
  * | `welcome` | the other side | HMAC over all frames before and the rest of this one, as bytes; then as `hello` |
  * | or `refused` | the other side | see below |
  *
  * ⛔ Until the proof is there, the `hello` is only a stranger's text: nothing may follow from it. The side that connects
  * proves itself first. Otherwise anybody could connect, and then try passwords on the answer at home.
+ *
+ * A rotation authenticates itself (membership/sealed_secret.ts). So a node that has missed one adopts it before the proof,
+ * on either side, and both prove the newest secret.
  *
  * The connecting side checks the `welcome`, and may send `refused` itself. Bodies of `hello` and `welcome`:
  *
@@ -76,7 +79,15 @@ import {
 } from "./frame.ts";
 import type { PastNodeEpochs } from "./node_epochs.ts";
 import { AuthenticatedConnection } from "./authenticated_connection.ts";
-import { type Claim, isSameProof, type NodeKeys, prove } from "./proof.ts";
+import {
+  type Claim,
+  ClaimKind,
+  isSameProof,
+  type NodeKeys,
+  prove,
+  type RotatingSecret,
+  type SecretSession,
+} from "./proof.ts";
 
 /**
  * The protocol version of this program. Nodes whose versions differ by at most one work together. A node reads metadata
@@ -88,8 +99,10 @@ export const NO_CLUSTER = "00000000-0000-0000-0000-000000000000";
 /** A `welcome` needs none: it answers to two that are signed with it. */
 const NO_NONCE = NO_CLUSTER;
 const NO_PROOF = new Uint8Array(0);
-/** Largest body of a handshake frame. */
-export const MAX_HANDSHAKE_BODY_BYTES = 2 * 1024;
+const NONCE_BYTES = 16;
+const PROOF_BYTES = 32;
+/** Largest body of a handshake frame. A rotation for 256 nodes has 43 KiB. */
+export const MAX_HANDSHAKE_BODY_BYTES = 48 * 1024;
 const MAX_REASON_BYTES = 1024;
 const MAGIC = 0x4e4c4157; // "WALN" as little-endian u32
 
@@ -127,6 +140,10 @@ export interface Hello extends NodeIdentity, Omit<Opening, "nonce"> {
   version: number;
   /** ⛔ Whether it has proved its {@link claim}. If not, a stranger may have written all of this. */
   isProved: boolean;
+  /** ⛔ What it has proved is a secret that was replaced. Such a node must be refused. */
+  isOutdated?: boolean;
+  /** Missing in a cluster with a password. */
+  session?: SecretSession;
 }
 
 /** Why a node is refused. */
@@ -285,16 +302,22 @@ export function initiateHandshake(
   options: HandshakeOptions & Pick<Opening, "forNode" | "purpose">,
 ): Promise<HandshakeResult> {
   return withDeadline(connection, options, async (reader) => {
-    const { forNode, network, purpose, random, self } = options;
-    const { key, ...claim } = await options.keys.own();
+    const { forNode, keys, network, purpose, random, self } = options;
+    const { key: firstKey, ...claim } = await keys.own();
     const hasPacketMac = !!network.packetMac;
     const nonce = random.uuid();
     const hello = encodeHello(self(), { purpose, nonce, forNode, claim, hasPacketMac });
     await writeHandshake(connection, FrameKind.hello, hello);
     await readFrame(connection, reader, FrameKind.challenge);
     const said = [hello, reader.body.slice()];
+    const rotating = claim.kind === ClaimKind.secret ? keys.rotating : undefined;
+    const offered = said[1]!.subarray(NONCE_BYTES);
+    rotating?.learn(offered);
+    const generation = rotating?.generation ?? 0, rotation = rotating?.rotation ?? offered;
+    const key = rotating === undefined ? firstKey : (await keys.own()).key;
     const proof = key === null ? NO_PROOF : prove(key, "connect", said);
-    await writeHandshake(connection, FrameKind.proof, proof);
+    const parts = isSameProof(rotation, offered) ? [proof] : [proof, rotation];
+    await writeHandshake(connection, FrameKind.proof, concatBytes(parts));
     const isRight = (purpose: "refuse" | "welcome") => (proof: Uint8Array, body: Uint8Array) =>
       key !== null && isSameProof(proof, prove(key, purpose, [...said, body]));
     await readFrame(connection, reader, FrameKind.welcome, isRight("refuse"));
@@ -303,7 +326,12 @@ export function initiateHandshake(
     const body = welcome.rest();
     const misfit = versionRefusal(body);
     if (misfit !== undefined) await refuse(connection, { refuse: misfit });
-    const other = { ...decodeHello(body), claim, isProved: isRight("welcome")(given, body) };
+    const other: Hello = {
+      ...decodeHello(body),
+      claim,
+      isProved: isRight("welcome")(given, body),
+      ...rotating && sessionOf(rotating, { generation, transcript: said }),
+    };
     const session = begin(connection, reader, options, {
       key: other.isProved ? key : null,
       isCaller: true,
@@ -333,14 +361,25 @@ export function acceptHandshake(
     const misfit = versionRefusal(body);
     if (misfit !== undefined) await refuse(connection, { refuse: misfit });
     const claimed = decodeHello(body);
-    const challenge = new ByteWriter().uuid(random.uuid()).copy();
+    const { rotating } = keys, hasSecret = claimed.claim.kind === ClaimKind.secret;
+    const offered = hasSecret && rotating ? rotating.rotation : NO_PROOF;
+    const challenge = new ByteWriter().uuid(random.uuid()).raw(offered).copy();
     await writeHandshake(connection, FrameKind.challenge, challenge);
     await readFrame(connection, reader, FrameKind.proof);
     const said = [body, challenge];
-    const proof = reader.body.slice();
-    const key = (await keys.accepted(claimed.claim))
-      .find((key) => isSameProof(proof, prove(key, "connect", said)));
-    const hello = { ...claimed, isProved: key !== undefined };
+    const proof = reader.body.slice(0, PROOF_BYTES);
+    if (hasSecret) rotating?.learn(reader.body.slice(PROOF_BYTES));
+    const generation = rotating?.generation ?? 0;
+    const fits = (key: Uint8Array) => isSameProof(proof, prove(key, "connect", said));
+    const current = (await keys.accepted(claimed.claim)).find(fits);
+    // A removed node believes a refusal only if it is signed with the secret that it has.
+    const key = current ?? (hasSecret ? rotating?.retiredKeys().find(fits) : undefined);
+    const hello: Hello = {
+      ...claimed,
+      isProved: key !== undefined,
+      ...rotating &&
+        sessionOf(rotating, { generation: key === current ? generation : -1, transcript: said }),
+    };
     const admission = isForOther(hello, self) ?? options.admit(hello, "incoming");
     if ("refuse" in admission) await refuse(connection, admission, { hello, key, said });
     const { claim, nodeId, purpose } = hello;
@@ -358,6 +397,14 @@ export function acceptHandshake(
     });
     return { hello, ...session };
   });
+}
+
+/** The secret may have been replaced during the handshake, too. */
+function sessionOf(
+  { generation }: RotatingSecret,
+  session: SecretSession,
+): Pick<Hello, "isOutdated" | "session"> {
+  return { session, isOutdated: session.generation < generation };
 }
 
 /**

@@ -5,7 +5,7 @@
  * | ------ | ------ |
  * | 1 raft, one-way | raft/message_codec.ts |
  * | 3 propose | metadata/metadata.ts |
- * | 2 join, 15 set availability, 16 await drained | membership/messages.ts |
+ * | 2 join, 15 set availability, 16 await drained, 19 confirm secret | membership/messages.ts |
  * | 18 known addresses | membership/peer_discovery.ts |
  * | 4 append, 5 consume, 6 read, 14 read open | partitions/messages.ts |
  * | 7 replicate, 8 probe, 9 fence, 10 complete replica, 11 copy records, 12 digest, 20 producers, 54 queues | replication/replica_calls.ts |
@@ -48,6 +48,7 @@ export const METHOD = {
   awaitDrained: 16,
   rollbackCounter: 17,
   knownAddresses: 18,
+  confirmSecret: 19,
   producers: 20,
   coordinator: 21,
   appendValues: 22,
@@ -86,7 +87,7 @@ export function methodNameOf(method: number): MethodName | undefined {
  */
 export type MethodHandler = (
   body: Uint8Array,
-  caller: Pick<Caller, "nodeId" | "incarnation" | "nodeEpoch" | "isProved" | "version">,
+  caller: Pick<Caller, "nodeId" | "incarnation" | "nodeEpoch" | "isProved" | "session" | "version">,
 ) => Promise<Reply> | void;
 
 /** The handlers of one part. */

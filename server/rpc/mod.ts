@@ -20,7 +20,13 @@ export {
   type Refusal,
   RefusalCode,
 } from "./handshake.ts";
-export { type Claim, ClaimKind, type NodeKeys, type ProvableClaim } from "./proof.ts";
+export {
+  type Claim,
+  ClaimKind,
+  type NodeKeys,
+  type ProvableClaim,
+  type RotatingSecret,
+} from "./proof.ts";
 export { Peers, type PeersOptions } from "./peers.ts";
 export { ACCEPT_MS, type PortProbe } from "./port_probe.ts";
 export type { LongBody } from "./frame_queue.ts";

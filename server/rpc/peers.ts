@@ -306,6 +306,13 @@ export class Peers {
     return [...this.#wallStartsMs.values()].map((startMs) => startMs + nowMs);
   }
 
+  /** Ends the connections whose `hello` matches. They are made again. */
+  disconnect(matches: (hello: Hello) => boolean, reason: string): void {
+    for (const link of this.#links.values()) {
+      if (link.hello && matches(link.hello)) link.disconnect(reason);
+    }
+  }
+
   /** Closes all connections. Waiting calls are rejected. */
   close(): void {
     this.#isClosed = true;
@@ -402,6 +409,10 @@ class PeerLink {
   /** Ends a pause: the peer has connected to this node, so an attempt may succeed now. */
   wake(): void {
     this.#endPause?.abort();
+  }
+
+  disconnect(reason: string): void {
+    this.#connection?.close(reason);
   }
 
   close(reason: string): void {

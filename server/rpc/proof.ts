@@ -48,10 +48,41 @@ export interface NodeKeys {
   own(): Promise<ProvableClaim>;
   /** Returns the keys with which another node can prove its claim. None: it can't. */
   accepted(claim: Claim): Promise<readonly Uint8Array[]>;
+  /** Missing: the keys don't come from a secret that is rotated. */
+  readonly rotating?: RotatingSecret | undefined;
+}
+
+/** What a handshake needs to bring the side with the older secret up to date (server/membership/node_secret.ts). */
+export interface RotatingSecret {
+  /** Number of rotations that this node has adopted. */
+  readonly generation: number;
+  /** The last one; empty if there was none. Strangers may see it: only members can decrypt it. */
+  readonly rotation: Uint8Array;
+  /** Adopts a rotation if it is newer, is for this node, and comes from its cluster. Ignores all other bytes. */
+  learn(rotation: Uint8Array): void;
+  /** The keys of earlier secrets. ⛔ They only authenticate a refusal. */
+  retiredKeys(): readonly Uint8Array[];
+}
+
+/** Which secret the other side of one connection has proved. */
+export interface SecretSession {
+  /** It grows when the other side proves a later secret on this connection. */
+  generation: number;
+  /** The first frames of the handshake. They bind such a proof to the connection. */
+  readonly transcript: readonly Uint8Array[];
 }
 
 /** What a proof is for, so that none serves for anything else. */
-export type ProofPurpose = "callee" | "caller" | "connect" | "join" | "refuse" | "welcome";
+export type ProofPurpose =
+  | "callee"
+  | "caller"
+  | "confirm"
+  | "confirmed"
+  | "connect"
+  | "fingerprint"
+  | "join"
+  | "refuse"
+  | "welcome";
 
 /**
  * Makes a proof. `said`: the bodies of the handshake's frames so far. For `caller` and `callee` it isn't sent, but is the key

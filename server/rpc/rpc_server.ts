@@ -84,7 +84,7 @@ export class RpcServer {
    * nodes out.
    */
   readonly #pending = new PendingConnections(MAX_PENDING_CONNECTIONS);
-  readonly #open = new Set<RpcConnection>();
+  readonly #open = new Map<RpcConnection, Hello>();
   /** The stream of each node. A newer one replaces it, so that messages stay in order. */
   readonly #streams = new Map<number, { nodeEpoch: string; rpc: RpcConnection }>();
   /** Reasons of failed handshakes since the last one of a node's stream. Each is logged once. */
@@ -126,7 +126,12 @@ export class RpcServer {
     this.#isClosed = true;
     this.#listener.close();
     this.#pending.closeAll();
-    for (const rpc of [...this.#open]) rpc.close("This node is stopping.");
+    for (const rpc of [...this.#open.keys()]) rpc.close("This node is stopping.");
+  }
+
+  /** Ends the connections whose `hello` matches. */
+  disconnect(matches: (hello: Hello) => boolean, reason: string): void {
+    for (const [rpc, hello] of [...this.#open]) if (matches(hello)) rpc.close(reason);
   }
 
   /**
@@ -230,7 +235,7 @@ export class RpcServer {
       // ⛔ Not for visits: a stranger, who may visit an open cluster, could fail in between, and fill the disk with lines.
       this.#failuresLogged.clear();
     }
-    this.#open.add(rpc);
+    this.#open.set(rpc, hello);
     logger.log("debug", "A node connected", { peer: hello.nodeId, remote: caller.remote });
     onHeard();
     rpc.start();

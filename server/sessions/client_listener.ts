@@ -79,6 +79,8 @@ export interface ClientListenerParts {
     forwardedFor?: string | null,
   ) => Access;
   quotas: UserQuotas;
+  /** One more listener, whose clients are told the addresses of the first. */
+  ownerListener?: Listener | undefined;
 }
 
 /** See {@link ClientListener.connections}. */
@@ -112,7 +114,7 @@ export class ClientListener {
   readonly #loggedMs: Map<string, number> = new Map();
 
   constructor(listeners: readonly Listener[], parts: ClientListenerParts) {
-    this.#listeners = listeners;
+    this.#listeners = parts.ownerListener ? [...listeners, parts.ownerListener] : listeners;
     this.#parts = parts;
     const { memory } = parts, bufferBytes = memory.bytesOf("connections");
     const affordable = Math.floor(IDLE_FRACTION_MAX * bufferBytes / IDLE_SESSION_BYTES_MAX);
@@ -138,7 +140,7 @@ export class ClientListener {
     for (const [number, listener] of this.#listeners.entries()) {
       acceptAll(listener, { clock, logger, who: "clients" }, (connection) => {
         if (this.#isClosed) connection.close();
-        else this.#serve(connection, number);
+        else this.#serve(connection, listener === this.#parts.ownerListener ? 0 : number);
       });
     }
     this.#every(SWEEP_MS, () => this.#sweep());

@@ -257,6 +257,7 @@ export const BROKER_RULES: Rules<Broker> = {
       options?.validateOnly ? [] : audited("change node", `${node || "all"}`, changesText(changes)),
   },
   expectNodes: { needs: cluster("alter"), audit: ([count]) => audited("expect nodes", `${count}`) },
+  rotateSecret: { needs: cluster("alter"), audit: () => audited("rotate secret", "nodes") },
   moveBackup: { needs: cluster("alter"), audit: () => audited("move backup", "new folder") },
   removeNode: {
     needs: cluster("alter"),

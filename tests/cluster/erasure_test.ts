@@ -36,6 +36,7 @@ function topicsIn(folder: string, topics: readonly string[]): string[] {
         for (const name of fs.readdirSync(path)) search(`${path}/${name}`);
         return;
       }
+      if (fs.statSync(path).isSocket()) return;
       const bytes = fs.readFileSync(path);
       for (const topic of topics) if (bytes.includes(markOf(topic))) found.add(topic);
     } catch (error) {

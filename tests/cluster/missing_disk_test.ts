@@ -28,11 +28,11 @@ async function mustHaveAll(port: number): Promise<void> {
   client.close();
 }
 
-/** All files of a directory, as they are on disk, but for the token that each start makes anew. */
+/** All files of a directory, as they are on disk, but for the token and the socket that each start makes anew. */
 async function contentOf(folder: string): Promise<Map<string, string>> {
   const content = new Map<string, string>();
   for await (const { name, isSymlink } of Deno.readDir(folder)) {
-    if (name === "owner.token") continue;
+    if (name.startsWith("owner.")) continue;
     const path = `${folder}/${name}`;
     const bytes = isSymlink
       ? new TextEncoder().encode(await Deno.readLink(path))

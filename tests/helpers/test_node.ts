@@ -4,17 +4,25 @@
  * @module
  */
 
+import { listenOnOwnerSocket, writeOwnerToken } from "../../cli/common/mod.ts";
 import { type Node, type NodeConfig, startNode } from "../../server/mod.ts";
 import { formatAddress, silentLogger } from "../../world/mod.ts";
 import { RealClock, RealNetwork, RealRandom } from "../../world/real/mod.ts";
 import { SeededRandom, SimDrive } from "../sim/world/mod.ts";
 
-/** Starts a node on ports that the system chooses. It stops when the result is disposed. */
-export async function startTestNode(changes: Partial<NodeConfig> = {}): Promise<
+/**
+ * Starts a node on ports that the system chooses. It stops when the result is disposed. `dataDir` gets its token and its
+ * socket, for `walrus cli --data-dir`.
+ */
+export async function startTestNode(
+  changes: Partial<NodeConfig> = {},
+  { dataDir }: { dataDir?: string } = {},
+): Promise<
   { readonly node: Node; readonly address: string } & AsyncDisposable
 > {
   const clock = new RealClock();
   const listen = { host: "127.0.0.1", port: 0 };
+  const ownerListener = dataDir === undefined ? null : await listenOnOwnerSocket(dataDir);
   const node = await startNode({
     nodeId: 1,
     raft: listen,
@@ -30,6 +38,7 @@ export async function startTestNode(changes: Partial<NodeConfig> = {}): Promise<
     repairAfterMs: 60_000,
     maxFrameBytes: 2 ** 20,
     version: "test",
+    ...(dataDir !== undefined && { localToken: writeOwnerToken(dataDir) }),
     ...changes,
   }, {
     clock,
@@ -37,10 +46,14 @@ export async function startTestNode(changes: Partial<NodeConfig> = {}): Promise<
     network: new RealNetwork(),
     disk: new SimDrive({ clock, random: new SeededRandom("disk") }).mount(),
     logger: silentLogger,
+    ...(ownerListener && { ownerListener }),
   });
   return {
     node,
     address: formatAddress(node.clientAddress),
-    [Symbol.asyncDispose]: () => node.stop(),
+    [Symbol.asyncDispose]: async () => {
+      await node.stop();
+      await ownerListener?.[Symbol.asyncDispose]();
+    },
   };
 }

@@ -41,6 +41,7 @@ const GRANTS: readonly Grant[] = [
   { place: "server/metadata/dead_letter_topics.ts", may: ["node"], because: "hashes only compute" },
   { place: "server/queues/steering_headers.ts", may: ["clock"], because: "Temporal only parses" },
   { place: "server/metadata/topic_id.ts", may: ["node"], because: "hashes only compute" },
+  { place: "server/membership/sealed_secret.ts", may: ["node"], because: "ciphers only compute" },
   { place: "server/queues/dead_letters.ts", may: ["node"], because: "hashes only compute" },
   { place: "server/rpc/proof.ts", may: ["node"], because: "HMACs only compute" },
   { place: "server/users/scram.ts", may: ["node"], because: "hashes and HMACs only compute" },

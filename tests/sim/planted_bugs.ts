@@ -21,6 +21,7 @@ import { PLANTED_TRUST_BUGS } from "./planted_trust_bugs.ts";
 import { PLANTED_WORKER_BUGS } from "./planted_worker_bugs.ts";
 import { PLANTED_TRANSACTION_BUGS } from "./planted_transaction_bugs.ts";
 import { PLANTED_QUEUE_BUGS } from "./planted_queue_bugs.ts";
+import { PLANTED_SECRET_BUGS } from "./planted_secret_bugs.ts";
 import { PLANTED_REQUEST_BUGS } from "./planted_request_bugs.ts";
 import type { ScenarioName } from "./simulation.ts";
 
@@ -90,6 +91,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
   ...PLANTED_QUOTA_BUGS,
   ...PLANTED_TRUST_BUGS,
   ...PLANTED_WORKER_BUGS,
+  ...PLANTED_SECRET_BUGS,
   ...PLANTED_TRANSACTION_BUGS,
   ...PLANTED_QUEUE_BUGS,
   ...PLANTED_REQUEST_BUGS,

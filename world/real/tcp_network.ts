@@ -20,7 +20,7 @@ export class TcpNetwork implements Network {
   async listen(address: Address): Promise<Listener> {
     try {
       const listener = Deno.listen({ hostname: address.host, port: address.port });
-      return new TcpListener(listener, address.host);
+      return new RuntimeListener(listener, { host: address.host, port: listener.addr.port });
     } catch (error) {
       throw networkErrorFrom(error, `Can't listen on ${formatAddress(address)}`);
     }
@@ -33,7 +33,7 @@ export class TcpNetwork implements Network {
     const connect = () =>
       Deno.connect({ hostname: address.host, port: address.port, signal: deadline.signal });
     try {
-      return new TcpConnection(
+      return new RuntimeConnection(
         await connect().catch((error) => {
           // A listener that is just closing resets it. That is no refusal, but the next attempt tells.
           if (error instanceof Deno.errors.ConnectionReset) return connect();
@@ -53,19 +53,20 @@ export class TcpNetwork implements Network {
   }
 }
 
-class TcpListener implements Listener {
+/** {@link Listener} over one of the runtime, for TCP or a Unix socket. */
+export class RuntimeListener implements Listener {
   readonly address: Address;
-  readonly #listener: Deno.TcpListener;
+  readonly #listener: Deno.TcpListener | Deno.UnixListener;
 
-  constructor(listener: Deno.TcpListener, host: string) {
+  constructor(listener: Deno.TcpListener | Deno.UnixListener, address: Address) {
     this.#listener = listener;
-    this.address = { host, port: listener.addr.port };
+    this.address = address;
   }
 
   async accept(): Promise<Connection | null> {
     while (true) {
       try {
-        return new TcpConnection(await this.#listener.accept());
+        return new RuntimeConnection(await this.#listener.accept());
       } catch (error) {
         if (error instanceof Deno.errors.BadResource) return null;
         if (error instanceof Deno.errors.Interrupted) return null;
@@ -87,13 +88,18 @@ class TcpListener implements Listener {
   }
 }
 
-class TcpConnection implements Connection {
+/** {@link Connection} over one of the runtime. The other side of a Unix socket is called `unix:0`. */
+export class RuntimeConnection implements Connection {
   readonly remote: string;
-  #conn: Deno.TcpConn;
+  #conn: Deno.Conn;
   #closed = false;
 
-  constructor(conn: Deno.TcpConn) {
+  constructor(conn: Deno.TcpConn | Deno.UnixConn) {
     this.#conn = conn;
+    if (!("setNoDelay" in conn)) {
+      this.remote = "unix:0";
+      return;
+    }
     const { hostname, port } = conn.remoteAddr;
     this.remote = formatAddress({ host: hostname, port });
     try {

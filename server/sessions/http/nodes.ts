@@ -166,6 +166,25 @@ const removeNode = createRoute({
   responses: { 202: jsonOf(Node, "It has begun to leave"), ...PROBLEMS },
 });
 
+/** The result of `POST /v1/cluster/secret-rotations`. */
+export const SecretRotation = z.object({
+  generation: count.describe("Number of rotations since the cluster began"),
+  unreachableNodes: z.array(count).describe("They get the new secret when they next connect"),
+}).openapi("SecretRotation");
+
+/** See {@link SecretRotation}. */
+export type SecretRotation = z.infer<typeof SecretRotation>;
+
+const rotateSecret = createRoute({
+  tags,
+  method: "post",
+  path: "/v1/cluster/secret-rotations",
+  summary: "Replace the nodes' secret",
+  description: "Earlier join tokens, and the disks of removed nodes, give no access afterwards. " +
+    "No connection is interrupted. The removal of a node does this by itself.",
+  responses: { 200: jsonOf(SecretRotation, "It is replaced"), ...PROBLEMS },
+});
+
 /** The result of `POST /v1/backup/folders`. */
 export const BackupFolder = z.object({
   folder: z.string().describe("The folder of the bucket that the backup is written to from now on"),
@@ -257,6 +276,9 @@ export function nodeRoutes(): App {
     const acceptLoss = context.req.valid("query").acceptLoss === "true";
     await broker.removeNode(id, { acceptLoss });
     return context.json(await findNode(broker, { id, listener }), 202);
+  });
+  app.openapi(rotateSecret, async (context) => {
+    return context.json(await context.var.access.broker().rotateSecret(), 200);
   });
   app.openapi(createBackupFolder, async (context) => {
     return context.json(await context.var.access.broker().moveBackup(), 202);

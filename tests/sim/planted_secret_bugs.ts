@@ -1,0 +1,74 @@
+/**
+ * The planted bugs (`planted_bugs.ts`) of the rules for the nodes' secret and the owner token.
+ *
+ * @module
+ */
+
+import type { Edit, PlantedBug } from "./planted_bugs.ts";
+
+const ROTATION_TEST = "tests/sim/secret_rotation_test.ts";
+
+/** `filter`: a part of the name of the test that finds it. */
+function bug(rule: string, [file, filter]: [string, string], edit: Edit): PlantedBug {
+  return { rule, edits: [edit], scenario: null, test: { file, filter }, seedsMax: 1 };
+}
+
+/** By name. */
+export const PLANTED_SECRET_BUGS: Readonly<Record<string, PlantedBug>> = {
+  removalKeepsSecret: bug("each removal of a node replaces the secret", [
+    ROTATION_TEST,
+    "disk of a removed node",
+  ], {
+    file: "server/metadata/state.ts",
+    from: "{ ...this.secret, isDue: true }",
+    to: "{ ...this.secret }",
+  }),
+  retiredSecretAdmits: bug("a replaced secret only authenticates a refusal", [
+    ROTATION_TEST,
+    "disk of a removed node",
+  ], {
+    file: "server/membership/admission.ts",
+    from: " || !hello.isOutdated) return admission;",
+    to: " || hello.isProved) return admission;",
+  }),
+  oldConnectionStays: bug("a connection proves the new secret, or is closed", [
+    ROTATION_TEST,
+    "closes the connections",
+  ], {
+    file: "server/membership/secret_rotation.ts",
+    from: "      rpcServer.disconnect(isOld, why);\n",
+    to: "",
+  }),
+  forgedRotation: bug("a rotation counts only if it has the node's present secret", [
+    "server/membership/sealed_secret_test.ts",
+    "forged",
+  ], {
+    file: "server/membership/sealed_secret.ts",
+    from: "ENCODER.encode(own.secret)) ? secret : null;",
+    to: "ENCODER.encode(ancestor)) ? secret : null;",
+  }),
+  registeredKeyIsDropped: bug("a node keeps its registered key until another one is registered", [
+    ROTATION_TEST,
+    "was down",
+  ], {
+    file: "server/membership/node_secret.ts",
+    from: "    if (!before.isRegistered) return;\n",
+    to: "",
+  }),
+  rotationSkipsMember: bug("a rotation is encrypted for exactly the members", [
+    "server/metadata/secret_state_test.ts",
+    "exactly",
+  ], {
+    file: "server/metadata/secret_state.ts",
+    from: " || !isForMembers) {",
+    to: ") {",
+  }),
+  tokenGoesToAddress: bug("the owner token is sent only to the socket in the data directory", [
+    "cli/common/owner_socket_test.ts",
+    "no address",
+  ], {
+    file: "cli/common/owner_socket.ts",
+    from: ", network: { connect } };",
+    to: " };",
+  }),
+};

@@ -1,0 +1,61 @@
+/**
+ * Unix domain sockets (unix(7)), as a {@link Listener} and as {@link Connection}s.
+ *
+ * @module
+ */
+
+import { basename, dirname } from "node:path";
+import type { Connection, Listener } from "../network.ts";
+import { PinnedFolder } from "./pinned_path.ts";
+import { RuntimeConnection, RuntimeListener } from "./tcp_network.ts";
+
+/** Maximum length of a socket's path, in bytes: `sun_path` has 104 on macOS and 108 on Linux, with the final zero. */
+const PATH_BYTES_MAX = 103;
+
+/** A listener that must be disposed, which deletes its socket. */
+export interface UnixListener extends Listener, AsyncDisposable {}
+
+/**
+ * Listens on a socket that only this user can connect to. It replaces a file at that path.
+ *
+ * @throws the runtime's errors, for example if the file system has no sockets.
+ */
+export async function listenOnUnixSocket(path: string): Promise<UnixListener> {
+  await using cleanup = new AsyncDisposableStack();
+  const short = cleanup.use(await shortPathOf(path));
+  await remove(path);
+  const socket = Deno.listen({ transport: "unix", path: short.path });
+  const listener = new RuntimeListener(socket, { host: "unix", port: 0 });
+  // The runtime deletes the socket by its short path when it is closed, so that path must still be valid then.
+  cleanup.defer(async () => {
+    listener.close();
+    await remove(path).catch(() => {});
+  });
+  await Deno.chmod(path, 0o600);
+  const kept = cleanup.move();
+  return Object.assign(listener, { [Symbol.asyncDispose]: () => kept.disposeAsync() });
+}
+
+/** Connects to a socket. @throws the runtime's errors. */
+export async function connectToUnixSocket(path: string): Promise<Connection> {
+  await using short = await shortPathOf(path);
+  return new RuntimeConnection(await Deno.connect({ transport: "unix", path: short.path }));
+}
+
+/** A long path is reached through a descriptor of its directory. That works only on Linux. */
+async function shortPathOf(path: string): Promise<{ path: string } & AsyncDisposable> {
+  const isShort = new TextEncoder().encode(path).length <= PATH_BYTES_MAX;
+  const folder = isShort ? null : await PinnedFolder.openRoot(dirname(path));
+  return {
+    path: folder?.pathOf(basename(path)) ?? path,
+    [Symbol.asyncDispose]: async () => await folder?.[Symbol.asyncDispose](),
+  };
+}
+
+async function remove(path: string): Promise<void> {
+  try {
+    await Deno.remove(path);
+  } catch (error) {
+    if (!(error instanceof Deno.errors.NotFound)) throw error;
+  }
+}
