@@ -49,6 +49,7 @@ import {
   mustBeInSync,
   parseDurability,
   type SettingChanges,
+  settingsOf,
   withSettings,
 } from "./topic_settings.ts";
 
@@ -94,6 +95,12 @@ export interface ChangeOptions {
   assigned?: Assignments | undefined;
 }
 
+/** Options of {@link TopicAdmin.register}. */
+export interface RegisterOptions extends Pick<ChangeOptions, "owner"> {
+  /** Called before the topic is created or changed. Throws if the caller may not do that. */
+  authorize?: (operation: "alter" | "create") => void;
+}
+
 /** One per node. */
 export class TopicAdmin {
   readonly #parts: TopicAdminParts;
@@ -111,11 +118,12 @@ export class TopicAdmin {
   async register(
     topic: string,
     { partitions, settings }: NewTopic = { partitions: null, settings: {} },
-    { owner = "" }: Pick<ChangeOptions, "owner"> = {},
+    { authorize, owner = "" }: RegisterOptions = {},
   ): Promise<void> {
     // `propose` resolves when the command is applied here too, so the state is up to date in each round.
     for (let known = await this.#asOfNow(topic);; known = this.#known(topic)) {
       if (known === undefined) {
+        authorize?.("create");
         // Another client may create it first, with other settings, or delete it again. So look at it once more.
         await this.#create(this.creation(topic, { owner, partitions: partitions ?? 1, settings }));
         continue;
@@ -123,6 +131,9 @@ export class TopicAdmin {
       mustAgree(known, settings);
       const count = partitions ?? known.partitions.length;
       if (count < known.partitions.length) throw tooFew(known, count);
+      if (count > known.partitions.length || changesSettings(settingsOf(known), settings)) {
+        authorize?.("alter");
+      }
       await this.#change(known, settings);
       if (count > known.partitions.length) await this.#add(known, count);
       const now = this.#known(topic);

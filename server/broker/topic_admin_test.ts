@@ -223,3 +223,18 @@ Deno.test("TopicAdmin leaves time between commands with many partitions, and sma
   assert.deepEqual([...state.topics.keys()], ["first", "small"]);
   await clock.settle(next);
 });
+
+Deno.test("TopicAdmin.register() asks for the right to each change that it makes", async () => {
+  const { admin } = setUp();
+  const asked: string[] = [];
+  const register = (settings: Record<string, string>, partitions = 1) =>
+    admin.register("fresh", { partitions, settings }, {
+      authorize: (operation) => asked.push(operation),
+    });
+  await register({ retention_ms: "5", rf: "1" });
+  await register({ retention_ms: "5", rf: "1" });
+  assert.deepEqual(asked, ["create"]);
+  await register({ retention_ms: "6" });
+  await register({}, 2);
+  assert.deepEqual(asked, ["create", "alter", "alter"]);
+});

@@ -55,23 +55,33 @@ export class UserAdmin {
   async list(): Promise<readonly UserReport[]> {
     await this.#refresh();
     const { byName, rights } = this.#parts.metadata.state.users;
-    return [...new Set([...byName.keys(), ...rights.keys()])].sort().map((name) => {
-      const { credentials = [], quota = NO_QUOTA } = byName.get(name) ?? {};
-      return {
-        name,
-        credentials: credentials.map(({ iterations, mechanism }) => ({ mechanism, iterations })),
-        quota,
-        rights: rights.get(name) ?? [],
-      };
-    });
+    return [...new Set([...byName.keys(), ...rights.keys()])].sort().map((name) =>
+      this.#reportOf(name)
+    );
   }
 
-  /** Creates or changes a user. `mustBeNew`: refuses one that exists. @throws {RefusedError} */
+  #reportOf(name: string): UserReport {
+    const { byName, rights } = this.#parts.metadata.state.users;
+    const { credentials = [], quota = NO_QUOTA } = byName.get(name) ?? {};
+    return {
+      name,
+      credentials: credentials.map(({ iterations, mechanism }) => ({ mechanism, iterations })),
+      quota,
+      rights: rights.get(name) ?? [],
+    };
+  }
+
+  /**
+   * Creates or changes a user, and returns it: a caller who changes its own password can't ask afterwards.
+   * `mustBeNew`: refuses one that exists.
+   *
+   * @throws {RefusedError}
+   */
   async put(
     name: string,
     { credentials, password, quota }: UserChange,
     { mustBeNew = false }: { mustBeNew?: boolean } = {},
-  ): Promise<void> {
+  ): Promise<UserReport> {
     const limits = Object.values(quota ?? NO_QUOTA).filter((limit) => limit !== null);
     const wrong = limits.find((limit) => !Number.isSafeInteger(limit + 1) || limit < 1);
     if (wrong !== undefined) {
@@ -91,6 +101,7 @@ export class UserAdmin {
     const derived = password === undefined ? credentials : await this.#derive(password);
     const expectedVersion = mustBeNew ? 0 : null;
     await this.#put(name, { credentials: derived, quota, expectedVersion });
+    return this.#reportOf(name);
   }
 
   /** Removes one credential. The user and its rights stay. @throws {RefusedError} if it has none. */
@@ -118,11 +129,12 @@ export class UserAdmin {
   }
 
   /** Grants and revokes rights of a name, which needn't be a user yet. `anonymous`: everybody, without a login. */
-  changeRights(
+  async changeRights(
     name: string,
     { add = [], remove = [] }: { add?: readonly Right[]; remove?: readonly Right[] },
-  ): Promise<void> {
-    return this.#propose({ kind: "changeRights", user: name, add, remove });
+  ): Promise<UserReport> {
+    await this.#propose({ kind: "changeRights", user: name, add, remove });
+    return this.#reportOf(name);
   }
 
   #put(

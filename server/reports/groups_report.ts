@@ -94,7 +94,7 @@ export async function groupsReport(view: GroupsView): Promise<GroupReport[]> {
   for (const group of [...new Set([...rows.keys(), ...heads.keys()])].sort()) {
     const own = [...rows.get(group)?.values() ?? []].sort(byPartition);
     const head = heads.get(group) ?? { group, kind: null, state: "empty", members: [] };
-    reports.push({ ...head, positions: own, lag: sumOf(own) });
+    reports.push({ ...head, positions: own, lag: totalLagOf(own) });
     if ((made += own.length) < ROWS_PER_CHECK) continue;
     await pause();
     made = 0;
@@ -112,7 +112,8 @@ function rowOf(partition: PartitionInfo, end: number | null, position: Position)
   return { topic: partition.topic.name, partition: partition.index, ...position, end, lag };
 }
 
-function sumOf(rows: readonly GroupPosition[]): number | null {
+/** Returns the lag of a group with these positions; `null` if that of one of them is unknown. */
+export function totalLagOf(rows: readonly GroupPosition[]): number | null {
   let sum = 0;
   for (const { committed, lag } of rows) {
     if (committed === null) continue;

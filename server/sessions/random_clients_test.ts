@@ -76,6 +76,8 @@ class Users {
       },
       rights: [],
       may: () => true,
+      must: () => {},
+      keyScope: "",
       broker: () => caller.view(broker),
       logIn: (_name, password) => logIn(textOf(password)),
       logInWith: (secret) => logIn(textOf(secret)),

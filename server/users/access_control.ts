@@ -147,6 +147,12 @@ export class AccessControl {
     return matching[0]?.caller ?? null;
   }
 
+  /** See `Access.keyScope`. Owners have one before there are users, and it must not change then. */
+  keyScopeOf(name: string): string {
+    const { byName, secret } = this.#parts.users();
+    return byName.has(name) ? `${name} ${secret.toHex()}` : name;
+  }
+
   /** See `Access.issueToken`. */
   issueToken(name: string, login: { endMs: number; password: Uint8Array }): Promise<string> {
     return this.#tokens.issue(name, login);

@@ -7,7 +7,6 @@
  * @module
  */
 
-import type { BackgroundJobReport, NodeMetrics } from "../../client/report_types.ts";
 import {
   type Broker,
   changesSettings,
@@ -30,16 +29,21 @@ import {
   type Right,
   rightsText,
   type TransactionalWrite,
-  type TransactionsReport,
   UnknownTopicError,
 } from "../common/mod.ts";
 import { GROUP_ITSELF } from "../cursors/mod.ts";
 import { errorOf } from "../groups/mod.ts";
 import { setWriterTag } from "../messages/mod.ts";
 import { topicOfPartition } from "../metadata/mod.ts";
-import { isReservedId, type TransactionReport } from "../transactions/mod.ts";
+import { isReservedId } from "../transactions/mod.ts";
 import { QUEUE_SETTINGS, type QueueName } from "../queues/mod.ts";
 import type { RightsCheck } from "./rights_check.ts";
+import {
+  visibleGroups,
+  visibleMetrics,
+  visibleOpenTransactions,
+  visibleTransactions,
+} from "./visible_reports.ts";
 import { writerTagOf } from "./writer_tag.ts";
 
 /** What the audit log says about a call. */
@@ -161,7 +165,11 @@ export const BROKER_RULES: Rules<Broker> = {
       if (known === null) check.must("create", "topic", name);
       else if (spec !== undefined && isChange(known, spec)) check.must("alter", "topic", name);
     },
-    passes: owned(2),
+    // ⛔ Again at each change: another client may create or delete the topic after the check above.
+    passes: (check, [name, spec]) => [name, spec, {
+      owner: check.caller.name,
+      authorize: (operation) => check.must(operation, "topic", name),
+    }],
     // Applications register their topics at each start. Most of these requests change nothing.
     async audit([name, spec], broker) {
       const known = await broker.describeTopic(name).catch(() => null);
@@ -286,11 +294,7 @@ export const BROKER_RULES: Rules<Broker> = {
   groupReports: {
     needs: (check, [name]) =>
       name === undefined ? served(check) : check.must("describe", "group", name),
-    shows: ({ seesGroup, seesTopic }, reports) => {
-      const isShown = ({ topic }: { topic: string }) => seesTopic(topic);
-      return reports.filter(({ group }) => seesGroup(group))
-        .map((report) => ({ ...report, positions: report.positions.filter(isShown) }));
-    },
+    shows: visibleGroups,
   },
   describeGroup: { needs: group("describe") },
   resetGroup: {
@@ -467,21 +471,6 @@ function mustProduceAs(check: RightsCheck, transactionalId: string): void {
     "transaction",
     `no transactional id may begin with $: ${transactionalId}`,
   );
-}
-
-/** Leaves out the ids, partitions and groups that the caller may not see. */
-function visibleTransactions(
-  check: RightsCheck,
-  reports: readonly TransactionReport[],
-): TransactionReport[] {
-  return reports.filter(({ transactionalId }) =>
-    check.may("describe", "transaction", transactionalId)
-  )
-    .map((report) => ({
-      ...report,
-      partitions: report.partitions.filter(check.seesTopic),
-      groups: report.groups.filter(check.seesGroup),
-    }));
 }
 
 const worker = (check: RightsCheck, [{ queue, topic }]: [QueueName, ...unknown[]]) =>
@@ -695,75 +684,6 @@ async function someOf<Item>(
   const results = await use(items.filter((_, i) => errors[i] === null));
   let next = 0;
   return errors.map((error) => error ?? results[next++] ?? null);
-}
-
-/** Leaves out the groups, cursors and topics that the caller may not see. */
-function visibleMetrics({ seesGroup, seesTopic }: RightsCheck, metrics: NodeMetrics): NodeMetrics {
-  const { compaction, cursors, groups, open_transactions: all, queues } = metrics;
-  // The error of a job may name any topic or group. Only the pattern for all names matches "*".
-  const jobs = seesTopic("*") && seesGroup("*") ? undefined : metrics.background_jobs;
-  const led = queues?.led.filter(({ queue, topic }) => seesGroup(queue) && seesTopic(topic));
-  const open = all?.filter(({ partition }) => seesTopic(partition));
-  const named = compaction ? [...compaction.waiting, ...compaction.keyless] : [];
-  const isShown = ({ partition }: { partition: string | null }) =>
-    partition === null || seesTopic(partition);
-  const seesCompaction = [...named, { partition: compaction?.running ?? null }].every(isShown);
-  const trimmed = cursors?.trimmed.filter(({ cursor, topic }) =>
-    seesGroup(cursor) && seesTopic(topic)
-  );
-  const lags = groups?.lags.filter(({ group, topic }) => seesGroup(group) && seesTopic(topic));
-  // The same object where possible: all who ask at the same time share its JSON.
-  const isAll = trimmed?.length === cursors?.trimmed.length && lags?.length === groups?.lags.length;
-  const seesRest = open?.length === all?.length && led?.length === queues?.led.length;
-  const hidden = metrics.counters && !isShown(metrics.counters) ? metrics.counters : undefined;
-  if (isAll && seesCompaction && seesRest && !hidden && !jobs?.some(hasError)) return metrics;
-  return {
-    ...metrics,
-    ...hidden && { counters: { ...hidden, partition: null } },
-    ...jobs && { background_jobs: jobs.map(withoutErrors) },
-    ...open && { open_transactions: open },
-    ...queues && { queues: { ...queues, led: led! } },
-    ...compaction && {
-      compaction: {
-        ...compaction,
-        running: isShown({ partition: compaction.running }) ? compaction.running : null,
-        waiting: compaction.waiting.filter(isShown),
-        keyless: compaction.keyless.filter(isShown),
-      },
-    },
-    ...cursors && { cursors: { ...cursors, trimmed: trimmed! } },
-    ...groups && { groups: { ...groups, lags: lags! } },
-  };
-}
-
-function hasError({ last_error: error, problem }: BackgroundJobReport): boolean {
-  return error !== null || problem !== null;
-}
-
-function withoutErrors(job: BackgroundJobReport): BackgroundJobReport {
-  const hidden = "the node's log has the error (it may name topics or groups)";
-  return {
-    ...job,
-    last_error: job.last_error && hidden,
-    problem: job.problem && { ...job.problem, error: hidden },
-  };
-}
-
-/** Leaves out the ids, partitions and groups that the caller may not see. One that hangs has only its partitions. */
-function visibleOpenTransactions(
-  check: RightsCheck,
-  report: TransactionsReport,
-): TransactionsReport {
-  const { seesGroup, seesTopic } = check;
-  return report.map((row) => ({
-    ...row,
-    partitions: row.partitions.filter(seesTopic),
-    groups: row.groups.filter(seesGroup),
-    waiting: row.waiting.filter(({ partition }) => seesTopic(partition))
-      .map((each) => ({ ...each, groups: each.groups && each.groups.filter(seesGroup) })),
-  })).filter(({ id, partitions }) =>
-    id === null ? partitions.length > 0 : check.may("describe", "transaction", id)
-  );
 }
 
 /** Whether `REGISTER` would change the topic. */

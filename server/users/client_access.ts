@@ -18,6 +18,7 @@ import { LOCAL_OWNER, type ScramExchange } from "./access.ts";
 import { auditedBroker } from "./audit_log.ts";
 import type { AccessControl, AccessControlParts } from "./access_control.ts";
 import type { BrokerCaller } from "./callers.ts";
+import { RightsCheck } from "./rights_check.ts";
 import { ScramError, ScramServer } from "./scram.ts";
 
 const SPACE = 0x20;
@@ -58,6 +59,23 @@ export class ClientAccess {
   /** Whether the client may do this now. Only to tell it so: the broker checks each call itself. */
   may(operation: Operation, resource: Resource, name: string): boolean {
     return !this.mustLogIn && this.#caller.may(operation, resource, name);
+  }
+
+  /**
+   * For a request that makes several calls: checks a right that a later one needs, before the first one changes anything.
+   *
+   * @throws {ForbiddenError | UnauthenticatedError}
+   */
+  must(operation: Operation, resource: Resource, name: string): void {
+    new RightsCheck(this.#parts.broker(), this.#caller).must(operation, resource, name);
+  }
+
+  /**
+   * A text that separates this user's idempotency keys from those of others. ⛔ It has a secret of the nodes: a Kafka
+   * client can choose its producer id, and would use up the one that another user's key is hashed to.
+   */
+  get keyScope(): string {
+    return this.#parts.control.keyScopeOf(this.#caller.name);
   }
 
   /**

@@ -56,6 +56,7 @@ export async function appendMessages(
   parts: AppendParts,
   topic: string,
   { idempotencyKey, messages }: {
+    /** With the `Access.keyScope` of its user. */
     idempotencyKey: string | undefined;
     messages: readonly MessageToAppend[];
   },

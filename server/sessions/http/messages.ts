@@ -220,7 +220,8 @@ export function messageRoutes(parts: HttpParts): App {
     const { session } = context.env;
     const { topic } = context.req.valid("param");
     const { key, partition } = context.req.valid("query");
-    const { "idempotency-key": idempotencyKey } = context.req.valid("header");
+    const { "idempotency-key": givenKey } = context.req.valid("header");
+    const idempotencyKey = givenKey && `${context.var.access.keyScope}\n${givenKey}`;
     const type = mediaTypeOf(context.req.header("content-type"));
     const { clock } = session.client;
     const broker = context.var.access.broker();

@@ -308,7 +308,10 @@ export function queueRoutes(): App {
     const given = Object.entries(context.req.valid("json").settings)
       .map(([name, value]) => ({ name, value: value === null ? null : `${value}` }));
     const changes = parseQueueSettings("text", given);
-    await broker.firstOffset(name.topic); // a wrong topic changes nothing
+    // A request that is refused changes nothing.
+    context.var.access.must("read", "group", name.queue);
+    context.var.access.must("read", "topic", name.topic);
+    await broker.firstOffset(name.topic);
     if (given.length > 0) await broker.queues.configure(name.queue, changes);
     await broker.queues.create(name, OF_HTTP);
     return context.json(await detailsOf(broker, name), 200);

@@ -104,6 +104,8 @@ export const TopicDetails = Topic.extend({
 }).openapi("TopicDetails");
 export type TopicDetails = z.infer<typeof TopicDetails>;
 
+const CreatedTopic = Topic.pick({ name: true }).strict().openapi("CreatedTopic");
+
 /** A page of topics. */
 export const TopicPage = z.object({
   topics: z.array(Topic),
@@ -158,7 +160,13 @@ const getTopic = createRoute({
 const createTopic = createRoute({
   ...{ tags, method: "post", path: "/v1/topics", summary: "Create a topic" },
   request: { body: { required: true, ...contentOf(NewTopic) } },
-  responses: { 201: jsonOf(TopicDetails, "The topic"), ...PROBLEMS },
+  responses: {
+    201: jsonOf(
+      z.union([TopicDetails, CreatedTopic]),
+      "The topic; only its name, if the caller may not describe it",
+    ),
+    ...PROBLEMS,
+  },
 });
 
 const changeTopic = createRoute({
@@ -208,7 +216,8 @@ export function topicRoutes(): App {
     await broker.createTopic(name, { partitions, settings: settingsOf(settings) });
     // Relative: a proxy may have put the node below a path.
     context.header("location", `topics/${name}`);
-    return context.json(await detailsOf(broker, name), 201);
+    const isVisible = context.var.access.may("describe", "topic", name);
+    return context.json(isVisible ? await detailsOf(broker, name) : { name }, 201);
   });
   app.openapi(changeTopic, async (context) => {
     const { topic } = context.req.valid("param");

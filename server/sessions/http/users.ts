@@ -6,7 +6,6 @@
 
 import { createRoute, z } from "@hono/zod-openapi";
 import {
-  NO_QUOTA,
   OPERATIONS,
   RESOURCES,
   type Right as GrantedRight,
@@ -127,8 +126,7 @@ export function userRoutes(): App {
     const broker = context.var.access.broker();
     const change = { ...(password && { password }), ...(quota && { quota }) };
     const mustBeNew = context.req.valid("header")["if-none-match"] !== undefined;
-    await broker.users.put(name, change, { mustBeNew });
-    return context.json(await findUser(broker, name), 200);
+    return context.json(userOf(await broker.users.put(name, change, { mustBeNew })), 200);
   });
   app.openapi(deleteUser, async (context) => {
     const { name } = context.req.valid("param");
@@ -141,20 +139,14 @@ export function userRoutes(): App {
     const { name } = context.req.valid("param");
     const broker = context.var.access.broker();
     const { add = [], remove = [] } = context.req.valid("json");
-    await broker.users.changeRights(name, { add: add.map(rightOf), remove: remove.map(rightOf) });
-    // Who is no user is known only by the rights.
-    const nobody = { name, credentials: [], quota: NO_QUOTA, rights: [] };
-    return context.json(userOf(await reportOf(broker, name) ?? nobody), 200);
+    const change = { add: add.map(rightOf), remove: remove.map(rightOf) };
+    return context.json(userOf(await broker.users.changeRights(name, change)), 200);
   });
   return app;
 }
 
-async function reportOf(broker: Broker, name: string): Promise<UserReport | undefined> {
-  return (await broker.users.list()).find((user) => user.name === name);
-}
-
 async function findUser(broker: Broker, name: string): Promise<User> {
-  const report = await reportOf(broker, name);
+  const report = (await broker.users.list()).find((user) => user.name === name);
   if (report === undefined) throw new HttpError(404, "unknownUser", `there is no user ${name}`);
   return userOf(report);
 }

@@ -40,6 +40,8 @@ export function testAccess(broker: Partial<Broker>, fields: Partial<Access> = {}
     mustLogIn: false,
     rights: [],
     may: () => true,
+    must: () => {},
+    keyScope: "",
     broker: () => broker as Broker,
     logIn: () => Promise.resolve(),
     logInWith: () => Promise.resolve(),
