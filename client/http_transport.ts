@@ -1,7 +1,7 @@
 /**
- * Sends all HTTP requests of a client (spec/HTTP.md): those of workers, of transactions and of `client.http()`. It keeps
- * connections for the next request, and fails over to the next node. A request whose repetition could do harm is sent at
- * most once.
+ * Sends all HTTP requests of a client (spec/HTTP.md): those of workers, of transactions and of `client.http()`. It
+ * keeps connections for the next request, and fails over to the next node. A request whose repetition could do harm
+ * is sent at most once.
  *
  * @module
  */
@@ -160,7 +160,10 @@ export class HttpTransport {
     }
   }
 
-  /** The operating system accepts connections for a frozen process, too. The probe detects that before a request is at stake. */
+  /**
+   * The operating system accepts connections for a frozen process, too. The probe detects that before a request is at
+   * stake.
+   */
   async #connect(
     node: KnownNode,
     { mustProbe, timeoutMs: requestMs }: { mustProbe: boolean; timeoutMs: number },
@@ -212,7 +215,9 @@ export class HttpTransport {
   }
 }
 
-/** Whether a later attempt may succeed. After {@link OutcomeUnknownError} only an idempotent request may be repeated. */
+/**
+ * Whether a later attempt may succeed. After {@link OutcomeUnknownError} only an idempotent request may be repeated.
+ */
 export function isRetriable(error: unknown): boolean {
   return error instanceof OutcomeUnknownError || error instanceof RequestTimeoutError ||
     error instanceof UnavailableError;

@@ -7,7 +7,10 @@
 
 /** A batch has work for this time, milliseconds. */
 const BATCH_WORK_MS = 100;
-/** The prefetch is at most this many times the jobs that were measured. So it grows with each batch, as in TCP's slow start. */
+/**
+ * The prefetch is at most this many times the jobs that were measured. So it grows with each batch, as in TCP's slow
+ * start.
+ */
 const GROWTH = 4;
 /** Weight of the latest job in the moving average of the handlers' time. */
 const LATEST_WEIGHT = 1 / 8;

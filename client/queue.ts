@@ -34,11 +34,12 @@ export interface QueueParts {
 }
 
 /**
- * The jobs of a queue, one at a time. A job is accepted when the loop goes on to the next one. Its lease is extended for as
- * long as the work takes. Jobs are taken and acknowledged in batches if the work is fast. A job may come twice, for example
- * after its worker has died.
+ * The jobs of a queue, one at a time. A job is accepted when the loop goes on to the next one. Its lease is extended
+ * for as long as the work takes. Jobs are taken and acknowledged in batches if the work is fast. A job may come
+ * twice, for example after its worker has died.
  *
- * A loop can't tell `break` from an error, so both release the current job as failed. Call `job.accept()` before `break`.
+ * A loop can't tell `break` from an error, so both release the current job as failed. Call `job.accept()` before
+ * `break`.
  */
 export class Queue implements AsyncIterable<Job> {
   readonly #topic: string;
@@ -85,8 +86,8 @@ export class Queue implements AsyncIterable<Job> {
   }
 
   /**
-   * Calls `handle` for each job, for `concurrency` of them at a time. If it throws, the job is released with the error as its
-   * reason, and the work goes on.
+   * Calls `handle` for each job, for `concurrency` of them at a time. If it throws, the job is released with the
+   * error as its reason, and the work goes on.
    *
    * @returns What became of the jobs, after a graceful stop by `signal` or `client.close()`.
    * @throws {ServerError} if a node refuses the worker. It stops gracefully first.

@@ -7,8 +7,8 @@
 /** How a worker takes jobs. */
 export interface QueueOptions {
   /**
-   * Stops the worker gracefully, as `client.close()` does. It takes no more jobs, gives back those that it has not begun,
-   * and waits for its handlers and for the confirmation of their results.
+   * Stops the worker gracefully, as `client.close()` does. It takes no more jobs, gives back those that it has not
+   * begun, and waits for its handlers and for the confirmation of their results.
    */
   readonly signal?: AbortSignal;
   /** If the worker dies, others get its jobs after this time, milliseconds. Default: the queue's `lease_ms`. */
@@ -18,13 +18,13 @@ export interface QueueOptions {
   /** Maximum number of jobs that are taken ahead of the handlers, 0 to 1,000. Default: 250. Slow handlers get fewer. */
   readonly prefetchMax?: number;
   /**
-   * Maximum time that `client.close()` waits for this worker, milliseconds. Default: 30,000. A handler that takes longer
-   * keeps its lease, and its result is still sent.
+   * Maximum time that `client.close()` waits for this worker, milliseconds. Default: 30,000. A handler that takes
+   * longer keeps its lease, and its result is still sent.
    */
   readonly drainMs?: number;
   /**
-   * Gets the errors that don't end the worker: a `JobError` for jobs that failed or whose results may not count, and the
-   * first error of each period in which no node serves the queue. If it throws, the worker stops with that error.
+   * Gets the errors that don't end the worker: a `JobError` for jobs that failed or whose results may not count, and
+   * the first error of each period in which no node serves the queue. If it throws, the worker stops with that error.
    * Default: a warning on the console.
    */
   readonly onError?: (error: Error) => void;
