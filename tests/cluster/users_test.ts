@@ -81,7 +81,8 @@ Deno.test("An open cluster gets users without an interruption, and its audit log
           ["@local", "change user", "billing", "done"],
         ],
       );
-      assert.match(lines[0].client, /^127\.0\.0\.1:\d+$/);
+      assert.equal(lines[0].client, "unix:0");
+      assert.match(changes[0].client, /^127\.0\.0\.1:\d+$/);
     } finally {
       await node.stop({ timeoutMs: STOP_TIMEOUT_MS });
     }

@@ -616,3 +616,14 @@ Deno.test("A topic that was deleted and created again is restored only with a ti
   assert.deepEqual([await endAt(times[1]!), await endAt(times[2]!)], [3, 1]);
   finish();
 });
+
+Deno.test("A restored cluster has a secret of its own, and can rotate it", async () => {
+  const { bringBack, call, finish, loseAll, nextMoment, put } = await backedUp("secret");
+  await put(1);
+  for (const _ of [1, 2]) await call((broker) => broker.rotateSecret());
+  await nextMoment();
+  loseAll();
+  await bringBack();
+  assert.equal((await call((broker) => broker.rotateSecret())).generation, 1);
+  finish();
+});
