@@ -130,7 +130,7 @@ Deno.test("One dead letter is redriven once, also after a failover and by a late
   assert.ok(await say("b", "accept", 1));
   await failOver();
   for (const offset of [1, 3]) {
-    assert.equal((await sendBack(offset)).json.code, "unknownDeadLetter");
+    assert.equal((await sendBack(offset)).json?.code, "unknownDeadLetter");
   }
   assert.deepEqual((await letters()).letters.map(({ offset }) => offset), [0, 2]);
   assert.equal((await report()).deadLetters, 2);

@@ -88,11 +88,11 @@ Deno.test("A node that leads a partition again forgets what it knew of its queue
 });
 
 Deno.test("A queue that begins at the end keeps that place, though its leader dies before any work", async () => {
-  const { configure, finish, leader, put, take, wait } = await setUp("from the end");
+  const { configure, finish, leader, produce, put, take, wait } = await setUp("from the end");
   await put(2);
   await configure("start", "latest");
   assert.deepEqual(await take("a"), []);
-  await put(1);
+  await produce({ timestampMs: 1 }); // without the record, the next leader would go by this
   leader().kill();
   await wait(3000);
   assert.deepEqual(await take("a"), [2]);
