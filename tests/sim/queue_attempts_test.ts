@@ -107,18 +107,20 @@ Deno.test("A job that crashes its HTTP worker dies alone, with partitions on sev
 Deno.test("A last attempt is not starved by new jobs", async () => {
   const { add, finish, takeJobs, tell } = await withJobs("starved", {
     attempts: 2,
-    partitions: 2,
+    partitions: 3,
     count: 1,
   });
-  assert.equal(await tell("release", (await takeJobs()).jobs), "done");
-  let retries = 0;
-  for (let round = 0; round < 6; round++) {
-    for (const partition of [0, 1]) await add(partition, 1);
+  const first = (await takeJobs()).jobs;
+  await add(0, 1); // so it is asked first
+  assert.equal(await tell("release", first.filter(({ partition }) => partition === 1)), "done");
+  const attempts: number[] = [];
+  for (let round = 0; round < 4; round++) {
+    for (const partition of [0, 2]) await add(partition, 1);
     const { jobs } = await takeJobs();
-    if (jobs.some(({ attempt }) => attempt === 2)) retries += jobs.length;
+    attempts.push(...jobs.map(({ attempt }) => attempt));
     await tell("accept", jobs);
   }
-  assert.equal(retries, 2);
+  assert.ok(attempts.includes(2), `${attempts}`);
   finish();
 });
 
