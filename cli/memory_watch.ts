@@ -84,8 +84,8 @@ export function watchMemory(budgetBytes: number, logger: Logger): void {
   measure();
 }
 
-/** The flag applies only to contexts that are created afterwards. */
-function exposeCollector(): () => void {
+/** Returns a function that collects all garbage at once. The flag applies only to contexts that are created afterwards. */
+export function exposeCollector(): () => void {
   setFlagsFromString("--expose-gc");
   return runInNewContext("gc");
 }

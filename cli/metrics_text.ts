@@ -275,12 +275,29 @@ function* metricsOf(source: NodeReports): Iterable<Metric> {
       { id, isLive },
     ) => [isLive ? 1 : 0, { node: id }]),
   ];
+  yield* memoryMetrics(metrics);
   yield* jobMetrics(metrics);
   yield* bucketMetrics(metrics);
   yield* groupMetrics(metrics);
   yield* queueMetrics(metrics);
   yield* transactionMetrics(metrics);
   yield* topicMetrics(source);
+}
+
+function* memoryMetrics({ memory }: NodeMetrics): Iterable<Metric> {
+  if (memory === undefined) return;
+  const of = (key: "limit_bytes" | "used_bytes" | "waiting") =>
+    memory.shares.flatMap((share): Sample[] =>
+      share[key] === null ? [] : [[share[key], { share: share.name }]]
+    );
+  yield [
+    "walrus_memory_budget_bytes",
+    "Memory budget of the node (--memory).",
+    memory.budget_bytes,
+  ];
+  yield ["walrus_memory_share_limit_bytes", "Size of a share of the budget.", of("limit_bytes")];
+  yield ["walrus_memory_share_used_bytes", "Used part of a share.", of("used_bytes")];
+  yield ["walrus_memory_share_waiting", "Requests that wait for a share.", of("waiting")];
 }
 
 /** Each node reports its own jobs. The label is `name`, because Prometheus reserves `job`. */

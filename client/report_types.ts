@@ -119,8 +119,11 @@ export interface NodeMetrics {
 /** The memory budget of a node (`--memory`), in `METRICS`. */
 export interface MemoryReport {
   budget_bytes: number;
-  /** One entry for each part that has a share. `waiting`: number of requests or jobs that wait for it. */
-  shares: { name: string; limit_bytes: number; used_bytes: number; waiting: number }[];
+  /**
+   * One entry for each part that has a share. `used_bytes` is `null` if the part is unused or doesn't measure it.
+   * `waiting`: number of requests or jobs that wait for it.
+   */
+  shares: { name: string; limit_bytes: number; used_bytes: number | null; waiting: number }[];
 }
 
 /** A background job of a node, in `METRICS`. Counts begin with the node's start. Dates are milliseconds since 1970. */

@@ -281,6 +281,14 @@ groups:
             ("bug: a request failed"). Please report it.
           runbook: "OPERATIONS.md: Log lines worth an alarm"
 
+      - alert: WalrusMemoryShort
+        expr: min_over_time(walrus_memory_share_waiting[5m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "Requests wait for the memory share {{ $labels.share }} at node {{ $labels.instance }}"
+          description: "They have waited at each scrape for five minutes. Give the node a larger --memory."
+          runbook: "OPERATIONS.md: Memory"
+
       - alert: WalrusFailedLogins
         expr: increase(walrus_wrong_passwords_total[10m]) > 20
         labels: { severity: warning }

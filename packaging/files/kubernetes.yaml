@@ -129,6 +129,7 @@ spec:
             httpGet: { path: /ready, port: clients }
             periodSeconds: 5
             timeoutSeconds: 5
+          # The node takes its memory budget from this limit. See "Memory" in OPERATIONS.md.
           resources:
             requests: { cpu: 500m, memory: 1Gi }
             limits: { memory: 1Gi }

@@ -121,11 +121,11 @@ export class MemoryBudget {
   /** The key `memory` of `METRICS`. */
   get report(): MemoryReport {
     const shares = (Object.keys(MEMORY_SHARES) as MemoryShare[]).map((share) => {
-      const pool = this.#pools.get(share);
+      const pool = this.#pools.get(share), observed = this.#observers.get(share)?.();
       return {
         name: share.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`),
         limit_bytes: this.bytesOf(share),
-        used_bytes: (pool?.usedBytes ?? 0) + (this.#observers.get(share)?.() ?? 0),
+        used_bytes: pool === undefined ? observed ?? null : pool.usedBytes + (observed ?? 0),
         waiting: pool?.waiting ?? 0,
       };
     });

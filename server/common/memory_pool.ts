@@ -66,15 +66,15 @@ interface Entry {
  * The rules:
  *
  * - The owner that holds the fewest bytes is served first. Each owner's requests are served in order.
- * - ⛔ An empty pool grants any size. Otherwise the largest message would wait forever on a small node.
- * - ⛔ While somebody waits, stalled holders are evicted, those of the largest owner first. Otherwise a client that
+ * - ⛔ Y2: an empty pool grants any size. Otherwise the largest message would wait forever on a small node.
+ * - ⛔ Y3: while somebody waits, stalled holders are evicted, those of the largest owner first. Otherwise a client that
  *   reads nothing would block all others.
  * - ⛔ A caller must not wait for a pool while it holds a reservation of that pool. Two such callers deadlock.
  */
 export class MemoryPool {
   readonly capacityBytes: number;
   readonly #clock: Clock;
-  /** Only owners that hold or wait. The one that was served last is at the end. */
+  /** Only owners that hold or wait. The one that released last is at the end. */
   readonly #accounts: Map<string | null, Account> = new Map();
   #usedBytes = 0;
   #waiting = 0;
@@ -188,7 +188,9 @@ export class MemoryPool {
   }
 
   #changed(account: Account): void {
-    if (account.held.size + account.waiting.size === 0) this.#accounts.delete(account.owner);
+    // To the end of the map: owners that hold equally much take turns.
+    this.#accounts.delete(account.owner);
+    if (account.held.size + account.waiting.size > 0) this.#accounts.set(account.owner, account);
     this.#grant();
   }
 
@@ -209,9 +211,6 @@ export class MemoryPool {
       account.waiting.delete(next);
       this.#waiting--;
       this.#hold(next);
-      // Owners that hold equally much take turns.
-      this.#accounts.delete(account.owner);
-      this.#accounts.set(account.owner, account);
       next.onGranted!();
     }
     if (this.#waiting > 0) {

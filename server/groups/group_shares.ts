@@ -216,7 +216,7 @@ export class GroupShares {
     const { clock, cursors: { table }, forget } = this.#parts;
     const missing = bytes - this.#roomFor(owner);
     if (missing <= 0) return true;
-    // ⛔ M4: this node has a smaller budget than an earlier coordinator. That must not delete committed offsets.
+    // ⛔ Y4: this node has a smaller budget than an earlier coordinator. That must not delete committed offsets.
     if (table.shares.total > table.shares.max) return false;
     const wanted = Math.max(missing, table.shares.usedBy(owner) * FORGOTTEN_PART);
     const names = this.#oldest(owner, wanted);

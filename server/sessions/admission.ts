@@ -9,7 +9,7 @@
  * | its handler calls {@link Admission.broker} | `longMessages` | a message above 1 MiB, decompressed |
  * | {@link Admission.respond} | the same two | the real length, until the client has read the response |
  *
- * ⛔ A request waits for the shares in this order only, and never for one that it holds. So requests can't deadlock.
+ * ⛔ Y2: a request waits for the shares in this order only, and never for one that it holds. So requests can't deadlock.
  *
  * @module
  */

@@ -1,6 +1,10 @@
 import assert from "node:assert/strict";
-import { NetworkError } from "../../world/mod.ts";
-import { ClientConnection } from "./client_connection.ts";
+import { NetworkError, sleep } from "../../world/mod.ts";
+import { connectedEnds } from "../../tests/helpers/world/mod.ts";
+import { SimClock } from "../../tests/sim/world/mod.ts";
+import { MemoryPool } from "../common/mod.ts";
+import { UserQuotas } from "../quotas/mod.ts";
+import { ClientConnection, PIECE_BYTES } from "./client_connection.ts";
 import { FakeConnection } from "../../tests/helpers/text/mod.ts";
 
 /** A text response. */
@@ -72,4 +76,25 @@ Deno.test("ClientConnection returns bytes once more, the latest first", async ()
   const read: number[] = [];
   while (read.length < 5) read.push(...into.subarray(0, await connection.read(into) ?? 0));
   assert.deepEqual(read, [1, 2, 3, 4, 5]);
+});
+
+Deno.test("ClientConnection is evicted for another user if it reads nothing, but not if it reads slowly", async () => {
+  const isEvicted = async (pieceMs: number) => {
+    const clock = new SimClock(), pool = new MemoryPool(100, clock);
+    const quotas = new UserQuotas({ clock, quotaOf: () => null });
+    let wasEvicted = false;
+    const socket = { ...connectedEnds()[0], write: () => sleep(clock, pieceMs), close: () => {} };
+    const connection = new ClientConnection(socket, {
+      clock,
+      quotas,
+      user: () => "slow",
+      onEvicted: () => wasEvicted = true,
+    });
+    await connection.reserve(pool, 70, 1000);
+    connection.write(new Uint8Array(8 * PIECE_BYTES));
+    await clock.settle(assert.rejects(pool.reserve(70, { owner: "other", timeoutMs: 5000 })));
+    return wasEvicted;
+  };
+  assert.equal(await isEvicted(60_000), true);
+  assert.equal(await isEvicted(1500), false);
 });

@@ -1,4 +1,6 @@
 import assert from "node:assert/strict";
+import { MemoryBudget } from "../../server/common/mod.ts";
+import { SimClock } from "../sim/world/mod.ts";
 import { fileURLToPath } from "node:url";
 import { NODE_SETTINGS, TOPIC_SETTINGS } from "../../server/broker/mod.ts";
 import { makeServeCommand, SERVE_VARIABLES } from "../../cli/serve_options.ts";
@@ -112,7 +114,6 @@ Deno.test("OPERATIONS.md quotes only log lines that exist", async () => {
 /** Where the limits in OPERATIONS.md are in the code. */
 const LIMITS: Readonly<Record<string, string>> = {
   "partitions": "server/metadata/state.ts CLUSTER_PARTITIONS_MAX",
-  "memory of groups and cursors": "server/cursors/cursor_table.ts GROUP_MEMORY_BYTES_MAX",
   "topics created by one request for metadata":
     "server/sessions/kafka/apis/metadata.ts CREATED_MAX",
   "partitions of a topic": "server/common/config.ts PARTITIONS_MAX",
@@ -123,7 +124,7 @@ const LIMITS: Readonly<Record<string, string>> = {
   "regular expressions that groups subscribe by": "server/groups/topic_catalog.ts PATTERNS_MAX",
   "characters of such an expression": "server/groups/topic_catalog.ts PATTERN_SIZE_MAX",
   "characters in the name of a group or member": "server/groups/coordinator.ts NAME_CHARS_MAX",
-  "characters of a client's text in a commit": "server/groups/coordinator.ts METADATA_CHARS_MAX",
+  "characters of a client's text in a commit": "server/groups/offset_moves.ts METADATA_CHARS_MAX",
   "ways to assign partitions that a member names": "server/groups/classic_group.ts PROTOCOLS_MAX",
   "length of a request, and so of a message": "server/common/config.ts MAX_FRAME_BYTES_MAX",
   "logins of a user that wait after wrong passwords":
@@ -131,8 +132,6 @@ const LIMITS: Readonly<Record<string, string>> = {
   "client connections": "server/sessions/client_listener.ts CLIENT_CONNECTIONS_MAX",
   "connections that must log in": "server/sessions/client_listener.ts UNAUTHENTICATED_MAX",
   "time to log in": "server/sessions/client_listener.ts LOGIN_TIMEOUT_MS",
-  "unfinished requests and unread answers":
-    "server/sessions/client_listener.ts CLIENT_BUFFER_BYTES_MAX",
   "time without progress in a request or answer": "server/sessions/client_listener.ts SWEEP_MS",
   "elements of one request of Kafka's protocol":
     "server/sessions/kafka/codec/fields.ts ELEMENTS_MAX",
@@ -140,16 +139,11 @@ const LIMITS: Readonly<Record<string, string>> = {
   "headers of a message": "client/wire/packed_messages.ts HEADERS_MAX",
   "headers of a compressed batch": "server/messages/record_batch.ts BATCH_HEADERS_MAX",
   "what a compressed batch unpacks to": "server/messages/codecs.ts UNPACKED_BYTES_MAX",
-  "requests above 1 MiB that are being read":
-    "server/sessions/long_request.ts LONG_REQUEST_BYTES_MAX",
-  "messages above 1 MiB in unread answers":
-    "server/sessions/client_listener.ts LONG_MESSAGE_BYTES_MAX",
   "HTTP requests that wait for earlier ones": "server/sessions/http/http_session.ts PIPELINED_MAX",
   "values in the JSON of messages": "server/sessions/http/json_limit.ts MESSAGES_VALUES_MAX",
   "wrong or new passwords that are being checked": "server/users/password_checks.ts WAITING_MAX",
   "idempotent producers that are remembered":
     "server/replication/segment/producer_table.ts PRODUCERS_MAX",
-  "memory of transactional ids": "server/transactions/id_table.ts ID_MEMORY_BYTES_MAX",
   "time of a transaction": "server/common/config.ts TRANSACTION_TIMEOUT_MS_MAX_DEFAULT",
   "partitions, and offsets, of a transaction":
     "server/transactions/transactional_id.ts TRANSACTION_PARTS_MAX",
@@ -189,6 +183,18 @@ Deno.test("OPERATIONS.md has the limits that the code has", () => {
     Object.fromEntries(listed),
     Object.fromEntries(Object.entries(LIMITS).map(([limit, place]) => [limit, valueOf(place)])),
   );
+});
+
+Deno.test("OPERATIONS.md has the shares of the memory budget that the code has", () => {
+  const mib = 1024 ** 2, clock = new SimClock();
+  const reports = [256, 512, 1024, 4096].map((total) =>
+    new MemoryBudget(clock, total * mib).report
+  );
+  const expected = reports[0]!.shares.map(({ name }, row) => [
+    `\`${name}\``,
+    ...reports.map(({ shares }) => `${shares[row]!.limit_bytes / mib}`),
+  ]);
+  assert.deepEqual(rowsIn(OPERATIONS, "Memory").map((row) => row.slice(0, 5)), expected);
 });
 
 Deno.test("OPERATIONS.md lists exactly the background jobs that the code has", async () => {

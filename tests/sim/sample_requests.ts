@@ -24,8 +24,19 @@ export interface SampleRequest {
   readonly encode: (topicIds: Readonly<Record<SampleTopic, string>>) => Uint8Array;
 }
 
+/** Makes samples as demanding as possible. All of them use the topic `busy` then. */
+export interface SampleLoad {
+  /** Each client has its own queue and group. All read the key `long`. */
+  readonly client: number;
+  /** Number of elements in each of Kafka's lists of partitions. */
+  readonly partitions: number;
+  /** The record batch of a Produce request. */
+  readonly records: Uint8Array;
+}
+
 /** How long requests wait, milliseconds. */
 export const SAMPLE_WAIT_MS = 20_000;
+const PAGE_FIELD = /^(count|limit)$/;
 const WAIT_FIELD = /^(max)?wait/i;
 
 /** Values of path parameters, and of required query parameters. */
@@ -100,43 +111,65 @@ const KAFKA_FIELDS: Readonly<Record<string, unknown>> = {
 };
 
 interface Operation {
-  readonly parameters?: readonly { name: string; in: string; required?: boolean }[];
+  readonly parameters?: readonly {
+    name: string;
+    in: string;
+    required?: boolean;
+    schema?: { maximum?: number };
+  }[];
   readonly requestBody?: unknown;
 }
 
 /** Returns all samples. */
-export function sampleRequests(): SampleRequest[] {
+export function sampleRequests(load?: SampleLoad): SampleRequest[] {
   return [
-    ...httpSamples().map(([name, http]) => ({ name, http, encode: () => encodeHttpRequest(http) })),
-    ...(Object.keys(APIS) as ApiName[]).map(kafkaSample),
-    ...COMMAND_NAMES.map(textSample),
+    ...httpSamples(load).map(([name, http]) => ({
+      name,
+      http,
+      encode: () => encodeHttpRequest(http),
+    })),
+    ...(Object.keys(APIS) as ApiName[]).map((api) => kafkaSample(api, load)),
+    ...COMMAND_NAMES.map((name) => textSample(name, load)),
   ];
 }
 
-function httpSamples(): [string, HttpRequest][] {
+function httpSamples(load?: SampleLoad): [string, HttpRequest][] {
   const app = makeApp({ loadConsole: null } as unknown as Parameters<typeof makeApp>[0]);
   const samples = new Map<string, HttpRequest>();
   for (const [path, methods] of Object.entries(openApiOf(app).paths ?? {})) {
     for (const [method, operation] of Object.entries(methods as Record<string, Operation>)) {
       const name = `${method.toUpperCase()} ${path}`;
-      samples.set(name, httpSample(name, operation));
+      samples.set(name, httpSample(name, operation, load));
     }
   }
   // Health checks and metrics are not in the document.
   for (const { method, path } of app.routes) {
     const name = `${method} ${path.replace(/:(\w+)/g, "{$1}")}`;
-    if (method !== "ALL" && !samples.has(name)) samples.set(name, httpSample(name, {}));
+    if (method !== "ALL" && !samples.has(name)) samples.set(name, httpSample(name, {}, load));
   }
   const headers = { "content-type": "application/x-ndjson" };
   samples.set("POST lines", { line: "POST /v1/topics/plain/messages", body: "a\nb\n", headers });
   return [...samples];
 }
 
-function httpSample(name: string, { parameters = [], requestBody }: Operation): HttpRequest {
+function httpSample(
+  name: string,
+  { parameters = [], requestBody }: Operation,
+  load?: SampleLoad,
+): HttpRequest {
   const query = parameters.filter((parameter) => parameter.in === "query");
-  const waits = query.filter(({ name }) => WAIT_FIELD.test(name));
-  const values = { ...PARAMETERS, topic: waits.length > 0 ? "idle" : "busy" };
+  const waits = load ? [] : query.filter(({ name }) => WAIT_FIELD.test(name));
+  const values = {
+    ...PARAMETERS,
+    ...(load && { key: "long", queue: `q${load.client}` }),
+    topic: waits.length > 0 ? "idle" : "busy",
+  };
   const pairs = [
+    ...query.flatMap(({ name, required, schema }) => {
+      if (load === undefined || required) return [];
+      if (name === "offset") return "offset=0";
+      return PAGE_FIELD.test(name) ? `${name}=${schema!.maximum}` : [];
+    }),
     ...waits.map(({ name }) => `${name}=${SAMPLE_WAIT_MS}`),
     ...query.filter(({ required }) => required).map(({ name }) => `${name}={${name}}`),
   ];
@@ -145,18 +178,19 @@ function httpSample(name: string, { parameters = [], requestBody }: Operation): 
   return requestBody === undefined ? { line } : { line, body: mustFind(BODIES, name) };
 }
 
-function textSample(name: Command): SampleRequest {
+function textSample(name: Command, load?: SampleLoad): SampleRequest {
   const writer = new RequestWriter();
-  writer.addCommand(mustFind(COMMAND_SAMPLES, name));
+  const command = mustFind(COMMAND_SAMPLES, name);
+  writer.addCommand(load ? command.replace(/idle|plain/, "busy") : command);
   return { name, http: null, encode: () => writer.bytes };
 }
 
-function kafkaSample(api: ApiName): SampleRequest {
+function kafkaSample(api: ApiName, load?: SampleLoad): SampleRequest {
   const layout = layoutOf(APIS[api].request);
-  const topic = layout.some(({ name }) => WAIT_FIELD.test(name)) ? "idle" : "busy";
+  const topic = !load && layout.some(({ name }) => WAIT_FIELD.test(name)) ? "idle" : "busy";
   const header = { api, version: APIS[api].versions[1], clientId: "test", correlationId: 1 };
   const encode: SampleRequest["encode"] = (topicIds) => {
-    const body = structOf(layout, { api, topic, topicId: topicIds[topic] });
+    const body = structOf(layout, { api, load, topic, topicId: topicIds[topic] });
     const request = encodeRequest(header, body as never);
     const frame = new Uint8Array(4 + request.length);
     new DataView(frame.buffer).setInt32(0, request.length);
@@ -168,6 +202,7 @@ function kafkaSample(api: ApiName): SampleRequest {
 
 interface KafkaTarget {
   readonly api: ApiName;
+  readonly load: SampleLoad | undefined;
   readonly topic: SampleTopic;
   readonly topicId: string;
 }
@@ -176,16 +211,19 @@ function structOf(layout: Layout, target: KafkaTarget): Record<string, unknown> 
   return Object.fromEntries(layout.map((field) => [field.name, valueOf(field, target)]));
 }
 
-/** Each array has one element. */
+/** Each array has one element, except the lists of partitions under load. */
 function valueOf(field: FieldLayout, target: KafkaTarget): unknown {
-  const { missing, name, type } = field;
+  const { missing, name, type } = field, { load } = target;
   if (name in KAFKA_FIELDS) return KAFKA_FIELDS[name];
   if (WAIT_FIELD.test(name)) return SAMPLE_WAIT_MS;
   if (typeof type === "object") {
     if ("struct" in type) return structOf(type.struct, target);
-    return [valueOf({ ...field, type: type.element, missing: 0 }, target)];
+    const element = valueOf({ ...field, type: type.element, missing: 0 }, target);
+    if (load === undefined || !/^partition/.test(name)) return [element];
+    return Array.from({ length: load.partitions }, (_, index) => withPartition(element, index));
   }
-  if (type === "records") return keyedBatch([{ key: "k", value: "v" }]);
+  if (load && /^group(s|Ids?|sNames)?$/.test(name)) return `${target.api}-${load.client}`;
+  if (type === "records") return load?.records ?? keyedBatch([{ key: "k", value: "v" }]);
   if (type === "uuid") return target.topicId;
   if (type === "id64") return missing || 0n;
   if (type !== "string") return missing;
@@ -193,6 +231,14 @@ function valueOf(field: FieldLayout, target: KafkaTarget): unknown {
   if (/topic|^(resource)?name$/i.test(name)) return target.topic;
   const isNeeded = missing !== null && !(target.api === "JoinGroup" && name === "memberId");
   return isNeeded && target.api !== "Produce" ? "x" : missing;
+}
+
+function withPartition(element: unknown, index: number): unknown {
+  if (typeof element !== "object") return index;
+  const name = Object.keys(element!).find((name) =>
+    /^(partition|partitionIndex|index)$/.test(name)
+  );
+  return name === undefined ? element : { ...element, [name]: index };
 }
 
 function mustFind<T>(table: Readonly<Record<string, T>>, name: string): T {

@@ -4,6 +4,7 @@
  * @module
  */
 
+import { concatBytes } from "../../../world/mod.ts";
 import { crc32cByTables, type RecordBatch, RecordBatchBuilder } from "../../../storage/mod.ts";
 import { packRecords } from "../../../server/messages/codecs.ts";
 import {
@@ -76,7 +77,7 @@ export function keyedBatch(
     producer: producerId < 0n ? undefined : producer,
   });
   const records = packRecords(codec, plain.subarray(BATCH_HEADER_BYTES));
-  const batch = new Uint8Array([...plain.subarray(0, BATCH_HEADER_BYTES), ...records]);
+  const batch = concatBytes([plain.subarray(0, BATCH_HEADER_BYTES), records]);
   batch[22] = CODECS.indexOf(codec) | (isTransactional ? 16 : 0);
   finishBatch(batch, { ...decodeBatchHeader(plain), at: 0, end: batch.length }, crc32cByTables);
   return batch;

@@ -1,0 +1,98 @@
+import assert from "node:assert/strict";
+import fc from "fast-check";
+import { SimClock } from "../../tests/sim/world/mod.ts";
+import { sleep } from "../../world/mod.ts";
+import { UnavailableError } from "./errors.ts";
+import { MemoryPool, type Reservation, STALL_MS_MAX } from "./memory_pool.ts";
+
+/** Reserves bytes for a client that never makes progress. */
+function holdStalled(pool: MemoryPool, bytes: number, owner: string): Reservation {
+  const held: Reservation = pool.tryReserve(bytes, owner, {
+    stalledMs: (heldMs) => heldMs,
+    evict: () => held.release(),
+  })!;
+  return held;
+}
+
+Deno.test("MemoryPool serves the owner that holds least before a long queue of another", async () => {
+  const clock = new SimClock(), pool = new MemoryPool(100, clock);
+  const served: string[] = [];
+  const work = async (owner: string) => {
+    const held = await pool.reserve(70, { owner });
+    served.push(owner);
+    await sleep(clock, 10);
+    held.release();
+  };
+  await clock.settle(Promise.all([...Array(20).fill("greedy"), "modest"].map(work)));
+  assert.ok(served.indexOf("modest") <= 1, served.join());
+});
+
+Deno.test("MemoryPool keeps a part free for other owners", () => {
+  const pool = new MemoryPool(100, new SimClock());
+  while (pool.tryReserve(5, "greedy") !== null);
+  assert.equal(pool.usedBytes, 75);
+  assert.ok(pool.isAtLimit("greedy"));
+  assert.notEqual(pool.tryReserve(25, "modest"), null);
+});
+
+Deno.test("MemoryPool grants more than its capacity when it is empty", async () => {
+  const clock = new SimClock(), pool = new MemoryPool(100, clock);
+  const small = pool.tryReserve(1, "a")!;
+  const large = pool.reserve(1000, { owner: "b" });
+  assert.equal(pool.tryReserve(1, "c"), null, "later callers don't overtake it");
+  small.release();
+  assert.equal((await clock.settle(large)).bytes, 1000);
+});
+
+Deno.test("MemoryPool evicts a stalled holder, but only while somebody waits", async () => {
+  const clock = new SimClock(), pool = new MemoryPool(100, clock);
+  holdStalled(pool, 70, "slow");
+  const busy = pool.tryReserve(10, "busy", { stalledMs: () => 0, evict: assert.fail })!;
+  await clock.runFor(60_000);
+  assert.equal(pool.usedBytes, 80);
+  const maxMs = 2 * STALL_MS_MAX.otherOwner;
+  await clock.settle(pool.reserve(70, { owner: "other" }), { maxMs });
+  assert.deepEqual([pool.usedBytes, busy.bytes], [80, 10]);
+});
+
+Deno.test("MemoryPool is more patient with a holder that blocks only its own user", async () => {
+  const clock = new SimClock(), pool = new MemoryPool(100, clock);
+  holdStalled(pool, 70, "a");
+  await clock.settle(pool.reserve(70, { owner: "a" }));
+  assert.ok(clock.nowMs() >= STALL_MS_MAX.sameOwner);
+});
+
+Deno.test("MemoryPool.reserve() ends at its timeout or signal, and lets the next waiter go on", async () => {
+  const clock = new SimClock(), pool = new MemoryPool(100, clock);
+  pool.tryReserve(50, "a");
+  const left = new AbortController();
+  const timedOut = pool.reserve(60, { owner: "b", timeoutMs: 100 });
+  const aborted = pool.reserve(60, { owner: "b", signal: left.signal });
+  const small = pool.reserve(10, { owner: "b" });
+  left.abort(new Error("left"));
+  await assert.rejects(aborted, /left/);
+  await clock.settle(assert.rejects(timedOut, UnavailableError));
+  await clock.settle(small);
+  assert.deepEqual([pool.usedBytes, pool.waiting], [60, 0]);
+});
+
+Deno.test("MemoryPool serves any mix of callers, and exceeds its capacity for one alone at most", async () => {
+  const call = fc.record({
+    owner: fc.constantFrom("a", "b", null),
+    bytes: fc.integer({ min: 1, max: 130 }),
+    startMs: fc.nat(20),
+    holdMs: fc.nat(20),
+  });
+  await fc.assert(fc.asyncProperty(fc.array(call, { maxLength: 20 }), async (calls) => {
+    const clock = new SimClock(), pool = new MemoryPool(100, clock);
+    await clock.settle(Promise.all(calls.map(async ({ bytes, holdMs, owner, startMs }) => {
+      await sleep(clock, startMs);
+      const held = await pool.reserve(bytes, { owner });
+      assert.ok(pool.usedBytes <= 100 || pool.usedBytes === bytes);
+      await sleep(clock, holdMs);
+      held.release();
+      held.release();
+    })));
+    assert.deepEqual([pool.usedBytes, pool.waiting], [0, 0]);
+  }));
+});

@@ -1,0 +1,32 @@
+import assert from "node:assert/strict";
+import { SimClock } from "../../tests/sim/world/mod.ts";
+import { silentLogger } from "../../world/mod.ts";
+import type { CursorTable } from "../cursors/mod.ts";
+import { Shares } from "../quotas/mod.ts";
+import { GroupShareError, GroupShares, type GroupSharesParts } from "./group_shares.ts";
+
+/** Asks for more memory where one owner has an idle group of 1,000 bytes. Returns whether that is evicted. */
+async function isEvicted(bytesMax: number): Promise<boolean> {
+  const clock = new SimClock(), shares = new Shares(bytesMax);
+  shares.add("carol", 1000);
+  const names = new Map([["idle", { owner: "carol", bytes: 1000, usedAt: 0 }]]);
+  const table = { shares, names, places: () => [].values() } as unknown as CursorTable;
+  let isForgotten = false;
+  const groups = new GroupShares({
+    clock,
+    logger: silentLogger,
+    cursors: { table },
+    metadata: () => ({ users: { byName: new Map() } }) as ReturnType<GroupSharesParts["metadata"]>,
+    liveOwnerOf: () => undefined,
+    hasMembers: () => false,
+    forget: () => Promise.resolve(void (isForgotten = true)),
+  });
+  const grow = () => Promise.try(() => groups.mustHaveRoom("carol", 100));
+  await clock.settle(assert.rejects(groups.within(() => "carol", grow), GroupShareError));
+  return isForgotten;
+}
+
+Deno.test("GroupShares evicts no offsets because this node has a smaller memory budget", async () => {
+  assert.equal(await isEvicted(1500), true, "the share is full");
+  assert.equal(await isEvicted(500), false);
+});

@@ -1,0 +1,61 @@
+/**
+ * The planted bugs (`planted_bugs.ts`) of the rules for the memory budget.
+ *
+ * @module
+ */
+
+import type { Edit, PlantedBug } from "./planted_bugs.ts";
+
+const POOL = "server/common/memory_pool.ts";
+const POOL_TEST = "server/common/memory_pool_test.ts";
+const ADMISSION = "server/sessions/admission.ts";
+const ADMISSION_TEST = "tests/sim/admission_test.ts";
+
+function tested(rule: string, [file, filter]: [string, string], edit: Edit): PlantedBug {
+  return { rule, edits: [edit], scenario: null, seedsMax: 1, test: { file, filter } };
+}
+
+/** By name. */
+export const PLANTED_MEMORY_BUGS: Readonly<Record<string, PlantedBug>> = {
+  routesNotAdmitted: tested(
+    "Y1: every request is admitted",
+    [ADMISSION_TEST, "keeps its attempt"],
+    {
+      file: "server/sessions/http/app.ts",
+      from: "if (refusal === null && isServed) await admitMemory(context);",
+      to: "",
+    },
+  ),
+  droppedJobStaysLeased: tested("Y1: a job that finds no memory goes back", [
+    ADMISSION_TEST,
+    "keeps its attempt",
+  ], {
+    file: ADMISSION,
+    from: "void queues.giveBack(request, taken)",
+    to: "void taken",
+  }),
+  largeReservationWaitsForever: tested("Y2: an empty pool grants any size", [
+    POOL_TEST,
+    "when it is empty",
+  ], {
+    file: POOL,
+    from: "this.#usedBytes === 0 || ",
+    to: "",
+  }),
+  stalledHolderStays: tested("Y3: a stalled holder is evicted", [
+    POOL_TEST,
+    "evicts a stalled holder",
+  ], {
+    file: POOL,
+    from: "holder!.evict();",
+    to: "void holder;",
+  }),
+  smallBudgetEvictsOffsets: tested("Y4: a smaller budget deletes no offsets", [
+    "server/groups/group_shares_test.ts",
+    "smaller memory budget",
+  ], {
+    file: "server/groups/group_shares.ts",
+    from: "if (table.shares.total > table.shares.max) return false;",
+    to: "",
+  }),
+};

@@ -1,0 +1,83 @@
+/**
+ * A simulated node for tests of the memory budget.
+ *
+ * @module
+ */
+
+import assert from "node:assert/strict";
+import type { MemoryReport } from "../../client/report_types.ts";
+import { MAX_FRAME_BYTES_MAX, MEMORY_BYTES_MIN } from "../../server/common/mod.ts";
+import { type Node, startNode } from "../../server/mod.ts";
+import { silentLogger } from "../../world/mod.ts";
+import { sendHttp } from "./http_client.ts";
+import { CLIENT_PORT } from "./machine.ts";
+import { SeededRandom, SimClock, SimDrive, SimNetwork } from "./world/mod.ts";
+
+/** One simulated node with the smallest budget, and the topic `busy`. */
+export class SmallNode {
+  readonly clock = new SimClock();
+  readonly network = new SimNetwork(this.clock, new SeededRandom("network"), {
+    latencyMsMin: 0.01,
+    latencyMsMax: 0.01,
+    splitProbability: 0,
+  });
+  node!: Node;
+  topicId = "";
+
+  static async start(partitions: number): Promise<SmallNode> {
+    const small = new SmallNode(), { clock, network } = small;
+    const random = new SeededRandom("node");
+    small.node = await clock.settle(startNode({
+      nodeId: 1,
+      raft: { host: "n1", port: 1 },
+      raftAdvertiseHost: "n1",
+      clients: [{ listen: { host: "n1", port: CLIENT_PORT } }],
+      join: null,
+      replicationFactor: 1,
+      durability: "each",
+      maxSegmentEntries: 1e6,
+      maxSegmentBytes: 1e9,
+      monitorCheckMs: 3_600_000,
+      failoverMs: 1000,
+      repairAfterMs: 60_000,
+      scrubBytesPerSecond: 0,
+      maxFrameBytes: MAX_FRAME_BYTES_MAX,
+      memoryBytes: MEMORY_BYTES_MIN,
+      version: "simulated",
+    }, {
+      clock,
+      random,
+      network: network.host("n1"),
+      disk: new SimDrive({ clock, random }).mount(),
+      logger: silentLogger,
+    }));
+    const body = { name: "busy", partitions, settings: { cleanup_policy: "compact" } };
+    small.topicId =
+      (await clock.settle(sendHttp(small, { line: "POST /v1/topics", body }))).json.id;
+    return small;
+  }
+
+  async append(batch: Uint8Array): Promise<void> {
+    await this.clock.settle(this.node.broker.openAppends().append("busy", batch));
+  }
+
+  /** The shares that requests reserve. */
+  async requestShares(): Promise<MemoryReport["shares"]> {
+    const { memory } = await this.clock.settle(this.node.broker.metrics());
+    return memory!.shares.filter(({ name }) => /^(long_|request_|responses)/.test(name));
+  }
+
+  /** Whether a request waits for memory. */
+  async hasWaiters(): Promise<boolean> {
+    return (await this.requestShares()).some(({ waiting }) => waiting > 0);
+  }
+
+  /** Checks that no request has left a reservation behind, and stops the node. */
+  async finish(): Promise<void> {
+    await this.clock.runFor(61_000);
+    const shares = await this.requestShares();
+    assert.deepEqual(shares.filter((share) => share.used_bytes !== 0 || share.waiting > 0), []);
+    assert.equal((await this.clock.settle(this.node.broker.metrics())).request_bugs, 0);
+    await this.clock.settle(this.node.stop());
+  }
+}
