@@ -22,7 +22,8 @@ async function setUp(seed: string, options: DirectedClusterOptions = {}) {
   const cluster = await startedCluster(seed, options);
   const { administer, clock, machines, network } = cluster;
   const random = new SeededRandom(`${seed} thief`);
-  const until = (isDone: () => boolean) => clock.runUntil(isDone, { maxMs: STEP_MS_MAX });
+  const until = (isDone: () => boolean) =>
+    assert.doesNotReject(clock.runUntil(isDone, { maxMs: STEP_MS_MAX }));
   const wait = (ms: number) => clock.settle(sleep(clock, ms));
   const generationAt = ({ node }: Machine) => node?.inspect().metadata.secret.generation;
   return {
@@ -123,7 +124,7 @@ Deno.test("A rotation closes the connections of the old secret's holder, and non
     if (remote.startsWith("n") && new TextDecoder().decode(bytes).includes("WALN")) handshakes++;
     return bytes;
   };
-  const { clock, finish, intrude, machines, rotate, stealDisk, until, wait } = await setUp("open", {
+  const { finish, intrude, machines, rotate, stealDisk, until, wait } = await setUp("open", {
     onBytes,
   });
   const disk = await stealDisk(machines[2]!);
@@ -138,9 +139,8 @@ Deno.test("A rotation closes the connections of the old secret's holder, and non
   assert.ok(handshakes > 0);
   handshakes = 0;
   assert.deepEqual(await rotate("n2"), { generation: 1, unreachableNodes: [] });
-  await clock.runUntil(() => isClosed, { maxMs: 2 * CONFIRM_TIMEOUT_MS });
-  await wait(CONFIRM_TIMEOUT_MS);
-  assert.equal(handshakes, 0);
+  await wait(2 * CONFIRM_TIMEOUT_MS);
+  assert.deepEqual({ isClosed, handshakes }, { isClosed: true, handshakes: 0 });
   // The disk is an older copy of a member, which has made another key pair since.
   assert.equal(canRead(machines[0]!.node!.inspect().metadata.secret.rotation, disk), false);
   finish();
