@@ -19,6 +19,8 @@ export const FORGOTTEN = { offset: null, note: null } as const;
 export interface OffsetToCommit extends Omit<CommitNote, "committedMs"> {
   readonly partition: string;
   readonly offset: number;
+  /** Set on the first offset of a call that continues a larger request. Its earlier offsets are committed. */
+  readonly isContinuation?: boolean;
 }
 
 /** What the offsets of one commit have in common. */

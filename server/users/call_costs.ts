@@ -19,6 +19,7 @@ import type {
   Users,
 } from "../broker/mod.ts";
 import { PARTITIONS_MAX } from "../common/mod.ts";
+import type { OffsetToCommit } from "../groups/mod.ts";
 import { type Admission, OVERDRAFT_MS } from "../quotas/mod.ts";
 
 /** How long a call may wait, milliseconds. The debt that other calls may cause is paid in half of it. */
@@ -63,6 +64,14 @@ function free<const Name extends string>(...names: Name[]): Record<Name, typeof 
   return Object.fromEntries(names.map((name) => [name, FREE])) as Record<Name, typeof FREE>;
 }
 
+/**
+ * ⛔ The rest of a large commit waits for the debt of its first part. If it were refused, the client would repeat all of
+ * it, and never succeed. Each part renews the member's session.
+ */
+function costOfCommit([first]: readonly OffsetToCommit[]): Admission {
+  return first?.isContinuation ? { ...FINISH, waitMsMax: OVERDRAFT_MS } : COORDINATOR_START;
+}
+
 /** The calls of the broker itself. */
 export const BROKER_COSTS: Costs<Broker> = {
   // The connection counts the bytes of messages.
@@ -103,7 +112,7 @@ export const GROUP_COSTS: Costs<Groups> = {
   join: ([, { memberId }]) => memberId === "" ? COORDINATOR_START : COORDINATOR_FINISH,
   sync: COORDINATOR_FINISH,
   consumerHeartbeat: ([, { epoch }]) => epoch === 0 ? COORDINATOR_START : FREE,
-  commit: COORDINATOR_START,
+  commit: ([, , offsets]) => costOfCommit(offsets),
 };
 
 /** `broker.transactions`. */
@@ -111,7 +120,7 @@ export const TRANSACTION_COSTS: Costs<Transactions> = {
   list: FREE,
   init: COORDINATOR_START,
   addPartitions: COORDINATOR_START,
-  addOffsets: COORDINATOR_START,
+  addOffsets: ([, { offsets }]) => costOfCommit(offsets),
   end: COORDINATOR_FINISH,
 };
 

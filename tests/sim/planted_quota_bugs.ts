@@ -40,9 +40,18 @@ export const PLANTED_QUOTA_BUGS: Readonly<Record<string, PlantedBug>> = {
   ], { file: "server/users/authorized_broker.ts", from: "cost = COMMAND", to: "cost = null" }),
   commitBlocksHeartbeats: bug("L3: a throttled member stays", [SIMULATION, "its commits are"], {
     file: "server/users/call_costs.ts",
-    from: "commit: COORDINATOR_START",
-    to: "commit: START",
+    from: "} : COORDINATOR_START;",
+    to: "} : START;",
   }),
+  largeCommitNeverEnds: bug(
+    "L3: … and completes a large commit",
+    [SIMULATION, "in several parts"],
+    {
+      file: "server/users/call_costs.ts",
+      from: "first?.isContinuation",
+      to: "!first",
+    },
+  ),
   acknowledgementDelayed: bug("L3: … and an HTTP worker", [SIMULATION, "HTTP worker"], {
     file: "server/sessions/http/logins.ts",
     from: "if (!isAcknowledgement(request)) await",

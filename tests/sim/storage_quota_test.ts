@@ -6,6 +6,7 @@
  */
 
 import assert from "node:assert/strict";
+import { partitionName } from "../../server/metadata/mod.ts";
 import { OVERDRAFT_MS } from "../../server/quotas/mod.ts";
 import { ERROR_CODES } from "../../server/sessions/kafka/codec/mod.ts";
 import { type LimitedUser, limitedUser } from "./limited_user.ts";
@@ -152,6 +153,16 @@ const ATTACKS: Readonly<Record<string, Attack>> = {
       await user.http(client, `POST ${queuePath(client)}/take`);
       await user.http(client, `DELETE ${queuePath(client)}`);
     }),
+  "seeks and purges queues": async (user, client) => {
+    for (let index = 0; client === 0 && index < PARTITIONS; index++) {
+      await user.produce(partitionName(TOPIC, index), ["job"]);
+    }
+    await user.http(client, `PUT ${queuePath(client)}`, { settings: {} });
+    return async () => {
+      await user.http(client, `POST ${queuePath(client)}/seek`, { to: "earliest" });
+      await user.http(client, `POST ${queuePath(client)}/purge`);
+    };
+  },
   "extends many leases": async (user, client) => {
     await user.produce(TOPIC, Array.from({ length: 100 }, () => "job"));
     const { json } = await user.http(client, `POST ${queuePath(client)}/take?count=100`);
@@ -219,6 +230,21 @@ Deno.test("A member keeps its group while its commits are above the quota", asyn
       }
       assert.deepEqual([...codes], [0, ERROR_CODES.COORDINATOR_LOAD_IN_PROGRESS]);
     })(),
+  );
+  user.finish();
+});
+
+Deno.test("A commit in several parts succeeds, although its first part is above the quota", async () => {
+  const user = await limitedUser("parts", { inBytesPerSecond: 50_000 });
+  const { clock } = user;
+  await clock.settle(user.createTopic(TOPIC, PARTITIONS));
+  const kafka = await clock.settle(user.kafkaCoordinator());
+  const topics = Array.from({ length: 3000 / PARTITIONS }, () => offsets(0)).flat();
+  const response = await clock.settle(
+    kafka.ask("OffsetCommit", 2, { ...NOBODY, groupId: "g", topics }),
+  );
+  assert.ok(
+    response.topics.every(({ partitions }) => partitions.every(({ errorCode }) => errorCode === 0)),
   );
   user.finish();
 });
