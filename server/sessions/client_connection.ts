@@ -70,6 +70,7 @@ export class ClientConnection implements Connection {
   #unownedBytes = 0;
   /** See {@link letPass}. */
   #mayPass = false;
+  #isPassForbidden = false;
   /** Ends the present delay. */
   #wake: (() => void) | null = null;
   #isClosed = false;
@@ -100,7 +101,9 @@ export class ClientConnection implements Connection {
   read(into: Uint8Array): Promise<number | null> {
     const unread = this.#unread;
     if (unread === null) {
-      return this.#isMetered ? this.#readMetered(into) : this.#connection.read(into);
+      if (this.#isMetered) return this.#readMetered(into);
+      this.#isPassForbidden = false;
+      return this.#connection.read(into);
     }
     const count = Math.min(unread.length, into.length);
     into.set(unread.subarray(0, count));
@@ -209,13 +212,23 @@ export class ClientConnection implements Connection {
   }
 
   /**
-   * Lets the next read begin at once, whatever the user has used. For what can't wait and is short. The next response that
-   * isn't followed by this call delays the client as always. ⛔ Don't call it if the last read has brought other requests,
-   * too: a client could send a heartbeat behind each of them.
+   * Lets reads begin at once, whatever the user has used, until {@link forbidPass} is called. For requests that can't wait
+   * and are short. Each may take several reads.
    */
   letPass(): void {
+    if (this.#isPassForbidden) return;
     this.#mayPass = true;
+    this.#unansweredBytes = 0;
     this.#wake?.(); // a read may have begun while the request waited
+  }
+
+  /**
+   * The quota applies to the present request: {@link letPass} has no effect until a read has waited for it. ⛔ Otherwise a
+   * client could send a heartbeat with each request.
+   */
+  forbidPass(): void {
+    this.#isPassForbidden = true;
+    this.#mayPass = false;
   }
 
   #write(bytes: Uint8Array): Promise<void> {
@@ -275,11 +288,14 @@ export class ClientConnection implements Connection {
     this.#unownedBytes = 0;
   }
 
-  async #readMetered(into: Uint8Array): Promise<number | null> {
-    const isDue = (this.#isAnswered && !this.isPacedBySession) ||
+  /** Whether the next read must wait for the quota. */
+  #isReadDue(): boolean {
+    return (this.#isAnswered && !this.#mayPass && !this.isPacedBySession) ||
       this.#unansweredBytes >= UNANSWERED_BYTES_MAX;
-    if (isDue && !this.#mayPass) await this.#delay(() => this.#mayPass);
-    this.#mayPass = false;
+  }
+
+  async #readMetered(into: Uint8Array): Promise<number | null> {
+    if (this.#isReadDue()) await this.#delay(() => !this.#isReadDue());
     const count = await this.#connection.read(into);
     if (count === null) return null;
     const user = this.#quota!.user();
@@ -301,7 +317,7 @@ export class ClientConnection implements Connection {
       });
       this.#wake = null;
     }
-    this.#isAnswered = false;
+    this.#isAnswered = this.#isPassForbidden = false;
     this.#unansweredBytes = 0;
   }
 }

@@ -89,7 +89,7 @@ Deno.test("ClientConnection ends a delay when it is closed, or the quota is take
   assert.ok(clock.nowMs() < 2000);
 });
 
-Deno.test("ClientConnection.letPass() lets one read begin, whatever the user has used", async () => {
+Deno.test("ClientConnection.letPass() lets reads begin until a request comes that the quota applies to", async () => {
   const { clock, connect } = make({ alice: { ...NO_QUOTA, outBytesPerSecond: 1000 } });
   const [member, consumer] = [connect("alice"), connect("alice")];
   for (const connection of [member, consumer]) await connection.write(new Uint8Array(20_500));
@@ -97,7 +97,10 @@ Deno.test("ClientConnection.letPass() lets one read begin, whatever the user has
     member.letPass();
     await clock.settle(member.read(new Uint8Array(1)));
   }
+  await clock.settle(member.read(new Uint8Array(1)));
   assert.equal(clock.nowMs(), 0);
+  member.forbidPass();
+  member.letPass();
   await clock.settle(member.read(new Uint8Array(1)));
   assert.equal(clock.nowMs(), 40_000);
 });

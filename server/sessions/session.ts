@@ -92,7 +92,7 @@ export interface AcceptedClient {
   delayMs: (responseBytes: number) => number;
   /** Resolves when the user's quota lets it send a request. Reads wait by themselves. */
   awaitQuota: () => Promise<void>;
-  /** Lets the next read begin at once, whatever the user has used. */
+  /** See `ClientConnection.letPass()`. */
   letPass: () => void;
 }
 

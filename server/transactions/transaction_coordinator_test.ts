@@ -474,7 +474,7 @@ Deno.test("TransactionCoordinator evicts ids that are used once before those in 
     assert.ok(world.coordinator.evictedIds > 0);
     world.restart();
     for (let i = 15; i < 30; i++) await use(`flink${i}`, transactions);
-    await world.clock.settle(world.join(billing));
+    await assert.doesNotReject(world.clock.settle(world.join(billing)));
     if (transactions > 0) await world.clock.settle(world.join(fresh));
   }
 });

@@ -58,18 +58,18 @@ export const PLANTED_QUOTA_BUGS: Readonly<Record<string, PlantedBug>> = {
     to: "await",
   }),
   shareFetchDelayed: bug("L3: … and a share consumer", [SIMULATION, "share group's member"], {
-    file: "server/sessions/client_connection.ts",
-    from: "if (mayPass()) return;",
-    to: "",
+    file: "server/sessions/kafka/apis/share_fetch.ts",
+    from: "no messages.\n  isNeverDelayed: true,",
+    to: "no messages.",
   }),
   textHeartbeatDelayed: bug("L3: … and a text member", [SIMULATION, "text member"], {
     file: "server/sessions/text/client_session.ts",
-    from: "this.#otherFrames === 0",
-    to: "false",
+    from: "this.#connection.letPass();",
+    to: "{}",
   }),
-  heartbeatEvadesQuota: bug("L3: … and nothing else passes", [SIMULATION, "behind each request"], {
-    file: "server/sessions/kafka/kafka_session.ts",
-    from: " && this.#delayableRead !== this.#reads",
+  heartbeatEvadesQuota: bug("L3: … and nothing else passes", [SIMULATION, "with each request"], {
+    file: "server/sessions/client_connection.ts",
+    from: "if (this.#isPassForbidden) return;",
     to: "",
   }),
   openTransactionsUnshared: bug("L4: open transactions have shares", [

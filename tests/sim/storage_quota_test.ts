@@ -210,28 +210,31 @@ for (const [name, attack] of Object.entries(ATTACKS)) {
   });
 }
 
+/** Runs a scenario in simulated time, and ends the cluster. A client whose request times out fails it. */
+async function run(user: LimitedUser, scenario: () => Promise<void>): Promise<void> {
+  await assert.doesNotReject(user.clock.settle(scenario(), { maxMs: 300_000 }));
+  user.finish();
+}
+
 Deno.test("A member keeps its group while its commits are above the quota", async () => {
   const user = await limitedUser("member", { inBytesPerSecond: 1000 });
-  await user.clock.settle(
-    (async () => {
-      await user.createTopic(TOPIC, PARTITIONS);
-      const kafka = await user.kafkaCoordinator(), groupId = "g";
-      const protocols = [{ name: "p", metadata: new Uint8Array() }];
-      const join = { groupId, sessionTimeoutMs: 6000, memberId: "", protocolType: "p", protocols };
-      const { generationId, memberId } = await kafka.ask("JoinGroup", 0, join);
-      await kafka.ask("SyncGroup", 1, { groupId, generationId, memberId, assignments: [] });
-      const commit = { groupId, generationIdOrMemberEpoch: generationId, memberId };
-      const codes = new Set<number>();
-      for (const endMs = user.clock.nowMs() + 30_000; user.clock.nowMs() < endMs;) {
-        const { topics } = await kafka.ask("OffsetCommit", 2, { ...commit, topics: offsets(0) });
-        codes.add(topics[0]!.partitions[0]!.errorCode);
-        const beat = await kafka.ask("Heartbeat", 0, { groupId, generationId, memberId });
-        assert.equal(beat.errorCode, 0);
-      }
-      assert.deepEqual([...codes], [0, ERROR_CODES.COORDINATOR_LOAD_IN_PROGRESS]);
-    })(),
-  );
-  user.finish();
+  await run(user, async () => {
+    await user.createTopic(TOPIC, PARTITIONS);
+    const kafka = await user.kafkaCoordinator(), groupId = "g";
+    const protocols = [{ name: "p", metadata: new Uint8Array() }];
+    const join = { groupId, sessionTimeoutMs: 6000, memberId: "", protocolType: "p", protocols };
+    const { generationId, memberId } = await kafka.ask("JoinGroup", 0, join);
+    await kafka.ask("SyncGroup", 1, { groupId, generationId, memberId, assignments: [] });
+    const commit = { groupId, generationIdOrMemberEpoch: generationId, memberId };
+    const codes = new Set<number>();
+    for (const endMs = user.clock.nowMs() + 30_000; user.clock.nowMs() < endMs;) {
+      const { topics } = await kafka.ask("OffsetCommit", 2, { ...commit, topics: offsets(0) });
+      codes.add(topics[0]!.partitions[0]!.errorCode);
+      const beat = await kafka.ask("Heartbeat", 0, { groupId, generationId, memberId });
+      assert.equal(beat.errorCode, 0);
+    }
+    assert.deepEqual([...codes], [0, ERROR_CODES.COORDINATOR_LOAD_IN_PROGRESS]);
+  });
 });
 
 Deno.test("A commit in several parts succeeds, although its first part is above the quota", async () => {
@@ -255,91 +258,87 @@ const LARGE_JOB = "j".repeat(100_000);
 
 Deno.test("An HTTP worker keeps its lease while it is above the quota", async () => {
   const user = await limitedUser("worker", SLOW_READER);
-  const { clock, http } = user;
-  await clock.settle(user.createTopic(TOPIC, 1));
-  for (let i = 0; i < 2; i++) await clock.settle(user.produce(TOPIC, [LARGE_JOB]));
-  const { json: { jobs } } = await clock.settle(http(0, `POST ${queuePath(0)}/take?count=2`));
-  const startMs = clock.nowMs();
-  // The first one's dead letter is far above the quota, too.
-  for (const [action, index] of [["reject", 0], ["extend", 1], ["accept", 1]] as const) {
-    const receipts = [jobs[index].receipt];
-    const { json } = await clock.settle(http(0, `POST ${queuePath(0)}/${action}`, { receipts }));
-    assert.equal(json.results[0].code, "done");
-    await clock.runFor(500);
-  }
-  assert.ok(clock.nowMs() - startMs < 5000);
-  await clock.settle(http(0, `POST ${queuePath(0)}/take`), { maxMs: 300_000 });
-  assert.ok(clock.nowMs() - startMs > 150_000, "the next take waits for the quota");
-  user.finish();
+  await run(user, async () => {
+    const { clock, http } = user;
+    await (user.createTopic(TOPIC, 1));
+    for (let i = 0; i < 2; i++) await (user.produce(TOPIC, [LARGE_JOB]));
+    const { json: { jobs } } = await (http(0, `POST ${queuePath(0)}/take?count=2`));
+    const startMs = clock.nowMs();
+    // The first one's dead letter is far above the quota, too.
+    for (const [action, index] of [["reject", 0], ["extend", 1], ["accept", 1]] as const) {
+      const receipts = [jobs[index].receipt];
+      const { json } = await (http(0, `POST ${queuePath(0)}/${action}`, { receipts }));
+      assert.equal(json.results[0].code, "done");
+      await user.sleep(500);
+    }
+    assert.ok(clock.nowMs() - startMs < 5000);
+    await (http(0, `POST ${queuePath(0)}/take`));
+    assert.ok(clock.nowMs() - startMs > 150_000, "the next take waits for the quota");
+  });
 });
 
 Deno.test("A share group's member keeps its lease while it is above the quota", async () => {
   const user = await limitedUser("share", SLOW_READER);
-  await user.clock.settle(
-    (async () => {
-      const topicId = await user.createTopic(TOPIC, 1), kafka = await user.kafka(0);
-      let epoch = 0;
-      const fetch = async (accepted: number[] = []) => {
-        const acknowledgementBatches = accepted.map((offset) => (
-          { firstOffset: offset, lastOffset: offset, acknowledgeTypes: [1] }
-        ));
-        const { responses, throttleTimeMs } = await kafka.ask("ShareFetch", 2, {
-          groupId: "q",
-          memberId: "m",
-          shareSessionEpoch: epoch++,
-          maxRecords: 1,
-          maxWaitMs: 500,
-          topics: [{ topicId, partitions: [{ partitionIndex: 0, acknowledgementBatches }] }],
-        });
-        assert.equal(throttleTimeMs, 0, "the client would send nothing for that time");
-        return responses[0]?.partitions[0];
-      };
-      await fetch();
-      for (let i = 0; i < 2; i++) await user.produce(TOPIC, [LARGE_JOB]);
-      assert.equal((await fetch())!.acquiredRecords.length, 1);
-      assert.deepEqual((await fetch())!.acquiredRecords, [], "it gets no more jobs");
-      assert.equal((await fetch([0]))!.acknowledgeErrorCode, 0);
-    })(),
-  );
-  user.finish();
+  await run(user, async () => {
+    const topicId = await user.createTopic(TOPIC, 1), kafka = await user.kafka(0);
+    let epoch = 0;
+    const fetch = async (accepted: number[] = []) => {
+      const acknowledgementBatches = accepted.map((offset) => (
+        { firstOffset: offset, lastOffset: offset, acknowledgeTypes: [1] }
+      ));
+      const { responses, throttleTimeMs } = await kafka.ask("ShareFetch", 2, {
+        groupId: "q",
+        memberId: "m",
+        shareSessionEpoch: epoch++,
+        maxRecords: 1,
+        maxWaitMs: 500,
+        topics: [{ topicId, partitions: [{ partitionIndex: 0, acknowledgementBatches }] }],
+      });
+      assert.equal(throttleTimeMs, 0, "the client would send nothing for that time");
+      return responses[0]?.partitions[0];
+    };
+    await fetch();
+    for (let i = 0; i < 2; i++) await user.produce(TOPIC, [LARGE_JOB]);
+    assert.equal((await fetch())!.acquiredRecords.length, 1);
+    assert.deepEqual((await fetch())!.acquiredRecords, [], "it gets no more jobs");
+    const request = { groupId: "q", memberId: "m", shareSessionEpoch: epoch++, topics: [] };
+    assert.equal((await kafka.ask("ShareAcknowledge", 2, request)).throttleTimeMs, 0);
+    assert.equal((await fetch([0]))!.acknowledgeErrorCode, 0);
+  });
 });
 
 Deno.test("A text member keeps its group while it is above the quota", async () => {
   const user = await limitedUser("text", SLOW_READER);
-  await user.clock.settle(
-    (async () => {
-      await user.createTopic(TOPIC, 1);
-      await user.produce(TOPIC, [LARGE_JOB]);
-      const [member, reader] = [await user.text(0), await user.text(0)];
-      const beat = async (epoch: number) =>
-        JSON.parse(await member(`HEARTBEAT g member=m epoch=${epoch} topics=${TOPIC}`)).epoch;
-      let epoch = await beat(0);
-      await reader(`FETCH ${TOPIC} 0`);
-      const startMs = user.clock.nowMs();
-      for (let i = 0; i < 3; i++) epoch = await beat(epoch);
-      assert.ok(user.clock.nowMs() - startMs < 5000);
-    })(),
-  );
-  user.finish();
+  await run(user, async () => {
+    await user.createTopic(TOPIC, 1);
+    await user.produce(TOPIC, [LARGE_JOB]);
+    const [member, reader] = [await user.text(0), await user.text(0)];
+    const beat = async (epoch: number) =>
+      JSON.parse(await member(`HEARTBEAT g member=m epoch=${epoch} topics=${TOPIC}`)).epoch;
+    let epoch = await beat(0);
+    await reader(`FETCH ${TOPIC} 0`);
+    const startMs = user.clock.nowMs();
+    for (let i = 0; i < 3; i++) epoch = await beat(epoch);
+    assert.ok(user.clock.nowMs() - startMs < 5000);
+  });
 });
 
-Deno.test("A heartbeat behind each request doesn't evade the quota", async () => {
+Deno.test("A heartbeat with each request doesn't evade the quota", async () => {
   const user = await limitedUser("evade", { outBytesPerSecond: 10_000 });
-  await user.clock.settle(
-    (async () => {
-      await user.createTopic(TOPIC, 1);
-      await user.produce(TOPIC, ["j".repeat(10_000)]);
-      const kafka = await user.kafka(0), startMs = user.clock.nowMs();
-      const partitions = [{ partition: 0, fetchOffset: 0, partitionMaxBytes: 100_000 }];
-      const fetch = { maxWaitMs: 0, minBytes: 1, topics: [{ topic: TOPIC, partitions }] };
-      for (let i = 0; i < 10; i++) {
-        await Promise.all(kafka.together(() => [
-          kafka.ask("Fetch", 11, fetch),
-          kafka.ask("Heartbeat", 0, { groupId: "g", generationId: 1, memberId: "m" }),
-        ]));
-      }
-      assert.ok(user.clock.nowMs() - startMs > 7000);
-    })(),
-  );
-  user.finish();
+  await run(user, async () => {
+    await user.createTopic(TOPIC, 1);
+    await user.produce(TOPIC, ["j".repeat(10_000)]);
+    const kafka = await user.kafka(0), startMs = user.clock.nowMs();
+    const partitions = [{ partition: 0, fetchOffset: 0, partitionMaxBytes: 100_000 }];
+    const fetch = { maxWaitMs: 0, minBytes: 1, topics: [{ topic: TOPIC, partitions }] };
+    const beat = { groupId: "g", generationId: 1, memberId: "m" };
+    for (let i = 0; i < 10; i++) {
+      await Promise.all(kafka.together(() => [
+        kafka.ask("Heartbeat", 0, beat),
+        kafka.ask("Fetch", 11, fetch),
+        kafka.ask("Heartbeat", 0, beat),
+      ]));
+    }
+    assert.ok(user.clock.nowMs() - startMs > 7000);
+  });
 });

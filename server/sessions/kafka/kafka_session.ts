@@ -101,8 +101,6 @@ export class KafkaSession implements Session {
   #heldBack: Promise<void> | null = null;
   #isSarama = false;
   #reads = 0;
-  /** The last read that brought a request which the quota applies to. */
-  #delayableRead = -1;
   /** True between a read and the end of its last request. */
   #isServing = false;
   #isReadingLong = false;
@@ -488,7 +486,7 @@ export class KafkaSession implements Session {
   }
 
   #begin(lengthBytes: number): void {
-    this.#delayableRead = this.#reads;
+    this.#client.connection.forbidPass();
     this.#inFlight++;
     this.#inFlightBytes += lengthBytes;
   }
@@ -504,7 +502,7 @@ export class KafkaSession implements Session {
   async #handle(request: Request): Promise<void> {
     const { api, body, correlationId, version } = request;
     const { handle, isNeverDelayed, isPrompt = false } = schemaOf(api);
-    if (!isNeverDelayed) this.#delayableRead = this.#reads;
+    if (!isNeverDelayed) this.#client.connection.forbidPass();
     const isProduce = request.api === "Produce";
     const isAnswered = !isProduce || request.body.acks !== 0;
     const respond: Respond | null = isAnswered ? this.#responses.reserve(isPrompt) : null;
@@ -523,7 +521,7 @@ export class KafkaSession implements Session {
       if (api === "Fetch") releases.push(this.#admission.detachState());
       else if (!isProduce) releases.push(this.#admission.respond(lengthOf(parts)));
       respond(parts, release);
-      if (isNeverDelayed && this.#delayableRead !== this.#reads) this.#client.letPass();
+      if (isNeverDelayed) this.#client.letPass();
       if (this.#login.hasFailed) this.#isFinishing = true;
     } catch (error) {
       release();

@@ -122,9 +122,6 @@ export class ClientSession implements Session {
   #reads = 0;
   /** Requests so far, but those of the shortcut. */
   #frames = 0;
-  /** Requests of the last read that are no heartbeats. */
-  #otherFrames = 0;
-  readonly #letPass: () => void;
   /** True between a read and the last of its responses. */
   #isServing = false;
   #isFinishing = false;
@@ -151,7 +148,6 @@ export class ClientSession implements Session {
       acceptedMs: number;
       listener: number;
       awaitQuota: () => Promise<void>;
-      letPass?: () => void;
     },
   ) {
     this.#connection = connection;
@@ -162,7 +158,6 @@ export class ClientSession implements Session {
     this.#guard = options.guard;
     this.#acceptedMs = options.acceptedMs;
     this.#listener = options.listener;
-    this.#letPass = options.letPass ?? (() => {});
     this.#turns = budgets.turns;
     this.#reports = budgets.reports;
     this.#topics = options.topics;
@@ -255,7 +250,6 @@ export class ClientSession implements Session {
       this.#isServing = true;
       this.#reader.filled(count);
       this.#lastTopic = null;
-      this.#otherFrames = 0;
       let status = this.#reader.next();
       const hasFrames = status === "frame";
       if (hasFrames) this.#longRequest.received();
@@ -268,8 +262,6 @@ export class ClientSession implements Session {
       if (flushed !== undefined) await flushed;
       if (hasFrames) this.#longRequest.arrived()?.();
       if (status === "impossible") return await this.#endStream(this.#tooLong());
-      // ⛔ A member that has read much must not be taken for dead.
-      if (hasFrames && this.#otherFrames === 0) this.#letPass();
       await this.#responses.send();
       const limited = this.#limitResponses();
       if (limited !== undefined) await limited;
@@ -323,7 +315,9 @@ export class ClientSession implements Session {
     const request = this.#request;
     this.#frames++;
     const kind = parseRequest(bytes, start, end, request);
-    if (kind !== "HEARTBEAT") this.#otherFrames++;
+    // ⛔ A member that has read much must not be taken for dead.
+    if (kind === "HEARTBEAT") this.#connection.letPass();
+    else this.#connection.forbidPass();
     if (kind === "PUT" || (kind === "APPEND" && !request.hasMeta)) {
       return this.#addToBatch(
         kind,

@@ -86,10 +86,12 @@ export async function commitAll(
   const errors: unknown[] = [];
   try {
     while (errors.length < offsets.length) {
-      if (errors.length > 0) await turns.next("request");
-      errors.push(
-        ...await commit(offsets.slice(errors.length, errors.length + COMMITTED_TOGETHER)),
-      );
+      const some = offsets.slice(errors.length, errors.length + COMMITTED_TOGETHER);
+      if (errors.length > 0) {
+        some[0] = { ...some[0]!, isContinuation: true };
+        await turns.next("request");
+      }
+      errors.push(...await commit(some));
     }
   } catch (error) {
     // ⛔ The others aren't tried. Each attempt may take seconds: by then the client has given up, and committed later
