@@ -260,19 +260,19 @@ Deno.test("An HTTP worker keeps its lease while it is above the quota", async ()
   const user = await limitedUser("worker", SLOW_READER);
   await run(user, async () => {
     const { clock, http } = user;
-    await (user.createTopic(TOPIC, 1));
-    for (let i = 0; i < 2; i++) await (user.produce(TOPIC, [LARGE_JOB]));
-    const { json: { jobs } } = await (http(0, `POST ${queuePath(0)}/take?count=2`));
+    await user.createTopic(TOPIC, 1);
+    for (let i = 0; i < 2; i++) await user.produce(TOPIC, [LARGE_JOB]);
+    const { json: { jobs } } = await http(0, `POST ${queuePath(0)}/take?count=2`);
     const startMs = clock.nowMs();
     // The first one's dead letter is far above the quota, too.
     for (const [action, index] of [["reject", 0], ["extend", 1], ["accept", 1]] as const) {
       const receipts = [jobs[index].receipt];
-      const { json } = await (http(0, `POST ${queuePath(0)}/${action}`, { receipts }));
+      const { json } = await http(0, `POST ${queuePath(0)}/${action}`, { receipts });
       assert.equal(json.results[0].code, "done");
       await user.sleep(500);
     }
     assert.ok(clock.nowMs() - startMs < 5000);
-    await (http(0, `POST ${queuePath(0)}/take`));
+    await http(0, `POST ${queuePath(0)}/take`);
     assert.ok(clock.nowMs() - startMs > 150_000, "the next take waits for the quota");
   });
 });
