@@ -60,6 +60,9 @@ const LATE_OFFSETS_MAX = 8000;
 const SCAN_WAIT_MS_MAX = 1000;
 /** Workers in a report. */
 const WORKERS_MAX = 100;
+/** Shared by all queues without dying jobs: a node may lead 100,000. */
+const NO_RUNS: ReadonlySet<Run> = new Set();
+const NO_PAYERS: ReadonlyMap<number, string> = new Map();
 
 /** `deadlineMs`: nothing is taken after this time, by the steady clock. */
 type WantedInTime = Wanted & { readonly deadlineMs: number };
@@ -80,9 +83,9 @@ export class LedQueue {
   #expiresMs = 0;
   #isBurying = false;
   /** Another attempt to write their letters needs no record. */
-  #committedDying: ReadonlySet<Run> = new Set();
+  #committedDying: ReadonlySet<Run> = NO_RUNS;
   /** Who pays for the letters of the dying runs, by the date of their death: the {@link payer} at that time. */
-  #letterPayers: ReadonlyMap<number, string> = new Map();
+  #letterPayers: ReadonlyMap<number, string> = NO_PAYERS;
   /** Why dead letters can't be written. */
   #problem: string | null = null;
   #oldest = { offset: -1, timestampMs: -1 };
@@ -489,9 +492,10 @@ export class LedQueue {
     return result;
   }
 
-  async report(): Promise<PartitionQueueReport> {
+  /** @param options `mayRead`: whether it may read messages, for an exact count and for the time of the oldest one. */
+  async report({ mayRead }: { mayRead: boolean }): Promise<PartitionQueueReport> {
     const partition = this.#partition, state = this.#state;
-    if (state.stored.next < this.#update().end) {
+    if (mayRead && state.stored.next < this.#update().end) {
       const scan = this.#gaps.scan({ isForReport: true });
       await withLimit(partition.parts.clock, SCAN_WAIT_MS_MAX, scan);
     }
@@ -513,7 +517,9 @@ export class LedQueue {
       isFull: state.room === 0 && !this.#lists.wantsList(at),
       problem: this.#problem ?? this.#lists.problem ?? this.#problemOfDates(at),
       workers: [...workers].map(([worker, taken]) => ({ worker, taken })),
-      oldestMs: oldest < end ? await this.#timeOf(oldest) : null,
+      oldestMs: oldest < end && (mayRead || this.#oldest.offset === oldest)
+        ? await this.#timeOf(oldest)
+        : null,
     };
   }
 

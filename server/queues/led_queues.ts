@@ -5,7 +5,7 @@
  * @module
  */
 
-import { nextTurn, type Random } from "../../world/mod.ts";
+import { type Random } from "../../world/mod.ts";
 import {
   type BackgroundJobs,
   NotLeaderError,
@@ -44,10 +44,18 @@ import { QueueReads } from "./queue_reads.ts";
 import { emptyReport } from "./queue_reports.ts";
 import { QueueSettings } from "./queue_settings.ts";
 
-/** Partitions that one take looks at, and that a report asks in one turn of the event loop. */
+/** Partitions that one take looks at, and that a report asks at a time. */
 const VISITS_MAX = 128;
 /** A take looks at no further partition after this time, and waits no longer for one to be opened, milliseconds. */
 const TAKE_MS = 200;
+/** A report opens no further queue after this time, milliseconds. Their partitions count as unavailable. */
+const REPORT_MS = 0.7 * REQUEST_TIMEOUT_MS;
+/**
+ * A report reads messages, for exact counts and the oldest time, only during this time, milliseconds, and in so many
+ * partitions of the node at once. The next report has the results, and gets further.
+ */
+const REPORT_READS_MS = 1000;
+const REPORTS_READING_MAX = 2 * VISITS_MAX;
 /** Time that failures of the queues' background work must span before they are reported, milliseconds. */
 const GRACE_MS = 15_000;
 const NO_SETTINGS: Readonly<TopicSettings> = {};
@@ -83,6 +91,8 @@ export class LedQueues {
   /** By the queue's id. */
   readonly #ready: Map<number, ReadyPartitions> = new Map();
   readonly #settings: WeakMap<QueueInfo, QueueSettings> = new WeakMap();
+  /** Reports of single partitions that may be reading messages. */
+  #reading = 0;
   #isStopped = false;
 
   constructor(
@@ -351,29 +361,58 @@ export class LedQueues {
   /** Reports the queues in all partitions that this node leads, as far as they can tell in time. */
   async report(ids: readonly number[]): Promise<PartitionQueueReport[]> {
     const { clock, metadata } = this.#parts;
-    const reports: PartitionQueueReport[] = [];
-    const asked: Promise<unknown>[] = [];
-    let visits = 0;
+    const infos: QueueInfo[] = [];
     for (const id of ids) {
       const info = metadata.state.queues.byId.get(id) ?? await this.#mustFind(id).catch(() => null);
-      for (const led of info === null ? [] : this.#ledOf(info)) {
-        if (this.#isIdle(info!, led)) reports.push(emptyReport(id, led.index));
-        else asked.push(this.#reportOf(info!, led).then((each) => reports.push(each), () => {}));
-        if (++visits % VISITS_MAX === 0) await nextTurn(clock);
-      }
+      if (info !== null) infos.push(info);
     }
-    await withLimit(clock, REQUEST_TIMEOUT_MS / 2, Promise.all(asked));
+    const places = infos.values().flatMap((info) =>
+      this.#ledOf(info).map((led) => ({ info, led }))
+    );
+    const reports: PartitionQueueReport[] = [], slow = new Set<Promise<unknown>>();
+    const startMs = clock.nowMs();
+    const reportInTurn = async () => {
+      for (const { info, led } of places) {
+        if (clock.turns.isTimeUp) await clock.turns.next("request");
+        if (this.#isIdle(info, led)) {
+          reports.push(emptyReport(info.id, led.index));
+          continue;
+        }
+        const isOpen = this.#partitions.get(led.name)?.opened(info.id) !== undefined;
+        if (!isOpen && clock.nowMs() > startMs + REPORT_MS) continue;
+        const reported = this.#reportOf(info, { led, readsUntilMs: startMs + REPORT_READS_MS })
+          .then((each) => reports.push(each), () => {}).finally(() => slow.delete(reported));
+        slow.add(reported);
+        // A partition that can't be read must not hold up the others.
+        await withLimit(clock, TAKE_MS, reported);
+      }
+    };
+    const count = infos.reduce((sum, { topic }) => sum + this.#partitionCountOf(topic), 0);
+    await Promise.all(Array.from({ length: Math.min(count, VISITS_MAX) }, reportInTurn));
+    const leftMs = Math.max(startMs + REQUEST_TIMEOUT_MS / 2 - clock.nowMs(), TAKE_MS);
+    await withLimit(clock, leftMs, Promise.all(slow));
     return [...reports];
   }
 
-  async #reportOf(info: QueueInfo, led: PartitionInfo): Promise<PartitionQueueReport> {
+  #partitionCountOf(topic: string): number {
+    return this.#parts.metadata.state.topics.get(topic)?.partitions.length ?? 0;
+  }
+
+  async #reportOf(
+    info: QueueInfo,
+    { led, readsUntilMs }: { led: PartitionInfo; readsUntilMs: number },
+  ): Promise<PartitionQueueReport> {
     const partition = this.#partitionOf(led.name);
     if (partition === undefined) throw new NotLeaderError(`this node doesn't lead ${led.name} now`);
     if (this.#noteIfEmpty(led.name)) {
       await partition.begin(info);
       if (this.#isIdle(info, led)) return emptyReport(info.id, led.index);
     }
-    return await (await partition.open(info)).report();
+    const queue = partition.opened(info.id) ?? await partition.open(info);
+    const mayRead = this.#reading < REPORTS_READING_MAX && this.#parts.clock.nowMs() < readsUntilMs;
+    if (!mayRead) return await queue.report({ mayRead });
+    this.#reading++;
+    return await queue.report({ mayRead }).finally(() => this.#reading--);
   }
 
   /** The node that asks may have newer metadata. @throws {UnknownQueueError} */
