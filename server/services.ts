@@ -71,7 +71,7 @@ import {
   Takeovers,
   ValueGroups,
 } from "./partitions/mod.ts";
-import { LedQueues, NodeLists, QueueMeter, Queues } from "./queues/mod.ts";
+import { JobMemory, LedQueues, NodeLists, QueueMeter, Queues } from "./queues/mod.ts";
 import type { StorageQuotas } from "./quotas/mod.ts";
 import type { NodeHandlers } from "./rpc_handlers.ts";
 import { transactionHandlers } from "./transactions/mod.ts";
@@ -292,11 +292,15 @@ export class Services {
     const queueClock = new GuardedClock(clock, { bugs: parts.bugs, part: "queues" });
     const dates = () => clock.presentDates();
     const queueParts = { clock: queueClock, dates, logger, metadata, routes, random: world.random };
+    const queueBytes = parts.memory.bytesOf("queues"),
+      jobMemory = new JobMemory(0.875 * queueBytes);
+    parts.memory.observe("queues", () => jobMemory.usedBytes);
     const led = this.#queues = new LedQueues({
       ...queueParts,
       jobs,
       storageQuotas,
-      lists: new NodeLists(parts.memory.bytesOf("queues") / 4, config.bounds?.lists),
+      lists: new NodeLists(0.125 * queueBytes, config.bounds?.lists),
+      jobMemory,
       crc32c: world.crc32c ?? crc32cByTables,
       broker: () => this.broker,
       rightsOf: (user) => rightsOf(metadata.state.users, user),

@@ -36,6 +36,7 @@ import {
   type Moment,
   type QueueState,
   type Run,
+  WAITING_MAX,
 } from "./queue_state.ts";
 import { pendingCountOf, Redrive } from "./redrive.ts";
 
@@ -91,6 +92,8 @@ export class LedQueue {
   #oldest = { offset: -1, timestampMs: -1 };
   /** When a `deliver-after` was last found to be invalid, and why. */
   #invalid = { atMs: -Infinity, problem: "" };
+  /** What `JobMemory` has counted for it. */
+  #countedJobs = 0;
   #hasEnded = false;
 
   constructor(partition: PartitionQueues, { info, state }: { info: QueueInfo; state: QueueState }) {
@@ -116,6 +119,7 @@ export class LedQueue {
 
   end(): void {
     this.#hasEnded = true;
+    this.#countMemory();
     this.#timer?.timer.cancel();
     this.#lists.end();
     this.#gaps.end();
@@ -205,9 +209,11 @@ export class LedQueue {
       const untilMs = at.nowMs + (wanted.leaseMs ?? policy.leaseMs);
       const lease = { holder, session, worker, untilMs, isPortable, isKept: false };
       const { next: from } = state.stored;
+      this.#countMemory(); // other takes have run during the read
       for (const span of read.unreadable) partition.parts.onLost(state.loseWaiting(span));
       const { count, delivered } = wanted;
       const spans = state.take(read, { count, delivered, lease }, { at, policy });
+      this.#countMemory();
       const deliveryMax = state.deliveryMaxFor(spans, policy);
       for (const { end, first } of read.unreadable) {
         const count = Math.max(0, Math.min(end, state.stored.next) - Math.max(first, from));
@@ -344,6 +350,7 @@ export class LedQueue {
   #update(): { at: Moment; end: number } {
     const { end, first } = this.#partition.mustFindEnds(this.#settings);
     const at = this.#partition.now();
+    this.#countMemory();
     if (this.#state.stored.lists.length > 0) this.#arm(at, this.#lists.tend(at));
     const { next } = this.#state.stored;
     const lost = this.#state.skipTo(first, this.#gaps.jobsIn({ first: next, end: first }));
@@ -359,8 +366,18 @@ export class LedQueue {
     return { at, end };
   }
 
+  /** Tells the node how many jobs the queue holds, and learns how many it may hold. */
+  #countMemory(): void {
+    const { jobMemory } = this.#partition.parts, { owner } = this.#info;
+    const held = this.#hasEnded ? 0 : this.#state.held;
+    jobMemory.add(owner, held - this.#countedJobs);
+    this.#countedJobs = held;
+    this.#state.heldMax = held + jobMemory.roomFor(owner, held);
+  }
+
   /** Sees to all that follows from a change of the runs. */
   #review(at: Moment): void {
+    this.#countMemory();
     const { runs } = this.#state.stored;
     this.#expiresMs = runs.reduce((ms, { lease }) => Math.min(ms, lease?.untilMs ?? ms), Infinity);
     this.#arm(at, Math.min(this.#lists.tend(at), this.#state.msUntilChange(at)));
@@ -369,6 +386,7 @@ export class LedQueue {
   }
 
   #offerWork(): void {
+    this.#countMemory();
     try {
       // Each acknowledgement would wake all workers that wait.
       if (!this.hasWork()) return;
@@ -514,13 +532,21 @@ export class LedQueue {
       ...{ delayed: delayed + inLists.delayed, ...counts, retried, dead, lost },
       deadLetters: pendingCountOf(letters),
       letters,
-      isFull: state.room === 0 && !this.#lists.wantsList(at),
-      problem: this.#problem ?? this.#lists.problem ?? this.#problemOfDates(at),
+      isFull: state.untaken >= WAITING_MAX && !this.#lists.wantsList(at),
+      problem: this.#problem ?? this.#lists.problem ?? this.#problemOfMemory(end) ??
+        this.#problemOfDates(at),
       workers: [...workers].map(([worker, taken]) => ({ worker, taken })),
       oldestMs: oldest < end && (mayRead || this.#oldest.offset === oldest)
         ? await this.#timeOf(oldest)
         : null,
     };
+  }
+
+  #problemOfMemory(end: number): string | null {
+    const { held, heldMax, stored } = this.#state;
+    if (held < heldMax || stored.next >= end) return null;
+    return `the leader's memory for unfinished jobs of the queue's owner is used up, so workers get ` +
+      `fewer new jobs: finish jobs, or raise --memory`;
   }
 
   #problemOfDates({ dateMs, nowMs }: Moment): string | null {

@@ -8,6 +8,7 @@
  * - `queue_lists.ts` keeps its delayed messages out of memory, in records of `list_part.ts`. `led_lists.ts` reads and merges them.
  * - At the partition's leader: `led_queue.ts` runs one queue, with `queue_reads.ts`, `dead_letters.ts` (and `letter_*.ts`) and `queue_jobs.ts`;
  *   `partition_queues.ts` writes the records; `led_queues.ts` has all partitions of the node.
+ *   `job_memory.ts` bounds their jobs in memory.
  * - At any node: `queues.ts` is what clients call. `queue_messages.ts` is what it asks the leaders.
  * - `queue_start.ts` finds where a new queue begins, and `queue_seek.ts` where a seek moves it.
  * - `pending_letters.ts` lists dead letters, and `redrive.ts` sends them back.
@@ -20,6 +21,7 @@
  */
 
 export { FREE_CLOSES_MAX } from "./delivery.ts";
+export * from "./job_memory.ts";
 export * from "./led_lists.ts";
 export * from "./led_queues.ts";
 export * from "./queue_lists.ts";

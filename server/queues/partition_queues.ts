@@ -29,6 +29,7 @@ import { isNotLeading } from "../partitions/mod.ts";
 import { LOST_QUEUES, type OpenSegment, type RecordPlace } from "../replication/mod.ts";
 import type { DeadLetterParts } from "./dead_letters.ts";
 import type { ScanLimiter } from "./gap_scanner.ts";
+import type { JobMemory } from "./job_memory.ts";
 import type { NodeLists } from "./led_lists.ts";
 import { LedQueue } from "./led_queue.ts";
 import type { StoredList } from "./queue_lists.ts";
@@ -58,6 +59,7 @@ export interface QueueParts extends DeadLetterParts {
   readonly scanJob: BackgroundJob;
   readonly scans: ScanLimiter;
   readonly lists: NodeLists;
+  readonly jobMemory: JobMemory;
   readonly reads: QueueReads;
   readonly settingsOf: (queue: QueueInfo) => QueueSettings;
   /** So many messages were deleted, or can't be read, and weren't finished. */

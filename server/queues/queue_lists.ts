@@ -62,7 +62,9 @@ export class QueueLists {
 
   /** Whether so many runs are delayed that they should become a list, and the bounds allow one. */
   wantsList(at: Moment): boolean {
-    const state = this.#state, { lists } = state.stored, { runsDelayed } = this.#bounds;
+    const state = this.#state, { lists } = state.stored;
+    // If memory is short, even one delayed message would hold up the new ones.
+    const runsDelayed = state.held >= state.heldMax ? 0 : this.#bounds.runsDelayed;
     if (state.untaken <= runsDelayed || lists.length >= LISTS_MAX) return false;
     const lapsed = state.lapsedRuns(at).reduce((sum, { end, first }) => sum + end - first, 0);
     const delayed = state.counts(at).delayed - lapsed;

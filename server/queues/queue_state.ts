@@ -159,6 +159,8 @@ const NO_RUN = { attempts: 0, dateMs: 0, lease: null, cause: null } as const;
 /** See the top of this file. */
 export class QueueState {
   readonly stored: StoredQueue;
+  /** Maximum number of messages in runs, as far as the node's memory allows (`job_memory.ts`). */
+  heldMax: number = Infinity;
   /** Messages in all runs, and in those that are taken. */
   #listed = 0;
   #taken = 0;
@@ -187,6 +189,11 @@ export class QueueState {
     return Math.min(runs[0]?.first ?? next, ...lists.map(({ lowestOffset }) => lowestOffset));
   }
 
+  /** Messages in runs. */
+  get held(): number {
+    return this.#listed;
+  }
+
   /** Messages in runs that no worker has. */
   get untaken(): number {
     return this.#listed - this.#taken;
@@ -194,7 +201,7 @@ export class QueueState {
 
   /** How many more messages may enter the runs. */
   get room(): number {
-    return Math.max(0, WAITING_MAX - this.untaken);
+    return Math.max(0, Math.min(WAITING_MAX - this.untaken, this.heldMax - this.#listed));
   }
 
   /** Whether the last {@link take} stopped at a job that needs a smaller delivery. That job comes first in the next. */
@@ -278,7 +285,10 @@ export class QueueState {
       if (found.end <= stored.next) continue;
       const first = stored.next = Math.max(stored.next, found.first);
       const isLater = found.dateMs > at.dateMs;
-      const end = Math.min(found.end, first + (isLater ? this.room : Math.max(left, 0)));
+      const end = Math.min(
+        found.end,
+        first + (isLater ? this.room : Math.max(Math.min(left, this.heldMax - this.#listed), 0)),
+      );
       if (end > first) {
         const run = { ...NO_RUN, first, end, dateMs: isLater ? found.dateMs : 0 };
         this.#insert(stored.runs.length, isLater ? run : give(run)[0]!);

@@ -6,9 +6,9 @@
 
 import assert from "node:assert/strict";
 import type { Broker } from "../../server/broker/mod.ts";
-import { NO_QUOTA } from "../../server/common/mod.ts";
+import { NO_QUOTA, shareBytes } from "../../server/common/mod.ts";
 import { openSegmentOf, STATE_BYTES_KEPT } from "../../server/metadata/mod.ts";
-import type { Acknowledgement } from "../../server/queues/mod.ts";
+import { type Acknowledgement, JOB_BYTES } from "../../server/queues/mod.ts";
 import { OVERDRAFT_MS } from "../../server/quotas/mod.ts";
 import { authorizedBroker } from "../../server/users/authorized_broker.ts";
 import { UserCaller } from "../../server/users/callers.ts";
@@ -18,6 +18,7 @@ import { openTransaction } from "./open_transaction.ts";
 import { QUEUE, setUp } from "./queues/directed.ts";
 import { bloat, LONG_HOLDER, LONG_SEGMENTS, readAll, storedBytesOf } from "./queues/storage.ts";
 
+const MIB = 1024 * 1024;
 const HOUR_MS = 3_600_000;
 const range = (end: number, first = 0) =>
   Array.from({ length: end - first }, (_, at) => first + at);
@@ -227,5 +228,35 @@ Deno.test("A queue whose record names a compacted list repeats jobs, and loses n
   machine.start();
   await wait(25_000);
   assert.deepEqual([await take("b"), (await report()).lost], [range(8), 0]);
+  finish();
+});
+
+Deno.test("A user's unfinished jobs take only its share of the node's memory, and its queues go on", async () => {
+  const cluster = await setUp("memory", "", { ...LONG_SEGMENTS, nodes: 1, memoryBytes: 256 * MIB });
+  const { call, delay, finish, say, take, wait } = cluster;
+  await delay(...Array(2000).fill(0));
+  await wait(100);
+  const takeAs = async (owner: string, queue: string) => {
+    await call(({ queues }) =>
+      queues.create({ queue, topic: "t" }, { isShareGroup: false, owner })
+    );
+    return (await take("a", 2000, queue)).length;
+  };
+  const counts: number[] = [];
+  for (let index = 0; index < 12; index++) counts.push(await takeAs("eve", `eve${index}`));
+  const bytesMax = shareBytes("queues", 256 * MIB);
+  assert.ok(counts.reduce((sum, count) => sum + count) * JOB_BYTES < bytesMax, `${counts}`);
+  assert.deepEqual([counts[0], counts.at(-1), await takeAs("bob", "bob")], [2000, 1, 2000]);
+  // At the bound a queue works on one job after the other, and a delayed one doesn't stop it.
+  assert.equal(await takeAs("eve", "q"), 1);
+  assert.match((await cluster.report()).problem!, /memory for unfinished jobs/);
+  assert.ok(await say("a", "accept", 0));
+  assert.deepEqual(await take("a"), [1]);
+  await cluster.configure("backoff_ms", "60000");
+  assert.ok(await say("a", "release", 1));
+  assert.deepEqual(await take("a", 100, "q", 1000), [2]);
+  const deleted = { queue: "eve0", topic: "t" };
+  await call(({ queues }) => queues.delete(deleted, { withSettings: true }));
+  assert.equal((await take("a", 100, "q", 15_000)).length, 100);
   finish();
 });
