@@ -30,7 +30,7 @@ export class JobMemory {
   }
 
   /**
-   * How many more jobs a queue may hold in a partition where it has `held`. ⛔ A partition without any always gets one, so
+   * How many more jobs a queue may hold in a partition where it has `held`. ⛔ QS4. A partition without any always gets one, so
    * that other partitions and queues can't stop it.
    */
   roomFor(owner: string, held: number): number {

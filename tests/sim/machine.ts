@@ -270,6 +270,7 @@ export class Machine {
       durability: shape.durability,
       maxSegmentEntries: shape.maxSegmentEntries,
       maxSegmentBytes: shape.maxSegmentBytes,
+      ...shape.memoryBytes && { memoryBytes: shape.memoryBytes },
       monitorCheckMs: shape.monitorCheckMs,
       groupInitialDelayMs: 100,
       failoverMs: 1000,

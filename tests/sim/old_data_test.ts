@@ -7,7 +7,7 @@
 import assert from "node:assert/strict";
 import type { ClusterBroker } from "../../server/broker/mod.ts";
 import { messagesOf, Unpacking } from "../../server/messages/mod.ts";
-import { isReleased } from "../../server/metadata/mod.ts";
+import { isReleased, type SegmentInfo } from "../../server/metadata/mod.ts";
 import { jobProblems, oldDataLines, oldDataProblems } from "../../server/reports/mod.ts";
 import { MergedReader } from "../../server/sessions/http/merged_reader.ts";
 import { ERROR_CODES } from "../../server/sessions/kafka/codec/mod.ts";
@@ -17,6 +17,7 @@ import { STEP_MS_MAX } from "./directed_cluster.ts";
 import { DiskCorruption } from "./disk_corruption.ts";
 import { SimKafkaClient } from "./kafka_client.ts";
 import { setUp as setUpQueues } from "./queues/directed.ts";
+import { bloat, LONG_HOLDER, readAll } from "./queues/storage.ts";
 import { SeededRandom } from "./world/mod.ts";
 
 const LOCAL = "local_retention_bytes=0";
@@ -351,6 +352,31 @@ Deno.test("A queue waits for a list that only the bucket has, and loses nothing"
   for (const [name, object] of objects) bucket.objects.set(name, object);
   await cluster.wait(5000);
   assert.deepEqual([...await take("a"), ...await take("a")], [0, 1, 2, 3]);
+  finish();
+});
+
+Deno.test("Old records of queues leave the bucket's segments, and a list is copied from there", async () => {
+  const cluster = await setUp("old records");
+  const { clock, delay, finish, leader, partition, put, released, report, take, until } = cluster;
+  await delay(40_000, 40_001, 40_002);
+  await put(1);
+  assert.deepEqual(await take(LONG_HOLDER), [3]);
+  await cluster.wait(100);
+  for (let round = 0; round < 2; round++) {
+    await put(4);
+    assert.ok(await cluster.say(LONG_HOLDER, "extend", 3));
+  }
+  await until(() => released().includes(partition().listsFrom!));
+  await bloat(cluster, 3);
+  await put(4);
+  const isDone = (segment: SegmentInfo) => segment.generation > 0 && isReleased(segment);
+  await until(() => partition().segments.some(isDone));
+  assert.deepEqual(partition().segments.filter(({ stateBytes }) => stateBytes), []);
+  assert.equal((await readAll(cluster)).length, 16);
+  leader().kill();
+  await clock.runFor(45_000);
+  const got = [...await take("b"), ...await take("b")];
+  assert.deepEqual([got.length, (await report()).lost], [15, 0]);
   finish();
 });
 

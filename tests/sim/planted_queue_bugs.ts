@@ -263,6 +263,13 @@ export const PLANTED_QUEUE_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "abortedFrom.get(segment.number) ?? Infinity",
     to: "Infinity",
   }),
+  jobMemoryStopsQueue: tested("QS4: a partition without jobs in memory always gets one", {
+    name: "share of the node's memory",
+    of: STORAGE_TEST,
+    file: "server/queues/job_memory.ts",
+    from: "held === 0 ? 1 : 0",
+    to: "0",
+  }),
   sentBackWhileDying: tested("Q15: a letter is sent back only when its message is finished", {
     name: "until a dying message is finished",
     of: "server/queues/queue_state_test.ts",
