@@ -33,6 +33,7 @@ import {
   u32,
   u64,
   wrapInt32,
+  wrapU32,
 } from "../../../world/mod.ts";
 import {
   InvalidTransactionStateError,
@@ -326,7 +327,7 @@ export class ProducerTable {
         writer.u32(sequence).u32(messages).u64(offset);
         if (hasTimes) writer.u64(appendMs + 1);
       }
-      if (tag !== 0) writer.u32(tag >>> 0);
+      if (tag !== 0) writer.u32(wrapU32(tag));
       if (transaction === null) continue;
       const ageMs = Math.max(0, Math.floor(nowMs - transaction.sinceMs));
       STORED_TRANSACTION.write(writer, { ...transaction, sinceMs: ageMs });
