@@ -1,181 +1,243 @@
 /**
- * What strangers and users with few rights can do to a node. Each attack is one function, which ends when it has sent
- * everything. The user `mallory` may use topics and groups whose names begin with `mallory`, and read the topic `shared`.
+ * What strangers and users with few rights can do to a node. The user `mallory` may use topics, groups and transactions
+ * whose names begin with `mallory`, and read the topic `shared`.
  *
  * @module
  */
 
-import { zstdCompressSync } from "node:zlib";
-import { encodeBatch } from "../helpers/messages/mod.ts";
-import type { KafkaConnection } from "../../server/sessions/kafka/client/mod.ts";
-import { crc32cByTables } from "../../storage/mod.ts";
 import { concatBytes } from "../../world/mod.ts";
-import { connectKafka, RawClient } from "../cluster/mod.ts";
+import { keyedBatch } from "../helpers/messages/mod.ts";
+import { type Attacker, signed, sleep, zstdBatchOf } from "./attacker.ts";
 
-/** The password of `mallory`. */
-export const PASSWORD = "sesame";
-const TOPIC = "mallory-topic";
-/** Connections that make many small requests. */
-const CLIENTS = 100;
-
-/** So long the members of new groups wait for others, and a little more, milliseconds. */
+/** The members of new groups wait this long for others, and a little more, in milliseconds. */
 const JOINED_MS = 5000;
-
-/** What the machine does without an attack is measured for so long, milliseconds. */
+/** Duration of the measurement without an attack, in milliseconds. */
 const QUIET_MS = 10_000;
+const LONG_BYTES = 15_000_000;
+const HOUR_MS = 3_600_000;
+const ENCODER = new TextEncoder();
 
-/** Does it to the node with this client port. */
-export type Attack = (port: number) => Promise<void>;
+/**
+ * Prepares an attack, and returns the function that runs it. When all attacks run at once, all are prepared first.
+ * Otherwise one could use up the user's partitions, and the others would have no topic.
+ */
+export type Attack = (attacker: Attacker) => Run | Promise<Run>;
+type Run = () => Promise<unknown>;
 
-async function connect(port: number, login = true): Promise<RawClient> {
-  const client = await RawClient.connect(port);
-  if (login) await client.ask(`AUTH mallory ${PASSWORD}`);
-  return client;
-}
+const letters = (count: number) => new Uint8Array(count).fill(0x61);
+const times = (count: number, send: (i: number) => Promise<unknown>) =>
+  Promise.all(Array.from({ length: count }, (_, i) => send(i)));
 
-async function connectByKafka(port: number): Promise<KafkaConnection> {
-  const kafka = await connectKafka(port);
-  await kafka.ask("SaslHandshake", 1, { mechanism: "PLAIN" });
-  const authBytes = new TextEncoder().encode(`\0mallory\0${PASSWORD}`);
-  await kafka.ask("SaslAuthenticate", 0, { authBytes });
-  return kafka;
-}
-
-/** Sends so many requests over {@link CLIENTS} connections, and reads their answers. */
-async function askMany(port: number, count: number, request: (i: number) => string): Promise<void> {
-  let next = 0;
-  await Promise.all(Array.from({ length: CLIENTS }, async () => {
-    const client = await connect(port);
-    while (next < count) await client.ask(request(next++));
-  }));
-}
-
-/** Sends the same bytes over many connections, and reads nothing. */
-async function sendUnread(port: number, count: number, { bytes, login }: {
-  bytes: Uint8Array;
-  login: boolean;
-}): Promise<void> {
-  await Promise.all(Array.from({ length: count }, async () => {
-    const client = await connect(port, login);
-    await client.sendBytes(bytes);
-  }));
-  await new Promise((resolve) => setTimeout(resolve, 5000));
-}
-
-/** A batch with one record, of which all but the headers is empty. */
-function batchWith(headers: { count: number; bytes: Uint8Array }): Uint8Array {
-  const body = concatBytes([
-    Uint8Array.of(0, 0, 0, 1, 1),
-    signed(headers.count),
-    headers.bytes,
-  ]);
-  const packed = zstdCompressSync(concatBytes([signed(body.length), body]));
-  const message = { offset: 0, timestampMs: Date.now(), key: null, value: null, headers: [] };
-  const [head] = [encodeBatch([message], { leaderEpoch: -1, crc32c: crc32cByTables })];
-  const batch = concatBytes([head!.subarray(0, 61), packed]);
-  const view = new DataView(batch.buffer);
-  view.setInt32(8, batch.length - 12);
-  view.setInt16(21, 4); // zstd
-  view.setUint32(17, crc32cByTables(batch, 21, batch.length, 0));
-  return batch;
-}
-
-/** A signed number of a record. */
-function signed(value: number): Uint8Array {
-  const bytes: number[] = [];
-  let rest = 2 * value;
-  for (; rest >= 128; rest = Math.floor(rest / 128)) bytes.push(rest % 128 + 128);
-  return Uint8Array.of(...bytes, rest);
-}
-
-async function produce(port: number, batch: Uint8Array, count: number): Promise<void> {
-  const kafka = await connectByKafka(port);
-  await (await connect(port)).ask(`REGISTER ${TOPIC}`);
-  const partitionData = [{ index: 0, records: batch }];
-  for (let i = 0; i < count; i++) {
-    await kafka.ask("Produce", 7, {
-      ...{ transactionalId: null, acks: -1, timeoutMs: 30_000 },
-      topicData: [{ name: TOPIC, partitionData }],
-    });
-  }
-}
-
-async function readByHttp(port: number, query: string): Promise<void> {
-  const authorization = `Basic ${btoa(`mallory:${PASSWORD}`)}`;
-  const signal = AbortSignal.timeout(60_000);
-  const url = `http://127.0.0.1:${port}/v1/topics/${TOPIC}/messages?${query}`;
-  const answer = await fetch(url, { headers: { authorization }, signal });
-  await answer.arrayBuffer();
-}
-
-/** All of them, by what the table calls them. */
+/** All attacks, by their names in the report. */
 export const ATTACKS: Readonly<Record<string, Attack>> = {
-  "nobody attacks": () => new Promise((resolve) => setTimeout(resolve, QUIET_MS)),
-  "strangers ask for the console's files, and read nothing": (port) => {
-    const request = `GET /main.js HTTP/1.1\r\nHost: 127.0.0.1:${port}\r\n\r\n`;
-    const bytes = new TextEncoder().encode(request.repeat(16));
-    return sendUnread(port, 300, { bytes, login: false });
+  "nobody attacks": () => () => sleep(QUIET_MS),
+  "strangers ask for the console's files, and read nothing": (attacker) => () => {
+    const request = `GET /main.js HTTP/1.1\r\nHost: 127.0.0.1:${attacker.port}\r\n\r\n`;
+    return attacker.sendUnread(300, { bytes: ENCODER.encode(request.repeat(16)), login: false });
   },
-  "APPEND with 2,000,000 headers, without a right": async (port) => {
+  "APPEND with 2,000,000 headers, without a right": (attacker) => {
     const count = 2_000_000;
     const fields = new Uint8Array(16 + 8 * count).fill(0xff);
     for (let i = 0; i < count; i++) fields.fill(0, 16 + 8 * i, 20 + 8 * i);
     const length = new Uint8Array(4);
     new DataView(length.buffer).setUint32(0, fields.length, true);
-    const head = new TextEncoder().encode("APPEND secret meta 1 ");
-    const client = await connect(port);
-    await client.ask(concatBytes([head, length, fields]));
+    const request = concatBytes([ENCODER.encode("APPEND secret meta 1 "), length, fields]);
+    return async () => attacker.ask(await attacker.connect(), request);
   },
-  "a message with 15,000,000 headers, read by HTTP": async (port) => {
-    const count = 15_000_000;
+  "a message with 8,000,000 headers, read by HTTP": async (attacker) => {
+    const count = 8_000_000, topic = await attacker.createTopic();
     const bytes = new Uint8Array(2 * count);
     for (let i = 1; i < bytes.length; i += 2) bytes[i] = 1;
-    await produce(port, batchWith({ count, bytes }), 1);
-    await readByHttp(port, "offset=0&count=1");
+    await attacker.produce(zstdBatchOf({ headers: { count, bytes } }));
+    return () => attacker.http("GET", `${topic}/messages?offset=0&count=1`);
   },
-  "100 batches that unpack to 31 MB each, read by HTTP and FETCH": async (port) => {
-    const value = new Uint8Array(31_000_000);
+  "100 batches that unpack to 16 MB each, read by HTTP and FETCH": async (attacker) => {
+    const value = new Uint8Array(16_000_000), topic = await attacker.createTopic();
     const bytes = concatBytes([Uint8Array.of(0), signed(value.length), value]);
-    await produce(port, batchWith({ count: 1, bytes }), 100);
-    await (await connect(port)).ask(`FETCH ${TOPIC} 0 count=100000 bytes=4194304 meta`);
-    await readByHttp(port, "count=100");
+    await attacker.produce(zstdBatchOf({ headers: { count: 1, bytes } }), { count: 100 });
+    return async () => {
+      const request = `FETCH ${attacker.name} 0 count=100000 bytes=4194304 meta`;
+      await attacker.ask(await attacker.connect(), request);
+      await attacker.http("GET", `${topic}/messages?count=100`);
+    };
   },
-  "100 topics with 10,000 partitions": async (port) => {
-    const client = await connect(port);
-    for (let i = 0; i < 100; i++) await client.ask(`REGISTER mallory${i} partitions=10000`);
+  "100 batches that unpack to 31 MB each, which is too much": async (attacker) => {
+    const batch = zstdBatchOf({ value: letters(31_000_000) });
+    await attacker.createTopic();
+    return () => attacker.produce(batch, { count: 100 });
   },
-  "99,000 topics by one Metadata request": async (port) => {
-    const kafka = await connectByKafka(port);
-    const topics = Array.from({ length: 99_000 }, (_, i) => ({ name: `mallory${i}` }));
-    await kafka.ask("Metadata", 4, { topics, allowAutoTopicCreation: true });
-  },
-  "100,000 consumer groups": (port) =>
-    askMany(port, 100_000, (i) => `HEARTBEAT mallory${i} member=a epoch=0 topics=shared`),
-  "100,000 cursors in a topic of others": (port) =>
-    askMany(port, 100_000, (i) => `MOVE shared mallory${i} 0`),
-  "200 groups whose members say 4 MB each": async (port) => {
-    const protocols = [{ name: "range", metadata: new Uint8Array(4_000_000) }];
-    const member = { memberId: "", protocolType: "consumer", protocols };
-    const timeouts = { sessionTimeoutMs: 1_800_000, rebalanceTimeoutMs: 1_800_000 };
-    // The first group makes the node coordinate groups.
-    await (await connect(port)).ask("HEARTBEAT mallory member=a epoch=0 topics=shared");
-    for (let i = 0; i < 200; i++) {
-      const kafka = await connectByKafka(port);
-      // The answer comes when other members had time to join.
-      kafka.ask("JoinGroup", 3, { groupId: `mallory${i}`, ...timeouts, ...member }).catch(() => {});
+  "100 topics with 10,000 partitions": (attacker) => async () => {
+    const client = await attacker.connect();
+    for (let i = 0; i < 100; i++) {
+      await attacker.ask(client, `REGISTER ${attacker.name}-${i} partitions=10000`);
     }
-    await new Promise((resolve) => setTimeout(resolve, JOINED_MS));
   },
-  "1,000 clients that read no answers": async (port) => {
-    const client = await connect(port);
-    await client.ask(`REGISTER ${TOPIC}`);
-    const value = "x".repeat(200_000);
-    for (let i = 0; i < 100; i++) await client.ask(`PUT ${TOPIC} ${value}`);
-    const request = new TextEncoder().encode(`FETCH ${TOPIC} 0 count=100`);
+  "99,000 topics by one Metadata request": (attacker) => async () => {
+    const kafka = await attacker.connectByKafka();
+    const topics = Array.from({ length: 99_000 }, (_, i) => ({ name: `${attacker.name}-${i}` }));
+    await kafka.ask("Metadata", 4, { topics, allowAutoTopicCreation: true });
+    attacker.note("answered");
+  },
+  "100,000 consumer groups": (attacker) => () =>
+    attacker.askMany(
+      100_000,
+      (i) => `HEARTBEAT ${attacker.name}-${i} member=a epoch=0 topics=shared`,
+    ),
+  "100,000 cursors in a topic of others": (attacker) => () =>
+    attacker.askMany(100_000, (i) => `MOVE shared ${attacker.name}-${i} 0`),
+  "200 groups whose members say 4 MB each": async (attacker) => {
+    const protocols = [{ name: "range", metadata: new Uint8Array(4_000_000) }];
+    const member = {
+      memberId: "",
+      protocolType: "consumer",
+      protocols,
+      sessionTimeoutMs: 1_800_000,
+      rebalanceTimeoutMs: 1_800_000,
+    };
+    // The first group makes the node coordinate groups.
+    await attacker.ask(
+      await attacker.connect(),
+      `HEARTBEAT ${attacker.name} member=a epoch=0 topics=shared`,
+    );
+    return async () => {
+      for (let i = 0; i < 200; i++) {
+        const kafka = await attacker.connectByKafka();
+        // The response comes when other members had time to join.
+        kafka.ask("JoinGroup", 3, { groupId: `${attacker.name}-${i}`, ...member }).then(
+          ({ errorCode }) => attacker.note(`code ${errorCode}`),
+          () => attacker.note("closed"),
+        );
+      }
+      await sleep(JOINED_MS);
+    };
+  },
+  "1,000 clients that read no answers": async (attacker) => {
+    const client = await attacker.connect(), value = "x".repeat(200_000);
+    await attacker.createTopic();
+    for (let i = 0; i < 100; i++) await attacker.ask(client, `PUT ${attacker.name} ${value}`);
+    const request = ENCODER.encode(`FETCH ${attacker.name} 0 count=100`);
     const frame = new Uint8Array(4 + request.length);
     new DataView(frame.buffer).setUint32(0, request.length, true);
     frame.set(request, 4);
     const bytes = concatBytes(Array.from({ length: 20 }, () => frame));
-    await sendUnread(port, 1000, { bytes, login: true });
+    return () => attacker.sendUnread(1000, { bytes, login: true });
+  },
+  "10 filters that almost fit a message of 15 MB": async (attacker) => {
+    const topic = await attacker.createTopic();
+    await attacker.produce(zstdBatchOf({ value: letters(LONG_BYTES) }));
+    return () =>
+      times(
+        10,
+        () => attacker.http("GET", `${topic}/messages?offset=0&filter=ab${"a".repeat(998)}`),
+      );
+  },
+  "10 searches in keys of 15 MB and of 6 KB": async (attacker) => {
+    const topic = await attacker.createTopic({ isCompacted: true });
+    for (let i = 0; i < 8; i++) {
+      await attacker.produce(zstdBatchOf({ key: letters(LONG_BYTES + i), value: letters(1) }));
+    }
+    const rows = Array.from(
+      { length: 1000 },
+      (_, i) => ({ key: `${i}`.padStart(6000, "a"), value: "v" }),
+    );
+    await attacker.produce(keyedBatch(rows, { codec: "zstd" }));
+    return () => times(10, () => attacker.http("GET", `${topic}/keys?search=${"a".repeat(199)}b`));
+  },
+  "6 tables of 200,000 keys, asked in turn": async (attacker) => {
+    const topics: string[] = [];
+    const rows = Array.from({ length: 200_000 }, (_, i) => ({ key: `key-${i}`, value: "v" }));
+    const batches = Array.from(
+      { length: 4 },
+      (_, i) => keyedBatch(rows.slice(50_000 * i, 50_000 * (i + 1)), { codec: "zstd" }),
+    );
+    for (let i = 0; i < 6; i++) {
+      const name = `${attacker.name}-${i}`;
+      topics.push(await attacker.createTopic({ name, isCompacted: true }));
+      for (const batch of batches) await attacker.produce(batch, { name });
+    }
+    return async () => {
+      for (const topic of [...topics, ...topics]) await attacker.http("GET", `${topic}/keys/key-1`);
+    };
+  },
+  "300 waits for a key in 5,000 partitions": async (attacker) => {
+    const topic = await attacker.createTopic({ isCompacted: true, partitions: 5000 });
+    return () => times(300, (i) => attacker.http("GET", `${topic}/keys/k${i}?wait=5000`));
+  },
+  "60 unread values and 60 unread lists of keys, of 15 MB": async (attacker) => {
+    const topic = await attacker.createTopic({ isCompacted: true });
+    await attacker.produce(zstdBatchOf({ key: letters(1), value: letters(LONG_BYTES) }));
+    const paths = [`${topic}/keys/a`, `${topic}/keys`];
+    return () => times(2, (i) => attacker.httpUnread(60, { method: "GET", path: paths[i]! }));
+  },
+  "60 unread jobs of 15 MB": async (attacker) => {
+    const queue = `${await attacker.createTopic()}/queues/${attacker.name}`;
+    await attacker.produce(zstdBatchOf({ value: letters(LONG_BYTES) }), { count: 60 });
+    await attacker.http("PUT", queue, { settings: {} });
+    return () => attacker.httpUnread(60, { method: "POST", path: `${queue}/take` });
+  },
+  "32 jobs of 15 MB, rejected at once": async (attacker) => {
+    const queue = `${await attacker.createTopic()}/queues/${attacker.name}`,
+      receipts: string[] = [];
+    await attacker.produce(zstdBatchOf({ value: letters(LONG_BYTES) }), { count: 32 });
+    for (let i = 0; i < 32; i++) {
+      receipts.push(...await attacker.take(`${queue}/take?leaseMs=${HOUR_MS}`));
+    }
+    return async () => {
+      await attacker.http("POST", `${queue}/reject`, { receipts });
+      await sleep(QUIET_MS);
+    };
+  },
+  "300 extensions among 16,000 leases, and jobs that are delayed for a year": async (attacker) => {
+    const queues = `${await attacker.createTopic()}/queues/${attacker.name}`;
+    await attacker.produce(
+      keyedBatch(Array.from({ length: 2000 }, () => ({ key: null, value: "job" }))),
+    );
+    let receipts: string[] = [];
+    for (let i = 0; i < 16; i++) {
+      receipts = await attacker.take(`${queues}-${i >> 1}/take?count=1000&leaseMs=${HOUR_MS}`);
+      await attacker.http("POST", `${queues}-${i >> 1}/extend`, { receipts, leaseMs: HOUR_MS });
+    }
+    return async () => {
+      const one = { receipts: receipts.slice(0, 1), leaseMs: HOUR_MS };
+      for (let i = 0; i < 300; i++) await attacker.http("POST", `${queues}-7/extend`, one);
+      await attacker.http("POST", `${queues}-7/release`, { receipts, delayMs: 365 * 24 * HOUR_MS });
+    };
+  },
+  "50 queues on 10,000 partitions": async (attacker) => {
+    const queues = `${await attacker.createTopic({ partitions: 10_000 })}/queues/${attacker.name}`;
+    return async () => {
+      for (let i = 0; i < 50; i++) await attacker.http("PUT", `${queues}-${i}`, { settings: {} });
+      await attacker.http("GET", "queues");
+    };
+  },
+  "300 commits in a transaction with 460 long offsets": async (attacker) => {
+    const { name } = attacker, kafka = await attacker.connectByKafka();
+    await attacker.createTopic({ partitions: 460 });
+    await kafka.ask("FindCoordinator", 1, { key: name, keyType: 1 });
+    const init = () =>
+      kafka.ask("InitProducerId", 0, { transactionalId: name, transactionTimeoutMs: 600_000 });
+    let producer = await init();
+    for (let attempts = 0; producer.errorCode !== 0 && attempts < 50; attempts++) {
+      await sleep(200);
+      producer = await init();
+    }
+    const { producerEpoch, producerId } = producer;
+    const who = { transactionalId: name, groupId: name, producerId, producerEpoch };
+    await kafka.ask("AddOffsetsToTxn", 0, who);
+    const commit = async (count: number, committedMetadata: string) => {
+      const partitions = Array.from(
+        { length: count },
+        (_, partitionIndex) => ({ partitionIndex, committedOffset: 0, committedMetadata }),
+      );
+      const { topics } = await kafka.ask("TxnOffsetCommit", 0, {
+        ...who,
+        topics: [{ name, partitions }],
+      });
+      attacker.note(`code ${topics[0]!.partitions[0]!.errorCode}`);
+    };
+    await commit(460, "x".repeat(4096));
+    return async () => {
+      for (let i = 0; i < 300; i++) await commit(1, "");
+    };
   },
 };

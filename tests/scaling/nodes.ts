@@ -27,8 +27,11 @@ export class MeasuredCluster {
     environment?: Record<string, string>;
     /** See `LocalNodeOptions`. */
     script?: string;
+    /** Words before each node's command, such as those that put it into a cgroup. */
+    prefix?: readonly string[];
   }): Promise<MeasuredCluster> {
     const folder = await Deno.makeTempDir({ dir: options.directory, prefix: "scaling_" });
+    const { prefix } = options;
     const ports = findFreePorts(2 * options.nodes);
     const nodes: LocalNode[] = [];
     for (let i = 0; i < options.nodes; i++) {
@@ -38,6 +41,8 @@ export class MeasuredCluster {
         raftPort: ports[2 * i]!,
         clientPort: ports[2 * i + 1]!,
         environment: options.environment ?? {},
+        ...(prefix !== undefined &&
+          { place: { host: "127.0.0.1", joinHost: "127.0.0.1", prefix } }),
         ...(i > 0 ? { joinPort: ports[0]! } : {}),
         ...(options.script !== undefined && { script: options.script }),
       });

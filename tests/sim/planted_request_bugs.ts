@@ -90,8 +90,8 @@ export const PLANTED_REQUEST_BUGS: Readonly<Record<string, PlantedBug>> = {
     "hides no later value",
   ], {
     file: TABLES,
-    from: "if (isTombstoneCopy(message)) continue;",
-    to: "",
+    from: "isNewer && !isTombstoneCopy(message);",
+    to: "isNewer;",
   }),
   tablesEvictOthers: tested("V5: the user whose tables take most memory gives way", [
     LIMITS_TEST,

@@ -127,3 +127,22 @@ Deno.test("Searches of long messages and batches take turns, and find everything
   assert.ok(turns >= 3, `${turns} turns`);
   finish();
 });
+
+Deno.test("A table returns a long value that is newer than those of later partitions", async () => {
+  const { administer, create, finish, get } = await setUp("long values");
+  await create("t", 2);
+  for (
+    const [partition, value, timestampMs] of [["t", "x".repeat(300_000), 9], [
+      "t/1",
+      "old",
+      1,
+    ]] as const
+  ) {
+    await administer((broker) =>
+      broker.openAppends().append(partition, keyedBatch([{ key: "k", value, timestampMs }]))
+    );
+  }
+  const { json } = await get("t/keys/k");
+  assert.deepEqual([json.partition, json.value.length], [0, 300_000]);
+  finish();
+});
