@@ -28,6 +28,11 @@ const PAUSE_MS_MIN = 4;
 /** Maximum pause, in milliseconds. A process that was suspended during a step must not pause for that time. */
 const PAUSE_MS_MAX = 500;
 
+/** After a turn of this length only the urgent lanes are served for a while, in milliseconds. */
+const LONG_TURN_MS = 25;
+/** That while, in milliseconds. An append needs several turns and a sync, and must not meet a long step in each. */
+const RECOVERY_MS = 5;
+
 interface LaneRules {
   /** Whether the lane is served in every turn. */
   readonly isUrgent?: true;
@@ -130,6 +135,9 @@ export class Scheduler {
   /** When the scheduled work of this turn began; `null`: there was none yet. */
   #startMs: number | null = null;
   #isTurnScheduled = false;
+  /** Until then only the urgent lanes are served; `null`: all are. */
+  #recoveryEndMs: number | null = null;
+  #hasRecoveryTimer = false;
 
   constructor(clock: Pick<Clock, "after" | "nowMs" | "soon">) {
     this.#clock = clock;
@@ -231,6 +239,9 @@ export class Scheduler {
 
   readonly #beginTurn = (): void => {
     this.#isTurnScheduled = false;
+    const nowMs = this.#clock.nowMs();
+    if (nowMs - (this.#startMs ?? nowMs) >= LONG_TURN_MS) this.#recoveryEndMs = nowMs + RECOVERY_MS;
+    else if (nowMs >= (this.#recoveryEndMs ?? Infinity)) this.#recoveryEndMs = null;
     this.#startMs = null;
     for (const state of this.#all) this.#settle(state);
     if (this.#resting.length > 0) {
@@ -239,7 +250,8 @@ export class Scheduler {
     }
     // Before the urgent lanes. Their steps run in any case, and could leave no time for this one.
     const at = this.#rotation.findIndex(this.#isReady);
-    if (at >= 0) {
+    if (at >= 0 && this.#recoveryEndMs !== null) this.#awaitRecovery(this.#recoveryEndMs - nowMs);
+    else if (at >= 0) {
       const state = this.#rotation.splice(at, 1)[0]!;
       this.#rotation.push(state);
       this.#serve(state);
@@ -249,6 +261,16 @@ export class Scheduler {
 
   readonly #isReady = (state: LaneState): boolean =>
     state.waiters.length > 0 && state.pausedUntilMs === null;
+
+  #awaitRecovery(delayMs: number): void {
+    if (this.#hasRecoveryTimer) return;
+    this.#hasRecoveryTimer = true;
+    this.#clock.after(delayMs, () => {
+      this.#hasRecoveryTimer = false;
+      this.#recoveryEndMs = null;
+      this.#scheduleTurn();
+    });
+  }
 
   #serve(state: LaneState): void {
     this.#startMs ??= this.#clock.nowMs();

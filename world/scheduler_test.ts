@@ -107,3 +107,14 @@ Deno.test("Scheduler.forEach() yields although the clock stands still, and sees 
   await clock.settle(done);
   assert.equal(visited, 2999);
 });
+
+Deno.test("Scheduler serves only the urgent lanes for a while after a long step", async () => {
+  const clock = new WorkClock(), { turns } = clock;
+  const first = turns.next("request").then(() => clock.work(100));
+  const second = turns.next("background").then(() => clock.nowMs());
+  const short = first.then(async () => {
+    for (let step = 0; step < 10; step++) await turns.next("short");
+    return clock.nowMs();
+  });
+  assert.deepEqual(await clock.settle(Promise.all([short, second])), [100, 105]);
+});

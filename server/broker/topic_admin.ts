@@ -10,6 +10,7 @@
  * @module
  */
 
+import { roomIn } from "../quotas/mod.ts";
 import { type Clock, type Logger, sleep } from "../../world/mod.ts";
 import {
   InvalidPartitionsError,
@@ -20,6 +21,7 @@ import {
   RefusedError,
   REPLICATION_FACTOR_MAX,
   REQUEST_TIMEOUT_MS,
+  RUNTIME_BYTES,
   ShareFullError,
   TopicExistsError,
   UnknownTopicError,
@@ -58,6 +60,9 @@ const MANY_PARTITIONS = 1000;
 /** The next such command through this node waits so long for each of them, milliseconds: several times what they take. */
 const MS_PER_PARTITION = 0.1;
 
+/** Memory budget that a partition needs above the runtime's, in bytes. It takes 4 to 8 KB itself. */
+const BUDGET_BYTES_PER_PARTITION = 12 * 1024;
+
 const COMPACTED_PARTITIONS_WARNING =
   "a compacted topic has got more partitions: old values stay in their partitions, " +
   "and tombstones of Kafka clients no longer remove them. Delete such keys over HTTP";
@@ -83,6 +88,8 @@ export interface TopicAdminParts {
   ) => FirstNodes[];
   /** The offset after the last committed entry, from the partition's leader. */
   endOf: (partition: string) => Promise<number>;
+  /** The node's memory budget, in bytes. It limits the partitions that clients create through this node. */
+  memoryBytes: number;
 }
 
 /** Options of changes. */
@@ -106,6 +113,8 @@ export class TopicAdmin {
   readonly #parts: TopicAdminParts;
   /** See {@link MS_PER_PARTITION}. */
   #busyUntilMs = -Infinity;
+  /** Partitions in commands of this node that are not applied yet. */
+  #proposed = 0;
 
   constructor(parts: TopicAdminParts) {
     this.#parts = parts;
@@ -299,8 +308,10 @@ export class TopicAdmin {
       }
       this.#busyUntilMs = clock.nowMs() + partitions * MS_PER_PARTITION;
     }
+    this.#mustHaveMemory(topic, partitions);
+    this.#proposed += partitions;
     try {
-      await this.#propose(command);
+      await this.#propose(command).finally(() => this.#proposed -= partitions);
     } catch (error) {
       // Another client may have taken the room.
       if (error instanceof RefusedError) this.#mustHaveRoom(topic, partitions);
@@ -308,9 +319,25 @@ export class TopicAdmin {
     }
   }
 
+  /** The cluster's limit assumes 1 GiB. Nodes may have different budgets, so metadata can't check a lower one. */
+  #mustHaveMemory({ name, owner }: Pick<TopicInfo, "name" | "owner">, count: number): void {
+    const { memoryBytes, metadata: { state: { shares, users } } } = this.#parts;
+    const max = Math.floor((memoryBytes - RUNTIME_BYTES) / BUDGET_BYTES_PER_PARTITION);
+    if (max >= shares.max || isInternal(name)) return;
+    const total = shares.total + this.#proposed, used = shares.usedBy(owner) + this.#proposed;
+    const hasOwnLimit = owner === "" ||
+      (users.byName.get(owner)?.quota.partitions ?? null) !== null;
+    if (count <= (hasOwnLimit ? max - total : roomIn({ max, total, used }))) return;
+    throw new ShareFullError(
+      `${name} can't get ${count} more partitions: the cluster has ${total}, this node's memory allows ${max}, ` +
+        "and a user has a share of that. Delete some, or raise --memory",
+    );
+  }
+
   #mustHaveRoom(topic: Pick<TopicInfo, "name" | "owner">, partitions: number): void {
     const problem = this.#parts.metadata.state.shareProblem(topic, partitions);
     if (problem !== null) throw new ShareFullError(problem);
+    this.#mustHaveMemory(topic, partitions);
   }
 
   #propose(command: Command): Promise<void> {

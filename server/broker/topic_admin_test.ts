@@ -5,6 +5,7 @@ import {
   InvalidPartitionsError,
   InvalidReplicationFactorError,
   InvalidSettingError,
+  MEMORY_BYTES_DEFAULT,
   OffsetOutOfRangeError,
   ShareFullError,
   TopicExistsError,
@@ -15,7 +16,7 @@ import type { NewTopic } from "./broker.ts";
 import { TopicAdmin } from "./topic_admin.ts";
 
 /** A node that applies each proposal at once. `before` runs right before the next one. */
-function setUp({ autoCreatePartitions = 1, end = 10 } = {}) {
+function setUp({ autoCreatePartitions = 1, end = 10, memoryBytes = MEMORY_BYTES_DEFAULT } = {}) {
   const state = new MetadataState();
   const node = { before: () => {} };
   const proposed: string[] = [];
@@ -40,6 +41,7 @@ function setUp({ autoCreatePartitions = 1, end = 10 } = {}) {
     },
     placeFirst: ({ partitions }) => Array(partitions).fill({ leader: 1, replicas: [1] }),
     endOf: () => Promise.resolve(end),
+    memoryBytes,
   });
   return { admin, clock, node, proposed, state };
 }
@@ -237,4 +239,14 @@ Deno.test("TopicAdmin.register() asks for the right to each change that it makes
   await register({ retention_ms: "6" });
   await register({}, 2);
   assert.deepEqual(asked, ["create", "alter", "alter"]);
+});
+
+Deno.test("TopicAdmin limits partitions by the node's memory, also for concurrent requests", async () => {
+  const { admin, state } = setUp({ memoryBytes: 256 * 1024 * 1024 });
+  const create = (name: string, owner: string) => admin.create(name, spec(900), { owner });
+  await Promise.allSettled(Array.from({ length: 20 }, (_, i) => create(`m${i}`, "mallory")));
+  for (let i = 20; i < 30; i++) await create(`m${i}`, "mallory").catch(() => {});
+  assert.equal(state.partitions.size, 7200);
+  await assert.rejects(create("more", "mallory"), /memory allows 10922.*raise --memory/);
+  await create("other", "alice");
 });

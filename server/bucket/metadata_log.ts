@@ -4,7 +4,6 @@
  * @module
  */
 
-import { nextTurn } from "../../world/mod.ts";
 import { UnavailableError } from "../common/mod.ts";
 import { encodeSnapshot, encodeSnapshotInSteps } from "../metadata/mod.ts";
 import type { BackupContext } from "./backup_calls.ts";
@@ -59,7 +58,7 @@ export class MetadataLog {
     for (let attempt = 0; attempt < ATTEMPTS_IN_TURNS; attempt++) {
       const { index } = machine, steps = encodeSnapshotInSteps(metadata.state);
       // ⛔ Otherwise it would have parts of two states, and a restore would apply a command twice, or never.
-      for (; machine.index === index; await nextTurn(clock)) {
+      for (; machine.index === index; await clock.turns.next("background")) {
         const { done, value } = steps.next();
         if (done) return this.#keep(value, startMs);
       }

@@ -11,13 +11,13 @@ async function pausesOfSnapshot(commands: number): Promise<number> {
   const partitions = Array(1000).fill({ leader: 1, replicas: [1] });
   machine.apply(1, encodeCommand(creation([1], { partitions })));
   let pauses = 0;
-  const soon = (task: () => void) => {
+  const next = () => {
     if (++pauses <= commands) {
       assert.deepEqual(machine.apply(1 + pauses, encodeCommand(sealing(pauses, 1))), { ok: true });
     }
-    queueMicrotask(task);
+    return Promise.resolve();
   };
-  const context = { clock: { soon }, machine, metadata: { state } };
+  const context = { clock: { turns: { next } }, machine, metadata: { state } };
   const { index, object } = await new MetadataLog(context as unknown as BackupContext).begin(0);
   assert.equal(index, machine.index);
   assert.deepEqual(object, encodeSnapshotObject(encodeSnapshot(state)));

@@ -6,13 +6,7 @@
  */
 
 import { CURSORS_TOPIC } from "../cursors/mod.ts";
-import {
-  AssertionError,
-  MalformedError,
-  nextTurn,
-  ObjectStoreError,
-  sleep,
-} from "../../world/mod.ts";
+import { AssertionError, MalformedError, ObjectStoreError, sleep } from "../../world/mod.ts";
 import { type BackgroundJob, REQUEST_TIMEOUT_MS, UnavailableError } from "../common/mod.ts";
 import type { SegmentInfo } from "../metadata/mod.ts";
 import type { FolderContext, LogEnd, ToldStatus } from "./backup_calls.ts";
@@ -304,7 +298,7 @@ export class Planner {
   }
 
   async #remember({ indexBefore, partitions: all, timeMs }: Moment): Promise<void> {
-    await nextTurn(this.#context.clock);
+    await this.#context.clock.turns.next("background");
     const partitions = new Map(all.map((partition) => [partition.name, partition]));
     this.#newest = { indexBefore, timeMs, partitions };
     this.#silent = all.filter(({ isSilent }) => isSilent).slice(0, SHOWN_MAX).map(({ name }) =>
@@ -381,7 +375,7 @@ export class Planner {
     const snapshot = await this.#log.begin(startMs);
     const survey = this.#survey();
     try {
-      await nextTurn(this.#context.clock);
+      await this.#context.clock.turns.next("background");
       await survey.askFirst();
       await survey.askAgain();
       return {
@@ -417,7 +411,7 @@ export class Planner {
     const name = momentObjectName(folder, { ...moment, writer, isWhole });
     if (await this.#isLate(asked)) throw tooLong();
     this.#stop.signal.throwIfAborted();
-    await nextTurn(clock);
+    await clock.turns.next("background");
     const object = encodeMoment(moment);
     const failure = await uploader.put(name, object, { looksFirst: false })
       .then(() => null, (error: Error) => error);

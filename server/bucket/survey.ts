@@ -4,7 +4,7 @@
  * @module
  */
 
-import { nextTurn, sleep } from "../../world/mod.ts";
+import { sleep } from "../../world/mod.ts";
 import { REQUEST_TIMEOUT_MS, UnavailableError } from "../common/mod.ts";
 import { CURSORS_TOPIC } from "../cursors/mod.ts";
 import {
@@ -189,7 +189,7 @@ export class Survey {
     const byLeader = Map.groupBy(asked, ({ open }) => open.leader);
     await Promise.all([...byLeader].map(async ([node, led]) => {
       for (let at = 0; at < led.length && isLive(node); at += ASKED_TOGETHER) {
-        if (at > 0) await nextTurn(clock);
+        if (at > 0) await clock.turns.next("background");
         const some = led.slice(at, at + ASKED_TOGETHER);
         const names = some.map(({ open, partition }) =>
           [partition.info.name, open.number] as const

@@ -22,18 +22,18 @@ const PREFIX_CHARS = 4;
 export class LinearSearch {
   /** Length of the pattern. */
   readonly length: number;
-  readonly #units: Uint16Array;
+  readonly #units: number[];
   readonly #prefix: string;
   /** For each matched length: the longest proper prefix of the pattern that is also a suffix of the match. */
-  readonly #fallback: Uint32Array;
+  readonly #fallback: number[];
 
   constructor(pattern: string | Uint8Array) {
     this.length = pattern.length;
     this.#units = typeof pattern === "string"
-      ? Uint16Array.from({ length: pattern.length }, (_, at) => pattern.charCodeAt(at))
-      : Uint16Array.from(pattern);
-    this.#prefix = String.fromCharCode(...this.#units.subarray(0, PREFIX_CHARS));
-    this.#fallback = new Uint32Array(this.length + 1);
+      ? Array.from({ length: pattern.length }, (_, at) => pattern.charCodeAt(at))
+      : Array.from(pattern);
+    this.#prefix = String.fromCharCode(...this.#units.slice(0, PREFIX_CHARS));
+    this.#fallback = Array.from({ length: this.length + 1 }, () => 0);
     for (let at = 1; at < this.length; at++) {
       this.#fallback[at + 1] = this.#advance(this.#fallback[at]!, this.#units[at]!);
     }

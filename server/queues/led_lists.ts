@@ -4,7 +4,7 @@
  * @module
  */
 
-import { nextTurn, sleep } from "../../world/mod.ts";
+import { sleep } from "../../world/mod.ts";
 import { type ListBounds, UnavailableError, wireMessage } from "../common/mod.ts";
 import { isNotLeading } from "../partitions/mod.ts";
 import { PartReader } from "./list_part.ts";
@@ -223,7 +223,7 @@ export class LedLists {
     if (partition.hasUnsavedLists) await partition.commit();
     const sources = choose(), writer = lists.newWriter();
     const read = (list: StoredList, part: number) =>
-      nextTurn(partition.parts.clock).then(() => this.#read(list, part));
+      partition.parts.clock.turns.next("background").then(() => this.#read(list, part));
     await mergeLists(sources, { mark: this.#state.stored.mark, read, writer });
     const { lost } = this.#state.stored;
     lists.replace(sources, writer);

@@ -139,6 +139,8 @@ export class Segments {
   #unanswered: SegmentWriter | null = null;
   /** Partitions whose open segment is being opened here. */
   readonly #opening: Set<string> = new Set();
+  /** Those of them that wait for the scheduler. */
+  readonly #toOpen: string[] = [];
   /** Segments with appends or replicas that need maintenance. */
   readonly #busy: Set<OpenSegment> = new Set();
   /** Segments whose replicas may not know yet how much is committed. */
@@ -285,7 +287,10 @@ export class Segments {
 
   /** Opens a waiting segment when the scheduler admits it. */
   #openInTurn(name: string): void {
+    this.#toOpen.push(name);
     const open = () => {
+      // The newest first: the rollover of a busy partition must not wait for thousands of new ones.
+      const name = this.#toOpen.pop()!;
       const partition = this.#context.metadata.state.partitions.get(name);
       if (partition && !this.#isStopped && this.#isMine(openSegmentOf(partition))) {
         this.#open(partition);
