@@ -67,10 +67,8 @@ class WrongBucketError extends ObjectStoreError {
   constructor(url: string, folder: string) {
     const text = `${url} lacks the folder ${folder}, in which this cluster has stored data`;
     const advice = "Check the name in --bucket, or the mount. If that data is gone for good, " +
-      `create the empty object ${
-        clusterObjectName(folder)
-      } there. To start a new backup instead, run: ` +
-      "walrus cli new-backup-folder";
+      `create the empty object ${clusterObjectName(folder)} there. ` +
+      "To start a new backup instead, run: walrus cli new-backup-folder";
     super("noBucket", text, { advice });
   }
 }

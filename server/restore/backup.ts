@@ -93,15 +93,15 @@ export class Backup {
   /** The oldest first. There is at least one. */
   readonly moments: readonly ListedMoment[];
   readonly #isClosed: boolean;
-  /** The folder in which the cluster has continued its backup, if the name of this one is also the cluster's id. */
-  readonly #successor: FoundCluster | undefined;
+  /** The other folders of the same cluster: its backup has moved. */
+  readonly #siblings: readonly FoundCluster[];
 
   private constructor(
     parts: BackupParts,
     { clusterId, isClosed, moments }: FoundCluster,
-    successor?: FoundCluster,
+    siblings: readonly FoundCluster[],
   ) {
-    this.#successor = successor;
+    this.#siblings = siblings;
     this.#isClosed = isClosed;
     this.store = parts.store;
     this.crc32c = parts.crc32c;
@@ -126,13 +126,15 @@ export class Backup {
   ): Promise<Backup> {
     // The first request isn't repeated: a wrong address is more likely than a short outage.
     const folders = await parts.store.folders("");
-    const store = repeating(parts), matching: FoundCluster[] = [];
-    for (const clusterId of folders.filter((name) => name.startsWith(wanted))) {
+    const store = repeating(parts), related: FoundCluster[] = [];
+    const wantedId = idOf({ clusterId: wanted });
+    for (const clusterId of folders.filter((name) => name.startsWith(wantedId))) {
       const moments = await listMoments(store, clusterId);
       if (moments.length === 0) continue;
       const isClosed = (await store.list(closedObjectName(clusterId))).objects.length > 0;
-      matching.push({ clusterId, moments, isClosed });
+      related.push({ clusterId, moments, isClosed });
     }
+    const matching = related.filter(({ clusterId }) => clusterId.startsWith(wanted));
     const found = matching.filter((one) =>
       one.clusterId === wanted || !one.isClosed ||
       !matching.some((other) => !other.isClosed && idOf(other) === idOf(one))
@@ -141,8 +143,8 @@ export class Backup {
     const own = found.find(({ clusterId }) => clusterId === wanted) ??
       [found, running].find(({ length }) => length === 1)?.[0];
     if (own !== undefined) {
-      const successor = found.find((one) => !one.isClosed && one !== own && idOf(one) === wanted);
-      return new Backup({ ...parts, store }, own, successor);
+      const siblings = related.filter((one) => one !== own && idOf(one) === idOf(own));
+      return new Backup({ ...parts, store }, own, siblings);
     }
     if (found.length > 1) {
       const all = await Promise.all(found.map((one) => choiceText({ ...parts, store }, one)));
@@ -165,11 +167,14 @@ export class Backup {
   momentAt(atMs: number | undefined): ListedMoment {
     const { moments } = this;
     const found = moments.findLast(({ timeMs }) => timeMs <= (atMs ?? Infinity));
+    const other = Number.isFinite(atMs) ? this.#newestElsewhere(atMs!) : undefined;
     if (found === undefined) {
+      const oldest = isoText(moments[0]!.timeMs);
       throw new RestoreError(
-        `the backup has nothing of ${isoText(atMs!)}: its oldest moment is --at ${
-          isoText(moments[0]!.timeMs)
-        }`,
+        `the backup has nothing of ${isoText(atMs!)}: its oldest moment is --at ${oldest}` +
+          (other === undefined
+            ? ""
+            : `. An earlier folder has that time: --cluster ${other.folder}`),
       );
     }
     // ⛔ Rule 12. The folder has one history, but it may be that of a test system, or one that was undone.
@@ -180,12 +185,12 @@ export class Backup {
           `with --at, or the newest one with --at ${isoText(found.timeMs)}`,
       );
     }
-    const later = this.#successor?.moments.findLast(({ timeMs }) => timeMs <= (atMs ?? Infinity));
-    if (Number.isFinite(atMs) && later !== undefined && later.timeMs > found.timeMs) {
+    // The first folder may not be closed yet. Any other open one is current, and a later restore point is a copy's.
+    const hasEnded = this.#isClosed || this.clusterId === idOf(this);
+    if (hasEnded && other !== undefined && other.timeMs > found.timeMs) {
       throw new RestoreError(
-        `the backup had moved to a new folder by then. Choose that one, --cluster ${
-          this.#successor!.clusterId
-        }, or the last restore point of this one, --at ${isoText(found.timeMs)}`,
+        `the backup had moved to a new folder by then. Choose that one, --cluster ${other.folder}, ` +
+          `or the last restore point of this one, --at ${isoText(found.timeMs)}`,
       );
     }
     if (found.isWhole || atMs !== undefined) return found;
@@ -196,6 +201,14 @@ export class Backup {
         (whole === undefined ? "" : `, or the last whole one, --at ${isoText(whole.timeMs)}`),
     );
   }
+
+  /** The newest restore point at `atMs` in the cluster's other folders. */
+  #newestElsewhere(atMs: number): { folder: string; timeMs: number } | undefined {
+    return this.#siblings.flatMap(({ clusterId: folder, moments }) => {
+      const found = moments.findLast(({ timeMs }) => timeMs <= atMs);
+      return found === undefined ? [] : [{ folder, timeMs: found.timeMs }];
+    }).sort((a, b) => b.timeMs - a.timeMs)[0];
+  }
 }
 
 interface FoundCluster {
@@ -205,7 +218,7 @@ interface FoundCluster {
 }
 
 /** The id of the cluster that has written the folder. */
-function idOf({ clusterId }: FoundCluster): string {
+function idOf({ clusterId }: { clusterId: string }): string {
   return clusterId.split(".")[0]!;
 }
 

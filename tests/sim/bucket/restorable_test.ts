@@ -538,3 +538,21 @@ test(
     assert.deepEqual(await site.dump({ folder, atMs }), site.values);
   },
 );
+
+test("After two moves, --at names the folder that has that time", {}, async (site) => {
+  const folders = [site.bucket.names()[0]!.slice(0, 36)], timesMs: number[] = [];
+  for (let moves = 0; moves <= 2; moves++) {
+    if (moves > 0) folders.push(await site.moveBackup());
+    await site.write("real", 2);
+    await site.backedUp();
+    await site.clock.runFor(2000);
+    timesMs.push(site.clock.wallMs());
+    await site.clock.runFor(2000);
+  }
+  for (const [right, atMs] of timesMs.entries()) {
+    await site.dump({ folder: folders[right]!, atMs });
+    for (const folder of folders.toSpliced(right, 1)) {
+      await assert.rejects(site.dump({ folder, atMs }), new RegExp(`--cluster ${folders[right]}`));
+    }
+  }
+});
