@@ -83,6 +83,8 @@ export interface NodeMetrics {
   background_jobs?: readonly BackgroundJobReport[];
   /** Compaction of the partitions that this node leads. */
   compaction?: CompactionReport;
+  /** Time since the node has started, milliseconds. */
+  uptime_ms?: number;
   /** `null`: the node has no bucket. */
   bucket?: BucketReport | null;
   /** A restore has written its directory, and it has had no bucket since. */

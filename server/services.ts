@@ -493,6 +493,7 @@ export class Services {
         isLive: (node) => liveness.isLive(node),
         meter,
         clock,
+        startedMs: clock.nowMs(),
         hasLease: () => leases.isValid,
         wrongPasswords: parts.wrongPasswords,
         bugs: parts.bugs,

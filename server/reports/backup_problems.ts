@@ -12,6 +12,8 @@ const BEHIND_MS_MAX = 300_000;
 const BEHIND_ROUNDS_MAX = 5;
 /** A verification is due after a day at most, and may take hours. */
 const UNVERIFIED_MS_MAX = 36 * 3_600_000;
+/** A rolling restart has ended when no node has started for this time, milliseconds. */
+const RESTART_PAUSE_MS_MAX = 3_600_000;
 const NAMED_MAX = 3;
 const SEE = 'See "When the backup fails" in OPERATIONS.md';
 
@@ -54,9 +56,10 @@ export function backupProblems(metrics: readonly NodeMetrics[]): ClusterProblem[
   const groups = [...byUrl].map(([url, alike]) =>
     `${url} (${alike.map(({ id }) => id).join(", ")})`
   );
-  // Only a note, and without its effects: so it is during each change of the flag, which must be able to go on.
+  // A rolling restart that changes the flag waits for `check`. Afterwards this must fail: some partitions have no backup.
+  const isRestarting = metrics.some(({ uptime_ms: ms = 0 }) => ms < RESTART_PAUSE_MS_MAX);
   return [...own, {
-    severity: "note",
+    severity: isRestarting ? "note" : "warning",
     text: `the nodes have different buckets, so the backup is not whole: ${groups.join(", ")}`,
     advice: "Start all of them with the same --bucket",
   }];

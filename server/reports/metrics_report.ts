@@ -22,6 +22,7 @@
  * | `scrub` | passes, segments, bytes, segments_left, rotten, rotten_own: the search for corruption (repair/scrub.ts) |
  * | `compaction` | running, runs, failed, read_bytes, removed_bytes, dirty_bytes, waiting, keyless (compaction/compactor.ts) |
  * | `bucket` | url, behind_ms, pending_bytes, problem and more (client/report_types.ts); null without one |
+ * | `uptime_ms` | time since the node has started |
  * | `awaits_bucket` | whether a restore has written the node's directory, and it has had no bucket since |
  * | `old_data` | has_bucket, has_moment, released_segments, released_bytes, returning_segments, in_other_folders, waiting (reports/old_data_report.ts) |
  * | `counters` | log_ids, segment_numbers, partition: the used share of counters that have an end (reports/counters_report.ts) |
@@ -84,6 +85,8 @@ export interface MetricsParts {
   store: LogStore;
   meter: AppendMeter;
   clock: Pick<Clock, "nowMs">;
+  /** When the node has started, by `clock`. */
+  startedMs: number;
   hasLease: () => boolean;
   isDiskFull: () => boolean;
   wrongPasswords: () => number;
@@ -131,6 +134,7 @@ export function metricsReport(
     },
     replication: status.role === "leader" ? replicationOf(status) : null,
     version: config.version,
+    uptime_ms: Math.round(parts.clock.nowMs() - parts.startedMs),
     cluster_id: identity.clusterId,
     incarnation: identity.incarnation,
     backend: parts.backend,

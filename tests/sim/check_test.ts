@@ -7,6 +7,7 @@
 import assert from "node:assert/strict";
 import { isReleased } from "../../server/metadata/mod.ts";
 import { problemLine, problemsOf } from "../../server/reports/mod.ts";
+import { backupProblems } from "../../server/reports/backup_problems.ts";
 import { producedBatch } from "../helpers/messages/mod.ts";
 import { setUp as setUpQueues } from "./queues/directed.ts";
 import type { Shape } from "./shape.ts";
@@ -147,5 +148,22 @@ Deno.test("check passes on a single node, and names the topics that its backup l
   assert.equal(await cluster.check(), "");
   assert.equal(await cluster.ask("REGISTER cards remote_storage_enable=false"), "OK");
   assert.match(await cluster.check(), /^note not backed up, .*enable=false: cards\. /);
+  cluster.finish();
+});
+
+Deno.test("check fails if a node stays without the bucket after a rolling restart", async () => {
+  const cluster = await setUp("forgotten bucket", "rf=3", { bucket: BUCKET });
+  const machine = cluster.machines[2]!;
+  delete cluster.shape.bucket;
+  machine.crash();
+  machine.start();
+  await cluster.wait(20 * CYCLE_MS);
+  assert.match(await cluster.check(), /^note the nodes have different buckets.* none \(3\)/);
+  const metrics = await cluster.call((broker) => broker.allMetrics());
+  const severityAfter = (ms: number) =>
+    backupProblems(metrics.map((node) => ({ ...node, uptime_ms: node.uptime_ms! + ms })))[0]!
+      .severity;
+  assert.ok(metrics.every(({ uptime_ms: ms }) => ms! > 10 * CYCLE_MS && ms! < 120_000));
+  assert.deepEqual([3_000_000, 3_600_000].map(severityAfter), ["note", "warning"]);
   cluster.finish();
 });
