@@ -317,8 +317,8 @@ function rotateSecretCommand(parts: ShellParts): Command {
   return shellCommand(parts, {
     name: "rotate-secret",
     summary: "Replace the secret that nodes prove to each other.",
-    note: "Earlier join tokens become invalid. No client is interrupted. It needs a majority of\n" +
-      "the nodes. remove-node does it by itself. It doesn't change a --password-file.",
+    note: "Earlier join tokens become invalid. No client is interrupted.\n" +
+      "remove-node does this by itself. A --password-file stays as it is.",
     examples: ["nodes rotate-secret", "check"],
   }).action(() =>
     parts.withClient(async (client) => {
