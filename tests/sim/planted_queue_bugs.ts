@@ -236,11 +236,11 @@ export const PLANTED_QUEUE_BUGS: Readonly<Record<string, PlantedBug>> = {
     to: "void state;",
   }),
   changesWithoutBase: tested("QS1: changes follow only the record from which they differ", {
-    name: "begins with a snapshot",
-    of: STORAGE_TEST,
+    name: "a full disk has refused",
+    of: LISTS_TEST,
     file: PARTITION,
     from: "this.#lastRecord !== null && log.isLast(this.#lastRecord);",
-    to: "this.#lastRecord !== null;",
+    to: "this.#chain.snapshotBytes > 0 && this.mustLead().writer.control.queuesAt !== null;",
   }),
   onlyLastChangeIsRead: tested("QS1: the next leader reads the snapshot and all changes", {
     name: "replays the changes",

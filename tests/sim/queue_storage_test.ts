@@ -35,7 +35,7 @@ Deno.test("An acknowledgement stores its change, and the next leader replays the
   assert.ok(storedBytesOf(cluster) - before < 100 * 150);
   leader().kill();
   await wait(5000);
-  assert.deepEqual(await take("b"), []);
+  assert.deepEqual(await take("b").catch(String), []);
   assert.ok(await say("a", "accept", 199));
   assert.equal((await cluster.report()).taken, 199);
   finish();
@@ -79,13 +79,16 @@ Deno.test("A reader with a quota makes queues store at most twice that, and othe
   });
   const startMs = clock.nowMs(), before = storedBytesOf(cluster);
   let calls = 0;
+  // Without a quota the attack would store gigabytes.
+  const isOver = () =>
+    clock.nowMs() >= startMs + 1000 * SECONDS || storedBytesOf(cluster) > before + 30 * RATE;
   /** HTTP workers extend leases one by one. Members of share groups release jobs, which become lists. */
   const attack = async ({ queues }: Broker, queue: string, isPortable: boolean) => {
     const worker = { holder: "0123456789abcdef", worker: "w".repeat(100), isPortable };
     const wanted = { ...worker, count: 1000, leaseMs: HOUR_MS, bytesMax: () => 1e6, waitMs: 0 };
     const topics = [{ topic: "t", partitions: null }];
     await queues.create({ queue, topic: "t" }, { isShareGroup: false });
-    for (let round = 0; clock.nowMs() < startMs + 1000 * SECONDS; round++) {
+    while (!isOver()) {
       const taken = await queues.take({ ...wanted, queue, topics, signals: [] });
       const offsets = isPortable
         ? range(1000)
@@ -100,7 +103,7 @@ Deno.test("A reader with a quota makes queues store at most twice that, and othe
       for (let left = isPortable ? 10 : 1; left > 0; left--, calls++) {
         const place = { queue, topic: "t", partition: 0 };
         await queues.acknowledge(place, said, { isAllOrNothing: false });
-        if (clock.nowMs() >= startMs + 1000 * SECONDS) return;
+        if (isOver()) return;
       }
       await sleep(clock, 5);
     }
