@@ -236,8 +236,8 @@ export const PLANTED_QUEUE_BUGS: Readonly<Record<string, PlantedBug>> = {
     to: "void state;",
   }),
   changesWithoutBase: tested("QS1: changes follow only the record from which they differ", {
-    name: "a full disk has refused",
-    of: LISTS_TEST,
+    name: "the next one is a snapshot",
+    of: STORAGE_TEST,
     file: PARTITION,
     from: "this.#lastRecord !== null && log.isLast(this.#lastRecord);",
     to: "this.#chain.snapshotBytes > 0 && this.mustLead().writer.control.queuesAt !== null;",

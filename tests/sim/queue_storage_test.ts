@@ -57,6 +57,28 @@ Deno.test("A new segment begins with a snapshot, not with changes", async () => 
   finish();
 });
 
+Deno.test("After a record that a full disk has refused, the next one is a snapshot", async () => {
+  const cluster = await setUp("refused record", "", { nodes: 1, maxSegmentBytes: 8 * MIB });
+  const { call, delay, finish, machines: [machine], report, take, wait } = cluster;
+  await delay(...Array(2000).fill(0));
+  await wait(1000);
+  assert.equal((await take(LONG_HOLDER, 2000)).length, 2000);
+  assert.ok(await cluster.say(LONG_HOLDER, "accept", 0));
+  machine!.drive.capacityBytes = 0;
+  const said = range(2000, 1).map((first): Acknowledgement => (
+    { holder: LONG_HOLDER, action: "extend", first, end: first + 1, ms: HOUR_MS + first }
+  ));
+  const place = { ...QUEUE, partition: 0 }, options = { isAllOrNothing: true };
+  await assert.rejects(call(({ queues }) => queues.acknowledge(place, said, options)));
+  machine!.drive.capacityBytes = Infinity;
+  await wait(3000);
+  machine!.kill();
+  machine!.start();
+  await wait(3000);
+  assert.equal((await report()).taken, 1999);
+  finish();
+});
+
 Deno.test("A reader with a quota makes queues store at most twice that, and others aren't slowed", async () => {
   const RATE = 100_000, SECONDS = 4;
   const cluster = await setUp("quota", "", {
