@@ -5,7 +5,7 @@
  * @module
  */
 
-import { type Random } from "../../world/mod.ts";
+import type { Random } from "../../world/mod.ts";
 import {
   type BackgroundJobs,
   NotLeaderError,
