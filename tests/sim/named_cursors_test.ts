@@ -327,3 +327,40 @@ async function run(seed: number): Promise<void> {
 Deno.test("Named cursors lose no acknowledged move, whichever node is killed while they are compacted", async () => {
   for (let seed = 1; seed <= SEEDS; seed++) await run(seed);
 });
+
+Deno.test("Compressed commits of a group with a long name survive compaction and their leader", async () => {
+  const { administer, ask, clock, finish, machines } = await startedCluster("long name");
+  assert.equal(await ask("REGISTER t partitions=8"), "OK");
+  const group = "g".repeat(1000), partitions = ["t", ...[1, 2, 3, 4, 5, 6, 7].map((i) => `t/${i}`)];
+  const commit = async (names: string[], offset: number) => {
+    const offsets = names.map((partition) => ({
+      partition,
+      offset,
+      leaderEpoch: -1,
+      metadata: "",
+    }));
+    const errors = await administer(({ groups }) => groups.commit(group, NOBODY, offsets));
+    assert.deepEqual(errors, names.map(() => null));
+  };
+  await administer(({ groups }) => groups.coordinator());
+  // Compaction keeps half of the first batch.
+  await commit(partitions, 1);
+  for (let i = 0; i < 30; i++) await commit(partitions.slice(4), 2);
+  const topic = () => machines[1]!.node!.inspect().metadata.partitions.get(CURSORS_TOPIC)!;
+  await clock.runUntil(() => topic().segments[0]!.generation > 0, { maxMs: STEP_MS_MAX });
+  const leader = machines.find(({ nodeId }) => nodeId === topic().segments.at(-1)!.leader)!;
+  leader.kill();
+  const { host } = machines.find((machine) => machine !== leader)!;
+  const positions = await administer(({ groups }) => groups.positionsOf(group, partitions), host);
+  assert.deepEqual([...positions.values()].map((each) => "offset" in each && each.offset), [
+    1,
+    1,
+    1,
+    1,
+    2,
+    2,
+    2,
+    2,
+  ]);
+  finish();
+});
