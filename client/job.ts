@@ -137,7 +137,11 @@ class HandlerJob implements Job {
   readonly accept: Job["accept"] = () => this.#taken.end(ACCEPTED);
   readonly giveBack: Job["giveBack"] = () => this.#taken.end(RETURNED);
   readonly release: Job["release"] = ({ delayMs, reason } = {}) => {
-    const fields = { delayMs, reason: reason?.slice(0, REASON_CHARS_MAX) };
+    // A delay with jitter has a fraction, which nodes refuse.
+    const fields = {
+      delayMs: delayMs && Math.ceil(delayMs),
+      reason: reason?.slice(0, REASON_CHARS_MAX),
+    };
     return this.#taken.end({ kind: "released", action: "release", fields });
   };
   readonly reject: Job["reject"] = (reason) => {

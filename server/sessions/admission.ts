@@ -174,7 +174,8 @@ export class Admission {
           (sum, { bytes, lent }) => sum + this.#recordsBytes(bytes) + (lent?.bytes.length ?? 0),
           0,
         ),
-      discard: (taken) => void queues.giveBack(request, taken),
+      // It is refused if the user has lost its rights meanwhile. The leases expire then.
+      discard: (taken) => void queues.giveBack(request, taken).catch(() => {}),
       timeoutMs: Math.max(request.waitMs, REQUEST_TIMEOUT_MS),
     });
   }

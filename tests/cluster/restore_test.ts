@@ -179,9 +179,15 @@ async function loseAndRestore(
         for (const message of messages) assertIsAt("mistake", message);
         assert.equal((await old.appendBatch("back", ["next"])).offset, 3);
         assert.match((await run(...asked, ...beforeMistake)).error, /back .*exists/);
-        await run("restore", "--topic", "orders", "--as", "copy", ...into, ...beforeMistake);
+        const copy = ["restore", "--topic", "orders", "--as", "copy", ...into, ...beforeMistake];
+        const copying = await run(...copy);
+        assert.equal(copying.code, 0, copying.error);
         const copied = await readAll(old, "copy/2"), atMs = Date.parse(beforeMistake[1]!);
-        assert.ok(copied.length > 0 && copied.length <= load.endAt("orders/2", atMs) + 10);
+        const acknowledged = load.endAt("orders/2", atMs);
+        assert.ok(
+          copied.length > 0 && copied.length <= acknowledged + 10,
+          `${copied.length} copied, ${acknowledged} acknowledged`,
+        );
         for (const message of copied) assertIsAt("orders/2", message);
       });
       await pause(Math.random() * EVERY_SECONDS * 1000);

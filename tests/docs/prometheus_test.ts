@@ -4,10 +4,10 @@
  * @module
  */
 
-import { RealClock } from "../../world/real/mod.ts";
 import assert from "node:assert/strict";
 import { parse } from "yaml";
 import { expositionOf, type NodeReports } from "../../cli/metrics_text.ts";
+import { RealClock } from "../../world/real/mod.ts";
 
 const OPERATIONS = await textOf("spec/OPERATIONS.md");
 /** Prometheus adds these to all metrics. */
@@ -70,7 +70,7 @@ async function metricsOfNode(): Promise<Map<string, string[]>> {
     partitions: [{ topic: "t", partition: 0, ...offsets, ...segments, sealed_bytes: 0 }],
     volume: { sizeBytes: 2, freeBytes: 1 },
     certificateEndMs: 1,
-  } as unknown as NodeReports);
+  } as unknown as NodeReports, new RealClock().turns);
   const samples = text.matchAll(/^([a-z_]+)(?:\{(.*)\})? /gm);
   return new Map(
     [...samples].map(([, name, labels = ""]) => [name!, labelsIn(labels)]),

@@ -32,6 +32,7 @@ export const EXEMPT_LOOPS: Readonly<Record<string, string>> = {
   "server/bucket/backup.ts start": "its failure is `bucket.behind_ms` in METRICS and `check`",
   "server/bucket/guard.ts #lookAfter": "its failure is `bucket.problem` in METRICS and `check`",
   "server/bucket/survey.ts #ask": CALLER_WAITS,
+  "server/common/memory_pool.ts #grant": CANNOT_FAIL,
   "server/common/wrong_passwords.ts #armTurn": CANNOT_FAIL,
   "server/common/wrong_passwords.ts #log": CANNOT_FAIL,
   "server/groups/coordinator.ts #arm": CANNOT_FAIL,

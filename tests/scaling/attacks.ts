@@ -12,6 +12,8 @@
  * @module
  */
 
+// deno-lint-ignore-file no-console
+
 import { existsSync } from "node:fs";
 import { parseArgs } from "node:util";
 import { WalrusClient } from "../../client/mod.ts";

@@ -352,6 +352,9 @@ Deno.test("Segments.check() looks at some segments in each turn, while partition
   const lone = await startLeaving();
   const { clock, segments } = lone;
   const looks: string[] = [];
+  // The scheduler counts time, so each look takes 20 microseconds.
+  const nowMs = clock.nowMs.bind(clock);
+  clock.nowMs = () => nowMs() + looks.length * 0.02;
   const checked = segments.check({
     isMisplaced: ({ name }) => {
       looks.push(name);

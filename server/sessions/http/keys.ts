@@ -5,7 +5,7 @@
  */
 
 import { createRoute, z } from "@hono/zod-openapi";
-import { type KeyAnswer, type TableRow } from "../../tables/mod.ts";
+import type { KeyAnswer, TableRow } from "../../tables/mod.ts";
 import { Message, messageJson } from "./message_json.ts";
 import { takeBytes } from "./messages.ts";
 import { HttpError } from "./problems.ts";
