@@ -5,6 +5,7 @@ import { SeededRandom, SimClock } from "../../tests/sim/world/mod.ts";
 import { type BrokerParts, ClusterBroker } from "./cluster_broker.ts";
 import {
   InvalidSettingError,
+  MemoryBudget,
   RefusedError,
   UnavailableError,
   UnknownTopicError,
@@ -64,6 +65,7 @@ class Behind {
       jobs: silentJobs(this.clock),
       settings: new NodeSettings(config as NodeConfig, metadata),
       imports: () => null,
+      memory: new MemoryBudget(this.clock),
       clock: this.clock,
       random: new SeededRandom("behind"),
       metadata,

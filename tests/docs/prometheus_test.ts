@@ -47,6 +47,10 @@ async function metricsOfNode(): Promise<Map<string, string[]>> {
       current_leader: 1,
       client_connections: { text: 1 },
       replication_lag: { 2: 1 },
+      memory: {
+        budget_bytes: 2,
+        shares: [{ name: "s", limit_bytes: 1, used_bytes: 0, waiting: 0 }],
+      },
       background_jobs: [{ name: "j", state: "ok", failures: 0 }],
       bucket: { unseen_nodes: [], missing: [], silent: [] },
       open_transactions: [{ partition: "t", open_ms: 1, held_messages: 1 }],
