@@ -65,7 +65,6 @@ class Behind {
       jobs: silentJobs(this.clock),
       settings: new NodeSettings(config as NodeConfig, metadata),
       imports: () => null,
-      memory: new MemoryBudget(this.clock),
       clock: this.clock,
       random: new SeededRandom("behind"),
       metadata,
@@ -80,6 +79,7 @@ class Behind {
       takeovers: { isListed: () => false },
       routes: {
         topicIds: IDS,
+        memory: new MemoryBudget(this.clock),
         segments: { led: () => undefined },
         refresh: () => Promise.resolve(),
         callLeader: (partition: string) =>
@@ -253,7 +253,8 @@ Deno.test("ClusterBroker.state() reports the new topic while a report of the del
 
 Deno.test("ClusterBroker.topicName() lets other work run while it computes the ids of many topics", async () => {
   const node = new Behind();
-  for (let i = 0; i < 100; i++) node.state.apply(creation([1], { topic: `t${i}` }), []);
+  // The scheduler reads the clock once for 16 items.
+  for (let i = 0; i < 1000; i++) node.state.apply(creation([1], { topic: `t${i}` }), []);
   let pauses = 0;
   let nowMs = 0;
   const { clock } = node;
