@@ -39,7 +39,7 @@ interface Entry {
   readonly resolve: (isConfirmed: boolean) => void;
 }
 
-/** One per worker. */
+/** Owns the unconfirmed results of one worker. */
 export class Acknowledger {
   readonly #parts: AcknowledgerParts;
   /** Results that are not sent yet, by action and fields. The oldest come first. */

@@ -88,6 +88,15 @@ export class TakenJob {
     return this.job.attempt >= this.delivery.attemptsMax;
   }
 
+  /** Whether an earlier attempt has failed. The job may have crashed that worker. */
+  get isRetry(): boolean {
+    return this.job.attempt > 1;
+  }
+
+  get isLastRetry(): boolean {
+    return this.isRetry && this.isLastAttempt;
+  }
+
   get leaseEndMs(): number {
     return this.leasedMs + this.delivery.leaseMs;
   }
@@ -98,6 +107,11 @@ export class TakenJob {
 
   get lost(): AbortController {
     return this.#lost ??= new AbortController();
+  }
+
+  /** Returns the job without an attempt. It is due again after `delayMs`. */
+  postpone(delayMs: number): void {
+    this.end({ ...RETURNED, fields: { ...RETURNED.fields, delayMs } });
   }
 
   /** Only the first result counts. */

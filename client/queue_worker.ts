@@ -8,7 +8,8 @@
  * ```
  *
  * A crash of the process costs each job that it holds an attempt. So a last attempt gets special care: it is never
- * prefetched, and its handler gets no other job until its result is confirmed.
+ * prefetched, and its handler gets no other job until its result is confirmed. If it is a retry, it also waits for the jobs
+ * that have just begun, and no other retry begins beside it: each of those may crash the process.
  *
  * @module
  */
@@ -32,9 +33,12 @@ const PREFETCH_MAX_DEFAULT = 250;
 const DRAIN_MS_DEFAULT = 30_000;
 /** Prefetched jobs go back after this time, or after a third of their lease, milliseconds. */
 const HOLD_MS_MAX = 1000;
-/** With so many unconfirmed results, the worker takes no more jobs. */
+/** Number of unconfirmed results at which the worker stops taking jobs. */
 const UNSETTLED_MAX = 1000;
-/** Maximum time for which a retry on its last attempt keeps the other handlers from new jobs, milliseconds. */
+/**
+ * Maximum time for which a last retry keeps the other handlers from new jobs, milliseconds. A job that has run for this
+ * time is no longer suspected of crashes.
+ */
 const ALONE_MS_MAX = 10_000;
 
 /** What a {@link QueueWorker} needs from its queue. */
@@ -72,8 +76,8 @@ export class QueueWorker {
   /** Handlers that wait for a job. */
   readonly #idle: ((job: RunningJob | null) => void)[] = [];
   #isTaking = false;
-  /** While it runs, no `take` is sent: a backoff, or a job that runs alone. */
-  #pause: { timer: Timer; job: TakenJob | null } | null = null;
+  /** While it runs, no `take` is sent: a backoff, or a wait for jobs. It ends with the last of these. */
+  #pause: { timer: Timer; jobs: Set<RunningJob> } | null = null;
   /** The queue's `attempts`, from the latest response. */
   #attemptsMax = 1;
   #isOutageReported = false;
@@ -135,7 +139,7 @@ export class QueueWorker {
     }
     const remove = () => {
       this.#running.delete(running);
-      if (this.#pause?.job === taken) this.#resume();
+      if (this.#pause?.jobs.delete(running) && this.#pause.jobs.size === 0) this.#resume();
       else this.#advance();
     };
     // ⛔ If the next job crashed the process before this result is sent, a finished job would be dead.
@@ -197,7 +201,7 @@ export class QueueWorker {
     this.#running.add(running);
     this.#leases.add(taken);
     // The job may have crashed its earlier workers. Or a neighbour has, which must not do it again.
-    if (taken.isLastAttempt && taken.job.attempt > 1) this.#pauseFor(ALONE_MS_MAX, taken);
+    if (taken.isLastRetry) this.#pauseFor(ALONE_MS_MAX, [running]);
   }
 
   #drain(): void {
@@ -227,7 +231,7 @@ export class QueueWorker {
     if (!isRetriable(error)) return this.#fail(error);
     if (!this.#isOutageReported) this.#notify(error as Error);
     this.#isOutageReported = true;
-    if (!this.#isStopping) this.#pauseFor(RETRY_MS, null);
+    if (!this.#isStopping) this.#pauseFor(RETRY_MS, []);
   }
 
   #receive({ attemptsMax, jobs, leaseMs }: TakeResponse): void {
@@ -249,11 +253,28 @@ export class QueueWorker {
     const isLeftOver = (taken: TakenJob, at: number) =>
       at >= this.#idle.length && taken.isLastAttempt;
     this.#giveBack(all.filter(isLeftOver));
+    this.#separateRetries(all.filter(({ hasResult, isRetry }) => isRetry && !hasResult));
     this.#prefetched = all.filter(({ hasResult }) => !hasResult).reverse();
     if (this.#prefetched.length <= this.#idle.length) return;
     const holdMs = Math.min(HOLD_MS_MAX, leaseMs / 3);
     const timer = clock.after(holdMs, () => this.#giveBackStale());
     this.#hold = { timer, untilMs: delivery.receivedMs + holdMs };
+  }
+
+  /** ⛔ Gives back the retries that could kill a running last retry by a crash, or that a running job could kill. */
+  #separateRetries(retries: readonly TakenJob[]): void {
+    if (retries.length === 0) return;
+    const running = [...this.#running];
+    if (running.some(({ taken }) => taken.isLastRetry)) {
+      // Without a delay the next take would get them again.
+      for (const taken of retries) taken.postpone(ALONE_MS_MAX);
+    } else if (retries.some(({ isLastRetry }) => isLastRetry)) {
+      const sinceMs = this.#parts.clock.nowMs() - ALONE_MS_MAX;
+      const suspects = running.filter(({ begunMs }) => begunMs > sinceMs);
+      if (suspects.length === 0) return;
+      this.#giveBack(retries);
+      this.#pauseFor(ALONE_MS_MAX, suspects);
+    }
   }
 
   #giveBackStale(): void {
@@ -271,9 +292,12 @@ export class QueueWorker {
     this.#hold = null;
   }
 
-  #pauseFor(delayMs: number, job: TakenJob | null): void {
+  #pauseFor(delayMs: number, jobs: readonly RunningJob[]): void {
     this.#pause?.timer.cancel();
-    this.#pause = { timer: this.#parts.clock.after(delayMs, () => this.#resume()), job };
+    this.#pause = {
+      timer: this.#parts.clock.after(delayMs, () => this.#resume()),
+      jobs: new Set(jobs),
+    };
   }
 
   #resume(): void {

@@ -156,7 +156,9 @@ class Collected implements Transaction {
       ? message
       : { value: message };
     this.#messages.push({
-      ...{ topic, key: encodeJsonBytes(key), value: encodeJsonBytes(value) },
+      topic,
+      key: encodeJsonBytes(key),
+      value: encodeJsonBytes(value),
       headers: headers.map(({ name, value }) => ({ name, value: encodeJsonBytes(value) })),
       ...partition !== null && { partition },
       ...timestampMs !== null && { time: new Date(timestampMs).toISOString() },

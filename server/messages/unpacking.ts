@@ -3,7 +3,7 @@
  * request may ask for thousands of such batches: nothing else would run meanwhile.
  *
  * This work counts in the scheduler's lane `decompress`. Whoever finds its share used up ends with what it has, or waits for `next()`.
- * So limits count what a batch unpacks to, whichever protocol or node asks for it.
+ * So limits count the decompressed size of a batch, whichever protocol or node asks for it.
  *
  * @module
  */
@@ -113,7 +113,7 @@ export class Unpacking {
     else next();
   }
 
-  /** Whether the holder of so many stored bytes must wait for {@link next} before it opens them. */
+  /** Whether the holder of a batch of this stored size must wait for {@link next} before it opens it. */
   mustWait(storedBytes: number): boolean {
     return storedBytes <= HELD_BYTES_MAX && this.isSpent;
   }

@@ -147,7 +147,7 @@ export class QueueTable {
     }
   }
 
-  /** Why the topic's queues leave no room for so many more partitions; `null`: they do. */
+  /** Why the topic's queues leave no room for this number of new partitions; `null`: they do. */
   problemWithPartitions(topic: string, count: number): string | null {
     const { size } = this.of(topic), { max, total } = this.#partitionShares;
     if (size === 0 || total + size * count <= max) return null;

@@ -83,7 +83,10 @@ Deno.test("a log of compaction is not stored, whatever the segments before it we
   }, {
     ...{ kind: "replaceSegments", ...names, count: 20, bytes: 5, timestampMsMax: 7 },
     segments: [1, 2].map((number) => ({ number, generation: 0 })),
-    ...{ replicas: [1, 2], carriedOver: 0, keepsMessages: false, object: null },
+    replicas: [1, 2],
+    carriedOver: 0,
+    keepsMessages: false,
+    object: null,
   });
   assert.deepEqual(apply(store(), release(), release("a", 1)), [3, 4]);
   assert.deepEqual(stored(), [null, "a", "a", null]);

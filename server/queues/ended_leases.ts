@@ -16,7 +16,14 @@ const SPANS_MAX = 512;
 /** The holder's own action; or `lapse`: the lease expired or its session closed; or `revoke`: an operator ended it. */
 export type LeaseEnding = "accept" | "release" | "return" | "reject" | "lapse" | "revoke";
 
-/** One per `QueueState`. */
+/** What is known of the jobs in one span, for one holder. It is valid until the next change. */
+export interface LeaseHistory {
+  /** How the holder's latest lease of this job has ended; `undefined`: accepted in time, or unknown. */
+  endingOf(offset: number): LeaseEnding | undefined;
+  mayBeDead(offset: number): boolean;
+}
+
+/** The ended leases and dead jobs of one `QueueState`. */
 export class EndedLeases {
   /** The oldest first. */
   readonly #spans: { first: number; end: number; holder: string; ending: LeaseEnding }[] = [];
@@ -42,11 +49,6 @@ export class EndedLeases {
     this.#unknownBefore = Math.max(this.#unknownBefore, this.#dead.shift()!.end);
   }
 
-  mayBeDead(offset: number): boolean {
-    return offset < this.#unknownBefore ||
-      this.#dead.some(({ end, first }) => first <= offset && offset < end);
-  }
-
   add({ end, first }: Span, { ending, holder }: { holder: string; ending: LeaseEnding }): void {
     if (ending !== "accept") this.#knownBefore = Math.max(this.#knownBefore, end);
     const last = this.#spans.at(-1);
@@ -54,11 +56,18 @@ export class EndedLeases {
     else if (this.#spans.push({ first, end, holder, ending }) > SPANS_MAX) this.#spans.shift();
   }
 
-  /** How the holder's latest lease of this job has ended; `undefined`: accepted in time, or unknown. */
-  endingOf(offset: number, holder: string): LeaseEnding | undefined {
-    return this.#spans.findLast((span) =>
-      span.first <= offset && offset < span.end && span.holder === holder
-    )?.ending;
+  /** Reads the entries once for a whole span, so that a lookup for each offset takes constant time. */
+  historyOf({ end, first }: Span, holder: string): LeaseHistory {
+    const mark = (marks: Uint16Array, span: Span, value: number) =>
+      span.first < end && span.end > first &&
+      marks.fill(value, Math.max(0, span.first - first), span.end - first);
+    const latest = new Uint16Array(end - first), dead = new Uint16Array(end - first);
+    this.#spans.forEach((span, index) => span.holder === holder && mark(latest, span, index + 1));
+    for (const span of this.#dead) mark(dead, span, 1);
+    return {
+      endingOf: (offset) => this.#spans[latest[offset - first]! - 1]?.ending,
+      mayBeDead: (offset) => offset < this.#unknownBefore || dead[offset - first] === 1,
+    };
   }
 
   /** Forgets the leases. Dead letters remain, and can still be redriven. */

@@ -33,6 +33,7 @@ import type { QueueSettings } from "./queue_settings.ts";
 import {
   type Acknowledgement,
   isDue,
+  LATE_OFFSETS_MAX,
   type Moment,
   type QueueState,
   type Run,
@@ -55,8 +56,6 @@ const QUOTA_CHECK_MS = 500;
 const INVALID_SHOWN_MS = 3_600_000;
 /** Reports show that the nodes' dates differ by more than this, milliseconds. */
 const CLOCK_SKEW_MS_MAX = 60_000;
-/** Maximum number of offsets in one call's late and repeated acknowledgements: twice the largest `taken_max`. */
-const LATE_OFFSETS_MAX = 8000;
 /** Maximum time that a report waits for the scan for gaps, in milliseconds. */
 const SCAN_WAIT_MS_MAX = 1000;
 /** Workers in a report. */

@@ -51,7 +51,7 @@ const TAKE_MS = 200;
 /** A report opens no further queue after this time, milliseconds. Their partitions count as unavailable. */
 const REPORT_MS = 0.7 * REQUEST_TIMEOUT_MS;
 /**
- * A report reads messages, for exact counts and the oldest time, only during this time, milliseconds, and in so many
+ * A report reads messages, for exact counts and the oldest time, only during this time, milliseconds, and in this number of
  * partitions of the node at once. The next report has the results, and gets further.
  */
 const REPORT_READS_MS = 1000;

@@ -105,7 +105,8 @@ export const QUEUE_SETTINGS = {
     ],
   },
   copiesMessage: {
-    ...{ text: "dead_letter_copy", kafka: LETTER_COPY_SETTING },
+    text: "dead_letter_copy",
+    kafka: LETTER_COPY_SETTING,
     meaning: "whether a dead letter has the key, value and headers of its message",
     ...{ default: "true", kafkaDefault: "false", ...oneOf("true", "false") },
   },

@@ -20,12 +20,15 @@
  */
 
 import { DELIVERY_UNLIMITED, deliveryMaxOf, FREE_CLOSES_MAX } from "./delivery.ts";
-import { EndedLeases } from "./ended_leases.ts";
+import { EndedLeases, type LeaseHistory } from "./ended_leases.ts";
 import type { ListKey } from "./list_part.ts";
 import type { StoredList } from "./queue_lists.ts";
 
 /** Messages that may wait in runs, beside those that are taken. At this bound the queue looks at no new ones. */
 export const WAITING_MAX = 4000;
+
+/** Maximum number of offsets in the late or repeated acknowledgements of one request. Each is checked by itself. */
+export const LATE_OFFSETS_MAX = 8000;
 
 /** Topics whose dead letters a queue can send back: the last ones that its settings have named. */
 const LETTER_TOPICS_MAX = 8;
@@ -321,28 +324,33 @@ export class QueueState {
   /** Whether an acknowledgement counts: in time, late or repeated. A late one takes time for each of its offsets. */
   isValid(said: Acknowledgement, policy: QueuePolicy): boolean {
     if (this.holds(said)) return true;
+    if (said.first >= said.end || said.end - said.first > LATE_OFFSETS_MAX) return false;
+    const history = this.#ended.historyOf(said, said.holder);
     let taken = this.#taken;
     for (let offset = said.first; offset < said.end; offset++) {
       const run = this.runAt(offset);
       if (run?.lease?.holder === said.holder) continue;
-      if (!this.#isValidLate(offset, run, said)) return false;
+      if (!this.#isValidLate(said, { history, offset, run })) return false;
       if (said.action === "extend" && ++taken > policy.takenMax) return false;
     }
-    return said.first < said.end;
+    return true;
   }
 
-  #isValidLate(offset: number, run: Run | undefined, { action, holder }: Acknowledgement): boolean {
+  #isValidLate(
+    { action, holder }: Acknowledgement,
+    { history, offset, run }: { history: LeaseHistory; offset: number; run: Run | undefined },
+  ): boolean {
     // ⛔ Q20: only while the job waits. Another worker relies on its lease, and a dead letter may be written already.
     const isFree = run !== undefined && isWaiting(run);
     if (isFree && run.lapsed?.holder === holder) return true;
-    const ending = this.#ended.endingOf(offset, holder);
+    const ending = history.endingOf(offset);
     if (action !== "accept") return ending === action;
     if (run !== undefined) return isFree && ending === "lapse";
     if (ending !== undefined) return ending === "accept";
     // ⛔ Q21: a job that is in no run may be new, in a list, or a dead letter. Then it may be delivered again.
     const { lists, next } = this.stored;
     const mayBeListed = lists.some(({ lowestOffset }) => lowestOffset <= offset);
-    return offset < next && !mayBeListed && !this.#ended.mayBeDead(offset);
+    return offset < next && !mayBeListed && !history.mayBeDead(offset);
   }
 
   /** Does what a worker says. Returns false, and does nothing, unless it {@link isValid}. */
@@ -352,7 +360,9 @@ export class QueueState {
     this.#change(said, (run) => {
       const isLate = run.lease?.holder !== holder;
       if (!isLate && action === "accept") {
-        this.#ended.accepted(run, holder);
+        // A job without an entry may be in a list, so its accept could not be repeated.
+        if (this.stored.lists.length > 0) this.#ended.add(run, { holder, ending: "accept" });
+        else this.#ended.accepted(run, holder);
         return [];
       }
       const mayBeLate = isWaiting(run) && (action === "accept" || run.lapsed?.holder === holder);

@@ -37,7 +37,7 @@ import { DetectedSession, type ProtocolSessions } from "./detected_session.ts";
 import type { Protocol } from "./protocol.ts";
 import { DisconnectError, IDLE_SESSION_BYTES_MAX, type SessionBudgets } from "./session.ts";
 
-/** Connections at the same time, if the memory budget allows so many. Further ones get an error and are closed. */
+/** Maximum number of connections, if the memory budget allows it. Further ones get an error and are closed. */
 export const CLIENT_CONNECTIONS_MAX = 20_000;
 /** Part of the share `connections` that idle sessions may take. Buffers that have grown may keep the rest. */
 const IDLE_FRACTION_MAX = 3 / 4;

@@ -215,7 +215,9 @@ Deno.test("HTTP passes a long gap in a few reads, in both directions", async () 
         },
         topic: (await broker.describeTopic("t"))!,
         places: new Map([[0, isBackward ? 5002 : 0]]),
-        ...{ isBackward, filter: null, turns: clock.turns },
+        isBackward,
+        filter: null,
+        turns: clock.turns,
         unpacking: new Unpacking(clock),
       });
       const found: number[] = [];

@@ -158,7 +158,7 @@ export const PLANTED_QUEUE_BUGS: Readonly<Record<string, PlantedBug>> = {
     name: "may be delivered again",
     of: ATTEMPTS_TEST,
     file: STATE,
-    from: " && !this.#ended.mayBeDead(offset)",
+    from: " && !history.mayBeDead(offset)",
     to: "",
   }),
   unreadableIsGap: tested("Q22: unreadable messages are no gap", {

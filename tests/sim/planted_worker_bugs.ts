@@ -46,8 +46,8 @@ export const PLANTED_WORKER_BUGS: Readonly<Record<string, PlantedBug>> = {
   ),
   lastAttemptInCompany: workerBug("J2: no job begins beside a last retry", "2 attempts, 10", {
     file: WORKER,
-    from: "taken.isLastAttempt && taken.job.attempt > 1",
-    to: "false",
+    from: "if (taken.isLastRetry) this.#pauseFor",
+    to: "if (false) this.#pauseFor",
   }),
   lostResultUnreported: workerBug("J3: a result that doesn't count is reported", "late result", {
     file: WORKER,

@@ -214,7 +214,7 @@ Deno.test("A late acknowledgement counts while the job waits, and only then", as
   const { call, configure, finish, report, takeJobs, tell, wait } = cluster;
   await configure("backoff", "fixed");
   const { jobs } = await takeJobs();
-  await wait(1.2 * LEASE_MS); // so many delayed jobs would enter a list
+  await wait(1.2 * LEASE_MS); // this number of delayed jobs would enter a list
   assert.equal(await tell("accept", jobs.slice(4)), "done");
   assert.equal(await tell("extend", [jobs[3]!], { leaseMs: 600_000 }), "done");
   await wait(3000);
@@ -279,5 +279,17 @@ Deno.test("An accept is not done if its job may be delivered again", async () =>
   await wait(3000);
   assert.notEqual(leader(), first);
   assert.equal(await say("a", "accept", 0), false, "it is still a dead letter");
+  finish();
+});
+
+Deno.test("A repeated accept counts while the queue has a list of delayed jobs", async () => {
+  const { delay, finish, put, say, take, wait } = await setUp("repeated with a list", "", {
+    maxSegmentEntries: 10_000,
+  });
+  await delay(...Array(300).fill(3_600_000));
+  await put(1);
+  assert.deepEqual(await take("a"), [300]);
+  await wait(500);
+  assert.deepEqual([await say("a", "accept", 300), await say("a", "accept", 300)], [true, true]);
   finish();
 });

@@ -169,6 +169,53 @@ for (const [attempts, concurrency] of [[1, 1], [2, 1], [2, 10], [5, 10]] as cons
   });
 }
 
+for (
+  const [what, poisons, count, workMs] of [
+    ["one of several jobs that crash it", [10, 40, 41, 70], 80, 200],
+    ["a job that crashes it while the last attempt is slow", [2], 3, 25_000],
+  ] as [string, number[], number, number][]
+) {
+  Deno.test(`A worker keeps a last attempt apart from ${what}`, async () => {
+    const { finish, numbers, pause, put, run, startProcess, until } = await workerCluster(
+      "crashes",
+      { settings: { lease_ms: 2000 } },
+    );
+    await run(put(count));
+    const done = new Set<number>();
+    for (let isLeft = true; isLeft;) {
+      const { client, crash } = await run(startProcess());
+      let hasCrashed = false;
+      client.queue("mails", "senders", strict).each(async (job) => {
+        const isPoison = poisons.includes(numberOf(job));
+        await pause(isPoison ? 50 : workMs);
+        if ((hasCrashed ||= isPoison)) await crash();
+        done.add(numberOf(job));
+      }, { concurrency: 10 });
+      let isOver = false;
+      pause(5 * workMs + 10_000).then(() => isOver = true);
+      await until(() => hasCrashed || isOver);
+      await run(pause(3000));
+      const { taken, waiting } = await numbers();
+      isLeft = taken + waiting > 0;
+    }
+    assert.deepEqual(sorted([...done]), range(count).filter((job) => !poisons.includes(job)));
+    assert.equal((await numbers()).dead, poisons.length);
+    finish();
+  });
+}
+
+Deno.test("A delay with a fraction doesn't stop the worker", async () => {
+  const { finish, put, run, startProcess } = await workerCluster("jitter");
+  await run(put(1));
+  const { client } = await run(startProcess()), stopping = new AbortController();
+  const queue = client.queue("mails", "senders", { ...strict, signal: stopping.signal });
+  const working = queue.each((job) =>
+    job.attempt === 1 ? job.release({ delayMs: 123.4 }) : stopping.abort()
+  );
+  assert.deepEqual(await run(working), { ...NO_JOBS, accepted: 1, released: 1 });
+  finish();
+});
+
 Deno.test("A crash in the next job doesn't kill a finished job whose result is lost", async () => {
   const { finish, numbers, pause, put, run, startProcess } = await workerCluster("result", {
     settings: { attempts: 1, lease_ms: 2000 },

@@ -113,7 +113,7 @@ export class QueueRecords {
     return this.#writer.log.endPosition;
   }
 
-  /** The place of a record that {@link append} would put after so many parts now. @throws {SegmentClosedError} */
+  /** The place of a record that {@link append} would put after this number of parts now. @throws {SegmentClosedError} */
   nextPlace(parts: number): RecordPlace {
     const position = this.nextPosition() + parts;
     return { segment: this.#target.segment, position, takenBack: this.#writer.takenBack };

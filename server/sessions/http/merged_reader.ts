@@ -299,8 +299,12 @@ class PartitionSource {
           const lastOffset = Math.min(firstOffset + count, end) - 1;
           if (lastOffset < firstOffset) return;
           messages.push({
-            ...{ offset: firstOffset, endOffset: lastOffset + 1, timestampMs: reader.timestampMs },
-            ...{ sizeBytes: 0, found: null, isLong: false },
+            offset: firstOffset,
+            endOffset: lastOffset + 1,
+            timestampMs: reader.timestampMs,
+            sizeBytes: 0,
+            found: null,
+            isLong: false,
             unreadable: { partition: this.partition, firstOffset, lastOffset },
           });
         };

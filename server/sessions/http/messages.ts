@@ -207,7 +207,10 @@ export function messageRoutes(parts: HttpParts): App {
     const query = { ...context.req.valid("query"), ...(lastId && { after: lastId }) };
     const broker = context.var.access.broker();
     const { reader, selection: { isWhole }, topic } = await beginReading(parts, session, {
-      ...{ broker, query, topic: context.req.valid("param").topic, isLive: true },
+      broker,
+      query,
+      topic: context.req.valid("param").topic,
+      isLive: true,
     });
     const ended = AbortSignal.any([session.finishing, context.req.raw.signal]);
     const { clock } = session.client;

@@ -139,7 +139,13 @@ export class KafkaSession implements Session {
     this.#host = hostOf(client.connection);
     const { budgets, clock, listener } = client;
     this.#shared = {
-      ...{ parts, login, listener, clock, budgets, long, delayMs: client.delayMs },
+      parts,
+      login,
+      listener,
+      clock,
+      budgets,
+      long,
+      delayMs: client.delayMs,
       served: SERVED,
       takesParts: () => client.connection.direct?.sendParts !== undefined,
       may: (...asked) => this.#client.access.may(...asked),

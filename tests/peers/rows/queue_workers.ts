@@ -28,7 +28,7 @@ export interface Worker extends Disposable {
   finish(count: number): Promise<number>;
 }
 
-/** Lets the workers finish so many jobs together, `each` in a request. They must be there. */
+/** Lets the workers finish a number of jobs together, `each` in a request. They must be there. */
 export async function finishAll(
   workers: readonly Worker[],
   { count, each }: { count: number; each: number },
