@@ -58,15 +58,17 @@ export class EndedLeases {
 
   /** Reads the entries once for a whole span, so that a lookup for each offset takes constant time. */
   historyOf({ end, first }: Span, holder: string): LeaseHistory {
-    const mark = (marks: Uint16Array, span: Span, value: number) =>
-      span.first < end && span.end > first &&
+    const endings = new Array<LeaseEnding | undefined>(end - first);
+    const dead = new Array<boolean>(end - first);
+    const mark = <T>(marks: T[], span: Span, value: T) => {
+      if (span.first >= end || span.end <= first) return;
       marks.fill(value, Math.max(0, span.first - first), span.end - first);
-    const latest = new Uint16Array(end - first), dead = new Uint16Array(end - first);
-    this.#spans.forEach((span, index) => span.holder === holder && mark(latest, span, index + 1));
-    for (const span of this.#dead) mark(dead, span, 1);
+    };
+    for (const span of this.#spans) if (span.holder === holder) mark(endings, span, span.ending);
+    for (const span of this.#dead) mark(dead, span, true);
     return {
-      endingOf: (offset) => this.#spans[latest[offset - first]! - 1]?.ending,
-      mayBeDead: (offset) => offset < this.#unknownBefore || dead[offset - first] === 1,
+      endingOf: (offset) => endings[offset - first],
+      mayBeDead: (offset) => offset < this.#unknownBefore || dead[offset - first] === true,
     };
   }
 

@@ -268,7 +268,7 @@ export class RestoredPartition {
       const log = storedLogs(targetOf(info.name, segment)) ?? logs.get(info, segment);
       const control = await lastControlOf(log);
       if (control === null || control[kind] === null) continue;
-      return { log: new BoundedLog(log, segment.length!), control, segment };
+      return { log: logNamedBy(control, { log, segment }), control, segment };
     }
     return known < before ? "lost" : null;
   }
@@ -291,7 +291,7 @@ export class RestoredPartition {
     const segment = info.segments.find(({ number }) => number === first.segment);
     const log = segment && logs.get(info, segment), control = this.#atFirst;
     const found = log && control !== null && control.queuesAt !== null
-      ? { log: new BoundedLog(log, segment.length!), control }
+      ? { log: logNamedBy(control, { log, segment }), control }
       : await this.#lastWith("queuesAt", { before: first.segment, known: info.queuesSegment });
     if (found === "lost") return { queues: Uint8Array.of(LOST_QUEUES), listsFrom: null };
     const record = found ? await readQueues(found.log, found.control.queuesAt!) : new Uint8Array(0);
@@ -306,6 +306,20 @@ export class RestoredPartition {
       listsFrom: found?.control.listsFrom ?? null,
     };
   }
+}
+
+/** The log in which the positions of `control` can be read. @throws {MalformedError} if one is outside the segment. */
+function logNamedBy(
+  control: Control,
+  { log, segment }: { log: ConstructorParameters<typeof BoundedLog>[0]; segment: SegmentInfo },
+): BoundedLog {
+  const position = Math.max(control.queuesAt ?? -1, control.tableAt ?? -1);
+  if (position >= segment.length!) {
+    throw new MalformedError(
+      `A control record names position ${position}, but segment ${segment.number} ends at ${segment.length}.`,
+    );
+  }
+  return new BoundedLog(log, segment.length!);
 }
 
 /** The last segment is cut, or was open. So no seal has noted how much of it is old state of queues. */
