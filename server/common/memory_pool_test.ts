@@ -41,6 +41,7 @@ Deno.test("MemoryPool grants more than its capacity when it is empty", async () 
   const large = pool.reserve(1000, { owner: "b" });
   assert.equal(pool.tryReserve(1, "c"), null, "later callers don't overtake it");
   small.release();
+  assert.equal(pool.usedBytes, 1000);
   assert.equal((await clock.settle(large)).bytes, 1000);
 });
 
@@ -50,8 +51,11 @@ Deno.test("MemoryPool evicts a stalled holder, but only while somebody waits", a
   const busy = pool.tryReserve(10, "busy", { stalledMs: () => 0, evict: assert.fail })!;
   await clock.runFor(60_000);
   assert.equal(pool.usedBytes, 80);
-  const maxMs = 2 * STALL_MS_MAX.otherOwner;
-  await clock.settle(pool.reserve(70, { owner: "other" }), { maxMs });
+  const timeoutMs = 2 * STALL_MS_MAX.otherOwner;
+  const granted = await clock.settle(
+    pool.reserve(70, { owner: "other", timeoutMs }).catch(() => null),
+  );
+  assert.equal(granted?.bytes, 70);
   assert.deepEqual([pool.usedBytes, busy.bytes], [80, 10]);
 });
 
