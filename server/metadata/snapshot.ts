@@ -351,7 +351,7 @@ function readSegment(
   const timestampMsMax = timestamp.read(reader);
   const folder = reader.u32();
   const isSealed = state === STATE_SEALED;
-  return {
+  const segment: SegmentInfo = {
     number,
     generation,
     leader,
@@ -368,9 +368,11 @@ function readSegment(
     sealedMs,
     replicaChanges,
     timestampMsMax,
-    ...loss === CUT_BY_RESTORE && { isCutByRestore: true },
-    ...reader.bool() && { stateBytes: reader.u64() },
   };
+  // A spread would reserve room for these rare fields in every segment.
+  if (loss === CUT_BY_RESTORE) segment.isCutByRestore = true;
+  if (reader.bool()) segment.stateBytes = reader.u64();
+  return segment;
 }
 
 function placeIn(epochs: Epochs, epoch: string): number {

@@ -190,7 +190,7 @@ export class Replicas {
   readonly #ready = Promise.withResolvers<void>();
   /** For probes: ends when this node is ready, or after {@link READY_WAIT_MS}. They share it. */
   #readyWait: Promise<void> | null = null;
-  /** Sealed segments that were checked, with the replica set that they had then. */
+  /** Sealed segments whose alignment was started, with the replica set that they had then. */
   readonly #seen: WeakMap<SegmentInfo, readonly number[]> = new WeakMap();
   #isStopped = false;
 
@@ -451,10 +451,23 @@ export class Replicas {
 
   #inspect(partition: PartitionInfo, info: SegmentInfo): void {
     if (info.count === null || this.#seen.get(info) === info.replicas) return;
-    this.#seen.set(info, info.replicas);
     const target = targetOf(partition.name, info);
-    if (info.replicas.includes(this.#parts.nodeId)) this.#alignWithSeal(target, info);
-    else this.#live.delete(logNameOf(target));
+    if (!info.replicas.includes(this.#parts.nodeId)) {
+      this.#seen.delete(info);
+      this.#live.delete(logNameOf(target));
+    } else if (!this.#isAligned(logNameOf(target), info)) {
+      this.#seen.set(info, info.replicas);
+      this.#alignWithSeal(target, info);
+    }
+  }
+
+  /** Whether the log has exactly the sealed length, and nothing works on it. */
+  #isAligned(name: string, info: SegmentInfo): boolean {
+    const held = this.#parts.store.get(name);
+    // ⛔ Durable records only: a disk that hung when this node's own writer was cut short may still take the others back.
+    const isWhole = (held?.endPosition ?? 0) === info.length &&
+      (held?.durablePosition ?? 0) === info.length && !held?.damage.length;
+    return isWhole && !this.#live.has(name);
   }
 
   /**
@@ -625,13 +638,9 @@ export class Replicas {
     target: SegmentTarget,
     info: SegmentInfo,
   ): Promise<void> {
-    const { clock, nodeId, store } = this.#parts;
+    const { clock, nodeId } = this.#parts;
     const name = logNameOf(target);
-    const held = store.get(name);
-    // ⛔ Durable records only: a disk that hung when this node's own writer was cut short may still take the others back.
-    const isWhole = (held?.endPosition ?? 0) === info.length &&
-      (held?.durablePosition ?? 0) === info.length && !held?.damage.length;
-    if (isWhole && !this.#live.has(name)) return;
+    if (this.#isAligned(name, info)) return;
     const replica = this.#replicaOf(target);
     // Mostly there is nothing to do. After a failover that is so for thousands of segments.
     if (replica.isWhole(info.length!)) {
