@@ -142,15 +142,18 @@ async function loseAndRestore(
     const backup = await Backup.open({ store, clock: new RealClock(), crc32c });
     return await readMoment(backup, backup.moments.at(-1)!.name);
   };
-  /** Waits for a round that has begun after this call, and returns the time of its moment. */
+  /** Waits for a complete restore point that has begun after this call, and returns its time. */
   const nextMoment = async () => {
     const afterMs = Date.now();
+    let foundMs = 0;
     await pause(EVERY_SECONDS * 1000);
     await until("the backup has a newer moment", async () => {
       await pause(200);
-      return (await newest()).startMs > afterMs;
+      const { partitions, startMs, timeMs } = await newest();
+      foundMs = timeMs;
+      return startMs > afterMs && !partitions.some(({ isSilent }) => isSilent);
     });
-    return (await newest()).timeMs;
+    return foundMs;
   };
   await withCluster({ ...ENVIRONMENT, ...bucket }, async (running) => {
     const old = await connect(running, { timeoutMs: 30_000 });
@@ -158,6 +161,11 @@ async function loseAndRestore(
     const load = new Load(old);
     let lostMs = 0, beforeMistake: string[] = [];
     try {
+      // On a busy machine, a restore point can begin before the first acknowledgement.
+      await until(
+        "each partition has messages",
+        () => PARTITIONS.every((name) => load.endAt(name, Date.now()) > 10),
+      );
       await step("--topic --as brings a deleted topic back into the running cluster", async () => {
         beforeMistake = ["--at", new Date(await nextMoment()).toISOString()];
         // S3 tells whole seconds, so a moment may bear a time that is yet to come.
