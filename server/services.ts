@@ -71,7 +71,14 @@ import {
   Takeovers,
   ValueGroups,
 } from "./partitions/mod.ts";
-import { JobMemory, LedQueues, NodeLists, QueueMeter, Queues } from "./queues/mod.ts";
+import {
+  JobMemory,
+  LedQueues,
+  MemberIsolation,
+  NodeLists,
+  QueueMeter,
+  Queues,
+} from "./queues/mod.ts";
 import type { StorageQuotas } from "./quotas/mod.ts";
 import type { NodeHandlers } from "./rpc_handlers.ts";
 import { transactionHandlers } from "./transactions/mod.ts";
@@ -295,6 +302,11 @@ export class Services {
     const queueBytes = parts.memory.bytesOf("queues"),
       jobMemory = new JobMemory(0.875 * queueBytes);
     parts.memory.observe("queues", () => jobMemory.usedBytes);
+    const isolation = new MemberIsolation({
+      clock,
+      routes,
+      liveNodes: () => [...metadata.state.nodes.keys()].filter((node) => liveness.isLive(node)),
+    });
     const led = this.#queues = new LedQueues({
       ...queueParts,
       jobs,
@@ -439,6 +451,7 @@ export class Services {
       ...groupHandlers({ coordinator: () => this.broker.groups }),
       ...transactionHandlers(() => this.broker.transactionCalls),
       ...led.handlers(),
+      ...isolation.handlers(),
       storageCharges: (body) => storageQuotas.handleCharges(body),
       ...metricsHandlers(() => this.broker.metrics()),
       backup: this.#backup?.handler ??
@@ -458,7 +471,12 @@ export class Services {
       takeovers: this.#takeovers,
       secretRotation: this.#secretRotation,
       metadata,
-      queues: new Queues({ ...queueParts, led, isLive: (node) => liveness.isLive(node) }),
+      queues: new Queues({
+        ...queueParts,
+        led,
+        isolation,
+        isLive: (node) => liveness.isLive(node),
+      }),
       imports: (admin) =>
         new TopicImports({
           ...{ nodeId, admin, metadata, store, clock, random: world.random },

@@ -48,11 +48,17 @@ export function addTo(
   delivery: Delivery,
   taken: { spans: readonly Span[]; sizeBytes: number; deliveryMax: number },
 ): void {
-  let count = 0;
-  for (const { end, first } of taken.spans) count += end - first;
+  const count = countOf(taken.spans);
   delivery.delivered += count;
   delivery.count = Math.min(delivery.count - count, taken.deliveryMax - delivery.delivered);
   delivery.bytesMax -= taken.sizeBytes;
+}
+
+/** Number of offsets in these spans. */
+export function countOf(spans: readonly Span[]): number {
+  let count = 0;
+  for (const { end, first } of spans) count += end - first;
+  return count;
 }
 
 /** Whether a delivery takes more jobs. */

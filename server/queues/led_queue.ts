@@ -210,8 +210,8 @@ export class LedQueue {
       const { next: from } = state.stored;
       this.#countMemory(); // other takes have run during the read
       for (const span of read.unreadable) partition.parts.onLost(state.loseWaiting(span));
-      const { count, delivered } = wanted;
-      const spans = state.take(read, { count, delivered, lease }, { at, policy });
+      const { count, delivered, isBusy } = wanted;
+      const spans = state.take(read, { count, delivered, isBusy, lease }, { at, policy });
       this.#countMemory();
       const deliveryMax = state.deliveryMaxFor(spans, policy);
       for (const { end, first } of read.unreadable) {

@@ -265,7 +265,7 @@ export class LedQueues {
     const startMs = clock.nowMs(), deadlineMs = startMs + REQUEST_TIMEOUT_MS / 2;
     const taken: TakenMessages[] = [];
     const delivery = { ...request, deadlineMs };
-    let isCut = false, problem: string | null = null;
+    let isCut = false, isDeferred = false, problem: string | null = null;
     const { deferred, partitions } = ready;
     for (const name of deferred.size === 0 ? partitions : [...deferred, ...partitions]) {
       if (visited.has(name) || wanted?.has(name) === false) continue;
@@ -295,13 +295,16 @@ export class LedQueues {
         // Its next batch doesn't fit. Those of the other partitions would be read in vain, too.
         if (mayHaveMore && delivery.delivered > 0) delivery.bytesMax = 0;
         if (mayHaveMore && queue!.isDeferred) deferred.add(name);
+        // With other jobs the worker would stay busy, and never get this one.
+        isDeferred = request.isBusy === true && deferred.has(name);
+        if (isDeferred) break;
       } catch (error) {
         problem ??= wireMessage(error);
       }
       if (mayHaveMore) ready.partitions.add(name);
       else ready.partitions.delete(name);
     }
-    return { taken, version, isCut, problem };
+    return { taken, version, isCut, isDeferred, problem };
   }
 
   #readyOf(info: QueueInfo): ReadyPartitions {

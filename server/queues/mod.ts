@@ -10,6 +10,7 @@
  *   `partition_queues.ts` writes the records; `led_queues.ts` has all partitions of the node.
  *   `job_memory.ts` bounds their jobs in memory.
  * - At any node: `queues.ts` is what clients call. `queue_messages.ts` is what it asks the leaders.
+ *   `member_isolation.ts` keeps a last attempt alone in a share group's member.
  * - `queue_start.ts` finds where a new queue begins, and `queue_seek.ts` where a seek moves it.
  * - `pending_letters.ts` lists dead letters, and `redrive.ts` sends them back.
  * - `steering_headers.ts` parses the headers that change what a queue does.
@@ -24,6 +25,7 @@ export { FREE_CLOSES_MAX } from "./delivery.ts";
 export * from "./job_memory.ts";
 export * from "./led_lists.ts";
 export * from "./led_queues.ts";
+export { MemberIsolation } from "./member_isolation.ts";
 export * from "./queue_lists.ts";
 export * from "./queue_messages.ts";
 export * from "./queue_metrics.ts";

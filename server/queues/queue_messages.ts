@@ -33,6 +33,8 @@ export interface Wanted
   extends Readonly<Delivery>, Pick<Lease, "holder" | "isPortable" | "session" | "worker"> {
   /** `null`: as the queue's settings say. */
   readonly leaseMs: number | null;
+  /** The worker holds jobs of other deliveries, so it gets none that must be alone. */
+  readonly isBusy?: boolean | undefined;
   /** If the leader is this node, it may lend its memory then. This gets a function that must be called to give it back. */
   readonly onLent?: ((release: () => void) => void) | undefined;
 }
@@ -66,6 +68,8 @@ export interface TakenHere {
   readonly version: number;
   /** It hasn't looked everywhere: ask again. */
   readonly isCut: boolean;
+  /** It has stopped at a job that a busy worker doesn't get. See {@link Wanted.isBusy}. */
+  readonly isDeferred: boolean;
   /** Why a partition can't give out anything now. */
   readonly problem: string | null;
 }
@@ -176,6 +180,7 @@ export const TAKE: Readonly<NodeCall<TakeHere, TakenHere>> = {
     })),
     version: u64,
     isCut: bool,
+    isDeferred: bool,
     problem: orNull(string),
   }),
 };

@@ -251,11 +251,12 @@ export class QueueState {
    * Gives out up to `count` of the messages that were read.
    *
    * @param read All messages in a span of the log, in order. Offsets of the span without a message are finished.
-   * @param wanted `delivered`: number of jobs that the delivery has already.
+   * @param wanted `delivered`: number of jobs that the delivery has already. `isBusy`: the worker holds jobs of other
+   * deliveries.
    */
   take(
     read: Span & { readonly messages: readonly FoundMessages[] },
-    wanted: { count: number; lease: Lease; delivered?: number },
+    wanted: { count: number; lease: Lease; delivered?: number; isBusy?: boolean | undefined },
     { at, policy }: { at: Moment; policy: QueuePolicy },
   ): TakenSpan[] {
     let left = Math.min(wanted.count, policy.takenMax - this.#taken);
@@ -265,6 +266,7 @@ export class QueueState {
     const give = (run: Run): Run[] => {
       if (left <= 0 || !isDue(run, at)) return [run];
       left = Math.min(left, deliveryMaxOf(run, policy) - delivered);
+      if (wanted.isBusy && deliveryMaxOf(run, policy) === 1) left = 0;
       this.#isDeferred = left <= 0;
       if (this.#isDeferred) return [run];
       const end = Math.min(run.end, run.first + left);

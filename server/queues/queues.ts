@@ -29,6 +29,7 @@ import type { Routes } from "../partitions/mod.ts";
 import { ask } from "../rpc/mod.ts";
 import { addTo, hasRoom } from "./delivery.ts";
 import type { LedQueues } from "./led_queues.ts";
+import type { MemberIsolation } from "./member_isolation.ts";
 import type { QueueParts } from "./partition_queues.ts";
 import {
   type LetterSearch,
@@ -71,6 +72,11 @@ const LOOK_AGAIN_MS = 2000;
 const PATIENCE_MS = REQUEST_TIMEOUT_MS;
 /** It tries again after a time that doubles up to this, milliseconds. */
 const RETRY_MS_MAX = 250;
+/**
+ * Waits of a member that must acknowledge other jobs first, milliseconds. The first is for the acknowledgements in the same
+ * request. After the last it gets an empty response, since its next acknowledgements wait behind this fetch.
+ */
+const ISOLATION_WAITS_MS = [2, 50];
 /** Partitions that one call changes at a time. */
 const CHANGED_TOGETHER = 64;
 /** Partitions whose unfinished messages are shown together. */
@@ -98,7 +104,7 @@ export interface QueuePartition extends QueueName {
 }
 
 /** What a worker asks for. A queue that doesn't exist is created, unless {@link Queues.refusalOf} objects. */
-export interface TakeRequest extends Omit<Wanted, "bytesMax" | "delivered">, Owned {
+export interface TakeRequest extends Omit<Wanted, "bytesMax" | "delivered" | "isBusy">, Owned {
   readonly queue: string;
   /** Is asked again after each wait: memory may be short by then. */
   readonly bytesMax: () => number;
@@ -135,6 +141,7 @@ export interface QueuesParts extends Pick<QueueParts, "dates" | "logger"> {
   readonly metadata: Metadata;
   readonly routes: Routes;
   readonly led: LedQueues;
+  readonly isolation: MemberIsolation;
   readonly isLive: (node: number) => boolean;
 }
 
@@ -171,7 +178,10 @@ export class Queues {
     const { clock } = this.#parts;
     const startMs = clock.nowMs();
     for (let failingMs = Infinity, retryMs = 1; !request.signals.some(isAborted);) {
-      const { empty, isCut, problem, taken } = await this.#takeOnce(request);
+      const round =
+        await (request.isPortable ? this.#takeOnce(request) : this.#takeShared(request));
+      if (round === null) break;
+      const { empty, isCut, problem, taken } = round;
       if (taken.length > 0 && !request.signals.some(isAborted)) return taken;
       if (taken.length > 0) return await this.giveBack(request, taken).then(() => []);
       const nowMs = clock.nowMs();
@@ -210,8 +220,31 @@ export class Queues {
     }));
   }
 
+  /** {@link #takeOnce} for a share group's member. `null`: it must acknowledge other jobs first. */
+  async #takeShared(request: TakeRequest) {
+    const { clock, isolation } = this.#parts, { holder, queue, session } = request;
+    const leaseMs = request.leaseMs ?? this.#leaseMsOf(queue);
+    for (const waitMs of ISOLATION_WAITS_MS) {
+      const round = await isolation.take({
+        queue,
+        holder,
+        session,
+        leaseMs,
+        take: (options) => this.#takeOnce(request, options),
+        giveBack: (taken) => this.giveBack(request, taken),
+      });
+      if (round !== null) return round;
+      await sleep(clock, waitMs);
+    }
+    return null;
+  }
+
+  #leaseMsOf(queue: string): number {
+    return this.settings({ queue, topic: "" }, { isShareGroup: true }).leaseMs;
+  }
+
   /** Asks one leader after the other, until the worker has enough. */
-  async #takeOnce(request: TakeRequest) {
+  async #takeOnce(request: TakeRequest, { isBusy = false } = {}) {
     const { holder, isPortable, leaseMs, onLent, owner = "", queue, session, worker } = request;
     const asked: { node: number; info: QueueInfo; partitions: readonly number[] | null }[] = [];
     for (const { partitions, topic } of request.topics) {
@@ -223,7 +256,12 @@ export class Queues {
         });
       for (const node of this.#leadersOf(topic, partitions)) asked.push({ node, info, partitions });
     }
-    const round = { taken: [] as Taken[], empty: [] as EmptyPlace[], isCut: false };
+    const round = {
+      taken: [] as Taken[],
+      empty: [] as EmptyPlace[],
+      isCut: false,
+      isDeferred: false,
+    };
     let problem: string | null = null;
     const bytesMax = Math.min(request.bytesMax(), READ_BYTES_MAX);
     const delivery = { count: request.count, delivered: 0, bytesMax };
@@ -235,6 +273,7 @@ export class Queues {
         payer: owner,
         partitions,
         holder,
+        isBusy,
         isPortable,
         session,
         worker,
@@ -252,7 +291,9 @@ export class Queues {
         }
         round.empty.push({ node, id, version: answer.version });
         round.isCut ||= answer.isCut;
+        round.isDeferred = answer.isDeferred;
         problem ??= answer.problem;
+        if (round.isDeferred) break;
       } catch (error) {
         problem ??= wireMessage(error);
       }
@@ -314,6 +355,8 @@ export class Queues {
     said: readonly Acknowledgement[],
     options: { isAllOrNothing: boolean },
   ): Promise<boolean[]> {
+    const leaseMs = () => this.#leaseMsOf(place.queue);
+    this.#parts.isolation.onAcknowledged(place, { said, leaseMs });
     return this.#change(place, "acknowledge", [said, options]);
   }
 

@@ -17,6 +17,7 @@
  * | 29 aborts | partitions/abort_lists.ts |
  * | 40 has sign | placement/failure_detector.ts |
  * | 50 take from queue, 51 await work, 52 change queue, 53 report queues | queues/queue_messages.ts |
+ * | 55 member status | queues/member_isolation.ts |
  * | 41 storage charges, one-way | quotas/storage_quotas.ts |
  * | 60 backup | bucket/backup_calls.ts |
  * | 17 rollback counter, one-way | rollback_detection/rollback_detector.ts |
@@ -66,6 +67,7 @@ export const METHOD = {
   changeQueue: 52,
   reportQueues: 53,
   queues: 54,
+  memberStatus: 55,
   backup: 60,
 } as const;
 

@@ -10,6 +10,8 @@ const STATE = "server/queues/queue_state.ts";
 const QUEUE = "server/queues/led_queue.ts";
 const PARTITION = "server/queues/partition_queues.ts";
 const LISTS = "server/queues/queue_lists.ts";
+const ISOLATION = "server/queues/member_isolation.ts";
+const ISOLATION_TEST = "tests/sim/share_isolation_test.ts";
 const ATTEMPTS_TEST = "tests/sim/queue_attempts_test.ts";
 const LISTS_TEST = "tests/sim/queue_lists_test.ts";
 const STORAGE_TEST = "tests/sim/queue_storage_test.ts";
@@ -111,6 +113,20 @@ export const PLANTED_QUEUE_BUGS: Readonly<Record<string, PlantedBug>> = {
     file: "server/queues/delivery.ts",
     from: "taken.deliveryMax - delivery.delivered",
     to: "Infinity",
+  }),
+  prefetchBesideLastAttempt: tested("Q23: a member with a last attempt gets no other job", {
+    name: "prefetching share consumer",
+    of: ISOLATION_TEST,
+    file: ISOLATION,
+    from: "if (known.isolated !== null) return null;",
+    to: "known.held = 0;",
+  }),
+  isolationIsLocal: tested("Q23: a last attempt is alone over all nodes", {
+    name: "sessions at three nodes",
+    of: ISOLATION_TEST,
+    file: ISOLATION,
+    from: "mayDeliver = await this.#claim(key);",
+    to: "",
   }),
   returnCostsAttempt: tested("Q19: a job that was not begun loses no attempt", {
     name: "was not begun",

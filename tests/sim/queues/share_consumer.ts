@@ -1,0 +1,145 @@
+/**
+ * A share consumer that works like Java's: it has a session at each leader, and may fetch ahead of its application.
+ *
+ * @module
+ */
+
+import { openSegmentOf } from "../../../server/metadata/mod.ts";
+import { sleep } from "../../../world/mod.ts";
+import { SimKafkaClient } from "../kafka_client.ts";
+import { QUEUE, type setUp } from "./directed.ts";
+
+const FETCH_WAIT_MS = 100;
+const ACCEPT = 1, RELEASE = 2;
+
+/** A job that the consumer has fetched. */
+export interface ShareJob {
+  readonly partition: number;
+  readonly offset: number;
+  readonly attempt: number;
+}
+
+type Cluster = Pick<Awaited<ReturnType<typeof setUp>>, "call" | "clock" | "machines" | "network">;
+
+/** The session at one node. It has one request in flight at a time. */
+interface Session {
+  readonly kafka: SimKafkaClient;
+  readonly partitions: readonly number[];
+  epoch: number;
+  lastRequest: Promise<unknown>;
+  isFetching: boolean;
+}
+
+/** One process of the group `q`, subscribed to `t`. */
+export class ShareConsumer {
+  /** Fetched jobs that the application has not polled yet. */
+  readonly #buffer: ShareJob[] = [];
+  readonly #cluster: Cluster;
+  readonly #names: { memberId: string; topicId: string };
+  readonly #sessions: readonly Session[];
+
+  private constructor(
+    cluster: Cluster,
+    { sessions, ...names }: { memberId: string; topicId: string; sessions: readonly Session[] },
+  ) {
+    this.#cluster = cluster;
+    this.#names = names;
+    this.#sessions = sessions;
+  }
+
+  static async connect(cluster: Cluster, memberId: string): Promise<ShareConsumer> {
+    const { call, clock, machines } = cluster;
+    const { topicId } = (await call((broker) => broker.describeTopic(QUEUE.topic)))!;
+    const { partitions } = machines[0]!.node!.inspect().metadata.topics.get(QUEUE.topic)!;
+    const sessions: Session[] = [];
+    for (const [leader, led] of Map.groupBy(partitions, (each) => openSegmentOf(each).leader)) {
+      sessions.push({
+        kafka: await clock.settle(SimKafkaClient.connect(cluster, memberId, `n${leader}`)),
+        partitions: led.map(({ index }) => index),
+        epoch: 0,
+        lastRequest: Promise.resolve(),
+        isFetching: false,
+      });
+    }
+    return new ShareConsumer(cluster, { memberId, topicId, sessions });
+  }
+
+  /** Number of nodes that it fetches from. */
+  get nodes(): number {
+    return this.#sessions.length;
+  }
+
+  /** Fetches until it has jobs. Returns none after `timeoutMs`. */
+  async poll(timeoutMs: number): Promise<ShareJob[]> {
+    const { clock } = this.#cluster, untilMs = clock.nowMs() + timeoutMs;
+    while (this.#buffer.length === 0 && clock.nowMs() < untilMs) {
+      this.prefetch();
+      await clock.settle(sleep(clock, 5));
+    }
+    return this.#buffer.splice(0);
+  }
+
+  /** Sends a fetch to each node that has none in flight. */
+  prefetch(): void {
+    for (const session of this.#sessions.filter(({ isFetching }) => !isFetching)) {
+      session.isFetching = true;
+      // It fails if the process crashes meanwhile.
+      session.lastRequest = session.lastRequest.then(() => this.#fetch(session)).catch(() => {});
+    }
+  }
+
+  async #fetch(session: Session): Promise<void> {
+    const { memberId, topicId } = this.#names;
+    const partitions = session.partitions
+      .map((partitionIndex) => ({ partitionIndex, acknowledgementBatches: [] }));
+    const { responses } = await session.kafka.ask("ShareFetch", 2, {
+      groupId: QUEUE.queue,
+      memberId,
+      shareSessionEpoch: session.epoch++,
+      maxRecords: 500,
+      maxWaitMs: FETCH_WAIT_MS,
+      topics: [{ topicId, partitions }],
+    });
+    for (const { acquiredRecords, partitionIndex: partition } of responses[0]?.partitions ?? []) {
+      for (const { deliveryCount: attempt, firstOffset, lastOffset } of acquiredRecords) {
+        for (let offset = firstOffset; offset <= lastOffset; offset++) {
+          this.#buffer.push({ partition, offset, attempt });
+        }
+      }
+    }
+    session.isFetching = false;
+  }
+
+  /** Returns whether the node has confirmed it. */
+  accept(job: ShareJob): Promise<boolean> {
+    return this.#acknowledge(job, ACCEPT);
+  }
+
+  /** Returns whether the node has confirmed it. */
+  release(job: ShareJob): Promise<boolean> {
+    return this.#acknowledge(job, RELEASE);
+  }
+
+  async #acknowledge({ offset, partition }: ShareJob, type: number): Promise<boolean> {
+    const { memberId, topicId } = this.#names;
+    const session = this.#sessions.find(({ partitions }) => partitions.includes(partition))!;
+    const batch = { firstOffset: offset, lastOffset: offset, acknowledgeTypes: [type] };
+    const partitions = [{ partitionIndex: partition, acknowledgementBatches: [batch] }];
+    const response = session.lastRequest.then(() =>
+      session.kafka.ask("ShareAcknowledge", 2, {
+        groupId: QUEUE.queue,
+        memberId,
+        shareSessionEpoch: session.epoch++,
+        topics: [{ topicId, partitions }],
+      })
+    );
+    session.lastRequest = response;
+    const { responses } = await this.#cluster.clock.settle(response);
+    return responses[0]?.partitions[0]?.errorCode === 0;
+  }
+
+  /** Closes the connections, and not the sessions. */
+  crash(): void {
+    for (const { kafka } of this.#sessions) kafka.close();
+  }
+}
