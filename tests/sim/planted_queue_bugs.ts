@@ -122,7 +122,7 @@ export const PLANTED_QUEUE_BUGS: Readonly<Record<string, PlantedBug>> = {
     to: "known.held = 0;",
   }),
   isolationIsLocal: tested("Q23: a last attempt is alone over all nodes", {
-    name: "sessions at three nodes",
+    name: "one at a time",
     of: ISOLATION_TEST,
     file: ISOLATION,
     from: "mayDeliver = await this.#claim(key);",

@@ -101,3 +101,19 @@ for (const nodes of [1, 3]) {
     finish();
   });
 }
+
+Deno.test("An idle share consumer gets the last attempts of three nodes one at a time", async () => {
+  const cluster = await withJobs("idle", { nodes: 3, partitions: 3 });
+  await cluster.configure("attempts", "2");
+  const first = await ShareConsumer.connect(cluster, "first");
+  for (let count = 0; count < JOBS;) count += (await first.poll(IDLE_MS)).length;
+  first.crash();
+  await cluster.wait(500);
+  const consumer = await ShareConsumer.connect(cluster, "second");
+  for (let count = 0; count < JOBS; count++) {
+    const jobs = [...await consumer.poll(IDLE_MS), ...await consumer.poll(200)];
+    assert.deepEqual(jobs.map(({ attempt }) => attempt), [2]);
+    assert.ok(await consumer.accept(jobs[0]!));
+  }
+  cluster.finish();
+});
