@@ -55,6 +55,8 @@ export interface Delivery {
   readonly topic: string;
   readonly leaseMs: number;
   readonly attemptsMax: number;
+  /** See `TakeResponse`. */
+  readonly afterExpiry: boolean;
   readonly receivedMs: number;
   /** Sends the result. Resolves with whether it is confirmed. */
   readonly acknowledge: (job: TakenJob, result: JobResult) => Promise<boolean>;

@@ -20,6 +20,8 @@ export interface TakeResponse {
   jobs: JobJson[];
   leaseMs: number;
   attemptsMax: number;
+  /** The only job is a retry whose previous lease expired. */
+  afterExpiry: boolean;
 }
 
 /** The result for one receipt. Codes other than `done` and `leaseLost` are worth a retry. */

@@ -40,6 +40,11 @@ const UNSETTLED_MAX = 1000;
  * time is no longer suspected of crashes.
  */
 const ALONE_MS_MAX = 10_000;
+/**
+ * The same if the job's previous lease expired. Then crashes may have used up its attempts, and it may be a good job. It has a
+ * limit, too: a handler that hangs must not stop the whole worker.
+ */
+const ALONE_AFTER_EXPIRY_MS_MAX = 900_000;
 
 /** What a {@link QueueWorker} needs from its queue. */
 export interface QueueWorkerParts {
@@ -201,7 +206,7 @@ export class QueueWorker {
     this.#running.add(running);
     this.#leases.add(taken);
     // The job may have crashed its earlier workers. Or a neighbour has, which must not do it again.
-    if (taken.isLastRetry) this.#pauseFor(ALONE_MS_MAX, [running]);
+    if (taken.isLastRetry) this.#pauseFor(aloneMsOf(taken), [running]);
   }
 
   #drain(): void {
@@ -234,12 +239,13 @@ export class QueueWorker {
     if (!this.#isStopping) this.#pauseFor(RETRY_MS, []);
   }
 
-  #receive({ attemptsMax, jobs, leaseMs }: TakeResponse): void {
+  #receive({ afterExpiry, attemptsMax, jobs, leaseMs }: TakeResponse): void {
     const { clock, topic } = this.#parts;
     const delivery: Delivery = {
       topic,
       leaseMs,
       attemptsMax,
+      afterExpiry,
       receivedMs: clock.nowMs(),
       acknowledge: (taken, result) => {
         this.#leases.delete(taken);
@@ -269,11 +275,11 @@ export class QueueWorker {
       // Without a delay the next take would get them again.
       for (const taken of retries) taken.postpone(ALONE_MS_MAX);
     } else if (retries.some(({ isLastRetry }) => isLastRetry)) {
-      const sinceMs = this.#parts.clock.nowMs() - ALONE_MS_MAX;
+      const aloneMs = aloneMsOf(retries[0]!), sinceMs = this.#parts.clock.nowMs() - aloneMs;
       const suspects = running.filter(({ begunMs }) => begunMs > sinceMs);
       if (suspects.length === 0) return;
       this.#giveBack(retries);
-      this.#pauseFor(ALONE_MS_MAX, suspects);
+      this.#pauseFor(aloneMs, suspects);
     }
   }
 
@@ -318,6 +324,10 @@ export class QueueWorker {
     this.#failure ??= { error };
     this.stop();
   }
+}
+
+function aloneMsOf({ delivery }: TakenJob): number {
+  return delivery.afterExpiry ? ALONE_AFTER_EXPIRY_MS_MAX : ALONE_MS_MAX;
 }
 
 function warn({ cause, message }: Error): void {

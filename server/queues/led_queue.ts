@@ -58,6 +58,8 @@ const INVALID_SHOWN_MS = 3_600_000;
 const CLOCK_SKEW_MS_MAX = 60_000;
 /** Maximum time that a report waits for the scan for gaps, in milliseconds. */
 const SCAN_WAIT_MS_MAX = 1000;
+/** Maximum number of late or repeated acknowledgements in one request, as over HTTP. Each scans the ended leases. */
+const LATE_SPANS_MAX = 1000;
 /** Workers in a report. */
 const WORKERS_MAX = 100;
 /** Shared by all queues without dying jobs: a node may lead 100,000. */
@@ -242,6 +244,7 @@ export class LedQueue {
         spans,
         sizeBytes,
         deliveryMax,
+        isAfterExpiry: deliveryMax === 1 && state.runAt(span.first)!.lapsed !== undefined,
       };
     } finally {
       read.release();
@@ -277,10 +280,13 @@ export class LedQueue {
   ): Promise<boolean[]> {
     const state = this.#state, settings = this.#settings;
     const { at } = this.#update();
-    let lateOffsets = 0;
-    const isValid = (each: Acknowledgement) =>
-      state.holds(each) ||
-      ((lateOffsets += each.end - each.first) <= LATE_OFFSETS_MAX && state.isValid(each, settings));
+    let lateSpans = 0, lateOffsets = 0;
+    const isValid = (each: Acknowledgement) => {
+      if (state.holds(each)) return true;
+      lateOffsets += each.end - each.first;
+      return ++lateSpans <= LATE_SPANS_MAX && lateOffsets <= LATE_OFFSETS_MAX &&
+        state.isValid(each, settings);
+    };
     if (isAllOrNothing && !said.every(isValid)) return said.map(() => false);
     const done = said.map((each) => {
       const ms = each.ms ?? (each.action === "extend" ? settings.leaseMs : undefined);
@@ -341,6 +347,7 @@ export class LedQueue {
   async purge(): Promise<void> {
     const { end } = this.#update();
     this.#state.purge(end);
+    this.#countMemory();
     this.#invalid.atMs = -Infinity;
     await this.#partition.commit();
   }

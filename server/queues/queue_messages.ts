@@ -50,6 +50,8 @@ export interface TakenMessages extends StoredRecords {
   readonly sizeBytes: number;
   /** Maximum number of jobs in the whole delivery that has these. */
   readonly deliveryMax: number;
+  /** Its job must be alone, and the attempt before ended without an acknowledgement, as far as this leader knows. */
+  readonly isAfterExpiry: boolean;
 }
 
 /** Asks a node for messages of the partitions that it leads. */
@@ -176,6 +178,7 @@ export const TAKE: Readonly<NodeCall<TakeHere, TakenHere>> = {
     taken: list(struct<Omit<TakenMessages, "lent">>({
       ...{ partition: u32, leaderEpoch: u32, firstOffset: u64, bytes, sizeBytes: u32 },
       deliveryMax: u32,
+      isAfterExpiry: bool,
       spans: list(struct<TakenSpan>({ first: u64, end: u64, attempt: u32 })),
     })),
     version: u64,

@@ -604,7 +604,8 @@ export class QueueState {
       topic: letter.topic,
       from: Math.min(letter.offset, known?.from ?? Infinity),
       count: (known?.count ?? 0) + 1,
-      redriven: known?.redriven ?? [],
+      // The topic may have been deleted and created again, and then its offsets repeat.
+      redriven: known?.redriven.filter((offset) => offset !== letter.offset) ?? [],
     }];
   }
 

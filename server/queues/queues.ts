@@ -62,7 +62,7 @@ import {
 } from "./queue_seek.ts";
 import { QUEUE_SETTINGS, QueueSettings } from "./queue_settings.ts";
 import { PROMPT_START_MS } from "./queue_start.ts";
-import type { Acknowledgement } from "./queue_state.ts";
+import type { Acknowledgement, Span } from "./queue_state.ts";
 
 /** Characters in the name of a queue. */
 export const QUEUE_NAME_CHARS_MAX = 255;
@@ -77,10 +77,13 @@ const RETRY_MS_MAX = 250;
  * request. After the last it gets an empty response, since its next acknowledgements wait behind this fetch.
  */
 const ISOLATION_WAITS_MS = [2, 50];
+/** A take that has jobs waits this long for another node, milliseconds. Their leases are running. */
+const MORE_JOBS_MS_MAX = 250;
 /** Partitions that one call changes at a time. */
 const CHANGED_TOGETHER = 64;
 /** Partitions whose unfinished messages are shown together. */
 const SHOWN_PARTITIONS_MAX = 4;
+const EACH_BY_ITSELF = { isAllOrNothing: false };
 
 /** The caller, whose share and quota count what the call creates and stores. Default: nobody. */
 export interface Owned {
@@ -209,15 +212,15 @@ export class Queues {
     { holder, owner = "", queue }: Pick<TakeRequest, "holder" | "owner" | "queue">,
     taken: readonly Taken[],
   ): Promise<void> {
-    await Promise.allSettled(taken.map(({ partition, spans, topic }) => {
-      const said = spans.map(({ end, first }) => ({
-        first,
-        end,
-        holder,
-        action: "return" as const,
-      }));
-      return this.acknowledge({ owner, queue, topic, partition }, said, { isAllOrNothing: false });
-    }));
+    await Promise.allSettled(
+      taken.map(({ partition, spans, topic }) =>
+        this.acknowledge(
+          { owner, queue, topic, partition },
+          returnsOf(spans, holder),
+          EACH_BY_ITSELF,
+        )
+      ),
+    );
   }
 
   /** {@link #takeOnce} for a share group's member. `null`: it must acknowledge other jobs first. */
@@ -284,7 +287,14 @@ export class Queues {
         bytesMax: delivery.bytesMax,
       };
       try {
-        const answer = await this.#takeAt(node, wanted);
+        const taking = this.#takeAt(node, wanted);
+        if (delivery.delivered > 0 && node !== this.#parts.routes.nodeId) {
+          if (!await withLimit(this.#parts.clock, MORE_JOBS_MS_MAX, taking)) {
+            this.#abandon(taking, { owner, queue, topic, holder });
+            break;
+          }
+        }
+        const answer = await taking;
         for (const some of answer.taken) {
           round.taken.push(Object.assign(some, { topic }));
           addTo(delivery, some);
@@ -299,6 +309,17 @@ export class Queues {
       }
     }
     return { ...round, problem };
+  }
+
+  /** ⛔ Q19: the jobs of a late reply reach no worker. Not through {@link giveBack}: they were never counted as delivered. */
+  #abandon(taking: Promise<TakenHere>, { holder, ...name }: QueueName & { holder: string }): void {
+    const giveBack = ({ partition, spans }: TakenMessages) =>
+      this.#change({ ...name, partition }, "acknowledge", [
+        returnsOf(spans, holder),
+        EACH_BY_ITSELF,
+      ]);
+    // After a failure they come back when their leases end.
+    taking.then(({ taken }) => Promise.all(taken.map(giveBack))).catch(() => {});
   }
 
   #takeAt(node: number, wanted: TakeHere): Promise<TakenHere> {
@@ -727,6 +748,10 @@ async function mapTogether<T, R>(items: readonly T[], map: (item: T) => Promise<
   await Promise.all(Array.from({ length: CHANGED_TOGETHER }, () => mapInTurn(entries)));
   if (errors.length > 0) throw errors[0];
   return results;
+}
+
+function returnsOf(spans: readonly Span[], holder: string): Acknowledgement[] {
+  return spans.map(({ end, first }) => ({ first, end, holder, action: "return" }));
 }
 
 function isAborted({ aborted }: AbortSignal): boolean {

@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { partitionName } from "../../server/metadata/mod.ts";
 import { FREE_CLOSES_MAX } from "../../server/queues/mod.ts";
 import type { Jobs } from "../../server/sessions/http/queues.ts";
+import { ERROR_CODES } from "../../server/sessions/kafka/codec/mod.ts";
 import { producedBatch } from "../helpers/messages/mod.ts";
 import { STEP_MS_MAX } from "./directed_cluster.ts";
 import { connectTo, encodeHttpRequest, sendHttp } from "./http_client.ts";
@@ -291,5 +292,42 @@ Deno.test("A repeated accept counts while the queue has a list of delayed jobs",
   assert.deepEqual(await take("a"), [300]);
   await wait(500);
   assert.deepEqual([await say("a", "accept", 300), await say("a", "accept", 300)], [true, true]);
+  finish();
+});
+
+Deno.test("A take that has jobs doesn't wait for a frozen leader, whose late jobs keep their attempts", async () => {
+  const cluster = await withJobs("frozen", { attempts: 1, count: 1, nodes: 3, partitions: 3 });
+  const { add, clock, finish, machines, report, takeJobs, tell, wait } = cluster;
+  await tell("accept", (await takeJobs()).jobs);
+  let leftOut = 0;
+  // Each take begins at another node.
+  for (let round = 0; round < 3; round++) {
+    for (const partition of [0, 1, 2]) await add(partition, 1);
+    machines[2]!.pause();
+    const thaw = clock.after(600, () => machines[2]!.resume());
+    const { jobs } = await takeJobs();
+    leftOut += 3 - jobs.length;
+    assert.equal(await tell("accept", jobs), "done");
+    await wait(3 * LEASE_MS);
+    thaw.cancel();
+    const { dead, waiting } = await report();
+    assert.deepEqual({ dead, waiting }, { dead: 0, waiting: 3 - jobs.length });
+    await tell("accept", (await takeJobs()).jobs);
+  }
+  assert.ok(leftOut > 0, "each take has waited for the frozen leader");
+  finish();
+});
+
+Deno.test("A request has a bounded number of repeated acknowledgements", async () => {
+  const { finish, join } = await withJobs("many repeated", { count: 2500 });
+  const member = await join();
+  for (let done = 0; done < 2500;) {
+    const offsets = (await member.poll()).map(({ offset }) => offset);
+    assert.equal(await member.accept(offsets), 0);
+    done += offsets.length;
+  }
+  const apart = (length: number) => Array.from({ length }, (_, index) => 2 * index);
+  assert.equal(await member.accept(apart(1000)), 0);
+  assert.equal(await member.accept(apart(1001)), ERROR_CODES.INVALID_RECORD_STATE);
   finish();
 });

@@ -163,3 +163,18 @@ Deno.test("One dead letter whose message was deleted needs the right to write, a
   assert.deepEqual([await take("b"), await take("c", 10, "other")], [[2], []]);
   finish();
 });
+
+Deno.test("A letter in a new dead-letter topic is pending, also at the offset of one that was redriven", async () => {
+  const cluster = await setUp("new topic", "", { nodes: 1 });
+  const { call, finish, kill, put, say, send, sendBack, take, wait } = cluster;
+  await kill(3);
+  assert.equal((await sendBack(1)).status, 204);
+  await call((broker) => broker.deleteTopic("dlq.t.q"));
+  await put(1);
+  assert.deepEqual((await take("b")).sort(), [1, 3]);
+  for (const offset of [1, 3]) assert.ok(await say("b", "reject", offset));
+  await wait(5000);
+  assert.equal((await send("POST", "/send-back")).json.sent, 2);
+  assert.deepEqual(await take("c"), [1, 3]);
+  finish();
+});

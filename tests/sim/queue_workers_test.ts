@@ -204,6 +204,31 @@ for (
   });
 }
 
+for (const isFirst of [true, false]) {
+  Deno.test(`A new job that crashes its worker after a minute kills no last attempt ${isFirst ? "after" : "before"} it`, async () => {
+    const cluster = await workerCluster("late crash", {
+      settings: { attempts: 2, lease_ms: 20_000, backoff: "off" },
+    });
+    const { admin, finish, numbers, pause, put, run, startProcess } = cluster;
+    await run(put(1));
+    await run(admin.http(`POST ${PATH}/take`)); // its worker crashes
+    if (!isFirst) await run(pause(25_000));
+    const work = async () => {
+      const { client, crash } = await run(startProcess());
+      client.queue("mails", "senders", strict).each(async (job) => {
+        await pause(numberOf(job) === 0 ? 90_000 : 60_000);
+        if (numberOf(job) === 1) await crash();
+      }, { concurrency: 2 });
+    };
+    await work();
+    await run(pause(1000).then(() => put(1)));
+    // Until the crash, and the end of its leases.
+    await run(pause(isFirst ? 100_000 : 190_000));
+    assert.equal((await numbers()).dead, 0);
+    finish();
+  });
+}
+
 Deno.test("A delay with a fraction doesn't stop the worker", async () => {
   const { finish, put, run, startProcess } = await workerCluster("jitter");
   await run(put(1));

@@ -66,6 +66,9 @@ export const Jobs = z.object({
   alone: z.boolean().describe(
     "The only job is a retry that must be isolated: run it while the process runs no other job",
   ),
+  afterExpiry: z.boolean().describe(
+    "That job's previous lease expired without a result, so its worker may have crashed",
+  ),
 }).openapi("Jobs");
 export type Jobs = z.infer<typeof Jobs>;
 
@@ -371,7 +374,9 @@ function addWorkerRoutes(app: App): void {
     const jobs = taken.flatMap((some) => jobsOf(some, holder));
     const { attemptsMax, leaseMs: defaultMs } = queues.settings(name, OF_HTTP);
     const alone = taken.some(({ deliveryMax }) => deliveryMax === 1);
-    return context.json({ jobs, leaseMs: leaseMs ?? defaultMs, attemptsMax, alone }, 200);
+    const afterExpiry = taken.some(({ isAfterExpiry }) => isAfterExpiry);
+    const response = { jobs, leaseMs: leaseMs ?? defaultMs, attemptsMax, alone, afterExpiry };
+    return context.json(response, 200);
   });
   app.openapi(accept, async (context) => {
     const said = { ...context.req.valid("json"), action: "accept" as const };
