@@ -10,6 +10,7 @@ import { FailureError, systemReason } from "./exit.ts";
 
 const FILE_NAME = "owner.token";
 const TOKEN_BYTES = 32;
+const FILE_BYTES_MAX = 1024;
 
 /** Replaces the token. Only the node's own user can read it. Called at each start. */
 export function writeOwnerToken(dataDir: string): string {
@@ -29,7 +30,7 @@ export function writeOwnerToken(dataDir: string): string {
 export function readOwnerToken(dataDir: string): string {
   const path = join(dataDir, FILE_NAME);
   try {
-    return Deno.readTextFileSync(path).trim();
+    return readRegularFile(path).trim();
   } catch (error) {
     const hint = error instanceof Deno.errors.PermissionDenied
       ? "Run this as root, or as the node's own user."
@@ -38,4 +39,15 @@ export function readOwnerToken(dataDir: string): string {
       `Can't read ${path}, which a node writes when it starts: ${systemReason(error)}. ${hint}`,
     );
   }
+}
+
+/** Follows no link: root may run this, and the node's user could point the name at a file that only root may read. */
+function readRegularFile(path: string): string {
+  const named = Deno.lstatSync(path);
+  if (!named.isFile) throw new Error("it is not a regular file");
+  using file = Deno.openSync(path);
+  const { dev, ino } = file.statSync();
+  if (dev !== named.dev || ino !== named.ino) throw new Error("it was replaced just now");
+  const bytes = new Uint8Array(FILE_BYTES_MAX);
+  return new TextDecoder().decode(bytes.subarray(0, file.readSync(bytes) ?? 0));
 }

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { inFolder } from "../../tests/helpers/world/temporary_folder.ts";
 import { FailureError } from "./exit.ts";
 import { readOwnerToken, writeOwnerToken } from "./owner_token.ts";
 
@@ -17,3 +18,10 @@ Deno.test("writeOwnerToken() writes another token each time, which only the owne
     await Deno.remove(dataDir, { recursive: true });
   }
 });
+
+Deno.test("readOwnerToken() follows no link, since root may run it in a directory of the node's user", () =>
+  inFolder(async (dataDir) => {
+    await Deno.writeTextFile(`${dataDir}/private`, "0".repeat(64));
+    await Deno.symlink("private", `${dataDir}/owner.token`);
+    assert.throws(() => readOwnerToken(dataDir), FailureError);
+  }));

@@ -4,7 +4,14 @@
  * @module
  */
 
-import { type Connection, formatAddress, hostOf, networkOf, type Random } from "../../world/mod.ts";
+import {
+  type Connection,
+  formatAddress,
+  hostOf,
+  isLoopback,
+  networkOf,
+  type Random,
+} from "../../world/mod.ts";
 import type { Broker } from "../broker/mod.ts";
 import {
   Passwords,
@@ -117,8 +124,13 @@ export class AccessControl {
         ? remote
         : forwardedClient(remote, { forwardedFor, isProxy }),
     };
+    // The client of a proxy that isn't trusted may be anywhere.
+    const isKnown = forwardedFor === null || client.remote !== remote;
     return new ClientAccess({
-      ...{ ...this.#parts, client, onLogIn },
+      ...this.#parts,
+      client,
+      onLogIn,
+      isLocal: isKnown && isOnThisMachine(client),
       caller: this.#anonymous,
       control: this,
     });
@@ -232,6 +244,12 @@ export class AccessControl {
     this.#callers.set(name, caller);
     return caller;
   }
+}
+
+/** Whether a client uses the Unix socket or a loopback address. */
+function isOnThisMachine(client: Pick<Connection, "remote">): boolean {
+  const host = hostOf(client);
+  return host === "unix" || isLoopback(host.replace(/^\[(?:::ffff:)?(.*)\]$/, "$1"));
 }
 
 /** An address as proxies write it. Some add a port, and brackets. */

@@ -50,12 +50,13 @@ class World {
       mayHaveUsers: () => this.mayHaveUsers,
       passwords: new Passwords(passwords),
       localToken,
+      isProxy: (host) => host === "127.0.0.9",
       wrong: this.wrong,
       random: new RealRandom(),
     });
   }
 
-  open = (host = "10.0.0.1") => this.control.open({ remote: `${host}:1` });
+  open = (host = "127.0.0.1") => this.control.open({ remote: `${host}:1` });
 
   apply(command: UserCommand): void {
     assert.deepEqual(this.state.apply(command, []), { ok: true });
@@ -191,13 +192,46 @@ Deno.test("A wrong password, an unknown user and a wrong proof get the same answ
 
 Deno.test("Who has the node's token doesn't wait for wrong passwords from the same host", async () => {
   const world = new World({ passwords: ["the cluster's password"] });
-  for (let i = 0; i < 10; i++) world.wrong.note({ remote: "10.0.0.1:1" }, "");
+  for (let i = 0; i < 10; i++) world.wrong.note({ remote: "127.0.0.1:1" }, "");
   // The clock stands still, so a login that waits doesn't end.
   const [owner, waiting] = [world.open(), world.open()];
   waiting.logInWith(bytes("the cluster's password"));
   owner.logInWith(bytes("token"));
   await new Promise((resolve) => setTimeout(resolve));
   assert.deepEqual([owner.user, waiting.user], [LOCAL_OWNER, null]);
+});
+
+Deno.test("The owner token gives access only from the node's own machine", async () => {
+  const nowMs = 1e12, first = new World(), owner = first.open();
+  await owner.logInWith(bytes("token"));
+  const session = await owner.issueToken(bytes("token"), nowMs + 5000);
+  const logins = [
+    (access: Access) => access.logIn("", bytes("token")),
+    (access: Access) => access.logInWith(bytes("token")),
+    (access: Access) => access.resume(session, nowMs),
+  ];
+  const clients: [remote: string, forwardedFor: string | null, isLocal: boolean][] = [
+    ["unix:0", null, true],
+    ["127.0.0.1:1", null, true],
+    ["[::1]:1", null, true],
+    ["[::ffff:127.0.0.1]:1", null, true],
+    ["127.0.0.9:1", "127.0.0.2", true],
+    ["10.0.0.1:1", null, false],
+    ["10.0.0.1:1", "127.0.0.1", false],
+    ["127.0.0.9:1", "203.0.113.9", false],
+    ["127.0.0.9:1", "unknown", false],
+    ["127.0.0.1:1", "203.0.113.9", false],
+  ];
+  for (const [remote, forwardedFor, isLocal] of clients) {
+    for (const logIn of logins) {
+      const access = new World().control.open({ remote }, undefined, forwardedFor);
+      await logIn(access).catch((error) => assert.ok(error instanceof UnauthenticatedError));
+      assert.equal(access.user, isLocal ? LOCAL_OWNER : null, `${remote} for ${forwardedFor}`);
+    }
+  }
+  const elsewhere = new World({ passwords: ["shared"] }).open("10.0.0.1");
+  await elsewhere.logInWith(bytes("shared"));
+  assert.equal(elsewhere.user, CLUSTER_OWNER);
 });
 
 Deno.test("A change of rights applies at once, also to a broker that is in use", async () => {

@@ -31,6 +31,8 @@ export interface ClientAccessParts
   /** Who the client is before it logs in. */
   readonly caller: BrokerCaller;
   readonly client: Pick<Connection, "remote">;
+  /** Whether the client is on the node's machine. */
+  readonly isLocal: boolean;
   readonly control: AccessControl;
   readonly onLogIn: () => void;
 }
@@ -116,7 +118,7 @@ export class ClientAccess {
    */
   async logInWith(secret: Uint8Array): Promise<void> {
     const { auditLog, client, control } = this.#parts;
-    const owner = control.ownerWith(secret);
+    const owner = this.#ifAllowed(control.ownerWith(secret));
     // Nobody can guess a node's token. So an operator who has it needn't wait for programs on the same machine that guess,
     // or have an old password.
     if (owner?.name === LOCAL_OWNER) {
@@ -146,7 +148,7 @@ export class ClientAccess {
    * @throws {UnavailableError} as {@link logIn}.
    */
   async resume(token: string, nowMs: number): Promise<void> {
-    const caller = await this.#parts.control.callerWithToken(token, nowMs);
+    const caller = this.#ifAllowed(await this.#parts.control.callerWithToken(token, nowMs));
     if (caller !== null) this.#become(caller);
   }
 
@@ -181,8 +183,13 @@ export class ClientAccess {
 
   async #callerWith(name: string, password: Uint8Array): Promise<BrokerCaller | null> {
     const { client, control } = this.#parts;
-    if (name === "") return control.ownerWith(password);
+    if (name === "") return this.#ifAllowed(control.ownerWith(password));
     return await control.userWith(name, password, client);
+  }
+
+  /** ⛔ The owner token counts only on the node's machine: each copy or snapshot of the data directory has it, too. */
+  #ifAllowed(caller: BrokerCaller | null): BrokerCaller | null {
+    return caller?.name === LOCAL_OWNER && !this.#parts.isLocal ? null : caller;
   }
 
   /**

@@ -71,4 +71,12 @@ export const PLANTED_SECRET_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: ", network: { connect } };",
     to: " };",
   }),
+  tokenWorksAnywhere: bug("the owner token counts only on the node's machine", [
+    "server/users/access_control_test.ts",
+    "own machine",
+  ], {
+    file: "server/users/client_access.ts",
+    from: " && !this.#parts.isLocal ? null : caller;",
+    to: " ? caller : caller;",
+  }),
 };
