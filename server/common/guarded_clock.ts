@@ -44,14 +44,20 @@ export class GuardedClock implements Clock {
   }
 
   after(delayMs: number, task: () => void): Timer {
-    let retryMs = RETRY_MS.min;
-    const run = () => {
-      if (this.#succeeds(task)) return;
+    let retryMs = RETRY_MS.min, isCancelled = false;
+    const run = () => this.#run(task, retry);
+    const retry = () => {
+      if (isCancelled) return;
       timer = this.#clock.after(retryMs, run);
       retryMs = Math.min(2 * retryMs, RETRY_MS.max);
     };
     let timer = this.#clock.after(delayMs, run);
-    return { cancel: () => timer.cancel() };
+    return {
+      cancel() {
+        isCancelled = true;
+        timer.cancel();
+      },
+    };
   }
 
   get turns(): Scheduler {
@@ -59,17 +65,20 @@ export class GuardedClock implements Clock {
   }
 
   soon(task: () => void): void {
-    this.#clock.soon(() => this.#succeeds(task) || this.after(RETRY_MS.min, task));
+    this.#clock.soon(() => this.#run(task, () => this.after(RETRY_MS.min, task)));
   }
 
-  #succeeds(task: () => unknown): boolean {
+  /** Calls `retry` if the task throws, or if its promise rejects. */
+  #run(task: () => unknown, retry: () => void): void {
+    const fail = (error: unknown) => {
+      this.#report(error);
+      retry();
+    };
     try {
       const result = task();
-      if (result instanceof Promise) result.catch(this.#report);
-      return true;
+      if (result instanceof Promise) result.catch(fail);
     } catch (error) {
-      this.#report(error);
-      return false;
+      fail(error);
     }
   }
 }

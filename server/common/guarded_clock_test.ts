@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { SimClock } from "../../tests/sim/world/mod.ts";
+import { sleep } from "../../world/mod.ts";
 import { GuardedClock } from "./guarded_clock.ts";
 
 function guarded() {
@@ -25,4 +26,19 @@ Deno.test("GuardedClock doesn't repeat a task whose timer is cancelled", async (
   timer.cancel();
   await clock.runFor(100_000);
   assert.equal(reported.length, 1);
+});
+
+Deno.test("GuardedClock repeats a task whose promise rejects, unless its timer is cancelled meanwhile", async () => {
+  const { clock, guard, reported } = guarded(), runs = { after: 0, soon: 0, cancelled: 0 };
+  const task = (name: keyof typeof runs) => async () => {
+    await sleep(clock, 100);
+    if (++runs[name] < 3) throw new TypeError("bug");
+  };
+  guard.after(10, task("after"));
+  guard.soon(task("soon"));
+  const timer = guard.after(10, task("cancelled"));
+  await clock.runFor(50);
+  timer.cancel();
+  await clock.runFor(100_000);
+  assert.deepEqual([runs, reported.length], [{ after: 3, soon: 3, cancelled: 1 }, 5]);
 });
