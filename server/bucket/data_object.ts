@@ -250,7 +250,7 @@ export async function readSegmentIndex(
       `The object ${name} was replaced: its SHA-256 differs from the one in the cluster's metadata.`,
     );
   }
-  const blocks = decodeField(BLOCKS, encoded);
+  const blocks = decodeIndex(BLOCKS, { name, encoded });
   let position = 0, offset = 0, at = blocks[0]?.at;
   for (const block of blocks) {
     mustBeValid(name, block);
@@ -266,7 +266,7 @@ export async function readSegmentIndex(
 
 /** Reads the index of a tail object of any kind. A long piece is there as several adjacent ones. */
 export async function readTailIndex(source: ObjectSource, name: string): Promise<Piece[]> {
-  const pieces = decodeField(list(PIECE), await readIndex(source, name));
+  const pieces = decodeIndex(list(PIECE), { name, encoded: await readIndex(source, name) });
   let end = 0;
   for (const piece of pieces) {
     mustBeValid(name, piece);
@@ -274,6 +274,18 @@ export async function readTailIndex(source: ObjectSource, name: string): Promise
     end = piece.at + piece.lengthBytes;
   }
   return pieces;
+}
+
+/** An object that ends with zeroes has an empty index with a valid checksum, so this error must name it, too. */
+function decodeIndex<T>(
+  field: Field<T>,
+  { encoded, name }: { name: string; encoded: Uint8Array },
+): T {
+  try {
+    return decodeField(field, encoded);
+  } catch (error) {
+    throw error instanceof MalformedError ? damaged(name, "its index can't be decoded") : error;
+  }
 }
 
 function mustBeValid(name: string, { at, count, entryCount, lengthBytes }: Block): void {

@@ -15,6 +15,7 @@ import {
   listObjects,
   MalformedError,
   type ObjectInfo,
+  ObjectStoreError,
 } from "../../world/mod.ts";
 import type { BackgroundJob } from "../common/mod.ts";
 import {
@@ -48,6 +49,9 @@ const RETRY_SHARE = 1 / 24;
 const REWRITE_SHARE = 1 / 48;
 /** Lengths of segments' objects that a sweep remembers. */
 const LENGTHS_MAX = 100_000;
+const UNREADABLE_ADVICE =
+  "The object may have deleted messages. Put an intact version back, or delete it in the store: " +
+  "older restore points may then be incomplete";
 
 /** What sweeps need of their planner. */
 export interface SweepParts {
@@ -285,6 +289,8 @@ export class Sweeper {
   async #reduceTails(oldest: MetadataState): Promise<boolean> {
     let isDone = true;
     const unreadable: Error[] = [];
+    // One at a time: a copy takes about four times its object's size in memory.
+    let reducing: Promise<unknown> = Promise.resolve();
     // The sweep fails at its end, so that `check` reports the object. It doesn't keep deleted records in other objects.
     const onError = (error: unknown) => {
       if (error instanceof MalformedError || isObjectStoreError(error, "archived")) {
@@ -295,12 +301,19 @@ export class Sweeper {
       const pieces = await readTailIndex(this.#context, name).catch(onError) ?? [];
       const kept = pieces.filter((piece) => !oldest.isGone(piece));
       if (kept.length === pieces.length || kept.length === 0) return;
-      const isReduced = await reduceTail(this.#context, { name, kept }).catch(onError);
-      if (!isReduced) isDone = false;
+      const reduction = reducing.then(async () => {
+        this.#parts.signal.throwIfAborted();
+        await this.#parts.claims.mustHaveNoConflict();
+        return await reduceTail(this.#context, { name, kept }).catch(onError);
+      });
+      reducing = reduction;
+      if (!await reduction) isDone = false;
     };
     for (const kind of ["days", "minutes"]) await this.#forEach(`tail/${kind}/`, reduce);
-    if (unreadable.length > 0) throw unreadable[0];
-    return isDone;
+    if (unreadable.length === 0) return isDone;
+    const others = unreadable.length > 1 ? ` (${unreadable.length} objects are unreadable)` : "";
+    const advice = UNREADABLE_ADVICE;
+    throw new ObjectStoreError("invalid", `${unreadable[0]!.message}${others}`, { advice });
   }
 
   /** ⛔ M6. Only the object of generation 0 has the records of a piece. */

@@ -7,7 +7,9 @@
 
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
+import type { BackgroundJobReport } from "../../client/report_types.ts";
 import { parseMomentName } from "../../server/bucket/mod.ts";
+import { sleep } from "../../world/mod.ts";
 import { BackedUpSite } from "./bucket/backed_up_site.ts";
 import { DELAY_MS, JOBS, TABLE } from "./bucket/clients.ts";
 import type { Content } from "./bucket/history.ts";
@@ -65,8 +67,6 @@ class ErasureSite extends BackedUpSite {
         clients.append(QUIET_TABLE, [{ writer: QUIET, key: "key" }], own),
       ]),
     );
-    const isShared = ([name, { bytes }]: [string, { bytes: Uint8Array }]) =>
-      name.includes("/tail/days/") && has(bytes, MARK) && has(bytes, `${QUIET} `);
     await this.poll(
       "a quiet topic shares an object",
       () => this.bucket.objects.entries().some(isShared),
@@ -127,9 +127,28 @@ class ErasureSite extends BackedUpSite {
     });
   }
 
+  /** Waits until the job `bucket-sweep` has a problem, or none. Returns what `check` says about it. */
+  async awaitSweepJob(
+    { isFailing }: { isFailing: boolean },
+  ): Promise<BackgroundJobReport["problem"]> {
+    for (let attempt = 0; attempt < 100; attempt++) {
+      const nodes = await this.settle("the metrics", this.broker.allMetrics());
+      const problem = nodes.flatMap(({ background_jobs: jobs }) => jobs ?? [])
+        .find(({ name, problem }) => name === "bucket-sweep" && problem)?.problem ?? null;
+      if ((problem !== null) === isFailing) return problem;
+      await this.settle("a pause", sleep(this.clock, 100));
+    }
+    assert.fail(isFailing ? "the sweep reports no problem" : "the sweep doesn't recover");
+  }
+
   deletePeople(): Promise<unknown> {
     return this.settle("the deletion", this.broker.deleteTopic(PEOPLE));
   }
+}
+
+/** Whether an object has both marked values and those of a quiet topic. */
+function isShared([name, { bytes }]: [string, { bytes: Uint8Array }]): boolean {
+  return name.includes("/tail/days/") && has(bytes, MARK) && has(bytes, `${QUIET} `);
 }
 
 function has(bytes: Uint8Array, text: string): boolean {
@@ -191,4 +210,36 @@ test("No file has a deleted value after power losses, also of a node that was of
   second!.crash();
   await site.start();
   await site.awaitErased();
+});
+
+test("A sweep reports a tail object that it can't read, and erases the others", async (site) => {
+  await site.prepare(PEOPLE);
+  const name = `${site.folder}/tail/days/0-damaged`;
+  await site.settle("a write", site.bucket.store().put(name, new Uint8Array(100)));
+  await site.deletePeople();
+  await site.poll("the values are erased", () => site.search().length === 0);
+  const { advice, error } = (await site.awaitSweepJob({ isFailing: true }))!;
+  assert.ok(error.includes(name), error);
+  assert.match(advice, /delete it in the store/);
+  site.bucket.objects.delete(name);
+  await site.awaitSweepJob({ isFailing: false });
+});
+
+test("A sweep holds only one shared object in memory while it removes deleted values", async (site) => {
+  await site.prepare(PEOPLE);
+  const [name, shared] = site.bucket.objects.entries().find(isShared)!;
+  for (const suffix of "abc") site.bucket.objects.set(`${name}${suffix}`, shared);
+  // A copy is in memory from its write until the deletion of its original.
+  const held = new Set<string>();
+  let heldMax = 0;
+  site.bucket.intercept = async ({ kind, name }) => {
+    const original = /^(.*\/tail\/.*)-r\d+$/.exec(name)?.[1];
+    if (kind === "delete") held.delete(name);
+    if (kind !== "put" || original === undefined) return;
+    heldMax = Math.max(heldMax, held.add(original).size);
+    await sleep(site.clock, 50);
+  };
+  await site.deletePeople();
+  await site.poll("the values are erased", () => site.search().length === 0);
+  assert.equal(heldMax, 1);
 });

@@ -80,6 +80,11 @@ export const PLANTED_ERASURE_BUGS: Readonly<Record<string, PlantedBug>> = {
       to: "true;",
     },
   ),
+  unreadableTailIgnored: clusterBug("a sweep reports an object that it can't erase", "can't read", {
+    file: SWEEP,
+    from: "if (unreadable.length === 0) return isDone;",
+    to: "if (unreadable.length >= 0) return isDone;",
+  }),
   erasureNotRun: clusterBug("a node erases its deleted messages", "deleted topic", {
     file: "server/repair/erasure.ts",
     from: "store.erase(() => job.progressed());",
