@@ -5,7 +5,7 @@
  */
 
 import type { StoreFinding } from "../../object_store.ts";
-import { type S3Client, S3Error } from "./client.ts";
+import { isPassing, type S3Client, S3Error } from "./client.ts";
 import type { WriteFeatures } from "./features.ts";
 import type { S3Settings } from "./settings.ts";
 import { elementsIn, textIn } from "./xml.ts";
@@ -116,7 +116,8 @@ async function readConfiguration(client: S3Client, name: string): Promise<string
     const { bytes } = await client.send({ method: "GET", key: "", query: { [name]: "" } });
     return new TextDecoder().decode(bytes);
   } catch (error) {
-    if (!(error instanceof S3Error) || (error.status >= 500 && error.status !== 501)) throw error;
+    // A temporary failure must not look like "versioning is off".
+    if (!(error instanceof S3Error) || isPassing(error)) throw error;
     return error.kind === "denied" ? null : "";
   }
 }

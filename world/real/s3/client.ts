@@ -259,7 +259,8 @@ function errorIn({ bytes, status }: S3Answer, { method }: S3Request): string | n
   return isGood && !/<Error[\s>]/.test(xml) ? null : xml;
 }
 
-function isPassing(error: ObjectStoreError): boolean {
+/** Whether a retry may succeed. */
+export function isPassing(error: ObjectStoreError): boolean {
   if (!(error instanceof S3Error)) return true;
   const { code, status } = error;
   return status === 429 || (status >= 500 && status !== 501) || PASSING_CODES.includes(code);

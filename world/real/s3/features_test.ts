@@ -249,6 +249,8 @@ Deno.test("S3Store.review() reports what keeps deleted data", async () => {
   server.quirk = ({ key, method }) =>
     (key === "" || method === "DELETE") && s3Refusal(403, "AccessDenied");
   assert.match(await problems(), /^warn abort a multipart[^]*not checked: versioning/);
+  server.quirk = ({ query }) => query.has("versioning") && s3Refusal(429, "TooManyRequests");
+  await assert.rejects(store.review("scratch"), /429/, "it doesn't say that versioning is off");
 });
 
 Deno.test("S3Store.deleteVersions() deletes nothing outside its folder", async () => {

@@ -5,7 +5,7 @@
  * @module
  */
 
-import { concatBytes } from "../../bytes.ts";
+import { ByteWriter } from "../../bytes.ts";
 import { ObjectStoreError } from "../../object_store.ts";
 
 /** Size limit for a response that isn't an object, in bytes. A list page with 1,000 of the longest names has 1.5 MB. */
@@ -62,14 +62,13 @@ async function readUntil(
   body: ReadableStream<Uint8Array>,
   { bytesMax, onProgress }: { bytesMax: number; onProgress: () => void },
 ): Promise<Uint8Array> {
-  const chunks: Uint8Array[] = [];
-  let lengthBytes = 0;
+  // The server chooses the size of the chunks. In a list, a chunk of one byte would take some hundred.
+  const writer = new ByteWriter();
   for await (const chunk of body) {
     onProgress();
-    chunks.push(chunk.slice()); // a short chunk may be a view of a large buffer
-    if ((lengthBytes += chunk.length) > bytesMax) break;
+    if (writer.raw(chunk).lengthBytes > bytesMax) break;
   }
-  return concatBytes(chunks);
+  return writer.copy();
 }
 
 async function readInPlace(
