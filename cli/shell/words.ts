@@ -13,7 +13,7 @@ const ESCAPES: Record<string, string> = { n: "\n", r: "\r", t: "\t", "0": "\0" }
 
 /**
  * Splits at white space, except within `"…"` and `'…'`. Within `"…"`, the escapes `\n`, `\r`, `\t`, `\0`, `\"` and `\\`
- * work as in most languages.
+ * work as in most languages. A word that begins with a JSON object or array keeps it as typed.
  */
 export function splitWords(line: string): Words {
   const words: string[] = [];
@@ -33,9 +33,9 @@ export function splitWords(line: string): Words {
 }
 
 function readWord(line: string, start: number): { text: string; end: number } | null {
-  let text = "";
+  let at = endOfJson(line, start);
+  let text = line.slice(start, at);
   let quote: string | null = null;
-  let at = start;
   for (; at < line.length; at++) {
     const unit = line[at]!;
     if (quote === null && /\s/.test(unit)) break;
@@ -47,4 +47,15 @@ function readWord(line: string, start: number): { text: string; end: number } | 
     } else text += unit;
   }
   return quote === null ? { text, end: at } : null;
+}
+
+/** The index after the bracket that closes the one at `start`. Returns `start` if there is no such pair. */
+function endOfJson(line: string, start: number): number {
+  if (line[start] !== "{" && line[start] !== "[") return start;
+  let depth = 0;
+  for (const { 0: token, index } of line.slice(start).matchAll(/"(?:[^"\\]|\\.)*"|[{}[\]]/g)) {
+    if (token === "{" || token === "[") depth++;
+    if ((token === "}" || token === "]") && --depth === 0) return start + index + 1;
+  }
+  return start;
 }

@@ -30,3 +30,9 @@ Deno.test("splitWords() returns quoted words unchanged", () => {
     deepStrictEqual(words(line), wished);
   }));
 });
+
+Deno.test("splitWords() keeps JSON as it was typed", () => {
+  const json = String.raw`{"a": [1, "it's ] \" \n"],  "b": "x y"}`;
+  deepStrictEqual(words(`put logs ${json} --key "k 1"`), ["put", "logs", json, "--key", "k 1"]);
+  deepStrictEqual(words(`[INFO] it [began "a b"`), ["[INFO]", "it", "[began", "a b"]);
+});

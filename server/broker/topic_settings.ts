@@ -270,12 +270,14 @@ export function parseSettings(
     // As Kafka's `ConfigDef`: values are trimmed, and booleans have any case. Python writes `False`.
     const value = text && (setting?.type === "truth" ? text.toLowerCase() : text).trim();
     // Kafka's clients write −1 or the largest number for "no limit", and 0 for "as little as possible".
-    const isLimit = names === "kafka" && setting?.default === NO_LIMIT;
-    const isNone = value === null || (isLimit && (value === NO_LIMIT || value === LONG_MAX));
+    // A topic shows −1 in each protocol, so each one takes it.
+    const isLimit = setting?.default === NO_LIMIT, isKafkaLimit = isLimit && names === "kafka";
+    const isNone = value === null || (isLimit && value === NO_LIMIT) ||
+      (isKafkaLimit && value === LONG_MAX);
     if (setting !== undefined) {
       changes[keyOf(setting)] = isNone
         ? null
-        : setting.parse(isLimit && value === "0" ? "1" : value);
+        : setting.parse(isKafkaLimit && value === "0" ? "1" : value);
     } else if (value !== null) {
       const known = TOPIC_SETTINGS.flatMap((row) => nameOf(row) ?? []).join(", ");
       throw new InvalidSettingError(

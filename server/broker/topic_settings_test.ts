@@ -129,3 +129,10 @@ Deno.test("mustBeConsistent() refuses a minimum compaction lag above the maximum
     /min.compaction.lag.ms=6 is above max.compaction.lag.ms=5/,
   );
 });
+
+Deno.test("parseSettings() takes -1, which a topic shows for no limit, in each protocol", () => {
+  for (const names of ["text", "metadata"] as const) {
+    const changes = parseSettings(names, [{ name: "retention_ms", value: "-1" }]);
+    assert.deepEqual(changes, { retention_ms: null });
+  }
+});

@@ -18,7 +18,7 @@ Deno.test("parseTopicSettings() names the wrong setting", () => {
   for (
     const text of [
       "retention_ms=",
-      "retention_bytes=-1",
+      "retention_bytes=-2",
       "retention=5",
       "rf=0",
       "rf=8",
