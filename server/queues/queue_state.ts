@@ -571,7 +571,7 @@ export class QueueState {
     }
   }
 
-  /** Drops all waiting and delayed jobs before `end`, where the partition ends. Taken and dying ones stay. */
+  /** Drops all waiting and delayed jobs before `end`, where the partition ends. ⛔ O8: taken and dying ones stay. */
   purge(end: number): void {
     this.#change({ first: 0, end: Infinity }, (run) => isWaiting(run) ? [] : [run]);
     const next = Math.max(this.stored.next, end);

@@ -13,6 +13,7 @@ const LISTS = "server/queues/queue_lists.ts";
 const ISOLATION = "server/queues/member_isolation.ts";
 const ISOLATION_TEST = "tests/sim/share_isolation_test.ts";
 const ATTEMPTS_TEST = "tests/sim/queue_attempts_test.ts";
+const OPERATIONS_TEST = "tests/sim/queue_operations_test.ts";
 const LISTS_TEST = "tests/sim/queue_lists_test.ts";
 const STORAGE_TEST = "tests/sim/queue_storage_test.ts";
 const STEERING_TEST = "tests/sim/queue_steering_test.ts";
@@ -341,9 +342,45 @@ export const PLANTED_QUEUE_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "createdMs + PROMPT_START_MS) return end;",
     to: "Infinity) return end;",
   }),
+  purgeKeepsLists: tested("O8: a purge drops the jobs in lists, too", {
+    name: "A purge drops",
+    of: OPERATIONS_TEST,
+    file: STATE,
+    from:
+      "const next = Math.max(this.stored.next, end);\n    Object.assign(this.stored, { next, lists: [], ",
+    to: "const next = Math.max(this.stored.next, end);\n    Object.assign(this.stored, { next, ",
+  }),
+  purgeIsNotStored: tested("O8: a purge is committed before its response", {
+    name: "A purge drops",
+    of: OPERATIONS_TEST,
+    file: QUEUE,
+    from: "this.#invalid.atMs = -Infinity;\n    await this.#partition.commit();",
+    to: "this.#invalid.atMs = -Infinity;",
+  }),
+  purgeDropsDying: tested("O8: a purge keeps dying jobs", {
+    name: "A purge and a seek keep",
+    of: OPERATIONS_TEST,
+    file: STATE,
+    from: "Infinity }, (run) => isWaiting(run) ? [] : [run]);",
+    to: "Infinity }, (run) => run.lease === null ? [] : [run]);",
+  }),
+  seekIsNotStored: tested("O8: a seek is committed before its response", {
+    name: "A seek replays",
+    of: OPERATIONS_TEST,
+    file: QUEUE,
+    from: "await this.#partition.commit();\n    return next;",
+    to: "return next;",
+  }),
+  seekDropsDying: tested("O8: a seek keeps the dying jobs that it skips", {
+    name: "A purge and a seek keep",
+    of: OPERATIONS_TEST,
+    file: STATE,
+    from: "(run) => run.cause === null ? [] : [run]",
+    to: "() => []",
+  }),
   redrivenTwice: tested("O6: a letter that was redriven by itself is noted", {
     name: "is redriven once",
-    of: "tests/sim/queue_operations_test.ts",
+    of: OPERATIONS_TEST,
     file: "server/queues/redrive.ts",
     from: "[...known.redriven, letterOffset]",
     to: "known.redriven",
