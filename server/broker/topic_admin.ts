@@ -13,6 +13,7 @@
 import { roomIn } from "../quotas/mod.ts";
 import { type Clock, type Logger, sleep } from "../../world/mod.ts";
 import {
+  affordablePartitions,
   InvalidPartitionsError,
   InvalidReplicationFactorError,
   InvalidSettingError,
@@ -21,7 +22,6 @@ import {
   RefusedError,
   REPLICATION_FACTOR_MAX,
   REQUEST_TIMEOUT_MS,
-  RUNTIME_BYTES,
   ShareFullError,
   TopicExistsError,
   UnknownTopicError,
@@ -59,9 +59,6 @@ import {
 const MANY_PARTITIONS = 1000;
 /** The next such command through this node waits so long for each of them, milliseconds: several times what they take. */
 const MS_PER_PARTITION = 0.1;
-
-/** Memory budget that a partition needs above the runtime's, in bytes. It takes 4 to 8 KB itself. */
-const BUDGET_BYTES_PER_PARTITION = 12 * 1024;
 
 const COMPACTED_PARTITIONS_WARNING =
   "a compacted topic has got more partitions: old values stay in their partitions, " +
@@ -321,8 +318,10 @@ export class TopicAdmin {
 
   /** The cluster's limit assumes 1 GiB. Nodes may have different budgets, so metadata can't check a lower one. */
   #mustHaveMemory({ name, owner }: Pick<TopicInfo, "name" | "owner">, count: number): void {
-    const { memoryBytes, metadata: { state: { shares, users } } } = this.#parts;
-    const max = Math.floor((memoryBytes - RUNTIME_BYTES) / BUDGET_BYTES_PER_PARTITION);
+    const { memoryBytes, metadata: { state: { queues, shares, users } } } = this.#parts;
+    const max = affordablePartitions(memoryBytes);
+    const queuesProblem = queues.problemWithPartitions(name, count, max);
+    if (queuesProblem !== null) throw new ShareFullError(queuesProblem);
     if (max >= shares.max || isInternal(name)) return;
     const total = shares.total + this.#proposed, used = shares.usedBy(owner) + this.#proposed;
     const hasOwnLimit = owner === "" ||

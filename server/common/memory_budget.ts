@@ -73,6 +73,14 @@ export function shareBytes(share: MemoryShare, totalBytes: number = MEMORY_BYTES
   return MIB * Math.min(mibMax, Math.floor((totalBytes - RUNTIME_BYTES) / MIB * percent / 100));
 }
 
+/** Budget that a partition needs, in bytes. It takes 4 to 8 KB itself, and 3 KB for a queue. */
+const BUDGET_BYTES_PER_PARTITION = 12 * 1024;
+
+/** Maximum number of the cluster's partitions for a budget of `totalBytes`. Its queues may have as many together. */
+export function affordablePartitions(totalBytes: number): number {
+  return Math.floor((totalBytes - RUNTIME_BYTES) / BUDGET_BYTES_PER_PARTITION);
+}
+
 /**
  * The budget of one node. A part with its own eviction asks for the size of its share. Work that holds bytes for a
  * while reserves them in the share's pool.

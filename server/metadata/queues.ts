@@ -147,12 +147,39 @@ export class QueueTable {
     }
   }
 
-  /** Why the topic's queues leave no room for this number of new partitions; `null`: they do. */
-  problemWithPartitions(topic: string, count: number): string | null {
-    const { size } = this.of(topic), { max, total } = this.#partitionShares;
+  /**
+   * Why the topic's queues leave no room for this number of new partitions; `null`: they do.
+   *
+   * @param affordable The limit of the asking node's memory. Nodes may differ in it, so `apply` can't check it.
+   */
+  problemWithPartitions(
+    topic: string,
+    count: number,
+    affordable: number = Infinity,
+  ): string | null {
+    const { size } = this.of(topic), { total } = this.#partitionShares;
+    const max = Math.min(QUEUE_PARTITIONS_MAX, affordable);
     if (size === 0 || total + size * count <= max) return null;
     return `${topic} can't get ${count} more partitions: it has ${size} queues, and the cluster's ` +
-      `queues have ${total} of at most ${max} partitions. Delete queues: walrus cli queues lists them`;
+      `queues have ${total} of at most ${max} partitions. Delete queues: walrus cli queues lists them` +
+      (max === affordable ? ". Or raise --memory" : "");
+  }
+
+  /**
+   * Why the asking node's memory has no room for a new queue; `null`: it has.
+   *
+   * @param limit `proposed`: the partitions of the queues that the node is creating.
+   */
+  problemWithMemory(
+    { owner, partitions, topic }: { owner: string; topic: string; partitions: number },
+    { affordable: max, proposed }: { affordable: number; proposed: number },
+  ): string | null {
+    const shares = this.#partitionShares;
+    if (max >= shares.max) return null;
+    const total = shares.total + proposed, used = shares.usedBy(owner) + proposed;
+    if (partitions <= (owner === "" ? max - total : roomIn({ max, total, used }))) return null;
+    return `a queue on ${topic} needs ${partitions} partitions. The cluster's queues have ${total}, ` +
+      `this node's memory allows ${max}, and a user has a share of that. Delete some, or raise --memory`;
   }
 
   /** The same for settings. */

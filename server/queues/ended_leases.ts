@@ -9,8 +9,9 @@
  */
 
 import type { Span } from "./queue_state.ts";
+import { type SpanAllowance, SPANS_MIN, UNLIMITED_SPANS } from "./span_memory.ts";
 
-/** Maximum number of spans of leases, and of dead jobs. The oldest is evicted. */
+/** Maximum number of spans of leases, and of dead jobs. The oldest is evicted, earlier if the node's memory is short. */
 const SPANS_MAX = 512;
 
 /** The holder's own action; or `lapse`: the lease expired or its session closed; or `revoke`: an operator ended it. */
@@ -25,6 +26,8 @@ export interface LeaseHistory {
 
 /** The ended leases and dead jobs of one `QueueState`. */
 export class EndedLeases {
+  /** The queue's leader sets it. */
+  allowance: SpanAllowance = UNLIMITED_SPANS;
   /** The oldest first. */
   readonly #spans: { first: number; end: number; holder: string; ending: LeaseEnding }[] = [];
   readonly #dead: Span[] = [];
@@ -45,15 +48,29 @@ export class EndedLeases {
 
   died({ end, first }: Span): void {
     this.#knownBefore = Math.max(this.#knownBefore, end);
-    if (this.#dead.push({ first, end }) <= SPANS_MAX) return;
-    this.#unknownBefore = Math.max(this.#unknownBefore, this.#dead.shift()!.end);
+    const evicted = this.#push(this.#dead, { first, end });
+    this.#unknownBefore = Math.max(this.#unknownBefore, evicted?.end ?? 0);
   }
 
   add({ end, first }: Span, { ending, holder }: { holder: string; ending: LeaseEnding }): void {
     if (ending !== "accept") this.#knownBefore = Math.max(this.#knownBefore, end);
     const last = this.#spans.at(-1);
     if (last?.end === first && last.holder === holder && last.ending === ending) last.end = end;
-    else if (this.#spans.push({ first, end, holder, ending }) > SPANS_MAX) this.#spans.shift();
+    else this.#push(this.#spans, { first, end, holder, ending });
+  }
+
+  /** Appends an entry. Returns the one that it has evicted. */
+  #push<T>(list: T[], entry: T): T | undefined {
+    const isFull = list.length >= SPANS_MAX || (list.length >= SPANS_MIN && this.#count() === 0);
+    const evicted = isFull ? list.shift() : undefined;
+    list.push(entry);
+    this.#count();
+    return evicted;
+  }
+
+  /** Reports the entries to the allowance. Returns how many more fit. */
+  #count(): number {
+    return this.allowance.hold(this.#spans.length + this.#dead.length);
   }
 
   /** Reads the entries once for a whole span, so that a lookup for each offset takes constant time. */
@@ -75,5 +92,6 @@ export class EndedLeases {
   /** Forgets the leases. Dead letters remain, and can still be redriven. */
   clear(): void {
     this.#spans.length = 0;
+    this.#count();
   }
 }

@@ -16,8 +16,9 @@ import type { PartitionQueues } from "./partition_queues.ts";
 import type { ReadSpan } from "./queue_reads.ts";
 import type { QueueSettings } from "./queue_settings.ts";
 import type { QueueState, Span } from "./queue_state.ts";
+import { type SpanAllowance, SPANS_MIN } from "./span_memory.ts";
 
-/** The window ends after this size of jobs, in bytes, or after this number of gaps. */
+/** The window ends after this size of jobs, in bytes, or after this number of gaps; fewer if memory is short. */
 const WINDOW_BYTES_MAX = 8 * READ_BYTES_MAX;
 const GAPS_MAX = 8192;
 /** Read rate of all scanners of a node, in bytes per millisecond, and their burst, in bytes. */
@@ -70,9 +71,11 @@ export interface ScannedQueue {
   readonly name: string;
   readonly state: QueueState;
   readonly settings: () => QueueSettings;
+  /** Bounds the memory of its gaps. */
+  readonly allowance: SpanAllowance;
 }
 
-/** One per `LedQueue`. */
+/** Owns the known gaps of one `LedQueue`, which asks it for counts. */
 export class GapScanner {
   readonly #partition: PartitionQueues;
   readonly #queue: ScannedQueue;
@@ -151,7 +154,13 @@ export class GapScanner {
 
   get #isWindowFull(): boolean {
     const bytes = this.#reads.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
-    return bytes >= WINDOW_BYTES_MAX || this.#gaps.length >= GAPS_MAX;
+    return bytes >= WINDOW_BYTES_MAX || this.#gaps.length >= this.#countGaps();
+  }
+
+  /** Reports the gaps to the allowance. Returns how many the scanner may have. */
+  #countGaps(): number {
+    const { length } = this.#gaps;
+    return Math.min(GAPS_MAX, Math.max(SPANS_MIN, length + this.#queue.allowance.hold(length)));
   }
 
   /** Moves the window to the queue's position. Returns the first offset that is not scanned. */
@@ -164,6 +173,7 @@ export class GapScanner {
     if (!isSame || stored.next < this.#first) [this.#gaps, this.#reads] = [[], []];
     this.#basis = { compaction, isUncommitted };
     this.#gaps = this.#gaps.filter(({ end }) => end > stored.next);
+    this.#countGaps();
     const [gap] = this.#gaps;
     if (gap !== undefined && gap.first <= stored.next) {
       // With a record, the next leader doesn't count these offsets as lost either.
@@ -196,15 +206,17 @@ export class GapScanner {
   #add({ end, first, messages, sizeBytes, unreadable }: ReadSpan): void {
     // ⛔ Q22: unreadable messages are jobs. A take counts them as lost; as a gap they would vanish unreported.
     const jobs = [...messages, ...unreadable].sort((a, b) => a.first - b.first);
+    const gapsMax = this.#countGaps();
     let after = first, scannedEnd = end;
     for (const job of [...jobs, { first: end, end }]) {
       if (job.first > end) break;
       if (job.first > after) this.#addGap({ first: after, end: job.first });
       after = Math.max(after, job.end);
-      if (this.#gaps.length < GAPS_MAX) continue;
+      if (this.#gaps.length < gapsMax) continue;
       scannedEnd = Math.min(after, end);
       break;
     }
+    this.#countGaps();
     // Small reads are joined, so that their number is bounded.
     const last = this.#reads.at(-1);
     if (last === undefined || last.sizeBytes >= READ_BYTES_MAX) {

@@ -8,20 +8,28 @@
  */
 
 import { Shares } from "../quotas/mod.ts";
+import { SpanMemory } from "./span_memory.ts";
 
 /** Memory of a job that is a run of its own, with its lease and its stored image, bytes. */
 export const JOB_BYTES = 200;
 
-/** One per node. Each user has a share for the queues that it owns. */
+/** Part of the memory for gaps, and the same for ended leases. */
+const SPANS_FRACTION = 1 / 14;
+
+/** Counts the jobs of a node's queues, and owns the memory for their spans. Each user has a share for its queues. */
 export class JobMemory {
+  readonly gaps: SpanMemory;
+  readonly endedLeases: SpanMemory;
   readonly #shares: Shares;
 
   constructor(bytesMax: number) {
-    this.#shares = new Shares(Math.floor(bytesMax / JOB_BYTES));
+    this.gaps = new SpanMemory(SPANS_FRACTION * bytesMax);
+    this.endedLeases = new SpanMemory(SPANS_FRACTION * bytesMax);
+    this.#shares = new Shares(Math.floor((1 - 2 * SPANS_FRACTION) * bytesMax / JOB_BYTES));
   }
 
   get usedBytes(): number {
-    return this.#shares.total * JOB_BYTES;
+    return this.#shares.total * JOB_BYTES + this.gaps.usedBytes + this.endedLeases.usedBytes;
   }
 
   /** The owner's queues have this many more jobs in memory; fewer, if it is negative. */

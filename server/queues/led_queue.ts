@@ -40,6 +40,7 @@ import {
   WAITING_MAX,
 } from "./queue_state.ts";
 import { pendingCountOf, Redrive } from "./redrive.ts";
+import type { OpenAllowance } from "./span_memory.ts";
 
 /** Reads for one worker. Then others have their turn. */
 const READS_MAX = 32;
@@ -78,6 +79,8 @@ export class LedQueue {
   readonly #state: QueueState;
   readonly #lists: LedLists;
   readonly #gaps: GapScanner;
+  readonly #gapAllowance: OpenAllowance;
+  readonly #leaseAllowance: OpenAllowance;
   /** The last take. Two at a time would read the same messages. */
   #taking: Promise<unknown> = Promise.resolve();
   #timer: { timer: Timer; atMs: number } | null = null;
@@ -108,7 +111,10 @@ export class LedQueue {
       onChange: () => this.#tick(),
     });
     const settings = () => this.#settings;
-    this.#gaps = new GapScanner(partition, { name: info.name, state, settings });
+    const { endedLeases, gaps } = partition.parts.jobMemory;
+    const allowance = this.#gapAllowance = gaps.open(info.owner);
+    this.#gaps = new GapScanner(partition, { name: info.name, state, settings, allowance });
+    state.limitEndedLeases(this.#leaseAllowance = endedLeases.open(info.owner));
     this.#gaps.schedule();
     this.#tick();
   }
@@ -124,6 +130,8 @@ export class LedQueue {
     this.#timer?.timer.cancel();
     this.#lists.end();
     this.#gaps.end();
+    this.#gapAllowance.close();
+    this.#leaseAllowance.close();
   }
 
   /** A record is about to be encoded. */

@@ -8,7 +8,7 @@
  * - `queue_lists.ts` keeps its delayed messages out of memory, in records of `list_part.ts`. `led_lists.ts` reads and merges them.
  * - At the partition's leader: `led_queue.ts` runs one queue, with `queue_reads.ts`, `dead_letters.ts` (and `letter_*.ts`) and `queue_jobs.ts`;
  *   `partition_queues.ts` writes the records; `led_queues.ts` has all partitions of the node.
- *   `job_memory.ts` bounds their jobs in memory.
+ *   `job_memory.ts` bounds their jobs in memory, and `span_memory.ts` their gaps and ended leases.
  * - At any node: `queues.ts` is what clients call. `queue_messages.ts` is what it asks the leaders.
  *   `member_isolation.ts` keeps a last attempt alone in a share group's member.
  * - `queue_start.ts` finds where a new queue begins, and `queue_seek.ts` where a seek moves it.

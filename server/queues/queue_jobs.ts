@@ -34,16 +34,16 @@ export async function unfinishedJobs(
     const end = Math.min(partition.mustFindEnds({ isUncommitted }).end, first + count);
     if (end <= first) break;
     const wanted = { first, end, queue, bytesMax: READ_BYTES_MAX, dateMs: at.dateMs };
-    const read = await reads.read(state, name, {
-      ...wanted,
-      aheadEnd: end,
-      hasSome: false,
-      isUncommitted,
+    const reading = { ...wanted, aheadEnd: end, hasSome: false, isUncommitted };
+    // ⛔ Records stay inside callbacks here. This function would keep a long message while it waits for the next read.
+    const isPassed = await reads.read(state, name, reading).then((read) => {
+      read.release();
+      if (read.unreadable.length > 0) return false; // a take counts these as lost
+      if (read.invalid.length > 0) return false; // a take reports these
+      state.pass(read);
+      return true;
     });
-    read.release();
-    if (read.unreadable.length > 0) break; // a take counts these as lost
-    if (read.invalid.length > 0) break; // a take reports these
-    state.pass(read);
+    if (!isPassed) break;
   }
   const { dateMs } = partition.now();
   const stateOf = (run: Run): UnfinishedJob["state"] =>
@@ -60,10 +60,10 @@ export async function unfinishedJobs(
   for (const job of shown) {
     const { offset } = job;
     if (offset < partition.mustFindEnds().first) continue;
-    const { messages: [message] } = await readMessages(routes, name, { offset, count: 1 });
-    if (message?.offset !== offset) continue; // compaction has replaced it
-    const preview = previewOf(message.value);
-    jobs.push({ ...job, timestampMs: message.timestampMs, preview });
+    await readMessages(routes, name, { offset, count: 1 }).then(({ messages: [message] }) => {
+      if (message?.offset !== offset) return; // compaction has replaced it
+      jobs.push({ ...job, timestampMs: message.timestampMs, preview: previewOf(message.value) });
+    });
   }
   return jobs;
 }

@@ -21,6 +21,7 @@
 
 import { DELIVERY_UNLIMITED, deliveryMaxOf, FREE_CLOSES_MAX } from "./delivery.ts";
 import { EndedLeases, type LeaseHistory } from "./ended_leases.ts";
+import type { SpanAllowance } from "./span_memory.ts";
 import type { ListKey } from "./list_part.ts";
 import type { StoredList } from "./queue_lists.ts";
 
@@ -176,6 +177,11 @@ export class QueueState {
     const hasDead = stored.letters.length > 0 || stored.runs.some(({ cause }) => cause !== null);
     this.#ended = new EndedLeases(hasDead ? stored.next : 0);
     for (const run of stored.runs) this.#count(run, 1);
+  }
+
+  /** Bounds the memory of the ended leases from now on. */
+  limitEndedLeases(allowance: SpanAllowance): void {
+    this.#ended.allowance = allowance;
   }
 
   /** A queue whose first message is at this offset. */

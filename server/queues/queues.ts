@@ -6,6 +6,7 @@
 
 import { type Clock, type Random, sleep, untilAborted } from "../../world/mod.ts";
 import {
+  affordablePartitions,
   InvalidSettingError,
   OutcomeUnknownError,
   READ_BYTES_MAX,
@@ -154,6 +155,8 @@ export class Queues {
   /** By node and queue. */
   readonly #remoteWaits: Map<string, RemoteWait> = new Map();
   /** Counts takes, so that each begins at another node. */
+  /** Number of partitions of each queue that this node is creating, by topic and name. */
+  readonly #proposed: Map<string, number> = new Map();
   #turn = 0;
 
   constructor(parts: QueuesParts) {
@@ -554,7 +557,7 @@ export class Queues {
       owner: string;
     },
   ): Promise<QueueInfo> {
-    const { clock, dates, logger, metadata, routes } = this.#parts;
+    const { clock, dates, logger, routes } = this.#parts;
     const mustBeAllowed = () => {
       const refusal = isExplicit ? null : this.refusalOf({ queue: name, topic }, { isShareGroup });
       if (refusal !== null) throw new UnknownQueueError(refusal);
@@ -569,12 +572,7 @@ export class Queues {
     const fromMs = this.settings({ queue: name, topic }, { isShareGroup }).fromMs(createdMs);
     if (this.#find({ queue: name, topic }) === undefined) {
       mustBeAllowed();
-      const problem = metadata.state.queues.problemWith({
-        owner,
-        topic,
-        partitions: partitions.length,
-      });
-      if (problem !== null) throw new ShareFullError(problem);
+      const onProposed = this.#reserveRoom({ name, owner, topic, partitions: partitions.length });
       await this.#propose({
         kind: "createQueue",
         name,
@@ -585,7 +583,7 @@ export class Queues {
         fromMs,
         createdMs,
         isExplicit,
-      });
+      }).finally(onProposed);
       mustBeAllowed(); // it may have been created and deleted meanwhile
       if (!isExplicit) logger.log("info", "a worker created a queue", { topic, queue: name });
     }
@@ -596,6 +594,23 @@ export class Queues {
       await sleep(clock, Math.max(0, promptUntilMs - clock.nowMs()));
     }
     return info;
+  }
+
+  /** Returns the function to call when the queue's proposal has ended. @throws {ShareFullError} */
+  #reserveRoom(
+    queue: { name: string; owner: string; topic: string; partitions: number },
+  ): () => void {
+    const { metadata: { state: { queues } }, routes: { memory } } = this.#parts;
+    // Many workers may create the same queue at once.
+    const key = JSON.stringify([queue.topic, queue.name]);
+    if (this.#proposed.has(key)) return () => {};
+    const proposed = this.#proposed.values().reduce((sum, partitions) => sum + partitions, 0);
+    const affordable = affordablePartitions(memory.totalBytes);
+    const problem = queues.problemWith(queue) ??
+      queues.problemWithMemory(queue, { affordable, proposed });
+    if (problem !== null) throw new ShareFullError(problem);
+    this.#proposed.set(key, queue.partitions);
+    return () => this.#proposed.delete(key);
   }
 
   /** Says why a take doesn't create this queue, as far as this node knows; `null`: it does, or the queue exists. */

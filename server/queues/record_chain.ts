@@ -30,7 +30,7 @@ export interface QueuesRecord {
   readonly costs: ReadonlyMap<number, number>;
 }
 
-/** One per partition whose queues are loaded. It assumes that each record that it returns is appended. */
+/** Encodes the next record of a partition's queues. It assumes that each record that it returns is appended. */
 export class RecordChain {
   readonly #images: Map<number, QueueImage> = new Map();
   #snapshotBytes = 0;
