@@ -327,6 +327,7 @@ class RunningNode implements Node {
     return {
       metadata: this.#machine.state,
       store: this.#store!,
+      memory: this.#memory,
       storageQuotas: this.#storageQuotas,
       get segments() {
         return services!.segments;

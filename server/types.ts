@@ -8,6 +8,7 @@ import type { BucketReport } from "../client/report_types.ts";
 import type { RaftStatus } from "../raft/mod.ts";
 import type { LogStore } from "../storage/mod.ts";
 import type { Address, Listener, Logger, ObjectStore, World } from "../world/mod.ts";
+import type { MemoryBudget } from "./common/mod.ts";
 import type { Broker } from "./broker/mod.ts";
 import type * as BucketCode from "./bucket/mod.ts";
 import type { BackgroundJobs } from "./common/mod.ts";
@@ -66,6 +67,7 @@ export interface NodeInspection {
   store: LogStore;
   segments: Segments;
   storageQuotas: StorageQuotas;
+  memory: MemoryBudget;
   /** Ids of Raft's voters. During a configuration change, those of both configurations. */
   voters: readonly number[];
   readonly raft: RaftStatus;

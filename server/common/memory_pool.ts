@@ -66,7 +66,9 @@ interface Entry {
  * The rules:
  *
  * - The owner that holds the fewest bytes is served first. Each owner's requests are served in order.
- * - ⛔ Y2: an empty pool grants any size. Otherwise the largest message would wait forever on a small node.
+ * - ⛔ Y2: an owner that holds nothing gets any size if a quarter of the pool is free. Otherwise the largest message
+ *   would wait forever on a small node, and one owner's slow requests would block the large ones of all others. So the
+ *   pool can be exceeded by one reservation.
  * - ⛔ Y3: while somebody waits, stalled holders are evicted, those of the largest owner first. Otherwise a client that
  *   reads nothing would block all others.
  * - ⛔ A caller must not wait for a pool while it holds a reservation of that pool. Two such callers deadlock.
@@ -103,7 +105,10 @@ export class MemoryPool {
   /** Reserves bytes if that is possible without waiting. */
   tryReserve(bytes: number, owner: string | null, holder?: Holder): Reservation | null {
     const account = this.#accounts.get(owner) ?? newAccount(owner);
-    if (account.waiting.size > 0 || !this.#isWithinShare(account, bytes) || !this.#fits(bytes)) {
+    if (
+      account.waiting.size > 0 || !this.#isWithinShare(account, bytes) ||
+      !this.#fits(account, bytes)
+    ) {
       return null;
     }
     const next = this.#waiting > 0 ? this.#nextWaiter() : null;
@@ -154,8 +159,11 @@ export class MemoryPool {
     return account;
   }
 
-  #fits(bytes: number): boolean {
-    return this.#usedBytes === 0 || this.#usedBytes + bytes <= this.capacityBytes;
+  #fits({ heldBytes }: Account, bytes: number): boolean {
+    const neededBytes = heldBytes > 0
+      ? bytes
+      : Math.min(bytes, (1 - OWNER_FRACTION_MAX) * this.capacityBytes);
+    return this.#usedBytes + neededBytes <= this.capacityBytes;
   }
 
   #isWithinShare({ heldBytes }: Account, bytes: number): boolean {
@@ -206,8 +214,9 @@ export class MemoryPool {
   }
 
   #grant(): void {
-    for (let next; this.#waiting > 0 && (next = this.#nextWaiter()) && this.#fits(next.bytes);) {
+    for (let next; this.#waiting > 0 && (next = this.#nextWaiter());) {
       const { account } = next;
+      if (!this.#fits(account, next.bytes)) break;
       account.waiting.delete(next);
       this.#waiting--;
       this.#hold(next);

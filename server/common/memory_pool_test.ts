@@ -37,10 +37,10 @@ Deno.test("MemoryPool keeps a part free for other owners", () => {
 
 Deno.test("MemoryPool grants more than its capacity when it is empty", async () => {
   const clock = new SimClock(), pool = new MemoryPool(100, clock);
-  const small = pool.tryReserve(1, "a")!;
+  const held = pool.tryReserve(80, "a")!;
   const large = pool.reserve(1000, { owner: "b" });
   assert.equal(pool.tryReserve(1, "c"), null, "later callers don't overtake it");
-  small.release();
+  held.release();
   assert.equal(pool.usedBytes, 1000);
   assert.equal((await clock.settle(large)).bytes, 1000);
 });
@@ -68,7 +68,7 @@ Deno.test("MemoryPool is more patient with a holder that blocks only its own use
 
 Deno.test("MemoryPool.reserve() ends at its timeout or signal, and lets the next waiter go on", async () => {
   const clock = new SimClock(), pool = new MemoryPool(100, clock);
-  pool.tryReserve(50, "a");
+  pool.tryReserve(80, "a");
   const left = new AbortController();
   const timedOut = pool.reserve(60, { owner: "b", timeoutMs: 100 });
   const aborted = pool.reserve(60, { owner: "b", signal: left.signal });
@@ -77,10 +77,10 @@ Deno.test("MemoryPool.reserve() ends at its timeout or signal, and lets the next
   await assert.rejects(aborted, /left/);
   await clock.settle(assert.rejects(timedOut, UnavailableError));
   await clock.settle(small);
-  assert.deepEqual([pool.usedBytes, pool.waiting], [60, 0]);
+  assert.deepEqual([pool.usedBytes, pool.waiting], [90, 0]);
 });
 
-Deno.test("MemoryPool serves any mix of callers, and exceeds its capacity for one alone at most", async () => {
+Deno.test("MemoryPool serves any mix of callers, and exceeds its capacity by one reservation at most", async () => {
   const call = fc.record({
     owner: fc.constantFrom("a", "b", null),
     bytes: fc.integer({ min: 1, max: 130 }),
@@ -92,11 +92,18 @@ Deno.test("MemoryPool serves any mix of callers, and exceeds its capacity for on
     await clock.settle(Promise.all(calls.map(async ({ bytes, holdMs, owner, startMs }) => {
       await sleep(clock, startMs);
       const held = await pool.reserve(bytes, { owner });
-      assert.ok(pool.usedBytes <= 100 || pool.usedBytes === bytes);
+      assert.ok(pool.usedBytes <= 75 + Math.max(25, ...calls.map(({ bytes }) => bytes)));
       await sleep(clock, holdMs);
       held.release();
       held.release();
     })));
     assert.deepEqual([pool.usedBytes, pool.waiting], [0, 0]);
   }));
+});
+
+Deno.test("MemoryPool lets no single owner block another's first reservation", () => {
+  const pool = new MemoryPool(100, new SimClock());
+  while (pool.tryReserve(5, "greedy") !== null);
+  assert.notEqual(pool.tryReserve(50, "large"), null);
+  assert.equal(pool.tryReserve(1, "third"), null);
 });

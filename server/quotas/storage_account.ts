@@ -24,7 +24,7 @@ interface Waiter {
   readonly timer: Timer | null;
 }
 
-/** What an account needs. */
+/** Dependencies of {@link StorageAccount}. */
 export interface StorageAccountParts {
   readonly clock: Clock;
   /** The present quota, bytes per second; `null`: it was removed. */
@@ -105,7 +105,7 @@ export class StorageAccount {
     });
   }
 
-  /** One per turn of the event loop: its charge decides whether the next one may follow. */
+  /** Wakes one waiter in each turn of the event loop: its charge decides whether the next one may follow. */
   #wakeOne(): void {
     this.#timer?.cancel();
     const priority = this.#waiting.finish.size > 0 ? "finish" : "start";

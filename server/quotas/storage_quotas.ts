@@ -65,16 +65,20 @@ const CHARGES = list(
 /** The call was not made: its user has stored more than its quota allows. The client retries. */
 export class ThrottledError extends UnavailableError {}
 
-/** How a call is admitted. */
-export interface Admission {
+/** How a call waits for the `state` account, and what it is charged. */
+export interface CallCost {
   readonly priority: Priority;
-  /** After this time in the queue the call fails, milliseconds. */
+  /** Maximum time in the queue, in milliseconds. Then the call fails. */
   readonly waitMsMax: number;
+  /** The call is made after `waitMsMax`, instead of failing. */
+  readonly isNeverRefused?: boolean;
+  /** Estimate of its later charge in bytes, if that may be above {@link RESERVED_BYTES}. */
+  readonly expectedBytes?: number;
   /** What is charged when it is admitted, for writes that nobody else charges. */
   readonly bytes: number;
 }
 
-/** What {@link StorageQuotas} needs. */
+/** Dependencies of {@link StorageQuotas}. */
 export interface StorageQuotasParts {
   readonly clock: Clock;
   /** The user's present quota, bytes per second. `null`: the user has none, or doesn't exist. */
@@ -83,7 +87,7 @@ export interface StorageQuotasParts {
   readonly broadcast: (message: Uint8Array) => void;
 }
 
-/** One per node. It keeps accounts only for users with a quota. */
+/** Owns a node's accounts, which exist only for users with a quota. Writers charge it, and the broker asks it. */
 export class StorageQuotas {
   /** Number of calls that have waited for a quota, or failed because of it. */
   throttledCalls = 0;
@@ -142,22 +146,22 @@ export class StorageQuotas {
    *
    * @throws {ThrottledError} as a rejection, if that takes too long. The call was not made.
    */
-  run<T>(user: string, admission: Admission, call: () => Promise<T>): Promise<T> {
+  run<T>(user: string, cost: CallCost, call: () => Promise<T>): Promise<T> {
     const account = this.#accountOf(user, "state");
     if (account === null) return call();
     const begin = () => {
-      this.charge(user, "state", admission.bytes);
-      return this.#reserving(account, call);
+      this.charge(user, "state", cost.bytes);
+      return this.#reserving(account, call, Math.max(RESERVED_BYTES, cost.expectedBytes ?? 0));
     };
-    const turn = account.enter(admission.priority, admission.waitMsMax);
+    const turn = account.enter(cost.priority, cost.waitMsMax);
     if (turn === undefined) return begin();
     this.throttledCalls++;
     return turn.then((isAdmitted) => {
-      if (isAdmitted) return begin();
+      if (isAdmitted || cost.isNeverRefused) return begin();
       throw new ThrottledError(
         `requests of ${user} have made the cluster store more than its quota of ` +
           `${this.#parts.rateOf(user)} bytes per second: retry in ` +
-          `${Math.ceil(account.delayMs(admission.priority) / 1000)} s, or have an administrator ` +
+          `${Math.ceil(account.delayMs(cost.priority) / 1000)} s, or have an administrator ` +
           `raise the quota: walrus cli users quota ${user} --in <bytes>`,
       );
     });
@@ -173,8 +177,8 @@ export class StorageQuotas {
     }
   }
 
-  async #reserving<T>(account: StorageAccount, call: () => Promise<T>): Promise<T> {
-    let reservedBytes = RESERVED_BYTES;
+  async #reserving<T>(account: StorageAccount, call: () => Promise<T>, bytes: number): Promise<T> {
+    let reservedBytes = bytes;
     const release = () => {
       account.giveBack(reservedBytes);
       reservedBytes = 0;

@@ -2,11 +2,11 @@ import assert from "node:assert/strict";
 import { SimClock } from "../../tests/sim/world/mod.ts";
 import { sleep } from "../../world/mod.ts";
 import { OVERDRAFT_MS } from "./storage_account.ts";
-import { type Admission, StorageQuotas, ThrottledError } from "./storage_quotas.ts";
+import { type CallCost, StorageQuotas, ThrottledError } from "./storage_quotas.ts";
 
 const RATE = 100_000;
-const START: Admission = { priority: "start", waitMsMax: 1e6, bytes: 0 };
-const FINISH: Admission = { ...START, priority: "finish" };
+const START: CallCost = { priority: "start", waitMsMax: 1e6, bytes: 0 };
+const FINISH: CallCost = { ...START, priority: "finish" };
 
 /** Two nodes. Only `ann` has a quota. */
 function setUp() {
@@ -21,7 +21,7 @@ function setUp() {
   );
   const [here, there] = nodes as [StorageQuotas, StorageQuotas];
   /** Returns when the call began. */
-  const call = (admission: Admission, user = "ann") =>
+  const call = (admission: CallCost, user = "ann") =>
     here.run(user, admission, () => Promise.resolve(clock.nowMs()));
   return { call, clock, here, rates, there };
 }

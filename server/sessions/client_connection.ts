@@ -70,7 +70,6 @@ export class ClientConnection implements Connection {
   #unownedBytes = 0;
   /** See {@link letPass}. */
   #mayPass = false;
-  #isPassForbidden = false;
   /** Ends the present delay. */
   #wake: (() => void) | null = null;
   #isClosed = false;
@@ -102,7 +101,6 @@ export class ClientConnection implements Connection {
     const unread = this.#unread;
     if (unread === null) {
       if (this.#isMetered) return this.#readMetered(into);
-      this.#isPassForbidden = false;
       return this.#connection.read(into);
     }
     const count = Math.min(unread.length, into.length);
@@ -212,23 +210,28 @@ export class ClientConnection implements Connection {
   }
 
   /**
-   * Lets reads begin at once, whatever the user has used, until {@link forbidPass} is called. For requests that can't wait
-   * and are short. Each may take several reads.
+   * Lets reads begin at once, whatever the user has used, until {@link endPass} is called. Call it after a request that
+   * the quota must not delay: the next one is probably of the same kind.
    */
   letPass(): void {
-    if (this.#isPassForbidden) return;
     this.#mayPass = true;
     this.#unansweredBytes = 0;
     this.#wake?.(); // a read may have begun while the request waited
   }
 
+  /** Whether the last read may have skipped the quota. */
+  get isPassing(): boolean {
+    return this.#mayPass;
+  }
+
   /**
-   * The quota applies to the present request: {@link letPass} has no effect until a read has waited for it. ⛔ Otherwise a
-   * client could send a heartbeat with each request.
+   * Call it before a request that the quota applies to. Returns the delay that its read has skipped, if any.
+   * ⛔ L3: otherwise a client could send a heartbeat or a login before each request.
    */
-  forbidPass(): void {
-    this.#isPassForbidden = true;
+  endPass(): Promise<void> | undefined {
+    if (!this.#mayPass) return undefined;
     this.#mayPass = false;
+    return this.delayMs(0) > 0 ? this.#delay() : undefined;
   }
 
   #write(bytes: Uint8Array): Promise<void> {
@@ -317,7 +320,7 @@ export class ClientConnection implements Connection {
       });
       this.#wake = null;
     }
-    this.#isAnswered = this.#isPassForbidden = false;
+    this.#isAnswered = false;
     this.#unansweredBytes = 0;
   }
 }

@@ -99,9 +99,7 @@ Deno.test("ClientConnection.letPass() lets reads begin until a request comes tha
   }
   await clock.settle(member.read(new Uint8Array(1)));
   assert.equal(clock.nowMs(), 0);
-  member.forbidPass();
-  member.letPass();
-  await clock.settle(member.read(new Uint8Array(1)));
+  await clock.settle(member.endPass()!);
   assert.equal(clock.nowMs(), 40_000);
 });
 

@@ -26,7 +26,7 @@ export interface KeyWaiter {
   readonly timeout: Promise<void>;
 }
 
-/** What a watch needs. */
+/** Dependencies of a watch. */
 export interface TableWatchParts {
   readonly endWatcher: Pick<PartitionEndWatcher, "isClosed" | "waitForAny">;
   readonly turns: Scheduler;

@@ -10,7 +10,7 @@ import { Shares } from "../quotas/mod.ts";
 import { OPEN_TRANSACTIONS_MAX } from "../replication/mod.ts";
 import type { TransactionalId } from "./transactional_id.ts";
 
-/** One per coordinator. A transaction counts from the moment a partition is added until it has ended everywhere. */
+/** Counts a coordinator's open transactions by user, from the first added partition until each has ended everywhere. */
 export class OpenTransactionShares {
   readonly #max: number;
   readonly #byPartition: Map<string, Shares> = new Map();

@@ -97,9 +97,9 @@ function guarded<Calls extends object>(
       const { [name]: cost = COMMAND } = costs as Record<string, Cost<unknown[]>>;
       if (cost === null) return [name, call];
       return [name, (...args: unknown[]) => {
-        const admission = typeof cost === "function" ? cost(args, broker) : cost;
-        if (admission === null) return call(...args);
-        return storageQuotas.run(user, admission, () => call(...args) as Promise<unknown>);
+        const callCost = typeof cost === "function" ? cost(args, broker) : cost;
+        if (callCost === null) return call(...args);
+        return storageQuotas.run(user, callCost, () => call(...args) as Promise<unknown>);
       }];
     }),
   ) as Calls;

@@ -11,7 +11,7 @@ import {
 } from "../common/mod.ts";
 import { producedBatch } from "../../tests/helpers/messages/mod.ts";
 import { decodeBatchHeader } from "../messages/mod.ts";
-import type { Admission } from "../quotas/mod.ts";
+import type { CallCost } from "../quotas/mod.ts";
 import { authorizedBroker } from "./authorized_broker.ts";
 import { COMMAND } from "./call_costs.ts";
 import type { Caller } from "./rights_check.ts";
@@ -482,8 +482,8 @@ Deno.test("authorizedBroker() shows a dead letter's value only to a reader of it
 });
 
 Deno.test("authorizedBroker() throttles and charges a call that has no line in the tables of costs", async () => {
-  const admitted: Admission[] = [];
-  const run = <T>(_user: string, admission: Admission, call: () => Promise<T>) => {
+  const admitted: CallCost[] = [];
+  const run = <T>(_user: string, admission: CallCost, call: () => Promise<T>) => {
     admitted.push(admission);
     return call();
   };

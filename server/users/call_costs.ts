@@ -20,7 +20,7 @@ import type {
 } from "../broker/mod.ts";
 import { PARTITIONS_MAX } from "../common/mod.ts";
 import type { OffsetToCommit } from "../groups/mod.ts";
-import { type Admission, OVERDRAFT_MS } from "../quotas/mod.ts";
+import { type CallCost, OVERDRAFT_MS } from "../quotas/mod.ts";
 
 /** How long a call may wait, milliseconds. The debt that other calls may cause is paid in half of it. */
 const WAIT_MS_MAX = 2 * OVERDRAFT_MS;
@@ -28,19 +28,21 @@ const WAIT_MS_MAX = 2 * OVERDRAFT_MS;
 const COORDINATOR_WAIT_MS_MAX = 1000;
 /** What a new partition adds to a metadata command, bytes. */
 const PARTITION_BYTES = 100;
+/** Typical charge for a committed offset, in bytes. */
+const OFFSET_BYTES = 100;
 
-/** Never throttled. */
+/** Never throttled. What such a call stores is still charged where it is appended. */
 const FREE = null;
 /** The default: a call that may write a metadata command. */
-export const COMMAND: Admission = { priority: "start", waitMsMax: WAIT_MS_MAX, bytes: 1024 };
+export const COMMAND: CallCost = { priority: "start", waitMsMax: WAIT_MS_MAX, bytes: 1024 };
 /** For calls whose writes are charged where they are appended. */
-const START: Admission = { ...COMMAND, bytes: 0 };
-const FINISH: Admission = { ...START, priority: "finish" };
-const COORDINATOR_START: Admission = { ...START, waitMsMax: COORDINATOR_WAIT_MS_MAX };
-const COORDINATOR_FINISH: Admission = { ...FINISH, waitMsMax: COORDINATOR_WAIT_MS_MAX };
+const START: CallCost = { ...COMMAND, bytes: 0 };
+const FINISH: CallCost = { ...START, priority: "finish" };
+const COORDINATOR_START: CallCost = { ...START, waitMsMax: COORDINATOR_WAIT_MS_MAX };
+const COORDINATOR_FINISH: CallCost = { ...FINISH, waitMsMax: COORDINATOR_WAIT_MS_MAX };
 
 /** A line of the tables. A function gets the call's arguments, and the broker without checks. */
-export type Cost<Args> = Admission | null | ((args: Args, broker: Broker) => Admission | null);
+export type Cost<Args> = CallCost | null | ((args: Args, broker: Broker) => CallCost | null);
 
 type AsyncCall = (...args: never[]) => Promise<unknown>;
 type AnyCall = (...args: never[]) => unknown;
@@ -65,11 +67,17 @@ function free<const Name extends string>(...names: Name[]): Record<Name, typeof 
 }
 
 /**
- * ⛔ The rest of a large commit waits for the debt of its first part. If it were refused, the client would repeat all of
- * it, and never succeed. Each part renews the member's session.
+ * ⛔ L3: the rest of a large commit is paced, but never refused. Otherwise the client would repeat all of it, and never
+ * succeed. Each part renews the member's session.
  */
-function costOfCommit([first]: readonly OffsetToCommit[]): Admission {
-  return first?.isContinuation ? { ...FINISH, waitMsMax: OVERDRAFT_MS } : COORDINATOR_START;
+function costOfCommit(offsets: readonly OffsetToCommit[]): CallCost {
+  const cost = { ...COORDINATOR_START, expectedBytes: OFFSET_BYTES * offsets.length };
+  return offsets[0]?.isContinuation ? { ...cost, priority: "finish", isNeverRefused: true } : cost;
+}
+
+function costOfPartitions(count: number): CallCost {
+  const partitions = count > 0 ? Math.min(count, PARTITIONS_MAX) : 0;
+  return { ...COMMAND, bytes: COMMAND.bytes + PARTITION_BYTES * partitions };
 }
 
 /** The calls of the broker itself. */
@@ -84,12 +92,14 @@ export const BROKER_COSTS: Costs<Broker> = {
   ...free("findCursor", "cursorsOf", "groupReports", "describeGroup"),
   // The shared cursor writes at most one short record for each message, and never moves back.
   consume: FREE,
+  // Kafka's Metadata creates topics this way, and heartbeats may wait behind it.
   describeTopic: ([name, options], broker) =>
-    options?.create && !broker.partitions.isKnown(name) ? START : FREE,
-  addPartitions: ([, count]) => ({
-    ...COMMAND,
-    bytes: COMMAND.bytes + PARTITION_BYTES * Math.max(0, Math.min(count, PARTITIONS_MAX)),
-  }),
+    options?.create && !broker.partitions.isKnown(name)
+      ? { ...COMMAND, waitMsMax: COORDINATOR_WAIT_MS_MAX }
+      : FREE,
+  createTopic: ([, { assigned, partitions }]) =>
+    costOfPartitions(partitions ?? assigned?.length ?? 1),
+  addPartitions: ([, count]) => costOfPartitions(count),
   commitTransaction: START,
   moveCursor: COORDINATOR_START,
   groupHeartbeat: ([, { epoch }]) => epoch === 0 ? COORDINATOR_START : FREE,
@@ -144,8 +154,8 @@ export const QUEUE_COSTS: Costs<QueueCalls> = {
   ...free("list", "reports", "unfinished", "deadLetters"),
   take: START,
   acknowledge: FINISH,
-  giveBack: FINISH,
-  releaseAll: FINISH,
+  // ⛔ L3: nobody repeats these, and their jobs would lose an attempt. Each undoes a take, which has waited.
+  ...free("giveBack", "releaseAll"),
 };
 
 /** `broker.users`. An administrator with a quota must be able to raise it. */

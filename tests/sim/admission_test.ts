@@ -1,6 +1,9 @@
 import assert from "node:assert/strict";
-import { STALL_MS_MAX } from "../../server/common/mod.ts";
+import { STALL_MS_MAX, UnavailableError } from "../../server/common/mod.ts";
+import { Admission, ClientConnection, overlay } from "../../server/sessions/mod.ts";
 import { keyedBatch } from "../helpers/messages/mod.ts";
+import { testBudgets } from "../helpers/sessions/mod.ts";
+import { connectedEnds } from "../helpers/world/connected_ends.ts";
 import { connectTo, encodeHttpRequest, type HttpRequest, sendHttp } from "./http_client.ts";
 import { SmallNode } from "./small_node.ts";
 
@@ -18,7 +21,7 @@ async function stall(small: SmallNode, request: HttpRequest, bytes = Infinity): 
 async function sendBehindStalled(small: SmallNode, request: HttpRequest) {
   const response = sendHttp(small, request);
   await small.clock.runFor(1000);
-  assert.ok(await small.hasWaiters());
+  assert.ok(small.hasWaiters);
   const short = sendHttp(small, { line: "GET /v1/topics/busy" });
   assert.equal((await small.clock.settle(short, { maxMs: 100 })).status, 200);
   return await small.clock.settle(response, { maxMs: 2 * STALL_MS_MAX.sameOwner });
@@ -50,5 +53,58 @@ Deno.test("A long request comes after a client that has stopped sending is evict
   await stall(small, request, 1000);
   const { json } = await sendBehindStalled(small, request);
   assert.equal(json.offset, 0);
+  await small.finish();
+});
+
+Deno.test("A long job stays with its lease if its return is refused", async () => {
+  const small = await SmallNode.start(1), { clock, node } = small;
+  await small.append(keyedBatch([{ key: "a", value: LONG }], { codec: "zstd" }));
+  const { memory } = node.inspect(), pool = memory.pool("longMessages");
+  const connection = new ClientConnection(connectedEnds()[0]);
+  const budgets = { ...testBudgets(clock), memory, longMessages: pool };
+  const admission = new Admission({ budgets, clock, connection }, { decompresses: true });
+  let returns = 0;
+  const giveBack = () => {
+    returns++;
+    return Promise.reject(new UnavailableError("refused"));
+  };
+  const broker = overlay(node.broker, { queues: overlay(node.broker.queues, { giveBack }) });
+  const other = pool.charge(pool.capacityBytes, "other");
+  const taken = admission.broker(broker).queues.take({
+    queue: "q",
+    topics: [{ topic: "busy", partitions: null }],
+    holder: node.broker.queues.newHolder(),
+    worker: "w",
+    count: 1,
+    leaseMs: null,
+    isPortable: true,
+    bytesMax: () => 1e6,
+    waitMs: 0,
+    signals: [],
+  });
+  await clock.runFor(1000);
+  other.release();
+  assert.deepEqual([await clock.settle(taken), returns, pool.usedBytes], [[], 1, 0]);
+  await small.finish();
+});
+
+Deno.test("Event streams that wait for messages delay no other request", async () => {
+  const small = await SmallNode.start(1000), { clock } = small;
+  // Together they are estimated at more than the share for the state of requests.
+  const line = "GET /v1/topics/busy/messages/live?partition=0";
+  for (let i = 0; i < 12; i++) await stall(small, { line });
+  assert.ok(!small.hasWaiters);
+  await clock.settle(small.node.stop());
+});
+
+Deno.test("A node refuses queues whose partitions exceed its memory, also concurrent ones", async () => {
+  const small = await SmallNode.start(2000), { clock, node: { broker } } = small;
+  const create = (index: number) =>
+    broker.queues.create({ queue: `q${index}`, topic: "busy" }, { isShareGroup: false });
+  const results = await clock.settle(Promise.allSettled([0, 1, 2, 3, 4, 5, 6].map(create)));
+  const refusals = results.filter((result) => result.status === "rejected");
+  assert.equal(refusals.length, 2);
+  assert.match(refusals[0]!.reason.message, /memory allows 10922.*raise --memory/);
+  await clock.settle(assert.rejects(broker.addPartitions("busy", 3000), /raise --memory/));
   await small.finish();
 });

@@ -72,6 +72,7 @@ export async function limitedUser(seed: string, quota: Partial<Quota>) {
   const broker = (): Broker => machines[0]!.node!.broker;
   return {
     ...cluster,
+    headers,
     http,
     kafka,
     /** Has all rights, and no quota. */

@@ -10,6 +10,7 @@ const POOL = "server/common/memory_pool.ts";
 const POOL_TEST = "server/common/memory_pool_test.ts";
 const ADMISSION = "server/sessions/admission.ts";
 const ADMISSION_TEST = "tests/sim/admission_test.ts";
+const HANG_UP_TEST: [string, string] = ["tests/sim/storage_quota_test.ts", "has hung up"];
 
 function tested(rule: string, [file, filter]: [string, string], edit: Edit): PlantedBug {
   return { rule, edits: [edit], scenario: null, seedsMax: 1, test: { file, filter } };
@@ -34,13 +35,13 @@ export const PLANTED_MEMORY_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "void queues.giveBack(request, taken)",
     to: "void taken",
   }),
-  largeReservationWaitsForever: tested("Y2: an empty pool grants any size", [
+  largeReservationWaitsForever: tested("Y2: a free quarter grants any size", [
     POOL_TEST,
-    "when it is empty",
+    "first reservation",
   ], {
     file: POOL,
-    from: "this.#usedBytes === 0 || ",
-    to: "",
+    from: "neededBytes = heldBytes > 0",
+    to: "neededBytes = heldBytes > 0 || this.#usedBytes > 0",
   }),
   stalledHolderStays: tested("Y3: a stalled holder is evicted", [
     POOL_TEST,
@@ -56,6 +57,16 @@ export const PLANTED_MEMORY_BUGS: Readonly<Record<string, PlantedBug>> = {
   ], {
     file: "server/groups/group_shares.ts",
     from: "if (table.shares.total > table.shares.max) return false;",
+    to: "",
+  }),
+  hangUpFreesBody: tested("Y5: a hang-up frees no memory", HANG_UP_TEST, {
+    file: "server/sessions/http/http_server.ts",
+    from: "body.abort();",
+    to: "body.release();",
+  }),
+  hangUpFreesConnection: tested("Y5: … and no connection", HANG_UP_TEST, {
+    file: "server/sessions/http/http_session.ts",
+    from: "await this.#answered;",
     to: "",
   }),
 };

@@ -40,18 +40,23 @@ export const PLANTED_QUOTA_BUGS: Readonly<Record<string, PlantedBug>> = {
   ], { file: "server/users/authorized_broker.ts", from: "cost = COMMAND", to: "cost = null" }),
   commitBlocksHeartbeats: bug("L3: a throttled member stays", [SIMULATION, "its commits are"], {
     file: "server/users/call_costs.ts",
-    from: "} : COORDINATOR_START;",
-    to: "} : START;",
+    from: "{ ...COORDINATOR_START, expectedBytes",
+    to: "{ ...START, expectedBytes",
   }),
   largeCommitNeverEnds: bug(
     "L3: … and completes a large commit",
-    [SIMULATION, "in several parts"],
+    [SIMULATION, "takes minutes"],
     {
       file: "server/users/call_costs.ts",
-      from: "first?.isContinuation",
-      to: "!first",
+      from: "isNeverRefused: true",
+      to: "isNeverRefused: false",
     },
   ),
+  returnIsThrottled: bug("L3: … and returns its jobs", [SIMULATION, "share session in debt"], {
+    file: "server/users/call_costs.ts",
+    from: 'free("giveBack", "releaseAll")',
+    to: 'free("giveBack")',
+  }),
   acknowledgementDelayed: bug("L3: … and an HTTP worker", [SIMULATION, "HTTP worker"], {
     file: "server/sessions/http/logins.ts",
     from: "if (!isAcknowledgement(request)) await",
@@ -69,8 +74,8 @@ export const PLANTED_QUOTA_BUGS: Readonly<Record<string, PlantedBug>> = {
   }),
   heartbeatEvadesQuota: bug("L3: … and nothing else passes", [SIMULATION, "with each request"], {
     file: "server/sessions/client_connection.ts",
-    from: "if (this.#isPassForbidden) return;",
-    to: "",
+    from: "this.delayMs(0) > 0 ? this.#delay() : undefined",
+    to: "undefined",
   }),
   openTransactionsUnshared: bug("L4: open transactions have shares", [
     COORDINATOR_TEST,

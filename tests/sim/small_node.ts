@@ -51,9 +51,11 @@ export class SmallNode {
       disk: new SimDrive({ clock, random }).mount(),
       logger: silentLogger,
     }));
-    const body = { name: "busy", partitions, settings: { cleanup_policy: "compact" } };
-    small.topicId =
-      (await clock.settle(sendHttp(small, { line: "POST /v1/topics", body }))).json.id;
+    // Not over HTTP: a client's share of this node is smaller than the largest topic.
+    const spec = { partitions, settings: { cleanup_policy: "compact" } };
+    small.topicId = (await clock.settle(small.node.broker.createTopic("busy", spec))).topicId;
+    // The first request loads modules, and simulated time doesn't wait for that.
+    assert.equal((await clock.settle(sendHttp(small, { line: "GET /live" }))).status, 200);
     return small;
   }
 
@@ -62,20 +64,21 @@ export class SmallNode {
   }
 
   /** The shares that requests reserve. */
-  async requestShares(): Promise<MemoryReport["shares"]> {
-    const { memory } = await this.clock.settle(this.node.broker.metrics());
-    return memory!.shares.filter(({ name }) => /^(long_|request_|responses)/.test(name));
+  get requestShares(): MemoryReport["shares"] {
+    return this.node.inspect().memory.report.shares.filter(({ name }) =>
+      /^(long_|request_|responses)/.test(name)
+    );
   }
 
   /** Whether a request waits for memory. */
-  async hasWaiters(): Promise<boolean> {
-    return (await this.requestShares()).some(({ waiting }) => waiting > 0);
+  get hasWaiters(): boolean {
+    return this.requestShares.some(({ waiting }) => waiting > 0);
   }
 
   /** Checks that no request has left a reservation behind, and stops the node. */
   async finish(): Promise<void> {
     await this.clock.runFor(61_000);
-    const shares = await this.requestShares();
+    const shares = this.requestShares;
     assert.deepEqual(shares.filter((share) => share.used_bytes !== 0 || share.waiting > 0), []);
     assert.equal((await this.clock.settle(this.node.broker.metrics())).request_bugs, 0);
     await this.clock.settle(this.node.stop());

@@ -9,7 +9,8 @@ import assert from "node:assert/strict";
 import { partitionName } from "../../server/metadata/mod.ts";
 import { OVERDRAFT_MS } from "../../server/quotas/mod.ts";
 import { ERROR_CODES } from "../../server/sessions/kafka/codec/mod.ts";
-import { type LimitedUser, limitedUser } from "./limited_user.ts";
+import { connectTo, encodeHttpRequest } from "./http_client.ts";
+import { type LimitedUser, limitedUser, USER } from "./limited_user.ts";
 
 const QUOTA = 100_000;
 /** OPERATIONS.md promises this multiple of the quota, after a burst. */
@@ -340,5 +341,105 @@ Deno.test("A heartbeat with each request doesn't evade the quota", async () => {
       ]));
     }
     assert.ok(user.clock.nowMs() - startMs > 7000);
+  });
+});
+
+Deno.test("A commit succeeds, although its first part takes minutes of the quota", async () => {
+  const user = await limitedUser("tiny", { inBytesPerSecond: 1000 });
+  await run(user, async () => {
+    await user.createTopic(TOPIC, PARTITIONS);
+    const kafka = await user.kafkaCoordinator();
+    const topics = Array.from({ length: 3000 / PARTITIONS }, () => offsets(0)).flat();
+    const response = await kafka.ask("OffsetCommit", 2, { ...NOBODY, groupId: "g", topics });
+    const codes = response.topics.flatMap(({ partitions }) => partitions.map((p) => p.errorCode));
+    assert.deepEqual([...new Set(codes)], [0]);
+  });
+});
+
+Deno.test("A member in debt logs in, asks for metadata and sends heartbeats, but reads nothing", async () => {
+  const user = await limitedUser("login", SLOW_READER);
+  await run(user, async () => {
+    await user.createTopic(TOPIC, 1);
+    await user.produce(TOPIC, [LARGE_JOB]);
+    await (await user.text(0))(`FETCH ${TOPIC} 0`);
+    const startMs = user.clock.nowMs();
+    const [kafka, text] = [await user.kafka(0), await user.text(0)];
+    await kafka.ask("ApiVersions", 0, {});
+    await kafka.ask("Metadata", 7, { topics: null });
+    await kafka.ask("Heartbeat", 0, { groupId: "g", generationId: 1, memberId: "m" });
+    await text(`HEARTBEAT g member=m epoch=0 topics=${TOPIC}`);
+    assert.ok(user.clock.nowMs() - startMs < 1000);
+    let responses = 0;
+    const partitions = [{ partition: 0, fetchOffset: 0, partitionMaxBytes: 100_000 }];
+    const fetch = { maxWaitMs: 0, minBytes: 1, topics: [{ topic: TOPIC, partitions }] };
+    for (const read of [kafka.ask("Fetch", 11, fetch), text(`FETCH ${TOPIC} 0`)]) {
+      read.then(() => responses++, () => {});
+    }
+    await user.sleep(5000);
+    assert.equal(responses, 0, "a new login doesn't evade the quota");
+  });
+});
+
+Deno.test("A share session in debt returns its jobs when it ends", async () => {
+  const user = await limitedUser("return", { inBytesPerSecond: 10_000 });
+  await run(user, async () => {
+    const topicId = await user.createTopic(TOPIC, 1), kafka = await user.kafka(0);
+    const fetch = (shareSessionEpoch: number) =>
+      kafka.ask("ShareFetch", 2, {
+        groupId: "q",
+        memberId: "m",
+        shareSessionEpoch,
+        maxRecords: 1,
+        maxWaitMs: 500,
+        topics: [{ topicId, partitions: [{ partitionIndex: 0, acknowledgementBatches: [] }] }],
+      });
+    const taken = async () =>
+      (await user.broker().queues.reports([{ queue: "q", topic: TOPIC }]))[0]!.taken;
+    await fetch(0);
+    await user.produce(TOPIC, ["job"]);
+    await fetch(1);
+    assert.equal(await taken(), 1);
+    user.machines[0]!.node!.inspect().storageQuotas.charge(USER, "state", 1e6);
+    await kafka.ask("ShareAcknowledge", 2, {
+      groupId: "q",
+      memberId: "m",
+      shareSessionEpoch: -1,
+      topics: [],
+    });
+    assert.equal(await taken(), 0);
+  });
+});
+
+Deno.test("A request keeps its connection's place and its memory after its client has hung up", async () => {
+  const user = await limitedUser("hang up", { inBytesPerSecond: 1e6 });
+  await run(user, async () => {
+    await user.createTopic(TOPIC, 1);
+    const node = user.machines[0]!.node!, { memory, storageQuotas } = node.inspect();
+    const connections = async () => (await node.broker.metrics()).client_connections!["http"]!;
+    const before = await connections();
+    storageQuotas.charge(USER, "state", 1e9);
+    const body = JSON.stringify({ settings: {} }).padEnd(250_000);
+    const headers = { ...user.headers, "content-type": "application/json" };
+    const client = await connectTo(user, user.machines[0]!.host);
+    await client.write(encodeHttpRequest({ line: `PUT ${queuePath(0)}`, body, headers }));
+    await user.sleep(1000);
+    client.close();
+    await user.sleep(1000);
+    assert.ok(memory.pool("longRequests").usedBytes > 200_000);
+    assert.equal(await connections(), before + 1);
+    await user.sleep(2 * OVERDRAFT_MS);
+    assert.deepEqual([memory.pool("longRequests").usedBytes, await connections()], [0, before]);
+  });
+});
+
+Deno.test("Each partition of a new topic counts toward the quota", async () => {
+  const user = await limitedUser("create", { inBytesPerSecond: 10_000 });
+  await run(user, async () => {
+    const add = [{ operation: "create", resource: "topic", name: "", isPrefix: true }] as const;
+    await user.broker().users.changeRights(USER, { add });
+    await user.sleep(1000);
+    const { status } = await user.http(0, "POST /v1/topics", { name: "wide", partitions: 300 });
+    assert.equal(status, 201);
+    assert.ok(user.machines[0]!.node!.inspect().storageQuotas.delayMs(USER, "state") > 1000);
   });
 });

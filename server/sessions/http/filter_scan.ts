@@ -19,7 +19,7 @@ const BYTES_PER_CHECK = 16 * 1024;
 /** A step of a filter counts for at least this long, in milliseconds. */
 const STEP_MS_MIN = 0.25;
 
-/** One per read. Call `close` after it. */
+/** Applies a filter to the messages of one read, within a time limit. Call `close` after the read. */
 export class FilterScan {
   /** Whether the read should end with the messages that it has. */
   isOver = false;

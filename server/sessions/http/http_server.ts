@@ -97,12 +97,18 @@ export class HttpServer implements SessionServer {
     // It may have happened already, while the request waited for its turn.
     guard.detach(closed.then(() => {
       gone.abort(GONE);
-      body.release();
+      body.abort();
     }));
     const request = requestOf(incoming, { body: body.stream, signal: gone.signal });
-    const answered = request instanceof HttpError
-      ? problemResponse(request)
-      : await this.#app.fetch(request, { session });
+    let answered: Response;
+    try {
+      answered = request instanceof HttpError
+        ? problemResponse(request)
+        : await this.#app.fetch(request, { session });
+    } finally {
+      // ⛔ Y5: not before the handler ends. It has the body in memory, also after the client has hung up.
+      guard.detach(closed.then(() => body.release()));
+    }
     const response = body.problem === null ? answered : problemResponse(body.problem);
     if (!incoming.complete) session.stream.mustLinger = true;
     if (!incoming.complete || session.finishing.aborted) outgoing.shouldKeepAlive = false;
@@ -140,6 +146,8 @@ async function sendEvents(
   outgoing.on("drain", guard.wrap(() => onTaken()));
   outgoing.on("close", guard.wrap(() => onTaken()));
   outgoing.flushHeaders();
+  // A stream may last for days, and follows at most 100 partitions.
+  admission.releaseState();
   for await (const event of events) {
     if (outgoing.destroyed) return;
     if (!outgoing.write(event)) await new Promise<void>((resolve) => onTaken = resolve);

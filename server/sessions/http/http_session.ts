@@ -109,6 +109,8 @@ export class HttpSession implements Session {
       const server = await this.#load();
       server.serve(this);
       await this.#ended.promise;
+      // ⛔ Y5: a running handler counts as a connection. Otherwise clients that hang up could start any number.
+      await this.#answered;
     } finally {
       this.stream.destroy();
     }
@@ -138,7 +140,6 @@ export class HttpSession implements Session {
       "close",
       this.client.guard.wrap(() => {
         resolve();
-        this.bodyBytes = 0;
         this.mayPause = false;
         this.#open.delete(request);
         this.#headChars -= headChars;
@@ -165,6 +166,7 @@ export class HttpSession implements Session {
       if (!this.stream.destroyed) await answer().then(() => closed);
     } finally {
       this.admission.end();
+      this.bodyBytes = 0;
       resolve();
     }
   }

@@ -15,12 +15,20 @@ export const JSON_TYPE = "application/json";
 /** The type of bodies that are used line by line. They may be endless. */
 export const LINES_TYPE = "application/x-ndjson";
 
-/** One per request. */
+const LINE_FEED = 0x0a;
+
+const ABORTED = Object.freeze(
+  new HttpError(400, "invalidRequest", "the connection has ended before the body"),
+);
+
+/** Reads the body of one request as a stream, and owns its reservation. */
 export class RequestBody {
   readonly stream: ReadableStream<Uint8Array>;
   /** Why it can't be read to its end. */
   problem: unknown = null;
   readonly #room: LongRequest;
+  #controller!: ReadableStreamDefaultController<Uint8Array>;
+  #isComplete = false;
   #isReleased = false;
 
   constructor(incoming: IncomingMessage, session: HttpSession, bytesMax: number) {
@@ -28,18 +36,25 @@ export class RequestBody {
     this.#room = new LongRequest(budgets, session.client);
     const { "content-length": length, "content-type": type } = incoming.headers;
     const isEndless = mediaTypeOf(type) === LINES_TYPE;
+    /** Length of the unfinished line of an endless body. A long line counts as a long request. */
+    let lineBytes = 0;
     const expectedBytes = () => {
-      if (isEndless) return 0;
+      if (isEndless) return lineBytes < LONG_REQUEST_BYTES_MIN ? 0 : bytesMax;
       if (length !== undefined) return Math.min(Number(length), bytesMax);
       return session.bodyBytes < LONG_REQUEST_BYTES_MIN ? 0 : bytesMax;
     };
     this.stream = new ReadableStream({
       start: (controller) => {
+        this.#controller = controller;
         incoming.on(
           "data",
           guard.wrap((chunk: Uint8Array) => {
             incoming.pause();
+            if (this.problem !== null) return;
             session.bodyBytes += chunk.length;
+            const lineEnd = isEndless ? chunk.lastIndexOf(LINE_FEED) : -1;
+            lineBytes = lineEnd < 0 ? lineBytes + chunk.length : chunk.length - lineEnd - 1;
+            if (lineEnd >= 0) this.#room.arrived()?.();
             if (isEndless || session.bodyBytes <= bytesMax) return controller.enqueue(chunk);
             this.problem = new HttpError(
               413,
@@ -54,6 +69,7 @@ export class RequestBody {
           "end",
           guard.wrap(() => {
             this.#room.received();
+            this.#isComplete = true;
             if (this.problem === null) controller.close();
           }),
         );
@@ -82,7 +98,12 @@ export class RequestBody {
     if (this.#isReleased) this.release();
   }
 
-  /** Call it when the request is answered, or the client has left. */
+  /** The rest of the body never comes. A handler that waits for it gets an error. */
+  abort(): void {
+    if (!this.#isComplete) this.#controller.error(this.problem ??= ABORTED);
+  }
+
+  /** Returns the reservation. Call it when the handler has ended, and the response is sent or dropped. */
   release(): void {
     this.#isReleased = true;
     this.#room.arrived()?.();

@@ -44,7 +44,7 @@ import {
   UnsupportedRequestError,
 } from "./frames.ts";
 import { shortenProduce } from "./long_produce.ts";
-import { estimateOf, isProduceFrame } from "./request_memory.ts";
+import { estimateOf, isNeverDelayedFrame, isProduceFrame } from "./request_memory.ts";
 import { type Respond, ResponseSender } from "./response_sender.ts";
 import { SingleProduce, type SingleProduceParts, SingleProduceReader } from "./single_produce.ts";
 
@@ -175,7 +175,8 @@ export class KafkaSession implements Session {
   }
 
   get bufferedBytes(): number {
-    return this.#reader.bytes.length + this.#inFlightBytes + this.#responses.bufferedBytes;
+    return this.#reader.bytes.length + this.#inFlightBytes + this.#responses.bufferedBytes +
+      (this.#shareSessions?.sizeBytes ?? 0);
   }
 
   get progress(): number {
@@ -325,6 +326,7 @@ export class KafkaSession implements Session {
     if (access.mustLogIn || lengthBytes > LONG_PRODUCE_BYTES_MAX) {
       throw new DisconnectError(tooLong);
     }
+    await connection.endPass();
     connection.unread(this.#reader.takeRest().subarray(LENGTH_BYTES));
     await this.#longRequest.begin(maxFrameBytes, 0);
     let receivedBytes = 0;
@@ -367,6 +369,11 @@ export class KafkaSession implements Session {
     const lengthBytes = end - start;
     if (this.#login.isBare) {
       return this.#login.nextBare(bytes.subarray(start, end)).then(this.#responses.reserve());
+    }
+    const { connection } = this.#client;
+    if (connection.isPassing && !isNeverDelayedFrame(bytes.subarray(start, end))) {
+      const delay = connection.endPass();
+      if (delay !== undefined) return delay.then(() => this.#serve());
     }
     if (lengthBytes < LONG_REQUEST_BYTES_MIN && this.#single.read(bytes, start, end)) {
       this.#produceSingle(lengthBytes);
@@ -492,7 +499,6 @@ export class KafkaSession implements Session {
   }
 
   #begin(lengthBytes: number): void {
-    this.#client.connection.forbidPass();
     this.#inFlight++;
     this.#inFlightBytes += lengthBytes;
   }
@@ -508,7 +514,6 @@ export class KafkaSession implements Session {
   async #handle(request: Request): Promise<void> {
     const { api, body, correlationId, version } = request;
     const { handle, isNeverDelayed, isPrompt = false } = schemaOf(api);
-    if (!isNeverDelayed) this.#client.connection.forbidPass();
     const isProduce = request.api === "Produce";
     const isAnswered = !isProduce || request.body.acks !== 0;
     const respond: Respond | null = isAnswered ? this.#responses.reserve(isPrompt) : null;

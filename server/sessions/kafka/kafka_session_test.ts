@@ -411,8 +411,8 @@ Deno.test("KafkaSession tells clients how long their quota delays them", async (
     delayMs: (bytes) => bytes > 10 ? 1234 : 0,
     letPass: () => passed++,
   });
-  const { throttleTimeMs, topics } = await client.ask("Metadata", 7, { topics: null });
-  assert.deepEqual([throttleTimeMs, topics.length, passed], [1234, 1, 0]);
+  const { throttleTimeMs, responses } = await client.ask("Fetch", 11, { topics: [fetchFrom(0)] });
+  assert.deepEqual([throttleTimeMs, responses.length, passed], [1234, 1, 0]);
   // A member that has read a lot mustn't be taken for dead.
   const heartbeat = { groupId: "g", generationId: 1, memberId: "m" };
   assert.equal((await client.ask("Heartbeat", 3, heartbeat)).throttleTimeMs, 0);

@@ -1,10 +1,11 @@
 /**
- * Estimates the memory that a Kafka request holds while it is handled (see `admission.ts`).
+ * Classifies a Kafka request before it is decoded: the memory that it holds (see `admission.ts`), and its quota.
  *
  * @module
  */
 
 import { PARTITION_STATE_BYTES } from "../mod.ts";
+import type { ApiSchema } from "./codec/mod.ts";
 import { type ApiName, APIS } from "./frames.ts";
 
 /** Bytes of objects for each byte of a request. Measured for Fetch, which needs the most. */
@@ -41,6 +42,15 @@ const PROPORTIONAL_APIS: readonly ApiName[] = [
 const PROPORTIONAL_KEYS: ReadonlySet<number> = new Set(
   PROPORTIONAL_APIS.map((name) => APIS[name].key),
 );
+
+const NEVER_DELAYED_KEYS: ReadonlySet<number> = new Set(
+  Object.values<ApiSchema>(APIS).filter((api) => api.isNeverDelayed).map(({ key }) => key),
+);
+
+/** Whether a request's API has `isNeverDelayed`. */
+export function isNeverDelayedFrame(frame: Uint8Array): boolean {
+  return NEVER_DELAYED_KEYS.has(keyOf(frame));
+}
 
 /** Whether a request's frame is a Produce request. Most of its bytes are records, which need no objects. */
 export function isProduceFrame(frame: Uint8Array): boolean {

@@ -313,11 +313,14 @@ export class ClientSession implements Session {
   #handleFrame(): Promise<void> | undefined {
     const { bytes, start, end } = this.#reader;
     const request = this.#request;
-    this.#frames++;
     const kind = parseRequest(bytes, start, end, request);
     // ⛔ A member that has read much must not be taken for dead.
-    if (kind === "HEARTBEAT") this.#connection.letPass();
-    else this.#connection.forbidPass();
+    if (kind === "HEARTBEAT" || kind === "AUTH") this.#connection.letPass();
+    else if (this.#connection.isPassing) {
+      const delay = this.#connection.endPass();
+      if (delay !== undefined) return this.#handleAfter(delay);
+    }
+    this.#frames++;
     if (kind === "PUT" || (kind === "APPEND" && !request.hasMeta)) {
       return this.#addToBatch(
         kind,
@@ -331,6 +334,13 @@ export class ClientSession implements Session {
       return undefined;
     }
     return this.#flushAndHandle(kind, topic);
+  }
+
+  /** Handles the present frame after a delay for the quota. Earlier responses don't wait for it. */
+  async #handleAfter(delay: Promise<void>): Promise<void> {
+    await this.#responses.send();
+    await delay;
+    await this.#handleFrame();
   }
 
   #addToBatch(kind: "PUT" | "APPEND", topic: string): Promise<void> | undefined {

@@ -39,8 +39,10 @@ export async function logIn(connection: ClientConnection, access: Access): Promi
       if (isRight) responses.ok();
       else responses.error(refusal);
       await connection.write(responses.bytes);
-      if (isRight) connection.unread(requests.rest());
-      return isRight;
+      if (!isRight) return false;
+      connection.unread(requests.rest());
+      connection.letPass(); // a heartbeat may follow
+      return true;
     }
     if (responses.lengthBytes > 0) await connection.write(responses.bytes);
     responses.clear();

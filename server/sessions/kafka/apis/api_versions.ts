@@ -18,6 +18,7 @@ export const apiVersions = api({
   key: 18,
   versions: [0, 4],
   flexible: 3,
+  isNeverDelayed: true,
   request: {
     clientSoftwareName: { type: "string", since: 3, default: "" },
     clientSoftwareVersion: { type: "string", since: 3, default: "" },

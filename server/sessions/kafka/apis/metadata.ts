@@ -63,6 +63,7 @@ export const metadata = api({
   key: 3,
   versions: [0, 12],
   flexible: 9,
+  isNeverDelayed: true,
   request: {
     topics: {
       type: [{ topicId: { type: "uuid", since: 10 }, name: { type: "string", nullable: 10 } }],

@@ -101,6 +101,7 @@ export const saslHandshake = api({
   key: 17,
   versions: [0, 1],
   flexible: Infinity,
+  isNeverDelayed: true,
   request: { mechanism: "string" },
   response: { errorCode: "int16", mechanisms: ["string"] },
 }, ({ mechanism }, { login, version }) => {
@@ -114,6 +115,7 @@ export const saslAuthenticate = api({
   key: 36,
   versions: [0, 2],
   flexible: 2,
+  isNeverDelayed: true,
   request: { authBytes: "bytes" },
   response: {
     ...RESULT,

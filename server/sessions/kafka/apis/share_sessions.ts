@@ -15,6 +15,8 @@ const CONNECTION_SESSIONS_MAX = 4;
 /** Partitions in all sessions of a node. Clients name them, so they needn't exist. A topic takes as much memory as 20. */
 const PARTITIONS_MAX = 2_000_000;
 const TOPIC_PARTITIONS = 20;
+/** Memory of a partition in a session, in bytes. */
+const PARTITION_BYTES = 24;
 /** A session with more than this gets room only while half of the node's is free. So a few can't take all. */
 const SMALL_PARTITIONS = PARTITIONS_MAX / 2 / SHARE_SESSIONS_MAX;
 /** Kafka's clients make ids of at most 36 characters. */
@@ -90,13 +92,20 @@ export type NodeShareSessions = Map<
   { session: ShareSession; owner: ShareSessions; user: string }
 >;
 
-/** One per connection that uses share groups. */
+/** The sessions that one connection has opened. */
 export class ShareSessions {
   readonly #all: NodeShareSessions;
   readonly #own: Set<string> = new Set();
 
   constructor(all: NodeShareSessions) {
     this.#all = all;
+  }
+
+  /** Memory of the sessions, in bytes. It counts toward the share `connections`. */
+  get sizeBytes(): number {
+    let partitions = 0;
+    for (const key of this.#own) partitions += this.#all.get(key)!.session.size;
+    return partitions * PARTITION_BYTES;
   }
 
   /**

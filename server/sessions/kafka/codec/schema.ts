@@ -73,9 +73,9 @@ export interface ApiSchema {
   /** From this version on, lengths are variable and structs may have tagged fields (KIP-482). Unknown ones are skipped. */
   readonly flexible: number;
   /**
-   * With these requests, members stay in their group, workers keep their leases, and transactions end. ⛔ Bytes on the wire
-   * don't delay them: a member that has read a lot would be taken for dead, and the next one would read the same again. A
-   * transaction would time out. What they store is throttled all the same (users/call_costs.ts).
+   * With these requests, members connect and stay in their group, workers keep their leases, and transactions end.
+   * ⛔ Bytes on the wire don't delay them: a member that has read a lot would be taken for dead, and the next one would
+   * read the same again. A transaction would time out. What they store is still throttled (users/call_costs.ts).
    */
   readonly isNeverDelayed?: true;
   /** Its response doesn't wait for the end of the turn: the client can work while the node serves others. */
