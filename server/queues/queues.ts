@@ -154,9 +154,9 @@ export class Queues {
   readonly #parts: QueuesParts;
   /** By node and queue. */
   readonly #remoteWaits: Map<string, RemoteWait> = new Map();
-  /** Counts takes, so that each begins at another node. */
   /** Number of partitions of each queue that this node is creating, by topic and name. */
   readonly #proposed: Map<string, number> = new Map();
+  /** Counts takes, so that each begins at another node. */
   #turn = 0;
 
   constructor(parts: QueuesParts) {
