@@ -90,7 +90,7 @@ Deno.test("ClientConnection is evicted for another user if it reads nothing, but
       user: () => "slow",
       onEvicted: () => wasEvicted = true,
     });
-    await connection.reserve(pool, 70, 1000);
+    await connection.reserve(pool, 80, 1000);
     connection.write(new Uint8Array(8 * PIECE_BYTES));
     await clock.settle(assert.rejects(pool.reserve(70, { owner: "other", timeoutMs: 5000 })));
     return wasEvicted;

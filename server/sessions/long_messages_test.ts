@@ -60,12 +60,13 @@ Deno.test("LongMessages.read() fails if there is no room for a long time, and le
   const room = new MemoryPool(2 * LONG_BYTES, clock);
   const read = (lengthBytes: number) => (): Promise<Entries> =>
     Promise.resolve({ bytes: new Uint8Array(lengthBytes), count: 1 });
-  const other = room.charge(LONG_BYTES, "other");
+  const other = room.charge(1.6 * LONG_BYTES, "other");
   const session = new LongMessages(room, idleConnection());
   const failed = assert.rejects(session.read(read(2 * LONG_BYTES)), UnavailableError);
   await clock.runFor(REQUEST_TIMEOUT_MS / 2);
   const small = new LongMessages(room, idleConnection()).read(read(LONG_BYTES));
   await clock.settle(failed);
+  other.resize(LONG_BYTES);
   (await clock.settle(small)).release!();
   assert.equal((await session.read(read(100))).bytes.length, 100);
   other.release();

@@ -47,8 +47,8 @@ export class HttpSession implements Session {
   readonly #finish = new AbortController();
   /** The latest request. */
   #request: IncomingMessage | null = null;
-  /** Requests without a complete response. */
-  readonly #open: Set<IncomingMessage> = new Set();
+  /** Requests without a complete response, each with the function that resolves its promise from {@link begin}. */
+  readonly #open: Map<IncomingMessage, () => void> = new Map();
   /** Characters in their heads. */
   #headChars = 0;
   #requests = 0;
@@ -72,8 +72,12 @@ export class HttpSession implements Session {
       "close",
       client.guard.wrap(() => {
         this.#ended.resolve();
-        // `node:http` would make an error with a trace for each: half a millisecond, for maybe thousands at once.
-        for (const request of this.#open) if (request.complete) request.destroy();
+        for (const [request, onClosed] of this.#open) {
+          // `node:http` would make an error with a trace for each: half a millisecond, for maybe thousands at once.
+          if (request.complete) request.destroy();
+          // A pipelined response that never got the connection has no event "close".
+          onClosed();
+        }
       }),
     );
     // Without a listener, a broken connection would end the process.
@@ -124,12 +128,12 @@ export class HttpSession implements Session {
     this.stream.destroy();
   }
 
-  /** A request has arrived, maybe without its whole body. Resolves when the client has taken the response. */
+  /** A request has arrived, maybe without its whole body. Resolves when the client has taken the response, or has left. */
   begin(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const { promise: closed, resolve } = Promise.withResolvers<void>();
     this.#request = request;
     this.#requests++;
-    this.#open.add(request);
+    this.#open.set(request, resolve);
     const headChars = [request.url!, ...request.rawHeaders].reduce(
       (sum, { length }) => sum + length,
       0,
