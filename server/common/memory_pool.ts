@@ -24,6 +24,8 @@ export interface Holder {
   stalledMs(heldMs: number): number;
   /** Disconnects the client. Its reservations are released soon afterwards. */
   evict(): void;
+  /** Called when its reservation is granted, resized or released. */
+  onResized?(changeBytes: number): void;
 }
 
 /** Who reserves, and how long it waits. */
@@ -174,6 +176,7 @@ export class MemoryPool {
     entry.account.held.add(entry);
     entry.account.heldBytes += entry.bytes;
     this.#usedBytes += entry.bytes;
+    entry.holder?.onResized?.(entry.bytes);
   }
 
   #reservationOf(entry: Entry): Reservation {
@@ -183,6 +186,7 @@ export class MemoryPool {
       if (isReleased) account.held.delete(entry);
       account.heldBytes += bytes - entry.bytes;
       this.#usedBytes += bytes - entry.bytes;
+      entry.holder?.onResized?.(bytes - entry.bytes);
       entry.bytes = bytes;
       this.#changed(account);
     };

@@ -52,6 +52,8 @@ export class ClientConnection implements Connection {
   readonly remote: string;
   /** Number of writes that the client has taken. */
   writes = 0;
+  /** Bytes that are reserved for this client, in all pools. */
+  reservedBytes = 0;
   /** Whether a write has failed. The client gets nothing any more. */
   isBroken = false;
   /** Whether the session calls {@link awaitQuota} before each request. Then reads don't wait after a response. */
@@ -174,6 +176,7 @@ export class ClientConnection implements Connection {
         if (!this.#isClosed) this.#quota?.onEvicted?.();
         this.close();
       },
+      onResized: (changeBytes) => this.reservedBytes += changeBytes,
     };
   }
 

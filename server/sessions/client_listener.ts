@@ -385,14 +385,13 @@ export class ClientListener {
 
   /** Bytes in the buffers of sessions that no other share covers. */
   #unreservedBytes(): number {
-    const { longMessages, longRequests, memory, responses } = this.#budgets;
-    const state = memory.pool("requestState");
-    let bytes = 0;
-    for (const session of this.#sessions.keys()) bytes += session.bufferedBytes;
-    // A request is in its connection's buffer, and once more while it is appended.
-    const reservedBytes = 2 * longRequests.usedBytes + longMessages.usedBytes +
-      responses.usedBytes + Math.min(state.usedBytes, state.capacityBytes);
-    return Math.max(0, bytes - reservedBytes);
+    const { memory, responses } = this.#budgets, state = memory.pool("requestState");
+    let bytes = Math.max(0, state.usedBytes - state.capacityBytes);
+    // A reservation covers only its own client. A request is in the read buffer, and once more while it is appended.
+    for (const [{ bufferedBytes }, { connection }] of this.#sessions) {
+      bytes += Math.max(0, bufferedBytes - 2 * connection.reservedBytes);
+    }
+    return Math.max(0, bytes - responses.usedBytes);
   }
 
   /** The last line of defense: ends the largest sessions of the users that hold the most. */

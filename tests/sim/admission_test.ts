@@ -108,3 +108,20 @@ Deno.test("A node refuses queues whose partitions exceed its memory, also concur
   await clock.settle(assert.rejects(broker.addPartitions("busy", 3000), /raise --memory/));
   await small.finish();
 });
+
+Deno.test("The reservations of some clients don't hide the buffers of others", async () => {
+  const small = await SmallNode.start(1), { clock, node } = small;
+  const { memory } = node.inspect(), frameBytes = 120_000;
+  const other = memory.pool("longRequests").charge(16e6, "other");
+  // An unfinished frame of the text protocol, too short for a reservation.
+  const frame = new Uint8Array(frameBytes);
+  new DataView(frame.buffer).setUint32(0, frameBytes, true);
+  for (let i = 0; i < 200; i++) {
+    await clock.settle((await clock.settle(connectTo(small, "n1"))).write(frame));
+  }
+  await clock.runFor(1000);
+  const { text } = (await clock.settle(node.broker.metrics())).client_connections!;
+  assert.ok(text! > 0 && text! * frameBytes <= memory.bytesOf("connections"), `${text} clients`);
+  other.release();
+  await clock.settle(node.stop());
+});
