@@ -72,6 +72,7 @@ import {
   ValueGroups,
 } from "./partitions/mod.ts";
 import {
+  ForwardedTakes,
   JobMemory,
   LedQueues,
   MemberIsolation,
@@ -317,6 +318,12 @@ export class Services {
       broker: () => this.broker,
       rightsOf: (user) => rightsOf(metadata.state.users, user),
     });
+    const forwardedTakes = new ForwardedTakes({
+      clock: queueClock,
+      routes,
+      led,
+      topicOf: (id) => metadata.state.queues.byId.get(id)?.topic,
+    });
     const link = recoveryLink(self.id, calls, replicas);
     const placeMany = new OncePerTurn(clock, () => placer.placeMany());
     this.#failover = new Failover({
@@ -452,6 +459,7 @@ export class Services {
       ...transactionHandlers(() => this.broker.transactionCalls),
       ...led.handlers(),
       ...isolation.handlers(),
+      ...forwardedTakes.handlers(),
       storageCharges: (body) => storageQuotas.handleCharges(body),
       ...metricsHandlers(() => this.broker.metrics()),
       backup: this.#backup?.handler ??
@@ -474,6 +482,7 @@ export class Services {
       queues: new Queues({
         ...queueParts,
         led,
+        forwarded: forwardedTakes,
         isolation,
         isLive: (node) => liveness.isLive(node),
       }),

@@ -214,9 +214,9 @@ export class LedQueue {
       if (wanted.delivered > 0 && read.end <= read.first) return null;
       partition.mustLead();
       const at = partition.now();
-      const { holder, isPortable, session, worker } = wanted;
+      const { holder, isPortable, session, takeId, worker } = wanted;
       const untilMs = at.nowMs + (wanted.leaseMs ?? policy.leaseMs);
-      const lease = { holder, session, worker, untilMs, isPortable, isKept: false };
+      const lease = { holder, session, takeId, worker, untilMs, isPortable, isKept: false };
       const { next: from } = state.stored;
       this.#countMemory(); // other takes have run during the read
       for (const span of read.unreadable) partition.parts.onLost(state.loseWaiting(span));
@@ -314,6 +314,13 @@ export class LedQueue {
       : this.#state.expire(at, policy, holder);
     if (!isChanged) return;
     this.#review(at);
+    await this.#partition.commit();
+  }
+
+  /** See {@link QueueState.cancelTake}. It works between two segments, too: a node that was silent gets a new one. */
+  async cancelTake(takeId: string): Promise<void> {
+    if (!this.#state.cancelTake(takeId)) return;
+    this.#review(this.#partition.now());
     await this.#partition.commit();
   }
 

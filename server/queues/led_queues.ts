@@ -35,7 +35,6 @@ import {
   type PartitionQueueReport,
   type QueueChange,
   REPORT,
-  TAKE,
   type TakeHere,
   type TakenHere,
   type TakenMessages,
@@ -128,9 +127,8 @@ export class LedQueues {
   }
 
   /** Answers other nodes. */
-  handlers(): MethodHandlers<"awaitWork" | "changeQueue" | "reportQueues" | "takeFromQueue"> {
+  handlers(): MethodHandlers<"awaitWork" | "changeQueue" | "reportQueues"> {
     return {
-      takeFromQueue: answering(TAKE, (request) => this.take(request)),
       awaitWork: answering(AWAIT_WORK, async ({ id, version, waitMs }) => {
         const { promise, resolve } = Promise.withResolvers<void>();
         const cancel = this.onWork({ id, version }, resolve);
@@ -235,6 +233,10 @@ export class LedQueues {
 
   #hasQueues(partition: string): boolean {
     return this.#parts.metadata.state.queues.of(topicOfPartition(partition)).size > 0;
+  }
+
+  get isStopped(): boolean {
+    return this.#isStopped;
   }
 
   stop(): void {

@@ -10,6 +10,7 @@
  *   `partition_queues.ts` writes the records; `led_queues.ts` has all partitions of the node.
  *   `job_memory.ts` bounds their jobs in memory, and `span_memory.ts` their gaps and ended leases.
  * - At any node: `queues.ts` is what clients call. `queue_messages.ts` is what it asks the leaders.
+ *   `forwarded_takes.ts` cancels takes whose reply is lost.
  *   `member_isolation.ts` keeps a last attempt alone in a share group's member.
  * - `queue_start.ts` finds where a new queue begins, and `queue_seek.ts` where a seek moves it.
  * - `pending_letters.ts` lists dead letters, and `redrive.ts` sends them back.
@@ -22,6 +23,7 @@
  */
 
 export { FREE_CLOSES_MAX } from "./delivery.ts";
+export { ForwardedTakes } from "./forwarded_takes.ts";
 export * from "./job_memory.ts";
 export * from "./led_lists.ts";
 export * from "./led_queues.ts";

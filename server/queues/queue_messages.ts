@@ -30,7 +30,9 @@ import type { Acknowledgement, Lease, Letters, TakenSpan } from "./queue_state.t
 
 /** What a worker asks for. */
 export interface Wanted
-  extends Readonly<Delivery>, Pick<Lease, "holder" | "isPortable" | "session" | "worker"> {
+  extends
+    Readonly<Delivery>,
+    Pick<Lease, "holder" | "isPortable" | "session" | "takeId" | "worker"> {
   /** `null`: as the queue's settings say. */
   readonly leaseMs: number | null;
   /** The worker holds jobs of other deliveries, so it gets none that must be alone. */
@@ -109,6 +111,7 @@ export interface UnfinishedJob {
 export interface QueueChanges {
   acknowledge(said: readonly Acknowledgement[], options: { isAllOrNothing: boolean }): boolean[];
   releaseAll(holder: string, options: { isOrderly: boolean }): void;
+  cancelTake(takeId: string): void;
   reset(offset: number): number;
   sendBack(options: { mayAppend: boolean }): SentBack;
   sendOneBack(options: { mayAppend: boolean; topic: string; letterOffset: number }): RedriveOutcome;

@@ -80,6 +80,8 @@ export interface Lease {
   readonly worker: string;
   /** The share session that it came through. A member has one at each node. */
   readonly session?: string | undefined;
+  /** The take that another node has forwarded, and may cancel (`forwarded_takes.ts`). Not stored. */
+  readonly takeId?: string | undefined;
   /** By the steady clock. */
   readonly untilMs: number;
   /** Its holder can name it to another leader. Kafka's clients don't. */
@@ -457,6 +459,16 @@ export class QueueState {
       if (closes <= FREE_CLOSES_MAX) return [{ ...run, lease: null, closes }];
       return this.#lapse(run, { ...now, cause: "its consumers keep closing without finishing it" });
     });
+    return this.#taken < takenBefore;
+  }
+
+  /** Returns the jobs of a take whose reply has reached no worker. Returns whether there were any. */
+  cancelTake(takeId: string): boolean {
+    const takenBefore = this.#taken;
+    this.#change(
+      { first: 0, end: Infinity },
+      (run) => [run.lease?.takeId === takeId ? { ...run, lease: null } : run],
+    );
     return this.#taken < takenBefore;
   }
 

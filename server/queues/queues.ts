@@ -29,6 +29,7 @@ import {
 import type { Routes } from "../partitions/mod.ts";
 import { ask } from "../rpc/mod.ts";
 import { addTo, hasRoom } from "./delivery.ts";
+import type { ForwardedTakes } from "./forwarded_takes.ts";
 import type { LedQueues } from "./led_queues.ts";
 import type { MemberIsolation } from "./member_isolation.ts";
 import type { QueueParts } from "./partition_queues.ts";
@@ -46,7 +47,6 @@ import {
   type RedriveOutcome,
   REPORT,
   type SentBack,
-  TAKE,
   type TakeHere,
   type TakenHere,
   type TakenMessages,
@@ -108,7 +108,8 @@ export interface QueuePartition extends QueueName {
 }
 
 /** What a worker asks for. A queue that doesn't exist is created, unless {@link Queues.refusalOf} objects. */
-export interface TakeRequest extends Omit<Wanted, "bytesMax" | "delivered" | "isBusy">, Owned {
+export interface TakeRequest
+  extends Omit<Wanted, "bytesMax" | "delivered" | "isBusy" | "takeId">, Owned {
   readonly queue: string;
   /** Is asked again after each wait: memory may be short by then. */
   readonly bytesMax: () => number;
@@ -145,6 +146,7 @@ export interface QueuesParts extends Pick<QueueParts, "dates" | "logger"> {
   readonly metadata: Metadata;
   readonly routes: Routes;
   readonly led: LedQueues;
+  readonly forwarded: ForwardedTakes;
   readonly isolation: MemberIsolation;
   readonly isLive: (node: number) => boolean;
 }
@@ -290,14 +292,8 @@ export class Queues {
         bytesMax: delivery.bytesMax,
       };
       try {
-        const taking = this.#takeAt(node, wanted);
-        if (delivery.delivered > 0 && node !== this.#parts.routes.nodeId) {
-          if (!await withLimit(this.#parts.clock, MORE_JOBS_MS_MAX, taking)) {
-            this.#abandon(taking, { owner, queue, topic, holder });
-            break;
-          }
-        }
-        const answer = await taking;
+        const answer = await this.#takeAt(node, wanted);
+        if (answer === null) break;
         for (const some of answer.taken) {
           round.taken.push(Object.assign(some, { topic }));
           addTo(delivery, some);
@@ -314,21 +310,12 @@ export class Queues {
     return { ...round, problem };
   }
 
-  /** ⛔ Q19: the jobs of a late reply reach no worker. Not through {@link giveBack}: they were never counted as delivered. */
-  #abandon(taking: Promise<TakenHere>, { holder, ...name }: QueueName & { holder: string }): void {
-    const giveBack = ({ partition, spans }: TakenMessages) =>
-      this.#change({ ...name, partition }, "acknowledge", [
-        returnsOf(spans, holder),
-        EACH_BY_ITSELF,
-      ]);
-    // After a failure they come back when their leases end.
-    taking.then(({ taken }) => Promise.all(taken.map(giveBack))).catch(() => {});
-  }
-
-  #takeAt(node: number, wanted: TakeHere): Promise<TakenHere> {
-    const { isLive, led, routes } = this.#parts;
+  /** `null`: the node is too slow for a delivery that has jobs already. */
+  #takeAt(node: number, wanted: TakeHere): Promise<TakenHere | null> {
+    const { forwarded, isLive, led, routes } = this.#parts;
     if (node === routes.nodeId) return led.take(wanted);
-    if (isLive(node)) return ask(routes.peers, node, TAKE, wanted);
+    const waitMs = wanted.delivered > 0 ? MORE_JOBS_MS_MAX : null;
+    if (isLive(node)) return forwarded.take(node, { wanted, waitMs });
     throw new UnavailableError(`node ${node}, which leads partitions of it, doesn't answer`);
   }
 

@@ -18,6 +18,7 @@
  * | 40 has sign | placement/failure_detector.ts |
  * | 50 take from queue, 51 await work, 52 change queue, 53 report queues | queues/queue_messages.ts |
  * | 55 member status | queues/member_isolation.ts |
+ * | 56 cancel takes | queues/forwarded_takes.ts |
  * | 41 storage charges, one-way | quotas/storage_quotas.ts |
  * | 60 backup | bucket/backup_calls.ts |
  * | 17 rollback counter, one-way | rollback_detection/rollback_detector.ts |
@@ -68,6 +69,7 @@ export const METHOD = {
   reportQueues: 53,
   queues: 54,
   memberStatus: 55,
+  cancelTakes: 56,
   backup: 60,
 } as const;
 

@@ -143,6 +143,13 @@ export const PLANTED_QUEUE_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: " && !request.signals.some(isAborted)) return taken;",
     to: ") return taken;",
   }),
+  lostReplyCostsAttempt: tested("Q19: a take whose reply is lost is cancelled", {
+    name: "reply is lost between",
+    of: ATTEMPTS_TEST,
+    file: "server/queues/forwarded_takes.ts",
+    from: "if (reply === null) this.#cancel(node, takeId);",
+    to: "",
+  }),
   closeCostsAttempt: tested("Q19: an orderly close costs no attempt", {
     name: "closes in order costs",
     of: ATTEMPTS_TEST,

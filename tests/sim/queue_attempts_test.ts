@@ -331,3 +331,28 @@ Deno.test("A request has a bounded number of repeated acknowledgements", async (
   assert.equal(await member.accept(apart(1001)), ERROR_CODES.INVALID_RECORD_STATE);
   finish();
 });
+
+for (const frozenMs of [3000, 8000]) {
+  Deno.test(`A take whose reply is lost between two nodes costs no attempt (${frozenMs} ms)`, async () => {
+    // With one replica the frozen node stays the leader.
+    const cluster = await setUp("lost reply", "", { replicationFactor: 1 });
+    const { clock, configure, finish, leader, machines, put, report, say, take, wait } = cluster;
+    await configure("attempts", "1");
+    await put(3);
+    assert.deepEqual(await take("a", 1), [0]);
+    const frozen = leader(), { host } = machines.find((machine) => machine !== frozen)!;
+    const takeOne = async () => {
+      const line = `POST ${PATH}/take?leaseMs=20000`;
+      return (await clock.settle(sendHttp(cluster, { line }, host))).json.jobs ?? [];
+    };
+    const delivered = await takeOne();
+    frozen.pause();
+    clock.after(frozenMs, () => frozen.resume());
+    delivered.push(...await takeOne());
+    await wait(8000);
+    const { dead, taken, waiting } = await report();
+    assert.deepEqual([dead, taken, waiting], [0, 1 + delivered.length, 2 - delivered.length]);
+    assert.ok(await say("a", "accept", 0));
+    finish();
+  });
+}

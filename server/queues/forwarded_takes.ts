@@ -1,0 +1,141 @@
+/**
+ * Takes at another node, and their cancellation.
+ *
+ * A leader may serve a take whose reply reaches nobody: the connection breaks, or the asking node has stopped waiting. ⛔ Q19:
+ * these jobs keep their attempts. So each forwarded take has an id, which its leases carry. The asking node cancels that id,
+ * and the leader returns the jobs. If a cancellation is lost, too, they come back when their leases end.
+ *
+ * @module
+ */
+
+import { type Clock, list, sleep, string, struct } from "../../world/mod.ts";
+import { withLimit } from "../common/mod.ts";
+import { partitionName } from "../metadata/mod.ts";
+import type { Routes } from "../partitions/mod.ts";
+import { answering, ask, type MethodHandlers, type NodeCall } from "../rpc/mod.ts";
+import type { LedQueues } from "./led_queues.ts";
+import { TAKE, type TakeHere, type TakenHere } from "./queue_messages.ts";
+
+/** Maximum number of takes of one node that a leader remembers, and of cancellations that wait for one leader. */
+const TAKES_MAX = 1024;
+/** A cancellation is repeated at this interval, milliseconds, up to this number of times. */
+const RETRY_MS = 500;
+const RETRIES_MAX = 120;
+
+/** Has the ids of takes. Idempotent. */
+const CANCEL_TAKES: Readonly<NodeCall<readonly string[], object>> = {
+  method: "cancelTakes",
+  request: list(string),
+  reply: struct({}),
+};
+
+/** A take that this node has served. */
+interface ServedTake extends Pick<TakeHere, "id" | "payer"> {
+  /** The indexes of the partitions that have given it jobs. */
+  readonly partitions: Promise<number[]>;
+}
+
+/** What {@link ForwardedTakes} needs. */
+export interface ForwardedTakesParts {
+  readonly clock: Clock;
+  readonly routes: Pick<Routes, "nodeId" | "peers">;
+  readonly led: LedQueues;
+  /** `undefined`: the queue is deleted. */
+  readonly topicOf: (queueId: number) => string | undefined;
+}
+
+/** One per node. It is both the asking side and the leader's side. */
+export class ForwardedTakes {
+  readonly #parts: ForwardedTakesParts;
+  /** Makes the ids differ from those of other nodes, and of this node before a restart. */
+  readonly #idPrefix: string;
+  #count = 0;
+  /** The ids to cancel, by leader. */
+  readonly #cancelled: Map<number, string[]> = new Map();
+  /** By asking node and id, the oldest first. */
+  readonly #served: Map<number, Map<string, ServedTake>> = new Map();
+
+  constructor(parts: ForwardedTakesParts) {
+    this.#parts = parts;
+    this.#idPrefix = `${parts.routes.nodeId}.${Math.round(parts.clock.wallMs())}.`;
+  }
+
+  /** Answers other nodes. */
+  handlers(): MethodHandlers<"cancelTakes" | "takeFromQueue"> {
+    return {
+      takeFromQueue: answering(TAKE, (request, from) => this.#serve(request, from)),
+      cancelTakes: answering(CANCEL_TAKES, async (takeIds, from) => {
+        await Promise.allSettled(takeIds.map((takeId) => this.#returnJobs(takeId, from)));
+        return {};
+      }),
+    };
+  }
+
+  /**
+   * Takes jobs at the node. Returns `null` if it has not replied within `waitMs`.
+   *
+   * @throws if the call fails. Then, and with `null`, the take is cancelled.
+   */
+  async take(
+    node: number,
+    { waitMs, wanted }: { wanted: TakeHere; waitMs: number | null },
+  ): Promise<TakenHere | null> {
+    const { clock, routes } = this.#parts, takeId = `${this.#idPrefix}${this.#count++}`;
+    let reply: TakenHere | null = null;
+    try {
+      const asking = ask(routes.peers, node, TAKE, { ...wanted, takeId });
+      if (waitMs === null || await withLimit(clock, waitMs, asking)) reply = await asking;
+      return reply;
+    } finally {
+      if (reply === null) this.#cancel(node, takeId);
+    }
+  }
+
+  #cancel(node: number, takeId: string): void {
+    const waiting = this.#cancelled.get(node);
+    if (waiting === undefined) this.#sendCancellations(node, [takeId]);
+    else if (waiting.length < TAKES_MAX) waiting.push(takeId);
+  }
+
+  /** Never rejects. */
+  async #sendCancellations(node: number, waiting: string[]): Promise<void> {
+    const { clock, led, routes } = this.#parts;
+    this.#cancelled.set(node, waiting);
+    for (let retries = 0; waiting.length > 0 && retries < RETRIES_MAX && !led.isStopped;) {
+      const sent = [...waiting];
+      try {
+        await ask(routes.peers, node, CANCEL_TAKES, sent);
+        waiting.splice(0, sent.length);
+        retries = 0;
+      } catch {
+        retries++;
+        await sleep(clock, RETRY_MS);
+      }
+    }
+    this.#cancelled.delete(node);
+  }
+
+  /** ⛔ It registers the take before it returns: the cancellation may be the next message. */
+  #serve(request: TakeHere, from: number): Promise<TakenHere> {
+    const { id, payer, takeId = "" } = request, taking = this.#parts.led.take(request);
+    const served = this.#served.get(from) ?? new Map<string, ServedTake>();
+    const partitions = taking.then(({ taken }) => {
+      if (taken.length === 0) served.delete(takeId);
+      return [...new Set(taken.map(({ partition }) => partition))];
+    }, () => []);
+    this.#served.set(from, served.set(takeId, { id, payer, partitions }));
+    if (served.size > TAKES_MAX) served.delete(served.keys().next().value!);
+    return taking;
+  }
+
+  async #returnJobs(takeId: string, from: number): Promise<void> {
+    const { led, topicOf } = this.#parts, served = this.#served.get(from)?.get(takeId);
+    if (served === undefined) return;
+    const { id, partitions, payer } = served, indexes = await partitions, topic = topicOf(id);
+    if (topic === undefined) return;
+    await Promise.all(indexes.map((index) => {
+      const partition = partitionName(topic, index);
+      return led.change({ id, partition, payer, call: "cancelTake", args: [takeId] });
+    }));
+  }
+}
