@@ -8,7 +8,7 @@
  * @module
  */
 
-import { UNPACKED_BYTES_MAX } from "./codecs.ts";
+import { UNPACKED_BYTES_MAX } from "./unpacked_size.ts";
 import {
   BATCH_HEADER_BYTES,
   type Codec,

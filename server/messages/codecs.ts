@@ -14,18 +14,19 @@ import { assertLocal } from "../../world/mod.ts";
 import { packLz4Frame, unpackLz4Frame } from "./lz4_frame.ts";
 import { type Codec, RecordBatchError } from "./record_batch.ts";
 import { unpackSnappy } from "./snappy.ts";
+import { UNPACKED_BYTES_MAX, unpackedBytesMaxOf } from "./unpacked_size.ts";
 
-/** The most bytes that the records of one batch may have: as many as if they came without a codec. */
-export const UNPACKED_BYTES_MAX = 16 * 1024 * 1024;
+/** Records of at least this size are decompressed into one buffer, in bytes. */
+const PRESIZED_BYTES_MIN = 256 * 1024;
 
 type Unpack = (packed: Uint8Array, bytesMax: number) => Uint8Array;
 
 const UNPACK: Readonly<Record<Codec, Unpack>> = {
   none: (records) => records,
-  gzip: (packed, bytesMax) => bytesOf(gunzipSync(packed, { maxOutputLength: bytesMax })),
+  gzip: (packed, bytesMax) => unpackByZlib("gzip", packed, bytesMax),
   snappy: unpackSnappy,
   lz4: unpackLz4Frame,
-  zstd: (packed, bytesMax) => bytesOf(zstdDecompressSync(packed, { maxOutputLength: bytesMax })),
+  zstd: (packed, bytesMax) => unpackByZlib("zstd", packed, bytesMax),
 };
 
 /**
@@ -46,6 +47,23 @@ export function unpackRecords(
     const message = `The records can't be unpacked from ${codec} to ${bytesMax} bytes: ${reason}`;
     throw new RecordBatchError("CORRUPT_MESSAGE", message);
   }
+}
+
+/**
+ * By default the runtime fills chunks of 16 KiB, and then joins them. For a long batch that doubles the garbage, and
+ * triples the time. So it gets one chunk of the size that the frame declares.
+ */
+function unpackByZlib(codec: "gzip" | "zstd", packed: Uint8Array, bytesMax: number): Uint8Array {
+  const unpack = codec === "gzip" ? gunzipSync : zstdDecompressSync;
+  const declaredBytes = Math.min(unpackedBytesMaxOf(codec, packed), bytesMax);
+  if (declaredBytes < PRESIZED_BYTES_MIN) {
+    return bytesOf(unpack(packed, { maxOutputLength: bytesMax }));
+  }
+  // One byte more: the runtime allocates the next chunk when one is full.
+  const options = { maxOutputLength: bytesMax, chunkSize: declaredBytes + 1 };
+  const records = bytesOf(unpack(packed, options));
+  // ⛔ The frame may declare too much. Callers count the length of the result, not that of its buffer.
+  return 2 * records.length < records.buffer.byteLength ? records.slice() : records;
 }
 
 const PACK: Readonly<Record<Codec, (records: Uint8Array) => Uint8Array>> = {

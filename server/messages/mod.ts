@@ -21,7 +21,7 @@
 
 export * from "./batch_contents.ts";
 export * from "./batch_writer.ts";
-export { UNPACKED_BYTES_MAX } from "./codecs.ts";
+export { UNPACKED_BYTES_MAX } from "./unpacked_size.ts";
 export * from "./kafka_records.ts";
 export * from "./marker.ts";
 export * from "./message.ts";

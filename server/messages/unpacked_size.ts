@@ -6,10 +6,12 @@
  */
 
 import { RecordReader } from "../../storage/mod.ts";
-import { UNPACKED_BYTES_MAX } from "./codecs.ts";
 import { mustBeKafkasLz4, unpackedLz4BytesMax } from "./lz4_frame.ts";
 import { BATCH_HEADER_BYTES, type Codec, codecOf } from "./record_batch.ts";
 import { unpackedSnappyBytes } from "./snappy.ts";
+
+/** The most bytes that the records of one batch may have: as many as if they came without a codec. */
+export const UNPACKED_BYTES_MAX = 16 * 1024 * 1024;
 
 /** A gzip file ends with its unpacked length. */
 const GZIP_LENGTH_BYTES = 4;

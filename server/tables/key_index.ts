@@ -35,6 +35,8 @@ import { KeyScan } from "./table.ts";
 
 /** Bytes of one read. Clients wait while the node's thread handles it. */
 const READ_BYTES = 128 * 1024;
+/** A value that fills this part of its batch is not copied out of it. */
+const UNCOPIED_FRACTION_MIN = 0.9;
 const NO_KEY = new Uint8Array(0);
 /** Memory of an index without keys, in bytes. */
 const EMPTY_INDEX_BYTES = 512;
@@ -249,7 +251,7 @@ export class KeyIndex {
     if (records === "trimmed") return null;
     for (;; await unpacking.next()) {
       const reader = new MessageReader(records, { offset, unpacking });
-      if (reader.next()) return reader.offset === offset ? ownCopy(reader.message()) : null;
+      if (reader.next()) return reader.offset === offset ? detachedMessage(reader) : null;
       if (!reader.isCut) return null;
     }
   }
@@ -291,8 +293,13 @@ function setIfNewer(keys: ShardedKeys, key: Uint8Array, stored: number): void {
   }
 }
 
-/** Views would keep the whole batch in memory. */
-function ownCopy({ headers, key, value, ...place }: Message): Message {
+/** Views keep the whole batch in memory. So the current message is copied, unless it is most of the batch. */
+function detachedMessage(reader: MessageReader): Message {
+  const message = reader.message();
+  if (reader.end - reader.start >= UNCOPIED_FRACTION_MIN * reader.bytes.buffer.byteLength) {
+    return message;
+  }
+  const { headers, key, value, ...place } = message;
   return {
     ...place,
     key: key?.slice() ?? null,
