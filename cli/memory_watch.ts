@@ -1,91 +1,193 @@
 /**
- * Keeps garbage inside the memory budget.
+ * Keeps garbage inside the memory budget (spec/DECISIONS.md, 96).
  *
- * The shares bound what is alive. V8 collects by the size of its own heap, frees buffers only then, and glibc keeps what
- * is freed. Neither knows the budget. So this watches the resident size of the whole process, with its worker threads.
+ * The shares bound what is alive. V8 collects by the size of its own heap, frees buffers only then, and glibc keeps
+ * what is freed. Neither knows the budget. So this watches the resident size of the whole process, with its worker
+ * threads. Near the budget it slows down the work that allocates most, so that V8 can collect without a long pause.
  *
  * @module
  */
 
-import { setFlagsFromString } from "node:v8";
-import { runInNewContext } from "node:vm";
-import type { Logger } from "../world/mod.ts";
-import { beginCollection, trimMalloc } from "./old_garbage.ts";
+import type { Logger, Scheduler, Throttle } from "../world/mod.ts";
+import {
+  beginCollection,
+  collectAll,
+  collectYoung,
+  isCollecting,
+  trimMalloc,
+  unmapLargeBuffers,
+} from "./garbage_collector.ts";
 
 const MIB = 1024 * 1024;
-/** Parts of the budget above which V8 starts to mark in steps, and above which it must collect at once. */
-const THRESHOLDS = { incremental: 0.65, full: 0.8 } as const;
-/** Part of the budget by which the process must grow before the same kind of collection is repeated. */
-const GROWTH_MIN = 0.06;
+/**
+ * The collections, from the cheapest to the last resort. Each is due when the process is above the part `from` of the
+ * budget, and has grown by the part `growth` since the last one of its kind.
+ */
+const COLLECTIONS = {
+  /** Only the young generation. Most long messages die there. */
+  young: { from: 0.65, growth: 0.025, run: collectYoung },
+  /** The whole heap, in steps. It follows a young collection that has not freed enough. */
+  incremental: { from: 0.72, growth: 0.06, run: beginCollection },
+  /** The whole heap, while the node stands still. Only memory that the kernel can't evict counts for this one. */
+  full: { from: 0.94, growth: 0.03, run: collectAll },
+} as const;
+/** Above this part of the budget, work that allocates megabytes waits for the end of each collection. */
+const TIGHT_FROM = 0.78;
+/** Above this part there is no room for a large step: one with a message of 16 MiB takes up to 70 MiB. */
+const NO_ROOM_FROM = 0.89;
+/** There, this growth makes an incremental collection due. */
+const NO_ROOM_GROWTH = 0.025;
+/** The pause after a large step, by the part of the budget above which it applies. It ends when memory is free again. */
+const LARGE_STEP_PAUSES = [
+  { from: NO_ROOM_FROM, pauseMs: 30_000 },
+  { from: 0.85, pauseMs: 1000 },
+  { from: TIGHT_FROM, pauseMs: 200 },
+] as const;
+/** While memory is tight, an incremental collection is repeated once after this time, in milliseconds. */
+const FOLLOW_UP_MS = 300;
+/** V8 frees buffers in the background, for about this long after a collection, in milliseconds. */
+const SWEEP_MS = 15;
 /** The fastest growth that was measured, in bytes per millisecond. */
 const BYTES_PER_MS = 2 * MIB;
 const INTERVAL_MS = { min: 10, max: 2000 } as const;
 /** Minimum time between two warnings, in milliseconds. */
 const WARNING_INTERVAL_MS = 600_000;
 
-/** What to do after a measurement. */
-export type Collection = keyof typeof THRESHOLDS | null;
+/** A row of {@link COLLECTIONS}. */
+export type Collection = keyof typeof COLLECTIONS;
 
-/** Decides when to collect. Live data above a threshold must not cause one collection after the other. */
+/** One measurement of the process. */
+export interface MemorySample {
+  readonly nowMs: number;
+  readonly residentBytes: number;
+  /** The part of it that is mapped from files, and that the kernel can evict. */
+  readonly fileBytes: number;
+  /** Whether an incremental collection is in progress. */
+  readonly isCollecting: boolean;
+}
+
+/** What to do after a measurement. */
+export interface Remedy {
+  readonly collection: Collection | null;
+  readonly throttle: Throttle;
+}
+
+/** Decides when to collect. Live data above a threshold must cause neither endless collections nor an endless wait. */
 export class MemoryPressure {
   readonly #budgetBytes: number;
   /** The lowest resident size since the last collection of each kind. */
-  readonly #lowestBytes = { incremental: 0, full: 0 };
+  readonly #lowestBytes = { young: 0, incremental: 0, full: 0 };
+  /** Until then the last collection frees memory. */
+  #sweepEndMs = -Infinity;
+  /** The last collection, until the first measurement after its end. */
+  #last: Collection | null = null;
+  #wasStopped = false;
+  /** The step that has caused a collection still uses its memory. So another collection must follow. */
+  #isFollowUpDue = false;
 
   constructor(budgetBytes: number) {
     this.#budgetBytes = budgetBytes;
   }
 
-  /** Takes a measurement of the resident size. */
-  collectionFor(residentBytes: number): Collection {
-    let due: Collection = null;
-    for (const kind of ["incremental", "full"] as const) {
-      const lowest = this.#lowestBytes[kind] = Math.min(this.#lowestBytes[kind], residentBytes);
-      const hasGrown = residentBytes - lowest >= GROWTH_MIN * this.#budgetBytes;
-      if (!hasGrown || residentBytes < THRESHOLDS[kind] * this.#budgetBytes) continue;
-      this.#lowestBytes[kind] = residentBytes;
-      due = kind;
+  /** Takes a measurement. */
+  remedyFor(sample: MemorySample): Remedy {
+    const { isCollecting, nowMs, residentBytes } = sample;
+    if (isCollecting) this.#sweepEndMs = nowMs + SWEEP_MS;
+    const collection = this.#choose(sample);
+    if (collection !== null) {
+      this.#last = collection;
+      this.#lowestBytes[collection] = residentBytes;
+      this.#sweepEndMs = nowMs + SWEEP_MS;
     }
-    return due;
+    const part = residentBytes / this.#budgetBytes;
+    const isStopped = this.#wasStopped = part >= TIGHT_FROM && nowMs < this.#sweepEndMs;
+    const afterLargeStepMs = LARGE_STEP_PAUSES.find(({ from }) => part >= from)?.pauseMs ?? 0;
+    return { collection, throttle: { isStopped, afterLargeStepMs } };
   }
 
   /** Time until the next measurement, in milliseconds: before the process can reach the first threshold. */
   intervalMs(residentBytes: number): number {
-    const freeBytes = THRESHOLDS.incremental * this.#budgetBytes - residentBytes;
+    const freeBytes = COLLECTIONS.young.from * this.#budgetBytes - residentBytes;
     return Math.max(INTERVAL_MS.min, Math.min(INTERVAL_MS.max, freeBytes / BYTES_PER_MS));
+  }
+
+  #choose({ fileBytes, nowMs, residentBytes }: MemorySample): Collection | null {
+    const isYoungDue = this.#isDue("young", residentBytes);
+    const isIncrementalDue = this.#isDue("incremental", residentBytes);
+    const isCritical = residentBytes - fileBytes >= COLLECTIONS.full.from * this.#budgetBytes;
+    if (this.#isDue("full", residentBytes) && isCritical) return "full";
+    if (nowMs < this.#sweepEndMs) return null;
+    const hasYoungEnded = this.#last === "young";
+    this.#last = null;
+    const isTight = residentBytes >= TIGHT_FROM * this.#budgetBytes;
+    if (hasYoungEnded && isIncrementalDue) {
+      this.#isFollowUpDue = isTight;
+      return "incremental";
+    }
+    if (this.#isFollowUpDue && nowMs - this.#sweepEndMs >= FOLLOW_UP_MS) {
+      this.#isFollowUpDue = false;
+      if (isTight) return "incremental";
+    }
+    // ⛔ Stopped work gets one interval before the next round. Other garbage could keep it waiting forever.
+    return (isYoungDue || isIncrementalDue) && !this.#wasStopped ? "young" : null;
+  }
+
+  #isDue(kind: Collection, residentBytes: number): boolean {
+    const { from, growth } = COLLECTIONS[kind];
+    const lowest = this.#lowestBytes[kind] = Math.min(this.#lowestBytes[kind], residentBytes);
+    const hasRoom = residentBytes < NO_ROOM_FROM * this.#budgetBytes;
+    const growthMin = kind === "incremental" && !hasRoom ? NO_ROOM_GROWTH : growth;
+    return residentBytes >= from * this.#budgetBytes &&
+      residentBytes - lowest >= growthMin * this.#budgetBytes;
   }
 }
 
 /** Runs until the process ends, and doesn't keep it from ending. */
-export function watchMemory(budgetBytes: number, logger: Logger): void {
+export function watchMemory(
+  budgetBytes: number,
+  { logger, turns }: { logger: Logger; turns: Scheduler },
+): void {
   const pressure = new MemoryPressure(budgetBytes);
-  let collect: (() => void) | undefined;
-  let trims = 0, warnedMs = -Infinity;
+  let isUnmapping = false, warnedMs = -Infinity;
+  /** When glibc is trimmed next; `null`: nothing was collected since the last time. */
+  let trimMs: number | null = null;
   const measure = () => {
-    // V8 frees buffers in the background, so their memory can be returned only a little later.
-    if (trims > 0 && --trims % 4 === 0) trimMalloc();
-    const { rss } = Deno.memoryUsage();
-    const collection = pressure.collectionFor(rss);
-    if (collection === "incremental") beginCollection();
-    if (collection === "full") {
-      (collect ??= exposeCollector())();
+    const nowMs = performance.now();
+    if (trimMs !== null && isCollecting()) trimMs = nowMs + SWEEP_MS;
+    if (trimMs !== null && nowMs >= trimMs) {
+      trimMs = null;
       trimMalloc();
     }
-    if (collection !== null) trims = 5;
-    if (rss > budgetBytes && performance.now() - warnedMs >= WARNING_INTERVAL_MS) {
-      warnedMs = performance.now();
+    const { rss } = Deno.memoryUsage();
+    const fileBytes = rss >= COLLECTIONS.full.from * budgetBytes ? readFileBytes() : 0;
+    const sample = { nowMs, fileBytes, residentBytes: rss, isCollecting: isCollecting() };
+    const { collection, throttle } = pressure.remedyFor(sample);
+    turns.throttle(throttle);
+    if (collection !== null) {
+      if (!isUnmapping) unmapLargeBuffers();
+      isUnmapping = true;
+      COLLECTIONS[collection].run();
+      trimMs ??= nowMs + SWEEP_MS;
+    }
+    if (rss - fileBytes > budgetBytes && nowMs - warnedMs >= WARNING_INTERVAL_MS) {
+      warnedMs = nowMs;
       logger.log("warn", "this node uses more memory than its budget: raise --memory", {
         residentMib: Math.ceil(rss / MIB),
         budgetMib: Math.floor(budgetBytes / MIB),
       });
     }
-    Deno.unrefTimer(setTimeout(measure, trims > 0 ? INTERVAL_MS.min : pressure.intervalMs(rss)));
+    const delayMs = trimMs === null ? pressure.intervalMs(rss) : INTERVAL_MS.min;
+    Deno.unrefTimer(setTimeout(measure, delayMs));
   };
   measure();
 }
 
-/** Returns a function that collects all garbage at once. The flag applies only to contexts that are created afterwards. */
-export function exposeCollector(): () => void {
-  setFlagsFromString("--expose-gc");
-  return runInNewContext("gc");
+/** The resident size of mapped files, mostly the runtime's code, in bytes. 0 where the system doesn't report it. */
+function readFileBytes(): number {
+  try {
+    const status = Deno.readTextFileSync("/proc/self/status");
+    return 1024 * Number(/^RssFile:\s*(\d+) kB$/m.exec(status)?.[1] ?? 0);
+  } catch {
+    return 0;
+  }
 }

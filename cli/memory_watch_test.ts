@@ -1,33 +1,55 @@
 import assert from "node:assert/strict";
-import { exposeCollector, MemoryPressure } from "./memory_watch.ts";
+import { MemoryPressure, type MemorySample } from "./memory_watch.ts";
 
 const MIB = 1024 * 1024;
+const INTERVAL_MS = 20;
 
-function collections(residentMib: readonly number[]) {
-  const pressure = new MemoryPressure(1000 * MIB);
-  return residentMib.map((mib) => pressure.collectionFor(mib * MIB));
+/** Measurements of a process with a budget of 1000 MiB. */
+class Process {
+  readonly #pressure = new MemoryPressure(1000 * MIB);
+  #nowMs = 0;
+
+  measure(residentMib: number, more: Partial<MemorySample> = {}) {
+    const sample = { residentBytes: residentMib * MIB, fileBytes: 0, isCollecting: false };
+    return this.#pressure.remedyFor({ ...sample, nowMs: this.#nowMs += INTERVAL_MS, ...more });
+  }
+
+  collections(residentMib: readonly number[]) {
+    return residentMib.map((mib) => this.measure(mib).collection);
+  }
 }
 
-Deno.test("MemoryPressure collects in steps first, and at once near the budget", () => {
-  assert.deepEqual(collections([100, 600, 700, 850, 300, 900]), [
-    null,
-    null,
-    "incremental",
-    "full",
-    null,
-    "full",
-  ]);
+Deno.test("MemoryPressure marks the heap only if a young collection has not freed enough", () => {
+  assert.deepEqual(
+    new Process().collections([100, 600, 750, 640, 750, 740]),
+    [null, null, "young", null, "young", "incremental"],
+  );
 });
 
-Deno.test("MemoryPressure doesn't repeat a collection that has freed nothing", () => {
-  assert.deepEqual(collections([850, 850, 860, 870, 920]), ["full", null, null, null, "full"]);
+Deno.test("MemoryPressure stops the node only for memory that the kernel can't evict", () => {
+  assert.equal(new Process().measure(960, { fileBytes: 50 * MIB }).collection, "young");
+  assert.equal(new Process().measure(960).collection, "full");
 });
 
-Deno.test("exposeCollector() works in this version of the runtime", () => {
-  const before = Deno.memoryUsage().external;
-  for (let i = 0; i < 4; i++) new Uint8Array(4 * MIB).fill(1);
-  const collect = exposeCollector();
-  collect();
-  collect();
-  assert.ok(Deno.memoryUsage().external < before + 4 * MIB);
+Deno.test("MemoryPressure repeats a collection that has freed nothing only once", () => {
+  const process = new Process();
+  const collections = process.collections(Array(100).fill(850));
+  assert.deepEqual(collections.filter(Boolean), ["young", "incremental", "incremental"]);
+  assert.equal(process.measure(850).throttle.isStopped, false);
+});
+
+Deno.test("MemoryPressure stops allocating work during a collection, and only near the budget", () => {
+  const process = new Process();
+  assert.deepEqual(process.measure(750, { isCollecting: true }), {
+    collection: null,
+    throttle: { isStopped: false, afterLargeStepMs: 0 },
+  });
+  assert.ok(process.measure(800, { isCollecting: true }).throttle.isStopped);
+  assert.ok(process.measure(900, { isCollecting: true }).throttle.afterLargeStepMs > 10_000);
+});
+
+Deno.test("MemoryPressure lets stopped work run although garbage grows all the time", () => {
+  const process = new Process();
+  const stops = [780, 810, 840, 870].map((mib) => process.measure(mib).throttle.isStopped);
+  assert.deepEqual(stops, [true, true, false, true]);
 });

@@ -8,14 +8,13 @@
  */
 
 import { getHeapSpaceStatistics } from "node:v8";
-import { openLibc } from "../world/real/mod.ts";
+import { beginCollection, trimMalloc } from "./garbage_collector.ts";
 
 const LOOK_EVERY_MS = 2000;
 /** A collection stops the node for a time that grows with the heap. So the old generation may grow by both of these. */
 const GROWTH = { bytes: 10 * 1024 * 1024, share: 1 / 8 } as const;
 /** And so many looks pass between two. */
 const LOOKS_MIN = 3;
-const PRESSURE_BYTES = 512 * 1024 * 1024;
 
 /** Decides when a collection is worth its pause. */
 export class GarbageWatch {
@@ -44,23 +43,4 @@ export function watchOldGarbage(): void {
     wasDue = watch.isDue(old?.space_used_size ?? 0);
     if (wasDue) beginCollection();
   }, LOOK_EVERY_MS));
-}
-
-/**
- * V8 begins to mark when buffers take much memory. Nobody touches this one, so it takes only addresses. `gc()` would mark all
- * at once, and stop the node for longer.
- */
-export function beginCollection(): void {
-  try {
-    new ArrayBuffer(PRESSURE_BYTES);
-  } catch {
-    // The process has a limit for addresses. V8 collects when it would have anyway.
-  }
-}
-
-/** glibc keeps the memory of the buffers that were collected, unless it is asked to give it back. */
-export function trimMalloc(): void {
-  const libc = openLibc({ malloc_trim: { parameters: ["usize"], result: "i32" } });
-  libc?.symbols.malloc_trim(0n);
-  libc?.close();
 }

@@ -194,7 +194,7 @@ async function serveFrom(
     certificateWatch.start();
     logger.log("info", `Walrus ${VERSION}`, { node: plan.config.nodeId, dataDir });
     const memoryBytes = chooseMemoryBytes(plan.memoryBytes, { ...readMemoryLimits(), logger });
-    watchMemory(memoryBytes, logger);
+    watchMemory(memoryBytes, { logger, turns: clock.turns });
     const config = {
       ...plan.config,
       memoryBytes,

@@ -33,6 +33,14 @@ const LONG_TURN_MS = 25;
 /** That while, in milliseconds. An append needs several turns and a sync, and must not meet a long step in each. */
 const RECOVERY_MS = 5;
 
+/** How the lanes that allocate megabytes are slowed down while memory is short. */
+export interface Throttle {
+  /** Whether no step may begin. */
+  readonly isStopped: boolean;
+  /** No step may begin for this time after a large step of the same lane, in milliseconds. */
+  readonly afterLargeStepMs: number;
+}
+
 interface LaneRules {
   /** Whether the lane is served in every turn. */
   readonly isUrgent?: true;
@@ -40,11 +48,15 @@ interface LaneRules {
   readonly budgetMs?: number;
   /** The lane pauses this many times as long as it has exceeded its budget. Default: 0. */
   readonly pauseFactor?: number;
+  /** Whether its steps allocate megabytes. See {@link Scheduler.throttle}. */
+  readonly allocates?: true;
 }
 
 const LANES = {
   /** The first steps of a request, and small reads. */
   short: { isUrgent: true },
+  /** Commands of the text protocol that neither append nor read records. */
+  command: { isUrgent: true },
   /** Connections that begin or end. */
   connection: { isUrgent: true },
   /** Partitions that are opened or recovered. They are unavailable until then. */
@@ -52,14 +64,16 @@ const LANES = {
   /** Requests and sessions with much to do. */
   request: {},
   /** Socket reads of long requests. */
-  receive: {},
+  receive: { allocates: true },
   /** Large reads of logs. */
-  read: {},
+  read: { allocates: true },
+  /** Long values of JSON responses. They hold much memory, so they don't wait behind requests. */
+  encode: {},
   /**
    * Decompression and scans of records. One batch can take many milliseconds. Then others get as long, because an
    * append needs several turns.
    */
-  decompress: { budgetMs: 8, pauseFactor: 1 },
+  decompress: { budgetMs: 8, pauseFactor: 1, allocates: true },
   /** Reports. Their indivisible steps get a fifth of the time. */
   report: { budgetMs: 0, pauseFactor: 4 },
   /** Work that no client waits for. */
@@ -78,6 +92,7 @@ class LaneState {
   readonly isUrgent: boolean;
   readonly budgetMs: number;
   readonly pauseFactor: number;
+  readonly allocates: boolean;
   readonly waiters: Waiter[] = [];
   /** Estimates of the steps that have begun in this turn, and that the clock doesn't show yet. */
   reservedMs = 0;
@@ -88,11 +103,15 @@ class LaneState {
   /** `null`: the lane is not paused. */
   pausedUntilMs: number | null = null;
   hasTimer = false;
+  isThrottled = false;
+  /** When a step last allocated many megabytes. */
+  largeStepMs = -Infinity;
 
-  constructor({ budgetMs = TURN_MS, isUrgent, pauseFactor = 0 }: LaneRules) {
+  constructor({ allocates, budgetMs = TURN_MS, isUrgent, pauseFactor = 0 }: LaneRules) {
     this.isUrgent = isUrgent ?? false;
     this.budgetMs = budgetMs;
     this.pauseFactor = pauseFactor;
+    this.allocates = allocates ?? false;
   }
 
   /** The first step of a turn always fits. */
@@ -177,7 +196,7 @@ export class Scheduler {
    */
   admit(lane: Lane, estimateMs: number): Promise<void> | undefined {
     const state = this.#lanes[lane];
-    if (state.waiters.length > 0 || !state.fits(estimateMs) || this.isTimeUp) {
+    if (state.waiters.length > 0 || state.isThrottled || !state.fits(estimateMs) || this.isTimeUp) {
       return this.#wait(state, estimateMs);
     }
     state.reservedMs += estimateMs;
@@ -188,7 +207,7 @@ export class Scheduler {
   finish(lane: Lane, estimateMs: number): void {
     const state = this.#lanes[lane];
     state.reservedMs = Math.max(0, state.reservedMs - estimateMs);
-    if (state.waiters.length > 0 && !this.isTimeUp) state.resumeFitting();
+    if (state.waiters.length > 0 && !state.isThrottled && !this.isTimeUp) state.resumeFitting();
   }
 
   /** Reports work that was done, in milliseconds. It may be computed from bytes. */
@@ -200,7 +219,22 @@ export class Scheduler {
   /** Whether the reported work has used up the lane's budget, in this turn or by an earlier excess. */
   isSpent(lane: Lane): boolean {
     const state = this.#lanes[lane];
-    return state.spentMs >= state.budgetMs || this.#isPaused(state);
+    return state.spentMs >= state.budgetMs || state.isThrottled || this.#isPaused(state);
+  }
+
+  /** Reports a step that has allocated many megabytes. See {@link Throttle}. */
+  noteLargeStep(lane: Lane): void {
+    this.#lanes[lane].largeStepMs = this.#clock.nowMs();
+  }
+
+  /** Stops or resumes the lanes that allocate megabytes, until the next call. The garbage collector can catch up then. */
+  throttle({ afterLargeStepMs, isStopped }: Throttle): void {
+    const nowMs = this.#clock.nowMs();
+    for (const state of this.#all) {
+      const isOn = state.allocates && (isStopped || nowMs < state.largeStepMs + afterLargeStepMs);
+      if (state.isThrottled && !isOn) this.#scheduleTurn();
+      state.isThrottled = isOn;
+    }
   }
 
   /**
@@ -260,7 +294,7 @@ export class Scheduler {
   };
 
   readonly #isReady = (state: LaneState): boolean =>
-    state.waiters.length > 0 && state.pausedUntilMs === null;
+    state.waiters.length > 0 && state.pausedUntilMs === null && !state.isThrottled;
 
   #awaitRecovery(delayMs: number): void {
     if (this.#hasRecoveryTimer) return;

@@ -118,3 +118,28 @@ Deno.test("Scheduler serves only the urgent lanes for a while after a long step"
   });
   assert.deepEqual(await clock.settle(Promise.all([short, second])), [100, 105]);
 });
+
+Deno.test("Scheduler.throttle() stops the lanes that allocate, and no other", async () => {
+  const clock = new SimClock(), { turns } = clock;
+  turns.throttle({ isStopped: true, afterLargeStepMs: 0 });
+  const read = turns.admit("read", 1)?.then(() => clock.nowMs());
+  turns.finish("read", 1);
+  assert.ok(turns.isSpent("decompress"));
+  await clock.settle(turns.next("request"));
+  await clock.runFor(10);
+  turns.throttle({ isStopped: false, afterLargeStepMs: 0 });
+  assert.equal(await clock.settle(Promise.resolve(read)), 10);
+});
+
+Deno.test("Scheduler.throttle() pauses a lane only after a large step", async () => {
+  const clock = new SimClock(), { turns } = clock;
+  const stoppedLanes = () => {
+    turns.throttle({ isStopped: false, afterLargeStepMs: 100 });
+    return (["decompress", "read"] as const).filter((lane) => turns.isSpent(lane));
+  };
+  assert.deepEqual(stoppedLanes(), []);
+  turns.noteLargeStep("decompress");
+  assert.deepEqual(stoppedLanes(), ["decompress"]);
+  await clock.runFor(100);
+  assert.deepEqual(stoppedLanes(), []);
+});

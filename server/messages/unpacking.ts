@@ -16,6 +16,8 @@ export const ELEMENT_BYTES = 64;
 const BYTES_PER_MS = 1024 * 1024;
 /** Work of at most this many bytes doesn't wait behind larger work. */
 const SMALL_BYTES_MAX = 128 * 1024;
+/** After a batch of this size, the next one waits while memory is short. Its readers copy it several times. */
+const LARGE_BYTES_MIN = 8 * 1024 * 1024;
 
 /** ⛔ Nobody waits for a turn while it holds more stored bytes than this. Any number of readers may wait. */
 const HELD_BYTES_MAX = 2 * 1024 * 1024;
@@ -88,6 +90,7 @@ export class Unpacking {
     const bytes = Math.max(workBytes, (this.nowMs() - startMs) * BYTES_PER_MS);
     // ⛔ A batch may lie about its size, and pass as small work.
     if (this.isSpent) this.#clock.turns.spend("short", bytes / BYTES_PER_MS);
+    if (workBytes >= LARGE_BYTES_MIN) this.#clock.turns.noteLargeStep("decompress");
     this.spend(bytes, 0);
   }
 

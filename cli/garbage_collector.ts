@@ -1,0 +1,99 @@
+/**
+ * Controls V8's garbage collector and glibc's allocator. V8's flags for this work only on the runtime's command line, so
+ * these functions use V8's reaction to large buffers. Nobody touches those buffers, so they take only addresses.
+ *
+ * @module
+ */
+
+import { getHeapStatistics, setFlagsFromString } from "node:v8";
+import { runInNewContext } from "node:vm";
+import { openLibc } from "../world/real/mod.ts";
+
+const MIB = 1024 * 1024;
+/** V8 starts to mark when the heap and the buffers have grown by at most this multiple of the heap, and these bytes. */
+const MARKING_GROWTH = { factor: 4, bytes: 256 * MIB } as const;
+/** Above about this multiple of the heap's limit, V8 marks in one pause. In a container, that limit may be low. */
+const HEAP_LIMITS_MAX = 1.4;
+/** V8 collects the young generation at the next allocation of a buffer when young buffers have this size, in bytes. */
+const YOUNG_BYTES = 64 * MIB;
+/** A buffer of this size is outside V8's heap, in bytes. */
+const EXTERNAL_BYTES = 1024;
+/** Parameters of `mallopt(3)`. */
+const M_TRIM_THRESHOLD = -1, M_MMAP_THRESHOLD = -3;
+/** Above the size of ordinary reads and requests, in bytes. */
+const MAPPED_BYTES_MIN = 2 * MIB;
+/** Free memory that glibc keeps at the end of an arena, in bytes. */
+const KEPT_BYTES_MAX = 8 * MIB;
+/** A collection counts as ended after this time, in milliseconds. V8 may have marked the sentinel already. */
+const COLLECTION_MS_MAX = 2000;
+
+let collect: (() => void) | undefined;
+/** One of them is dropped for each collection, and shows its end. They wait here to reach the old generation. */
+const sentinels = [{}, {}, {}];
+/** When the present collection began; `null`: there is none. */
+let begunMs: number | null = null;
+const ends = new FinalizationRegistry<number>((ofMs) => {
+  if (ofMs === begunMs) begunMs = null;
+});
+
+/** Whether a collection of {@link beginCollection} is in progress. */
+export function isCollecting(): boolean {
+  return begunMs !== null && performance.now() - begunMs < COLLECTION_MS_MAX;
+}
+
+/** Frees the buffers that have died young. It takes some milliseconds, whatever the size of the heap. */
+export function collectYoung(): void {
+  if (!isCollecting()) withBallast(YOUNG_BYTES, () => new ArrayBuffer(EXTERNAL_BYTES));
+}
+
+/** Starts a collection of the whole heap. V8 marks in steps of some milliseconds, for about 1 ms per MiB of the heap. */
+export function beginCollection(): void {
+  if (isCollecting()) return;
+  begunMs = performance.now();
+  ends.register(sentinels.shift()!, begunMs);
+  sentinels.push({});
+  const { external, heapTotal, heapUsed } = Deno.memoryUsage();
+  const roomBytes = HEAP_LIMITS_MAX * getHeapStatistics().heap_size_limit - heapTotal - external;
+  const neededBytes = MARKING_GROWTH.factor * heapUsed + MARKING_GROWTH.bytes;
+  withBallast(Math.max(0, Math.floor(Math.min(neededBytes, roomBytes))), () => {});
+}
+
+/** Collects all garbage at once. It stops the node for about 2 ms per MiB of the heap. */
+export function collectAll(): void {
+  if (collect === undefined) {
+    // The flag applies only to contexts that are created afterwards.
+    setFlagsFromString("--expose-gc");
+    collect = runInNewContext("gc") as () => void;
+  }
+  collect();
+  trimMalloc();
+}
+
+/** glibc keeps the memory of the buffers that were collected, unless it is asked to give it back. */
+export function trimMalloc(): void {
+  const libc = openLibc({ malloc_trim: { parameters: ["usize"], result: "i32" } });
+  libc?.symbols.malloc_trim(0n);
+  libc?.close();
+}
+
+/** From now on, glibc returns large buffers to the system when they are freed. Each new one then costs page faults. */
+export function unmapLargeBuffers(): void {
+  const libc = openLibc({ mallopt: { parameters: ["i32", "i32"], result: "i32" } });
+  libc?.symbols.mallopt(M_MMAP_THRESHOLD, MAPPED_BYTES_MIN);
+  libc?.symbols.mallopt(M_TRIM_THRESHOLD, KEPT_BYTES_MAX);
+  libc?.close();
+}
+
+/**
+ * ⛔ Not during a collection, and the ballast is freed at once. When V8 is far above its limit while it marks, it
+ * finishes in one long pause.
+ */
+function withBallast(bytes: number, work: () => void): void {
+  try {
+    const ballast = new ArrayBuffer(bytes);
+    work();
+    ballast.transfer(0);
+  } catch {
+    // The process has a limit for addresses. V8 collects when it would have anyway.
+  }
+}
