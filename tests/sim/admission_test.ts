@@ -125,3 +125,18 @@ Deno.test("The reservations of some clients don't hide the buffers of others", a
   other.release();
   await clock.settle(node.stop());
 });
+
+Deno.test("A long value arrives whole by each route that returns messages", async () => {
+  const small = await SmallNode.start(1), value = '😀"'.repeat(300_000);
+  await small.append(keyedBatch([{ key: "k", value }], { codec: "zstd" }));
+  const ask = async (method: string, path: string) =>
+    (await small.clock.settle(sendHttp(small, { line: `${method} /v1/topics/busy/${path}` }))).json;
+  const messages = [
+    await ask("GET", "keys/k"),
+    ...(await ask("GET", "keys")).messages,
+    ...(await ask("GET", "messages?offset=0")).messages,
+    ...(await ask("POST", "queues/q/take")).jobs,
+  ];
+  assert.deepEqual(messages.map((message) => message.value === value), [true, true, true, true]);
+  await small.finish();
+});

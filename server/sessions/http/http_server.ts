@@ -12,6 +12,7 @@ import { HttpError, PROBLEM_TYPE, problemOf, problemResponse } from "./problems.
 import { JSON_TYPE, LINES_TYPE, mediaTypeOf, RequestBody } from "./request_body.ts";
 import type { ConnectionStream } from "./connection_stream.ts";
 import type { HttpSession, SessionServer } from "./http_session.ts";
+import { LongValues } from "./long_values.ts";
 import type { HttpParts } from "./open_http.ts";
 import type { App } from "./routes.ts";
 
@@ -100,11 +101,12 @@ export class HttpServer implements SessionServer {
       body.abort();
     }));
     const request = requestOf(incoming, { body: body.stream, signal: gone.signal });
+    const longValues = new LongValues(session.client.budgets.turns, gone.signal);
     let answered: Response;
     try {
       answered = request instanceof HttpError
         ? problemResponse(request)
-        : await this.#app.fetch(request, { session });
+        : await this.#app.fetch(request, { session, longValues });
     } finally {
       // ⛔ Y5: not before the handler ends. It has the body in memory, also after the client has hung up.
       guard.detach(closed.then(() => body.release()));
@@ -123,15 +125,17 @@ export class HttpServer implements SessionServer {
       return void outgoing.end();
     }
     if (response.headers.get("content-type")?.startsWith(EVENT_STREAM)) {
-      return await sendEvents(response.body!, { outgoing, session });
+      return await sendEvents(response.body!, { longValues, outgoing, session });
     }
     // Every other body is in memory already. So clients get its length.
     const bytes = await response.bytes();
-    guard.detach(closed.then(session.admission.respond(bytes.length)));
+    const parts = longValues.isEmpty ? [bytes] : await longValues.expand(bytes);
+    const lengthBytes = parts.reduce((sum, { length }) => sum + length, 0);
+    guard.detach(closed.then(session.admission.respond(lengthBytes)));
     // For people who look at it in a terminal.
     const end = response.headers.get("content-type") === "application/json" ? "\n" : "";
-    outgoing.setHeader("content-length", bytes.length + end.length);
-    outgoing.write(bytes);
+    outgoing.setHeader("content-length", lengthBytes + end.length);
+    for (const part of parts) outgoing.write(part);
     outgoing.end(end);
   }
 }
@@ -139,7 +143,11 @@ export class HttpServer implements SessionServer {
 /** Reads on only when the client has taken what was read: a thousand of them may be slow. */
 async function sendEvents(
   events: ReadableStream<Uint8Array>,
-  { outgoing, session }: { outgoing: ServerResponse; session: HttpSession },
+  { longValues, outgoing, session }: {
+    longValues: LongValues;
+    outgoing: ServerResponse;
+    session: HttpSession;
+  },
 ): Promise<void> {
   const { admission, client: { guard } } = session;
   let onTaken = () => {};
@@ -149,8 +157,10 @@ async function sendEvents(
   // A stream may last for days, and follows at most 100 partitions.
   admission.releaseState();
   for await (const event of events) {
+    const parts = longValues.isEmpty ? [event] : await longValues.expand(event);
     if (outgoing.destroyed) return;
-    if (!outgoing.write(event)) await new Promise<void>((resolve) => onTaken = resolve);
+    const hasRoom = parts.map((part) => outgoing.write(part)).at(-1);
+    if (!hasRoom) await new Promise<void>((resolve) => onTaken = resolve);
     admission.releaseMessage();
   }
   outgoing.end();

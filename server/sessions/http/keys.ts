@@ -97,7 +97,9 @@ export function keyRoutes(): App {
       },
     );
     const { rows } = page;
-    const messages = rows.map(({ message, partition }) => messageJson(partition, message));
+    const messages = rows.map(({ message, partition }) =>
+      messageJson(partition, message, context.env.longValues)
+    );
     const next = page.next?.toBase64({ alphabet: "base64url" }) ?? null;
     const omitted = page.hasLongKeys ? { hasLongKeys: true } : {};
     return context.json({ messages, next, ...lossesField(page), ...omitted }, 200);
@@ -118,7 +120,10 @@ export function keyRoutes(): App {
     const { row } = answer;
     if (row === null) throw unknownKey(`${topic} has no value for ${text}`, answer);
     return context.json(
-      { ...messageJson(row.partition, row.message), ...lossesField(answer) },
+      {
+        ...messageJson(row.partition, row.message, context.env.longValues),
+        ...lossesField(answer),
+      },
       200,
     );
   });

@@ -62,19 +62,24 @@ async function* eventsOf(
   // With the first event a browser knows where it is, even if no message ever comes.
   let text = `retry: ${RECONNECT_MS}\n${idLine()}\n`;
   let sentMs = clock.nowMs();
+  /** Size of the messages in the text. A long one is only a placeholder there (long_values.ts). */
+  let messageBytes = 0;
   /** Adds the next message; false at the end. ⛔ Apart, so that no copy of it stays while the client doesn't take the event. */
   const addNext = async () => {
     const read = await reader.next();
     if (read?.found) text += `${idLine()}data: ${JSON.stringify(read.found)}\n\n`;
+    messageBytes += read?.sizeBytes ?? 0;
     return read !== null;
   };
   while (!ended.aborted) {
     const isEnd = !await addNext();
     if (text === "" && clock.nowMs() - sentMs >= SILENCE_MS_MAX) text = `${idLine()}\n`;
-    const isDue = isEnd || text.length >= CHUNK_CHARS || clock.nowMs() - sentMs >= CHUNK_MS_MAX;
+    const isDue = isEnd || Math.max(text.length, messageBytes) >= CHUNK_CHARS ||
+      clock.nowMs() - sentMs >= CHUNK_MS_MAX;
     if (text !== "" && isDue) {
       const event = ENCODER.encode(text);
       text = "";
+      messageBytes = 0;
       const timer = clock.after(UNTAKEN_MS, () => reader.forget());
       try {
         yield event;

@@ -14,7 +14,7 @@ import type { FoundEntries } from "../../partitions/mod.ts";
 import { NotYetError } from "../../replication/mod.ts";
 import { FilterScan } from "./filter_scan.ts";
 import type { MessageFilter } from "./message_filter.ts";
-import { type Message, messageJson } from "./message_json.ts";
+import { type LongValueSink, type Message, messageJson } from "./message_json.ts";
 import type { UnreadableRange } from "./messages.ts";
 
 /** Messages that are read from a partition at first. If they are short, the next chunk is twice as long. */
@@ -43,6 +43,8 @@ export interface ReaderOptions {
   readonly unpacking: Unpacking;
   /** What it may read ahead, bytes. Default: {@link READ_BYTES_MAX}. */
   readonly aheadBytesMax?: number;
+  /** Those of the response. */
+  readonly longValues?: LongValueSink;
 }
 
 /** A message that was looked at, or several that can't be read. */
@@ -346,7 +348,9 @@ class PartitionSource {
     const { offset, sizeBytes, timestampMs } = reader;
     const place = { offset, endOffset: offset + 1, timestampMs, unreadable: null };
     if (!isWanted) return { ...place, sizeBytes: 0, found: null, isLong: false };
-    const found = isLong ? null : messageJson(this.partition, reader.message());
+    const found = isLong
+      ? null
+      : messageJson(this.partition, reader.message(), this.#options.longValues);
     return { ...place, sizeBytes, found, isLong };
   }
 

@@ -5,6 +5,7 @@
  */
 
 import type { Message as StoredMessage } from "../../messages/mod.ts";
+import { READ_BYTES_MAX } from "../../common/mod.ts";
 import { z } from "@hono/zod-openapi";
 import { count, listOf, only, PARTITION_MAX, time } from "./schemas.ts";
 
@@ -49,21 +50,35 @@ const DATE_MS_MAX = 8.64e15;
 
 /** ⛔ JSON writes a control character with six. Long values that have many of them are no texts, and come as bytes. */
 const LONG_BYTES = 64 * 1024;
-const ESCAPED_SHARE_MAX = 0.1;
+/** The part of such a value that may be control characters. */
+export const ESCAPED_SHARE_MAX = 0.1;
+
+/** Takes a long value, and returns its placeholder (long_values.ts). */
+export interface LongValueSink {
+  add(bytes: Uint8Array): string;
+}
 
 const ENCODER = new TextEncoder();
 const DECODER = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
-/** Converts a message. The result holds no views of its bytes. */
-export function messageJson(partition: number, message: StoredMessage): Message {
+/**
+ * Converts a message. The result holds no views of its bytes.
+ *
+ * @param longValues Takes keys and values above 1 MiB. Without it they are converted at once.
+ */
+export function messageJson(
+  partition: number,
+  message: StoredMessage,
+  longValues?: LongValueSink,
+): Message {
   const { headers, key, offset, timestampMs, value } = message;
   return {
     partition,
     offset,
     time: timeText(timestampMs),
-    key: bytesJson(key),
-    value: bytesJson(value),
-    headers: headers.map(({ name, value }) => ({ name, value: bytesJson(value) })),
+    key: bytesJson(key, longValues),
+    value: bytesJson(value, longValues),
+    headers: headers.map(({ name, value }) => ({ name, value: bytesJson(value, longValues) })),
   };
 }
 
@@ -97,8 +112,9 @@ export function bytesOf(json: Bytes | null): Uint8Array | null {
   return typeof json === "string" ? ENCODER.encode(json) : Uint8Array.fromBase64(json.base64);
 }
 
-function bytesJson(bytes: Uint8Array | null): Bytes | null {
+function bytesJson(bytes: Uint8Array | null, longValues: LongValueSink | undefined): Bytes | null {
   if (bytes === null) return null;
+  if (bytes.length > READ_BYTES_MAX && longValues !== undefined) return longValues.add(bytes);
   if (bytes.length > LONG_BYTES && isMostlyEscaped(bytes)) return { base64: bytes.toBase64() };
   try {
     return DECODER.decode(bytes);
@@ -108,12 +124,16 @@ function bytesJson(bytes: Uint8Array | null): Bytes | null {
 }
 
 function isMostlyEscaped(bytes: Uint8Array): boolean {
-  const most = ESCAPED_SHARE_MAX * bytes.length;
+  return controlCharsIn(bytes) > ESCAPED_SHARE_MAX * bytes.length;
+}
+
+/** Counts the bytes that JSON writes with six characters. */
+export function controlCharsIn(bytes: Uint8Array): number {
   let controls = 0;
   for (let at = 0; at < bytes.length; at++) {
     const byte = bytes[at]!;
     // Tab, line feed and carriage return have short names.
-    if (byte < 0x20 && byte !== 9 && byte !== 10 && byte !== 13 && ++controls > most) return true;
+    if (byte < 0x20 && byte !== 9 && byte !== 10 && byte !== 13) controls++;
   }
-  return false;
+  return controls;
 }

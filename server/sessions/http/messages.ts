@@ -10,7 +10,6 @@ import { type Clock, untilAborted } from "../../../world/mod.ts";
 import { READ_BYTES_MAX } from "../../common/mod.ts";
 import type { AcceptedClient, BufferBudget } from "../mod.ts";
 import { appendLines, appendMessages } from "./appends.ts";
-import type { HttpSession } from "./http_session.ts";
 import { liveEvents } from "./live.ts";
 import { MergedReader } from "./merged_reader.ts";
 import { CONDITION, filterOf } from "./message_filter.ts";
@@ -26,7 +25,7 @@ import {
 } from "./places.ts";
 import { HttpError } from "./problems.ts";
 import { JSON_TYPE, LINES_TYPE, mediaTypeOf } from "./request_body.ts";
-import { type App, jsonOf, newApp, PROBLEMS } from "./routes.ts";
+import { type App, type AppEnv, jsonOf, newApp, PROBLEMS } from "./routes.ts";
 import { mustDescribe } from "./topics.ts";
 import { count, integer, listOf, PARTITION_MAX, TopicPath } from "./schemas.ts";
 
@@ -192,7 +191,7 @@ export function messageRoutes(parts: HttpParts): App {
     const query = context.req.valid("query");
     const broker = context.var.access.broker();
     const bytesMax = takeBytes(session.client, context.req.raw.signal);
-    const reading = await beginReading(parts, session, {
+    const reading = await beginReading(parts, context.env, {
       ...{ broker, query, topic: context.req.valid("param").topic },
       aheadBytesMax: bytesMax,
     });
@@ -206,7 +205,7 @@ export function messageRoutes(parts: HttpParts): App {
     const { "last-event-id": lastId } = context.req.valid("header");
     const query = { ...context.req.valid("query"), ...(lastId && { after: lastId }) };
     const broker = context.var.access.broker();
-    const { reader, selection: { isWhole }, topic } = await beginReading(parts, session, {
+    const { reader, selection: { isWhole }, topic } = await beginReading(parts, context.env, {
       broker,
       query,
       topic: context.req.valid("param").topic,
@@ -275,7 +274,7 @@ interface Reading {
 
 async function beginReading(
   parts: HttpParts,
-  { client: { budgets } }: HttpSession,
+  { longValues, session: { client: { budgets } } }: AppEnv["Bindings"],
   { aheadBytesMax, broker, isLive = false, query, topic: name }: {
     aheadBytesMax?: number;
     broker: Broker;
@@ -294,6 +293,7 @@ async function beginReading(
     filter,
     turns: budgets.turns,
     unpacking: parts.unpacking,
+    longValues,
     ...(aheadBytesMax && { aheadBytesMax }),
   });
   return {

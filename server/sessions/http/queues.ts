@@ -23,7 +23,7 @@ import {
   type Taken,
   unknownQueue,
 } from "../../queues/mod.ts";
-import { Message, messageJson, timeText } from "./message_json.ts";
+import { type LongValueSink, Message, messageJson, timeText } from "./message_json.ts";
 import { pageBytes, takeBytes } from "./messages.ts";
 import { HttpError, problemOf } from "./problems.ts";
 import { type App, contentOf, jsonOf, newApp, PROBLEMS } from "./routes.ts";
@@ -371,7 +371,9 @@ function addWorkerRoutes(app: App): void {
       signals: [closed, session.finishing],
     });
     if (taken.length > 0) takeBytes(client, closed);
-    const jobs = taken.flatMap((some) => jobsOf(some, holder));
+    const jobs = taken.flatMap((some) =>
+      jobsOf(some, { holder, longValues: context.env.longValues })
+    );
     const { attemptsMax, leaseMs: defaultMs } = queues.settings(name, OF_HTTP);
     const alone = taken.some(({ deliveryMax }) => deliveryMax === 1);
     const afterExpiry = taken.some(({ isAfterExpiry }) => isAfterExpiry);
@@ -410,7 +412,10 @@ function addWorkerRoutes(app: App): void {
   });
 }
 
-function jobsOf(taken: Taken, holder: string): Job[] {
+function jobsOf(
+  taken: Taken,
+  { holder, longValues }: { holder: string; longValues: LongValueSink },
+): Job[] {
   const { partition, spans } = taken;
   const jobs: Job[] = [];
   const reader = new MessageReader(taken, { offset: spans[0]!.first });
@@ -418,7 +423,8 @@ function jobsOf(taken: Taken, holder: string): Job[] {
     while (reader.offset < end - 1 && reader.next()) {
       if (reader.offset < first) continue;
       const receipt = `${partition}.${reader.offset}.${holder}`;
-      jobs.push(Object.assign(messageJson(partition, reader.message()), { receipt, attempt }));
+      const message = messageJson(partition, reader.message(), longValues);
+      jobs.push(Object.assign(message, { receipt, attempt }));
     }
   }
   return jobs;

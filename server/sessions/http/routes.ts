@@ -7,11 +7,12 @@
 import { OpenAPIHono, z } from "@hono/zod-openapi";
 import type { Access } from "../../users/mod.ts";
 import type { HttpSession } from "./http_session.ts";
+import type { LongValueSink } from "./message_json.ts";
 import { HttpError, Problem, problemResponse } from "./problems.ts";
 
 /** What a handler finds in its context. */
 export interface AppEnv {
-  Bindings: { session: HttpSession };
+  Bindings: { session: HttpSession; longValues: LongValueSink };
   /** Who asks. */
   Variables: { access: Access };
 }

@@ -1,0 +1,120 @@
+/**
+ * Writes the long keys and values of a JSON response in steps. At once, a value of 15 MB would stop the node for 100 ms,
+ * and be in memory five times.
+ *
+ * The response first has a placeholder for each such value: a string of a lone surrogate and a number. No message can
+ * contain that, because decoded UTF-8 has no lone surrogates.
+ *
+ * @module
+ */
+
+import { Buffer } from "node:buffer";
+import { assertLocal, type Scheduler } from "../../../world/mod.ts";
+import { PIECE_BYTES } from "../mod.ts";
+import { controlCharsIn, ESCAPED_SHARE_MAX } from "./message_json.ts";
+
+/**
+ * Bytes that one step converts. A multiple of 3, so that the pieces of base64 need no padding. With shorter pieces, a
+ * client could read more slowly and not count as stalled.
+ */
+const STEP_BYTES = PIECE_BYTES - PIECE_BYTES % 3;
+/** A step counts for at least this long, in milliseconds. */
+const STEP_MS_MIN = 2;
+const MARK = "\ud800";
+/** How a placeholder begins in JSON. A quote inside a string is always escaped, so this is no part of one. */
+const MARK_JSON = ':"\\ud800';
+const QUOTE = 0x22;
+/** A character of UTF-8 has at most this many bytes after its first. */
+const CONTINUATION_BYTES_MAX = 3;
+
+const ENCODER = new TextEncoder();
+const DECODER = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
+
+/** The long values of one response. */
+export class LongValues {
+  readonly #turns: Scheduler;
+  readonly #gone: AbortSignal;
+  /** By the numbers of their placeholders. */
+  readonly #values: Map<number, Uint8Array> = new Map();
+  #added = 0;
+
+  /** @param gone Aborts when the client has hung up. Its memory is released then, so the conversion is cut short. */
+  constructor(turns: Scheduler, gone: AbortSignal) {
+    this.#turns = turns;
+    this.#gone = gone;
+  }
+
+  get isEmpty(): boolean {
+    return this.#values.size === 0;
+  }
+
+  /** Keeps a copy of the bytes. Returns their placeholder, which must become the value of a property. */
+  add(bytes: Uint8Array): string {
+    this.#values.set(++this.#added, bytes.slice());
+    return `${MARK}${this.#added}`;
+  }
+
+  /** Returns the parts of the JSON with the values in place of their placeholders, and forgets the values. */
+  async expand(json: Uint8Array): Promise<Uint8Array[]> {
+    const parts: Uint8Array[] = [];
+    const searched = Buffer.from(json.buffer, json.byteOffset, json.length);
+    let start = 0;
+    for (let at; (at = searched.indexOf(MARK_JSON, start)) >= 0;) {
+      const numberAt = at + MARK_JSON.length, end = json.indexOf(QUOTE, numberAt);
+      const number = Number(DECODER.decode(json.subarray(numberAt, end)));
+      const value = this.#values.get(number);
+      this.#values.delete(number);
+      assertLocal(value !== undefined, "each placeholder has a value");
+      parts.push(json.subarray(start, at + 1));
+      parts.push(...await this.#asText(value) ?? await this.#asBase64(value));
+      start = end + 1;
+    }
+    parts.push(json.subarray(start));
+    return parts;
+  }
+
+  /** Returns `null` if the bytes are no text. */
+  async #asText(bytes: Uint8Array): Promise<Uint8Array[] | null> {
+    const parts = [Uint8Array.of(QUOTE)];
+    for (let at = 0, controls = 0; at < bytes.length && !this.#gone.aborted;) {
+      await this.#beginStep();
+      const piece = bytes.subarray(at, at = characterStart(bytes, at + STEP_BYTES));
+      controls += controlCharsIn(piece);
+      const text = controls > ESCAPED_SHARE_MAX * bytes.length ? null : maybeDecode(piece);
+      if (text === null) return null;
+      parts.push(ENCODER.encode(JSON.stringify(text)).subarray(1, -1));
+    }
+    return [...parts, Uint8Array.of(QUOTE)];
+  }
+
+  async #asBase64(bytes: Uint8Array): Promise<Uint8Array[]> {
+    const parts = [ENCODER.encode('{"base64":"')];
+    for (let at = 0; at < bytes.length && !this.#gone.aborted; at += STEP_BYTES) {
+      await this.#beginStep();
+      parts.push(ENCODER.encode(bytes.subarray(at, at + STEP_BYTES).toBase64()));
+    }
+    return [...parts, ENCODER.encode('"}')];
+  }
+
+  async #beginStep(): Promise<void> {
+    const turns = this.#turns;
+    if (turns.isTimeUp || turns.isSpent("encode")) await turns.next("encode");
+    turns.spend("encode", STEP_MS_MIN);
+  }
+}
+
+/** Moves a position back to the first byte of its character. */
+function characterStart(bytes: Uint8Array, position: number): number {
+  if (position >= bytes.length) return bytes.length;
+  let at = position;
+  while (position - at < CONTINUATION_BYTES_MAX && (bytes[at]! & 0xc0) === 0x80) at--;
+  return at;
+}
+
+function maybeDecode(bytes: Uint8Array): string | null {
+  try {
+    return DECODER.decode(bytes);
+  } catch {
+    return null;
+  }
+}

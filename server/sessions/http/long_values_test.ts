@@ -1,0 +1,54 @@
+import assert from "node:assert/strict";
+import { SimClock } from "../../../tests/sim/world/mod.ts";
+import { concatBytes } from "../../../world/mod.ts";
+import { LongValues } from "./long_values.ts";
+import { messageJson } from "./message_json.ts";
+
+const ENCODER = new TextEncoder();
+const LONG_BYTES = 2_200_000;
+
+function repeated(text: string): Uint8Array {
+  return ENCODER.encode(text.repeat(Math.ceil(LONG_BYTES / ENCODER.encode(text).length)));
+}
+
+function messageWith(value: Uint8Array) {
+  // The key imitates a placeholder.
+  const key = ENCODER.encode('":"\\ud8001"');
+  return { offset: 0, timestampMs: 0, key, value, headers: [{ name: ":", value }] };
+}
+
+const VALUES: Readonly<Record<string, Uint8Array>> = {
+  "a text whose characters span the steps": repeated('\ufeff😀é"\\\n\x01€aaa'),
+  "characters of four bytes": repeated("😀"),
+  "a text that ends with a wrong byte": concatBytes([repeated("a"), Uint8Array.of(0xf0)]),
+  "continuation bytes only": new Uint8Array(LONG_BYTES).fill(0x80),
+  "many control characters": repeated("aaaa\x01"),
+};
+
+for (const [name, value] of Object.entries(VALUES)) {
+  Deno.test(`LongValues.expand() writes the same JSON as messageJson() for ${name}`, async () => {
+    const clock = new SimClock(),
+      longValues = new LongValues(clock.turns, new AbortController().signal);
+    const short = ENCODER.encode(JSON.stringify(messageJson(0, messageWith(value), longValues)));
+    assert.ok(short.length < 1000);
+    const whole = concatBytes(await clock.settle(longValues.expand(short)));
+    const expected = JSON.stringify(messageJson(0, messageWith(value)));
+    assert.ok(new TextDecoder().decode(whole) === expected);
+    assert.ok(longValues.isEmpty);
+  });
+}
+
+Deno.test("LongValues.expand() lets others run between its steps", async () => {
+  const clock = new SimClock(),
+    longValues = new LongValues(clock.turns, new AbortController().signal);
+  const json = ENCODER.encode(JSON.stringify({ value: longValues.add(repeated("a")) }));
+  let hasOtherRun = false;
+  clock.soon(() => hasOtherRun = true);
+  assert.ok(await clock.settle(longValues.expand(json).then(() => hasOtherRun)));
+});
+
+Deno.test("LongValues.expand() stops when the client has hung up", async () => {
+  const clock = new SimClock(), longValues = new LongValues(clock.turns, AbortSignal.abort());
+  const json = ENCODER.encode(JSON.stringify({ value: longValues.add(repeated("a")) }));
+  assert.ok(concatBytes(await clock.settle(longValues.expand(json))).length < 1000);
+});
