@@ -35,6 +35,8 @@ const FORGOTTEN_PART = 1 / 8;
 const FULL_MS = 1000;
 /** A request looks so often for room that others take at the same time. */
 const ATTEMPTS = 10;
+/** Estimate for one more attempt, in milliseconds. */
+const RETRY_MS = 0.25;
 /** It is logged at most so often that old groups were forgotten, milliseconds. */
 const LOGGED_MS = 60_000;
 
@@ -197,6 +199,8 @@ export class GroupShares {
       } catch (error) {
         if (!(error instanceof GroupShareError) || attempt === ATTEMPTS) throw error;
         if (!await this.#search(owner(), error.bytes)) throw error;
+        // Hundreds of requests may have shared the search.
+        await this.#parts.clock.turns.admit("request", RETRY_MS);
       }
     }
   }
@@ -219,7 +223,7 @@ export class GroupShares {
     // ⛔ Y4: this node has a smaller budget than an earlier coordinator. That must not delete committed offsets.
     if (table.shares.total > table.shares.max) return false;
     const wanted = Math.max(missing, table.shares.usedBy(owner) * FORGOTTEN_PART);
-    const names = this.#oldest(owner, wanted);
+    const names = await this.#oldest(owner, wanted);
     if (names.length === 0) return false;
     this.#log(owner, names);
     const oldest = new Set(names);
@@ -240,16 +244,18 @@ export class GroupShares {
   }
 
   /** The names that were used least lately, of the owner and of removed users, until they have so many bytes. */
-  #oldest(owner: string, bytes: number): string[] {
-    const { cursors: { table }, hasMembers } = this.#parts;
-    const unused = [...table.names].filter(([name, { owner: other }]) =>
-      (other === owner || this.#isRemoved(other)) && !hasMembers(name)
-    ).sort(([, a], [, b]) => a.usedAt - b.usedAt);
+  async #oldest(owner: string, bytes: number): Promise<string[]> {
+    const { clock, cursors: { table }, hasMembers } = this.#parts;
+    const unused: { name: string; bytes: number; usedAt: number }[] = [];
+    await clock.turns.forEach(table.names, ([name, { bytes, owner: other, usedAt }]) => {
+      const isMeant = other === owner || this.#isRemoved(other);
+      if (isMeant && !hasMembers(name)) unused.push({ name, bytes, usedAt });
+    });
+    unused.sort((a, b) => a.usedAt - b.usedAt);
     const found: string[] = [];
     for (let i = 0, sum = 0; i < unused.length && sum < bytes; i++) {
-      const [name, named] = unused[i]!;
-      found.push(name);
-      sum += named.bytes + GROUP_BYTES;
+      found.push(unused[i]!.name);
+      sum += unused[i]!.bytes + GROUP_BYTES;
     }
     return found;
   }

@@ -203,7 +203,11 @@ export class Admission {
 
   async #retry<Result>(long: LongRead<Result>, bytes: number): Promise<Result> {
     const ended = this.#ended;
-    const { reservation, result } = await this.long.retry(long, bytes);
+    const bytesOf = (result: Result) => {
+      const resultBytes = long.bytesOf(result);
+      return resultBytes > READ_BYTES_MAX ? resultBytes : 0;
+    };
+    const { reservation, result } = await this.long.retry({ ...long, bytesOf }, bytes);
     if (ended !== this.#ended || this.#message !== null) reservation?.release();
     else this.#message = reservation;
     return result;

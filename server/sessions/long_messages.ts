@@ -1,5 +1,5 @@
 /**
- * Admits messages that are longer than the usual limit of a read. Such a message is always read whole, and its size is
+ * Admits messages that are longer than the limit of their read. Such a message is always read whole, and its size is
  * known only afterwards. So a read that finds no memory drops its result, waits, and reads again.
  *
  * @module
@@ -18,11 +18,18 @@ import type { ClientConnection } from "./client_connection.ts";
 export interface LongRead<Result> {
   /** @param isRetry Memory is reserved for the result, so the read must not wait for new messages. */
   readonly read: (isRetry: boolean) => Promise<Result>;
+  /** The memory to reserve for a result, in bytes. 0: it is short. */
   readonly bytesOf: (result: Result) => number;
   /** Undoes a read whose result is dropped. */
   readonly discard: (result: Result) => void;
   /** Maximum time to wait for memory, in milliseconds. */
   readonly timeoutMs: number;
+}
+
+/** Stored records that were read for a response. */
+interface ReadEntries extends Entries {
+  /** Up to this length they need no reservation, in bytes. Default: the usual limit of a read. */
+  readonly unreservedBytesMax?: number | undefined;
 }
 
 /** The long messages of one connection. It reads one at a time. */
@@ -42,27 +49,27 @@ export class LongMessages {
    *
    * @throws {UnavailableError} if there is no memory in time.
    */
-  read<Found extends Entries>(read: () => Promise<Found>): Promise<Found> {
+  read<Found extends ReadEntries>(read: () => Promise<Found>): Promise<Found> {
     const retry = async () => {
       const bytes = this.#lastBytes;
       this.#lastBytes = 0; // after a timeout, the next call measures its own result
-      const long = { read, bytesOf: storedBytes, discard, timeoutMs: REQUEST_TIMEOUT_MS };
+      const long = { read, bytesOf: longBytesOf, discard, timeoutMs: REQUEST_TIMEOUT_MS };
       const { reservation, result } = await this.retry(long, bytes);
       this.#lastBytes = reservation?.bytes ?? 0;
       return withReservation(result, reservation);
     };
     if (this.#lastBytes > 0) return retry();
     return read().then((found) => {
-      if (storedBytes(found) <= READ_BYTES_MAX) return found;
-      this.#lastBytes = storedBytes(found);
+      if (longBytesOf(found) === 0) return found;
+      this.#lastBytes = longBytesOf(found);
       return this.fitting(found) ?? retry();
     });
   }
 
   /** For a caller that must not wait. Releases the records and returns `null` if there is no memory. */
-  fitting<Found extends Entries>(found: Found): Found | null {
-    if (storedBytes(found) <= READ_BYTES_MAX) return found;
-    const reservation = this.tryReserve(storedBytes(found));
+  fitting<Found extends ReadEntries>(found: Found): Found | null {
+    if (longBytesOf(found) === 0) return found;
+    const reservation = this.tryReserve(longBytesOf(found));
     if (reservation !== null) return withReservation(found, reservation);
     discard(found);
     return null;
@@ -98,12 +105,12 @@ export class LongMessages {
       throw error;
     });
     const bytes = long.bytesOf(result);
-    if (bytes > READ_BYTES_MAX && bytes <= held.bytes) {
+    if (bytes > 0 && bytes <= held.bytes) {
       held.resize(bytes);
       return { result, reservation: held };
     }
     held.release();
-    if (bytes <= READ_BYTES_MAX) return { result, reservation: null };
+    if (bytes === 0) return { result, reservation: null };
     const reservation = this.tryReserve(bytes);
     if (reservation !== null) return { result, reservation };
     long.discard(result);
@@ -111,8 +118,8 @@ export class LongMessages {
   }
 }
 
-function storedBytes({ bytes }: Entries): number {
-  return bytes.length;
+function longBytesOf({ bytes, unreservedBytesMax = READ_BYTES_MAX }: ReadEntries): number {
+  return bytes.length > unreservedBytesMax ? bytes.length : 0;
 }
 
 function discard(found: Entries): void {

@@ -71,6 +71,8 @@ const RESPONSE_BYTES_MAX = 32 * 1024;
 const SMALL_FETCH_BYTES = 16 * 1024;
 /** Budget for the responses to many `GET`s at once. */
 const CONSUME_BYTES = READ_BYTES_MAX + RESPONSE_BYTES_MAX;
+/** Estimate for a command that neither appends nor reads records, in milliseconds. */
+const COMMAND_MS = 0.25;
 /** Up to so many `GET`s at once need no budget. */
 const SMALL_CONSUME_ENTRIES = 16;
 /**
@@ -388,7 +390,14 @@ export class ClientSession implements Session {
     const flushed = this.#flushBatches();
     if (flushed !== undefined) await flushed;
     if (kind === "GET") this.#gets = { topic, count: 1 };
-    else await this.#respond(kind, topic);
+    else if (kind === "FETCH") await this.#respond(kind, topic);
+    else {
+      // Hundreds of connections may have sent one in this turn.
+      const turn = this.#turns.admit("command", COMMAND_MS);
+      if (turn !== undefined) await turn;
+      await this.#respond(kind, topic);
+      this.#turns.finish("command", COMMAND_MS);
+    }
     // A short response isn't kept for a turn: others may have much to do.
     if (kind === "FETCH" || this.#reader.bufferedBytes > 0) await this.#pause();
   }
@@ -554,8 +563,13 @@ export class ClientSession implements Session {
     partition: string,
     wanted: FetchSpec,
     { hasMeta, isShared }: { hasMeta: boolean; isShared: boolean },
-  ): Promise<PackedEntries> {
+  ): Promise<PackedEntries & { unreservedBytesMax: number }> {
     const { release, ...spec } = this.#withBudget(wanted);
+    // ⛔ The first message is read whole. Otherwise each client that reads nothing would keep 1 MiB without any budget.
+    const unreservedBytesMax = Math.min(
+      2 * Math.max(spec.maxBytes, SMALL_FETCH_BYTES),
+      READ_BYTES_MAX,
+    );
     try {
       const shared = isShared ? this.#sharedPacks : null;
       const packing = { hasMeta, shared, unpacking: this.#unpacking };
@@ -565,7 +579,7 @@ export class ClientSession implements Session {
         entries.release?.();
         release();
       };
-      return { ...entries, release: releaseAll };
+      return { ...entries, release: releaseAll, unreservedBytesMax };
     } catch (error) {
       release();
       throw error;
