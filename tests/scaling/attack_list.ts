@@ -169,6 +169,12 @@ export const ATTACKS: Readonly<Record<string, Attack>> = {
     const paths = [`${topic}/keys/a`, `${topic}/keys`];
     return () => times(2, (i) => attacker.httpUnread(60, { method: "GET", path: paths[i]! }));
   },
+  "60 unread pages and 60 unread live streams, of 15 MB": async (attacker) => {
+    const topic = await attacker.createTopic();
+    await attacker.produce(zstdBatchOf({ value: letters(LONG_BYTES) }));
+    const paths = [`${topic}/messages?offset=0`, `${topic}/messages/live?offset=0`];
+    return () => times(2, (i) => attacker.httpUnread(60, { method: "GET", path: paths[i]! }));
+  },
   "60 unread jobs of 15 MB": async (attacker) => {
     const queue = `${await attacker.createTopic()}/queues/${attacker.name}`;
     await attacker.produce(zstdBatchOf({ value: letters(LONG_BYTES) }), { count: 60 });
@@ -185,6 +191,17 @@ export const ATTACKS: Readonly<Record<string, Attack>> = {
     return async () => {
       await attacker.http("POST", `${queue}/reject`, { receipts });
       await sleep(QUIET_MS);
+    };
+  },
+  "jobs of 1 MB, rejected and sent back in turn": async (attacker) => {
+    const queue = `${await attacker.createTopic()}/queues/${attacker.name}`;
+    await attacker.produce(zstdBatchOf({ value: letters(1_000_000) }), { count: 10 });
+    await attacker.http("PUT", queue, { settings: {} });
+    return async () => {
+      for (let round = 0; round < 20; round++) {
+        for (let i = 0; i < 10; i++) await attacker.http("POST", `${queue}/jobs/0/${i}/reject`, {});
+        await attacker.http("POST", `${queue}/send-back`, {});
+      }
     };
   },
   "300 extensions among 16,000 leases, and jobs that are delayed for a year": async (attacker) => {

@@ -85,10 +85,11 @@ export class Attacker {
         ...body !== undefined && { "content-type": "application/json" },
       },
       body: body === undefined ? null : JSON.stringify(body),
-    });
-    this.note(`${response.status}`);
-    const bytes = await response.arrayBuffer();
-    return response.ok ? bytes : null;
+    }).catch(() => null);
+    const bytes = await response?.arrayBuffer().catch(() => null) ?? null;
+    // The node disconnects a client whose request keeps memory for long while others wait for it.
+    this.note(bytes === null ? "closed" : `${response!.status}`);
+    return response?.ok ? bytes : null;
   }
 
   /** Takes jobs, and returns their receipts. `queue` is a path, and may have a query. */

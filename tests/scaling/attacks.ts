@@ -2,8 +2,9 @@
  * `deno run -A tests/scaling/attacks.ts [--together] [--memory MIB] [--only REGEX] [--script FILE]`: how a node serves
  * others while somebody attacks it. Meanwhile another client sends a `PUT` every 10 ms.
  *
- * Each attack (attack_list.ts) gets a new node. With `--together` all attack one node at once, and the exit code is 1 if
- * the node ends, or if the p99 is 100 ms or more. `--memory` runs the node in a cgroup with that limit. `--script`
+ * Each attack (attack_list.ts) gets a new node. With `--together` all attack one node at once, and the exit code is 1
+ * if the node ends, or if the p99 is 100 ms or more. The p99 is that of the first minute or of the whole run, whichever
+ * is higher: most attacks have ended after a minute. `--memory` runs the node in a cgroup with that limit. `--script`
  * measures another version: its `main.ts`.
  *
  * Latencies need a quiet machine. The processor time that the node's main thread spends during a `PUT` depends less on
@@ -43,13 +44,17 @@ const PUT_EVERY_MS = 10;
 const P99_MS_MAX = 100;
 /** Attacks are ended after this time, without their preparation, in milliseconds. */
 const ATTACK_MS_MAX = 120_000;
-/** The same with their preparation. */
+/** The `PUT`s of the first minute. */
+const EARLY_PUTS = 60_000 / PUT_EVERY_MS;
+/** Outcomes of a preparation that mean that the attack would miss its target. */
+const REFUSAL = /^([45]\d\d|ERR|closed)$/;
+/** Attacks are ended after this time with their preparation, in milliseconds. */
 const PROCESS_MS_MAX = 480_000;
 /** What they leave behind may still be at work. */
 const AFTER_MS = 3000;
 const MIB = 1024 * 1024;
 
-/** For each `PUT`, in milliseconds, sorted. */
+/** For each `PUT`, in milliseconds, in the order of sending. */
 interface Latencies {
   wallMs: number[];
   processorMs: number[];
@@ -87,7 +92,6 @@ async function putUntil(
     clearInterval(timer);
     client.close();
   }
-  for (const list of [wallMs, processorMs]) list.sort((a, b) => a - b);
   return { wallMs, processorMs };
 }
 
@@ -114,6 +118,8 @@ async function runAttacks(names: readonly string[], port: number): Promise<void>
     const attacker = new Attacker(port, `mallory${number}`);
     if (values.together) console.error(`preparing: ${name}`);
     prepared.push({ name, attacker, run: await ATTACKS[name]!(attacker) });
+    const refusal = attacker.outcomes.keys().find((outcome) => REFUSAL.test(outcome));
+    if (refusal !== undefined) throw new Error(`the preparation of "${name}" got ${refusal}`);
   }
   print("prepared");
   const timeout = sleep(ATTACK_MS_MAX).then(() => "unfinished");
@@ -169,11 +175,17 @@ async function measure(
     const problem = latencies instanceof Error ? latencies.message : "the attack has failed";
     return { cells: [problem, "", "", "", peak], isGood: false };
   }
-  const at = (sorted: number[], part: number) => sorted[Math.floor(part * (sorted.length - 1))]!;
   const { processorMs, wallMs } = latencies;
-  const timesMs = [wallMs, processorMs].flatMap((sorted) => [at(sorted, 0.99), at(sorted, 1)]);
+  const timesMs = [wallMs, processorMs].flatMap((all) => [
+    Math.max(quantileOf(all.slice(0, EARLY_PUTS), 0.99), quantileOf(all, 0.99)),
+    quantileOf(all, 1),
+  ]);
   const cells = [...timesMs.map((timeMs) => `${Math.ceil(timeMs)} ms`), peak];
   return { cells, isGood: node.isRunning && timesMs[0]! < P99_MS_MAX };
+}
+
+function quantileOf(values: readonly number[], part: number): number {
+  return values.toSorted((a, b) => a - b)[Math.floor(part * (values.length - 1))]!;
 }
 
 function createCgroup(): MemoryCgroup | null {
