@@ -1,6 +1,6 @@
 /**
  * Controls V8's garbage collector and glibc's allocator. V8's flags for this work only on the runtime's command line, so
- * these functions use V8's reaction to large buffers. Nobody touches those buffers, so they take only addresses.
+ * this uses V8's reaction to large buffers. Nobody touches those buffers, so they take only addresses.
  *
  * @module
  */
@@ -27,46 +27,49 @@ const KEPT_BYTES_MAX = 8 * MIB;
 /** A collection counts as ended after this time, in milliseconds. V8 may have marked the sentinel already. */
 const COLLECTION_MS_MAX = 2000;
 
-let collect: (() => void) | undefined;
-/** One of them is dropped for each collection, and shows its end. They wait here to reach the old generation. */
-const sentinels = [{}, {}, {}];
-/** When the present collection began; `null`: there is none. */
-let begunMs: number | null = null;
-const ends = new FinalizationRegistry<number>((ofMs) => {
-  if (ofMs === begunMs) begunMs = null;
-});
+/** One per process. */
+export class GarbageCollector {
+  #collectAll: (() => void) | undefined;
+  /** One of them is dropped for each collection, and shows its end. They wait here to reach the old generation. */
+  readonly #sentinels = [{}, {}, {}];
+  /** When the present collection began; `null`: there is none. */
+  #begunMs: number | null = null;
+  readonly #ends = new FinalizationRegistry<number>((begunMs) => {
+    if (begunMs === this.#begunMs) this.#begunMs = null;
+  });
 
-/** Whether a collection of {@link beginCollection} is in progress. */
-export function isCollecting(): boolean {
-  return begunMs !== null && performance.now() - begunMs < COLLECTION_MS_MAX;
-}
-
-/** Frees the buffers that have died young. It takes some milliseconds, whatever the size of the heap. */
-export function collectYoung(): void {
-  if (!isCollecting()) withBallast(YOUNG_BYTES, () => new ArrayBuffer(EXTERNAL_BYTES));
-}
-
-/** Starts a collection of the whole heap. V8 marks in steps of some milliseconds, for about 1 ms per MiB of the heap. */
-export function beginCollection(): void {
-  if (isCollecting()) return;
-  begunMs = performance.now();
-  ends.register(sentinels.shift()!, begunMs);
-  sentinels.push({});
-  const { external, heapTotal, heapUsed } = Deno.memoryUsage();
-  const roomBytes = HEAP_LIMITS_MAX * getHeapStatistics().heap_size_limit - heapTotal - external;
-  const neededBytes = MARKING_GROWTH.factor * heapUsed + MARKING_GROWTH.bytes;
-  withBallast(Math.max(0, Math.floor(Math.min(neededBytes, roomBytes))), () => {});
-}
-
-/** Collects all garbage at once. It stops the node for about 2 ms per MiB of the heap. */
-export function collectAll(): void {
-  if (collect === undefined) {
-    // The flag applies only to contexts that are created afterwards.
-    setFlagsFromString("--expose-gc");
-    collect = runInNewContext("gc") as () => void;
+  /** Whether a collection of {@link begin} is in progress. */
+  get isCollecting(): boolean {
+    return this.#begunMs !== null && performance.now() - this.#begunMs < COLLECTION_MS_MAX;
   }
-  collect();
-  trimMalloc();
+
+  /** Frees the buffers that have died young. It takes some milliseconds, whatever the size of the heap. */
+  collectYoung(): void {
+    if (!this.isCollecting) withBallast(YOUNG_BYTES, () => new ArrayBuffer(EXTERNAL_BYTES));
+  }
+
+  /** Starts a collection of the whole heap. V8 marks in short steps, for about 1 ms per MiB of the heap in all. */
+  begin(): void {
+    if (this.isCollecting) return;
+    this.#begunMs = performance.now();
+    this.#ends.register(this.#sentinels.shift()!, this.#begunMs);
+    this.#sentinels.push({});
+    const { external, heapTotal, heapUsed } = Deno.memoryUsage();
+    const roomBytes = HEAP_LIMITS_MAX * getHeapStatistics().heap_size_limit - heapTotal - external;
+    const neededBytes = MARKING_GROWTH.factor * heapUsed + MARKING_GROWTH.bytes;
+    withBallast(Math.max(0, Math.floor(Math.min(neededBytes, roomBytes))), () => {});
+  }
+
+  /** Collects all garbage at once. It stops the node for about 2 ms per MiB of the heap. */
+  collectAll(): void {
+    if (this.#collectAll === undefined) {
+      // The flag applies only to contexts that are created afterwards.
+      setFlagsFromString("--expose-gc");
+      this.#collectAll = runInNewContext("gc") as () => void;
+    }
+    this.#collectAll();
+    trimMalloc();
+  }
 }
 
 /** glibc keeps the memory of the buffers that were collected, unless it is asked to give it back. */

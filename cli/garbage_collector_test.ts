@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { beginCollection, collectAll, isCollecting } from "./garbage_collector.ts";
+import { GarbageCollector } from "./garbage_collector.ts";
 
 const MIB = 1024 * 1024;
 const WAIT_MS_MAX = 60_000;
@@ -17,22 +17,24 @@ async function collectUntil(mib: number, collect: () => void): Promise<void> {
   }
 }
 
-Deno.test("collectAll() works in this version of the runtime", () => {
+Deno.test("GarbageCollector.collectAll() works in this version of the runtime", () => {
+  const collector = new GarbageCollector();
   const beforeMib = externalMib();
   for (let i = 0; i < 4; i++) new Uint8Array(4 * MIB).fill(1);
-  collectAll();
-  collectAll();
+  collector.collectAll();
+  collector.collectAll();
   assert.ok(externalMib() < beforeMib + 4);
 });
 
-Deno.test("beginCollection() frees old buffers, and leaves no ballast behind", async () => {
+Deno.test("GarbageCollector.begin() frees old buffers, and leaves no ballast behind", async () => {
+  const collector = new GarbageCollector();
   const kept = Array.from({ length: 16 }, () => new Uint8Array(MIB));
-  collectAll();
-  collectAll();
+  collector.collectAll();
+  collector.collectAll();
   const beforeMib = externalMib();
   kept.length = 0;
-  beginCollection();
-  assert.ok(isCollecting());
+  collector.begin();
+  assert.ok(collector.isCollecting);
   assert.ok(externalMib() < beforeMib + 16);
-  await collectUntil(beforeMib - 8, beginCollection);
+  await collectUntil(beforeMib - 8, () => collector.begin());
 });

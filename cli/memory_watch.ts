@@ -9,14 +9,7 @@
  */
 
 import type { Logger, Scheduler, Throttle } from "../world/mod.ts";
-import {
-  beginCollection,
-  collectAll,
-  collectYoung,
-  isCollecting,
-  trimMalloc,
-  unmapLargeBuffers,
-} from "./garbage_collector.ts";
+import { type GarbageCollector, trimMalloc, unmapLargeBuffers } from "./garbage_collector.ts";
 
 const MIB = 1024 * 1024;
 /**
@@ -25,11 +18,11 @@ const MIB = 1024 * 1024;
  */
 const COLLECTIONS = {
   /** Only the young generation. Most long messages die there. */
-  young: { from: 0.65, growth: 0.025, run: collectYoung },
+  young: { from: 0.65, growth: 0.025, method: "collectYoung" },
   /** The whole heap, in steps. It follows a young collection that has not freed enough. */
-  incremental: { from: 0.72, growth: 0.06, run: beginCollection },
+  incremental: { from: 0.72, growth: 0.06, method: "begin" },
   /** The whole heap, while the node stands still. Only memory that the kernel can't evict counts for this one. */
-  full: { from: 0.94, growth: 0.03, run: collectAll },
+  full: { from: 0.94, growth: 0.03, method: "collectAll" },
 } as const;
 /** Above this part of the budget, work that allocates megabytes waits for the end of each collection. */
 const TIGHT_FROM = 0.78;
@@ -145,7 +138,7 @@ export class MemoryPressure {
 /** Runs until the process ends, and doesn't keep it from ending. */
 export function watchMemory(
   budgetBytes: number,
-  { logger, turns }: { logger: Logger; turns: Scheduler },
+  { collector, logger, turns }: { collector: GarbageCollector; logger: Logger; turns: Scheduler },
 ): void {
   const pressure = new MemoryPressure(budgetBytes);
   let isUnmapping = false, warnedMs = -Infinity;
@@ -153,20 +146,20 @@ export function watchMemory(
   let trimMs: number | null = null;
   const measure = () => {
     const nowMs = performance.now();
-    if (trimMs !== null && isCollecting()) trimMs = nowMs + SWEEP_MS;
+    if (trimMs !== null && collector.isCollecting) trimMs = nowMs + SWEEP_MS;
     if (trimMs !== null && nowMs >= trimMs) {
       trimMs = null;
       trimMalloc();
     }
     const { rss } = Deno.memoryUsage();
     const fileBytes = rss >= COLLECTIONS.full.from * budgetBytes ? readFileBytes() : 0;
-    const sample = { nowMs, fileBytes, residentBytes: rss, isCollecting: isCollecting() };
+    const sample = { nowMs, fileBytes, residentBytes: rss, isCollecting: collector.isCollecting };
     const { collection, throttle } = pressure.remedyFor(sample);
     turns.throttle(throttle);
     if (collection !== null) {
       if (!isUnmapping) unmapLargeBuffers();
       isUnmapping = true;
-      COLLECTIONS[collection].run();
+      collector[COLLECTIONS[collection].method]();
       trimMs ??= nowMs + SWEEP_MS;
     }
     if (rss - fileBytes > budgetBytes && nowMs - warnedMs >= WARNING_INTERVAL_MS) {

@@ -8,7 +8,7 @@
  */
 
 import { getHeapSpaceStatistics } from "node:v8";
-import { beginCollection, trimMalloc } from "./garbage_collector.ts";
+import { type GarbageCollector, trimMalloc } from "./garbage_collector.ts";
 
 const LOOK_EVERY_MS = 2000;
 /** A collection stops the node for a time that grows with the heap. So the old generation may grow by both of these. */
@@ -34,13 +34,13 @@ export class GarbageWatch {
 }
 
 /** Runs until the process ends, and doesn't keep it from ending. */
-export function watchOldGarbage(): void {
+export function watchOldGarbage(collector: GarbageCollector): void {
   const watch = new GarbageWatch();
   let wasDue = false;
   Deno.unrefTimer(setInterval(() => {
     if (wasDue) trimMalloc();
     const old = getHeapSpaceStatistics().find(({ space_name }) => space_name === "old_space");
     wasDue = watch.isDue(old?.space_used_size ?? 0);
-    if (wasDue) beginCollection();
+    if (wasDue) collector.begin();
   }, LOOK_EVERY_MS));
 }

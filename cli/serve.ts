@@ -42,6 +42,7 @@ import {
 } from "./common/mod.ts";
 import { logCrashes } from "./crash_log.ts";
 import { chooseMemoryBytes, readMemoryLimits } from "./memory_limit.ts";
+import { GarbageCollector } from "./garbage_collector.ts";
 import { watchMemory } from "./memory_watch.ts";
 import { watchOldGarbage } from "./old_garbage.ts";
 import { hideFromOthers, prepareDataDirectory, volumeOf } from "./data_directory.ts";
@@ -81,7 +82,6 @@ export async function serve(
   const log = openLog(plan);
   const { logger } = log;
   logCrashes(logger);
-  watchOldGarbage();
   signals.stop.addEventListener("abort", () => {
     const signal = signals.stop.reason.message;
     logger.log("info", `Stopping (${signal}). A second signal stops the node at once`);
@@ -194,7 +194,9 @@ async function serveFrom(
     certificateWatch.start();
     logger.log("info", `Walrus ${VERSION}`, { node: plan.config.nodeId, dataDir });
     const memoryBytes = chooseMemoryBytes(plan.memoryBytes, { ...readMemoryLimits(), logger });
-    watchMemory(memoryBytes, { logger, turns: clock.turns });
+    const collector = new GarbageCollector();
+    watchOldGarbage(collector);
+    watchMemory(memoryBytes, { collector, logger, turns: clock.turns });
     const config = {
       ...plan.config,
       memoryBytes,

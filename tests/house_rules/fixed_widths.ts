@@ -26,6 +26,7 @@ const HELPERS: readonly string[] = [
 const REVIEWED: Readonly<Record<string, string>> = {
   "cli/bench/load.ts": "requests in flight",
   "cli/common/terminal.ts": "only waits on it",
+  "cli/garbage_collector.ts": "constants",
   "ffi/held_signals.ts": "a constant",
   "ffi/native_network.ts": "a port",
   "ffi/reactor.ts": "descriptors and slots; callers check lengths",
