@@ -12,6 +12,8 @@ import { openLibc } from "../world/real/mod.ts";
 const MIB = 1024 * 1024;
 /** V8 starts to mark when the heap and the buffers have grown by at most this multiple of the heap, and these bytes. */
 const MARKING_GROWTH = { factor: 4, bytes: 256 * MIB } as const;
+/** A ballast of this part of the heap and the buffers causes no long pause, also while V8 marks. */
+const SAFE_GROWTH = 0.4;
 /** Above about this multiple of the heap's limit, V8 marks in one pause. In a container, that limit may be low. */
 const HEAP_LIMITS_MAX = 1.4;
 /** V8 collects the young generation at the next allocation of a buffer when young buffers have this size, in bytes. */
@@ -24,19 +26,27 @@ const M_TRIM_THRESHOLD = -1, M_MMAP_THRESHOLD = -3;
 const MAPPED_BYTES_MIN = 2 * MIB;
 /** Free memory that glibc keeps at the end of an arena, in bytes. */
 const KEPT_BYTES_MAX = 8 * MIB;
-/** A collection counts as ended after this time, in milliseconds. V8 may have marked the sentinel already. */
+/** A collection counts as ended after this time, in milliseconds. V8 may not have started it. */
 const COLLECTION_MS_MAX = 2000;
 
 /** One per process. */
 export class GarbageCollector {
   #collectAll: (() => void) | undefined;
-  /** One of them is dropped for each collection, and shows its end. They wait here to reach the old generation. */
+  /** One of them is always garbage, and shows the end of a collection. They wait here to reach the old generation. */
   readonly #sentinels = [{}, {}, {}];
+  readonly #ends = new FinalizationRegistry<null>(() => {
+    this.#isNearLimit ||= this.#begunMs === null;
+    this.#begunMs = null;
+    this.#dropSentinel();
+  });
   /** When the present collection began; `null`: there is none. */
   #begunMs: number | null = null;
-  readonly #ends = new FinalizationRegistry<number>((begunMs) => {
-    if (begunMs === this.#begunMs) this.#begunMs = null;
-  });
+  /** Whether V8 collects by itself. Then its limit is near, and it may be marking at any time. */
+  #isNearLimit = false;
+
+  constructor() {
+    this.#dropSentinel();
+  }
 
   /** Whether a collection of {@link begin} is in progress. */
   get isCollecting(): boolean {
@@ -51,12 +61,14 @@ export class GarbageCollector {
   /** Starts a collection of the whole heap. V8 marks in short steps, for about 1 ms per MiB of the heap in all. */
   begin(): void {
     if (this.isCollecting) return;
+    // The last ballast was too small to start a collection.
+    if (this.#begunMs !== null) this.#isNearLimit = false;
     this.#begunMs = performance.now();
-    this.#ends.register(this.#sentinels.shift()!, this.#begunMs);
-    this.#sentinels.push({});
     const { external, heapTotal, heapUsed } = Deno.memoryUsage();
     const roomBytes = HEAP_LIMITS_MAX * getHeapStatistics().heap_size_limit - heapTotal - external;
-    const neededBytes = MARKING_GROWTH.factor * heapUsed + MARKING_GROWTH.bytes;
+    const neededBytes = this.#isNearLimit
+      ? SAFE_GROWTH * (heapUsed + external)
+      : MARKING_GROWTH.factor * heapUsed + MARKING_GROWTH.bytes;
     withBallast(Math.max(0, Math.floor(Math.min(neededBytes, roomBytes))), () => {});
   }
 
@@ -69,6 +81,11 @@ export class GarbageCollector {
     }
     this.#collectAll();
     trimMalloc();
+  }
+
+  #dropSentinel(): void {
+    this.#ends.register(this.#sentinels.shift()!, null);
+    this.#sentinels.push({});
   }
 }
 
@@ -88,7 +105,7 @@ export function unmapLargeBuffers(): void {
 }
 
 /**
- * ⛔ Not during a collection, and the ballast is freed at once. When V8 is far above its limit while it marks, it
+ * ⛔ The ballast is freed at once, and a large one is not used during a collection. When V8 is far above its limit while it marks, it
  * finishes in one long pause.
  */
 function withBallast(bytes: number, work: () => void): void {

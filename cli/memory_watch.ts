@@ -30,6 +30,11 @@ const TIGHT_FROM = 0.78;
 const NO_ROOM_FROM = 0.89;
 /** There, this growth makes an incremental collection due. */
 const NO_ROOM_GROWTH = 0.025;
+/**
+ * After this time without room, a full collection makes room, in milliseconds: it also shrinks V8's heap. ⛔ It comes
+ * before the longest pause below ends. Otherwise a large step would begin at the limit.
+ */
+const NO_ROOM_MS_MAX = 28_000;
 /** The pause after a large step, by the part of the budget above which it applies. It ends when memory is free again. */
 const LARGE_STEP_PAUSES = [
   { from: NO_ROOM_FROM, pauseMs: 30_000 },
@@ -75,6 +80,8 @@ export class MemoryPressure {
   /** The last collection, until the first measurement after its end. */
   #last: Collection | null = null;
   #wasStopped = false;
+  /** When a full collection must make room; `null`: there is room. `Infinity`: one has run, and has not helped. */
+  #roomDueMs: number | null = null;
   /** The step that has caused a collection still uses its memory. So another collection must follow. */
   #isFollowUpDue = false;
 
@@ -109,6 +116,12 @@ export class MemoryPressure {
     const isIncrementalDue = this.#isDue("incremental", residentBytes);
     const isCritical = residentBytes - fileBytes >= COLLECTIONS.full.from * this.#budgetBytes;
     if (this.#isDue("full", residentBytes) && isCritical) return "full";
+    const hasRoom = residentBytes < NO_ROOM_FROM * this.#budgetBytes;
+    this.#roomDueMs = hasRoom ? null : this.#roomDueMs ?? nowMs + NO_ROOM_MS_MAX;
+    if (nowMs >= (this.#roomDueMs ?? Infinity)) {
+      this.#roomDueMs = Infinity;
+      return "full";
+    }
     if (nowMs < this.#sweepEndMs) return null;
     const hasYoungEnded = this.#last === "young";
     this.#last = null;

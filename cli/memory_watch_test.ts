@@ -53,3 +53,12 @@ Deno.test("MemoryPressure lets stopped work run although garbage grows all the t
   const stops = [780, 810, 840, 870].map((mib) => process.measure(mib).throttle.isStopped);
   assert.deepEqual(stops, [true, true, false, true]);
 });
+
+Deno.test("MemoryPressure makes room once, before the pause after a large step ends", () => {
+  const process = new Process();
+  const { afterLargeStepMs } = process.measure(900).throttle;
+  const fullsInPause = () =>
+    process.collections(Array(afterLargeStepMs / INTERVAL_MS - 1).fill(900))
+      .filter((collection) => collection === "full").length;
+  assert.deepEqual([fullsInPause(), fullsInPause()], [1, 0]);
+});
