@@ -222,7 +222,9 @@ function valueOf(field: FieldLayout, target: KafkaTarget): unknown {
     if (load === undefined || !/^partition/.test(name)) return [element];
     return Array.from({ length: load.partitions }, (_, index) => withPartition(element, index));
   }
-  if (load && /^group(s|Ids?|sNames)?$/.test(name)) return `${target.api}-${load.client}`;
+  if (load && /^group(s|Ids?|sNames)?$/.test(name)) {
+    return `${target.api.includes("Share") ? "q" : target.api}${load.client}`;
+  }
   if (type === "records") return load?.records ?? keyedBatch([{ key: "k", value: "v" }]);
   if (type === "uuid") return target.topicId;
   if (type === "id64") return missing || 0n;
