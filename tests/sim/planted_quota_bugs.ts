@@ -69,8 +69,8 @@ export const PLANTED_QUOTA_BUGS: Readonly<Record<string, PlantedBug>> = {
   }),
   textHeartbeatDelayed: bug("L3: … and a text member", [SIMULATION, "text member"], {
     file: "server/sessions/text/client_session.ts",
-    from: "this.#connection.letPass();",
-    to: "{}",
+    from: 'kind === "HEARTBEAT" || kind === "AUTH"',
+    to: 'kind === "AUTH"',
   }),
   heartbeatEvadesQuota: bug("L3: … and nothing else passes", [SIMULATION, "with each request"], {
     file: "server/sessions/client_connection.ts",

@@ -6,8 +6,9 @@
  */
 
 import assert from "node:assert/strict";
+import { setFlagsFromString } from "node:v8";
+import { runInNewContext } from "node:vm";
 import { MAX_FRAME_BYTES_MAX, PARTITIONS_MAX } from "../../server/common/mod.ts";
-import { exposeCollector } from "../../cli/memory_watch.ts";
 import type { Connection } from "../../world/mod.ts";
 import { keyedBatch } from "../helpers/messages/mod.ts";
 import { connectTo, encodeHttpRequest } from "./http_client.ts";
@@ -33,7 +34,8 @@ const RESPONSE_SHARES = /^(connections|request_state|responses)$/;
 /** What the simulated network takes of a response that nobody reads, in bytes. */
 const SOCKET_BYTES_MAX = 300_000;
 
-const collect = exposeCollector();
+setFlagsFromString("--expose-gc");
+const collect: () => void = runInNewContext("gc");
 
 /** The clients of one node, and the memory that they make it keep. */
 class Clients {
