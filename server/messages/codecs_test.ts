@@ -95,9 +95,12 @@ for (const [codec, packed] of Object.entries(BOMBS) as [Codec, Uint8Array][]) {
 }
 
 Deno.test("unpackRecords() keeps no long buffer for a frame that declares too much", () => {
-  // A frame of zstd without its length, with 100 compressed blocks that are empty.
+  // A frame of zstd without its length, with one raw byte, and 100 compressed blocks that are empty.
   const block = (isLast: boolean) => [2 << 3 | 2 << 1 | Number(isLast), 0, 0, 0, 0];
   const blocks = Array.from({ length: 100 }, (_, i) => block(i === 99)).flat();
-  const records = unpackRecords("zstd", Uint8Array.of(0x28, 0xb5, 0x2f, 0xfd, 0, 0, ...blocks));
-  assert.deepEqual([records.length, records.buffer.byteLength], [0, 0]);
+  const records = unpackRecords(
+    "zstd",
+    Uint8Array.of(0x28, 0xb5, 0x2f, 0xfd, 0, 0, 1 << 3, 0, 0, 7, ...blocks),
+  );
+  assert.deepEqual([records.length, records.buffer.byteLength], [1, 1]);
 });
