@@ -16,6 +16,8 @@ import { ConnectionStream } from "./connection_stream.ts";
 export const PIPELINED_MAX = 64;
 /** The same for their heads together, characters: a thousand strangers may do that at once. */
 const HEADS_CHARS_MAX = 64 * 1024;
+/** Memory of such a request besides its head, in bytes. */
+const PIPELINED_BYTES = 6 * 1024;
 
 /** The part of the HTTP server that a session needs. */
 export interface SessionServer {
@@ -68,16 +70,15 @@ export class HttpSession implements Session {
     this.#load = load;
     this.admission = new Admission(client, { decompresses: true });
     this.stream = new ConnectionStream(client);
+    // Both listeners run before those of `node:http`.
+    this.stream.once("end", client.guard.wrap(() => this.#destroyRequests()));
     this.stream.once(
       "close",
       client.guard.wrap(() => {
         this.#ended.resolve();
-        for (const [request, onClosed] of this.#open) {
-          // `node:http` would make an error with a trace for each: half a millisecond, for maybe thousands at once.
-          if (request.complete) request.destroy();
-          // A pipelined response that never got the connection has no event "close".
-          onClosed();
-        }
+        this.#destroyRequests();
+        // A pipelined response that never got the connection has no event "close".
+        for (const onClosed of this.#open.values()) onClosed();
       }),
     );
     // Without a listener, a broken connection would end the process.
@@ -90,7 +91,9 @@ export class HttpSession implements Session {
   }
 
   get bufferedBytes(): number {
-    return this.stream.bufferedBytes + this.bodyBytes;
+    const pipelined = this.#open.size - 1;
+    const pipelinedBytes = pipelined > 0 ? pipelined * PIPELINED_BYTES + this.#headChars : 0;
+    return this.stream.bufferedBytes + this.bodyBytes + pipelinedBytes;
   }
 
   /** A part of a request's head doesn't count: a client could send one byte now and then, forever. */
@@ -165,7 +168,8 @@ export class HttpSession implements Session {
     this.#answered = promise;
     await before;
     const { turns } = this.client.budgets;
-    if (turns.isTimeUp) await turns.nextAfter(this.#open.size);
+    // Requests of a closed connection need no turn. Thousands would wait in a lane, and keep their memory.
+    if (!this.stream.destroyed && turns.isTimeUp) await turns.nextAfter(this.#open.size);
     try {
       if (!this.stream.destroyed) await answer().then(() => closed);
     } finally {
@@ -186,5 +190,10 @@ export class HttpSession implements Session {
     const head = "HTTP/1.1 408 Request Timeout\r\nContent-Type: text/plain; charset=utf-8\r\n" +
       `Content-Length: ${Buffer.byteLength(body)}\r\nConnection: close\r\n\r\n`;
     this.client.connection.end(Buffer.from(head + body));
+  }
+
+  /** `node:http` would give each an error with a trace: half a millisecond and 2 KB, for maybe thousands at once. */
+  #destroyRequests(): void {
+    for (const request of this.#open.keys()) if (request.complete) request.destroy();
   }
 }

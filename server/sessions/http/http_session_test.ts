@@ -1,4 +1,6 @@
 import assert from "node:assert/strict";
+import { subscribe, unsubscribe } from "node:diagnostics_channel";
+import type { IncomingMessage } from "node:http";
 import { crc32cByTables } from "../../../storage/mod.ts";
 import { type Connection, sleep } from "../../../world/mod.ts";
 import { RealClock } from "../../../world/real/mod.ts";
@@ -20,6 +22,7 @@ const FRAME_BYTES_MAX = 100_000;
 
 /** A client of a node with a broker in memory. */
 class TestClient {
+  readonly clock = new RealClock();
   readonly session: Session;
   readonly ended: Promise<void>;
   readonly #own: Connection;
@@ -46,7 +49,7 @@ class TestClient {
     const [own, served] = connectedEnds();
     this.#own = own;
     this.served = served;
-    const clock = new RealClock();
+    const { clock } = this;
     this.#longMessages = other === undefined ? new MemoryPool(9e6, clock) : other.#longMessages;
     const memory = this.memory = other?.memory ?? new MemoryBroker();
     const broker = Object.assign(memory, {
@@ -236,6 +239,33 @@ Deno.test("HttpSession handles requests that come together one after the other, 
   assert.equal(most, 1);
   await client.send(request.repeat(PIPELINED_MAX + 1));
   await client.ended;
+});
+
+Deno.test("HttpSession counts requests that wait, and drops them cheaply when the client leaves", async () => {
+  const requests: IncomingMessage[] = [];
+  const onRequest = (event: unknown) => {
+    requests.push((event as { request: IncomingMessage }).request);
+  };
+  subscribe("http.server.request.start", onRequest);
+  const login = Promise.withResolvers<void>();
+  const client = new TestClient({ logIn: () => login.promise });
+  const request = "GET /v1/nothing HTTP/1.1\nHost: localhost\nAuthorization: Basic YTpi\n\n";
+  await client.send(request.repeat(50));
+  await until(() => requests.length === 50);
+  unsubscribe("http.server.request.start", onRequest);
+  assert.ok(client.session.bufferedBytes > 50 * 5000);
+
+  client.close();
+  await until(() => requests.every(({ destroyed }) => destroyed));
+  assert.ok(requests.every(({ errored }) => errored === null), "none has an error with a trace");
+  let turns = 0;
+  Object.defineProperties(client.clock.turns, {
+    isTimeUp: { value: true },
+    nextAfter: { value: () => Promise.resolve(void turns++) },
+  });
+  login.resolve();
+  await client.ended;
+  assert.ok(turns < 5, `${turns} turns`);
 });
 
 Deno.test("HttpSession doesn't keep many long heads of requests that wait", async () => {
