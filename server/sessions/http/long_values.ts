@@ -8,7 +8,7 @@
  * @module
  */
 
-import { Buffer } from "node:buffer";
+import { Buffer, isUtf8 } from "node:buffer";
 import { assertLocal, type Scheduler } from "../../../world/mod.ts";
 import { PIECE_BYTES } from "../mod.ts";
 import { controlCharsIn, ESCAPED_SHARE_MAX } from "./message_json.ts";
@@ -29,13 +29,22 @@ const CONTINUATION_BYTES_MAX = 3;
 
 const ENCODER = new TextEncoder();
 const DECODER = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
+/** How JSON writes each byte of a text. */
+const ESCAPED = Array.from(
+  { length: 256 },
+  (_, byte) =>
+    byte < 0x80
+      ? ENCODER.encode(JSON.stringify(String.fromCharCode(byte)).slice(1, -1))
+      : Uint8Array.of(byte),
+);
+const ESCAPED_LENGTHS = Uint8Array.from(ESCAPED, ({ length }) => length);
 
 /** The long values of one response. */
 export class LongValues {
   readonly #turns: Scheduler;
   readonly #gone: AbortSignal;
   /** By the numbers of their placeholders. */
-  readonly #values: Map<number, Uint8Array> = new Map();
+  readonly #values: Map<number, Uint8Array<ArrayBuffer>> = new Map();
   #added = 0;
 
   /** @param gone Aborts when the client has hung up. Its memory is released then, so the conversion is cut short. */
@@ -50,7 +59,7 @@ export class LongValues {
 
   /** Keeps a copy of the bytes. Returns their placeholder, which must become the value of a property. */
   add(bytes: Uint8Array): string {
-    this.#values.set(++this.#added, bytes.slice());
+    this.#values.set(++this.#added, new Uint8Array(bytes));
     return `${MARK}${this.#added}`;
   }
 
@@ -67,6 +76,8 @@ export class LongValues {
       assertLocal(value !== undefined, "each placeholder has a value");
       parts.push(json.subarray(start, at + 1));
       parts.push(...await this.#asText(value) ?? await this.#asBase64(value));
+      // Frees the copy now. It has survived several turns, so only a collection of the whole heap would.
+      value.buffer.transfer(0);
       start = end + 1;
     }
     parts.push(json.subarray(start));
@@ -75,14 +86,15 @@ export class LongValues {
 
   /** Returns `null` if the bytes are no text. */
   async #asText(bytes: Uint8Array): Promise<Uint8Array[] | null> {
-    const parts = [Uint8Array.of(QUOTE)];
+    const parts: Uint8Array[] = [Uint8Array.of(QUOTE)];
     for (let at = 0, controls = 0; at < bytes.length && !this.#gone.aborted;) {
       await this.#beginStep();
       const piece = bytes.subarray(at, at = characterStart(bytes, at + STEP_BYTES));
-      controls += controlCharsIn(piece);
-      const text = controls > ESCAPED_SHARE_MAX * bytes.length ? null : maybeDecode(piece);
-      if (text === null) return null;
-      parts.push(ENCODER.encode(JSON.stringify(text)).subarray(1, -1));
+      if (!isUtf8(piece)) return null;
+      const lengthBytes = escapedLengthOf(piece);
+      if (lengthBytes > piece.length) controls += controlCharsIn(piece);
+      if (controls > ESCAPED_SHARE_MAX * bytes.length) return null;
+      parts.push(escapedCopyOf(piece, lengthBytes));
     }
     return [...parts, Uint8Array.of(QUOTE)];
   }
@@ -111,10 +123,20 @@ function characterStart(bytes: Uint8Array, position: number): number {
   return at;
 }
 
-function maybeDecode(bytes: Uint8Array): string | null {
-  try {
-    return DECODER.decode(bytes);
-  } catch {
-    return null;
+function escapedLengthOf(text: Uint8Array): number {
+  let lengthBytes = 0;
+  for (let at = 0; at < text.length; at++) lengthBytes += ESCAPED_LENGTHS[text[at]!]!;
+  return lengthBytes;
+}
+
+/** Works on bytes. Decoding and `JSON.stringify` would leave two long strings as garbage. */
+function escapedCopyOf(text: Uint8Array, lengthBytes: number): Uint8Array {
+  if (lengthBytes === text.length) return text.slice();
+  const copy = new Uint8Array(lengthBytes);
+  for (let from = 0, to = 0; from < text.length; from++) {
+    const byte = text[from]!, length = ESCAPED_LENGTHS[byte]!;
+    if (length === 1) copy[to++] = byte;
+    else for (let at = 0; at < length; at++) copy[to++] = ESCAPED[byte]![at]!;
   }
+  return copy;
 }

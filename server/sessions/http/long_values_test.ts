@@ -19,6 +19,10 @@ function messageWith(value: Uint8Array) {
 
 const VALUES: Readonly<Record<string, Uint8Array>> = {
   "a text whose characters span the steps": repeated('\ufeff😀é"\\\n\x01€aaa'),
+  "all characters of ASCII": repeated(
+    String.fromCharCode(...Array(128).keys()).padEnd(1000, "a"),
+  ),
+  "an encoded surrogate": concatBytes([repeated("a"), Uint8Array.of(0xed, 0xa0, 0x80)]),
   "characters of four bytes": repeated("😀"),
   "a text that ends with a wrong byte": concatBytes([repeated("a"), Uint8Array.of(0xf0)]),
   "continuation bytes only": new Uint8Array(LONG_BYTES).fill(0x80),
@@ -45,6 +49,17 @@ Deno.test("LongValues.expand() lets others run between its steps", async () => {
   let hasOtherRun = false;
   clock.soon(() => hasOtherRun = true);
   assert.ok(await clock.settle(longValues.expand(json).then(() => hasOtherRun)));
+});
+
+Deno.test("LongValues.expand() frees its copy of a value at once", async () => {
+  const clock = new SimClock(),
+    longValues = new LongValues(clock.turns, new AbortController().signal);
+  const value = new Uint8Array(15_000_000).fill(0x61);
+  const json = ENCODER.encode(JSON.stringify({ value: longValues.add(value) }));
+  const beforeBytes = Deno.memoryUsage().external;
+  const parts = await clock.settle(longValues.expand(json));
+  assert.ok(Deno.memoryUsage().external - beforeBytes < value.length / 2);
+  assert.equal(concatBytes(parts).length, value.length + '{"value":""}'.length);
 });
 
 Deno.test("LongValues.expand() stops when the client has hung up", async () => {
