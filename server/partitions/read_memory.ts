@@ -22,6 +22,8 @@ const READ_BYTES_MIN = 128 * 1024;
 const ROOM_BYTES = 64;
 /** Buffers that are kept while there are no reads. */
 const IDLE_BUFFERS_MAX = 16;
+/** Buffers that no read has needed for this long are dropped at the end of the next read, in milliseconds. */
+const UNUSED_MS_MAX = 1000;
 /** Concurrent reads. Each one loads whole frames, however little it returns. Further ones wait. */
 const READS_MAX = 32;
 /** Estimates for a large and for a small read, in milliseconds. */
@@ -33,11 +35,14 @@ const SMALL_READ_MESSAGES_MAX = 16;
 export class ReadBuffers {
   readonly next: NextReads;
   readonly #turns: Scheduler;
-  readonly #idle: Uint8Array[] = [];
+  readonly #clock: Pick<Clock, "nowMs">;
+  /** The one that was used last is at the end. */
+  readonly #idle: { buffer: Uint8Array; sinceMs: number }[] = [];
   #reads = 0;
   readonly #queue: (() => void)[] = [];
 
   constructor(clock: Pick<Clock, "nowMs" | "turns">) {
+    this.#clock = clock;
     this.#turns = clock.turns;
     this.next = new NextReads(clock);
   }
@@ -69,13 +74,13 @@ export class ReadBuffers {
   take(maxBytes: number): Uint8Array | undefined {
     const isInBetween = maxBytes > COPIED_BYTES_MAX && maxBytes < READ_BYTES_MIN;
     if (isInBetween || maxBytes > READ_BYTES_MAX) return undefined;
-    return this.#idle.pop() ?? new Uint8Array(BUFFER_BYTES);
+    return this.#idle.pop()?.buffer ?? new Uint8Array(BUFFER_BYTES);
   }
 
   /** Returns memory for so many bytes, which may be longer. `give` it back. */
   takeFor(bytes: number): Uint8Array {
     if (bytes < READ_BYTES_MIN || bytes > BUFFER_BYTES) return new Uint8Array(bytes);
-    return this.#idle.pop() ?? new Uint8Array(BUFFER_BYTES);
+    return this.#idle.pop()?.buffer ?? new Uint8Array(BUFFER_BYTES);
   }
 
   /** Copies shared records to memory that the reader may change, and may keep until it releases it. */
@@ -89,7 +94,10 @@ export class ReadBuffers {
   /** Returns memory that is no longer used. */
   give(buffer: Uint8Array): void {
     if (buffer.length !== BUFFER_BYTES) return;
-    if (this.#idle.length < IDLE_BUFFERS_MAX) this.#idle.push(buffer);
+    const idle = this.#idle, nowMs = this.#clock.nowMs();
+    // After a burst, a few reads at a time would keep 22 MiB.
+    while (idle.length > 0 && nowMs - idle[0]!.sinceMs >= UNUSED_MS_MAX) idle.shift();
+    if (idle.length < IDLE_BUFFERS_MAX) idle.push({ buffer, sinceMs: nowMs });
   }
 }
 

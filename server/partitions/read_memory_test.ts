@@ -48,6 +48,23 @@ Deno.test("ReadBuffers: when reads have taken their time, others have a turn bef
 
 const MIB = 1024 * 1024;
 
+Deno.test("ReadBuffers keeps only the buffers that recent reads have needed", async () => {
+  const clock = new SimClock(), buffers = new ReadBuffers(clock);
+  const readAtOnce = (count: number) => {
+    const taken = Array.from({ length: count }, () => buffers.take(MIB)!);
+    for (const buffer of taken) buffers.give(buffer);
+    return new Set(taken);
+  };
+  const burst = readAtOnce(10);
+  await clock.runFor(500);
+  assert.equal(readAtOnce(10).intersection(burst).size, 10);
+  for (let i = 0; i < 4; i++) {
+    await clock.runFor(500);
+    readAtOnce(2);
+  }
+  assert.equal(readAtOnce(10).intersection(burst).size, 2);
+});
+
 Deno.test("ReadAhead drops the data of the readers whose last fetch is oldest", () => {
   const readAhead = new ReadAhead();
   const dropped: number[] = [];
