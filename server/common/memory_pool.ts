@@ -149,6 +149,8 @@ export class MemoryPool {
     this.#waiting--;
     this.#changed(account);
     signal?.throwIfAborted();
+    // Callers that came together time out together, and each error response takes about a millisecond.
+    await this.#clock.turns.next("request");
     throw new UnavailableError(
       `this node had no memory for ${bytes} more bytes within ${timeoutMs} ms: ` +
         "retry later, or give the node more with --memory",

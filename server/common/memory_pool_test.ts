@@ -80,6 +80,22 @@ Deno.test("MemoryPool.reserve() ends at its timeout or signal, and lets the next
   assert.deepEqual([pool.usedBytes, pool.waiting], [90, 0]);
 });
 
+Deno.test("MemoryPool.reserve() spreads simultaneous timeouts over turns", async () => {
+  const clock = new SimClock(), pool = new MemoryPool(100, clock);
+  pool.tryReserve(100, "a");
+  let failed = 0;
+  const failedAtTurn: number[] = [];
+  const waits = Array.from(
+    { length: 100 },
+    () => pool.reserve(60, { owner: "b", timeoutMs: 100 }).catch(() => failed++),
+  );
+  const other = sleep(clock, 100).then(() => clock.turns.next("short"))
+    .then(() => failedAtTurn.push(failed));
+  await clock.settle(Promise.all([...waits, other]));
+  assert.ok(failedAtTurn[0]! < 100, "another request ran before the last timeout");
+  assert.equal(failed, 100);
+});
+
 Deno.test("MemoryPool serves any mix of callers, and exceeds its capacity by one reservation at most", async () => {
   const call = fc.record({
     owner: fc.constantFrom("a", "b", null),
