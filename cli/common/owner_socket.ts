@@ -7,6 +7,7 @@
  * @module
  */
 
+import { existsSync } from "node:fs";
 import { join } from "node:path";
 import type { ClientOptions } from "../../client/mod.ts";
 import { type Address, NetworkError } from "../../world/mod.ts";
@@ -23,6 +24,11 @@ export const OWNER_SOCKET_ADDRESS: Readonly<Address> = { host: "localhost", port
 export async function listenOnOwnerSocket(dataDir: string): Promise<UnixListener> {
   const { listenOnUnixSocket } = await import("../../world/real/unix_socket.ts");
   return await listenOnUnixSocket(join(dataDir, FILE_NAME));
+}
+
+/** Whether a node has created its socket in the directory. */
+export function hasOwnerSocket(dataDir: string): boolean {
+  return existsSync(join(dataDir, FILE_NAME));
 }
 
 /**

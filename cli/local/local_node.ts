@@ -9,7 +9,7 @@ import { resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { type NodeMetrics, WalrusClient } from "../../client/mod.ts";
 import { readLines } from "../../world/mod.ts";
-import { type Access, FailureError, ownerAccessOf } from "../common/mod.ts";
+import { type Access, FailureError, hasOwnerSocket, ownerAccessOf } from "../common/mod.ts";
 
 /** Options of {@link LocalNode}. */
 export interface LocalNodeOptions {
@@ -203,6 +203,8 @@ export class LocalNode {
 
 /** Gets in although there may be users. A node whose disk is full starts without a token. */
 function ownerOf(dataDir: string): Access | null {
+  // Benchmarks also start older versions, which have no socket.
+  if (!hasOwnerSocket(dataDir)) return null;
   try {
     const access = ownerAccessOf(dataDir);
     return access.password === "" ? null : access;
