@@ -7,7 +7,6 @@
  * @module
  */
 
-import { existsSync } from "node:fs";
 import { join } from "node:path";
 import type { ClientOptions } from "../../client/mod.ts";
 import { type Address, NetworkError } from "../../world/mod.ts";
@@ -28,7 +27,12 @@ export async function listenOnOwnerSocket(dataDir: string): Promise<UnixListener
 
 /** Whether a node has created its socket in the directory. */
 export function hasOwnerSocket(dataDir: string): boolean {
-  return existsSync(join(dataDir, FILE_NAME));
+  try {
+    Deno.lstatSync(join(dataDir, FILE_NAME));
+    return true;
+  } catch {
+    return false;
+  }
 }
 
 /**
