@@ -29,7 +29,7 @@ const KEPT_BYTES_MAX = 8 * MIB;
 /** A collection counts as ended after this time, in milliseconds. V8 may not have started it. */
 const COLLECTION_MS_MAX = 2000;
 
-/** One per process. */
+/** Starts collections and tracks their end. `serve` creates it, and the watches of memory and old garbage share it. */
 export class GarbageCollector {
   #collectAll: (() => void) | undefined;
   /** One of them is always garbage, and shows the end of a collection. They wait here to reach the old generation. */

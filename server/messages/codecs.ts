@@ -23,10 +23,10 @@ type Unpack = (packed: Uint8Array, bytesMax: number) => Uint8Array;
 
 const UNPACK: Readonly<Record<Codec, Unpack>> = {
   none: (records) => records,
-  gzip: (packed, bytesMax) => unpackByZlib("gzip", packed, bytesMax),
+  gzip: (packed, bytesMax) => decompressWithZlib("gzip", packed, bytesMax),
   snappy: unpackSnappy,
   lz4: unpackLz4Frame,
-  zstd: (packed, bytesMax) => unpackByZlib("zstd", packed, bytesMax),
+  zstd: (packed, bytesMax) => decompressWithZlib("zstd", packed, bytesMax),
 };
 
 /**
@@ -53,15 +53,19 @@ export function unpackRecords(
  * By default the runtime fills chunks of 16 KiB, and then joins them. For a long batch that doubles the garbage, and
  * triples the time. So it gets one chunk of the size that the frame declares.
  */
-function unpackByZlib(codec: "gzip" | "zstd", packed: Uint8Array, bytesMax: number): Uint8Array {
-  const unpack = codec === "gzip" ? gunzipSync : zstdDecompressSync;
+function decompressWithZlib(
+  codec: "gzip" | "zstd",
+  packed: Uint8Array,
+  bytesMax: number,
+): Uint8Array {
+  const decompress = codec === "gzip" ? gunzipSync : zstdDecompressSync;
   const declaredBytes = Math.min(unpackedBytesMaxOf(codec, packed), bytesMax);
   if (declaredBytes < PRESIZED_BYTES_MIN) {
-    return bytesOf(unpack(packed, { maxOutputLength: bytesMax }));
+    return bytesOf(decompress(packed, { maxOutputLength: bytesMax }));
   }
   // One byte more: the runtime allocates the next chunk when one is full.
   const options = { maxOutputLength: bytesMax, chunkSize: declaredBytes + 1 };
-  const records = bytesOf(unpack(packed, options));
+  const records = bytesOf(decompress(packed, options));
   // ⛔ The frame may declare too much. Callers count the length of the result, not that of its buffer.
   return 2 * records.length < records.buffer.byteLength ? records.slice() : records;
 }

@@ -44,7 +44,7 @@ export interface ForwardedTakesParts {
   readonly topicOf: (queueId: number) => string | undefined;
 }
 
-/** One per node. It is both the asking side and the leader's side. */
+/** Owns the ids of the takes that a node has forwarded or served. `Queues` and other nodes call it. */
 export class ForwardedTakes {
   readonly #parts: ForwardedTakesParts;
   /** Makes the ids differ from those of other nodes, and of this node before a restart. */

@@ -88,7 +88,7 @@ export interface MemberIsolationParts {
   readonly liveNodes: () => number[];
 }
 
-/** One per node. `Queues` passes the fetches and acknowledgements of share groups through it. */
+/** Owns a node's job counts and claims for each member. `Queues` calls it for share fetches and acknowledgements. */
 export class MemberIsolation {
   readonly #parts: MemberIsolationParts;
   /** Members that hold jobs or have claims, by queue and holder. */

@@ -138,7 +138,7 @@ const LIMITS: Readonly<Record<string, string>> = {
   "entries of one `APPEND`": "client/wire/request_arguments.ts APPEND_ENTRIES_MAX",
   "headers of a message": "client/wire/packed_messages.ts HEADERS_MAX",
   "headers of a compressed batch": "server/messages/record_batch.ts BATCH_HEADERS_MAX",
-  "what a compressed batch unpacks to": "server/messages/unpacked_size.ts UNPACKED_BYTES_MAX",
+  "decompressed size of a batch": "server/messages/unpacked_size.ts UNPACKED_BYTES_MAX",
   "HTTP requests that wait for earlier ones": "server/sessions/http/http_session.ts PIPELINED_MAX",
   "values in the JSON of messages": "server/sessions/http/json_limit.ts MESSAGES_VALUES_MAX",
   "wrong or new passwords that are being checked": "server/users/password_checks.ts WAITING_MAX",
