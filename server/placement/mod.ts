@@ -12,3 +12,4 @@ export * from "./leader_balancer.ts";
 export * from "./liveness.ts";
 export * from "./placement.ts";
 export * from "./raft_leadership.ts";
+export * from "./topology.ts";

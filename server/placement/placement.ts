@@ -16,6 +16,7 @@ import { isInternal, openSegmentOf } from "../metadata/mod.ts";
 import type { Placement } from "../replication/mod.ts";
 import { firstLeaders, keptLeader, leaderInTurn } from "./leader_balance.ts";
 import type { Liveness } from "./liveness.ts";
+import { Topology } from "./topology.ts";
 
 /** The nodes to choose from. */
 export interface Candidates {
@@ -91,6 +92,11 @@ export class Placer {
   ) {
     this.#metadata = metadata;
     this.#liveness = liveness;
+  }
+
+  /** The zones, machines and volumes of the nodes now. Get it once for many segments. */
+  topology(): Topology {
+    return new Topology(this.#metadata().nodes.values());
   }
 
   /** Chooses the nodes for the first segments of new partitions. `topic`: the one that they are added to. */
