@@ -569,7 +569,9 @@ export class Services {
         (isCursors ? this.#cursorsCompactor : this.#compactor).partitionChanged(change.partition);
         if (isCursors) this.broker.transactions.check();
       } else if (change.kind === "gone") this.segments.replicas.segmentsRemoved(change.partition);
-      else if (change.kind === "node") this.#housekeeping.checkSegments();
+      else if (change.kind === "node" || change.kind === "reassignment") {
+        this.#housekeeping.checkSegments();
+      }
       this.#takeovers.changed();
       this.#queues.metadataChanged(change);
       this.#failover.changed();

@@ -502,6 +502,22 @@ const COMMANDS = {
   moveBackup: struct({ suffix: string, newSuffix: string }),
   /** Replaces the nodes' secret. `recipients`: the public keys that it is encrypted for, in the order of the nodes. */
   rotateSecret: struct({ generation: u32, recipients: list(string), rotation: bytes }),
+  /**
+   * Sets the topic's replication factor, and `PartitionInfo.assigned` of the listed partitions. Another factor ends the
+   * assignments of all others. See `reassignments.ts`.
+   */
+  reassignTopic: struct({
+    topic: string,
+    bornSegment: u32,
+    /**
+     * ⛔ `TopicInfo.reassignments` as the proposer saw it. Otherwise a repeated command could lower a factor that another
+     * client has raised since.
+     */
+    expectedReassignments: u32,
+    replicationFactor: u32,
+    /** Without nodes, the cluster chooses them again. */
+    assignments: list(struct({ index: u32, nodes: nodeIds })),
+  }),
 };
 
 /** One kind of command, or several. */

@@ -89,6 +89,7 @@ const HEAD = struct({
 const TOPIC: Field<Omit<TopicInfo, "leads" | "partitions">> = struct({
   name: string,
   replicationFactor: u32,
+  reassignments: u32,
   durability,
   bornSegment: u32,
   settings: topicSettings,

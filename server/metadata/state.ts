@@ -31,6 +31,7 @@ import { applyImport } from "./imports.ts";
 import { LeaderCounts } from "./leader_counts.ts";
 import { otherDiskText, removedText } from "./node_refusals.ts";
 import { isInternal, partitionName, topicOfPartition } from "./partition_name.ts";
+import { applyReassignment } from "./reassignments.ts";
 import { applyRewrite, type CompactionInfo, isPassed, NEVER_COMPACTED } from "./rewrites.ts";
 import { isMostlyState } from "./queue_state_bytes.ts";
 import { applyRotation, FIRST_SECRET, type SecretState } from "./secret_state.ts";
@@ -85,7 +86,10 @@ export interface SegmentInfo {
 /** One topic. */
 export interface TopicInfo {
   readonly name: string;
-  readonly replicationFactor: number;
+  /** The target for all segments. ⛔ It can change, so a quorum is counted from a segment's own replica set. */
+  replicationFactor: number;
+  /** How many `reassignTopic` commands have changed the topic. */
+  reassignments: number;
   readonly durability: Durability | null;
   /**
    * Number of the very first segment of each of its partitions, also of those that are added later. It distinguishes
@@ -130,7 +134,7 @@ export interface PartitionInfo {
    * The nodes that a client wants its segments on; the first one should lead. Others stand in for those that aren't
    * available. Default: the cluster chooses.
    */
-  readonly assigned?: readonly number[];
+  assigned?: readonly number[];
 }
 
 /** A segment with the marker of an aborted transaction. */
@@ -166,6 +170,8 @@ export type Change =
   | { kind: "queues" }
   /** The nodes' secret was replaced. */
   | { kind: "secret" }
+  /** A topic has another replication factor or other assignments. Changes of kind `partition` come first. */
+  | { kind: "reassignment" }
   /** A user, or the rights of that name. */
   | { kind: "user"; user: string }
   /** One segment of the partition changed or was dropped; `null`: any of them, or it was created or deleted. */
@@ -249,6 +255,8 @@ export class MetadataState {
         return this.#trimPartition(command, changes);
       case "changeSettings":
         return this.#changeSettings(command, changes);
+      case "reassignTopic":
+        return outcomeOf(applyReassignment(this, command, changes));
       case "addPartitions":
         return this.#addPartitions(command, changes);
       case "putUser":
@@ -337,6 +345,7 @@ export class MetadataState {
     const topic: TopicInfo = {
       name: command.topic,
       replicationFactor,
+      reassignments: 0,
       durability,
       bornSegment: firstSegment,
       settings,

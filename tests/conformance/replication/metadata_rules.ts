@@ -51,7 +51,7 @@ export function learn(model: Model, event: EventOf<"learn">): void {
 function isAside({ kind }: Command): boolean {
   return kind === "addReplica" || kind === "dropReplica" || kind === "drainNode" ||
     kind === "giveUpNode" || kind === "removeNode" || kind === "raiseFormat" ||
-    kind === "expectNodes" || kind === "rotateSecret" ||
+    kind === "expectNodes" || kind === "rotateSecret" || kind === "reassignTopic" ||
     kind === "changeSettings" || kind === "beginRewrite" || kind === "replaceSegments" ||
     kind === "endCompaction" || kind === "storeSegments" || kind === "releaseSegments" ||
     kind.includes("Backup");
