@@ -8,6 +8,7 @@
 import {
   asU8,
   type Clock,
+  DELETE_OBJECTS_MAX,
   isObjectStoreError,
   listObjects,
   type ObjectRange,
@@ -110,7 +111,8 @@ class BucketChecks {
     const store = this.#store, { folder } = this.#options;
     const advice = `Delete ${store.url}/${folder}/ by hand`;
     try {
-      await inParallel([...this.#written], (name) => store.delete(name));
+      const names = [...this.#written];
+      while (names.length > 0) await store.deleteMany(names.splice(0, DELETE_OBJECTS_MAX));
     } catch (error) {
       const text = `test objects may remain: ${(error as Error).message}`;
       return { status: "warn", text, advice };
@@ -182,6 +184,17 @@ class BucketChecks {
     }
     expect(await this.#store.head(name) === null, "the object still exists after its deletion");
     await this.#store.delete(name); // a retry must succeed, too
+    const many = [
+      await this.#put("deleted", patternOf(1)),
+      await this.#put("deleted2", patternOf(1)),
+    ];
+    await this.#store.deleteMany([...many, this.#nameOf("missing")]);
+    for (const one of many) {
+      expect(
+        await this.#store.head(one) === null,
+        "an object still exists after a batch of deletions",
+      );
+    }
   }
 
   async #checkLarge(): Promise<void> {

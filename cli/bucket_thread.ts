@@ -75,6 +75,7 @@ export function openBucket(
     list: calling("list"),
     folders: calling("folders"),
     delete: calling("delete"),
+    deleteMany: calling("deleteMany"),
     copy: calling("copy"),
     nowMs: calling("nowMs"),
     lifecycleRules: calling("lifecycleRules"),

@@ -6,6 +6,8 @@
 
 /** Objects in one page of a list, as in S3. */
 export const PAGE_OBJECTS_MAX = 1000;
+/** Maximum number of names for {@link ObjectStore.deleteMany}, as in S3. */
+export const DELETE_OBJECTS_MAX = 1000;
 /** Maximum size of one read, in bytes. It also bounds a range whose length comes from an object's own content. */
 export const GET_BYTES_MAX = 256 * 1024 * 1024;
 /** Maximum number of folders that {@link ObjectStore.folders} returns. */
@@ -132,6 +134,11 @@ export interface ObjectStore {
   folders(folder: string): Promise<string[]>;
   /** Deletes an object. It is no error if there is none. */
   delete(name: string): Promise<void>;
+  /**
+   * Deletes up to {@link DELETE_OBJECTS_MAX} objects in any order, with one request if the store can. It resolves when all
+   * are deleted. After a failure, any of them may be.
+   */
+  deleteMany(names: readonly string[]): Promise<void>;
   /** Copies an object within the store. It replaces `to`. @throws `missing`, `archived` */
   copy(from: string, to: string): Promise<void>;
   /** Asks the store for its time: milliseconds since 1970. It may be a second behind, since S3 tells whole seconds. */

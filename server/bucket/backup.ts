@@ -38,7 +38,7 @@ export const BUCKET_BOUNDS: Readonly<BucketBounds> = {
   roundMsMax: 3_600_000,
   sweepEveryMs: 86_400_000,
   silentMs: 60_000,
-  pieceBytes: 1024 * 1024,
+  pieceBytes: 15 * 1024 * 1024,
   // With its index it is still one request to S3, whose parts have 16 MiB.
   sharedBytes: 15 * 1024 * 1024,
   blockBytes: BLOCK_BYTES,

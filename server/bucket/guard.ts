@@ -116,6 +116,7 @@ export class BucketGuard {
           return store.put(name, body instanceof Uint8Array ? body : counted(body), options);
         }),
       delete: (name) => this.#call(() => store.delete(name)),
+      deleteMany: (names) => this.#call(() => store.deleteMany(names)),
       copy: (from, to) => this.#call(() => store.copy(from, to)),
       get: async (name, range) => {
         const result = await this.#call(() => store.get(name, range));

@@ -22,12 +22,14 @@ import {
   isBackedUp,
   type MetadataState,
   openSegmentOf,
+  type PartitionInfo,
   type SegmentInfo,
   segmentOf,
 } from "../metadata/mod.ts";
 import type { FolderContext, LogEnd } from "./backup_calls.ts";
 import type { Claims } from "./claims.ts";
 import { type Piece, readSegmentIndex, readTailIndex } from "./data_object.ts";
+import { Deletions } from "./deletions.ts";
 import { inLanes } from "./lanes.ts";
 import { type ListedMoment, listMoments, readMoment, readStateBefore } from "./moment.ts";
 import {
@@ -80,6 +82,8 @@ export class Sweeper {
   readonly #context: FolderContext;
   readonly #parts: SweepParts;
   readonly #job: BackgroundJob;
+  /** Add to it only within {@link #inLanes}, which sends the last batch. */
+  readonly #deletions: Deletions;
   /** When the next sweep and the next {@link maybeFreeSpace} are due, by the node's clock. */
   #dueMs = -Infinity;
   #freeingDueMs = -Infinity;
@@ -90,6 +94,7 @@ export class Sweeper {
   constructor(context: FolderContext, parts: SweepParts) {
     this.#context = context;
     this.#parts = parts;
+    this.#deletions = new Deletions(context.store, () => this.#mustGoOn());
     this.#job = context.jobs.register({
       name: "bucket-sweep",
       impact: "expired and deleted data stays in the bucket",
@@ -164,12 +169,12 @@ export class Sweeper {
 
   /** Deletes all that has expired, except tail objects. Returns what {@link #expireMoments} does. */
   async #deleteExpired(nowMs: number): Promise<MetadataState | null> {
-    const { store } = this.#context, { oldestName } = this.#parts.claims;
+    const { oldestName } = this.#parts.claims;
     const oldest = await this.#expireMoments(nowMs);
     if (oldest !== null) await this.#deleteSegments(oldest);
     await this.#forEach(
       "claims/",
-      ({ name }) => name < oldestName ? store.delete(name) : undefined,
+      ({ name }) => name < oldestName ? this.#deletions.add(name) : undefined,
     );
     return oldest;
   }
@@ -182,6 +187,7 @@ export class Sweeper {
       const open = openSegmentOf(partition), known = larger.get(partition.name);
       if (!isBackedUp(partition.topic)) return;
       const end = this.#parts.coveredOf(partition.name, open);
+      if (this.#sealsSoon(partition, { bytes: end.bytes, timeMs })) return;
       const ranges = known?.segment === open.number ? known.ranges : [];
       for (const [from, to] of gapsIn(ranges, { from: 0, to: end.position })) {
         const bytes = end.bytes * (to - from) / end.position;
@@ -192,6 +198,20 @@ export class Sweeper {
     if (uploads.length === 0) return true;
     await this.#parts.uploads.run(uploads, { kind: "days", timeMs, spreadMs });
     return uploads.every(({ isDone, range }) => isDone || metadata.state.isGone(range));
+  }
+
+  /**
+   * Whether the partition is busy, and has sealed a segment since the last sweep. Then the segment's object will probably
+   * replace its pieces before the next one, and a rewrite would upload gigabytes in vain. If not, that sweep rewrites them.
+   */
+  #sealsSoon(
+    { segments }: PartitionInfo,
+    { bytes, timeMs }: { bytes: number; timeMs: number },
+  ): boolean {
+    const { keepMs, pieceBytes, sweepEveryMs } = this.#context;
+    // The shared objects stay for one more period. None of their pieces may expire meanwhile, or each would need a copy.
+    if (keepMs < 2 * sweepEveryMs || bytes < pieceBytes) return false;
+    return Math.abs(timeMs - (segments.at(-2)?.sealedMs ?? -Infinity)) < sweepEveryMs;
   }
 
   async #listLarger(): Promise<Larger> {
@@ -235,10 +255,10 @@ export class Sweeper {
     const offered = moments.filter(isOffered);
     // ⛔ Before anything that they name.
     const expired = moments.filter((moment, at) => !isOffered(moment, at));
-    await this.#inLanes(expired.values(), ({ name }) => store.delete(name));
+    await this.#inLanes(expired.values(), ({ name }) => this.#deletions.add(name));
     const snapshotIndex = offered.reduce((min, m) => Math.min(min, m.snapshotIndex), Infinity);
     const kept = snapshotObjectName(folder, snapshotIndex);
-    await this.#forEach("meta/", ({ name }) => name < kept ? store.delete(name) : undefined);
+    await this.#forEach("meta/", ({ name }) => name < kept ? this.#deletions.add(name) : undefined);
     // ⛔ M5. By the index, not by the time: two planners may overlap. One that can't be read is not offered.
     for (const { name } of offered.toSorted((a, b) => a.indexBefore - b.indexBefore)) {
       const state = await orNull(
@@ -257,7 +277,7 @@ export class Sweeper {
   #deleteSegments(oldest: MetadataState): Promise<void> {
     return this.#forEach("segments/", ({ name }) => {
       const id = parseSegmentObjectName(name);
-      return id !== null && oldest.isGone(id) ? this.#context.store.delete(name) : undefined;
+      return id !== null && oldest.isGone(id) ? this.#deletions.add(name) : undefined;
     });
   }
 
@@ -281,7 +301,7 @@ export class Sweeper {
         const sealedLength = oldest && infoOf(oldest, { ...piece, generation: 0 })?.length;
         if (await this.#lengthOf(piece) < Math.min(piece.to, sealedLength ?? Infinity)) return;
       }
-      await this.#context.store.delete(name);
+      await this.#deletions.add(name);
     });
   }
 
@@ -289,7 +309,7 @@ export class Sweeper {
   async #reduceTails(oldest: MetadataState): Promise<boolean> {
     let isDone = true;
     const unreadable: Error[] = [];
-    // One at a time: a copy takes about four times its object's size in memory.
+    // One at a time: the store holds a whole copy in memory while it writes it.
     let reducing: Promise<unknown> = Promise.resolve();
     // The sweep fails at its end, so that `check` reports the object. It doesn't keep deleted records in other objects.
     const onError = (error: unknown) => {
@@ -302,8 +322,7 @@ export class Sweeper {
       const kept = pieces.filter((piece) => !oldest.isGone(piece));
       if (kept.length === pieces.length || kept.length === 0) return;
       const reduction = reducing.then(async () => {
-        this.#parts.signal.throwIfAborted();
-        await this.#parts.claims.mustHaveNoConflict();
+        await this.#mustGoOn();
         return await reduceTail(this.#context, { name, kept }).catch(onError);
       });
       reducing = reduction;
@@ -347,17 +366,22 @@ export class Sweeper {
     return this.#inLanes(listObjects(store, `${folder}/${prefix}`), visit);
   }
 
-  /** Ends at the first failure, when all requests have ended. */
-  #inLanes<T>(
+  /** Ends at the first failure, when all requests have ended. ⛔ It sends all deletions, since later steps rely on them. */
+  async #inLanes<T>(
     items: Iterator<T> | AsyncIterator<T>,
     visit: (item: T) => Promise<void> | void,
   ): Promise<void> {
-    return inLanes(items, async (item) => {
-      this.#parts.signal.throwIfAborted();
-      // A cycle may find a conflict during the sweep.
-      await this.#parts.claims.mustHaveNoConflict();
+    // Also after a failure: an object that always fails must not keep those before it.
+    await inLanes(items, async (item) => {
+      await this.#mustGoOn();
       await visit(item);
-    });
+    }).finally(() => this.#deletions.flush());
+  }
+
+  async #mustGoOn(): Promise<void> {
+    this.#parts.signal.throwIfAborted();
+    // A cycle may find a conflict during the sweep.
+    await this.#parts.claims.mustHaveNoConflict();
   }
 }
 

@@ -8,7 +8,7 @@
  * @module
  */
 
-import { ByteWriter, listObjects, MalformedError, type ObjectStore } from "../../world/mod.ts";
+import { concatBytes, listObjects, MalformedError, type ObjectStore } from "../../world/mod.ts";
 import {
   DataObjectWriter,
   type ObjectSource,
@@ -17,6 +17,9 @@ import {
   readTailIndex,
 } from "./data_object.ts";
 import { reducedTailName } from "./names.ts";
+
+/** Maximum size of one read, in bytes, unless a single piece is larger. It bounds the memory of a copy. */
+const READ_BYTES_MAX = 2 * 1024 * 1024;
 
 /** What the copy is made with. */
 export interface TailErasureParts extends ObjectSource {
@@ -34,24 +37,48 @@ export async function reduceTail(
   parts: TailErasureParts,
   { kept, name }: { name: string; kept: readonly Piece[] },
 ): Promise<boolean> {
-  const { crc32c, store } = parts, copy = reducedTailName(name, kept.length);
-  const writer = new DataObjectWriter(null, crc32c, Infinity);
-  const body = new ByteWriter().raw(writer.start);
-  for (const [index, records] of (await readBlocks(parts, name, kept)).entries()) {
-    writer.add(records);
-    writer.endPiece(kept[index]!);
-    body.raw(records.bytes);
-  }
-  await store.put(copy, body.raw(writer.end()).view);
+  const { store } = parts, copy = reducedTailName(name, kept.length);
+  await store.put(copy, bodyOf(parts, { kept, name }));
   // ⛔ The copy will be the only one, so it is read back first.
   const copied = await readTailIndex(parts, copy);
   const isSame = copied.length === kept.length &&
     copied.every(({ checksum }, index) => checksum === kept[index]!.checksum);
   if (!isSame) throw new MalformedError(`The object ${copy} differs from what was written.`);
-  await readBlocks(parts, copy, copied);
+  for (const run of runsOf(copied)) await readBlocks(parts, copy, run);
   // ⛔ A restore finds only what is listed.
   const listed = await Array.fromAsync(listObjects(store, copy));
   if (!listed.some((object) => object.name === copy)) return false;
   await store.delete(name);
   return true;
+}
+
+async function* bodyOf(
+  source: ObjectSource,
+  { kept, name }: { name: string; kept: readonly Piece[] },
+): AsyncGenerator<Uint8Array> {
+  const writer = new DataObjectWriter(null, source.crc32c, Infinity);
+  yield writer.start;
+  for (const run of runsOf(kept)) {
+    const blocks = await readBlocks(source, name, run);
+    for (const [index, records] of blocks.entries()) {
+      writer.add(records);
+      writer.endPiece(run[index]!);
+    }
+    // Each yield is a message to the bucket's thread, and a run can have thousands of pieces.
+    yield concatBytes(blocks.map(({ bytes }) => bytes));
+  }
+  yield writer.end();
+}
+
+/** Divides pieces into reads. A read includes the bytes between its pieces. */
+function* runsOf(pieces: readonly Piece[]): Generator<Piece[]> {
+  let run: Piece[] = [];
+  for (const piece of pieces) {
+    if (run.length > 0 && piece.at + piece.lengthBytes - run[0]!.at > READ_BYTES_MAX) {
+      yield run;
+      run = [];
+    }
+    run.push(piece);
+  }
+  yield run;
 }

@@ -8,11 +8,13 @@ import { reduceTail } from "./tail_erasure.ts";
 const NAME = "id/tail/days/2026-12-22/100107000-n2-6f3a91c0-482";
 
 /** A bucket with one shared object. Each partition has one record in it: its own name. */
-async function bucketWith(partitions: readonly string[]) {
+async function bucketWith(partitions: readonly string[], { repeats = 1 } = {}) {
   const bucket = new SimBucket(), parts = { store: bucket.store(), crc32c };
   const writer = new DataObjectWriter(null, crc32c), body = new ByteWriter().raw(writer.start);
   for (const partition of partitions) {
-    const { bytes, count, entryCount } = batchOf(new TextEncoder().encode(partition));
+    const { bytes, count, entryCount } = batchOf(
+      new TextEncoder().encode(partition.repeat(repeats)),
+    );
     writer.add({ bytes, count, entryCount, firstPosition: 7, firstOffset: 5 });
     writer.endPiece({ partition, bornSegment: 1, segment: 3, baseOffset: 100 });
     body.raw(bytes);
@@ -46,4 +48,25 @@ Deno.test("reduceTail() keeps the original if the copy is damaged", async () => 
   bucket.onChange = ({ name }) => void (bucket.objects.get(name)!.bytes[pieces[0]!.at + 5]! ^= 1);
   await assert.rejects(reduceTail(parts, { name: NAME, kept: pieces.slice(0, 1) }), MalformedError);
   assert.ok(bucket.objects.has(NAME));
+});
+
+Deno.test("reduceTail() reads a large object in small parts", async () => {
+  const { bucket, parts, pieces } = await bucketWith([..."abcdefgh"], { repeats: 700_000 });
+  const kept = pieces.filter(({ partition }) => partition !== "d"), lengths: number[] = [];
+  const get: typeof parts.store.get = async (name, range) => {
+    const result = await parts.store.get(name, range);
+    lengths.push(result.bytes.length);
+    return result;
+  };
+  assert.ok(await reduceTail({ crc32c, store: { ...parts.store, get } }, { name: NAME, kept }));
+  assert.ok(Math.max(...lengths) <= 2 * 1024 * 1024, `${lengths}`);
+  const copied = await readTailIndex(parts, bucket.names()[0]!);
+  assert.equal(copied.map(({ partition }) => partition).join(""), "abcefgh");
+});
+
+Deno.test("reduceTail() writes no copy of a damaged original", async () => {
+  const { bucket, parts, pieces } = await bucketWith(["kept", "secret"]);
+  bucket.objects.get(NAME)!.bytes[pieces[0]!.at + 5]! ^= 1;
+  await assert.rejects(reduceTail(parts, { name: NAME, kept: pieces.slice(0, 1) }), MalformedError);
+  assert.deepEqual(bucket.names(), [NAME]);
 });

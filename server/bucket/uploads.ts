@@ -28,6 +28,11 @@ import { segmentIdOf, segmentObjectName } from "./names.ts";
 const JOBS_MAX = 4;
 /** What the store holds of one object, bytes. Those that a node writes at a time for one purpose hold twice as much at most. */
 const HELD_BYTES = 16 * 1024 * 1024;
+/**
+ * In the daily rewrite, a piece of this size gets an object of its own, in bytes. That is one request a day. A shared
+ * object of days stays long, and is copied whenever one of its pieces is deleted (`tail_erasure.ts`).
+ */
+const DAY_PIECE_BYTES = 1024 * 1024;
 /** Ranges in a shared object. Its job and its index are encoded in one turn of the event loop. */
 const SHARED_RANGES_MAX = 4096;
 /** Nothing is read more slowly. */
@@ -251,7 +256,7 @@ export class Uploads {
     let heldBytes = 0, failure: string | null = null;
     const { clock } = this.#context, endMs = clock.nowMs() + (purpose.patienceMs ?? Infinity);
     const ranks = [...Map.groupBy(uploads, ({ rank }) => rank)].sort(([a], [b]) => a - b);
-    for (const group of ranks.values().flatMap(([, ofRank]) => this.#grouped(ofRank))) {
+    for (const group of ranks.values().flatMap(([, ofRank]) => this.#grouped(ofRank, purpose))) {
       const bytes = Math.min(bytesOf(group), HELD_BYTES);
       while (running.size >= JOBS_MAX || heldBytes + bytes > 2 * HELD_BYTES) {
         await Promise.race(running);
@@ -281,8 +286,8 @@ export class Uploads {
    * Compacted topics share objects only with each other. Their segments often go before they have an object, and then the
    * pieces stay for as long as their moments.
    */
-  *#grouped(uploads: readonly Upload[]): Generator<Upload[]> {
-    const { pieceBytes, sharedBytes } = this.#context;
+  *#grouped(uploads: readonly Upload[], { kind }: Purpose): Generator<Upload[]> {
+    const { sharedBytes } = this.#context, pieceBytes = this.#pieceBytesOf(kind);
     for (const isCompacted of [true, false]) {
       let shared: Upload[] = [], bytes = 0;
       for (const upload of uploads) {
@@ -302,6 +307,12 @@ export class Uploads {
     }
   }
 
+  /** A piece of this size gets an object of its own. */
+  #pieceBytesOf(kind: Purpose["kind"]): number {
+    const { pieceBytes } = this.#context;
+    return kind === "days" ? Math.min(pieceBytes, DAY_PIECE_BYTES) : pieceBytes;
+  }
+
   async #runJob(
     node: number,
     group: Upload[],
@@ -310,7 +321,7 @@ export class Uploads {
     const first = group[0]!;
     if (kind === "segments") return await this.#store(node, first, pace);
     if (first.isObject) return void (first.isDone = await this.#putObject(node, first, pace));
-    const isShared = first.bytes < this.#context.pieceBytes;
+    const isShared = first.bytes < this.#pieceBytesOf(kind);
     const object = isShared ? { kind, timeMs } : { kind: "piece" as const };
     const { failures, name } = await this.#send(node, group, { object, pace });
     const failed = new Set(failures.map(({ range }) => range));

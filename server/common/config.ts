@@ -161,7 +161,7 @@ export interface BucketBounds {
   readonly sweepEveryMs: number;
   /** After so long without an answer or upload of a partition, moments go on without it, milliseconds. */
   readonly silentMs: number;
-  /** A piece of so many bytes gets an object of its own. */
+  /** A piece of so many bytes gets an object of its own. The daily rewrite has a lower limit (bucket/uploads.ts). */
   readonly pieceBytes: number;
   /** A tail object that partitions share has about so many bytes at most. */
   readonly sharedBytes: number;

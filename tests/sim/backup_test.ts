@@ -492,6 +492,30 @@ Deno.test("Sweep: it rewrites the tail, and deletes a topic only with its last m
   cluster.finish();
 });
 
+Deno.test("Sweep: it rewrites a busy partition only when that stops sealing, and deletes in batches", async () => {
+  const cluster = await setUp("busy", "", { ...SWEEPS, sweepEveryMs: 10_000, pieceBytes: 250 });
+  const { backedUp, bucket, names, newest, until, write } = cluster;
+  const swept = () => {
+    const last = names("sweeps/").at(-1);
+    return until(() => names("sweeps/").at(-1) !== last);
+  };
+  await swept();
+  await write(4);
+  for (let left = 3; left > 0; left--) {
+    await write(1, { key: "k".repeat(40) });
+    await backedUp();
+  }
+  await swept();
+  assert.deepEqual([names("tail/days/"), names("tail/pieces/")], [[], []]);
+  assert.equal(names("tail/minutes/").length, 3);
+  let requests = 0;
+  bucket.intercept = ({ kind, name }) =>
+    void (requests += Number(kind === "delete" && name.includes("/tail/")));
+  await swept();
+  assert.deepEqual([names("tail/minutes/"), requests, await newest()], [[], 1, upTo(7)]);
+  cluster.finish();
+});
+
 Deno.test("Sweep: what has vanished or is archived is uploaded again, or reported", async () => {
   const cluster = await setUp("vanished", "local_retention_ms=3600000", SWEEPS);
   const { administer, bucket, clock, inspect, names, newest, until, write } = cluster;

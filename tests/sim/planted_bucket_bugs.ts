@@ -199,6 +199,30 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
       to: "",
     },
   ),
+  batchIgnoresConflict: {
+    ...bug("rule 12: … and their batches of deletions", "", {
+      file: "server/bucket/deletions.ts",
+      from: "      await this.#mustBeAllowed();\n",
+      to: "",
+    }),
+    test: { file: "server/bucket/deletions_test.ts", filter: "no longer allowed" },
+  },
+  batchNotSent: {
+    ...bug("rule 7: a step of the sweep ends with its deletions", "", {
+      file: SWEEP,
+      from: ".finally(() => this.#deletions.flush())",
+      to: "",
+    }),
+    test: { file: "tests/sim/backup_test.ts", filter: "deletes in batches" },
+  },
+  unconfirmedKeyCounts: {
+    ...bug("rule 7: … and the store confirms each", "", {
+      file: "world/real/s3/deleter.ts",
+      from: "left = keys.filter((key) => !deleted.has(key));",
+      to: "left = deleted.size > 0 ? [] : keys;",
+    }),
+    test: { file: "world/real/s3/features_test.ts", filter: "doesn't confirm" },
+  },
   oldFolderStaysOpen: restorableBug("rule 12: a move closes the old folder", "after a move", {
     file: CLAIMS,
     from: "for (const old of unclosed)",

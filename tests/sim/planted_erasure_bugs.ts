@@ -68,7 +68,7 @@ export const PLANTED_ERASURE_BUGS: Readonly<Record<string, PlantedBug>> = {
   }),
   copyNotReadBack: tailBug("E6: an original stays until its copy is read back", "is damaged", {
     file: TAIL_ERASURE,
-    from: "  await readBlocks(parts, copy, copied);\n",
+    from: "  for (const run of runsOf(copied)) await readBlocks(parts, copy, run);\n",
     to: "",
   }),
   sharedObjectKept: clusterBug(

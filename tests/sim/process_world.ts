@@ -276,7 +276,7 @@ export function processStore(base: ObjectStore, gate: Gate): ObjectStore {
   return {
     ...{ url: base.url, put: gated(base.put), get: gated(base.get), head: gated(base.head) },
     ...{ list: gated(base.list), folders: gated(base.folders), delete: gated(base.delete) },
-    ...{ copy: gated(base.copy), nowMs: gated(base.nowMs) },
+    ...{ copy: gated(base.copy), nowMs: gated(base.nowMs), deleteMany: gated(base.deleteMany) },
   };
 }
 

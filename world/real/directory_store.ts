@@ -135,6 +135,10 @@ export class DirectoryStore implements ObjectStore {
     }
   }
 
+  async deleteMany(names: readonly string[]): Promise<void> {
+    for (const name of names) await this.delete(name);
+  }
+
   async copy(from: string, to: string): Promise<void> {
     using file = await this.#openObject(from);
     const { nlink } = await this.#doing("read", from, () => file.stat());

@@ -103,6 +103,16 @@ export async function checkObjectStore(
     }
   });
 
+  await t.step("deletes many objects, also missing ones", async () => {
+    const doomed = ["many/a&b", "many/<c>", "many/d/'e'"];
+    for (const name of [...doomed, "many/kept"]) await store.put(name, text("1"));
+    await store.deleteMany([...doomed, "many/never"]);
+    await store.deleteMany([]);
+    assert.deepEqual(await names("many/"), ["many/kept"]);
+    await store.deleteMany(["many/kept"]);
+    assert.deepEqual(await names("many/"), []);
+  });
+
   await t.step("says what is missing, and deletes", async () => {
     await store.put("c/d/one", text("1"));
     await store.delete("c/d/one");

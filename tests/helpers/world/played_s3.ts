@@ -5,7 +5,9 @@
  * @module
  */
 
+import { createHash } from "node:crypto";
 import { concatBytes } from "../../../world/bytes.ts";
+import { elementsIn, textIn } from "../../../world/real/s3/xml.ts";
 import { s3Environment } from "./s3_server.ts";
 
 /** A request, with its body read. */
@@ -78,8 +80,10 @@ export class PlayedS3 implements AsyncDisposable {
     return this.quirk(request) || (key === "" ? this.#bucket(request) : this.#object(request));
   }
 
-  #bucket({ method, query }: PlayedRequest): Response {
+  #bucket(request: PlayedRequest): Response {
+    const { method, query } = request;
     if (method === "HEAD") return new Response();
+    if (query.has("delete")) return this.#deleteMany(request);
     if (!query.has("list-type")) {
       const xml = this.configuration[[...query.keys()][0]!];
       return xml === undefined ? s3Refusal(404, "NoSuchConfiguration") : new Response(xml);
@@ -88,6 +92,17 @@ export class PlayedS3 implements AsyncDisposable {
       .filter((key) => key.startsWith(query.get("prefix")!))
       .map((key) => `<Contents><Key>${key}</Key></Contents>`);
     return new Response(`<ListBucketResult>${contents.join("")}</ListBucketResult>`);
+  }
+
+  #deleteMany({ body, headers }: PlayedRequest): Response {
+    if (headers.get("content-md5") !== createHash("md5").update(body).digest("base64")) {
+      return s3Refusal(400, "InvalidRequest", "Content-MD5 is required");
+    }
+    const results = elementsIn(new TextDecoder().decode(body), "Object").map((one) => {
+      this.objects.delete(textIn(one, "Key"));
+      return `<Deleted>${one}</Deleted>`;
+    });
+    return new Response(`<DeleteResult>${results.join("")}</DeleteResult>`);
   }
 
   #object(request: PlayedRequest): Response {

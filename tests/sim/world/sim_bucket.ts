@@ -6,8 +6,10 @@
 
 import { crc32cByTables } from "../../../storage/mod.ts";
 import {
+  assert,
   checkObjectName,
   type Clock,
+  DELETE_OBJECTS_MAX,
   type ObjectBody,
   type ObjectInfo,
   type ObjectRange,
@@ -26,7 +28,7 @@ export type Fate =
   | "denied"
   /** It is done, and the answer is lost or cut short. */
   | "lost"
-  /** The body of an upload ends early. Nothing is done. */
+  /** The body of an upload ends early. Nothing is done. Of a batch of deletions, only every second one is done. */
   | "cut"
   /** It is done and answered after a long time. */
   | "slow"
@@ -40,7 +42,7 @@ export type Fate =
 /** One request. */
 export interface BucketRequest {
   readonly kind: "put" | "get" | "head" | "list" | "folders" | "delete" | "copy" | "nowMs";
-  /** Of a list: its prefix. Of a copy: the new name. */
+  /** Of a list: its prefix. Of a copy: the new name. Of a batch of deletions: all names, with spaces. */
   readonly name: string;
   /** Who sends it. */
   readonly from: string;
@@ -159,6 +161,16 @@ export class SimBucket {
         }),
       delete: (name) =>
         send("delete", name, () => this.#change({ kind: "delete", name, from }, null)),
+      deleteMany: (names) => {
+        assert(names.length <= DELETE_OBJECTS_MAX, "a batch of deletions fits into one request");
+        const remove = (some: readonly string[]) => {
+          for (const name of some) this.#change({ kind: "delete", name, from }, null);
+        };
+        const request = { kind: "delete", name: names.join(" "), from } as const;
+        return this.#send(request, () => remove(names), {
+          onCut: () => remove(names.filter((_, at) => at % 2 === 1)),
+        });
+      },
       copy: (source, name) =>
         send(
           "copy",
@@ -169,7 +181,7 @@ export class SimBucket {
     };
   }
 
-  async #send<T>(request: BucketRequest, work: () => T): Promise<T> {
+  async #send<T>(request: BucketRequest, work: () => T, { onCut = () => {} } = {}): Promise<T> {
     this.requests[request.kind] = (this.requests[request.kind] ?? 0) + 1;
     const fate = await this.intercept(request) ?? this.#draw();
     if (fate !== undefined) this.onFate(request, fate);
@@ -179,6 +191,7 @@ export class SimBucket {
     if (fate === "late" || fate === "repeated") this.#wait(this.longMs).then(work).catch(ignore);
     await this.#wait(fate === "slow" ? this.longMs : this.latencyMs);
     if (fate === "denied") throw failure("denied");
+    if (fate === "cut") onCut();
     if (fate === "refused" || fate === "cut" || fate === "late") throw failure("unavailable");
     try {
       return work();

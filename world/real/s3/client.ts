@@ -256,7 +256,8 @@ function errorIn({ bytes, status }: S3Answer, { method }: S3Request): string | n
   const isGood = status >= 200 && status < 300;
   if (isGood && method === "GET") return null;
   const xml = new TextDecoder().decode(bytes);
-  return isGood && !/<Error[\s>]/.test(xml) ? null : xml;
+  // The result of DeleteObjects has an `Error` for each key that has failed.
+  return isGood && (!/<Error[\s>]/.test(xml) || /<DeleteResult[\s>]/.test(xml)) ? null : xml;
 }
 
 /** Whether a retry may succeed. */

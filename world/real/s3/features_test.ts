@@ -267,3 +267,63 @@ Deno.test("S3Store.deleteVersions() deletes nothing outside its folder", async (
     "prod/test/a?versionId=v1",
   ]);
 });
+
+/** A server with 40 objects, and their names. */
+function serverWithObjects(quirk?: Quirk): { server: PlayedS3; names: string[] } {
+  const server = new PlayedS3(quirk), names = Array.from({ length: 40 }, (_, n) => `a&<${n}`);
+  for (const name of names) server.objects.set(`prod/${name}`, ONE);
+  return { server, names };
+}
+
+const countOf = ({ requests }: PlayedS3, wanted: string) =>
+  requests.filter(({ method }) => method === wanted).length;
+
+Deno.test("S3Store.deleteMany() sends one request, with a checksum whatever the setting says", async () => {
+  const { names, server } = serverWithObjects();
+  await using _ = server;
+  await using store = open(server, { WALRUS_S3_CHECKSUM: "none" });
+  await store.deleteMany(names);
+  assert.deepEqual([server.objects.size, server.requests.length], [0, 1]);
+});
+
+Deno.test("S3Store.deleteMany() deletes each key that the response doesn't confirm", async () => {
+  const result = "<DeleteResult><Deleted><Key>prod/a&amp;&lt;0</Key></Deleted>" +
+    "<Error><Key>prod/a&amp;&lt;1</Key><Code>InternalError</Code></Error></DeleteResult>";
+  const { names, server } = serverWithObjects(({ query }) =>
+    query.has("delete") && new Response(result)
+  );
+  await using _ = server;
+  await using store = open(server);
+  await store.deleteMany(names);
+  assert.deepEqual([[...server.objects.keys()], countOf(server, "POST")], [["prod/a&<0"], 1]);
+  server.quirk = ({ query }) =>
+    query.has("delete") ? new Response(result) : s3Refusal(403, "AccessDenied");
+  await assert.rejects(store.deleteMany(names), { kind: "denied", advice: /s3:DeleteObject/ });
+});
+
+Deno.test("S3Store.deleteMany() works with a store without DeleteObjects, and the review says so", async () => {
+  const { names, server } = serverWithObjects(({ query }) =>
+    query.has("delete") && s3Refusal(501, "NotImplemented")
+  );
+  await using _ = server;
+  const clock = new TestClock();
+  await using store = open(server, {}, { clock });
+  await store.deleteMany(names.slice(0, 20));
+  await store.deleteMany(names.slice(20));
+  assert.deepEqual([server.objects.size, countOf(server, "POST")], [0, 1]);
+  clock.aheadMs = 3_600_000;
+  await store.deleteMany(names.slice(0, 2));
+  assert.equal(countOf(server, "POST"), 2, "it tries again later");
+  const finding = (await store.review("scratch")).find(({ text }) =>
+    text.startsWith("delete many")
+  );
+  assert.deepEqual([finding?.status, server.objects.size], ["warn", 0]);
+});
+
+Deno.test("S3Store.deleteMany() sends no single requests to a store that is overloaded", async () => {
+  const { names, server } = serverWithObjects(() => s3Refusal(503, "SlowDown"));
+  await using _ = server;
+  await using store = open(server);
+  await assert.rejects(store.deleteMany(names), { kind: "unavailable" });
+  assert.equal(countOf(server, "DELETE"), 0);
+});

@@ -21,6 +21,7 @@ import {
 } from "../../object_store.ts";
 import { ARCHIVES, harmfulRules, reviewBucket, reviewFeatures } from "./bucket_review.ts";
 import { encodeKey, type S3Answer, S3Client, type S3ClientParts, S3Error } from "./client.ts";
+import { Deleter } from "./deleter.ts";
 import { encryptionHeaders, StoreFeatures } from "./features.ts";
 import { Uploader, type UploadParts } from "./uploader.ts";
 import { elementsIn, textIn } from "./xml.ts";
@@ -33,7 +34,6 @@ const BUCKET_SEEN_MS = 600_000;
 const PAGES_MAX = 1000;
 /** Maximum number of pages of versions that one call deletes. */
 const VERSION_PAGES_MAX = 10;
-const DELETIONS_IN_FLIGHT = 16;
 
 /** A folder in a bucket. */
 export class S3Store implements ObjectStore {
@@ -45,6 +45,7 @@ export class S3Store implements ObjectStore {
   readonly #client: S3Client;
   readonly #features: StoreFeatures;
   readonly #uploader: Uploader;
+  readonly #deleter: Deleter;
   #bucketSeenMs = -Infinity;
 
   /** @param url `s3://BUCKET` or `s3://BUCKET/FOLDER`. */
@@ -57,6 +58,7 @@ export class S3Store implements ObjectStore {
     this.#client = new S3Client(this.#bucket, parts);
     this.#features = new StoreFeatures(this.#client, parts.clock);
     this.#uploader = new Uploader(this.#client, { ...parts, features: this.#features });
+    this.#deleter = new Deleter(this.#client, parts.clock);
   }
 
   async put(name: string, body: ObjectBody, { isCreateOnly = false } = {}): Promise<void> {
@@ -148,9 +150,11 @@ export class S3Store implements ObjectStore {
   }
 
   async delete(name: string): Promise<void> {
-    await this.#client.send({ method: "DELETE", key: this.#keyOf(name) }).catch((error) => {
-      if (error.kind !== "missing") throw error;
-    });
+    await this.deleteMany([name]);
+  }
+
+  async deleteMany(names: readonly string[]): Promise<void> {
+    await this.#deleter.deleteMany(names.map((name) => this.#keyOf(name)));
   }
 
   /** S3 copies up to 5 GiB. */
@@ -194,6 +198,7 @@ export class S3Store implements ObjectStore {
     );
     return [
       aborting,
+      await this.#deleter.review(this.#keyOf(scratch), () => this.put(scratch, new Uint8Array(1))),
       ...reviewFeatures(await this.#features.current(), await this.#client.settings()),
       ...await reviewBucket(this.#client, this.#folder),
     ];
@@ -209,13 +214,7 @@ export class S3Store implements ObjectStore {
         .map((one) => ({ key: textIn(one, "Key"), versionId: textIn(one, "VersionId") }))
         .filter(({ key }) => key.startsWith(prefix) && isObjectName(key.slice(prefix.length)));
       if (versions.length === 0) return;
-      for (let at = 0; at < versions.length; at += DELETIONS_IN_FLIGHT) {
-        await Promise.all(
-          versions.slice(at, at + DELETIONS_IN_FLIGHT).map(({ key, versionId }) =>
-            this.#client.send({ method: "DELETE", key, query: { versionId } })
-          ),
-        );
-      }
+      await this.#deleter.deleteEach(versions);
     }
     throw new ObjectStoreError("unavailable", `versions under ${this.url}/${folder}/ remain`);
   }

@@ -36,3 +36,8 @@ export function textIn(xml: string, name: string): string {
     },
   );
 }
+
+/** A text as the content of an element. A parser would change a literal line break. */
+export function escapeXml(text: string): string {
+  return text.replaceAll(/[&<>"'\r\n]/g, (character) => `&#${character.charCodeAt(0)};`);
+}
