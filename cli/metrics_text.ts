@@ -34,6 +34,16 @@ const NODE_NUMBERS: readonly [name: string, help: string, path: string][] = [
   ["raft_applied_index", "Metadata commands that the node has applied.", "last_applied"],
   ["segments_led", "Open segments that the node leads.", "segments_led"],
   ["segments_held", "Replicas of segments on the node's disk.", "segments_held"],
+  [
+    "segments_sharing_zone",
+    "Segments of the cluster that are in too few zones.",
+    "placement.sharing_zone",
+  ],
+  [
+    "segments_sharing_machine",
+    "Segments of the cluster that are on too few machines.",
+    "placement.sharing_machine",
+  ],
   ["leases", "Open segments that the node may append to now.", "leases"],
   [
     "appended_entries_total",

@@ -119,7 +119,7 @@ async function loadServeCommand(
 ): Promise<Command> {
   const { makeServeCommand, planServe } = await import("./serve_options.ts");
   return makeServeCommand().action(async (flags: ServeFlags) => {
-    const plan = planServe(flags, (name) => Deno.env.get(name));
+    const plan = planServe({ machine: Deno.hostname(), ...flags }, (name) => Deno.env.get(name));
     // Before the server is loaded: that takes time, and a signal may come meanwhile.
     const { ProcessSignals } = await import("./process_signals.ts");
     const signals = new ProcessSignals();

@@ -158,7 +158,7 @@ async function serveFrom(
     startCleaner: () => startCleanerThread(worker),
     ...(objectStore &&
       { objectStore, buildObject: objectStore.buildObject, sha256: sha256InBackground }),
-    freeBytes: async () => (await volumeOf(dataDir))?.freeBytes ?? Infinity,
+    volume: () => volumeOf(dataDir),
     ...(auditLog !== null && { auditLogger: auditLoggerTo(auditLog) }),
     ...(traceFolder !== null && { segmentEvents: traceInto(traceFolder, plan.config.nodeId) }),
   };

@@ -71,6 +71,7 @@ export interface ServeFlags {
   clientAdvertisePort?: number;
   clientListener?: OtherListener[];
   zone?: string;
+  machine?: string;
   bucket?: string;
   autoCreateTopics: number;
   publicMetrics?: boolean;
@@ -170,7 +171,8 @@ export function makeServeCommand(): Command {
     .option("--data-dir <path>", `directory for its data (default: ${DATA_DIR_DEFAULT})`)
     .option("--join <host:port>", "raft addresses of nodes of its cluster", raftAddresses)
     .option("--join-token <token>", "lets a new node join a cluster with users", joinToken)
-    .option("--zone <name>", "rack or data centre, to spread replicas over", zone)
+    .option("--zone <name>", "rack or data centre, to spread replicas over", domainName)
+    .option("--machine <name>", "machine, for the same (default: the host name)", domainName)
     .option("--bucket <url>", "back up to s3://name/folder or file:///path", bucketUrl)
     .option("--memory <size>", "such as 2GiB (default: the cgroup's limit)", memorySize)
     .option("--client-port <port>", "port for clients", port, CLIENT_PORT_DEFAULT)
@@ -290,8 +292,8 @@ function memorySize(text: string): number {
   );
 }
 
-/** Parses a zone's name. */
-function zone(text: string): string {
+/** Parses the name of a zone or a machine. */
+function domainName(text: string): string {
   if (/^[A-Za-z0-9._-]{1,255}$/.test(text)) return text;
   throw new InvalidArgumentError("It must have 1 to 255 letters, digits, dots, dashes or _.");
 }
@@ -319,6 +321,7 @@ export function planServe(flags: ServeFlags, environment: Environment): ServePla
       raftAdvertiseHost,
       clients: clientListeners(flags, raftAdvertiseHost),
       ...(flags.zone !== undefined && { zone: flags.zone }),
+      ...(flags.machine !== undefined && { machine: flags.machine }),
       autoCreatePartitions: flags.autoCreateTopics,
       isAutoCreateForText: isDev,
       groupInitialDelayMs: isDev && !environment("WALRUS_GROUP_INITIAL_DELAY_MS")

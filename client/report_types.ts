@@ -91,6 +91,7 @@ export interface NodeMetrics {
   awaits_bucket?: boolean;
   old_data?: OldDataReport;
   counters?: CountersReport;
+  placement?: PlacementReport;
   /** The partitions led here whose readers wait for a transaction: the 100 that have waited longest. */
   open_transactions?: readonly WaitingPartition[];
   queues?: QueueMetrics;
@@ -347,4 +348,12 @@ export interface CountersReport {
   segment_numbers: number;
   /** The partition with the highest segment number; `null`: there is none. */
   partition: string | null;
+}
+
+/** The cluster's segments whose replicas could be spread better. */
+export interface PlacementReport {
+  /** Number of segments with replicas that share a zone, though another zone has fewer. */
+  sharing_zone: number;
+  /** Number of other segments with replicas that share a machine, though another machine has fewer. */
+  sharing_machine: number;
 }

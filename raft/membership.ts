@@ -40,7 +40,7 @@ export interface Configuration {
   readonly voters: readonly number[];
   /** The old voters during a joint change, otherwise empty. */
   readonly votersOutgoing: readonly number[];
-  /** Nodes that get all entries, but don't count in majorities. */
+  /** Nodes that get all entries, but don't count in majorities. A demoted voter counts while it is outgoing. */
   readonly learners: readonly number[];
 }
 
@@ -50,6 +50,8 @@ export interface MembershipChange {
   readonly addLearners?: readonly number[];
   /** Learners that become voters. */
   readonly promote?: readonly number[];
+  /** Voters that become learners. */
+  readonly demote?: readonly number[];
   /** Voters or learners to remove. */
   readonly remove?: readonly number[];
 }
@@ -102,6 +104,10 @@ export function enterChange(
     if (!learners.delete(id)) return `node ${id} is not a learner, so it can't become a voter`;
     voters.add(id);
   }
+  for (const id of change.demote ?? []) {
+    if (!voters.delete(id)) return `node ${id} is not a voter, so it can't become a learner`;
+    learners.add(id);
+  }
   for (const id of change.remove ?? []) {
     if (!voters.delete(id) && !learners.delete(id)) return `node ${id} is not a member`;
   }
@@ -150,7 +156,7 @@ export const CONFIGURATION: Field<Configuration> = mapped(
       if (members(config).length > 2 * MAX_MEMBERS) {
         throw new MalformedError("configuration with too many members");
       }
-      if (config.learners.some((id) => isVoter(config, id))) {
+      if (config.learners.some((id) => config.voters.includes(id))) {
         throw new MalformedError("configuration with a node that is both voter and learner");
       }
       return config;

@@ -10,7 +10,7 @@ import {
   encodeConfiguration,
   enterChange,
   isJoint,
-  isMember,
+  isVoter,
   leaveJoint,
   type MembershipChange,
 } from "./membership.ts";
@@ -63,11 +63,11 @@ export function afterCommit(state: CoreState): void {
     state.appendOwn("config", encodeConfiguration(leaveJoint(state.config)));
     return;
   }
-  if (!isMember(state.config, state.id)) stepDownRemoved(state);
+  if (!isVoter(state.config, state.id)) stepDownRemoved(state);
 }
 
 /**
- * A removed leader leads until the configuration without it is committed (thesis §4.2.2). Then it lets the node with
+ * A removed or demoted leader leads until the configuration without its vote is committed (thesis §4.2.2). Then it lets the node with
  * the longest log take over, so that the group need not wait for an election timeout.
  */
 function stepDownRemoved(state: CoreState): void {

@@ -25,6 +25,7 @@ Deno.test("enterChange() changes learners in one step, voters through a joint co
   assert.equal(change(three, { remove: [2] }), "(1 3)&(1 2 3)");
   const learner: Configuration = { ...three, learners: [4] };
   assert.equal(change(learner, { promote: [4] }), "(1 2 3 4)&(1 2 3)");
+  assert.equal(change(learner, { promote: [4], demote: [1] }), "(2 3 4)&(1 2 3) learners (1)");
   assert.equal(change(learner, { remove: [4] }), "(1 2 3)");
   assert.equal(change(learner, { promote: [4], remove: [1, 2] }), "(3 4)&(1 2 3)");
   assert.equal(change(three, {}), "(1 2 3)");
@@ -41,6 +42,7 @@ Deno.test("enterChange() refuses impossible changes", () => {
   assert.match(change(two, { addLearners: [1] }), /member already/);
   assert.match(change(two, { addLearners: [3] }), /member already/);
   assert.match(change(two, { addLearners: [0] }), /not a node id/);
+  assert.match(change(two, { demote: [3] }), /not a voter/);
   assert.match(change(two, { promote: [2] }), /not a learner/);
   assert.match(change(two, { remove: [7] }), /not a member/);
   assert.match(change(two, { remove: [1, 2] }), /last voter/);

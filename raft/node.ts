@@ -362,6 +362,18 @@ export class RaftNode {
     });
   }
 
+  /** On the leader: promotes learners and demotes voters in one change. Throws like `promote`. */
+  replaceVoters(
+    { demote, promote }: { promote: readonly number[]; demote: readonly number[] },
+    options: WaitOptions & { isWanted?: () => boolean },
+  ): Promise<void> {
+    return this.#changeMembership({ promote, demote }, {
+      ...options,
+      isDone: ({ voters }) =>
+        promote.every((id) => voters.includes(id)) && !demote.some((id) => voters.includes(id)),
+    });
+  }
+
   /** On the leader: removes a node. If that is the leader itself, it steps down. Throws like `addLearner`. */
   removeNode(id: number, options: WaitOptions): Promise<void> {
     return this.#changeMembership({ remove: [id] }, {

@@ -398,6 +398,7 @@ class RunningNode implements Node {
       clientPort: this.clientAddress.port,
       otherClientAddresses: this.#clientAddresses.slice(1),
       ...(config.zone !== undefined && { zone: config.zone }),
+      ...(config.machine !== undefined && { machine: config.machine }),
       nodeEpoch: this.#epochs.current,
       publicKey: this.#secret.publicKey,
     };

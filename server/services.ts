@@ -61,6 +61,7 @@ import {
   Liveness,
   Placer,
   RaftLeadership,
+  Volumes,
 } from "./placement/mod.ts";
 import {
   fetchPastHoles,
@@ -194,7 +195,13 @@ export class Services {
         this.#failover.checkNow();
       },
     });
-    const placer = new Placer(state, liveness);
+    const measure = async () => {
+      const volume = await world.volume?.() ?? null;
+      return volume && { ...volume, freeBytes: volume.freeBytes + store.unusedBytes };
+    };
+    const volumes = new Volumes({ nodeId, peers, measure, jobs, logger });
+    const placer = new Placer({ metadata: state, liveness, volumes });
+    const topology = () => placer.topology();
     this.raftLeadership = new RaftLeadership({
       ...{ nodeId, raft, clock },
       availableNodes: () => liveness.availableNodes(),
@@ -230,7 +237,7 @@ export class Services {
       outcomes: new bucket.FailedReads(jobs),
     });
     const calls = new ReplicaCalls({ clock, peers, storedLogs });
-    const freeBytes = async () => (await world.freeBytes?.() ?? Infinity) + store.unusedBytes;
+    const freeBytes = async () => (await measure())?.freeBytes ?? Infinity;
     const mustHaveRoom = async (partition: string) =>
       mustHaveRoomToCompact(partition, { nodeId, freeBytes: await freeBytes() });
     const replicas = new Replicas({
@@ -452,6 +459,7 @@ export class Services {
         answered: (node) => routes.forwarded.drained(node),
       }),
       ...detector.handlers,
+      ...volumes.handlers,
       ...replicaHandlers(segments, clock),
       ...routingHandlers({ routes, store, endWatcher }),
       ...values.forwarded.handlers,
@@ -518,6 +526,7 @@ export class Services {
         },
         isLost: (node) => liveness.isLost(node),
         isLive: (node) => liveness.isLive(node),
+        topology,
         meter,
         clock,
         startedMs: clock.nowMs(),
@@ -532,7 +541,7 @@ export class Services {
       },
     });
     this.#housekeeping = new Housekeeping({
-      ...{ metadata, segments, liveness, placer, logger },
+      ...{ metadata, segments, liveness, placer, volumes, logger },
       jobs,
       clock: world.clock,
       expireCursors: async () => {
@@ -542,7 +551,7 @@ export class Services {
       meter,
       everyMs: config.monitorCheckMs,
       balancer: new LeaderBalancer({
-        ...{ nodeId, metadata: state, liveness, clock },
+        ...{ nodeId, metadata: state, liveness, topology, clock },
         afterMs: config.balanceAfterMs ?? BALANCE_AFTER_MS_DEFAULT,
       }),
     });

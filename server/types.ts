@@ -57,8 +57,8 @@ export interface NodeWorld extends World {
   buildObject?: BucketCode.ObjectBuilder;
   /** Computes the SHA-256 of blocks that are read from the bucket. Default: the node's own thread does. */
   sha256?: BucketCode.ObjectSource["sha256"];
-  /** How much room the file system of the disk has. Default: enough. */
-  freeBytes?: () => Promise<number>;
+  /** Measures the file system of the disk. Default, and `null`: it is unknown, and has enough space. */
+  volume?: () => Promise<{ sizeBytes: number; freeBytes: number } | null>;
 }
 
 /** See {@link Node.inspect}. */

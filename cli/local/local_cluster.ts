@@ -22,6 +22,8 @@ export interface LocalClusterOptions {
   raftPorts: readonly number[];
   clientPorts: readonly number[];
   environment?: Record<string, string>;
+  /** More variables for each node. */
+  environmentOf?: (nodeId: number) => Record<string, string>;
   /** See {@link LocalNodeOptions.access}. */
   access?: Access;
   /** See {@link LocalNodeOptions.script}. */
@@ -47,7 +49,7 @@ export class LocalCluster {
         dataDir: options.dataDirOf?.(nodeId) ?? `${options.folder}/node-${nodeId}`,
         raftPort,
         clientPort: options.clientPorts[i]!,
-        environment: options.environment ?? {},
+        environment: { ...options.environment, ...options.environmentOf?.(nodeId) },
         onLine: (line) => options.onLine?.(nodeId, line),
       };
       if (options.access) node.access = options.access;

@@ -31,6 +31,8 @@ export interface ScreenOptions {
 const MEGABYTE = 1_000_000;
 /** Shown for an unknown value. */
 const NONE = "-";
+/** Columns that are shown if a node has a value for them. */
+const PLACES = ["zone", "machine"] as const;
 
 /** Makes the table of all nodes, with rates if `change` is given. */
 export function nodesTable(
@@ -38,7 +40,9 @@ export function nodesTable(
   paint: Paint,
   change: ClusterChange | null = null,
 ): string[] {
-  const head = ["node", "role", "live", "clients", "raft", "leads", "holds"];
+  // `top` needs the width for its counts.
+  const places = PLACES.filter((key) => change === null && nodes.some((node) => node[key]));
+  const head = ["node", "role", "live", "clients", "raft", "leads", "holds", ...places];
   const rows = nodes.map((node) => [
     String(node.id),
     `${node.role}${node.isDraining ? ", draining" : ""}${node.isGivenUp ? ", given up" : ""}`,
@@ -47,6 +51,7 @@ export function nodesTable(
     node.raftAddress,
     String(node.leads),
     String(node.holds),
+    ...places.map((key) => node[key] ?? NONE),
     ...change === null ? [] : countsOf(node, change),
   ]);
   const counts = change === null ? [] : ["appends/s", "p99 ms", "lag"];

@@ -17,6 +17,8 @@ function node(id: number, more: Partial<Node> = {}): Node {
     id,
     address: `10.0.0.${id}:8080`,
     raftAddress: `10.0.0.${id}:6000`,
+    zone: null,
+    machine: null,
     role: id === 1 ? "leader" : "voter",
     isLive: true,
     isDraining: false,
@@ -79,6 +81,12 @@ Deno.test("nodesTable() and topicsTable() align their columns", () => {
     "node  role             live  clients         raft            leads  holds",
     "1     leader           yes   10.0.0.1:8080   10.0.0.1:6000       1     12",
     "12    voter, draining  NO    10.0.0.12:8080  10.0.0.12:6000      1     12",
+  ]);
+  const placed = nodesTable([node(1, { zone: "a", machine: "m1" }), node(2)], paint);
+  deepStrictEqual(placed.map((line) => line.split(/ +/).slice(-2).join()), [
+    "zone,machine",
+    "a,m1",
+    "-,-",
   ]);
   const lost = node(3, { isLive: false, isDraining: true, isGivenUp: true });
   match(nodesTable([lost], paint)[1]!, /^3 +voter, draining, given up +NO /);

@@ -77,6 +77,17 @@ groups:
             run, `walrus cli check` says why a repair fails, or that the cluster has fewer nodes than expected.
           runbook: "OPERATIONS.md: A node dies"
 
+      - alert: WalrusReplicasNotSpread
+        expr: max by (job) (walrus_segments_sharing_zone + walrus_segments_sharing_machine) > 0
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "Segments in too few zones, or on too few machines: {{ $value }}"
+          description: >-
+            The outage of one zone or machine may stop their partitions. The cluster moves them by itself. If the number
+            doesn't fall, `walrus cli check` names the partitions, and shows full disks and failing repairs.
+          runbook: "OPERATIONS.md: Zones and machines"
+
       - alert: WalrusMessagesLost
         expr: sum by (job) (walrus_topic_lossy_segments) > 0
         labels: { severity: warning }

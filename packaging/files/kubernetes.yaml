@@ -105,6 +105,8 @@ spec:
                 walrus-3.walrus-nodes.$(POD_NAMESPACE).svc:6000
             - name: WALRUS_RAFT_ADVERTISE_HOST
               value: $(POD_NAME).walrus-nodes.$(POD_NAMESPACE).svc
+            - name: WALRUS_MACHINE
+              valueFrom: { fieldRef: { fieldPath: spec.nodeName } }
             # With more than three nodes, and Kubernetes 1.35 or newer, this spreads replicas over zones:
             # - name: WALRUS_ZONE
             #   valueFrom: { fieldRef: { fieldPath: "metadata.labels['topology.kubernetes.io/zone']" } }

@@ -77,6 +77,7 @@ export interface TopicAdminParts {
   /** See `Placer`. */
   placeFirst: (
     wanted: {
+      name: string;
       partitions: number;
       replicationFactor: number;
       topic?: TopicInfo;
@@ -378,7 +379,7 @@ export class TopicAdmin {
       topic,
       replicationFactor,
       durability: settings["fsync"] ? parseDurability(settings["fsync"]) : null,
-      partitions: placeFirst({ assigned, partitions, replicationFactor }),
+      partitions: placeFirst({ assigned, name: topic, partitions, replicationFactor }),
       firstSegment: metadata.state.firstSegmentOf(topic),
       settings: withSettings(inherited, settings),
       owner,
@@ -391,6 +392,7 @@ export class TopicAdmin {
     this.#mustHaveRoom(topic, count - from);
     const partitions = this.#parts.placeFirst({
       assigned: assigned?.slice(from - count),
+      name,
       partitions: count - from,
       replicationFactor,
       topic,

@@ -27,6 +27,8 @@ export interface NodeConfig {
   clients: readonly ClientListenerConfig[];
   /** The data centre or rack that the node is in. Replicas are spread over zones. Default: none. */
   zone?: string;
+  /** The machine that the node runs on. Replicas are spread over machines. Default: the node has one of its own. */
+  machine?: string;
   /** Partitions of a topic that a client uses before it exists; 0: it is not created. Default: 1. */
   autoCreatePartitions?: number;
   /** Whether appends of text clients create topics, too. Otherwise only Kafka clients do. Default: false. */

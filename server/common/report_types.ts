@@ -37,6 +37,10 @@ export interface NodeReport {
   address: string;
   /** Where other nodes reach it. */
   raftAddress: string;
+  /** Its `--zone`; `null`: it has none. */
+  zone: string | null;
+  /** The machine that it runs on; `null`: unknown. */
+  machine: string | null;
   /** The node's role in the metadata's Raft group. */
   role: "leader" | "voter" | "learner" | "none";
   /** Whether the asked node can reach it. */

@@ -1,17 +1,17 @@
 /**
  * Keeps membership up to date. Each node registers its addresses and its node epoch. The Raft leader also promotes
- * learners that have caught up, and raises the metadata format when every node can read it. Failed steps are repeated.
+ * learners that have caught up, spreads the voters over zones (`placement/voters.ts`), and raises the metadata format when
+ * every node can read it. Failed steps are repeated.
  *
  * @module
  */
 
-import type { RaftNode } from "../../raft/mod.ts";
+import { MAX_VOTERS, type RaftNode } from "../../raft/mod.ts";
 import { type Clock, encodeField, type Logger, type Timer } from "../../world/mod.ts";
 import type { BackgroundJob, BackgroundJobs } from "../common/mod.ts";
 import { type Metadata, METADATA_FORMAT, type NodeInfo, nodeInfo } from "../metadata/mod.ts";
+import { chooseVoters, Topology } from "../placement/mod.ts";
 
-/** Voters at most. Further nodes stay learners, which hold segments, too (spec/DESIGN.md §7). */
-export const VOTERS_MAX = 7;
 /** How often unfinished steps are repeated, besides at changes of Raft, milliseconds. */
 const CHECK_MS = 200;
 /** A learner that lacks at most so many entries of the log has caught up. */
@@ -20,6 +20,8 @@ const CAUGHT_UP_ENTRIES = 64;
 const NEWEST_FORMAT = { format: METADATA_FORMAT, sinceVersion: 1 };
 /** A node that is being removed doesn't hold up a new format after so much silence, milliseconds. */
 const GONE_AFTER_MS = 5000;
+/** A voter that was heard within this time is live, milliseconds. Idle connections ping four times a second. */
+const LIVE_WITHIN_MS = 1000;
 /** How long a node without a leader waits before it asks for the other nodes' addresses, each time, milliseconds. */
 const FIND_EVERY_MS = 2000;
 /** Time limit for one proposal or configuration change, milliseconds. */
@@ -109,6 +111,8 @@ export class Membership {
     }
     // A new format may have room for more about this node.
     if (!this.#isAnnounced()) this.raftChanged();
+    // A node may be in another zone now.
+    else if (this.#hasWrongVoters()) this.#armIfUnfinished();
   }
 
   /** Call when Raft's status has changed: there may be something to do. */
@@ -134,7 +138,7 @@ export class Membership {
   /** Steps may fail, and Raft doesn't report the progress of learners: so check again later. */
   #armIfUnfinished(): void {
     if (this.#timer !== null || this.#isStopped) return;
-    if (this.#isAnnounced() && !this.#hasLearnerToPromote() && !this.#hasOldFormat()) return;
+    if (this.#isAnnounced() && !this.#hasWrongVoters() && !this.#hasOldFormat()) return;
     this.#timer = this.#parts.clock.after(CHECK_MS, () => {
       this.#timer = null;
       this.#check();
@@ -160,8 +164,30 @@ export class Membership {
         metadataFormat: format,
       });
     }
-    const learner = this.#caughtUpLearner();
-    if (learner === undefined) return;
+    if (raft.isLeader) await this.#changeVoters();
+  }
+
+  /** Takes one step towards the voters that the zones need. */
+  async #changeVoters(): Promise<void> {
+    const { logger, raft } = this.#parts;
+    const { voters } = raft.status.config;
+    const { demote, promote } = this.#voterChange((id) => this.#isCaughtUp(id));
+    const staying = voters.filter((id) => !demote.includes(id));
+    // ⛔ Z4. A live voter keeps its vote while another one is down or leaves. Otherwise the majority would shrink twice.
+    const isSafe = () =>
+      [...staying, ...promote].every((id) => this.#mayVote(id) && this.#isLive(id));
+    if (demote.length > 0 && isSafe()) {
+      await raft.replaceVoters({ promote, demote }, {
+        timeoutMs: CHANGE_TIMEOUT_MS,
+        isWanted: isSafe,
+      });
+      return logger.log("info", "changed the voters, to spread them over zones", {
+        promoted: promote.join(),
+        demoted: demote.join(),
+      });
+    }
+    const [learner] = promote;
+    if (learner === undefined || voters.length >= MAX_VOTERS) return;
     // ⛔ This may have to wait, and the node may be removed meanwhile. It would stop, and its vote would be missing
     // forever: of two nodes, the other one could never commit anything again.
     const isWanted = () => this.#mayVote(learner);
@@ -208,10 +234,23 @@ export class Membership {
       );
   }
 
-  #hasLearnerToPromote(): boolean {
-    const { isLeader, status: { config } } = this.#parts.raft;
-    return isLeader && config.voters.length < VOTERS_MAX &&
-      config.learners.some((id) => this.#mayVote(id));
+  #hasWrongVoters(): boolean {
+    if (!this.#parts.raft.isLeader) return false;
+    const { demote, promote } = this.#voterChange(() => true);
+    return promote.length + demote.length > 0;
+  }
+
+  /** The difference between the voters and those that should vote. `isReady`: whether a learner may be chosen. */
+  #voterChange(isReady: (learner: number) => boolean): { promote: number[]; demote: number[] } {
+    const { metadata, raft, self } = this.#parts;
+    const { learners, voters } = raft.status.config;
+    const candidates = [...new Set([self.id, ...voters, ...learners.filter(isReady)])]
+      .filter((id) => this.#mayVote(id));
+    const wanted = chooseVoters(new Topology(metadata.state.nodes.values()), candidates);
+    return {
+      promote: learners.filter((id) => wanted.includes(id)),
+      demote: voters.filter((id) => this.#mayVote(id) && !wanted.includes(id)),
+    };
   }
 
   /** A node that is being removed has lost its vote, and must not get it back. */
@@ -220,16 +259,16 @@ export class Membership {
     return nodes.has(id) && !draining.has(id);
   }
 
-  #caughtUpLearner(): number | undefined {
-    const { config, progress, committed } = this.#parts.raft.status;
-    if (!this.#hasLearnerToPromote()) return undefined;
-    return config.learners.find((id) => {
-      if (!this.#mayVote(id)) return false;
-      const known = progress.get(id);
-      // A dead learner may have caught up, since metadata changes rarely. As a voter it would only be missing.
-      return known?.recentlyActive && known.match > 0 &&
-        known.match + CAUGHT_UP_ENTRIES >= committed;
-    });
+  #isCaughtUp(learner: number): boolean {
+    const { progress, committed } = this.#parts.raft.status;
+    const known = progress.get(learner);
+    // A dead learner may have caught up, since metadata changes rarely. As a voter it would only be missing.
+    return known !== undefined && known.recentlyActive && known.match > 0 &&
+      known.match + CAUGHT_UP_ENTRIES >= committed;
+  }
+
+  #isLive(node: number): boolean {
+    return this.#parts.silentMs(node) < LIVE_WITHIN_MS;
   }
 }
 

@@ -35,6 +35,10 @@ function setUp(fields: Partial<NodeInfo> = {}) {
       config.learners = config.learners.filter((learner) => learner !== id);
       return Promise.resolve();
     },
+    replaceVoters: ({ demote }: { demote: number[] }) => {
+      config.voters = config.voters.filter((id) => !demote.includes(id));
+      return Promise.resolve();
+    },
   };
   const silent = new Map<number, number>([[3, 60_000]]);
   const membership = new Membership({
@@ -97,5 +101,20 @@ Deno.test("Membership doesn't promote a dead learner that had caught up", async 
   assert.ok(isVoteWanted());
   apply({ kind: "drainNode", id: 4 });
   assert.ok(!isVoteWanted(), "it is removed while its promotion waits");
+  membership.stop();
+});
+
+Deno.test("Membership demotes a voter of a zone with half of the votes, but not while another voter is down", async () => {
+  const { apply, clock, membership, raft, silent } = setUp({ zone: "a" });
+  for (const [i, zone] of [..."abca"].entries()) {
+    apply({ kind: "registerNode", ...nodeInfo(i + 1), zone });
+  }
+  raft.status.config.voters.push(4);
+  membership.start();
+  await clock.runFor(10_000);
+  assert.deepEqual(raft.status.config.voters, [1, 2, 3, 4]);
+  silent.clear();
+  await clock.runFor(1000);
+  assert.deepEqual(raft.status.config.voters, [1, 2, 3]);
   membership.stop();
 });

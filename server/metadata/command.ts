@@ -59,6 +59,8 @@ export interface NodeInfo {
   otherClientAddresses?: readonly Address[];
   /** The data centre or rack that the node is in. Default: unknown. */
   zone?: string;
+  /** The machine that the node runs on. Default: unknown. */
+  machine?: string;
   /** UUID made at each start of the node. */
   nodeEpoch: string;
   /** New secrets are encrypted for this key (membership/sealed_secret.ts). Missing until a restored node starts. */
@@ -85,14 +87,16 @@ export const nodeInfo: Field<NodeInfo> = mapped(
     clientPort: u32,
     nodeEpoch: string,
     zone: string,
+    machine: string,
     publicKey: string,
     otherClientAddresses: list(struct<Address>({ host: string, port: u32 })),
   }),
   {
-    from: (node) => ({ zone: "", publicKey: "", otherClientAddresses: [], ...node }),
-    to: ({ otherClientAddresses: others, publicKey, zone, ...node }) => ({
+    from: (node) => ({ zone: "", machine: "", publicKey: "", otherClientAddresses: [], ...node }),
+    to: ({ otherClientAddresses: others, machine, publicKey, zone, ...node }) => ({
       ...node,
       ...zone !== "" && { zone },
+      ...machine !== "" && { machine },
       ...publicKey !== "" && { publicKey },
       ...others.length > 0 && { otherClientAddresses: others },
     }),

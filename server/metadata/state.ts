@@ -160,6 +160,8 @@ export const CLUSTER_PARTITIONS_MAX = 75_000;
 /** Deleted topics that are remembered by name. */
 export const DELETED_NAMES_MAX = 10_000;
 
+/** Maximum number of replica sets that are remembered for sharing. 48 nodes have millions of sets of five. */
+const SHARED_SETS_MAX = 65_536;
 const DONE: Outcome = { ok: true };
 const LEADER_NOT_REPLICA = "the leader of a segment must be one of its replicas";
 
@@ -574,6 +576,7 @@ export class MetadataState {
     const key = replicas.join();
     const known = this.#replicaSets.get(key);
     if (known !== undefined) return known;
+    if (this.#replicaSets.size >= SHARED_SETS_MAX) this.#replicaSets.clear();
     this.#replicaSets.set(key, replicas);
     return replicas;
   }

@@ -11,6 +11,7 @@ import type { Clock } from "../../world/mod.ts";
 import type { MetadataState } from "../metadata/mod.ts";
 import { LeaderMoves, leadsTooMany } from "./leader_moves.ts";
 import type { Liveness } from "./liveness.ts";
+import { FREE_SHARE_MIN, type Topology } from "./topology.ts";
 
 /**
  * How many partitions a node gives away at each regular check. Their clients wait for some milliseconds, and each one gets
@@ -19,12 +20,15 @@ import type { Liveness } from "./liveness.ts";
 const MOVES_PER_CHECK = 250;
 /** The wait after moves that others have undone doubles so many times at most: to two hours, by default. */
 const DOUBLINGS_MAX = 6;
+/** A node gets partitions only with this free share. With less, they would soon leave it again for lack of space. */
+const RECEIVER_FREE_SHARE_MIN = 1.5 * FREE_SHARE_MIN;
 
 /** What a balancer is made from. */
 export interface LeaderBalancerParts {
   nodeId: number;
   metadata: () => Pick<MetadataState, "nodes" | "draining" | "leads">;
   liveness: Pick<Liveness, "availableNodes" | "isLost" | "isLongUnavailable">;
+  topology: () => Topology;
   clock: Pick<Clock, "nowMs">;
   /** See `NodeConfig.balanceAfterMs`. */
   afterMs: number;
@@ -55,7 +59,7 @@ export class LeaderBalancer {
    * started, lost or removed lately. Clients and replicas need some time then, and the next node may be about to restart.
    */
   plan(): LeaderMoves | null {
-    const { afterMs, clock, liveness, metadata, nodeId: node } = this.#parts;
+    const { afterMs, clock, liveness, metadata, nodeId: node, topology } = this.#parts;
     const { draining, leads, nodes } = metadata();
     const available = liveness.availableNodes();
     const nowMs = clock.nowMs();
@@ -71,13 +75,22 @@ export class LeaderBalancer {
     // A node that stops returns with another node epoch. But one that has too much to do may only be silent for a
     // moment, again and again. Then the wait goes on, or such a node would never be relieved.
     if (![...nodes.keys()].every((id) => available.includes(id) || isGone(id))) return null;
+    const receivers = topology().leadersAmong(available, RECEIVER_FREE_SHARE_MIN);
+    const leaders = available.filter((id) => id === node || receivers.includes(id));
     // The leaders of busy topics with one partition change all the time. Only what lasts counts.
-    if (!leadsTooMany(node, { available, leads })) this.#tooManySinceMs = Infinity;
+    if (!leadsTooMany(node, { available: leaders, leads })) this.#tooManySinceMs = Infinity;
     else this.#tooManySinceMs = Math.min(this.#tooManySinceMs, nowMs);
     if (nowMs - this.#sameSinceMs < afterMs * 2 ** this.#timesUndone) return null;
     // Moves within topics change the sum, too. So they come first.
     const isOfAllTopics = last?.isWithinTopics === false && nowMs - this.#tooManySinceMs >= afterMs;
     const movesMax = MOVES_PER_CHECK;
-    return this.#last = new LeaderMoves({ node, available, leads, isOfAllTopics, movesMax });
+    return this.#last = new LeaderMoves({
+      node,
+      available,
+      leaders,
+      leads,
+      isOfAllTopics,
+      movesMax,
+    });
   }
 }

@@ -3,6 +3,7 @@ import { SimClock } from "../../tests/sim/world/mod.ts";
 import { type MetadataState, openSegmentOf } from "../metadata/mod.ts";
 import { creation, registration, sealing, stateAfter } from "../../tests/helpers/metadata/mod.ts";
 import { LeaderBalancer } from "./leader_balancer.ts";
+import { Topology } from "./topology.ts";
 
 const AFTER_MS = 1000;
 const CHECK_MS = 100;
@@ -27,6 +28,7 @@ function start() {
       isLost: (id) => lost.has(id),
       isLongUnavailable: () => false,
     },
+    topology: () => new Topology(state.nodes.values()),
     clock,
     afterMs: AFTER_MS,
   });

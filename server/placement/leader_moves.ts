@@ -32,6 +32,8 @@ export interface LeaderMovesParts {
   node: number;
   /** The nodes that may get new segments, this one included. */
   available: readonly number[];
+  /** Those of them that share the partitions, this one included. Default: all. */
+  leaders?: readonly number[];
   /** How many partitions of all topics each node leads. */
   leads: LeaderCounts;
   /** Whether it gives away what it leads too many of in all topics together. Otherwise only what it does in one topic. */
@@ -56,6 +58,7 @@ interface Planned {
  */
 export class LeaderMoves {
   readonly #parts: LeaderMovesParts;
+  readonly #leaders: readonly number[];
   readonly #others: readonly number[];
   readonly #all: Planned;
   /** Topics with a move. */
@@ -67,7 +70,8 @@ export class LeaderMoves {
 
   constructor(parts: LeaderMovesParts) {
     this.#parts = parts;
-    this.#others = parts.available.filter((id) => id !== parts.node).sort((a, b) => a - b);
+    this.#leaders = parts.leaders ?? parts.available;
+    this.#others = this.#leaders.filter((id) => id !== parts.node).sort((a, b) => a - b);
     this.#all = { counts: parts.leads.copy(), hasGiven: false };
     this.#left = parts.movesMax;
   }
@@ -82,7 +86,8 @@ export class LeaderMoves {
    * node that got some, and not the other. And what it takes over goes to any node, not only back to this one.
    */
   get wereUndone(): boolean {
-    return this.#others.some((node) => {
+    return this.#parts.available.some((node) => {
+      if (node === this.#parts.node) return false;
       const given = this.#given.filter(({ next }) => next === node);
       const lost = given.filter(({ partition, segment }) => {
         const { leader, number } = openSegmentOf(partition);
@@ -106,7 +111,7 @@ export class LeaderMoves {
       this.#isWithinTopics = true;
       ofTopic.hasGiven = true;
     } else if (isOfAllTopics) {
-      const share = shareOf(this.#all.counts, this.#parts.available);
+      const share = shareOf(this.#all.counts, this.#leaders);
       // The topic must not be spread less evenly than before.
       const hasFewer = (id: number) => ofTopic.counts.of(id) < ofTopic.counts.of(node);
       next = this.#receiver(this.#all, (id) => this.#all.counts.of(id) < share && hasFewer(id));
@@ -141,12 +146,12 @@ export class LeaderMoves {
 
   /** The node that leads the fewest of these partitions, if it and this one are more even after a move. */
   #receiver({ counts, hasGiven }: Planned, isAllowed: (id: number) => boolean): number | null {
-    const { available, node } = this.#parts;
+    const { node } = this.#parts;
     const count = counts.of(node);
     const leadsMost = this.#others.every((id) =>
       counts.of(id) < count || (counts.of(id) === count && id > node)
     );
-    if (!leadsMost && !(hasGiven && count - 1 >= shareOf(counts, available))) return null;
+    if (!leadsMost && !(hasGiven && count - 1 >= shareOf(counts, this.#leaders))) return null;
     const order = (a: number, b: number) =>
       counts.of(a) - counts.of(b) || this.#all.counts.of(a) - this.#all.counts.of(b);
     return this.#others.filter((id) => count - counts.of(id) > 1 && isAllowed(id)).sort(order)[0] ??

@@ -55,7 +55,11 @@ class Group {
       clock: this.clock,
       config: CONFIG,
     });
-    this.placer = new Placer(() => this.state, this.liveness);
+    this.placer = new Placer({
+      metadata: () => this.state,
+      liveness: this.liveness,
+      volumes: { of: () => undefined },
+    });
   }
 
   apply(command: Command): void {
@@ -135,8 +139,8 @@ Deno.test("Liveness.isFullEverywhere() is true only if enough nodes are live and
 
 Deno.test("Placer gives the next segment to the next available node, not to one that stops", () => {
   const { goneMs, placer, state } = new Group(4);
-  const [first] = placer.placeFirst({ partitions: 1, replicationFactor: 3 });
-  assert.deepEqual(first, { leader: 1, replicas: [1, 2, 3] });
+  const [first] = placer.placeFirst({ name: "t", partitions: 1, replicationFactor: 3 });
+  assert.equal(first!.leader, 1);
   state.apply(creation(first!.replicas), []);
   goneMs.set(2, 0);
   const info = state.partitions.get("t")!;

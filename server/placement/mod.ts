@@ -1,8 +1,9 @@
 /**
- * Which nodes lead and hold what: `liveness.ts` says which nodes can be counted on, `leader_balance.ts` chooses the
- * leader and `placement.ts` the replica set of a new segment. `leader_balancer.ts` says when a node leads too much and gives
- * some of it away, and `leader_moves.ts` what. `raft_leadership.ts` hands over the lead of Raft. Uses metadata and what
- * `rpc/` knows of the other nodes.
+ * Which nodes lead, hold and vote. `topology.ts` says where a segment belongs, by zones, machines and the free space that
+ * `volumes.ts` collects. `liveness.ts` says which nodes can be counted on. `leader_balance.ts` chooses the leader and
+ * `placement.ts` the replica set of a new segment. `leader_balancer.ts` says when a node leads too much and gives some of
+ * it away, and `leader_moves.ts` what. `voters.ts` chooses Raft's voters, and `raft_leadership.ts` hands over its lead.
+ * Uses metadata and what `rpc/` knows of the other nodes.
  *
  * @module
  */
@@ -13,3 +14,5 @@ export * from "./liveness.ts";
 export * from "./placement.ts";
 export * from "./raft_leadership.ts";
 export * from "./topology.ts";
+export * from "./volumes.ts";
+export * from "./voters.ts";

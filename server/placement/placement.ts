@@ -16,7 +16,8 @@ import { isInternal, openSegmentOf } from "../metadata/mod.ts";
 import type { Placement } from "../replication/mod.ts";
 import { firstLeaders, keptLeader, leaderInTurn } from "./leader_balance.ts";
 import type { Liveness } from "./liveness.ts";
-import { Topology } from "./topology.ts";
+import { type SegmentKey, Topology } from "./topology.ts";
+import type { Volumes } from "./volumes.ts";
 
 /** The nodes to choose from. */
 export interface Candidates {
@@ -30,98 +31,93 @@ export interface Candidates {
   replicationFactor: number;
   /** See `PartitionInfo.assigned`. Those that are available come before all others. */
   assigned?: readonly number[] | undefined;
-  /** The zone that a node is in, if it is known. Default: none is. */
-  zoneOf?: (id: number) => string | undefined;
+  /** Default: the nodes share no zone or machine, and have equal volumes. */
+  topology?: Topology;
 }
 
 /**
- * The replica set of a segment: its leader, then the nodes after it in the order of ids, available ones first. Of these
- * the first ones are in zones that have the fewest replicas so far.
+ * The replica set of a segment: its leader, then the available nodes that `Topology` chooses. Three live nodes are worth
+ * more than three zones.
  *
  * Nodes that are down fill the set up, since a majority of the wanted number, not of fewer, must confirm each entry.
  * They catch up when they return. If the available nodes are no majority, nothing could be committed: then drained nodes
  * are used a little longer.
  */
-export function placeReplicas(leader: number, candidates: Candidates): number[] {
-  const { available, all, leaving = [], replicationFactor } = candidates;
-  const afterLeader = [...all].filter((id) => id !== leader).sort((a, b) => a - b);
-  const split = afterLeader.findIndex((id) => id > leader);
-  const inTurn = split < 0
-    ? afterLeader
-    : [...afterLeader.slice(split), ...afterLeader.slice(0, split)];
-  const availableOthers = inTurn.filter((id) => available.includes(id));
-  const size = Math.min(replicationFactor, 1 + inTurn.length);
+export function placeReplicas(
+  leader: number,
+  candidates: Candidates,
+  key: SegmentKey = { partition: "", segment: leader },
+): number[] {
+  const { available, all, leaving = [], replicationFactor, topology = new Topology([]) } =
+    candidates;
+  const others = all.filter((id) => id !== leader);
+  const availableOthers = others.filter((id) => available.includes(id));
+  const size = Math.min(replicationFactor, 1 + others.length);
   const isMajority = 1 + availableOthers.length >= majorityOf(size);
   const assigned = candidates.assigned?.filter((id) => availableOthers.includes(id)) ?? [];
   const chosen = [leader, ...assigned].slice(0, replicationFactor);
-  for (
-    const nodes of [
-      availableOthers.filter((id) => !assigned.includes(id)),
-      isMajority ? [] : leaving.filter((id) => id !== leader),
-      inTurn.filter((id) => !available.includes(id)),
-    ]
-  ) chooseFrom(nodes, chosen, candidates);
+  const addFrom = (nodes: readonly number[]) => {
+    const left = nodes.filter((id) => !chosen.includes(id));
+    const count = replicationFactor - chosen.length;
+    const added = left.length <= count
+      ? left
+      : topology.choose(key, { staying: chosen, candidates: left, count });
+    // One order for equal sets, so that metadata can share their arrays: by id, beginning after the leader.
+    chosen.push(...added.sort((a, b) => Number(a < leader) - Number(b < leader) || a - b));
+  };
+  addFrom(availableOthers);
+  if (!isMajority) addFrom(leaving);
+  if (chosen.length < replicationFactor) addFrom(others);
   return chosen;
 }
 
-/** Adds nodes until there are enough: always the first one whose zone has the fewest of those that are chosen. */
-function chooseFrom(
-  nodes: readonly number[],
-  chosen: number[],
-  { replicationFactor, zoneOf = () => undefined }: Candidates,
-): void {
-  const left = [...nodes];
-  const neighbours = (id: number) => {
-    const zone = zoneOf(id);
-    return zone === undefined ? 0 : chosen.filter((other) => zoneOf(other) === zone).length;
-  };
-  while (left.length > 0 && chosen.length < replicationFactor) {
-    const counts = left.map(neighbours);
-    chosen.push(...left.splice(counts.indexOf(Math.min(...counts)), 1));
-  }
+/** The nodes at one moment. */
+type Nodes = Required<Pick<Candidates, "all" | "available" | "leaving" | "topology">>;
+
+/** What a placer reads. */
+export interface PlacerParts {
+  metadata: () => MetadataState;
+  liveness: Pick<Liveness, "isLive" | "availableNodes">;
+  volumes: Pick<Volumes, "of">;
 }
 
-/** One per node. */
+/** Chooses the nodes of new segments, for topic creation, rollovers and recoveries. It keeps no state. */
 export class Placer {
-  readonly #metadata: () => MetadataState;
-  readonly #liveness: Pick<Liveness, "isLive" | "availableNodes">;
+  readonly #parts: PlacerParts;
 
-  constructor(
-    metadata: () => MetadataState,
-    liveness: Pick<Liveness, "isLive" | "availableNodes">,
-  ) {
-    this.#metadata = metadata;
-    this.#liveness = liveness;
+  constructor(parts: PlacerParts) {
+    this.#parts = parts;
   }
 
   /** The zones, machines and volumes of the nodes now. Get it once for many segments. */
   topology(): Topology {
-    return new Topology(this.#metadata().nodes.values());
+    const { metadata, volumes } = this.#parts;
+    return new Topology(metadata().nodes.values(), (id) => volumes.of(id));
   }
 
-  /** Chooses the nodes for the first segments of new partitions. `topic`: the one that they are added to. */
+  /**
+   * Chooses the nodes for the first segments of new partitions. `name`: that of their topic. `topic`: the topic, if it
+   * exists.
+   */
   placeFirst(
-    { assigned: all, partitions, replicationFactor, topic }: {
+    { assigned: all, name, partitions, replicationFactor, topic }: {
       assigned?: Assignments | undefined;
+      name: string;
       partitions: number;
       replicationFactor: number;
       topic?: TopicInfo | undefined;
     },
   ): FirstNodes[] {
-    const { partitions: { size: turn } } = this.#metadata();
-    const available = this.#liveness.availableNodes();
-    // Partitions with the same leader have the same nodes.
-    const byLeader = new Map<number, Placement>();
-    return firstLeaders(partitions, { available, leads: topic?.leads, turn }).map((leader, i) => {
+    const { partitions: { size: turn } } = this.#parts.metadata();
+    const nodes = this.#nodes();
+    const available = nodes.topology.leadersAmong(nodes.available);
+    const firstIndex = topic?.partitions.length ?? 0;
+    return firstLeaders(partitions, { available, leads: topic?.leads, turn }).map((inTurn, i) => {
       const assigned = all?.[i];
-      if (assigned !== undefined) {
-        const first = assigned.find((id) => available.includes(id)) ?? leader;
-        return { ...this.#place(first, { assigned, available, replicationFactor }), assigned };
-      }
-      const placement = byLeader.get(leader) ??
-        this.#place(leader, { available, replicationFactor });
-      byLeader.set(leader, placement);
-      return placement;
+      const leader = assigned?.find((id) => nodes.available.includes(id)) ?? inTurn;
+      const key = { partition: `${name}/${firstIndex + i}`, segment: 0 };
+      const replicas = placeReplicas(leader, { ...nodes, assigned, replicationFactor }, key);
+      return assigned === undefined ? { leader, replicas } : { leader, replicas, assigned };
     });
   }
 
@@ -130,12 +126,10 @@ export class Placer {
    * available.
    */
   placeNext(partition: PartitionInfo, leader: number | null = null): Placement {
-    const available = this.#liveness.availableNodes();
-    if (leader === null || !available.includes(leader)) {
-      return this.#placeNext(partition, { available, leaders: available });
-    }
-    const { assigned, topic: { replicationFactor } } = partition;
-    return this.#place(leader, { assigned, available, replicationFactor });
+    const nodes = this.#nodes();
+    const isWanted = leader !== null && nodes.available.includes(leader);
+    const next = isWanted ? leader : this.#nextLeader(partition, nodes);
+    return placeAfter(partition, { leader: next, nodes });
   }
 
   /**
@@ -144,51 +138,57 @@ export class Placer {
    * partition up again, and get it back, without end.
    */
   placeMany(): (partition: PartitionInfo) => Placement {
-    const available = this.#liveness.availableNodes();
-    const known = new Map<string, Placement>();
+    const nodes = this.#nodes();
+    const { available, topology } = nodes;
     return (partition) => {
       const { leader } = openSegmentOf(partition);
       const others = available.filter((id) => id !== leader);
       const leaders = others.length > 0 ? others : available;
-      return this.#placeNext(partition, { available, leaders, known });
+      const next = this.#nextLeader(partition, { available: leaders, topology });
+      return placeAfter(partition, { leader: next, nodes });
     };
   }
 
-  /** `leaders`: the available nodes that may lead. `known`: what was chosen before, by leader and replication factor. */
-  #placeNext(
+  /** `available`: the nodes to choose from. */
+  #nextLeader(
     partition: PartitionInfo,
-    { available, known, leaders }: {
-      available: readonly number[];
-      leaders: readonly number[];
-      known?: Map<string, Placement>;
-    },
-  ): Placement {
-    const { leads, queues } = this.#metadata();
-    const { assigned, topic: { partitions, replicationFactor } } = partition;
+    { available, topology }: Pick<Nodes, "available" | "topology">,
+  ): number {
+    const { leads, queues } = this.#parts.metadata();
+    const { assigned, topic: { partitions } } = partition;
     const { leader: current } = openSegmentOf(partition);
+    // A client's assignment counts more than free space.
+    const leaders = assigned === undefined ? topology.leadersAmong(available) : available;
     // Such a leader knows more than what is in the log: the members of groups, or who has taken which message.
     const knowsMore = isInternal(partition.name) || queues.of(partition.topic.name).size > 0;
-    const leader = knowsMore && leaders.includes(current)
-      ? current
-      : assigned?.find((id) => leaders.includes(id)) ??
-        (partitions.length > 1
-          ? keptLeader(partition, leaders)
-          : leaderInTurn(current, { available: leaders, leads }));
-    const key = `${leader} ${replicationFactor} ${assigned}`;
-    const placement = known?.get(key) ??
-      this.#place(leader, { assigned, available, replicationFactor });
-    known?.set(key, placement);
-    return placement;
+    if (knowsMore && leaders.includes(current)) return current;
+    return assigned?.find((id) => leaders.includes(id)) ??
+      (partitions.length > 1
+        ? keptLeader(partition, leaders)
+        : leaderInTurn(current, { available: leaders, leads }));
   }
 
-  #place(
-    leader: number,
-    wanted: Pick<Candidates, "assigned" | "available" | "replicationFactor">,
-  ): Placement {
-    const { nodes, draining } = this.#metadata();
-    const all = [...nodes.keys()].filter((id) => !draining.has(id));
-    const leaving = [...draining].filter((id) => this.#liveness.isLive(id));
-    const zoneOf = (id: number) => nodes.get(id)?.zone;
-    return { leader, replicas: placeReplicas(leader, { ...wanted, all, leaving, zoneOf }) };
+  #nodes(): Nodes {
+    const { liveness, metadata } = this.#parts;
+    const { nodes, draining } = metadata();
+    return {
+      all: [...nodes.keys()].filter((id) => !draining.has(id)),
+      available: liveness.availableNodes(),
+      leaving: [...draining].filter((id) => liveness.isLive(id)),
+      topology: this.topology(),
+    };
   }
+}
+
+/** The hash includes the segment's number. So a topic with one partition spreads over all nodes, too. */
+function placeAfter(
+  partition: PartitionInfo,
+  { leader, nodes }: { leader: number; nodes: Nodes },
+): Placement {
+  const { assigned, name, topic: { replicationFactor } } = partition;
+  const key = { partition: name, segment: openSegmentOf(partition).number + 1 };
+  return {
+    leader,
+    replicas: placeReplicas(leader, { ...nodes, assigned, replicationFactor }, key),
+  };
 }

@@ -52,8 +52,8 @@ interface Site {
   readonly volume: Volume | undefined;
 }
 
-/** The costs of rules 1 to 3. Each outweighs any sum of the later ones, for up to 511 replicas. */
-const COST = { machine: 1024, zone: 2, space: 1 } as const;
+/** The costs of rules 1 to 3. Each outweighs any sum of the later ones over a replica set. */
+const COST = { machine: 2 ** 20, zone: 2 ** 8, space: 1 } as const;
 
 /** The nodes of a cluster at one moment: their zones, machines and volumes. It knows nothing about liveness. */
 export class Topology {
@@ -97,6 +97,25 @@ export class Topology {
     return this.freeShareOf(node) < FREE_SHARE_MIN;
   }
 
+  /** A number that is the same for the nodes of one zone. */
+  zoneOf(node: number): number {
+    return this.#siteOf(node).zone;
+  }
+
+  /** A number that is the same for the nodes of one machine. */
+  machineOf(node: number): number {
+    return this.#siteOf(node).machine;
+  }
+
+  /**
+   * The nodes that may lead: those with at least `freeShareMin` free. If these are fewer than half, all may lead. Otherwise
+   * a node that is added to a nearly full cluster would get all clients.
+   */
+  leadersAmong(nodes: readonly number[], freeShareMin: number = FREE_SHARE_MIN): readonly number[] {
+    const withSpace = nodes.filter((id) => this.freeShareOf(id) >= freeShareMin);
+    return 2 * withSpace.length >= nodes.length ? withSpace : nodes;
+  }
+
   /** The number of zones that these nodes are in. */
   zoneCount(nodes: readonly number[]): number {
     return new Set(nodes.map((id) => this.#siteOf(id).zone)).size;
@@ -115,6 +134,7 @@ export class Topology {
     },
   ): number[] {
     const left = candidates.filter((id) => !staying.includes(id));
+    if (count <= 0) return [];
     const hash = hashOf(key);
     const ranks = left.map((id) => this.#rankOf(id, hash));
     const replicas = [...staying];
@@ -146,7 +166,7 @@ export class Topology {
 
   /**
    * The replica to drop from a set that has one too many: the worst by rules 1 to 3, then the one on the fullest volume,
-   * then the last by the hash. ⛔ Dropping it lowers the number of zones only if each replica is in another zone.
+   * then the last by the hash. ⛔ Z1. Dropping it lowers the number of zones only if each replica is in another zone.
    */
   surplus(key: SegmentKey, replicas: readonly number[]): number | undefined {
     const hash = hashOf(key);
@@ -203,6 +223,13 @@ export class Topology {
     return best;
   }
 
+  /** Whether `replicas` is a better set than `other` by rules 1 to 3. Both have the same size. */
+  isBetter(replicas: readonly number[], other: readonly number[]): boolean {
+    const sumOf = (set: readonly number[]) =>
+      set.reduce((sum, id, i) => sum + this.#costOf(id, set.slice(0, i)), 0);
+    return sumOf(replicas) < sumOf(other);
+  }
+
   /** The cost of a replica on the node by rules 1 to 3. `replicas` may include the node. */
   #costOf(node: number, replicas: readonly number[]): number {
     return this.#crowdingOf(node, replicas) + (this.isLowOnSpace(node) ? COST.space : 0);
@@ -240,7 +267,7 @@ export class Topology {
 }
 
 /** A 32-bit hash of the key: FNV-1a of the name, mixed with the number. */
-export function hashOf({ partition, segment }: SegmentKey): number {
+function hashOf({ partition, segment }: SegmentKey): number {
   let hash = 0x811c9dc5;
   for (let i = 0; i < partition.length; i++) {
     hash = Math.imul(hash ^ partition.charCodeAt(i), 0x01000193);

@@ -9,16 +9,20 @@
 import { type Clock, type Logger, OncePerTurn, type Timer } from "../../world/mod.ts";
 import { type BackgroundJob, type BackgroundJobs, REQUEST_TIMEOUT_MS } from "../common/mod.ts";
 import type { Metadata, PartitionInfo } from "../metadata/mod.ts";
-import type { LeaderBalancer, Liveness, Placer } from "../placement/mod.ts";
+import type { LeaderBalancer, Liveness, Placer, Volumes } from "../placement/mod.ts";
 import type { AppendMeter, Segments } from "../replication/mod.ts";
 import { wantedReplicas } from "./repair_plan.ts";
+
+/** Maximum number of open segments that one check seals only for a better zone, machine or volume. */
+export const RESPREAD_PER_CHECK = 250;
 
 /** What housekeeping is made from. */
 export interface HousekeepingParts {
   metadata: Pick<Metadata, "refresh" | "state">;
   segments: Pick<Segments, "check" | "replicas">;
   liveness: Pick<Liveness, "isLost" | "isLongUnavailable" | "availableNodes">;
-  placer: Pick<Placer, "placeNext">;
+  placer: Pick<Placer, "placeNext" | "topology">;
+  volumes: Pick<Volumes, "maybeReport">;
   balancer: Pick<LeaderBalancer, "plan">;
   expireCursors: () => Promise<void>;
   meter: Pick<AppendMeter, "remember">;
@@ -61,8 +65,9 @@ export class Housekeeping {
   }
 
   start(): void {
-    const { clock, everyMs, expireCursors, jobs, meter, segments } = this.#parts;
+    const { clock, everyMs, expireCursors, jobs, meter, segments, volumes } = this.#parts;
     meter.remember(clock.nowMs());
+    volumes.maybeReport();
     this.#timer = clock.after(everyMs, () => {
       this.checkSegments();
       this.#collectGarbage();
@@ -100,24 +105,57 @@ export class Housekeeping {
     const moves = balancer.plan();
     // Thousands of partitions have one of a few replica sets.
     const known = new OncePerTurn(clock, () => new Map<string, boolean>());
+    const canRespread = new OncePerTurn(clock, () => this.#respreadTest());
+    const lacksReplicas = (partition: PartitionInfo, replicas: readonly number[]) => {
+      // While nodes are drained, it depends on the partition, too.
+      if (metadata.state.draining.size > 0) return this.isMisplaced(partition, replicas);
+      const key = `${partition.topic.replicationFactor} ${replicas}`;
+      const isMisplaced = known.value.get(key) ?? this.isMisplaced(partition, replicas);
+      known.value.set(key, isMisplaced);
+      return isMisplaced;
+    };
+    let respread = 0;
     const partitions = await segments.check({
       isMisplaced: (partition, replicas) => {
-        // While nodes are drained, it depends on the partition, too.
-        if (metadata.state.draining.size > 0) return this.isMisplaced(partition, replicas);
-        const key = `${partition.topic.replicationFactor} ${replicas}`;
-        const isMisplaced = known.value.get(key) ?? this.isMisplaced(partition, replicas);
-        known.value.set(key, isMisplaced);
-        return isMisplaced;
+        if (lacksReplicas(partition, replicas)) return true;
+        if (respread === RESPREAD_PER_CHECK || !canRespread.value(partition, replicas)) {
+          return false;
+        }
+        respread++;
+        return true;
       },
       nextLeaderOf: (partition) => moves?.nextLeaderOf(partition) ?? null,
     });
+    if (respread > 0) {
+      logger.log(
+        "info",
+        "sealing open segments: other zones, machines or volumes suit them better",
+        {
+          segments: respread,
+        },
+      );
+    }
     if (partitions === 0) return;
     logger.log("info", "this node led more than its share: others lead some of it now", {
       partitions,
     });
   }
 
-  /** Whether the partition's next segment would be on better nodes than these, which hold the open one. */
+  /** Returns a test for the open segments of one turn: whether the next segment would be better by `Topology`. */
+  #respreadTest(): (partition: PartitionInfo, replicas: readonly number[]) => boolean {
+    const { liveness, placer } = this.#parts;
+    const topology = placer.topology(), available = liveness.availableNodes();
+    const known = new Map<readonly number[], boolean>();
+    return (partition, replicas) => {
+      if (partition.assigned !== undefined) return false;
+      const hasBetter = known.get(replicas) ?? topology.misplacement(replicas, available) !== null;
+      known.set(replicas, hasBetter);
+      // ⛔ Z3. A leader that is low on space may have to stay. Its segments would be sealed at each check, without end.
+      return hasBetter && topology.isBetter(placer.placeNext(partition).replicas, replicas);
+    };
+  }
+
+  /** Whether the open segment lacks replicas that the next one would have: `replicas` are too few, lost or draining. */
   isMisplaced(partition: PartitionInfo, replicas: readonly number[]): boolean {
     const { liveness, metadata: { state }, placer } = this.#parts;
     if (replicas.length < wantedReplicas(state, partition, liveness)) return true;

@@ -1,9 +1,11 @@
 import assert from "node:assert/strict";
-import { sleep } from "../../world/mod.ts";
+import { silentLogger, sleep } from "../../world/mod.ts";
 import { silentJobs } from "../../tests/helpers/silent_jobs.ts";
 import { SimClock } from "../../tests/sim/world/mod.ts";
 import type { PartitionInfo } from "../metadata/mod.ts";
-import { Housekeeping, type HousekeepingParts } from "./housekeeping.ts";
+import { Topology } from "../placement/mod.ts";
+import type { PlacementAdvice } from "../replication/leader/segments.ts";
+import { Housekeeping, type HousekeepingParts, RESPREAD_PER_CHECK } from "./housekeeping.ts";
 
 /** Nodes 1 to 4, and a partition that wants three replicas. The next segment would be on `next`. */
 function housekeeping(change: {
@@ -46,6 +48,44 @@ Deno.test("Housekeeping.isMisplaced() moves a segment off drained nodes only if 
   const draining = [3];
   assert.equal(housekeeping({ draining, next: [1, 2, 4] })([1, 2, 3]), true);
   assert.equal(housekeeping({ draining, next: [1, 2, 3] })([1, 2, 3]), false);
+});
+
+/** How many of 1,000 open segments on nodes 1 to 3 one check seals. Node 1 is low on space, and shares zone a with node 4. */
+async function sealedByCheck(next: number[], more: Partial<PartitionInfo> = {}): Promise<number> {
+  const clock = new SimClock();
+  const nodes = new Map([..."abca"].map((zone, i) => [i + 1, { id: i + 1, zone }]));
+  const volumeOf = (id: number) => ({ sizeBytes: 100, freeBytes: id === 1 ? 5 : 50 });
+  const partition = { topic: { replicationFactor: 3 }, ...more } as PartitionInfo;
+  let sealed = 0;
+  const check = (advice: PlacementAdvice) => {
+    for (let i = 0; i < 1000; i++) if (advice.isMisplaced(partition, [1, 2, 3])) sealed++;
+    return Promise.resolve(0);
+  };
+  const parts = {
+    ...{ clock, jobs: silentJobs(clock), logger: silentLogger, segments: { check } },
+    balancer: { plan: () => null },
+    metadata: { state: { nodes, draining: new Set() } },
+    liveness: {
+      isLost: () => false,
+      isLongUnavailable: () => false,
+      availableNodes: () => [...nodes.keys()],
+    },
+    placer: {
+      topology: () => new Topology(nodes.values(), volumeOf),
+      placeNext: () => ({ replicas: next }),
+    },
+  } as unknown as HousekeepingParts;
+  await clock.settle(new Housekeeping(parts).checkSegments());
+  return sealed;
+}
+
+Deno.test("Housekeeping.checkSegments() seals a limited number of misplaced segments, unless they are assigned", async () => {
+  assert.equal(await sealedByCheck([4, 2, 3]), RESPREAD_PER_CHECK);
+  assert.equal(await sealedByCheck([4, 2, 3], { assigned: [1, 2, 3] }), 0);
+});
+
+Deno.test("Housekeeping.checkSegments() seals no segment whose successor would be as misplaced", async () => {
+  assert.equal(await sealedByCheck([1, 2, 3]), 0);
 });
 
 Deno.test("Housekeeping.checkSegments() checks again if it is called meanwhile, but not twice at a time", async () => {

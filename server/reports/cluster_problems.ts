@@ -6,11 +6,11 @@
 
 import type { NodeMetrics } from "../../client/report_types.ts";
 import type { NodeReport, PartitionRow } from "../common/mod.ts";
+import { chooseVoters, Topology } from "../placement/mod.ts";
 import { backupProblems } from "./backup_problems.ts";
 import { jobProblems } from "./job_problems.ts";
+import type { MisplacedCount, MisplacedSegments } from "./misplaced_segments.ts";
 
-/** A cluster has at most so many voters. Further nodes stay learners. */
-const VOTERS_MAX = 7;
 /** Partitions that are named among those with too few replicas. A dead node can affect all of them. */
 const NAMED_MAX = 3;
 
@@ -43,6 +43,7 @@ export interface ClusterView {
   /** Of all nodes that have answered. */
   readonly metrics: Iterable<NodeMetrics>;
   readonly partitions: Iterable<PartitionHealth>;
+  readonly misplaced: MisplacedSegments["counts"];
   /** See `MetadataState.expectedNodes`. */
   readonly expectedNodes: number;
   /** The topics with `remote.storage.enable=false`: their number, and the first names. */
@@ -64,6 +65,8 @@ export function problemsOf(view: ClusterView): ClusterProblem[] {
       expected: view.expectedNodes,
       present: nodes.filter(({ isDraining }) => !isDraining).length,
     }),
+    ...misplacementProblems(view.misplaced.zone, "in too few zones"),
+    ...misplacementProblems(view.misplaced.machine, "on too few machines"),
     ...all.flatMap(partitionProblems),
     ...backupProblems([asked, ...others]),
     // Without a majority most jobs fail, and would hide the cause.
@@ -113,6 +116,7 @@ export function nodeProblems(nodes: readonly NodeReport[], askedId: number): Clu
       advice: "Start the nodes that are down, and check the network between them",
     });
   }
+  const voters = wantedVoters(nodes);
   for (const { holds, id, isDraining, isGivenUp, isLive, leads, role } of nodes) {
     if (!isLive) {
       problems.push({
@@ -130,8 +134,7 @@ export function nodeProblems(nodes: readonly NodeReport[], askedId: number): Clu
         advice: "Wait: other nodes take them over. The node leaves when it is empty",
       });
     }
-    const isCandidate = role === "learner" && nodes.length <= VOTERS_MAX;
-    if (isLive && isCandidate) {
+    if (isLive && role === "learner" && voters.includes(id)) {
       problems.push({
         severity: "warning",
         text: `node ${id} is still catching up with the metadata`,
@@ -140,6 +143,38 @@ export function nodeProblems(nodes: readonly NodeReport[], askedId: number): Clu
     }
   }
   return problems;
+}
+
+/** The nodes that vote once the live learners have caught up. Other learners stay learners. */
+function wantedVoters(nodes: readonly NodeReport[]): number[] {
+  const topology = new Topology(
+    nodes.map(({ id, machine, zone }) => ({
+      id,
+      machine: machine ?? undefined,
+      zone: zone ?? undefined,
+    })),
+  );
+  const candidates = ["leader", "voter", "learner"].flatMap((role) =>
+    nodes.filter((node) =>
+      node.role === role && !node.isDraining && (node.isLive || role !== "learner")
+    )
+  );
+  return chooseVoters(topology, candidates.map(({ id }) => id));
+}
+
+/** Returns one problem for all segments whose replicas share a failure domain. */
+function misplacementProblems(
+  { names, partitions, segments: count }: MisplacedCount,
+  where: string,
+): ClusterProblem[] {
+  if (count === 0) return [];
+  const more = partitions > names.length ? ` and ${partitions - names.length} more partitions` : "";
+  return [{
+    severity: "warning",
+    text: `${segments(count)} ${count === 1 ? "is" : "are"} ${where}: ${names.join(", ")}${more}`,
+    advice: "Wait before you stop a zone or a machine: the cluster moves them. " +
+      "If the number stays, look for a full disk or a failing repair",
+  }];
 }
 
 /** Returns one problem for all partitions that lack replicas, since they lack them for the same reason. */

@@ -13,7 +13,7 @@ function node(
 ): NodeReport {
   const addresses = { raftAddress: "h:1", address: "h:2" };
   const well = { role: "voter", isLive: true, isDraining: false, leads: 0, holds: 2 } as const;
-  return { id, ...addresses, ...well, isGivenUp: false, ...more };
+  return { id, ...addresses, ...well, zone: null, machine: null, isGivenUp: false, ...more };
 }
 
 Deno.test("nodeProblems() finds nodes that are down, being removed, or still joining", () => {

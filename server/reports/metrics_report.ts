@@ -26,6 +26,7 @@
  * | `awaits_bucket` | whether a restore has written the node's directory, and it has had no bucket since |
  * | `old_data` | has_bucket, has_moment, released_segments, released_bytes, returning_segments, in_other_folders, waiting (reports/old_data_report.ts) |
  * | `counters` | log_ids, segment_numbers, partition: the used share of counters that have an end (reports/counters_report.ts) |
+ * | `placement` | sharing_zone, sharing_machine: the cluster's misplaced segments (reports/misplaced_segments.ts) |
  * | `disk_full` | whether the disk was full at a recent append: the node leads nothing until there is room |
  * | `storage_failure` | why the storage refuses writes until a restart; null while it works. Such a node's view of other nodes is outdated |
  * | `cursors` | trimmed_entries, trimmed: [{topic, cursor, entries}]: entries that were trimmed before a named cursor reached them (groups/group_calls.ts) |
@@ -69,8 +70,10 @@ import type { TrimmedReport } from "../groups/mod.ts";
 import type { Identity } from "../membership/identity.ts";
 import type { Unpacking } from "../messages/mod.ts";
 import type { MetadataState, NodeInfo } from "../metadata/mod.ts";
+import type { Topology } from "../placement/mod.ts";
 import type { RepairProgress, ScrubProgress } from "../repair/mod.ts";
 import type { AppendMeter, Segments } from "../replication/mod.ts";
+import { placementReport } from "./misplaced_segments.ts";
 import { oldDataReport, type TiersStatus } from "./old_data_report.ts";
 import { waitingPartitions } from "./transactions_report.ts";
 
@@ -104,6 +107,7 @@ export interface MetricsParts {
   queues: { now(): Promise<QueueMetrics> };
   isLost: (node: number) => boolean;
   isLive: (node: number) => boolean;
+  topology: () => Topology;
 }
 
 /** `groups`: `null` unless this node coordinates them. `oldest`: the oldest open transaction of each partition led here. */
@@ -155,6 +159,7 @@ export function metricsReport(
     awaits_bucket: identity.awaitsBucket === true,
     old_data: oldDataReport(state, { clusterId: identity.clusterId, tiers: parts.tiers() }),
     counters: countersReport(state, stats),
+    placement: placementReport(state, parts),
     disk_full: parts.isDiskFull(),
     client_connections: parts.connections(),
     memory: parts.memory.report,

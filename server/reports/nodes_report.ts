@@ -19,6 +19,8 @@ export function nodesReport(
     id: node.id,
     address: formatAddress(clientAddressOf(node, listener)),
     raftAddress: formatAddress({ host: node.raftHost, port: node.raftPort }),
+    zone: node.zone ?? null,
+    machine: node.machine ?? null,
     role: roleOf(node.id, raft),
     isLive: isLive(node.id),
     isDraining: state.draining.has(node.id),

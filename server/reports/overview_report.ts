@@ -16,6 +16,7 @@ import {
   type SegmentInfo,
 } from "../metadata/mod.ts";
 import type { PartitionHealth } from "./cluster_problems.ts";
+import { MisplacedSegments, type PlacementView } from "./misplaced_segments.ts";
 import { isBlocked } from "./topics_report.ts";
 
 /** Partitions whose newest segments are told. */
@@ -37,6 +38,8 @@ export interface ClusterOverview {
   readonly troubledCount: number;
   /** Those that may only have lost messages are not: nobody can change that. */
   readonly urgentCount: number;
+  /** The segments whose replicas share a zone or a machine needlessly. */
+  readonly misplaced: MisplacedSegments["counts"];
   /** Some partition still has the segment that a restore has ended. */
   readonly isRestored: boolean;
   /** See `MetadataState.expectedNodes`. */
@@ -46,7 +49,7 @@ export interface ClusterOverview {
 }
 
 /** What the report reads besides metadata. */
-export interface OverviewInput {
+export interface OverviewInput extends PlacementView {
   /** Whether the client may know of the topic. */
   readonly isVisible: (topic: string) => boolean;
   readonly isLive: (node: number) => boolean;
@@ -68,6 +71,7 @@ export async function overviewReport(
   let recent: PartitionInfo[] = [];
   const urgent: PartitionHealth[] = [], lossy: PartitionHealth[] = [];
   let urgentCount = 0, lossyCount = 0, isRestored = false;
+  const misplaced = new MisplacedSegments(state, view);
   for (const partition of [...state.partitions.values()]) {
     if (!view.isVisible(partition.topic.name)) continue;
     if (++seen % ROWS_PER_CHECK === 0) await view.pause();
@@ -81,6 +85,7 @@ export async function overviewReport(
       else if (lossyCount < TROUBLED_MAX) lossy.push(health);
       lossyCount++;
     }
+    misplaced.add(partition);
     isRestored ||= partition.segments.some(({ isCutByRestore }) => isCutByRestore);
     // Clients know nothing of the cluster's own topics, except that something is wrong with them.
     if (isInternal(partition.topic.name)) continue;
@@ -93,6 +98,7 @@ export async function overviewReport(
   }
   return {
     ...{ topics: topics.size, partitions, segments, urgentCount, isRestored },
+    misplaced: misplaced.counts,
     expectedNodes: state.expectedNodes,
     notBackedUp: { count: notBackedUp.size, names: [...notBackedUp].slice(0, TROUBLED_MAX) },
     troubled: [...urgent, ...lossy].slice(0, TROUBLED_MAX),

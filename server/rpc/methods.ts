@@ -16,6 +16,7 @@
  * | 27 end transactions, 28 describe producers | partitions/transaction_router.ts |
  * | 29 aborts | partitions/abort_lists.ts |
  * | 40 has sign | placement/failure_detector.ts |
+ * | 42 volume, one-way | placement/volumes.ts |
  * | 50 take from queue, 51 await work, 52 change queue, 53 report queues | queues/queue_messages.ts |
  * | 55 member status | queues/member_isolation.ts |
  * | 56 cancel takes | queues/forwarded_takes.ts |
@@ -63,6 +64,7 @@ export const METHOD = {
   transactions: 30,
   hasSign: 40,
   storageCharges: 41,
+  volume: 42,
   takeFromQueue: 50,
   awaitWork: 51,
   changeQueue: 52,

@@ -43,6 +43,7 @@ export interface RunningCluster {
 
 interface ClusterOptions {
   nodes?: number;
+  environmentOf?: (nodeId: number) => Record<string, string>;
   placeOf?: (nodeId: number) => NodePlace;
   dataDirOf?: (nodeId: number) => string;
   clientPorts?: readonly number[];
@@ -86,6 +87,7 @@ async function tryWithCluster(
     raftPorts: ports.slice(0, count),
     clientPorts,
     environment: { WALRUS_LOG: "info", ...environment },
+    ...(options.environmentOf && { environmentOf: options.environmentOf }),
     ...(options.placeOf && { placeOf: options.placeOf }),
     ...(options.dataDirOf && { dataDirOf: options.dataDirOf }),
     ...(options.script && { script: options.script }),

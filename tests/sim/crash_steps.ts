@@ -123,7 +123,9 @@ const CRASH_SCENARIO_LIST = {
     windowMs: 120,
     run: async (crasher, { clock, machines }) => {
       const leader = leaderOf(machines);
-      const follower = machines.find((machine) => machine !== leader)!;
+      const [partition] = leader.node!.inspect().metadata.partitions.values();
+      const { replicas } = partition!.segments.at(-1)!;
+      const follower = machines.find((one) => one !== leader && replicas.includes(one.nodeId))!;
       follower.kill();
       await sleep(clock, 1000);
       crasher.arm();

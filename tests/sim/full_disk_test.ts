@@ -73,28 +73,26 @@ Deno.test("A node with a full disk gets no segment to lead until there is room a
   for (const machine of machines) machine.kill();
 });
 
-/** A cluster with an idle topic. Node 3 holds a replica of it, and was started on a full disk. */
+/** A cluster with an idle topic. `third` holds a replica of it, and was started on a full disk. */
 async function idleTopic({ nodes }: { nodes: number }) {
   const cluster = directedCluster("no room, and nobody writes", { nodes });
   const { clock, connect, machines, start } = cluster;
   await start();
   assert.equal(await (await connect("n1"))("REGISTER t"), "OK");
   const segments = () => machines[0]!.node!.inspect().metadata.partitions.get("t")!.segments;
-  assert.deepEqual(segments().map(({ replicas }) => replicas), [[1, 2, 3]]);
-  const third = machines[2]!;
+  const third = machines[segments()[0]!.replicas[2]! - 1]!;
   third.kill();
   third.drive.capacityBytes = 0;
   third.start();
   await clock.runFor(STEP_MS_MAX);
   /** Those that were sealed without entries are missing in metadata. */
   const lastNumber = () => segments().at(-1)!.number;
-  return { ...cluster, lastNumber, segments };
+  return { ...cluster, lastNumber, segments, third };
 }
 
 Deno.test("An idle topic is not sealed again and again while one of its replicas has a full disk", async () => {
-  const { clock, lastNumber, machines } = await idleTopic({ nodes: 3 });
+  const { clock, lastNumber, machines, third } = await idleTopic({ nodes: 3 });
   assert.ok(lastNumber() <= 2, `${lastNumber()} segments`);
-  const third = machines[2]!;
   third.drive.capacityBytes = Infinity;
   await clock.runFor(STEP_MS_MAX);
   assert.ok(lastNumber() <= 3, `${lastNumber()} segments`);
@@ -102,8 +100,9 @@ Deno.test("An idle topic is not sealed again and again while one of its replicas
 });
 
 Deno.test("An idle topic moves away from a node with a full disk if there is another node", async () => {
-  const { lastNumber, machines, segments } = await idleTopic({ nodes: 4 });
-  assert.deepEqual(segments().at(-1)!.replicas.toSorted(), [1, 2, 4]);
+  const { lastNumber, machines, segments, third } = await idleTopic({ nodes: 4 });
+  const others = [1, 2, 3, 4].filter((id) => id !== third.nodeId);
+  assert.deepEqual(segments().at(-1)!.replicas.toSorted(), others);
   assert.equal(lastNumber(), 2);
   for (const machine of machines) machine.kill();
 });

@@ -76,8 +76,12 @@ export class Machine {
   isCorrupt = false;
   /** How much the machine's date is wrong at the next start, in milliseconds. */
   dateErrorMs = 0;
-  /** What the file system says of its room. */
+  /** The file system reports at most this much free space. */
   freeBytes = Infinity;
+  /** The size that the file system reports. The drive's files count as used. Infinity: it is unknown. */
+  volumeBytes = Infinity;
+  /** The node's `--zone` and `--machine` from its next start on. */
+  location: Pick<NodeConfig, "zone" | "machine"> = {};
   readonly #in: MachineEnvironment;
   readonly #trace: SegmentTrace;
   /** Segments of which this replica is uncertain. `null` until the process knows. */
@@ -153,7 +157,11 @@ export class Machine {
           bucketCode: { ...bucketCode, ...this.#in.bucketCode },
           objectStore: processStore(bucket.store(this.host), gate),
         }),
-      freeBytes: () => Promise.resolve(this.freeBytes),
+      volume: () => {
+        const unusedBytes = Math.max(0, this.volumeBytes - this.drive.usedBytes);
+        const freeBytes = Math.min(this.freeBytes, unusedBytes);
+        return Promise.resolve({ sizeBytes: this.volumeBytes, freeBytes });
+      },
       bootId: `${this.host} boot ${this.#boots}`,
       segmentEvents: {
         emit: (event: SegmentEvent) => {
@@ -264,6 +272,7 @@ export class Machine {
       raft: { host: this.host, port: RAFT_PORT },
       raftAdvertiseHost: this.host,
       clients: [{ listen: { host: this.host, port: CLIENT_PORT } }],
+      ...this.location,
       join: this.#join,
       bootstrapWaitMs: this.#drives > 1 ? BOOTSTRAP_WAIT_MS : 0,
       replicationFactor: shape.replicationFactor,

@@ -23,7 +23,8 @@ import { type ScenarioName, simulate } from "./simulation.ts";
 const PROBLEMS_SHOWN_MAX = 12;
 const WORKERS_MAX = 256;
 
-const SCENARIO_NAMES = Object.keys({ ...SCENARIOS, ...BUCKET_SCENARIOS, ...CRASH_SCENARIOS });
+const SEEDED_SCENARIOS = [...Object.keys({ ...SCENARIOS, ...BUCKET_SCENARIOS }), "zoneOutages"];
+const SCENARIO_NAMES = [...SEEDED_SCENARIOS, ...Object.keys(CRASH_SCENARIOS)];
 
 const USAGE = `deno task sim [options]: simulates a cluster for each seed
 
@@ -43,7 +44,7 @@ const USAGE = `deno task sim [options]: simulates a cluster for each seed
 
 A negative number needs an equals sign: --seed=-12.
 
-Scenarios: ${Object.keys({ ...SCENARIOS, ...BUCKET_SCENARIOS }).join(", ")}
+Scenarios: ${SEEDED_SCENARIOS.join(", ")}
 Scenarios that crash a node at step N for seed N (a kill instead of a power loss, or the other way
 round, for seed -N): ${Object.keys(CRASH_SCENARIOS).join(", ")}
 Planted bugs: ${Object.keys(PLANTED_BUGS).join(", ")}

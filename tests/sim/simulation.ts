@@ -45,6 +45,7 @@ import { checkHistory } from "./topic_history.ts";
 import { Transcript } from "./transcript.ts";
 import { SETTLED_MS_MAX, TransactionLoad } from "./transactions/mod.ts";
 import { Workload } from "./workload.ts";
+import { simulateZoneOutages } from "./zone_outages.ts";
 
 /** Simulated time for a cluster to form. */
 const FORM_MS_MAX = 60_000;
@@ -71,8 +72,12 @@ const PROBLEMS_SHOWN_MAX = 8;
 /** A simulation with so many events never ends, and fails. The longest normal one has a fiftieth of that. */
 const STEPS_MAX = 5_000_000;
 
-/** A scenario with one frequent kind of fault, one that is crashed at the step which the seed names, or one with a bucket. */
-export type ScenarioName = FaultScenarioName | CrashScenarioName | BucketScenarioName;
+/** A scenario with one frequent kind of fault, one that is crashed at the step which the seed names, one with a bucket, or with zones. */
+export type ScenarioName =
+  | FaultScenarioName
+  | CrashScenarioName
+  | BucketScenarioName
+  | "zoneOutages";
 
 /** What to simulate. */
 export interface SimOptions {
@@ -133,6 +138,7 @@ export interface SimResult {
 export async function simulate(options: SimOptions): Promise<SimResult> {
   const { scenario } = options;
   if (scenario && isBucketScenario(scenario)) return await simulateBucket(scenario, options);
+  if (scenario === "zoneOutages") return await simulateZoneOutages(options);
   const simulation = new Simulation(options);
   const onRejection = (event: PromiseRejectionEvent) => {
     event.preventDefault();

@@ -357,9 +357,10 @@ export class Segments {
     const isDue = segment.isOlderThan(ageMsMax, dateMs) ||
       isSealedForState(segment.writer.committed);
     const isHidden = this.#hasStayedHidden(partition, segment);
-    if (isOld || isLong || isDue || isHidden || advice.isMisplaced(partition, segment.replicas)) {
-      segment.seal();
-    }
+    // Advice is rationed, so a segment that is being sealed doesn't ask for it.
+    const isMisplaced = () =>
+      !segment.isSealedHere && advice.isMisplaced(partition, segment.replicas);
+    if (isOld || isLong || isDue || isHidden || isMisplaced()) segment.seal();
     // Ask this also for a segment that is being sealed: metadata still counts it as led here.
     const nextLeader = advice.nextLeaderOf(partition);
     const isGiven = nextLeader !== null && !segment.isSealedHere;

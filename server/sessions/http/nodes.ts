@@ -31,6 +31,8 @@ export const Node = z.object({
   id: count,
   address: z.string().describe("Where clients reach it"),
   raftAddress: z.string().describe("Where other nodes reach it"),
+  zone: z.string().nullable().describe("Its rack or data centre"),
+  machine: z.string().nullable().describe("The machine that it runs on"),
   role: z.enum(["leader", "voter", "learner", "none"]).describe("In the metadata's Raft group"),
   isLive: z.boolean(),
   isDraining: z.boolean().describe("It is being removed"),
@@ -221,6 +223,7 @@ export function nodeRoutes(): App {
       metrics: metrics.values(),
       nodes,
       partitions: troubled,
+      misplaced: overview.misplaced,
       expectedNodes: overview.expectedNodes,
       notBackedUp: overview.notBackedUp,
     });

@@ -383,7 +383,10 @@ class Simulation implements SimWorld {
       ? { promote: draw(config.learners) }
       : kind === 2
       ? { remove: draw(members(config)) }
-      : { promote: draw(config.learners), remove: draw(config.voters) };
+      : {
+        promote: draw(config.learners),
+        [random.pick(["remove", "demote"])]: draw(config.voters),
+      };
     if (node.core!.changeMembership(change).ok) this.#result.membershipChanges++;
   }
 

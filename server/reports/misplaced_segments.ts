@@ -1,0 +1,78 @@
+/**
+ * Counts the segments whose replicas share a zone or a machine needlessly: for `check`, and for the key `placement` of
+ * `METRICS`.
+ *
+ * @module
+ */
+
+import type { PlacementReport } from "../../client/report_types.ts";
+import type { MetadataState, PartitionInfo } from "../metadata/mod.ts";
+import type { Misplacement, Topology } from "../placement/mod.ts";
+
+/** Number of partitions that are named for each kind. */
+const NAMED_MAX = 3;
+
+/** The segments with one kind of misplacement. */
+export interface MisplacedCount {
+  segments: number;
+  partitions: number;
+  /** The first of these partitions. */
+  readonly names: string[];
+}
+
+/** What the count needs besides metadata. */
+export interface PlacementView {
+  topology: () => Topology;
+  isLost: (node: number) => boolean;
+}
+
+/** Counts for one report. Lost and draining nodes are no better place, so a zone that is down makes nothing misplaced. */
+export class MisplacedSegments {
+  readonly counts: Readonly<Record<"zone" | "machine", MisplacedCount>> = {
+    zone: { segments: 0, partitions: 0, names: [] },
+    machine: { segments: 0, partitions: 0, names: [] },
+  };
+  readonly #topology: Topology;
+  readonly #candidates: readonly number[];
+  /** Metadata has one array for all equal replica sets. */
+  readonly #known: Map<readonly number[], Misplacement | null> = new Map();
+
+  constructor({ draining, nodes }: MetadataState, { isLost, topology }: PlacementView) {
+    this.#topology = topology();
+    this.#candidates = [...nodes.keys()].filter((id) => !draining.has(id) && !isLost(id));
+  }
+
+  /** Counts the partition's segments, unless a client has assigned its replicas. */
+  add({ assigned, name, segments }: PartitionInfo): void {
+    if (assigned !== undefined) return;
+    let zone = 0, machine = 0;
+    for (const { replicas } of segments) {
+      const misplacement = this.#misplacementOf(replicas);
+      if (misplacement === "zone") zone++;
+      else if (misplacement === "machine") machine++;
+    }
+    if (zone > 0) addTo(this.counts.zone, { name, segments: zone });
+    if (machine > 0) addTo(this.counts.machine, { name, segments: machine });
+  }
+
+  #misplacementOf(replicas: readonly number[]): Misplacement | null {
+    let found = this.#known.get(replicas);
+    if (found !== undefined) return found;
+    found = this.#topology.misplacement(replicas, this.#candidates);
+    this.#known.set(replicas, found);
+    return found;
+  }
+}
+
+function addTo(count: MisplacedCount, { name, segments }: { name: string; segments: number }) {
+  count.segments += segments;
+  if (count.partitions++ < NAMED_MAX) count.names.push(name);
+}
+
+/** Returns the key `placement`. */
+export function placementReport(state: MetadataState, view: PlacementView): PlacementReport {
+  const misplaced = new MisplacedSegments(state, view);
+  for (const partition of state.partitions.values()) misplaced.add(partition);
+  const { machine, zone } = misplaced.counts;
+  return { sharing_zone: zone.segments, sharing_machine: machine.segments };
+}
