@@ -1,6 +1,6 @@
 /**
  * The commands that show or change the cluster: `state`, `topics`, `nodes`, `metrics`, `check`, `watch`,
- * `remove-node`, `new-backup-folder`, `delete`, `trim`.
+ * `replication`, `remove-node`, `new-backup-folder`, `delete`, `trim`.
  *
  * @module
  */
@@ -24,6 +24,7 @@ import {
   type ShellParts,
   topicName,
 } from "./parts.ts";
+import { replicationCommand } from "./replication_command.ts";
 import { showJson } from "./show.ts";
 import { watchCluster, type WatchFlags } from "./watch.ts";
 
@@ -43,6 +44,7 @@ export function clusterCommands(parts: ShellParts): Command[] {
   return [
     stateCommand(parts),
     topicsCommand(parts),
+    replicationCommand(parts),
     nodesCommand(parts),
     metricsCommand(parts),
     checkCommand(parts),

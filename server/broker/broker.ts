@@ -56,6 +56,8 @@ export interface PartitionDescription {
   readonly replicas: readonly number[];
   /** Those of the replicas whose nodes are live. */
   readonly liveReplicas: readonly number[];
+  /** The replica list for Kafka's clients. It includes missing replicas: see `listedReplicasOf()`. */
+  readonly listedReplicas: readonly number[];
 }
 
 /** A topic with its partitions. */

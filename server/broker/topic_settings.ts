@@ -45,7 +45,7 @@ export interface TopicSetting {
   readonly meaning: string;
   /** `null`: the node's. */
   readonly default: string | null;
-  /** Whether it can't change while the topic exists. Default: false. */
+  /** Whether a change of settings can't change it. Default: false. */
   readonly isFixed?: boolean;
   /** Returns the value as it is kept; `null`: it means the default. @throws {InvalidSettingError} */
   readonly parse: (value: string) => string | null;
@@ -79,7 +79,7 @@ export const TOPIC_SETTINGS: readonly TopicSetting[] = [
     text: "rf",
     kafka: null,
     type: "number",
-    meaning: "replicas of each segment",
+    meaning: "replicas of each segment; walrus cli replication changes it",
     default: null,
     isFixed: true,
     parse: (value) => `${parseNumber("rf", value, 1, REPLICATION_FACTOR_MAX)}`,
@@ -362,7 +362,8 @@ export function mustAgree(topic: TopicInfo, requested: SettingChanges): void {
     const [has = null, wanted = null] = [present[name], requested[name]];
     if (wanted === null || wanted === has) continue;
     const text = `topic ${topic.name} exists with ${name}=${has ?? "(the nodes' default)"}`;
-    throw new InvalidSettingError(`${text}, not ${name}=${wanted}`);
+    const advice = name === "rf" ? ": walrus cli replication changes it" : "";
+    throw new InvalidSettingError(`${text}, not ${name}=${wanted}${advice}`);
   }
 }
 

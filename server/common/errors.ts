@@ -79,6 +79,11 @@ export class InvalidReplicationFactorError extends Error {
   override readonly name = "InvalidReplicationFactorError";
 }
 
+/** A partition can't be assigned to these nodes. */
+export class InvalidAssignmentError extends Error {
+  override readonly name = "InvalidAssignmentError";
+}
+
 /** A batch of an idempotent producer doesn't follow the one before it: one of them is missing. */
 export class OutOfOrderSequenceError extends Error {
   override readonly name = "OutOfOrderSequenceError";
@@ -245,6 +250,7 @@ const ERRORS = ([
   [28, "invalidTimeout", "", InvalidTimeoutError],
   [29, "offsetPending", "", OffsetPendingError],
   [30, "positionMoved", "position moved", PositionMovedError],
+  [31, "invalidAssignment", "", InvalidAssignmentError],
   [40, "unknownQueue", "", UnknownQueueError],
 ] as const).map(([number, code, words, ...types]) => ({
   number: FIRST_OWN_CODE + number,

@@ -425,7 +425,9 @@ export class MetadataState {
         undecidedFrom: null,
         aborted: NOTHING_ABORTED,
         compaction: NEVER_COMPACTED,
-        ...nodes.assigned && { assigned: this.shared(nodes.assigned) },
+        // The factor may have changed since the command was proposed.
+        ...nodes.assigned?.length === topic.replicationFactor &&
+          { assigned: this.shared(nodes.assigned) },
       };
       this.addPartition(partition);
       changes.push({ kind: "partition", partition: partition.name, segment: null });

@@ -159,6 +159,7 @@ export class Housekeeping {
   isMisplaced(partition: PartitionInfo, replicas: readonly number[]): boolean {
     const { liveness, metadata: { state }, placer } = this.#parts;
     if (replicas.length < wantedReplicas(state, partition, liveness)) return true;
+    if (replicas.length > partition.topic.replicationFactor) return true;
     const leavingOf = (ids: readonly number[]) => ids.filter((id) => state.draining.has(id)).length;
     const leaving = leavingOf(replicas);
     if (leaving > 0) return leavingOf(placer.placeNext(partition).replicas) < leaving;

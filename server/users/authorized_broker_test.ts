@@ -75,6 +75,7 @@ const ANSWERS: Readonly<Record<string, unknown>> = {
   describeTopics: [{ name: "logs" }, { name: "secret" }],
   storedBytes: new Map([["logs/1", 1], ["secret", 1]]),
   topics: Promise.resolve([{ topic: "logs" }, { topic: "secret" }]),
+  reassignments: Promise.resolve([{ topic: "logs" }, { topic: "secret" }]),
   "groups.list": Promise.resolve([{ groupId: "billing" }, { groupId: "secret" }]),
   "queues.configured": Promise.resolve(["billing", "secret"]),
   "queues.list": Promise.resolve([
@@ -119,6 +120,7 @@ const ARGUMENTS: Readonly<Record<string, unknown[]>> = {
   deleteGroupOffsets: ["billing", ["logs"]],
   findCursor: ["logs", "billing"],
   groupReports: [],
+  reassignments: [null],
   "transactions.addOffsets": [PRODUCER, { groupId: "billing", offsets: [] }],
   "transactions.addPartitions": [PRODUCER, ["logs"]],
   "transactions.end": [PRODUCER, {}],

@@ -89,7 +89,7 @@ export const BROKER_COSTS: Costs<Broker> = {
   ...free("state", "topics", "selectTopics", "topicName", "describeTopics", "describeOffsetsTopic"),
   ...free("showsCursor", "storedBytes", "settingValues", "describeCluster", "notReadyReason"),
   ...free("nodes", "metrics", "allMetrics", "overview", "nodeSettings"),
-  ...free("findCursor", "cursorsOf", "groupReports", "describeGroup"),
+  ...free("findCursor", "cursorsOf", "groupReports", "describeGroup", "reassignments"),
   // The shared cursor writes at most one short record for each message, and never moves back.
   consume: FREE,
   // Kafka's Metadata creates topics this way, and heartbeats may wait behind it.
@@ -100,6 +100,7 @@ export const BROKER_COSTS: Costs<Broker> = {
   createTopic: ([, { assigned, partitions }]) =>
     costOfPartitions(partitions ?? assigned?.length ?? 1),
   addPartitions: ([, count]) => costOfPartitions(count),
+  reassign: ([, { assignments }]) => costOfPartitions(assignments?.length ?? 0),
   commitTransaction: START,
   moveCursor: COORDINATOR_START,
   groupHeartbeat: ([, { epoch }]) => epoch === 0 ? COORDINATOR_START : FREE,

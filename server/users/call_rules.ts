@@ -206,6 +206,23 @@ export const BROKER_RULES: Rules<Broker> = {
     audit: ([name, settings, options]) =>
       options?.validateOnly ? [] : audited("change topic", name, textOf(settings)),
   },
+  // As in Kafka. It moves data between nodes, so the right to alter the topic is not enough.
+  reassign: {
+    needs: cluster("alter"),
+    audit: ([name, { assignments, replicationFactor }]) =>
+      audited(
+        "reassign topic",
+        name,
+        textOf({ replicationFactor, assignedPartitions: assignments?.length ?? 0 }),
+      ),
+  },
+  reassignments: {
+    needs(check, [names]) {
+      served(check);
+      for (const name of names ?? []) check.must("describe", "topic", name);
+    },
+    shows: ({ seesTopic }, all) => all.filter(({ topic }) => seesTopic(topic)),
+  },
   deleteTopic: { needs: topic("delete"), audit: ([name]) => audited("delete topic", name) },
   deleteRecords: {
     needs: topic("delete"),

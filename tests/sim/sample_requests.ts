@@ -58,6 +58,7 @@ const BODIES: Readonly<Record<string, unknown>> = {
   "POST /v1/topics": { name: "new" },
   "PATCH /v1/topics/{topic}": { settings: { retention_ms: 1e9 } },
   "POST /v1/topics/{topic}/messages": [{ key: "k", value: "v" }, { key: "gone", value: null }],
+  "PUT /v1/topics/{topic}/replication": { replicationFactor: 3 },
   "POST /v1/imports": { name: "imported" },
   "POST /v1/imports/{id}/records": "x".repeat(200),
   "PUT /v1/cluster/expected-nodes": { count: 3 },

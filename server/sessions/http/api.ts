@@ -13,6 +13,7 @@ export type * from "./nodes.ts";
 export type * from "./problems.ts";
 export type * from "./queue_operations.ts";
 export type * from "./queues.ts";
+export type * from "./replication.ts";
 export type * from "./session_routes.ts";
 export type * from "./topics.ts";
 export type * from "./transactions.ts";

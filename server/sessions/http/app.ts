@@ -24,6 +24,7 @@ import { refusalOf } from "./request_guard.ts";
 import { admitMemory } from "./request_memory.ts";
 import { type App, type AppEnv, newApp, parametersOf } from "./routes.ts";
 import { sessionRoutes } from "./session_routes.ts";
+import { replicationRoutes } from "./replication.ts";
 import { topicRoutes } from "./topics.ts";
 import { transactionRoutes } from "./transactions.ts";
 import { userRoutes } from "./users.ts";
@@ -109,6 +110,7 @@ export function makeApp(parts: HttpParts): App {
     return response;
   });
   app.route("/", topicRoutes());
+  app.route("/", replicationRoutes());
   app.route("/", importRoutes());
   app.route("/", messageRoutes(parts));
   app.route("/", keyRoutes());

@@ -37,6 +37,7 @@ const STATUSES: Readonly<Record<ErrorCode, number>> = {
   topicExists: 409,
   invalidPartitions: 400,
   invalidReplicationFactor: 400,
+  invalidAssignment: 400,
   outOfOrderSequence: 409,
   producerFenced: 409,
   transactionEnding: 503,

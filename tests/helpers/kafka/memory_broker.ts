@@ -261,6 +261,7 @@ export class MemoryBroker implements Partial<Broker> {
         leaderEpoch: EPOCH,
         replicas: [1],
         liveReplicas: [1],
+        listedReplicas: [1],
       })),
     };
   }
@@ -302,6 +303,14 @@ export class MemoryBroker implements Partial<Broker> {
     const { partitions } = topic;
     if (count <= partitions.length) throw new InvalidPartitionsError(`${count} is not more`);
     while (!validateOnly && partitions.length < count) addPartition(topic);
+  }
+
+  reassign(): Promise<void> {
+    return Promise.resolve();
+  }
+
+  reassignments(): Promise<[]> {
+    return Promise.resolve([]);
   }
 
   settingValues({ settings }: TopicDescription): readonly SettingValue[] {

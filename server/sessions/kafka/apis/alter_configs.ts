@@ -23,6 +23,9 @@ import {
 /** Kafka's numbers for changes of a setting. The last two are for lists: they add or take out words. */
 const OPERATION = { set: 0, delete: 1, append: 2, subtract: 3 } as const;
 
+/** What reassignment tools set to throttle a move. They may delete these settings, as `--verify` does. */
+const THROTTLE = /^((leader|follower)\.replication\.throttled\.|replica\.alter\.log\.dirs\.io\.)/;
+
 const CONFIG_CHANGE = {
   name: "string",
   configOperation: "int8",
@@ -129,8 +132,14 @@ function changedValue(
   { configOperation, name, value }: ConfigChange,
   configs: readonly DescribedConfig[],
 ): string | null {
-  if (configOperation === OPERATION.set || value === null) return value;
-  if (configOperation === OPERATION.delete) return null;
+  if (configOperation === OPERATION.delete || value === null) return null;
+  if (THROTTLE.test(name)) {
+    throw new KafkaError(
+      "INVALID_CONFIG",
+      `${name} is not supported: the cluster throttles its own copies. Reassign without a throttle`,
+    );
+  }
+  if (configOperation === OPERATION.set) return value;
   const present = configs.find((config) => config.name === name);
   if (present?.configType !== CONFIG_TYPE.list) {
     throw new KafkaError("INVALID_CONFIG", "only lists can be appended to and subtracted from");

@@ -85,6 +85,7 @@ const FINAL: Readonly<Record<Exclude<ErrorCode, keyof typeof PASSING>, ErrorName
   topicExists: "TOPIC_ALREADY_EXISTS",
   invalidPartitions: "INVALID_PARTITIONS",
   invalidReplicationFactor: "INVALID_REPLICATION_FACTOR",
+  invalidAssignment: "INVALID_REPLICA_ASSIGNMENT",
   outOfOrderSequence: "OUT_OF_ORDER_SEQUENCE_NUMBER",
   producerFenced: "INVALID_PRODUCER_EPOCH",
   // Only transactional producers get it, and they repeat their request.

@@ -207,14 +207,14 @@ function topicResult({ name, partitions, topicId }: TopicDescription): TopicResu
     name,
     topicId,
     isInternal: isInternalTopic(name),
-    partitions: partitions.map(({ index, leader, leaderEpoch, liveReplicas, replicas }) => ({
+    partitions: partitions.map(({ index, leader, leaderEpoch, listedReplicas, liveReplicas }) => ({
       errorCode: leader === null ? ERROR_CODES.LEADER_NOT_AVAILABLE : ERROR_CODES.NONE,
       partitionIndex: index,
       leaderId: leader ?? -1,
       leaderEpoch,
-      replicaNodes: replicas,
+      replicaNodes: listedReplicas,
       isrNodes: liveReplicas,
-      offlineReplicas: replicas.filter((node) => !liveReplicas.includes(node)),
+      offlineReplicas: listedReplicas.filter((node) => !liveReplicas.includes(node)),
     })),
   };
 }

@@ -55,6 +55,10 @@ export { offsetDelete as OffsetDelete } from "./offset_delete.ts";
 export { offsetFetch as OffsetFetch } from "./offset_fetch.ts";
 export { offsetForLeaderEpoch as OffsetForLeaderEpoch } from "./offset_for_leader_epoch.ts";
 export { produce as Produce } from "./produce.ts";
+export {
+  alterPartitionReassignments as AlterPartitionReassignments,
+  listPartitionReassignments as ListPartitionReassignments,
+} from "./reassignments.ts";
 export { saslAuthenticate as SaslAuthenticate, saslHandshake as SaslHandshake } from "./sasl.ts";
 export {
   alterUserScramCredentials as AlterUserScramCredentials,

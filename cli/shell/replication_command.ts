@@ -1,0 +1,56 @@
+/**
+ * The command `replication`: shows or changes a topic's replication factor.
+ *
+ * @module
+ */
+
+import type { Command } from "commander";
+import { REPLICATION_FACTOR_MAX } from "../../server/common/config.ts";
+import type { Replication } from "../../server/sessions/http/api.ts";
+import { printableJson } from "../../world/mod.ts";
+import { FailureError, integerBetween } from "../common/mod.ts";
+import { printOk, shellCommand, type ShellParts, topicName } from "./parts.ts";
+
+/** Makes the command. */
+export function replicationCommand(parts: ShellParts): Command {
+  return shellCommand(parts, {
+    name: "replication",
+    summary: "Show or change a topic's replication factor.",
+    note: "Segments follow in the background; without a factor, it shows the progress.\n" +
+      "With a factor, the cluster chooses the nodes again, also of assigned partitions.",
+    examples: ["replication logs", "replication logs 3"],
+  }).argument("<topic>", "", topicName)
+    .argument("[factor]", "replicas of each segment", integerBetween(1, REPLICATION_FACTOR_MAX))
+    .option("--json", "print JSON")
+    .option("-y, --yes", "don't ask before the factor is lowered")
+    .action((topic: string, factor: number | undefined, flags: { json?: boolean; yes?: boolean }) =>
+      parts.withClient(async (client) => {
+        const path = `/v1/topics/${encodeURIComponent(topic)}/replication` as const;
+        let now = await client.http<Replication>(`GET ${path}`);
+        if (factor !== undefined) {
+          const question =
+            `Lower the replication factor of ${topic} from ${now.replicationFactor} ` +
+            `to ${factor}, and delete the other replicas?`;
+          const mustAsk = factor < now.replicationFactor && !flags.yes;
+          if (mustAsk && parts.confirm !== null && !await parts.confirm(question)) {
+            throw new FailureError("Nothing was changed.");
+          }
+          await client.http(`PUT ${path}`, { replicationFactor: factor });
+          now = await client.http<Replication>(`GET ${path}`);
+        }
+        if (flags.json) parts.output.out(`${printableJson(now)}\n`);
+        else if (factor === undefined) parts.output.out(`${replicationText(now)}\n`);
+        else printOk(parts.output, ` ${replicationText(now)}`);
+      })
+    );
+}
+
+function replicationText(now: Replication): string {
+  const { assignedPartitions, partitionsInProgress, replicationFactor, segmentsToCopy } = now;
+  return [
+    `replication factor: ${replicationFactor}`,
+    ...assignedPartitions > 0 ? [`assigned partitions: ${assignedPartitions}`] : [],
+    `partitions in progress: ${partitionsInProgress}`,
+    ...segmentsToCopy > 0 ? [`segments to copy: ${segmentsToCopy}`] : [],
+  ].join(", ");
+}

@@ -1,0 +1,224 @@
+/**
+ * Changes a topic's replication factor or the nodes of its partitions, and reports the progress.
+ *
+ * Metadata has only the target (metadata/reassignments.ts). Progress is derived from the segments, so no state has to
+ * survive a failover. Assignments place new segments. Sealed segments follow only the factor.
+ *
+ * @module
+ */
+
+import { majorityOf } from "../../raft/mod.ts";
+import type { Clock } from "../../world/mod.ts";
+import {
+  InvalidAssignmentError,
+  InvalidReplicationFactorError,
+  REPLICATION_FACTOR_MAX,
+  REQUEST_TIMEOUT_MS,
+  UnknownTopicError,
+} from "../common/mod.ts";
+import { CURSORS_TOPIC } from "../cursors/mod.ts";
+import {
+  isInternal,
+  type Metadata,
+  openSegmentOf,
+  type PartitionInfo,
+  type TopicInfo,
+} from "../metadata/mod.ts";
+import { KAFKA_OFFSETS_TOPIC } from "./topic_admin.ts";
+import { listedReplicasOf } from "./topic_description.ts";
+import { MIN_IN_SYNC } from "./topic_settings.ts";
+
+/** The target of a reassignment. */
+export interface ReassignmentTarget {
+  readonly replicationFactor: number;
+  /**
+   * The nodes of some partitions, preferred leader first. For another factor, it must have all partitions.
+   * `null`: the cluster chooses the nodes of all partitions.
+   */
+  readonly assignments: readonly { index: number; nodes: readonly number[] }[] | null;
+}
+
+/** A partition that has not reached its target. */
+export interface PartitionReassignment {
+  readonly partition: number;
+  /** The target, followed by `removing`. */
+  readonly replicas: readonly number[];
+  /** Nodes of the target that lack the open segment, or a sealed one with too few replicas. */
+  readonly adding: readonly number[];
+  /** Nodes that hold the open segment, and won't hold the next one. */
+  readonly removing: readonly number[];
+  /** Sealed segments with too few replicas. */
+  readonly segmentsToCopy: number;
+}
+
+/** The replication of one topic. */
+export interface TopicReplication {
+  readonly topic: string;
+  readonly replicationFactor: number;
+  /** Number of partitions whose nodes a client has chosen. */
+  readonly assignedPartitions: number;
+  readonly inProgress: readonly PartitionReassignment[];
+}
+
+/** What reassignments need. */
+export interface ReassignmentsParts {
+  readonly clock: Clock;
+  readonly metadata: Pick<Metadata, "propose" | "refresh" | "state">;
+  readonly isUsable: (node: number) => boolean;
+}
+
+/** Validates and proposes reassignments, and lists those in progress. The broker delegates to it. */
+export class Reassignments {
+  readonly #parts: ReassignmentsParts;
+
+  constructor(parts: ReassignmentsParts) {
+    this.#parts = parts;
+  }
+
+  /**
+   * Resolves when the target is committed. Segments follow in the background.
+   *
+   * @throws {UnknownTopicError | InvalidReplicationFactorError | InvalidAssignmentError} Nothing has changed.
+   * @throws {RefusedError} if another client has reassigned or deleted the topic meanwhile.
+   */
+  async begin(name: string, { assignments, replicationFactor }: ReassignmentTarget): Promise<void> {
+    const { metadata } = this.#parts;
+    await metadata.refresh({ timeoutMs: REQUEST_TIMEOUT_MS });
+    const topic = this.#find(name);
+    if (topic === undefined) throw new UnknownTopicError(name);
+    const target = { assignments, replicationFactor };
+    if (assignments !== null) this.#mustBeAssignable(topic, { assignments, replicationFactor });
+    if (isInternal(topic.name)) mustRaiseOffsetsFactor(topic, target);
+    const isOtherFactor = replicationFactor !== topic.replicationFactor;
+    if (isOtherFactor) this.#mustBePossible(topic, replicationFactor);
+    const changed = changedAssignments(topic, target);
+    if (!isOtherFactor && changed.length === 0) return;
+    await metadata.propose({
+      kind: "reassignTopic",
+      topic: topic.name,
+      bornSegment: topic.bornSegment,
+      expectedReassignments: topic.reassignments,
+      replicationFactor,
+      assignments: changed,
+    }, { timeoutMs: REQUEST_TIMEOUT_MS });
+  }
+
+  /** Reports the topics of these names that exist; `null`: all topics that were ever reassigned. */
+  async list(names: readonly string[] | null): Promise<readonly TopicReplication[]> {
+    const { clock, metadata } = this.#parts;
+    // Tools poll right after their change, perhaps at another node. Stale metadata would say "done".
+    await metadata.refresh({ timeoutMs: REQUEST_TIMEOUT_MS });
+    const topics = names === null
+      ? metadata.state.topics.values().filter(({ reassignments }) => reassignments > 0).toArray()
+      : [...new Set(names)].flatMap((name) => this.#find(name) ?? []);
+    const reports: TopicReplication[] = [];
+    for (const { name, partitions, reassignments, replicationFactor } of topics) {
+      const inProgress: PartitionReassignment[] = [];
+      let assignedPartitions = 0;
+      await clock.turns.forEach(partitions, (partition) => {
+        if (partition.assigned !== undefined) assignedPartitions++;
+        const progress = reassignments > 0 ? this.#progressOf(partition) : null;
+        if (progress !== null) inProgress.push(progress);
+      });
+      const topic = name === CURSORS_TOPIC ? KAFKA_OFFSETS_TOPIC : name;
+      reports.push({ topic, replicationFactor, assignedPartitions, inProgress });
+    }
+    return reports;
+  }
+
+  #find(name: string): TopicInfo | undefined {
+    if (isInternal(name)) return undefined;
+    const { topics } = this.#parts.metadata.state;
+    return topics.get(name === KAFKA_OFFSETS_TOPIC ? CURSORS_TOPIC : name);
+  }
+
+  #mustBePossible({ name, replicationFactor: present, settings }: TopicInfo, factor: number): void {
+    const possible = this.#parts.metadata.state.replicasFor(REPLICATION_FACTOR_MAX);
+    if (factor < 1 || factor > Math.max(possible, present)) {
+      throw new InvalidReplicationFactorError(
+        `topic ${name} can have 1 to ${possible} replicas in this cluster, not ${factor}`,
+      );
+    }
+    const inSync = Number(settings[MIN_IN_SYNC] ?? 1);
+    if (factor > present || inSync <= majorityOf(factor)) return;
+    throw new InvalidReplicationFactorError(
+      `topic ${name} has ${MIN_IN_SYNC}=${inSync}, but a majority of ${factor} replicas is ` +
+        `${majorityOf(factor)}: lower that setting first`,
+    );
+  }
+
+  #mustBeAssignable(
+    { name, partitions, replicationFactor: present }: TopicInfo,
+    { assignments, replicationFactor }: ReassignmentTarget & { assignments: object },
+  ): void {
+    const { draining, nodes: members } = this.#parts.metadata.state;
+    const seen = new Set<number>();
+    for (const { index, nodes } of assignments) {
+      if (partitions[index] === undefined) throw new UnknownTopicError(`${name}/${index}`);
+      if (seen.has(index)) throw new InvalidAssignmentError(`partition ${index} is listed twice`);
+      seen.add(index);
+      if (nodes.length !== replicationFactor || new Set(nodes).size !== nodes.length) {
+        throw new InvalidAssignmentError(
+          `partition ${index} needs ${replicationFactor} different nodes: ` +
+            "all partitions of a topic have the same replication factor",
+        );
+      }
+      const missing = nodes.find((id) => !members.has(id) || draining.has(id));
+      if (missing === undefined) continue;
+      throw new InvalidAssignmentError(
+        `node ${missing} is not in the cluster, or is being removed: walrus cli nodes lists them`,
+      );
+    }
+    if (replicationFactor === 0) throw new InvalidAssignmentError("a partition needs a node");
+    if (replicationFactor === present || seen.size === partitions.length) return;
+    throw new InvalidAssignmentError(
+      `the replication factor belongs to the whole topic: to change it from ${present} to ` +
+        `${replicationFactor}, list all ${partitions.length} partitions in one request, ` +
+        "or use walrus cli replication",
+    );
+  }
+
+  /** `null`: the partition is at its target. A node that is down delays nothing while another one stands in. */
+  #progressOf(partition: PartitionInfo): PartitionReassignment | null {
+    const { isUsable, metadata: { state } } = this.#parts;
+    const { assigned, index, segments, topic: { replicationFactor } } = partition;
+    const open = openSegmentOf(partition).replicas, wanted = state.replicasFor(replicationFactor);
+    const isAssignable = assigned?.every((id) => isUsable(id) && !state.draining.has(id));
+    const count = Math.max(wanted, Math.min(open.length, replicationFactor));
+    const target = isAssignable ? assigned! : listedReplicasOf(partition, state).slice(0, count);
+    const lacking = segments.filter(({ length, replicas }) =>
+      length !== null && replicas.length > 0 && replicas.length < wanted
+    );
+    const adding = target.filter((id) =>
+      !open.includes(id) || lacking.some(({ replicas }) => !replicas.includes(id))
+    );
+    const removing = open.filter((id) => !target.includes(id));
+    if (adding.length + removing.length === 0) return null;
+    const replicas = [...target, ...removing];
+    return { partition: index, replicas, adding, removing, segmentsToCopy: lacking.length };
+  }
+}
+
+/** The assignments that the command must carry. */
+function changedAssignments(
+  { name, partitions, replicationFactor: present }: TopicInfo,
+  { assignments, replicationFactor }: ReassignmentTarget,
+): { index: number; nodes: readonly number[] }[] {
+  // The leader of the offsets topic coordinates all groups. It doesn't move for a client's choice.
+  if (isInternal(name)) return [];
+  if (replicationFactor !== present) return [...assignments ?? []];
+  return (assignments ?? partitions.map(({ index }) => ({ index, nodes: [] })))
+    .filter(({ index, nodes }) => `${nodes}` !== `${partitions[index]!.assigned ?? []}`);
+}
+
+/** ⛔ No client may make the offsets of all groups less durable. */
+function mustRaiseOffsetsFactor(
+  { replicationFactor: present }: TopicInfo,
+  { assignments, replicationFactor }: ReassignmentTarget,
+): void {
+  if (replicationFactor > present || (replicationFactor === present && !assignments)) return;
+  throw new InvalidReplicationFactorError(
+    `the cluster chooses the nodes of ${KAFKA_OFFSETS_TOPIC}, and its replication factor ` +
+      `(${present}) can only be raised`,
+  );
+}

@@ -1,0 +1,73 @@
+/**
+ * Describes a topic for clients: its settings, and the leader and the replicas of each partition. Pure.
+ *
+ * @module
+ */
+
+import {
+  type MetadataState,
+  openSegmentOf,
+  type PartitionInfo,
+  type TopicInfo,
+} from "../metadata/mod.ts";
+import type { TopicDescription } from "./broker.ts";
+import { settingsOf } from "./topic_settings.ts";
+
+/** The nodes of the cluster. */
+export type ClusterNodes = Pick<MetadataState, "draining" | "expectedNodes" | "nodes">;
+
+/** What a description needs besides the topic. */
+export interface TopicView {
+  readonly state: ClusterNodes;
+  readonly topicId: string;
+  readonly isUsable: (node: number) => boolean;
+  /** See `CutOff`. */
+  readonly assumedLeader: number | null;
+}
+
+/** Returns the topic as clients see it. */
+export function topicDescriptionOf(
+  topic: TopicInfo,
+  { assumedLeader, isUsable, state, topicId }: TopicView,
+): TopicDescription {
+  return {
+    name: topic.name,
+    topicId,
+    replicationFactor: topic.replicationFactor,
+    settings: settingsOf(topic),
+    partitions: topic.partitions.map((partition) => {
+      const { leader, number: leaderEpoch, replicas } = openSegmentOf(partition);
+      return {
+        index: partition.index,
+        leader: assumedLeader ?? (isUsable(leader) ? leader : null),
+        leaderEpoch,
+        replicas,
+        liveReplicas: replicas.filter(isUsable),
+        listedReplicas: listedReplicasOf(partition, state),
+      };
+    }),
+  };
+}
+
+/**
+ * Returns the replica list that Kafka's clients see: the open segment's replicas, and a placeholder for each missing one.
+ *
+ * ⛔ The list doesn't shrink while a node is replaced. Tools take its length for the replication factor, and some
+ * re-create a topic whose factor differs from their configuration.
+ *
+ * An assigned partition keeps the client's order, because tools wait until they see exactly the list that they sent.
+ */
+export function listedReplicasOf(partition: PartitionInfo, state: ClusterNodes): readonly number[] {
+  const { draining, expectedNodes, nodes } = state;
+  const { assigned, topic: { replicationFactor } } = partition;
+  const { replicas } = openSegmentOf(partition);
+  const clusterSize = Math.max(expectedNodes, nodes.size - draining.size);
+  const count = Math.max(replicas.length, Math.min(replicationFactor, clusterSize));
+  if (assigned?.length === count && replicas.every((id) => assigned.includes(id))) return assigned;
+  if (replicas.length === count) return replicas;
+  const listed = new Set(replicas);
+  for (const id of nodes.keys()) if (listed.size < count && !draining.has(id)) listed.add(id);
+  // Metadata doesn't keep the ids of removed nodes. Clients treat an unknown id as a broker that is down.
+  for (let id = 1; listed.size < count; id++) listed.add(id);
+  return [...listed];
+}

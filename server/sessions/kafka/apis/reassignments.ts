@@ -1,0 +1,135 @@
+/**
+ * AlterPartitionReassignments and ListPartitionReassignments (KIP-455): change the nodes of partitions, or a topic's
+ * replication factor, and report the progress.
+ *
+ * @module
+ */
+
+import { InvalidReplicationFactorError, UnknownTopicError } from "../../../common/mod.ts";
+import type { Decoded } from "../codec/mod.ts";
+import {
+  api,
+  askAll,
+  type Call,
+  ERROR_CODES,
+  type ErrorFields,
+  KafkaError,
+  outcomeOf,
+  RESULT,
+} from "./api.ts";
+import { findTopic } from "./names.ts";
+
+/** Partitions of a topic that get the text of its error. The others get only the code, so the response stays short. */
+const MESSAGES_MAX = 8;
+
+const TOPIC = {
+  name: "string",
+  partitions: [{
+    partitionIndex: "int32",
+    replicas: { type: ["int32"], nullable: 0, default: null },
+  }],
+} as const;
+
+/** The partitions of one topic succeed or fail together. Version 1: the client can forbid another factor. */
+export const alterPartitionReassignments = api({
+  key: 45,
+  versions: [0, 1],
+  flexible: 0,
+  request: {
+    timeoutMs: { type: "int32", default: 60_000 },
+    allowReplicationFactorChange: { type: "bool", since: 1, default: true },
+    topics: [TOPIC],
+  },
+  response: {
+    throttleTimeMs: { type: "int32", default: 0 },
+    allowReplicationFactorChange: { type: "bool", since: 1, default: true },
+    ...RESULT,
+    responses: [{ name: "string", partitions: [{ partitionIndex: "int32", ...RESULT }] }],
+  },
+}, async ({ allowReplicationFactorChange, topics }, call) => ({
+  allowReplicationFactorChange,
+  errorCode: ERROR_CODES.NONE,
+  errorMessage: null,
+  responses: await askAll(topics, call.budgets.turns, async (topic) => {
+    const { errorCode, errorMessage }: ErrorFields = await outcomeOf(() =>
+      reassign(topic, { allowReplicationFactorChange, call })
+    );
+    const partitions = topic.partitions.map(({ partitionIndex }, i) => (
+      { partitionIndex, errorCode, errorMessage: i < MESSAGES_MAX ? errorMessage : null }
+    ));
+    return { name: topic.name, partitions };
+  }),
+}));
+
+async function reassign(
+  { name, partitions }: Decoded<typeof TOPIC>,
+  { allowReplicationFactorChange, call: { broker } }: {
+    allowReplicationFactorChange: boolean;
+    call: Call;
+  },
+): Promise<void> {
+  if (partitions.length === 0) return;
+  if (partitions.some(({ replicas }) => replicas === null)) {
+    const [known] = await broker.reassignments([name]);
+    if (known === undefined) throw new UnknownTopicError(name);
+    throw known.inProgress.length === 0
+      ? new KafkaError("NO_REASSIGNMENT_IN_PROGRESS", `no reassignment of ${name} is in progress`)
+      : new KafkaError(
+        "INVALID_REQUEST",
+        "a reassignment can't be cancelled: reassign the partitions to their previous replicas",
+      );
+  }
+  const assignments = partitions.map(({ partitionIndex, replicas }) => (
+    { index: partitionIndex, nodes: replicas! }
+  ));
+  const replicationFactor = assignments[0]!.nodes.length;
+  const present = allowReplicationFactorChange ? null : await findTopic(broker, name);
+  if (present !== null && present.replicationFactor !== replicationFactor) {
+    throw new InvalidReplicationFactorError(
+      `the request forbids to change the replication factor from ${present.replicationFactor} to ${replicationFactor}`,
+    );
+  }
+  await broker.reassign(name, { replicationFactor, assignments });
+}
+
+/** Unknown topics and partitions are left out, as in Kafka. */
+export const listPartitionReassignments = api({
+  key: 46,
+  versions: [0, 0],
+  flexible: 0,
+  request: {
+    timeoutMs: { type: "int32", default: 60_000 },
+    topics: { type: [{ name: "string", partitionIndexes: ["int32"] }], nullable: 0, default: null },
+  },
+  response: {
+    throttleTimeMs: { type: "int32", default: 0 },
+    ...RESULT,
+    topics: [{
+      name: "string",
+      partitions: [{
+        partitionIndex: "int32",
+        replicas: ["int32"],
+        addingReplicas: ["int32"],
+        removingReplicas: ["int32"],
+      }],
+    }],
+  },
+}, async ({ topics: asked }, { broker }) =>
+  outcomeOf(async () => {
+    const byName = asked && Map.groupBy(asked, ({ name }) => name);
+    const reports = await broker.reassignments(byName && [...byName.keys()]);
+    const topics = reports.map(({ inProgress, topic: name }) => {
+      const indexes = byName && new Set(byName.get(name)!.flatMap((each) => each.partitionIndexes));
+      const partitions = inProgress.filter(({ partition }) => indexes?.has(partition) ?? true)
+        .map(({ adding, partition, removing, replicas }) => (
+          {
+            partitionIndex: partition,
+            replicas,
+            addingReplicas: adding,
+            removingReplicas: removing,
+          }
+        ));
+      return { name, partitions };
+    });
+    return { topics: topics.filter(({ partitions }) => partitions.length > 0) };
+  }));

@@ -1,0 +1,51 @@
+/**
+ * The planted bugs (`planted_bugs.ts`) of the rules for changing a topic's replication factor.
+ *
+ * @module
+ */
+
+import type { Edit, PlantedBug } from "./planted_bugs.ts";
+
+const COMMAND = "server/metadata/reassignments.ts";
+const COMMAND_TEST = "server/metadata/reassignments_test.ts";
+const CLUSTER_TEST = "tests/sim/reassignment_test.ts";
+
+function tested(rule: string, [file, filter]: [string, string], edit: Edit): PlantedBug {
+  return { rule, edits: [edit], scenario: null, seedsMax: 1, test: { file, filter } };
+}
+
+/** By name. */
+export const PLANTED_REASSIGNMENT_BUGS: Readonly<Record<string, PlantedBug>> = {
+  openSetReassigned: tested(
+    "a reassignment changes no segment's replica set",
+    [COMMAND_TEST, "no segment's replica set"],
+    {
+      file: COMMAND,
+      from: "partition.assigned = state.shared(nodes);",
+      to: "partition.assigned = partition.segments.at(-1)!.replicas = state.shared(nodes);",
+    },
+  ),
+  reassignmentRepeated: tested(
+    "a repeated reassignment doesn't undo a later one",
+    [COMMAND_TEST, "repeated after a later one"],
+    { file: COMMAND, from: "topic.reassignments !== command.expectedReassignments", to: "false" },
+  ),
+  offsetsFactorLowered: tested(
+    "the replication factor of the offsets topic is never lowered",
+    [CLUSTER_TEST, "refuses what it can't do"],
+    {
+      file: "server/broker/reassignments.ts",
+      from: "if (isInternal(topic.name)) mustRaiseOffsetsFactor(topic, target);",
+      to: "",
+    },
+  ),
+  replicaListShrinks: tested(
+    "Metadata's replica list doesn't shrink while a node is replaced",
+    [CLUSTER_TEST, "while a node is replaced"],
+    {
+      file: "server/broker/topic_description.ts",
+      from: "if (replicas.length === count) return replicas;",
+      to: "if (replicas.length <= count) return replicas;",
+    },
+  ),
+};
