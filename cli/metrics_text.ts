@@ -117,6 +117,16 @@ const NODE_NUMBERS: readonly [name: string, help: string, path: string][] = [
     "Idle transactional ids that were evicted because their owner's share was full.",
     "quotas.evicted_transactional_ids",
   ],
+  [
+    "producer_table_largest",
+    "Idempotent producers of the led partition that has the most.",
+    "producers.largest_table",
+  ],
+  [
+    "producer_tables_dropped_total",
+    "Idle producer tables that were dropped because their memory share was full.",
+    "producers.dropped_tables",
+  ],
   ["request_bugs_total", "Requests that failed because of a bug in the node.", "request_bugs"],
   [
     "unreadable_messages_total",

@@ -104,6 +104,13 @@ export interface NodeMetrics {
     /** Idle transactional ids that were evicted because their owner's share was full. */
     evicted_transactional_ids: number;
   };
+  /** The tables of idempotent producers in the partitions that this node leads. */
+  producers?: {
+    /** Producers in the largest loaded table. */
+    largest_table: number;
+    /** Idle tables that were dropped since the start, because their memory share was full. */
+    dropped_tables: number;
+  };
   /** Number of wrong passwords that the node has received since its start. */
   wrong_passwords?: number;
   /** Number of requests that failed because of a bug in the node, since its start. */

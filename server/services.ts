@@ -92,6 +92,7 @@ import {
   Failover,
   Fences,
   Leases,
+  ProducerBudget,
   recoveryLink,
   ReplicaCalls,
   replicaHandlers,
@@ -260,7 +261,10 @@ export class Services {
       logger,
       events,
     });
+    const producerBudget = new ProducerBudget(clock, parts.memory.bytesOf("producers"));
+    parts.memory.observe("producers", () => producerBudget.usedBytes);
     const segments: Segments = this.segments = new Segments({
+      producerBudget,
       nodeId,
       nodeEpoch: self.nodeEpoch,
       store,

@@ -300,6 +300,30 @@ groups:
           description: "They have waited at each scrape for five minutes. Give the node a larger --memory."
           runbook: "OPERATIONS.md: Memory"
 
+      - alert: WalrusMemoryShareAlmostFull
+        expr: >-
+          walrus_memory_share_used_bytes{share=~"producers|groups|transactional_ids"}
+          > 0.8 * walrus_memory_share_limit_bytes
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "The memory share {{ $labels.share }} is almost full at node {{ $labels.instance }}"
+          description: >-
+            When it is full, producer tables are read from the disk again, and idle groups and transactional ids are
+            evicted. Reuse producers, groups and ids, or give the nodes a larger --memory.
+          runbook: "OPERATIONS.md: Memory"
+
+      - alert: WalrusManyProducers
+        expr: walrus_producer_table_largest > 50000
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "A partition at node {{ $labels.instance }} has {{ $value }} idempotent producers"
+          description: >-
+            Above 100,000 it forgets some early, and their retries can be stored twice. Look for an application that
+            creates a producer for each message.
+          runbook: "OPERATIONS.md: Limits"
+
       - alert: WalrusFailedLogins
         expr: increase(walrus_wrong_passwords_total[10m]) > 20
         labels: { severity: warning }

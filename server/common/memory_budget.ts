@@ -18,7 +18,7 @@ export const MEMORY_BYTES_DEFAULT: number = 4096 * MIB;
 /** Memory of the runtime, the program and the worker threads, in bytes. The shares divide the rest of the budget. */
 export const RUNTIME_BYTES: number = 128 * MIB;
 /** Percentage that no share gets. It holds metadata, partitions, replication, temporary copies and garbage. */
-const UNSHARED_PERCENT = 20;
+const UNSHARED_PERCENT = 17;
 
 /** The share of each part: a percentage of the budget above {@link RUNTIME_BYTES}, up to a size where more is useless. */
 export const MEMORY_SHARES = {
@@ -52,6 +52,8 @@ export const MEMORY_SHARES = {
   queues: { percent: 4, mibMax: 1024 },
   /** Dead letters that are being written. */
   deadLetters: { percent: 4, mibMax: 128 },
+  /** Producer tables of the partitions that the node leads. */
+  producers: { percent: 3, mibMax: 512 },
   /** Groups and their committed offsets, at the coordinator. */
   groups: { percent: 6, mibMax: 192 },
   /** Transactional ids, at the coordinator. */

@@ -126,6 +126,11 @@ export class CursorTable {
     else this.#names.set(cursor, named);
   }
 
+  /** Counts the name as used now, for a commit that is not written. Only the coordinator's table knows of it. */
+  noteUse(cursor: string): void {
+    this.#names.get(cursor)!.usedAt = this.end;
+  }
+
   /** Whether an earlier entry with the same key has a value. */
   has(entry: CursorEntry): boolean {
     if (entry.kind === "move") return this.placeOf(entry.partition, entry.cursor) !== undefined;

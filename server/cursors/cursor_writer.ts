@@ -28,6 +28,10 @@ import type { CursorPosition, CursorTable } from "./cursor_table.ts";
 
 /** An append of many items ends with the one that reaches so many entries. Twice as many of the longest keys fit into one. */
 export const ENTRIES_TOGETHER = 1000;
+/** A commit that changes nothing is written if the stored one is this old, in milliseconds. That keeps its group from expiring. */
+export const COMMIT_RENEWAL_MS: number = 3600 * 1000;
+/** Groups whose last pending offset is remembered. Beyond that, the next commit of every group is written. */
+const PENDING_GROUPS_MAX = 10_000;
 /** Where a cursor was stored that isn't there. */
 const NOWHERE = -1;
 /** What a batch adds to the key and value of each entry, bytes. */
@@ -56,6 +60,10 @@ export class CursorWriter {
   readonly #appendParts: AppendParts;
   /** What the log has taken and the table doesn't have yet, in the log's order. */
   #unread: CursorAppend[] = [];
+  /** For each group, the log offset at which a transaction last added offsets. */
+  readonly #pendingAt: Map<string, number> = new Map();
+  /** All offsets that `#pendingAt` doesn't cover became pending before this log offset. */
+  #pendingBefore = 0;
 
   constructor(
     log: SegmentOwner,
@@ -68,7 +76,7 @@ export class CursorWriter {
     };
     this.#log = log;
     this.#table = table;
-    log.keep({ load: () => {}, release: () => this.#unread = [] });
+    log.keep({ load: () => this.#forgetPending(table.end), release: () => this.#unread = [] });
   }
 
   /** Begins an append. ⛔ Pass it to {@link append} in the same turn. */
@@ -109,6 +117,53 @@ export class CursorWriter {
     const append = this.begin(payer);
     for (const move of moves) append.move(move, owner);
     return this.append(append);
+  }
+
+  /**
+   * Commits offsets, all or none. It leaves out those that change nothing: idle consumers repeat them every few seconds.
+   *
+   * ⛔ Without an append, a majority must confirm that this node still coordinates. Its successor may have another offset.
+   */
+  commit(moves: readonly Move[], { owner, payer }: Accounting): Promise<void> {
+    const append = this.begin(payer);
+    for (const move of moves) {
+      if (this.#isRedundant(move, { append, owner })) this.#table.noteUse(move.cursor);
+      else append.move(move, owner);
+    }
+    const isSkipped = moves.length > 0 && append.entries.count === 0;
+    return isSkipped ? this.#log.confirm() : this.append(append);
+  }
+
+  /** A transaction adds offsets of the group at this log offset. ⛔ Call it in the turn of that append. */
+  notePending(group: string, storedAt: number): void {
+    if (this.#pendingAt.size < PENDING_GROUPS_MAX) this.#pendingAt.set(group, storedAt);
+    else this.#forgetPending(storedAt + 1);
+  }
+
+  #forgetPending(before: number): void {
+    this.#pendingAt.clear();
+    this.#pendingBefore = before;
+  }
+
+  /** Whether the log would mean the same with and without the move, now and after any transaction's end. */
+  #isRedundant(move: Move, { append, owner }: { append: CursorAppend; owner: string }): boolean {
+    const { cursor, note, offset, partition } = move, table = this.#table;
+    const known = table.placeOf(partition, cursor);
+    // A text client's move has no time, so it is always written.
+    if (known?.offset !== offset || known.note === null || note === null) return false;
+    if (known.note.metadata !== note.metadata || known.note.leaderEpoch !== note.leaderEpoch) {
+      return false;
+    }
+    const ageMs = note.committedMs - known.note.committedMs;
+    if (ageMs < 0 || ageMs >= COMMIT_RENEWAL_MS) return false;
+    if (owner !== "" && owner !== table.names.get(cursor)?.owner) return false;
+    // ⛔ The commit must replace a transaction's pending offset. For that it needs a later place in the log.
+    const pendingAt = this.#pendingAt.get(cursor) ?? this.#pendingBefore - 1;
+    if (known.storedAt <= pendingAt) return false;
+    // ⛔ An entry that the table lacks may move the cursor elsewhere: one in flight, or one that it has yet to read.
+    const id = idOf(move), isMoved = ({ stored }: CursorAppend) => stored.has(id);
+    return table.end >= (this.#unread[0] ?? append).start && !isMoved(append) &&
+      !this.#unread.some(isMoved);
   }
 
   /** Adds tombstones for any number of items, one append after the other. It waits for `SegmentOwner.serve()` itself. */

@@ -336,7 +336,7 @@ export class GroupCoordinator {
       await this.#shares.write(
         owner,
         allowed,
-        () => this.writer.appendMoves(allowed, { owner, payer: caller }),
+        () => this.writer.commit(allowed, { owner, payer: caller }),
       );
       return errors;
     }, segment);

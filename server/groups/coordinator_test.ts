@@ -167,6 +167,7 @@ class Pair {
       hasLease: true,
       allCommitted: () => Promise.resolve(),
       mustWait: () => null,
+      confirmEnd: () => Promise.resolve(this.#open.number === number),
       append: async (batch: RecordBatch) => {
         const entries = keyedMessagesOf(batch, this.#accepted.endOffset);
         this.#accepted.endOffset += entries.length;

@@ -35,6 +35,7 @@
  * | `open_transactions` | [{partition, producer_id, transaction, open_ms, stable_end, held_messages}]: the oldest one of partitions led here (reports/transactions_report.ts) |
  * | `client_connections` | {text, kafka, http, tls, unknown}: open connections by protocol (sessions/client_listener.ts) |
  * | `memory` | budget_bytes, shares: [{name, limit_bytes, used_bytes, waiting}] (common/memory_budget.ts) |
+ * | `producers` | largest_table, dropped_tables (replication/leader/producer_budget.ts) |
  * | `quotas` | throttled_calls, evicted_transactional_ids: since the start (quotas/storage_quotas.ts, transactions/id_table.ts) |
  * | `wrong_passwords` | wrong passwords from clients and nodes since the start |
  * | `request_bugs` | requests that failed with an unexpected exception since the start (common/request_bugs.ts) |
@@ -163,6 +164,7 @@ export function metricsReport(
     disk_full: parts.isDiskFull(),
     client_connections: parts.connections(),
     memory: parts.memory.report,
+    producers: parts.segments.producerBudget.report,
     wrong_passwords: parts.wrongPasswords(),
     request_bugs: parts.bugs.count,
     login_required: config.passwords?.areNeeded === true || state.users.byName.size > 0,

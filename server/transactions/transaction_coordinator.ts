@@ -307,6 +307,7 @@ export class TransactionCoordinator {
         return { groupId, partition, bornSegment, storedAt, value };
       });
       id.add(producer, { offsets: pending }, moment);
+      this.#writer.notePending(groupId, moment.offset);
       // The id's owner pays for its entries. It may be another user, and one without a quota.
       if (caller !== id.saved.owner) {
         const bytes = pending.reduce(

@@ -179,6 +179,21 @@ class World {
     return this.coordinator.addOffsets(producer, { groupId: "g", member: null, offsets });
   }
 
+  /** A commit outside of transactions, with one entry for each of `offsets`. */
+  commit(offsets: number | number[], fields = {}, caller = ""): Promise<unknown> {
+    const all = [offsets].flat().map((offset) => (
+      { partition: "t", offset, leaderEpoch: -1, metadata: "", ...fields }
+    ));
+    return this.groups.commit("g", NOBODY, all, caller);
+  }
+
+  /** Returns whether the commit was appended. */
+  async isWritten(...commit: Parameters<World["commit"]>): Promise<boolean> {
+    const before = this.appends.length;
+    await this.clock.settle(this.commit(...commit));
+    return this.appends.length > before;
+  }
+
   end(producer: Producer, isCommit = true): Promise<Producer> {
     return this.clock.settle(this.coordinator.end(producer, { isCommit }));
   }
@@ -493,4 +508,57 @@ Deno.test("TransactionCoordinator leaves others a share of a partition's open tr
   await world.end(open[0]!);
   await world.pass(10);
   await world.clock.settle(world.join(late));
+});
+
+Deno.test("An unchanged commit is written only once an hour", async () => {
+  const world = new World();
+  const written = [];
+  for (let minutes = 0; minutes <= 125; minutes += 25) {
+    written.push(await world.isWritten(5));
+    await world.pass(25 * 60_000);
+  }
+  assert.deepEqual(written, [true, false, false, true, false, false]);
+  const changes: Parameters<World["commit"]>[] = [
+    [6],
+    [6, { metadata: "m" }],
+    [6, { metadata: "m", leaderEpoch: 2 }],
+    [6, { metadata: "m", leaderEpoch: 2 }, "@owner"],
+  ];
+  for (const commit of changes) {
+    const twice = [await world.isWritten(...commit), await world.isWritten(...commit)];
+    assert.deepEqual(twice, [true, false], JSON.stringify(commit));
+  }
+});
+
+Deno.test("An unchanged commit is written behind one that is in flight", async () => {
+  const world = new World();
+  await world.isWritten(5);
+  const release = world.hold();
+  const both = [world.commit(9), world.commit(5)];
+  await world.clock.runFor(1);
+  release();
+  await world.clock.settle(Promise.all(both));
+  assert.equal(world.position, 5);
+  await world.isWritten([9, 5]);
+  assert.equal(world.position, 5);
+});
+
+Deno.test("An unchanged commit replaces a pending offset, also at the next coordinator", async () => {
+  for (const isRestarted of [false, true]) {
+    const world = new World();
+    await world.isWritten(5);
+    const producer = await world.init();
+    await world.clock.settle(world.addOffset(producer, 9));
+    if (isRestarted) world.restart();
+    const twice = [await world.isWritten(5), await world.isWritten(5)];
+    await world.end(producer);
+    assert.deepEqual([world.position, twice], [5, [true, false]]);
+  }
+});
+
+Deno.test("An unchanged commit fails at a coordinator that was replaced", async () => {
+  const world = new World();
+  await world.isWritten(5);
+  world.isReplaced = true;
+  await assert.rejects(world.isWritten(5), { name: "NotLeaderError" });
 });

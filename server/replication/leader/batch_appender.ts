@@ -4,7 +4,8 @@
  *
  * ⛔ What is known of producers follows from the log alone. Each segment has a record with the table of producers before
  * its first batch that has a sequence number, and another one after every 16 MiB. The last one and the records behind
- * it are the table (`read_producers.ts`). So a leader never knows more than the next one will.
+ * it are the table (`read_producers.ts`). So a leader never knows more than the next one will,
+ * and it can drop an idle table (`producer_budget.ts`).
  *
  * @module
  */
@@ -36,8 +37,10 @@ import {
   replayProducers,
   type SegmentTarget,
   type SequencedBatch,
+  SWEEP_MS,
 } from "../segment/mod.ts";
 import { type InheritedParts, readInherited } from "./inherited.ts";
+import type { ProducerBudget } from "./producer_budget.ts";
 import type { SegmentWriter } from "./segment_writer.ts";
 
 /** After so many payload bytes the table is written again: a takeover reads what follows it. */
@@ -45,6 +48,9 @@ const TABLE_EVERY_BYTES = 16 * 1024 * 1024;
 
 /** After so many aborts one record repeats their ranges, so that readers needn't read each of the others. */
 const ABORTS_TOGETHER = 256;
+
+/** A table in use reports to the budget at least this often, in milliseconds. It also reports each change of its size. */
+const USE_REPORT_MS = 1000;
 
 /** What a segment needs to append batches. */
 export interface BatchAppenderParts {
@@ -55,6 +61,7 @@ export interface BatchAppenderParts {
   baseOffset: number;
   clock: Clock;
   crc32c: Crc32c;
+  budget: Pick<ProducerBudget, "noteSize" | "noteUse" | "remove">;
   /** Finds what is known of producers at the end of the segment before this one. */
   inherited: () => Promise<ProducerTable>;
   /** Whether batches get this node's time now. Default: never. */
@@ -95,6 +102,16 @@ export class BatchAppender {
   #takenBack = 0;
   /** Payload bytes of the log when the table was last written. */
   #writtenAtBytes = -Infinity;
+  /** When the table was last written; `null`: not by this process. */
+  #writtenMs: number | null = null;
+  /** When the table was last used. No batch in the log is newer. */
+  #usedMs = -Infinity;
+  /** Whether the budget has dropped the table. */
+  #isDropped = false;
+  /** What the budget was last told. */
+  #reportedBytes = 0;
+  #reportedMs = -Infinity;
+  #isClosed = false;
   /** The aborts since the last record that repeats many; `null`: none. */
   #recentAborts: AbortList | null = null;
 
@@ -214,6 +231,7 @@ export class BatchAppender {
     if (writer.log.endPosition !== position) {
       table.noteTransaction(ended, { openFrom: null, nowMs: clock.nowMs() });
     } else this.#recentAborts = null;
+    this.#noteUse();
     await committed;
   }
 
@@ -298,6 +316,7 @@ export class BatchAppender {
     else pass(this.#appendFirst(accepted, begins), caller);
     if (writer.log.endPosition === before) this.#table?.undo();
     else this.#table?.keep();
+    if (isSequenced) this.#noteUse();
   }
 
   #appendFirst(batches: RecordBatch, begins: ProducerTransaction): Promise<number> {
@@ -351,6 +370,42 @@ export class BatchAppender {
     await writer.allCommitted();
   }
 
+  /** Called regularly. Forgets silent producers, also in a partition that nobody writes to. */
+  check(): void {
+    const table = this.#table;
+    if (table === null) return;
+    table.maybeForget(this.#parts.clock.nowMs());
+    this.#parts.budget.noteSize(this, table);
+  }
+
+  /**
+   * Called by the budget. ⛔ The table stays while appends are in flight: the next batch would wait for a disk that may hang.
+   * It also stays while a transaction is open: reports and alerts find a hanging transaction only in a loaded table.
+   */
+  maybeDropTable(): boolean {
+    const { control, isAtRest } = this.#parts.writer;
+    if (!isAtRest || control.transactions.undecidedFrom !== null) return false;
+    this.#isDropped ||= this.#table !== null;
+    this.#table = null;
+    return true;
+  }
+
+  /** The segment has ended, so its table leaves the budget. */
+  close(): void {
+    this.#isClosed = true;
+    this.#parts.budget.remove(this);
+  }
+
+  #noteUse(): void {
+    const table = this.#table, nowMs = this.#usedMs = this.#parts.clock.nowMs();
+    if (table === null || this.#isClosed) return;
+    const isSame = table.memoryBytes === this.#reportedBytes;
+    if (isSame && nowMs - this.#reportedMs < USE_REPORT_MS) return;
+    this.#reportedBytes = table.memoryBytes;
+    this.#reportedMs = nowMs;
+    this.#parts.budget.noteUse(this, table);
+  }
+
   get #isTableDue(): boolean {
     const { control, log } = this.#parts.writer;
     return control.tableAt === null || log.payloadBytes - this.#writtenAtBytes >= this.#everyBytes;
@@ -371,13 +426,21 @@ export class BatchAppender {
   async #load(): Promise<void> {
     const { baseOffset, clock, inherited, writer } = this.#parts;
     const { control: { tableAt }, log } = writer;
-    if (tableAt === null) {
-      this.#table = await inherited();
-      return;
+    if (tableAt === null) this.#table = await inherited();
+    else {
+      await log.sync();
+      const durable = new BoundedLog(log, log.durablePosition);
+      // The log has no times. If producers counted as new at each load, a table that is often dropped would forget none.
+      const nowMs = this.#isDropped ? this.#usedMs : clock.nowMs();
+      const tableMs = this.#isDropped ? this.#writtenMs ?? nowMs : nowMs;
+      this.#table = await replayProducers(durable, { tableAt, baseOffset, nowMs, tableMs });
+      // A new table record saves the ages, and shortens the next load.
+      const isOld = clock.nowMs() - (this.#writtenMs ?? -Infinity) >= SWEEP_MS;
+      const isFar = log.payloadBytes - this.#writtenAtBytes > this.#table.memoryBytes;
+      if (this.#isDropped && (isOld || isFar)) this.#writtenAtBytes = -Infinity;
     }
-    await log.sync();
-    const durable = new BoundedLog(log, log.durablePosition);
-    this.#table = await replayProducers(durable, { tableAt, baseOffset, nowMs: clock.nowMs() });
+    this.#isDropped = false;
+    this.#noteUse();
   }
 
   /** Returns `null`, or a promise that rejects if the log refused the table. */
@@ -391,6 +454,8 @@ export class BatchAppender {
     // What is appended behind it has the same outcome.
     written.catch(() => {});
     this.#writtenAtBytes = writer.log.payloadBytes;
+    this.#writtenMs = nowMs;
+    this.#noteUse();
     return null;
   }
 

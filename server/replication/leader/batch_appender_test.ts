@@ -24,9 +24,11 @@ import {
 } from "../segment/mod.ts";
 import { openWriter } from "../../../tests/helpers/replication/mod.ts";
 import { BatchAppender } from "./batch_appender.ts";
+import { ProducerBudget, TABLE_IDLE_MS_MIN } from "./producer_budget.ts";
 import type { SegmentWriter } from "./segment_writer.ts";
 
 const BASE = 1000;
+const HOUR_MS = 3600 * 1000;
 
 /** What a node sends to the leader. */
 function packed(...batches: TestBatch[]): RecordBatch {
@@ -47,7 +49,8 @@ const of = (sequence: number, ...values: string[]): TestBatch => ({
 });
 
 async function setUp(
-  { replicas = [1], entriesMax, tableEveryBytes }: {
+  { replicas = [1], budgetBytes = Infinity, entriesMax, tableEveryBytes }: {
+    budgetBytes?: number;
     replicas?: number[];
     entriesMax?: number;
     tableEveryBytes?: number;
@@ -56,11 +59,13 @@ async function setUp(
   const opened = await openWriter(replicas, entriesMax);
   const { clock } = opened;
   const inherited = new ProducerTable();
+  const budget = new ProducerBudget(clock, budgetBytes);
   let inheritedCount = 0;
   const appenderOf = (writer: SegmentWriter) =>
     new BatchAppender({
       writer,
       clock,
+      budget,
       number: 3,
       crc32c: crc32cByTables,
       baseOffset: BASE,
@@ -79,6 +84,7 @@ async function setUp(
     batches,
     append,
     appenderOf,
+    budget,
     inherited,
     inheritedCount: () => inheritedCount,
   };
@@ -363,4 +369,83 @@ Deno.test("BatchAppender.end() doesn't decide an earlier transaction whose own e
   await clock.settle(batches.end({ ...endOf(6n), producerEpoch: 2, isCommit: false }));
   assert.equal(undecidedAt(writer), BASE);
   assert.ok(writer.committed.position > position, "a committed record shows that it still leads");
+});
+
+/** Like {@link setUp}, with a budget that is always exceeded. `idle()` returns whether the table was dropped. */
+async function setUpOverBudget(replicas = [1]) {
+  const parts = await setUp({ replicas, budgetBytes: 0 });
+  const idle = async (ms = TABLE_IDLE_MS_MIN) => {
+    await parts.clock.runFor(ms);
+    parts.batches.check();
+    return parts.budget.usedBytes === 0;
+  };
+  const ids = async () =>
+    (await parts.clock.settle(parts.batches.describe())).map(({ producerId }) => producerId);
+  return { ...parts, idle, ids };
+}
+
+Deno.test("BatchAppender recognizes repetitions and gaps after its table was dropped", async () => {
+  const { append, batches, budget, idle } = await setUpOverBudget();
+  await append(of(0), of(1));
+  assert.equal(await idle(TABLE_IDLE_MS_MIN / 2), false);
+  assert.equal(await idle(), true);
+  const [repeated, gap, next] = await append(of(1), of(3), of(2));
+  assert.deepEqual([repeated, next], [BASE + 1, BASE + 2]);
+  assert(gap instanceof OutOfOrderSequenceError);
+  assert.deepEqual(budget.report, { largest_table: 1, dropped_tables: 1 });
+  batches.close();
+  await append(of(3));
+  assert.equal(budget.usedBytes, 0);
+});
+
+Deno.test("BatchAppender keeps its table while an append is in flight", async () => {
+  const { batches, clock, idle, writer } = await setUpOverBudget([1, 2, 3]);
+  const appended = batches.append(packed(of(0)));
+  await clock.runFor(100);
+  assert.equal(await idle(), false);
+  writer.acknowledge(2, writer.log.endPosition);
+  await appended;
+  assert.equal(await idle(), true);
+});
+
+Deno.test("BatchAppender keeps its table while a transaction is open", async () => {
+  const { batches, clock, idle } = await setUpOverBudget();
+  await clock.settle(batches.appendInTransaction(inside(0), joins(5n)));
+  assert.equal(await idle(), false);
+  assert.equal(batches.describeOldest()?.openFrom, BASE);
+  await clock.settle(batches.end(endOf(5n)));
+  assert.equal(await idle(), true);
+});
+
+Deno.test("BatchAppender forgets producers in time, and never early, if its table is dropped every hour", async () => {
+  const { append, idle, ids } = await setUpOverBudget();
+  for (let hour = 0; hour < 30; hour++) {
+    await append({ ...of(0), producerId: BigInt(hour) });
+    assert.ok(await idle(HOUR_MS));
+  }
+  // The producers of the hours 6 to 29 were silent for less than a day at the last append.
+  const known = await ids();
+  assert.deepEqual(known.slice(-24), Array.from({ length: 24 }, (_, i) => BigInt(6 + i)));
+  assert.ok(known.length <= 26, `${known}`);
+});
+
+Deno.test("BatchAppender doesn't date a batch behind a dropped table back to that table", async () => {
+  const { append, batches, clock, idle } = await setUpOverBudget();
+  await append({ ...of(0), producerId: 1n });
+  await clock.runFor(23 * HOUR_MS);
+  await append(of(0));
+  assert.ok(await idle(2 * HOUR_MS));
+  await clock.settle(batches.carryOver());
+  assert.deepEqual(await append(of(0)), [BASE + 1]);
+});
+
+Deno.test("BatchAppender.check() forgets the producers of a partition that nobody writes to", async () => {
+  const { append, batches, budget, clock } = await setUp();
+  await append(of(0), of(1));
+  await clock.runFor(23 * HOUR_MS);
+  batches.check();
+  assert.equal(budget.report.largest_table, 1);
+  await clock.runFor(2 * HOUR_MS);
+  batches.check();
+  assert.equal(budget.usedBytes, new ProducerTable().memoryBytes);
 });

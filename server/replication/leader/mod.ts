@@ -14,6 +14,7 @@ export * from "./commit_tracker.ts";
 export * from "./end_question.ts";
 export * from "./leases.ts";
 export * from "./open_segment.ts";
+export { ProducerBudget } from "./producer_budget.ts";
 export { LOST_QUEUES, type RecordPlace } from "./queue_records.ts";
 export * from "./replica_feed.ts";
 export * from "./retention.ts";

@@ -44,6 +44,7 @@ import type { ValueBatches } from "../../messages/mod.ts";
 import { inheritedProducers } from "./batch_appender.ts";
 import type { EndQuestions } from "./end_question.ts";
 import type { Leases } from "./leases.ts";
+import type { ProducerBudget } from "./producer_budget.ts";
 import { QueueRecords } from "./queue_records.ts";
 import type {
   ReplicateAnswer,
@@ -101,6 +102,7 @@ export interface SegmentContext {
   coarseClock: Clock;
   logger: Logger;
   meter: AppendMeter;
+  producerBudget: ProducerBudget;
   /** Learns which appends found no room. */
   room: Pick<DiskSpace, "isFull" | "mayFit" | "refused" | "refusedElsewhere" | "taken">;
   values: ValueBatches;
@@ -223,17 +225,20 @@ export class OpenSegment {
   /** Apart, since a function that makes another one saves its variables for that at each call. */
   #makeAppender(): BatchAppender {
     const context = this.#context;
-    return new BatchAppender({
+    const appender = new BatchAppender({
       writer: this.writer,
       number: this.#info.number,
       baseOffset: this.#info.baseOffset,
       clock: context.clock,
       crc32c: context.crc32c,
+      budget: context.producerBudget,
       inherited: () => inheritedProducers(context, this.#target),
       hasAppendTime: () =>
         hasAppendTime(context.metadata.state.partitions.get(this.#partition)?.topic.settings ?? {}),
       tableEveryBytes: context.limits.producersEveryBytes,
     });
+    if (this.#isEnded) appender.close();
+    return appender;
   }
 
   /** Reads and appends the records with the partition's queues. */
@@ -314,8 +319,9 @@ export class OpenSegment {
     return this.#sealing !== null;
   }
 
-  /** Called regularly: begins a recovery or a seal that is due and hasn't begun. */
+  /** Called regularly: begins a recovery or a seal that is due and hasn't begun, and forgets silent producers. */
   check(): void {
+    this.#batches?.check();
     if (this.writer.isAbandoned && !this.#hasSealBegun()) {
       askForRecovery(this.#context, this.#target);
     } // A replica that became uncertain refuses this segment, and takes part again in the next.
@@ -372,6 +378,7 @@ export class OpenSegment {
     this.#isEnded = true;
     this.writer.abandon(reason, this.#sealedEnd());
     this.#streams.stop();
+    this.#batches?.close();
   }
 
   /** Where metadata has it sealed. `null`: nowhere yet, or nobody can say. */

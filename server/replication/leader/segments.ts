@@ -57,6 +57,7 @@ import {
   SummedLog,
   type SummedText,
 } from "../segment/mod.ts";
+import type { ProducerBudget } from "./producer_budget.ts";
 import type { SegmentWriter } from "./segment_writer.ts";
 import { StreamWindow } from "./replica_feed.ts";
 
@@ -209,6 +210,11 @@ export class Segments {
   /** All of them, by their partitions. */
   get allLed(): ReadonlyMap<string, OpenSegment> {
     return this.#led;
+  }
+
+  /** The memory of their producer tables. */
+  get producerBudget(): ProducerBudget {
+    return this.#context.producerBudget;
   }
 
   /** How many open segments this node leads. */

@@ -17,6 +17,7 @@ import type { Leases } from "./leases.ts";
 import type { ReplicaLink, SegmentContext } from "./open_segment.ts";
 import { Segments } from "./segments.ts";
 import { producedBatch, storedValues } from "../../../tests/helpers/messages/mod.ts";
+import { ProducerBudget } from "./producer_budget.ts";
 import { creation, registration } from "../../../tests/helpers/metadata/mod.ts";
 
 const DELETE: Command = { kind: "deleteTopic", topic: "t", bornSegment: 1 };
@@ -102,6 +103,7 @@ class Lone {
       crc32c: crc32cByTables,
       logger: { ...silentLogger, log: (_level, line) => void lone.log.push(line) },
       meter: new AppendMeter(),
+      producerBudget: new ProducerBudget(clock, Infinity),
       room,
       limits: { entries: 1000, bytes: 1_000_000 },
       link,

@@ -66,10 +66,14 @@ const PRODUCERS_MAX = 100_000;
 /** Silent producers are looked for after so many new ones. */
 const SWEEP_EVERY = 10_000;
 /**
- * Also when a new one comes so long after the last search, milliseconds. Each start of a client makes a new producer: in
+ * Also when the last search is this long ago, in milliseconds. Each start of a client makes a new producer: in
  * thousands of quiet partitions the old ones would fill the memory within months.
  */
-const SWEEP_MS = 3600 * 1000;
+export const SWEEP_MS: number = 3600 * 1000;
+/** Measured heap of a table, of a producer with its map entry and its transaction, and of a known batch, in bytes. */
+const TABLE_BYTES = 400;
+const PRODUCER_BYTES = 150;
+const BATCH_BYTES = 90;
 /** Open transactions of a partition. */
 export const OPEN_TRANSACTIONS_MAX = 10_000;
 /** Added to the number of batches. */
@@ -153,10 +157,17 @@ export class ProducerTable {
   #open: Set<Producer> | null = null;
   #sweepAt = SWEEP_EVERY;
   #sweptMs = -Infinity;
+  /** Known batches of all producers. */
+  #batches = 0;
 
   /** Number of producers. */
   get size(): number {
     return this.#producers.size;
+  }
+
+  /** Estimated heap of the table. */
+  get memoryBytes(): number {
+    return TABLE_BYTES + PRODUCER_BYTES * this.size + BATCH_BYTES * this.#batches;
   }
 
   /**
@@ -188,7 +199,7 @@ export class ProducerTable {
 
   /** The log has what was accepted. */
   keep(): void {
-    for (const producer of this.#accepted) dropOld(producer);
+    for (const producer of this.#accepted) this.#batches -= dropOld(producer);
     this.#accepted.length = 0;
   }
 
@@ -196,6 +207,7 @@ export class ProducerTable {
   undo(): void {
     for (const producer of this.#accepted.splice(0).reverse()) {
       producer.last = producer.last!.before;
+      this.#batches--;
       if (producer.last === null && producer.transaction === null) {
         this.#producers.delete(producer.id);
       }
@@ -297,7 +309,8 @@ export class ProducerTable {
 
   /** Adds a batch that was found in the log. */
   found(batch: SequencedBatch, at: { offset: number; nowMs: number }): void {
-    dropOld(this.#add(this.#producers.get(batch.producerId), batch, at));
+    const producer = this.#add(this.#producers.get(batch.producerId), batch, at);
+    this.#batches -= dropOld(producer);
   }
 
   /**
@@ -310,6 +323,11 @@ export class ProducerTable {
     if (this.size > PRODUCERS_MAX) this.#evict();
     this.#sweepAt = this.size + SWEEP_EVERY;
     this.#sweptMs = nowMs;
+  }
+
+  /** Calls {@link forget} if the last call is long ago. */
+  maybeForget(nowMs: number): void {
+    if (nowMs - this.#sweptMs >= SWEEP_MS) this.forget(nowMs);
   }
 
   write(writer: ByteWriter, nowMs: number): void {
@@ -378,6 +396,7 @@ export class ProducerTable {
   ): Producer {
     producer ??= this.#addProducer(batch.producerId, nowMs);
     producer.heardMs = nowMs;
+    this.#batches++;
     producer.last = {
       epoch: batch.producerEpoch,
       sequence: batch.baseSequence,
@@ -407,7 +426,7 @@ export class ProducerTable {
     );
     for (const producers of byUser.filter(({ length }) => length > cap)) {
       producers.sort((a, b) => a.heardMs - b.heardMs);
-      for (const { id } of producers.slice(0, producers.length - cap)) this.#producers.delete(id);
+      for (const producer of producers.slice(0, producers.length - cap)) this.#remove(producer);
     }
   }
 
@@ -417,8 +436,13 @@ export class ProducerTable {
       // ⛔ Never one with an open transaction: its messages would be read, and an abort would find nothing to hide.
       if (this.#open?.has(producer)) continue;
       const limitMs = isMany && isSpent(producer) ? Math.min(silentMs, SPENT_MS_MAX) : silentMs;
-      if (nowMs - producer.heardMs >= limitMs) this.#producers.delete(producer.id);
+      if (nowMs - producer.heardMs >= limitMs) this.#remove(producer);
     }
+  }
+
+  #remove({ id, last }: Producer): void {
+    this.#producers.delete(id);
+    this.#batches -= lengthOf(last);
   }
 }
 
@@ -483,11 +507,20 @@ function mustFollow({ id, last, transaction }: Producer, batch: SequencedBatch):
   );
 }
 
-/** Cuts off what no repetition can ask for. */
-function dropOld({ last }: Producer): void {
+/** Cuts off what no repetition can ask for. Returns how many batches that were. */
+function dropOld({ last }: Producer): number {
   let known: KnownBatch | null = last;
   for (let i = 1; i < KNOWN_BATCHES && known !== null; i++) known = known.before;
-  if (known !== null) known.before = null;
+  if (known === null) return 0;
+  const dropped = lengthOf(known.before);
+  known.before = null;
+  return dropped;
+}
+
+function lengthOf(last: KnownBatch | null): number {
+  let length = 0;
+  for (let known = last; known !== null; known = known.before) length++;
+  return length;
 }
 
 /** The batches of the producer's present epoch, the oldest first. */

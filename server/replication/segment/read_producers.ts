@@ -36,10 +36,18 @@ export async function readProducers(
   return await replayProducers(log, { tableAt, baseOffset, nowMs });
 }
 
-/** Reads the table at the position `tableAt`, and applies all later records. Fails as {@link readProducers} does. */
+/**
+ * Reads the table at the position `tableAt`, and applies all later records. Fails as {@link readProducers} does.
+ * The table's ages count from `tableMs`, and the later records get the time `nowMs`. ⛔ Neither may be too early.
+ */
 export async function replayProducers(
   log: BoundedLog,
-  { baseOffset, nowMs, tableAt }: { tableAt: number; baseOffset: number; nowMs: number },
+  { baseOffset, nowMs, tableAt, tableMs = nowMs }: {
+    tableAt: number;
+    baseOffset: number;
+    nowMs: number;
+    tableMs?: number;
+  },
 ): Promise<ProducerTable> {
   let table: ProducerTable | null = null;
   for (let position = tableAt; position < log.length;) {
@@ -48,7 +56,7 @@ export async function replayProducers(
     let offset = baseOffset + read.firstOffset;
     while (reader.next()) {
       if (table === null) {
-        table = ProducerTable.read(tableIn(reader.payload()), nowMs);
+        table = ProducerTable.read(tableIn(reader.payload()), tableMs);
       } else if (reader.isBatch) {
         const header = decodeBatchHeader(reader.bytes, reader.start);
         if (header.producerId >= 0n) table.found(header, { offset, nowMs });

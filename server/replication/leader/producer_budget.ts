@@ -1,0 +1,105 @@
+/**
+ * Bounds the memory of all producer tables of a node. A table follows from its partition's log, so an idle one can be
+ * dropped, and read again when it is needed.
+ *
+ * ⛔ It drops whole tables, never single producers: a producer that is forgotten early can store a batch twice. So the limit is
+ * soft. Tables that are in use stay, whatever their size.
+ *
+ * @module
+ */
+
+import type { NodeMetrics } from "../../../client/report_types.ts";
+import type { Clock } from "../../../world/mod.ts";
+
+/** A table stays for at least this long after its last use, in milliseconds. It limits how often a table is read again. */
+export const TABLE_IDLE_MS_MIN = 5000;
+/** Tables that one call looks at. The next use of any table continues, and so does the regular check. */
+const LOOKS_MAX = 256;
+
+/** The owner of a table. */
+export interface TableOwner {
+  /** Drops the table, unless that is unsafe now. Returns whether it did. */
+  maybeDropTable(): boolean;
+}
+
+/** The size of a table. */
+export interface TableSize {
+  readonly memoryBytes: number;
+  /** Number of producers. */
+  readonly size: number;
+}
+
+interface Entry {
+  memoryBytes: number;
+  size: number;
+  usedMs: number;
+}
+
+/** Counts the loaded tables, and drops the least recently used ones above the limit. `BatchAppender`s call it. */
+export class ProducerBudget {
+  readonly #clock: Pick<Clock, "nowMs">;
+  readonly #bytesMax: number;
+  /** Least recently used first. */
+  readonly #entries: Map<TableOwner, Entry> = new Map();
+  #usedBytes = 0;
+  #droppedTables = 0;
+
+  constructor(clock: Pick<Clock, "nowMs">, bytesMax: number) {
+    this.#clock = clock;
+    this.#bytesMax = bytesMax;
+  }
+
+  /** Estimated memory of all loaded tables. */
+  get usedBytes(): number {
+    return this.#usedBytes;
+  }
+
+  /** The key `producers` of `METRICS`. */
+  get report(): NonNullable<NodeMetrics["producers"]> {
+    let largest = 0;
+    for (const { size } of this.#entries.values()) largest = Math.max(largest, size);
+    return { largest_table: largest, dropped_tables: this.#droppedTables };
+  }
+
+  /** Notes that the owner uses its table now. Other tables may be dropped. */
+  noteUse(owner: TableOwner, table: TableSize): void {
+    const entry = this.#entries.get(owner) ?? { memoryBytes: 0, size: 0, usedMs: 0 };
+    this.#moveToEnd(owner, entry);
+    this.noteSize(owner, table);
+  }
+
+  /** Notes the size of the owner's table. Idle tables may be dropped, this one included. */
+  noteSize(owner: TableOwner, { memoryBytes, size }: TableSize): void {
+    const entry = this.#entries.get(owner);
+    if (entry === undefined) return;
+    this.#usedBytes += memoryBytes - entry.memoryBytes;
+    entry.memoryBytes = memoryBytes;
+    entry.size = size;
+    if (this.#usedBytes > this.#bytesMax) this.#dropIdle();
+  }
+
+  /** The owner has no table any more. */
+  remove(owner: TableOwner): void {
+    this.#usedBytes -= this.#entries.get(owner)?.memoryBytes ?? 0;
+    this.#entries.delete(owner);
+  }
+
+  #moveToEnd(owner: TableOwner, entry: Entry): void {
+    entry.usedMs = this.#clock.nowMs();
+    this.#entries.delete(owner);
+    this.#entries.set(owner, entry);
+  }
+
+  #dropIdle(): void {
+    const idleBeforeMs = this.#clock.nowMs() - TABLE_IDLE_MS_MIN;
+    let looks = 0;
+    for (const [owner, entry] of this.#entries) {
+      const isDone = this.#usedBytes <= this.#bytesMax || entry.usedMs > idleBeforeMs;
+      if (isDone || ++looks > LOOKS_MAX) return;
+      if (owner.maybeDropTable()) {
+        this.remove(owner);
+        this.#droppedTables++;
+      } else this.#moveToEnd(owner, entry);
+    }
+  }
+}

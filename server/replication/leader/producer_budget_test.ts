@@ -1,0 +1,22 @@
+import assert from "node:assert/strict";
+import { ProducerBudget, TABLE_IDLE_MS_MIN } from "./producer_budget.ts";
+
+Deno.test("ProducerBudget drops the least recently used tables, and only as many as it must", () => {
+  let nowMs = 0;
+  const budget = new ProducerBudget({ nowMs: () => nowMs }, 400);
+  const dropped: number[] = [];
+  // Table 1 can't be dropped.
+  const owners = [0, 1, 2, 3, 4].map((id) => (
+    { maybeDropTable: () => id !== 1 && dropped.push(id) > 0 }
+  ));
+  const use = (id: number, memoryBytes = 100) =>
+    budget.noteUse(owners[id]!, { memoryBytes, size: memoryBytes / 100 });
+  for (const id of [0, 1, 2, 3, 0]) use(id);
+  nowMs += TABLE_IDLE_MS_MIN;
+  use(4);
+  assert.deepEqual([dropped, budget.usedBytes], [[2], 400]);
+  // A table in use stays, also above the limit.
+  use(4, 1000);
+  assert.deepEqual([dropped, budget.usedBytes], [[2, 3, 0], 1100]);
+  assert.deepEqual(budget.report, { largest_table: 10, dropped_tables: 3 });
+});
