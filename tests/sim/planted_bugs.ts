@@ -24,8 +24,6 @@ import { PLANTED_WORKER_BUGS } from "./planted_worker_bugs.ts";
 import { PLANTED_TRANSACTION_BUGS } from "./planted_transaction_bugs.ts";
 import { PLANTED_QUEUE_BUGS } from "./planted_queue_bugs.ts";
 import { PLANTED_SECRET_BUGS } from "./planted_secret_bugs.ts";
-import { PLANTED_REASSIGNMENT_BUGS } from "./planted_reassignment_bugs.ts";
-import { PLANTED_CLIENT_STATE_BUGS } from "./planted_client_state_bugs.ts";
 import { PLANTED_MEMORY_BUGS } from "./planted_memory_bugs.ts";
 import { PLANTED_REQUEST_BUGS } from "./planted_request_bugs.ts";
 import type { ScenarioName } from "./simulation.ts";
@@ -102,8 +100,6 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
   ...PLANTED_QUEUE_BUGS,
   ...PLANTED_REQUEST_BUGS,
   ...PLANTED_MEMORY_BUGS,
-  ...PLANTED_CLIENT_STATE_BUGS,
-  ...PLANTED_REASSIGNMENT_BUGS,
   ...PLANTED_BUCKET_BUGS,
   ...PLANTED_ERASURE_BUGS,
   ...PLANTED_APPEND_BUGS,

@@ -7,6 +7,7 @@
 
 import type { SituationName } from "./failovers.ts";
 import type { Edit, PlantedBug } from "./planted_bugs.ts";
+import { PLANTED_REASSIGNMENT_BUGS } from "./planted_reassignment_bugs.ts";
 
 const DETECTOR = "server/placement/failure_detector.ts";
 const PEERS = "server/rpc/peers.ts";
@@ -19,6 +20,7 @@ function foundIn(situation: SituationName, rule: string, ...edits: Edit[]): Plan
 
 /** By name. */
 export const PLANTED_FAILOVER_BUGS: Readonly<Record<string, PlantedBug>> = {
+  ...PLANTED_REASSIGNMENT_BUGS,
   signSkipsFences: foundIn("livingLeader", "a sign shortens waits, never steps", {
     file: "server/replication/follower/replicas.ts",
     from: "    const durable = this.#parts.fences.add(target);",

@@ -5,6 +5,7 @@
  */
 
 import type { Edit, PlantedBug } from "./planted_bugs.ts";
+import { PLANTED_CLIENT_STATE_BUGS } from "./planted_client_state_bugs.ts";
 
 const POOL = "server/common/memory_pool.ts";
 const POOL_TEST = "server/common/memory_pool_test.ts";
@@ -18,6 +19,7 @@ function tested(rule: string, [file, filter]: [string, string], edit: Edit): Pla
 
 /** By name. */
 export const PLANTED_MEMORY_BUGS: Readonly<Record<string, PlantedBug>> = {
+  ...PLANTED_CLIENT_STATE_BUGS,
   routesNotAdmitted: tested(
     "Y1: every request is admitted",
     [ADMISSION_TEST, "keeps its attempt"],

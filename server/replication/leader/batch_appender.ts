@@ -18,7 +18,12 @@ import {
   RecordReader,
 } from "../../../storage/mod.ts";
 import { type Clock, joinBytes, NO_ITEMS, withItem } from "../../../world/mod.ts";
-import type { ProducerDescription, TransactionEnd, TransactionNumber } from "../../common/mod.ts";
+import {
+  type ProducerDescription,
+  SegmentClosedError,
+  type TransactionEnd,
+  type TransactionNumber,
+} from "../../common/mod.ts";
 import {
   assignBatch,
   decodeBatchHeader,
@@ -64,6 +69,8 @@ export interface BatchAppenderParts {
   budget: Pick<ProducerBudget, "noteSize" | "noteUse" | "remove">;
   /** Finds what is known of producers at the end of the segment before this one. */
   inherited: () => Promise<ProducerTable>;
+  /** A dropped table can't be read from this node's log. Seal the segment: the next one asks the other replicas, too. */
+  onUnreadable: () => void;
   /** Whether batches get this node's time now. Default: never. */
   hasAppendTime?: () => boolean;
   /** Default: {@link TABLE_EVERY_BYTES}. */
@@ -433,7 +440,12 @@ export class BatchAppender {
       // The log has no times. If producers counted as new at each load, a table that is often dropped would forget none.
       const nowMs = this.#isDropped ? this.#usedMs : clock.nowMs();
       const tableMs = this.#isDropped ? this.#writtenMs ?? nowMs : nowMs;
-      this.#table = await replayProducers(durable, { tableAt, baseOffset, nowMs, tableMs });
+      this.#table = await replayProducers(durable, { tableAt, baseOffset, nowMs, tableMs })
+        .catch((error) => {
+          if (!this.#isDropped) throw error;
+          this.#parts.onUnreadable();
+          throw new SegmentClosedError(`the producers can't be read again: ${error.message}`);
+        });
       // A new table record saves the ages, and shortens the next load.
       const isOld = clock.nowMs() - (this.#writtenMs ?? -Infinity) >= SWEEP_MS;
       const isFar = log.payloadBytes - this.#writtenAtBytes > this.#table.memoryBytes;

@@ -66,6 +66,7 @@ async function setUp(
       writer,
       clock,
       budget,
+      onUnreadable: () => void writer.close(),
       number: 3,
       crc32c: crc32cByTables,
       baseOffset: BASE,
@@ -396,6 +397,15 @@ Deno.test("BatchAppender recognizes repetitions and gaps after its table was dro
   batches.close();
   await append(of(3));
   assert.equal(budget.usedBytes, 0);
+});
+
+Deno.test("BatchAppender has its segment sealed if a dropped table can't be read again", async () => {
+  const { append, idle, writer } = await setUpOverBudget();
+  await append(of(0));
+  assert.ok(await idle());
+  writer.log.read = () => Promise.reject(new Error("a corrupt frame"));
+  await assert.rejects(append(of(0)), SegmentClosedError);
+  assert.equal(writer.mayBeEnd, false);
 });
 
 Deno.test("BatchAppender keeps its table while an append is in flight", async () => {

@@ -233,6 +233,7 @@ export class OpenSegment {
       crc32c: context.crc32c,
       budget: context.producerBudget,
       inherited: () => inheritedProducers(context, this.#target),
+      onUnreadable: () => void this.seal(),
       hasAppendTime: () =>
         hasAppendTime(context.metadata.state.partitions.get(this.#partition)?.topic.settings ?? {}),
       tableEveryBytes: context.limits.producersEveryBytes,
