@@ -114,7 +114,7 @@ export const listPartitionReassignments = api({
       }],
     }],
   },
-}, async ({ topics: asked }, { broker }) =>
+}, ({ topics: asked }, { broker }) =>
   outcomeOf(async () => {
     const byName = asked && Map.groupBy(asked, ({ name }) => name);
     const reports = await broker.reassignments(byName && [...byName.keys()]);
