@@ -88,6 +88,7 @@ Deno.test("kubernetes.yaml starts three nodes of one cluster from one template",
     const environment = environmentOf(container, {
       "metadata.name": `walrus-${id}`,
       "metadata.namespace": "logs",
+      "spec.nodeName": `worker-${id}.example`,
       "metadata.labels['apps.kubernetes.io/pod-index']": `${id}`,
     });
     for (const [name, value] of environment) Deno.env.set(name, value);
@@ -97,6 +98,7 @@ Deno.test("kubernetes.yaml starts three nodes of one cluster from one template",
     assert.deepEqual([config.nodeId, config.raftAdvertiseHost], [id, host]);
     assert.deepEqual(config.clients[0]!.advertised, { host, port: ports.clients });
     assert.equal(config.raft.port, ports.raft);
+    assert.equal(config.machine, `worker-${id}.example`);
     assert.equal(container.volumeMounts[0]!.mountPath, dataDir);
     joins.push(config.join && formatAddress(config.join));
     assert.equal(membersOf(config).length, 2, "each node knows the others");

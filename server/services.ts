@@ -198,7 +198,7 @@ export class Services {
     });
     const measure = async () => {
       const volume = await world.volume?.() ?? null;
-      return volume && { ...volume, freeBytes: volume.freeBytes + store.unusedBytes };
+      return volume && { ...volume, freeBytes: volume.freeBytes + Math.max(0, store.unusedBytes) };
     };
     const volumes = new Volumes({ nodeId, peers, measure, jobs, logger });
     const placer = new Placer({ metadata: state, liveness, volumes });

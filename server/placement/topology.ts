@@ -71,7 +71,8 @@ export class Topology {
       numbers.get(name) ?? numbers.set(name, numbers.size).size - 1;
     let sumBytes = 0, known = 0;
     for (const { id, machine: name, zone } of nodes) {
-      const machine = numberOf(JSON.stringify([zone, name ?? id]));
+      // No zone has a slash in its name.
+      const machine = numberOf(name === undefined ? `/${id}` : `${zone ?? ""}//${name}`);
       const hasZone = zone !== undefined;
       const volume = volumeOf(id);
       this.#sites.set(id, { machine, zone: hasZone ? numberOf(zone) : machine, hasZone, volume });
