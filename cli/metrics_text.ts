@@ -103,6 +103,21 @@ const NODE_NUMBERS: readonly [name: string, help: string, path: string][] = [
   ],
   ["released_bytes", "Payload bytes in these segments.", "old_data.released_bytes"],
   [
+    "consumer_same_zone_bytes_total",
+    "Bytes of records sent to Kafka consumers whose client.rack is this node's zone.",
+    "zone_reads.same_zone_bytes",
+  ],
+  [
+    "consumer_cross_zone_bytes_total",
+    "Bytes of records sent to Kafka consumers with another client.rack.",
+    "zone_reads.cross_zone_bytes",
+  ],
+  [
+    "forwarded_cross_zone_bytes_total",
+    "Bytes of records that this node has read from nodes in other zones, for any reader.",
+    "zone_reads.forwarded_bytes",
+  ],
+  [
     "wrong_passwords_total",
     "Wrong passwords that clients and nodes have sent.",
     "wrong_passwords",

@@ -97,6 +97,7 @@ export interface NodeMetrics {
   queues?: QueueMetrics;
   /** Number of open client connections, by protocol. */
   client_connections?: Record<string, number>;
+  zone_reads?: ZoneReadsReport;
   /** What users' quotas and shares have caused at this node since its start. */
   quotas?: {
     /** Calls that have waited or failed because their user had stored more than its quota. */
@@ -363,4 +364,14 @@ export interface PlacementReport {
   sharing_zone: number;
   /** Number of other segments with replicas that share a machine, though another machine has fewer. */
   sharing_machine: number;
+}
+
+/** Bytes of records that reads have moved at a node since its start. All are 0 at a node without a zone. */
+export interface ZoneReadsReport {
+  /** Sent to Kafka consumers whose `client.rack` is the node's zone. */
+  same_zone_bytes: number;
+  /** Sent to Kafka consumers with another `client.rack`. */
+  cross_zone_bytes: number;
+  /** Read from nodes in other zones, for any reader at this node. */
+  forwarded_bytes: number;
 }

@@ -71,6 +71,7 @@ import {
   routingHandlers,
   Takeovers,
   ValueGroups,
+  ZoneFetch,
 } from "./partitions/mod.ts";
 import {
   ForwardedTakes,
@@ -302,6 +303,8 @@ export class Services {
       bugs: parts.bugs,
       joinTransaction: (join) => this.broker.transactionCalls.join(join),
     });
+    const available = new OncePerTurn(clock, () => new Set(liveness.availableNodes()));
+    const zoneParts = { routes, isAvailable: (node: number) => available.value.has(node) };
     const values = new ValueGroups(routes);
     const endWatcher = this.#endWatcher = new PartitionEndWatcher(routes, clock);
     this.#takeovers = new Takeovers({
@@ -487,6 +490,7 @@ export class Services {
       values,
       endWatcher,
       endQuestions,
+      zoneFetch: (rack, mayRead) => new ZoneFetch(zoneParts, rack, mayRead),
       storageQuotas,
       takeovers: this.#takeovers,
       secretRotation: this.#secretRotation,
@@ -520,6 +524,7 @@ export class Services {
           this.#tiers
             ? { waiting: this.#tiers.problems, hasMoment: this.#backup!.status.momentMs !== null }
             : null,
+        zoneReads: () => routes.zones.report,
         scrub: () => this.#scrub.progress,
         compaction: () => {
           const { report } = this.#compactor;

@@ -41,6 +41,7 @@ export function unavailableBroker(reason: string): Broker {
     }),
     askForEnds: () => ANSWERED, // `nothingFrom` says nothing that it could confirm
     nothingFrom: () => null,
+    zoneFetch: () => null,
     growth: () => ({ done: Promise.resolve(), cancel: () => {} }),
   });
 }

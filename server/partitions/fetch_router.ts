@@ -43,6 +43,7 @@ import {
   readReadOpenReply,
 } from "./messages.ts";
 import { endFor, hideAborted, type PartitionView, stableEndOf, viewOf } from "./committed_reads.ts";
+import { awaitOwnReplica, readOwnReplica } from "./follower_reads.ts";
 import type { Routes } from "./routes.ts";
 import { readEntries, readReplica, readSegment } from "./partition_reader.ts";
 import type { PartitionEndWatcher } from "./partition_end_watcher.ts";
@@ -58,6 +59,8 @@ export interface FetchSpec extends Isolation, Patience {
   topicId?: string | null;
   /** Others who ask for the same at this moment may get the same bytes: nobody may change them. */
   isShared?: boolean;
+  /** The reader is in this node's zone. The node waits for its own replica, and asks the leader only for offsets. */
+  isZoneLocal?: boolean;
 }
 
 /** The result of a fetch: records as they are stored, without control records. Hidden batches are blanks. */
@@ -109,6 +112,27 @@ export function nothingFrom(
     end,
     stableEnd,
     topicId: routes.topicIds.of(known.topic),
+  };
+}
+
+/** Says that a partition has nothing for a reader at `offset`, as far as the view tells. `null`: the offset was trimmed. */
+export function nothingAt(
+  routes: Routes,
+  view: PartitionView,
+  offset: number,
+): FoundEntries | null {
+  const { end, open, partition } = view;
+  const startOffset = firstOffsetOf(partition);
+  if (offset < startOffset) return null;
+  return {
+    bytes: NO_BYTES,
+    count: 0,
+    firstOffset: offset,
+    leaderEpoch: open.number,
+    startOffset,
+    end,
+    stableEnd: stableEndOf(view),
+    topicId: routes.topicIds.of(partition.topic),
   };
 }
 
@@ -199,11 +223,15 @@ async function fetchFrom(
   spec: FetchSpec,
 ): Promise<FoundEntries | "sealed"> {
   mustBePossible(known, spec.offset);
-  const view = viewOf(routes, known);
+  const own = viewOf(routes, known);
+  const isInZone = spec.isZoneLocal && own.open.replicas.includes(routes.nodeId);
+  const view = isInZone ? routes.followed.of(known).extend(own) : own;
   const segment = segmentAt(known, spec.offset);
-  const found = segment === view.open
-    ? await fetchReplica(routes, view, spec) ?? await askLeader(routes, view, spec)
-    : await fetchDecided(routes, view, { segment, spec });
+  const found = segment !== view.open
+    ? await fetchDecided(routes, view, { segment, spec })
+    : isInZone
+    ? await fetchInZone(routes, view, spec)
+    : await fetchReplica(routes, view, spec) ?? await askLeader(routes, view, spec);
   if (found === "sealed") return found;
   const { end, transactions } = found;
   try {
@@ -237,6 +265,29 @@ function askLeader(
   }, { isRead: true });
 }
 
+/**
+ * Reads the open segment from this node's replica, and from another one only if it stays behind. ⛔ At and after the
+ * end that this node knows, it asks the leader: only the leader can say that there is nothing, or that the offset is out of
+ * range.
+ */
+async function fetchInZone(
+  routes: Routes,
+  view: PartitionView,
+  spec: FetchSpec,
+): Promise<OpenEntries | "sealed"> {
+  const followed = routes.followed.of(view.partition);
+  if (spec.offset >= endFor(view, spec)) {
+    const told = await askLeader(routes, view, { ...spec, count: 0, maxBytes: 0 });
+    if (told === "sealed") return told;
+    followed.learn(told);
+    if (spec.offset >= endFor(told, spec)) return told;
+    view = followed.extend(view);
+  }
+  const place = { partition: view.partition, segment: view.open, spec };
+  return await awaitOwnReplica(routes, place, () => readOwnReplica(routes, view, spec)) ??
+    await askLeader(routes, view, spec);
+}
+
 /** Reads a sealed segment. A transaction that was open at the last seal may have ended since: the leader knows. */
 async function fetchDecided(
   routes: Routes,
@@ -267,14 +318,9 @@ async function fetchReplica(
   view: PartitionView,
   spec: FetchSpec,
 ): Promise<OpenEntries | null> {
-  const { end, open: { baseOffset, number: segment }, partition, transactions } = view;
-  const count = Math.min(spec.count, endFor(view, spec) - spec.offset);
-  if (count <= 0) return null;
+  if (spec.offset >= endFor(view, spec)) return null;
   try {
-    const place = { partition: partition.name, segment, offset: spec.offset - baseOffset };
-    const request = { ...place, count, maxBytes: spec.maxBytes };
-    const entries = await readReplica(routes.segments, request, routes.buffers);
-    return { ...entries, firstOffset: baseOffset + entries.firstOffset, end, transactions };
+    return await readOwnReplica(routes, view, spec);
   } catch {
     return null; // the leader is asked instead
   }
@@ -353,7 +399,9 @@ async function fetchOpen(
   if (leader === routes.nodeId) return await fetchHere(routes, request);
   const body = encodeField(readOpenRequest, request);
   const reply = await routes.peers.call(leader, METHOD.readOpen, body, { timeoutMs });
-  return readReadOpenReply(reply, request);
+  const entries = readReadOpenReply(reply, request);
+  routes.zones.countReceived(leader, entries?.bytes.length ?? 0);
+  return entries;
 }
 
 /** Returns `null` if compaction has replaced the segment meanwhile. */
@@ -374,7 +422,14 @@ async function fetchSealed(
     isImpatient: spec.isImpatient,
   };
   try {
-    return await readSegment(routes, segment, request);
+    const own = spec.isZoneLocal && segment.replicas.includes(routes.nodeId)
+      ? await awaitOwnReplica(
+        routes,
+        { partition: known, segment, spec },
+        () => readReplica(routes.segments, request, routes.buffers),
+      )
+      : null;
+    return own ?? await readSegment(routes, segment, request);
   } catch (error) {
     if (error instanceof NotYetError) throw error;
     if (await routes.isReplaced(known, segment)) return null;

@@ -7,6 +7,9 @@ import { fetchHere, fetchHereLater, nothingFrom, routeFetch } from "./fetch_rout
 import { writeReadReply } from "./messages.ts";
 import type { Routes } from "./routes.ts";
 import type { PartitionEndWatcher } from "./partition_end_watcher.ts";
+import { ZoneTraffic } from "./zone_traffic.ts";
+
+const NO_ZONES = new ZoneTraffic(1, () => undefined);
 
 /** A node that leads t/1, which has one committed entry. */
 function leader(
@@ -73,6 +76,7 @@ Deno.test("fetchHere() reads from another replica what is committed and not on t
   const mustHold = () => assert.fail("its own replica doesn't have it");
   Object.assign(routes, {
     nodeId: 1,
+    zones: NO_ZONES,
     peers: { isConnected: () => true, call: () => Promise.resolve(reply) },
     segments: { ...routes.segments, mustHold },
   });

@@ -1,6 +1,7 @@
 /**
  * Partitions, wherever their segments are: one way to append (`appends.ts`, `value_groups.ts`), one to read (`fetch_router.ts`) and one to wait
- * (`long_poll.ts`), for all protocols. `committed_reads.ts` hides what is undecided or aborted. Calls the leader, with retries (`routes.ts`). Uses metadata, segments and the network
+ * (`long_poll.ts`), for all protocols. `committed_reads.ts` hides what is undecided or aborted. `zone_fetch.ts` keeps a consumer's
+ * reads in its zone. Calls the leader, with retries (`routes.ts`). Uses metadata, segments and the network
  * between nodes.
  *
  * @module
@@ -24,3 +25,4 @@ export * from "./transaction_router.ts";
 export * from "./time_router.ts";
 export * from "./long_poll.ts";
 export * from "./value_groups.ts";
+export * from "./zone_fetch.ts";

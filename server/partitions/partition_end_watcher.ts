@@ -283,6 +283,11 @@ export class PartitionEndWatcher {
     },
   ): Promise<void> {
     const { peers } = this.#routes;
+    const followed = this.#routes.followed.of(this.#routes.partitionNow(partition)!);
+    // A woken consumer waits again at once. It would cost a second call to learn again what the last response said.
+    const { committed } = followed;
+    if (committed !== null) watched.advance(endFor(committed, watched));
+    if (watched.waits.size === 0) return;
     const nothing = {
       offset: watched.end,
       count: 0,
@@ -301,8 +306,9 @@ export class PartitionEndWatcher {
       if (isWaiting) this.#asks--;
     }
     const reply = readReadOpenReply(answer, request);
-    if (reply === null) await this.#routes.changeOf(partition, RETRY_MS);
-    else watched.advance(endFor(reply, watched));
+    if (reply === null) return await this.#routes.changeOf(partition, RETRY_MS);
+    followed.learn(reply);
+    watched.advance(endFor(reply, watched));
   }
 }
 

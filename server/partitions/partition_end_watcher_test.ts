@@ -3,6 +3,7 @@ import { decodeField } from "../../world/mod.ts";
 import { SimClock } from "../../tests/sim/world/mod.ts";
 import type { PartitionInfo } from "../metadata/mod.ts";
 import { PartitionWaiters } from "../metadata/partition_waiters.ts";
+import { FollowedSegments } from "./followed_segments.ts";
 import { type ReadOpenRequest, readOpenRequest, writeReadOpenReply } from "./messages.ts";
 import type { Routes } from "./routes.ts";
 import { ASKS_MAX, type PartitionEndWait, PartitionEndWatcher } from "./partition_end_watcher.ts";
@@ -27,6 +28,7 @@ class Bench {
   constructor() {
     const routes = {
       nodeId: HERE,
+      followed: new FollowedSegments(),
       partitionNow: (partition: string) => this.partitions.get(partition),
       changeOf: (partition: string, timeoutMs: number) => this.waiters.wait(partition, timeoutMs),
       segments: { led: (partition: string) => this.#led(partition) },

@@ -5,8 +5,9 @@
  * @module
  */
 
-import { list, orNull, string, struct, u64 } from "../../world/mod.ts";
+import { bool, list, orNull, string, struct, u32, u64 } from "../../world/mod.ts";
 import { openSegmentOf } from "../metadata/mod.ts";
+import { type TransactionSummary, transactionSummary } from "../replication/mod.ts";
 import { ask, type NodeCall } from "../rpc/mod.ts";
 import type { Routes } from "./routes.ts";
 
@@ -21,13 +22,25 @@ export interface PartitionEnd {
   readonly next: number;
   /** The offset of its shared cursor. */
   readonly cursor: number;
+  /** The number of its open segment. */
+  readonly segment: number;
+  /** What is undecided and aborted at `next`. */
+  readonly transactions: TransactionSummary;
+  /** Whether the leader has a lease, and has not closed the segment. */
+  readonly mayBeEnd: boolean;
 }
 
 /** Names partitions. The answer for one is `null` if the node doesn't lead it. */
 export const ENDS: Readonly<NodeCall<readonly string[], (PartitionEnd | null)[]>> = {
   method: "partitionEnds",
   request: list(string),
-  reply: list(orNull(struct({ next: u64, cursor: u64 }))),
+  reply: list(orNull(struct({
+    next: u64,
+    cursor: u64,
+    segment: u32,
+    transactions: transactionSummary,
+    mayBeEnd: bool,
+  }))),
 };
 
 /** Where the partitions end. Those whose leader doesn't answer are missing. */
@@ -60,6 +73,8 @@ export function endsHere(routes: Routes, names: readonly string[]): (PartitionEn
     const known = routes.partitionNow(name);
     const led = routes.segments.led(name);
     const isOpen = known !== undefined && led?.number === openSegmentOf(known).number;
-    return isOpen ? { next: led.committedEnd, cursor: led.cursorOffset } : null;
+    if (!isOpen) return null;
+    const { committedEnd: next, cursorOffset: cursor, number: segment, transactions } = led;
+    return { next, cursor, segment, transactions, mayBeEnd: led.writer.mayBeEnd };
   });
 }

@@ -217,7 +217,7 @@ async function readHeld(
 }
 
 async function readElsewhere(
-  { nodeId, peers }: Routes,
+  { nodeId, peers, zones }: Routes,
   { segment, memory, failure }: {
     segment: HeldSegment;
     memory: ReplyMemory | undefined;
@@ -231,9 +231,9 @@ async function readElsewhere(
         `restored lacked it. Go on behind it: walrus cli state ${request.partition} shows its offsets`,
     );
   }
-  // Connected nodes first: a host that is switched off would cost a whole timeout.
-  const others = segment.replicas.filter((id) => id !== nodeId)
-    .sort((a, b) => Number(peers.isConnected(b)) - Number(peers.isConnected(a)));
+  // Connected nodes first: a host that is switched off would cost a whole timeout. Among them, those in this zone.
+  const rank = (id: number) => (peers.isConnected(id) ? 0 : 2) + Number(zones.isRemote(id));
+  const others = segment.replicas.filter((id) => id !== nodeId).sort((a, b) => rank(a) - rank(b));
   const options = { timeoutMs: REQUEST_TIMEOUT_MS, memory };
   for (const holder of others) {
     try {
@@ -244,7 +244,8 @@ async function readElsewhere(
         options,
       );
       const entries = readReadReply(reply, request);
-      const { count, firstOffset } = entries;
+      const { bytes, count, firstOffset } = entries;
+      zones.countReceived(holder, bytes.length);
       if (firstOffset <= request.offset && request.offset < firstOffset + count) return entries;
       failure = new Error(`node ${holder} has sent other messages than ${request.offset}`);
     } catch (error) {

@@ -15,6 +15,9 @@ import type { Routes } from "./routes.ts";
 import { ReadBuffers } from "./read_memory.ts";
 import { SealedWindows } from "./sealed_windows.ts";
 import { PartitionReader, readEntries, readReplica, readSegment } from "./partition_reader.ts";
+import { ZoneTraffic } from "./zone_traffic.ts";
+
+const NO_ZONES = new ZoneTraffic(1, () => undefined);
 
 /** A replica that has accepted one entry. The test says what of it can be read. */
 function segmentsWith(written: () => boolean): Segments {
@@ -60,7 +63,7 @@ Deno.test("readSegment() asks connected nodes first", async () => {
       );
     },
   };
-  const routes = { nodeId: 1, peers } as unknown as Routes;
+  const routes = { nodeId: 1, peers, zones: NO_ZONES } as unknown as Routes;
   const segment = { number: 7, replicas: [2, 3, 4] } as unknown as SegmentInfo;
   const request = { partition: "t", segment: 7, offset: 0, count: 1, maxBytes: 100 };
   assert.equal((await readSegment(routes, segment, request)).count, 1);
@@ -77,6 +80,7 @@ Deno.test("PartitionReader keeps what it has read ahead until it has returned al
     unpacking: new Unpacking(new SimClock()),
     readAhead: { holds: (_reader: unknown, bytes: number) => held.push(bytes) },
     ...withSealed({ baseOffset: 0, count: 2 }),
+    zones: NO_ZONES,
     peers: {
       isConnected: () => true,
       call: () =>
@@ -239,6 +243,7 @@ Deno.test("PartitionReader returns single messages of batches, and unpacks them 
     unpacking: new Unpacking(new SimClock()),
     readAhead: { holds: () => {} },
     ...withSealed({ baseOffset: 10, count: 3 }),
+    zones: NO_ZONES,
     peers: { isConnected: () => true, call: reply },
   } as unknown as Routes;
   const reader = new PartitionReader(routes, "t");

@@ -40,8 +40,10 @@ import {
 import type { Unpacking } from "../messages/mod.ts";
 import type { Segments } from "../replication/mod.ts";
 import { AbortLists } from "./abort_lists.ts";
+import { FollowedSegments } from "./followed_segments.ts";
 import { ReadAhead, ReadBuffers } from "./read_memory.ts";
 import { SealedWindows } from "./sealed_windows.ts";
+import { ZoneTraffic } from "./zone_traffic.ts";
 
 /**
  * How long to wait for new metadata before the same leader is called again, milliseconds. It starts short: at a
@@ -125,6 +127,8 @@ export class Routes {
   readonly bugs: RequestBugs;
   readonly joinTransaction: JoinTransaction;
   readonly aborts: AbortLists;
+  readonly followed: FollowedSegments = new FollowedSegments();
+  readonly zones: ZoneTraffic;
   readonly buffers: ReadBuffers;
   readonly windows: SealedWindows;
   readonly readAhead: ReadAhead;
@@ -156,6 +160,7 @@ export class Routes {
     this.joinTransaction = parts.joinTransaction;
     this.#metadata = parts.metadata;
     this.#clock = parts.clock;
+    this.zones = new ZoneTraffic(this.nodeId, (id) => this.#metadata.state.nodes.get(id)?.zone);
     this.buffers = new ReadBuffers(parts.clock);
     // Abort lists take up to half of the share, and windows the rest.
     const remoteBytes = this.memory.bytesOf("remoteReads");

@@ -34,6 +34,7 @@
  * | `queues` | lost, led: the queues of partitions led here (queues/queue_metrics.ts) |
  * | `open_transactions` | [{partition, producer_id, transaction, open_ms, stable_end, held_messages}]: the oldest one of partitions led here (reports/transactions_report.ts) |
  * | `client_connections` | {text, kafka, http, tls, unknown}: open connections by protocol (sessions/client_listener.ts) |
+ * | `zone_reads` | same_zone_bytes, cross_zone_bytes, forwarded_bytes: since the start (partitions/zone_traffic.ts) |
  * | `memory` | budget_bytes, shares: [{name, limit_bytes, used_bytes, waiting}] (common/memory_budget.ts) |
  * | `producers` | largest_table, dropped_tables (replication/leader/producer_budget.ts) |
  * | `quotas` | throttled_calls, evicted_transactional_ids: since the start (quotas/storage_quotas.ts, transactions/id_table.ts) |
@@ -54,6 +55,7 @@ import type {
   GroupLagList,
   NodeMetrics,
   QueueMetrics,
+  ZoneReadsReport,
 } from "../../client/report_types.ts";
 import type { RaftNode } from "../../raft/mod.ts";
 import type { LogStore } from "../../storage/mod.ts";
@@ -96,6 +98,7 @@ export interface MetricsParts {
   wrongPasswords: () => number;
   bugs: RequestBugs;
   connections: () => Record<string, number>;
+  zoneReads: () => ZoneReadsReport;
   memory: MemoryBudget;
   unpacking: Unpacking;
   jobs: Pick<BackgroundJobs, "report">;
@@ -163,6 +166,7 @@ export function metricsReport(
     placement: placementReport(state, parts),
     disk_full: parts.isDiskFull(),
     client_connections: parts.connections(),
+    zone_reads: parts.zoneReads(),
     memory: parts.memory.report,
     producers: parts.segments.producerBudget.report,
     wrong_passwords: parts.wrongPasswords(),

@@ -42,6 +42,7 @@ const FOR_EVERYBODY: readonly string[] = [
   "topics",
   "transactionCalls.list",
   "transactions.list",
+  "zoneFetch",
 ];
 /** Some of these only show the cluster to clients that are logged in. */
 const BEFORE_LOGIN: readonly string[] = [
@@ -53,6 +54,7 @@ const BEFORE_LOGIN: readonly string[] = [
   "partitions.isKnown",
   "settingValues",
   "storedBytes",
+  "zoneFetch",
 ];
 
 const METRICS = {

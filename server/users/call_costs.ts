@@ -85,6 +85,7 @@ export const BROKER_COSTS: Costs<Broker> = {
   // The connection counts the bytes of messages.
   ...free("append", "appendNow", "openAppends", "newProducerId"),
   ...free("fetch", "askForEnds", "nothingFrom", "growth", "offsets", "firstOffset", "tierOffsets"),
+  ...free("zoneFetch"),
   ...free("offsetAt", "checkLeaderEpoch", "epochEnd", "awaitLeaders", "openTransactions"),
   ...free("state", "topics", "selectTopics", "topicName", "describeTopics", "describeOffsetsTopic"),
   ...free("showsCursor", "storedBytes", "settingValues", "describeCluster", "notReadyReason"),

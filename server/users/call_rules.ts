@@ -141,6 +141,10 @@ export const BROKER_RULES: Rules<Broker> = {
     by: (check) => (partition, ...place) =>
       check.may("read", "topic", partition) ? check.broker.nothingFrom(partition, ...place) : null,
   },
+  zoneFetch: {
+    by: (check) => (rack) =>
+      check.broker.zoneFetch(rack, (name) => check.may("read", "topic", name)),
+  },
   growth: {
     by: (check) => (waits, waitMs, options) => {
       const allowed = waits.filter(({ partition }) => check.may("read", "topic", partition));

@@ -10,6 +10,7 @@
 
 import type { SituationName } from "./failovers.ts";
 import { PLANTED_DISK_BUGS } from "./planted_disk_bugs.ts";
+import { PLANTED_ZONE_READ_BUGS } from "./planted_zone_read_bugs.ts";
 import { PLANTED_FAILOVER_BUGS } from "./planted_failover_bugs.ts";
 import { PLANTED_APPEND_BUGS } from "./planted_append_bugs.ts";
 import { PLANTED_BUCKET_BUGS } from "./planted_bucket_bugs.ts";
@@ -89,6 +90,7 @@ const FORGETFUL_DISK: Edit = {
 export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
   ...PLANTED_DISK_BUGS,
   ...PLANTED_FAILOVER_BUGS,
+  ...PLANTED_ZONE_READ_BUGS,
   ...PLANTED_COMPACTION_BUGS,
   ...PLANTED_INTEGER_BUGS,
   ...PLANTED_PLACEMENT_BUGS,

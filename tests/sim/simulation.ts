@@ -43,7 +43,7 @@ import { drawShape, type FaultScenarioName, type Shape } from "./shape.ts";
 import { type CrashScenarioName, isCrashScenario, shapeOf, StepCrasher } from "./crash_steps.ts";
 import { checkHistory } from "./topic_history.ts";
 import { Transcript } from "./transcript.ts";
-import { SETTLED_MS_MAX, TransactionLoad } from "./transactions/mod.ts";
+import { SETTLED_MS_MAX, TransactionLoad, ZONES } from "./transactions/mod.ts";
 import { Workload } from "./workload.ts";
 import { simulateZoneOutages } from "./zone_outages.ts";
 
@@ -226,6 +226,11 @@ class Simulation {
       this.#machines.push(new Machine(id, join, environment));
     }
     const machines = this.#machines;
+    if (shape.hasTransactions) {
+      for (const [i, each] of machines.entries()) {
+        each.location = { zone: ZONES[i % ZONES.length]! };
+      }
+    }
     const hosts = machines.map((machine) => machine.host);
     const onFailure = (message: string) => this.fail(message);
     const groundTruth = this.#groundTruth = new GroundTruth({

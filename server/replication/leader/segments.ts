@@ -247,6 +247,11 @@ export class Segments {
     throw new UnavailableError(`no replica of ${target.partition}/${target.segment} is held here`);
   }
 
+  /** The number of entries that this node's replica has accepted, committed or not. */
+  heldEntries(target: SegmentTarget): number {
+    return this.#context.store.get(logNameOf(target))?.endOffset ?? 0;
+  }
+
   /** Opens the logs in the bucket. Absent on a node without one. */
   get storedLogs(): StoredLogs | undefined {
     return this.#context.storedLogs;

@@ -32,11 +32,11 @@ export type StoredLogs = (
   options?: { isImpatient?: boolean | undefined },
 ) => StoredLog | null;
 
-/** The records are on their way from the bucket. */
+/** The records are on their way to this node: from the bucket, or from the leader. */
 export class NotYetError extends UnavailableError {
   /** @param arrival Resolves when another attempt may succeed. */
   constructor(readonly arrival: Promise<void>) {
-    super("the messages are on their way from the bucket");
+    super("the messages are on their way to this node");
   }
 }
 

@@ -27,7 +27,7 @@ import {
   withStatus,
 } from "../../runner/results.ts";
 import { judge, parseResult, type SuiteName, SUITES } from "./results.ts";
-import { type Server, withGuardedCluster, withOpenNode } from "./servers.ts";
+import { type Server, withGuardedCluster, withOpenNode, withZones } from "./servers.ts";
 
 /** The script of each suite, and the tests that it runs by default. */
 const SCRIPTS: Readonly<Record<SuiteName, readonly string[]>> = {
@@ -38,9 +38,17 @@ const SCRIPTS: Readonly<Record<SuiteName, readonly string[]>> = {
   logins: ["logins.sh"],
   transactions: ["transactions.sh"],
   workers: ["workers.sh"],
+  "zones-3": ["zones.sh"],
+  "zones-6": ["zones.sh"],
   librdkafka: ["librdkafka.sh", "quick"],
   streams: ["streams.sh"],
   perf: ["perf.sh", "5"],
+};
+/** The suites that need more than one open node. */
+const SERVERS: Readonly<Partial<Record<SuiteName, typeof withOpenNode>>> = {
+  logins: withGuardedCluster,
+  "zones-3": (options, use) => withZones({ ...options, nodes: 3 }, use),
+  "zones-6": (options, use) => withZones({ ...options, nodes: 6 }, use),
 };
 const LABELS: Readonly<Record<Status, string>> = {
   passed: "PASS",
@@ -124,7 +132,7 @@ async function runWithServer(run: Run): Promise<void> {
   const log = `${LOG_FOLDER}/${run.suite}.log`;
   await Deno.mkdir(LOG_FOLDER, { recursive: true });
   await Deno.writeTextFile(log, "");
-  const withServer = run.suite === "logins" ? withGuardedCluster : withOpenNode;
+  const withServer = SERVERS[run.suite] ?? withOpenNode;
   await withServer({
     partitions: PARTITIONS,
     onLine: (line) => Deno.writeTextFileSync(log, `${line}\n`, { append: true }),

@@ -16,6 +16,8 @@ export const SUITES = [
   "logins",
   "transactions",
   "workers",
+  "zones-3",
+  "zones-6",
   "librdkafka",
   "streams",
   "perf",

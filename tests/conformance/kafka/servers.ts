@@ -16,6 +16,8 @@ import { usersBy } from "../../helpers/users.ts";
 const GROUP_DELAY_MS = 100;
 /** Some tests wait for several checks, until a topic is compacted. */
 const CHECK_MS = 1000;
+/** `clients/zones.py` fills one segment of each partition before its consumer starts, and one while it reads. */
+const ZONE_SEGMENT_ENTRIES = 250;
 /** Other tests run beside these. */
 const READY_TIMEOUT_MS = 120_000;
 const STOP_TIMEOUT_MS = 20_000;
@@ -111,6 +113,37 @@ export async function withGuardedCluster<T>(
         // Clients learn the other addresses from it.
         address: first!.clientAddress,
         environment: { CA_FILE: authority },
+        isRunning: () => cluster.nodes.every((node) => node.isRunning),
+      });
+    } finally {
+      await cluster.stop();
+    }
+  });
+}
+
+/** Calls `use` with nodes in the zones a, b and c. Their segments are short, so that consumers meet rollovers. */
+export async function withZones<T>(
+  options: ServerOptions & { readonly nodes: number },
+  use: (server: Server) => Promise<T>,
+): Promise<T> {
+  return await inFolder(async (folder) => {
+    const ports = findFreePorts(2 * options.nodes);
+    const cluster = new LocalCluster({
+      folder: `${folder}/nodes`,
+      raftPorts: ports.slice(0, options.nodes),
+      clientPorts: ports.slice(options.nodes),
+      environment: {
+        ...settingsOf(options),
+        WALRUS_MAX_SEGMENT_ENTRIES: `${ZONE_SEGMENT_ENTRIES}`,
+      },
+      environmentOf: (nodeId) => ({ WALRUS_ZONE: "abc"[nodeId % 3]! }),
+      onLine: (nodeId, line) => options.onLine(`${nodeId} ${line}`),
+    });
+    try {
+      await cluster.start();
+      return await use({
+        address: cluster.nodes[0]!.clientAddress,
+        environment: {},
         isRunning: () => cluster.nodes.every((node) => node.isRunning),
       });
     } finally {

@@ -132,6 +132,10 @@ export class MemoryBroker implements Partial<Broker> {
     return appends;
   }
 
+  zoneFetch(): null {
+    return null;
+  }
+
   askForEnds(): EndQuestion {
     return ANSWERED;
   }

@@ -56,6 +56,10 @@ export class Caller {
   readonly name: string;
   /** A request was sent again. Its first copy may still be on its way. */
   hasRepeated = false;
+  /** The `client.rack` of its fetches. With one, it follows the nodes' preferred replicas. */
+  rack = "";
+  /** The host of its next connection to any node. `null`: a random one. */
+  #preferredHost: string | null = null;
   readonly #parts: TransactionParts;
   readonly #random: SeededRandom;
   readonly #clients: Map<"any" | "coordinator", Promise<SimKafkaClient>> = new Map();
@@ -106,11 +110,9 @@ export class Caller {
   }
 
   async #connect(to: "any" | "coordinator"): Promise<SimKafkaClient> {
-    const client = await SimKafkaClient.connect(
-      this.#parts,
-      this.name,
-      this.#random.pick(this.#parts.hosts),
-    );
+    const first = this.#preferredHost ?? this.#random.pick(this.#parts.hosts);
+    this.#preferredHost = null;
+    const client = await SimKafkaClient.connect(this.#parts, this.name, first);
     if (to === "any") return client;
     const { host } = await client.ask("FindCoordinator", 2, { key: this.name, keyType: 1 })
       .finally(() => client.close());
@@ -123,11 +125,11 @@ export class Caller {
     partition: string,
     from: number,
     { maxBytes, waitMs }: { maxBytes: number; waitMs: number },
-  ): Promise<Reading> {
+  ): Promise<Reading & { stableEnd: number }> {
     const { index, topic } = parsePartitionName(partition);
     const found = await this.call(`fetch ${partition} ${from}`, "any", async (client) => {
       const { responses } = await client.ask("Fetch", 12, {
-        ...{ maxWaitMs: waitMs, minBytes: 1, isolationLevel: 1 },
+        ...{ maxWaitMs: waitMs, minBytes: 1, isolationLevel: 1, rackId: this.rack },
         topics: [{
           topic,
           partitions: [{ partition: index, fetchOffset: from, partitionMaxBytes: maxBytes }],
@@ -135,6 +137,10 @@ export class Caller {
       });
       return responses[0]!.partitions[0]!;
     });
+    if (found.preferredReadReplica >= 0) {
+      this.close("any");
+      this.#preferredHost = `n${found.preferredReadReplica}`;
+    }
     const listed = [...found.abortedTransactions ?? []];
     const aborted = new Set<bigint>();
     const messages: Seen[] = [];
@@ -159,7 +165,7 @@ export class Caller {
     }
     const reading = { reader: this.name, partition, from, to, messages };
     this.#parts.history.read(reading);
-    return reading;
+    return { ...reading, stableEnd: found.lastStableOffset };
   }
 
   /** Where a partition begins, where it ends for readers of committed messages, or for all. */

@@ -19,6 +19,9 @@ import { type Job, PLAIN_VALUE, type Seen, TransactionHistory } from "./history.
 /** After the faults, each job commits again and all transactions end within this simulated time. */
 export const SETTLED_MS_MAX: number = TRANSACTION_TIMEOUT_MS + 20_000;
 
+/** The machines of the scenario are in these zones, in turn. */
+export const ZONES: readonly string[] = ["a", "b", "c"];
+
 const PARTITIONS = ["copies", "copies/1", "copies/2"] as const;
 /** The transactions of the first two overlap in both their partitions. */
 const JOBS: readonly Job[] = [
@@ -67,6 +70,7 @@ export class TransactionLoad {
   start(): void {
     for (const job of JOBS) this.#begin(job.name, (random) => this.#keepRunning(job, random));
     this.#begin("kafka", (random) => this.#readAsKafkaClient(random));
+    this.#begin("rack", (random) => this.#readInZone(random));
     this.#begin("text", (random) => this.#readAsTextClient(random));
     this.#begin("ends", (random) => this.#watchStableEnds(random));
     this.#begin("plain", (random) => this.#appendPlain(random));
@@ -132,6 +136,23 @@ export class TransactionLoad {
         if (partition !== BRIEF_TOPIC || !(error instanceof RefusalError)) throw error;
         return caller.offset(partition, "first").catch(() => 0);
       });
+    });
+    caller.close("any");
+  }
+
+  /** A consumer with `client.rack`. No follower may tell it of an end before one that a client was told earlier. */
+  async #readInZone(random: SeededRandom): Promise<void> {
+    const caller = new Caller("rack", this.#parts, random);
+    await this.#readAll(random, async (partition, from) => {
+      if (partition === BRIEF_TOPIC) return from;
+      if (caller.rack === "" || random.chance(0.1)) caller.rack = random.pick(ZONES);
+      const known = this.#stableEnds.get(partition) ?? 0;
+      const limits = { maxBytes: random.pick([1, 10_000]), waitMs: random.pick([0, 50]) };
+      const { stableEnd, to } = await caller.read(partition, from, limits);
+      if (to === from && stableEnd === from && from < known) {
+        this.#parts.onFailure(`rack was told that ${partition} ends at ${from}, not at ${known}`);
+      }
+      return to;
     });
     caller.close("any");
   }

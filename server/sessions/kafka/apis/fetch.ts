@@ -34,6 +34,7 @@ import {
   type Look,
   mayKeepBuffer,
   orArrival,
+  type ZoneFetch,
 } from "../../../partitions/mod.ts";
 import { OFFSETS_READ_MAX, offsetsRecordsOf } from "./consumer_offsets.ts";
 import { isKafkaTopicName, nameOfId, readablePartitionOf } from "./names.ts";
@@ -142,8 +143,10 @@ export const fetchMessages = api(FETCH, async (request, call) => {
   // One question serves all partitions and all looks. Mostly its answer comes while the request waits.
   let question: EndQuestion | null = null;
   const ask = () => question ??= call.broker.askForEnds();
+  const zone = request.rackId === "" ? null : call.broker.zoneFetch(request.rackId);
+  const shared = { ask, zone };
   let last: FetchRound;
-  const round = await longPoll(async () => last = await FetchRound.read(request, call, ask), {
+  const round = await longPoll(async () => last = await FetchRound.read(request, call, shared), {
     clock: call.clock,
     waitMs: Math.min(request.maxWaitMs, WAIT_MS_MAX),
     growth: (places, waitMs) =>
@@ -153,6 +156,7 @@ export const fetchMessages = api(FETCH, async (request, call) => {
   });
   call.onSent(() => round.release());
   if (round.hasUnconfirmedEnds) await round.confirmEnds();
+  zone?.countSent(round.bytes);
   return { errorCode: ERROR_CODES.NONE, responses: round.responses };
 });
 
@@ -165,6 +169,27 @@ function errorOfSession({ sessionEpoch }: FetchRequest): number {
   return sessionEpoch > 0 ? ERROR_CODES.FETCH_SESSION_ID_NOT_FOUND : ERROR_CODES.NONE;
 }
 
+/** A result without records and offsets. librdkafka takes null records for a broken response, and asks again at once. */
+function emptyResult(partitionIndex: number, errorCode: number): PartitionResult {
+  return { partitionIndex, errorCode, highWatermark: -1, records: [] };
+}
+
+/** What all looks of a request share. */
+interface SharedByRounds {
+  readonly ask: () => EndQuestion;
+  /** `null`: the client names no rack. */
+  readonly zone: ZoneFetch | null;
+}
+
+/** A partition that seemed to have nothing, before that was certain. */
+interface UnconfirmedEnd {
+  readonly partition: string;
+  readonly nothing: FoundEntries;
+  readonly result: PartitionResult;
+  /** Another node leads it. */
+  readonly isFollowed: boolean;
+}
+
 /** One look at all partitions of a request. */
 class FetchRound implements Look {
   readonly responses: TopicResult[] = [];
@@ -175,7 +200,7 @@ class FetchRound implements Look {
   hasMore = false;
   /** Where new messages would be. */
   readonly places: GrowthWait[] = [];
-  /** For partitions whose messages are on their way from the bucket. All of these requests run together. */
+  /** For partitions whose messages are on their way from the bucket or the leader. All of these requests run together. */
   readonly arrivals: Set<Promise<void>> = new Set();
   readonly #isolation: Isolation;
   readonly #request: FetchRequest;
@@ -185,11 +210,11 @@ class FetchRound implements Look {
   #reservedBytes = 0;
   readonly #releases: (() => void)[] = [];
   readonly #ask: () => EndQuestion;
-  /** Partitions that seemed to have nothing before the question was answered. */
-  readonly #unconfirmed: { partition: string; nothing: FoundEntries; result: PartitionResult }[] =
-    [];
+  readonly #zone: ZoneFetch | null;
+  readonly #unconfirmed: UnconfirmedEnd[] = [];
 
-  private constructor(request: FetchRequest, call: Call, ask: () => EndQuestion) {
+  private constructor(request: FetchRequest, call: Call, { ask, zone }: SharedByRounds) {
+    this.#zone = zone;
     this.#ask = ask;
     this.#request = request;
     this.#isolation = { isUncommitted: request.isolationLevel !== READ_COMMITTED };
@@ -200,9 +225,9 @@ class FetchRound implements Look {
   static async read(
     request: FetchRequest,
     call: Call,
-    ask: () => EndQuestion,
+    shared: SharedByRounds,
   ): Promise<FetchRound> {
-    const round = new FetchRound(request, call, ask);
+    const round = new FetchRound(request, call, shared);
     try {
       await round.#read();
     } catch (error) {
@@ -232,14 +257,22 @@ class FetchRound implements Look {
   async confirmEnds(): Promise<void> {
     const ageMsMax = this.isSome ? END_LOOK_MS_MIN : END_LOOK_MS_MAX;
     const isAnswered = await this.#ask().answer((ageMs) => ageMs < ageMsMax);
-    for (const { nothing, partition, result } of this.#unconfirmed) {
-      const now = isAnswered
-        ? this.#call.broker.nothingFrom(partition, nothing.firstOffset!, this.#isolation)
-        : null;
-      if (now !== null && now.leaderEpoch === nothing.leaderEpoch) continue;
+    if (this.#zone !== null) await this.#zone.awaitLeaders(ageMsMax);
+    for (const unconfirmed of this.#unconfirmed) {
+      if (isAnswered && this.#isStillEnd(unconfirmed)) continue;
+      const { nothing, result } = unconfirmed;
       const end = result.highWatermark + 1;
       Object.assign(result, { highWatermark: end, lastStableOffset: nothing.firstOffset! + 1 });
     }
+  }
+
+  #isStillEnd({ isFollowed, nothing, partition }: UnconfirmedEnd): boolean {
+    const offset = nothing.firstOffset!, leaderEpoch = nothing.leaderEpoch!;
+    if (isFollowed && !this.#zone!.isConfirmed(partition, leaderEpoch)) return false;
+    const now = isFollowed
+      ? this.#zone!.nothingFrom(partition, { offset, leaderEpoch, ...this.#isolation })
+      : this.#call.broker.nothingFrom(partition, offset, this.#isolation);
+    return now !== null && now !== "cutOff" && now.leaderEpoch === leaderEpoch;
   }
 
   /** Reserves memory for the response; if there is none, the response is small. */
@@ -277,19 +310,39 @@ class FetchRound implements Look {
       }
       this.responses.push({ topic, partitions: results });
     }
+    this.#zone?.askLeaders();
   }
 
-  /** Answers at once for a partition without news; `null`: read it. */
+  /** Answers at once for a partition without news, or one that another node should serve; `null`: read it. */
   #nothingIn(
     topic: string,
     { currentLeaderEpoch, fetchOffset, partition: partitionIndex }: PartitionRequest,
   ): PartitionResult | null {
     if (!isKafkaTopicName(topic) || partitionIndex < 0) return null;
     const partition = partitionName(topic, partitionIndex);
-    const nothing = this.#call.broker.nothingFrom(partition, fetchOffset, this.#isolation);
+    const preferredReadReplica = this.#zone?.preferredReplica(partition) ?? null;
+    if (preferredReadReplica !== null) {
+      this.hasMore = true;
+      return { ...emptyResult(partitionIndex, ERROR_CODES.NONE), preferredReadReplica };
+    }
+    const followed = this.#zone?.nothingFrom(partition, {
+      offset: fetchOffset,
+      leaderEpoch: currentLeaderEpoch,
+      ...this.#isolation,
+    }) ?? null;
+    if (followed === "cutOff") {
+      // ⛔ Only an error makes a client leave its preferred replica.
+      this.hasError = true;
+      return emptyResult(partitionIndex, ERROR_CODES.NOT_LEADER_OR_FOLLOWER);
+    }
+    const isFollowed = followed !== null;
+    const nothing = followed ??
+      this.#call.broker.nothingFrom(partition, fetchOffset, this.#isolation);
     if (nothing === null) return null;
     // Another epoch has to be checked.
-    if (currentLeaderEpoch >= 0 && currentLeaderEpoch !== nothing.leaderEpoch) return null;
+    if (!isFollowed && currentLeaderEpoch >= 0 && currentLeaderEpoch !== nothing.leaderEpoch) {
+      return null;
+    }
     this.places.push({ partition, offset: fetchOffset, ...this.#isolation });
     const result = {
       partitionIndex,
@@ -299,7 +352,9 @@ class FetchRound implements Look {
       logStartOffset: nothing.startOffset ?? -1,
       records: NO_RECORDS,
     };
-    if (!this.#ask().isAnswered) this.#unconfirmed.push({ partition, nothing, result });
+    if (!this.#ask().isAnswered || isFollowed) {
+      this.#unconfirmed.push({ partition, nothing, result, isFollowed });
+    }
     return result;
   }
 
@@ -312,9 +367,7 @@ class FetchRound implements Look {
       };
     } catch (error) {
       this.hasError = true;
-      const errorCode = codeOf(error, "read");
-      // librdkafka takes null for a broken response, and asks again at once.
-      return { partitionIndex, errorCode, highWatermark: -1, records: [] };
+      return emptyResult(partitionIndex, codeOf(error, "read"));
     }
   }
 
@@ -354,7 +407,8 @@ class FetchRound implements Look {
     const bytesMin = offset - askedOffset >= LONG_GAP_OFFSETS ? GAP_READ_BYTES : 1;
     const maxBytes = Math.max(bytesMin, Math.min(partitionMaxBytes, leftBytes, bytes));
     // ⛔ Behind aborted batches it waits for the bucket. The next look would begin before them, and may never get further.
-    const all = { offset, count, maxBytes, isImpatient: hiddenReads === 0, ...this.#isolation };
+    const isImpatient = hiddenReads === 0, isZoneLocal = this.#zone?.isLocal ?? false;
+    const all = { offset, count, maxBytes, isImpatient, isZoneLocal, ...this.#isolation };
     const batches = isFull ? null : await this.#readBatches(() => broker.fetch(partition, all));
     const isSkipped = batches === null || batches === "notYet";
     const found = !isSkipped ? batches : await broker.fetch(partition, { ...all, count: 0 });

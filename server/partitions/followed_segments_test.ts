@@ -1,0 +1,37 @@
+import assert from "node:assert/strict";
+import type { PartitionInfo } from "../metadata/mod.ts";
+import { NO_TRANSACTIONS } from "../replication/mod.ts";
+import { FollowedSegment, FollowedSegments } from "./followed_segments.ts";
+
+const endAt = (end: number, undecidedFrom: number | null) => (
+  { end, transactions: { ...NO_TRANSACTIONS, undecidedFrom } }
+);
+
+Deno.test("FollowedSegment keeps the latest end with its own transactions", () => {
+  const followed = new FollowedSegment(1);
+  followed.learn(endAt(9, 6));
+  followed.learn(endAt(5, null));
+  followed.learn(endAt(9, 2));
+  assert.deepEqual(followed.committed, endAt(9, 6));
+  followed.learn(endAt(9, 7));
+  assert.deepEqual(followed.committed, endAt(9, 7));
+});
+
+Deno.test("FollowedSegments forgets what it knew of a segment at its seal", () => {
+  const segments = [{ number: 1, count: null }];
+  const partition = { segments } as unknown as PartitionInfo;
+  const all = new FollowedSegments();
+  const first = all.of(partition);
+  segments.push({ number: 2, count: null });
+  first.learn(endAt(9, 6));
+  assert.equal(all.of(partition).committed, null);
+});
+
+Deno.test("FollowedSegment.lagMs() starts again only when the replica has advanced", () => {
+  const followed = new FollowedSegment(1);
+  assert.equal(followed.lagMs({ offset: 5, localEnd: 5, nowMs: 100 }), 0);
+  assert.equal(followed.lagMs({ offset: 8, localEnd: 5, nowMs: 300 }), 200);
+  // The log has accepted the entry, and its disk hangs.
+  assert.equal(followed.lagMs({ offset: 5, localEnd: 9, nowMs: 400 }), 300);
+  assert.equal(followed.lagMs({ offset: 9, localEnd: 9, nowMs: 500 }), 0);
+});

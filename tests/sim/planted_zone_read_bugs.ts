@@ -1,0 +1,80 @@
+/**
+ * The planted bugs (`planted_bugs.ts`) of consumers that read in their own zone.
+ *
+ * @module
+ */
+
+import type { Edit, PlantedBug } from "./planted_bugs.ts";
+
+const FETCH = "server/sessions/kafka/apis/fetch.ts";
+const FOLLOWED = "server/partitions/followed_segments.ts";
+const FOLLOWED_TEST = "server/partitions/followed_segments_test.ts";
+const READS = "server/partitions/follower_reads.ts";
+const ROUTER = "server/partitions/fetch_router.ts";
+const ZONE_FETCH = "server/partitions/zone_fetch.ts";
+
+/** A bug that a test finds, by default one in `zone_reads_test.ts`. */
+function foundBy(
+  { file = "tests/sim/zone_reads_test.ts", filter, rule }: {
+    file?: string;
+    filter: string;
+    rule: string;
+  },
+  edit: Edit,
+): PlantedBug {
+  return { rule, edits: [edit], scenario: null, seedsMax: 1, test: { file, filter } };
+}
+
+/** By name. */
+export const PLANTED_ZONE_READ_BUGS: Readonly<Record<string, PlantedBug>> = {
+  followerServesTail: foundBy({
+    rule: "a follower reads its replica only up to the committed end",
+    filter: "uncommitted tail",
+  }, {
+    file: READS,
+    from: "Math.min(spec.count, endFor(view, spec) - spec.offset);",
+    to: "spec.count;",
+  }),
+  followerEndNotConfirmed: foundBy({
+    rule: "a follower reports an end only after the leader's response",
+    filter: "reports no end",
+  }, {
+    file: FETCH,
+    from: "if (isFollowed && !this.#zone!.isConfirmed(partition, leaderEpoch)) return false;",
+    to: "",
+  }),
+  followerRefusesOffset: foundBy({
+    rule: "only the leader says that an offset is after the end",
+    filter: "reports no end",
+  }, {
+    file: ROUTER,
+    from: "  const followed = routes.followed.of(view.partition);",
+    to: `  if (spec.offset > view.end) throw new OffsetOutOfRangeError("after the end");
+  const followed = routes.followed.of(view.partition);`,
+  }),
+  followerIgnoresTransactions: foundBy({
+    rule: "a follower takes a committed end together with its transactions",
+    filter: "undecided and aborted",
+  }, { file: FOLLOWED, from: "{ ...view, ...told };", to: "{ ...view, end: told.end };" }),
+  followedEndOutlivesSeal: foundBy({
+    rule: "what a leader has told applies to its segment only",
+    file: FOLLOWED_TEST,
+    filter: "at its seal",
+  }, { file: FOLLOWED, from: "if (known?.number === number)", to: "if (known)" }),
+  preferredNodeIsNoReplica: foundBy({
+    rule: "a consumer is sent only to a replica of the open segment",
+    filter: "is sent only to",
+  }, {
+    file: ZONE_FETCH,
+    from: "const nearby = replicas.filter(",
+    to: "const nearby = [1, 2, 3, 4, 5, 6].filter(",
+  }),
+  cutOffFollowerKeepsConsumers: foundBy({
+    rule: "a follower that can't confirm the end returns an error",
+    filter: "sends its consumers away",
+  }, {
+    file: ZONE_FETCH,
+    from: 'if (followed.unconfirmedMs > UNCONFIRMED_MS_MAX) return "cutOff";',
+    to: "",
+  }),
+};

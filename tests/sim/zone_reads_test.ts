@@ -1,0 +1,273 @@
+import assert from "node:assert/strict";
+import { batchesIn, decodeBatchHeader, readMessages } from "../../server/messages/mod.ts";
+import { openSegmentOf } from "../../server/metadata/mod.ts";
+import { FOLLOWER_LAG_MS_MAX } from "../../server/partitions/follower_reads.ts";
+import { UNCONFIRMED_MS_MAX } from "../../server/partitions/mod.ts";
+import type { MethodName } from "../../server/rpc/mod.ts";
+import { ERROR_CODES } from "../../server/sessions/kafka/codec/mod.ts";
+import { batchOf } from "../../storage/mod.ts";
+import { directedCluster, ENTRIES_PER_SEGMENT } from "./directed_cluster.ts";
+import { SimKafkaClient } from "./kafka_client.ts";
+import { openTransaction } from "./open_transaction.ts";
+import { framesIn, joinFrames } from "./rpc_tap.ts";
+
+const ZONES = ["a", "b", "c"];
+/** Pads values, so that a response between nodes with a value is longer than any without. */
+const PADDING = "x".repeat(3000);
+/** Shorter than any timeout between nodes. */
+const STALL_MS = 400;
+const DECODER = new TextDecoder();
+
+const zoneOf = (node: number) => ZONES[node % ZONES.length]!;
+
+interface FetchOptions {
+  rack?: string;
+  maxWaitMs?: number;
+  isolationLevel?: number;
+  partitions?: number;
+}
+
+/** A cluster in three zones with the topic `t`. Of its replicas, `follower` leads neither it nor Raft. */
+async function setUp(seed: string, { nodes = 3, entries = 1000, diskMsMax = 0.2 } = {}) {
+  const tap = { crossedValues: 0, calls: [] as MethodName[], unreplicated: null as string | null };
+  const cluster = directedCluster(`zone reads: ${seed}`, {
+    nodes,
+    diskLatencyMs: { min: 0.1, max: diskMsMax },
+    onBytes: (machine, remote, bytes) => {
+      const to = /^n(\d+):/.exec(remote), frames = to && framesIn(bytes);
+      if (frames === null) return bytes;
+      for (const { bytes, method } of frames) {
+        if (method !== null) tap.calls.push(method);
+        else if (zoneOf(machine.nodeId) !== zoneOf(Number(to![1]))) {
+          tap.crossedValues += DECODER.decode(bytes).split(PADDING).length - 1;
+        }
+      }
+      if (`n${to![1]}` !== tap.unreplicated) return bytes;
+      return joinFrames(frames.filter(({ method }) => method !== "replicate"));
+    },
+  });
+  const { clock, machines, network } = cluster;
+  Object.assign(cluster.shape, {
+    maxSegmentEntries: entries,
+    maxSegmentBytes: 2 ** 20,
+    replicationFactor: 3,
+  });
+  for (const machine of machines) machine.location = { zone: zoneOf(machine.nodeId) };
+  await cluster.start();
+  const ask = await cluster.connect("n1");
+  assert.equal(await ask("REGISTER t"), "OK");
+  await clock.runFor(1000);
+  const inspected = () => machines[0]!.node!.inspect();
+  const open = () => openSegmentOf(inspected().metadata.partitions.get("t")!);
+  const { leader, replicas } = open();
+  const follower = replicas.find((id) => id !== leader && id !== inspected().raft.leader)!;
+
+  /** One request to one node. It doesn't run the clock. */
+  const begin = async (node: number, fetchOffset: number, options: FetchOptions = {}) => {
+    const { rack = zoneOf(node), partitions = 1, ...rest } = options;
+    const client = await SimKafkaClient.connect(cluster, "consumer", `n${node}`);
+    const { responses } = await client.ask("Fetch", 12, {
+      ...{ maxWaitMs: 0, minBytes: 1, rackId: rack, ...rest },
+      topics: [{
+        topic: "t",
+        partitions: Array.from({ length: partitions }, (_, partition) => (
+          { partition, fetchOffset, partitionMaxBytes: 100_000 }
+        )),
+      }],
+    }).finally(() => client.close());
+    const all = responses[0]!.partitions, first = all[0]!;
+    const values = [...batchesIn(first.records!)]
+      .filter((batch) => !decodeBatchHeader(batch).isControl)
+      .flatMap((batch) => [...readMessages(batch)])
+      .filter(({ offset }) => offset >= fetchOffset)
+      .map(({ value }) => DECODER.decode(value!).replace(PADDING, ""));
+    return { ...first, all, values, atMs: clock.nowMs() };
+  };
+  const reports = () =>
+    Promise.all(machines.map(async ({ node }) => (await node!.broker.metrics()).zone_reads!));
+  return {
+    ...{ ...cluster, ask, begin, follower, leader, open, tap },
+    other: replicas.find((id) => id !== leader && id !== follower)!,
+    fetch: (...args: Parameters<typeof begin>) => clock.settle(begin(...args)),
+    put: async (value: string) => assert.equal(await ask(`PUT t ${value}${PADDING}`), "OK"),
+    stall: (from: number, to: number) => network.stall(`n${from}`, `n${to}`, STALL_MS),
+    /** The sum of a metric over all nodes. */
+    total: async (key: "same_zone_bytes" | "cross_zone_bytes" | "forwarded_bytes") => {
+      await clock.runFor(1000); // reports are shared for a moment
+      return (await clock.settle(reports())).reduce((sum, report) => sum + report[key], 0);
+    },
+  };
+}
+
+for (const nodes of [3, 6]) {
+  Deno.test(`Consumers on ${nodes} nodes read old and new messages in their zones, over rollovers`, async () => {
+    const options = { nodes, entries: ENTRIES_PER_SEGMENT, diskMsMax: 8 };
+    const { begin, clock, finish, open, put, total } = await setUp(`${nodes} nodes`, options);
+    const values = Array.from({ length: 10 * ENTRIES_PER_SEGMENT + 1 }, (_, i) => `${i}`);
+    for (const value of values.slice(0, 20)) await put(value);
+    const consumers = ZONES.map(async (rack) => {
+      const got: string[] = [];
+      for (let node = open().leader; got.length < values.length;) {
+        const found = await begin(node, got.length, { rack, maxWaitMs: 500 });
+        assert.equal(found.errorCode, ERROR_CODES.NONE);
+        if (found.preferredReadReplica >= 0) node = found.preferredReadReplica;
+        if (found.values.length > 0) assert.equal(zoneOf(node), rack);
+        got.push(...found.values);
+      }
+      return got;
+    });
+    const done = Promise.allSettled(consumers);
+    for (const value of values.slice(20)) await put(value);
+    await clock.settle(done);
+    for (const consumer of consumers) assert.deepEqual(await consumer, values);
+    assert.ok(await total("same_zone_bytes") > ZONES.length * values.length * PADDING.length);
+    assert.deepEqual([await total("cross_zone_bytes"), await total("forwarded_bytes")], [0, 0]);
+    finish();
+  });
+}
+
+Deno.test("A consumer is sent only to an available replica of the open segment", async () => {
+  const { clock, fetch, finish, follower, leader, machines, open, put, total } = await setUp(
+    "preferred",
+    { nodes: 6 },
+  );
+  await put("first");
+  for (const { nodeId } of machines) {
+    for (const replica of open().replicas) {
+      const { preferredReadReplica } = await fetch(nodeId, 0, { rack: zoneOf(replica) });
+      assert.equal(preferredReadReplica, nodeId === replica ? -1 : replica);
+    }
+  }
+  for (const rack of ["", "nowhere"]) {
+    assert.deepEqual((await fetch(leader, 0, { rack })).values, ["first"]);
+  }
+  assert.equal(Math.floor(await total("cross_zone_bytes") / PADDING.length), 1);
+  machines[follower - 1]!.kill();
+  await clock.runFor(50);
+  const { preferredReadReplica, values } = await fetch(leader, 0, { rack: zoneOf(follower) });
+  assert.deepEqual([preferredReadReplica, values], [-1, ["first"]]);
+  finish();
+});
+
+Deno.test("A follower wakes a waiting consumer at once, and gets no records from the leader", async () => {
+  const { begin, clock, finish, follower, put, tap } = await setUp("wake");
+  for (let offset = 0; offset < 3; offset++) {
+    const waiting = begin(follower, offset, { maxWaitMs: 5000 });
+    await clock.runFor(1000);
+    await put(`${offset}`);
+    const acknowledgedMs = clock.nowMs();
+    const { atMs, values } = await clock.settle(waiting);
+    assert.deepEqual(values, [`${offset}`]);
+    assert.ok(atMs - acknowledgedMs < 5, `${atMs - acknowledgedMs} ms`);
+  }
+  assert.equal(tap.crossedValues, 0);
+  finish();
+});
+
+Deno.test("A follower doesn't serve its uncommitted tail", async () => {
+  const { administer, clock, fetch, finish, follower, leader, machines, open, other, put, stall } =
+    await setUp("tail");
+  await put("committed");
+  await clock.runFor(1000);
+  stall(follower, leader);
+  stall(other, leader);
+  const batch = batchOf(new TextEncoder().encode("uncommitted"));
+  const appended = machines[leader - 1]!.node!.broker.append("t", batch);
+  await clock.runFor(50);
+  const { segments } = machines[follower - 1]!.node!.inspect();
+  assert.equal(segments.heldEntries({ partition: "t", segment: open().number }), 2);
+  assert.deepEqual((await fetch(follower, 0)).values, ["committed"]);
+  await administer(() => appended);
+  assert.deepEqual((await fetch(follower, 1, { maxWaitMs: 500 })).values, ["uncommitted"]);
+  finish();
+});
+
+Deno.test("A follower that is behind reports no end, and no offset out of range", async () => {
+  const { clock, fetch, finish, follower, leader, put, stall } = await setUp("behind");
+  await put("first");
+  await clock.runFor(1000);
+  assert.equal((await fetch(follower, 1)).highWatermark, 1);
+  stall(follower, leader);
+  await put("second");
+  const atOldEnd = await fetch(follower, 1);
+  assert.ok(atOldEnd.highWatermark > 1 && atOldEnd.lastStableOffset > 1);
+  await clock.runFor(1000);
+  stall(leader, follower);
+  await put("third");
+  const atNewEnd = await fetch(follower, 3);
+  assert.deepEqual([atNewEnd.errorCode, atNewEnd.highWatermark], [ERROR_CODES.NONE, 3]);
+  assert.equal((await fetch(follower, 4)).errorCode, ERROR_CODES.OFFSET_OUT_OF_RANGE);
+  finish();
+});
+
+Deno.test("A follower whose replica stays behind forwards reads, and counts their bytes", async () => {
+  const { clock, fetch, finish, follower, put, tap, total } = await setUp("stuck");
+  await put("first");
+  await clock.runFor(1000);
+  tap.unreplicated = `n${follower}`;
+  const delaysMs = [];
+  for (const offset of [1, 2]) {
+    await put(`${offset}`);
+    const startMs = clock.nowMs();
+    const { atMs, values } = await fetch(follower, offset, { maxWaitMs: 5000 });
+    assert.deepEqual(values, [`${offset}`]);
+    delaysMs.push(atMs - startMs);
+  }
+  assert.deepEqual(delaysMs.map((ms) => Math.round(ms / FOLLOWER_LAG_MS_MAX)), [1, 0]);
+  assert.equal(tap.crossedValues, 2);
+  assert.equal(Math.floor(await total("forwarded_bytes") / PADDING.length), 2);
+  finish();
+});
+
+Deno.test("A follower that is cut off sends its consumers away", async () => {
+  const { clock, fetch, finish, follower, leader, network, other } = await setUp("cut off");
+  network.partition([`n${follower}`], [`n${leader}`, `n${other}`]);
+  let found;
+  const endMs = clock.nowMs() + 3 * UNCONFIRMED_MS_MAX;
+  do {
+    found = await fetch(follower, 0, { maxWaitMs: 500 });
+    assert.notEqual(found.highWatermark, 0);
+  } while (found.errorCode === ERROR_CODES.NONE && clock.nowMs() < endMs);
+  assert.equal(found.errorCode, ERROR_CODES.NOT_LEADER_OR_FOLLOWER);
+  network.healAll();
+  await clock.runFor(5000);
+  await fetch(follower, 0, { maxWaitMs: 500 });
+  await clock.runFor(100);
+  assert.equal((await fetch(follower, 0)).highWatermark, 0);
+  finish();
+});
+
+Deno.test("A follower hides undecided and aborted messages from read_committed", async () => {
+  const cluster = await setUp("transactions");
+  const { begin, clock, fetch, finish, follower, put } = cluster;
+  const committed = { isolationLevel: 1 };
+  const early = begin(follower, 0, { maxWaitMs: 5000 });
+  const abort = await openTransaction(cluster, "lost", { t: [{ key: "key", value: "aborted" }] });
+  assert.deepEqual((await clock.settle(early)).values, ["aborted"]);
+  // The stream has not told the follower of this commit yet. Only the leader's response has.
+  assert.deepEqual((await fetch(follower, 0, committed)).values, []);
+  await put("plain");
+  assert.deepEqual((await fetch(follower, 1, { maxWaitMs: 500 })).values, ["plain"]);
+  const held = await fetch(follower, 0, committed);
+  assert.deepEqual([held.values, held.lastStableOffset, held.highWatermark], [[], 0, 2]);
+  const waiting = begin(follower, 0, { ...committed, maxWaitMs: 5000 });
+  await clock.runFor(1000);
+  await abort({ isCommit: false });
+  const found = await clock.settle(waiting);
+  const kept = found.abortedTransactions!.length > 0 ? found.values.slice(1) : found.values;
+  assert.deepEqual([kept, found.lastStableOffset], [["plain"], 3]);
+  finish();
+});
+
+Deno.test("A fetch of many idle partitions costs one call to each leader", async () => {
+  const { administer, clock, fetch, finish, follower, tap } = await setUp("idle");
+  const partitions = 30;
+  await administer((broker) => broker.addPartitions("t", partitions));
+  await clock.runFor(1000);
+  tap.calls.length = 0;
+  const { all } = await fetch(follower, 0, { partitions });
+  assert.deepEqual(all.map(({ highWatermark }) => highWatermark), Array(partitions).fill(0));
+  const reads = tap.calls.filter((method) => method === "partitionEnds" || method === "readOpen");
+  assert.deepEqual(reads, ["partitionEnds", "partitionEnds"]);
+  finish();
+});
