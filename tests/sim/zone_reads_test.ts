@@ -29,7 +29,11 @@ interface FetchOptions {
 
 /** A cluster in three zones with the topic `t`. Of its replicas, `follower` leads neither it nor Raft. */
 async function setUp(seed: string, { nodes = 3, entries = 1000, diskMsMax = 0.2 } = {}) {
-  const tap = { crossedValues: 0, calls: [] as MethodName[], unreplicated: null as string | null };
+  const tap = {
+    crossedValues: 0,
+    calls: [] as MethodName[],
+    dropped: null as { method: MethodName; to: number } | null,
+  };
   const cluster = directedCluster(`zone reads: ${seed}`, {
     nodes,
     diskLatencyMs: { min: 0.1, max: diskMsMax },
@@ -42,8 +46,8 @@ async function setUp(seed: string, { nodes = 3, entries = 1000, diskMsMax = 0.2 
           tap.crossedValues += DECODER.decode(bytes).split(PADDING).length - 1;
         }
       }
-      if (`n${to![1]}` !== tap.unreplicated) return bytes;
-      return joinFrames(frames.filter(({ method }) => method !== "replicate"));
+      if (Number(to![1]) !== tap.dropped?.to) return bytes;
+      return joinFrames(frames.filter(({ method }) => method !== tap.dropped!.method));
     },
   });
   const { clock, machines, network } = cluster;
@@ -183,14 +187,15 @@ Deno.test("A follower doesn't serve its uncommitted tail", async () => {
 });
 
 Deno.test("A follower that is behind reports no end, and no offset out of range", async () => {
-  const { clock, fetch, finish, follower, leader, put, stall } = await setUp("behind");
+  const { clock, fetch, finish, follower, leader, put, stall, tap } = await setUp("behind");
   await put("first");
   await clock.runFor(1000);
   assert.equal((await fetch(follower, 1)).highWatermark, 1);
-  stall(follower, leader);
+  tap.dropped = { method: "partitionEnds", to: leader };
   await put("second");
   const atOldEnd = await fetch(follower, 1);
   assert.ok(atOldEnd.highWatermark > 1 && atOldEnd.lastStableOffset > 1);
+  tap.dropped = null;
   await clock.runFor(1000);
   stall(leader, follower);
   await put("third");
@@ -204,7 +209,7 @@ Deno.test("A follower whose replica stays behind forwards reads, and counts thei
   const { clock, fetch, finish, follower, put, tap, total } = await setUp("stuck");
   await put("first");
   await clock.runFor(1000);
-  tap.unreplicated = `n${follower}`;
+  tap.dropped = { method: "replicate", to: follower };
   const delaysMs = [];
   for (const offset of [1, 2]) {
     await put(`${offset}`);
