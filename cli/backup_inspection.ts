@@ -9,14 +9,15 @@ import { parsePartitionName } from "../server/metadata/mod.ts";
 import {
   bytesOf,
   type CommittedRecords,
-  expectedOf,
+  expectedBatchesOf,
+  findMissing,
   type Hole,
+  holesOf,
   isoText,
   type PlannedPartition,
   readCommitted,
   type RestorePlan,
   wantedOf,
-  type WantedSegment,
 } from "../server/restore/mod.ts";
 import { EXIT } from "./common/mod.ts";
 import { BufferedOutput } from "./dump.ts";
@@ -29,7 +30,7 @@ import { withProgress } from "./download_progress.ts";
 /** Says what a restore would bring back. It reads lists and indexes, and no messages. Returns the exit code. */
 export function describeBackup(flags: RestoreFlags, parts: RestoreParts): Promise<number> {
   return withPlan(flags, parts, async (plan) => {
-    const { backup: { moments }, coordinator, partitions, records, state } = plan;
+    const { backup: { moments }, coordinator, partitions, state } = plan;
     const rows = [...Map.groupBy(partitions, ({ info }) => info.topic.name)].map(([name, all]) => {
       const sum = (of: (planned: PlannedPartition) => number) =>
         all.map(of).reduce((a, b) => a + b);
@@ -48,8 +49,7 @@ export function describeBackup(flags: RestoreFlags, parts: RestoreParts): Promis
       `from ${isoText(moments[0]!.timeMs)} to ${isoText(moments.at(-1)!.timeMs)}\n`,
       ...notesOf(plan),
     ].join(""));
-    const missing = await records.findMissing(expectedOf(plan));
-    const losses = lossesOf(plan, missing.map(holeOf), { isInPart: true });
+    const losses = lossesOf(plan, await findMissing(plan), { isInPart: true });
     parts.output.out(losses.join(""));
     if (losses.length > 0) parts.output.out(await offerOf(plan, flags.topic));
     return losses.length > 0 ? EXIT.failure : EXIT.ok;
@@ -64,16 +64,18 @@ export function verifyBackup(
   const { output } = parts;
   return withPlan(flags, parts, async (plan) => {
     const { backup: { clusterId }, bytes, lostCursorSegments, moment, records } = plan;
-    const all = expectedOf(plan);
+    const holes: Hole[] = [];
     let done = 0;
-    await withProgress(
-      { output, totalBytes: bytes },
-      (onProgress) =>
-        records.read(all, ({ end, segment }, { count }) => {
+    await withProgress({ output, totalBytes: bytes }, async (onProgress) => {
+      for await (const batch of expectedBatchesOf(plan)) {
+        await records.read(batch, ({ end, segment }, { count }) => {
           onProgress(done += segment.bytes! * count / end);
-        }),
-    );
-    const holes = all.filter(({ end, position }) => position < end).map(holeOf);
+        });
+        for (const hole of holesOf(batch.filter(({ end, position }) => position < end))) {
+          holes.push(hole);
+        }
+      }
+    });
     const losses = lossesOf(plan, holes, { isInPart: true });
     const damaged = [...records.lostObjects], time = isoText(moment.timeMs);
     const report = { clusterId, time, bytes, holes, lostCursorSegments, damaged };
@@ -148,9 +150,4 @@ export async function readPartitions(
     done += bytes;
   }
   return holes;
-}
-
-function holeOf({ id, segment }: WantedSegment): Hole {
-  const { baseOffset: firstOffset, partition } = id;
-  return { partition, firstOffset, endOffset: firstOffset + segment.count! };
 }

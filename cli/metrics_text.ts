@@ -78,6 +78,18 @@ const NODE_NUMBERS: readonly [name: string, help: string, path: string][] = [
     "Used share of the segment numbers, in the partition with the highest one.",
     "counters.segment_numbers",
   ],
+  ["metadata_segments", "Segments of the cluster, folded ones included.", "counters.segments"],
+  [
+    "metadata_entries",
+    "Their entries in metadata. A folded range is one.",
+    "counters.metadata_entries",
+  ],
+  [
+    "metadata_snapshot_bytes",
+    "Estimated size of a snapshot of metadata.",
+    "counters.metadata_bytes",
+  ],
+  ["metadata_used_ratio", "That size as a share of its limit.", "counters.metadata"],
   ["compactions_total", "Runs of compaction that came to their end.", "compaction.runs"],
   ["compactions_failed_total", "Runs that were given up. They are retried.", "compaction.failed"],
   ["compaction_read_bytes_total", "Bytes that compaction has read.", "compaction.read_bytes"],

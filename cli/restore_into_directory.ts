@@ -5,10 +5,11 @@
  */
 
 import {
-  DamagedRestorePointError,
+  isUnfoldable,
   leavingInBucket,
   mustBeFree,
   restore,
+  RestoreError,
   type RestorePlan,
 } from "../server/restore/mod.ts";
 import { openDisk, type RealDisk } from "../storage/disk/mod.ts";
@@ -44,7 +45,7 @@ export async function restoreIntoDirectory(
       await mustBeFree(disk);
       output.out([momentLine(whole), ...notesOf(whole)].join(""));
       const room = await roomOf(dataDir, disk);
-      const isQuick = whole.bytes <= Math.min(room, DOWNLOADED_BYTES_MAX);
+      const isQuick = whole.bytes <= Math.min(room, DOWNLOADED_BYTES_MAX) && isUnfoldable(whole);
       const isAll = flags.download === undefined ? isQuick : flags.download === "all";
       const plan = isAll ? whole : await leavingInBucket(whole);
       mustHaveRoom(plan, { dataDir, room });
@@ -53,7 +54,7 @@ export async function restoreIntoDirectory(
         { output, totalBytes: plan.bytes },
         (onProgress) => restore(plan, world, { nodeId, onProgress }),
       ).catch((error) => {
-        if (error instanceof DamagedRestorePointError) throw error;
+        if (error instanceof RestoreError) throw error;
         const why = describeError(error, { withStack: false }).replace(/\.$/, "");
         throw new FailureError(
           `${why}. The restore has not finished, so no node starts with ${dataDir}. ` +

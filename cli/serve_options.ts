@@ -131,12 +131,15 @@ export interface TlsFiles {
   authority: string | null;
 }
 
+/** Compressed batches can have several entries in a byte. This keeps a segment well below 2^31 offsets. */
+const SEGMENT_ENTRIES_MAX = 1_000_000_000;
+
 /**
  * Settings without a flag, which only few nodes need: name, default and meaning. The manual page lists them. OPERATIONS.md
  * says more.
  */
 export const SERVE_VARIABLES = [
-  ["WALRUS_MAX_SEGMENT_ENTRIES", 1_000_000, "entries that fill a segment"],
+  ["WALRUS_MAX_SEGMENT_ENTRIES", 1_000_000, "entries that fill a segment; unless set, only by PUT"],
   ["WALRUS_MAX_SEGMENT_BYTES", 1024 ** 3, "payload bytes that fill a segment"],
   ["WALRUS_MONITOR_CHECK_MS", 10_000, "interval of the background checks"],
   ["WALRUS_REPAIR_AFTER_MS", REPAIR_AFTER_MS_DEFAULT, "silence before data is copied"],
@@ -333,7 +336,7 @@ export function planServe(flags: ServeFlags, environment: Environment): ServePla
       bootstrapWaitMs: bootstrapWaitMs(flags, raftAdvertiseHost),
       replicationFactor: flags.replicationFactor,
       durability: flags.fsync,
-      maxSegmentEntries: numberIn(environment, "WALRUS_MAX_SEGMENT_ENTRIES"),
+      ...entryLimitsIn(environment),
       maxSegmentBytes: numberIn(environment, "WALRUS_MAX_SEGMENT_BYTES"),
       monitorCheckMs: numberIn(environment, "WALRUS_MONITOR_CHECK_MS"),
       failoverMs: FAILOVER_MS_DEFAULT,
@@ -487,6 +490,16 @@ function defaultOf(name: Variable): string | number {
 }
 
 /** Returns a setting without a flag. @throws {UsageError} */
+/** By default only the text protocol rolls over at a number of entries. Short messages would make many small segments. */
+function entryLimitsIn(
+  environment: Environment,
+): Pick<NodeConfig, "maxSegmentEntries" | "maxTextSegmentEntries"> {
+  const entries = numberIn(environment, "WALRUS_MAX_SEGMENT_ENTRIES");
+  return environment("WALRUS_MAX_SEGMENT_ENTRIES")
+    ? { maxSegmentEntries: entries }
+    : { maxSegmentEntries: SEGMENT_ENTRIES_MAX, maxTextSegmentEntries: entries };
+}
+
 function numberIn(environment: Environment, name: Variable, min = 1): number {
   const text = environment(name);
   if (!text) return Number(defaultOf(name));

@@ -45,6 +45,8 @@ export interface SegmentState {
   sealed_ms: number | null;
   /** Acknowledged messages may be lost, because too few replicas were certain when the segment was sealed. */
   may_have_lost: boolean;
+  /** Only for a folded range: it stands for the offloaded segments up to this one, and has their sums. */
+  folded?: { last_segment: number; segment_count: number };
 }
 
 /** The answer to `METRICS`. */
@@ -356,6 +358,12 @@ export interface CountersReport {
   segment_numbers: number;
   /** The partition with the highest segment number; `null`: there is none. */
   partition: string | null;
+  /** Segments of the cluster, and their entries in metadata. A folded range is one entry. */
+  segments: number;
+  metadata_entries: number;
+  /** The estimated size of a snapshot of metadata, and its share of the limit. */
+  metadata_bytes: number;
+  metadata: number;
 }
 
 /** The cluster's segments whose replicas could be spread better. */

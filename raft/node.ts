@@ -43,10 +43,11 @@ import {
   type MembershipChange,
 } from "./membership.ts";
 import { decodeMessage, encodeMessage } from "./message_codec.ts";
-import type { Entry, Message, Persist, Ready } from "./messages.ts";
+import type { Entry, Message, Persist, Ready, SnapshotChunk } from "./messages.ts";
 import { isSoleLeader, QuorumContact } from "./quorum_contact.ts";
 import { ReadQueue } from "./read_queue.ts";
 import { SnapshotPolicy } from "./snapshot_policy.ts";
+import { snapshotEndedBy } from "./snapshot_transfer.ts";
 import { type RaftStatus, statusKey, statusOf } from "./status.ts";
 import { type Applied, ConditionWaiters, ProposalWaiters, type QueuedProposal } from "./waiting.ts";
 
@@ -63,13 +64,21 @@ const SNAPSHOT_BYTES = 4 * 1024 * 1024;
 export interface StateMachine {
   /** Applies one committed command. The proposer on this node gets the returned value. */
   apply(index: number, command: Uint8Array): unknown;
-  /** Returns the whole state, at most 256 MiB. */
-  snapshot(): Uint8Array;
+  /**
+   * Returns the whole state, at most 256 MiB. A large one returns steps instead, which run in several turns of the event
+   * loop. The first one runs at once. ⛔ The result is the state at that time, whatever is applied between the steps.
+   */
+  snapshot(): Uint8Array | Iterator<void, Uint8Array>;
   /**
    * Replaces the state by a snapshot, which covers all commands up to `index`. An empty snapshot is the state before
    * the first command.
    */
   restore(snapshot: Uint8Array, index: number): void;
+  /**
+   * Decodes a snapshot from the leader in steps, and changes nothing. The result is called in place of `restore`, or is
+   * dropped.
+   */
+  prepareRestore?(snapshot: Uint8Array, index: number): Iterator<void, () => void>;
   /**
    * Called when the snapshot at `index` is durable. After a restart this node begins with that snapshot or a later one.
    * For a restored snapshot, this may come some time after `restore`.
@@ -129,6 +138,11 @@ export class RaftNode {
   #tick: Timer | null = null;
   /** This node's turn to campaign. */
   #turn: Timer | null = null;
+  /** Whether the steps of this node's snapshot are running, and those of one from the leader. */
+  #isEncoding = false;
+  #isDecoding = false;
+  /** A decoded snapshot, until the next drain. */
+  #prepared: { index: number; restore: () => void } | null = null;
   #drainScheduled = false;
   #stopped = false;
   #failure: Error | null = null;
@@ -265,11 +279,45 @@ export class RaftNode {
       this.#options.logger.log("warn", "raft: message dropped", { from, reason: error.message });
       return;
     }
+    if (message.type === "SnapshotChunk") this.#guard(() => this.#decodeAndStep(message));
+    else this.#step(message);
+  }
+
+  #step(message: Message): void {
     this.#guard(() => {
       this.#core.step(message);
       this.#contact.onMessage(this.#core, message, this.#options.clock.nowMs());
     });
     this.#schedule();
+  }
+
+  /**
+   * The core gets the last piece of a snapshot only when the state machine has decoded the whole. To Raft that is a delayed
+   * message, and the core never counts an entry as applied that the state machine lacks.
+   */
+  #decodeAndStep(chunk: SnapshotChunk): void {
+    // The leader repeats a piece that gets no reply.
+    if (this.#isDecoding) return;
+    const data = snapshotEndedBy(this.#core.state, chunk), { index } = chunk;
+    const steps = data && this.#options.stateMachine.prepareRestore?.(data, index);
+    if (!steps) return this.#step(chunk);
+    this.#isDecoding = true;
+    this.#runSteps(steps, (restore) => {
+      this.#isDecoding = false;
+      this.#prepared = { index, restore };
+      this.#step({ ...chunk, data: data!.subarray(chunk.offset) });
+    });
+  }
+
+  /** Runs the first step now, and the others when the event loop has time. */
+  #runSteps<T>(steps: Iterator<void, T>, onDone: (result: T) => void): void {
+    const { turns } = this.#options.clock;
+    const { done, value } = steps.next();
+    if (done) return onDone(value);
+    turns.next("background").then(() => {
+      if (this.#stopped) steps.return?.();
+      this.#guard(() => this.#runSteps(steps, onDone));
+    });
   }
 
   /**
@@ -533,6 +581,7 @@ export class RaftNode {
         this.#handle(ready);
         this.#maybeCompact();
       }
+      this.#prepared = null;
       this.#contact.onProgress(this.#core, nowMs);
       this.#reads.ask(this.#core);
       this.#conditions.check();
@@ -565,7 +614,8 @@ export class RaftNode {
     if (ready.persist !== null) this.#persist(ready.persist, ready.messagesWhenDurable);
     else if (ready.messagesWhenDurable.length > 0) this.#sendWhenDurable(ready.messagesWhenDurable);
     if (ready.install !== null) {
-      this.#options.stateMachine.restore(ready.install.data, ready.install.index);
+      if (this.#prepared?.index === ready.install.index) this.#prepared.restore();
+      else this.#options.stateMachine.restore(ready.install.data, ready.install.index);
       this.#proposals.onInstalled(ready.install.index);
       this.#snapshots.restart();
     }
@@ -622,10 +672,22 @@ export class RaftNode {
   }
 
   #maybeCompact(): void {
-    if (this.#durable.isSavingSnapshot) return;
+    if (this.#durable.isSavingSnapshot || this.#isEncoding) return;
     if (!this.#snapshots.isDue(this.#core.state.snapshot?.data.length ?? 0)) return;
     this.#snapshots.restart();
-    const data = this.#options.stateMachine.snapshot();
+    const index = this.#core.state.log.applied, snapshot = this.#options.stateMachine.snapshot();
+    if (snapshot instanceof Uint8Array) return this.#compact(index, snapshot);
+    this.#isEncoding = true;
+    let isLater = false;
+    this.#runSteps(snapshot, (data) => {
+      this.#isEncoding = false;
+      this.#compact(index, data);
+      if (isLater) this.#schedule();
+    });
+    isLater = true;
+  }
+
+  #compact(index: number, data: Uint8Array): void {
     if (data.length > MAX_SNAPSHOT_BYTES) {
       // If the node stopped here, all nodes of the group would stop at the same entry. So we let the log grow.
       const sizes = { snapshotBytes: data.length, snapshotBytesMax: MAX_SNAPSHOT_BYTES };
@@ -634,7 +696,7 @@ export class RaftNode {
       return this.#options.onSnapshot?.(new Error(text));
     }
     this.#options.onSnapshot?.(null);
-    this.#core.compact(this.#core.state.log.applied, data);
+    this.#core.compact(index, data);
   }
 
   /** An error in `work` is a bug or a corrupt state. Then the node stops, since continuing could do harm. */

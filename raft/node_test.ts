@@ -1,4 +1,6 @@
 import assert from "node:assert/strict";
+import { sleep } from "../world/mod.ts";
+import type { StateMachine } from "./mod.ts";
 import { DiskFullError, StoreFailedError } from "../storage/common/mod.ts";
 import { RECORD_SNAPSHOT_MARKER } from "./durable_log.ts";
 import {
@@ -275,6 +277,41 @@ Deno.test("RaftNode gets a snapshot in pieces if it needs entries that are compa
   const again = await group.start(3);
   await group.until(() => again.node.status.applied === node.status.applied);
   assert.deepEqual(again.machine.commands, group.members.get(1)!.machine.commands);
+});
+
+Deno.test("RaftNode encodes and decodes a snapshot in steps, and applies commands meanwhile", async () => {
+  await using group = await NodeGroup.ofVoters(3, 14, {
+    snapshotEntries: 10,
+    limits: { retainEntries: 3, snapshotChunkBytes: 16 },
+  });
+  const { machine: own, node } = group.members.get(1)!, late = group.members.get(3)!;
+  let isHeld = true, decodingSteps = 0;
+  // The clock stands still while steps follow each other, so each one takes a millisecond here.
+  const { turns } = group.clock;
+  turns.next = () => sleep(group.clock, 1);
+  const encode = own.snapshot.bind(own);
+  (own as StateMachine).snapshot = function* () {
+    const data = encode();
+    while (isHeld) yield;
+    return data;
+  };
+  (late.machine as StateMachine).prepareRestore = function* (data) {
+    for (const { applied } = late.node.status; decodingSteps < 500; decodingSteps++) {
+      yield assert.equal(late.node.status.applied, applied);
+    }
+    return () => late.machine.restore(data);
+  };
+  group.cut.add("3");
+  for (let i = 0; i < 40; i++) await group.run(node.propose(bytes(`${i}`), WAIT));
+  assert.equal(node.status.snapshotIndex, 0);
+  isHeld = false;
+  await group.until(() => node.status.snapshotIndex > 0);
+  assert.equal(node.status.snapshotIndex, 10);
+  await group.run(node.propose(bytes("last"), WAIT));
+  group.cut.clear();
+  await group.until(() => late.machine.commands.length === own.commands.length);
+  assert.deepEqual(late.machine.commands, own.commands);
+  assert.deepEqual([decodingSteps, late.machine.restores], [500, 1]);
 });
 
 Deno.test("RaftNode keeps its log short on disk and in memory", async () => {

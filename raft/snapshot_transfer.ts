@@ -90,14 +90,29 @@ export function handleSnapshotChunk(state: CoreState, chunk: SnapshotChunk): voi
   state.acknowledge(chunk.from, chunk.index);
 }
 
+/** Returns the whole snapshot if this piece is its missing end, and changes nothing. */
+export function snapshotEndedBy(
+  { incoming, log }: Pick<CoreState, "incoming" | "log">,
+  chunk: SnapshotChunk,
+): Uint8Array | null {
+  const pieces = isPieceOf(incoming, chunk) ? incoming!.pieces : [];
+  const receivedBytes = pieces.length > 0 ? incoming!.receivedBytes : 0;
+  const isEnd = chunk.offset === receivedBytes &&
+    receivedBytes + chunk.data.length === chunk.totalBytes;
+  return isEnd && chunk.index > log.committed ? concatBytes([...pieces, chunk.data]) : null;
+}
+
+/** Pieces from different leaders must not be mixed: their snapshots at one index may differ in bytes. */
+function isPieceOf(incoming: CoreState["incoming"], chunk: SnapshotChunk): boolean {
+  return incoming !== null && incoming.leaderTerm === chunk.term &&
+    incoming.index === chunk.index && incoming.indexTerm === chunk.indexTerm &&
+    incoming.totalBytes === chunk.totalBytes;
+}
+
 /** Stores the piece if it is the next one. Returns how many bytes have been received. */
 function receive(state: CoreState, chunk: SnapshotChunk): number {
   let incoming = state.incoming;
-  // Pieces from different leaders must not be mixed: their snapshots at one index may differ in bytes.
-  if (
-    incoming === null || incoming.leaderTerm !== chunk.term || incoming.index !== chunk.index ||
-    incoming.indexTerm !== chunk.indexTerm || incoming.totalBytes !== chunk.totalBytes
-  ) {
+  if (incoming === null || !isPieceOf(incoming, chunk)) {
     if (chunk.offset !== 0) {
       state.incoming = null;
       return 0;

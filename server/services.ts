@@ -231,13 +231,13 @@ export class Services {
       crc32c: world.crc32c ?? crc32cByTables,
       sha256: world.sha256,
     };
-    const storedLogs = bucket?.storedLogsOf({
+    const { manifests, storedLogs } = bucket?.bucketReadsOf({
       ...objects,
       metadata: state,
       clock,
       memory: parts.memory,
       outcomes: new bucket.FailedReads(jobs),
-    });
+    }) ?? {};
     const calls = new ReplicaCalls({ clock, peers, storedLogs });
     const freeBytes = async () => (await measure())?.freeBytes ?? Infinity;
     const mustHaveRoom = async (partition: string) =>
@@ -279,12 +279,14 @@ export class Services {
       room,
       limits: {
         entries: config.maxSegmentEntries,
+        textEntries: config.maxTextSegmentEntries,
         bytes: config.maxSegmentBytes,
         messageBytes: config.bounds?.messageBytes,
         producersEveryBytes: config.bounds?.producersEveryBytes,
       },
       link: calls,
       storedLogs,
+      manifests,
       placeNext: (partition, leader) => placer.placeNext(partition, leader),
       isFullEverywhere: (replicas) => liveness.isFullEverywhere(replicas),
       sourceOf: (partition) => new PartitionReader(routes, partition, fetchPastHoles),
@@ -391,6 +393,7 @@ export class Services {
       digest: link.digest,
       isLive: (node) => liveness.isLive(node),
       isRaftLeader: () => raft.isLeader,
+      bounds: { ...bucket.BUCKET_BOUNDS, ...config.bounds?.bucket },
       sharingProblem: () => guard!.whyNotShared,
       everyMs: config.monitorCheckMs,
     });

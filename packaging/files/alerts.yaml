@@ -118,6 +118,15 @@ groups:
             At their end, appends are refused. `walrus cli check` names the node or the partition, and says what to do.
           runbook: "OPERATIONS.md: Limits"
 
+      - alert: WalrusMetadataNearLimit
+        expr: max by (job) (walrus_metadata_used_ratio) > 0.5
+        labels: { severity: warning }
+        annotations:
+          summary: "Metadata has more than half of its maximum size"
+          description: >-
+            At the limit no node can join. Delete old segments, or offload them, so that they are folded.
+          runbook: "OPERATIONS.md: Limits"
+
       - alert: WalrusBackupBehind
         # A node that is cut off knows less than the others.
         expr: min by (job) (walrus_bucket_behind_seconds) > max by (job) (walrus_bucket_behind_max_seconds)

@@ -33,6 +33,7 @@ import {
   type FirstNodes,
   firstOffsetOf,
   isCompacted,
+  isFolded,
   isInternal,
   type Metadata,
   MetadataState,
@@ -241,9 +242,13 @@ export class TopicAdmin {
         throw new OffsetOutOfRangeError(text);
       }
       // If the partition was deleted meanwhile, the number of the segment says so.
-      const firstSegment = segmentAt(partition, offset).number;
-      const trim = { kind: "trimPartition" as const, partition: name, firstSegment };
+      const entry = segmentAt(partition, offset);
+      const trim = { kind: "trimPartition" as const, partition: name, firstSegment: entry.number };
       await this.#propose({ ...trim, firstOffset: offset });
+      // The number of a folded range means fewer offsets after it was trimmed or unfolded.
+      const now = this.#parts.metadata.state.partitions.get(name);
+      const isShort = now?.bornSegment === partition.bornSegment && firstOffsetOf(now) < offset;
+      if (isFolded(entry) && isShort) return await this.deleteRecords(name, offset);
     }
     return firstOffsetOf(this.#parts.metadata.state.partitions.get(name) ?? partition);
   }

@@ -5,7 +5,7 @@
  * @module
  */
 
-import { backupFolderOf, type StoredObject } from "../metadata/mod.ts";
+import { backupFolderOf, MANIFEST_SEGMENTS_MAX, type StoredObject } from "../metadata/mod.ts";
 import { type NewLogUpload, uploadNewLog } from "./new_log_upload.ts";
 import type { RaftNode } from "../../raft/mod.ts";
 import type { Timer } from "../../world/mod.ts";
@@ -44,6 +44,8 @@ export const BUCKET_BOUNDS: Readonly<BucketBounds> = {
   blockBytes: BLOCK_BYTES,
   sealedUploadsMax: 50_000,
   sampleObjectsMax: 128,
+  foldEntriesMin: 8,
+  manifestSegmentsMax: MANIFEST_SEGMENTS_MAX,
 };
 
 const UNKNOWN: Omit<ToldStatus, "behindMs" | "unverifiedMs"> = {

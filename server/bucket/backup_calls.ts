@@ -142,7 +142,7 @@ export interface BackupContext extends BucketConfig, BucketBounds {
   readonly store: ObjectStore;
   readonly buildObject: ObjectBuilder;
   readonly logs: Pick<LogStore, "get">;
-  readonly machine: Pick<MetadataMachine, "follow" | "index">;
+  readonly machine: Pick<MetadataMachine, "encodeInSteps" | "follow" | "index">;
   readonly metadata: Pick<Metadata, "propose" | "refresh" | "state">;
   readonly isLive: (node: number) => boolean;
   /** The nodes that don't seem to have this node's bucket. */

@@ -6,10 +6,12 @@
  */
 
 import { type ReadLimits, type ReadResult, RecordReader } from "../../storage/mod.ts";
-import { assertLocal, type Clock } from "../../world/mod.ts";
+import { assertLocal, type Clock, MalformedError } from "../../world/mod.ts";
 import { type MemoryBudget, REQUEST_TIMEOUT_MS, UnavailableError } from "../common/mod.ts";
 import {
   firstOffsetOf,
+  foldedRangeOf,
+  isFolded,
   isReleased,
   type MetadataState,
   type PartitionInfo,
@@ -17,9 +19,16 @@ import {
   type SegmentInfo,
   segmentOf,
 } from "../metadata/mod.ts";
-import { type Digest, NotYetError, type StoredLog, type StoredLogs } from "../replication/mod.ts";
+import {
+  type Digest,
+  type Manifests,
+  NotYetError,
+  type StoredLog,
+  type StoredLogs,
+} from "../replication/mod.ts";
 import type { Block, ObjectSource, SegmentObject } from "./data_object.ts";
 import type { FailedReads } from "./failed_reads.ts";
+import { manifestObjectOf } from "./manifest.ts";
 import { segmentIdOf, segmentObjectName } from "./names.ts";
 import {
   type CachedObject,
@@ -63,21 +72,88 @@ interface Shared extends BucketReadsParts {
   readonly readEnds: Map<string, number>;
 }
 
-/** Returns what opens the logs in the bucket. One per node. */
-export function storedLogsOf(parts: BucketReadsParts): StoredLogs {
+/** Returns what opens the logs in the bucket, and what reads its manifests. One per node. */
+export function bucketReadsOf(
+  parts: BucketReadsParts,
+): { storedLogs: StoredLogs; manifests: Manifests } {
   const cache = new ObjectCache(parts, parts);
-  const shared: Shared = {
-    waitMsMax: WAIT_MS_MAX,
-    ...parts,
-    cache,
-    readEnds: new Map(),
-  };
-  return ({ generation = 0, partition: name, segment: number }, { isImpatient = false } = {}) => {
-    const partition = parts.metadata().partitions.get(name);
-    const segment = partition && segmentOf(partition, number);
+  const shared: Shared = { waitMsMax: WAIT_MS_MAX, ...parts, cache, readEnds: new Map() };
+  const storedLogs: StoredLogs = (target, { isImpatient = false, known } = {}) => {
+    const { generation = 0, segment: number } = target;
+    const partition = parts.metadata().partitions.get(target.partition);
+    if (partition === undefined) return null;
+    const range = foldedRangeOf(partition, number);
+    const segment = range
+      ? known && { ...known, stored: range.stored }
+      : segmentOf(partition, number);
     if (segment?.generation !== generation || segment.stored === null) return null;
-    return new BucketLog(shared, { partition: partition!, segment, isImpatient });
+    return new BucketLog(shared, { partition, segment, isImpatient });
   };
+  const manifests: Manifests = ({ partition, range }, { isImpatient = false } = {}) =>
+    attempt(shared, { partition, segment: range, isImpatient }, () => {
+      const manifest = cache.manifest(manifestObjectOf({ partition, range }))?.take(
+        shared.waitMsMax,
+      );
+      if (manifest === undefined) throw cache.noRoom();
+      return manifest.segmentsOf(range);
+    });
+  return { storedLogs, manifests };
+}
+
+/** Calls `use` until the cache has all that it needs. */
+async function attempt<T>(
+  shared: Shared,
+  { isImpatient, isRetry = false, ...stored }: Stored & { isImpatient: boolean; isRetry?: boolean },
+  use: () => T,
+): Promise<T> {
+  const { clock, outcomes, waitMsMax } = shared;
+  const failed = (reason: string) =>
+    isRetry ? new UnavailableError(reason) : reportedFailure(shared, { ...stored, reason }, use);
+  for (const deadlineMs = clock.nowMs() + waitMsMax;;) {
+    try {
+      const result = use();
+      outcomes?.succeeded();
+      return result;
+    } catch (error) {
+      if (error instanceof MalformedError) throw failed(error.message);
+      if (!(error instanceof UnavailableError)) throw error;
+      if (!(error instanceof NotYetError)) throw failed(error.message);
+      if (isImpatient) throw error;
+      const leftMs = deadlineMs - clock.nowMs();
+      if (leftMs <= 0) throw failed(`no answer has come within ${waitMsMax} ms`);
+      const { promise: timeout, resolve } = Promise.withResolvers<void>();
+      const timer = clock.after(leftMs, resolve);
+      await Promise.race([error.arrival, timeout]);
+      timer.cancel();
+    }
+  }
+}
+
+function reportedFailure(
+  shared: Shared,
+  { partition, reason, segment }: Stored & { reason: string },
+  use: () => unknown,
+): UnavailableError {
+  const { name } = partition, { number, stored } = segment;
+  const isCurrent = () => {
+    const now = shared.metadata().partitions.get(name);
+    const range = now && foldedRangeOf(now, number),
+      entry = range ?? (now && segmentOf(now, number));
+    // The digest of a range is that of its manifest.
+    const isSame = range === undefined || isFolded(segment)
+      ? entry?.sha256 === segment.sha256
+      : true;
+    return isSame && entry?.stored === stored;
+  };
+  const retry = () =>
+    attempt(shared, { partition, segment, isImpatient: false, isRetry: true }, use);
+  shared.outcomes?.failed(
+    { partition: name, segment: number, isCurrent, retry },
+    new Error(reason),
+  );
+  return new UnavailableError(
+    `segment ${number} of ${name} can't be read from the bucket now: ${reason}`,
+  );
 }
 
 /** The object that metadata says the bucket has. */
@@ -153,46 +229,14 @@ class BucketLog implements StoredLog {
     });
   }
 
-  /** Calls `use` until the cache has all that it needs. */
-  async #attempt<T>(use: (object: CachedObject) => T, isRetry = false): Promise<T> {
-    const { cache, clock, outcomes, waitMsMax } = this.#shared;
-    const failed = (reason: string) =>
-      isRetry ? new UnavailableError(reason) : this.#failed(reason, use);
-    for (const deadlineMs = clock.nowMs() + waitMsMax;;) {
-      try {
-        const object = cache.index(this.#object)?.take(this.#shared.waitMsMax);
-        if (object === undefined) throw cache.noRoom();
-        mustFit(object.digest, this.#stored.segment);
-        const result = use(object);
-        outcomes?.succeeded();
-        return result;
-      } catch (error) {
-        if (!(error instanceof UnavailableError)) throw error;
-        if (!(error instanceof NotYetError)) throw failed(error.message);
-        if (this.#isImpatient && !isRetry) throw error;
-        const leftMs = deadlineMs - clock.nowMs();
-        if (leftMs <= 0) throw failed(`no answer has come within ${waitMsMax} ms`);
-        const { promise: timeout, resolve } = Promise.withResolvers<void>();
-        const timer = clock.after(leftMs, resolve);
-        await Promise.race([error.arrival, timeout]);
-        timer.cancel();
-      }
-    }
-  }
-
-  #failed(reason: string, use: (object: CachedObject) => unknown): UnavailableError {
-    const { metadata, outcomes } = this.#shared, { partition: { name }, segment } = this.#stored;
-    const { number, stored } = segment;
-    const isCurrent = () => {
-      const partition = metadata().partitions.get(name);
-      return partition !== undefined && segmentOf(partition, number) === segment &&
-        segment.stored === stored;
-    };
-    const retry = () => this.#attempt(use, true);
-    outcomes?.failed({ partition: name, segment: number, isCurrent, retry }, new Error(reason));
-    return new UnavailableError(
-      `segment ${number} of ${name} can't be read from the bucket now: ${reason}`,
-    );
+  #attempt<T>(use: (object: CachedObject) => T): Promise<T> {
+    const { cache, waitMsMax } = this.#shared;
+    return attempt(this.#shared, { ...this.#stored, isImpatient: this.#isImpatient }, () => {
+      const object = cache.index(this.#object)?.take(waitMsMax);
+      if (object === undefined) throw cache.noRoom();
+      mustFit(object.digest, this.#stored.segment);
+      return use(object);
+    });
   }
 
   #window(object: CachedObject, block: number): Window {
@@ -244,9 +288,18 @@ class BucketLog implements StoredLog {
       leftBytes -= WINDOW_BYTES_MIN;
       const end = segment.baseOffset + segment.count!;
       if (!goesOn || end < firstOffsetOf(partition)) return;
-      segment = segmentAt(partition, end);
-      if (!isReleased(segment)) return;
+      const next = this.#segmentAhead(end);
+      if (next === undefined || !isReleased(next)) return;
+      segment = next;
     }
+  }
+
+  /** `undefined`: its manifest is on its way. */
+  #segmentAhead(offset: number): SegmentInfo | undefined {
+    const { partition } = this.#stored, range = segmentAt(partition, offset);
+    if (!isFolded(range)) return range;
+    const manifest = this.#shared.cache.manifest(manifestObjectOf({ partition, range }))?.value;
+    return manifest?.segmentsOf(range).at(offset);
   }
 }
 

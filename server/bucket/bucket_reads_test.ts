@@ -4,7 +4,7 @@ import { creation, registration, sealing, stateAfter } from "../../tests/helpers
 import { SeededRandom, SimBucket, SimClock } from "../../tests/sim/world/mod.ts";
 import { concatBytes } from "../../world/mod.ts";
 import { NotYetError } from "../replication/mod.ts";
-import { storedLogsOf, storedObjectOf } from "./bucket_reads.ts";
+import { bucketReadsOf, storedObjectOf } from "./bucket_reads.ts";
 import { DataObjectWriter } from "./data_object.ts";
 import { segmentIdOf } from "./names.ts";
 import { checkedIndexOf } from "./object_check.ts";
@@ -57,7 +57,8 @@ async function setUp(
     segment.sha256 = writer.sha256;
   }
   bucket.latencyMs = { min: 25, max: 25 };
-  const logs = storedLogsOf({ store, crc32c, clock, metadata: () => state, outcomes: null });
+  const logs =
+    bucketReadsOf({ store, crc32c, clock, metadata: () => state, outcomes: null }).storedLogs;
   const open = (segment = 1, isImpatient = false) =>
     logs({ partition: "t", segment }, { isImpatient })!;
   const gets = () => bucket.requests["get"] ?? 0;

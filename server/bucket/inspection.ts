@@ -5,6 +5,7 @@
  * | ------- | -------------------------- |
  * | the restore point and its snapshot | all bytes |
  * | segments | each one is listed, readable and long enough |
+ * | folded ranges | all bytes of the manifest, and its segments as above |
  * | tail objects | their indexes cover the other segments without a gap. An unchanged object's index is read only once |
  * | a random sample of both | the checksums of its blocks. The sample of a small backup is the whole backup |
  *
@@ -12,7 +13,7 @@
  */
 
 import { listObjects, MalformedError, type ObjectInfo } from "../../world/mod.ts";
-import { type PartitionInfo, type SegmentInfo, segmentOf } from "../metadata/mod.ts";
+import { isFolded, type PartitionInfo, type SegmentInfo, segmentOf } from "../metadata/mod.ts";
 import type { FolderContext } from "./backup_calls.ts";
 import { reportConflict } from "./claims.ts";
 import {
@@ -23,9 +24,12 @@ import {
   readTailIndex,
   ReplacedObjectError,
 } from "./data_object.ts";
+import { FoldedLogs } from "./folded_logs.ts";
 import { inLanes } from "./lanes.ts";
+import { type Folded, manifestObjectOf, readRange } from "./manifest.ts";
 import { type MomentPartition, readChecksum } from "./moment.ts";
 import {
+  parseManifestName,
   parseSegmentObjectName,
   parseTailName,
   type SegmentId,
@@ -33,6 +37,7 @@ import {
   segmentObjectName,
 } from "./names.ts";
 import { isUnusable } from "./object_check.ts";
+import { listEntries, listUnfolded } from "./segment_listing.ts";
 import type { Surveyed } from "./survey.ts";
 import { gapsIn, infoOf } from "./sweep.ts";
 import { Upload } from "./uploads.ts";
@@ -89,7 +94,9 @@ export class Inspector {
     this.#context = context;
     this.#signal = signal;
     // A sample would hardly find them again.
-    for (const name of context.metadata.state.backup.missing) this.#damaged.set(name, null);
+    for (const name of context.metadata.state.backup.missing) {
+      if (parseManifestName(name) === null) this.#damaged.set(name, null);
+    }
   }
 
   /** Whether the object had a wrong checksum when it was read last. */
@@ -111,9 +118,11 @@ export class Inspector {
     }
     const sample = new Sample(this.#context);
     const tails = await this.#listTails(sample), listed = await this.#listSegments(sample);
+    const absent = await this.#listRanges(sample);
     await this.#readSample(sample);
     await this.#indexTails(tails);
     await this.#findStored(listed, findings);
+    await this.#findFolded(absent, findings);
     await this.#findGaps(point, findings);
     if (findings.gaps.length === 0) return findings;
     // A sweep may replace listed objects with reduced copies for a long time, so a second inspection would miss others.
@@ -149,15 +158,58 @@ export class Inspector {
       ({ segments }) => segments.forEach(({ stored }) => folders.add(stored ?? own)),
     );
     for (const folder of folders) {
-      for await (const object of listObjects(store, `${folder}/segments/`)) {
+      await listUnfolded({ store, folder }, metadata.state.partitions.values(), (object) => {
         this.#signal.throwIfAborted();
         const id = parseSegmentObjectName(object.name), segment = id && infoOf(metadata.state, id);
-        if (!segment || (segment.stored ?? own) !== folder || !mayHold(object, segment)) continue;
+        if (!segment || (segment.stored ?? own) !== folder || !mayHold(object, segment)) return;
         listed.add(segment);
         sample.offer(object.name);
-      }
+      });
     }
     return listed;
+  }
+
+  /** Returns the names of the manifests and the folded segments that the bucket lacks. It holds a few ranges at a time. */
+  async #listRanges(sample: Sample): Promise<string[]> {
+    const absent: string[] = [];
+    const ranges = this.#context.metadata.state.partitions.values().flatMap((partition) =>
+      partition.segments.filter(isFolded).map((range) => ({ partition, range }))
+    );
+    await inLanes(ranges, async (folded) => {
+      this.#signal.throwIfAborted();
+      if (absent.length < DAMAGED_MAX) absent.push(...await this.#absentOf(folded, sample));
+    });
+    return absent;
+  }
+
+  async #absentOf(folded: Folded, sample: Sample): Promise<string[]> {
+    const { clock, store } = this.#context, { partition, range } = folded;
+    const folder = range.stored!, absent: string[] = [];
+    const segments = await unlessUnusable(readRange(this.#context, folded));
+    if (segments === null) return [manifestObjectOf(folded, folder).name];
+    const listed = await listEntries({ store, folder }, { partition, entries: [range] });
+    await clock.turns.next("background");
+    for (const segment of segments.all()) {
+      const name = segmentObjectName(folder, segmentIdOf(partition, segment));
+      // A list may lack the newest objects.
+      if (mayHold(listed.get(name) ?? await store.head(name), segment)) sample.offer(name);
+      else absent.push(name);
+    }
+    return absent;
+  }
+
+  /** Adds those of the absent and the damaged objects that a folded range still needs. */
+  async #findFolded(absent: readonly string[], { missing }: Findings): Promise<void> {
+    const { state } = this.#context.metadata, logs = new FoldedLogs(this.#context, state);
+    for (const name of new Set([...absent, ...this.#damaged.keys()])) {
+      if (missing.length >= DAMAGED_MAX) return;
+      const manifest = parseManifestName(name), id = parseSegmentObjectName(name);
+      const folder = manifest === null
+        ? id && (await logs.find(id))?.stored
+        : state.partitions.get(manifest.partition)?.segments
+          .find(({ sha256 }) => sha256 === manifest.sha256)?.stored;
+      if (folder && name.startsWith(`${folder}/`)) missing.push(name);
+    }
   }
 
   async #readSample({ names }: Sample): Promise<void> {
@@ -203,7 +255,9 @@ export class Inspector {
   async #blocksOf(name: string): Promise<readonly Block[]> {
     const id = parseSegmentObjectName(name);
     if (id === null) return await readTailIndex(this.#context, name);
-    const { sha256 = null, stored = null } = infoOf(this.#context.metadata.state, id) ?? {};
+    const { state } = this.#context.metadata;
+    const segment = infoOf(state, id) ?? await new FoldedLogs(this.#context, state).find(id);
+    const { sha256 = null, stored = null } = segment ?? {};
     const object = { name, sha256: stored === null ? null : sha256 };
     return (await readSegmentIndex(this.#context, object)).blocks;
   }
@@ -268,7 +322,9 @@ export class Inspector {
       !listed.has(segment) ||
       (this.#damaged.size > 0 && this.#damaged.has(this.#objectOf(partition, segment)));
     await clock.turns.forEach(metadata.state.partitions.values(), async (partition) => {
-      const suspects = partition.segments.filter((s) => s.stored && isSuspect(partition, s));
+      const suspects = partition.segments.filter((s) =>
+        s.stored && !isFolded(s) && isSuspect(partition, s)
+      );
       for (const segment of suspects) {
         const isOffloaded = segment.replicas.length === 0;
         if (isOffloaded && missing.length >= DAMAGED_MAX) continue;

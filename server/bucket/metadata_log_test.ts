@@ -5,28 +5,33 @@ import type { BackupContext } from "./backup_calls.ts";
 import { MetadataLog } from "./metadata_log.ts";
 import { encodeSnapshotObject } from "./moment.ts";
 
-/** Makes a snapshot of 1,000 partitions. In so many of its first pauses, the first partition gets a new segment. */
+/** Makes a snapshot of 1,000 partitions. In so many of its first pauses, the last partition gets a new segment. */
 async function pausesOfSnapshot(commands: number): Promise<number> {
   const machine = new MetadataMachine(), { state } = machine;
   const partitions = Array(1000).fill({ leader: 1, replicas: [1] });
   machine.apply(1, encodeCommand(creation([1], { partitions })));
+  const partition = [...state.partitions.keys()].at(-1)!;
   let pauses = 0;
   const next = () => {
     if (++pauses <= commands) {
-      assert.deepEqual(machine.apply(1 + pauses, encodeCommand(sealing(pauses, 1))), { ok: true });
+      assert.deepEqual(
+        machine.apply(1 + pauses, encodeCommand({ ...sealing(pauses, 1), partition })),
+        { ok: true },
+      );
     }
     return Promise.resolve();
   };
   const context = { clock: { turns: { next } }, machine, metadata: { state } };
-  const { index, object } = await new MetadataLog(context as unknown as BackupContext).begin(0);
-  assert.equal(index, machine.index);
-  assert.deepEqual(object, encodeSnapshotObject(encodeSnapshot(state)));
+  const log = new MetadataLog(context as unknown as BackupContext), before = encodeSnapshot(state);
+  const snapshot = await log.begin(0);
+  assert.equal(snapshot.index, 1);
+  assert.deepEqual(snapshot.object, encodeSnapshotObject(before));
+  assert.equal(log.commandsSince(snapshot).length, Math.min(commands, pauses));
   return pauses;
 }
 
 Deno.test("MetadataLog.begin() pauses, and its snapshot is of one state whatever happens meanwhile", async () => {
   const pauses = await pausesOfSnapshot(0);
   assert.ok(pauses > 4);
-  assert.equal(await pausesOfSnapshot(2), pauses + 2);
-  assert.equal(await pausesOfSnapshot(Infinity), 4);
+  assert.equal(await pausesOfSnapshot(Infinity), pauses);
 });

@@ -18,6 +18,7 @@ import {
   ByteReader,
   bytes,
   ByteWriter,
+  type Clock,
   GET_BYTES_MAX,
   isObjectStoreError,
   list,
@@ -35,9 +36,11 @@ import {
 import {
   decodeCommand,
   decodeSnapshot,
+  decodeSnapshotInSteps,
   type MetadataState,
   parsePartitionName,
   partitionName,
+  resultInTurns,
 } from "../metadata/mod.ts";
 import { BUCKET_FORMAT, mustKnowFormat, type ObjectSource } from "./data_object.ts";
 import { mustBeValidMoment, mustBeValidState } from "./moment_checks.ts";
@@ -176,17 +179,19 @@ export function encodeSnapshotObject(snapshot: Uint8Array): Uint8Array {
 }
 
 /**
- * Reads metadata as it was before the moment's step 1. The moment's commands behind `indexBefore` take it to step 3.
+ * Reads metadata as it was before the moment's step 1; with a clock, in several turns. The moment's commands behind `indexBefore` take it to step 3.
  *
  * @throws {ObjectStoreError | MalformedError}
  */
 export async function readStateBefore(
-  source: ObjectSource,
+  source: ObjectSource & { clock?: Clock },
   { folder, moment }: { folder: string; moment: Moment },
 ): Promise<MetadataState> {
   const name = snapshotObjectName(folder, moment.snapshotIndex);
   const reader = await readChecked(source, { name, bytesMax: GET_BYTES_MAX });
-  const state = decodeSnapshot(reader.rest());
+  const state = source.clock === undefined
+    ? decodeSnapshot(reader.rest())
+    : await resultInTurns(decodeSnapshotInSteps(reader.rest()), source.clock);
   mustBeValidState(state);
   for (const { bytes, index } of moment.commands) {
     if (index <= moment.indexBefore) state.apply(decodeCommand(bytes), []);

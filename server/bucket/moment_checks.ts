@@ -7,7 +7,14 @@
  */
 
 import { isObjectName, MalformedError } from "../../world/mod.ts";
-import { type MetadataState, type PartitionInfo, SEGMENT_NUMBER_MAX } from "../metadata/mod.ts";
+import {
+  isReleased,
+  lastNumberOf,
+  MANIFEST_SEGMENTS_MAX,
+  type MetadataState,
+  type PartitionInfo,
+  SEGMENT_NUMBER_MAX,
+} from "../metadata/mod.ts";
 import type { Answer, Moment } from "./moment.ts";
 import { parseTailName } from "./names.ts";
 
@@ -49,12 +56,20 @@ function mustBeValidPartition({ name, segments }: PartitionInfo): void {
   ) {
     throw invalid("open segment of the partition", name);
   }
-  for (const [at, { count, length, number, sha256, stored }] of segments.entries()) {
+  for (const [at, segment] of segments.entries()) {
+    const { count, length, manifest, number, sha256, stored } = segment;
+    const isRange = manifest !== undefined && isReleased(segment) && count !== null &&
+      manifest.segmentCount >= 1 && manifest.segmentCount <= MANIFEST_SEGMENTS_MAX &&
+      number + manifest.segmentCount - 1 <= manifest.lastNumber;
+    if (manifest !== undefined && !isRange) throw invalid("folded range of the partition", name);
     if (stored !== null && (!isObjectName(stored) || stored.includes("/") || sha256 === null)) {
       throw invalid("folder", stored);
     }
     const next = segments[at + 1];
-    if (next !== undefined && (count === null || count > length! || number >= next.number)) {
+    if (
+      next !== undefined &&
+      (count === null || count > length! || lastNumberOf(segment) >= next.number)
+    ) {
       throw invalid("sealed segment of the partition", name);
     }
   }

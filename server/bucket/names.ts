@@ -9,6 +9,7 @@
  * | `claims/closed` | empty: no cluster writes or deletes here any more |
  * | `probes/n2-6f3a91c0` | a node epoch was here. The other nodes look for it |
  * | `segments/orders~1/3/0000000057-4711000-0` | a sealed segment: topic~first segment, partition, number-base offset-generation |
+ * | `manifests/orders~1/3/0000000012-9f86…0a08` | a segment manifest: topic~first segment, partition, sequence number-SHA-256 |
  * | `tail/minutes/2026-12-22/100107000-n2-6f3a91c0-481` | what many segments got between two moments |
  * | `tail/days/2026-12-22/100107000-n2-6f3a91c0-482` | the same once more, for a day |
  * | `tail/days/2026-12-22/100107000-n2-6f3a91c0-482-r7` | the 7 pieces that are left of it, or of a `minutes` object |
@@ -39,6 +40,12 @@ export interface SegmentId extends PartitionId {
   readonly generation: number;
 }
 
+/** A segment manifest. See `ManifestInfo`. */
+export interface ManifestId extends PartitionId {
+  readonly sequence: number;
+  readonly sha256: string;
+}
+
 /** The records between two positions of a segment's log of generation 0. */
 export interface PieceId extends PartitionId {
   readonly segment: number;
@@ -64,6 +71,8 @@ export interface MomentName {
 const PARTITION = String.raw`(internal/)?([^/~]+)~(\d+)/(\d+)/(\d+)-(\d+)-(\d+)$`;
 const SEGMENT_NAME = new RegExp(`^[^/]+/segments/${PARTITION}`);
 const PIECE_NAME = new RegExp(`^[^/]+/tail/pieces/${PARTITION}`);
+const MANIFEST_NAME =
+  /^[^/]+\/manifests\/(internal\/)?([^/~]+)~(\d+)\/(\d+)\/(\d+)-([0-9a-f]{64})$/;
 const TIME = /^[^/]+\/\w+\/(\d{4}-\d\d-\d\d)\/(\d\d)(\d\d)(\d\d)(\d{3})/;
 const MOMENT_NAME = /^[^/]+\/moments\/[^/]+\/\d{9}-(\d+)-(\d+)-(n\d+-[0-9a-f]+)(-partial)?$/;
 
@@ -96,6 +105,37 @@ export function segmentObjectName(folder: string, id: SegmentId): string {
 export function parseSegmentObjectName(name: string): SegmentId | null {
   const parsed = parseSegmentPath(SEGMENT_NAME.exec(name));
   return parsed && { ...parsed.id, baseOffset: parsed.a, generation: parsed.b };
+}
+
+/** What the names of all segments of the partition's topic begin with. */
+export function topicPrefixOf(
+  folder: string,
+  { bornSegment, name }: { name: string; bornSegment: number },
+): string {
+  const { prefix } = segmentNamesFrom(folder, { partition: name, bornSegment, segment: 0 });
+  return prefix.replace(/\d+\/$/, "");
+}
+
+/** How to list the objects of a partition from this segment on. */
+export function segmentNamesFrom(
+  folder: string,
+  id: PartitionId & { segment: number },
+): { prefix: string; after: string } {
+  const after = `${folder}/segments/${segmentPath(id)}`;
+  return { prefix: after.slice(0, after.lastIndexOf("/") + 1), after };
+}
+
+/** The object of a segment manifest. */
+export function manifestObjectName(folder: string, id: ManifestId): string {
+  return `${folder}/manifests/${segmentPath({ ...id, segment: id.sequence })}-${id.sha256}`;
+}
+
+/** The inverse of {@link manifestObjectName}; `null` for any other name. */
+export function parseManifestName(name: string): ManifestId | null {
+  const match = MANIFEST_NAME.exec(name), parsed = parseSegmentPath(match);
+  if (parsed === null) return null;
+  const { segment: sequence, ...partition } = parsed.id;
+  return { ...partition, sequence, sha256: match![6]! };
 }
 
 /** What names the object of one of a partition's segments. */

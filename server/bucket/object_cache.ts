@@ -1,5 +1,5 @@
 /**
- * What a node keeps of segments' objects: their indexes, and windows of adjacent blocks. Each is fetched once for all who read
+ * What a node keeps of segments' objects: their indexes, their manifests, and windows of adjacent blocks. Each is fetched once for all who read
  * there. Nothing here waits: a call begins the request, and throws a `NotYetError`.
  *
  * @module
@@ -16,6 +16,7 @@ import {
   type SegmentIndex,
   type SegmentObject,
 } from "./data_object.ts";
+import { Manifest, type ManifestObject, readManifest } from "./manifest.ts";
 
 /** A window that is read ahead ends with the block that takes it to so many bytes. */
 export const WINDOW_BYTES = 4 * 1024 * 1024;
@@ -100,13 +101,15 @@ export interface CachedObject extends SegmentIndex {
   readonly windows: Map<number, Window>;
 }
 
+type Index = CachedObject | Manifest;
+
 /** One per node. */
 export class ObjectCache {
   readonly #source: ObjectSource;
   readonly #clock: Clock;
   readonly #bytesMax: number;
   /** Both are in the order of their last use. */
-  readonly #indexes: Map<string, { load: Load<CachedObject>; heldBytes: number }> = new Map();
+  readonly #indexes: Map<string, { load: Load<Index>; heldBytes: number }> = new Map();
   readonly #windows: Set<Window> = new Set();
   #indexBytes = 0;
   #indexLoads = 0;
@@ -122,25 +125,37 @@ export class ObjectCache {
 
   /** The request for the object's index, which begins now if there is none. `null`: too many are on their way. */
   index({ name, sha256 }: SegmentObject): Load<CachedObject> | null {
+    return this.#load(name, async (): Promise<CachedObject> => {
+      const index = await readSegmentIndex(this.#source, { name, sha256 });
+      return { ...index, name, windows: new Map() };
+    });
+  }
+
+  /** The same for a segment manifest. It counts as an index. */
+  manifest(object: ManifestObject): Load<Manifest> | null {
+    return this.#load(object.name, () => readManifest(this.#source, object));
+  }
+
+  #load<T extends Index>(name: string, read: () => Promise<T>): Load<T> | null {
     if (this.#indexes.get(name)?.load.isOver) this.#dropIndex(name);
     const known = this.#indexes.get(name);
     if (known !== undefined) {
       this.#indexes.delete(name);
       this.#indexes.set(name, known);
-      return known.load;
+      return known.load as Load<T>;
     }
     if (this.#indexLoads >= INDEX_LOADS_MAX) return null;
     this.#indexLoads++;
-    const request = readSegmentIndex(this.#source, { name, sha256 }).finally(() =>
-      this.#indexLoads--
-    );
-    const object = request.then((index): CachedObject => ({ ...index, name, windows: new Map() }));
-    const entry = { load: new Load(this.#clock, object), heldBytes: INDEX_BYTES.each };
+    const request = read().finally(() => this.#indexLoads--);
+    const entry = { load: new Load(this.#clock, request), heldBytes: INDEX_BYTES.each };
     this.#indexes.set(name, entry);
     this.#indexBytes += entry.heldBytes;
     entry.load.arrival.then(() => {
       if (this.#indexes.get(name) !== entry) return;
-      const bytes = INDEX_BYTES.block * (entry.load.value?.blocks.length ?? 0);
+      const index: Index | null = entry.load.value;
+      const bytes = index instanceof Manifest
+        ? index.lengthBytes
+        : INDEX_BYTES.block * (index?.blocks.length ?? 0);
       entry.heldBytes += bytes;
       this.#indexBytes += bytes;
       for (const oldest of this.#indexes.keys()) {
@@ -155,6 +170,7 @@ export class ObjectCache {
     const { heldBytes, load } = this.#indexes.get(name)!;
     this.#indexes.delete(name);
     this.#indexBytes -= heldBytes;
+    if (load.value instanceof Manifest) return;
     for (const window of load.value?.windows.values() ?? []) window.isSpent = true;
   }
 

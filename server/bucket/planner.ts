@@ -8,7 +8,7 @@
 import { CURSORS_TOPIC } from "../cursors/mod.ts";
 import { AssertionError, MalformedError, ObjectStoreError, sleep } from "../../world/mod.ts";
 import { type BackgroundJob, REQUEST_TIMEOUT_MS, UnavailableError } from "../common/mod.ts";
-import type { SegmentInfo } from "../metadata/mod.ts";
+import { isFolded, type SegmentInfo } from "../metadata/mod.ts";
 import type { FolderContext, LogEnd, ToldStatus } from "./backup_calls.ts";
 import { Claims, reportConflict } from "./claims.ts";
 import { MetadataLog, type Snapshot } from "./metadata_log.ts";
@@ -277,7 +277,9 @@ export class Planner {
     await clock.turns.forEach(moment.partitions, ({ bytes, name, second }) => {
       const info = metadata.state.partitions.get(name);
       for (const segment of info?.segments ?? []) {
-        if (segment.number > second.segment || segment.generation > 0) continue;
+        if (segment.number > second.segment || segment.generation > 0 || isFolded(segment)) {
+          continue;
+        }
         const end = segment.number === second.segment ? { ...second, bytes } : endOf(segment);
         if (segment.count !== null && !segment.mayHaveLost) {
           isAhead ||= segment.length! < end.position;

@@ -20,6 +20,7 @@ import {
 import type { BackgroundJob } from "../common/mod.ts";
 import {
   isBackedUp,
+  isManifestGone,
   type MetadataState,
   openSegmentOf,
   type PartitionInfo,
@@ -30,9 +31,11 @@ import type { FolderContext, LogEnd } from "./backup_calls.ts";
 import type { Claims } from "./claims.ts";
 import { type Piece, readSegmentIndex, readTailIndex } from "./data_object.ts";
 import { Deletions } from "./deletions.ts";
+import { FoldedLogs } from "./folded_logs.ts";
 import { inLanes } from "./lanes.ts";
 import { type ListedMoment, listMoments, readMoment, readStateBefore } from "./moment.ts";
 import {
+  parseManifestName,
   parseSegmentObjectName,
   parseTailName,
   type PieceId,
@@ -168,10 +171,11 @@ export class Sweeper {
   }
 
   /** Deletes all that has expired, except tail objects. Returns what {@link #expireMoments} does. */
-  async #deleteExpired(nowMs: number): Promise<MetadataState | null> {
+  async #deleteExpired(nowMs: number): Promise<FoldedLogs | null> {
     const { oldestName } = this.#parts.claims;
     const oldest = await this.#expireMoments(nowMs);
     if (oldest !== null) await this.#deleteSegments(oldest);
+    if (oldest !== null) await this.#deleteManifests(oldest.state);
     await this.#forEach(
       "claims/",
       ({ name }) => name < oldestName ? this.#deletions.add(name) : undefined,
@@ -242,7 +246,7 @@ export class Sweeper {
    * Deletes the moments that are no longer offered, and their snapshots. Returns the oldest metadata of all others; `null`:
    * a round that is in progress may have older metadata still.
    */
-  async #expireMoments(nowMs: number): Promise<MetadataState | null> {
+  async #expireMoments(nowMs: number): Promise<FoldedLogs | null> {
     const { folder, keepMs, roundMsMax, store } = this.#context;
     const moments = await listMoments(store, folder);
     // ⛔ M5. A round that can still write its moment began after this, and so did the last one that used its snapshot.
@@ -266,7 +270,7 @@ export class Sweeper {
           readStateBefore(this.#context, { folder, moment })
         ),
       );
-      if (state !== null) return state;
+      if (state !== null) return new FoldedLogs(this.#context, state);
       // Only this one shows that no round in progress is older.
       if (name === moments[first]!.name) break;
     }
@@ -274,14 +278,22 @@ export class Sweeper {
   }
 
   /** ⛔ Rule 7. What is gone in the oldest metadata stays gone, and what that doesn't know yet isn't gone. */
-  #deleteSegments(oldest: MetadataState): Promise<void> {
-    return this.#forEach("segments/", ({ name }) => {
+  #deleteSegments(oldest: FoldedLogs): Promise<void> {
+    return this.#forEach("segments/", async ({ name }) => {
       const id = parseSegmentObjectName(name);
-      return id !== null && oldest.isGone(id) ? this.#deletions.add(name) : undefined;
+      if (id !== null && await oldest.isGone(id)) await this.#deletions.add(name);
     });
   }
 
-  async #deleteTails(oldest: MetadataState | null): Promise<void> {
+  /** ⛔ F3. A manifest that a fold has replaced stays while an offered moment names it. */
+  #deleteManifests(oldest: MetadataState): Promise<void> {
+    return this.#forEach("manifests/", async ({ name }) => {
+      const id = parseManifestName(name);
+      if (id !== null && isManifestGone(oldest, id)) await this.#deletions.add(name);
+    });
+  }
+
+  async #deleteTails(oldest: FoldedLogs | null): Promise<void> {
     // ⛔ From a new list: a restore finds only what is listed.
     const larger = await this.#listLarger();
     const isInLarger = (piece: PieceId) => {
@@ -291,14 +303,16 @@ export class Sweeper {
     await this.#forEach("tail/", async ({ name }) => {
       const parsed = parseTailName(name);
       if (parsed === null || (parsed.kind === "pieces" && this.#isOpen(parsed.piece))) return;
-      const isGone = parsed.kind === "pieces" && oldest?.isGone(parsed.piece);
+      const isGone = parsed.kind === "pieces" && await oldest?.isGone(parsed.piece);
       const pieces = isGone ? [] : await this.#piecesOf(name);
       if (pieces === null) return;
       for (const piece of pieces) {
-        if (oldest?.isGone(piece) || (parsed.kind === "minutes" && isInLarger(piece))) continue;
+        if (await oldest?.isGone(piece) || (parsed.kind === "minutes" && isInLarger(piece))) {
+          continue;
+        }
         if (this.#isOpen(piece)) return;
         // ⛔ After a recovery that may have lost records, older moments have more of a segment than its object.
-        const sealedLength = oldest && infoOf(oldest, { ...piece, generation: 0 })?.length;
+        const sealedLength = oldest && infoOf(oldest.state, { ...piece, generation: 0 })?.length;
         if (await this.#lengthOf(piece) < Math.min(piece.to, sealedLength ?? Infinity)) return;
       }
       await this.#deletions.add(name);
@@ -306,7 +320,7 @@ export class Sweeper {
   }
 
   /** Removes the pieces that are gone from the shared objects that are left. Returns whether none remains. */
-  async #reduceTails(oldest: MetadataState): Promise<boolean> {
+  async #reduceTails(oldest: FoldedLogs): Promise<boolean> {
     let isDone = true;
     const unreadable: Error[] = [];
     // One at a time: the store holds a whole copy in memory while it writes it.
@@ -319,8 +333,16 @@ export class Sweeper {
     };
     const reduce = async ({ name }: ObjectInfo) => {
       const pieces = await readTailIndex(this.#context, name).catch(onError) ?? [];
-      const kept = pieces.filter((piece) => !oldest.isGone(piece));
+      const areGone: (boolean | null)[] = [];
+      for (const piece of pieces) areGone.push(await oldest.isGone(piece));
+      const kept = pieces.filter((_, at) => !areGone[at]);
       if (kept.length === pieces.length || kept.length === 0) return;
+      // ⛔ A copy that keeps a piece which is gone could get the name of another copy: see `reducedTailName`.
+      if (areGone.includes(null)) {
+        return onError(
+          new MalformedError(`${name} has pieces of a range whose manifest can't be read`),
+        );
+      }
       const reduction = reducing.then(async () => {
         await this.#mustGoOn();
         return await reduceTail(this.#context, { name, kept }).catch(onError);

@@ -1,7 +1,7 @@
 /**
  * Moves the last copy of a segment: each leader releases what the local retention of its partitions no longer keeps on the
  * disks, and after a restore the Raft leader's node has the bucket copy the old cluster's objects to this one's folder.
- * The way back to the disks is a repair.
+ * The way back to the disks is a repair. The passes of `folding.ts` run here, too.
  *
  * @module
  */
@@ -21,12 +21,13 @@ import {
 } from "../common/mod.ts";
 import {
   backupFolderOf,
+  type FoldedRange,
+  isFolded,
   isPinned,
   isReleased,
   localRetentionOf,
   type Metadata,
   type PartitionInfo,
-  type SegmentInfo,
 } from "../metadata/mod.ts";
 import {
   type Digest,
@@ -41,6 +42,8 @@ import {
 } from "../replication/mod.ts";
 import { mustFit } from "./bucket_reads.ts";
 import { ReplacedObjectError } from "./data_object.ts";
+import { type Due, Folding, type FoldingParts, ReportedError } from "./folding.ts";
+import { manifestObjectOf, readRange } from "./manifest.ts";
 import { segmentIdOf, segmentObjectName } from "./names.ts";
 import { checkedIndexOf, type CheckSource, isUnusable, mustBeReadable } from "./object_check.ts";
 
@@ -55,8 +58,8 @@ const LOOK_AGE_MS_MAX = 30_000;
 const MISSING = { kind: "storeSegments", folder: null } as const;
 
 /** What the tiers are made from. */
-export interface TiersParts extends CheckSource {
-  store: Pick<ObjectStore, "copy" | "get" | "head">;
+export interface TiersParts extends CheckSource, FoldingParts {
+  store: Pick<ObjectStore, "copy" | "get" | "head" | "put">;
   clusterId: string;
   metadata: Pick<Metadata, "propose" | "refresh" | "state">;
   segments: Pick<Segments, "led">;
@@ -73,18 +76,12 @@ export interface TiersParts extends CheckSource {
   everyMs: number;
 }
 
-/** A segment that something is to be done for. */
-interface Due {
-  readonly partition: PartitionInfo;
-  readonly segment: SegmentInfo;
-}
-
 /** A regular pass over segments. */
 interface Pass {
   readonly impact: string;
   readonly job: BackgroundJob;
   readonly find: () => Promise<Due[]>;
-  readonly work: (due: Due) => Promise<void>;
+  readonly work: (due: Due, job: BackgroundJob) => Promise<void>;
 }
 
 /** One per node that has a bucket. */
@@ -93,10 +90,13 @@ export class Tiers {
   readonly #passes: readonly Pass[];
   /** The folder that has all objects. Only a restore and a move leave objects elsewhere, and both change the folder. */
   #completeFolder: string | null = null;
+  /** By the name of a manifest whose range is being copied: the number of the first segment that isn't. */
+  readonly #copiedBefore: Map<string, number> = new Map();
   #isStopped = false;
 
   constructor(parts: TiersParts) {
     this.#parts = parts;
+    const folding = new Folding(parts);
     this.#passes = [{
       name: "offload",
       impact: "segments stay on the disks",
@@ -106,12 +106,32 @@ export class Tiers {
       name: "restored-object-copy",
       impact: "objects stay in the folder that the cluster was restored from",
       find: () => this.#findInOtherFolders(),
-      work: (due: Due) => this.#copy(due),
-    }].map(({ find, impact, name, work }) => {
+      work: (due: Due, job: BackgroundJob) => this.#copy(due, job),
+    }, {
+      name: "fold",
+      impact: "offloaded segments stay in metadata, which grows",
+      find: () => folding.findFoldable(this.#folder),
+      work: async (due: Due) => {
+        this.#mustOwnSharedFolder();
+        await folding.fold(due, this.#folder);
+      },
+    }, {
+      name: "unfold",
+      impact: "folded segments don't return to the disks, and their topics aren't compacted",
+      severity: "error" as const,
+      find: () => folding.findNeeded(),
+      work: (due: Due) => folding.unfold(due),
+    }, {
+      name: "folded-retention",
+      impact: "expired and trimmed segments stay in the bucket",
+      severity: "error" as const,
+      find: () => folding.findExpired(),
+      work: (due: Due) => folding.trim(due),
+    }].map(({ find, impact, name, severity = "note" as const, work }) => {
       const advice = 'It tries again by itself. See "Old data" in OPERATIONS.md';
       // Two failures in a row count. A single one is usual when nodes come and go.
       const graceMs = parts.everyMs / 2;
-      const job = parts.jobs.register({ name, impact, advice, severity: "note", graceMs });
+      const job = parts.jobs.register({ name, impact, advice, severity, graceMs });
       return { impact, job, find, work };
     });
   }
@@ -145,7 +165,7 @@ export class Tiers {
       for (const [subject, due] of all) {
         if (this.#isStopped || isDown) return;
         if (job.isBackingOff(subject, backoff) && !isBucketDown(subject)) continue;
-        await job.run(() => work(due), subject);
+        await job.run(() => work(due, job), subject);
         isDown ||= isBucketDown(subject);
       }
     };
@@ -180,14 +200,11 @@ export class Tiers {
    * 3. In June the local retention ends, and the last replicas would go.
    */
   async #release(due: Due): Promise<void> {
-    const { clock, logger, metadata, sharingProblem } = this.#parts, folder = this.#folder;
+    const { clock, logger, metadata } = this.#parts, folder = this.#folder;
     const { partition, segment } = due;
     const target = targetOf(partition.name, segment);
     if (isReleased(segment) || segment.stored !== folder || metadata.state.isGone(target)) return;
-    // ⛔ Rule 12. The other cluster's sweep goes on until its next cycle finds the folder closed.
-    if (metadata.state.backup.conflict !== null) throw new ReportedError("the backup has stopped");
-    const problem = sharingProblem();
-    if (problem !== null) throw new ReportedError(problem);
+    this.#mustOwnSharedFolder();
     const name = segmentObjectName(folder, segmentIdOf(partition, segment));
     const { sha256 } = segment;
     const { digest } = await checkedIndexOf(this.#parts, { name, sha256 }).catch(async (error) => {
@@ -201,6 +218,15 @@ export class Tiers {
     if (clock.nowMs() - lookedMs > LOOK_AGE_MS_MAX) throw new ReportedError("the bucket is slow");
     await this.#propose({ kind: "releaseSegments", folder }, due);
     logger.log("debug", "a segment has left the disks", { ...target });
+  }
+
+  /** Call it before an object becomes the only copy of something. */
+  #mustOwnSharedFolder(): void {
+    const { metadata, sharingProblem } = this.#parts;
+    // ⛔ Rule 12. The other cluster's sweep goes on until its next cycle finds the folder closed.
+    if (metadata.state.backup.conflict !== null) throw new ReportedError("the backup has stopped");
+    const problem = sharingProblem();
+    if (problem !== null) throw new ReportedError(problem);
   }
 
   /** ⛔ With two replicas, if two are there: one of them may be the uploader's, which is equal in any case. */
@@ -242,31 +268,71 @@ export class Tiers {
         if ((segment.stored ?? own) !== own) found.push({ partition, segment });
       }
     });
-    if (found.length === 0) this.#completeFolder = own;
+    if (found.length === 0) {
+      this.#completeFolder = own;
+      this.#copiedBefore.clear();
+    }
     // Those without replicas first: the old cluster may still run, and delete them.
     return found.sort((a, b) => a.segment.replicas.length - b.segment.replicas.length);
   }
 
   /** ⛔ After this the old folder may be deleted. So the copy is checked as before a release. */
-  async #copy(due: Due): Promise<void> {
-    const { isRaftLeader, metadata, store } = this.#parts, own = this.#folder;
-    const { partition, segment } = due,
-      id = segmentIdOf(partition, segment),
-      { sha256, stored: folder } = segment;
+  async #copy(due: Due, job: BackgroundJob): Promise<void> {
+    const { isRaftLeader, metadata } = this.#parts, own = this.#folder;
+    const { partition, segment } = due, { stored: folder } = segment;
     if (!isRaftLeader() || folder === null || folder === own) return;
-    if (metadata.state.isGone(id)) return;
-    const name = segmentObjectName(own, id);
-    await store.copy(segmentObjectName(folder, id), name).catch((error) => {
-      // An earlier attempt may have copied it.
-      if (!isUnusable(error)) throw error;
-    });
+    if (isFolded(segment)) return await this.#copyRange({ partition, range: segment, own }, job);
+    if (metadata.state.isGone(segmentIdOf(partition, segment))) return;
     try {
-      mustFit((await checkedIndexOf(this.#parts, { name, sha256 })).digest, segment);
+      await this.#copySegment(due, own);
     } catch (error) {
       if (!needsUpload(error) || isReleased(segment)) throw error;
       return await this.#propose(MISSING, due);
     }
     await this.#propose({ kind: "storeSegments", folder: own }, due);
+  }
+
+  /** ⛔ F6. The range moves only when its manifest and all its segments are in the new folder. */
+  async #copyRange(
+    { own, ...folded }: { partition: PartitionInfo; range: FoldedRange; own: string },
+    job: BackgroundJob,
+  ): Promise<void> {
+    const { isRaftLeader, metadata } = this.#parts, { partition, range } = folded;
+    const isGone = (number: number) =>
+      metadata.state.isGone({ partition: partition.name, segment: number });
+    if (isGone(range.manifest.lastNumber)) return;
+    const { name } = manifestObjectOf(folded, own), failures: unknown[] = [];
+    await this.#copyObject(manifestObjectOf(folded).name, name);
+    for (const segment of (await readRange(this.#parts, folded, own)).all()) {
+      if (this.#isStopped || !isRaftLeader()) return;
+      if (segment.number < (this.#copiedBefore.get(name) ?? 0) || isGone(segment.number)) continue;
+      // One lost object doesn't keep the others in a folder that may be deleted.
+      await this.#copySegment({ partition, segment }, own).catch((error) => {
+        if (!isUnusable(error)) throw error;
+        failures.push(error);
+      });
+      if (failures.length === 0) this.#copiedBefore.set(name, segment.number + 1);
+      job.progressed();
+    }
+    if (failures.length > 0) throw failures[0];
+    // Retention may have trimmed the first segments meanwhile.
+    const segment = { ...range, number: range.manifest.lastNumber };
+    await this.#propose({ kind: "storeSegments", folder: own }, { partition, segment });
+    this.#copiedBefore.delete(name);
+  }
+
+  async #copySegment({ partition, segment }: Due, own: string): Promise<void> {
+    const id = segmentIdOf(partition, segment), name = segmentObjectName(own, id);
+    const { sha256, stored } = segment;
+    await this.#copyObject(segmentObjectName(stored!, id), name);
+    mustFit((await checkedIndexOf(this.#parts, { name, sha256 })).digest, segment);
+  }
+
+  async #copyObject(from: string, to: string): Promise<void> {
+    await this.#parts.store.copy(from, to).catch((error) => {
+      // An earlier attempt may have copied it.
+      if (!isUnusable(error)) throw error;
+    });
   }
 
   #propose(
@@ -288,9 +354,6 @@ function subjectOf({ partition, segment }: Due): string {
 function needsUpload(error: unknown): boolean {
   return isUnusable(error) && !(error instanceof ReplacedObjectError);
 }
-
-/** Its message names no topic, so everybody who may ask `check` may see it. */
-class ReportedError extends Error {}
 
 function reasonOf(error: unknown): string {
   if (error instanceof ReportedError) return error.message;

@@ -54,6 +54,8 @@ export interface NodeConfig {
   durability: Durability;
   /** An open segment with so many entries is sealed. */
   maxSegmentEntries: number;
+  /** A lower limit for segments that `PUT` appends to, as in the original Walrus. Default: none. */
+  maxTextSegmentEntries?: number;
   /** An open segment with so many payload bytes is sealed. */
   maxSegmentBytes: number;
   /** How often the node looks for full segments, besides at each append, milliseconds. */
@@ -172,6 +174,10 @@ export interface BucketBounds {
   readonly sealedUploadsMax: number;
   /** Maximum number of objects whose records one verification reads. */
   readonly sampleObjectsMax: number;
+  /** A fold waits for this number of adjacent entries, unless they fill a manifest. At least 2. */
+  readonly foldEntriesMin: number;
+  /** Maximum number of segments in a new manifest. */
+  readonly manifestSegmentsMax: number;
 }
 
 /** The sizes of the lists in which queues keep delayed messages (queues/queue_lists.ts). */

@@ -6,6 +6,7 @@
 
 import {
   compactionSettingsOf,
+  isFolded,
   isHole,
   openSegmentOf,
   type PartitionInfo,
@@ -111,7 +112,8 @@ export function planOf(partition: PartitionInfo, view: PlanView): Plan {
     lastOffset,
     dirtyBytes: bytesOf(sealed.filter(isDirty)),
     dirtyRatio,
-    isDue: isDue && cleanBefore > sealed[0]!.baseOffset,
+    // A topic that has become compacted waits until its ranges are unfolded.
+    isDue: isDue && cleanBefore > sealed[0]!.baseOffset && !sealed.some(isFolded),
     isHeldBack: stableEnd < openSegmentOf(partition).baseOffset,
     isWaitingForBackup: unstored !== undefined && isOlder(unstored.sealedMs, uploadDelayMs!),
   };

@@ -7,6 +7,7 @@
 
 import {
   isCompacted,
+  isFolded,
   isHole,
   type PartitionInfo,
   retentionOf,
@@ -41,6 +42,8 @@ export function statePlanOf(partition: PartitionInfo, view: StatePlanView): Stat
   // ⛔ A joined log has the date of its last segment. That would postpone the deletion of the earlier ones' messages.
   const joins = !isCompacted(partition.topic) && retentionOf(partition.topic).ms === null;
   const groups = groupsOf(partition, { bloated: new Set(bloated), joins });
+  // The leader unfolds such a range first.
+  if (groups.flat().some(isFolded)) return null;
   return {
     cleanBefore: endOf(bloated.at(-1)!),
     lastOffset: view.stableEnd - 1,
@@ -68,7 +71,9 @@ function groupsOf(
     // Otherwise each run would leave one more short segment in metadata.
     const isJoined = joins && isAdjacent && segment.generation > 0 && next!.generation === 0 &&
       segment.replicas.length > 0 && segment.bytes! <= (next!.stateBytes ?? 0);
-    if (!isNeeded && !isJoined && !(joins && isAdjacent && segment.count === 0)) continue;
+    if (
+      !isNeeded && !isJoined && !(joins && isAdjacent && segment.count === 0 && !isFolded(segment))
+    ) continue;
     neededFrom = Math.min(neededFrom, abortedFrom.get(segment.number) ?? Infinity);
     if (joins && isAdjacent) groups.at(-1)!.push(segment);
     else groups.push([segment]);

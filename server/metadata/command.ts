@@ -36,6 +36,7 @@ import {
   u64,
   u8,
 } from "../../world/mod.ts";
+import { rangeSummary, unfoldedSegment } from "./folded_fields.ts";
 import type { ScramCredential } from "./users.ts";
 
 /**
@@ -249,6 +250,9 @@ export interface StoredObject {
 
 /** Names a log that compaction writes. */
 const REWRITE = { partition: string, bornSegment: u32, generation: u32 };
+
+/** Names a folded range. A trim changes neither its last segment nor its manifest. */
+const MANIFEST = { partition: string, lastNumber: u32, sha256: sha256Field };
 
 /** Names the logs of sealed segments, with the digests of their objects: see `SegmentInfo.sha256`. */
 const logs = list(
@@ -522,6 +526,18 @@ const COMMANDS = {
     /** Without nodes, the cluster chooses them again. */
     assignments: list(struct({ index: u32, nodes: nodeIds })),
   }),
+  /**
+   * Replaces adjacent offloaded segments and folded ranges by one range (`folds.ts`). ⛔ The proposer has read the manifest
+   * back from the bucket. Refused unless the entries are what it names, and `sequence` is the partition's next one.
+   */
+  foldSegments: struct({
+    ...{ partition: string, folder: string, sequence: u32, sha256: sha256Field },
+    replaced: list(struct({ number: u32, generation: u32, sha256: sha256Field })),
+  }),
+  /** Deletes the first segments of the range with this manifest, if it is the partition's first entry. `rest` describes what stays. */
+  trimFolded: struct({ ...MANIFEST, rest: rangeSummary }),
+  /** Replaces the range with this manifest by its segments. */
+  unfoldSegments: struct({ ...MANIFEST, segments: list(unfoldedSegment) }),
 };
 
 /** One kind of command, or several. */

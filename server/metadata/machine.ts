@@ -6,7 +6,8 @@
 
 import type { StateMachine } from "../../raft/mod.ts";
 import { type Command, decodeCommand } from "./command.ts";
-import { decodeSnapshot, encodeSnapshot } from "./snapshot.ts";
+import { decodeSnapshot, decodeSnapshotInSteps, encodeSnapshotInSteps } from "./snapshot.ts";
+import { StateCapture } from "./state_capture.ts";
 import { type Change, MetadataState, openSegmentOf, type Outcome } from "./state.ts";
 import { topicOfPartition } from "./partition_name.ts";
 
@@ -42,6 +43,8 @@ export class MetadataMachine implements StateMachine {
   #state = new MetadataState();
   #listeners: ChangeListener[] = [];
   readonly #followers: Set<(applied: AppliedCommand | null) => void> = new Set();
+  /** Of the snapshots of the present state that are being encoded. */
+  readonly #captures: Set<StateCapture> = new Set();
   readonly #watch: MachineWatch | undefined;
   /** The last command that was applied. */
   #index = 0;
@@ -90,6 +93,7 @@ export class MetadataMachine implements StateMachine {
     const changes: Change[] = [];
     const command = decodeCommand(bytes);
     this.#index = index;
+    for (const capture of this.#captures) capture.onCommand(command);
     const outcome = this.#state.apply(command, changes);
     this.#watch?.onApplied(index, command, outcome);
     for (const follower of this.#followers) follower({ index, bytes, changes });
@@ -97,13 +101,35 @@ export class MetadataMachine implements StateMachine {
     return outcome;
   }
 
-  snapshot(): Uint8Array {
+  snapshot(): Generator<void, Uint8Array> {
     this.#pending = { index: this.#index, ended: endedBy(this.#state) };
-    return encodeSnapshot(this.#state);
+    return this.encodeInSteps();
+  }
+
+  /** Encodes the state as it is at the first step. Commands may be applied between the steps. To give up, call `return()`. */
+  *encodeInSteps(): Generator<void, Uint8Array> {
+    const capture = new StateCapture(this.#state);
+    this.#captures.add(capture);
+    try {
+      return yield* encodeSnapshotInSteps(this.#state, capture);
+    } finally {
+      this.#captures.delete(capture);
+    }
   }
 
   restore(snapshot: Uint8Array, index: number): void {
-    this.#state = decodeSnapshot(snapshot);
+    this.#replaceState(decodeSnapshot(snapshot), index);
+  }
+
+  *prepareRestore(snapshot: Uint8Array, index: number): Generator<void, () => void> {
+    const state = yield* decodeSnapshotInSteps(snapshot);
+    return () => this.#replaceState(state, index);
+  }
+
+  #replaceState(state: MetadataState, index: number): void {
+    this.#state = state;
+    // Nothing changes the state that they have captured any more.
+    this.#captures.clear();
     this.#index = index;
     this.#pending = { index, ended: endedBy(this.#state) };
     this.#watch?.onRestored(index, this.#state);

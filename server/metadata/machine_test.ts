@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { encodeCommand } from "./mod.ts";
+import { encodeCommand, encodeSnapshot } from "./mod.ts";
 import { MetadataMachine } from "./machine.ts";
 import { creation, sealing } from "../../tests/helpers/metadata/mod.ts";
 
@@ -9,7 +9,7 @@ const SEAL = sealing(1, 0);
 Deno.test("MetadataMachine.isPermanentlyEnded() is true for a sealed segment once the snapshot is on disk", () => {
   const machine = new MetadataMachine();
   machine.apply(1, encodeCommand(CREATE));
-  const before = machine.snapshot();
+  const before = encodeSnapshot(machine.state);
   assert.deepEqual(machine.apply(2, encodeCommand(SEAL)), { ok: true });
   assert.ok(
     !machine.isPermanentlyEnded({ partition: "t", segment: 1 }),
@@ -19,7 +19,7 @@ Deno.test("MetadataMachine.isPermanentlyEnded() is true for a sealed segment onc
   machine.snapshotIsDurable(1);
   assert.ok(!machine.isPermanentlyEnded({ partition: "t", segment: 1 }));
   machine.apply(2, encodeCommand(SEAL));
-  machine.restore(machine.snapshot(), 2);
+  machine.restore(encodeSnapshot(machine.state), 2);
   machine.snapshotIsDurable(1);
   assert.ok(!machine.isPermanentlyEnded({ partition: "t", segment: 1 }), "it is not on disk yet");
   machine.snapshotIsDurable(2);

@@ -1,7 +1,7 @@
 /**
  * Metadata: nodes, partitions, segments, leaders, sealed counts and users, replicated by Raft. `state.ts` is the pure
- * state machine, `command.ts` has its commands, `rewrites.ts` applies those of compaction and `stored.ts` those of the bucket,
- * `snapshot.ts` encodes it, `machine.ts` connects it to Raft, and the other parts
+ * state machine, `command.ts` has its commands, `rewrites.ts` applies those of compaction, `stored.ts` those of the bucket
+ * and `folds.ts` those of segment manifests, `snapshot.ts` encodes it, `machine.ts` connects it to Raft, and the other parts
  * of a node use `metadata.ts`. Uses `raft/` and `server/rpc/`; knows nothing of segments' data.
  *
  * @module
@@ -11,6 +11,8 @@ export * from "./backup_history.ts";
 export * from "./command.ts";
 export * from "./compaction_settings.ts";
 export * from "./dead_letter_topics.ts";
+export * from "./folded_fields.ts";
+export * from "./folds.ts";
 export * from "./handlers.ts";
 export type { LeaderCounts } from "./leader_counts.ts";
 export * from "./letter_choices.ts";
@@ -23,6 +25,7 @@ export * from "./queue_state_bytes.ts";
 export * from "./queues.ts";
 export * from "./secret_state.ts";
 export * from "./snapshot.ts";
+export * from "./snapshot_size.ts";
 export * from "./state.ts";
 export * from "./segment_numbers.ts";
 export * from "./stored.ts";

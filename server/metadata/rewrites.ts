@@ -137,7 +137,9 @@ function replace(
     command.segments.every(({ generation, number }, i) =>
       old[i]?.number === number && old[i].generation === generation && old[i].count !== null
     );
-  if (!areSame) return `the segments of ${name} have changed meanwhile`;
+  if (!areSame || old.some(({ manifest }) => manifest !== undefined)) {
+    return `the segments of ${name} have changed meanwhile`;
+  }
   const count = old.reduce((sum, segment) => sum + segment.count!, 0);
   if (count !== command.count) return `the new log has ${command.count} offsets, not ${count}`;
   // ⛔ The operator deletes the old folder when no segment needs it.

@@ -6,6 +6,7 @@
 
 import { assert } from "../../world/mod.ts";
 import { TrimmedError } from "../common/mod.ts";
+import type { FoldedRange } from "./folds.ts";
 import type { PartitionInfo, SegmentInfo } from "./state.ts";
 
 /** Returns the partition's only open segment. A recovery may be sealing it. */
@@ -15,14 +16,25 @@ export function openSegmentOf(partition: PartitionInfo): SegmentInfo {
   return last;
 }
 
-/** Returns the segment with that number, if the partition has it. */
+/** Returns the segment with that number, if the partition has it and it isn't folded. */
 export function segmentOf(partition: PartitionInfo, number: number): SegmentInfo | undefined {
   const segment = partition.segments[indexFrom(partition, number)];
-  return segment?.number === number ? segment : undefined;
+  return segment?.number === number && segment.manifest === undefined ? segment : undefined;
+}
+
+/** Returns the folded range that spans this number. Only its manifest knows whether there is such a segment. */
+export function foldedRangeOf(partition: PartitionInfo, number: number): FoldedRange | undefined {
+  const entry = partition.segments[indexFrom(partition, number + 1) - 1];
+  return (entry?.manifest?.lastNumber ?? -1) >= number ? entry as FoldedRange : undefined;
+}
+
+/** The number of the last segment that the entry stands for. */
+export function lastNumberOf({ manifest, number }: SegmentInfo): number {
+  return manifest?.lastNumber ?? number;
 }
 
 /** The index of the first segment with at least that number. */
-export function indexFrom({ segments }: PartitionInfo, number: number): number {
+export function indexFrom({ segments }: Pick<PartitionInfo, "segments">, number: number): number {
   let low = 0, high = segments.length;
   while (low < high) {
     const middle = (low + high) >> 1;
@@ -34,10 +46,11 @@ export function indexFrom({ segments }: PartitionInfo, number: number): number {
 
 /**
  * The offset after the segment's last entry, also of one that was dropped without entries; Infinity for the open one.
- * `undefined`: it was trimmed, belongs to a deleted topic, or doesn't exist yet.
+ * For a folded segment it is the end of its range. `undefined`: it was trimmed, belongs to a deleted topic, or doesn't exist yet.
  */
 export function endOfSegment(partition: PartitionInfo, number: number): number | undefined {
-  const segment = partition.segments[indexFrom(partition, number)];
+  const segment = foldedRangeOf(partition, number) ??
+    partition.segments[indexFrom(partition, number)];
   if (segment === undefined || number < partition.segments[0]!.number) return undefined;
   if (segment.number > number) return segment.baseOffset;
   return segment.count === null ? Infinity : segment.baseOffset + segment.count;
@@ -49,7 +62,7 @@ export function firstOffsetOf(partition: PartitionInfo): number {
 }
 
 /**
- * Returns the segment that contains the offset. Future offsets belong to the open one.
+ * Returns the segment or the folded range that contains the offset. Future offsets belong to the open one.
  *
  * @throws {TrimmedError} if the entry was trimmed.
  */

@@ -11,6 +11,7 @@ import {
   ByteReader,
   bytes,
   ByteWriter,
+  type Clock,
   type Field,
   list,
   MalformedError,
@@ -34,6 +35,8 @@ import {
   rights,
   topicSettings,
 } from "./command.ts";
+import { segmentSize } from "./folded_fields.ts";
+import type { ManifestInfo } from "./folds.ts";
 import { LeaderCounts } from "./leader_counts.ts";
 import { partitionName } from "./partition_name.ts";
 import { type CompactionInfo, NEVER_COMPACTED } from "./rewrites.ts";
@@ -45,6 +48,7 @@ import {
   type SegmentInfo,
   type TopicInfo,
 } from "./state.ts";
+import { StateCapture } from "./state_capture.ts";
 import type { QueueInfo, QueueSettingsInfo } from "./queues.ts";
 import type { BackupHistory } from "./backup_history.ts";
 import type { DeletedQueue } from "./deleted_queues.ts";
@@ -65,8 +69,6 @@ const HEAD = struct({
   /** Deleted topics, with the numbers of their next first segments. */
   deleted: list(struct({ topic: string, next: u32 })),
   firstSegmentMin: u32,
-  /** The node epochs and the folders of the bucket that segments refer to. */
-  epochs: list(string),
   nodes: list(nodeInfo),
   draining: list(u32),
   givenUp: list(u32),
@@ -86,6 +88,9 @@ const HEAD = struct({
   }),
 });
 
+/** Between the queues and the topics: the node epochs and the folders of the bucket that segments refer to. */
+const EPOCHS = list(string);
+
 const TOPIC: Field<Omit<TopicInfo, "leads" | "partitions">> = struct({
   name: string,
   replicationFactor: u32,
@@ -96,9 +101,24 @@ const TOPIC: Field<Omit<TopicInfo, "leads" | "partitions">> = struct({
   owner: string,
 });
 
+const ABORTED_IN: Field<AbortedIn> = mapped(
+  struct({ segment: u32, abortedFrom: u64, endOffset: u64, isFolded: bool }),
+  {
+    from: (aborted: AbortedIn) => ({ isFolded: false, ...aborted }),
+    to: ({ isFolded, ...aborted }) => isFolded ? { ...aborted, isFolded } : aborted,
+  },
+);
+
+const MANIFEST = struct<ManifestInfo>({
+  sequence: u32,
+  lastNumber: u32,
+  segmentCount: u32,
+  first: segmentSize,
+});
+
 const TRANSACTIONS = struct<Pick<PartitionInfo, "aborted" | "undecidedFrom">>({
   undecidedFrom: orNull(u64),
-  aborted: mapped(list(struct<AbortedIn>({ segment: u32, abortedFrom: u64, endOffset: u64 })), {
+  aborted: mapped(list(ABORTED_IN), {
     from: (aborted) => [...aborted],
     to: (aborted) => aborted.length === 0 ? NOTHING_ABORTED : aborted,
   }),
@@ -144,33 +164,60 @@ const QUEUES = struct({
 
 /** Encodes the whole state. Equal states give equal bytes, since maps keep the order of the commands. */
 export function encodeSnapshot(state: MetadataState): Uint8Array {
-  for (const steps = encodeSnapshotInSteps(state);;) {
+  return resultOf(encodeSnapshotInSteps(state, new StateCapture(state)));
+}
+
+/** Runs the steps of a snapshot as background work, and returns their result. */
+export async function resultInTurns<T>(
+  steps: Iterator<void, T>,
+  { turns }: Pick<Clock, "turns">,
+): Promise<T> {
+  for (;; await turns.next("background")) {
     const { done, value } = steps.next();
     if (done) return value;
   }
 }
 
-/** The same with pauses. ⛔ If the state changes in one of them, the caller must not go on. */
-export function* encodeSnapshotInSteps(state: MetadataState): Generator<void, Uint8Array> {
-  const topics = new ByteWriter().u32(state.topics.size), epochs: Epochs = new Map();
+function resultOf<T>(steps: Iterator<void, T>): T {
+  for (;;) {
+    const { done, value } = steps.next();
+    if (done) return value;
+  }
+}
+
+/**
+ * The same with pauses. ⛔ Make the capture in the turn of the first step, and tell it each command that is applied in a
+ * pause.
+ */
+export function* encodeSnapshotInSteps(
+  state: MetadataState,
+  capture: StateCapture,
+): Generator<void, Uint8Array> {
+  const writer = encodeHead(state);
+  const topics = new ByteWriter().u32(capture.topics.length), epochs: Epochs = new Map();
   let pausedBytes = 0;
-  for (const topic of state.topics.values()) {
+  for (const topic of capture.topics) {
     TOPIC.write(topics, topic);
     topics.u32(topic.partitions.length);
     for (const partition of topic.partitions) {
-      writePartition(topics, partition, epochs);
+      writePartition(topics, capture.take(partition), epochs);
       if (topics.lengthBytes < pausedBytes + STEP_BYTES) continue;
       pausedBytes = topics.lengthBytes;
       yield;
     }
   }
+  EPOCHS.write(writer, [...epochs.keys()]);
+  return writer.raw(topics.view).view;
+}
+
+/** All but the topics. */
+function encodeHead(state: MetadataState): ByteWriter {
   const writer = new ByteWriter();
   const { byName, lastVersion, secret } = state.users;
   writer.u8(state.format);
   HEAD.write(writer, {
     deleted: [...state.deleted].map(([topic, next]) => ({ topic, next })),
     firstSegmentMin: state.firstSegmentMin,
-    epochs: [...epochs.keys()],
     nodes: [...state.nodes.values()],
     draining: [...state.draining],
     givenUp: [...state.givenUp],
@@ -191,7 +238,7 @@ export function* encodeSnapshotInSteps(state: MetadataState): Generator<void, Ui
     deleted: state.queues.deleted.values(),
     settings: [...settings.values()],
   });
-  return writer.raw(topics.view).view;
+  return writer;
 }
 
 /**
@@ -201,6 +248,7 @@ export function* encodeSnapshotInSteps(state: MetadataState): Generator<void, Ui
  * | ----- | - |
  * | 8, 8 | shared cursor, first offset that isn't hidden |
  * | 4, 4 | last segment that knows producers, and that has the queues; 0: none |
+ * | 4, 4 | oldest segment with a list of delayed messages, or 0; number of folds |
  * | … | {@link TRANSACTIONS} |
  * | 8 | base offset of its first segment |
  * | 4, … | count of segments, and these |
@@ -212,7 +260,7 @@ function writePartition(writer: ByteWriter, partition: PartitionInfo, epochs: Ep
   writer.u64(cursor).u64(hiddenBefore).u32(producersSegment ?? 0).u32(
     partition.queuesSegment ?? 0,
   );
-  writer.u32(partition.listsFrom ?? 0);
+  writer.u32(partition.listsFrom ?? 0).u32(partition.foldCount ?? 0);
   TRANSACTIONS.write(writer, partition);
   writer.u64(segments[0]!.baseOffset).u32(segments.length);
   for (const segment of segments) writeSegment(writer, segment, epochs);
@@ -236,6 +284,7 @@ function writePartition(writer: ByteWriter, partition: PartitionInfo, epochs: Ep
  * | 4 | 0, or 1 + the index of its folder in the list of all |
  * | 1 or 33 | whether the SHA-256 of its object's index follows, and that |
  * | 1 or 9 | whether `stateBytes` follows, and that |
+ * | 1 or 45 | whether {@link MANIFEST} follows, and that |
  */
 function writeSegment(writer: ByteWriter, segment: SegmentInfo, epochs: Epochs): void {
   writer.u32(segment.number).u32(segment.generation).u32(segment.leader);
@@ -252,10 +301,17 @@ function writeSegment(writer: ByteWriter, segment: SegmentInfo, epochs: Epochs):
   if (segment.sha256 !== null) sha256Field.write(writer, segment.sha256);
   writer.bool(segment.stateBytes !== undefined);
   if (segment.stateBytes !== undefined) writer.u64(segment.stateBytes);
+  writer.bool(segment.manifest !== undefined);
+  if (segment.manifest !== undefined) MANIFEST.write(writer, segment.manifest);
 }
 
 /** @throws {MalformedError} for an unknown format, or incomplete bytes. */
 export function decodeSnapshot(bytes: Uint8Array): MetadataState {
+  return resultOf(decodeSnapshotInSteps(bytes));
+}
+
+/** The same with pauses. */
+export function* decodeSnapshotInSteps(bytes: Uint8Array): Generator<void, MetadataState> {
   const reader = new ByteReader(bytes);
   const state = new MetadataState();
   state.format = readFormat(reader, "snapshot");
@@ -279,8 +335,15 @@ export function decodeSnapshot(bytes: Uint8Array): MetadataState {
   state.queues.lastId = lastId;
   for (const queue of queues) state.queues.add(queue);
   for (const ofName of settings) state.queues.addSettings(ofName);
-  const { epochs } = head;
-  for (let left = reader.u32(); left > 0; left--) readTopic(reader, { epochs, state });
+  const context = { epochs: EPOCHS.read(reader), state };
+  let pausedBytes = reader.remainingBytes;
+  for (let left = reader.u32(); left > 0; left--) {
+    for (const _partition of readTopic(reader, context)) {
+      if (reader.remainingBytes > pausedBytes - STEP_BYTES) continue;
+      pausedBytes = reader.remainingBytes;
+      yield;
+    }
+  }
   reader.end();
   return state;
 }
@@ -290,8 +353,8 @@ interface Context {
   state: MetadataState;
 }
 
-/** Reads a topic into the state. */
-function readTopic(reader: ByteReader, context: Context): void {
+/** Reads a topic into the state. Yields after each partition. */
+function* readTopic(reader: ByteReader, context: Context): Generator<void> {
   const { state } = context;
   const fields = TOPIC.read(reader);
   const { bornSegment, name } = fields;
@@ -309,12 +372,19 @@ function readTopic(reader: ByteReader, context: Context): void {
       producersSegment: reader.u32() || null,
       queuesSegment: reader.u32() || null,
       listsFrom: reader.u32() || null,
+      ...readFoldCount(reader),
       ...TRANSACTIONS.read(reader),
       segments: readSegments(reader, context),
       compaction: COMPACTION.read(reader) ?? NEVER_COMPACTED,
       ...readAssigned(reader, state),
     });
+    yield;
   }
+}
+
+function readFoldCount(reader: ByteReader): Pick<PartitionInfo, "foldCount"> {
+  const foldCount = reader.u32();
+  return foldCount > 0 ? { foldCount } : {};
 }
 
 function readAssigned(reader: ByteReader, state: MetadataState): Pick<PartitionInfo, "assigned"> {
@@ -373,7 +443,7 @@ function readSegment(
   // A spread would reserve room for these rare fields in every segment.
   if (loss === CUT_BY_RESTORE) segment.isCutByRestore = true;
   if (reader.bool()) segment.stateBytes = reader.u64();
-  return segment;
+  return reader.bool() ? { ...segment, manifest: MANIFEST.read(reader) } : segment;
 }
 
 function placeIn(epochs: Epochs, epoch: string): number {

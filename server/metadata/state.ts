@@ -7,6 +7,7 @@
 import {
   endOfSegment,
   firstOffsetOf,
+  foldedRangeOf,
   indexFrom,
   openSegmentOf,
   segmentOf,
@@ -27,6 +28,7 @@ import {
   type TopicSettings,
 } from "./command.ts";
 import { inheritBackupSetting } from "./dead_letter_topics.ts";
+import { applyFold, type ManifestInfo } from "./folds.ts";
 import { applyImport } from "./imports.ts";
 import { LeaderCounts } from "./leader_counts.ts";
 import { otherDiskText, removedText } from "./node_refusals.ts";
@@ -39,7 +41,7 @@ import { QueueTable } from "./queues.ts";
 import { applyStored, isReleased } from "./stored.ts";
 import { UserTable } from "./users.ts";
 
-export { firstOffsetOf, openSegmentOf, segmentAt, segmentOf } from "./segment_lookup.ts";
+export * from "./segment_lookup.ts";
 
 /** One segment of a partition. */
 export interface SegmentInfo {
@@ -81,6 +83,8 @@ export interface SegmentInfo {
   replicaChanges: number;
   /** The largest timestamp of its messages, milliseconds since 1970; −1: unknown, none, or not sealed. */
   timestampMsMax: number;
+  /** Only if this entry is a folded range: see `folds.ts`. */
+  readonly manifest?: ManifestInfo;
 }
 
 /** One topic. */
@@ -130,6 +134,8 @@ export interface PartitionInfo {
   /** The sealed segments in which transactions were aborted, in order. ⛔ It is replaced, and never changed: reads keep it. */
   aborted: readonly AbortedIn[];
   compaction: CompactionInfo;
+  /** Number of folds so far. Default: 0. */
+  foldCount?: number;
   /**
    * The nodes that a client wants its segments on; the first one should lead. Others stand in for those that aren't
    * available. Default: the cluster chooses.
@@ -144,6 +150,8 @@ export interface AbortedIn {
   readonly abortedFrom: number;
   /** The offset after the segment. */
   readonly endOffset: number;
+  /** `segment` is the number of a folded range, and this stands for all its segments. */
+  readonly isFolded?: boolean;
 }
 
 /** For all partitions without any. */
@@ -283,6 +291,10 @@ export class MetadataState {
       case "storeSegments":
       case "releaseSegments":
         return outcomeOf(applyStored(this, command, changes));
+      case "foldSegments":
+      case "trimFolded":
+      case "unfoldSegments":
+        return outcomeOf(applyFold(this, command, changes));
       case "claimBackup":
       case "reportBackupConflict":
       case "reportBackupDamage":
@@ -540,7 +552,9 @@ export class MetadataState {
     const known = firstOffset > 0
       ? Math.min(producersSegment ?? Infinity, queuesSegment ?? Infinity)
       : null;
-    const stays = Math.min(firstSegment, known ?? Infinity, openSegmentOf(partition).number);
+    const wanted = Math.min(firstSegment, known ?? Infinity, openSegmentOf(partition).number);
+    // ⛔ A fold may have joined the segment that stays with earlier ones. Only `trimFolded` deletes a part of a range.
+    const stays = foldedRangeOf(partition, wanted)?.number ?? wanted;
     let goes = indexFrom(partition, stays);
     // ⛔ Compaction may have joined the segment that stays with earlier ones, since the command was proposed.
     const isJoined = partition.segments[goes]!.number > stays &&
@@ -596,7 +610,8 @@ export class MetadataState {
   /**
    * Whether a log of the segment was trimmed, dropped without entries, replaced by compaction, or deleted with its
    * partition: nobody needs its records.
-   * This never becomes false again, since numbers are not reused. It is false for segments that don't exist yet.
+   * A log that is gone stays gone, since numbers are not reused. It is false for segments that don't exist yet.
+   * ⛔ F2. It is false for all numbers in a folded range: only the manifest knows which logs that has.
    */
   isGone(
     { generation = 0, partition: name, segment }: {
@@ -609,7 +624,8 @@ export class MetadataState {
     if (partition === undefined) return segment < this.bornSegmentOf(name);
     if (segment >= openSegmentOf(partition).number) return false;
     const info = segmentOf(partition, segment);
-    return info === undefined || isPassed(partition, info, generation);
+    if (info === undefined) return foldedRangeOf(partition, segment) === undefined;
+    return isPassed(partition, info, generation);
   }
 
   /** The number of the partition's very first segment. If the partition doesn't exist: the one that it would get. */

@@ -15,7 +15,7 @@
 
 import { type CommandOf, KEEP_ALL, numberIn, type Retention } from "./command.ts";
 import { isInternal } from "./partition_name.ts";
-import { segmentOf } from "./segment_lookup.ts";
+import { foldedRangeOf, segmentOf } from "./segment_lookup.ts";
 import type { Change, MetadataState, PartitionInfo, SegmentInfo, TopicInfo } from "./state.ts";
 
 /** Whether the topic goes to the bucket, if the cluster has one: `remote.storage.enable`. */
@@ -87,7 +87,8 @@ export function applyStored(
   }
   for (const { partition: name, segment: number, ...log } of command.segments) {
     const partition = state.partitions.get(name);
-    const segment = partition && segmentOf(partition, number);
+    // A folded range moves to another folder as a whole, by the digest of its manifest.
+    const segment = partition && (segmentOf(partition, number) ?? foldedRangeOf(partition, number));
     if (!segment || !applyToLog(command, { ...log, partition, segment })) continue;
     changes.push({ kind: "partition", partition: name, segment: number });
   }
@@ -135,4 +136,5 @@ function release(partition: PartitionInfo, segment: SegmentInfo, folder: string)
   return true;
 }
 
-const NO_REPLICAS: readonly number[] = [];
+/** The replica set of all offloaded segments. */
+export const NO_REPLICAS: readonly number[] = [];

@@ -10,7 +10,7 @@
 
 import { bool, string, struct, u32, u64 } from "../../world/mod.ts";
 import { RemoteCorruptionError, UnavailableError } from "../common/mod.ts";
-import { isHole, segmentOf } from "../metadata/mod.ts";
+import { isHole, type SegmentInfo, segmentOf } from "../metadata/mod.ts";
 import {
   type AbortedRange,
   type AbortList,
@@ -47,6 +47,8 @@ export const ABORTS: Readonly<NodeCall<SegmentTarget & WantedAborts, AbortList>>
 /** A segment, and up to where its aborts are wanted. */
 export interface AbortSource extends SegmentTarget, Omit<WantedAborts, "knownBefore">, Patience {
   readonly replicas: readonly number[];
+  /** Its entry, if it is sealed: see `StoredLogs`. */
+  readonly known?: SegmentInfo;
 }
 
 /** What was aborted in one segment, as far as it was read. */
@@ -181,13 +183,14 @@ async function readAnywhere(
     );
   }
   const rank = (node: number) => node === nodeId ? 0 : peers.isConnected(node) ? 1 : 2;
+  const { known } = wanted;
   let failure: unknown;
   const sources = wanted.replicas.toSorted((a, b) => rank(a) - rank(b));
-  if (sources.length === 0 || segments.storedLogs?.(wanted)) sources.push(BUCKET);
+  if (sources.length === 0 || segments.storedLogs?.(wanted, { known })) sources.push(BUCKET);
   for (const node of sources) {
     try {
       if (node === BUCKET) {
-        return await readAborts(mustBeStored(segments.storedLogs, wanted), wanted);
+        return await readAborts(mustBeStored(segments.storedLogs, wanted, { known }), wanted);
       }
       if (node === nodeId) return await readAborts(segments.mustHold(wanted), wanted);
       return await ask(peers, node, ABORTS, wanted);

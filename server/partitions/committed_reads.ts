@@ -9,12 +9,13 @@ import { UnavailableError } from "../common/mod.ts";
 import { isTransactionalBatch, producerIdOf } from "../messages/mod.ts";
 import {
   type AbortedIn,
+  foldedRangeOf,
   openSegmentOf,
   type PartitionInfo,
   type SegmentInfo,
   segmentOf,
 } from "../metadata/mod.ts";
-import { type AbortedRange, inheritedTransactions } from "../replication/mod.ts";
+import { type AbortedRange, inheritedTransactions, mustReadManifest } from "../replication/mod.ts";
 import type { AbortSource } from "./abort_lists.ts";
 import type { CommittedEnd, Isolation, Patience, PlacedEntries } from "./messages.ts";
 import type { Routes } from "./routes.ts";
@@ -86,7 +87,7 @@ async function hideSome(
 ): Promise<void> {
   const offsets = { start: records.firstOffset, end: records.firstOffset + records.count };
   const byProducer = new Map<bigint, AbortedRange[]>();
-  for (const source of sourcesOf(view, offsets)) {
+  for (const source of await sourcesOf(routes, view, offsets)) {
     for (const range of await routes.aborts.within(routes, source, offsets)) {
       const ranges = byProducer.get(range.producerId) ?? [];
       byProducer.set(range.producerId, ranges);
@@ -106,28 +107,30 @@ async function hideSome(
 }
 
 /** The segments that may have aborted some of these offsets, in order. ⛔ A transaction may end in any later segment. */
-function sourcesOf(
-  { aborted, isImpatient, open, partition, transactions }: PartitionView,
+async function sourcesOf(
+  routes: Routes,
+  view: PartitionView,
   { end, start }: { start: number; end: number },
-): AbortSource[] {
+): Promise<AbortSource[]> {
+  const { aborted, isImpatient, open, partition, transactions } = view;
   const sources: AbortSource[] = [];
   const { name } = partition;
   for (let at = aborted.length - 1; at >= 0 && aborted[at]!.endOffset > start; at--) {
-    const { abortedFrom, segment } = aborted[at]!;
+    const { abortedFrom, isFolded, segment } = aborted[at]!;
     if (abortedFrom >= end) continue;
     const info = segmentOf(partition, segment);
+    const found = info !== undefined && !isFolded
+      ? [info]
+      : await foldedSourcesOf(routes, view, { ...aborted[at]!, start, end });
     // ⛔ After compaction its length is that of another log.
-    if (info === undefined || info.generation > 0) {
+    if (found === null || found.some(({ generation }) => generation > 0)) {
       throw new UnavailableError(`segment ${segment} of ${name} was deleted during the read`);
     }
-    sources.push({
-      partition: name,
-      segment,
-      replicas: info.replicas,
-      isImpatient,
-      position: info.length!,
-      isLength: true,
-    });
+    for (const known of found.reverse()) {
+      const { length: position, number: segment, replicas } = known;
+      const source = { partition: name, segment, replicas, known, isImpatient };
+      sources.push({ ...source, position: position!, isLength: true });
+    }
   }
   sources.reverse();
   const { abortedFrom, abortsAt: position } = transactions;
@@ -141,4 +144,23 @@ function sourcesOf(
     });
   }
   return sources;
+}
+
+/** The folded segments that an item of the view's `aborted` stands for. `null`: some are no longer in a manifest. */
+async function foldedSourcesOf(
+  { segments }: Routes,
+  { isImpatient, partition }: PartitionView,
+  { end, endOffset, isFolded, segment, start }: AbortedIn & { start: number; end: number },
+): Promise<SegmentInfo[] | null> {
+  const range = foldedRangeOf(partition, segment);
+  // ⛔ F5. The range may have been unfolded since the view was taken, and only its beginning folded again.
+  if (range === undefined || range.baseOffset + range.count! < endOffset) return null;
+  const listed = await mustReadManifest(segments.manifests, { partition, range }, { isImpatient });
+  if (!isFolded) {
+    const found = listed.withNumber(segment);
+    return found === undefined ? null : [found];
+  }
+  // A later fold may have added segments, for which the view has other items.
+  return listed.aborting({ start, end })
+    .filter(({ baseOffset, number }) => number >= segment && baseOffset < endOffset);
 }

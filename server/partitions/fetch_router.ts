@@ -16,6 +16,8 @@ import {
 } from "../common/mod.ts";
 import {
   firstOffsetOf,
+  type FoldedRange,
+  isFolded,
   openSegmentOf,
   type PartitionInfo,
   segmentAt,
@@ -27,6 +29,7 @@ import {
   END_LOOK_MS_MAX,
   type EndQuestion,
   type Entries,
+  mustReadManifest,
   NotYetError,
   type OpenSegment,
 } from "../replication/mod.ts";
@@ -226,7 +229,11 @@ async function fetchFrom(
   const own = viewOf(routes, known);
   const isInZone = spec.isZoneLocal && own.open.replicas.includes(routes.nodeId);
   const view = isInZone ? routes.followed.of(known).extend(own) : own;
-  const segment = segmentAt(known, spec.offset);
+  const entry = segmentAt(known, spec.offset);
+  const segment = isFolded(entry)
+    ? await foldedSegmentAt(routes, { partition: known, range: entry }, spec)
+    : entry;
+  if (segment === null) return "sealed";
   const found = segment !== view.open
     ? await fetchDecided(routes, view, { segment, spec })
     : isInZone
@@ -247,6 +254,20 @@ async function fetchFrom(
     throw error;
   }
   return { ...found, leaderEpoch: segment.number, stableEnd: stableEndOf(found) };
+}
+
+/** Returns `null` if the read of the manifest has failed, and the range has changed meanwhile. */
+async function foldedSegmentAt(
+  routes: Routes,
+  folded: { partition: PartitionInfo; range: FoldedRange },
+  spec: FetchSpec,
+): Promise<SegmentInfo | null> {
+  try {
+    return (await mustReadManifest(routes.segments.manifests, folded, spec)).at(spec.offset);
+  } catch (error) {
+    if (routes.partitionNow(folded.partition.name)?.segments.includes(folded.range)) throw error;
+    return null;
+  }
 }
 
 /** Reads the open segment at its leader. */

@@ -6,8 +6,9 @@
  */
 
 import { FencedLeaderEpochError, UnknownLeaderEpochError } from "../common/mod.ts";
-import { firstOffsetOf, openSegmentOf } from "../metadata/mod.ts";
+import { firstOffsetOf, openSegmentOf, type SegmentInfo } from "../metadata/mod.ts";
 import { routeEnd } from "./fetch_router.ts";
+import { segmentsIn } from "./folded_segments.ts";
 import type { Routes } from "./routes.ts";
 
 /**
@@ -80,9 +81,12 @@ export async function routeEpochEnd(
     if (endOffset > open.baseOffset) return { leaderEpoch, endOffset };
   }
   // Metadata has no segments for most epochs without messages.
-  const last = known.segments.findLast(({ count, number }) =>
-    number <= leaderEpoch && (count ?? 0) > 0
-  );
+  const hasMessages = ({ count, number }: SegmentInfo) => number <= leaderEpoch && (count ?? 0) > 0;
+  let last: SegmentInfo | undefined;
+  for (const entry of known.segments.filter(hasMessages).reverse()) {
+    last = (await segmentsIn(routes, { partition: known, entry })).findLast(hasMessages);
+    if (last !== undefined) break;
+  }
   const firstOffset = firstOffsetOf(known);
   if (last === undefined) return { leaderEpoch, endOffset: firstOffset }; // all of them are trimmed
   return {

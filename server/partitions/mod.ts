@@ -12,6 +12,7 @@ export * from "./batch_checks.ts";
 export * from "./committed_reads.ts";
 export * from "./fetch_past_holes.ts";
 export * from "./fetch_router.ts";
+export * from "./folded_segments.ts";
 export * from "./handlers.ts";
 export type { Isolation } from "./messages.ts";
 export * from "./read_memory.ts";

@@ -14,13 +14,14 @@ import {
   REQUEST_TIMEOUT_MS,
   UnavailableError,
 } from "../common/mod.ts";
-import { segmentAt } from "../metadata/mod.ts";
+import { isFolded, segmentAt, type SegmentInfo } from "../metadata/mod.ts";
 import { METHOD, type ReplyMemory } from "../rpc/mod.ts";
 import { packValues, type StoredRecords } from "../messages/mod.ts";
 import {
   type Entries,
   type EntrySource,
   mustBeStored,
+  mustReadManifest,
   readMessagesBefore,
   type Segments,
   type SourceValues,
@@ -126,8 +127,13 @@ export class PartitionReader implements EntrySource {
 
   async #readStored(offset: number, count: number): Promise<StoredRecords> {
     const partition = await this.#routes.mustFindPartition(this.#partition);
-    const segment = segmentAt(partition, offset);
+    const entry = segmentAt(partition, offset);
     const view = viewOf(this.#routes, partition);
+    const segment = isFolded(entry)
+      ? (await mustReadManifest(this.#routes.segments.manifests, { partition, range: entry })).at(
+        offset,
+      )
+      : entry;
     const decided = stableEndOf(view) - offset;
     if (decided <= 0) throw new NotLeaderError(`this node no longer leads ${this.#partition}`);
     const ahead = (segment.count ?? Infinity) - (offset - segment.baseOffset);
@@ -154,14 +160,12 @@ export class PartitionReader implements EntrySource {
   }
 }
 
-/** A segment, and the nodes that hold it. */
+/** The open segment, and the nodes that hold it. */
 export interface HeldSegment {
   readonly number: number;
   readonly replicas: readonly number[];
-  /** Number of entries, if it is sealed. */
-  readonly count?: number | null;
-  /** See `SegmentInfo`. */
-  readonly stored?: string | null;
+  readonly count?: undefined;
+  readonly stored?: undefined;
 }
 
 /**
@@ -170,7 +174,7 @@ export interface HeldSegment {
  */
 export async function readSegment(
   routes: Routes,
-  segment: HeldSegment,
+  segment: HeldSegment | SegmentInfo,
   { isImpatient, ...request }: ReadRequest & Patience,
 ): Promise<PlacedEntries> {
   try {
@@ -181,7 +185,7 @@ export async function readSegment(
     // It may have been released meanwhile.
     if (!segment.stored || routes.segments.storedLogs === undefined) throw error;
   }
-  const log = mustBeStored(routes.segments.storedLogs, request, { isImpatient });
+  const log = mustBeStored(routes.segments.storedLogs, request, { isImpatient, known: segment });
   const { count, offset } = request, maxBytes = Math.min(request.maxBytes, READ_BYTES_MAX);
   let memory = {};
   const copy = (shared: Uint8Array) => {
@@ -196,7 +200,7 @@ export async function readSegment(
 
 async function readHeld(
   routes: Routes,
-  segment: HeldSegment,
+  segment: HeldSegment | SegmentInfo,
   request: ReadRequest,
 ): Promise<PlacedEntries> {
   const { buffers, nodeId, segments, windows } = routes;
@@ -219,7 +223,7 @@ async function readHeld(
 async function readElsewhere(
   { nodeId, peers, zones }: Routes,
   { segment, memory, failure }: {
-    segment: HeldSegment;
+    segment: HeldSegment | SegmentInfo;
     memory: ReplyMemory | undefined;
     failure: unknown;
   },

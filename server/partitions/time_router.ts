@@ -20,6 +20,7 @@ import {
 import { RecordReader } from "../../storage/mod.ts";
 import { targetOf } from "../replication/mod.ts";
 import { type FoundEntries, routeEnd, routeFetch } from "./fetch_router.ts";
+import { segmentsIn } from "./folded_segments.ts";
 import type { Routes } from "./routes.ts";
 
 /** A message that was found by its timestamp. */
@@ -77,17 +78,20 @@ async function findOffsetAt(
   const { known, openEnd, segments } = await segmentsNow(routes, partition);
   const topicId = routes.topicIds.of(known.topic);
   const first = firstOffsetOf(known);
-  for (const segment of segments) {
-    const { baseOffset, count, timestampMsMax } = segment;
-    const isOlder = timestampMsMax >= 0 && timestampMsMax < timestampMs;
-    if (count !== null && isOlder) continue;
-    const end = count === null ? openEnd : baseOffset + count;
-    if (stopsAtHole && isHole(segment) && end > first) {
-      return { offset: Math.max(first, baseOffset), timestampMs };
+  const isSkipped = ({ count, timestampMsMax }: SegmentInfo) =>
+    count !== null && timestampMsMax >= 0 && timestampMsMax < timestampMs;
+  for (const entry of segments.filter((entry) => !isSkipped(entry))) {
+    for (const segment of await segmentsIn(routes, { partition: known, entry })) {
+      if (isSkipped(segment)) continue;
+      const { baseOffset, count } = segment;
+      const end = count === null ? openEnd : baseOffset + count;
+      if (stopsAtHole && isHole(segment) && end > first) {
+        return { offset: Math.max(first, baseOffset), timestampMs };
+      }
+      const lookup = new TimeLookup(routes, { partition, topicId, timestampMs });
+      const found = await lookup.find({ start: Math.max(first, baseOffset), end }, segment);
+      if (found !== null) return found;
     }
-    const lookup = new TimeLookup(routes, { partition, topicId, timestampMs });
-    const found = await lookup.find({ start: Math.max(first, baseOffset), end }, segment);
-    if (found !== null) return found;
   }
   return null;
 }
@@ -118,14 +122,18 @@ async function largestTimestamp(routes: Routes, partition: string): Promise<numb
   const lookup = new TimeLookup(routes, { partition, topicId, timestampMs: 0 });
   const first = firstOffsetOf(known);
   let largestMs = -1;
-  for (const { baseOffset, count, timestampMsMax } of segments) {
-    let ms = count === null ? -1 : timestampMsMax;
-    const end = count === null ? openEnd : baseOffset + count;
-    // The last record says the largest time of its segment.
-    if (ms < 0 && end > Math.max(first, baseOffset)) {
-      ms = (await lookup.recordAt(end - 1)).largestMs;
+  for (const entry of segments) {
+    const isKnown = entry.timestampMsMax >= 0;
+    const parts = isKnown ? [entry] : await segmentsIn(routes, { partition: known, entry });
+    for (const { baseOffset, count, timestampMsMax } of parts) {
+      let ms = count === null ? -1 : timestampMsMax;
+      const end = count === null ? openEnd : baseOffset + count;
+      // The last record says the largest time of its segment.
+      if (ms < 0 && end > Math.max(first, baseOffset)) {
+        ms = (await lookup.recordAt(end - 1)).largestMs;
+      }
+      largestMs = Math.max(largestMs, ms);
     }
-    largestMs = Math.max(largestMs, ms);
   }
   return largestMs;
 }
@@ -166,7 +174,9 @@ class TimeLookup {
   /** The object's index knows the block. A search in the whole segment would be a request for each step. */
   async #blockIn(segment: SegmentInfo): Promise<Range | null> {
     const { baseOffset, count } = segment;
-    const log = this.#routes.segments.storedLogs?.(targetOf(this.#partition, segment));
+    const log = this.#routes.segments.storedLogs?.(targetOf(this.#partition, segment), {
+      known: segment,
+    });
     // It was compacted or deleted meanwhile, or the reads will say why it can't be read.
     if (!log) return { start: baseOffset, end: baseOffset + count! };
     const block = await log.offsetsAt(this.#timestampMs);

@@ -4,8 +4,8 @@
  * @module
  */
 
-import type { QueueInfo } from "../metadata/mod.ts";
-import { routeOffsetAt } from "../partitions/mod.ts";
+import type { QueueInfo, SegmentInfo } from "../metadata/mod.ts";
+import { routeOffsetAt, segmentsIn } from "../partitions/mod.ts";
 import type { PartitionQueues } from "./partition_queues.ts";
 
 /**
@@ -27,11 +27,13 @@ export async function startOffsetOf(
   if (dates().latestMs < createdMs + PROMPT_START_MS) return end;
   // ⛔ O5: the leader was down or slow, and messages may have been written since the creation. The queue begins in the
   // segment that was open then. Producers choose timestamps, so these decide only within that segment.
-  const { segments } = routes.partitionNow(name)!;
-  const index = segments.findLastIndex(({ count, sealedMs }) =>
-    count !== null && sealedMs < createdMs
-  );
-  const { baseOffset, count } = segments[index + 1]!;
+  const openThen = (segments: readonly SegmentInfo[]) =>
+    segments[
+      1 + segments.findLastIndex(({ count, sealedMs }) => count !== null && sealedMs < createdMs)
+    ];
+  const known = routes.partitionNow(name)!, entry = openThen(known.segments)!;
+  const { baseOffset, count } = openThen(await segmentsIn(routes, { partition: known, entry })) ??
+    entry;
   const lastStart = count === null ? end : baseOffset + count;
   return Math.min(end, Math.max(first, baseOffset, Math.min(lastStart, await offsetAt(createdMs))));
 }

@@ -303,7 +303,7 @@ function segments(count: number): string {
   return count === 1 ? "1 segment" : `${count} segments`;
 }
 
-/** Returns the counters that approach their end. Segment numbers are the cluster's, so the first node speaks for all. */
+/** Returns the counters that approach their end. Segment numbers and metadata are the cluster's, so the first node speaks for all. */
 export function counterProblems(nodes: readonly NodeMetrics[]): ClusterProblem[] {
   const { partition = null, segment_numbers: segments = 0 } = nodes[0]?.counters ?? {};
   return [
@@ -319,6 +319,11 @@ export function counterProblems(nodes: readonly NodeMetrics[]): ClusterProblem[]
       text: (share) => `${partition} has used ${share} of its segment numbers`,
       advice: "At 100 % it is read-only. Raise segment_bytes and segment_ms, " +
         "or move to a topic with another name",
+    }),
+    ...counterProblemAt(nodes[0]?.counters?.metadata ?? 0, {
+      text: (share) => `metadata has ${share} of its maximum size`,
+      advice: "From 75 % on, segment_ms seals no segments. At 100 % no node can join. " +
+        "Delete old segments, or offload them with local_retention_ms, so that they are folded",
     }),
   ];
 }

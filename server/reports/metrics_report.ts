@@ -25,7 +25,7 @@
  * | `uptime_ms` | time since the node has started |
  * | `awaits_bucket` | whether a restore has written the node's directory, and it has had no bucket since |
  * | `old_data` | has_bucket, has_moment, released_segments, released_bytes, returning_segments, in_other_folders, waiting (reports/old_data_report.ts) |
- * | `counters` | log_ids, segment_numbers, partition: the used share of counters that have an end (reports/counters_report.ts) |
+ * | `counters` | log_ids, segment_numbers, partition, metadata: the used share of counters that have an end; segments, metadata_entries, metadata_bytes (reports/counters_report.ts) |
  * | `placement` | sharing_zone, sharing_machine: the cluster's misplaced segments (reports/misplaced_segments.ts) |
  * | `disk_full` | whether the disk was full at a recent append: the node leads nothing until there is room |
  * | `storage_failure` | why the storage refuses writes until a restart; null while it works. Such a node's view of other nodes is outdated |

@@ -10,6 +10,7 @@ import {
   isReleased,
   localRetentionOf,
   type MetadataState,
+  segmentCountOf,
 } from "../metadata/mod.ts";
 
 /** What a node with a bucket knows besides metadata. */
@@ -30,12 +31,12 @@ export function oldDataReport(
     const isReturning = localRetentionOf(topic) === null;
     for (const { segments } of topic.partitions) {
       for (const segment of segments) {
-        const { stored } = segment;
-        if (stored !== null && stored !== own) others[stored] = (others[stored] ?? 0) + 1;
+        const { stored } = segment, count = segmentCountOf(segment);
+        if (stored !== null && stored !== own) others[stored] = (others[stored] ?? 0) + count;
         if (!isReleased(segment)) continue;
-        counts.released_segments++;
+        counts.released_segments += count;
         counts.released_bytes += segment.bytes!;
-        if (isReturning) counts.returning_segments++;
+        if (isReturning) counts.returning_segments += count;
       }
     }
   }

@@ -7,6 +7,7 @@
 
 import {
   isBackedUp,
+  isFolded,
   isHole,
   isInternal,
   isLossy,
@@ -14,6 +15,7 @@ import {
   openSegmentOf,
   type PartitionInfo,
   type SegmentInfo,
+  totalSegmentsOf,
 } from "../metadata/mod.ts";
 import type { PartitionHealth } from "./cluster_problems.ts";
 import { MisplacedSegments, type PlacementView } from "./misplaced_segments.ts";
@@ -92,7 +94,7 @@ export async function overviewReport(
     topics.add(partition.topic.name);
     if (!isBackedUp(partition.topic)) notBackedUp.add(partition.topic.name);
     partitions++;
-    segments += partition.segments.length;
+    segments += totalSegmentsOf(partition);
     recent.push(partition);
     if (recent.length >= 2 * RECENT_PARTITIONS) recent = newestOf(recent);
   }
@@ -104,7 +106,10 @@ export async function overviewReport(
     troubled: [...urgent, ...lossy].slice(0, TROUBLED_MAX),
     troubledCount: urgentCount + lossyCount,
     recent: newestOf(recent).map((partition) => (
-      { partition, segments: partition.segments.slice(-RECENT_SEGMENTS) }
+      {
+        partition,
+        segments: partition.segments.slice(-RECENT_SEGMENTS).filter((each) => !isFolded(each)),
+      }
     )),
   };
 }

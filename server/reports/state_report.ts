@@ -21,6 +21,7 @@
  * | … `under_replicated` | whether it has too few replicas |
  * | … `sealed_ms` | when it was sealed, milliseconds since 1970; null if open or unknown |
  * | … `may_have_lost` | whether a recovery or a restore sealed it without being certain of every acknowledged entry |
+ * | … `folded` | only if it stands for several offloaded segments, here and in the maps above: `last_segment`, `segment_count` |
  * | `partitions` | only if there are several: [{`partition`, `leader_node`, `current_segment`}]. The other keys are about the one that was asked for, or the first |
  *
  * @module
@@ -29,11 +30,13 @@
 import type { SegmentState, TopicState } from "../../client/report_types.ts";
 import {
   firstOffsetOf,
+  isFolded,
   isLossy,
   openSegmentOf,
   type PartitionInfo,
   retentionIn,
   type SegmentInfo,
+  totalSegmentsOf,
 } from "../metadata/mod.ts";
 
 /** Segments with details: a topic may have a hundred thousand segments. */
@@ -72,6 +75,12 @@ export function stateReport(partition: PartitionInfo, view: StateView): TopicSta
       under_replicated: isUnderReplicated,
       sealed_ms: segment.sealedMs || null,
       may_have_lost: segment.mayHaveLost,
+      ...isFolded(segment) && {
+        folded: {
+          last_segment: segment.manifest.lastNumber,
+          segment_count: segment.manifest.segmentCount,
+        },
+      },
     };
   }
   return {
@@ -85,7 +94,7 @@ export function stateReport(partition: PartitionInfo, view: StateView): TopicSta
     replication_factor: replicationFactor,
     first_offset: firstOffsetOf(partition),
     retention: retentionIn(settings),
-    segment_count: partition.segments.length,
+    segment_count: totalSegmentsOf(partition),
     under_replicated_segments: underReplicated,
     lossy_segments: lossy,
     segments,

@@ -12,6 +12,7 @@ import {
   type PartitionInfo,
   type SegmentInfo,
   type TopicInfo,
+  totalSegmentsOf,
 } from "../metadata/mod.ts";
 
 /** What the report reads besides metadata. */
@@ -35,7 +36,7 @@ export function partitionRows(topics: Iterable<TopicInfo>, view: TopicsView): Pa
       return {
         topic: partition.topic.name,
         partition: partition.index,
-        segments: partition.segments.length,
+        segments: totalSegmentsOf(partition),
         leader_node: open.leader,
         first_offset: firstOffsetOf(partition),
         sealed_bytes: partition.segments.reduce((sum, segment) => sum + (segment.bytes ?? 0), 0),

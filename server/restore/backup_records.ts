@@ -18,7 +18,9 @@ import {
   readSegmentIndex,
   readTailIndex,
 } from "../bucket/data_object.ts";
+import { type Folded, manifestObjectOf, readRange } from "../bucket/manifest.ts";
 import { parseTailName, type SegmentId, segmentObjectName } from "../bucket/names.ts";
+import type { RangeSegments } from "../replication/mod.ts";
 import type { Backup } from "./backup.ts";
 import { type Span, TailPieces } from "./tail_pieces.ts";
 
@@ -77,6 +79,8 @@ export class BackupRecords {
   readonly #archived: Map<string, unknown> = new Map();
   /** ⛔ U3. Objects that were changed on purpose. Tails don't replace them: they have no digest, and may be forged too. */
   readonly #tampered: Set<string> = new Set();
+  /** By {@link keyOf}: the ranges whose manifests are lost. No digest vouches for the object of their first segment. */
+  readonly #lostRanges: Set<string> = new Set();
   /** How often the tail was listed, and how many objects were unusable when that began last. */
   #listed = { times: 0, lost: 0 };
 
@@ -128,17 +132,37 @@ export class BackupRecords {
     }
   }
 
-  /** Returns those of which the backup lacks something, by its list and the indexes of the tail. */
-  async findMissing<W extends Wanted>(all: readonly W[]): Promise<W[]> {
-    const { clusterId, store } = this.#backup, listed = new Set<string>(), missing: W[] = [];
-    for (const folder of new Set([clusterId, ...all.flatMap(({ stored }) => stored ?? [])])) {
-      for await (const { isArchived, name } of listObjects(store, `${folder}/segments/`)) {
-        if (!isArchived && !this.lostObjects.has(name)) listed.add(name);
-      }
+  /** Reads the manifest of a folded range; `null`: it is lost. @throws {ObjectStoreError} also if it is archived. */
+  async readRange(folded: Folded): Promise<RangeSegments | null> {
+    const folders = [...new Set([folded.range.stored!, this.#backup.clusterId])];
+    const names = folders.map((folder) => manifestObjectOf(folded, folder).name);
+    for (const [at, folder] of folders.entries()) {
+      const read = () => readRange(this.#backup, folded, folder);
+      const listed = await this.#unlessLost(names[at]!, read, { mayBeMissing: true });
+      if (listed !== null) return listed;
     }
+    for (const name of names) if (this.#archived.has(name)) throw this.#archived.get(name);
+    this.lostObjects.add(names[0]!);
+    this.#lostRanges.add(keyOf({ partition: folded.partition.name, segment: folded.range.number }));
+    return null;
+  }
+
+  /** Whether this is the first segment of a range for which {@link readRange} has returned `null`. */
+  isLostRange(id: SegmentId): boolean {
+    return this.#lostRanges.has(keyOf(id));
+  }
+
+  /** Returns those of which the backup lacks something, by the readable objects in its list and the indexes of the tail. */
+  async findMissing<W extends Wanted>(
+    all: readonly W[],
+    listed: ReadonlySet<string>,
+  ): Promise<W[]> {
+    const missing: W[] = [];
     if (this.#listed.times === 0) await this.#listTails();
     await eachAtOnce(all, REQUESTS_MAX, async (wanted) => {
-      if (this.#objectsOf(wanted).some((name) => listed.has(name))) return;
+      if (this.#objectsOf(wanted).some((name) => listed.has(name) && !this.lostObjects.has(name))) {
+        return;
+      }
       const pieces = this.#piecesOf(wanted.id), last = pieces.cover(wanted, this.#isUsable).at(-1);
       if ((last === undefined ? 0 : pieces.toOf(last)) >= wanted.end) return;
       if ((await this.#partsInObject(wanted)).length > 0) return;
@@ -161,6 +185,7 @@ export class BackupRecords {
   }
 
   #objectsOf({ id, stored }: Wanted): string[] {
+    if (this.isLostRange(id)) return [];
     const folders = new Set([stored ?? this.#backup.clusterId, this.#backup.clusterId]);
     return [...folders].map((folder) => segmentObjectName(folder, id));
   }
@@ -215,7 +240,8 @@ export class BackupRecords {
   }
 
   #piecesOf(id: SegmentId): TailPieces {
-    return (id.generation > 0 ? undefined : this.#pieces.get(keyOf(id))) ?? new TailPieces();
+    const hasNone = id.generation > 0 || this.isLostRange(id);
+    return (hasNone ? undefined : this.#pieces.get(keyOf(id))) ?? new TailPieces();
   }
 
   readonly #isUsable = (rank: number): boolean =>

@@ -18,9 +18,10 @@ import {
   producerIdOf,
   thinBatch,
 } from "../messages/mod.ts";
+import { lastNumberOf } from "../metadata/mod.ts";
 import { stepIn } from "../replication/segment/mod.ts";
-import type { Wanted } from "./backup_records.ts";
-import type { RestorePlan } from "./plan.ts";
+import { inBatches } from "./folded_ranges.ts";
+import type { RestorePlan, WantedSegment } from "./plan.ts";
 
 /** Records without control records. `firstOffset` is that in the partition. */
 export interface CommittedRecords extends RecordBatch {
@@ -32,10 +33,11 @@ export interface CommittedRecords extends RecordBatch {
  * may be there. Messages before the offset `hiddenBefore` become a gap.
  */
 export async function readCommitted(
-  { backup: { crc32c }, coordinator, records }: RestorePlan,
-  { hiddenBefore = 0, segments }: { segments: readonly Wanted[]; hiddenBefore?: number },
+  plan: RestorePlan,
+  { hiddenBefore = 0, segments }: { segments: readonly WantedSegment[]; hiddenBefore?: number },
   take: (records: CommittedRecords) => void | Promise<void>,
 ): Promise<void> {
+  const { backup: { crc32c }, coordinator, records } = plan;
   const outcomes = new Outcomes();
   const pass = async ({ bytes }: RecordBatch, firstOffset: number) => {
     const reader = new RecordReader(bytes), out = new RecordBatchBuilder(bytes.length);
@@ -56,20 +58,29 @@ export async function readCommitted(
     const { count, entryCount } = out;
     if (count > 0) await take({ bytes: out.bytes, count, entryCount, firstOffset });
   };
-  const again: Wanted[] = [];
-  for (const wanted of segments) {
-    if (again.length > 0) again.push({ ...wanted });
-    await records.readAroundGaps(wanted, async (_, some) => {
-      const offset = wanted.id.baseOffset + some.firstOffset;
-      outcomes.note(some.bytes, offset);
-      if (!outcomes.hasTransactions) await pass(some, offset);
-      else if (again.length === 0) again.push({ ...wanted, position: some.firstPosition });
-    });
+  /** Where the second reading begins. */
+  let again: { number: number; position: number } | undefined;
+  const unread = segments.map((wanted) => ({ ...wanted }));
+  for await (const batch of inBatches(plan, segments)) {
+    for (const wanted of batch) {
+      await records.readAroundGaps(wanted, async (_, some) => {
+        const offset = wanted.id.baseOffset + some.firstOffset;
+        outcomes.note(some.bytes, offset);
+        if (!outcomes.hasTransactions) await pass(some, offset);
+        else again ??= { number: wanted.id.segment, position: some.firstPosition };
+      });
+    }
   }
+  if (again === undefined) return;
   outcomes.endAll((transaction) => transaction !== null && coordinator.isCommitted(transaction));
-  for (const wanted of again) {
-    const { baseOffset } = wanted.id;
-    await records.readAroundGaps(wanted, (_, some) => pass(some, baseOffset + some.firstOffset));
+  const { number, position } = again;
+  const rest = unread.filter(({ segment }) => lastNumberOf(segment) >= number);
+  for await (const batch of inBatches(plan, rest)) {
+    for (const wanted of batch.filter(({ id }) => id.segment >= number)) {
+      const { baseOffset, segment } = wanted.id;
+      if (segment === number) wanted.position = position;
+      await records.readAroundGaps(wanted, (_, some) => pass(some, baseOffset + some.firstOffset));
+    }
   }
 }
 

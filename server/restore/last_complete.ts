@@ -6,7 +6,8 @@
 
 import { isObjectStoreError } from "../../world/mod.ts";
 import { type Backup, DamagedRestorePointError, RestoreError } from "./backup.ts";
-import { expectedOf, planRestore } from "./plan.ts";
+import { findMissing } from "./folded_ranges.ts";
+import { planRestore } from "./plan.ts";
 
 /** See {@link lastCompleteBefore}. */
 export interface Search {
@@ -54,7 +55,7 @@ async function check(backup: Backup, { lostObjects, timeMs, topic }: Search): Pr
   try {
     const plan = await planRestore(backup, { atMs: timeMs, topic });
     for (const name of lostObjects ?? []) plan.records.lostObjects.add(name);
-    const missing = await plan.records.findMissing(expectedOf(plan));
+    const missing = await findMissing(plan);
     return missing.length + plan.lostCursorSegments === 0 ? "complete" : "incomplete";
   } catch (error) {
     if (error instanceof DamagedRestorePointError || isObjectStoreError(error, "archived")) {

@@ -5,14 +5,23 @@
  * @module
  */
 
-import { type Clock, listObjects } from "../../world/mod.ts";
-import { storedLogsOf } from "../bucket/bucket_reads.ts";
+import { type Clock, isObjectStoreError } from "../../world/mod.ts";
+import { bucketReadsOf } from "../bucket/bucket_reads.ts";
 import { readSegmentIndex } from "../bucket/data_object.ts";
+import { readRange } from "../bucket/manifest.ts";
 import { segmentIdOf, segmentObjectName } from "../bucket/names.ts";
 import { isUnusable } from "../bucket/object_check.ts";
-import { isInternal, type SegmentInfo } from "../metadata/mod.ts";
+import { listEntries, listUnfolded } from "../bucket/segment_listing.ts";
+import { isFolded, isInternal, segmentCountOf, type SegmentInfo } from "../metadata/mod.ts";
 import type { StoredLogs } from "../replication/mod.ts";
 import { eachAtOnce, REQUESTS_MAX } from "./backup_records.ts";
+import {
+  downloadedRangesOf,
+  type PlannedRange,
+  RANGES_TOGETHER,
+  unfold,
+  UNFOLDED_MAX,
+} from "./folded_ranges.ts";
 import type { RestorePlan } from "./plan.ts";
 
 /** The backup repeats its requests by itself, and gives up before this time, milliseconds. */
@@ -28,20 +37,25 @@ const WAIT_MS_MAX = 3_600_000;
  */
 export async function leavingInBucket(plan: RestorePlan): Promise<RestorePlan> {
   const { backup: { clusterId, store }, partitions } = plan;
+  const inBucket = await rangesLeftInBucket(plan);
   const folders = new Set([clusterId]), listed = new Map<string, { isArchived: boolean }>();
   for (const { info } of partitions) {
     for (const { stored } of info.segments) folders.add(stored ?? clusterId);
   }
   for (const folder of folders) {
-    for await (const { isArchived, name } of listObjects(store, `${folder}/segments/`)) {
-      listed.set(name, { isArchived });
-    }
+    const infos = partitions.map(({ info }) => info);
+    await listUnfolded(
+      { store, folder },
+      infos,
+      ({ isArchived, name }) => listed.set(name, { isArchived }),
+    );
   }
   const candidates: { segment: SegmentInfo; folder: string; name: string }[] = [];
   for (const { first, info } of partitions) {
     // ⛔ The last one is cut at the moment's end, and its object is longer.
     for (const segment of isInternal(info.name) ? [] : info.segments.slice(0, -1)) {
       if (segment.number >= first.segment) break;
+      if (isFolded(segment) || plan.records.isLostRange(segmentIdOf(info, segment))) continue;
       // An earlier cluster's folder may be deleted as soon as its objects are copied.
       const objectIn = (folder: string) =>
         listed.get(segmentObjectName(folder, segmentIdOf(info, segment)));
@@ -56,8 +70,7 @@ export async function leavingInBucket(plan: RestorePlan): Promise<RestorePlan> {
       });
     }
   }
-  const inBucket = new Map<SegmentInfo, { stored: string; sha256: string }>();
-  let { bytes } = plan;
+  let bytes = inBucket.keys().reduce((left, range) => left - range.bytes!, plan.bytes);
   await eachAtOnce(candidates, REQUESTS_MAX, async ({ folder, name, segment }) => {
     const sha256 = segment.sha256 ?? await digestOf(plan, name);
     if (sha256 === null) return;
@@ -65,6 +78,46 @@ export async function leavingInBucket(plan: RestorePlan): Promise<RestorePlan> {
     bytes -= segment.bytes!;
   });
   return { ...plan, bytes, inBucket };
+}
+
+/**
+ * Returns the folded ranges that stay as they are. ⛔ A range that lacks an object is unfolded, so that only that segment
+ * becomes a hole. If very many do, the others stay too, and the new cluster's verification reports them.
+ */
+async function rangesLeftInBucket(
+  plan: RestorePlan,
+): Promise<Map<SegmentInfo, { stored: string; sha256: string }>> {
+  const left = new Map<SegmentInfo, { stored: string; sha256: string }>();
+  let unfolded = 0;
+  await eachAtOnce(downloadedRangesOf(plan), RANGES_TOGETHER, async (folded) => {
+    const { range } = folded, folder = await wholeFolderOf(plan, folded);
+    if (folder === null && (unfolded += segmentCountOf(range)) <= UNFOLDED_MAX) {
+      await unfold(plan, folded);
+    } else left.set(range, { stored: folder ?? range.stored!, sha256: range.sha256! });
+  });
+  return left;
+}
+
+/** A folder that has the range's manifest and all its segments; `null`: there is none. */
+async function wholeFolderOf(
+  { backup }: RestorePlan,
+  folded: PlannedRange,
+): Promise<string | null> {
+  const { clusterId, store } = backup, { partition, range } = folded;
+  for (const folder of new Set([clusterId, range.stored!])) {
+    try {
+      const segments = await readRange(backup, folded, folder);
+      const listed = await listEntries({ store, folder }, { partition, entries: [range] });
+      const isListed = (segment: SegmentInfo) =>
+        listed.has(segmentObjectName(folder, segmentIdOf(partition, segment)));
+      if (segments.all().every(isListed)) return folder;
+    } catch (error) {
+      // As for a segment, only its readers wait for an archive.
+      if (isObjectStoreError(error, "archived") && folder === range.stored) return folder;
+      if (!isUnusable(error)) throw error;
+    }
+  }
+  return null;
 }
 
 /** For an object that was uploaded after the restore point's metadata was read. `null`: it can't be used. */
@@ -81,10 +134,10 @@ async function digestOf({ backup }: RestorePlan, name: string): Promise<string |
 export function logsLeftInBucket({ backup, partitions }: RestorePlan, clock: Clock): StoredLogs {
   const state = { partitions: new Map(partitions.map(({ info }) => [info.name, info])) };
   const { crc32c, store } = backup;
-  return storedLogsOf({
+  return bucketReadsOf({
     ...{ store, crc32c, clock },
     outcomes: null,
     metadata: () => state,
     waitMsMax: WAIT_MS_MAX,
-  });
+  }).storedLogs;
 }

@@ -6,6 +6,7 @@
  * - `plan.ts` works out what comes back. `coordinator_state.ts` has the groups, and decides the transactions.
  * - `restore.ts` writes a data directory, with `restored_partition.ts`, `closing_segment.ts` and `restored_logs.ts`.
  * - `left_in_bucket.ts` leaves the sealed segments out of the download.
+ * - `folded_ranges.ts` reads the segments that manifests list.
  * - `last_complete.ts` finds an earlier restore point, if the chosen one lacks an object.
  * - `committed_records.ts` reads only the committed messages, for `walrus dump` and `walrus restore --as`.
  *
@@ -16,6 +17,7 @@
 
 export * from "./backup.ts";
 export * from "./committed_records.ts";
+export { expectedBatchesOf, findMissing, holesOf, isUnfoldable } from "./folded_ranges.ts";
 export { lastCompleteBefore } from "./last_complete.ts";
 export { leavingInBucket } from "./left_in_bucket.ts";
 export * from "./plan.ts";

@@ -142,9 +142,14 @@ export interface WantedSegment extends Wanted {
   readonly segment: SegmentInfo;
 }
 
-/** All records of the partition's segments. */
+/** All records of the partition's entries. ⛔ A folded range can't be read as it is: see `folded_ranges.ts`. */
 export function wantedOf(planned: PlannedPartition): WantedSegment[] {
-  return planned.info.segments.map((segment) => ({
+  return planned.info.segments.map((segment) => wantedSegment(planned, segment));
+}
+
+/** All records of one segment. */
+export function wantedSegment(planned: PlannedPartition, segment: SegmentInfo): WantedSegment {
+  return {
     planned,
     segment,
     id: segmentIdOf(planned.info, segment),
@@ -152,7 +157,7 @@ export function wantedOf(planned: PlannedPartition): WantedSegment[] {
     sha256: segment.sha256,
     position: 0,
     end: segment.length!,
-  }));
+  };
 }
 
 /** The segments that the backup must have. A hole that the cluster had is no fault of its backup. */

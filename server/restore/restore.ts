@@ -32,6 +32,7 @@ import {
 } from "../metadata/mod.ts";
 import { RestoreError, withUntrusted } from "./backup.ts";
 import { eachAtOnce } from "./backup_records.ts";
+import { unfoldDownloaded } from "./folded_ranges.ts";
 import { logsLeftInBucket } from "./left_in_bucket.ts";
 import { type RestorePlan, SKIPPED_SEGMENTS } from "./plan.ts";
 import { RestoredLogs } from "./restored_logs.ts";
@@ -85,6 +86,7 @@ async function writeDirectory(
 ): Promise<Restored> {
   const { clock, disk, random } = world, { limits = {}, nodeId } = options;
   const earlier = await mustBeFree(disk);
+  await unfoldDownloaded(plan);
   const restoring = `${plan.backup.clusterId} ${plan.moment.timeMs}`;
   const identity = newIdentity(nodeId, random);
   const { newProducerId } = foundOtherCluster(identity, { plan, random });

@@ -14,6 +14,7 @@
 import { type Crc32c, type RecordBatch, RecordReader } from "../../storage/mod.ts";
 import { MalformedError } from "../../world/mod.ts";
 import {
+  isFolded,
   isHole,
   isMostlyState,
   type MetadataState,
@@ -82,6 +83,9 @@ export class RestoredPartition {
       const object = inBucket?.get(segment);
       Object.assign(segment, object ? { ...object, replicas: [] } : { stored: null, sha256: null });
       Object.assign(segment, { isSealing: false, sealedMs: later(segment.sealedMs) });
+      if (!isFolded(segment)) continue;
+      const first = { ...segment.manifest.first, sealedMs: later(segment.manifest.first.sealedMs) };
+      Object.assign(segment, { manifest: { ...segment.manifest, first } });
     }
     const { compaction } = this.#info;
     const tombstones = compaction.tombstones.map(({ before, ms }) => ({ before, ms: later(ms) }));
@@ -264,6 +268,8 @@ export class RestoredPartition {
       known < before ? number === known : number < before
     );
     for (const segment of candidates.reverse()) {
+      // An older record would be taken for the last one.
+      if (isFolded(segment)) return "lost";
       const { logs, storedLogs } = this.#parts;
       const log = storedLogs(targetOf(info.name, segment)) ?? logs.get(info, segment);
       const control = await lastControlOf(log);

@@ -12,6 +12,7 @@
 import {
   type Change,
   firstOffsetOf,
+  isFolded,
   MetadataState,
   type PartitionInfo,
   type SegmentInfo,
@@ -179,7 +180,7 @@ export class GroundTruth {
       lives.push(life);
     }
     // Only the last two segments can have changed.
-    for (const info of topic.segments.slice(-2)) this.#lookAt(life, info);
+    for (const info of topic.segments.slice(-2)) if (!isFolded(info)) this.#lookAt(life, info);
     // The last sealed one is missing in metadata if it was sealed without entries.
     const sealed = life.segments.at(-2);
     if (sealed) sealed.count ??= 0;

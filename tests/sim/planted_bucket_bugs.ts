@@ -57,9 +57,9 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
   }),
   releasedWithoutLook: bug("rule 4: a local copy goes only after a fresh look", "Rule 4:", {
     file: "server/bucket/tiers.ts",
-    from: "    const problem = sharingProblem();",
+    from: "    const { sha256 } = segment;",
     to: `if (segment.stored) return await this.#propose({ kind: "releaseSegments", folder }, due);
-      const problem = sharingProblem();`,
+      const { sha256 } = segment;`,
   }),
   producersReleased: bug("rule 5: appends never need the bucket", "Rule 5:", {
     file: "server/metadata/stored.ts",
@@ -79,18 +79,18 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
   }),
   sweptByNewestMetadata: bug("rule 7: the sweep goes by the oldest metadata", "Rule 7", {
     file: SWEEP,
-    from: "id !== null && oldest.isGone(id) ?",
-    to: "id !== null && this.#context.metadata.state.isGone(id) ?",
+    from: "id !== null && await oldest.isGone(id)",
+    to: "id !== null && this.#context.metadata.state.isGone(id)",
   }),
   tailsSweptByNewestMetadata: bug("rule 7: … for tails, too", "Rule 7", {
     file: SWEEP,
     from: "await this.#deleteTails(oldest);",
-    to: "await this.#deleteTails(this.#context.metadata.state);",
+    to: "await this.#deleteTails(new FoldedLogs(this.#context, this.#context.metadata.state));",
   }),
   unknownObjectsSwept: bug("rule 7: … and what that doesn't know isn't gone", "Rule 7", {
     file: SWEEP,
-    from: "id !== null && oldest.isGone(id) ?",
-    to: "id !== null && infoOf(oldest, id) === undefined ?",
+    from: "id !== null && await oldest.isGone(id)",
+    to: "id !== null && infoOf(oldest.state, id) === undefined",
   }),
   sameIdAfterRestore: bug("rule 8: a restored cluster has a new id", "Rule 8", {
     file: "server/restore/restore.ts",

@@ -16,6 +16,7 @@ import { PLANTED_APPEND_BUGS } from "./planted_append_bugs.ts";
 import { PLANTED_BUCKET_BUGS } from "./planted_bucket_bugs.ts";
 import { PLANTED_COMPACTION_BUGS } from "./planted_compaction_bugs.ts";
 import { PLANTED_ERASURE_BUGS } from "./planted_erasure_bugs.ts";
+import { PLANTED_FOLD_BUGS } from "./planted_fold_bugs.ts";
 import { PLANTED_INTEGER_BUGS } from "./planted_integer_bugs.ts";
 import { PLANTED_RAFT_BUGS } from "./planted_raft_bugs.ts";
 import { PLANTED_PLACEMENT_BUGS } from "./planted_placement_bugs.ts";
@@ -103,6 +104,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
   ...PLANTED_REQUEST_BUGS,
   ...PLANTED_MEMORY_BUGS,
   ...PLANTED_BUCKET_BUGS,
+  ...PLANTED_FOLD_BUGS,
   ...PLANTED_ERASURE_BUGS,
   ...PLANTED_APPEND_BUGS,
   fenceNotDurable: {
@@ -467,8 +469,8 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     rule: "trimmed segments are removed from every disk",
     edits: [{
       file: "server/metadata/state.ts",
-      from: "return info === undefined || isPassed(partition, info, generation);",
-      to: "return segment < partition.bornSegment;",
+      from: "if (info === undefined) return foldedRangeOf(partition, segment) === undefined;",
+      to: "if (segment > 0) return segment < partition.bornSegment;",
     }, {
       // The checker uses the product's function, so it needs its own here.
       file: "tests/sim/replicas_checker.ts",

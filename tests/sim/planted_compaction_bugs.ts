@@ -181,7 +181,7 @@ export const PLANTED_COMPACTION_BUGS: Readonly<Record<string, PlantedBug>> = {
   ),
   highestNumberKept: bug("joined segments keep the lowest number as their leader epoch", {
     file: "server/partitions/leader_epoch.ts",
-    from: "    number <= leaderEpoch && (count ?? 0) > 0",
+    from: "number <= leaderEpoch && (count ?? 0) > 0",
     to:
       "    (known.segments.find((next) => next.number > number)?.number ?? 0) - 1 <= leaderEpoch &&\n" +
       "    (count ?? 0) > 0",

@@ -16,6 +16,7 @@ import {
   UnavailableError,
 } from "../../common/mod.ts";
 import {
+  foldedRangeOf,
   isPinned,
   type MetadataState,
   openSegmentOf,
@@ -438,7 +439,10 @@ export class Replicas {
     }
     const info = segmentOf(partition, segment);
     if (info) this.#inspect(partition, info);
-    else this.#deleteGone([segmentLogName(partition.name, segment)], partition.name);
+    // ⛔ A node that replays a fold may hold the segment again by now. Only `collectGarbage` deletes such a log.
+    else if (foldedRangeOf(partition, segment) === undefined) {
+      this.#deleteGone([segmentLogName(partition.name, segment)], partition.name);
+    }
   }
 
   /** This node's replica may have changed after its seal. Aligns it again. */
@@ -590,8 +594,13 @@ export class Replicas {
     if (!isGone) logger.log("info", "deleted a replica that others hold now", { ...target });
   }
 
-  /** Whether a sealed segment is assigned to other nodes, and not to this one. */
+  /** Whether a sealed segment is assigned to other nodes, or only to the bucket. */
   #isHeldElsewhere(target: SegmentTarget): boolean {
+    const partition = this.#parts.metadata().partitions.get(target.partition);
+    if (partition !== undefined && foldedRangeOf(partition, target.segment) !== undefined) {
+      // A later generation is from a compaction that began after an unfold.
+      return (target.generation ?? 0) <= partition.compaction.generation;
+    }
     const info = this.#infoOf(target);
     return info !== undefined && info.count !== null &&
       !info.replicas.includes(this.#parts.nodeId);

@@ -29,6 +29,7 @@ import {
   emitterOf,
   inheritedTransactions,
   largestTimestampOf,
+  type Manifests,
   NO_CONTROL,
   type ProducerTable,
   type SealedEnd,
@@ -119,6 +120,7 @@ export interface SegmentContext {
   /** `messageBytes`, `producersEveryBytes`: see `NodeBounds`. */
   limits: {
     entries: number;
+    textEntries?: number | undefined;
     bytes: number;
     messageBytes?: number | undefined;
     producersEveryBytes?: number | undefined;
@@ -126,6 +128,7 @@ export interface SegmentContext {
   link: ReplicaLink;
   /** Absent on a node without a bucket. */
   storedLogs?: StoredLogs | undefined;
+  manifests?: Manifests | undefined;
   /**
    * Chooses the leader and the replica set of the partition's next segment. `leader`: it should be this one; `null`: any.
    */

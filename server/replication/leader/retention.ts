@@ -21,6 +21,7 @@ import {
   type SegmentInfo,
   segmentOf,
   type TopicInfo,
+  totalSegmentsOf,
 } from "../../metadata/mod.ts";
 import { type Control, CURSOR_RECORD_BYTES } from "../segment/mod.ts";
 
@@ -39,7 +40,7 @@ export const HIDDEN_CHECKS_MIN = 6;
 const LOCAL_SEAL_BYTES_MIN = 1024 * 1024;
 
 /**
- * Bounds the small segments that a short local retention creates: metadata keeps each one as long as the topic does.
+ * Bounds the small segments that a short local retention creates: each is an object for as long as the topic keeps it.
  * Beyond `count` segments in a partition, each one adds `ageMs` to the minimum age of a segment below `bytes`. That
  * allows about 8,000 such segments in a year, and 25,000 in ten.
  */
@@ -52,7 +53,12 @@ export interface OpenPart {
   openEntries: number;
 }
 
-/** The same, and the date. */
+/** Whether metadata has reached `METADATA_CROWDED_BYTES`. Then age seals a segment only for the sake of a deletion. */
+export interface Crowding {
+  isCrowded?: boolean;
+}
+
+/** The same as {@link OpenPart}, and the date. */
 export interface RetentionView extends OpenPart {
   /** Milliseconds since 1970. */
   wallMs: number;
@@ -107,7 +113,7 @@ export function firstKeptLocally(partition: PartitionInfo, view: RetentionView):
   );
   // A burst can fill a segment far beyond the limit. On a quiet partition nothing would follow to displace it.
   const oversizeBytes = 2 * Math.max(bytes ?? Infinity, LOCAL_SEAL_BYTES_MIN);
-  const isOversize = (segmentOf(partition, first)!.bytes ?? 0) > oversizeBytes;
+  const isOversize = (segmentOf(partition, first)?.bytes ?? 0) > oversizeBytes;
   return isOversize ? partition.segments.find(({ number }) => number > first)!.number : first;
 }
 
@@ -115,12 +121,18 @@ export function firstKeptLocally(partition: PartitionInfo, view: RetentionView):
  * The age of its first entry at which the local retention seals the open segment, milliseconds; Infinity: never. Only
  * sealed segments can be offloaded.
  */
-export function localSealAgeMs(partition: PartitionInfo, { openBytes }: OpenPart): number {
+export function localSealAgeMs(
+  partition: PartitionInfo,
+  { isCrowded = false, openBytes }: OpenPart & Crowding,
+): number {
   const { bytes, ms } = localRetentionOf(partition.topic) ?? KEEP_ALL;
   const isFull = openBytes >= Math.max(bytes ?? Infinity, LOCAL_SEAL_BYTES_MIN);
-  const ageMs = isFull ? 0 : ms ?? Infinity;
+  const ageMs = isFull ? 0 : isCrowded ? Infinity : ms ?? Infinity;
   if (openBytes >= SMALL_SEGMENTS.bytes) return ageMs;
-  return Math.max(ageMs, (partition.segments.length - SMALL_SEGMENTS.count) * SMALL_SEGMENTS.ageMs);
+  return Math.max(
+    ageMs,
+    (totalSegmentsOf(partition) - SMALL_SEGMENTS.count) * SMALL_SEGMENTS.ageMs,
+  );
 }
 
 /** State that the open segment must take over, so that the sealed segments that hold it can be offloaded. */
@@ -175,8 +187,12 @@ export function isSealedByAge(retention: Retention, { openBytes, openEntries }: 
  * How old the first entry of an open segment may get, milliseconds. Only sealed segments are compacted, and only they get an
  * object in the bucket. Without either, the default of `segment.ms` would only fill metadata with short segments.
  */
-export function openAgeMsMax(topic: TopicInfo, { hasBucket }: { hasBucket: boolean }): number {
+export function openAgeMsMax(
+  topic: TopicInfo,
+  { hasBucket, isCrowded = false }: { hasBucket: boolean } & Crowding,
+): number {
   const { lagMsMax, segmentMs } = compactionSettingsOf(topic);
+  if (isCrowded) return isCompacted(topic) ? lagMsMax : Infinity;
   if (isCompacted(topic)) return Math.min(lagMsMax, segmentMs);
   if (hasBucket && isBackedUp(topic)) return segmentMs;
   return numberIn(topic.settings, "segment_ms") ?? Infinity;

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import type { Retention } from "../../metadata/mod.ts";
-import { firstKept, isSealedBySize, localSealAgeMs } from "./retention.ts";
+import { firstKept, isSealedBySize, localSealAgeMs, openAgeMsMax } from "./retention.ts";
 import { creation, sealing, stateAfter } from "../../../tests/helpers/metadata/mod.ts";
 
 const SEGMENT_MS = 1000;
@@ -109,4 +109,20 @@ Deno.test("localSealAgeMs() follows both limits, and spaces small segments once 
   assert.equal(ageMs({ local_retention_bytes: "0" }), Infinity);
   assert.equal(ageMs(byTime, { sealed: 159 }), 60_000);
   assert.equal(ageMs(byTime, { sealed: 159, openBytes: 2e7 }), 3000);
+});
+
+Deno.test("With crowded metadata, age seals a segment only for the deadline of compaction", () => {
+  const settings = { segment_ms: "5000", local_retention_ms: "7000", local_retention_bytes: "0" };
+  const compact = { cleanup_policy: "compact", max_compaction_lag_ms: "9000" };
+  const agesOf = (settings: Record<string, string>, isCrowded: boolean) => {
+    const partition = stateAfter([creation([1], { settings })]).partitions.get("t")!;
+    return [
+      openAgeMsMax(partition.topic, { hasBucket: true, isCrowded }),
+      localSealAgeMs(partition, { ...view, isCrowded }),
+      localSealAgeMs(partition, { ...view, openBytes: 2 ** 20, isCrowded }),
+    ];
+  };
+  assert.deepEqual(agesOf(settings, false), [5000, 7000, 0]);
+  assert.deepEqual(agesOf(settings, true), [Infinity, Infinity, 0]);
+  assert.equal(agesOf({ ...settings, ...compact }, true)[0], 9000);
 });

@@ -93,7 +93,8 @@ export interface SegmentWriterParts {
   control: Control;
   /** The largest timestamp in the log. */
   timestampMsMax?: number;
-  limits: { entries: number; bytes: number };
+  /** `textEntries`: see `NodeConfig.maxTextSegmentEntries`. */
+  limits: { entries: number; bytes: number; textEntries?: number | undefined };
   /** To the other replicas. */
   streams: Pick<ReplicaStreams, "append" | "prefetch" | "wake">;
   /** Called for the first append, and for the first one after {@link SegmentWriter.noteIdle}. */
@@ -132,7 +133,9 @@ export class SegmentWriter {
   readonly log: Log;
   /** `null`: there are no other replicas. */
   readonly #streams: SegmentWriterParts["streams"] | null;
-  readonly #entriesMax: number;
+  /** It becomes the second one at the first append that is not a batch of Kafka's format. */
+  #entriesMax: number;
+  readonly #textEntriesMax: number;
   readonly #bytesMax: number;
   #isBusy = false;
   #isClosed = false;
@@ -162,6 +165,7 @@ export class SegmentWriter {
     this.#partition = parts.partition;
     this.#streams = parts.replicas.length === 1 ? null : parts.streams;
     this.#entriesMax = parts.limits.entries;
+    this.#textEntriesMax = Math.min(parts.limits.textEntries ?? Infinity, parts.limits.entries);
     this.#bytesMax = parts.limits.bytes;
     this.#emit = parts.emit;
     this.#endPosition = parts.log.endPosition;
@@ -319,6 +323,7 @@ export class SegmentWriter {
       const stored = this.#withTime(batch);
       // ⛔ As long as what a full disk has refused is remembered. Otherwise each such append would try it again.
       this.mustHaveRoomFor(stored.bytes.length);
+      this.#entriesMax = this.#textEntriesMax;
       this.appendWhole(caller, stored);
     } catch (error) {
       this.#timestampMsMax = timestampMsMax;

@@ -304,3 +304,15 @@ Deno.test("SegmentWriter.append() takes a late word of its log for no other appe
   waiters[0]!.resolve(0);
   assert.equal(writer.committed.position, 2);
 });
+
+Deno.test("SegmentWriter is full at its limit for text only after an append of values", async () => {
+  const { clock, writer } = await openWriter([1], 100, { textEntries: 2 });
+  for (let count = 0; count < 3; count++) {
+    const caller = Promise.withResolvers<number>();
+    writer.appendWhole(caller, batchOf(Uint8Array.of(1)));
+    await clock.settle(caller.promise);
+  }
+  assert.equal(writer.isFull, false);
+  await clock.settle(writer.append(batchOf(Uint8Array.of(1))));
+  assert.equal(writer.isFull, true);
+});

@@ -16,7 +16,9 @@ import {
   withLimit,
 } from "../../common/mod.ts";
 import {
+  estimatedSnapshotBytes,
   isInternal,
+  METADATA_CROWDED_BYTES,
   openSegmentOf,
   type PartitionInfo,
   retentionOf,
@@ -49,6 +51,7 @@ import {
 import {
   emitterOf,
   logNameOf,
+  type Manifests,
   openSegmentLog,
   PRODUCER_SILENT_MS_MIN,
   type SegmentEmitter,
@@ -257,6 +260,11 @@ export class Segments {
     return this.#context.storedLogs;
   }
 
+  /** Reads the segment manifests in the bucket. Absent on a node without one. */
+  get manifests(): Manifests | undefined {
+    return this.#context.manifests;
+  }
+
   /** Reports what happens to a segment, for those who read its replica here. Absent without a listener. */
   emitterOf(target: SegmentTarget): SegmentEmitter {
     return emitterOf(this.#context.events, target);
@@ -330,10 +338,11 @@ export class Segments {
       return partition !== undefined && this.#isMine(openSegmentOf(partition));
     });
     const dateMs = earliestWallMs(clock);
+    const isCrowded = estimatedSnapshotBytes(metadata.state) >= METADATA_CROWDED_BYTES;
     let given = 0;
     await clock.turns.forEach([...this.#led.keys()].reverse(), (name) => {
       const segment = this.#led.get(name);
-      if (segment && this.#checkLed(name, segment, { dateMs, advice })) given++;
+      if (segment && this.#checkLed(name, segment, { dateMs, advice, isCrowded })) given++;
     });
     return given;
   }
@@ -351,7 +360,7 @@ export class Segments {
   #checkLed(
     name: string,
     segment: OpenSegment,
-    { dateMs, advice }: { dateMs: number; advice: PlacementAdvice },
+    { dateMs, advice, isCrowded }: { dateMs: number; advice: PlacementAdvice; isCrowded: boolean },
   ): boolean {
     segment.check();
     const partition = this.#context.metadata.state.partitions.get(name)!;
@@ -362,8 +371,8 @@ export class Segments {
     const isLong = isSealedBySize(partition, openPartOf(segment));
     const hasBucket = this.#context.storedLogs !== undefined;
     const ageMsMax = Math.min(
-      openAgeMsMax(partition.topic, { hasBucket }),
-      hasBucket ? localSealAgeMs(partition, openPartOf(segment)) : Infinity,
+      openAgeMsMax(partition.topic, { hasBucket, isCrowded }),
+      hasBucket ? localSealAgeMs(partition, { ...openPartOf(segment), isCrowded }) : Infinity,
     );
     const isDue = segment.isOlderThan(ageMsMax, dateMs) ||
       isSealedForState(segment.writer.committed);

@@ -9,7 +9,13 @@ import {
 import { silentJobs } from "../../../tests/helpers/silent_jobs.ts";
 import { silentLogger } from "../../../world/mod.ts";
 import { SeededRandom, SimClock, SimDrive } from "../../../tests/sim/world/mod.ts";
-import { type Command, encodeCommand, MetadataMachine, partitionName } from "../../metadata/mod.ts";
+import {
+  type Command,
+  encodeCommand,
+  encodeSnapshot,
+  MetadataMachine,
+  partitionName,
+} from "../../metadata/mod.ts";
 import { AppendMeter } from "./append_meter.ts";
 import { Fences, Replicas } from "../follower/mod.ts";
 import { ANSWERED } from "./end_question.ts";
@@ -130,11 +136,11 @@ class Lone {
   /** Applies these commands on another node, and then installs its snapshot here. */
   async restoreBehind(commands: Command[]): Promise<void> {
     const elsewhere = new MetadataMachine();
-    elsewhere.restore(this.machine.snapshot(), this.#index);
+    elsewhere.restore(encodeSnapshot(this.machine.state), this.#index);
     for (const command of commands) {
       elsewhere.apply(++this.#index, encodeCommand(command));
     }
-    this.machine.restore(elsewhere.snapshot(), this.#index);
+    this.machine.restore(encodeSnapshot(elsewhere.state), this.#index);
     this.segments.metadataChanged();
     await this.clock.runFor(100);
   }

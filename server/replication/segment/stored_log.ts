@@ -6,6 +6,7 @@
 
 import type { Log } from "../../../storage/mod.ts";
 import { UnavailableError } from "../../common/mod.ts";
+import type { FoldedRange, FoldedSegment, PartitionInfo, SegmentInfo } from "../../metadata/mod.ts";
 import type { LogSource } from "./bounded_log.ts";
 import type { Digest } from "./digest.ts";
 import type { SegmentTarget } from "./segment_name.ts";
@@ -25,12 +26,41 @@ export interface StoredLog extends LogSource {
 
 /**
  * Opens a log; `null`: metadata doesn't say that the bucket has it. With `isImpatient` a call that would have to wait fails at
- * once, with a {@link NotYetError}.
+ * once, with a {@link NotYetError}. `known` is the segment as the caller has found it: metadata lacks it if it is folded.
  */
 export type StoredLogs = (
   target: SegmentTarget,
-  options?: { isImpatient?: boolean | undefined },
+  options?: { isImpatient?: boolean | undefined; known?: SegmentInfo | undefined },
 ) => StoredLog | null;
+
+/** The segments of a folded range, from its manifest. */
+export interface RangeSegments {
+  all(): FoldedSegment[];
+  /** Returns the segment with this offset, which is in the range. */
+  at(offset: number): FoldedSegment;
+  /** `undefined`: it was dropped without entries, or compaction has joined it to an earlier one. */
+  withNumber(number: number): FoldedSegment | undefined;
+  /** The segments that have aborted a transaction which may have an offset in `[start, end)`. */
+  aborting(offsets: { start: number; end: number }): FoldedSegment[];
+}
+
+/** Reads the manifest of a folded range. It fails as the calls of a {@link StoredLog} do. */
+export type Manifests = (
+  folded: { partition: PartitionInfo; range: FoldedRange },
+  options?: { isImpatient?: boolean | undefined },
+) => Promise<RangeSegments>;
+
+/** Reads the manifest of a folded range. `manifests`: `undefined` on a node without a bucket. */
+export async function mustReadManifest(
+  manifests: Manifests | undefined,
+  ...[folded, options]: Parameters<Manifests>
+): Promise<RangeSegments> {
+  if (manifests !== undefined) return await manifests(folded, options);
+  throw new UnavailableError(
+    `segment ${folded.range.number} of ${folded.partition.name} is to be read from the bucket, which is unknown to ` +
+      "this node: start it with --bucket",
+  );
+}
 
 /** The records are on their way to this node: from the bucket, or from the leader. */
 export class NotYetError extends UnavailableError {

@@ -41,7 +41,8 @@ export interface TestWriter {
 export async function openWriter(
   replicas: readonly number[],
   entriesMax = 100_000,
-  { mayFit = () => false, ...values }: {
+  { mayFit = () => false, textEntries, ...values }: {
+    textEntries?: number;
     mayFit?: (lengthBytes: number) => boolean;
     values?: ValueBatches;
   } = {},
@@ -81,7 +82,7 @@ export async function openWriter(
       replicas,
       log,
       control,
-      limits: { entries: entriesMax, bytes: 1e9 },
+      limits: { entries: entriesMax, textEntries, bytes: 1e9 },
       streams: { append: () => {}, prefetch: () => 0, wake: () => {} },
       onBusy: () => {},
       onClosed: () => {},

@@ -45,12 +45,18 @@ export const DELAY_MS: number = 30 * DAY_MS;
 export const PRODUCER_ID = 7n;
 
 const BRIEF_TOPIC = { partitions: 1, settings: { retention_entries: "4" } };
+const FOLDED_BRIEF_TOPIC = {
+  partitions: 1,
+  settings: { retention_entries: "40", local_retention_bytes: "0" },
+};
 /** Longer than any clock is wrong, so that no lease ends. */
 const LEASE_MS = 36_000_000;
 
 /** How the topics are made. */
 export interface Topics {
   readonly hasLocalRetention: boolean;
+  /** The brief topic is offloaded too, and keeps enough to be folded. The local retention of the copies comes and goes. */
+  readonly changesFolded?: boolean;
   /** The node that leads each partition, or `all` others. Default: the cluster chooses. */
   readonly leaders?: Readonly<Record<string, number>>;
 }
@@ -65,6 +71,7 @@ export class Clients {
   readonly #history: BucketHistory;
   readonly #producerOf: Map<string, Producer> = new Map();
   #running = 0;
+  #changesFolded = false;
   /** Whether clients behave: they abort nothing, and leave no job unfinished. */
   isCalm = false;
   #isOver = false;
@@ -79,8 +86,15 @@ export class Clients {
     return this.#running;
   }
 
+  get #briefTopic(): typeof BRIEF_TOPIC {
+    return this.#changesFolded ? FOLDED_BRIEF_TOPIC : BRIEF_TOPIC;
+  }
+
   /** Creates the topics and the queue. */
-  async register({ hasLocalRetention, leaders = {} }: Topics): Promise<void> {
+  async register(
+    { changesFolded = false, hasLocalRetention, leaders = {} }: Topics,
+  ): Promise<void> {
+    this.#changesFolded = changesFolded;
     const { broker, shape } = this.#site;
     const register = (name: string, partitions: number, settings: Record<string, string>) => {
       const nodesOf = (_: unknown, index: number) => {
@@ -98,7 +112,7 @@ export class Clients {
       register(ORDERS, 1, local),
       register("copies", 2, { retention_ms: `${DAY_MS}`, ...local }),
       register(TABLE, 1, { ...compact, min_cleanable_dirty_ratio: "0", ...local }),
-      register(BRIEF, 1, BRIEF_TOPIC.settings),
+      register(BRIEF, 1, this.#briefTopic.settings),
       "all" in leaders && register(CURSORS_TOPIC, 1, cursors),
       broker.queues.configure(QUEUE.queue, attempts),
     ]);
@@ -234,7 +248,8 @@ export class Clients {
   }
 
   writeBrief(random: SeededRandom): Promise<void> {
-    return this.append(BRIEF, Array(1 + random.below(5)).fill({ writer: BRIEF }), random);
+    const count = (1 + random.below(5)) * (this.#changesFolded ? 3 : 1);
+    return this.append(BRIEF, Array(count).fill({ writer: BRIEF }), random);
   }
 
   /** Moves the shared cursor. The offset of such a move is by how much. */
@@ -307,11 +322,17 @@ export class Clients {
     const number = this.#history.sent.length, choice = random.below(5);
     return this.#site.call(random, async (broker) => {
       if (choice === 0) return await broker.deleteTopic(BRIEF);
-      await broker.register(BRIEF, BRIEF_TOPIC);
+      await broker.register(BRIEF, this.#briefTopic);
       if (choice === 1) {
         await broker.changeSettings(ORDERS, { max_message_bytes: `${9000 + number}` });
       }
-      if (choice === 2) await broker.deleteRecords(BRIEF, (await broker.offsets(BRIEF)).next);
+      if (choice === 2) {
+        const { next } = await broker.offsets(BRIEF);
+        await broker.deleteRecords(BRIEF, this.#changesFolded ? Math.max(0, next - 30) : next);
+      }
+      if (choice === 4 && this.#changesFolded) {
+        await broker.changeSettings("copies", { local_retention_bytes: number % 3 ? "0" : "-2" });
+      }
       if (choice !== 3) return;
       const right = {
         operation: "read",

@@ -10,7 +10,7 @@
  */
 
 import { onBrokenInvariant } from "../../../world/mod.ts";
-import { isReleased } from "../../../server/metadata/mod.ts";
+import { isFolded, isReleased } from "../../../server/metadata/mod.ts";
 import { Nemesis } from "../nemesis.ts";
 import { Operator } from "../operator.ts";
 import { findPartialReplica } from "../replicas_checker.ts";
@@ -53,7 +53,8 @@ export async function simulateBucket(
   globalThis.addEventListener("unhandledrejection", onRejection);
   const stopListening = onBrokenInvariant((error) => site.fail(`uncaught: ${error.stack}`));
   try {
-    await site.begin({ hasLocalRetention: random.chance(0.75) });
+    const hasLocalRetention = random.chance(0.75);
+    await site.begin({ hasLocalRetention, changesFolded: hasLocalRetention && random.chance(0.5) });
     site.clients.start();
     faults.run();
     await site.settle("the faults end", nemesis.run());
@@ -145,6 +146,9 @@ function reachedBy({ changes, history, restores }: BackedUpSite): Record<string,
     sweeps: count("/sweeps/", true),
     sweptMoments: count("/moments/", false),
     sweptSegments: count("/segments/", false),
+    manifests: count("/manifests/", true),
+    sweptManifests: count("/manifests/", false),
+    folded: segments.filter(isFolded).length,
     sweptTails: count("/tail/", false),
     released: segments.filter(isReleased).length,
     transactions: new Set(history.sent.map(({ transaction }) => transaction)).size - 1,

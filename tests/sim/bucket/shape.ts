@@ -47,6 +47,8 @@ export function drawBucketShape(random: SeededRandom, scenario: BucketScenarioNa
       pieceBytes: random.pick([400, MIB]),
       sharedBytes: random.pick([1000, MIB]),
       blockBytes: random.pick([300, 20_000]),
+      foldEntriesMin: random.pick([2, 2, 3]),
+      manifestSegmentsMax: random.pick([3, 5, 1000]),
     },
   };
 }

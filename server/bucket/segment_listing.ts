@@ -1,0 +1,77 @@
+/**
+ * Lists the objects of segments in parts, so that nobody has to hold the names of all that are folded.
+ *
+ * @module
+ */
+
+import { listObjects, type ObjectInfo, type ObjectStore } from "../../world/mod.ts";
+import { isFolded, lastNumberOf, type PartitionInfo, type SegmentInfo } from "../metadata/mod.ts";
+import { inLanes } from "./lanes.ts";
+import { segmentNamesFrom, topicPrefixOf } from "./names.ts";
+
+/** Where to list. */
+export interface ListSource {
+  readonly store: Pick<ObjectStore, "list">;
+  readonly folder: string;
+}
+
+type Partition = Pick<PartitionInfo, "bornSegment" | "name" | "segments">;
+
+/** Returns the objects that have the numbers of these adjacent entries, by name. */
+export async function listEntries(
+  { folder, store }: ListSource,
+  { entries, partition }: {
+    partition: Omit<Partition, "segments">;
+    entries: readonly SegmentInfo[];
+  },
+): Promise<Map<string, ObjectInfo>> {
+  const id = { partition: partition.name, bornSegment: partition.bornSegment };
+  const { after, prefix } = segmentNamesFrom(folder, { ...id, segment: entries[0]!.number });
+  const end = segmentNamesFrom(folder, { ...id, segment: lastNumberOf(entries.at(-1)!) + 1 }).after;
+  const listed = new Map<string, ObjectInfo>();
+  for await (const object of listObjects(store, prefix, after)) {
+    if (object.name > end) break;
+    listed.set(object.name, object);
+  }
+  return listed;
+}
+
+/**
+ * Visits the objects of all segments of these partitions that aren't folded, and perhaps others. Topics without folded ranges
+ * share the pages of one list. The others take a request for each partition.
+ */
+export async function listUnfolded(
+  source: ListSource,
+  partitions: Iterable<Partition>,
+  visit: (object: ObjectInfo) => void,
+): Promise<void> {
+  const topics = Map.groupBy(partitions, (each) => topicPrefixOf(source.folder, each));
+  const hasRanges = ({ segments }: Partition) => segments.some(isFolded);
+  const folded = new Map(topics.entries().filter(([, ofTopic]) => ofTopic.some(hasRanges)));
+  const plain = [...topics.keys()].filter((prefix) => !folded.has(prefix)).sort();
+  for (let after = plain[0]; after !== undefined;) {
+    const objects = listObjects(source.store, `${source.folder}/segments/`, after);
+    after = undefined;
+    for await (const object of objects) {
+      if (!folded.has(object.name.replace(/\d+\/[^/]+$/, ""))) visit(object);
+      else {
+        after = plain.find((prefix) => prefix > object.name);
+        break;
+      }
+    }
+  }
+  await inLanes(folded.values().flatMap((ofTopic) => ofTopic), async (partition) => {
+    for (const entries of unfoldedRunsOf(partition)) {
+      (await listEntries(source, { partition, entries })).forEach((object) => visit(object));
+    }
+  });
+}
+
+function unfoldedRunsOf({ segments }: Partition): SegmentInfo[][] {
+  const runs: SegmentInfo[][] = [[]];
+  for (const segment of segments) {
+    if (isFolded(segment)) runs.push([]);
+    else if (segment.count !== null) runs.at(-1)!.push(segment);
+  }
+  return runs.filter(({ length }) => length > 0);
+}

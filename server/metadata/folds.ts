@@ -1,0 +1,270 @@
+/**
+ * What metadata knows of folded segments (spec/DESIGN.md, "Segment manifests"). Pure.
+ *
+ * A *fold* replaces adjacent offloaded segments by one entry of `PartitionInfo.segments`, a *folded range*. A *segment
+ * manifest* in the bucket lists them (`bucket/manifest.ts`). The range looks like one offloaded segment:
+ *
+ * | field | of a folded range |
+ * | ----- | ----------------- |
+ * | `number`, `baseOffset`, `leader` | those of its first segment |
+ * | `count`, `length`, `bytes` | the sums |
+ * | `sealedMs` | that of its last segment |
+ * | `timestampMsMax` | the largest one; −1 if a segment with entries has none |
+ * | `stored` | the folder of the manifest, and of all its segments' objects |
+ * | `sha256` | the digest of the manifest |
+ *
+ * `segmentOf()` never returns a range, so no command for a single segment changes one.
+ *
+ * @module
+ */
+
+import type { CommandOf } from "./command.ts";
+import { isCompacted } from "./compaction_settings.ts";
+import type { FoldedSegment, RangeSummary, SegmentSize, UnfoldedSegment } from "./folded_fields.ts";
+import { foldedRangeOf, indexFrom, lastNumberOf } from "./segment_lookup.ts";
+import type { AbortedIn, Change, MetadataState, PartitionInfo, SegmentInfo } from "./state.ts";
+import { isPinned, isReleased, localRetentionOf, NO_REPLICAS } from "./stored.ts";
+
+/** What a folded range has besides the fields of a segment. */
+export interface ManifestInfo {
+  /** The partition's `foldCount` after this fold. It is part of the manifest's name. */
+  readonly sequence: number;
+  readonly lastNumber: number;
+  /** Segments in the range. The manifest also lists those that were trimmed since the fold. */
+  readonly segmentCount: number;
+  /** Of the first segment. With it, retention knows when a trim is due without reading the manifest. */
+  readonly first: SegmentSize;
+}
+
+/** An entry of `PartitionInfo.segments` that stands for the segments of a manifest. */
+export interface FoldedRange extends SegmentInfo {
+  readonly manifest: ManifestInfo;
+}
+
+/** Whether the entry is a folded range. */
+export function isFolded(segment: SegmentInfo): segment is FoldedRange {
+  return segment.manifest !== undefined;
+}
+
+/** The number of segments that the entry stands for. */
+export function segmentCountOf({ manifest }: SegmentInfo): number {
+  return manifest?.segmentCount ?? 1;
+}
+
+/** The number of the partition's segments, including folded ones. */
+export function totalSegmentsOf({ segments }: Pick<PartitionInfo, "segments">): number {
+  return segments.reduce((sum, segment) => sum + segmentCountOf(segment), 0);
+}
+
+/**
+ * Returns a test for the entries that must not be folded, because compaction or repair needs their segments. A folded range
+ * that passes it is to be unfolded.
+ */
+export function neededUnfolded(partition: PartitionInfo): (segment: SegmentInfo) => boolean {
+  const { aborted, segments, topic } = partition;
+  if (isCompacted(topic) || localRetentionOf(topic) === null) return () => true;
+  if (!segments.some(({ stateBytes }) => stateBytes !== undefined)) return () => false;
+  // A rewrite of a segment with old state of queues includes those in which its aborted transactions began (rule QS3).
+  const abortedFrom = new Map(aborted.map((each) => [each.segment, each.abortedFrom]));
+  const needed = new Set<SegmentInfo>();
+  let neededFrom = Infinity;
+  for (const segment of segments.slice(0, -1).reverse()) {
+    if (segment.stateBytes === undefined && endOf(segment) <= neededFrom) continue;
+    needed.add(segment);
+    neededFrom = Math.min(neededFrom, abortedFrom.get(segment.number) ?? Infinity);
+  }
+  return (segment) => needed.has(segment);
+}
+
+/** Returns a test for the entries that a fold into this folder may replace. */
+export function foldableIn(
+  partition: PartitionInfo,
+  folder: string,
+): (segment: SegmentInfo) => boolean {
+  if (partition.compaction.rewrite !== null) return () => false;
+  const isNeeded = neededUnfolded(partition);
+  return (segment) =>
+    isReleased(segment) && segment.stored === folder && !isNeeded(segment) &&
+    // ⛔ F4. The next leader finds producers, queues and their lists of delayed messages by metadata alone.
+    !isPinned(partition, segment) && lastNumberOf(segment) < (partition.listsFrom ?? Infinity) &&
+    // A possible loss is always shown. The dates in a manifest are relative to its last one.
+    !segment.mayHaveLost && segment.sealedMs > 0;
+}
+
+/** Returns the entries with the oldest transaction that was aborted in each. */
+export function withAborts(
+  { aborted }: Pick<PartitionInfo, "aborted">,
+  segments: readonly SegmentInfo[],
+): FoldedSegment[] {
+  const from = new Map(aborted.map((each) => [each.segment, each.abortedFrom]));
+  return segments.map((segment) => ({ ...segment, abortedFrom: from.get(segment.number) ?? null }));
+}
+
+/** Sums up adjacent sealed segments or ranges. There is at least one. */
+export function summaryOf(segments: readonly FoldedSegment[]): RangeSummary {
+  const first = segments[0]!, { baseOffset, leader, number } = first;
+  const sum = (of: (segment: FoldedSegment) => number) =>
+    segments.reduce((total, segment) => total + of(segment), 0);
+  const isUntimed = segments.some(({ count, timestampMsMax }) => count! > 0 && timestampMsMax < 0);
+  const abortedFrom = Math.min(...segments.map(({ abortedFrom }) => abortedFrom ?? Infinity));
+  const { bytes, count, length, sealedMs } = first.manifest?.first ?? first;
+  return {
+    ...{ number, leader, baseOffset, sealedMs: segments.at(-1)!.sealedMs },
+    count: sum(({ count }) => count!),
+    length: sum(({ length }) => length!),
+    bytes: sum(({ bytes }) => bytes!),
+    timestampMsMax: isUntimed ? -1 : Math.max(...segments.map((each) => each.timestampMsMax)),
+    abortedFrom: abortedFrom === Infinity ? null : abortedFrom,
+    segmentCount: sum(segmentCountOf),
+    first: { count: count!, length: length!, bytes: bytes!, sealedMs },
+  };
+}
+
+/** Returns the entry of an offloaded segment with these fields. */
+export function offloadedSegment(
+  fields: UnfoldedSegment,
+  stored: string,
+): FoldedSegment {
+  return {
+    number: fields.number,
+    generation: fields.generation,
+    leader: fields.leader,
+    leaderNodeEpoch: "",
+    replicas: NO_REPLICAS,
+    stored,
+    sha256: fields.sha256,
+    baseOffset: fields.baseOffset,
+    isSealing: false,
+    count: fields.count,
+    length: fields.length,
+    bytes: fields.bytes,
+    mayHaveLost: false,
+    sealedMs: fields.sealedMs,
+    replicaChanges: 0,
+    timestampMsMax: fields.timestampMsMax,
+    abortedFrom: fields.abortedFrom,
+  };
+}
+
+/** Returns the entry of a folded range. */
+export function foldedRange(
+  summary: RangeSummary,
+  object: Pick<ManifestInfo, "lastNumber" | "sequence"> & { folder: string; sha256: string },
+): FoldedSegment {
+  const { first, segmentCount } = summary, { folder, lastNumber, sequence, sha256 } = object;
+  const manifest = { sequence, lastNumber, segmentCount, first };
+  return { ...offloadedSegment({ ...summary, generation: 0, sha256 }, folder), manifest };
+}
+
+/** Replaces adjacent entries of the partition, and what it knows of their aborted transactions. */
+export function replaceEntries(
+  partition: Pick<PartitionInfo, "aborted" | "segments">,
+  { by, old }: { old: readonly SegmentInfo[]; by: readonly FoldedSegment[] },
+): void {
+  const from = old[0]!.number, to = lastNumberOf(old.at(-1)!);
+  const added = by.flatMap((entry): AbortedIn[] => {
+    const { abortedFrom, number: segment } = entry;
+    if (abortedFrom === null) return [];
+    return [{
+      segment,
+      abortedFrom,
+      endOffset: endOf(entry),
+      ...isFolded(entry) && { isFolded: true },
+    }];
+  });
+  const entries = by.map(({ abortedFrom: _, ...entry }) => entry);
+  partition.segments.splice(indexFrom(partition, from), old.length, ...entries);
+  if (partition.aborted.length + added.length === 0) return;
+  partition.aborted = [
+    ...partition.aborted.filter(({ segment }) => segment < from),
+    ...added,
+    ...partition.aborted.filter(({ segment }) => segment > to),
+  ];
+}
+
+/**
+ * ⛔ F3. Whether neither this state nor a later one names the manifest. A fold takes the next sequence number or is refused, so
+ * one with a higher number may still come.
+ */
+export function isManifestGone(
+  state: MetadataState,
+  id: { partition: string; bornSegment: number; sequence: number; sha256: string },
+): boolean {
+  if (id.bornSegment < state.bornSegmentOf(id.partition)) return true;
+  const partition = state.partitions.get(id.partition);
+  if (partition?.bornSegment !== id.bornSegment) return false;
+  if (id.sequence > (partition.foldCount ?? 0)) return false;
+  return !partition.segments.some(({ manifest, sha256 }) =>
+    manifest?.sequence === id.sequence && sha256 === id.sha256
+  );
+}
+
+/** Applies a command that changes a folded range. Returns why it is refused, or `null`. */
+export function applyFold(
+  state: MetadataState,
+  command: CommandOf<"foldSegments" | "trimFolded" | "unfoldSegments">,
+  changes: Change[],
+): string | null {
+  const partition = state.partitions.get(command.partition), name = command.partition;
+  if (partition === undefined) return `${name} was deleted`;
+  if (command.kind === "foldSegments") {
+    // ⛔ The operator deletes the old folder when no segment needs it. A late command must not name it again.
+    if (!command.folder.endsWith(state.backup.suffix)) {
+      return "the backup has moved to a new folder";
+    }
+    return fold(partition, command, changes);
+  }
+  const range = foldedRangeOf(partition, command.lastNumber);
+  if (range?.sha256 !== command.sha256) return changed(partition);
+  // ⛔ Earlier segments may know the producers or the queues. The leader carries those over before it trims them.
+  if (command.kind === "trimFolded" && range !== partition.segments[0]) return changed(partition);
+  changes.push({ kind: "partition", partition: name, segment: null });
+  if (command.kind === "unfoldSegments") {
+    // Retention may have trimmed the range since the command was proposed.
+    const by = command.segments.filter(({ number }) => number >= range.number)
+      .map((segment) => offloadedSegment(segment, range.stored!));
+    // ⛔ Each of them goes on from a count that no repair from before the fold can have seen.
+    for (const segment of by) segment.replicaChanges = range.replicaChanges;
+    replaceEntries(partition, { old: [range], by });
+  } else if (command.rest.number > range.number) {
+    const object = { ...range.manifest, folder: range.stored!, sha256: command.sha256 };
+    const rest = { ...foldedRange(command.rest, object), replicaChanges: range.replicaChanges };
+    replaceEntries(partition, { old: [range], by: [rest] });
+    partition.cursor = Math.max(partition.cursor, rest.baseOffset);
+    changes.push({ kind: "gone", partition: name });
+  }
+  return null;
+}
+
+function fold(
+  partition: PartitionInfo,
+  { folder, replaced, sequence, sha256 }: CommandOf<"foldSegments">,
+  changes: Change[],
+): string | null {
+  const at = indexFrom(partition, replaced[0]?.number ?? Infinity);
+  const old = partition.segments.slice(at, at + replaced.length);
+  if (old[0]?.manifest?.sequence === sequence && old[0].sha256 === sha256) return null; // a repetition
+  // ⛔ F3. Otherwise the sweep may have deleted the manifest.
+  if (sequence !== (partition.foldCount ?? 0) + 1) return changed(partition);
+  // ⛔ F1. Otherwise the manifest would bring back what was trimmed or rewritten meanwhile.
+  const areSame = replaced.every(({ generation, number, sha256 }, i) =>
+    old[i]?.number === number && old[i].generation === generation && old[i].sha256 === sha256
+  );
+  if (old.length === 0 || !areSame) return changed(partition);
+  if (!old.every(foldableIn(partition, folder))) return changed(partition);
+  const object = { folder, sha256, sequence, lastNumber: lastNumberOf(old.at(-1)!) };
+  const range = foldedRange(summaryOf(withAborts(partition, old)), object);
+  range.replicaChanges = Math.max(...old.map(({ replicaChanges }) => replicaChanges));
+  replaceEntries(partition, { old, by: [range] });
+  partition.foldCount = sequence;
+  changes.push({ kind: "partition", partition: partition.name, segment: range.number });
+  return null;
+}
+
+function endOf({ baseOffset, count }: SegmentInfo): number {
+  return baseOffset + count!;
+}
+
+function changed({ name }: PartitionInfo): string {
+  return `the segments of ${name} have changed meanwhile`;
+}

@@ -1,0 +1,327 @@
+/**
+ * Folded ranges in one situation each (spec/DESIGN.md, "Segment manifests"). The tests with a rule in their names find its
+ * planted bugs (`planted_fold_bugs.ts`). The scenario `bucket` has folds beside faults.
+ *
+ * @module
+ */
+
+import assert from "node:assert/strict";
+import type { ClusterBroker } from "../../../server/broker/mod.ts";
+import { parseMomentName, parseSegmentObjectName } from "../../../server/bucket/mod.ts";
+import type { BucketBounds } from "../../../server/common/mod.ts";
+import { messagesOf } from "../../../server/messages/mod.ts";
+import { isFolded, lastNumberOf } from "../../../server/metadata/mod.ts";
+import {
+  Backup,
+  findMissing,
+  leavingInBucket,
+  planRestore,
+  readCommitted,
+  restore,
+  wantedOf,
+} from "../../../server/restore/mod.ts";
+import { crc32cByTables as crc32c } from "../../../storage/mod.ts";
+import { keyedBatch } from "../../helpers/messages/mod.ts";
+import { STEP_MS_MAX } from "../directed_cluster.ts";
+import { openTransaction } from "../open_transaction.ts";
+import { setUp } from "../queues/directed.ts";
+import { SeededRandom } from "../world/mod.ts";
+
+const EVERY_MS = 200;
+const SWEEPS = { roundMsMax: 400, sweepEveryMs: 500 };
+const upTo = (end: number, first = 0) => Array.from({ length: end - first }, (_, at) => first + at);
+const keyOf = ({ key }: { key: Uint8Array | null }) => Number(new TextDecoder().decode(key!));
+
+/** One node with the offloaded topic `t`. A segment has four messages, and a manifest four segments. Keys count up. */
+async function folding(
+  seed: string,
+  { keepMs = 400, ...bounds }: Partial<BucketBounds> & { keepMs?: number } = {},
+) {
+  const cluster = await setUp(seed, "", {
+    ...{ nodes: 1, maxSegmentEntries: 4, bucket: { everyMs: EVERY_MS, keepMs } },
+    bucketBounds: { foldEntriesMin: 2, manifestSegmentsMax: 4, ...bounds },
+  });
+  const { bucket, clock, machines, partition, shape } = cluster, machine = machines[0]!;
+  const call = <T>(ask: (broker: ClusterBroker) => Promise<T>) =>
+    cluster.call((broker) => ask(broker as ClusterBroker));
+  const change = (settings: Record<string, string>) =>
+    call((broker) => broker.changeSettings("t", settings));
+  const until = async (what: string, condition: () => boolean) => {
+    await clock.runUntil(condition, { maxMs: 20_000 }).catch(() => {});
+    assert.ok(condition(), what);
+  };
+  const entries = () =>
+    partition().segments.map((each) =>
+      isFolded(each) ? `${each.number}-${lastNumberOf(each)}` : `${each.number}`
+    ).join(" ");
+  const plan = async (atMs?: number) =>
+    await planRestore(await Backup.open({ store: bucket.store("restore"), clock, crc32c }), {
+      atMs,
+    });
+  const named = (text: string) => bucket.names().filter((name) => name.includes(text));
+  let keys = 0;
+  await change({ local_retention_bytes: "0" });
+  return {
+    ...{ ...cluster, call, change, entries, machine, named, until },
+    plan: (atMs?: number) => clock.settle(plan(atMs)),
+    /** Appends whole segments. The time of a message is 1000 plus its key. */
+    async fill(segments: number) {
+      for (; segments > 0; segments--) {
+        const rows = upTo(keys += 4, keys - 4).map((key) => (
+          { key: `${key}`, value: "v", timestampMs: 1000 + key }
+        ));
+        await call((broker) => broker.openAppends().append("t", keyedBatch(rows)));
+      }
+    },
+    untilEntries: (wanted: string) =>
+      until(`the entries become ${wanted}`, () => entries() === wanted),
+    /** The numbers of the segments of `t` that have an object. */
+    objects: () => named("/segments/t~").map((name) => parseSegmentObjectName(name)!.segment),
+    /** Waits for sweeps after all present restore points have expired. */
+    async sweeps() {
+      for (let left = 4; left > 0; left--) {
+        const before = `${named("/sweeps/").at(-1)}`;
+        await until("a sweep ends", () => `${named("/sweeps/").at(-1)}` !== before);
+      }
+    },
+    /** The committed keys from an offset on. An error ends the list. */
+    keys: (offset = 0) =>
+      call(async (broker) => {
+        const found: unknown[] = [];
+        for (const { next } = await broker.offsets("t"); offset < next;) {
+          const spec = { offset, count: 100, maxBytes: 100_000 };
+          const some = await broker.fetch("t", spec).catch((error) => void found.push(error.name));
+          if (some === undefined) break;
+          found.push(...[...messagesOf({ firstOffset: offset, ...some }, { offset })].map(keyOf));
+          offset = (some.firstOffset ?? offset) + some.count;
+        }
+        return found;
+      }),
+    /** Replaces the node by a restored one. Returns the holes. */
+    async bringBack(download: "all" | "needed") {
+      await cluster.wait(3 * EVERY_MS);
+      machine.wipe(null);
+      const disk = machine.drive.mount(), random = new SeededRandom(`restore ${seed}`);
+      const whole = await clock.settle(plan());
+      const chosen = download === "all" ? whole : await clock.settle(leavingInBucket(whole));
+      const options = { nodeId: 1, limits: shape.storage };
+      const { holes } = await clock.settle(restore(chosen, { disk, clock, random }, options));
+      await clock.settle(disk.close());
+      machine.start();
+      await clock.runUntil(() => machine.state === "up", { maxMs: STEP_MS_MAX });
+      return holes.map(({ endOffset, firstOffset }) => [firstOffset, endOffset]);
+    },
+  };
+}
+
+Deno.test("Folded segments are found by offset, time and leader epoch, and by GET and queues", async () => {
+  const { ask, call, fill, finish, keys, take, untilEntries } = await folding("reads");
+  await fill(9);
+  await untilEntries("1-4 5-8 9 10");
+  assert.deepEqual(await keys(6), upTo(36, 6));
+  const offsetAt = async (time: number | "largest") =>
+    (await call((broker) => broker.offsetAt("t", time)))?.offset;
+  assert.deepEqual([await offsetAt(0), await offsetAt(1026), await offsetAt("largest")], [
+    0,
+    26,
+    35,
+  ]);
+  const spec = { offset: 21, count: 1, maxBytes: 1000 };
+  assert.equal((await call((broker) => broker.fetch("t", spec))).leaderEpoch, 6);
+  const end = await call((broker) => broker.epochEnd("t", 6));
+  assert.deepEqual(end, { leaderEpoch: 6, endOffset: 24 });
+  const state = await call((broker) => broker.state("t"));
+  assert.deepEqual([state.segment_count, state.sealed_segments], [10, { 1: 16, 5: 16, 9: 4 }]);
+  assert.deepEqual(state.segments![5]!.folded, { last_segment: 8, segment_count: 4 });
+  assert.equal(await ask("GET t"), "OK v");
+  assert.deepEqual(await take("worker"), upTo(36));
+  finish();
+});
+
+Deno.test("F5: a transaction stays aborted when its messages and its marker are in different ranges", async () => {
+  const cluster = await folding("aborts");
+  const { bringBack, clock, fill, finish, keys, partition, plan, until } = cluster;
+  const abort = await openTransaction(cluster, "a", { t: [{ key: "-1", value: "v" }] });
+  const commit = await openTransaction(cluster, "c", { t: [{ key: "-2", value: "v" }] });
+  await fill(6);
+  await abort({ isCommit: false });
+  await commit({ isCommit: true });
+  await fill(4);
+  await until("the marker is folded", () => partition().aborted[0]?.isFolded === true);
+  assert.ok(partition().aborted[0]!.segment > 1);
+  assert.deepEqual(await keys(), [-2, ...upTo(40)]);
+  await cluster.wait(3 * EVERY_MS);
+  const planned = await plan(), read: number[] = [];
+  const segments = wantedOf(planned.partitions[0]!);
+  assert.ok(segments.some(({ segment }) => isFolded(segment)));
+  await clock.settle(readCommitted(planned, { segments }, (records) => {
+    read.push(...[...messagesOf(records)].map(keyOf));
+  }));
+  assert.deepEqual(read, [-2, ...upTo(40)]);
+  assert.deepEqual(await bringBack("all"), []);
+  assert.deepEqual(await keys(), [-2, ...upTo(40)]);
+  finish();
+});
+
+Deno.test("F1: nothing is folded into a manifest that the bucket has spoiled", async () => {
+  const { bucket, entries, fill, finish, keys, named, until, wait } = await folding("read back");
+  bucket.onChange = ({ name }) => {
+    const object = name.includes("/manifests/") ? bucket.objects.get(name) : undefined;
+    if (object) bucket.objects.set(name, { ...object, bytes: object.bytes.with(20, 77) });
+  };
+  await fill(3);
+  await until("a manifest is written", () => named("/manifests/").length > 0);
+  await wait(1000);
+  assert.equal(entries(), "1 2 3 4");
+  assert.deepEqual(await keys(), upTo(12));
+  finish();
+});
+
+Deno.test("F2: the sweep erases the trimmed segments of a range, and keeps the others", async () => {
+  const { call, change, fill, finish, keys, named, objects, sweeps, untilEntries } = await folding(
+    "erasure",
+    SWEEPS,
+  );
+  await fill(8);
+  await untilEntries("1-4 5-8 9");
+  assert.equal(await call((broker) => broker.deleteRecords("t", 9)), 9);
+  await untilEntries("3-4 5-8 9");
+  await sweeps();
+  assert.deepEqual(objects(), upTo(9, 3));
+  assert.deepEqual(await keys(9), upTo(32, 9));
+  await change({ retention_entries: "12" });
+  await untilEntries("6-8 9");
+  await sweeps();
+  assert.deepEqual([objects(), named("/manifests/").length], [[6, 7, 8], 1]);
+  await call((broker) => broker.deleteTopic("t"));
+  await sweeps();
+  assert.deepEqual(named("/t~"), []);
+  finish();
+});
+
+Deno.test("Retention by time deletes a folded segment when it expires, also after a restore", async () => {
+  const { bringBack, change, clock, entries, fill, finish, untilEntries, wait } = await folding(
+    "ages",
+  );
+  await fill(2);
+  await wait(6000);
+  await fill(2);
+  await untilEntries("1-4 5");
+  await wait(3 * EVERY_MS);
+  await change({ retention_ms: "12000" });
+  await wait(3 * EVERY_MS);
+  finish();
+  clock.jumpWall(3_600_000);
+  await bringBack("needed");
+  await wait(1000);
+  assert.match(entries(), /^1-4 /, "ages stand still");
+  await clock.runUntil(() => !entries().startsWith("1-4"), { maxMs: 20_000 });
+  assert.match(entries(), /^3-4 /);
+  finish();
+});
+
+Deno.test("F2: the sweep deletes replaced logs in a range, and nothing if its manifest is lost", async () => {
+  const { bucket, fill, finish, machine, named, objects, partition, sweeps, untilEntries } =
+    await folding("lost manifest", SWEEPS);
+  await fill(8);
+  await untilEntries("1-4 5-8 9");
+  await sweeps();
+  // As if the topic was compacted once: then only the manifests know the generations.
+  partition().compaction = { ...partition().compaction, generation: 1 };
+  await sweeps();
+  const [first, second] = named("/manifests/");
+  bucket.objects.delete(first!);
+  const replaced = named("/segments/t~").at(-1)!.replace(/0$/, "1");
+  bucket.objects.set(replaced, bucket.objects.get(second!)!);
+  await sweeps();
+  assert.deepEqual(objects(), upTo(9, 1));
+  assert.deepEqual(machine.node!.inspect().backup!.missing, [first]);
+  finish();
+});
+
+Deno.test("F3: a restore point keeps its manifest after a later fold has replaced that", async () => {
+  const { clock, fill, finish, named, plan, sweeps, untilEntries, wait } = await folding(
+    "older manifests",
+    { ...SWEEPS, keepMs: 6000 },
+  );
+  await fill(2);
+  await untilEntries("1-2 3");
+  await wait(8000);
+  const [older] = named("/manifests/");
+  await fill(2);
+  await untilEntries("1-4 5");
+  await sweeps();
+  const oldest = await plan(parseMomentName(named("/moments/")[1]!)!.timeMs);
+  assert.deepEqual(await clock.settle(findMissing(oldest)), []);
+  await wait(8000);
+  assert.ok(!named("/manifests/").includes(older!));
+  finish();
+});
+
+Deno.test("Ranges are unfolded when their segments must return to the disks, or be compacted", async () => {
+  const { change, fill, finish, keys, partition, until, untilEntries } = await folding("unfold");
+  await fill(8);
+  await untilEntries("1-4 5-8 9");
+  await change({ local_retention_bytes: "-2" });
+  await until(
+    "all are back",
+    () => partition().segments.every(({ replicas }) => replicas.length > 0),
+  );
+  assert.deepEqual(await keys(), upTo(32));
+  await change({ local_retention_bytes: "0" });
+  await untilEntries("1-4 5-8 9");
+  await change({ cleanup_policy: "compact", min_cleanable_dirty_ratio: "0" });
+  await until("it is compacted", () => partition().compaction.cleanedBefore > 16);
+  assert.deepEqual(await keys(), upTo(32));
+  finish();
+});
+
+Deno.test("The verification and a restore find a folded segment that is lost, and a forged manifest", async () => {
+  for (const download of ["all", "needed"] as const) {
+    const {
+      bringBack,
+      bucket,
+      clock,
+      fill,
+      finish,
+      keys,
+      machine,
+      named,
+      plan,
+      until,
+      untilEntries,
+    } = await folding("losses");
+    await fill(13);
+    await untilEntries("1-4 5-8 9-12 13 14");
+    const object = named("/segments/t~")[1]!, manifest = named("/manifests/").at(-1)!;
+    bucket.objects.delete(object);
+    bucket.objects.set(manifest, bucket.objects.get(named("/manifests/")[0]!)!);
+    // Otherwise a restore finds the records there.
+    for (const name of named("/tail/")) bucket.objects.delete(name);
+    const missing = () => machine.node!.inspect().backup!.missing.toSorted().join();
+    await until("both are reported", () => missing() === [manifest, object].join());
+    const holes = (await clock.settle(findMissing(await plan()))).map((
+      hole,
+    ) => [hole.firstOffset, hole.endOffset]);
+    assert.deepEqual(holes.sort(([a], [b]) => a! - b!), [[4, 8], [32, 48]]);
+    assert.deepEqual(await bringBack(download), holes);
+    assert.deepEqual(await keys(8), [...upTo(32, 8), "RemoteCorruptionError"]);
+    assert.deepEqual(await keys(48), upTo(52, 48));
+    finish();
+  }
+});
+
+Deno.test("F6: after a restore, a range needs the old folder until all its objects are copied", async () => {
+  const { bringBack, bucket, fill, finish, keys, partition, until, untilEntries } = await folding(
+    "copies",
+  );
+  await fill(8);
+  await untilEntries("1-4 5-8 9");
+  const old = partition().segments[0]!.stored!;
+  assert.deepEqual(await bringBack("needed"), []);
+  assert.equal(partition().segments.filter(isFolded).length, 2);
+  await until("all is copied", () => partition().segments.every(({ stored }) => stored !== old));
+  for (const name of bucket.names(`${old}/`)) bucket.objects.delete(name);
+  assert.deepEqual(await keys(), upTo(32));
+  finish();
+});

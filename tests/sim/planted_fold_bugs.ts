@@ -1,0 +1,84 @@
+/**
+ * The planted bugs (`planted_bugs.ts`) of segment manifests, and of snapshots that are encoded in steps.
+ *
+ * @module
+ */
+
+import type { Edit, PlantedBug } from "./planted_bugs.ts";
+
+const FOLDS = "server/metadata/folds.ts";
+const STATE = "server/metadata/state.ts";
+
+/** `filter`: a part of the name of the test that finds it. */
+function bugIn(file: string): (rule: string, filter: string, edit: Edit) => PlantedBug {
+  return (rule, filter, edit) => (
+    { rule, edits: [edit], scenario: "briefBucket", test: { file, filter }, seedsMax: 1 }
+  );
+}
+
+const stateBug = bugIn("server/metadata/folds_test.ts");
+const nodeBug = bugIn("tests/sim/bucket/folds_test.ts");
+
+/** By name. */
+export const PLANTED_FOLD_BUGS: Readonly<Record<string, PlantedBug>> = {
+  manifestNotReadBack: nodeBug("F1: a manifest is read back before its fold", "F1:", {
+    file: "server/bucket/folding.ts",
+    from: "await readManifest(this.#parts, { name, sha256 });",
+    to: "",
+  }),
+  changedSegmentFolded: stateBug("F1: … and the fold names each segment", "F1:", {
+    file: FOLDS,
+    from: "if (old.length === 0 || !areSame)",
+    to: "if (old.length === 0)",
+  }),
+  foldedCountsAsGone: stateBug("F2: a folded segment is not gone", "trimPartition keeps", {
+    file: STATE,
+    from: "return foldedRangeOf(partition, segment) === undefined;",
+    to: "return true;",
+  }),
+  rangeTrimmedWhole: stateBug("F2: … also for a trim from before the fold", "trimPartition keeps", {
+    file: STATE,
+    from: "foldedRangeOf(partition, wanted)?.number ?? wanted;",
+    to: "wanted;",
+  }),
+  lostManifestSwept: nodeBug("F2: … and a lost manifest deletes nothing", "manifest is lost", {
+    file: "server/bucket/folded_logs.ts",
+    from: "if (listed === null) return null;",
+    to: "if (listed === null) return true;",
+  }),
+  manifestSweptEarly: nodeBug("F3: a manifest stays for its restore points", "F3:", {
+    file: "server/bucket/sweep.ts",
+    from: "isManifestGone(oldest, id)",
+    to: "isManifestGone(this.#context.metadata.state, id)",
+  }),
+  lateFoldAccepted: stateBug("F3: … and one that is gone is never named again", "F3:", {
+    file: FOLDS,
+    from: "if (sequence !== (partition.foldCount ?? 0) + 1) return changed(partition);",
+    to: "",
+  }),
+  listsFolded: stateBug("F4: what the next leader reads is not folded", "F4:", {
+    file: FOLDS,
+    from: "lastNumberOf(segment) < (partition.listsFrom ?? Infinity)",
+    to: "true",
+  }),
+  producersTrimmedWithRange: stateBug("F4: … or trimmed with a range", "trimFolded shortens", {
+    file: FOLDS,
+    from: "range !== partition.segments[0]",
+    to: "false",
+  }),
+  foldedAbortsForgotten: nodeBug("F5: a range knows its aborted transactions", "F5:", {
+    file: "server/bucket/manifest.ts",
+    from: "writer.u64((segment.abortedFrom ?? -1) + 1);",
+    to: "writer.u64(0);",
+  }),
+  rangeMovedWithoutSegments: nodeBug("F6: a range moves with all its objects", "F6:", {
+    file: "server/bucket/tiers.ts",
+    from: "(this.#copiedBefore.get(name) ?? 0)",
+    to: "Infinity",
+  }),
+  snapshotOfTwoStates: stateBug("a snapshot in steps is of one state", "encodeInSteps", {
+    file: "server/metadata/machine.ts",
+    from: "for (const capture of this.#captures) capture.onCommand(command);",
+    to: "",
+  }),
+};
