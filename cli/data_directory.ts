@@ -60,8 +60,7 @@ export async function hideFromOthers(dataDir: string, logger: Logger): Promise<v
     for await (const { name } of Deno.readDir(dataDir)) {
       if (!isNodeFile(name)) continue;
       const path = join(dataDir, name);
-      // `null`: the system has no modes, or this is a link that leads nowhere.
-      const mode = await Deno.stat(path).then((stat) => stat.mode, () => null);
+      const mode = modeOf(path);
       if (mode === null || (mode & MODE_OF_OTHERS) === 0) continue;
       await Deno.chmod(path, mode & MODE_OF_OWNER);
       files++;
@@ -73,6 +72,15 @@ export async function hideFromOthers(dataDir: string, logger: Logger): Promise<v
   if (files > 0) {
     const text = "others on this machine could read the data: now only the files' owner can";
     logger.log("warn", text, { dataDir, files });
+  }
+}
+
+/** `null`: the system has no modes, or this is a link that leads nowhere. Synchronous: there may be 20,000 files. */
+function modeOf(path: string): number | null {
+  try {
+    return Deno.statSync(path).mode;
+  } catch {
+    return null;
   }
 }
 

@@ -169,6 +169,9 @@ const NODE_NUMBERS: readonly [name: string, help: string, path: string][] = [
   ["storage_commits_total", "Commit cycles of the node's storage.", "storage.commits"],
   ["storage_syncs_total", "Syncs of the node's disk.", "storage.syncs"],
   ["storage_file_bytes", "Size of the node's data files.", "storage.fileBytes"],
+  ["storage_unused_bytes", "Free space inside the node's data files.", "storage.unusedBytes"],
+  ["storage_cold_logs", "Sealed replicas that checkpoints leave out.", "storage.coldLogs"],
+  ["storage_checkpoint_bytes", "Size of the newest checkpoint.", "storage.checkpointBytes"],
   ["storage_pending_bytes", "Bytes that wait to be written.", "storage.pendingBytes"],
 ];
 

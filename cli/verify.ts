@@ -38,6 +38,8 @@ export async function runVerify(args: VerifyArgs, out: Pick<Output, "out">): Pro
 
 /** The report's name for the store's journal. */
 const JOURNAL = "catalog";
+/** The same for its cold list. */
+const COLD_LIST = "cold list";
 
 /** Fails if the directory doesn't exist: opening it would create it. @throws {FailureError} */
 export async function mustBeStore(dataDir: string): Promise<void> {
@@ -79,6 +81,12 @@ function describe(report: VerifyReport): string {
     lines.push(
       "The journal is damaged: no node can start with this directory, and the list above may be incomplete. " +
         `${keepAdvice()} If there are none, a backup may have more.`,
+    );
+  }
+  if (report.bad.some(({ log }) => log === COLD_LIST)) {
+    lines.push(
+      "Both copies of the index of sealed logs are damaged: no node can start with this directory, and the list " +
+        `above is incomplete. ${keepAdvice()} If there are none, a backup may have more.`,
     );
   }
   if (report.badIndex !== null) {

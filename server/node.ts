@@ -249,6 +249,13 @@ class RunningNode implements Node {
       advice: "Check the node's disk and its free space",
     });
     this.#store.observeCheckpoints((writing) => void checkpoints.track(writing));
+    const coldList = this.jobs.register({
+      name: "cold-list",
+      impact:
+        "checkpoints and memory grow with the stored data, or the index of sealed segments has one copy",
+      advice: "Check the node's disk and its free space",
+    });
+    this.#store.observeColdList((writing) => void coldList.track(writing));
     this.#stopErasure = startErasure({
       store: this.#store,
       jobs: this.jobs,

@@ -37,6 +37,7 @@ import {
   type DataFiles,
   type DataRecords,
   type Extent,
+  type ExtentPlace,
   FIRST_USER_LOG_ID,
   FrameIndexes,
   type LogImage,
@@ -67,6 +68,7 @@ import {
   type StoreStats,
   TooLargeError,
 } from "./common/mod.ts";
+import { ColdLogs } from "./cold/mod.ts";
 import { checkRange, LogReader } from "./reading/mod.ts";
 import type { FoundCheckpoint, Recovered } from "./recovery/mod.ts";
 
@@ -77,6 +79,8 @@ interface WalStoreOptions
   durability: Durability;
   bootId: string;
   recovered: Recovered;
+  /** The space of the logs that recovery has found in the cold list. */
+  coldRanges: readonly ExtentPlace[];
   reserve: ReserveOptions | null;
   /** The checkpoint that it was recovered from; `null` for a new store. */
   checkpoint: FoundCheckpoint["file"];
@@ -98,6 +102,9 @@ export class WalStore implements LogStore {
   readonly #checkpoints: CheckpointManager;
   readonly #reserve: Reserve;
   readonly #eraser: Eraser;
+  readonly #cold: ColdLogs;
+  /** Size of the checkpoint that the store was recovered from. */
+  readonly #foundCheckpointBytes: number;
   #nextLogId: number;
   #isClosed = false;
   #closing: Promise<void> | null = null;
@@ -108,6 +115,7 @@ export class WalStore implements LogStore {
     const { salt, storeId } = image;
     this.#identity = { storeId, salt, bootId, durability };
     this.#isNew = checkpoint === null;
+    this.#foundCheckpointBytes = checkpoint?.bytes.length ?? 0;
     this.recovery = recovered.report;
     this.#nextLogId = Math.max(image.nextLogId, FIRST_USER_LOG_ID);
     const epoch = { number: 0, nextGeneration: image.nextGeneration };
@@ -121,7 +129,8 @@ export class WalStore implements LogStore {
       mark: new CheckpointMark(epoch),
     };
     this.#parts = parts;
-    this.reader = new LogReader(parts);
+    const cold = this.#cold = new ColdLogs(parts);
+    this.reader = new LogReader({ ...parts, loadExtents: (log) => cold.load(log) });
     this.#reserve = new Reserve(parts, options.reserve);
     mustDifferInName(image.logs.filter(({ id }) => id !== CATALOG_LOG_ID));
     for (const log of image.logs) if (log.id !== CATALOG_LOG_ID) this.#add(log);
@@ -133,6 +142,9 @@ export class WalStore implements LogStore {
     for (const state of [...this.#logs.values(), log]) {
       for (const extent of state.extents) files.claim(extent.range);
     }
+    for (const { fileNumber, sizeBytes, start } of options.coldRanges) {
+      files.claim({ file: files.get(fileNumber), start, length: sizeBytes });
+    }
     const allocator = new FrameAllocator(parts);
     const placer = new ExtentPlacer(parts, allocator);
     const journal = new Journal(parts, { allocator, list: placer.list, log });
@@ -143,6 +155,8 @@ export class WalStore implements LogStore {
       ...{ checkpoint, journal, layout, reserve: this.#reserve },
       heldExtents: recovered.heldExtents,
       checkpointWriter: this.#checkpointWriter = new CheckpointWriter(parts, {
+        cold,
+        reserve: this.#reserve,
         mustNotHaveFailed: () => this.#mustNotHaveFailed(),
         sequence: image.sequence,
       }),
@@ -153,6 +167,7 @@ export class WalStore implements LogStore {
     checkpoints.commit = this.#commit;
     this.#eraser = new Eraser(parts, {
       checkpoints,
+      cold,
       commit: this.#commit,
       journal,
       logs: () => this.#logs.values(),
@@ -178,18 +193,27 @@ export class WalStore implements LogStore {
   observeCheckpoints(listener: (writing: Promise<void>) => void): void {
     this.#checkpointWriter.onWrite = listener;
   }
+  observeColdList(listener: (writing: Promise<void>) => void): void {
+    this.#cold.onWrite = listener;
+  }
   get backlogged(): boolean {
     return this.#commit.isBacklogged;
   }
   get stats(): StoreStats {
     const commit = this.#commit, { files } = this.#parts, eraser = this.#eraser;
+    const unusedBytes = () => this.unusedBytes;
     return {
       ...commit.counts,
       // It takes time to count, and frequent callers want only the counters.
       get fileBytes() {
         return files.totalBytes - files.holeBytes - eraser.returningBytes;
       },
+      get unusedBytes() {
+        return unusedBytes();
+      },
       files: files.count,
+      coldLogs: this.#cold.count,
+      checkpointBytes: this.#checkpointWriter.lengthBytes,
       nextLogId: this.#nextLogId,
       pendingBytes: commit.pendingBytes,
       commitLatencyMsP50: commit.latency.quantileMs(0.5),
@@ -302,7 +326,26 @@ export class WalStore implements LogStore {
     this.#mustBeInExtents(log, { position, changes });
   }
 
-  async truncateTail(log: LogState, position: number): Promise<void> {
+  seal(log: LogState): void {
+    this.#cold.seal(log);
+  }
+
+  truncateTail(log: LogState, position: number): Promise<void> {
+    return this.#withExtents(log, () => this.#findAndCutTail(log, position));
+  }
+
+  trimHead(log: LogState, position: number): Promise<void> {
+    return this.#withExtents(log, () => this.#findAndTrimHead(log, position));
+  }
+
+  // Internals.
+
+  async #withExtents(log: LogState, change: () => Promise<void>): Promise<void> {
+    this.#mustTakeChanges(log);
+    await this.#cold.withExtents(log, change);
+  }
+
+  async #findAndCutTail(log: LogState, position: number): Promise<void> {
     for (;;) {
       const { changes } = log;
       this.#mustTakeChanges(log);
@@ -335,7 +378,7 @@ export class WalStore implements LogStore {
     }
   }
 
-  async trimHead(log: LogState, position: number): Promise<void> {
+  async #findAndTrimHead(log: LogState, position: number): Promise<void> {
     for (;;) {
       const { changes } = log;
       this.#mustTakeChanges(log);
@@ -361,25 +404,32 @@ export class WalStore implements LogStore {
     }
   }
 
-  // Internals.
-
   /**
    * Begins this process's journal epoch. Nothing may be appended before. If the disk is full, the first
    * append that finds room begins it. Until then reads work and appends are refused.
    *
    * @throws {DiskError}
    */
-  async begin(): Promise<void> {
-    if (this.#isNew) await this.#checkpoints.writeFirst();
-    await this.#checkpoints.start();
-    await this.#reserve.begin();
+  async begin(coldList: Parameters<ColdLogs["begin"]>[0]): Promise<void> {
+    try {
+      await this.#cold.begin(coldList);
+      if (this.#isNew) await this.#checkpoints.writeFirst();
+      await this.#checkpoints.start();
+      await this.#reserve.begin(this.#foundCheckpointBytes);
+    } catch (error) {
+      await this.#cold.close();
+      throw error;
+    }
   }
 
-  async #delete(name: string, state: LogState): Promise<void> {
+  async #delete(name: string, state: WalLog): Promise<void> {
     state.isClosed = true;
     this.#deletions.begin(name, state.id);
     this.#commit.filling.rejectLog(state, new LogClosedError(`Log ${name} was deleted.`));
     this.#commit.filling.dropLog(state);
+    this.#reserve.vitalLogs.delete(state);
+    if (state.cold === null) this.#cold.thaw(state);
+    else await this.#cold.thawDeleted(state);
     await this.#commit.inFlightDone();
     this.#mustNotHaveFailed();
     const { filling } = this.#commit;
@@ -396,12 +446,15 @@ export class WalStore implements LogStore {
     const isVital = this.#reserve.shareOf(image.name, false) === "vital";
     const log = new WalLog(image, { durability, files, isVital, store: this });
     this.#logs.set(image.name, log);
+    if (isVital) this.#reserve.vitalLogs.add(log);
+    if (log.cold !== null) this.#cold.adopt(log);
     return log;
   }
 
   #refusal(log: WalLog, batch: RecordBatch): Error | null {
     if (this.#commit.failure !== null) return this.#commit.failure;
     if (log.isClosed || this.#isClosed) return new LogClosedError(`Log ${log.name} is closed.`);
+    if (log.isSealed) return new LogClosedError(`Log ${log.name} is sealed.`);
     if (log.id > WRITABLE_LOG_ID_MAX && !log.isVital) return noLogIds();
     const bytes = batch.bytes.length;
     const { batchBytesMax: bytesMax } = this.#parts.limits;
@@ -425,6 +478,8 @@ export class WalStore implements LogStore {
   ): Promise<void> {
     const { point, extentIndex, usedBytes, lastControl } = cut;
     log.changes++;
+    log.isSealed = false;
+    this.#cold.thaw(log);
     this.#parts.mark.keep(log);
     this.#eraser.noteCut(log);
     const { filling } = this.#commit;
@@ -466,6 +521,7 @@ export class WalStore implements LogStore {
   ): Promise<void> {
     const { filling } = this.#commit;
     log.changes++;
+    this.#cold.thaw(log);
     this.#parts.mark.keep(log);
     const isAll = point.position === log.extentsWritten.position &&
       log.laidOut.position === point.position;
@@ -492,7 +548,7 @@ export class WalStore implements LogStore {
 
   #describe(): ReturnType<CheckpointManagerOptions["describe"]> {
     const logs = { [Symbol.iterator]: () => this.#parts.mark.images(this.#logs.values()) };
-    return { ...this.#identity, nextLogId: this.#nextLogId, logs };
+    return { ...this.#identity, nextLogId: this.#nextLogId, logs, coldList: this.#cold.image };
   }
 
   /** Takes over records that recovery found only in the journal. */
@@ -513,6 +569,9 @@ export class WalStore implements LogStore {
     const { failure } = this.#commit;
     try {
       await this.#eraser.stop();
+      // The deletion of a cold log reads its extents before it starts a cycle.
+      const { running } = this.#deletions;
+      if (running.length > 0) await Promise.allSettled(running);
       if (failure === null) {
         await this.#moveAllToExtents().catch(() => {});
       }
@@ -528,6 +587,7 @@ export class WalStore implements LogStore {
       if (this.#commit.journaled.bytes === 0) await this.#markClean();
     } finally {
       await this.reader.close();
+      await this.#cold.close();
       await this.#parts.files.close();
     }
   }
@@ -652,6 +712,9 @@ class WalLog extends LogState implements Log {
   }
   trimHead(position: number): Promise<void> {
     return this.#store.trimHead(this, position);
+  }
+  seal(): void {
+    this.#store.seal(this);
   }
   sync(): Promise<void> {
     return this.#store.sync(this);

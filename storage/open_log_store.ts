@@ -22,6 +22,7 @@ import {
   type StorageLimits,
   type StoreImage,
 } from "./layout/mod.ts";
+import { FoundColdLogs } from "./cold/mod.ts";
 import { WalStore } from "./log_store.ts";
 import {
   type FoundCheckpoint,
@@ -106,11 +107,13 @@ export async function openLogStore(
     const store = new WalStore({
       ...{ ...parts, durability, files, recovered },
       reserve: options.reserve ?? null,
+      coldRanges: checkpoint.cold.ranges(),
       checkpoint: settled(checkpoint, recovered, { crc, bootId }),
     });
     // ⛔ Only now: everything that the store needs was found, and its space is taken.
     await files.allowChanges(disk, image.storeId);
-    await store.begin();
+    const { damaged } = checkpoint.cold;
+    await store.begin({ list: image.coldList, damaged, isClean: report.clean });
     return store;
   } catch (error) {
     await files.close();
@@ -126,15 +129,18 @@ async function recoverAndWriteBack(
   const { disk, clock, crc, newImage } = world;
   let { bootId } = world;
   for (let round = 1;; round++) {
-    const checkpoint = await readCheckpoint(disk, crc) ??
-      { image: newImage(), isFallback: false, damaged: [], file: null };
+    const checkpoint = await readCheckpoint(disk, crc) ?? noCheckpoint(newImage(), world);
     const recovered = await recover(checkpoint, files, { ...world, bootId });
     const { report, unsyncedFrames, image } = recovered;
     if (report.clean) return { checkpoint, recovered };
     const startMs = clock.nowMs();
     if (!report.powerMayHaveFailed) await noteDoubt(checkpoint, image, { disk, crc });
+    // A file that has only cold logs was synced before the checkpoint, and not written since.
+    const written = [...files.all()].filter(({ number, sizeBytes }) =>
+      sizeBytes === 0 || checkpoint.cold.bytesIn(number) < sizeBytes
+    );
     // ⛔ Before the first write to them. See spec/DECISIONS.md (15).
-    await disk.reload([...files.all()].map((file) => file.disk!));
+    await disk.reload(written.map((file) => file.disk!));
     const bytes = await writeBack(unsyncedFrames, { disk, files, key: { crc, salt: image.salt } });
     if (bytes !== null) {
       report.bytesWrittenBack = bytes;
@@ -145,6 +151,14 @@ async function recoverAndWriteBack(
     // The kernel dropped what a failed sync had left in its cache. That is like a power loss, whatever the boot id says.
     bootId = "";
   }
+}
+
+function noCheckpoint(
+  image: StoreImage,
+  { crc, disk }: { crc: Crc32c; disk: Disk },
+): FoundCheckpoint {
+  const cold = new FoundColdLogs(disk, { crc, image });
+  return { image, cold, isFallback: false, damaged: [], file: null };
 }
 
 /**

@@ -16,7 +16,7 @@ export const DIRECT_BLOCK_BYTES = 4096;
 /** An open file. Only the disk that opened it knows what the numbers mean. */
 export interface DiskFile {
   readonly name: string;
-  /** A small number, unique among the disk's open files. */
+  /** A small number, unique among the files that the disk is using. It may change between calls. */
   readonly handle: number;
   /** Its length: what `open` found, or what the last `allocate` left, also a failed one. */
   sizeBytes: number;
@@ -62,6 +62,13 @@ export interface OpenOptions {
   mustBeNew?: boolean;
 }
 
+/** What {@link Disk.openIdle} reads, and who gets it. */
+export interface IdleOpenOptions {
+  tailBytes: number;
+  /** Called for each file, in order. `tail` is `null` if the device has lost it. ⚠ It is valid until the call returns. */
+  onFile(file: DiskFile, tail: Uint8Array | null): void;
+}
+
 /**
  * The only access to durable storage.
  *
@@ -87,6 +94,11 @@ export interface Disk {
    * @throws {DiskError} `NotFound` if it is missing and `create` is false; `Exists` if it `mustBeNew` and is not.
    */
   open(name: string, options: OpenOptions): Promise<DiskFile>;
+  /**
+   * Opens thousands of existing files, and reads the last bytes of each, if this disk has a faster way than `open` and
+   * `read`. The files take no descriptor until they are used. @throws {DiskError}
+   */
+  openIdle?(names: readonly string[], options: IdleOpenOptions): Promise<void>;
   /**
    * Sets the file's length to `sizeBytes` and reserves its blocks. New bytes read as zeroes. A smaller size truncates
    * the file. When it resolves, length and directory entry are durable, and so is `tail`, with which the file ends then.
@@ -155,7 +167,8 @@ export interface Disk {
  * The part of a {@link Disk} that changes nothing. Whoever gets only this can't damage what it looks at, whatever it takes
  * it for.
  */
-export interface ReadableDisk extends Pick<Disk, "list" | "closeFile" | "read" | "readSmall"> {
+export interface ReadableDisk
+  extends Pick<Disk, "list" | "closeFile" | "openIdle" | "read" | "readSmall"> {
   /** @throws {DiskError} `NotFound` if it is missing. */
   open(name: string, options: { create: false }): Promise<DiskFile>;
 }

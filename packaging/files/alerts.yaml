@@ -58,7 +58,7 @@ groups:
           runbook: "OPERATIONS.md: Full disk"
 
       - alert: WalrusDiskAlmostFull
-        expr: walrus_volume_free_bytes / walrus_volume_size_bytes < 0.15
+        expr: (walrus_volume_free_bytes + walrus_storage_unused_bytes) / walrus_volume_size_bytes < 0.15
         for: 10m
         labels: { severity: warning }
         annotations:

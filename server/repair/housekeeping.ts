@@ -72,6 +72,7 @@ export class Housekeeping {
       this.checkSegments();
       this.#collectGarbage();
       segments.replicas.repairCorrupt();
+      segments.replicas.sealWholeLogs();
       if (!this.#expiryJob.isRunning) this.#expiryJob.run(expireCursors);
       jobs.logProblems();
       this.start();

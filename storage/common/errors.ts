@@ -6,7 +6,7 @@
 
 import { DiskError } from "../../world/mod.ts";
 
-/** The log was deleted, or its store is closed. */
+/** The log was deleted, or its store is closed. For an append: or the log is sealed. */
 export class LogClosedError extends Error {
   /** The class's name, also where classes were bundled. */
   override readonly name = "LogClosedError";
@@ -103,6 +103,16 @@ export class CorruptJournalError extends CorruptionError {
     this.message =
       `The data directory can't be opened: its journal is corrupt in ${file} at byte ${fileOffset}. ` +
       `Nothing was changed. ${keepAdvice()} If there are none, a backup may have more.`;
+  }
+}
+
+/** A record of the cold list is corrupt in both copies. The extents of a sealed log are unknown. */
+export class CorruptColdListError extends CorruptionError {
+  /** Names the copies and the record's place in them, and the ways to go on. */
+  constructor(files: readonly string[], fileOffset: number) {
+    super("cold list", 0, files[0]!, fileOffset);
+    this.message = `The index of sealed logs is corrupt in both ${files.join(" and ")} at byte ` +
+      `${fileOffset}. Nothing was changed. ${keepAdvice()} If there are none, a backup may have more.`;
   }
 }
 

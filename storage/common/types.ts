@@ -113,6 +113,8 @@ export interface Log extends Prefetched {
    * "Certain" in spec/DESIGN.md §6.
    */
   readonly certain: boolean;
+  /** See {@link seal}. */
+  readonly isSealed: boolean;
 
   /**
    * Appends all records of the batch, or none. Resolves with the position of the first when they are as
@@ -168,6 +170,12 @@ export interface Log extends Prefetched {
    * @throws {DiskFullError | LogClosedError | StoreFailedError}
    */
   syncToExtents(): Promise<void>;
+  /**
+   * Declares the log complete. It refuses appends with a `LogClosedError`, until `truncateTail` removes records. The store
+   * then frees its unused space, and moves it from memory and checkpoints to the cold list. That needs regular calls of
+   * `LogStore.erase`. ⚠ Until then a restart forgets the seal, so call it again if `isSealed` is false.
+   */
+  seal(): void;
 }
 
 /** Positions that can't be read because a frame is corrupt. */
@@ -207,7 +215,13 @@ export interface StoreStats {
   syncs: number;
   /** Bytes of files on disk, without holes, and without the freed space that the next `erase` returns. */
   fileBytes: number;
+  /** See `LogStore.unusedBytes`. */
+  unusedBytes: number;
   files: number;
+  /** Sealed logs that are in the cold list. */
+  coldLogs: number;
+  /** Size of the newest checkpoint. */
+  checkpointBytes: number;
   /** The id that the next log gets. See `WRITABLE_LOG_ID_MAX`. */
   nextLogId: number;
   /** Bytes that wait for a commit. */
@@ -240,6 +254,8 @@ export interface LogStore {
   onStalled: ((resumed: Promise<void>) => void) | null;
   /** Calls `listener` for each checkpoint that begins. The store handles a failure itself: it keeps its journal. */
   observeCheckpoints(listener: (writing: Promise<void>) => void): void;
+  /** The same for changes of the cold list. After a failure the checkpoints keep the sealed logs. */
+  observeColdList(listener: (writing: Promise<void>) => void): void;
 
   /** For `readFrames()` in the store's own thread. */
   readonly readFile: ReadFile;
@@ -262,7 +278,7 @@ export interface LogStore {
   /**
    * Removes deleted data from the files, durably, and returns freed space to the file system. It covers the logs that were
    * deleted or cut before the call, also by earlier processes, and the extents that a trim has freed. Appends go on
-   * meanwhile. Call it regularly: without a deletion it does nothing.
+   * meanwhile. Call it regularly: without a deletion or a seal it does nothing.
    *
    * @param onProgress Called after each step.
    * @throws {Error} if anything is left, for example on a full disk or behind a corrupt frame. The next call tries again.

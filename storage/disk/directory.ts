@@ -12,18 +12,21 @@ import {
   type DiskError,
   type DiskFile,
   type DiskRange,
+  type DiskRead,
   type DiskWrite,
+  type IdleOpenOptions,
   type OpenOptions,
 } from "../../world/mod.ts";
 import type { Shim } from "../../ffi/mod.ts";
-import { CHECKPOINT_NAMES, isCheckpoint } from "../layout/mod.ts";
+import { CHECKPOINT_NAMES, isCheckpoint, isLostSector } from "../layout/mod.ts";
 import { type Crc32c, crc32cByTables } from "../common/mod.ts";
 import { closeDescriptor, openDescriptor, settle, syncDirectory, writeWhole } from "./calls.ts";
+import { DescriptorPool } from "./descriptor_pool.ts";
 import { type DirectoryLock, LOCK_FILE } from "./directory_lock.ts";
 import { diskError, diskErrorFrom } from "./disk_errors.ts";
 import { allocateRange, punchHole } from "./holes.ts";
 import { fileIdOf, NameWatch } from "./name_watch.ts";
-import { acquire, OpenFile, release } from "./open_file.ts";
+import { acquire, type Descriptors, noteWritten, OpenFile, release } from "./open_file.ts";
 import { forgetCached } from "./page_cache.ts";
 import { SmallFiles, TEMPORARY_SUFFIX } from "./small_files.ts";
 
@@ -32,6 +35,8 @@ const NAME_PATTERN = /^[A-Za-z0-9_-][A-Za-z0-9._-]{0,200}$/;
 const ZEROES_BYTES = 1 << 20;
 /** The unit of `st_blocks`, bytes. */
 const STAT_BLOCK_BYTES = 512;
+/** Number of files that a call for thousands of them has open at a time. */
+const FILES_AT_ONCE = 64;
 /** A rollback survives one failed system call of its own. */
 const ROLLBACK_ATTEMPTS = 2;
 /** Errors of file systems without `fallocate`: ext2, NFS 3, older ZFS. Node reports EOPNOTSUPP as ENOTSUP. */
@@ -49,12 +54,15 @@ export interface DirectoryDiskOptions {
 }
 
 /** The part of a {@link Disk} that does not depend on how bytes are moved. */
-export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer" | "read"> {
+export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"> {
   abstract readonly backend: Disk["backend"];
   readonly reason: string;
   readonly directory: string;
   /** The shim's checksum, or the one in TypeScript if there is no shim. Use it only while the disk is open. */
   readonly crc32c: Crc32c;
+  protected readonly descriptors: DescriptorPool = new DescriptorPool(({ name }) =>
+    this.#openDescriptors(name, { create: false })
+  );
   readonly #isReadOnly: boolean;
   readonly #shim: Shim | null;
   readonly #lock: DirectoryLock;
@@ -97,6 +105,8 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
     return this.#watch?.lost ?? new Promise(() => {});
   }
 
+  abstract read(reads: readonly DiskRead[]): Promise<void>;
+
   async list(): Promise<{ name: string; sizeBytes: number }[]> {
     try {
       const found: { name: string; sizeBytes: number }[] = [];
@@ -104,10 +114,14 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
         // A file that was moved to a larger disk may be replaced by a link.
         const mayBeFile = entry.isFile() || entry.isSymbolicLink();
         if (!mayBeFile || !isOurs(entry.name)) continue;
-        // Skip files that are renamed or deleted meanwhile, and links that lead nowhere.
-        const unlessMissing = entry.isFile() ? unlessGone : () => null;
-        const stat = await fs.promises.stat(this.#path(entry.name)).catch(unlessMissing);
-        if (stat?.isFile()) found.push({ name: entry.name, sizeBytes: stat.size });
+        try {
+          // On this thread: the handover to another one takes ten times as long as the call.
+          const { isFile, size } = Deno.statSync(this.#path(entry.name));
+          if (isFile) found.push({ name: entry.name, sizeBytes: size });
+        } catch (error) {
+          // Skip files that are renamed or deleted meanwhile, and links that lead nowhere.
+          if (entry.isFile() && !(error instanceof Deno.errors.NotFound)) throw error;
+        }
       }
       return found.sort((a, b) => a.name < b.name ? -1 : 1);
     } catch (error) {
@@ -115,8 +129,66 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
     }
   }
 
-  async open(name: string, { create, mustBeNew }: OpenOptions): Promise<DiskFile> {
+  async open(name: string, options: OpenOptions): Promise<DiskFile> {
     checkName(name);
+    const file = new OpenFile(name, await this.#openDescriptors(name, options));
+    this.#files.add(file);
+    this.descriptors.add(file);
+    return file;
+  }
+
+  async openIdle(names: readonly string[], { onFile, tailBytes }: IdleOpenOptions): Promise<void> {
+    const buffer = new Uint8Array(FILES_AT_ONCE * tailBytes);
+    for (let from = 0; from < names.length; from += FILES_AT_ONCE) {
+      const reads: DiskRead[] = [];
+      try {
+        for (const name of names.slice(from, from + FILES_AT_ONCE)) {
+          const file = this.#openToPeek(name), bufferOffset = reads.length * tailBytes;
+          const fileOffset = Math.max(0, file.sizeBytes - tailBytes);
+          reads.push({ file, fileOffset, buffer, bufferOffset, length: tailBytes, got: 0 });
+        }
+        await this.#readUnlessLost(reads);
+      } finally {
+        for (const { file } of reads) {
+          closeDescriptor(file.handle);
+          (file as OpenFile).setDescriptors(null);
+        }
+      }
+      for (const { bufferOffset, file, got } of reads) {
+        this.#files.add(file as OpenFile);
+        onFile(file, got < 0 ? null : buffer.subarray(bufferOffset, bufferOffset + got));
+      }
+    }
+  }
+
+  /** Opens one descriptor, for reading. */
+  #openToPeek(name: string): OpenFile {
+    checkName(name);
+    try {
+      const path = this.#path(name), { blocks, size: sizeBytes } = Deno.statSync(path);
+      const isSparse = (blocks ?? Infinity) * STAT_BLOCK_BYTES < sizeBytes;
+      const handle = fs.openSync(path, fs.constants.O_RDONLY);
+      return new OpenFile(name, { handle, isSparse, sizeBytes });
+    } catch (error) {
+      throw diskErrorFrom(error, "open", name);
+    }
+  }
+
+  /** Sets `got` to −1 in the reads that meet a lost sector. */
+  async #readUnlessLost(reads: readonly DiskRead[]): Promise<void> {
+    try {
+      await this.read(reads);
+    } catch (error) {
+      if (!isLostSector(error)) throw error;
+      if (reads.length === 1) reads[0]!.got = -1;
+      else for (const read of reads) await this.#readUnlessLost([read]);
+    }
+  }
+
+  async #openDescriptors(
+    name: string,
+    { create, mustBeNew }: OpenOptions,
+  ): Promise<Descriptors & { sizeBytes: number; isSparse: boolean }> {
     const { O_RDONLY, O_RDWR, O_CREAT, O_EXCL } = fs.constants;
     const path = this.#path(name);
     const access = this.#isReadOnly ? O_RDONLY : O_RDWR;
@@ -139,9 +211,7 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
       // existing space changes nothing, but waits for them (ext4, XFS).
       if (sizeBytes > 0 && !this.#isReadOnly) await this.#tryReserve(handle, 0, 1);
       const id = await fileIdOf(handle, path);
-      const file = new OpenFile(name, { handle, directFd, syncFd, id, sizeBytes, isSparse });
-      this.#files.add(file);
-      return file;
+      return { handle, directFd, syncFd, id, sizeBytes, isSparse };
     } catch (error) {
       for (const fd of opened) closeDescriptor(fd);
       // Otherwise each try of a store that needs room would leave an empty file.
@@ -154,7 +224,7 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
     const file = diskFile as OpenFile;
     const formerBytes = file.sizeBytes;
     this.mustTakeChanges();
-    acquire([], [file]);
+    await this.descriptors.acquire([], [file]);
     try {
       await this.#resize(file, sizeBytes);
       if (tail !== undefined) {
@@ -179,10 +249,11 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
 
   async punchHole(range: DiskRange): Promise<boolean> {
     this.mustTakeChanges();
-    acquire([], [range.file]);
+    await this.descriptors.acquire([], [range.file]);
     try {
       return await punchHole(range);
     } finally {
+      (range.file as OpenFile).changes++;
       release([], [range.file]);
     }
   }
@@ -190,7 +261,7 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
   async fillHole(range: DiskRange): Promise<void> {
     const { file, fileOffset, length } = range;
     this.mustTakeChanges();
-    acquire([], [file]);
+    await this.descriptors.acquire([], [file]);
     try {
       if (await allocateRange(range)) return;
       await writeZeroes(file.handle, fileOffset, fileOffset + length);
@@ -199,16 +270,19 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
       await punchHole(range);
       throw diskErrorFrom(error, "allocate", file.name);
     } finally {
+      (file as OpenFile).changes++;
       release([], [file]);
     }
   }
 
   async write(writes: readonly DiskWrite[]): Promise<void> {
     this.mustTakeChanges();
-    acquire(writes, []);
+    const opening = this.descriptors.acquire(writes, []);
+    if (opening !== undefined) await opening;
     try {
       for (const write of writes) this.writeHere(write);
     } finally {
+      noteWritten(writes);
       release(writes, []);
     }
     await undefined;
@@ -218,15 +292,19 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
    * ⛔ Not through the descriptor that commits sync. The system reports a lost write once to each descriptor: a commit
    * would succeed after this call has taken its error, and this call after a commit.
    */
-  async sync(files: readonly DiskFile[]): Promise<void> {
+  async sync(given: readonly DiskFile[]): Promise<void> {
     this.mustTakeChanges();
+    // An idle file is synced. To open it could fail for lack of descriptors, and that would end the store.
+    const files = (given as readonly OpenFile[]).filter(({ isIdle }) => !isIdle);
     acquire([], files);
     try {
-      for (const { name, syncFd } of files as readonly OpenFile[]) {
+      for (const file of files) {
+        const { changes, name, syncFd } = file;
         await settle((done) => fs.fdatasync(syncFd!, done)).catch((error) => {
           throw this.noteFailure(diskErrorFrom(error, "sync", name));
         });
         this.mustTakeChanges();
+        file.syncedChanges = Math.max(file.syncedChanges, changes);
       }
     } finally {
       release([], files);
@@ -234,12 +312,16 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
   }
 
   async reload(files: readonly DiskFile[]): Promise<void> {
-    await this.sync(files);
-    acquire([], files);
-    try {
-      await forgetCached(files.map(({ handle }) => handle));
-    } finally {
-      release([], files);
+    this.mustTakeChanges();
+    for (let from = 0; from < files.length; from += FILES_AT_ONCE) {
+      const some = files.slice(from, from + FILES_AT_ONCE);
+      await this.descriptors.acquire([], some);
+      try {
+        await this.sync(some);
+        await forgetCached(some.map(({ handle }) => handle));
+      } finally {
+        release([], some);
+      }
     }
   }
 
@@ -249,6 +331,8 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
     file.closed = true;
     this.#files.delete(file);
     if (file.users > 0) await new Promise<void>((resolve) => file.onIdle = resolve);
+    this.descriptors.remove(file);
+    if (file.isIdle) return;
     if (file.syncFd !== null) closeDescriptor(file.syncFd);
     // On another thread: the last close of a deleted file frees its blocks. For the error, see `closeDescriptor`.
     await settle((done) => fs.close(file.handle, done)).catch(() => {});

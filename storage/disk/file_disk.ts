@@ -15,7 +15,7 @@ import {
 import { settle } from "./calls.ts";
 import { DirectoryDisk } from "./directory.ts";
 import { diskErrorFrom } from "./disk_errors.ts";
-import { acquire, release } from "./open_file.ts";
+import { noteCommitBegun, noteCommitEnded, release } from "./open_file.ts";
 
 /** Number of reads that run at the same time in the thread pool. */
 const READS_AT_ONCE = 8;
@@ -32,8 +32,16 @@ export class FileDisk extends DirectoryDisk implements Disk {
   async commit(writes: readonly DiskWrite[], syncs: readonly DiskFile[]): Promise<void> {
     assert(!this.#committing, "one commit is in flight at a time");
     this.mustTakeChanges();
-    acquire(writes, syncs);
+    const opening = this.descriptors.acquire(writes, syncs);
     this.#committing = true;
+    if (opening !== undefined) {
+      await opening.catch((error) => {
+        this.#committing = false;
+        throw error;
+      });
+    }
+    let isDone = false;
+    noteCommitBegun(syncs);
     try {
       for (const write of writes) this.writeHere(write);
       // Wait for all, even if one fails: no sync may be in flight after the commit.
@@ -45,14 +53,17 @@ export class FileDisk extends DirectoryDisk implements Disk {
           throw this.noteFailure(diskErrorFrom(result.reason, "sync", syncs[index]!.name));
         }
       }
+      isDone = true;
     } finally {
+      noteCommitEnded(writes, isDone ? syncs : []);
       release(writes, syncs);
       this.#committing = false;
     }
   }
 
-  async read(reads: readonly DiskRead[]): Promise<void> {
-    acquire(reads, []);
+  override async read(reads: readonly DiskRead[]): Promise<void> {
+    const opening = this.descriptors.acquire(reads, []);
+    if (opening !== undefined) await opening;
     try {
       let next = 0;
       let failed: unknown = null;

@@ -13,6 +13,9 @@ import { diskErrorFrom } from "./disk_errors.ts";
 /** The end of the name of a file that is not complete yet. */
 export const TEMPORARY_SUFFIX = ".tmp";
 
+/** Longer files are written by another thread. For shorter ones the handover takes longer than the write. */
+const WRITE_HERE_BYTES_MAX = 64 * 1024;
+
 /** What the disk of these files knows. */
 export interface SmallFilesOwner {
   /** Throws if another process uses the directory by now, or if a sync has failed. */
@@ -85,7 +88,10 @@ export class SmallFiles {
       this.#owner.mustTakeChanges();
       const { O_RDONLY, O_RDWR, O_CREAT, O_TRUNC } = fs.constants;
       const opened = fd = await openDescriptor(temporary, O_RDWR | O_CREAT | O_TRUNC);
-      writeWhole(opened, { bytes, start: 0, end: bytes.length, fileOffset: 0 });
+      // `fs.write` would run on this thread, too.
+      if (bytes.length > WRITE_HERE_BYTES_MAX) {
+        await Deno.writeFile(temporary, bytes, { create: false });
+      } else writeWhole(opened, { bytes, start: 0, end: bytes.length, fileOffset: 0 });
       // If this fails, nothing is lost: the former file is still there. Some file systems say only now that they are full.
       await settle((done) => fs.fsync(opened, done));
       // ⛔ Before the rename: a failed sync is final, and a missing descriptor must not look like one.

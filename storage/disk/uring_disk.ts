@@ -35,7 +35,13 @@ import { AdaptiveWait } from "./adaptive_wait.ts";
 import { openDescriptor } from "./calls.ts";
 import { DirectoryDisk, type DirectoryDiskOptions } from "./directory.ts";
 import { diskError } from "./disk_errors.ts";
-import { acquire, type OpenFile, release } from "./open_file.ts";
+import {
+  noteCommitBegun,
+  noteCommitEnded,
+  noteWritten,
+  type OpenFile,
+  release,
+} from "./open_file.ts";
 
 /** Number of requests that the commit ring takes at a time. A larger commit takes several rounds in one call. */
 export const COMMIT_RING_ENTRIES = 256;
@@ -141,23 +147,29 @@ export class UringDisk extends DirectoryDisk implements Disk {
 
   commit(writes: readonly DiskWrite[], syncs: readonly DiskFile[]): Promise<void> {
     if (writes.length === 0 && syncs.length === 0) return Promise.resolve();
+    let opening: Promise<void> | undefined;
     try {
       assert(this.#committing === null, "one commit is in flight at a time");
       this.mustTakeChanges();
-      acquire(writes, syncs);
+      opening = this.descriptors.acquire(writes, syncs);
     } catch (error) {
       return Promise.reject(error);
     }
     this.#committing = writes;
-    return this.#committed = this.#commit(writes, syncs);
+    if (opening === undefined) return this.#committed = this.#commit(writes, syncs);
+    return this.#committed = opening.then(() => this.#commit(writes, syncs), (error) => {
+      this.#committing = null;
+      throw error;
+    });
   }
 
   #commit(writes: readonly DiskWrite[], syncs: readonly DiskFile[]): Promise<void> {
+    noteCommitBegun(syncs);
     if (this.#shortCommits === null || !this.#direct) return this.#commitLong(writes, syncs);
     const { promise, resolve, reject } = Promise.withResolvers<void>();
     const isShort = this.#shortCommits.start(writes, syncs, (outcome) => {
       if (outcome === "repeat") return void this.#commitLong(writes, syncs).then(resolve, reject);
-      this.#release(writes, syncs);
+      this.#release(writes, syncs, outcome === "done");
       if (outcome === "done") return resolve();
       const { op, errno } = outcome;
       reject(this.noteFailure(diskError(errnoName(errno), op, syncs[0]!.name)));
@@ -176,7 +188,8 @@ export class UringDisk extends DirectoryDisk implements Disk {
     this.mustTakeChanges();
     const committed = this.#committed;
     const busy = new Set(this.#committing?.map(({ file }) => file));
-    acquire(writes, []);
+    const opening = this.descriptors.acquire(writes, []);
+    if (opening !== undefined) await opening;
     try {
       await this.#writeCached(writes.filter(({ file }) => !busy.has(file)));
       const later = writes.filter(({ file }) => busy.has(file));
@@ -184,6 +197,7 @@ export class UringDisk extends DirectoryDisk implements Disk {
       await committed.catch(() => {}); // its caller learns of a failure
       await this.#writeCached(later);
     } finally {
+      noteWritten(writes);
       release(writes, []);
     }
   }
@@ -205,9 +219,10 @@ export class UringDisk extends DirectoryDisk implements Disk {
     throw diskError(errnoName(failure.errno), "write", writes[failure.index]!.file.name);
   }
 
-  async read(reads: readonly DiskRead[]): Promise<void> {
+  override async read(reads: readonly DiskRead[]): Promise<void> {
     if (reads.length === 0) return;
-    acquire(reads, []);
+    const opening = this.descriptors.acquire(reads, []);
+    if (opening !== undefined) await opening;
     if (this.#maybeReadCached(reads)) return release(reads, []);
     await new Promise<void>((resolve, reject) => {
       this.#waiting.push({ reads, resolve, reject, alone: false });
@@ -232,7 +247,7 @@ export class UringDisk extends DirectoryDisk implements Disk {
 
   /** Does any commit, on another thread. */
   async #commitLong(writes: readonly DiskWrite[], syncs: readonly DiskFile[]): Promise<void> {
-    let failure: JobFailure | null;
+    let failure: JobFailure | null | undefined;
     try {
       failure = await this.#runCommit(writes, syncs);
       if (failure?.op === "write" && failure.errno === EINVAL && this.#direct) {
@@ -241,14 +256,15 @@ export class UringDisk extends DirectoryDisk implements Disk {
         failure = await this.#runCommit(writes, syncs);
       }
     } finally {
-      this.#release(writes, syncs);
+      this.#release(writes, syncs, failure === null);
     }
     if (failure === null) return;
     const file = failure.op === "write" ? writes[failure.index]!.file : syncs[failure.index]!;
     throw this.noteFailure(diskError(errnoName(failure.errno), failure.op, file.name));
   }
 
-  #release(writes: readonly DiskWrite[], syncs: readonly DiskFile[]): void {
+  #release(writes: readonly DiskWrite[], syncs: readonly DiskFile[], isDone: boolean): void {
+    noteCommitEnded(writes, isDone ? syncs : []);
     release(writes, syncs);
     this.#committing = null;
   }

@@ -173,6 +173,8 @@ export class CatalogReplay {
   readonly #logs = new Map<number, LogImage>();
   /** The ids of the checkpoint's logs, by name. */
   readonly #ids = new Map<string, number>();
+  /** The cold logs that records change or delete, with the changes that wait for their extents. */
+  readonly #deferred = new Map<LogImage, (() => void)[]>();
 
   constructor(image: StoreImage, { joinedBytesMax }: { joinedBytesMax: number }) {
     this.image = image;
@@ -200,13 +202,16 @@ export class CatalogReplay {
     }
     const log = this.#logOf(record.logId);
     if (log === null) return;
+    if (record.kind === "extent") {
+      image.nextGeneration = Math.max(image.nextGeneration, record.generation + 1);
+    }
+    if (log.cold !== undefined) return this.#defer(log, () => this.apply(record, journalEpoch));
     switch (record.kind) {
       case "deleted":
         this.#logs.delete(record.logId);
         this.journaled.delete(record.logId);
         return;
       case "extent":
-        image.nextGeneration = Math.max(image.nextGeneration, record.generation + 1);
         addExtent(log, record, journalEpoch);
         return;
       case "tailCut":
@@ -230,12 +235,33 @@ export class CatalogReplay {
       return last.add(bytes, fields);
     }
     const log = this.#logOf(logId);
+    if (log?.cold !== undefined) {
+      const copy = bytes.slice();
+      return this.#defer(log, () => this.applyData(fields, copy));
+    }
     // It may be in the log's extents already, according to the checkpoint.
     if (log === null || position + count <= log.known.position) return;
     const next = new DataRecords(fields);
     next.add(bytes, fields);
     if (data === undefined) this.journaled.set(logId, [next]);
     else data.push(next);
+  }
+
+  /** The cold logs whose records wait. Give them their extents, and call {@link applyDeferred}. */
+  get deferredLogs(): LogImage[] {
+    return [...this.#deferred.keys()];
+  }
+
+  /** Applies the records of logs that were cold. @throws {MalformedError} */
+  applyDeferred(): void {
+    for (const changes of this.#deferred.values()) for (const change of changes) change();
+    this.#deferred.clear();
+  }
+
+  #defer(log: LogImage, change: () => void): void {
+    const changes = this.#deferred.get(log);
+    if (changes === undefined) this.#deferred.set(log, [change]);
+    else changes.push(change);
   }
 
   /**

@@ -16,6 +16,8 @@
  * | … | each: id (4), name (4 + n), own durability? (1), durability (5, if it has one), uncertain? (1), start (24), known (24) |
  * | … | number of its extents (4), each: file (4), start (8), size (8), journal epoch (4), generation (4), first (24), used (8), last control + 1 (8), stale rest? (1) |
  * | … | number of its damaged ranges (4), each: file (4), file offset (8), first (24), next (24) |
+ * | 1 | is there a cold list (cold_record.ts)? |
+ * | 4 + 8 + 4 + 4 + n | if so: its generation · length · records · a bit for each record whose log exists |
  *
  * The format version is about the whole directory. Raise it with any change of what is on disk. A process writes both
  * checkpoints before its first record, so an older program refuses the directory, and doesn't take new records for a
@@ -32,8 +34,10 @@ import {
   asU32,
   bool,
   ByteReader,
+  bytes as byteString,
   ByteWriter,
   type Field,
+  getU32,
   list,
   MalformedError,
   mapped,
@@ -46,7 +50,13 @@ import {
 } from "../../world/mod.ts";
 import { type Crc32c, type Durability, ForeignDirectoryError } from "../common/mod.ts";
 import type { LogPoint } from "./extent.ts";
-import type { DamageImage, ExtentImage, LogImage, StoreImage } from "./store_image.ts";
+import type {
+  ColdListImage,
+  DamageImage,
+  ExtentImage,
+  LogImage,
+  StoreImage,
+} from "./store_image.ts";
 
 /** The two files. A checkpoint's sequence number decides which one it goes to. */
 export const CHECKPOINT_NAMES = ["checkpoint-a", "checkpoint-b"] as const;
@@ -76,7 +86,7 @@ export const DURABILITY: Field<Durability> = mapped(
     },
   },
 );
-const HEAD = struct<Omit<StoreImage, "logs">>({
+const HEAD = struct<Omit<StoreImage, "coldList" | "logs">>({
   ...{ sequence: u64, storeId: string, salt: u32, journalEpoch: u32, nextGeneration: u32 },
   ...{ nextLogId: u32, isClean: bool, bootId: string, durability: DURABILITY },
 });
@@ -96,18 +106,48 @@ const EXTENT: Field<ExtentImage> = {
   },
 };
 const DAMAGE = struct<DamageImage>({ fileNumber: u32, fileOffset: u64, first: POINT, next: POINT });
-const LOG = struct<LogImage>({
+const LOG_HEAD = {
   ...{ id: u32, name: string, durability: orNull(DURABILITY), isUncertain: bool },
-  ...{
-    start: POINT,
-    known: POINT,
-    extents: list(EXTENT),
-    damage: list(DAMAGE),
-  },
+  ...{ start: POINT, known: POINT },
+};
+const LOG_WITHOUT_LISTS = struct<Omit<LogImage, "cold" | "damage" | "extents">>(LOG_HEAD);
+const LOG = struct<Omit<LogImage, "cold">>({
+  ...LOG_HEAD,
+  extents: list(EXTENT),
+  damage: list(DAMAGE),
 });
+const COLD_LIST = orNull(
+  struct<ColdListImage>({ generation: u32, lengthBytes: u64, records: u32, live: byteString }),
+);
+/** The length of an {@link EXTENT}, and the places of its start and size in it. */
+const EXTENT_BYTES = 69, EXTENT_START_AT = 4, EXTENT_SIZE_AT = 12;
+
+/** Decodes what {@link encodeLog} wrote. @throws {MalformedError} */
+export function decodeLog(encoded: Uint8Array): LogImage {
+  return LOG.read(new ByteReader(encoded));
+}
+
+/** The same, but it only tells `onExtent` where the extents are. A start does this for millions of them. */
+export function decodeLogWithoutExtents(
+  encoded: Uint8Array,
+  onExtent: (fileNumber: number, start: number, sizeBytes: number) => void,
+): LogImage {
+  const from = new ByteReader(encoded), head = LOG_WITHOUT_LISTS.read(from);
+  const extents = from.raw(from.u32() * EXTENT_BYTES);
+  for (let at = 0; at < extents.length; at += EXTENT_BYTES) {
+    const start = u64At(extents, at + EXTENT_START_AT);
+    onExtent(getU32(extents, at), start, u64At(extents, at + EXTENT_SIZE_AT));
+  }
+  return Object.assign(head, { extents: [], damage: list(DAMAGE).read(from) });
+}
+
+function u64At(source: Uint8Array, at: number): number {
+  const high = getU32(source, at + 4);
+  return high === 0 ? getU32(source, at) : high * 2 ** 32 + getU32(source, at);
+}
 
 /** Writes what {@link LOG} reads. With thousands of logs, the table would take a tenth of a busy node's time. */
-function writeLog(out: ByteWriter, log: LogImage): void {
+export function encodeLog(out: ByteWriter, log: LogImage): void {
   const { damage, durability, extents } = log;
   out.u32(log.id).string(log.name).bool(durability !== null);
   if (durability !== null) DURABILITY.write(out, durability);
@@ -152,11 +192,16 @@ export function* encodeInSteps(
   HEAD.write(out, image);
   const countAt = out.lengthBytes;
   out.u32(0);
-  let count = 0;
+  const coldList = image.coldList ? { ...image.coldList, live: image.coldList.live.slice() } : null;
+  let count = 0, seen = 0;
   for (const log of image.logs) {
-    writeLog(out, log);
-    if (++count % logsPerStep === 0) yield;
+    if (log.cold === undefined) {
+      encodeLog(out, log);
+      count++;
+    } else coldList!.live[Math.floor(log.cold.ordinal / 8)]! |= 1 << log.cold.ordinal % 8;
+    if (++seen % logsPerStep === 0) yield;
   }
+  COLD_LIST.write(out, coldList);
   const bytes = out.view;
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   view.setUint32(countAt, asU32(count), true);
@@ -186,7 +231,9 @@ export function decodeCheckpoint(
   }
   try {
     const from = new ByteReader(bytes.subarray(BODY_AT));
-    return { ...HEAD.read(from), logs: list(LOG).read(from) };
+    const image: StoreImage = { ...HEAD.read(from), logs: list(LOG).read(from) };
+    const coldList = COLD_LIST.read(from);
+    return coldList === null ? image : { ...image, coldList };
   } catch (error) {
     if (error instanceof MalformedError || error instanceof RangeError) return null;
     throw error;

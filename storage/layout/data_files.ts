@@ -112,6 +112,8 @@ export class DataFile {
 const FILLED_EXTENTS = 4;
 /** Number of files that are opened at the same time. */
 const OPENED_AT_ONCE = 32;
+/** Number of the newest files that a start opens for use. Older ones get their descriptors when they are used. */
+const OPENED_FILES_MAX = 128;
 
 /** The data files in ascending order of their numbers, and their allocator. */
 export class DataFiles {
@@ -121,6 +123,12 @@ export class DataFiles {
   #storeId = "";
   readonly #limits: StorageLimits;
   readonly #byNumber = new Map<number, DataFile>();
+  /** The files that may have free space or holes. In a large store most files are full. */
+  readonly #maybeWithSpace = new Set<DataFile>();
+  /** The same in ascending order; `null` after a file was added. */
+  #withSpace: DataFile[] | null = null;
+  /** The sizes of the directory's other files when it was opened, by name. */
+  readonly otherFiles: Map<string, number> = new Map();
   #nextNumber = 1;
   #totalBytes = 0;
 
@@ -132,9 +140,23 @@ export class DataFiles {
   /** Opens the data files of the directory. None can be created or deleted before {@link allowChanges}. */
   static async open(disk: ReadableDisk, limits: StorageLimits): Promise<DataFiles> {
     const files = new DataFiles(disk, limits);
-    const numbers = (await disk.list()).map(({ name }) => dataFileNumber(name));
-    const ascending = numbers.filter((n) => n !== null).sort((a, b) => a - b);
-    // In parallel: a large store has a hundred or two.
+    const ascending: number[] = [];
+    for (const { name, sizeBytes } of await disk.list()) {
+      const number = dataFileNumber(name);
+      if (number === null) files.otherFiles.set(name, sizeBytes);
+      else ascending.push(number);
+    }
+    ascending.sort((a, b) => a - b);
+    if (disk.openIdle !== undefined && ascending.length > OPENED_FILES_MAX) {
+      const older = ascending.splice(0, ascending.length - OPENED_FILES_MAX);
+      await disk.openIdle(older.map(dataFileName), {
+        tailBytes: FILE_FOOTER_BYTES,
+        onFile(file, tail) {
+          const identity = tail === null ? null : decodeFileFooter(tail);
+          files.#add(files.#newFile(dataFileNumber(file.name)!, file, identity));
+        },
+      });
+    }
     for (let from = 0; from < ascending.length; from += OPENED_AT_ONCE) {
       const opening = ascending.slice(from, from + OPENED_AT_ONCE).map(async (number) => {
         const file = await disk.open(dataFileName(number), { create: false });
@@ -159,7 +181,7 @@ export class DataFiles {
   async allowChanges(disk: Disk, storeId: string): Promise<void> {
     this.#writable = disk;
     this.#storeId = storeId;
-    for (const file of this.#byNumber.values()) this.#distrustFree(file);
+    for (const file of this.withSpace()) this.#distrustFree(file);
     for (const file of [...this.#byNumber.values()]) {
       if (!file.isUnused) continue;
       if (isOwn(file, storeId)) {
@@ -196,7 +218,7 @@ export class DataFiles {
   /** The part of {@link totalBytes} that is returned to the file system. */
   get holeBytes(): number {
     let bytes = 0;
-    for (const file of this.#byNumber.values()) bytes += file.holes.freeBytes;
+    for (const file of this.withSpace()) bytes += file.holes.freeBytes;
     return bytes;
   }
 
@@ -207,6 +229,16 @@ export class DataFiles {
 
   all(): IterableIterator<DataFile> {
     return this.#byNumber.values();
+  }
+
+  /** The files with free space or holes, and maybe some others, in ascending order. */
+  withSpace(): readonly DataFile[] {
+    if (this.#withSpace !== null) return this.#withSpace;
+    for (const file of this.#maybeWithSpace) {
+      const isFull = file.free.freeBytes + file.holes.freeBytes === 0 && !file.isUnused;
+      if (isFull || !this.has(file)) this.#maybeWithSpace.delete(file);
+    }
+    return this.#withSpace = [...this.#maybeWithSpace].sort((a, b) => a.number - b.number);
   }
 
   /** The file with that number, or a placeholder if it is missing. */
@@ -228,7 +260,7 @@ export class DataFiles {
 
   /** Space for an extent, from the first file that has it. `null`: no file has it, see {@link grow}. */
   take(length: number): ByteRange | null {
-    for (const file of this.#byNumber.values()) {
+    for (const file of this.withSpace()) {
       const start = file.free.take(length);
       if (start >= 0) return { file, start, length };
     }
@@ -237,7 +269,7 @@ export class DataFiles {
 
   /** The same, but only space that was written before, or only space that was not. */
   takeOnly(which: "written" | "unwritten", length: number): ByteRange | null {
-    for (const file of this.#byNumber.values()) {
+    for (const file of this.withSpace()) {
       const { writtenBytes, sizeBytes } = file;
       const within = which === "written"
         ? { from: 0, to: writtenBytes }
@@ -326,7 +358,7 @@ export class DataFiles {
     const disk = this.#changeable, held: ByteRange[] = [];
     let bytesMax = this.#limits.fileSpareBytes;
     try {
-      for (const file of [...this.#byNumber.values()]) {
+      for (const file of this.withSpace()) {
         while (bytesMax > 0) {
           const range = this.takeUnits(file, file.holes, { from: 0, to: Infinity, bytesMax });
           if (range === null) break;
@@ -356,7 +388,7 @@ export class DataFiles {
     const lengthMin = length > extentBytesMax ? length : unit;
     const wanted = inUnits(Math.max(length, FILLED_EXTENTS * extentBytesMax));
     let filled = 0;
-    for (const file of [...this.#byNumber.values()]) {
+    for (const file of this.withSpace()) {
       while (filled < wanted && this.has(file)) {
         const hole = file.holes.within(0, Infinity).find((span) => span.length >= lengthMin);
         if (hole === undefined) break;
@@ -404,7 +436,7 @@ export class DataFiles {
 
   /** Removes the files without extents from the list, but keeps one if space for the next extent is short. */
   takeUnused(): DataFile[] {
-    const unused = [...this.#byNumber.values()].filter((file) => file.isUnused);
+    const unused = this.withSpace().filter((file) => file.isUnused);
     const isSpare = unused.length === this.#byNumber.size ||
       this.#longBytes - unused.reduce((sum, file) => sum + file.free.freeBytes, 0) <
         this.#limits.extentBytesMax;
@@ -423,6 +455,7 @@ export class DataFiles {
     // First: an upload that still runs must find a file missing, not closed.
     const files = [...this.#byNumber.values()];
     this.#byNumber.clear();
+    this.#withSpace = null;
     for (const file of files) if (file.disk !== null) await this.#disk.closeFile(file.disk);
   }
 
@@ -478,13 +511,13 @@ export class DataFiles {
 
   get #longBytes(): number {
     let bytes = 0;
-    for (const file of this.#byNumber.values()) bytes += file.free.longBytes;
+    for (const file of this.withSpace()) bytes += file.free.longBytes;
     return bytes;
   }
 
   get freeBytes(): number {
     let bytes = 0;
-    for (const file of this.#byNumber.values()) bytes += file.free.freeBytes;
+    for (const file of this.withSpace()) bytes += file.free.freeBytes;
     return bytes;
   }
 
@@ -494,11 +527,20 @@ export class DataFiles {
 
   #drop(file: DataFile): void {
     this.#byNumber.delete(file.number);
+    this.#withSpace = null;
     this.#totalBytes -= file.sizeBytes;
+  }
+
+  #noteSpace(file: DataFile): void {
+    if (this.#maybeWithSpace.has(file)) return;
+    this.#maybeWithSpace.add(file);
+    this.#withSpace = null;
   }
 
   #add(file: DataFile): void {
     this.#byNumber.set(file.number, file);
+    file.free.onGive = file.holes.onGive = () => this.#noteSpace(file);
+    this.#noteSpace(file);
     this.#totalBytes += file.sizeBytes;
     this.#nextNumber = Math.max(this.#nextNumber, file.number + 1);
   }

@@ -5,6 +5,7 @@
  */
 
 import type { Extent } from "./extent.ts";
+import type { ExtentImage } from "./store_image.ts";
 
 /**
  * What an extent takes in memory besides its points, as a number of points. ⛔ Those of deleted logs are kept here, too, until
@@ -17,6 +18,8 @@ export class FrameIndexes {
   readonly #pointsMax: number;
   /** The extents whose index has points, and what they count. The least recently used one is the first. */
   readonly #extents = new Map<Extent, number>();
+  /** Those of them whose cold log has dropped its extents, by their place. */
+  readonly #unloaded = new Map<string, Extent>();
   #points = 0;
 
   constructor({ indexPointsMax }: { indexPointsMax: number }) {
@@ -35,11 +38,28 @@ export class FrameIndexes {
       if (this.#points <= this.#pointsMax || oldest === extent) return;
       oldest.index = null;
       this.#forget(oldest);
+      if (this.#unloaded.size > 0) this.takeUnloaded(oldest);
     }
+  }
+
+  /** Keeps an extent that its cold log drops, while it has an index. Otherwise the log's next read would scan it again. */
+  noteUnloaded(extent: Extent): void {
+    if (this.#extents.has(extent)) this.#unloaded.set(keyOf(extent), extent);
+  }
+
+  /** Removes and returns the extent with that image, if it was kept. */
+  takeUnloaded(image: ExtentImage): Extent | undefined {
+    const key = keyOf(image), extent = this.#unloaded.get(key);
+    this.#unloaded.delete(key);
+    return extent;
   }
 
   #forget(extent: Extent): void {
     this.#points -= this.#extents.get(extent) ?? 0;
     this.#extents.delete(extent);
   }
+}
+
+function keyOf({ fileNumber, generation, journalEpoch, start }: ExtentImage): string {
+  return `${fileNumber} ${start} ${journalEpoch} ${generation}`;
 }

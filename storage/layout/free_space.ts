@@ -14,6 +14,8 @@ export interface Span {
 
 /** The free ranges of a file. It also serves as the set of a file's holes, and of its stale ranges. */
 export class FreeSpace {
+  /** Called whenever a range was added. */
+  onGive: (() => void) | null = null;
   readonly #starts: number[] = [];
   readonly #ends: number[] = [];
   readonly #longBytesMin: number;
@@ -82,6 +84,8 @@ export class FreeSpace {
       this.#ends.splice(index, 1, ...rest.map(([, restTo]) => restTo));
       index += rest.length;
     }
+    // This frees the arrays' memory. Most files of a large store are full.
+    if (this.#freeBytes === 0) this.#starts.length = this.#ends.length = 0;
   }
 
   /** Frees `[start, end)`. None of it may be free already. */
@@ -96,14 +100,15 @@ export class FreeSpace {
     const joinsAfter = this.#starts[index] === end;
     const from = joinsBefore ? this.#starts[index - 1]! : start;
     const to = joinsAfter ? this.#ends[index]! : end;
-    const at = joinsBefore ? index - 1 : index;
-    const replaced = Number(joinsBefore) + Number(joinsAfter);
-    this.#starts.splice(at, replaced, from);
-    this.#ends.splice(at, replaced, to);
+    if (joinsBefore) this.#ends[index - 1] = to;
+    else if (joinsAfter) this.#starts[index] = from;
+    else this.#insert(index, from, to);
+    if (joinsBefore && joinsAfter) this.#remove(index);
     this.#freeBytes += end - start;
     this.#longBytes += this.#ifLong(to - from) - this.#ifLong(start - from) -
       this.#ifLong(to - end);
     this.#longestAtMost = Math.max(this.#longestAtMost, to - from);
+    this.onGive?.();
   }
 
   /** Adds `[start, end)`. Any part of it may be in the set already. */
@@ -134,6 +139,27 @@ export class FreeSpace {
     for (const { start, length } of this.within(0, Infinity)) {
       yield* other.within(start, start + length);
     }
+  }
+
+  /** Without `splice`, which allocates: a start gives millions of ranges. */
+  #insert(index: number, start: number, end: number): void {
+    const starts = this.#starts, ends = this.#ends;
+    for (let at = starts.length; at > index; at--) {
+      starts[at] = starts[at - 1]!;
+      ends[at] = ends[at - 1]!;
+    }
+    starts[index] = start;
+    ends[index] = end;
+  }
+
+  #remove(index: number): void {
+    const starts = this.#starts, ends = this.#ends;
+    for (let at = index + 1; at < starts.length; at++) {
+      starts[at - 1] = starts[at]!;
+      ends[at - 1] = ends[at]!;
+    }
+    starts.pop();
+    ends.pop();
   }
 
   #ifLong(length: number): number {

@@ -76,6 +76,10 @@ export interface StorageLimits {
   checkpointEveryJournalBytes: number;
   /** Others run after so many logs of a checkpoint were encoded, which takes less than a millisecond. */
   checkpointLogsPerStep: number;
+  /** Number of extents of cold logs that stay in memory after a read. One takes about 200 bytes. */
+  coldExtentsMax: number;
+  /** The cold list is rewritten when more than half of it, and more than this, doesn't count any more. */
+  coldDeadBytesMin: number;
   /** Size of the first read of a tail during recovery. */
   recoveryProbeBytes: number;
   /** The most zeroes that are written ahead of small frames, on space that was never written. 0: none. */
@@ -117,6 +121,8 @@ export const DEFAULT_LIMITS: StorageLimits = {
   checkpointEveryJournalBytesMin: 8 * MIB,
   checkpointEveryJournalBytes: 32 * MIB,
   checkpointLogsPerStep: 256,
+  coldExtentsMax: 32 * 1024,
+  coldDeadBytesMin: MIB,
   recoveryProbeBytes: 4 * KIB,
   zeroAheadBytes: MIB,
 };

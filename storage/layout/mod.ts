@@ -1,13 +1,14 @@
 /**
  * The format on disk: data files with extents, frames (`frame.ts`), the catalog
- * (`catalog_record.ts`) and checkpoints (`checkpoint.ts`). Finds, encodes and decodes; makes no
- * decisions. Uses `common/`.
+ * (`catalog_record.ts`), checkpoints (`checkpoint.ts`) and the cold list (`cold_record.ts`). Finds,
+ * encodes and decodes; makes no decisions. Uses `common/`.
  *
  * @module
  */
 
 export * from "./catalog_record.ts";
 export * from "./checkpoint.ts";
+export * from "./cold_record.ts";
 export * from "./data_files.ts";
 export * from "./data_records.ts";
 export * from "./extent.ts";

@@ -29,6 +29,32 @@ export interface ExtentImage {
   closed?: { usedBytes: number; lastControl: number };
 }
 
+/** The space of an extent. */
+export type ExtentPlace = Pick<ExtentImage, "fileNumber" | "start" | "sizeBytes">;
+
+/** Where a log's record is in the cold list. */
+export interface ColdPlace {
+  /** The number of records before it. */
+  readonly ordinal: number;
+  readonly offset: number;
+  readonly lengthBytes: number;
+}
+
+/** The cold list in a checkpoint. */
+export interface ColdListImage {
+  generation: number;
+  /** Bytes and records at the beginning of its files. What follows doesn't count. */
+  lengthBytes: number;
+  records: number;
+  /** One bit for each record: whether its log belongs to this checkpoint. */
+  live: Uint8Array;
+}
+
+/** Whether the log of a cold record belongs to the checkpoint. */
+export function isLiveRecord({ live }: ColdListImage, ordinal: number): boolean {
+  return ((live[Math.floor(ordinal / 8)] ?? 0) & 1 << ordinal % 8) !== 0;
+}
+
 /** A range that can't be read, in a checkpoint. */
 export interface DamageImage {
   fileNumber: number;
@@ -52,6 +78,8 @@ export interface LogImage {
   known: LogPoint;
   extents: ExtentImage[];
   damage: DamageImage[];
+  /** Set if the cold list has this image. Then `extents` may be empty although the log has some. */
+  cold?: ColdPlace;
 }
 
 /** Everything about a store, except its frames. */
@@ -71,6 +99,8 @@ export interface StoreImage {
   /** The durability of logs without one of their own. */
   durability: Durability;
   logs: LogImage[];
+  /** Absent until a log has become cold. */
+  coldList?: ColdListImage | undefined;
 }
 
 /** Removes damage in records that were trimmed. */

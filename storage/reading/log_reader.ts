@@ -39,6 +39,8 @@ class StaleRead {}
 /** What of a store is needed to read. */
 type ReaderParts = Pick<StoreParts, "indexes" | "journaled" | "key" | "limits"> & {
   disk: Pick<Disk, "read">;
+  /** Gives a cold log its extents. Returns a promise only if it must read them. */
+  loadExtents: (log: LogState) => Promise<void> | undefined;
 };
 
 /** Reads from the logs of one store. */
@@ -191,7 +193,10 @@ export class LogReader {
   ): Promise<T> {
     if (this.#isClosed) throw new LogClosedError("The store is closed.");
     this.#underWay++;
+    log.users++;
     try {
+      const loading = log.isClosed ? undefined : this.#store.loadExtents(log);
+      if (loading !== undefined) await loading;
       for (let attempts = 0; attempts < STALE_READS_MAX; attempts++) {
         if (log.isClosed) throw new LogClosedError(`Log ${log.name} is closed.`);
         if (position !== null) checkRange(log, position);
@@ -202,6 +207,7 @@ export class LogReader {
         }
       }
     } finally {
+      log.users--;
       if (--this.#underWay === 0) this.#onIdle();
     }
     assert(false, `log ${log.name} holds the records between its start and its end`);

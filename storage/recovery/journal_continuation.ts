@@ -19,6 +19,7 @@ import {
   decodeFrameHeader,
   EXTENT_ALIGN_BYTES,
   type ExtentImage,
+  type ExtentPlace,
   FRAME_ALIGN_BYTES,
   FRAME_HEADER_BYTES,
   frameBytes,
@@ -41,7 +42,11 @@ const PROGRESS_BYTES = 1 << 30;
 const WINDOW_BYTES = 1 << 16;
 
 /** What the search works with. */
-type ContinuationWorld = RecoveryParts & { logger: Logger };
+type ContinuationWorld = RecoveryParts & {
+  logger: Logger;
+  /** The space of the logs whose images have no extents. */
+  coldRanges: readonly ExtentPlace[];
+};
 
 /** A range of bytes in a file. */
 interface Range {
@@ -124,9 +129,12 @@ function isLinkRecord(bytes: Uint8Array): boolean {
 }
 
 /** Space in the files that no known log has: ascending ranges, with aligned starts. */
-function unclaimed({ logs }: StoreImage, { files }: ContinuationWorld): Map<DataFile, Range[]> {
+function unclaimed(
+  { logs }: StoreImage,
+  { coldRanges, files }: ContinuationWorld,
+): Map<DataFile, Range[]> {
   const claimed = new Map<number, Range[]>();
-  for (const { extents } of logs) {
+  for (const { extents } of [...logs, { extents: coldRanges }]) {
     for (const { fileNumber, start, sizeBytes } of extents) {
       const range = { start, end: start + alignExtent(sizeBytes) };
       const ranges = claimed.get(fileNumber);

@@ -11,7 +11,7 @@ import {
   type DataFile,
   dataFileName,
   type DataFiles,
-  type ExtentImage,
+  type ExtentPlace,
   isOwn,
 } from "../layout/mod.ts";
 
@@ -23,7 +23,7 @@ export function findMissing(
   files: DataFiles,
   { storeId, owners }: {
     storeId: string;
-    owners: Iterable<{ extents: readonly ExtentImage[] }>;
+    owners: Iterable<{ extents: readonly ExtentPlace[] }>;
   },
 ): string[] {
   const needed = new Map<number, number>();

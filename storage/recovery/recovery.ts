@@ -47,6 +47,7 @@ import {
   RecordReader,
   type RecoveryReport,
 } from "../common/mod.ts";
+import { FoundColdLogs } from "../cold/mod.ts";
 import { reconcileExtents } from "./reconcile_extents.ts";
 import { findMissing } from "./missing_files.ts";
 import { findContinuation } from "./journal_continuation.ts";
@@ -94,7 +95,9 @@ const SCANS_AT_ONCE = 16;
 
 /** A checkpoint and where it was read. */
 export interface FoundCheckpoint {
+  /** With its cold logs, which have no extents. */
   image: StoreImage;
+  cold: FoundColdLogs;
   /** The other checkpoint is missing or damaged. */
   isFallback: boolean;
   /** Names of checkpoints that are damaged, or missing although they were written. */
@@ -138,7 +141,9 @@ export async function readCheckpoint(
   if (newest !== undefined) {
     // The two are written in turn. Only a new store has just one.
     if (newest.image.sequence > 1) damaged.push(...missing);
-    return { ...newest, isFallback: found.length < CHECKPOINT_NAMES.length, damaged };
+    const cold = new FoundColdLogs(disk, { crc, image: newest.image });
+    if (newest.image.coldList !== undefined) await cold.addTo(newest.image.logs);
+    return { ...newest, cold, isFallback: found.length < CHECKPOINT_NAMES.length, damaged };
   }
   if (failure !== null) throw failure;
   await refuseForeign(disk, damaged);
@@ -170,7 +175,8 @@ export async function recover(
   world: RecoveryWorld,
 ): Promise<Recovered> {
   const startMs = world.clock.nowMs();
-  const { isFallback } = checkpoint;
+  const { cold, isFallback } = checkpoint;
+  if (!world.isReadOnly) cold.mustBeComplete();
   const clean = checkpoint.image.isClean && !isFallback;
   const report: RecoveryReport = {
     clean,
@@ -187,7 +193,7 @@ export async function recover(
   for (const log of checkpoint.image.logs) forgetTrimmedDamage(log);
   const older = takeOlderJournal(checkpoint.image);
   const key = { crc: world.crc, salt: checkpoint.image.salt };
-  const recovery = new Recovery(checkpoint.image, { ...world, files, key }, report);
+  const recovery = new Recovery(checkpoint.image, { ...world, cold, files, key }, report);
   // ⛔ What the older checkpoint itself lists is free by now, and may belong to others.
   if (!isFallback) recovery.heldExtents.push(...older);
   if (report.clean) recovery.mustHaveFilesOf(checkpoint.image.logs);
@@ -200,9 +206,11 @@ export async function recover(
   return { image, journaled, unsyncedFrames, heldExtents, catalogDamage, missing, report };
 }
 
+type RecoveryContext = RecoveryWorld & RecoveryParts & { cold: FoundColdLogs };
+
 class Recovery {
   readonly #image: StoreImage;
-  readonly #world: RecoveryWorld & RecoveryParts;
+  readonly #world: RecoveryContext;
   readonly #report: RecoveryReport;
   #catalogIsTorn = false;
   /** Nothing after this is known. Only a read-only recovery goes on then. */
@@ -212,7 +220,7 @@ class Recovery {
   readonly unsyncedFrames: UnsyncedFrameRange[] = [];
   readonly heldExtents: ExtentImage[] = [];
 
-  constructor(image: StoreImage, world: RecoveryWorld & RecoveryParts, report: RecoveryReport) {
+  constructor(image: StoreImage, world: RecoveryContext, report: RecoveryReport) {
     this.#image = image;
     this.#world = world;
     this.#report = report;
@@ -221,7 +229,8 @@ class Recovery {
   async run(): Promise<StoreImage> {
     const image = await this.#replayCatalog();
     this.mustHaveFilesOf(image.logs);
-    const logs = image.logs.filter(({ id }) => id !== CATALOG_LOG_ID);
+    // A log that is still cold was synced, and has had no append since.
+    const logs = image.logs.filter(({ cold, id }) => id !== CATALOG_LOG_ID && cold === undefined);
     await this.#scanTails(logs);
     for (const log of logs) this.#applyJournaled(log);
     this.#judgeCertainty(logs);
@@ -230,9 +239,10 @@ class Recovery {
 
   /** @throws {MissingFileError} if a file is missing that one of these logs is in, or that must stay as it is. */
   mustHaveFilesOf(logs: readonly LogImage[]): void {
+    const cold = logs.some((log) => log.cold !== undefined) ? this.#world.cold.ranges() : [];
     this.missing = findMissing(this.#world.files, {
       storeId: this.#image.storeId,
-      owners: [...logs, { extents: this.heldExtents }],
+      owners: [...logs, { extents: this.heldExtents }, { extents: cold }],
     });
     if (this.missing.length > 0 && !this.#world.isReadOnly) {
       throw new MissingFileError(this.missing);
@@ -261,6 +271,8 @@ class Recovery {
       }
       this.catalogDamage = toDamagedRange(damage);
     }
+    if (replay.deferredLogs.length > 0) await this.#world.cold.thaw(replay.deferredLogs);
+    understand(() => replay.applyDeferred());
     const image = replay.finish();
     const logs = image.logs.filter(({ id }) => id !== CATALOG_LOG_ID);
     reconcileExtents(logs, [...catalog.extents, ...scan.cutOff]);
@@ -275,7 +287,8 @@ class Recovery {
   async #mustEndHere(image: StoreImage, finding: TailFinding): Promise<void> {
     const place = finding.torn ?? finding.lostFrom;
     if (place === null) return;
-    const { isContinued, position } = await findContinuation(image, this.#world);
+    const world = { ...this.#world, coldRanges: this.#world.cold.ranges() };
+    const { isContinued, position } = await findContinuation(image, world);
     if (isContinued === "unsynced") finding.torn ??= place;
     if (isContinued !== "synced") return;
     const { file, fileOffset } = place;
@@ -451,21 +464,28 @@ function noteLostExtentTail(log: LogImage, { position, offset }: DataRecords): v
 function applyRecords(replay: CatalogReplay, body: Uint8Array, journalEpoch: number): void {
   const reader = new RecordReader(body);
   const view = new DataView(body.buffer, body.byteOffset, body.byteLength);
-  while (reader.next()) {
-    const { start, end } = reader;
-    try {
+  understand(() => {
+    while (reader.next()) {
+      const { start, end } = reader;
       const data = readDataRecord(view, reader);
       if (data === null) replay.apply(decodeCatalogRecord(reader.payload()), journalEpoch);
       else replay.applyData(data, body.subarray(start + DATA_RECORD_BYTES, end));
-    } catch (error) {
-      if (!(error instanceof MalformedError)) throw error;
-      // The checksum is right, but the record makes no sense. Don't guess.
-      throw new ForeignDirectoryError(
-        `The catalog can't be understood (${error.message}). Restore the data directory from a ` +
-          `replica or a backup.`,
-        { cause: error },
-      );
     }
+  });
+}
+
+/** Runs a part of the replay. @throws {ForeignDirectoryError} */
+function understand(replay: () => void): void {
+  try {
+    replay();
+  } catch (error) {
+    if (!(error instanceof MalformedError)) throw error;
+    // The checksum is right, but the record makes no sense. Don't guess.
+    throw new ForeignDirectoryError(
+      `The catalog can't be understood (${error.message}). Restore the data directory from a ` +
+        `replica or a backup.`,
+      { cause: error },
+    );
   }
 }
 

@@ -63,7 +63,7 @@ export interface VerifyReport {
   bad: BadFrame[];
   /** Data files that are missing or too short, each with what is wrong. No node starts before they are back. */
   missing: string[];
-  /** A checkpoint that is damaged or missing. Nothing is lost: the other one is enough. */
+  /** A checkpoint, or a copy of the cold list, that is damaged or missing. Nothing is lost: the other one is enough. */
   badIndex: string | null;
   files: number;
   fileBytes: number;
@@ -119,7 +119,11 @@ export async function verifyStore(
     const key = { crc, salt: image.salt };
     const verifier = new Verifier({ disk: reads, files, key }, taker);
     const logs: VerifiedLog[] = [];
-    for (const log of chosenOf(image.logs, taker)) {
+    const { cold } = checkpoint;
+    for (const chosen of chosenOf(image.logs, taker)) {
+      // A copy, so that only one cold log has its extents in memory.
+      const log = { ...chosen };
+      if (log.cold !== undefined) await cold.thaw([log]);
       logs.push(await verifier.verify(log, journaled.get(log.id) ?? []));
     }
     const torn = report.torn.map(({ position, ...place }): BadFrame => (
@@ -128,12 +132,16 @@ export async function verifyStore(
     const journal: BadFrame[] = catalogDamage === null
       ? []
       : [{ log: "catalog", ...catalogDamage, kind: "corrupt" }];
+    const lost = cold.lost.map(({ file, fileOffset, log }): BadFrame => (
+      { log, file, fileOffset, firstPosition: 0, endPosition: 0, kind: "corrupt" }
+    ));
+    const isColdListWhole = lost.length + cold.missing.length === 0;
     return {
       clean: report.clean,
       logs,
-      bad: [...journal, ...torn, ...verifier.bad],
-      missing,
-      badIndex: checkpoint.damaged[0] ?? null,
+      bad: [...journal, ...lost, ...torn, ...verifier.bad],
+      missing: [...cold.missing, ...missing],
+      badIndex: checkpoint.damaged[0] ?? (isColdListWhole ? cold.damaged[0] : null) ?? null,
       files: files.count,
       fileBytes: files.totalBytes,
       bytesRead: verifier.bytesRead,

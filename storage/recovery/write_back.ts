@@ -42,7 +42,7 @@ interface WriteBackWorld extends FrameSource {
 }
 
 /**
- * Writes the frames of `ranges` back and syncs all files. Returns the number of bytes written. `null` if the
+ * Writes the frames of `ranges` back and syncs their files. Returns the number of bytes written. `null` if the
  * frames are gone: the page cache dropped what was not on disk, and the store must be recovered again.
  *
  * @throws {DiskError}
@@ -71,6 +71,7 @@ class WriteBack {
   bytes = 0;
   readonly #world: WriteBackWorld;
   #writes: DiskWrite[] = [];
+  readonly #files = new Set<DiskFile>();
   #pendingBytes = 0;
   /** The disk takes one commit at a time. */
   #committed: Promise<void> = Promise.resolve();
@@ -106,10 +107,7 @@ class WriteBack {
   }
 
   async finish(): Promise<void> {
-    const files = [...this.#world.files.all()].map(({ disk }) => disk).filter((disk) =>
-      disk !== null
-    );
-    await this.#commit(files);
+    await this.#commit([...this.#files]);
   }
 
   async #commit(syncs: readonly DiskFile[]): Promise<void> {
@@ -132,6 +130,7 @@ class WriteBack {
     const { length } = buffer;
     if (length === 0) return;
     const file = cursor.extent.file.disk!;
+    this.#files.add(file);
     this.#writes.push({
       file,
       fileOffset: cursor.extent.start + from,

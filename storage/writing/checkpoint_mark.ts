@@ -60,11 +60,20 @@ export class CheckpointMark {
     }
   }
 
+  /** Whether the log existed at the mark, and has neither got nor lost extents since. */
+  isUnchanged(log: LogState): boolean {
+    return log.id < this.#nextLogId && !this.#images.has(log.id) && this.#firstNewExtent(log) < 0;
+  }
+
   #imageOf(log: LogState): LogImage {
+    const from = this.#firstNewExtent(log);
+    return log.image(from < 0 ? log.extents.length : from);
+  }
+
+  #firstNewExtent(log: LogState): number {
     const { number } = this.#epoch;
-    const from = log.extents.findIndex(({ journalEpoch, generation }) =>
+    return log.extents.findIndex(({ journalEpoch, generation }) =>
       journalEpoch === number && generation >= this.#generation
     );
-    return log.image(from < 0 ? log.extents.length : from);
   }
 }

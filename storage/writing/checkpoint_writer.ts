@@ -6,6 +6,8 @@
 
 import { ByteWriter } from "../../world/mod.ts";
 import { CHECKPOINT_NAMES, encodeInSteps, type LazyStoreImage } from "../layout/mod.ts";
+import type { ColdStorage } from "./cold_storage.ts";
+import type { Reserve } from "./reserve.ts";
 import type { StoreParts } from "./store_parts.ts";
 
 /** Beyond this, a new buffer has room for the last checkpoint and half as much again. */
@@ -22,11 +24,23 @@ export interface CheckpointPauses {
   sync(): Promise<void>;
 }
 
+/** What a {@link CheckpointWriter} works with. */
+export interface CheckpointWriterOptions {
+  cold: ColdStorage;
+  reserve: Pick<Reserve, "growForCheckpoint">;
+  /** Throws once the store has failed. */
+  mustNotHaveFailed: () => void;
+  /** Sequence number of the newest checkpoint. */
+  sequence: number;
+}
+
 /** The checkpoint files of one store. */
 export class CheckpointWriter {
   /** See `LogStore.observeCheckpoints()`. */
   onWrite: ((writing: Promise<void>) => void) | null = null;
   readonly #store: StoreParts;
+  readonly #cold: ColdStorage;
+  readonly #reserve: CheckpointWriterOptions["reserve"];
   readonly #mustNotHaveFailed: () => void;
   /** Sequence number of the newest checkpoint. */
   #sequence: number;
@@ -35,12 +49,13 @@ export class CheckpointWriter {
   /** The last one's memory. With thousands of logs it has megabytes, which only a full collection would free. */
   #buffer: WeakRef<ByteWriter> | null = null;
 
-  /** @param options `mustNotHaveFailed`: throws once the store has failed. */
   constructor(
     store: StoreParts,
-    { mustNotHaveFailed, sequence }: { mustNotHaveFailed: () => void; sequence: number },
+    { cold, mustNotHaveFailed, reserve, sequence }: CheckpointWriterOptions,
   ) {
     this.#store = store;
+    this.#cold = cold;
+    this.#reserve = reserve;
     this.#mustNotHaveFailed = mustNotHaveFailed;
     this.#sequence = sequence;
   }
@@ -62,7 +77,12 @@ export class CheckpointWriter {
    * @throws {DiskError}
    */
   write(describe: () => CheckpointContent, pauses: CheckpointPauses | null = null): Promise<void> {
-    return this.#afterOthers(() => this.#replaceOlder(describe(), pauses));
+    return this.#afterOthers(() => {
+      const replace = () => this.#replaceOlder(describe(), pauses);
+      // ⛔ First: a checkpoint leaves a log out only when its cold record is durable.
+      const freezing = pauses === null ? undefined : this.#cold.beforeCheckpoint(pauses.pause);
+      return freezing === undefined ? replace() : freezing.then(replace);
+    });
   }
 
   #afterOthers(write: () => Promise<void>): Promise<void> {
@@ -102,11 +122,15 @@ export class CheckpointWriter {
     await pauses?.sync();
     const bytes = step.value;
     this.#lastBytes = bytes.length;
+    const growing = this.#reserve.growForCheckpoint(bytes.length);
+    if (growing !== undefined) await growing;
     const name = CHECKPOINT_NAMES[sequence % CHECKPOINT_NAMES.length]!;
     // ⛔ The next start would trust it, and free the journal that still has what the disk has lost.
     this.#mustNotHaveFailed();
     await disk.writeSmall(name, bytes);
     this.#sequence = sequence;
+    const releasing = this.#cold.afterCheckpoint();
+    if (releasing !== undefined) await releasing;
   }
 
   /** Resolves when nothing is being written. */

@@ -28,6 +28,7 @@ import {
   isLostSector,
 } from "../layout/mod.ts";
 import type { CheckpointManager } from "./checkpoint_manager.ts";
+import type { ColdStorage } from "./cold_storage.ts";
 import { isNoSpace } from "./extent_placer.ts";
 import type { GroupCommit } from "./group_commit.ts";
 import type { Journal } from "./journal.ts";
@@ -42,6 +43,8 @@ const PAUSE_MS = 4;
 const RANGE_COST_BYTES_MIN = 16 * 1024;
 /** Number of zeroed bytes after which the eraser syncs, so that no commit has to sync more of them. */
 const UNSYNCED_BYTES_MAX = 8 * 1024 * 1024;
+/** Number of changed files after which the eraser syncs. The disk keeps a file open until it is synced. */
+const UNSYNCED_FILES_MAX = 64;
 /** Maximum length of one punch, bytes. The file system blocks writes to the file meanwhile. */
 const PUNCH_BYTES_MAX = 32 * 1024 * 1024;
 /** Number of extents that are checked between two pauses. */
@@ -52,6 +55,7 @@ const ROUNDS_MAX = 8;
 /** What an {@link Eraser} works with. */
 export interface EraserOptions {
   readonly checkpoints: CheckpointManager;
+  readonly cold: ColdStorage;
   readonly commit: GroupCommit;
   readonly journal: Journal;
   /** All logs except the journal. */
@@ -77,6 +81,7 @@ export class Eraser {
   #onProgress: () => void = () => {};
   #costBytes = 0;
   #unsyncedBytes = 0;
+  readonly #unsyncedFiles = new Set<DataFile>();
   #buffers: { zeroes: Uint8Array; read: Uint8Array } | null = null;
 
   constructor(store: StoreParts, options: EraserOptions & { isNew: boolean }) {
@@ -92,7 +97,7 @@ export class Eraser {
     if (!this.#isNeeded || this.#isStuck) return 0;
     const { files, limits } = this.#store;
     let bytes = 0;
-    for (const file of files.all()) {
+    for (const file of files.withSpace()) {
       for (const { length } of files.punchable(file, file.stale)) bytes += length;
     }
     return Math.max(0, bytes - limits.freeBytesKept);
@@ -112,7 +117,10 @@ export class Eraser {
 
   /** See `LogStore.erase`. Passes run one after the other. */
   erase(onProgress: () => void): Promise<void> {
-    const pass = this.#pass.then(() => this.#maybeRunPass(onProgress));
+    const pass = this.#pass.then(() => {
+      const erasing = this.#maybeRunPass(onProgress);
+      return this.#options.cold.needsCheckpoint ? erasing.finally(() => this.#helpCold()) : erasing;
+    });
     this.#pass = pass.catch(() => {});
     return pass;
   }
@@ -125,8 +133,10 @@ export class Eraser {
 
   async #maybeRunPass(onProgress: () => void): Promise<void> {
     this.#stop.signal.throwIfAborted();
-    const { checkpoints, commit } = this.#options;
+    const { checkpoints, cold, commit } = this.#options;
     if (commit.failure !== null) throw commit.failure;
+    // A sealed log becomes cold only without stale ranges.
+    this.#isNeeded ||= cold.hasSealed;
     if (!this.#isNeeded) return await checkpoints.finishRemovals();
     this.#isNeeded = false;
     this.#canPunch = true;
@@ -144,6 +154,13 @@ export class Eraser {
     } finally {
       this.#buffers = null;
     }
+  }
+
+  /** An idle store writes no checkpoints by itself. Their failures are reported to the store's observers. */
+  async #helpCold(): Promise<void> {
+    const { checkpoints, cold } = this.#options;
+    if (this.#stop.signal.aborted || !cold.needsCheckpoint) return;
+    await checkpoints.writeNow().catch(() => {});
   }
 
   /** Moves both checkpoints behind the last deletion. A busy store has done that by itself. */
@@ -167,11 +184,16 @@ export class Eraser {
       this.#cutLogs = new WeakSet();
       await commit.sync();
       await this.#punchSurplus();
-      for (const file of [...files.all()]) await this.#zeroFree(file);
+      for (const file of [...files.withSpace()]) await this.#zeroFree(file);
       await this.#zeroInExtents([journal.log]);
       await this.#zeroInExtents([...this.#options.logs()]);
     }
     await this.#sync();
+    if (this.#options.cold.hasLostSpace) {
+      throw new Error(
+        "The extents of a deleted log could not be read. Restart the node to erase them.",
+      );
+    }
     if (isDone()) return;
     throw new Error(
       "Some deleted data is not erased yet: its space belongs to a log that is corrupt, or that is being changed.",
@@ -182,7 +204,7 @@ export class Eraser {
   async #punchSurplus(): Promise<void> {
     const { files, limits } = this.#store;
     let keptBytes = 0;
-    for (const file of [...files.all()]) {
+    for (const file of [...files.withSpace()]) {
       // After a restart, the store takes all free space of a sparse file for holes. Some of it is not.
       for (const range of [...file.holes.shared(file.erasing)]) {
         await this.#punch({ file, ...range }, file.holes);
@@ -221,6 +243,7 @@ export class Eraser {
         file.noteWrite();
         checkpoints.deleteUnused();
       });
+      if (this.#unsyncedFiles.add(file).size >= UNSYNCED_FILES_MAX) await this.#sync();
       // Writes get the file for at least half of the time.
       await this.#pause(Math.max(PAUSE_MS, clock.nowMs() - startMs));
     }
@@ -278,7 +301,8 @@ export class Eraser {
           for (const range of [...unused().within(at, end)]) await this.#write({ file, ...range });
         });
       } else file.erasing.claim(at, end);
-      if (this.#unsyncedBytes >= UNSYNCED_BYTES_MAX) await this.#sync();
+      const hasManyFiles = this.#unsyncedFiles.size >= UNSYNCED_FILES_MAX;
+      if (hasManyFiles || this.#unsyncedBytes >= UNSYNCED_BYTES_MAX) await this.#sync();
       this.#costBytes += Math.max(RANGE_COST_BYTES_MIN, step.length);
       if (this.#costBytes >= STEP_BYTES) await this.#pause(PAUSE_MS);
     }
@@ -316,10 +340,12 @@ export class Eraser {
     // A checkpoint that omits this range syncs the file before it is written.
     file.noteErased(start, start + length);
     this.#unsyncedBytes += length;
+    this.#unsyncedFiles.add(file);
   }
 
   async #sync(): Promise<void> {
     this.#unsyncedBytes = 0;
+    this.#unsyncedFiles.clear();
     await this.#options.commit.syncWritten();
   }
 

@@ -7,6 +7,7 @@
 
 import { assert, DIRECT_BLOCK_BYTES, prefetcher } from "../../world/mod.ts";
 import {
+  type ColdPlace,
   copyPoint,
   type DamageImage,
   dataFileName,
@@ -56,6 +57,8 @@ export class LogState {
   /** The last cycle with records of this log wrote all of them to its own extents. */
   writesToExtents = false;
   isClosed = false;
+  /** See `Log.seal`. */
+  isSealed: boolean;
   isUncertain: boolean;
   readonly id: number;
   readonly durability: Durability;
@@ -76,6 +79,12 @@ export class LogState {
   isUnsynced = false;
   /** Number of cuts and trims. */
   changes = 0;
+  /** Its record in the cold list. ⛔ It is `null` unless that record is exactly the log's image. */
+  cold: ColdPlace | null;
+  /** It is cold, and `extents` is empty until they are loaded. */
+  isUnloaded: boolean;
+  /** Reads and changes in flight. While there are any, it keeps its extents. */
+  users = 0;
 
   constructor(
     image: LogImage,
@@ -86,6 +95,8 @@ export class LogState {
     this.ownDurability = image.durability;
     this.durability = image.durability ?? durability;
     this.isUncertain = image.isUncertain;
+    this.cold = image.cold ?? null;
+    this.isSealed = this.isUnloaded = this.cold !== null;
     this.start = fixedPoint(image.start);
     const { offset, payload, position } = image.known;
     this.extentsWritten = { position, offset, payload };
@@ -237,6 +248,7 @@ export class LogState {
     if (isKnown) return;
     this.damaged = [...this.damaged, damage].sort((a, b) => a.first.position - b.first.position);
     this.isUncertain = true;
+    this.cold = null;
   }
 
   /** The log with its first `count` extents, and what is written to them. ⚠ It is valid until the log changes. */
@@ -244,7 +256,7 @@ export class LogState {
     const { extents, extentsWritten } = this;
     // The next extent may have been laid out and not be written yet.
     const next = count < extents.length ? extents[count]!.first : extentsWritten;
-    return {
+    const image: LogImage = {
       id: this.id,
       name: this.name,
       durability: this.ownDurability,
@@ -254,6 +266,8 @@ export class LogState {
       damage: this.damaged as DamageImage[],
       extents: count < extents.length ? extents.slice(0, count) : extents,
     };
+    if (this.cold !== null) image.cold = this.cold;
+    return image;
   }
 }
 

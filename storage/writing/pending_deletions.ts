@@ -34,6 +34,11 @@ export class PendingDeletions {
     return this.#unlogged.get(name);
   }
 
+  /** The deletions in progress. */
+  get running(): Promise<void>[] {
+    return [...this.#inProgress.values()].filter((deletion) => deletion !== null);
+  }
+
   /**
    * Resolves when the deletion of the log with that name is durable. `begun`: the deletion, if it begins
    * now. `sync`: runs the next cycle, which writes a record that was refused before.

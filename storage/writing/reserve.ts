@@ -4,6 +4,9 @@
  *
  * A new journal epoch copies all journaled records (journal.ts). So the file is large enough for these, too.
  *
+ * A start writes a checkpoint beside the two old ones, and Raft may write a snapshot before it takes a deletion. Both grow
+ * with the cluster. ⛔ So the file grows with the checkpoint and the vital logs, before the disk is full.
+ *
  * A part of it is for urgent logs. When they find no room, the file shrinks by this part, once. However much
  * they need, the rest stays for vital logs.
  *
@@ -25,9 +28,12 @@ const RETRY_MS = 500;
 /** Bounds of the space for journaled records. The value is `min` times a power of two. */
 const AHEAD_BYTES = { min: 4 * 1024 * 1024, max: 256 * 1024 * 1024 };
 
+/** The space for a checkpoint and a snapshot is this many times their present size. */
+const START_BYTES_FACTOR = 1.25;
+
 /** How much space is held back, and for which logs. */
 export interface ReserveOptions {
-  /** Size of the file without the space for journaled records. A multiple of 4 KiB. */
+  /** Size of the file without the parts that grow. A multiple of 4 KiB. Half of it is for a checkpoint and a snapshot. */
   bytes: number;
   /** Bounds of the space for journaled records. Default: {@link AHEAD_BYTES}. */
   aheadBytes?: { min: number; max: number };
@@ -47,6 +53,9 @@ export class Reserve {
   /** Size of the file; 0 while it does not exist. */
   #heldBytes = 0;
   #journaledOnlyBytes = 0;
+  #checkpointBytes = 0;
+  /** The logs that may use all of the space. Raft's has its last snapshot and all changes since: the next one's bound. */
+  readonly vitalLogs: Set<{ readonly payloadBytes: number }> = new Set();
   /** There was no room to make the file as large as it should be. */
   #isShort = false;
   /** Why the file could not be made, if not for lack of space. */
@@ -64,12 +73,25 @@ export class Reserve {
     this.#options = options;
   }
 
-  /** Finds the file, or creates it if there is room. */
-  async begin(): Promise<void> {
+  /** Finds the file, or creates it if there is room. `checkpointBytes`: the size of the one that the store has found. */
+  async begin(checkpointBytes: number): Promise<void> {
     if (this.#options === null) return;
-    const found = (await this.#world.disk.list()).find(({ name }) => name === RESERVE_FILE);
-    this.#heldBytes = found?.sizeBytes ?? 0;
+    this.#checkpointBytes ||= checkpointBytes;
+    this.#heldBytes = this.#world.files.otherFiles.get(RESERVE_FILE) ?? 0;
     if (this.#heldBytes < this.#wantedBytes()) await this.#hold();
+  }
+
+  /**
+   * Call it before a checkpoint of that size is written. If the file can't grow for it, appends are refused from then on.
+   * Returns a promise only if there is work, and never rejects.
+   */
+  growForCheckpoint(lengthBytes: number): Promise<void> | undefined {
+    this.#checkpointBytes = lengthBytes;
+    if (this.#heldBytes === 0 || this.#wantedBytes() <= this.#heldBytes) return undefined;
+    // The pause between attempts applies only after a failure.
+    if (!this.#isShort && this.#reason === null) this.#nextTryMs = -Infinity;
+    this.#maybeHold();
+    return this.#work ?? undefined;
   }
 
   /** Says how many bytes of records are only in the journal now. */
@@ -88,7 +110,16 @@ export class Reserve {
     const { min, max } = this.#options.aheadBytes ?? AHEAD_BYTES;
     let aheadBytes = min;
     while (aheadBytes < 2 * this.#journaledOnlyBytes && aheadBytes < max) aheadBytes *= 2;
-    return this.#options.bytes + aheadBytes;
+    return this.#options.bytes + aheadBytes + this.#startBytes();
+  }
+
+  /** The space for a checkpoint and a snapshot, as far as `bytes` doesn't cover it. It grows in steps. */
+  #startBytes(): number {
+    const { aheadBytes: { min: stepBytes } = AHEAD_BYTES, bytes } = this.#options!;
+    let written = this.#checkpointBytes;
+    for (const log of this.vitalLogs) written += log.payloadBytes;
+    const uncovered = START_BYTES_FACTOR * written - bytes / 2;
+    return uncovered <= 0 ? 0 : Math.ceil(uncovered / stepBytes) * stepBytes;
   }
 
   /** The error for a batch that must leave the remaining space to others; `null` if it may be appended. */
@@ -98,7 +129,9 @@ export class Reserve {
     // for the marker of a transaction.
     if (!hasMessages(batch) || this.shareOf(logName, false) !== null) return null;
     const { bytes, urgent } = this.#options;
-    if (this.#world.files.freeBytes >= bytes + (urgent?.bytes ?? 0)) return null;
+    // Short gaps don't count. A large store always has enough of them, and large appends would take the freed reserve.
+    const neededBytes = bytes + (urgent?.bytes ?? 0) + this.#startBytes();
+    if (this.#world.files.hasRoomFor(neededBytes)) return null;
     this.#maybeHold();
     if (this.#reason !== null) {
       return new DiskFullError(

@@ -132,7 +132,7 @@ Deno.test("LogStore.delete() makes room on a full disk", async () => {
 Deno.test("Reserve.refusal() says that the disk is full only if it is", async () => {
   const clock = new SimClock();
   const drive = new SimDrive({ clock, random: new SeededRandom("reserve") });
-  const files = { freeBytes: 0 } as DataFiles;
+  const files = { hasRoomFor: () => false, otherFiles: new Map() } as unknown as DataFiles;
   const world = { disk: drive.mount(), clock, logger: silentLogger, files };
   const reserve = new Reserve(world, RESERVE);
   const refusal = () => reserve.refusal("other", batchOf(record));
@@ -144,7 +144,7 @@ Deno.test("Reserve.refusal() says that the disk is full only if it is", async ()
   };
 
   drive.fail({ op: "open", code: "Other", file: "reserve" });
-  await clock.settle(reserve.begin());
+  await clock.settle(reserve.begin(0));
   assert.match(refusal()!.message, /No room can be held back on disk \(Can't open reserve: Other/);
   await clock.settle(reserve.idle());
   assert.equal(refusal(), null, "it was tried again");

@@ -635,6 +635,20 @@ export class Replicas {
     });
   }
 
+  /**
+   * Called regularly: tells the store which replicas are whole and sealed, so that they leave its memory and its
+   * checkpoints. This also finds those that a repair, compaction or an earlier process has written.
+   */
+  async sealWholeLogs(): Promise<void> {
+    const { clock, nodeId, store } = this.#parts;
+    await clock.turns.forEach(store.list(), (log) => {
+      const target = log.isSealed ? null : parseSegmentLogName(log.name);
+      const info = target === null ? undefined : this.#infoOf(target);
+      if (info === undefined || info.count === null || !info.replicas.includes(nodeId)) return;
+      if (this.#isAligned(log.name, info)) log.seal();
+    });
+  }
+
   /** Called also after a late fence or copy. Otherwise its replica would stay in `#live`, and would not be repaired. */
   #maybeAlignWithSeal(target: SegmentTarget): void {
     const info = this.#infoOf(target);

@@ -40,6 +40,8 @@ export const TINY_LIMITS: StorageLimits = {
   checkpointEveryJournalBytesMin: 16 * KIB,
   checkpointEveryJournalBytes: 16 * KIB,
   checkpointLogsPerStep: 256,
+  coldExtentsMax: 3,
+  coldDeadBytesMin: 128,
   recoveryProbeBytes: 256,
   zeroAheadBytes: 8 * KIB,
 };

@@ -39,6 +39,8 @@ export class LogModel {
   isUncertain = false;
   /** The log itself is known to be durable. */
   isDurable = false;
+  /** It was sealed in some process. Others must not be sealed. */
+  wasSealed = false;
   isEach: boolean;
   change: OpenChange | null = null;
   /** Refusals since the store last had room. */

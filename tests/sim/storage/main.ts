@@ -1,6 +1,6 @@
 /**
  * Runs seeds: `main.ts FROM COUNT [--full-disk] [--refused-writes] [--refused-changes] [--failing-disk]
- * [--rotten-index] [--erasure] [--plain] [--no-journal-data]`. For each seed that fails it prints the command that
+ * [--rotten-index] [--erasure] [--seals] [--plain] [--no-journal-data]`. For each seed that fails it prints the command that
  * repeats it.
  *
  * @module
@@ -17,6 +17,7 @@ const options: SimulationOptions = {
   withFailingDisk: Deno.args.includes("--failing-disk"),
   withCorruptCheckpoint: Deno.args.includes("--rotten-index"),
   withErasure: Deno.args.includes("--erasure"),
+  withSeals: Deno.args.includes("--seals"),
   isPlain: Deno.args.includes("--plain"),
   limits: Deno.args.includes("--no-journal-data") ? { extentWriteBytesMin: 0 } : {},
 };

@@ -8,7 +8,7 @@
 import assert from "node:assert/strict";
 import { type Disk, DiskError, type Random } from "../../../world/mod.ts";
 import { SeededRandom, SimClock, SimDrive } from "../world/mod.ts";
-import { CHECKPOINT_NAMES, dataFileNumber, decodeCheckpoint } from "../../../storage/layout/mod.ts";
+import { dataFileNumber } from "../../../storage/layout/mod.ts";
 import {
   type Crc32c,
   crc32cByTables,
@@ -26,6 +26,7 @@ import {
 import { positionOf } from "../../helpers/storage/mod.ts";
 import { mustHaveBeenSeen, type SeenLogs, verifyClosedStore } from "./closed_store.ts";
 import { ErasureModel } from "./erasure_model.ts";
+import { ColdListDamage, contentOf, maybeCorruptCheckpoint } from "./index_damage.ts";
 import { compareRecords, LogModel, type OpenChange, recordsOf } from "./log_model.ts";
 import { addRecord, startOf } from "./model_record.ts";
 import { RandomBatches } from "./random_batches.ts";
@@ -52,6 +53,8 @@ export interface SimulationOptions {
   withCorruptCheckpoint?: boolean;
   /** Passes of the eraser run beside the other operations, and more logs are deleted. Punches fail sometimes. */
   withErasure?: boolean;
+  /** Logs are sealed, and become cold. One copy of the cold list may be damaged. It needs `withErasure`. */
+  withSeals?: boolean;
   /** Write only entries and control records, like seeds that failed before there were others. */
   isPlain?: boolean;
 }
@@ -71,7 +74,10 @@ export class StoreSimulation {
   readonly clock = new SimClock();
   readonly drive: SimDrive;
   readonly transcript: string[] = [];
+  /** Number of cold logs that all starts have found. */
+  coldLogsFound = 0;
   readonly #options: SimulationOptions;
+  readonly #coldDamage: ColdListDamage | null;
   readonly #batches: RandomBatches;
   readonly #durability: Durability;
   readonly #limits: StorageLimits;
@@ -106,6 +112,7 @@ export class StoreSimulation {
     this.#limits = { ...TINY_LIMITS, ...drawn, ...lone, ...options.limits };
     this.#moves = this.random.fork("moves");
     this.#absences = this.random.fork("absences");
+    this.#coldDamage = options.withSeals ? new ColdListDamage(this.random.fork("cold")) : null;
     this.drive = new SimDrive({
       clock: this.clock,
       random: this.random.fork("drive"),
@@ -187,6 +194,7 @@ export class StoreSimulation {
     } else {
       this.#crash();
     }
+    this.#maybeDamageColdList({ mayLose: true });
     if (!this.#options.withCorruptCheckpoint) return;
     const corrupted = maybeCorruptCheckpoint(this.drive, this.random);
     if (corrupted !== null) this.#note(`${corrupted} is corrupt`);
@@ -241,6 +249,7 @@ export class StoreSimulation {
       }
     }
     this.#isMade = true;
+    this.coldLogsFound += this.#store.stats.coldLogs;
     // What was acknowledged without a sync may be lost then.
     if (!this.#wasKilled || hasLost) return;
     for (const model of this.#models.values()) {
@@ -353,6 +362,7 @@ export class StoreSimulation {
 
   async #operate(): Promise<void> {
     if (this.#options.withErasure) await this.#maybeErase();
+    if (this.#options.withSeals && this.#store.failure === null) await this.#maybeSeal();
     if (this.#store.failure !== null) return;
     const what = this.random.below(100);
     if (what < 62) return await this.#append();
@@ -363,6 +373,24 @@ export class StoreSimulation {
     if (what < 95) return await this.#change("trim");
     if (what < 97) return await this.#change("delete");
     await this.#settleAll();
+  }
+
+  /** Also while appends or changes of the log are in flight. */
+  async #maybeSeal(): Promise<void> {
+    const what = this.random.below(100), logs = this.#store.list();
+    if (what < 25 && logs.length > 0) {
+      const log = this.#pick(logs);
+      this.#note(`seal ${log.name}`);
+      this.#models.get(log.name)!.wasSealed = true;
+      log.seal();
+    } else if (what < 35) await this.#until(this.#erase());
+    else if (what < 37) this.#maybeDamageColdList({ mayLose: false });
+    else if (what < 43) await this.#change("truncate");
+  }
+
+  #maybeDamageColdList(options: { mayLose: boolean }): void {
+    const name = this.#coldDamage?.maybeDamage(this.drive, options) ?? null;
+    if (name !== null) this.#note(`${name} is damaged`);
   }
 
   async #maybeErase(): Promise<void> {
@@ -395,6 +423,7 @@ export class StoreSimulation {
     const model = this.#model();
     if (model.change !== null) return;
     const log = this.#logOf(model);
+    if (log.isSealed) return assert(model.wasSealed, `nobody has sealed ${model.name}`);
     const batch = this.#batches.next();
     const builder = new RecordBatchBuilder();
     for (const record of batch) addRecord(builder, record);
@@ -711,27 +740,7 @@ export function commandOf(seed: number, options: SimulationOptions): string {
     (options.withFailingDisk ? " --failing-disk" : "") +
     (options.withCorruptCheckpoint ? " --rotten-index" : "") +
     (options.withErasure ? " --erasure" : "") +
+    (options.withSeals ? " --seals" : "") +
     (options.isPlain ? " --plain" : "") +
     (options.limits?.extentWriteBytesMin === 0 ? " --no-journal-data" : "");
-}
-
-/** The bytes of all files, by name. */
-function contentOf(drive: SimDrive): Map<string, Uint8Array> {
-  return new Map(drive.names().map((name) => [name, drive.copyFile(name)]));
-}
-
-/** If both checkpoints are valid, may flip a bit in one, usually the newest. Returns its name, or `null`. */
-function maybeCorruptCheckpoint(drive: SimDrive, random: Random): string | null {
-  const there = new Set(drive.names());
-  const sequences = CHECKPOINT_NAMES.map((name) =>
-    there.has(name)
-      ? decodeCheckpoint(drive.copyFile(name), { name, crc: crc32cByTables })?.sequence ?? -1
-      : -1
-  );
-  if (sequences.includes(-1) || random.below(2) === 0) return null;
-  const newest = Math.max(...sequences);
-  const isOlder = random.below(8) === 0;
-  const name = CHECKPOINT_NAMES.find((_, index) => (sequences[index] === newest) !== isOlder)!;
-  drive.flipBit(name, random.below(drive.copyFile(name).length), random.below(8));
-  return name;
 }

@@ -1,0 +1,361 @@
+/**
+ * Moves sealed logs out of the checkpoint, into the cold list (spec/DECISIONS.md, 106).
+ *
+ * A cold record is only another encoding of a log's image. A checkpoint has one bit for it, and recovery treats it like an
+ * image in the checkpoint itself. So the journal's rules hold for cold logs, too. A deletion is a journal record and a
+ * cleared bit, and needs no room in the list. A cut, a trim or damage *thaws* a log: checkpoints have its image again.
+ *
+ * The list changes only before a checkpoint is encoded, as a part of its write. So no two changes run at the same time.
+ *
+ * @module
+ */
+
+import type { ByteWriter } from "../../world/mod.ts";
+import {
+  alignExtent,
+  type ByteRange,
+  coldFileGeneration,
+  coldFileNames,
+  type ColdListImage,
+  type ColdPlace,
+  coldRecordBody,
+  encodeLog,
+  type Extent,
+  EXTENT_SHRINK_MAX,
+  TERMINATOR_BYTES,
+} from "../layout/mod.ts";
+import type { ColdStorage, LogState, StoreParts } from "../writing/mod.ts";
+import { ColdBatch, ColdList } from "./cold_list.ts";
+import { LoadedExtents } from "./loaded_extents.ts";
+
+/** Bytes of records that are appended with one sync. The serving thread copies them. */
+const BATCH_BYTES = 1 << 20;
+/** Time until the next attempt after a rewrite has failed, milliseconds. Each one may copy hundreds of megabytes. */
+const REWRITE_RETRY_MS = 60_000;
+/** Number of checkpoints on disk. */
+const CHECKPOINTS = 2;
+
+/** Something that a checkpoint on disk may still name. */
+interface Retired {
+  /** The number of written checkpoints from which on none names it. */
+  readonly until: number;
+  readonly release: () => void | Promise<void>;
+}
+
+/** The sealed logs of one store. */
+export class ColdLogs implements ColdStorage {
+  /** See `LogStore.observeColdList()`. */
+  onWrite: ((writing: Promise<void>) => void) | null = null;
+  /** A deleted log's record could not be read. Its space stays taken, and isn't erased, until the next start. */
+  hasLostSpace = false;
+  readonly #store: StoreParts;
+  readonly #loaded: LoadedExtents;
+  /** Sealed logs that aren't cold yet. */
+  readonly #sealed = new Set<LogState>();
+  /** Logs with a record in the list. One that a read has thawed stays until the next checkpoint. */
+  readonly #cold = new Set<LogState>();
+  /** `null` until a log has become cold. */
+  #list: ColdList | null = null;
+  /** Earlier lists, until their files are closed. */
+  readonly #oldLists = new Set<ColdList>();
+  #nextGeneration = 1;
+  #retired: Retired[] = [];
+  #checkpoints = 0;
+  #rewriteAtMs = -Infinity;
+  #hasFailed = false;
+
+  constructor(store: StoreParts) {
+    this.#store = store;
+    this.#loaded = new LoadedExtents(store, (log) => this.#list!.load(log.cold!));
+  }
+
+  get count(): number {
+    return this.#cold.size;
+  }
+  get hasSealed(): boolean {
+    return this.#sealed.size > 0;
+  }
+  get needsCheckpoint(): boolean {
+    return this.hasSealed || this.#retired.length > 0 || this.#isDamaged;
+  }
+
+  /** What a checkpoint says of the list, without the bits of its logs. */
+  get image(): ColdListImage | undefined {
+    if (this.#list === null) return undefined;
+    const { key: { generation }, lengthBytes, records } = this.#list;
+    return { generation, lengthBytes, records, live: new Uint8Array(Math.ceil(records / 8)) };
+  }
+
+  /** Takes a log that recovery has found in the list. */
+  adopt(log: LogState): void {
+    this.#cold.add(log);
+  }
+
+  /** Opens the list that the store was recovered from. Call it before the first checkpoint. @throws {DiskError} */
+  async begin(
+    found: { list: ColdListImage | undefined; damaged: readonly string[]; isClean: boolean },
+  ): Promise<void> {
+    const { disk, files, key, logger } = this.#store;
+    for (const name of files.otherFiles.keys()) {
+      const generation = coldFileGeneration(name);
+      if (generation === null) continue;
+      this.#nextGeneration = Math.max(this.#nextGeneration, generation + 1);
+      if (generation !== found.list?.generation) this.#retire(() => disk.remove(name));
+    }
+    if (found.list === undefined) return;
+    const list = this.#list = await ColdList.open(disk, { end: found.list, key });
+    for (const file of found.damaged) {
+      list.damaged.add(file);
+      logger.log("warn", "a copy of the cold list is damaged or missing; it will be rewritten", {
+        file,
+      });
+    }
+    // ⛔ As for data files: after a lost write, the system may lose the next one at the same place, too.
+    if (!found.isClean) await disk.reload(list.files);
+  }
+
+  /** See `Log.seal`. */
+  seal(log: LogState): void {
+    if (log.isSealed || log.isClosed) return;
+    log.isSealed = true;
+    this.#sealed.add(log);
+  }
+
+  /** See {@link LoadedExtents.load}. */
+  load(log: LogState): Promise<void> | undefined {
+    return log.cold === null ? undefined : this.#loaded.load(log);
+  }
+
+  /** Runs `work` while the log has its extents. */
+  async withExtents(log: LogState, work: () => Promise<void>): Promise<void> {
+    log.users++;
+    try {
+      if (log.cold !== null) await this.#loaded.load(log);
+      await work();
+    } finally {
+      log.users--;
+    }
+  }
+
+  /** ⛔ Call it before a log changes, with its extents loaded. Otherwise checkpoints would name its old record. */
+  thaw(log: LogState): void {
+    log.cold = null;
+    this.#cold.delete(log);
+    this.#loaded.remove(log);
+    if (log.isSealed && !log.isClosed) this.#sealed.add(log);
+    else this.#sealed.delete(log);
+  }
+
+  /** Thaws a cold log that is being deleted, so that its space can be freed. Never rejects. */
+  async thawDeleted(log: LogState): Promise<void> {
+    try {
+      await this.withExtents(log, () => Promise.resolve(this.thaw(log)));
+    } catch (error) {
+      this.thaw(log);
+      this.hasLostSpace = true;
+      this.#store.logger.log("warn", "the space of a deleted log stays taken until a restart", {
+        log: log.name,
+        error: String(error),
+      });
+    }
+  }
+
+  beforeCheckpoint(pause: () => Promise<void>): Promise<void> | undefined {
+    const isRewriteDue = this.#isRewriteDue();
+    if (isRewriteDue && this.#store.clock.nowMs() < this.#rewriteAtMs) {
+      return this.#isDamaged || !this.hasSealed ? undefined : this.#quietly(this.#freeze(pause));
+    }
+    if (!isRewriteDue && !this.hasSealed && !this.#hasFailed) return undefined;
+    const writing = (async () => {
+      if (isRewriteDue) await this.#rewrite(pause);
+      await this.#freeze(pause);
+    })();
+    this.onWrite?.(writing);
+    return this.#quietly(writing);
+  }
+
+  afterCheckpoint(): Promise<void> | undefined {
+    this.#checkpoints++;
+    return this.#retired.length === 0 ? undefined : this.#releaseRetired();
+  }
+
+  async close(): Promise<void> {
+    await this.#list?.close();
+    for (const list of this.#oldLists) await list.close();
+  }
+
+  get #isDamaged(): boolean {
+    return this.#list !== null && this.#list.damaged.size > 0;
+  }
+
+  /** A failure doesn't stop the checkpoint, which then has the images itself. */
+  async #quietly(writing: Promise<void>): Promise<void> {
+    this.#hasFailed = await writing.then(() => false, () => true);
+  }
+
+  /** ⛔ Calls `release` when both checkpoints were written after now. A start may use either. */
+  #retire(release: Retired["release"]): void {
+    this.#retired.push({ until: this.#checkpoints + CHECKPOINTS, release });
+  }
+
+  async #releaseRetired(): Promise<void> {
+    const due = this.#retired.filter(({ until }) => until <= this.#checkpoints);
+    this.#retired = this.#retired.filter(({ until }) => until > this.#checkpoints);
+    for (const retired of due) {
+      try {
+        await retired.release();
+      } catch (error) {
+        this.#retired.push(retired);
+        this.#store.logger.log("warn", "an old cold list could not be deleted", {
+          error: String(error),
+        });
+      }
+    }
+  }
+
+  /** Appends the records of the sealed logs that are ready. */
+  async #freeze(pause: () => Promise<void>): Promise<void> {
+    const waiting = [...this.#sealed];
+    while (waiting.length > 0) {
+      if (this.#list === null) {
+        if (!waiting.some((log) => this.#isReady(log))) return;
+        await this.#rewrite(pause);
+      }
+      const list = this.#list!, batch = new ColdBatch(list);
+      const logs = this.#encodeSome(waiting, batch);
+      if (logs.length > 0) await list.append(this.#store.disk, batch);
+      for (const [index, { changes, log }] of logs.entries()) {
+        // ⛔ The log may have changed during the append. Then its record never counts.
+        const isSame = log.changes === changes && !log.isClosed && log.damaged.length === 0;
+        if (isSame) this.#makeCold(log, batch.places[index]!);
+      }
+      await pause();
+    }
+  }
+
+  /** Takes logs from `waiting`, and adds those that are ready to the batch. */
+  #encodeSome(waiting: LogState[], batch: ColdBatch): { log: LogState; changes: number }[] {
+    const logs: { log: LogState; changes: number }[] = [];
+    while (waiting.length > 0 && batch.out.lengthBytes < BATCH_BYTES) {
+      const log = waiting.pop()!;
+      // A damaged log stays in the checkpoint, until it is cut or deleted.
+      if (log.damaged.length > 0) this.#sealed.delete(log);
+      if (!this.#isReady(log)) continue;
+      this.#fitExtents(log);
+      batch.add((out) => encodeLog(out, log.image()));
+      logs.push({ log, changes: log.changes });
+    }
+    return logs;
+  }
+
+  #isReady(log: LogState): boolean {
+    if (!this.#sealed.has(log) || log.damaged.length > 0) return false;
+    if (log.extentsSyncedPosition !== log.endPosition) return false;
+    // ⛔ The checkpoint describes the log at its mark. Replay would add later extents a second time.
+    if (!this.#store.mark.isUnchanged(log)) return false;
+    // ⛔ The eraser doesn't see the extents of cold logs, so it must be done with them.
+    return log.extents.every((extent) => {
+      const { file, length, start } = extent.range;
+      return !file.mayBeStale(start + extent.usedBytes, start + length + gapBehind(extent));
+    });
+  }
+
+  /**
+   * Gives back the rest of the last extent. Adds short gaps to the extents before them: otherwise each extent would leave a
+   * free range in memory, which hardly any log can use.
+   */
+  #fitExtents(log: LogState): void {
+    const { files } = this.#store, { tail } = log;
+    if (tail === undefined) return;
+    const { file, length, start } = tail.range;
+    const keptBytes = Math.min(length, alignExtent(tail.usedBytes + TERMINATOR_BYTES));
+    if (keptBytes < length) {
+      const rest: ByteRange = { file, start: start + keptBytes, length: length - keptBytes };
+      tail.sizeBytes = keptBytes;
+      this.#retire(() => files.give(rest));
+    }
+    for (const extent of log.extents) {
+      const gapBytes = gapBehind(extent);
+      if (gapBytes === 0) continue;
+      extent.sizeBytes = extent.range.length + gapBytes;
+      files.claim(extent.range);
+    }
+  }
+
+  #makeCold(log: LogState, place: ColdPlace): void {
+    // Its frames have overwritten what was stale there, and are synced.
+    for (const { file, start, usedBytes } of log.extents) file.noteErased(start, start + usedBytes);
+    log.cold = place;
+    this.#sealed.delete(log);
+    this.#cold.add(log);
+    this.#loaded.add(log);
+  }
+
+  /** Whether a copy is damaged, or more than half of the list doesn't count any more. */
+  #isRewriteDue(): boolean {
+    if (this.#list === null) return false;
+    let liveBytes = 0;
+    for (const log of this.#cold) {
+      if (log.cold === null) this.#cold.delete(log);
+      else liveBytes += log.cold.lengthBytes;
+    }
+    const deadBytes = this.#list.lengthBytes - liveBytes;
+    return this.#isDamaged || deadBytes > Math.max(liveBytes, this.#store.limits.coldDeadBytesMin);
+  }
+
+  /** Replaces the list by one of the next generation, with only the records that count. */
+  async #rewrite(pause: () => Promise<void>): Promise<void> {
+    const { clock, disk, key } = this.#store;
+    const generation = this.#nextGeneration++, old = this.#list;
+    let list: ColdList | null = null;
+    try {
+      list = await ColdList.create(disk, { generation, key });
+      const places = await this.#copyRecords(list, pause);
+      for (const [log, place] of places) if (log.cold !== null) log.cold = place;
+      this.#list = list;
+    } catch (error) {
+      this.#rewriteAtMs = clock.nowMs() + REWRITE_RETRY_MS;
+      await list?.close();
+      // No checkpoint names these files, and a full disk needs their room.
+      for (const name of coldFileNames(generation)) {
+        await disk.remove(name).catch(() => this.#retire(() => disk.remove(name)));
+      }
+      throw error;
+    }
+    if (old === null) return;
+    this.#oldLists.add(old);
+    this.#retire(async () => {
+      await old.close();
+      this.#oldLists.delete(old);
+      for (const name of old.names) await disk.remove(name);
+    });
+  }
+
+  /** Copies the records of all cold logs to an empty list, and returns their places in it. */
+  async #copyRecords(to: ColdList, pause: () => Promise<void>): Promise<Map<LogState, ColdPlace>> {
+    const from = this.#list, cursor = from?.cursor(), places = new Map<LogState, ColdPlace>();
+    const logs = [...this.#cold].flatMap((log) => log.cold === null ? [] : { log, ...log.cold });
+    let batch = new ColdBatch(to);
+    for (const { log, offset } of logs.sort((a, b) => a.offset - b.offset)) {
+      const record = await cursor!(offset);
+      if (record === null) throw from!.errorAt(offset);
+      batch.add((out: ByteWriter) => out.raw(coldRecordBody(record)));
+      places.set(log, batch.places.at(-1)!);
+      if (batch.out.lengthBytes < BATCH_BYTES) continue;
+      await to.append(this.#store.disk, batch);
+      await pause();
+      batch = new ColdBatch(to);
+    }
+    // ⛔ Also without records: it makes the names durable.
+    await to.append(this.#store.disk, batch);
+    return places;
+  }
+}
+
+/** The length of the free range right behind an extent, if that is short compared with the extent; otherwise 0. */
+function gapBehind(extent: Extent): number {
+  const { file, length, start } = extent.range, end = start + length;
+  const bytesMax = alignExtent(length / EXTENT_SHRINK_MAX);
+  const [gap] = file.free.within(end, end + bytesMax + 1);
+  return gap?.start === end && gap.length <= bytesMax ? gap.length : 0;
+}
