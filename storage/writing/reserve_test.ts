@@ -233,3 +233,46 @@ Deno.test("The smallest data file leaves room for a restart and a deletion", asy
     await append("vital", 100).catch(() => append("vital", 100));
   }
 });
+
+Deno.test("The reserve grows with the checkpoint, so a restart on a full disk can delete", async () => {
+  const clock = new SimClock(), random = new SeededRandom("reserve");
+  const drive = new SimDrive({ clock, random });
+  const reserve = { ...RESERVE, aheadBytes: { min: 16 * KIB, max: 16 * KIB } };
+  const limits = { ...TINY_LIMITS, checkpointEveryBytes: 2 ** 30 };
+  const open = () => {
+    drive.kill();
+    return clock.settle(openLogStore({ disk: drive.mount(), clock, random }, { limits, reserve }));
+  };
+  let store = await open();
+  for (let i = 0; i < 400; i++) store.create(`${i}`.padEnd(500, "-"));
+  for (let i = 0; i < 40; i++) {
+    await clock.settle((store.get("other") ?? store.create("other")).append(batchOf(record)));
+  }
+  await clock.settle(store.close());
+  drive.capacityBytes = drive.usedBytes;
+
+  store = await open();
+  const vital = store.create("vital"), append = () => clock.settle(vital.append(batchOf(record)));
+  // The first append finds no room, and frees the reserve.
+  await assert.doesNotReject(append().catch(append));
+  await clock.settle(store.delete("other"));
+});
+
+Deno.test("The reserve grows with the vital logs, and refuses other appends if it can't", async () => {
+  const reserve = { ...RESERVE, aheadBytes: { min: 16 * KIB, max: 16 * KIB } };
+  const { clock, drive, store } = await simulatedStore("reserve", { reserve });
+  const vital = store.create("vital"), other = store.create("other");
+  const grow = async () => {
+    for (let i = 0; i < 50; i++) {
+      await clock.runFor(1000);
+      await clock.settle(vital.append(batchOf(record)));
+    }
+    await clock.runFor(1000);
+  };
+  await grow();
+  assert.ok(drive.copyFile("reserve").length >= RESERVE.bytes / 2 + 1.25 * vital.payloadBytes);
+  drive.fail({ op: "allocate", code: "NoSpace", file: "reserve", times: 1000 });
+  await grow();
+  await assert.rejects(clock.settle(other.append(batchOf(record))), { name: "DiskFullError" });
+  await clock.settle(store.delete("other"));
+});

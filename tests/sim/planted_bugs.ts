@@ -9,6 +9,7 @@
  */
 
 import type { SituationName } from "./failovers.ts";
+import { PLANTED_COLD_BUGS } from "./planted_cold_bugs.ts";
 import { PLANTED_DISK_BUGS } from "./planted_disk_bugs.ts";
 import { PLANTED_ZONE_READ_BUGS } from "./planted_zone_read_bugs.ts";
 import { PLANTED_FAILOVER_BUGS } from "./planted_failover_bugs.ts";
@@ -90,6 +91,7 @@ const FORGETFUL_DISK: Edit = {
 /** All planted bugs, by name. */
 export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
   ...PLANTED_DISK_BUGS,
+  ...PLANTED_COLD_BUGS,
   ...PLANTED_FAILOVER_BUGS,
   ...PLANTED_ZONE_READ_BUGS,
   ...PLANTED_COMPACTION_BUGS,

@@ -1,0 +1,414 @@
+import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
+import { textsOf, withMethods } from "../../tests/helpers/storage/mod.ts";
+import { TINY_LIMITS } from "../../tests/helpers/storage/tiny_limits.ts";
+import { SeededRandom, SimClock, SimDrive } from "../../tests/sim/world/mod.ts";
+import { type Disk, sleep } from "../../world/mod.ts";
+import { CHECKPOINT_NAMES, coldFileGeneration, decodeCheckpoint } from "../layout/mod.ts";
+import {
+  batchOf,
+  CorruptionError,
+  crc32cByTables as crc,
+  type Log,
+  LogClosedError,
+  type LogStore,
+  MissingFileError,
+  openLogStore,
+  type StorageLimits,
+  verifyStore,
+} from "../mod.ts";
+import type { LogState } from "../writing/mod.ts";
+
+const KIB = 1024;
+/** No checkpoint is due by itself. */
+const LIMITS: StorageLimits = {
+  ...TINY_LIMITS,
+  fileBytesMin: 256 * KIB,
+  fileBytesMax: 256 * KIB,
+  checkpointEveryBytes: 2 ** 30,
+  checkpointEveryJournalBytesMin: 2 ** 30,
+  checkpointEveryJournalBytes: 2 ** 30,
+};
+const RECORD_BYTES = 3000;
+/** More passes than a sealed log needs to become cold, and to give its rest back. */
+const PASSES = 4;
+
+/** A store on a simulated drive, and the texts that each log must have. */
+class Bench {
+  readonly clock = new SimClock();
+  readonly drive = new SimDrive({
+    clock: this.clock,
+    random: new SeededRandom("drive"),
+    latencyMs: { min: 0.1, max: 0.1 },
+  });
+  readonly texts = new Map<string, string[]>();
+  store!: LogStore;
+  /** Runs before each append to a copy of the cold list. */
+  beforeColdWrite = () => Promise.resolve();
+  /** Runs after each checkpoint. */
+  afterCheckpoint = () => {};
+  readBytes = 0;
+  #starts = 0;
+
+  /** A store with cold logs of these names. */
+  static async withCold(...names: string[]): Promise<Bench> {
+    const bench = new Bench();
+    await bench.open();
+    for (const name of names) await bench.append(name, 7);
+    await bench.freeze(...names);
+    assert.equal(bench.store.stats.coldLogs, names.length);
+    return bench;
+  }
+
+  get coldFiles(): string[] {
+    return this.drive.names().filter((name) => coldFileGeneration(name) !== null);
+  }
+
+  /** The power fails first, and all unsynced writes are lost. */
+  async open(): Promise<void> {
+    this.drive.crash("lost");
+    const random = new SeededRandom(++this.#starts), disk = this.#watch(this.drive.mount());
+    this.store = await this.settle(
+      openLogStore({ disk, clock: this.clock, random }, { limits: LIMITS }),
+    );
+  }
+
+  settle<T>(work: Promise<T>): Promise<T> {
+    return this.clock.settle(work);
+  }
+
+  log(name: string): Log & LogState {
+    return (this.store.get(name) ?? this.store.create(name)) as Log & LogState;
+  }
+
+  async append(name: string, count: number, bytes = RECORD_BYTES): Promise<void> {
+    const texts = this.texts.getOrInsert(name, []);
+    for (let left = count; left > 0; left--) {
+      const text = `<${name} ${texts.length}>`.repeat(bytes).slice(0, bytes);
+      await this.settle(this.log(name).append(batchOf(new TextEncoder().encode(text))));
+      texts.push(text);
+    }
+  }
+
+  async freeze(...names: string[]): Promise<void> {
+    for (const name of names) this.log(name).seal();
+    for (let pass = 0; pass < PASSES; pass++) await this.settle(this.store.erase());
+  }
+
+  delete(name: string): Promise<void> {
+    this.texts.delete(name);
+    return this.store.delete(name);
+  }
+
+  /** Overwrites all space that looks free, and then compares all logs. */
+  async mustHaveAll(): Promise<void> {
+    await this.append("filler", 20, 12_000);
+    assert.deepEqual(this.store.list().map(({ name }) => name), [...this.texts.keys()]);
+    for (const [name, texts] of this.texts) {
+      const found = await this.settle(textsOf(this.log(name))).catch(String);
+      assert.ok(String(found) === String(texts), `${name} has its records`);
+    }
+    await this.settle(this.delete("filler"));
+  }
+
+  async mustRestart(): Promise<void> {
+    await assert.doesNotReject(this.open());
+    await this.mustHaveAll();
+  }
+
+  corruptNewerCheckpoint(): void {
+    const [a, b] = CHECKPOINT_NAMES.map((name) =>
+      decodeCheckpoint(this.drive.copyFile(name), { name, crc })!.sequence
+    );
+    this.drive.flipBit(CHECKPOINT_NAMES[a! > b! ? 0 : 1], 20, 0);
+  }
+
+  /** Runs passes until `isDone` is true after a checkpoint, and ends the process there. */
+  async killAfterCheckpoint(isDone: () => boolean): Promise<void> {
+    const killed = Promise.withResolvers<boolean>();
+    this.afterCheckpoint = () => {
+      if (!isDone()) return;
+      this.afterCheckpoint = () => {};
+      // After the store has done what it does at once.
+      this.clock.after(1, () => {
+        this.drive.kill();
+        killed.resolve(true);
+      });
+    };
+    const passes = async () => {
+      for (let pass = 0; pass < PASSES; pass++) await this.store.erase();
+      await sleep(this.clock, 2);
+      return false;
+    };
+    assert.ok(await this.settle(Promise.race([killed.promise, passes()])), "the point was reached");
+  }
+
+  async verify() {
+    this.drive.kill();
+    return (await this.settle(verifyStore({ disk: this.drive.mount(), clock: this.clock, crc })))!;
+  }
+
+  #watch(disk: Disk): Disk {
+    return withMethods(disk, {
+      allocate: async (file, sizeBytes, tail) => {
+        if (coldFileGeneration(file.name) !== null && sizeBytes > 0) await this.beforeColdWrite();
+        await disk.allocate(file, sizeBytes, tail);
+      },
+      writeSmall: (name, bytes) => disk.writeSmall(name, bytes).then(() => this.afterCheckpoint()),
+      read: (reads) => {
+        for (const { length } of reads) this.readBytes += length;
+        return disk.read(reads);
+      },
+    });
+  }
+}
+
+Deno.test("Log.seal() takes a log out of checkpoints and memory, and keeps its records", async () => {
+  const bench = await Bench.withCold("a"), { checkpointBytes } = bench.store.stats;
+  const names = ["b", "c", "d", "e", "f"];
+  for (const name of names) await bench.append(name, 12);
+  await bench.freeze(...names);
+  assert.ok(bench.store.stats.checkpointBytes <= checkpointBytes + 100, "a journal extent at most");
+  await assert.rejects(bench.log("a").append(batchOf(new Uint8Array(1))), LogClosedError);
+  await bench.mustRestart();
+  assert.equal(bench.store.stats.coldLogs, 6);
+  assert.ok(bench.store.list().every((log) => log.isSealed && log.certain));
+  assert.ok(names.filter((name) => bench.log(name).extents.length > 0).length <= 1);
+  const report = await bench.verify();
+  assert.deepEqual([report.logs.length, report.bad, report.badIndex], [6, [], null]);
+});
+
+Deno.test("A cold log gives back the rest of its last extent only when neither checkpoint names it", async () => {
+  const bench = await Bench.withCold();
+  await bench.append("a", 5);
+  await bench.settle(bench.log("a").syncToExtents());
+  const tail = bench.log("a").tail!, { file, length, start } = tail.range, isFree: boolean[] = [];
+  assert.ok(length - tail.usedBytes > 8 * KIB, "it has a rest");
+  const look = () => isFree.push(file.free.overlaps(start + length - 1, start + length));
+  bench.afterCheckpoint = () => void (bench.store.stats.coldLogs > 0 && look());
+  await bench.freeze("a");
+  look();
+  assert.deepEqual(isFree, [false, false, true]);
+});
+
+Deno.test("A cold log takes the short gaps behind its extents", async () => {
+  const bench = await Bench.withCold();
+  // Each gap is the first extent of a log that is deleted.
+  for (let round = 0; round < 4; round++) {
+    await bench.append("a", 4);
+    await bench.append(`gap ${round}`, 1, 2100);
+  }
+  await bench.append("last", 8);
+  for (let round = 0; round < 4; round++) await bench.settle(bench.delete(`gap ${round}`));
+  const gaps = () =>
+    bench.log("a").extents.slice(0, -1).filter(({ range: { file, length, start } }) => {
+      const [free] = file.free.within(start + length, Infinity);
+      return free?.start === start + length && free.length === 4 * KIB;
+    }).length;
+  assert.ok(gaps() > 0);
+  bench.log("a").users++; // it keeps its extents
+  await bench.freeze("a");
+  assert.equal(gaps(), 0);
+  await bench.mustRestart();
+});
+
+Deno.test("A checkpoint leaves a log out only when its cold record is durable", async () => {
+  const bench = await Bench.withCold("a");
+  await bench.append("b", 7);
+  bench.log("b").seal();
+  let isWriting = false;
+  bench.beforeColdWrite = () => {
+    isWriting = true;
+    return new Promise((resolve) => bench.clock.after(500, resolve));
+  };
+  await bench.killAfterCheckpoint(() => isWriting);
+  await bench.mustRestart();
+});
+
+Deno.test("A sealed log stays in the checkpoint while the cold list has no room", async () => {
+  const bench = await Bench.withCold("a"), outcomes: boolean[] = [];
+  bench.store.observeColdList((writing) =>
+    writing.then(() => outcomes.push(true), () => outcomes.push(false))
+  );
+  await bench.append("b", 7);
+  bench.drive.fail({ op: "allocate", code: "NoSpace", file: bench.coldFiles[1]!, times: 100 });
+  await bench.freeze("b");
+  assert.deepEqual([bench.store.stats.coldLogs, outcomes.at(-1)], [1, false]);
+  await bench.settle(bench.delete("a"));
+  bench.drive.clearFaults();
+  await bench.freeze();
+  assert.deepEqual([bench.store.stats.coldLogs, outcomes.at(-1)], [1, true]);
+  await bench.mustRestart();
+});
+
+Deno.test("A cold log can be cut, trimmed and deleted, whichever checkpoint a start uses", async () => {
+  for (const when of ["at once", "after checkpoints", "from the older checkpoint"]) {
+    const bench = await Bench.withCold("cut", "trimmed", "deleted", "kept");
+    await bench.open();
+    await bench.settle(bench.log("cut").truncateTail(3));
+    bench.texts.get("cut")!.length = 3;
+    await bench.append("cut", 2, 60);
+    await bench.settle(bench.log("trimmed").trimHead(5));
+    bench.texts.get("trimmed")!.splice(0, 5);
+    await bench.settle(bench.delete("deleted"));
+    if (when !== "at once") await bench.killAfterCheckpoint(() => true);
+    if (when === "from the older checkpoint") bench.corruptNewerCheckpoint();
+    await bench.mustRestart();
+    assert.deepEqual([bench.log("cut").isSealed, bench.log("kept").isSealed], [false, true]);
+  }
+});
+
+Deno.test("A log that is cut while its cold record is written stays in the checkpoint", async () => {
+  const bench = await Bench.withCold("a");
+  await bench.append("b", 7);
+  bench.beforeColdWrite = () => bench.log("b").truncateTail(2);
+  await bench.freeze("b");
+  bench.texts.get("b")!.length = 2;
+  await bench.mustRestart();
+});
+
+Deno.test("A log that gets an extent after a checkpoint's mark stays in that checkpoint", async () => {
+  const bench = await Bench.withCold("a");
+  await bench.append("b", 3, 60);
+  assert.equal(bench.log("b").extents.length, 0, "only the journal has its records");
+  bench.log("b").seal();
+  // The checkpoint's mark makes the records move, and these syncs make them durable at once.
+  let isSyncing = true;
+  void (async () => {
+    while (isSyncing) await bench.store.create(`${bench.clock.nowMs()}`).sync();
+  })();
+  await bench.killAfterCheckpoint(() =>
+    bench.log("b").extents.length > 0 || bench.log("b").isUnloaded
+  );
+  isSyncing = false;
+  await bench.open();
+  assert.equal(bench.log("b").extents.length, 1);
+});
+
+Deno.test("A cold log's damage is in the next checkpoint", async () => {
+  const bench = await Bench.withCold("a", "b");
+  bench.log("a").users++;
+  await bench.settle(bench.log("a").read(0, { maxBytes: 1 }));
+  const [{ file, start }] = bench.log("a").extents as [LogState["extents"][0]];
+  await bench.open();
+  bench.drive.flipBit(file.name, start + 100, 0);
+  await assert.rejects(bench.settle(bench.log("a").read(0, { maxBytes: 1 })), CorruptionError);
+  await bench.settle(textsOf(bench.log("b")));
+  await bench.settle(bench.store.close());
+  await bench.open();
+  assert.equal(bench.log("a").damage.length, 1);
+  const last = await bench.settle(bench.log("a").read(6, { maxBytes: 1 })).catch(() => null);
+  assert.equal(last?.count, 1, "its other records can be read");
+});
+
+Deno.test("A cold log keeps its frame index when its extents are unloaded", async () => {
+  const bench = await Bench.withCold("a", "b");
+  await bench.open();
+  const bytesToRead = async (name: string) => {
+    bench.readBytes = 0;
+    await bench.settle(bench.log(name).read(6, { maxBytes: 1 }));
+    return bench.readBytes;
+  };
+  const first = await bytesToRead("a");
+  await bytesToRead("b");
+  assert.ok(bench.log("a").isUnloaded);
+  assert.ok(await bytesToRead("a") < first - RECORD_BYTES, "its extent isn't scanned again");
+});
+
+Deno.test("A sealed log becomes cold only when the deleted data in its extents is erased", async () => {
+  const bench = await Bench.withCold();
+  await bench.append("secret", 30);
+  await bench.settle(bench.delete("secret"));
+  await bench.append("a", 14);
+  await bench.settle(bench.log("a").syncToExtents());
+  bench.log("a").seal();
+  await assert.doesNotReject(bench.freeze());
+  assert.equal(bench.store.stats.coldLogs, 1);
+  await bench.open();
+  await bench.settle(bench.delete("a"));
+  await bench.freeze();
+  for (const name of bench.drive.names()) {
+    const bytes = Buffer.from(bench.drive.copyFile(name));
+    assert.ok(!bytes.includes("<secret") && !bytes.includes("<a "), name);
+  }
+});
+
+Deno.test("The cold list is rewritten when half is dead, and the old one stays for the older checkpoint", async () => {
+  const bench = await Bench.withCold("a", "b", "c", "d"), before = bench.coldFiles;
+  for (const name of ["a", "b", "c"]) await bench.settle(bench.delete(name));
+  await bench.killAfterCheckpoint(() => bench.coldFiles.length > 2);
+  bench.corruptNewerCheckpoint();
+  await bench.mustRestart();
+  await bench.freeze();
+  assert.equal(bench.coldFiles.length, 2);
+  assert.notDeepEqual(bench.coldFiles, before);
+  await bench.mustRestart();
+});
+
+Deno.test("The cold list survives damage in one copy of each record, and is repaired", async () => {
+  const damages: ((drive: SimDrive, files: string[]) => void)[] = [
+    (drive, [a]) => drive.loseFile(a!),
+    (drive, [, b]) => drive.cutFile(b!, 100),
+    (drive, [a]) => drive.fail({ op: "read", code: "Io", file: a!, times: 1000 }),
+    // The length of the first record, and the extents of the last one.
+    (drive, [a, b]) => {
+      drive.flipBit(a!, 17, 3);
+      drive.flipBit(b!, drive.copyFile(b!).length - 100, 0);
+    },
+  ];
+  for (const damage of damages) {
+    const bench = await Bench.withCold("a", "b", "c"), before = bench.coldFiles;
+    bench.drive.kill();
+    damage(bench.drive, before);
+    assert.match((await bench.verify()).badIndex ?? "", /^cold-/);
+    await bench.mustRestart();
+    await bench.freeze();
+    assert.ok(before.every((name) => !bench.coldFiles.includes(name)));
+    const { bad, badIndex, logs } = await bench.verify();
+    assert.deepEqual([bad, badIndex, logs.length], [[], null, 3]);
+  }
+});
+
+Deno.test("A store doesn't open if a cold record is damaged in both copies, and verify reads the others", async () => {
+  const bench = await Bench.withCold("a", "b", "c"), { coldFiles, drive } = bench;
+  const content = () => drive.names().map((name) => drive.copyFile(name));
+  for (const at of [17, drive.copyFile(coldFiles[0]!).length - 100]) {
+    drive.kill();
+    for (const name of coldFiles) drive.flipBit(name, at, 3);
+    const before = content();
+    await assert.rejects(bench.open(), /corrupt in both cold-00000001-a and cold-00000001-b/);
+    assert.deepEqual(content(), before);
+    const { bad, logs } = await bench.verify();
+    assert.deepEqual([bad.map(({ log }) => log), logs.length], [["cold list"], 2]);
+    for (const name of coldFiles) drive.flipBit(name, at, 3);
+  }
+  drive.kill();
+  const bringBack = coldFiles.map((name) => drive.hideFile(name));
+  await assert.rejects(bench.open(), MissingFileError);
+  for (const bring of bringBack) bring();
+  await bench.mustRestart();
+});
+
+Deno.test("A store doesn't open without a file that has only cold logs", async () => {
+  const bench = await Bench.withCold();
+  await bench.append("a", 60, 12_000);
+  await bench.freeze("a");
+  await bench.settle(bench.store.close());
+  bench.drive.kill();
+  const bringBack = bench.drive.hideFile("data-00000002");
+  await assert.rejects(bench.open(), /data-00000002 is missing/);
+  bringBack();
+  await bench.mustRestart();
+});
+
+Deno.test("A cold log whose record can't be read is deleted, and a restart frees its space", async () => {
+  const bench = await Bench.withCold("a", "b");
+  await bench.open();
+  const { offset } = bench.log("a").cold!;
+  for (const name of bench.coldFiles) bench.drive.flipBit(name, offset + 30, 0);
+  await assert.rejects(bench.settle(bench.log("a").read(0, { maxBytes: 1 })), CorruptionError);
+  await bench.settle(bench.delete("a"));
+  await assert.rejects(bench.settle(bench.store.erase()), /Restart the node/);
+  await bench.mustRestart();
+  await bench.freeze();
+});

@@ -1,0 +1,173 @@
+/**
+ * Writes terabytes of sealed logs into a data directory, in seconds and with the product's encoders.
+ *
+ * ⚠ Their frames are holes in sparse files. A read finds them corrupt, so run nodes with `WALRUS_SCRUB_MBPS=0`.
+ *
+ * @module
+ */
+
+import * as fs from "node:fs";
+import { ColdBatch, ColdList } from "../../../storage/cold/mod.ts";
+import { openDisk, type RealDisk } from "../../../storage/disk/mod.ts";
+import {
+  alignExtent,
+  CHECKPOINT_NAMES,
+  dataFileName,
+  dataFileNumber,
+  DEFAULT_LIMITS,
+  encodeCheckpoint,
+  encodeFileFooter,
+  encodeLog,
+  type LogImage,
+  newLogImage,
+  type StoreImage,
+} from "../../../storage/layout/mod.ts";
+import { openLogStore } from "../../../storage/mod.ts";
+import { readCheckpoint } from "../../../storage/recovery/mod.ts";
+import { assert } from "../../../world/mod.ts";
+import { RealClock, RealRandom } from "../../../world/real/mod.ts";
+
+/** Number of logs that were written at the same time. Their extents alternate in the files. */
+const CONCURRENT_LOGS = 50;
+const FIRST_EXTENT_BYTES = 64 * 1024;
+const BATCH_BYTES = 8 << 20;
+
+/** One sealed log. Each position is a message. */
+export interface SealedLog {
+  name: string;
+  positions: number;
+  /** Payload bytes. */
+  bytes: number;
+}
+
+/** What was written. */
+export interface SealedLogsSummary {
+  files: number;
+  extents: number;
+  /** Size of each copy of the cold list. */
+  coldListBytes: number;
+}
+
+/**
+ * Adds cold logs to the store in `directory`, or to a new one. No process may use the directory, its last one must have
+ * closed the store, and the store must have no cold logs yet.
+ */
+export async function writeSealedLogs(
+  directory: string,
+  logs: Iterable<SealedLog>,
+): Promise<SealedLogsSummary> {
+  const disk = await openDisk({ directory }), crc = disk.crc32c;
+  try {
+    const image = await cleanImageOf(disk);
+    const numbers = (await disk.list()).map(({ name }) => dataFileNumber(name) ?? 0);
+    const files = new SparseFiles(directory, { image, firstNumber: Math.max(...numbers) + 1 });
+    const list = await ColdList.create(disk, { generation: 1, key: { crc, salt: image.salt } });
+    let batch = new ColdBatch(list);
+    for (const group of groupsOf(logs)) {
+      for (const log of files.place(group)) batch.add((out) => encodeLog(out, log));
+      if (batch.out.lengthBytes < BATCH_BYTES) continue;
+      await list.append(disk, batch);
+      batch = new ColdBatch(list);
+    }
+    await list.append(disk, batch);
+    files.endFile();
+    const { lengthBytes, records } = list;
+    const live = new Uint8Array(Math.ceil(records / 8)).fill(0xff);
+    const coldList = { generation: 1, lengthBytes, records, live };
+    for (const sequence of [image.sequence + 1, image.sequence + 2]) {
+      const name = CHECKPOINT_NAMES[sequence % CHECKPOINT_NAMES.length]!;
+      await disk.writeSmall(name, encodeCheckpoint({ ...image, sequence, coldList }, crc));
+    }
+    return { files: files.count, extents: files.extents, coldListBytes: lengthBytes };
+  } finally {
+    await disk.close();
+  }
+}
+
+async function cleanImageOf(disk: RealDisk): Promise<StoreImage> {
+  const crc = disk.crc32c, found = await readCheckpoint(disk, crc);
+  if (found === null) {
+    const store = await openLogStore({
+      disk,
+      crc,
+      clock: new RealClock(),
+      random: new RealRandom(),
+    });
+    await store.close();
+    return await cleanImageOf(disk);
+  }
+  assert(found.image.isClean, "the store was closed");
+  assert(found.image.coldList === undefined, "the store has no cold logs yet");
+  return found.image;
+}
+
+function* groupsOf(logs: Iterable<SealedLog>): Generator<SealedLog[]> {
+  const group: SealedLog[] = [];
+  for (const log of logs) if (group.push(log) === CONCURRENT_LOGS) yield group.splice(0);
+  yield group;
+}
+
+/** Fills files of the largest size with extents, which double in size as those of a store do. */
+class SparseFiles {
+  count = 0;
+  extents = 0;
+  readonly #directory: string;
+  readonly #image: StoreImage;
+  #number: number;
+  #start = 0;
+
+  constructor(directory: string, options: { image: StoreImage; firstNumber: number }) {
+    this.#directory = directory;
+    this.#image = options.image;
+    this.#number = options.firstNumber;
+  }
+
+  /** Gives each log an id of the store's image, and extents. */
+  place(group: readonly SealedLog[]): LogImage[] {
+    const logs = group.map(({ bytes, name, positions }): LogImage => ({
+      ...newLogImage(this.#image.nextLogId++, name, null),
+      known: { position: positions, offset: positions, payload: bytes },
+    }));
+    for (let growing = logs; growing.length > 0;) {
+      growing = growing.filter((log) => this.#maybeAddExtent(log));
+    }
+    return logs;
+  }
+
+  endFile(): void {
+    if (this.#start === 0) return;
+    const number = this.#number++,
+      footer = encodeFileFooter({ number, storeId: this.#image.storeId });
+    const fd = fs.openSync(`${this.#directory}/${dataFileName(number)}`, "wx", 0o600);
+    fs.writeSync(fd, footer, 0, footer.length, this.#start);
+    fs.closeSync(fd);
+    this.count++;
+    this.#start = 0;
+  }
+
+  #maybeAddExtent({ extents, known }: LogImage): boolean {
+    const { extentBytesMax, fileBytesMax } = DEFAULT_LIMITS, last = extents.at(-1);
+    const payload = last === undefined ? 0 : last.first.payload + last.sizeBytes;
+    if (payload >= known.payload) return false;
+    const wanted = Math.min(Math.max(FIRST_EXTENT_BYTES, payload), extentBytesMax);
+    const sizeBytes = Math.min(
+      wanted,
+      alignExtent(known.payload - payload),
+      fileBytesMax - this.#start,
+    );
+    const position = Math.floor(known.position * (payload / known.payload));
+    extents.push({
+      fileNumber: this.#number,
+      start: this.#start,
+      sizeBytes,
+      journalEpoch: 1,
+      generation: ++this.extents,
+      first: { position, offset: position, payload },
+      usedBytes: sizeBytes,
+      lastControl: -1,
+    });
+    this.#start += sizeBytes;
+    if (this.#start === fileBytesMax) this.endFile();
+    return true;
+  }
+}

@@ -1,0 +1,102 @@
+/**
+ * The planted bugs (`planted_bugs.ts`) of a node that stores much: the cold list, descriptors, and the reserve. A directed
+ * test finds each.
+ *
+ * @module
+ */
+
+import type { Edit, PlantedBug } from "./planted_bugs.ts";
+
+const COLD_LOGS = "storage/cold/cold_logs.ts";
+const RESERVE = "storage/writing/reserve.ts";
+
+/** Makes the bugs that tests of one file find. `filter`: a part of the test's name. */
+function foundIn(file: string) {
+  return (rule: string, filter: string, ...edits: Edit[]): PlantedBug => (
+    { rule, edits, scenario: null, test: { file, filter }, seedsMax: 1 }
+  );
+}
+
+const coldBug = foundIn("storage/cold/cold_logs_test.ts");
+const reserveBug = foundIn("storage/writing/reserve_test.ts");
+const diskBug = foundIn("storage/disk/descriptor_pool_test.ts");
+
+/** By name. */
+export const PLANTED_COLD_BUGS: Readonly<Record<string, PlantedBug>> = {
+  coldRecordNotDurable: coldBug(
+    "C1: a cold record is durable before its checkpoint",
+    "is durable",
+    {
+      file: "storage/cold/cold_list.ts",
+      from: "for (const file of this.files) await disk.allocate(",
+      to: "for (const file of this.files) void disk.allocate(",
+    },
+  ),
+  coldRestReusedEarly: coldBug(
+    "C2: space is free only when neither checkpoint names it",
+    "gives back",
+    {
+      file: COLD_LOGS,
+      from: "this.#retire(() => files.give(rest));",
+      to: "files.give(rest);",
+    },
+  ),
+  oldColdListDeletedEarly: coldBug("C2: the older checkpoint keeps its cold list", "half is dead", {
+    file: COLD_LOGS,
+    from: "const CHECKPOINTS = 2;",
+    to: "const CHECKPOINTS = 1;",
+  }),
+  coldSpaceLooksFree: coldBug(
+    "C3: a lost cold record never makes space look free",
+    "in both copies",
+    {
+      file: "storage/cold/found_cold_logs.ts",
+      from: "if (this.lost.length > 0) throw",
+      to: "if (this.lost.length < 0) throw",
+    },
+  ),
+  coldCopyNotRepaired: coldBug("C3: the cold list exists twice", "is repaired", {
+    file: COLD_LOGS,
+    from: "this.#list.damaged.size > 0",
+    to: "this.#list.damaged.size < 0",
+  }),
+  changedLogBecomesCold: coldBug("C4: a cold record is the log's image", "record is written", {
+    file: COLD_LOGS,
+    from: "log.changes === changes && ",
+    to: "changes >= 0 && ",
+  }),
+  coldDamageForgotten: coldBug("C4: damage thaws a cold log", "damage is in", {
+    file: "storage/writing/log_state.ts",
+    from: "    this.cold = null;\n",
+    to: "",
+  }),
+  coldAfterMark: coldBug("C4: a cold record is the log's image at the mark", "checkpoint's mark", {
+    file: COLD_LOGS,
+    from: "if (!this.#store.mark.isUnchanged(log)) return false;",
+    to: "",
+  }),
+  staleLogBecomesCold: coldBug("C5: a log becomes cold only without stale ranges", "is erased", {
+    file: COLD_LOGS,
+    from: "return !file.mayBeStale(",
+    to: "return length > 0 || !file.mayBeStale(",
+  }),
+  unsyncedFileClosed: diskBug("C6: a file keeps its descriptors until it is synced", "file calls", {
+    file: "storage/disk/descriptor_pool.ts",
+    from: " || file.syncedChanges !== file.changes",
+    to: "",
+  }),
+  reserveIgnoresCheckpoint: reserveBug(
+    "C7: the reserve has room for a checkpoint",
+    "with the checkpoint",
+    {
+      file: RESERVE,
+      from: "let written = this.#checkpointBytes;",
+      to: "let written = 0;",
+    },
+  ),
+  reserveIgnoresSnapshot: reserveBug("C7: the reserve has room for a snapshot", "with the vital", {
+    file: RESERVE,
+    from: "written += log.payloadBytes;",
+    to: "written += 0 * log.payloadBytes;",
+  }),
+};

@@ -1,0 +1,30 @@
+import assert from "node:assert/strict";
+import { seedsFrom, withinTime } from "../../helpers/world/mod.ts";
+import { runSeeds, type SimulationOptions, StoreSimulation } from "./mod.ts";
+
+const SEALS: SimulationOptions = { withErasure: true, withSeals: true };
+
+async function tryStores(seconds: number, faults: SimulationOptions): Promise<void> {
+  const what = `simulated stores with cold logs (${Object.keys(faults).join(", ")})`;
+  const budget = { what, atLeast: 5 * seconds, seconds };
+  await runSeeds(withinTime(seedsFrom(), budget), { ...SEALS, ...faults });
+}
+
+Deno.test("LogStore keeps its promises with cold logs, power cuts and damaged copies", async () => {
+  await tryStores(3, { withCorruptCheckpoint: true });
+});
+
+Deno.test("LogStore keeps its promises with cold logs on a disk that fails or is full", async () => {
+  await tryStores(2, { withFailingDisk: true });
+  await tryStores(2, { withFullDisk: true, withRefusedChanges: true, withRefusedWrites: true });
+});
+
+Deno.test("StoreSimulation restarts stores that have cold logs", async () => {
+  let found = 0;
+  for (let seed = 1; seed <= 20 && found < 10; seed++) {
+    const simulation = new StoreSimulation(seed, SEALS);
+    await simulation.run();
+    found += simulation.coldLogsFound;
+  }
+  assert.ok(found >= 10, `${found} cold logs`);
+});
