@@ -65,8 +65,8 @@ export class FoundColdLogs {
     if (this.lost.length > 0) throw this.lost[0];
   }
 
-  /** Gives logs their extents. They are ordinary logs afterwards. @throws {CorruptColdListError | DiskError} */
-  async thaw(logs: readonly LogImage[]): Promise<void> {
+  /** Gives logs their extents, one by one. They are ordinary logs afterwards. @throws {CorruptColdListError | DiskError} */
+  async thaw(logs: readonly LogImage[], onThawed?: (log: LogImage) => void): Promise<void> {
     if (logs.length === 0) return;
     await this.#withList(async (list) => {
       for (const log of logs) {
@@ -75,6 +75,7 @@ export class FoundColdLogs {
         for (const { fileNumber, sizeBytes, start } of log.extents) {
           this.#taken.get(fileNumber)!.claim(start, start + alignExtent(sizeBytes));
         }
+        onThawed?.(log);
       }
     });
   }

@@ -40,7 +40,8 @@ export class NameWatch {
   readonly #timer: ReturnType<typeof setInterval>;
   #onLost!: (error: DiskError) => void;
   #looking: Promise<void> | null = null;
-  #next = 0;
+  /** Where the next check continues. Idle files take their own turns, so that they don't delay those in use. */
+  readonly #next = { used: 0, idle: 0 };
 
   /** `afterLook` is called after each check that found all files. */
   constructor(
@@ -64,9 +65,7 @@ export class NameWatch {
   }
 
   async #check(): Promise<void> {
-    const files = [...this.#files];
-    if (this.#next >= files.length) this.#next = 0;
-    for (const file of files.slice(this.#next, this.#next += FILES_PER_LOOK)) {
+    for (const file of [...this.#nextFiles("used"), ...this.#nextFiles("idle")]) {
       // The store itself may have closed and deleted the file meanwhile.
       if (await this.#isThere(file) || file.closed) continue;
       clearInterval(this.#timer);
@@ -80,6 +79,12 @@ export class NameWatch {
       );
     }
     await this.#afterLook();
+  }
+
+  #nextFiles(kind: "used" | "idle"): OpenFile[] {
+    const files = [...this.#files].filter(({ isIdle }) => isIdle === (kind === "idle"));
+    if (this.#next[kind] >= files.length) this.#next[kind] = 0;
+    return files.slice(this.#next[kind], this.#next[kind] += FILES_PER_LOOK);
   }
 
   async #isThere({ id, name }: OpenFile): Promise<boolean> {

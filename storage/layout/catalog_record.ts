@@ -247,15 +247,17 @@ export class CatalogReplay {
     else data.push(next);
   }
 
-  /** The cold logs whose records wait. Give them their extents, and call {@link applyDeferred}. */
+  /** The cold logs whose records wait. Give them their extents, and call {@link applyDeferred} for each. */
   get deferredLogs(): LogImage[] {
     return [...this.#deferred.keys()];
   }
 
-  /** Applies the records of logs that were cold. @throws {MalformedError} */
-  applyDeferred(): void {
-    for (const changes of this.#deferred.values()) for (const change of changes) change();
-    this.#deferred.clear();
+  /** Applies the records of a log that was cold. @throws {MalformedError} */
+  applyDeferred(log: LogImage): void {
+    for (const change of this.#deferred.get(log)!) change();
+    this.#deferred.delete(log);
+    // The journal may delete terabytes, and the caller still has these logs.
+    if (!this.#logs.has(log.id)) log.extents = [];
   }
 
   #defer(log: LogImage, change: () => void): void {

@@ -149,10 +149,16 @@ export class DataFiles {
     ascending.sort((a, b) => a - b);
     if (disk.openIdle !== undefined && ascending.length > OPENED_FILES_MAX) {
       const older = ascending.splice(0, ascending.length - OPENED_FILES_MAX);
+      let storeId = "";
       await disk.openIdle(older.map(dataFileName), {
         tailBytes: FILE_FOOTER_BYTES,
         onFile(file, tail) {
           const identity = tail === null ? null : decodeFileFooter(tail);
+          if (identity !== null && identity !== "empty") {
+            // All files share one string.
+            if (identity.storeId === storeId) identity.storeId = storeId;
+            else storeId = identity.storeId;
+          }
           files.#add(files.#newFile(dataFileNumber(file.name)!, file, identity));
         },
       });

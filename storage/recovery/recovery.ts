@@ -271,8 +271,9 @@ class Recovery {
       }
       this.catalogDamage = toDamagedRange(damage);
     }
-    if (replay.deferredLogs.length > 0) await this.#world.cold.thaw(replay.deferredLogs);
-    understand(() => replay.applyDeferred());
+    const applyDeferred = (log: LogImage) => understand(() => replay.applyDeferred(log));
+    const { deferredLogs } = replay;
+    if (deferredLogs.length > 0) await this.#world.cold.thaw(deferredLogs, applyDeferred);
     const image = replay.finish();
     const logs = image.logs.filter(({ id }) => id !== CATALOG_LOG_ID);
     reconcileExtents(logs, [...catalog.extents, ...scan.cutOff]);

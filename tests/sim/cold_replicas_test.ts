@@ -12,9 +12,9 @@ Deno.test("Replicas of sealed segments become cold, also after a restart, and ca
   const shape = { monitorCheckMs: 300, replicationFactor: 3 };
   const cluster = await startedCluster("cold replicas", { shape });
   const { ask, clock, connect, machines } = cluster;
-  const allHaveCold = (count: number) =>
+  const untilAll = (isReached: (coldLogs: number) => boolean) =>
     clock.runUntil(
-      () => machines.every(({ node }) => node?.inspect().store.stats.coldLogs === count),
+      () => machines.every(({ node }) => node && isReached(node.inspect().store.stats.coldLogs)),
       { maxMs: STEP_MS_MAX },
     );
   assert.equal(await ask("REGISTER t"), "OK");
@@ -23,7 +23,8 @@ Deno.test("Replicas of sealed segments become cold, also after a restart, and ca
   assert.ok(last.node!.inspect().store.stats.coldLogs < SEALED_SEGMENTS, "it restarts before");
   last.kill();
   last.start();
-  await allHaveCold(SEALED_SEGMENTS);
+  // The restart may seal the open segment, too.
+  await untilAll((coldLogs) => coldLogs >= SEALED_SEGMENTS);
 
   last.crash();
   last.start();
@@ -33,6 +34,6 @@ Deno.test("Replicas of sealed segments become cold, also after a restart, and ca
     assert.ok((await reader(`FETCH t ${offset} count=1`)).endsWith(message));
   }
   await cluster.administer((broker) => broker.deleteTopic("t"));
-  await allHaveCold(0);
+  await untilAll((coldLogs) => coldLogs === 0);
   cluster.finish();
 });

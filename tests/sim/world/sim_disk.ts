@@ -144,7 +144,8 @@ export class SimDisk implements Disk {
       }
       const fault = this.#drive.maybeFault("allocate", name, 2);
       if (tail !== undefined) {
-        inode.write(sizeBytes - tail.length, fault ? tail.subarray(0, tail.length >> 1) : tail);
+        // A copy: the inode keeps it, and a flipped bit must not reach the caller's buffer.
+        inode.write(sizeBytes - tail.length, tail.slice(0, fault ? tail.length >> 1 : tail.length));
       }
       if (fault) throw fault;
       await this.#pass();
