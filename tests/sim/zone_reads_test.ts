@@ -29,10 +29,11 @@ interface FetchOptions {
 
 /** A cluster in three zones with the topic `t`. Of its replicas, `follower` leads neither it nor Raft. */
 async function setUp(seed: string, { nodes = 3, entries = 1000, diskMsMax = 0.2 } = {}) {
+  // `dropped`: for each method, the node that gets no such calls.
   const tap = {
     crossedValues: 0,
     calls: [] as MethodName[],
-    dropped: null as { method: MethodName; to: number } | null,
+    dropped: {} as Partial<Record<MethodName, number>>,
   };
   const cluster = directedCluster(`zone reads: ${seed}`, {
     nodes,
@@ -46,8 +47,9 @@ async function setUp(seed: string, { nodes = 3, entries = 1000, diskMsMax = 0.2 
           tap.crossedValues += DECODER.decode(bytes).split(PADDING).length - 1;
         }
       }
-      if (Number(to![1]) !== tap.dropped?.to) return bytes;
-      return joinFrames(frames.filter(({ method }) => method !== tap.dropped!.method));
+      return joinFrames(
+        frames.filter(({ method }) => method === null || tap.dropped[method] !== Number(to![1])),
+      );
     },
   });
   const { clock, machines, network } = cluster;
@@ -169,10 +171,11 @@ Deno.test("A follower wakes a waiting consumer at once, and gets no records from
 });
 
 Deno.test("A follower doesn't serve its uncommitted tail", async () => {
-  const { administer, clock, fetch, finish, follower, leader, machines, open, other, put, stall } =
+  const { administer, ask, clock, fetch, finish, follower, leader, machines, open, other, stall } =
     await setUp("tail");
-  await put("committed");
-  await clock.runFor(1000);
+  // Both messages are short and recent. So both are in the journal, and one read of the log returns both.
+  assert.equal(await ask("PUT t committed"), "OK");
+  assert.deepEqual((await fetch(follower, 0, { maxWaitMs: 500 })).values, ["committed"]);
   stall(follower, leader);
   stall(other, leader);
   const batch = batchOf(new TextEncoder().encode("uncommitted"));
@@ -191,12 +194,11 @@ Deno.test("A follower that is behind reports no end, and no offset out of range"
   await put("first");
   await clock.runFor(1000);
   assert.equal((await fetch(follower, 1)).highWatermark, 1);
-  tap.dropped = { method: "partitionEnds", to: leader };
+  tap.dropped = { partitionEnds: leader, replicate: follower };
   await put("second");
   const atOldEnd = await fetch(follower, 1);
   assert.ok(atOldEnd.highWatermark > 1 && atOldEnd.lastStableOffset > 1);
-  tap.dropped = null;
-  await clock.runFor(1000);
+  tap.dropped = {};
   stall(leader, follower);
   await put("third");
   const atNewEnd = await fetch(follower, 3);
@@ -209,7 +211,7 @@ Deno.test("A follower whose replica stays behind forwards reads, and counts thei
   const { clock, fetch, finish, follower, put, tap, total } = await setUp("stuck");
   await put("first");
   await clock.runFor(1000);
-  tap.dropped = { method: "replicate", to: follower };
+  tap.dropped = { replicate: follower };
   const delaysMs = [];
   for (const offset of [1, 2]) {
     await put(`${offset}`);
