@@ -65,6 +65,14 @@ const NODE_NUMBERS: readonly [name: string, help: string, path: string][] = [
   ["repairs_copied_total", "Replicas that were copied.", "repair.copied"],
   ["repairs_dropped_total", "Replicas that were dropped.", "repair.dropped"],
   ["repairs_failed_total", "Copies that failed. They are retried.", "repair.failed"],
+  ["moves_running", "Sealed segments that are moving to another node.", "rebalance.running"],
+  ["moves_total", "Sealed segments that were moved.", "rebalance.moved"],
+  ["moved_bytes_total", "Bytes that were copied for moves.", "rebalance.moved_bytes"],
+  [
+    "imbalance_ratio",
+    "1 minus the emptiest node's load over the fullest's.",
+    "rebalance.imbalance",
+  ],
   ["scrub_bytes_total", "Bytes that were read to find corrupt data.", "scrub.bytes"],
   ["scrub_rotten_total", "Replicas in which corrupt data was found.", "scrub.rotten"],
   [

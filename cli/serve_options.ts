@@ -17,11 +17,11 @@ import {
   GROUP_INITIAL_DELAY_MS_DEFAULT,
   MAX_FRAME_BYTES_MAX,
   MEMORY_BYTES_MIN,
+  MOVE_BYTES_PER_SECOND_DEFAULT,
   NODE_ID_MAX,
   type NodeConfig,
   REPAIR_AFTER_MS_DEFAULT,
   REPLICATION_FACTOR_MAX,
-  SCRUB_BYTES_PER_SECOND_DEFAULT,
   TRANSACTION_TIMEOUT_MS_MAX_DEFAULT,
 } from "../server/common/mod.ts";
 import { readJoinToken } from "../server/membership/cluster_keys.ts";
@@ -53,7 +53,7 @@ const REPLICATION_FACTOR_DEFAULT = 3;
 const AUTO_CREATE_PARTITIONS_DEFAULT = 1;
 const AUTO_CREATE_PARTITIONS_MAX = 1000;
 const BYTES_PER_MB = 1_000_000;
-const SCRUB_MBPS_DEFAULT = SCRUB_BYTES_PER_SECOND_DEFAULT / BYTES_PER_MB;
+const MOVE_MBPS_DEFAULT = MOVE_BYTES_PER_SECOND_DEFAULT / BYTES_PER_MB;
 const COMPACTION_MBPS_DEFAULT = COMPACTION_BYTES_PER_SECOND_DEFAULT / BYTES_PER_MB;
 const MAX_FRAME_BYTES_MIN = 1024;
 
@@ -146,7 +146,8 @@ export const SERVE_VARIABLES = [
   ["WALRUS_BALANCE_AFTER_MS", BALANCE_AFTER_MS_DEFAULT, "calm before leaders are spread"],
   ["WALRUS_GROUP_INITIAL_DELAY_MS", GROUP_INITIAL_DELAY_MS_DEFAULT, "wait for a new group"],
   ["WALRUS_TRANSACTION_MS_MAX", TRANSACTION_TIMEOUT_MS_MAX_DEFAULT, "longest transaction"],
-  ["WALRUS_SCRUB_MBPS", SCRUB_MBPS_DEFAULT, "MB per second read to find corrupt data"],
+  ["WALRUS_MOVE_MBPS", MOVE_MBPS_DEFAULT, "MB per second that move to a node; 0: none"],
+  ["WALRUS_SCRUB_MBPS", "auto", "MB per second read to find corrupt data"],
   ["WALRUS_COMPACTION_MBPS", COMPACTION_MBPS_DEFAULT, "MB per second read by compaction"],
   ["WALRUS_BUCKET_SECONDS", 60, "interval of the backup"],
   ["WALRUS_BUCKET_KEEP", "7d", "how long the bucket keeps what was deleted"],
@@ -342,8 +343,8 @@ export function planServe(flags: ServeFlags, environment: Environment): ServePla
       failoverMs: FAILOVER_MS_DEFAULT,
       repairAfterMs: numberIn(environment, "WALRUS_REPAIR_AFTER_MS"),
       balanceAfterMs: numberIn(environment, "WALRUS_BALANCE_AFTER_MS"),
-      scrubBytesPerSecond: rateIn(environment, "WALRUS_SCRUB_MBPS") ??
-        SCRUB_BYTES_PER_SECOND_DEFAULT,
+      moveBytesPerSecond: rateIn(environment, "WALRUS_MOVE_MBPS") ?? MOVE_BYTES_PER_SECOND_DEFAULT,
+      ...scrubRateIn(environment),
       compactionBytesPerSecond: rateIn(environment, "WALRUS_COMPACTION_MBPS") ??
         COMPACTION_BYTES_PER_SECOND_DEFAULT,
       ...(flags.bucket !== undefined && { bucket: bucketConfig(environment) }),
@@ -436,6 +437,13 @@ function rateIn(environment: Environment, name: string): number | null {
   const rate = /^\d{1,5}(\.\d{1,3})?$/.test(text) ? Number(text) : NaN;
   if (rate >= 0) return rate * BYTES_PER_MB;
   throw new UsageError(`${name}=${text} is not a number from 0 to 99999.`);
+}
+
+/** `auto` leaves the rate to the node. @throws {UsageError} */
+function scrubRateIn(environment: Environment): { scrubBytesPerSecond?: number } {
+  const name = "WALRUS_SCRUB_MBPS";
+  const rate = environment(name) === "auto" ? null : rateIn(environment, name);
+  return rate === null ? {} : { scrubBytesPerSecond: rate };
 }
 
 /** @throws {UsageError} */

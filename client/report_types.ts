@@ -85,6 +85,7 @@ export interface NodeMetrics {
   background_jobs?: readonly BackgroundJobReport[];
   /** Compaction of the partitions that this node leads. */
   compaction?: CompactionReport;
+  rebalance?: RebalanceReport;
   /** Time since the node has started, milliseconds. */
   uptime_ms?: number;
   /** `null`: the node has no bucket. */
@@ -382,4 +383,20 @@ export interface ZoneReadsReport {
   cross_zone_bytes: number;
   /** Read from nodes in other zones, for any reader at this node. */
   forwarded_bytes: number;
+}
+
+/** Moves of sealed segments between nodes. Only the Raft leader moves them; other nodes report what they did as one. */
+export interface RebalanceReport {
+  /** Moves under way. */
+  running: number;
+  /** Moves of the present plan that wait for their nodes. Further plans may follow. */
+  planned: number;
+  /** Moves since the start. */
+  moved: number;
+  /** Bytes that were copied for moves since the start. */
+  moved_bytes: number;
+  /** Sealed segments that must move to other zones, machines or assigned nodes, at the last plan. */
+  misplaced_segments: number;
+  /** How much emptier the emptiest node was than the fullest one at the last plan, from 0 to 1. */
+  imbalance: number;
 }

@@ -20,7 +20,6 @@ import {
   RefusedError,
   REQUEST_TIMEOUT_MS,
   type RequestBugs,
-  SCRUB_BYTES_PER_SECOND_DEFAULT,
 } from "./common/mod.ts";
 import { ClusterClock } from "./membership/cluster_clock.ts";
 import { ClusterBroker, NodeSettings, TopicImports } from "./broker/mod.ts";
@@ -353,12 +352,22 @@ export class Services {
       isRaftLeader: () => raft.isLeader,
       silenceMsLeft: (node) => Math.min(detector.look(node), liveness.usableMsLeft(node)),
     });
+    const settings = new NodeSettings(config, metadata);
+    const balanceAfterMs = config.balanceAfterMs ?? BALANCE_AFTER_MS_DEFAULT;
     this.#repair = new Repair({
       jobs,
       nodeId,
       raft,
       metadata,
       link,
+      topology,
+      silentMs: (node) => liveness.silentMs(node),
+      moves: {
+        availableNodes: () => liveness.availableNodes(),
+        moveBytesPerSecond: (node) => settings.moveBytesPerSecond(node),
+        everyMs: config.monitorCheckMs,
+        bounds: { afterMs: balanceAfterMs, ...config.bounds?.rebalance },
+      },
       hasBucket: bucket !== undefined,
       clock,
       logger,
@@ -403,14 +412,13 @@ export class Services {
       clock,
       random: world.random,
       logger,
-      bytesPerSecond: config.scrubBytesPerSecond ?? SCRUB_BYTES_PER_SECOND_DEFAULT,
+      bytesPerSecond: config.scrubBytesPerSecond,
       isSealed: (target) => {
         const partition = machine.state.partitions.get(target.partition);
         return (partition && segmentOf(partition, target.segment))?.count !== null;
       },
       onCorruption: () => segments.replicas.repairCorrupt(),
     });
-    const settings = new NodeSettings(config, metadata);
     const compaction: CompactorParts = {
       jobs,
       jobName: "compaction",
@@ -522,6 +530,7 @@ export class Services {
         store,
         jobs,
         repair: () => this.#repair.progress,
+        rebalance: () => this.#repair.rebalance,
         bucket: () => this.bucketReport,
         tiers: () =>
           this.#tiers
@@ -564,7 +573,7 @@ export class Services {
       everyMs: config.monitorCheckMs,
       balancer: new LeaderBalancer({
         ...{ nodeId, metadata: state, liveness, topology, clock },
-        afterMs: config.balanceAfterMs ?? BALANCE_AFTER_MS_DEFAULT,
+        afterMs: balanceAfterMs,
       }),
     });
   }

@@ -14,6 +14,7 @@ import {
   durabilityText,
   GROUP_INITIAL_DELAY_MS_DEFAULT,
   InvalidSettingError,
+  MOVE_BYTES_PER_SECOND_DEFAULT,
   type NodeConfig,
   PARTITIONS_MAX,
   REPLICATION_FACTOR_MAX,
@@ -104,6 +105,11 @@ const OWN_SETTINGS = {
     started: (config) => config.compactionBytesPerSecond ?? COMPACTION_BYTES_PER_SECOND_DEFAULT,
     ...between(1),
   },
+  "segment.move.bytes.per.second": {
+    meaning: "how many bytes of sealed segments move to a node per second; 0: none",
+    started: (config) => config.moveBytesPerSecond ?? MOVE_BYTES_PER_SECOND_DEFAULT,
+    ...between(0),
+  },
 } as const satisfies Record<string, NodeSetting>;
 
 /** All settings that can change, by their names. */
@@ -174,6 +180,12 @@ export class NodeSettings {
 
   get compactionBytesPerSecond(): number {
     return Number(this.#valueOf("log.cleaner.io.max.bytes.per.second"));
+  }
+
+  /** The rate of moves to any node. The flag is this node's. */
+  moveBytesPerSecond(node: number): number {
+    const name = "segment.move.bytes.per.second";
+    return Number(this.#changed(name, node) ?? OWN_SETTINGS[name].started(this.#config));
   }
 
   /** The settings that a new topic gets, unless its client gives others. */

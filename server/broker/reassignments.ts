@@ -2,7 +2,7 @@
  * Changes a topic's replication factor or the nodes of its partitions, and reports the progress.
  *
  * Metadata has only the target (metadata/reassignments.ts). Progress is derived from the segments, so no state has to
- * survive a failover. Assignments place new segments. Sealed segments follow only the factor.
+ * survive a failover. Sealed segments follow an assignment later, as moves. The progress leaves those out.
  *
  * @module
  */

@@ -65,14 +65,13 @@ export interface NodeConfig {
   /** After so much silence of a node, its replicas are copied to other nodes, milliseconds. */
   repairAfterMs: number;
   /**
-   * How long the nodes must have been the same before one that leads too many partitions gives some to others,
-   * milliseconds. Default: {@link BALANCE_AFTER_MS_DEFAULT}.
+   * How long the nodes must have been the same before one that leads too many partitions gives some to others, and
+   * before sealed segments move for space, milliseconds. Default: {@link BALANCE_AFTER_MS_DEFAULT}.
    */
   balanceAfterMs?: number;
-  /**
-   * How many bytes the scrub reads per second to find corruption; 0: no scrub. Default: {@link
-   * SCRUB_BYTES_PER_SECOND_DEFAULT}.
-   */
+  /** How many bytes of sealed segments move to a node per second; 0: none. Default: {@link MOVE_BYTES_PER_SECOND_DEFAULT}. */
+  moveBytesPerSecond?: number;
+  /** How many bytes the scrub reads per second to find corruption; 0: no scrub. Default: the stored bytes in 14 days. */
   scrubBytesPerSecond?: number;
   /** How many bytes compaction reads per second; 0: no compaction. Default: {@link COMPACTION_BYTES_PER_SECOND_DEFAULT}. */
   compactionBytesPerSecond?: number;
@@ -156,6 +155,15 @@ export interface NodeBounds {
   tableBytes?: number;
   lists?: ListBounds;
   bucket?: Partial<BucketBounds>;
+  rebalance?: RebalanceBounds;
+}
+
+/** When sealed segments move for space (repair/rebalancer.ts). */
+export interface RebalanceBounds {
+  /** How long the nodes must have been the same, milliseconds. Default: `balanceAfterMs`. */
+  afterMs?: number;
+  /** A smaller difference between two nodes begins no moves, bytes. */
+  imbalanceBytesMin?: number;
 }
 
 /** The times and sizes of the backup (bucket/backup.ts has their defaults). */
@@ -227,8 +235,8 @@ export const BOOTSTRAP_WAIT_LOOPBACK_MS = 500;
 export const REPAIR_AFTER_MS_DEFAULT = 60_000;
 /** Default of `balanceAfterMs`. Longer than the pause between two nodes of a rolling restart. */
 export const BALANCE_AFTER_MS_DEFAULT = 120_000;
-/** Default of `scrubBytesPerSecond`: 86 GB a day. */
-export const SCRUB_BYTES_PER_SECOND_DEFAULT = 1_000_000;
+/** Default of `moveBytesPerSecond`: 2.6 TB a day. */
+export const MOVE_BYTES_PER_SECOND_DEFAULT = 30_000_000;
 /** Default of `compactionBytesPerSecond`. A run reads what is new twice. */
 export const COMPACTION_BYTES_PER_SECOND_DEFAULT = 50_000_000;
 /** Default of `groupInitialDelayMs`. As in Kafka. */

@@ -7,8 +7,12 @@
 import type { Log, LogStore, RecordBatch } from "../../storage/mod.ts";
 import { UnavailableError } from "../common/mod.ts";
 import type { TopicInfo } from "../metadata/mod.ts";
-import type { RepairLink } from "../repair/mod.ts";
-import { isSameDigest, openSegmentLog, type SegmentTarget } from "../replication/mod.ts";
+import {
+  isSameDigest,
+  openSegmentLog,
+  type ReplicaCalls,
+  type SegmentTarget,
+} from "../replication/mod.ts";
 
 /** Other nodes copy what is new after so many bytes, so that they share the pace of the run. */
 const COPIED_BYTES = 2 * 1024 * 1024;
@@ -17,7 +21,7 @@ const COPIED_BYTES = 2 * 1024 * 1024;
 export interface NewLogParts {
   nodeId: number;
   store: LogStore;
-  link: RepairLink;
+  link: Pick<ReplicaCalls, "complete" | "digest">;
   /** Rejects if this node's disk has too little room for more. */
   mustHaveRoom: (partition: string) => Promise<void>;
 }

@@ -14,8 +14,8 @@ import {
   REQUEST_TIMEOUT_MS,
   UnavailableError,
 } from "../common/mod.ts";
-import { isFolded, segmentAt, type SegmentInfo } from "../metadata/mod.ts";
-import { METHOD, type ReplyMemory } from "../rpc/mod.ts";
+import { isFolded, segmentAt, type SegmentInfo, segmentOf } from "../metadata/mod.ts";
+import { METHOD, RemoteError, type ReplyMemory } from "../rpc/mod.ts";
 import { packValues, type StoredRecords } from "../messages/mod.ts";
 import {
   type Entries,
@@ -177,11 +177,12 @@ export async function readSegment(
   segment: HeldSegment | SegmentInfo,
   { isImpatient, ...request }: ReadRequest & Patience,
 ): Promise<PlacedEntries> {
+  const { replicas } = segment;
   try {
-    if (segment.replicas.length > 0 || !segment.stored) {
-      return await readHeld(routes, segment, request);
-    }
+    if (replicas.length > 0 || !segment.stored) return await readHeld(routes, segment, request);
   } catch (error) {
+    const moved = segment.count ? await movedSegment(routes, { request, replicas, error }) : null;
+    if (moved !== null) return await readSegment(routes, moved, { ...request, isImpatient });
     // It may have been released meanwhile.
     if (!segment.stored || routes.segments.storedLogs === undefined) throw error;
   }
@@ -196,6 +197,27 @@ export async function readSegment(
   const limits = { maxBytes, maxRecords: count };
   const { messages } = await readMessagesBefore(log, { offset, end: offset + count, limits, copy });
   return { ...messages, ...memory };
+}
+
+/**
+ * After a failed read from `replicas`: the segment, if it has other ones by now. A node deletes a replica that has moved,
+ * and may learn of the move before this node does.
+ */
+async function movedSegment(
+  routes: Routes,
+  { error, replicas, request }: {
+    request: ReadRequest;
+    replicas: readonly number[];
+    error: unknown;
+  },
+): Promise<SegmentInfo | null> {
+  // If no node has answered, the refresh would probably only delay the error.
+  if (!(error instanceof Error && error.cause instanceof RemoteError)) return null;
+  await routes.refresh("a read failed").catch(() => {});
+  const partition = routes.partitionNow(request.partition);
+  const segment = partition && segmentOf(partition, request.segment);
+  if (segment?.generation !== (request.generation ?? 0)) return null;
+  return segment.replicas.join() === replicas.join() ? null : segment;
 }
 
 async function readHeld(
@@ -239,6 +261,7 @@ async function readElsewhere(
   const rank = (id: number) => (peers.isConnected(id) ? 0 : 2) + Number(zones.isRemote(id));
   const others = segment.replicas.filter((id) => id !== nodeId).sort((a, b) => rank(a) - rank(b));
   const options = { timeoutMs: REQUEST_TIMEOUT_MS, memory };
+  let refusal: RemoteError | undefined;
   for (const holder of others) {
     try {
       const reply = await peers.call(
@@ -254,6 +277,7 @@ async function readElsewhere(
       failure = new Error(`node ${holder} has sent other messages than ${request.offset}`);
     } catch (error) {
       failure = error;
+      if (error instanceof RemoteError && errorCodeOf(error) === "unavailable") refusal = error;
     }
   }
   throw new UnavailableError(
@@ -261,6 +285,7 @@ async function readElsewhere(
       segment.replicas.join(", ")
     }, ` +
       `and can't be read now: ${(failure as Error).message}`,
+    { cause: refusal },
   );
 }
 

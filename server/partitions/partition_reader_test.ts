@@ -6,9 +6,10 @@ import { batchOf, crc32cByTables, type Log, RecordBatchBuilder } from "../../sto
 import { newDrive, open } from "../../tests/helpers/storage/mod.ts";
 import { concatBytes } from "../../world/mod.ts";
 import { SimClock } from "../../tests/sim/world/mod.ts";
-import { UnavailableError } from "../common/mod.ts";
+import { refusalOf, UnavailableError } from "../common/mod.ts";
 import { Unpacking } from "../messages/mod.ts";
 import type { Segments } from "../replication/mod.ts";
+import { RemoteError } from "../rpc/mod.ts";
 import { writeReadReply } from "./messages.ts";
 import type { SegmentInfo } from "../metadata/mod.ts";
 import type { Routes } from "./routes.ts";
@@ -68,6 +69,33 @@ Deno.test("readSegment() asks connected nodes first", async () => {
   const request = { partition: "t", segment: 7, offset: 0, count: 1, maxBytes: 100 };
   assert.equal((await readSegment(routes, segment, request)).count, 1);
   assert.deepEqual(asked, [4, 2]);
+});
+
+Deno.test("readSegment() follows a segment that has moved before this node has learned of it", async () => {
+  const stale = { number: 1, generation: 0, count: 1, replicas: [2] } as unknown as SegmentInfo;
+  const segments = [stale];
+  let isMoved = false;
+  const { code, detail, message } = refusalOf(new UnavailableError("no replica is held here"));
+  const reply = writeReadReply({ ...batchOf(new Uint8Array(3)), firstOffset: 0 }, { offset: 0 });
+  const routes = {
+    nodeId: 1,
+    windows: new SealedWindows(new ReadBuffers(new SimClock())),
+    refresh: () => Promise.resolve(segments[0] = { ...stale, replicas: [isMoved ? 3 : 2] }),
+    partitionNow: () => ({ segments }),
+    zones: NO_ZONES,
+    peers: {
+      isConnected: () => true,
+      call: (node: number) =>
+        node === 3
+          ? Promise.resolve(reply)
+          : Promise.reject(new RemoteError(code, message, detail)),
+    },
+  } as unknown as Routes;
+  const request = { partition: "t", segment: 1, offset: 0, count: 1, maxBytes: 100 };
+  const read = () => readSegment(routes, stale, request).then(({ count }) => count, () => 0);
+  assert.equal(await read(), 0);
+  isMoved = true;
+  assert.equal(await read(), 1);
 });
 
 Deno.test("PartitionReader keeps what it has read ahead until it has returned all of it", async () => {

@@ -1,8 +1,9 @@
 /**
- * Keeps sealed segments on enough healthy disks, and removes nodes. `repair_plan.ts` says what a segment needs,
- * `repair_list.ts` which segments to check, and `repair.ts` carries it out on the Raft leader's node. `scrub.ts` finds
- * corrupt frames, `erasure.ts` removes deleted messages from the disk, and `housekeeping.ts` does the regular work of
- * each node. Uses metadata, raft, replication and placement.
+ * Keeps sealed segments on enough healthy disks, moves them to better ones, and removes nodes. `repair_plan.ts` says what a
+ * segment needs, and `repair_list.ts` which segments to check. `move_plan.ts` says which segments move, and
+ * `rebalancer.ts` when. On the Raft leader's node `repair.ts` starts the steps within the limits of `node_slots.ts`, and
+ * `step_runner.ts` carries them out. `scrub.ts` finds corrupt frames, `erasure.ts` removes deleted messages from the disk,
+ * and `housekeeping.ts` does the regular work of each node. Uses metadata, raft, replication and placement.
  *
  * @module
  */
@@ -13,3 +14,4 @@ export * from "./repair.ts";
 export * from "./repair_list.ts";
 export * from "./repair_plan.ts";
 export * from "./scrub.ts";
+export * from "./step_runner.ts";

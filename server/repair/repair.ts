@@ -1,60 +1,57 @@
 /**
- * Keeps every sealed segment on as many nodes as it should be, and removes drained nodes. Runs on the Raft leader's
- * node (spec/DESIGN.md §6, "Repair"; §7, "Remove").
+ * Keeps every sealed segment on as many nodes as it should be, moves segments to better nodes, and removes drained
+ * nodes. Runs on the Raft leader's node (spec/DESIGN.md §6, "Repair"; §7, "Remove").
  *
  * @module
  */
 
-import { majorityOf, type RaftNode } from "../../raft/mod.ts";
-import { assert, type Clock, type Logger } from "../../world/mod.ts";
+import type { RebalanceReport } from "../../client/report_types.ts";
+import type { RaftNode } from "../../raft/mod.ts";
+import type { Clock, Logger, Timer } from "../../world/mod.ts";
 import {
   type BackgroundJob,
   type BackgroundJobs,
   REQUEST_TIMEOUT_MS,
   segmentSubject,
 } from "../common/mod.ts";
-import { type Change, type Metadata, segmentOf } from "../metadata/mod.ts";
+import type { Change, Metadata } from "../metadata/mod.ts";
+import type { Topology } from "../placement/mod.ts";
 import { CallTimeoutError } from "../rpc/mod.ts";
-import {
-  BUCKET,
-  type Digest,
-  isSameDigest,
-  type SegmentTarget,
-  targetOf,
-} from "../replication/mod.ts";
+import { BUCKET } from "../replication/mod.ts";
+import { NodeSlots } from "./node_slots.ts";
+import { Rebalancer, type RebalancerParts } from "./rebalancer.ts";
 import { hasSealed, RepairList } from "./repair_list.ts";
-import type { RepairStep, RepairView } from "./repair_plan.ts";
+import type { CopyStep, RepairStep, RepairView } from "./repair_plan.ts";
+import { type RepairLink, StepRunner } from "./step_runner.ts";
 
 /** How often repair looks for work, milliseconds. */
 const CHECK_MS = 1000;
-/** Segments that are repaired at the same time. It is low, so that clients aren't slowed down. */
-const REPAIRS_MAX = 2;
+/** The pause before repair goes on with a long list of segments, milliseconds. */
+const LIST_PAUSE_MS = 10;
+/** Repair steps of the whole cluster at the same time. Below 128 nodes, the limits of `node_slots.ts` come first. */
+const STEPS_MAX = 256;
 /** After a copy from the bucket has failed, other sources come first for so long, milliseconds. */
 const BUCKET_AVOIDED_MS = 60_000;
-
-/** What repair asks of all replicas, this node's own included. */
-export interface RepairLink {
-  complete: (
-    node: number,
-    target: SegmentTarget,
-    options: { from: number; end: number },
-  ) => Promise<void>;
-  digest: (node: number, target: SegmentTarget) => Promise<Digest>;
-}
+/** How long repair waits for a zone whose nodes are all silent, milliseconds. */
+export const ZONE_WAIT_MS = 3_600_000;
 
 /** What a repair is made from. */
-export interface RepairParts extends Omit<RepairView, "bucket"> {
+export interface RepairParts extends Pick<RepairView, "isLive" | "isLost"> {
   nodeId: number;
   raft: RaftNode;
   metadata: Metadata;
   link: RepairLink;
+  topology: () => Topology;
+  /** See `Liveness.silentMs`. */
+  silentMs: (node: number) => number;
+  moves: Pick<RebalancerParts, "availableNodes" | "bounds" | "everyMs" | "moveBytesPerSecond">;
   hasBucket?: boolean;
   jobs: BackgroundJobs;
   clock: Clock;
   logger: Logger;
 }
 
-/** For `METRICS`. */
+/** For `METRICS`. Moves count, too. */
 export interface RepairProgress {
   running: number;
   copied: number;
@@ -67,11 +64,16 @@ export class Repair {
   readonly #parts: RepairParts;
   /** ⛔ The way back from the bucket comes last: it may take days, and the replicas of a lost node must not wait for that. */
   readonly #lists = [new RepairList()];
+  readonly #rebalancer: Rebalancer;
+  readonly #runner: StepRunner;
+  readonly #slots = new NodeSlots();
+  /** The segments of the running steps. */
   readonly #running: Set<string> = new Set();
   /** Its subjects are segments. */
   readonly #job: BackgroundJob;
   readonly #removalJob: BackgroundJob;
-  readonly #progress: RepairProgress = { running: 0, copied: 0, dropped: 0, failed: 0 };
+  #listTimer: Timer | null = null;
+  #failed = 0;
   #bucketFailedMs = -Infinity;
   #isRemoving = false;
   #isStopped = false;
@@ -92,6 +94,9 @@ export class Repair {
       severity: "note",
     });
     if (parts.hasBucket) this.#lists.push(new RepairList({ isOfReleased: true }));
+    const shared = { ...parts, ...parts.moves, view: () => this.#view() };
+    this.#runner = new StepRunner({ ...shared, isActive: () => this.#isActive });
+    this.#rebalancer = new Rebalancer({ ...shared, onPlanned: () => this.#startSteps() });
   }
 
   start(): void {
@@ -100,8 +105,12 @@ export class Repair {
 
   stop(): void {
     this.#isStopped = true;
+    this.#listTimer?.cancel();
     this.#job.stop();
     this.#removalJob.stop();
+    this.#rebalancer.job.stop();
+    this.#rebalancer.reset();
+    this.#runner.stop();
   }
 
   /**
@@ -119,15 +128,28 @@ export class Repair {
   }
 
   get progress(): RepairProgress {
-    return { ...this.#progress, running: this.#running.size };
+    const { copied, dropped } = this.#runner.counts;
+    return { running: this.#running.size, copied, dropped, failed: this.#failed };
+  }
+
+  /** The key `rebalance` of `METRICS`. */
+  get rebalance(): RebalanceReport {
+    const { moved, moved_bytes } = this.#runner.counts;
+    return { ...this.#rebalancer.report, moved, moved_bytes };
+  }
+
+  get #isActive(): boolean {
+    return !this.#isStopped && this.#parts.raft.isLeader;
   }
 
   #check(): void {
     if (!this.#parts.raft.isLeader) {
       this.#job.retain(() => false);
+      this.#rebalancer.reset();
       return this.#removalJob.reset();
     }
-    this.#repair();
+    this.#rebalancer.check();
+    this.#startSteps();
     let failed: Set<string> | undefined;
     this.#job.retain((subject) => {
       failed ??= new Set(this.#lists.flatMap((list) => [...list.failures()].map(segmentSubject)));
@@ -136,91 +158,77 @@ export class Repair {
     if (!this.#isRemoving) this.#removeDrained();
   }
 
-  #repair(): void {
-    const { clock, hasBucket, isLive, isLost, metadata } = this.#parts;
-    const limits = { limit: REPAIRS_MAX, nowMs: clock.nowMs() };
-    const isFailing = limits.nowMs - this.#bucketFailedMs < BUCKET_AVOIDED_MS;
+  #view(): RepairView {
+    const { clock, hasBucket, isLive, isLost, topology } = this.#parts;
+    const isFailing = clock.nowMs() - this.#bucketFailedMs < BUCKET_AVOIDED_MS;
     const bucket = hasBucket ? isFailing ? "failing" : "good" : undefined;
+    return { isLive, isLost, isAwaited: (id) => this.#isAwaited(id), topology: topology(), bucket };
+  }
+
+  #isAwaited(node: number): boolean {
+    const { isLive, metadata: { state: { nodes } }, silentMs } = this.#parts;
+    const zone = nodes.get(node)?.zone;
+    return zone !== undefined && silentMs(node) < ZONE_WAIT_MS &&
+      nodes.values().every((other) => other.zone !== zone || !isLive(other.id));
+  }
+
+  /** Fills the free slots: with repairs first, then with moves. */
+  #startSteps(): void {
+    if (!this.#isActive) return;
+    const { clock, metadata } = this.#parts, slots = this.#slots, view = this.#view();
+    const isRunning = (target: Pick<RepairStep, "partition" | "segment">) =>
+      this.#running.has(segmentSubject(target));
     for (const list of this.#lists) {
-      for (const step of list.steps(metadata.state, { isLive, isLost, bucket }, limits)) {
-        if (this.#running.size < REPAIRS_MAX) this.#run(step, list);
-      }
+      const limit = STEPS_MAX - this.#running.size;
+      const limits = { limit, nowMs: clock.nowMs(), slots, isRunning };
+      for (const step of list.steps(metadata.state, view, limits)) this.#repair(step, list);
     }
-  }
-
-  async #run(step: RepairStep, list: RepairList): Promise<void> {
-    const name = segmentSubject(step);
-    if (this.#running.has(name)) return;
-    this.#running.add(name);
-    let isDone = false;
-    try {
-      await this.#job.track(step.kind === "copy" ? this.#copy(step) : this.#drop(step), name);
-      isDone = true;
-      list.done(step);
-    } catch (error) {
-      const isSlow = error instanceof CallTimeoutError;
-      list.failed(step, { nowMs: this.#parts.clock.nowMs(), isSlow });
-      if (step.kind === "copy" && step.from === BUCKET) {
-        this.#bucketFailedMs = this.#parts.clock.nowMs();
-      }
-      this.#progress.failed++;
-    } finally {
-      this.#running.delete(name);
-    }
-    // Start the next repair at once. Otherwise it would take minutes to remove a node with a thousand small segments.
-    // A failed repair waits for the next check.
-    if (isDone && !this.#isStopped && this.#parts.raft.isLeader) this.#repair();
-  }
-
-  /** Copies a segment to another node, and compares both replicas. Registers the copy only if they are equal. */
-  async #copy(step: RepairStep & { kind: "copy" }): Promise<void> {
-    const { link, logger, metadata } = this.#parts;
-    const { end, expectedChanges, target } = this.#sealed(step);
-    await link.complete(step.node, target, { from: step.from, end });
-    const [original, copy] = await Promise.all([
-      link.digest(step.from, target),
-      link.digest(step.node, target),
-    ]);
-    if (original.length !== end || !isSameDigest(original, copy)) {
-      throw new Error(
-        `the copy on node ${step.node} (${
-          describe(copy)
-        }) differs from that on node ${step.from} (${
-          describe(original)
-        }), which should have ${end} records`,
-      );
-    }
-    const command = { kind: "addReplica" as const, ...target, node: step.node, expectedChanges };
-    await metadata.propose(command, { timeoutMs: REQUEST_TIMEOUT_MS });
-    this.#progress.copied++;
-    logger.log("info", "segment copied", {
-      ...target,
-      from: step.from === BUCKET ? "bucket" : step.from,
-      to: step.node,
+    for (const step of this.#rebalancer.take(slots, isRunning)) this.#move(step);
+    if (!this.#lists.some(({ hasUnchecked }) => hasUnchecked)) return;
+    this.#listTimer ??= clock.after(LIST_PAUSE_MS, () => {
+      this.#listTimer = null;
+      this.#startSteps();
     });
   }
 
-  /**
-   * ⛔ Drops a replica only when a majority of all others, and at least one, have the segment whole. Their answers may
-   * be outdated when the drop is committed, since this node may have been paused, or may no longer lead Raft. But
-   * `expectedChanges` makes sure that no other repair was committed in between: another Raft leader may have relied on
-   * the very replica that this one drops (spec/DECISIONS.md, 28).
-   */
-  async #drop(step: RepairStep & { kind: "drop" }): Promise<void> {
-    const { link, metadata } = this.#parts;
-    const { end, expectedChanges, target } = this.#sealed(step);
-    const digests = await Promise.allSettled(step.keepers.map((node) => link.digest(node, target)));
-    const whole = digests.flatMap((digest) => digest.status === "fulfilled" ? [digest.value] : [])
-      .filter((digest) => digest.length === end);
-    if (
-      whole.length < majorityOf(step.keepers.length) ||
-      !whole.every((d) => isSameDigest(d, whole[0]!))
-    ) {
-      throw new Error(`only ${whole.length} of nodes ${step.keepers.join(", ")} hold it whole`);
+  async #repair(step: RepairStep, list: RepairList): Promise<void> {
+    try {
+      await this.#run(step, { job: this.#job, subject: segmentSubject(step) });
+    } catch (error) {
+      // A failed repair waits for the next check.
+      const isSlow = error instanceof CallTimeoutError;
+      return list.failed(step, { nowMs: this.#parts.clock.nowMs(), isSlow });
     }
-    const command = { kind: "dropReplica" as const, ...target, node: step.node, expectedChanges };
-    await metadata.propose(command, { timeoutMs: REQUEST_TIMEOUT_MS });
-    this.#progress.dropped++;
+    list.done(step);
+    // Start the next repair at once. Otherwise it would take minutes to remove a node with a thousand small segments.
+    this.#startSteps();
+  }
+
+  async #move(step: CopyStep): Promise<void> {
+    const tracking = { job: this.#rebalancer.job, subject: `node ${step.node}` };
+    const isDone = await this.#run(step, tracking).then(() => true, () => false);
+    this.#rebalancer.ended(step, { isDone });
+    if (isDone) this.#startSteps();
+  }
+
+  /** Runs a step that occupies its slots, and releases them. */
+  async #run(
+    step: RepairStep,
+    { job, subject }: { job: BackgroundJob; subject: string },
+  ): Promise<void> {
+    this.#running.add(segmentSubject(step));
+    try {
+      await job.track(this.#runner.run(step, () => job.progressed()), subject);
+    } catch (error) {
+      if (step.kind !== "drop" && step.from === BUCKET) {
+        this.#bucketFailedMs = this.#parts.clock.nowMs();
+      }
+      this.#failed++;
+      throw error;
+    } finally {
+      this.#running.delete(segmentSubject(step));
+      this.#slots.release(step);
+    }
   }
 
   /** A drained node without replicas first loses its vote, then leaves metadata, then Raft's configuration. */
@@ -230,7 +238,7 @@ export class Repair {
     await job.run(() => this.#removeUnregistered());
     job.retain((subject) => [...metadata.state.draining].some((id) => subject === `node ${id}`));
     for (const id of metadata.state.draining) {
-      if (holdsAnything(metadata, id)) continue;
+      if (await this.#holdsAnything(id)) continue;
       // If one node can't be removed before another one is gone, it must not block that one.
       await job.run(() => this.#removeOne(id), `node ${id}`);
     }
@@ -289,26 +297,13 @@ export class Repair {
     }
   }
 
-  /** ⛔ From the same state as the step. So read this before any other node is asked. */
-  #sealed(step: RepairStep): { end: number; expectedChanges: number; target: SegmentTarget } {
-    const partition = this.#parts.metadata.state.partitions.get(step.partition)!;
-    const segment = segmentOf(partition, step.segment);
-    const end = segment?.length ?? null;
-    assert(end !== null, "only sealed segments are repaired");
-    const target = targetOf(step.partition, segment!);
-    return { end, expectedChanges: segment!.replicaChanges, target };
+  /** Looks at the partitions in turns with other work. `removeNode` checks it again. */
+  async #holdsAnything(id: number): Promise<boolean> {
+    const { clock, metadata } = this.#parts;
+    let isFound = false;
+    await clock.turns.forEach(metadata.state.partitions.values(), ({ segments }) => {
+      isFound ||= segments.some(({ replicas }) => replicas.includes(id));
+    });
+    return isFound;
   }
-}
-
-function holdsAnything(metadata: Metadata, id: number): boolean {
-  for (const partition of metadata.state.partitions.values()) {
-    if (partition.segments.some((segment) => segment.replicas.includes(id))) return true;
-  }
-  return false;
-}
-
-function describe(digest: Digest): string {
-  return `${digest.length} records, ${digest.entries} entries, checksum ${
-    digest.checksum.toString(16)
-  }`;
 }

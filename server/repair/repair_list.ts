@@ -7,15 +7,22 @@
 
 import {
   type Change,
+  indexFrom,
   isReleased,
   type MetadataState,
   type PartitionInfo,
   segmentOf,
 } from "../metadata/mod.ts";
+import { NodeSlots } from "./node_slots.ts";
 import { type RepairStep, type RepairView, stepFor, wantedReplicas } from "./repair_plan.ts";
 
 /** Segments that are checked at a time. The rest waits for the next check, so that clients needn't wait. */
 const LOOKS_MAX = 2000;
+/**
+ * How many steps that wait for busy nodes are passed at a time: in one partition, and in all. The segments of a partition
+ * mostly have the same nodes, so other partitions are more likely to have work for idle ones.
+ */
+const BLOCKED_MAX = { inPartition: 16, inAll: 128 } as const;
 /**
  * How long to wait before a failed step is tried again, milliseconds. It doubles from the first value to the second. A
  * change of the nodes ends the wait.
@@ -38,6 +45,18 @@ interface Failure {
   attempts: number;
   delayMs: number;
   notBeforeMs: number;
+  /** See `StepSubject.resumesAt`. */
+  resumesAt: number | undefined;
+}
+
+/** What {@link RepairList.steps} may return. */
+interface StepLimits {
+  limit: number;
+  nowMs: number;
+  /** The returned steps occupy these. Default: all nodes are idle. */
+  slots?: NodeSlots;
+  /** Whether a step for the segment is under way. Default: none is. */
+  isRunning?: (target: Target) => boolean;
 }
 
 /** The segment of a step. */
@@ -50,6 +69,7 @@ export class RepairList {
   /** The state of the nodes when the list was last used. */
   #nodes = "";
   readonly #isOfReleased: boolean;
+  #hasUnchecked = false;
 
   /** @param options `isOfReleased`: it has only the segments that are on no disk, and otherwise none of them. */
   constructor({ isOfReleased = false }: { isOfReleased?: boolean } = {}) {
@@ -72,14 +92,15 @@ export class RepairList {
    * it has copied stays, and the same step continues.
    */
   failed(
-    { partition, segment }: Target,
+    { node, partition, segment }: RepairStep,
     { nowMs, isSlow }: { nowMs: number; isSlow: boolean },
   ): void {
     const suspects = this.#suspect(partition);
     const last = suspects.failures.get(segment) ?? { attempts: 0, delayMs: RETRY_MS_MIN / 2 };
     const delayMs = Math.min(2 * last.delayMs, RETRY_MS_MAX);
     const attempts = last.attempts + (isSlow ? 0 : 1);
-    suspects.failures.set(segment, { attempts, delayMs, notBeforeMs: nowMs + delayMs });
+    const resumesAt = isSlow ? node : undefined;
+    suspects.failures.set(segment, { attempts, delayMs, notBeforeMs: nowMs + delayMs, resumesAt });
     // Move it to the end of both orders. Otherwise failed steps could block all others forever, if there are as many
     // as are checked at a time.
     suspects.single.delete(segment);
@@ -100,53 +121,77 @@ export class RepairList {
     }
   }
 
+  /** Whether {@link steps} has last stopped among segments that need nothing. Then the next call needn't wait. */
+  get hasUnchecked(): boolean {
+    return this.#hasUnchecked;
+  }
+
   /**
-   * The next steps, at most `limit`. A step is returned until `state` shows that it is done. A failed one is returned
-   * only after its delay, and only if there are too few others.
+   * The next steps whose nodes have free slots, at most `limit`. A step is returned until `state` shows that it is done.
+   * A failed one is returned only after its delay, and only if the others leave its slots free.
    */
-  steps(
-    state: MetadataState,
-    view: RepairView,
-    { limit, nowMs }: { limit: number; nowMs: number },
-  ): RepairStep[] {
+  steps(state: MetadataState, view: RepairView, limits: StepLimits): RepairStep[] {
+    const { isRunning, limit, nowMs, slots = new NodeSlots() } = limits;
     view = remembered(view);
     this.#maybeSuspectAll(state, view);
-    const steps: RepairStep[] = [];
-    const retries: RepairStep[] = [];
-    let looks = 0;
+    const steps: RepairStep[] = [], retries: RepairStep[] = [];
+    const admit = (step: RepairStep) => {
+      if (steps.length >= limit || !slots.admits(step)) return false;
+      slots.occupy(step);
+      steps.push(step);
+      return true;
+    };
+    let looks = 0, needless = 0, blocked = 0;
+    const isOver = () => steps.length >= limit || looks > LOOKS_MAX || blocked > BLOCKED_MAX.inAll;
+    const waiting: [string, Suspects][] = [];
     const wantedByFactor = new Map<number, number>();
     for (const [name, suspects] of this.#partitions) {
+      if (isOver()) break;
       const partition = state.partitions.get(name);
       const factor = partition?.topic.replicationFactor ?? 0;
       const wanted = wantedByFactor.get(factor) ??
         (partition ? wantedReplicas(state, partition, view) : 0);
       wantedByFactor.set(factor, wanted);
+      const blockedBefore = blocked;
       for (const number of partition ? numbersOf(partition, suspects) : []) {
+        suspects.single.add(number);
+        if (isRunning?.({ partition: name, segment: number })) continue;
         const segment = segmentOf(partition!, number);
         const failure = suspects.failures.get(number);
-        const attempt = failure?.attempts ?? 0;
+        const { attempts: attempt = 0, resumesAt } = failure ?? {};
+        const subject = { partition: partition!, segment, wanted, attempt, resumesAt, slots };
         const step = segment && isReleased(segment) === this.#isOfReleased
-          ? stepFor(state, { partition: partition!, segment, wanted, attempt }, view)
+          ? stepFor(state, subject, view)
           : null;
+        looks++;
         if (step === null) {
+          needless++;
           suspects.single.delete(number);
           suspects.failures.delete(number);
-        } else {
-          suspects.single.add(number);
-          if (failure === undefined) steps.push(step);
-          else if (failure.notBeforeMs <= nowMs && retries.length < limit) retries.push(step);
-        }
-        if (steps.length >= limit) return steps;
-        if (++looks > LOOKS_MAX) return [...steps, ...retries].slice(0, limit);
+        } else if (failure === undefined) {
+          if (!admit(step)) blocked++;
+        } else if (failure.notBeforeMs <= nowMs) retries.push(step);
+        if (isOver() || blocked - blockedBefore >= BLOCKED_MAX.inPartition) break;
       }
-      if (!partition || suspects.single.size === 0) this.#partitions.delete(name);
+      const isDone = suspects.single.size === 0 && suspects.from === Infinity;
+      if (!partition || isDone) this.#partitions.delete(name);
+      else if (blocked > blockedBefore) waiting.push([name, suspects]);
     }
-    return [...steps, ...retries].slice(0, limit);
+    // The next call begins with other partitions.
+    for (const [name, suspects] of waiting) {
+      this.#partitions.delete(name);
+      this.#partitions.set(name, suspects);
+    }
+    for (const step of retries) admit(step);
+    this.#hasUnchecked = looks > LOOKS_MAX && 2 * needless > looks;
+    return steps;
   }
 
   #maybeSuspectAll(state: MetadataState, view: RepairView): void {
     const nodes = [...state.nodes.keys()].map((id) =>
-      `${id} ${view.isLive(id)} ${view.isLost(id)} ${state.draining.has(id)}`
+      `${id} ${view.isLive(id)} ${view.isLost(id)} ${view.isAwaited?.(id)} ${
+        state.draining.has(id)
+      }`
     ).join();
     if (nodes === this.#nodes && !this.#isAll) return;
     this.#nodes = nodes;
@@ -184,7 +229,8 @@ function remembered(view: RepairView): RepairView {
     };
   };
   return {
-    bucket: view.bucket,
+    ...view,
+    isAwaited: once((node) => view.isAwaited?.(node) ?? false),
     isLive: once((node) => view.isLive(node)),
     isLost: once((node) => view.isLost(node)),
   };
@@ -194,8 +240,10 @@ function remembered(view: RepairView): RepairView {
 function* numbersOf(partition: PartitionInfo, suspects: Suspects): Iterable<number> {
   const single = new Set(suspects.single);
   yield* single;
-  for (const { count, number } of partition.segments) {
-    if (number < suspects.from || count === null) continue;
+  const { segments } = partition;
+  for (let index = indexFrom(partition, suspects.from); index < segments.length; index++) {
+    const { count, number } = segments[index]!;
+    if (count === null) continue;
     // Count it before the caller checks it. If the caller stops there, the next call begins after it.
     suspects.from = number + 1;
     if (!single.has(number)) yield number;

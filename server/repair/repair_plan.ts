@@ -11,7 +11,12 @@ import {
   type PartitionInfo,
   type SegmentInfo,
 } from "../metadata/mod.ts";
+import type { Topology } from "../placement/mod.ts";
 import { BUCKET } from "../replication/mod.ts";
+import { type NodeSlots, SLOTS_PER_NODE } from "./node_slots.ts";
+
+/** A segment with so many live replicas waits for a silent zone. */
+const WAITING_REPLICAS_MIN = 2;
 
 /** What the plan needs to know besides metadata. */
 export interface RepairView {
@@ -19,15 +24,55 @@ export interface RepairView {
   isLive: (node: number) => boolean;
   /** The node has been silent for so long that others replace it. */
   isLost: (node: number) => boolean;
+  /** The node's whole zone is silent, and is expected back. Default: no node's is. */
+  isAwaited?: ((node: number) => boolean) | undefined;
+  topology: Topology;
   /** `failing`: a copy from it has just failed. Default: there is none. */
   bucket?: "good" | "failing" | undefined;
 }
 
+/** Copies a segment to `node`. A `move` does that at a limited rate, for a segment that has all its replicas. */
+export interface CopyStep {
+  kind: "copy" | "move";
+  partition: string;
+  segment: number;
+  node: number;
+  /** The source: a node, or {@link BUCKET}. */
+  from: number;
+  /** Of a move: the node whose replica is dropped afterwards. */
+  replaces?: number;
+}
+
+/** Drops the replica on `node`, but only if enough of `keepers` have the segment whole. */
+export interface DropStep {
+  kind: "drop";
+  partition: string;
+  segment: number;
+  node: number;
+  /** All other replicas. */
+  keepers: number[];
+  /** The node is neither lost nor drained. Then all keepers must have the segment whole, otherwise a majority. */
+  isSurplus?: true;
+}
+
 /** One thing to do for one segment. */
-export type RepairStep =
-  | { kind: "copy"; partition: string; segment: number; node: number; from: number }
-  /** Drop the replica on `node`, but only if a majority of `keepers` (all other replicas) have the segment whole. */
-  | { kind: "drop"; partition: string; segment: number; node: number; keepers: number[] };
+export type RepairStep = CopyStep | DropStep;
+
+/** The segment that a step is planned for. */
+export interface StepSubject {
+  partition: PartitionInfo;
+  segment: SegmentInfo | undefined;
+  /** See {@link wantedReplicas}. */
+  wanted: number;
+  /** How often the step has failed. */
+  attempt?: number;
+  /** The target of an attempt that has timed out. It has a part of the copy. */
+  resumesAt?: number | undefined;
+  /** The replica to drop if there is one too many, and this one is as good as any. */
+  replaces?: number | undefined;
+  /** Among equally good nodes, those with a free slot come first. */
+  slots?: NodeSlots | undefined;
+}
 
 /** How many replicas a segment of the partition should have with the present nodes. */
 export function wantedReplicas(
@@ -67,21 +112,15 @@ export function underReplication(
 }
 
 /**
- * What a segment needs next. Nothing while it isn't sealed. `wanted`: see {@link wantedReplicas}. `attempt`: how often
- * that has failed. Each new attempt copies from another node, and after all of them to another node. So one incomplete
- * replica, or one full disk, doesn't block the repair.
+ * What a segment needs next. Nothing while it isn't sealed. Each new attempt copies from another node, and after all of
+ * them to another node. So one incomplete replica, or one full disk, doesn't block the repair.
  */
 export function stepFor(
   state: MetadataState,
-  subject: {
-    partition: PartitionInfo;
-    segment: SegmentInfo | undefined;
-    wanted: number;
-    attempt?: number;
-  },
+  subject: StepSubject,
   view: RepairView,
 ): RepairStep | null {
-  const { attempt = 0, partition, segment, wanted } = subject;
+  const { attempt = 0, partition, segment, slots, wanted } = subject;
   if (segment === undefined || segment.count === null) return null;
   // Mostly nothing is to be done. After a failover that is so for thousands of segments.
   const isKept = (id: number) => state.nodes.has(id) && !state.draining.has(id) && !view.isLost(id);
@@ -90,46 +129,80 @@ export function stepFor(
   if (isReleased(segment) && localRetentionOf(partition.topic) !== null) return null;
   const target = { partition: partition.name, segment: segment.number };
   const keepers = remainingReplicas(state, segment, view);
-  if (keepers.length < wanted) {
-    const sources = segment.replicas.filter(view.isLive);
-    if (segment.stored !== null && view.bucket !== undefined) sources.push(BUCKET);
-    const round = Math.floor(attempt / Math.max(1, sources.length));
-    const node = candidateFor(state, { segment, round }, view);
-    if (node === undefined || sources.length === 0) return null;
-    // Traffic between zones costs money, and that with a bucket in the same region doesn't.
-    const zoneOf = (id: number) => state.nodes.get(id)?.zone;
-    // ⛔ While it is down, each of thousands of segments would wait for it first, before any is tried at another node.
-    const bucketCost = view.bucket === "good" ? 1 : 3;
-    const costOf = (id: number) => id === BUCKET ? bucketCost : zoneOf(id) === zoneOf(node) ? 0 : 2;
-    const from = sources.sort((a, b) => costOf(a) - costOf(b))[attempt % sources.length]!;
-    return { kind: "copy", ...target, node, from };
+  const awaited = awaitedReplicas(state, { segment, keepers }, view);
+  if (keepers.length + awaited.length < wanted) {
+    const round = Math.floor(attempt / Math.max(1, allSourcesOf(segment, view).length));
+    const staying = [...keepers, ...awaited];
+    const node = targetFor(state, { ...subject, segment, staying, round }, view);
+    if (node === undefined) return null;
+    const from = sourceFor(state, { segment, node, attempt, slots }, view);
+    return from === undefined ? null : { kind: "copy", ...target, node, from };
   }
-  const node = replicaToDrop(state, { partition, segment, keepers }, view);
+  const gone = goneReplica(state, { partition, segment, keepers }, view);
+  const node = gone ?? surplusReplica({ ...subject, segment, keepers }, view);
   if (node === undefined) return null;
   // ⛔ Including the silent ones: a node that was paused takes all others for lost, and doesn't know that it was
   // paused.
-  return { kind: "drop", ...target, node, keepers: segment.replicas.filter((id) => id !== node) };
+  const others = segment.replicas.filter((id) => id !== node);
+  const drop = { kind: "drop" as const, ...target, node, keepers: others };
+  return gone === undefined ? { ...drop, isSurplus: true } : drop;
 }
 
-/** The node whose replica isn't needed. */
-function replicaToDrop(
+/**
+ * The lost replicas that aren't replaced yet, since their whole zone is silent. Zones mostly return, and meanwhile each
+ * other disk would get half as much again. ⛔ V5. A segment with a single live replica never waits.
+ */
+function awaitedReplicas(
+  state: MetadataState,
+  { keepers, segment }: { segment: SegmentInfo; keepers: readonly number[] },
+  { isAwaited, isLive, isLost }: RepairView,
+): number[] {
+  if (keepers.filter(isLive).length < WAITING_REPLICAS_MIN) return [];
+  return segment.replicas.filter((id) => isLost(id) && isAwaited?.(id) && !isLeaving(state, id));
+}
+
+/** A removed node may still be in a replica set that was chosen by a leader which hadn't heard of the removal. */
+function isLeaving(state: MetadataState, node: number): boolean {
+  return state.draining.has(node) || !state.nodes.has(node);
+}
+
+/** A lost or drained node whose replica isn't needed. */
+function goneReplica(
   state: MetadataState,
   subject: { partition: PartitionInfo; segment: SegmentInfo; keepers: readonly number[] },
   view: Pick<RepairView, "isLost">,
 ): number | undefined {
   const { keepers, segment, partition: { topic: { replicationFactor } } } = subject;
-  // A removed node may still be in a replica set that was chosen by a leader which hadn't heard of the removal.
-  const isLeaving = (id: number) => state.draining.has(id) || !state.nodes.has(id);
   // ⛔ Drop a lost replica only after others have replaced it. Until then it may return with all its records.
   if (keepers.length >= replicationFactor) {
-    const lost = segment.replicas.find((id) => view.isLost(id) && !isLeaving(id));
+    const lost = segment.replicas.find((id) => view.isLost(id) && !isLeaving(state, id));
     if (lost !== undefined) return lost;
   }
-  // There are too many when a lost node returns after others have replaced it.
-  const surplus = keepers.length > replicationFactor ? keepers.at(-1) : undefined;
   // Drop lost ones first. They don't answer, but a majority of the remaining replicas must.
-  return segment.replicas.find((id) => isLeaving(id) && view.isLost(id)) ??
-    segment.replicas.find(isLeaving) ?? surplus;
+  const leaving = segment.replicas.filter((id) => isLeaving(state, id));
+  return leaving.find(view.isLost) ?? leaving[0];
+}
+
+/**
+ * A healthy replica that isn't needed: after a move, after a lost node has returned, or after the replication factor was
+ * lowered. ⛔ V4. No other choice would leave the segment in more zones or on more machines.
+ */
+function surplusReplica(
+  subject: StepSubject & { segment: SegmentInfo; keepers: readonly number[] },
+  { isLive, topology }: RepairView,
+): number | undefined {
+  const { keepers, partition: { assigned, name, topic }, replaces, segment } = subject;
+  if (keepers.length <= topic.replicationFactor || !keepers.every(isLive)) return undefined;
+  const worst = topology.surplus({ partition: name, segment: segment.number }, keepers)!;
+  const best = keepers.filter((id) => id !== worst);
+  const preferred = [
+    ...keepers.filter((id) => id === replaces),
+    ...keepers.filter((id) => assigned !== undefined && !assigned.includes(id)),
+  ];
+  return preferred.find((from) =>
+    from === worst || topology.keepsSpread(best, { from, to: worst })
+  ) ??
+    worst;
 }
 
 function remainingReplicas(
@@ -143,19 +216,53 @@ function remainingReplicas(
 }
 
 /**
- * A live node without a replica, at first one in a zone without any. Which one depends on the segment, so that copies
- * spread over the nodes.
+ * A live node without a replica, by the placement's order. Only the replicas that stay count for that. If the first
+ * node is busy, the next equally good one with a free slot takes the copy, so that all nodes work.
  */
-function candidateFor(
+function targetFor(
   state: MetadataState,
-  { segment, round }: { segment: SegmentInfo; round: number },
+  subject: StepSubject & { segment: SegmentInfo; staying: readonly number[]; round: number },
+  { isLive, topology }: RepairView,
+): number | undefined {
+  const { partition: { assigned, name }, resumesAt, round, segment, slots, staying } = subject;
+  const candidates = [...state.nodes.keys()].filter((id) =>
+    isLive(id) && !state.draining.has(id) && !segment.replicas.includes(id)
+  );
+  if (resumesAt !== undefined && candidates.includes(resumesAt)) return resumesAt;
+  const isAssigned = (id: number) => assigned?.includes(id) === true;
+  const key = { partition: name, segment: segment.number };
+  const ordered = topology.targets(key, { staying, candidates })
+    .sort((a, b) => Number(isAssigned(b)) - Number(isAssigned(a)));
+  const first = ordered[round % Math.max(1, ordered.length)];
+  if (first === undefined || slots === undefined || round > 0) return first;
+  return ordered.find((to) =>
+    slots.taking(to) < SLOTS_PER_NODE && isAssigned(to) === isAssigned(first) &&
+    topology.isLowOnSpace(to) === topology.isLowOnSpace(first) &&
+    topology.keepsSpread([...staying, first], { from: first, to })
+  ) ?? first;
+}
+
+/** The source for a copy to `node`: the cheapest and least busy one, and another one for each further attempt. */
+export function sourceFor(
+  state: MetadataState,
+  subject: { segment: SegmentInfo; node: number; attempt: number; slots?: NodeSlots | undefined },
   view: RepairView,
 ): number | undefined {
-  const candidates = [...state.nodes.keys()].filter((id) =>
-    view.isLive(id) && !state.draining.has(id) && !segment.replicas.includes(id)
-  );
-  const zones = new Set(segment.replicas.map((id) => state.nodes.get(id)?.zone));
-  const inOtherZones = candidates.filter((id) => !zones.has(state.nodes.get(id)!.zone));
-  const preferred = round < inOtherZones.length ? inOtherZones : candidates;
-  return preferred[(segment.number + round) % Math.max(1, preferred.length)];
+  const { attempt, node, segment, slots } = subject;
+  // Traffic between zones costs money, and that with a bucket in the same region doesn't.
+  const zoneOf = (id: number) => state.nodes.get(id)?.zone;
+  // ⛔ While it is down, each of thousands of segments would wait for it first, before any is tried at another node.
+  const bucketCost = view.bucket === "good" ? 1 : 3;
+  const costOf = (id: number) => id === BUCKET ? bucketCost : zoneOf(id) === zoneOf(node) ? 0 : 2;
+  // Retries need a fixed order, so that each source has its turn.
+  const loadOf = (id: number) => attempt === 0 ? slots?.giving(id) ?? 0 : 0;
+  const sources = allSourcesOf(segment, view)
+    .sort((a, b) => costOf(a) - costOf(b) || loadOf(a) - loadOf(b));
+  return sources[attempt % Math.max(1, sources.length)];
+}
+
+function allSourcesOf(segment: SegmentInfo, view: RepairView): number[] {
+  const sources = segment.replicas.filter(view.isLive);
+  if (segment.stored !== null && view.bucket !== undefined) sources.push(BUCKET);
+  return sources;
 }

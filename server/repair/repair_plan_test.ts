@@ -2,6 +2,8 @@ import assert from "node:assert/strict";
 import fc from "fast-check";
 import type { MetadataState } from "../metadata/mod.ts";
 import { BUCKET } from "../replication/mod.ts";
+import { Topology } from "../placement/mod.ts";
+import { NodeSlots } from "./node_slots.ts";
 import { RepairList } from "./repair_list.ts";
 import { type RepairView, stepFor, underReplication, wantedReplicas } from "./repair_plan.ts";
 import {
@@ -30,9 +32,11 @@ function stateWith(
   ]);
 }
 
-function viewOf(options: { dead?: number[]; lost?: number[] }): RepairView {
-  const { dead = [], lost = [] } = options;
+/** `zones`: a letter for each node. */
+function viewOf(options: { dead?: number[]; lost?: number[]; zones?: string }): RepairView {
+  const { dead = [], lost = [], zones = "" } = options;
   return {
+    topology: new Topology([...zones].map((zone, i) => ({ id: i + 1, zone }))),
     isLive: (id) => !dead.includes(id) && !lost.includes(id),
     isLost: (id) => lost.includes(id),
   };
@@ -266,4 +270,53 @@ Deno.test("RepairList.steps() copies from another node after a failure, and late
   const slow = next(true);
   assert.deepEqual([next(true), next(false)], [slow, slow], "the same step continues");
   assert.notEqual(next(false), slow);
+});
+
+Deno.test("stepFor() replaces a lost replica in its own zone, also if another node is idle", () => {
+  const state = stateWith({ nodes: 6, replicas: [1, 2, 3], factor: 3 });
+  const partition = state.partitions.get("t")!, [segment] = partition.segments;
+  const view = viewOf({ lost: [3], zones: "abcabc" }), slots = new NodeSlots();
+  for (let copies = 0; copies < 3; copies++) {
+    const step = stepFor(state, { partition, segment, wanted: 3, slots }, view)!;
+    assert.deepEqual([step.node, slots.admits(step)], [6, copies < 2]);
+    slots.occupy(step);
+  }
+});
+
+Deno.test("stepFor() never drops a surplus replica that is the only one in its zone", () => {
+  const state = stateWith({ nodes: 4, replicas: [1, 2, 3, 4], factor: 3 });
+  const partition = state.partitions.get("t")!, [segment] = partition.segments;
+  const dropped = (replaces: number) =>
+    stepFor(state, { partition, segment, wanted: 3, replaces }, viewOf({ zones: "aabc" }))!.node;
+  assert.deepEqual([dropped(1), dropped(2)], [1, 2]);
+  assert.ok(dropped(3) <= 2 && dropped(4) <= 2);
+  assert.deepEqual(repairPlan(state, viewOf({ dead: [3] }), 9), [], "all others must answer");
+});
+
+Deno.test("RepairList.steps() keeps all nodes busy, with two copies in and two out at most", () => {
+  const nodes = Array.from({ length: 13 }, (_, i) => i + 1);
+  // The first partition's segments would fill the list, and all have the same two sources.
+  const partitions = nodes.slice(0, 12).map((id) => ({
+    leader: id,
+    replicas: [id, 1 + id % 12, 13],
+  }));
+  const state = stateAfter([
+    ...nodes.map((id) => registration(id)),
+    creation([1, 2, 3], { partitions }),
+  ]);
+  for (const { index, name } of [...state.partitions.values()]) {
+    const { leader, replicas } = partitions[index]!;
+    const next = { expectedNodeEpoch: `r${leader}`, nextLeader: leader, nextReplicas: replicas };
+    for (let segment = 1; segment <= (index === 0 ? 3000 : 8); segment++) {
+      assert.ok(state.apply(sealing(segment, 1, { partition: name, ...next }), []).ok);
+    }
+  }
+  const slots = new NodeSlots();
+  const steps = new RepairList().steps(state, viewOf({ lost: [13] }), {
+    limit: 99,
+    nowMs: 0,
+    slots,
+  });
+  assert.ok(steps.length >= 22, `${steps.length} of 24`);
+  for (const id of nodes) assert.ok(slots.taking(id) <= 2 && slots.giving(id) <= 2);
 });

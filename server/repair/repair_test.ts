@@ -4,10 +4,18 @@ import { silentJobs } from "../../tests/helpers/silent_jobs.ts";
 import { type Logger, silentLogger } from "../../world/mod.ts";
 import { SimClock } from "../../tests/sim/world/mod.ts";
 import { BackgroundJobs, RefusedError } from "../common/mod.ts";
-import { type Command, type Metadata, MetadataState } from "../metadata/mod.ts";
+import { type Change, type Command, type Metadata, MetadataState } from "../metadata/mod.ts";
 import type { Digest } from "../replication/mod.ts";
-import { Repair, type RepairLink } from "./repair.ts";
-import { creation, registration, sealing, stateAfter } from "../../tests/helpers/metadata/mod.ts";
+import { Topology } from "../placement/mod.ts";
+import { Repair, type RepairParts, ZONE_WAIT_MS } from "./repair.ts";
+import type { RepairLink } from "./step_runner.ts";
+import {
+  creation,
+  registration,
+  repairing,
+  sealing,
+  stateAfter,
+} from "../../tests/helpers/metadata/mod.ts";
 
 const LENGTH = 5;
 const WHOLE: Digest = { length: LENGTH, entries: LENGTH, checksum: 7 };
@@ -24,13 +32,37 @@ function fourHolders(): MetadataState {
   ]);
 }
 
+/** What most tests leave as it is. No node takes moves. */
+function usualParts(state: MetadataState): Pick<RepairParts, "moves" | "silentMs" | "topology"> {
+  return {
+    topology: () => new Topology(state.nodes.values()),
+    silentMs: () => 0,
+    moves: {
+      availableNodes: () => [...state.nodes.keys()],
+      moveBytesPerSecond: () => 0,
+      everyMs: 1000,
+      bounds: { afterMs: 0 },
+    },
+  };
+}
+
 /** The repair of a node that believes to lead Raft, and sees the other nodes like this. */
 function repairAt(
   clock: SimClock,
   state: MetadataState,
-  parts: { lost: number[]; digest: RepairLink["digest"]; logger?: Logger },
+  parts: Partial<RepairLink> & {
+    lost: number[];
+    logger?: Logger;
+    moveBytesPerSecond?: () => number;
+    /** Called before a command is applied. */
+    onPropose?: (command: Command) => void;
+  },
 ): Repair {
+  const usual = usualParts(state);
+  const { moveBytesPerSecond = usual.moves.moveBytesPerSecond } = parts;
   const repair = new Repair({
+    ...usual,
+    moves: { ...usual.moves, moveBytesPerSecond },
     jobs: new BackgroundJobs({ clock, logger: parts.logger ?? silentLogger }),
     nodeId: 1,
     raft: {
@@ -40,30 +72,52 @@ function repairAt(
     metadata: {
       state,
       propose: (command: Command) => {
-        const outcome = state.apply(command, []);
+        parts.onPropose?.(command);
+        const changes: Change[] = [];
+        const outcome = state.apply(command, changes);
+        for (const change of changes) repair.changed(change);
         return outcome.ok ? Promise.resolve() : Promise.reject(new RefusedError(outcome.reason));
       },
     } as unknown as Metadata,
-    link: { complete: () => Promise.reject(new Error("nothing is to be copied")), ...parts },
+    link: {
+      copySlice: parts.copySlice ?? (() => Promise.reject(new Error("nothing is to be copied"))),
+      digest: parts.digest ?? (() => Promise.resolve(WHOLE)),
+    },
     clock,
     logger: parts.logger ?? silentLogger,
     isLive: (node) => !parts.lost.includes(node),
     isLost: (node) => parts.lost.includes(node),
+    silentMs: (node) => parts.lost.includes(node) ? clock.nowMs() : 0,
   });
   repair.start();
   return repair;
 }
+
+const copyAll: RepairLink["copySlice"] = () => Promise.resolve({ position: LENGTH, bytes: 1 });
+
+/** A node for each letter, in that zone. Segment 1 of partition t is on nodes 1, 2 and 3. */
+function inZones(zones: string): { state: MetadataState; replicas: () => readonly number[] } {
+  const state = stateAfter([
+    ...[...zones].map((_, i) => registration(i + 1)),
+    creation([1, 2, 3], { replicationFactor: 3 }),
+    sealing(1, LENGTH, { expectedNodeEpoch: "r1", nextReplicas: [1, 2, 3] }),
+  ]);
+  for (const [i, zone] of [...zones].entries()) state.nodes.get(i + 1)!.zone = zone;
+  return { state, replicas: () => state.partitions.get("t")!.segments[0]!.replicas };
+}
+
+const MOVING = { lost: [], copySlice: copyAll, moveBytesPerSecond: () => 1000 };
 
 Deno.test("Repair drops nothing if another leader has changed the replicas since it asked them", async () => {
   const clock = new SimClock();
   const state = fourHolders();
   const replicas = () => state.partitions.get("t")!.segments[0]!.replicas;
   const held = new Map([[1, WHOLE], [2, WHOLE], [3, NOTHING], [4, WHOLE]]);
-  // The first leader wants to drop 4, since 1 and 2 have the segment. It is paused before it gets their answers.
+  // The first leader takes 4 for lost, and wants to drop it, since 1 and 2 have the segment. It is paused before it gets their answers.
   let resume = () => {};
   const pause = new Promise<void>((resolve) => resume = resolve);
   const first = repairAt(clock, state, {
-    lost: [],
+    lost: [4],
     digest: (node) => {
       const answer = held.get(node)!;
       return pause.then(() => answer);
@@ -80,7 +134,7 @@ Deno.test("Repair drops nothing if another leader has changed the replicas since
   held.set(1, NOTHING);
   second.stop();
   resume();
-  await clock.runFor(LOOK_MS);
+  await clock.runFor(100);
   assert.deepEqual(replicas(), [2, 3, 4], "otherwise only 2 would have it");
   assert.deepEqual([first.progress.dropped, first.progress.failed], [0, 1]);
   first.stop();
@@ -91,7 +145,7 @@ Deno.test("Repair drops a replica only when a majority of the others have the wh
   const state = fourHolders();
   const held = new Map([[1, WHOLE], [2, NOTHING], [3, NOTHING], [4, WHOLE]]);
   const repair = repairAt(clock, state, {
-    lost: [],
+    lost: [4],
     digest: (node) => Promise.resolve(held.get(node)!),
   });
   await clock.runFor(LOOK_MS);
@@ -110,6 +164,7 @@ Deno.test("Repair doesn't remove a member of Raft that this node's metadata lack
   for (const id of [1, 2]) register(id);
   const removed: number[] = [];
   const repair = new Repair({
+    ...usualParts(state),
     jobs: silentJobs(clock),
     nodeId: 1,
     raft: {
@@ -176,5 +231,121 @@ Deno.test("Repair warns of a node that takes no copies once, however many it sho
   assert.ok(repair.progress.failed > 50, `${repair.progress.failed}`);
   const warnings = levels.filter((level) => level === "warn").length;
   assert.equal(warnings, 1);
+  repair.stop();
+});
+
+Deno.test("Repair moves a segment to a third zone: it adds the copy, and then drops", async () => {
+  const clock = new SimClock(), { state, replicas } = inZones("aabc");
+  const events: string[] = [];
+  const repair = repairAt(clock, state, {
+    ...MOVING,
+    digest: (node) => (events.push(`digest ${node}`), Promise.resolve(WHOLE)),
+    onPropose: ({ kind }) => events.push(kind),
+  });
+  await clock.runFor(5 * LOOK_MS);
+  assert.deepEqual(replicas(), [2, 3, 4]);
+  assert.equal(events.join(), "digest 1,digest 4,addReplica,digest 2,digest 3,dropReplica");
+  assert.deepEqual([repair.rebalance.moved, repair.rebalance.misplaced_segments], [1, 0]);
+  repair.stop();
+});
+
+Deno.test("Repair adds no copy that differs from its source, and says that moves fail", async () => {
+  const clock = new SimClock(), { state, replicas } = inZones("aabc");
+  const warnings: unknown[] = [];
+  const repair = repairAt(clock, state, {
+    ...MOVING,
+    digest: (node) => Promise.resolve(node === 4 ? { ...WHOLE, checksum: 8 } : WHOLE),
+    logger: {
+      ...silentLogger,
+      log: (level, _, fields) => void (level === "warn" && warnings.push(fields?.job)),
+    },
+  });
+  await clock.runFor(90_000);
+  assert.deepEqual([replicas(), warnings], [[1, 2, 3], ["rebalance"]]);
+  repair.stop();
+});
+
+Deno.test("Repair drops a healthy replica only when all others have the whole segment", async () => {
+  const clock = new SimClock(), { state, replicas } = inZones("aabc");
+  let third = NOTHING;
+  const digest = (node: number) => Promise.resolve(node === 3 ? third : WHOLE);
+  const repair = repairAt(clock, state, { ...MOVING, digest });
+  await clock.runFor(5 * LOOK_MS);
+  assert.deepEqual(replicas(), [1, 2, 3, 4]);
+  third = WHOLE;
+  await clock.runFor(10 * LOOK_MS);
+  assert.deepEqual(replicas().slice(1), [3, 4]);
+  repair.stop();
+});
+
+Deno.test("Repair doesn't rely on a move's digests after another change of the segment", async () => {
+  const clock = new SimClock(), { state, replicas } = inZones("aabc");
+  let fourth = WHOLE;
+  const repair = repairAt(clock, state, {
+    ...MOVING,
+    digest: (node) => Promise.resolve(node === 4 ? fourth : WHOLE),
+    // Meanwhile another leader has added node 4, dropped it, and added it again. Then its disk was damaged.
+    onPropose: ({ kind }) => {
+      if (kind !== "addReplica") return;
+      for (const each of ["addReplica", "dropReplica", "addReplica"] as const) {
+        assert.ok(state.apply(repairing(state, each, { node: 4 }), []).ok);
+      }
+      fourth = NOTHING;
+    },
+  });
+  await clock.runFor(5 * LOOK_MS);
+  assert.deepEqual(replicas(), [1, 2, 3, 4]);
+  repair.stop();
+});
+
+Deno.test("Repair keeps a move's rate, and ends the move when its segment needs a repair", async () => {
+  const clock = new SimClock(), { state, replicas } = inZones("aabc");
+  const lost: number[] = [];
+  let position = 0;
+  const repair = repairAt(clock, state, {
+    ...MOVING,
+    lost,
+    copySlice: (_node, _target, { maxBytes }) =>
+      Promise.resolve({ position: maxBytes > 1000 ? LENGTH : ++position, bytes: 10_000 }),
+  });
+  await clock.runFor(25_000);
+  assert.deepEqual([position, repair.rebalance.running], [3, 1], "10 s for each slice");
+  lost.push(2);
+  await clock.runFor(2 * LOOK_MS);
+  assert.deepEqual([position, replicas()], [3, [1, 3, 4]]);
+  repair.stop();
+});
+
+Deno.test("Repair waits an hour for a silent zone, but not with a single live replica", async () => {
+  const replicasAfter = async (ms: number, lost: number[]) => {
+    const clock = new SimClock(), { state, replicas } = inZones("abcabc");
+    const repair = repairAt(clock, state, { lost, copySlice: copyAll });
+    await clock.runFor(ms);
+    repair.stop();
+    return replicas().toSorted().join("");
+  };
+  assert.equal(await replicasAfter(LOOK_MS, [3]), "126", "the zone isn't silent");
+  assert.equal(await replicasAfter(ZONE_WAIT_MS - LOOK_MS, [3, 6]), "123");
+  assert.match(await replicasAfter(ZONE_WAIT_MS + LOOK_MS, [3, 6]), /^12[45]$/);
+  assert.equal(await replicasAfter(LOOK_MS, [2, 5, 3, 6]), "1234");
+});
+
+Deno.test("Repair follows a topic's replication factor, up and down, and keeps the zones", async () => {
+  const clock = new SimClock(), { state, replicas } = inZones("abcabc");
+  const repair = repairAt(clock, state, { lost: [], copySlice: copyAll });
+  const zonesAfter = async (replicationFactor: number) => {
+    const { bornSegment, reassignments: expectedReassignments } = state.topics.get("t")!;
+    const command = { topic: "t", bornSegment, expectedReassignments, assignments: [] };
+    const changes: Change[] = [];
+    assert.ok(state.apply({ kind: "reassignTopic", ...command, replicationFactor }, changes).ok);
+    for (const change of changes) repair.changed(change);
+    await clock.runFor(LOOK_MS);
+    return replicas().map((id) => state.nodes.get(id)!.zone).sort().join("");
+  };
+  assert.equal(await zonesAfter(3), "abc");
+  assert.equal(await zonesAfter(6), "aabbcc");
+  assert.equal(await zonesAfter(3), "abc");
+  assert.equal((await zonesAfter(1)).length, 1);
+  assert.equal(await zonesAfter(3), "abc");
   repair.stop();
 });

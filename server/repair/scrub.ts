@@ -19,10 +19,18 @@ import {
 const READ_BYTES = 256 * 1024;
 /** The least that a read counts for, since small segments cost time too. */
 const CHARGED_BYTES_MIN = 16 * 1024;
+/** So much of the time of a read is deducted from the pause after it, milliseconds. */
+const READ_MS_MAX = 20;
 /** How long to wait after the start, when there is other work, milliseconds. */
 const FIRST_PASS_AFTER_MS = 10_000;
 /** The least time between the starts of two passes, milliseconds: a day. */
 const PASS_MS_MIN = 24 * 3600 * 1000;
+/** Without a configured rate, a pass takes at most this long, seconds: 14 days. */
+const PASS_SECONDS_MAX = 14 * 24 * 3600;
+/** … and reads at least so many bytes per second: 86 GB a day. */
+const BYTES_PER_SECOND_MIN = 1_000_000;
+/** How often that rate is computed, milliseconds. */
+const RATE_EVERY_MS = 60_000;
 
 /** If the device can't read a sector now, nor after this time, the sector is lost, milliseconds. */
 const LOST_AFTER_MS = 60_000;
@@ -34,7 +42,8 @@ export interface ScrubParts {
   clock: Clock;
   random: Random;
   logger: Logger;
-  bytesPerSecond: number;
+  /** 0: no scrub. `undefined`: the rate follows the stored bytes. */
+  bytesPerSecond: number | undefined;
   isSealed: (target: SegmentTarget) => boolean;
   /** A corrupt frame was found. The log's `damage` lists it. */
   onCorruption: () => void;
@@ -47,6 +56,8 @@ export interface ScrubProgress {
   /** Segments that were read in all passes. */
   segments: number;
   bytes: number;
+  /** The present rate. */
+  bytes_per_second: number;
   /** Segments that the current pass hasn't read yet. 0 between two passes. */
   segments_left: number;
   /** Segments in which a corrupt frame was found since the start. */
@@ -63,10 +74,14 @@ export class Scrub {
   readonly #parts: ScrubParts;
   readonly #job: BackgroundJob;
   readonly #stop = new AbortController();
+  /** When the next read may begin. */
+  #dueMs = -Infinity;
+  #nextRateMs = -Infinity;
   readonly #progress: ScrubProgress = {
     passes: 0,
     segments: 0,
     bytes: 0,
+    bytes_per_second: 0,
     segments_left: 0,
     rotten: 0,
     rotten_own: 0,
@@ -74,6 +89,7 @@ export class Scrub {
 
   constructor(parts: ScrubParts) {
     this.#parts = parts;
+    this.#progress.bytes_per_second = parts.bytesPerSecond ?? BYTES_PER_SECOND_MIN;
     this.#job = parts.jobs.register({
       name: "scrub",
       impact: "corruption on this node's disk is found only when a client reads it",
@@ -87,9 +103,19 @@ export class Scrub {
     return { ...this.#progress };
   }
 
+  /** Follows the stored bytes. They take time to count, so this isn't done for each read. */
+  #updateRate(): void {
+    const { bytesPerSecond, clock, store } = this.#parts;
+    if (bytesPerSecond !== undefined || clock.nowMs() < this.#nextRateMs) return;
+    this.#nextRateMs = clock.nowMs() + RATE_EVERY_MS;
+    const storedBytes = store.stats.fileBytes - store.unusedBytes;
+    const rate = Math.max(BYTES_PER_SECOND_MIN, Math.ceil(storedBytes / PASS_SECONDS_MAX));
+    this.#progress.bytes_per_second = rate;
+  }
+
   /** Reads until it is stopped. Does nothing if the rate is 0. */
   start(): void {
-    if (this.#parts.bytesPerSecond > 0) {
+    if (this.#parts.bytesPerSecond !== 0) {
       this.#run().catch((error) => {
         if (!this.#stop.signal.aborted) throw error;
       });
@@ -202,8 +228,12 @@ export class Scrub {
   async #pay(bytes: number): Promise<void> {
     this.#job.progressed();
     this.#progress.bytes += bytes;
-    const charged = Math.max(bytes, CHARGED_BYTES_MIN);
-    await this.#wait(charged / this.#parts.bytesPerSecond * 1000);
+    const charged = Math.max(bytes, CHARGED_BYTES_MIN), nowMs = this.#parts.clock.nowMs();
+    this.#updateRate();
+    const chargedMs = charged / this.#progress.bytes_per_second * 1000;
+    // The time of the read counts. Otherwise a high rate would never be reached.
+    this.#dueMs = Math.max(this.#dueMs, nowMs - READ_MS_MAX) + chargedMs;
+    await this.#wait(Math.max(0, this.#dueMs - nowMs));
   }
 
   #wait(ms: number): Promise<void> {

@@ -115,3 +115,28 @@ Deno.test("Scrub takes unreadable sectors for corrupt, unless they can be read a
     ]);
   }
 });
+
+Deno.test("Scrub reads the stored bytes in 14 days, if no rate is configured", async () => {
+  const { clock, random, store } = await simulatedStore();
+  const log = store.create("segment/t/1");
+  await clock.settle(log.append(batchOf(new Uint8Array(200))));
+  const rateWith = async (fileBytes: number) => {
+    const scrub = new Scrub({
+      ...{ clock, random, jobs: silentJobs(clock), logger: silentLogger },
+      store: {
+        list: () => store.list(),
+        get: (name: string) => store.get(name),
+        stats: { fileBytes },
+        unusedBytes: 0,
+      } as unknown as typeof store,
+      bytesPerSecond: undefined,
+      isSealed: () => true,
+      onCorruption: () => {},
+    });
+    scrub.start();
+    await clock.runFor(HOUR_MS);
+    scrub.stop();
+    return scrub.progress.bytes_per_second;
+  };
+  assert.deepEqual([await rateWith(1e9), await rateWith(20e12)], [1_000_000, 16_534_392]);
+});

@@ -9,6 +9,7 @@
  * | 10 completeReplica | {@link completeRequest} | |
  * | 11 copyRecords | {@link copyRequest} | position (8), packed records |
  * | 12 digest | {@link logTarget} | {@link segmentDigest} |
+ * | 13 copySlice | {@link sliceRequest} | position (8), bytes (8) |
  * | 20 producers | {@link producersRequest} | table (segment/producer_table.ts) |
  * | 54 queues | {@link segmentTarget}, {@link SealedQueues} | what that record has |
  *
@@ -51,6 +52,8 @@ import {
   type Peers,
 } from "../rpc/mod.ts";
 import type {
+  CopiedSlice,
+  CopySlice,
   FenceAnswer,
   PlacedBatch,
   Replicas,
@@ -147,12 +150,18 @@ const completeRequest: Field<{ target: SegmentTarget; from: number; end: number 
   end: u64,
 });
 
-/** Asks for the records between two positions, control records included. */
-const copyRequest: Field<{ target: SegmentTarget; position: number; end: number }> = struct({
+/** Asks a node to copy the next slice of a sealed segment. */
+const sliceRequest: Field<{ target: SegmentTarget } & CopySlice> = struct({
   target: logTarget,
-  position: u64,
+  from: u32,
   end: u64,
+  maxBytes: u32,
 });
+
+/** Asks for the records between two positions, control records included. `piece`: see `follower/piece_streams.ts`. */
+const copyRequest: Field<
+  { target: SegmentTarget; position: number; end: number; piece: number | null }
+> = struct({ target: logTarget, position: u64, end: u64, piece: orNull(u32) });
 
 /** Asks for the producers at the end of a sealed segment. */
 type ProducersRequest = { target: SegmentTarget; sealed: SealedEnd };
@@ -186,6 +195,11 @@ const COMPLETE = {
   request: completeRequest,
   reply: struct({}),
 } as const;
+const SLICE = {
+  method: "copySlice",
+  request: sliceRequest,
+  reply: struct({ position: u64, bytes: u64 }),
+} as const;
 const COPY = { method: "copyRecords", request: copyRequest, reply: placedBatch } as const;
 const DIGEST = { method: "digest", request: logTarget, reply: segmentDigest } as const;
 
@@ -214,6 +228,7 @@ export function replicaHandlers(
   | "fence"
   | "completeReplica"
   | "copyRecords"
+  | "copySlice"
   | "digest"
   | "producers"
   | "queues"
@@ -228,9 +243,11 @@ export function replicaHandlers(
       await replicas.complete(target, source);
       return {};
     }),
-    copyRecords: answering(COPY, async ({ target, position, end }) => {
-      const log = new BoundedLog(segments.mustHold(target), end);
-      return { position, batch: await log.readAppendsAt(position, segments.messageBytes) };
+    copySlice: answering(SLICE, ({ target, ...slice }) => replicas.copySlice(target, slice)),
+    copyRecords: answering(COPY, async ({ target, position, end, piece }) => {
+      const log = segments.mustHold(target), maxBytes = segments.messageBytes;
+      if (piece !== null) return replicas.pieces.read(log, { position, end, piece, maxBytes });
+      return { position, batch: await new BoundedLog(log, end).readAppendsAt(position, maxBytes) };
     }),
     producers: answering(producersCall(clock), ({ target, sealed }) => {
       const log = new BoundedLog(segments.mustHold(target), sealed.length);
@@ -365,6 +382,10 @@ export class ReplicaCalls implements ReplicaLink {
     await ask(this.#peers, node, COMPLETE, { target, ...source }, COMPLETE_TIMEOUT_MS);
   }
 
+  copySlice(node: number, target: SegmentTarget, slice: CopySlice): Promise<CopiedSlice> {
+    return ask(this.#peers, node, SLICE, { target, ...slice }, COMPLETE_TIMEOUT_MS);
+  }
+
   /** @throws {RemoteCorruptionError} The replica is corrupt there. */
   async digest(node: number, target: SegmentTarget): Promise<Digest> {
     if (node === BUCKET) return await mustBeStored(this.#storedLogs, target).digest();
@@ -374,10 +395,14 @@ export class ReplicaCalls implements ReplicaLink {
   /** Copies records that this node lacks. @throws {RemoteCorruptionError} They are corrupt there. */
   async copy(
     node: number,
-    { end, position, ...target }: SegmentTarget & { position: number; end: number },
+    place: SegmentTarget & { position: number; end: number; piece?: number },
   ): Promise<PlacedBatch> {
+    const { end, piece = null, position, ...target } = place;
     if (node !== BUCKET) {
-      return await ask(this.#peers, node, COPY, { target, position, end }).catch(failRead);
+      // A piece of a stream waits for those before it.
+      const timeoutMs = piece ? COMPLETE_TIMEOUT_MS : REQUEST_TIMEOUT_MS;
+      const request = { target, position, end, piece };
+      return await ask(this.#peers, node, COPY, request, timeoutMs).catch(failRead);
     }
     const log = new BoundedLog(mustBeStored(this.#storedLogs, target), end);
     return { position, batch: await log.readAt(position, { maxBytes: READ_BYTES_MAX }) };
@@ -453,8 +478,10 @@ export function recoveryLink(
   nodeId: number,
   others: ReplicaCalls,
   own: Replicas,
-): RecoveryLink & { digest: ReplicaCalls["digest"] } {
+): RecoveryLink & Pick<ReplicaCalls, "copySlice" | "digest"> {
   return {
+    copySlice: (node, target, slice) =>
+      node === nodeId ? own.copySlice(target, slice) : others.copySlice(node, target, slice),
     digest: (node, target) => node === nodeId ? own.digest(target) : others.digest(node, target),
     fence: (node, target) => node === nodeId ? own.fence(target) : others.fence(node, target),
     complete: (node, target, source) =>

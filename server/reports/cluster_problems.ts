@@ -74,6 +74,7 @@ export function problemsOf(view: ClusterView): ClusterProblem[] {
     ...asked.bucket ? exclusionProblems(view.notBackedUp) : [],
     ...lossProblems(all),
     ...counterProblems([asked, ...others]),
+    ...[asked, ...others].flatMap(rebalanceProblems),
     ...[asked, ...others].flatMap(compactionProblems),
     ...[asked, ...others].flatMap(oldDataProblems),
     ...[asked, ...others].flatMap(queueProblems),
@@ -253,6 +254,21 @@ export const RESTORED_NOTE: ClusterProblem = {
   text: "the cluster was restored, and lacks what was acknowledged after the backup's moment",
   advice: "Nothing needs a repair. If producers still have those messages, send them again",
 };
+
+/** Returns a note while sealed segments move. It explains traffic that no client causes. */
+export function rebalanceProblems({ rebalance }: NodeMetrics): ClusterProblem[] {
+  const { imbalance = 0, misplaced_segments: misplaced = 0, planned = 0, running = 0 } =
+    rebalance ?? {};
+  if (planned + running === 0) return [];
+  const reason = misplaced > 0
+    ? `${segments(misplaced)} should be on other nodes`
+    : `the emptiest node holds ${Math.round(100 * imbalance)} % less than the fullest`;
+  return [{
+    severity: "note",
+    text: `sealed segments are moving: ${reason}`,
+    advice: "Nothing is at risk. The setting segment.move.bytes.per.second limits the rate",
+  }];
+}
 
 /** Returns what keeps the compacted partitions that a node leads from shrinking. */
 export function compactionProblems({ compaction }: NodeMetrics): ClusterProblem[] {

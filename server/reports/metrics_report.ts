@@ -19,7 +19,8 @@
  * | `replication_lag` | {node: the most records that it lacks of any segment led here} |
  * | `background_jobs` | [{name, state, last_success_ms, last_error, problem and more}] (common/background_jobs.ts) |
  * | `repair` | running, copied, dropped, failed. Only the Raft leader repairs |
- * | `scrub` | passes, segments, bytes, segments_left, rotten, rotten_own: the search for corruption (repair/scrub.ts) |
+ * | `rebalance` | running, planned, moved, moved_bytes, misplaced_segments, imbalance (client/report_types.ts). Only the Raft leader moves |
+ * | `scrub` | passes, segments, bytes, bytes_per_second, segments_left, rotten, rotten_own: the search for corruption (repair/scrub.ts) |
  * | `compaction` | running, runs, failed, read_bytes, removed_bytes, dirty_bytes, waiting, keyless (compaction/compactor.ts) |
  * | `bucket` | url, behind_ms, pending_bytes, problem and more (client/report_types.ts); null without one |
  * | `uptime_ms` | time since the node has started |
@@ -55,6 +56,7 @@ import type {
   GroupLagList,
   NodeMetrics,
   QueueMetrics,
+  RebalanceReport,
   ZoneReadsReport,
 } from "../../client/report_types.ts";
 import type { RaftNode } from "../../raft/mod.ts";
@@ -103,6 +105,7 @@ export interface MetricsParts {
   unpacking: Unpacking;
   jobs: Pick<BackgroundJobs, "report">;
   repair: () => RepairProgress;
+  rebalance: () => RebalanceReport;
   scrub: () => ScrubProgress;
   compaction: () => CompactionReport;
   bucket: () => BucketReport | null;
@@ -157,6 +160,7 @@ export function metricsReport(
     replication_lag: parts.segments.replicationLag,
     background_jobs: parts.jobs.report,
     repair: parts.repair(),
+    rebalance: parts.rebalance(),
     scrub: parts.scrub(),
     compaction: parts.compaction(),
     bucket: parts.bucket(),

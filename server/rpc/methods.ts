@@ -8,7 +8,7 @@
  * | 2 join, 15 set availability, 16 await drained, 19 confirm secret | membership/messages.ts |
  * | 18 known addresses | membership/peer_discovery.ts |
  * | 4 append, 5 consume, 6 read, 14 read open | partitions/messages.ts |
- * | 7 replicate, 8 probe, 9 fence, 10 complete replica, 11 copy records, 12 digest, 20 producers, 54 queues | replication/replica_calls.ts |
+ * | 7 replicate, 8 probe, 9 fence, 10 complete replica, 11 copy records, 12 digest, 13 copy slice, 20 producers, 54 queues | replication/replica_calls.ts |
  * | 21 coordinator, 30 transactions | groups/coordinator_calls.ts |
  * | 22 append values, 23 values appended, one-way | partitions/forwarded_values.ts |
  * | 24 partition ends | partitions/partition_ends.ts |
@@ -46,6 +46,7 @@ export const METHOD = {
   completeReplica: 10,
   copyRecords: 11,
   digest: 12,
+  copySlice: 13,
   readOpen: 14,
   setAvailability: 15,
   awaitDrained: 16,

@@ -47,6 +47,7 @@ export const EXEMPT_LOOPS: Readonly<Record<string, string>> = {
   "server/queues/queue_reads.ts #dropOld": CANNOT_FAIL,
   "server/queues/queues.ts take": CALLER_WAITS,
   "server/quotas/storage_account.ts #wakeOne": CANNOT_FAIL,
+  "server/repair/step_runner.ts #pause": CANNOT_FAIL,
   "server/replication/follower/fences.ts settleUncertain": AT_START,
   "server/replication/leader/end_question.ts #lookAfter": CALLER_WAITS,
   "server/replication/leader/inherited.ts readInherited": CALLER_WAITS,

@@ -75,6 +75,7 @@ export function directedCluster(
     raftSnapshotEntries: 40,
     ...(options.diskLatencyMs && { diskLatencyMs: options.diskLatencyMs }),
   };
+  delete shape.moveBytesPerSecond;
   const failures: string[] = [];
   const stopListening = onBrokenInvariant((error) => failures.push(`uncaught: ${error.stack}`));
   const bucket = new SimBucket({ clock, random: random.fork("bucket") });

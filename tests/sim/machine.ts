@@ -266,7 +266,7 @@ export class Machine {
   }
 
   #config(): NodeConfig {
-    const { shape } = this.#in;
+    const { shape } = this.#in, movesEagerly = shape.moveBytesPerSecond !== undefined;
     return {
       nodeId: this.nodeId,
       raft: { host: this.host, port: RAFT_PORT },
@@ -285,11 +285,13 @@ export class Machine {
       failoverMs: 1000,
       repairAfterMs: 2000,
       balanceAfterMs: shape.balanceAfterMs,
+      ...movesEagerly && { moveBytesPerSecond: shape.moveBytesPerSecond! },
       maxFrameBytes: 1024 * 1024,
       version: "simulated",
       ...(shape.bucket && { bucket: shape.bucket }),
       bounds: {
         storage: shape.storage,
+        ...movesEagerly && { rebalance: { afterMs: 0, imbalanceBytesMin: 0 } },
         ...(shape.reserve && { reserve: shape.reserve }),
         raftSnapshotEntries: shape.raftSnapshotEntries,
         messageBytes: shape.messageBytes,

@@ -33,6 +33,7 @@ const AMBUSH_METHODS: readonly MethodName[] = [
   "fence",
   "completeReplica",
   "copyRecords",
+  "copySlice",
   "replicate",
   "probe",
   "append",

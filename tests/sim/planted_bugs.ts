@@ -21,6 +21,7 @@ import { PLANTED_FOLD_BUGS } from "./planted_fold_bugs.ts";
 import { PLANTED_INTEGER_BUGS } from "./planted_integer_bugs.ts";
 import { PLANTED_RAFT_BUGS } from "./planted_raft_bugs.ts";
 import { PLANTED_PLACEMENT_BUGS } from "./planted_placement_bugs.ts";
+import { PLANTED_MOVE_BUGS } from "./planted_move_bugs.ts";
 import { PLANTED_QUOTA_BUGS } from "./planted_quota_bugs.ts";
 import { PLANTED_TRUST_BUGS } from "./planted_trust_bugs.ts";
 import { PLANTED_WORKER_BUGS } from "./planted_worker_bugs.ts";
@@ -97,6 +98,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
   ...PLANTED_COMPACTION_BUGS,
   ...PLANTED_INTEGER_BUGS,
   ...PLANTED_PLACEMENT_BUGS,
+  ...PLANTED_MOVE_BUGS,
   ...PLANTED_QUOTA_BUGS,
   ...PLANTED_TRUST_BUGS,
   ...PLANTED_WORKER_BUGS,

@@ -249,7 +249,11 @@ export async function readReplicas(
     const log = machine.node!.inspect().store.get(segmentLogName(topic, segment.number));
     // A corrupt replica of an open segment is repaired only after the segment is sealed.
     if (machine.isCorrupt && segment.count === null) continue;
-    const bytes = log ? await readAll(log) : new Uint8Array(0);
+    const hasMoved = () => !segment.replicas.includes(machine.nodeId);
+    const bytes = await (log && readAll(log).catch((error) => {
+      if (!hasMoved()) throw error;
+    })) ?? new Uint8Array(0);
+    if (hasMoved()) continue;
     const end = log?.endPosition ?? 0;
     if (segment.length !== null && end !== segment.length) {
       problems.push(`${label} has ${end} records on ${machine.host}, sealed at ${segment.length}`);

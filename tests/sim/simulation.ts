@@ -534,7 +534,7 @@ class Simulation {
     });
   }
 
-  /** Reads a partition from its replicas. Starts again if it is trimmed meanwhile. */
+  /** Reads a partition from its replicas. Starts again if it is trimmed meanwhile, or a segment moves. */
   async #readUntrimmed<T>(
     name: string,
     read: (partition: PartitionInfo) => Promise<T>,
@@ -547,15 +547,16 @@ class Simulation {
         ...partition,
         segments: partition.segments.map((segment) => ({ ...segment })),
       };
-      const isTrimmed = () =>
+      const hasChanged = () =>
+        asItIs.segments.some(({ replicas }, i) => partition.segments[i]?.replicas !== replicas) ||
         firstOffsetOf(partition) !== firstOffsetOf(asItIs) ||
         partition.segments[0]!.number !== asItIs.segments[0]!.number;
       if (findPartialReplicaOf(asItIs, this.#machines) !== null) continue;
       try {
         const content = await read(asItIs);
-        if (!isTrimmed()) return content;
+        if (!hasChanged()) return content;
       } catch (error) {
-        if (!isTrimmed()) throw error;
+        if (!hasChanged()) throw error;
       }
     }
   }

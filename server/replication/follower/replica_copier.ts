@@ -17,6 +17,7 @@ import { READ_BYTES_MAX, RemoteCorruptionError, UnavailableError } from "../../c
 import { type MetadataState, type SegmentInfo, segmentOf } from "../../metadata/mod.ts";
 import {
   BoundedLog,
+  BUCKET,
   type Digest,
   digestOf,
   isSameDigest,
@@ -28,6 +29,8 @@ import type { ReplicasParts } from "./replicas.ts";
 
 /** Pieces that are copied at the same time where nobody waits for them. */
 const COPIES_MAX = 16;
+/** Pieces of a slice that are requested, or not durable yet, at the same time. Half of them may wait for the disk. */
+const PIECES_IN_FLIGHT_MAX = 8;
 /** How long to wait before one piece tries a full disk again, milliseconds. */
 const ROOM_RETRY_MS = 5000;
 /**
@@ -38,10 +41,15 @@ const REPLACEMENT_RETRY_MS = 10_000;
 
 /** The replicas on other nodes. */
 export interface OtherReplicas {
-  /** Reads records from a position on. @throws {RemoteCorruptionError} */
+  /**
+   * Reads records from a position on. With `piece` it reads that piece of a stream which begins there
+   * (`piece_streams.ts`).
+   *
+   * @throws {RemoteCorruptionError}
+   */
   copy(
     node: number,
-    place: SegmentTarget & { position: number; end: number },
+    place: SegmentTarget & { position: number; end: number; piece?: number },
   ): Promise<PlacedBatch>;
   /** @throws {RemoteCorruptionError} */
   digest(node: number, target: SegmentTarget): Promise<Digest>;
@@ -58,6 +66,19 @@ export interface CopySource {
   corrupt?: Log;
   /** Nobody waits for this copy, so others go first. */
   isBackground?: boolean;
+}
+
+/** A part of a sealed segment's copy. It begins where the replica ends. */
+export interface CopySlice extends Pick<CopySource, "end" | "from"> {
+  /** No piece is requested that is expected to begin after so many bytes. */
+  maxBytes: number;
+}
+
+/** What a slice has copied. */
+export interface CopiedSlice {
+  /** The replica is durable up to here. */
+  position: number;
+  bytes: number;
 }
 
 /** One per node. */
@@ -80,40 +101,100 @@ export class ReplicaCopier {
    * or the process dies, the next call continues.
    */
   async complete(replica: Replica, source: CopySource): Promise<void> {
-    await replica.cut(source.end);
-    const replace = () => this.#replaceIfCorrupt(replica, source);
-    await (replica.log?.damage.length ? this.#replacements.take(replace) : replace());
+    await this.prepare(replica, source);
     await this.copyUpTo(replica, source);
   }
 
-  /** ⛔ Copies nothing beyond a seal that is known here: a second recovery may ask for more records. */
+  /** The first part of {@link complete}: afterwards the replica only lacks records. */
+  async prepare(replica: Replica, source: CopySource): Promise<void> {
+    await replica.cut(source.end);
+    const replace = () => this.#replaceIfCorrupt(replica, source);
+    await (replica.log?.damage.length ? this.#replacements.take(replace) : replace());
+  }
+
+  /** Copies one piece after the other. Hundreds of these may run side by side. */
   async copyUpTo(replica: Replica, source: CopySource): Promise<void> {
-    const { partition, segment } = replica;
-    const copy = () => this.#copyPiece(replica, source);
+    const copy = async () => {
+      const position = replica.extent.end, placed = await this.#readPiece(replica, source);
+      mustBeginAt(placed, { position, replica, from: source.from });
+      await this.#appendPiece(replica, placed, source);
+    };
     await replica.settle();
     while (replica.extent.end < source.end) {
       await (source.isBackground ? this.#limiter.take(copy) : copy());
     }
-    mustNotBeDeleted(this.#parts.metadata(), replica);
-    if (replica.isDeleted) throw new UnavailableError(`${partition}/${segment} was deleted here`);
-    replica.emitSynced(source.end);
+    this.#endCopy(replica, source.end);
   }
 
-  async #copyPiece(replica: Replica, source: CopySource): Promise<void> {
-    const { partition, segment } = replica;
-    const { from } = source;
+  /** Copies a slice, with several pieces in flight. The Raft leader limits how many slices a node takes at a time. */
+  async copySlice(replica: Replica, slice: CopySlice): Promise<CopiedSlice> {
+    const { end: start } = await replica.settle();
+    const appends: Promise<unknown>[] = [];
+    let bytes = 0;
+    try {
+      for await (const placed of this.#pieces(replica, { ...slice, start, appends })) {
+        bytes += placed.batch.bytes.length;
+        appends.push(handled(this.#appendPiece(replica, placed, slice)));
+        if (appends.length > PIECES_IN_FLIGHT_MAX / 2) await appends.shift();
+      }
+    } finally {
+      // A full disk takes appends back, and then the next piece doesn't fit. The first error names the cause.
+      await Promise.allSettled(appends);
+      await Promise.all(appends);
+    }
     const position = replica.extent.end;
-    const placed = await this.#readPiece(replica, source);
-    if (placed.position !== position || placed.batch.count === 0) {
-      throw new Error(`node ${from} does not hold ${partition}/${segment} from ${position} on`);
+    this.#endCopy(replica, position);
+    return { position, bytes };
+  }
+
+  /** Requests as many pieces ahead as the rest of the slice will have, judging by the last piece. */
+  async *#pieces(
+    replica: Replica,
+    slice: CopySlice & { start: number; appends: readonly unknown[] },
+  ): AsyncIterable<PlacedBatch> {
+    const { appends, end, from, maxBytes, start } = slice, { target } = replica;
+    const requests: Promise<PlacedBatch>[] = [];
+    for (let position = start, bytes = 0, piece = 0, ahead = 1; position < end;) {
+      while (requests.length < Math.min(ahead, PIECES_IN_FLIGHT_MAX - appends.length)) {
+        const place = from === BUCKET ? { position } : { position: start, piece: piece++ };
+        requests.push(handled(this.#parts.others.copy(from, { ...target, ...place, end })));
+      }
+      if (requests.length === 0) return;
+      const placed = await requests.shift()!;
+      mustBeginAt(placed, { position, replica, from });
+      const { bytes: { length }, count } = placed.batch;
+      yield placed;
+      position += count;
+      bytes += length;
+      ahead = Math.ceil(Math.min((end - position) / count, (maxBytes - bytes) / length));
+      // Reads of the bucket have a read-ahead of their own.
+      if (from === BUCKET) ahead = Math.min(ahead, 1);
+    }
+  }
+
+  #endCopy(replica: Replica, position: number): void {
+    const { partition, segment } = replica;
+    mustNotBeDeleted(this.#parts.metadata(), replica);
+    if (replica.isDeleted) throw new UnavailableError(`${partition}/${segment} was deleted here`);
+    replica.emitSynced(position);
+  }
+
+  /**
+   * Appends at once, or throws at once. Resolves when the piece is durable. ⛔ Appends nothing beyond a seal that is known
+   * here: a second recovery may ask for more records.
+   */
+  #appendPiece(replica: Replica, placed: PlacedBatch, { from }: CopySource): Promise<unknown> {
+    const { partition, segment } = replica, { batch, position } = placed;
+    if (position > replica.extent.end) {
+      throw new UnavailableError(`this node's disk took back a part of ${partition}/${segment}`);
     }
     const metadata = this.#parts.metadata();
     mustNotBeDeleted(metadata, replica);
     const sealed = segmentWith(metadata, replica)?.length ?? null;
-    if (sealed !== null && position + placed.batch.count > sealed) {
+    if (sealed !== null && position + batch.count > sealed) {
       throw new UnavailableError(`${partition}/${segment} is sealed at ${sealed} records already`);
     }
-    await replica.append(placed, { copiedFrom: from });
+    return replica.append(placed, { copiedFrom: from });
   }
 
   /** Reads the next records for a replica. */
@@ -184,6 +265,21 @@ export class ReplicaCopier {
     await replacement.discard();
     throw new Error(`the new copy is not equal to the replica of node ${source.from}`);
   }
+}
+
+function mustBeginAt(
+  placed: PlacedBatch,
+  { from, position, replica }: { position: number; replica: Replica; from: number },
+): void {
+  if (placed.position === position && placed.batch.count > 0) return;
+  const { partition, segment } = replica;
+  throw new Error(`node ${from} does not hold ${partition}/${segment} from ${position} on`);
+}
+
+/** Returns the promise. Its rejection is not an unhandled one if nobody awaits it. */
+function handled<T>(promise: Promise<T>): Promise<T> {
+  promise.catch(() => {});
+  return promise;
 }
 
 /** The segment that has this log now. Not the one that had it before compaction, or that may get it. */

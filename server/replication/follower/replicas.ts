@@ -44,8 +44,11 @@ import {
   type TransactionSummary,
 } from "../segment/mod.ts";
 import type { Fences } from "./fences.ts";
+import { PieceStreams } from "./piece_streams.ts";
 import { type ExtentWaiter, Replica, type ReplicaExtent, type StreamedBatch } from "./replica.ts";
 import {
+  type CopiedSlice,
+  type CopySlice,
   mustNotBeDeleted,
   type OtherReplicas,
   ReplicaCopier,
@@ -170,6 +173,8 @@ class StreamedAppend implements ExtentWaiter {
 
 /** One per node. */
 export class Replicas {
+  /** Reads for the copies that other nodes take from this one. */
+  readonly pieces: PieceStreams;
   readonly #parts: ReplicasParts;
   /** By log name: replicas of segments that aren't sealed, and of sealed ones that are being cut or completed. */
   readonly #live: Map<string, Replica> = new Map();
@@ -207,6 +212,7 @@ export class Replicas {
     });
     this.#copier = new ReplicaCopier(parts);
     this.#digests = new SharedDigests(parts);
+    this.pieces = new PieceStreams({ crc32c: parts.crc32c, digests: this.#digests });
     this.#unregisteredCopies = new UnregisteredCopies(
       parts.clock,
       parts.store.list().map(({ name }) => name),
@@ -372,35 +378,47 @@ export class Replicas {
     return await answered.finally(() => this.#maybeAlignWithSeal(target));
   }
 
-  /** Copies what a replica lacks, up to `end`, from another node: for a recovery (step 4), a repair, or compaction. */
-  async complete(
-    target: SegmentTarget,
-    options: { from: number; end: number },
-  ): Promise<void> {
+  /** Copies what a replica lacks, up to `end`, from another node: for a recovery (step 4), or compaction. */
+  complete(target: SegmentTarget, options: { from: number; end: number }): Promise<void> {
+    return this.#copyTo(target, async (replica) => {
+      const isSealed = this.#infoOf(target)?.length === options.end;
+      if (isSealed) return this.#copier.complete(replica, options);
+      if (target.generation) {
+        // ⛔ Clients need the room more than compaction does, so never with the store's reserve.
+        await this.#parts.mustHaveRoomForRewrite?.(target.partition);
+        return this.#copier.copyUpTo(replica, options);
+      }
+      // Until the segment is sealed, its partition takes no appends, gives readers nothing, and can't be trimmed.
+      this.#parts.urgent?.add(logNameOf(target));
+      return this.#copier.copyUpTo(replica, options).catch((error) => {
+        if (!(error instanceof DiskFullError)) throw error;
+        return this.#copier.copyUpTo(replica, options); // now with the store's reserve
+      });
+    });
+  }
+
+  /** Copies the next slice of a sealed segment, for a repair or a move. This node may not know the seal yet. */
+  copySlice(target: SegmentTarget, slice: CopySlice): Promise<CopiedSlice> {
+    return this.#copyTo(target, async (replica) => {
+      // An old replica that others had replaced was never aligned with the seal. A corrupt frame, or records after the
+      // sealed length, would make every comparison fail.
+      if (this.#infoOf(target)?.length === slice.end) await this.#copier.prepare(replica, slice);
+      return this.#copier.copySlice(replica, slice);
+    });
+  }
+
+  async #copyTo<T>(target: SegmentTarget, copy: (replica: Replica) => Promise<T>): Promise<T> {
     const name = logNameOf(target);
-    if (this.#isReturning(target)) await this.#mustHaveRoomFor(this.#infoOf(target)!.bytes!);
+    if (this.#isReturning(target)) {
+      const copiedBytes = this.#parts.store.get(name)?.payloadBytes ?? 0;
+      await this.#mustHaveRoomFor(this.#infoOf(target)!.bytes! - copiedBytes);
+    }
     mustNotBeDeleted(this.#parts.metadata(), target);
     const endCopy = this.#unregisteredCopies.begin(name);
     try {
       await this.#deletions.get(name)?.catch(() => {}); // a log that is being deleted takes no copy
       const replica = this.#replicaOf(target);
-      // An old replica that others had replaced was never aligned with the seal. A corrupt frame, or records after the
-      // sealed length, would make every comparison fail.
-      await replica.repair(async () => {
-        const isSealed = this.#infoOf(target)?.length === options.end;
-        if (isSealed) return this.#copier.complete(replica, options);
-        if (target.generation) {
-          // ⛔ Clients need the room more than compaction does, so never with the store's reserve.
-          await this.#parts.mustHaveRoomForRewrite?.(target.partition);
-          return this.#copier.copyUpTo(replica, options);
-        }
-        // Until the segment is sealed, its partition takes no appends, gives readers nothing, and can't be trimmed.
-        this.#parts.urgent?.add(name);
-        return this.#copier.copyUpTo(replica, options).catch((error) => {
-          if (!(error instanceof DiskFullError)) throw error;
-          return this.#copier.copyUpTo(replica, options); // now with the store's reserve
-        });
-      });
+      return await replica.repair(() => copy(replica));
     } finally {
       this.#parts.urgent?.delete(name);
       endCopy();

@@ -11,6 +11,9 @@ import { BoundedLog } from "./bounded_log.ts";
 /** Bytes of one read. */
 const READ_BYTES = 1024 * 1024;
 
+/** How long a digest that was computed during a copy is used, milliseconds. The comparison follows at once. */
+const REMEMBERED_MS = 2000;
+
 /** Two replicas with equal digests hold the same records. */
 export interface Digest {
   /** Records, control records included. */
@@ -67,6 +70,12 @@ export class SharedDigests {
   constructor({ clock, crc32c }: { clock: Pick<Clock, "nowMs">; crc32c: Crc32c }) {
     this.#clock = clock;
     this.#crc32c = crc32c;
+  }
+
+  /** Takes the digest from a caller that has just read the whole log from its extents. */
+  remember(log: Log, digest: Digest): void {
+    const untilMs = this.#clock.nowMs() + REMEMBERED_MS;
+    this.#known.set(log, { length: digest.length, digest: Promise.resolve(digest), untilMs });
   }
 
   /** Fails as {@link digestOf} does. */

@@ -1,0 +1,261 @@
+/**
+ * Carries out one step of a repair or a move: copies, compares, and changes the replica set in metadata.
+ *
+ * ⛔ V2. The order is copy, compare, add, and only then drop. Each command names the replica set that its checks relied on
+ * (`expectedChanges`).
+ *
+ * @module
+ */
+
+import { majorityOf } from "../../raft/mod.ts";
+import { assert, type Clock, type Logger, sleep } from "../../world/mod.ts";
+import { REQUEST_TIMEOUT_MS } from "../common/mod.ts";
+import { type Metadata, segmentOf } from "../metadata/mod.ts";
+import {
+  BUCKET,
+  type CopiedSlice,
+  type CopySlice,
+  type Digest,
+  isSameDigest,
+  type SegmentTarget,
+  segmentWith,
+  SummedLog,
+  targetOf,
+} from "../replication/mod.ts";
+import {
+  type CopyStep,
+  type DropStep,
+  type RepairStep,
+  type RepairView,
+  stepFor,
+  wantedReplicas,
+} from "./repair_plan.ts";
+
+/** Bytes that one call copies at most. Between two calls the step can end. */
+const SLICE_BYTES_MAX = 32 * 1024 * 1024;
+/** One call of a move copies the bytes of this time at its rate, milliseconds. Longer bursts would delay appends. */
+const MOVE_SLICE_MS = 50;
+/** A move that waits for its rate checks this often whether it should end, milliseconds. */
+const PAUSE_MS_MAX = 1000;
+
+const LOG_TEXTS = {
+  copy: { level: "info", one: "segment copied", many: "segments copied" },
+  move: { level: "debug", one: "segment moved", many: "segments moved" },
+} as const;
+
+/** What repair asks of all replicas, this node's own included. */
+export interface RepairLink {
+  copySlice: (node: number, target: SegmentTarget, slice: CopySlice) => Promise<CopiedSlice>;
+  digest: (node: number, target: SegmentTarget) => Promise<Digest>;
+}
+
+/** What a step runner is made from. */
+export interface StepRunnerParts {
+  metadata: Pick<Metadata, "propose" | "state">;
+  link: RepairLink;
+  view: () => RepairView;
+  /** False once this node has stopped, or no longer leads Raft. */
+  isActive: () => boolean;
+  /** The rate of moves to a node. 0: it takes none. */
+  moveBytesPerSecond: (node: number) => number;
+  clock: Clock;
+  logger: Logger;
+}
+
+/** A sealed segment, as it was when a step began. */
+interface Sealed {
+  readonly target: SegmentTarget;
+  readonly end: number;
+  readonly expectedChanges: number;
+}
+
+/** A slice that was copied, and when it began. */
+interface TimedSlice {
+  readonly bytes: number;
+  readonly startMs: number;
+}
+
+/** One per node. `Repair` calls it. */
+export class StepRunner {
+  /** Since the start. A move also counts as a copy and as a drop. */
+  readonly counts = { copied: 0, dropped: 0, moved: 0, moved_bytes: 0 };
+  readonly #parts: StepRunnerParts;
+  readonly #log: SummedLog<keyof typeof LOG_TEXTS>;
+
+  constructor(parts: StepRunnerParts) {
+    this.#parts = parts;
+    this.#log = new SummedLog(parts, LOG_TEXTS);
+  }
+
+  stop(): void {
+    this.#log.flush();
+  }
+
+  /**
+   * Call it in the turn in which the step was planned or checked. Resolves early if the step is no longer wanted.
+   *
+   * @param onProgress Called after each slice of a copy.
+   */
+  async run(step: RepairStep, onProgress: () => void): Promise<void> {
+    const sealed = this.#sealed(step);
+    if (step.kind === "drop") return await this.#drop(step, { sealed, digests: new Map() });
+    const added = await this.#addCopy(step, { sealed, onProgress }).catch((error) => {
+      // The segment was deleted, compacted or released meanwhile. That is no failure of these nodes.
+      if (this.#isUnchanged(sealed)) throw error;
+      return null;
+    });
+    if (added === null) return;
+    const { digests, lastSlice } = added;
+    // ⛔ V2. The digests are evidence only for this log, and only if the addition was the one change since they were taken.
+    const afterAdd = { ...sealed, expectedChanges: sealed.expectedChanges + 1 };
+    const next = this.#isUnchanged(afterAdd) ? this.#nextStep(step) : null;
+    if (next?.kind === "drop") await this.#drop(next, { sealed: afterAdd, digests });
+    if (step.kind === "copy") return;
+    if (next?.kind === "drop") this.counts.moved++;
+    // Not before the addition: the target keeps a copy that metadata doesn't list only for a limited time.
+    await this.#pause(step, { ...lastSlice, onProgress, isWanted: () => this.#mayMove(step) });
+  }
+
+  /** Copies, compares and adds. `null`: the step is no longer wanted. */
+  async #addCopy(
+    step: CopyStep,
+    options: { sealed: Sealed; onProgress: () => void },
+  ): Promise<{ digests: Map<number, Digest>; lastSlice: TimedSlice } | null> {
+    const lastSlice = await this.#copy(step, options);
+    if (lastSlice === null) return null;
+    const digests = await this.#compare(step, options.sealed);
+    await this.#add(step, options.sealed);
+    return { digests, lastSlice };
+  }
+
+  /** Copies slice by slice. Returns the last slice; `null`: the step is no longer wanted. */
+  async #copy(
+    step: CopyStep,
+    { onProgress, sealed }: { sealed: Sealed; onProgress: () => void },
+  ): Promise<TimedSlice | null> {
+    const { clock, isActive, link, moveBytesPerSecond } = this.#parts;
+    const { from, kind, node } = step, { end, target } = sealed;
+    // A slow move must not delay the repair of its segment.
+    const isWanted = () =>
+      this.#isUnchanged(sealed) &&
+      (kind === "copy" ? isActive() : this.#mayMove(step) && this.#nextStep(step) === null);
+    for (let reached = -1; isWanted();) {
+      const startMs = clock.nowMs();
+      const pacedBytes = Math.ceil(moveBytesPerSecond(node) * MOVE_SLICE_MS / 1000);
+      const maxBytes = Math.min(kind === "move" ? pacedBytes : Infinity, SLICE_BYTES_MAX);
+      const { bytes, position } = await link.copySlice(node, target, { from, end, maxBytes });
+      onProgress();
+      if (kind === "move") this.counts.moved_bytes += bytes;
+      if (position >= end) return { bytes, startMs };
+      if (position <= reached) {
+        throw new Error(`the copy on node ${node} went back to ${position} of ${end} records`);
+      }
+      reached = position;
+      if (kind === "move") await this.#pause(step, { bytes, startMs, onProgress, isWanted });
+    }
+    return null;
+  }
+
+  #mayMove({ node }: CopyStep): boolean {
+    return this.#parts.isActive() && this.#parts.moveBytesPerSecond(node) > 0;
+  }
+
+  /** Waits until a slice has taken as long as the rate demands. The rate may change meanwhile. */
+  async #pause(
+    { node }: CopyStep,
+    slice: TimedSlice & { onProgress: () => void; isWanted: () => boolean },
+  ): Promise<void> {
+    const { clock, moveBytesPerSecond } = this.#parts;
+    while (slice.isWanted()) {
+      const leftMs = slice.startMs + 1000 * slice.bytes / moveBytesPerSecond(node) - clock.nowMs();
+      if (leftMs < 1) return;
+      await sleep(clock, Math.min(leftMs, PAUSE_MS_MAX));
+      slice.onProgress();
+    }
+  }
+
+  /** ⛔ V1. A copy counts only if it equals a second replica. Returns the digests of both, by node. */
+  async #compare({ from, node }: CopyStep, { end, target }: Sealed): Promise<Map<number, Digest>> {
+    const { link } = this.#parts;
+    const [original, copy] = await Promise.all([
+      link.digest(from, target),
+      link.digest(node, target),
+    ]);
+    if (original.length !== end || !isSameDigest(original, copy)) {
+      throw new Error(
+        `the copy on node ${node} (${describe(copy)}) differs from that on node ${from} ` +
+          `(${describe(original)}), which should have ${end} records`,
+      );
+    }
+    return new Map([[from, original], [node, copy]]);
+  }
+
+  async #add({ from, kind, node }: CopyStep, { expectedChanges, target }: Sealed): Promise<void> {
+    const command = { kind: "addReplica" as const, ...target, node, expectedChanges };
+    await this.#parts.metadata.propose(command, { timeoutMs: REQUEST_TIMEOUT_MS });
+    this.counts.copied++;
+    this.#log.add(kind, target, { from: from === BUCKET ? "bucket" : from, to: node });
+  }
+
+  /**
+   * ⛔ Drops a replica only when a majority of all others, and at least one, have the segment whole. V3: A healthy replica
+   * is dropped only when all others have it whole, so moves never lower redundancy.
+   *
+   * Their answers may be outdated when the drop is committed, since this node may have been paused, or may no longer
+   * lead Raft. But `expectedChanges` makes sure that no other repair was committed in between: another Raft leader may
+   * have relied on the very replica that this one drops (spec/DECISIONS.md, 28).
+   *
+   * @param digests Those that are known already. Further replicas are read only if these are too few.
+   */
+  async #drop(
+    { isSurplus, keepers, node }: DropStep,
+    { digests, sealed }: { sealed: Sealed; digests: Map<number, Digest> },
+  ): Promise<void> {
+    const { link, metadata } = this.#parts;
+    const { end, expectedChanges, target } = sealed;
+    const needed = isSurplus ? keepers.length : majorityOf(keepers.length);
+    const wholeOnes = () =>
+      keepers.flatMap((id) => digests.get(id) ?? []).filter(({ length }) => length === end);
+    if (wholeOnes().length < needed) {
+      const unknown = keepers.filter((id) => !digests.has(id));
+      await Promise.allSettled(
+        unknown.map(async (id) => digests.set(id, await link.digest(id, target))),
+      );
+    }
+    const whole = wholeOnes();
+    if (whole.length < needed || !whole.every((digest) => isSameDigest(digest, whole[0]!))) {
+      throw new Error(`only ${whole.length} of nodes ${keepers.join(", ")} hold it whole`);
+    }
+    const command = { kind: "dropReplica" as const, ...target, node, expectedChanges };
+    await metadata.propose(command, { timeoutMs: REQUEST_TIMEOUT_MS });
+    this.counts.dropped++;
+  }
+
+  /** What repair would do with the step's segment now. */
+  #nextStep(step: CopyStep): RepairStep | null {
+    const { state } = this.#parts.metadata, view = this.#parts.view();
+    const partition = state.partitions.get(step.partition)!;
+    const segment = segmentOf(partition, step.segment);
+    const wanted = wantedReplicas(state, partition, view);
+    return stepFor(state, { partition, segment, wanted, replaces: step.replaces }, view);
+  }
+
+  /** Whether the segment still has this log and this replica set. */
+  #isUnchanged({ expectedChanges, target }: Sealed): boolean {
+    return segmentWith(this.#parts.metadata.state, target)?.replicaChanges === expectedChanges;
+  }
+
+  /** ⛔ From the same state as the step. So read this before any other node is asked. */
+  #sealed(step: RepairStep): Sealed {
+    const partition = this.#parts.metadata.state.partitions.get(step.partition)!;
+    const segment = segmentOf(partition, step.segment);
+    const end = segment?.length ?? null;
+    assert(end !== null, "only sealed segments are repaired");
+    const target = targetOf(step.partition, segment!);
+    return { end, expectedChanges: segment!.replicaChanges, target };
+  }
+}
+
+function describe({ checksum, entries, length }: Digest): string {
+  return `${length} records, ${entries} entries, checksum ${checksum.toString(16)}`;
+}

@@ -1,0 +1,67 @@
+/**
+ * The planted bugs (`planted_bugs.ts`) of the rules for repair and moves.
+ *
+ * @module
+ */
+
+import type { Edit, PlantedBug } from "./planted_bugs.ts";
+
+const RUNNER = "server/repair/step_runner.ts";
+const PLAN = "server/repair/repair_plan.ts";
+
+function bug(rule: string, test: NonNullable<PlantedBug["test"]>, edit: Edit): PlantedBug {
+  return { rule, edits: [edit], scenario: null, seedsMax: 1, test };
+}
+
+const repair = (filter: string) => ({ file: "server/repair/repair_test.ts", filter });
+
+/** By name. */
+export const PLANTED_MOVE_BUGS: Readonly<Record<string, PlantedBug>> = {
+  copyNotCompared: bug("V1: a copy counts only if it equals its source", repair("adds no copy"), {
+    file: RUNNER,
+    from: " || !isSameDigest(original, copy)",
+    to: "",
+  }),
+  pieceDigestFromMemory: bug("V1: … whose digest is from its extents", {
+    file: "server/replication/follower/piece_streams_test.ts",
+    filter: "only in the journal",
+  }, {
+    file: "server/replication/follower/piece_streams.ts",
+    from: "log.syncToExtents()",
+    to: "log.sync()",
+  }),
+  moveDropsFirst: bug("V2: a move adds before it drops", repair("to a third zone"), {
+    file: RUNNER,
+    from: "    const lastSlice = await this.#copy(step, options);\n",
+    to: `    const { expectedChanges, target } = options.sealed;
+    const drop = { kind: "dropReplica" as const, ...target, node: step.replaces!, expectedChanges };
+    await this.#parts.metadata.propose(drop, { timeoutMs: REQUEST_TIMEOUT_MS });
+    const lastSlice = await this.#copy(step, options);\n`,
+  }),
+  oldDigestsCount: bug("V2: … and no other change is in between", repair("a move's digests"), {
+    file: RUNNER,
+    from: "{ ...sealed, expectedChanges: sealed.expectedChanges + 1 }",
+    to: "this.#sealed(step)",
+  }),
+  surplusNeedsMajority: bug("V3: a healthy replica goes only if all others are whole", {
+    file: "server/repair/repair_test.ts",
+    filter: "drops a healthy replica",
+  }, { file: RUNNER, from: "isSurplus ? keepers.length : ", to: "" }),
+  moveLowersZones: bug("V4: no move lowers the number of zones", {
+    file: "server/repair/move_plan_test.ts",
+    filter: "the only node of a zone",
+  }, {
+    file: "server/repair/move_plan.ts",
+    from: " && this.#parts.topology.keepsSpread(replicas, pair)",
+    to: "",
+  }),
+  dropLowersZones: bug("V4: … nor does its drop", {
+    file: "server/repair/repair_plan_test.ts",
+    filter: "the only one in its zone",
+  }, { file: PLAN, from: "topology.keepsSpread(best, { from, to: worst })", to: "true" }),
+  lastReplicaAwaitsZone: bug("V5: a single live replica waits for no zone", repair("silent zone"), {
+    file: PLAN,
+    from: "const WAITING_REPLICAS_MIN = 2;",
+    to: "const WAITING_REPLICAS_MIN = 1;",
+  }),
+};
