@@ -96,10 +96,17 @@ testCli("walrus cli shows the cluster, and registers topics with settings", asyn
   deepStrictEqual([topic.name, topic.fsync], ["t", "5ms"]);
   strictEqual(JSON.parse((await cli("nodes", "--json")).out).nodes[0].id, 1);
   match(
-    (await cli("replication", "t", "1")).out,
+    (await cli("topics", "replication", "t", "1")).out,
     /replication factor: 1, partitions in progress: 0/,
   );
-  match((await cli("replication", "t", "2")).error, /1 to 1 replicas in this cluster, not 2/);
+  strictEqual(
+    JSON.parse((await cli("topics", "replication", "t", "--json")).out).replicationFactor,
+    1,
+  );
+  match(
+    (await cli("topics", "replication", "t", "2")).error,
+    /1 to 1 replicas in this cluster, not 2/,
+  );
   match((await cli("remove-node", "3")).error, /there is no node 3/);
   match((await cli("remove-node", "1")).error, /last/);
   strictEqual((await cli("register", "t", "--fsync", "often")).code, 2);

@@ -1,6 +1,6 @@
 /**
  * The commands that show or change the cluster: `state`, `topics`, `nodes`, `metrics`, `check`, `watch`,
- * `replication`, `remove-node`, `new-backup-folder`, `delete`, `trim`.
+ * `remove-node`, `new-backup-folder`, `delete`, `trim`.
  *
  * @module
  */
@@ -44,7 +44,6 @@ export function clusterCommands(parts: ShellParts): Command[] {
   return [
     stateCommand(parts),
     topicsCommand(parts),
-    replicationCommand(parts),
     nodesCommand(parts),
     metricsCommand(parts),
     checkCommand(parts),
@@ -72,7 +71,8 @@ function topicsCommand(parts: ShellParts): Command {
       if (!flags.settings) return await printList(parts, flags, "topics", topicsTable);
       const { settingsTable } = await import("./settings_table.ts");
       printTable(parts, null, { json: false, table: settingsTable });
-    });
+    })
+    .addCommand(replicationCommand(parts));
 }
 
 function stateCommand(parts: ShellParts): Command {

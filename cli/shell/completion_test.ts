@@ -36,7 +36,7 @@ function candidates(line: string): string[] {
 Deno.test("complete() offers commands, then topics or nodes, and then nothing", () => {
   ok(candidates("").includes("remove-node "));
   deepStrictEqual(complete("re", COMMANDS, KNOWN), [
-    ["register ", "replication ", "remove-node ", "revoke "],
+    ["register ", "remove-node ", "revoke "],
     "re",
   ]);
   deepStrictEqual(candidates("users "), ["add ", "remove ", "password ", "quota "]);

@@ -1,5 +1,5 @@
 /**
- * The command `replication`: shows or changes a topic's replication factor.
+ * The command `topics replication`: shows or changes a topic's replication factor.
  *
  * @module
  */
@@ -18,13 +18,15 @@ export function replicationCommand(parts: ShellParts): Command {
     summary: "Show or change a topic's replication factor.",
     note: "Segments follow in the background; without a factor, it shows the progress.\n" +
       "With a factor, the cluster chooses the nodes again, also of assigned partitions.",
-    examples: ["replication logs", "replication logs 3"],
+    examples: ["topics replication logs", "topics replication logs 3"],
   }).argument("<topic>", "", topicName)
     .argument("[factor]", "replicas of each segment", integerBetween(1, REPLICATION_FACTOR_MAX))
     .option("--json", "print JSON")
     .option("-y, --yes", "don't ask before the factor is lowered")
-    .action((topic: string, factor: number | undefined, flags: { json?: boolean; yes?: boolean }) =>
+    .action((topic: string, factor: number | undefined, _: unknown, command: Command) =>
       parts.withClient(async (client) => {
+        // `topics` has --json too, and takes it first.
+        const flags = command.optsWithGlobals<{ json?: boolean; yes?: boolean }>();
         const path = `/v1/topics/${encodeURIComponent(topic)}/replication` as const;
         let now = await client.http<Replication>(`GET ${path}`);
         if (factor !== undefined) {

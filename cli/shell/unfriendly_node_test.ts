@@ -118,7 +118,7 @@ const COMMANDS = [
   ...["state t", "state t --json", "topics", "topics --json", "nodes", "nodes --json"],
   ...["metrics", "metrics --json", "check", "watch -n 1", "watch -n 1 --json"],
   ...["remove-node 3", "delete t --yes", "trim t 1", "groups", "groups g", "groups --json"],
-  ...["queues dead-letters t q", "replication t", "replication t --json"],
+  ...["queues dead-letters t q", "topics replication t", "topics replication t --json"],
   ...["groups reset g t --to end", "users", "users --json"],
 ];
 

@@ -174,7 +174,7 @@ export class Reassignments {
     throw new InvalidAssignmentError(
       `the replication factor belongs to the whole topic: to change it from ${present} to ` +
         `${replicationFactor}, list all ${partitions.length} partitions in one request, ` +
-        "or use walrus cli replication",
+        "or use walrus cli topics replication",
     );
   }
 

@@ -79,7 +79,7 @@ export const TOPIC_SETTINGS: readonly TopicSetting[] = [
     text: "rf",
     kafka: null,
     type: "number",
-    meaning: "replicas of each segment; walrus cli replication changes it",
+    meaning: "replicas of each segment; walrus cli topics replication changes it",
     default: null,
     isFixed: true,
     parse: (value) => `${parseNumber("rf", value, 1, REPLICATION_FACTOR_MAX)}`,
@@ -362,7 +362,7 @@ export function mustAgree(topic: TopicInfo, requested: SettingChanges): void {
     const [has = null, wanted = null] = [present[name], requested[name]];
     if (wanted === null || wanted === has) continue;
     const text = `topic ${topic.name} exists with ${name}=${has ?? "(the nodes' default)"}`;
-    const advice = name === "rf" ? ": walrus cli replication changes it" : "";
+    const advice = name === "rf" ? ": walrus cli topics replication changes it" : "";
     throw new InvalidSettingError(`${text}, not ${name}=${wanted}${advice}`);
   }
 }
