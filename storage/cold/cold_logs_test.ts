@@ -48,6 +48,7 @@ class Bench {
   /** Runs after each checkpoint. */
   afterCheckpoint = () => {};
   readBytes = 0;
+  #beforeCheckpoint = () => {};
   #starts = 0;
 
   /** A store with cold logs of these names. */
@@ -129,11 +130,14 @@ class Bench {
     this.afterCheckpoint = () => {
       if (!isDone()) return;
       this.afterCheckpoint = () => {};
-      // After the store has done what it does at once.
-      this.clock.after(1, () => {
+      const kill = this.#beforeCheckpoint = () => {
+        timer.cancel();
+        this.#beforeCheckpoint = () => {};
         this.drive.kill();
         killed.resolve(true);
-      });
+      };
+      // After the store has done what follows this checkpoint, and before the next one.
+      const timer = this.clock.after(1, kill);
     };
     const passes = async () => {
       for (let pass = 0; pass < PASSES; pass++) await this.store.erase();
@@ -154,7 +158,11 @@ class Bench {
         if (coldFileGeneration(file.name) !== null && sizeBytes > 0) await this.beforeColdWrite();
         await disk.allocate(file, sizeBytes, tail);
       },
-      writeSmall: (name, bytes) => disk.writeSmall(name, bytes).then(() => this.afterCheckpoint()),
+      writeSmall: async (name, bytes) => {
+        this.#beforeCheckpoint();
+        await disk.writeSmall(name, bytes);
+        this.afterCheckpoint();
+      },
       read: (reads) => {
         for (const { length } of reads) this.readBytes += length;
         return disk.read(reads);
