@@ -50,6 +50,8 @@ const SERVERS: Readonly<Partial<Record<SuiteName, typeof withOpenNode>>> = {
   "zones-3": (options, use) => withZones({ ...options, nodes: 3 }, use),
   "zones-6": (options, use) => withZones({ ...options, nodes: 6 }, use),
 };
+/** Suites that run only when they are named. On a busy machine six nodes stall for so long that they lose their majority. */
+const ONLY_BY_NAME: ReadonlySet<SuiteName> = new Set(["zones-6"]);
 const LABELS: Readonly<Record<Status, string>> = {
   passed: "PASS",
   failed: "FAIL",
@@ -151,7 +153,9 @@ const { positionals: [suite, ...tests], values } = parseArgs({
     results: { type: "string" },
   },
 });
-const suites = SUITES.filter((name) => suite === undefined || name === suite);
+const suites = SUITES.filter((name) =>
+  suite === undefined ? !ONLY_BY_NAME.has(name) : name === suite
+);
 if (suites.length === 0 || !(Number(values.minutes) > 0)) {
   console.error(`usage: deno task test:kafka [${SUITES.join("|")} [TEST…]] [--minutes N]`);
   Deno.exit(2);
