@@ -242,7 +242,7 @@ export async function readReplicas(
   segment: SegmentInfo,
   problems: string[] = [],
 ): Promise<Uint8Array> {
-  const label = `${topic}/${segment.number}`;
+  const label = `${topic}/${segment.number}`, { replicas } = segment;
   let best: { host: string; bytes: Uint8Array } | null = null;
   for (const machine of machines) {
     if (!segment.replicas.includes(machine.nodeId)) continue;
@@ -264,6 +264,10 @@ export async function readReplicas(
       if (at >= 0) problems.push(`${label} differs at byte ${at}: ${best.host}, ${machine.host}`);
     }
     if (!best || bytes.length > best.bytes.length) best = { host: machine.host, bytes };
+  }
+  // Its only replica may have moved to a machine that had its turn already.
+  if (best === null && segment.replicas !== replicas) {
+    return await readReplicas(machines, topic, segment, problems);
   }
   return best?.bytes ?? new Uint8Array(0);
 }

@@ -534,7 +534,7 @@ class Simulation {
     });
   }
 
-  /** Reads a partition from its replicas. Starts again if it is trimmed meanwhile, or a segment moves. */
+  /** Reads a partition from its replicas. Starts again if it is trimmed meanwhile. */
   async #readUntrimmed<T>(
     name: string,
     read: (partition: PartitionInfo) => Promise<T>,
@@ -542,21 +542,25 @@ class Simulation {
     for (;; await sleep(this.#clock, 20)) {
       const partition = this.#groundTruth.state.partitions.get(name);
       if (partition === undefined) throw new Error(`partition ${name} does not exist`);
-      // Works on a copy, since the segment can be sealed at any time.
+      // Works on a copy, since the segment can be sealed at any time. The copy follows moves, which may go on for long.
       const asItIs = {
         ...partition,
-        segments: partition.segments.map((segment) => ({ ...segment })),
+        segments: partition.segments.map((segment) => ({
+          ...segment,
+          get replicas() {
+            return segment.replicas;
+          },
+        })),
       };
-      const hasChanged = () =>
-        asItIs.segments.some(({ replicas }, i) => partition.segments[i]?.replicas !== replicas) ||
+      const isTrimmed = () =>
         firstOffsetOf(partition) !== firstOffsetOf(asItIs) ||
         partition.segments[0]!.number !== asItIs.segments[0]!.number;
       if (findPartialReplicaOf(asItIs, this.#machines) !== null) continue;
       try {
         const content = await read(asItIs);
-        if (!hasChanged()) return content;
+        if (!isTrimmed()) return content;
       } catch (error) {
-        if (!hasChanged()) throw error;
+        if (!isTrimmed()) throw error;
       }
     }
   }
