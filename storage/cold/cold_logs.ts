@@ -32,6 +32,8 @@ import { LoadedExtents } from "./loaded_extents.ts";
 const BATCH_BYTES = 1 << 20;
 /** Time until the next attempt after a rewrite has failed, milliseconds. Each one may copy hundreds of megabytes. */
 const REWRITE_RETRY_MS = 60_000;
+/** A gap at the end of a file is short up to the file's size divided by this: 2 MiB of 1 GiB. */
+const FILE_END_SHARE = 512;
 /** Number of checkpoints on disk. */
 const CHECKPOINTS = 2;
 
@@ -352,10 +354,13 @@ export class ColdLogs implements ColdStorage {
   }
 }
 
-/** The length of the free range right behind an extent, if that is short compared with the extent; otherwise 0. */
+/** The length of the free range right behind an extent, if that is short for the extent or its file; otherwise 0. */
 function gapBehind(extent: Extent): number {
   const { file, length, start } = extent.range, end = start + length;
-  const bytesMax = alignExtent(length / EXTENT_SHRINK_MAX);
+  const restBytes = file.sizeBytes - end;
+  // Otherwise nearly each file would keep a gap at its end, and none would be full.
+  const isAtEnd = restBytes <= file.sizeBytes / FILE_END_SHARE;
+  const bytesMax = Math.max(alignExtent(length / EXTENT_SHRINK_MAX), isAtEnd ? restBytes : 0);
   const [gap] = file.free.within(end, end + bytesMax + 1);
   return gap?.start === end && gap.length <= bytesMax ? gap.length : 0;
 }
