@@ -7,8 +7,7 @@ import {
   RecordBatchBuilder,
   RecordReader,
 } from "../../../storage/mod.ts";
-import { concatBytes, sleep } from "../../../world/mod.ts";
-import { RealClock } from "../../../world/real/mod.ts";
+import { concatBytes, TURN_MS } from "../../../world/mod.ts";
 import { SimClock } from "../../../tests/sim/world/mod.ts";
 import { type Broker, type NewTopic, unavailableBroker } from "../../broker/mod.ts";
 import { MemoryPool, UnknownTopicError } from "../../common/mod.ts";
@@ -17,7 +16,7 @@ import type { ConsumedEntries, Entries } from "../../replication/mod.ts";
 import { BufferBudget, ClientConnection, IDLE_SESSION_BYTES_MAX } from "../mod.ts";
 import { ClientSession } from "./client_session.ts";
 import { storedValues } from "../../../tests/helpers/messages/mod.ts";
-import { FakeConnection, sessionOptions } from "../../../tests/helpers/text/mod.ts";
+import { FakeConnection, sessionOptions, StillClock } from "../../../tests/helpers/text/mod.ts";
 
 const text = (bytes: Uint8Array) => new TextDecoder().decode(bytes);
 const bytesOf = (content: string) => new TextEncoder().encode(content);
@@ -25,6 +24,7 @@ const bytesOf = (content: string) => new TextEncoder().encode(content);
 /** Keeps topics in memory, and records every call with its data. */
 class FakeBroker implements Partial<Broker> {
   readonly topics_: Map<string, string[]> = new Map([["a", []], ["b", []]]);
+  readonly clock = new StillClock();
   readonly calls: string[] = [];
   isFull = false;
   /** Number of cancelled waits. */
@@ -73,13 +73,13 @@ class FakeBroker implements Partial<Broker> {
   /** Waits until something is appended anywhere. */
   growth(_places: unknown, waitMs: number): Growth {
     const { promise: done, resolve } = Promise.withResolvers<void>();
-    const timer = setTimeout(resolve, waitMs);
+    const timer = this.clock.after(waitMs, resolve);
     this.#waiting.push(resolve);
     const cancel = () => {
       this.cancels++;
       resolve();
     };
-    return { done: done.finally(() => clearTimeout(timer)), cancel };
+    return { done: done.finally(() => timer.cancel()), cancel };
   }
 
   wake(): void {
@@ -127,7 +127,7 @@ async function serve(
   const connection = new FakeConnection();
   const session = new ClientSession(
     new ClientConnection(connection),
-    sessionOptions(new RealClock(), { broker, responses }),
+    sessionOptions(broker.clock, { broker, responses }),
   );
   const ended = session.run().catch(() => {}); // some tests break the connection
   act(connection);
@@ -182,10 +182,10 @@ Deno.test("ClientSession doesn't change payloads, and passes on settings", async
 });
 
 Deno.test("ClientSession sends one error after an impossible length, and closes", async () => {
-  const { connection, ended } = await serve((connection) =>
+  const { broker, connection, ended } = await serve((connection) =>
     connection.send(Uint8Array.of(0xff, 0xff, 0xff, 0x7f, 1, 2, 3))
   );
-  await ended;
+  await broker.clock.settle(ended);
   assert.match(connection.responses[0]!, /ERR a frame of 2147483647 bytes .* limit is 1000/);
   assert.equal(connection.responses.length, 1);
   assert.ok(connection.isClosed);
@@ -205,7 +205,7 @@ Deno.test("ClientSession.isMidRequest is true while a frame is incomplete", asyn
 });
 
 Deno.test("ClientSession gives the room of a long request back although a short one has begun", async () => {
-  const clock = new RealClock();
+  const clock = new StillClock();
   const longRequests = new MemoryPool(2e6, clock);
   const connection = new FakeConnection();
   const options = { broker: new FakeBroker(), longRequests, maxFrameBytes: 2e6 };
@@ -218,7 +218,7 @@ Deno.test("ClientSession gives the room of a long request back although a short 
   const requests = new RequestWriter();
   requests.addPut("a", new Uint8Array(1.5e6));
   connection.send(concatBytes([requests.bytes, Uint8Array.of(7, 0, 0, 0)]));
-  while (connection.responses.length === 0) await sleep(clock, 1);
+  while (connection.responses.length === 0) await settle();
   assert.equal(longRequests.usedBytes, 0);
   connection.endOfStream();
   await ended;
@@ -300,7 +300,9 @@ Deno.test("ClientSession handles requests after a waiting fetch, and responds in
   connection.requests("GET a");
   broker.topics_.set("a", ["now"]);
   broker.wake();
-  while (connection.responses.length < 5) await settle();
+  await settle();
+  await broker.clock.runFor(1);
+  await settle();
   assert.deepEqual(connection.responses, [
     "OK 0 1 \x03\0\0\0now",
     '{"id":1}',
@@ -339,7 +341,7 @@ Deno.test("ClientSession handles nothing behind a fetch that waits", async () =>
   assert.ok(!broker.calls.includes("append b 1"));
   broker.topics_.set("a", ["found"]);
   broker.wake();
-  // On a busy machine each fetch takes a turn.
+  // Each fetch may take a turn.
   for (let turn = 0; turn < fetches.length; turn++) await settle();
   assert.ok(broker.calls.includes("append b 1"));
   assert.equal(connection.responses.length, 65);
@@ -519,7 +521,7 @@ async function idle(budgetBytes: number, messageBytes: number) {
   const reads = new BufferBudget(budgetBytes);
   const session = new ClientSession(
     new ClientConnection(connection),
-    sessionOptions(new RealClock(), {
+    sessionOptions(new StillClock(), {
       broker: unavailableBroker("it starts"),
       maxFrameBytes: 1_000_000,
       reads,
@@ -555,9 +557,12 @@ Deno.test("ClientSession lets other work have its turn between many requests", a
   for (const request of ["nonsense", "METRICS", "GET a", "PUT a x"]) {
     const connection = new FakeConnection();
     const broker = unavailableBroker("it responses without waiting for anything");
+    // Each look at the clock takes a whole turn.
+    let nowMs = 0;
+    const clock = Object.assign(new StillClock(), { nowMs: () => nowMs += TURN_MS });
     const session = new ClientSession(
       new ClientConnection(connection),
-      sessionOptions(new RealClock(), { broker }),
+      sessionOptions(clock, { broker }),
     );
     const ended = session.run();
     connection.requests(...Array.from({ length: requests }, () => request));

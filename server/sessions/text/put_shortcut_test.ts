@@ -8,13 +8,12 @@ import {
   RecordBatchBuilder,
   RecordReader,
 } from "../../../storage/mod.ts";
-import { RealClock } from "../../../world/real/mod.ts";
 import { type Broker, unavailableBroker } from "../../broker/mod.ts";
 import type { FoundEntries, Growth, ValueAppend } from "../../partitions/mod.ts";
 import { ClientConnection, type SessionBudgets } from "../mod.ts";
 import { ClientSession } from "./client_session.ts";
 import { PutShortcut } from "./put_shortcut.ts";
-import { FakeConnection, sessionOptions } from "../../../tests/helpers/text/mod.ts";
+import { FakeConnection, sessionOptions, StillClock } from "../../../tests/helpers/text/mod.ts";
 
 /** Knows the topic `a`. Appends wait until the test settles them. */
 class SlowBroker implements Partial<Broker> {
@@ -81,7 +80,7 @@ function open(
 ) {
   const broker = new SlowBroker();
   const connection = Object.assign(new FakeConnection(), { isDirect: true, roomBytes });
-  const options = sessionOptions(new RealClock(), { broker, ...budgets });
+  const options = sessionOptions(new StillClock(), { broker, ...budgets });
   const client = new ClientConnection(connection);
   const session = new ClientSession(client, options);
   const ended = session.run();
@@ -111,7 +110,7 @@ Deno.test("PUTs that are copied later are whole, though other sessions have used
     partitions: unavailableBroker("not needed").partitions,
     appendNow: (_, append) => late.push(append) > 0,
   };
-  const options = sessionOptions(new RealClock(), { broker });
+  const options = sessionOptions(new StillClock(), { broker });
   const all = [["PUT a first"], ["PUT a 2", "PUT a second"], ["PUT a 3", "PUT a the third"]];
   const sessions = all.map((requests) => {
     const connection = Object.assign(new FakeConnection(), { isDirect: true, roomBytes: Infinity });
@@ -266,7 +265,7 @@ class BusyTurns extends Scheduler {
 }
 
 Deno.test("A PUT is answered after a FETCH before it whose response is still being sent", async () => {
-  const turns = new BusyTurns(new RealClock());
+  const turns = new BusyTurns(new StillClock());
   const { broker, connection, ended } = open({ turns });
   connection.requests("FETCH a 0 wait=1000");
   await turn();
@@ -288,7 +287,7 @@ Deno.test("A PUT is answered after a FETCH before it whose response is still bei
 });
 
 Deno.test("A short response doesn't wait for clients that have much to do", async () => {
-  const turns = new BusyTurns(new RealClock());
+  const turns = new BusyTurns(new StillClock());
   turns.next = () => new Promise(() => {});
   const { connection, ended } = open({ turns });
   connection.requests("PING");
