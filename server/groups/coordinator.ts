@@ -143,7 +143,7 @@ export class GroupCoordinator {
       metadata: () => source.state,
       liveOwnerOf: (name) => this.#groups.get(name)?.owner,
       hasMembers: (name) => this.#groups.get(name)?.group.isUnused === false,
-      forget: (groups) => this.#forgetUnused(groups),
+      forget: (groups, isIdle) => this.#forgetUnused(groups, { isIdle }),
     });
   }
 
@@ -512,7 +512,7 @@ export class GroupCoordinator {
     this.#expiredMs = clock.nowMs();
     const beforeMs = earliestWallMs(clock) - FORGET_MS;
     const isOld = (_: string, usedMs: number | null) => usedMs !== null && usedMs < beforeMs;
-    await this.#forgetUnused(await findUnused(clock, cursors.table, isOld), beforeMs);
+    await this.#forgetUnused(await findUnused(clock, cursors.table, isOld), { beforeMs });
   }
 
   /** ⛔ Only if that is certain: a topic whose cursors already move may be missing in this node's metadata. */
@@ -538,7 +538,10 @@ export class GroupCoordinator {
    * Forgets those that have no members then, many with one append. ⛔ Not what the last member has left behind since
    * `beforeMs`: its entry may be on its way yet.
    */
-  #forgetUnused(groups: Forgetting, beforeMs: number = Infinity): Promise<void> {
+  #forgetUnused(
+    groups: Forgetting,
+    { beforeMs = Infinity, isIdle = (_name: string): boolean => true },
+  ): Promise<void> {
     const parts = groups.entries().flatMap(function* ([name, all]) {
       let start = 0;
       do yield [name, all.slice(start, start += ENTRIES_TOGETHER)] as const; while (
@@ -548,6 +551,7 @@ export class GroupCoordinator {
     return this.writer.appendEach(parts, (append, [name, positions]) => {
       const known = this.#groups.get(name);
       if (known !== undefined && !(known.group.isUnused && known.savedMs < beforeMs)) return;
+      if (!isIdle(name)) return;
       this.#remove(name);
       for (const position of positions) append.forget(position);
     });

@@ -82,8 +82,8 @@ export interface GroupSharesParts {
   readonly liveOwnerOf: (name: string) => string | undefined;
   /** Whether the group has members. */
   readonly hasMembers: (name: string) => boolean;
-  /** Forgets those groups that still have no members. */
-  readonly forget: (groups: Forgetting) => Promise<void>;
+  /** Forgets those groups that still have no members. It calls `isIdle` right before it forgets one. */
+  readonly forget: (groups: Forgetting, isIdle: (name: string) => boolean) => Promise<void>;
 }
 
 /** One per coordinator. */
@@ -223,11 +223,12 @@ export class GroupShares {
     // ⛔ Y4: this node has a smaller budget than an earlier coordinator. That must not delete committed offsets.
     if (table.shares.total > table.shares.max) return false;
     const wanted = Math.max(missing, table.shares.usedBy(owner) * FORGOTTEN_PART);
-    const names = await this.#oldest(owner, wanted);
-    if (names.length === 0) return false;
-    this.#log(owner, names);
-    const oldest = new Set(names);
-    await forget(await findUnused(clock, table, (name) => oldest.has(name)));
+    const oldest = await this.#oldest(owner, wanted);
+    if (oldest.size === 0) return false;
+    this.#log(owner, [...oldest.keys()]);
+    // ⛔ The scans and the appends take several turns. A group that has committed meanwhile is the newest, and stays.
+    const isIdle = (name: string) => table.names.get(name)?.usedAt === oldest.get(name);
+    await forget(await findUnused(clock, table, (name) => oldest.has(name)), isIdle);
     return true;
   }
 
@@ -243,8 +244,8 @@ export class GroupShares {
     });
   }
 
-  /** The names that were used least lately, of the owner and of removed users, until they have so many bytes. */
-  async #oldest(owner: string, bytes: number): Promise<string[]> {
+  /** The names that were used least lately, of the owner and of removed users, until they have so many bytes. Each with its `usedAt`. */
+  async #oldest(owner: string, bytes: number): Promise<Map<string, number>> {
     const { clock, cursors: { table }, hasMembers } = this.#parts;
     const unused: { name: string; bytes: number; usedAt: number }[] = [];
     await clock.turns.forEach(table.names, ([name, { bytes, owner: other, usedAt }]) => {
@@ -252,9 +253,9 @@ export class GroupShares {
       if (isMeant && !hasMembers(name)) unused.push({ name, bytes, usedAt });
     });
     unused.sort((a, b) => a.usedAt - b.usedAt);
-    const found: string[] = [];
+    const found = new Map<string, number>();
     for (let i = 0, sum = 0; i < unused.length && sum < bytes; i++) {
-      found.push(unused[i]!.name);
+      found.set(unused[i]!.name, unused[i]!.usedAt);
       sum += unused[i]!.bytes + GROUP_BYTES;
     }
     return found;

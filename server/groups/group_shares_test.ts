@@ -30,3 +30,34 @@ Deno.test("GroupShares evicts no offsets because this node has a smaller memory 
   assert.equal(await isEvicted(1500), true, "the share is full");
   assert.equal(await isEvicted(500), false);
 });
+
+Deno.test("GroupShares evicts no group that commits during the search", async () => {
+  const clock = new SimClock(), shares = new Shares(1500), count = 5000;
+  shares.add("carol", 1000);
+  const names = new Map(
+    Array.from(
+      { length: count },
+      (_, usedAt) => [`g${usedAt}`, { owner: "carol", bytes: 1, usedAt }],
+    ),
+  );
+  const places = () => names.keys().map((cursor) => ({ cursor, note: null }));
+  const table = { shares, names, places, placeOf: () => undefined } as unknown as CursorTable;
+  const evicted: string[] = [];
+  const groups = new GroupShares({
+    clock,
+    logger: silentLogger,
+    cursors: { table },
+    metadata: () => ({ users: { byName: new Map() } }) as ReturnType<GroupSharesParts["metadata"]>,
+    liveOwnerOf: () => undefined,
+    hasMembers: () => false,
+    forget: (found, isIdle) => {
+      evicted.push(...found.keys().filter(isIdle));
+      if (evicted.length > 0) shares.add("carol", -1000);
+      return Promise.resolve();
+    },
+  });
+  clock.soon(() => names.get("g0")!.usedAt = count);
+  const grow = () => Promise.try(() => groups.mustHaveRoom("carol", 100));
+  await clock.settle(groups.within(() => "carol", grow));
+  assert.deepEqual(evicted, ["g1"]);
+});

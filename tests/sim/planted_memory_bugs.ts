@@ -67,6 +67,14 @@ export const PLANTED_MEMORY_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "if (table.shares.total > table.shares.max) return false;",
     to: "",
   }),
+  committingGroupEvicted: tested("Y4: … nor does a search that a commit has overtaken", [
+    "server/groups/group_shares_test.ts",
+    "commits during the search",
+  ], {
+    file: "server/groups/group_shares.ts",
+    from: "table.names.get(name)?.usedAt === oldest.get(name)",
+    to: "oldest.has(name)",
+  }),
   hangUpFreesBody: tested("Y5: a hang-up frees no memory", HANG_UP_TEST, {
     file: "server/sessions/http/http_server.ts",
     from: "body.abort();",
