@@ -26,8 +26,8 @@ import { ask, type NodeCall } from "../rpc/mod.ts";
 import type { Patience } from "./messages.ts";
 import type { Routes } from "./routes.ts";
 
-/** Ranges that a node keeps: about 16 MiB. One longer list is kept alone. */
-const RANGES_MAX = 200_000;
+/** Memory of one range, in bytes. */
+const RANGE_BYTES = 84;
 /** What a list counts besides its ranges. This bounds their number. */
 const LIST_COST = 8;
 
@@ -91,7 +91,17 @@ class SegmentAborts {
 export class AbortLists {
   /** In the order of their last use. */
   readonly #segments: Map<string, SegmentAborts> = new Map();
+  readonly #bytesMax: number;
   #cost = 0;
+
+  /** @param bytesMax Limit for all lists together. One longer list is kept alone. */
+  constructor(bytesMax: number) {
+    this.#bytesMax = bytesMax;
+  }
+
+  get usedBytes(): number {
+    return this.#cost * RANGE_BYTES;
+  }
 
   /**
    * Returns the ranges of a segment that have an offset in `[start, end)`.
@@ -133,7 +143,7 @@ export class AbortLists {
     this.#cost += cost - kept.cost;
     kept.cost = cost;
     for (const [key, other] of this.#segments) {
-      if (this.#cost <= RANGES_MAX) return;
+      if (this.usedBytes <= this.#bytesMax) return;
       if (other === kept) continue;
       this.#segments.delete(key);
       this.#cost -= other.cost;

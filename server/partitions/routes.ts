@@ -124,7 +124,7 @@ export class Routes {
   readonly memory: MemoryBudget;
   readonly bugs: RequestBugs;
   readonly joinTransaction: JoinTransaction;
-  readonly aborts: AbortLists = new AbortLists();
+  readonly aborts: AbortLists;
   readonly buffers: ReadBuffers;
   readonly windows: SealedWindows;
   readonly readAhead: ReadAhead;
@@ -157,9 +157,14 @@ export class Routes {
     this.#metadata = parts.metadata;
     this.#clock = parts.clock;
     this.buffers = new ReadBuffers(parts.clock);
-    this.windows = new SealedWindows(this.buffers, this.memory.bytesOf("remoteReads"));
+    // Abort lists take up to half of the share, and windows the rest.
+    const remoteBytes = this.memory.bytesOf("remoteReads");
+    this.aborts = new AbortLists(remoteBytes / 2);
+    this.windows = new SealedWindows(this.buffers, remoteBytes, {
+      otherBytes: () => this.aborts.usedBytes,
+    });
     this.readAhead = new ReadAhead(this.memory.bytesOf("readAhead"));
-    this.memory.observe("remoteReads", () => this.windows.usedBytes);
+    this.memory.observe("remoteReads", () => this.windows.usedBytes + this.aborts.usedBytes);
     this.memory.observe("readAhead", () => this.readAhead.usedBytes);
     this.#startMs = parts.clock.nowMs();
   }

@@ -111,10 +111,19 @@ export class SealedWindows {
   readonly #windows: Map<SealedWindow, string> = new Map();
   readonly #segments: Map<string, Set<SealedWindow>> = new Map();
   readonly #bytesMax: number;
+  readonly #otherBytes: () => number;
   #heldBytes = 0;
 
-  /** @param bytesMax Limit for all windows together. */
-  constructor(buffers: ReadBuffers, bytesMax: number = shareBytes("remoteReads")) {
+  /**
+   * @param bytesMax Limit for all windows together.
+   * @param options.otherBytes Memory of others that counts toward the same limit.
+   */
+  constructor(
+    buffers: ReadBuffers,
+    bytesMax: number = shareBytes("remoteReads"),
+    { otherBytes = (): number => 0 } = {},
+  ) {
+    this.#otherBytes = otherBytes;
     this.#buffers = buffers;
     this.#bytesMax = bytesMax;
   }
@@ -208,13 +217,14 @@ export class SealedWindows {
    * first: those that were read, and only for a client that waits also others.
    */
   #makeRoom(bytes: number, { isAhead }: { isAhead: boolean }): boolean {
+    const bytesMax = this.#bytesMax - this.#otherBytes();
     for (const wasRead of isAhead ? [true] : [true, false]) {
       for (const window of this.#windows.keys()) {
-        if (this.#heldBytes + bytes <= this.#bytesMax) return true;
+        if (this.#heldBytes + bytes <= bytesMax) return true;
         if (window.users === 0 && window.readEnd >= 0 === wasRead) this.#remove(window);
       }
     }
-    return this.#heldBytes + bytes <= this.#bytesMax;
+    return this.#heldBytes + bytes <= bytesMax;
   }
 
   #count(window: SealedWindow, bytes: number): void {
