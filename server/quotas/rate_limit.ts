@@ -16,10 +16,12 @@ export class RateLimit {
   #left: number;
   #bytesPerMs: number;
   #atMs: number;
+  readonly #burstMs: number;
 
-  constructor(bytesPerSecond: number, nowMs: number) {
+  constructor(bytesPerSecond: number, nowMs: number, { burstMs = BURST_MS } = {}) {
+    this.#burstMs = burstMs;
     this.#bytesPerMs = bytesPerSecond / 1000;
-    this.#left = this.#bytesPerMs * BURST_MS;
+    this.#left = this.#bytesPerMs * burstMs;
     this.#atMs = nowMs;
   }
 
@@ -42,7 +44,7 @@ export class RateLimit {
   }
 
   #refill(nowMs: number): void {
-    const full = this.#bytesPerMs * BURST_MS;
+    const full = this.#bytesPerMs * this.#burstMs;
     this.#left = Math.min(full, this.#left + (nowMs - this.#atMs) * this.#bytesPerMs);
     this.#atMs = nowMs;
   }

@@ -237,6 +237,26 @@ export class ClientConnection implements Connection {
     return this.delayMs(0) > 0 ? this.#delay() : undefined;
   }
 
+  /**
+   * Call it before a lookup: a request that passes the quota, and whose response can be much longer than it. Returns its
+   * delay, if any. ⛔ L3: otherwise a user in debt could repeat lookups without a limit.
+   */
+  awaitLookup(requestBytes: number): Promise<void> | undefined {
+    this.countLookup(requestBytes);
+    return this.#lookupDelayMs() > 0 ? this.#delayLookup() : undefined;
+  }
+
+  /** Counts the bytes of a lookup's response. See {@link awaitLookup}. */
+  countLookup(bytes: number): void {
+    const { user } = this;
+    if (user !== null) this.#quota!.quotas.lookedUp(user, bytes);
+  }
+
+  #lookupDelayMs(): number {
+    const { user } = this;
+    return user === null ? 0 : Math.ceil(this.#quota!.quotas.lookupWaitMs(user));
+  }
+
   #write(bytes: Uint8Array): Promise<void> {
     const written = this.#waiting++ === 0
       ? this.#begin(bytes)
@@ -314,16 +334,28 @@ export class ClientConnection implements Connection {
   async #delay(mayPass = () => false): Promise<void> {
     for (let waitMs; !this.#isClosed && (waitMs = this.delayMs(0)) > 0;) {
       if (mayPass()) return;
-      await new Promise<void>((resolve) => {
-        const timer = this.#quota!.clock.after(Math.min(waitMs, STEP_MS), resolve);
-        this.#wake = () => {
-          timer.cancel();
-          resolve();
-        };
-      });
+      await this.#sleep(waitMs);
       this.#wake = null;
     }
     this.#isAnswered = false;
     this.#unansweredBytes = 0;
+  }
+
+  async #delayLookup(): Promise<void> {
+    for (let waitMs; !this.#isClosed && (waitMs = this.#lookupDelayMs()) > 0;) {
+      await this.#sleep(waitMs);
+      this.#wake = null;
+    }
+  }
+
+  /** Resolves after one step of a delay, or when `#wake` is called. */
+  #sleep(waitMs: number): Promise<void> {
+    return new Promise((resolve) => {
+      const timer = this.#quota!.clock.after(Math.min(waitMs, STEP_MS), resolve);
+      this.#wake = () => {
+        timer.cancel();
+        resolve();
+      };
+    });
   }
 }

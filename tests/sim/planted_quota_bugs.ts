@@ -77,6 +77,11 @@ export const PLANTED_QUOTA_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "this.delayMs(0) > 0 ? this.#delay() : undefined",
     to: "undefined",
   }),
+  lookupsUnlimited: bug("L3: … and lookups have a limit", [SIMULATION, "limit for metadata"], {
+    file: "server/sessions/client_connection.ts",
+    from: "this.#lookupDelayMs() > 0 ? this.#delayLookup() : undefined",
+    to: "undefined",
+  }),
   openTransactionsUnshared: bug("L4: open transactions have shares", [
     COORDINATOR_TEST,
     "a share of",

@@ -7,7 +7,11 @@
 
 import assert from "node:assert/strict";
 import { partitionName } from "../../server/metadata/mod.ts";
-import { OVERDRAFT_MS } from "../../server/quotas/mod.ts";
+import {
+  LOOKUP_BURST_MS,
+  LOOKUP_BYTES_PER_SECOND_MIN,
+  OVERDRAFT_MS,
+} from "../../server/quotas/mod.ts";
 import { ERROR_CODES } from "../../server/sessions/kafka/codec/mod.ts";
 import { connectTo, encodeHttpRequest } from "./http_client.ts";
 import { type LimitedUser, limitedUser, USER } from "./limited_user.ts";
@@ -377,6 +381,31 @@ Deno.test("A member in debt logs in, asks for metadata and sends heartbeats, but
     }
     await user.sleep(5000);
     assert.equal(responses, 0, "a new login doesn't evade the quota");
+  });
+});
+
+Deno.test("A user in debt has a limit for metadata, also on new connections, and its heartbeats pass", async () => {
+  const user = await limitedUser("lookups", { outBytesPerSecond: 1000 });
+  await run(user, async () => {
+    // A response repeats the name of each unknown topic.
+    const topics = Array.from(
+      { length: 200 },
+      (_, index) => ({ name: `${index}`.padEnd(240, "t") }),
+    );
+    const lookups = 16, lookupBytes = 2 * 200 * 240, startMs = user.clock.nowMs();
+    const member = await user.kafka(0);
+    for (let i = 0; i < lookups; i++) {
+      const kafka = await user.kafka(0);
+      await kafka.ask("Metadata", 7, { topics, allowAutoTopicCreation: false });
+    }
+    const endMs = user.clock.nowMs();
+    // The first one causes the debt, and the last one is paid afterwards.
+    const dueMs = 1000 * (lookups - 2) * lookupBytes / LOOKUP_BYTES_PER_SECOND_MIN -
+      LOOKUP_BURST_MS;
+    assert.ok(endMs - startMs > dueMs, `${endMs - startMs} ms`);
+    assert.ok(endMs - startMs < dueMs + 5000, "they don't wait for the quota itself");
+    await member.ask("Heartbeat", 0, { groupId: "g", generationId: 1, memberId: "m" });
+    assert.ok(user.clock.nowMs() - endMs < 200);
   });
 });
 

@@ -44,7 +44,12 @@ import {
   UnsupportedRequestError,
 } from "./frames.ts";
 import { shortenProduce } from "./long_produce.ts";
-import { estimateOf, isNeverDelayedFrame, isProduceFrame } from "./request_memory.ts";
+import {
+  estimateOf,
+  isLookupFrame,
+  isNeverDelayedFrame,
+  isProduceFrame,
+} from "./request_memory.ts";
 import { type Respond, ResponseSender } from "./response_sender.ts";
 import { SingleProduce, type SingleProduceParts, SingleProduceReader } from "./single_produce.ts";
 
@@ -380,7 +385,10 @@ export class KafkaSession implements Session {
       return this.#mustWait ? this.#awaitRoom() : undefined;
     }
     this.#longRequest.received();
-    const request = this.#admitAndDecode(bytes.subarray(start, end));
+    const frame = bytes.subarray(start, end);
+    // Before the admission: a delayed request must not hold memory that others need.
+    const delay = isLookupFrame(frame) ? connection.awaitLookup(lengthBytes) : undefined;
+    const request = delay?.then(() => this.#admitAndDecode(frame)) ?? this.#admitAndDecode(frame);
     if (!(request instanceof Promise)) return this.#serveDecoded(request, lengthBytes);
     return request.then((decoded) => this.#serveDecoded(decoded, lengthBytes));
   }
@@ -513,7 +521,7 @@ export class KafkaSession implements Session {
 
   async #handle(request: Request): Promise<void> {
     const { api, body, correlationId, version } = request;
-    const { handle, isNeverDelayed, isPrompt = false } = schemaOf(api);
+    const { handle, isLookup, isNeverDelayed, isPrompt = false } = schemaOf(api);
     const isProduce = request.api === "Produce";
     const isAnswered = !isProduce || request.body.acks !== 0;
     const respond: Respond | null = isAnswered ? this.#responses.reserve(isPrompt) : null;
@@ -531,6 +539,7 @@ export class KafkaSession implements Session {
       const parts = encoded instanceof Promise ? await encoded : encoded;
       if (api === "Fetch") releases.push(this.#admission.detachState());
       else if (!isProduce) releases.push(this.#admission.respond(lengthOf(parts)));
+      if (isLookup) this.#client.connection.countLookup(lengthOf(parts));
       respond(parts, release);
       if (isNeverDelayed) this.#client.letPass();
       if (this.#login.hasFailed) this.#isFinishing = true;

@@ -47,6 +47,15 @@ const NEVER_DELAYED_KEYS: ReadonlySet<number> = new Set(
   Object.values<ApiSchema>(APIS).filter((api) => api.isNeverDelayed).map(({ key }) => key),
 );
 
+const LOOKUP_KEYS: ReadonlySet<number> = new Set(
+  Object.values<ApiSchema>(APIS).filter((api) => api.isLookup).map(({ key }) => key),
+);
+
+/** Whether a request's API has `isLookup`. */
+export function isLookupFrame(frame: Uint8Array): boolean {
+  return LOOKUP_KEYS.has(keyOf(frame));
+}
+
 /** Whether a request's API has `isNeverDelayed`. */
 export function isNeverDelayedFrame(frame: Uint8Array): boolean {
   return NEVER_DELAYED_KEYS.has(keyOf(frame));

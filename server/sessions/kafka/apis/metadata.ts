@@ -64,6 +64,7 @@ export const metadata = api({
   versions: [0, 12],
   flexible: 9,
   isNeverDelayed: true,
+  isLookup: true,
   request: {
     topics: {
       type: [{ topicId: { type: "uuid", since: 10 }, name: { type: "string", nullable: 10 } }],

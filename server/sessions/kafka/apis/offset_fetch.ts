@@ -37,6 +37,7 @@ export const offsetFetch = api({
   versions: [1, 9],
   flexible: 6,
   isNeverDelayed: true,
+  isLookup: true,
   request: {
     groupId: { type: "string", until: 7, default: "" },
     topics: { type: ASKED, until: 7, nullable: 2, default: [] },

@@ -78,6 +78,8 @@ export interface ApiSchema {
    * read the same again. A transaction would time out. What they store is still throttled (users/call_costs.ts).
    */
   readonly isNeverDelayed?: true;
+  /** An exception to `isNeverDelayed`: its response grows with the cluster, so a user in debt has a separate limit for it. */
+  readonly isLookup?: true;
   /** Its response doesn't wait for the end of the turn: the client can work while the node serves others. */
   readonly isPrompt?: true;
   readonly request: Fields;
