@@ -120,3 +120,28 @@ for (const backend of ["auto", "file"]) {
       }),
   });
 }
+
+Deno.test({
+  ...skippable("A volume's old file system is gone after a restart, in all namespaces", whyNot),
+  fn: () =>
+    FaultyVolume.with({ sizeMiB: 8 }, async (volume) => {
+      // It keeps a copy of all mounts until its input ends.
+      const holder = new Deno.Command("unshare", {
+        args: ["--mount", "sh", "-c", "echo ready && exec cat"],
+        stdin: "piped",
+        stdout: "piped",
+      }).spawn();
+      const output = holder.stdout.getReader();
+      try {
+        assert.equal(new TextDecoder().decode((await output.read()).value), "ready\n");
+        volume.cutPower();
+        await volume.restart();
+        const devices = await volume.loopDevices();
+        assert.equal(devices.split("\n").length, 1, devices);
+      } finally {
+        await holder.stdin.close();
+        await output.cancel();
+        await holder.status;
+      }
+    }),
+});

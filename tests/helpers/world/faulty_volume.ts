@@ -25,6 +25,9 @@ const SHUTDOWN = 0x8004587d;
 const SHUTDOWN_NO_LOG_FLUSH = 2;
 /** How long a process that dies or starts another one may keep a file system busy, milliseconds. */
 const BUSY_MS_MAX = 5000;
+/** How long the kernel may take to release a device, milliseconds. */
+const RELEASE_MS_MAX = 60_000;
+const POLL_MS = 20;
 
 /** A mounted volume. */
 export class FaultyVolume {
@@ -133,6 +136,11 @@ export class FaultyVolume {
     await this.#mount();
   }
 
+  /** The loop devices that can write to the volume's blocks, one on each line. */
+  loopDevices(): Promise<string> {
+    return run("losetup", "--associated", this.#image);
+  }
+
   get #memory(): string {
     return `${this.#folder}/memory`;
   }
@@ -144,7 +152,7 @@ export class FaultyVolume {
   }
 
   async #create(): Promise<void> {
-    for (const path of [this.path, this.#memory]) await Deno.mkdir(path);
+    await Deno.mkdir(this.#memory);
     const sizeKiB = this.#sizeKiB;
     await run("mount", "-t", "tmpfs", "-o", `size=${sizeKiB + SPARE_KIB}k`, "tmpfs", this.#memory);
     await run("truncate", "--size", `${sizeKiB}K`, this.#image);
@@ -158,11 +166,8 @@ export class FaultyVolume {
     await run("fstrim", this.path);
   }
 
-  /**
-   * On a new device each time. Something may still hold the old one, like a copy of all mounts in another namespace, and then
-   * the system would bring back the file system that has lost its power.
-   */
   async #mount(): Promise<void> {
+    await Deno.mkdir(this.path);
     this.#device = await run("losetup", "--find", "--show", this.#image);
     await run("mount", this.#device, this.path);
     // So a request has one page, and is written whole or not at all.
@@ -170,13 +175,25 @@ export class FaultyVolume {
     await Deno.writeTextFile(queue, `${PAGE_BYTES / KIB}`);
   }
 
+  /**
+   * ⛔ Resolves only when the kernel has released the file system and its device. Otherwise a test sees corruption that no
+   * power cut causes:
+   *
+   * 1. Another test creates a mount namespace, which copies all mounts.
+   * 2. This volume is unmounted. Its file system lives on in that namespace, with dirty metadata blocks.
+   * 3. The volume is mounted again, and the test writes to it.
+   * 4. The namespace ends. The old file system writes its blocks to the image, over newer extent trees.
+   */
   async #unmount(): Promise<void> {
-    await unmount(this.path);
     if (this.#device === "") return;
-    // Otherwise the old device could write to the image later.
-    await run("blockdev", "--flushbufs", this.#device);
+    await unmount(this.path);
     await run("losetup", "--detach", this.#device);
     this.#device = "";
+    const endMs = performance.now() + RELEASE_MS_MAX;
+    while (await this.loopDevices() !== "") {
+      if (performance.now() > endMs) throw new Error(`the device of ${this.path} is still in use`);
+      await delay(POLL_MS);
+    }
   }
 
   async #limitMemory(sizeKiB: number): Promise<void> {
@@ -193,21 +210,25 @@ async function run(command: string, ...args: string[]): Promise<string> {
 }
 
 /**
+ * Unmounts a file system in all mount namespaces: Linux detaches the copies when the mount point is removed (rmdir(2)).
+ *
  * Another test's worker may be starting a child process, which has copies of all open files until its exec. Meanwhile
- * the file system is busy. Another test's mount namespace has copies of all mounts for longer: then this one goes now, and
- * the file system with the last copy. Nothing writes to it any more.
+ * the file system is busy.
  */
 async function unmount(path: string): Promise<void> {
   const endMs = performance.now() + BUSY_MS_MAX;
   for (;;) {
     try {
       await run("umount", path);
-      return;
+      break;
     } catch (error) {
-      const text = String(error);
-      if (/not mounted|no mount point/.test(text)) return;
-      if (performance.now() > endMs) return void await run("umount", "--lazy", path);
-      await delay(20);
+      if (/not mounted|no mount point/.test(String(error))) break;
+      if (performance.now() > endMs) {
+        await run("umount", "--lazy", path);
+        break;
+      }
+      await delay(POLL_MS);
     }
   }
+  await Deno.remove(path);
 }
