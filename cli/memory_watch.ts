@@ -28,7 +28,12 @@ const COLLECTIONS = {
 const TIGHT_FROM = 0.78;
 /** Above this part there is no room for a large step: one with a message of 16 MiB takes up to 70 MiB. */
 const NO_ROOM_FROM = 0.89;
-/** There, this growth makes an incremental collection due. */
+/**
+ * But a large step fits while the memory that the kernel can't evict is below this part. The kernel may have to evict
+ * code for it, so it happens only after this pause, in milliseconds.
+ */
+const EVICTION = { below: 0.82, pauseMs: 5000 } as const;
+/** Without room, this growth makes an incremental collection due. */
 const NO_ROOM_GROWTH = 0.025;
 /**
  * After this time without room, a full collection makes room, in milliseconds: it also shrinks V8's heap. ⛔ It comes
@@ -101,7 +106,10 @@ export class MemoryPressure {
     }
     const part = residentBytes / this.#budgetBytes;
     const isStopped = this.#wasStopped = part >= TIGHT_FROM && nowMs < this.#sweepEndMs;
-    const afterLargeStepMs = LARGE_STEP_PAUSES.find(({ from }) => part >= from)?.pauseMs ?? 0;
+    const pauseMs = LARGE_STEP_PAUSES.find(({ from }) => part >= from)?.pauseMs ?? 0;
+    const afterLargeStepMs = this.#fitsByEviction(sample)
+      ? Math.min(pauseMs, EVICTION.pauseMs)
+      : pauseMs;
     return { collection, throttle: { isStopped, afterLargeStepMs } };
   }
 
@@ -111,12 +119,18 @@ export class MemoryPressure {
     return Math.max(INTERVAL_MS.min, Math.min(INTERVAL_MS.max, freeBytes / BYTES_PER_MS));
   }
 
-  #choose({ fileBytes, nowMs, residentBytes }: MemorySample): Collection | null {
+  #fitsByEviction({ fileBytes, residentBytes }: MemorySample): boolean {
+    return residentBytes - fileBytes < EVICTION.below * this.#budgetBytes;
+  }
+
+  #choose(sample: MemorySample): Collection | null {
+    const { fileBytes, nowMs, residentBytes } = sample;
     const isYoungDue = this.#isDue("young", residentBytes);
     const isIncrementalDue = this.#isDue("incremental", residentBytes);
     const isCritical = residentBytes - fileBytes >= COLLECTIONS.full.from * this.#budgetBytes;
     if (this.#isDue("full", residentBytes) && isCritical) return "full";
-    const hasRoom = residentBytes < NO_ROOM_FROM * this.#budgetBytes;
+    const hasRoom = residentBytes < NO_ROOM_FROM * this.#budgetBytes ||
+      this.#fitsByEviction(sample);
     this.#roomDueMs = hasRoom ? null : this.#roomDueMs ?? nowMs + NO_ROOM_MS_MAX;
     if (nowMs >= (this.#roomDueMs ?? Infinity)) {
       this.#roomDueMs = Infinity;
@@ -165,7 +179,7 @@ export function watchMemory(
       trimMalloc();
     }
     const { rss } = Deno.memoryUsage();
-    const fileBytes = rss >= COLLECTIONS.full.from * budgetBytes ? readFileBytes() : 0;
+    const fileBytes = rss >= NO_ROOM_FROM * budgetBytes ? readFileBytes() : 0;
     const sample = { nowMs, fileBytes, residentBytes: rss, isCollecting: collector.isCollecting };
     const { collection, throttle } = pressure.remedyFor(sample);
     turns.throttle(throttle);

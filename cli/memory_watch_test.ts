@@ -62,3 +62,15 @@ Deno.test("MemoryPressure makes room once, before the pause after a large step e
       .filter((collection) => collection === "full").length;
   assert.deepEqual([fullsInPause(), fullsInPause()], [1, 0]);
 });
+
+Deno.test("MemoryPressure needs no full collection while evictable memory leaves room for a large step", () => {
+  const remediesAt = (residentMib: number) => {
+    const process = new Process();
+    const measure = () => process.measure(residentMib, { fileBytes: 100 * MIB });
+    const remedies = Array.from({ length: 60_000 / INTERVAL_MS }, measure);
+    const fulls = remedies.filter(({ collection }) => collection === "full").length;
+    return { fulls, pauseMs: remedies.at(-1)!.throttle.afterLargeStepMs };
+  };
+  assert.deepEqual(remediesAt(910), { fulls: 0, pauseMs: 5000 });
+  assert.deepEqual(remediesAt(930), { fulls: 1, pauseMs: 30_000 });
+});

@@ -24,11 +24,22 @@ function reserveOf({ bounds }: NodeConfig, urgentLogs: ReadonlySet<string>) {
   return { reserve: { ...rest, bytes, mayUseReserve, urgent } };
 }
 
-/** The store keeps buffers for one backlog, and for the two chunks at its ends. */
+/**
+ * The store keeps buffers for one backlog, and for the two chunks at its ends. The journal's records stay in such
+ * buffers until a checkpoint, so the same share bounds them.
+ */
 function memoryLimitsOf({ memoryBytes }: NodeConfig): Partial<StorageLimits> {
-  const { chunkBytes } = DEFAULT_LIMITS;
+  const { checkpointEveryJournalBytes, checkpointEveryJournalBytesMin, chunkBytes } =
+    DEFAULT_LIMITS;
   const chunksKept = Math.floor(shareBytes("diskBuffers", memoryBytes) / chunkBytes);
-  return { chunksKept, pendingBytesMax: Math.max(2, chunksKept - 2) * chunkBytes };
+  return {
+    chunksKept,
+    pendingBytesMax: Math.max(2, chunksKept - 2) * chunkBytes,
+    checkpointEveryJournalBytes: Math.min(
+      checkpointEveryJournalBytes,
+      Math.max(checkpointEveryJournalBytesMin, chunksKept * chunkBytes),
+    ),
+  };
 }
 
 /**

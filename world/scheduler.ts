@@ -74,6 +74,8 @@ const LANES = {
    * append needs several turns.
    */
   decompress: { budgetMs: 8, pauseFactor: 1, allocates: true },
+  /** Copies of long messages. After each one, others get as long. */
+  copy: { budgetMs: 0, pauseFactor: 1, allocates: true },
   /** Reports. Their indivisible steps get a fifth of the time. */
   report: { budgetMs: 0, pauseFactor: 4 },
   /** Work that no client waits for. */

@@ -35,15 +35,20 @@ export function mustBeReadable(batch: Uint8Array, unpacking: Unpacking): void {
   const costBytes = SLOWNESS[codec] * bytesMax + (codec === "none" ? CHECK_BYTES : CODEC_BYTES);
   if (!mayBeTooLong && !unpacking.mayCheck(costBytes, recordCountOf(batch))) return;
   const startMs = unpacking.nowMs();
+  let workBytes = 0;
   try {
     checkMessages(batch);
   } catch (error) {
     if (!(error instanceof RecordBatchError) || error.code !== "CORRUPT_MESSAGE") throw error;
-    if (mayBeTooLong) throw tooLong();
+    if (mayBeTooLong) {
+      // The failed attempt has allocated this much.
+      workBytes = UNPACKED_BYTES_MAX;
+      throw tooLong();
+    }
     // ⛔ The other code says that the batch was damaged on its way. Clients would send it for minutes.
     throw new RecordBatchError("INVALID_RECORD", `No consumer could read this. ${error.message}`);
   } finally {
-    unpacking.spendSince(startMs);
+    unpacking.spendSince(startMs, workBytes);
   }
 }
 

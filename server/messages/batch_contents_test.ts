@@ -97,3 +97,14 @@ Deno.test("mustBeReadable() lets most batches pass when there are many", () => {
   const { length } = refused();
   assert.ok(length >= 10 && length <= 20, `${length}`);
 });
+
+Deno.test("mustBeReadable() reports a batch that is too long as a large step", async () => {
+  const clock = new SimClock();
+  const unpacking = new Unpacking(clock);
+  const batch = packed("zstd", zstdCompressSync(recordsOf(new Uint8Array(17_000_000))));
+  assert.equal(codeFor(batch, unpacking), "MESSAGE_TOO_LARGE");
+  await clock.settle(unpacking.next(), { maxMs: 100 });
+  assert.ok(!unpacking.isSpent);
+  clock.turns.throttle({ isStopped: false, afterLargeStepMs: 1000 });
+  assert.ok(unpacking.isSpent);
+});

@@ -21,6 +21,8 @@ const LARGE_BYTES_MIN = 8 * 1024 * 1024;
 
 /** ⛔ Nobody waits for a turn while it holds more stored bytes than this. Any number of readers may wait. */
 const HELD_BYTES_MAX = 2 * 1024 * 1024;
+/** Records up to this size leave their read buffer before they wait for a turn, in bytes. */
+const COPIED_BYTES_MAX = 128 * 1024;
 
 /**
  * What may be looked at when it is produced, and needn't be: so many bytes in so many milliseconds. That is one hundredth of the
@@ -33,6 +35,24 @@ const BATCHES_PER_LOOK = 16;
 
 /** Work that keeps more than this many decompressed bytes across turns needs {@link Unpacking.hold}. */
 export const UNHELD_BYTES_MAX: number = 256 * 1024;
+
+/** Records that may lie in a reusable read buffer. Then `release` returns that buffer. */
+interface ReadRecords {
+  readonly bytes: Uint8Array;
+  readonly release?: (() => void) | undefined;
+}
+
+/**
+ * Copies short records, and releases their read buffer. That buffer has more than 1 MiB, and a reader may wait for
+ * seconds until it may decompress a few hundred bytes.
+ */
+function maybeCopyShort<Found extends ReadRecords>(found: Found): Found {
+  const { bytes, release } = found;
+  if (release === undefined || bytes.length > COPIED_BYTES_MAX) return found;
+  const copy = { ...found, bytes: bytes.slice(), roomBefore: 0, release: undefined };
+  release();
+  return copy;
+}
 
 /** One per node. */
 export class Unpacking {
@@ -95,6 +115,18 @@ export class Unpacking {
   }
 
   /**
+   * Call it between two copies of a message, or of a batch. Each copy of 16 MiB takes about 15 ms.
+   *
+   * @returns `undefined` if the next copy may follow at once. Otherwise it may begin when the promise resolves.
+   */
+  maybePauseAfterCopy(lengthBytes: number): Promise<void> | undefined {
+    if (lengthBytes < LARGE_BYTES_MIN) return undefined;
+    const { turns } = this.#clock;
+    turns.spend("copy", lengthBytes / BYTES_PER_MS);
+    return turns.next("copy");
+  }
+
+  /**
    * Takes the right to keep a long decompressed batch across turns. ⛔ One scan has it at a time. Otherwise each of a
    * thousand searches would keep 32 MiB while it waits for its turn.
    *
@@ -123,9 +155,9 @@ export class Unpacking {
 
   /**
    * Reads records that will be opened. If they are above {@link HELD_BYTES_MAX} and this turn's share is used up, it
-   * drops them, waits, and reads again.
+   * drops them, waits, and reads again. Short records are copied then: see {@link maybeCopyShort}.
    */
-  readInTurn<Found extends { bytes: Uint8Array; release?: (() => void) | undefined }>(
+  readInTurn<Found extends ReadRecords>(
     read: () => Promise<Found>,
   ): Promise<Found> {
     const readLater = (lengthBytes: number) =>
@@ -134,7 +166,8 @@ export class Unpacking {
         return read();
       });
     return read().then((found) => {
-      if (found.bytes.length <= HELD_BYTES_MAX || !this.isSpent) return found;
+      if (!this.isSpent) return found;
+      if (found.bytes.length <= HELD_BYTES_MAX) return maybeCopyShort(found);
       found.release?.();
       return readLater(found.bytes.length);
     });

@@ -56,3 +56,23 @@ Deno.test("Unpacking lets a small batch pass large ones, within a reserve", () =
   assert.deepEqual([isCut(MIB), isCut(100)], [true, false]);
   assert.ok(Array.from({ length: 20 }, () => isCut(100)).at(-1));
 });
+
+Deno.test("Unpacking.readInTurn() releases the read buffer of short records that must wait", async () => {
+  const unpacking = new Unpacking(new SimClock());
+  const buffer = new Uint8Array(MIB).fill(7);
+  const release = () => void buffer.fill(0);
+  const read = () => Promise.resolve({ bytes: buffer.subarray(0, 3), release });
+  assert.equal((await unpacking.readInTurn(read)).release, release, "no copy without a wait");
+  unpacking.spend(32 * MIB, 0);
+  const found = await unpacking.readInTurn(read);
+  assert.deepEqual([[...found.bytes], found.release, buffer[0]], [[7, 7, 7], undefined, 0]);
+});
+
+Deno.test("Unpacking pauses after the copy of a long message, and not of a short one", async () => {
+  const clock = new SimClock();
+  const unpacking = new Unpacking(clock);
+  assert.equal(unpacking.maybePauseAfterCopy(MIB), undefined);
+  const startMs = clock.nowMs();
+  await clock.settle(unpacking.maybePauseAfterCopy(16 * MIB)!, { maxMs: 100 });
+  assert.ok(clock.nowMs() - startMs >= 16);
+});

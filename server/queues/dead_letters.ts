@@ -105,6 +105,12 @@ interface DeadMessage {
   readonly message: Message | null;
 }
 
+/** A letter that is not appended yet. `isCopy`: its batch holds the dead message. */
+interface EncodedLetter extends Omit<DeadMessage, "message"> {
+  readonly batch: Uint8Array;
+  readonly isCopy: boolean;
+}
+
 /**
  * Writes the letters for the first messages of the dying runs, which are in the order of their offsets. Resolves when
  * they are committed; with none, if the payer has exceeded its quota meanwhile.
@@ -124,16 +130,19 @@ export async function sendLetters(
   const isOmitted = wantsCopy && !isBackedUp(info.topic) && isBackedUp(target);
   const isCopied = wantsCopy && !isOmitted;
   const appends = parts.broker().openAppends();
-  const send = ({ message, offset, run }: DeadMessage): Promise<SentLetter> => {
+  const { unpacking } = parts.routes;
+  const encode = ({ message, offset, run }: DeadMessage): EncodedLetter => {
     const batch = letterOf(parts, { index, payer, queue, run, offset, isOmitted }, message);
     charge(parts, payer, batch);
-    const isCopy = message !== null;
+    return { batch, isCopy: message !== null, offset, run };
+  };
+  const send = ({ batch, isCopy, offset, run }: EncodedLetter): Promise<SentLetter> => {
     return appends.append(topic, batch).then(
       (letterOffset) => ({ run, offset, letterOffset }),
       // The topic would never take the copy. The letter still says where the message is.
       (error) =>
         isCopy && isNeverTaken(error)
-          ? send({ run, offset, message: null })
+          ? send(encode({ run, offset, message: null }))
           : Promise.reject(error),
     );
   };
@@ -142,8 +151,15 @@ export async function sendLetters(
     const first = firstMessagesOf(runs);
     const dead = isCopied ? await withMessages(reads, info, first) : first;
     if (dead.length === 0) throw new UnavailableError(`${info.name} can't be read now`);
+    const afterRead = unpacking.maybePauseAfterCopy(reads.decompressedBytes);
+    if (afterRead !== undefined) await afterRead;
     // ⛔ In the turn of the charge. Otherwise the steps of all partitions would pass together.
-    return copyDelayMs(parts, payer) > 0 ? [] : await allOf(dead.map(send));
+    if (copyDelayMs(parts, payer) > 0) return [];
+    const letters = dead.map(encode);
+    const encodedBytes = letters.reduce((sum, { batch }) => sum + batch.length, 0);
+    const afterEncoding = unpacking.maybePauseAfterCopy(encodedBytes);
+    if (afterEncoding !== undefined) await afterEncoding;
+    return await allOf(letters.map(send));
   };
   return { topic, letters: await withLetterMemory(parts.routes, { payer, step }) };
 }

@@ -72,6 +72,11 @@ export class LetterReads {
     this.#onGrowth = onGrowth;
   }
 
+  /** Size of the batches that the step has decompressed, in bytes. */
+  get decompressedBytes(): number {
+    return this.#decompressedBytes;
+  }
+
   /** Whether the step must start no further read. */
   get isFull(): boolean {
     return Math.max(this.#readBytes, this.#decompressedBytes) >= STEP_BYTES;
