@@ -110,6 +110,10 @@ Deno.test("Simulated clusters come back from their bucket, as of any moment", as
   }
 });
 
+Deno.test("Simulated clusters survive the outage of one zone after the other", async () => {
+  await mustHold(rangesOf("zoneOutages", { to: SEEDS_MAX }), { atLeast: 4, seconds: 3 });
+});
+
 Deno.test("A seed replays a cluster with a bucket and its restores exactly", async () => {
   const options = { seed: 1, scenario: "briefBucket" } as const;
   assert.equal((await simulate(options)).digest, (await simulate(options)).digest);

@@ -2,7 +2,7 @@
  * The scenario `zoneOutages`. A cluster in three zones loses one whole zone after the other, and heals in between. It checks:
  *
  * - During each outage, every partition accepts a message.
- * - After each outage, `check` becomes quiet. Then every segment and Raft's majority survive any zone.
+ * - After each outage, `check` becomes quiet. Then every segment is in three zones, and Raft's majority survives any zone.
  * - Every acknowledged message is at its offset in the end, and every step is one that `spec/Walrus.tla` allows.
  *
  * @module
@@ -14,7 +14,7 @@ import { batchOf } from "../../storage/mod.ts";
 import { onBrokenInvariant, sleep } from "../../world/mod.ts";
 import { ConformanceChecker } from "../conformance/replication/checker.ts";
 import { Machine, type MachineEnvironment, RAFT_PORT } from "./machine.ts";
-import { findPartialReplica, readTopic } from "./replicas_checker.ts";
+import { findPartialReplicaOf, readTopic } from "./replicas_checker.ts";
 import { drawShape, LIGHT_STORAGE, type Shape } from "./shape.ts";
 import type { SimOptions, SimResult } from "./simulation.ts";
 import { Transcript } from "./transcript.ts";
@@ -159,14 +159,20 @@ class ZoneOutages {
     for (const machine of this.#machines) machine.start();
     await this.#step("the cluster heals", this.#retry(() => this.#check()));
     const { metadata, voters } = this.#raftLeader()!.inspect();
+    const zoneOf = (id: number) => this.#machines[id - 1]!.location.zone;
     for (const zone of ZONES) {
       const survives = (nodes: readonly number[]) =>
-        nodes.filter((id) => this.#machines[id - 1]!.location.zone !== zone).length >=
+        nodes.filter((id) => zoneOf(id) !== zone).length >=
           majorityOf(nodes.length);
       if (!survives(voters)) throw new Error(`voters ${voters} need zone ${zone}`);
       for (const { name, segments } of metadata.partitions.values()) {
-        const needy = segments.find(({ replicas }) => !survives(replicas));
-        if (needy) throw new Error(`${name}: segment ${needy.number} needs zone ${zone}`);
+        // A sealed segment needs no majority. In the middle of a move it has four replicas.
+        const needy = segments.find(({ count, replicas }) =>
+          count === null ? !survives(replicas) : new Set(replicas.map(zoneOf)).size < ZONES.length
+        );
+        if (needy) {
+          throw new Error(`${name}: segment ${needy.number} is on nodes ${needy.replicas}`);
+        }
       }
     }
   }
@@ -205,11 +211,15 @@ class ZoneOutages {
   }
 
   async #compare(): Promise<void> {
+    // By the leader's metadata: a node that has just returned may not know yet what it lacks.
+    const { partitions } = this.#raftLeader()!.inspect().metadata.topics.get(TOPIC)!;
     await this.#retry(() => {
-      const partial = findPartialReplica(this.#machines);
-      if (partial !== null) throw new Error(partial);
+      for (const partition of partitions) {
+        const partial = findPartialReplicaOf(partition, this.#machines);
+        if (partial !== null) throw new Error(partial);
+      }
     });
-    for (const partition of this.#raftLeader()!.inspect().metadata.topics.get(TOPIC)!.partitions) {
+    for (const partition of partitions) {
       const { entries, problems } = await readTopic(this.#machines, partition);
       for (const problem of problems) this.fail(problem);
       for (const { offset, partition: name, value } of this.#acknowledged) {
