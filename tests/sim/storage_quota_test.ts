@@ -231,9 +231,14 @@ Deno.test("A member keeps its group while its commits are above the quota", asyn
     const { generationId, memberId } = await kafka.ask("JoinGroup", 0, join);
     await kafka.ask("SyncGroup", 1, { groupId, generationId, memberId, assignments: [] });
     const commit = { groupId, generationIdOrMemberEpoch: generationId, memberId };
+    // An unchanged commit stores nothing.
+    let offset = 0;
     const codes = new Set<number>();
     for (const endMs = user.clock.nowMs() + 30_000; user.clock.nowMs() < endMs;) {
-      const { topics } = await kafka.ask("OffsetCommit", 2, { ...commit, topics: offsets(0) });
+      const { topics } = await kafka.ask("OffsetCommit", 2, {
+        ...commit,
+        topics: offsets(offset++),
+      });
       codes.add(topics[0]!.partitions[0]!.errorCode);
       const beat = await kafka.ask("Heartbeat", 0, { groupId, generationId, memberId });
       assert.equal(beat.errorCode, 0);
