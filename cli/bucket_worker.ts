@@ -19,6 +19,8 @@ import { type ObjectBytes, type ObjectStore, ObjectStoreError } from "../world/o
 import { RealClock } from "../world/real/clock.ts";
 import { DirectoryStore } from "../world/real/directory_store.ts";
 import type { BucketMethod, BucketSettings, FromBucket, ToBucket } from "./bucket_thread.ts";
+import { GarbageCollector } from "./garbage_collector.ts";
+import { watchOldGarbage } from "./old_garbage.ts";
 import { lowerPriority } from "./worker_priority.ts";
 
 /** What a worker has of its own. */
@@ -134,4 +136,6 @@ function serveCalls(scope: WorkerScope): void {
 }
 
 lowerPriority();
+// This thread has a heap of its own, which the lists of a sweep fill with garbage.
+watchOldGarbage(new GarbageCollector());
 serveCalls(self as unknown as WorkerScope);

@@ -92,14 +92,15 @@ export function handleSnapshotChunk(state: CoreState, chunk: SnapshotChunk): voi
 
 /** Returns the whole snapshot if this piece is its missing end, and changes nothing. */
 export function snapshotEndedBy(
-  { incoming, log }: Pick<CoreState, "incoming" | "log">,
+  { incoming, log, term }: Pick<CoreState, "incoming" | "log" | "term">,
   chunk: SnapshotChunk,
 ): Uint8Array | null {
   const pieces = isPieceOf(incoming, chunk) ? incoming!.pieces : [];
   const receivedBytes = pieces.length > 0 ? incoming!.receivedBytes : 0;
   const isEnd = chunk.offset === receivedBytes &&
     receivedBytes + chunk.data.length === chunk.totalBytes;
-  return isEnd && chunk.index > log.committed ? concatBytes([...pieces, chunk.data]) : null;
+  const isWanted = chunk.term >= term && chunk.index > log.committed;
+  return isEnd && isWanted ? concatBytes([...pieces, chunk.data]) : null;
 }
 
 /** Pieces from different leaders must not be mixed: their snapshots at one index may differ in bytes. */

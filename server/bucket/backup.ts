@@ -44,7 +44,7 @@ export const BUCKET_BOUNDS: Readonly<BucketBounds> = {
   blockBytes: BLOCK_BYTES,
   sealedUploadsMax: 50_000,
   sampleObjectsMax: 128,
-  foldEntriesMin: 8,
+  foldEntriesMin: 4,
   manifestSegmentsMax: MANIFEST_SEGMENTS_MAX,
 };
 

@@ -34,8 +34,9 @@ import {
   type Segments,
 } from "../replication/mod.ts";
 import type { ObjectSource } from "./data_object.ts";
-import { encodeManifest, readManifest, readRange } from "./manifest.ts";
+import { encodeManifest, type Folded, readManifest, readRange } from "./manifest.ts";
 import { manifestObjectName } from "./names.ts";
+import { isUnusable } from "./object_check.ts";
 
 /** No further range is unfolded for the way back to the disks while this number of segments waits for its copies. */
 const RETURNING_MAX = 10_000;
@@ -64,6 +65,8 @@ export class ReportedError extends Error {}
 /** Finds the work in the partitions that this node leads, and does one piece of it at each call. */
 export class Folding {
   readonly #parts: FoldingParts;
+  /** Short ranges whose manifests are lost. They must not keep the segments after them in metadata. */
+  readonly #unreadable: WeakSet<SegmentInfo> = new WeakSet();
 
   constructor(parts: FoldingParts) {
     this.#parts = parts;
@@ -82,9 +85,9 @@ export class Folding {
     if (run === null) return;
     const sequence = (partition.foldCount ?? 0) + 1, entries = withAborts(partition, run);
     const segments: FoldedSegment[] = [];
-    for (const entry of entries) {
-      if (!isFolded(entry)) segments.push(entry);
-      else segments.push(...(await readRange(this.#parts, { partition, range: entry })).all());
+    for (const [at, entry] of run.entries()) {
+      if (!isFolded(entry)) segments.push(entries[at]!);
+      else segments.push(...await this.#segmentsOf({ partition, range: entry }));
     }
     const bytes = encodeManifest(segments), sha256 = sha256Of(bytes);
     const { bornSegment, name: partitionName } = partition;
@@ -97,10 +100,20 @@ export class Folding {
     await this.#propose({ kind: "foldSegments", ...id, folder, replaced });
   }
 
+  async #segmentsOf(folded: Folded): Promise<FoldedSegment[]> {
+    try {
+      return (await readRange(this.#parts, folded)).all();
+    } catch (error) {
+      if (isUnusable(error)) this.#unreadable.add(folded.range);
+      throw error;
+    }
+  }
+
   #nextRun(partition: PartitionInfo, folder: string): SegmentInfo[] | null {
+    const isFoldable = foldableIn(partition, folder);
     return nextRunOf(partition.segments, {
       ...this.#parts.bounds,
-      isFoldable: foldableIn(partition, folder),
+      isFoldable: (entry) => isFoldable(entry) && !this.#unreadable.has(entry),
     });
   }
 

@@ -48,6 +48,8 @@ const SAMPLE_BYTES_MAX = 8 * 1024 * 1024;
 const BLOCKS_PER_READ = 4;
 /** Maximum number of damaged objects that are remembered, and of missing objects that one inspection looks for. */
 const DAMAGED_MAX = 1000;
+/** Folded ranges that are checked at the same time. More would keep their lists until they reach the old generation. */
+const RANGES_TOGETHER = 2;
 
 /** A restore point that this planner has written. */
 export interface RestorePoint {
@@ -178,7 +180,7 @@ export class Inspector {
     await inLanes(ranges, async (folded) => {
       this.#signal.throwIfAborted();
       if (absent.length < DAMAGED_MAX) absent.push(...await this.#absentOf(folded, sample));
-    });
+    }, { lanesMax: RANGES_TOGETHER });
     return absent;
   }
 

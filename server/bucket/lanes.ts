@@ -11,6 +11,7 @@ const REQUESTS_MAX = 8;
 export async function inLanes<T>(
   items: Iterator<T> | AsyncIterator<T>,
   visit: (item: T) => Promise<void> | void,
+  { lanesMax = REQUESTS_MAX } = {},
 ): Promise<void> {
   const errors: unknown[] = [];
   const lane = async () => {
@@ -18,7 +19,7 @@ export async function inLanes<T>(
       await visit(next.value);
     }
   };
-  const lanes = Array.from({ length: REQUESTS_MAX }, () => lane().catch((e) => errors.push(e)));
+  const lanes = Array.from({ length: lanesMax }, () => lane().catch((e) => errors.push(e)));
   await Promise.all(lanes);
   if (errors.length > 0) throw errors[0];
 }

@@ -196,6 +196,7 @@ export async function readStateBefore(
   for (const { bytes, index } of moment.commands) {
     if (index <= moment.indexBefore) state.apply(decodeCommand(bytes), []);
   }
+  await source.clock?.turns.next("background");
   mustBeValidState(state);
   return state;
 }

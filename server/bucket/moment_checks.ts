@@ -41,14 +41,19 @@ export function mustBeValidMoment({ partitions, startMs, tails, timeMs }: Moment
 
 /** @throws {MalformedError} if a name is impossible, or a partition's segments are inconsistent. */
 export function mustBeValidState({ topics }: MetadataState): void {
+  const folders = new Set<string>();
   for (const { name, partitions } of topics.values()) {
     if (!TOPIC_NAME.test(name)) throw invalid("topic name", name);
     if (partitions.length === 0) throw invalid("number of partitions of the topic", name);
-    partitions.forEach(mustBeValidPartition);
+    for (const partition of partitions) mustBeValidPartition(partition, folders);
+  }
+  for (const folder of folders) {
+    if (!isObjectName(folder) || folder.includes("/")) throw invalid("folder", folder);
   }
 }
 
-function mustBeValidPartition({ name, segments }: PartitionInfo): void {
+/** Adds the folders that it names to `folders`. */
+function mustBeValidPartition({ name, segments }: PartitionInfo, folders: Set<string>): void {
   const open = segments.at(-1);
   if (
     open?.count !== null || !Number.isSafeInteger(open.baseOffset) ||
@@ -62,9 +67,8 @@ function mustBeValidPartition({ name, segments }: PartitionInfo): void {
       manifest.segmentCount >= 1 && manifest.segmentCount <= MANIFEST_SEGMENTS_MAX &&
       number + manifest.segmentCount - 1 <= manifest.lastNumber;
     if (manifest !== undefined && !isRange) throw invalid("folded range of the partition", name);
-    if (stored !== null && (!isObjectName(stored) || stored.includes("/") || sha256 === null)) {
-      throw invalid("folder", stored);
-    }
+    if (stored !== null && sha256 === null) throw invalid("folder", stored);
+    if (stored !== null) folders.add(stored);
     const next = segments[at + 1];
     if (
       next !== undefined &&

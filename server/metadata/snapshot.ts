@@ -12,6 +12,7 @@ import {
   bytes,
   ByteWriter,
   type Clock,
+  concatBytes,
   type Field,
   list,
   MalformedError,
@@ -48,6 +49,7 @@ import {
   type SegmentInfo,
   type TopicInfo,
 } from "./state.ts";
+import { estimatedSnapshotBytes } from "./snapshot_size.ts";
 import { StateCapture } from "./state_capture.ts";
 import type { QueueInfo, QueueSettingsInfo } from "./queues.ts";
 import type { BackupHistory } from "./backup_history.ts";
@@ -194,7 +196,9 @@ export function* encodeSnapshotInSteps(
   capture: StateCapture,
 ): Generator<void, Uint8Array> {
   const writer = encodeHead(state);
-  const topics = new ByteWriter().u32(capture.topics.length), epochs: Epochs = new Map();
+  const topics = new ByteWriter(estimatedSnapshotBytes(state) + STEP_BYTES),
+    epochs: Epochs = new Map();
+  topics.u32(capture.topics.length);
   let pausedBytes = 0;
   for (const topic of capture.topics) {
     TOPIC.write(topics, topic);
@@ -207,7 +211,7 @@ export function* encodeSnapshotInSteps(
     }
   }
   EPOCHS.write(writer, [...epochs.keys()]);
-  return writer.raw(topics.view).view;
+  return concatBytes([writer.view, topics.view]);
 }
 
 /** All but the topics. */

@@ -177,6 +177,16 @@ Deno.test("F1: nothing is folded into a manifest that the bucket has spoiled", a
   finish();
 });
 
+Deno.test("A short range whose manifest is lost doesn't keep later segments from being folded", async () => {
+  const { bucket, fill, finish, named, untilEntries } = await folding("short range");
+  await fill(2);
+  await untilEntries("1-2 3");
+  bucket.objects.delete(named("/manifests/")[0]!);
+  await fill(2);
+  await untilEntries("1-2 3-4 5");
+  finish();
+});
+
 Deno.test("F2: the sweep erases the trimmed segments of a range, and keeps the others", async () => {
   const { call, change, fill, finish, keys, named, objects, sweeps, untilEntries } = await folding(
     "erasure",

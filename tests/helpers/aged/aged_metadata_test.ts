@@ -1,0 +1,51 @@
+import assert from "node:assert/strict";
+import { bucketReadsOf, parseSegmentObjectName } from "../../../server/bucket/mod.ts";
+import { mustBeValidState } from "../../../server/bucket/moment_checks.ts";
+import { listEntries, listUnfolded } from "../../../server/bucket/segment_listing.ts";
+import { isFolded, segmentAt, totalSegmentsOf } from "../../../server/metadata/mod.ts";
+import { crc32cByTables as crc32c } from "../../../storage/mod.ts";
+import { listObjects } from "../../../world/mod.ts";
+import { SimClock } from "../../sim/world/mod.ts";
+import { creation, sealing } from "../metadata/mod.ts";
+import { AGED_FIRST_OFFSET, agedMetadata } from "./aged_metadata.ts";
+
+const SHAPE = { clusterId: "c", wallMs: 1.8e12, partitions: 3, offloaded: 1503, segmentMib: 2 };
+
+Deno.test("agedMetadata() has folded segments that can be read and listed", async () => {
+  const { bucket: store, logsOf, segmentEntries, state } = agedMetadata({ ...SHAPE, held: 2 });
+  mustBeValidState(state);
+  const partition = state.partitions.get("aged/2")!, clock = new SimClock();
+  assert.deepEqual([partition.segments.length, totalSegmentsOf(partition)], [8, 1506]);
+  assert.equal([...logsOf(1)].length, 6);
+  const reads = bucketReadsOf({ store, crc32c, clock, metadata: () => state, outcomes: null });
+  const offset = AGED_FIRST_OFFSET + 1200 * segmentEntries, range = segmentAt(partition, offset);
+  assert.ok(isFolded(range));
+  const known = (await clock.settle(reads.manifests({ partition, range }))).at(offset);
+  const log = reads.storedLogs({ partition: "aged/2", segment: 1201 }, { known })!;
+  const read = await clock.settle(log.readFromOffset(1024, { maxBytes: 1 }));
+  assert.deepEqual([known.number, read.firstOffset], [1201, 1024]);
+  const names = await Array.fromAsync(listObjects(store, "c/segments/"), ({ name }) => name);
+  assert.deepEqual([names.length, names], [3 * 1505, names.toSorted()]);
+  assert.equal(
+    (await listEntries({ store, folder: "c" }, { partition, entries: [range] })).size,
+    500,
+  );
+  await store.deleteMany([names[1]!]);
+  assert.deepEqual(
+    (await store.list("c/segments/", { after: names[0]! })).objects[0]!.name,
+    names[2],
+  );
+});
+
+Deno.test("listUnfolded() skips folded ranges, and finds the topics before and after them", async () => {
+  const { bucket: store, state } = agedMetadata(SHAPE), found: string[] = [];
+  for (const topic of ["a", "z"]) {
+    state.apply(creation([1], { topic }), []);
+    state.apply(sealing(1, 1, { partition: topic }), []);
+    await store.put(`c/segments/${topic}~1/0/0000000001-0-0`, new Uint8Array(1));
+  }
+  await listUnfolded({ store, folder: "c" }, state.partitions.values(), ({ name }) => {
+    found.push(parseSegmentObjectName(name)!.partition);
+  });
+  assert.deepEqual([found.length, found.slice(0, 2)], [2 + 3 * 3, ["a", "z"]]);
+});

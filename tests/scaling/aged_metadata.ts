@@ -1,0 +1,224 @@
+/**
+ * Measures a node whose cluster has millions of segments in its bucket: memory, the longest pause after its start, and a
+ * second node that joins. It reads old messages, and waits for a verification and a sweep of the whole bucket. Then it
+ * restores the backup. Exits with 1 if a goal is missed. It needs Linux, and some minutes of processor time.
+ *
+ * `deno run -A tests/scaling/aged_metadata.ts [segments] [partitions] [seconds]`
+ *
+ * With `seconds`, it watches the verification and the sweep only for that time, and doesn't restore.
+ *
+ * @module
+ */
+
+// deno-lint-ignore-file no-console
+
+import { setTimeout as sleep } from "node:timers/promises";
+import { fileURLToPath } from "node:url";
+import { findFreePorts, howToRun, LocalNode } from "../../cli/local/mod.ts";
+import { type NodeMetrics, WalrusClient } from "../../client/mod.ts";
+import { momentObjectName, parseMomentName } from "../../server/bucket/mod.ts";
+import { openDisk } from "../../storage/disk/mod.ts";
+import { RealClock, RealRandom } from "../../world/real/mod.ts";
+import {
+  AGED_FIRST_OFFSET,
+  AGED_TOPIC,
+  type AgedBucket,
+  serveAsS3,
+  writeAgedNode,
+} from "../helpers/aged/mod.ts";
+import { peakBytesOf, processorUsOf } from "../process_usage.ts";
+import { type Probe, PROBE_PREFIX } from "./probed_node.ts";
+
+const MIB = 2 ** 20;
+const GOALS = { memoryMib: 400, pauseMs: 50 } as const;
+const TIMEOUT_MS = 1_800_000;
+const POLL_MS = 1000;
+/** Partitions whose old messages are read. */
+const READS = 20;
+const READ_ATTEMPTS = 20;
+
+/** A node with the probe. */
+class ProbedNode {
+  readonly node: LocalNode;
+  readonly #probes: Probe[] = [];
+
+  constructor(
+    nodeId: number,
+    { folder, ...options }: {
+      folder: string;
+      environment: Record<string, string>;
+      joinPort?: number;
+    },
+  ) {
+    const [raftPort, clientPort] = findFreePorts(2) as [number, number];
+    this.node = new LocalNode({
+      ...{ nodeId, dataDir: `${folder}/node-${nodeId}`, raftPort, clientPort, ...options },
+      script: fileURLToPath(new URL("probed_node.ts", import.meta.url)),
+      onLine: (line) => {
+        if (line.startsWith(PROBE_PREFIX)) {
+          this.#probes.push(JSON.parse(line.slice(PROBE_PREFIX.length)));
+        } else if (/WARN|ERROR/.test(line)) console.log(`  node ${nodeId}: ${line.slice(0, 200)}`);
+      },
+    });
+    this.node.start();
+  }
+
+  /** Waits until the node's metrics pass the test. */
+  async until(isDone: (metrics: NodeMetrics) => boolean | Promise<boolean>): Promise<NodeMetrics> {
+    for (const endMs = Date.now() + TIMEOUT_MS; Date.now() < endMs; await sleep(POLL_MS)) {
+      const metrics = await this.node.ready({ timeoutMs: TIMEOUT_MS });
+      if (await isDone(metrics)) return metrics;
+    }
+    throw new Error(`not in time: ${isDone}`);
+  }
+
+  /** Prints the numbers since the last call. Returns whether they meet the goals. */
+  async report(phase: string, { mayPause = false } = {}): Promise<boolean> {
+    const { options: { nodeId }, pid } = this.node;
+    this.node.signal("SIGUSR2");
+    while (this.#probes.length === 0 && this.node.isRunning) await sleep(10);
+    const { bufferBytes, heapBytes, pauseMs } = this.#probes.pop()!,
+      memoryMib = peakBytesOf(pid!) / MIB;
+    const isMet = memoryMib <= GOALS.memoryMib && (mayPause || pauseMs <= GOALS.pauseMs);
+    console.log(
+      `${isMet ? "ok  " : "MISS"} node ${nodeId}, ${phase}: longest pause ${
+        pauseMs.toFixed(0)
+      } ms; so far at most ` +
+        `${memoryMib.toFixed(0)} MiB, and ${
+          (processorUsOf(pid!) / 1e6).toFixed(1)
+        } s of processor time ` +
+        `(heap ${(heapBytes / MIB).toFixed(0)} MiB, buffers ${(bufferBytes / MIB).toFixed(0)} MiB)`,
+    );
+    return isMet;
+  }
+}
+
+/** The first restore point gets a twin from nine days before. Otherwise the sweep would have no reason to list the segments. */
+function addExpiredRestorePoint(bucket: AgedBucket, folder: string): void {
+  const { put } = bucket;
+  bucket.put = async (name, ...rest) => {
+    await put.call(bucket, name, ...rest);
+    const moment = parseMomentName(name);
+    if (moment === null) return;
+    bucket.put = put;
+    const timeMs = moment.timeMs - 9 * 86_400_000;
+    await bucket.copy(name, momentObjectName(folder, { ...moment, timeMs }));
+  };
+}
+
+/** On a busy machine the bucket may answer late. Clients repeat such a read. */
+async function firstOffsetFrom(
+  client: WalrusClient,
+  { offset, partition }: { partition: string; offset: number },
+): Promise<number | undefined> {
+  for (let left = READ_ATTEMPTS;;) {
+    try {
+      return (await client.fetch(partition, offset)).messages[0]?.offset;
+    } catch (error) {
+      if (--left === 0) throw error;
+      await sleep(POLL_MS);
+    }
+  }
+}
+
+async function main(folder: string, nodes: ProbedNode[]): Promise<boolean> {
+  const [segments = 10_000_000, partitions = 5000, seconds = Infinity] = Deno.args.map(Number);
+  const offloaded = Math.ceil(segments / partitions), beganMs = performance.now();
+  await Deno.mkdir(`${folder}/node-1`);
+  const disk = await openDisk({ directory: `${folder}/node-1` });
+  const world = { disk, clock: new RealClock(), random: new RealRandom() };
+  const aged = await writeAgedNode(world, { partitions, offloaded, crc32c: disk.crc32c });
+  await disk.close();
+  const { bucket, clusterId, segmentEntries, snapshotBytes } = aged;
+  console.log(
+    `${offloaded * partitions} segments in ${partitions} partitions, made in ` +
+      `${Math.round(performance.now() - beganMs)} ms. A snapshot has ${
+        (snapshotBytes / MIB).toFixed(1)
+      } MiB`,
+  );
+  addExpiredRestorePoint(bucket, clusterId);
+  await using s3 = serveAsS3(bucket);
+  const environment = { ...s3.environment, WALRUS_BUCKET: bucket.url, NO_COLOR: "1" };
+  const results: boolean[] = [], first = new ProbedNode(1, { folder, environment });
+  nodes.push(first);
+  await first.until(({ segments_led }) => Number(segments_led) >= partitions);
+  // The first request loads the code of HTTP.
+  await (await fetch(`http://${first.node.clientAddress}/v1/nodes`)).text();
+  results.push(await first.report("start", { mayPause: true }));
+
+  const client = await WalrusClient.connect(first.node.clientAddress, { timeoutMs: 60_000 });
+  for (let read = 0; read < READS; read++) {
+    const offset = AGED_FIRST_OFFSET + Math.floor(read / READS * offloaded * segmentEntries);
+    const partition = `${AGED_TOPIC}/${1 + read % (partitions - 1)}`;
+    const first = await firstOffsetFrom(client, { partition, offset });
+    if (first !== offset) throw new Error(`${partition} lacks offset ${offset}`);
+  }
+  results.push(await first.report(`reads in ${READS} partitions`));
+  await (await fetch(`http://${first.node.clientAddress}/metrics`)).text();
+  results.push(await first.report("a scrape of Prometheus"));
+  const snapshotsOf = ({ background_jobs: jobs }: NodeMetrics) =>
+    jobs!.find(({ name }) => name === "raft-snapshot")!.successes;
+  const before = snapshotsOf(await client.metrics());
+  first.node.signal("SIGWINCH");
+  await client.register("another");
+  await client.close();
+  await first.until((metrics) => snapshotsOf(metrics) > before);
+  results.push(await first.report("Raft's snapshot"));
+
+  const hasSwept = async () => (await bucket.list(`${clusterId}/sweeps/`)).objects.length > 0;
+  const isDone = async ({ bucket }: NodeMetrics) => bucket!.is_verified && await hasSwept();
+  const endMs = Date.now() + 1000 * seconds;
+  const last = await first.until(async (metrics) => Date.now() > endMs || await isDone(metrics));
+  const part = await isDone(last) ? "" : "a part of ";
+  results.push(await first.report(`${part}a verification and a sweep`), bucket.deleted.size === 0);
+  console.log(
+    `     ${last.bucket!.calls} requests; ${bucket.deleted.size} old objects were deleted`,
+  );
+
+  const joinPort = first.node.options.raftPort;
+  const second = new ProbedNode(2, { folder, environment, joinPort });
+  nodes.push(second);
+  await second.until(({ membership_config }) =>
+    membership_config.membership.configs[0]!.includes(2)
+  );
+  results.push(await first.report("node 2 joins"));
+  results.push(await second.report("start and join", { mayPause: true }));
+  await Promise.all(nodes.map(({ node }) => node.kill()));
+  if (seconds < Infinity) console.log("     the restore was not measured");
+  else results.push(await isRestored(`${folder}/restored`, { url: bucket.url, environment }));
+  return results.every(Boolean);
+}
+
+async function isRestored(
+  dataDir: string,
+  { environment, url }: { url: string; environment: Record<string, string> },
+): Promise<boolean> {
+  const { args, env, program } = howToRun(undefined), beganMs = performance.now();
+  const child = new Deno.Command(program, {
+    args: [...args, "restore", "--from", url, "--data-dir", dataDir, "--download", "needed"],
+    env: { ...env, ...environment },
+    stdout: "null",
+  }).spawn();
+  let peakBytes = 0;
+  const timer = setInterval(() => {
+    Promise.try(peakBytesOf, child.pid).then((bytes) => peakBytes = bytes || peakBytes, () => {});
+  }, POLL_MS);
+  const { success } = await child.status.finally(() => clearInterval(timer));
+  console.log(
+    `${success ? "ok  " : "MISS"} restore: ${
+      ((performance.now() - beganMs) / 1000).toFixed(0)
+    } s, ` +
+      `at most ${(peakBytes / MIB).toFixed(0)} MiB`,
+  );
+  return success;
+}
+
+if (import.meta.main) {
+  const folder = await Deno.makeTempDir({ prefix: "aged_metadata_" }), nodes: ProbedNode[] = [];
+  try {
+    Deno.exitCode = await main(folder, nodes) ? 0 : 1;
+  } finally {
+    await Promise.all(nodes.map(({ node }) => node.kill()));
+    await Deno.remove(folder, { recursive: true });
+  }
+}
