@@ -61,8 +61,8 @@ async function thereAndBack(
     await until("only the open segments and those with the producers have replicas", async () => {
       const names = ["old", "old/1", "old/2"];
       const states = await Promise.all(names.map((name) => stateOf(port, name)));
-      return states.every(({ segment_replicas: all }) =>
-        Object.values(all).length > 4 &&
+      return states.every(({ current_segment: open, segment_replicas: all }) =>
+        open > 4 &&
         Object.values(all).filter(({ length }) => length > 0).length === 2
       );
     });

@@ -5,7 +5,7 @@
  */
 
 import assert from "node:assert/strict";
-import { isReleased } from "../../server/metadata/mod.ts";
+import { isReleased, totalSegmentsOf } from "../../server/metadata/mod.ts";
 import { problemLine, problemsOf } from "../../server/reports/mod.ts";
 import { backupProblems } from "../../server/reports/backup_problems.ts";
 import { producedBatch } from "../helpers/messages/mod.ts";
@@ -28,7 +28,7 @@ async function setUp(seed: string, settings: string, shape: Partial<Shape>) {
         await call((broker) => broker.openAppends().append(name, producedBatch({ values: ["x"] })));
       }
     },
-    released: () => cluster.partition().segments.filter(isReleased).length,
+    released: () => totalSegmentsOf({ segments: cluster.partition().segments.filter(isReleased) }),
     /** One line for each problem, with its severity. */
     check: () =>
       call(async (broker) => {

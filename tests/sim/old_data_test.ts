@@ -26,7 +26,9 @@ const DECODER = new TextDecoder();
 
 async function setUp(seed: string, settings = LOCAL, nodes = 3) {
   const bucket = { everyMs: 500, keepMs: 3_600_000 };
-  const cluster = await setUpQueues(seed, settings, { bucket, nodes, keyBytes: 1e6 });
+  // These tests name single segments. `bucket/folds_test.ts` has the folded ones.
+  const bucketBounds = { foldEntriesMin: Infinity };
+  const cluster = await setUpQueues(seed, settings, { bucket, bucketBounds, nodes, keyBytes: 1e6 });
   const { administer, call, clock, machines, partition } = cluster;
   const released = () => partition().segments.filter(isReleased).map(({ number }) => number);
   const until = (isDone: () => boolean) => clock.runUntil(isDone, { maxMs: 5 * STEP_MS_MAX });

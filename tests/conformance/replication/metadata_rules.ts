@@ -54,6 +54,7 @@ function isAside({ kind }: Command): boolean {
     kind === "expectNodes" || kind === "rotateSecret" || kind === "reassignTopic" ||
     kind === "changeSettings" || kind === "beginRewrite" || kind === "replaceSegments" ||
     kind === "endCompaction" || kind === "storeSegments" || kind === "releaseSegments" ||
+    kind === "foldSegments" || kind === "trimFolded" || kind === "unfoldSegments" ||
     kind.includes("Backup");
 }
 
