@@ -10,7 +10,6 @@ import { elementsIn, textIn } from "../../../world/real/s3/xml.ts";
 import { s3Refusal } from "../world/played_s3.ts";
 import { s3Environment } from "../world/s3_server.ts";
 
-const DATES = new Map<number, string>();
 const DATES_MAX = 100_000;
 
 /** A running server. */
@@ -21,13 +20,13 @@ export interface S3Front extends AsyncDisposable {
 
 /** Starts the server in this process. */
 export function serveAsS3(store: ObjectStore): S3Front {
-  const uploads = new Map<string, Uint8Array[]>();
+  const uploads = new Map<string, Uint8Array[]>(), dates = new Map<number, string>();
   const server = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, async (request) => {
     const { pathname, searchParams: query } = new URL(request.url);
     const name = decodeURIComponent(pathname).slice("/backups/".length);
     const asked = { name, query, request, body: await request.bytes() };
     try {
-      if (name === "") return await answerForBucket(store, asked);
+      if (name === "") return await answerForBucket(store, { ...asked, dates });
       if (request.method === "GET" || request.method === "HEAD") return await read(store, asked);
       return await write(store, { ...asked, uploads });
     } catch (error) {
@@ -53,7 +52,7 @@ interface Asked {
 
 async function answerForBucket(
   store: ObjectStore,
-  { body, query, request }: Asked,
+  { body, dates, query, request }: Asked & { dates: Map<number, string> },
 ): Promise<Response> {
   if (request.method === "HEAD") return new Response();
   if (query.has("delete")) {
@@ -76,17 +75,17 @@ async function answerForBucket(
   return listing([
     `<IsTruncated>${hasMore}</IsTruncated>`,
     ...objects.map(({ lengthBytes, modifiedMs, name }) =>
-      `<Contents><Key>${name}</Key><LastModified>${dateText(modifiedMs)}</LastModified>` +
+      `<Contents><Key>${name}</Key><LastModified>${dateText(dates, modifiedMs)}</LastModified>` +
       `<Size>${lengthBytes}</Size></Contents>`
     ),
   ]);
 }
 
 /** A list of millions repeats few dates, and making them would take most of its time. */
-function dateText(ms: number): string {
-  if (DATES.size > DATES_MAX) DATES.clear();
-  if (!DATES.has(ms)) DATES.set(ms, new Date(ms).toISOString());
-  return DATES.get(ms)!;
+function dateText(dates: Map<number, string>, ms: number): string {
+  if (dates.size > DATES_MAX) dates.clear();
+  if (!dates.has(ms)) dates.set(ms, new Date(ms).toISOString());
+  return dates.get(ms)!;
 }
 
 async function read(store: ObjectStore, { name, request }: Asked): Promise<Response> {
