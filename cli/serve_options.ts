@@ -221,9 +221,8 @@ export function makeServeCommand(): Command {
 Each flag can be an environment variable, like WALRUS_NODE_ID for --node-id.
 
 Examples:
-  walrus serve --dev                  # a node to try; the next three use it
+  walrus serve --dev                  # a node to try; the next two use it
   walrus cli put logs hello
-  walrus cli tail logs --from beginning
   kcat -C -b 127.0.0.1:8080 -t logs   # any Kafka client works
   walrus serve --node-id 1            # a node that keeps its data`,
     );

@@ -38,7 +38,7 @@ function rebalance(state: MetadataState, volumeOf?: (node: number) => Volume): n
   for (let moves = 0, isBalancing = false;;) {
     const topology = new Topology(state.nodes.values(), volumeOf);
     const parts = { topology, sources: nodes, targets: nodes, isBalancing, imbalanceBytesMin: 0 };
-    const plan = new MovePlan(parts);
+    const plan: MovePlan = new MovePlan(parts);
     const segments = [...newestFirst(state)].flatMap(({ segment }) => segment ?? []);
     for (const segment of segments) plan.count(partition, segment, true);
     isBalancing = plan.moves.length === 0;
