@@ -297,6 +297,7 @@ class FetchRound implements Look {
   /** Reads one partition after the other, so that the first ones can use the whole limit, as the client expects. */
   async #read(): Promise<void> {
     const { turns } = this.#call.budgets;
+    let steps = 0;
     for (const { partitions, topic } of this.#request.topics) {
       const results: PartitionResult[] = [];
       // @platformatic/kafka sends a topic's id in place of its name, unless a server has a version with ids.
@@ -305,8 +306,8 @@ class FetchRound implements Look {
         const nothing = this.#nothingIn(name, partition);
         results.push(nothing ?? await this.#readPartition(name, partition));
         // A request may name 100,000 partitions, also of as many topics.
-        const isLong = nothing === null || this.places.length % QUICK_PARTITIONS === 0;
-        if (isLong && turns.isTimeUp) await turns.nextAfter(this.places.length);
+        const isLong = ++steps % QUICK_PARTITIONS === 0 || nothing === null;
+        if (isLong && turns.isTimeUp) await turns.nextAfter(steps);
       }
       this.responses.push({ topic, partitions: results });
     }

@@ -81,3 +81,27 @@ Deno.test("Fetch holds the buffer of long batches until they are sent, also in p
     assert.equal(held, 0);
   }
 });
+
+Deno.test("Fetch yields between many partitions that it redirects to another replica", async () => {
+  const clock = new RealClock(), steps: number[] = [];
+  const nextAfter = (count: number) => Promise.resolve(void steps.push(count));
+  const zone = {
+    preferredReplica: (partition: string) => partition === "idle" ? null : 2,
+    nothingFrom: () => null,
+    askLeaders: () => {},
+    countSent: () => {},
+  };
+  const call = {
+    ...{ clock, delayMs: () => 0, onSent: () => {} },
+    budgets: { turns: { isTimeUp: true, nextAfter } },
+    broker: Object.assign(new MemoryBroker(), { zoneFetch: () => zone, nothingFrom: () => ({}) }),
+  } as unknown as Call;
+  const place = { partition: 0, fetchOffset: 0, currentLeaderEpoch: -1 };
+  const topics = [
+    { topic: "idle", partitions: [place] },
+    { topic: "t", partitions: Array(50).fill(place) },
+  ];
+  const request = { maxBytes: 1, maxWaitMs: 0, minBytes: 1, sessionEpoch: -1, rackId: "a", topics };
+  await fetchMessages.handle(request as unknown as RequestOf<"Fetch">, call);
+  assert.deepEqual(steps, [16, 32, 48]);
+});
