@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import type { ReassignmentTarget } from "../../../broker/mod.ts";
 import { type Right, UnavailableError } from "../../../common/mod.ts";
 import { UserRights } from "../../../users/user_rights.ts";
 import type { ReceivedResponse } from "../client/mod.ts";
@@ -187,6 +188,25 @@ Deno.test("What a request names many times is described once", async () => {
   assert.deepEqual(partitions.map(({ partitionIndex }) => partitionIndex), [0, 1]);
   const answers = [topics, results, described.groups, consumers.groups, offsets.groups];
   assert.deepEqual(answers.map(({ length }) => length), [1, 1, 1, 1, 1]);
+});
+
+Deno.test("AlterPartitionReassignments handles a topic once, however often it is named", async () => {
+  const calls: number[][] = [];
+  const broker = Object.assign(new MemoryBroker(), {
+    reassign: (_name: string, { assignments }: ReassignmentTarget) =>
+      Promise.resolve(void calls.push(assignments!.map(({ index }) => index))),
+    reassignments: () => Promise.resolve(void calls.push([])).then(() => []),
+  });
+  const client = new TestClient(broker);
+  // A cancellation scans all partitions of its topic, and needs only the right to describe it.
+  for (const replicas of [null, [1]]) {
+    const topics = [0, 1, 2].map((partitionIndex) => (
+      { name: "t", partitions: [{ partitionIndex, replicas }] }
+    ));
+    const { responses } = await client.ask("AlterPartitionReassignments", 1, { topics });
+    assert.equal(responses.flatMap(({ partitions }) => partitions).length, 3);
+  }
+  assert.deepEqual(calls, [[], [0, 1, 2]]);
 });
 
 Deno.test("DescribeLogDirs lists the partitions that were asked for", async () => {

@@ -50,7 +50,7 @@ export const alterPartitionReassignments = api({
   allowReplicationFactorChange,
   errorCode: ERROR_CODES.NONE,
   errorMessage: null,
-  responses: await askAll(topics, call.budgets.turns, async (topic) => {
+  responses: await askAll(mergeByName(topics), call.budgets.turns, async (topic) => {
     const { errorCode, errorMessage }: ErrorFields = await outcomeOf(() =>
       reassign(topic, { allowReplicationFactorChange, call })
     );
@@ -60,6 +60,13 @@ export const alterPartitionReassignments = api({
     return { name: topic.name, partitions };
   }),
 }));
+
+/** ⛔ One entry for each topic. An entry may cost a scan of all partitions, and a request can repeat it 100,000 times. */
+function mergeByName(topics: readonly Decoded<typeof TOPIC>[]): Decoded<typeof TOPIC>[] {
+  return Array.from(Map.groupBy(topics, ({ name }) => name), ([name, entries]) => (
+    { name, partitions: entries.flatMap(({ partitions }) => partitions) }
+  ));
+}
 
 async function reassign(
   { name, partitions }: Decoded<typeof TOPIC>,
