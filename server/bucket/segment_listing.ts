@@ -4,7 +4,12 @@
  * @module
  */
 
-import { listObjects, type ObjectInfo, type ObjectStore } from "../../world/mod.ts";
+import {
+  listObjects,
+  type ObjectInfo,
+  type ObjectStore,
+  PAGE_OBJECTS_MAX,
+} from "../../world/mod.ts";
 import { isFolded, lastNumberOf, type PartitionInfo, type SegmentInfo } from "../metadata/mod.ts";
 import { inLanes } from "./lanes.ts";
 import { segmentNamesFrom, topicPrefixOf } from "./names.ts";
@@ -37,8 +42,8 @@ export async function listEntries(
 }
 
 /**
- * Visits the objects of all segments of these partitions that aren't folded, and perhaps others. Topics without folded ranges
- * share the pages of one list. The others take a request for each partition.
+ * Visits the objects of all segments of these partitions that aren't folded, and perhaps others of their topics. Topics
+ * without folded ranges share the pages of one list. The others take a request for each partition.
  */
 export async function listUnfolded(
   source: ListSource,
@@ -52,9 +57,13 @@ export async function listUnfolded(
   for (let after = plain[0]; after !== undefined;) {
     const objects = listObjects(source.store, `${source.folder}/segments/`, after);
     after = undefined;
+    let skipped = 0;
     for await (const object of objects) {
-      if (!folded.has(object.name.replace(/\d+\/[^/]+$/, ""))) visit(object);
-      else {
+      const topic = object.name.replace(/\d+\/[^/]+$/, "");
+      skipped = topics.has(topic) ? 0 : skipped + 1;
+      if (skipped === 0 && !folded.has(topic)) visit(object);
+      // A topic that was deleted, or that a restore leaves out, may have millions of objects, too.
+      else if (folded.has(topic) || skipped >= PAGE_OBJECTS_MAX) {
         after = plain.find((prefix) => prefix > object.name);
         break;
       }
