@@ -110,7 +110,7 @@ export class Folding {
   }
 
   #nextRun(partition: PartitionInfo, folder: string): SegmentInfo[] | null {
-    const isFoldable = foldableIn(partition, folder);
+    const isFoldable = foldableIn(partition, { folder, queues: this.#parts.metadata.state.queues });
     return nextRunOf(partition.segments, {
       ...this.#parts.bounds,
       isFoldable: (entry) => isFoldable(entry) && !this.#unreadable.has(entry),

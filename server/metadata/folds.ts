@@ -79,14 +79,16 @@ export function neededUnfolded(partition: PartitionInfo): (segment: SegmentInfo)
 /** Returns a test for the entries that a fold into this folder may replace. */
 export function foldableIn(
   partition: PartitionInfo,
-  folder: string,
+  { folder, queues }: { folder: string } & Pick<MetadataState, "queues">,
 ): (segment: SegmentInfo) => boolean {
   if (partition.compaction.rewrite !== null) return () => false;
   const isNeeded = neededUnfolded(partition);
+  // Nothing resets `listsFrom` after the topic's last queue is deleted.
+  const listsFrom = queues.of(partition.topic.name).size > 0 ? partition.listsFrom : null;
   return (segment) =>
     isReleased(segment) && segment.stored === folder && !isNeeded(segment) &&
     // ⛔ F4. The next leader finds producers, queues and their lists of delayed messages by metadata alone.
-    !isPinned(partition, segment) && lastNumberOf(segment) < (partition.listsFrom ?? Infinity) &&
+    !isPinned(partition, segment) && lastNumberOf(segment) < (listsFrom ?? Infinity) &&
     // A possible loss is always shown. The dates in a manifest are relative to its last one.
     !segment.mayHaveLost && segment.sealedMs > 0;
 }
@@ -212,7 +214,7 @@ export function applyFold(
     if (!command.folder.endsWith(state.backup.suffix)) {
       return "the backup has moved to a new folder";
     }
-    return fold(partition, command, changes);
+    return fold(state, { partition, command }, changes);
   }
   const range = foldedRangeOf(partition, command.lastNumber);
   if (range?.sha256 !== command.sha256) return changed(partition);
@@ -237,10 +239,11 @@ export function applyFold(
 }
 
 function fold(
-  partition: PartitionInfo,
-  { folder, replaced, sequence, sha256 }: CommandOf<"foldSegments">,
+  { queues }: MetadataState,
+  { command, partition }: { partition: PartitionInfo; command: CommandOf<"foldSegments"> },
   changes: Change[],
 ): string | null {
+  const { folder, replaced, sequence, sha256 } = command;
   const at = indexFrom(partition, replaced[0]?.number ?? Infinity);
   const old = partition.segments.slice(at, at + replaced.length);
   if (old[0]?.manifest?.sequence === sequence && old[0].sha256 === sha256) return null; // a repetition
@@ -251,7 +254,7 @@ function fold(
     old[i]?.number === number && old[i].generation === generation && old[i].sha256 === sha256
   );
   if (old.length === 0 || !areSame) return changed(partition);
-  if (!old.every(foldableIn(partition, folder))) return changed(partition);
+  if (!old.every(foldableIn(partition, { folder, queues }))) return changed(partition);
   const object = { folder, sha256, sequence, lastNumber: lastNumberOf(old.at(-1)!) };
   const range = foldedRange(summaryOf(withAborts(partition, old)), object);
   range.replicaChanges = Math.max(...old.map(({ replicaChanges }) => replicaChanges));

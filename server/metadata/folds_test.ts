@@ -91,8 +91,14 @@ Deno.test("F3: a manifest that is gone is never named again", () => {
 
 Deno.test("F4: what the next leader reads, and a possible loss, are not folded", () => {
   const lists = offloaded({ 6: { hasQueues: true, listsFrom: 3 } });
+  assert.ok(isDone(lists, {
+    ...{ kind: "createQueue", name: "q", topic: "t", bornSegment: 1, owner: "" },
+    ...{ isShareGroup: false, isExplicit: true, fromMs: 0, createdMs: 0 },
+  }));
   assert.ok(!isDone(lists, folding(lists, 1, 3)));
   assert.ok(isDone(lists, folding(lists, 1, 2)));
+  assert.ok(isDone(lists, { kind: "deleteQueue", id: lists.queues.lastId, mayRejoin: false }));
+  assert.ok(isDone(lists, folding(lists, 1, 5)), "nobody reads the lists of a deleted queue");
   for (const seal of [{ hasProducers: true }, { hasQueues: true }, { mayHaveLost: true }]) {
     const state = offloaded({ 3: seal });
     assert.ok(!isDone(state, folding(state, 2, 4)), JSON.stringify(seal));

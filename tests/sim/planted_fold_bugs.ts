@@ -58,7 +58,7 @@ export const PLANTED_FOLD_BUGS: Readonly<Record<string, PlantedBug>> = {
   }),
   listsFolded: stateBug("F4: what the next leader reads is not folded", "F4:", {
     file: FOLDS,
-    from: "lastNumberOf(segment) < (partition.listsFrom ?? Infinity)",
+    from: "lastNumberOf(segment) < (listsFrom ?? Infinity)",
     to: "true",
   }),
   producersTrimmedWithRange: stateBug("F4: … or trimmed with a range", "trimFolded shortens", {
