@@ -496,7 +496,6 @@ function defaultOf(name: Variable): string | number {
   return SERVE_VARIABLES.find(([known]) => known === name)![1];
 }
 
-/** Returns a setting without a flag. @throws {UsageError} */
 /** By default only the text protocol rolls over at a number of entries. Short messages would make many small segments. */
 function entryLimitsIn(
   environment: Environment,
@@ -507,6 +506,7 @@ function entryLimitsIn(
     : { maxSegmentEntries: SEGMENT_ENTRIES_MAX, maxTextSegmentEntries: entries };
 }
 
+/** Returns a setting without a flag. @throws {UsageError} */
 function numberIn(environment: Environment, name: Variable, min = 1): number {
   const text = environment(name);
   if (!text) return Number(defaultOf(name));
