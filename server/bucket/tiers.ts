@@ -90,7 +90,10 @@ export class Tiers {
   readonly #passes: readonly Pass[];
   /** The folder that has all objects. Only a restore and a move leave objects elsewhere, and both change the folder. */
   #completeFolder: string | null = null;
-  /** By the name of a manifest whose range is being copied: the number of the first segment that isn't. */
+  /**
+   * By the name of a manifest whose range is being copied: the number of the first segment that isn't. No entry: the copy of
+   * the manifest wasn't tried yet.
+   */
   readonly #copiedBefore: Map<string, number> = new Map();
   #isStopped = false;
 
@@ -272,6 +275,11 @@ export class Tiers {
       this.#completeFolder = own;
       this.#copiedBefore.clear();
     }
+    // All manifests first. The segments take days, and an old cluster that still runs deletes the manifests that it replaces.
+    const untried = found.filter(({ partition, segment: range }) =>
+      isFolded(range) && !this.#copiedBefore.has(manifestObjectOf({ partition, range }, own).name)
+    );
+    if (untried.length > 0) return untried;
     // Those without replicas first: the old cluster may still run, and delete them.
     return found.sort((a, b) => a.segment.replicas.length - b.segment.replicas.length);
   }
@@ -302,7 +310,10 @@ export class Tiers {
       metadata.state.isGone({ partition: partition.name, segment: number });
     if (isGone(range.manifest.lastNumber)) return;
     const { name } = manifestObjectOf(folded, own), failures: unknown[] = [];
+    const isFirstTry = !this.#copiedBefore.has(name);
+    if (isFirstTry) this.#copiedBefore.set(name, 0);
     await this.#copyObject(manifestObjectOf(folded).name, name);
+    if (isFirstTry) return;
     for (const segment of (await readRange(this.#parts, folded, own)).all()) {
       if (this.#isStopped || !isRaftLeader()) return;
       if (segment.number < (this.#copiedBefore.get(name) ?? 0) || isGone(segment.number)) continue;

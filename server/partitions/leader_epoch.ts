@@ -6,7 +6,7 @@
  */
 
 import { FencedLeaderEpochError, UnknownLeaderEpochError } from "../common/mod.ts";
-import { firstOffsetOf, openSegmentOf, type SegmentInfo } from "../metadata/mod.ts";
+import { firstOffsetOf, lastNumberOf, openSegmentOf, type SegmentInfo } from "../metadata/mod.ts";
 import { routeEnd } from "./fetch_router.ts";
 import { segmentsIn } from "./folded_segments.ts";
 import type { Routes } from "./routes.ts";
@@ -49,7 +49,10 @@ async function checkNow(routes: Routes, partition: string, leaderEpoch: number):
 
 /** Where a leader epoch ends. */
 export interface EpochEnd {
-  /** The epoch that was asked for, or the last one before it that has messages. -1: there was none so far. */
+  /**
+   * The epoch that was asked for, or the last one before it that has messages or ends a folded range. -1: there was none so
+   * far.
+   */
   readonly leaderEpoch: number;
   /** The offset after its last message; -1 if there was no such epoch so far. */
   readonly endOffset: number;
@@ -84,13 +87,16 @@ export async function routeEpochEnd(
   const hasMessages = ({ count, number }: SegmentInfo) => number <= leaderEpoch && (count ?? 0) > 0;
   let last: SegmentInfo | undefined;
   for (const entry of known.segments.filter(hasMessages).reverse()) {
-    last = (await segmentsIn(routes, { partition: known, entry })).findLast(hasMessages);
+    // An idle consumer asks for the end of a folded range after each new epoch. It must not depend on the bucket.
+    last = lastNumberOf(entry) <= leaderEpoch
+      ? entry
+      : (await segmentsIn(routes, { partition: known, entry })).findLast(hasMessages);
     if (last !== undefined) break;
   }
   const firstOffset = firstOffsetOf(known);
   if (last === undefined) return { leaderEpoch, endOffset: firstOffset }; // all of them are trimmed
   return {
-    leaderEpoch: last.number,
+    leaderEpoch: lastNumberOf(last),
     endOffset: Math.max(last.baseOffset + last.count!, firstOffset),
   };
 }

@@ -335,3 +335,33 @@ Deno.test("F6: after a restore, a range needs the old folder until all its objec
   assert.deepEqual(await keys(), upTo(32));
   finish();
 });
+
+Deno.test("After a restore, the old cluster may delete the manifests that its later folds replace", async () => {
+  const { bringBack, bucket, fill, finish, keys, partition, until, untilEntries } = await folding(
+    "replaced manifests",
+  );
+  await fill(22);
+  await untilEntries("1-4 5-8 9-12 13-16 17-20 21-22 23");
+  const old = partition().segments[0]!.stored!;
+  // The copies of the segments take days.
+  bucket.onChange = ({ name }) => {
+    if (name.startsWith(`${old}/`) || !/\/segments\/t~.*\/0+1-/.test(name)) return;
+    for (const manifest of bucket.names(`${old}/manifests/`)) bucket.objects.delete(manifest);
+  };
+  await bringBack("needed");
+  await until("all is copied", () => partition().segments.every(({ stored }) => stored !== old));
+  assert.deepEqual(await keys(), upTo(88));
+  finish();
+});
+
+Deno.test("A consumer at the end of a range checks its leader epoch without the manifest", async () => {
+  const { bucket, call, fill, finish, named, untilEntries } = await folding("short range");
+  await fill(2);
+  await untilEntries("1-2 3");
+  bucket.objects.delete(named("/manifests/")[0]!);
+  for (const epoch of [2, 3]) {
+    const end = await call((broker) => broker.epochEnd("t", epoch).catch(({ name }) => name));
+    assert.deepEqual(end, { leaderEpoch: 2, endOffset: 8 });
+  }
+  finish();
+});
