@@ -361,7 +361,7 @@ export class Services {
       metadata,
       link,
       topology,
-      silentMs: (node) => liveness.silentMs(node),
+      absentMs: (node) => liveness.absentMs(node),
       moves: {
         availableNodes: () => liveness.availableNodes(),
         moveBytesPerSecond: (node) => settings.moveBytesPerSecond(node),

@@ -92,13 +92,17 @@ export class Liveness {
   }
 
   /**
-   * Whether the node has been silent for so long that others replace it, or this one could not connect to it for so long:
-   * then it gets no records, though its messages arrive.
+   * How long the node has been silent, or this one could not connect to it, milliseconds. In the second case it gets no
+   * records, though its messages arrive.
    */
+  absentMs(node: number): number {
+    const { clock, peers } = this.#parts;
+    return Math.max(this.silentMs(node), clock.nowMs() - peers.disconnectedSinceMs(node));
+  }
+
+  /** Whether the node has been absent for so long that others replace it. */
   isLost(node: number): boolean {
-    const { clock, config, peers } = this.#parts;
-    const disconnectedMs = clock.nowMs() - peers.disconnectedSinceMs(node);
-    return Math.max(this.silentMs(node), disconnectedMs) > config.repairAfterMs;
+    return this.absentMs(node) > this.#parts.config.repairAfterMs;
   }
 
   /**

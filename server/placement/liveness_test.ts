@@ -97,6 +97,7 @@ Deno.test("Liveness lets others take over from a node that can connect, but can'
   disconnectedMs.set(2, clock.nowMs() - UNREACHABLE_MS + 100);
   assert.equal(liveness.usableMsLeft(2), 100);
   assert.equal(liveness.isLost(2), false);
+  assert.deepEqual([liveness.silentMs(2), liveness.absentMs(2)], [0, UNREACHABLE_MS - 100]);
   await clock.runFor(CONFIG.repairAfterMs);
   heardMs.set(2, clock.nowMs());
   assert.equal(liveness.isLost(2), true, "it gets no records");

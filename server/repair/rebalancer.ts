@@ -23,6 +23,11 @@ const IMBALANCE_BYTES_MIN = 4 * 1024 * 1024;
 const PAUSE_MS_PER_SEGMENT = 0.1;
 /** A segment whose move has failed is left alone for this many pauses, so that others are tried. */
 const PAUSES_AFTER_FAILURE = 6;
+/**
+ * That backoff doubles with each further failure, at most this often: to an hour, by default. A plan tries one failing
+ * segment for each target. With a fixed backoff, seven corrupt segments would take turns, and block all others forever.
+ */
+const DOUBLINGS_MAX = 6;
 /** Maximum number of such segments. */
 const FAILURES_MAX = 1000;
 
@@ -99,6 +104,8 @@ export class Rebalancer {
       this.#nodes = { text, sinceMs: nowMs };
       this.#queue = [];
       this.#planning = null;
+      // A restart may have removed the cause.
+      this.#failures.clear();
     }
     const isIdle = this.#planning === null && this.#queue.length === 0 && this.#running === 0;
     if (isIdle && nowMs >= this.#nextPlanMs) this.job.run(() => this.#plan());
@@ -138,7 +145,8 @@ export class Rebalancer {
     }
     this.#queue = this.#queue.filter(({ to }) => to !== step.node);
     this.#nextPlanMs = clock.nowMs() + everyMs;
-    const untilMs = clock.nowMs() + PAUSES_AFTER_FAILURE * everyMs;
+    const pauses = PAUSES_AFTER_FAILURE * 2 ** Math.min(attempts, DOUBLINGS_MAX);
+    const untilMs = clock.nowMs() + pauses * everyMs;
     this.#failures.set(subject, { to: step.node, untilMs, attempts: attempts + 1 });
     if (this.#failures.size > FAILURES_MAX) {
       this.#failures.delete(this.#failures.keys().next().value!);

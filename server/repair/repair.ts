@@ -42,8 +42,8 @@ export interface RepairParts extends Pick<RepairView, "isLive" | "isLost"> {
   metadata: Metadata;
   link: RepairLink;
   topology: () => Topology;
-  /** See `Liveness.silentMs`. */
-  silentMs: (node: number) => number;
+  /** See `Liveness.absentMs`. */
+  absentMs: (node: number) => number;
   moves: Pick<RebalancerParts, "availableNodes" | "bounds" | "everyMs" | "moveBytesPerSecond">;
   hasBucket?: boolean;
   jobs: BackgroundJobs;
@@ -166,9 +166,9 @@ export class Repair {
   }
 
   #isAwaited(node: number): boolean {
-    const { isLive, metadata: { state: { nodes } }, silentMs } = this.#parts;
+    const { absentMs, isLive, metadata: { state: { nodes } } } = this.#parts;
     const zone = nodes.get(node)?.zone;
-    return zone !== undefined && silentMs(node) < ZONE_WAIT_MS &&
+    return zone !== undefined && absentMs(node) < ZONE_WAIT_MS &&
       nodes.values().every((other) => other.zone !== zone || !isLive(other.id));
   }
 

@@ -33,10 +33,10 @@ function fourHolders(): MetadataState {
 }
 
 /** What most tests leave as it is. No node takes moves. */
-function usualParts(state: MetadataState): Pick<RepairParts, "moves" | "silentMs" | "topology"> {
+function usualParts(state: MetadataState): Pick<RepairParts, "absentMs" | "moves" | "topology"> {
   return {
     topology: () => new Topology(state.nodes.values()),
-    silentMs: () => 0,
+    absentMs: () => 0,
     moves: {
       availableNodes: () => [...state.nodes.keys()],
       moveBytesPerSecond: () => 0,
@@ -87,7 +87,7 @@ function repairAt(
     logger: parts.logger ?? silentLogger,
     isLive: (node) => !parts.lost.includes(node),
     isLost: (node) => parts.lost.includes(node),
-    silentMs: (node) => parts.lost.includes(node) ? clock.nowMs() : 0,
+    absentMs: (node) => parts.lost.includes(node) ? clock.nowMs() : 0,
   });
   repair.start();
   return repair;
@@ -244,7 +244,10 @@ Deno.test("Repair moves a segment to a third zone: it adds the copy, and then dr
   });
   await clock.runFor(5 * LOOK_MS);
   assert.deepEqual(replicas(), [2, 3, 4]);
-  assert.equal(events.join(), "digest 1,digest 4,addReplica,digest 2,digest 3,dropReplica");
+  assert.equal(
+    events.join(),
+    "digest 1,digest 4,addReplica,digest 4,digest 2,digest 3,dropReplica",
+  );
   assert.deepEqual([repair.rebalance.moved, repair.rebalance.misplaced_segments], [1, 0]);
   repair.stop();
 });
@@ -260,7 +263,7 @@ Deno.test("Repair adds no copy that differs from its source, and says that moves
       log: (level, _, fields) => void (level === "warn" && warnings.push(fields?.job)),
     },
   });
-  await clock.runFor(90_000);
+  await clock.runFor(120_000);
   assert.deepEqual([replicas(), warnings], [[1, 2, 3], ["rebalance"]]);
   repair.stop();
 });
@@ -278,24 +281,78 @@ Deno.test("Repair drops a healthy replica only when all others have the whole se
   repair.stop();
 });
 
-Deno.test("Repair doesn't rely on a move's digests after another change of the segment", async () => {
-  const clock = new SimClock(), { state, replicas } = inZones("aabc");
-  let fourth = WHOLE;
+Deno.test("Repair doesn't rely on a copy's digests after another change of the segment", async () => {
+  const clock = new SimClock(), { state, replicas } = inZones("aaaa");
+  let old = WHOLE;
   const repair = repairAt(clock, state, {
-    ...MOVING,
-    digest: (node) => Promise.resolve(node === 4 ? fourth : WHOLE),
-    // Meanwhile another leader has added node 4, dropped it, and added it again. Then its disk was damaged.
+    lost: [3],
+    copySlice: copyAll,
+    digest: (node) => Promise.resolve(node === 4 ? WHOLE : old),
+    // Meanwhile another leader has added node 4, dropped it, and added it again. Then the other disks were damaged.
     onPropose: ({ kind }) => {
       if (kind !== "addReplica") return;
       for (const each of ["addReplica", "dropReplica", "addReplica"] as const) {
         assert.ok(state.apply(repairing(state, each, { node: 4 }), []).ok);
       }
-      fourth = NOTHING;
+      old = NOTHING;
     },
   });
   await clock.runFor(5 * LOOK_MS);
   assert.deepEqual(replicas(), [1, 2, 3, 4]);
   repair.stop();
+});
+
+/** Two nodes. Node 1 has the only replica of so many sealed segments. */
+function onOneNode(segments: number): MetadataState {
+  const next = { expectedNodeEpoch: "r1", nextReplicas: [1] };
+  return stateAfter([
+    ...[1, 2].map((id) => registration(id)),
+    creation([1], { replicationFactor: 1 }),
+    ...Array.from({ length: segments }, (_, i) => sealing(i + 1, LENGTH, next)),
+  ]);
+}
+
+Deno.test("Repair keeps the only replica if the copy was deleted before its addition", async () => {
+  const clock = new SimClock(), state = onOneNode(1);
+  state.partitions.get("t")!.assigned = [2];
+  let copy = WHOLE;
+  const repair = repairAt(clock, state, {
+    ...MOVING,
+    digest: (node) => Promise.resolve(node === 2 ? copy : WHOLE),
+    // The leader was paused after the comparison, and node 2 has deleted the copy as garbage.
+    onPropose: () => copy = NOTHING,
+  });
+  await clock.runFor(LOOK_MS);
+  repair.stop();
+  assert.deepEqual(state.partitions.get("t")!.segments[0]!.replicas, [1, 2]);
+});
+
+Deno.test("Repair moves the segments behind those whose moves always fail", async () => {
+  const clock = new SimClock(), state = onOneNode(21), partition = state.partitions.get("t")!;
+  partition.assigned = [2];
+  const repair = repairAt(clock, state, {
+    ...MOVING,
+    copySlice: (node, target, slice) =>
+      target.segment > 1 ? Promise.reject(new Error("corrupt")) : copyAll(node, target, slice),
+  });
+  await clock.runFor(300_000);
+  repair.stop();
+  assert.deepEqual(partition.segments[0]!.replicas, [2]);
+});
+
+Deno.test("Repair says which replica prevents a drop, and why", async () => {
+  const clock = new SimClock(), reasons = new Set<unknown>();
+  const repair = repairAt(clock, fourHolders(), {
+    lost: [4],
+    digest: (node) =>
+      node === 3
+        ? Promise.reject(new Error("a frame is corrupt"))
+        : Promise.resolve(node === 2 ? NOTHING : WHOLE),
+    logger: { ...silentLogger, log: (_level, _text, fields) => void reasons.add(fields?.reason) },
+  });
+  await clock.runFor(LOOK_MS);
+  repair.stop();
+  assert.match([...reasons].join(), /node 2: 0 records.*node 3: a frame is corrupt/);
 });
 
 Deno.test("Repair keeps a move's rate, and ends the move when its segment needs a repair", async () => {

@@ -109,7 +109,12 @@ export class StepRunner {
     // ⛔ V2. The digests are evidence only for this log, and only if the addition was the one change since they were taken.
     const afterAdd = { ...sealed, expectedChanges: sealed.expectedChanges + 1 };
     const next = this.#isUnchanged(afterAdd) ? this.#nextStep(step) : null;
-    if (next?.kind === "drop") await this.#drop(next, { sealed: afterAdd, digests });
+    if (next?.kind === "drop") {
+      // ⛔ V2. Ask the target again. If this node was paused before the addition, the target has deleted the copy as
+      // garbage. Otherwise it mostly answers without a second read (`SharedDigests`).
+      digests.set(step.node, await this.#parts.link.digest(step.node, sealed.target));
+      await this.#drop(next, { sealed: afterAdd, digests });
+    }
     if (step.kind === "copy") return;
     if (next?.kind === "drop") this.counts.moved++;
     // Not before the addition: the target keeps a copy that metadata doesn't list only for a limited time.
@@ -216,15 +221,26 @@ export class StepRunner {
     const needed = isSurplus ? keepers.length : majorityOf(keepers.length);
     const wholeOnes = () =>
       keepers.flatMap((id) => digests.get(id) ?? []).filter(({ length }) => length === end);
+    const errors = new Map<number, string>();
     if (wholeOnes().length < needed) {
-      const unknown = keepers.filter((id) => !digests.has(id));
-      await Promise.allSettled(
-        unknown.map(async (id) => digests.set(id, await link.digest(id, target))),
-      );
+      const ask = (id: number) =>
+        link.digest(id, target).then(
+          (digest) => void digests.set(id, digest),
+          (error) => void errors.set(id, error.message),
+        );
+      await Promise.all(keepers.filter((id) => !digests.has(id)).map(ask));
     }
     const whole = wholeOnes();
     if (whole.length < needed || !whole.every((digest) => isSameDigest(digest, whole[0]!))) {
-      throw new Error(`only ${whole.length} of nodes ${keepers.join(", ")} hold it whole`);
+      const answers = keepers.map((id) =>
+        `node ${id}: ${
+          digests.has(id) ? describe(digests.get(id)!) : errors.get(id) ?? "not asked"
+        }`
+      );
+      throw new Error(
+        `node ${node} keeps its replica until ${needed} others have the same ${end} records ` +
+          `(${answers.join("; ")})`,
+      );
     }
     const command = { kind: "dropReplica" as const, ...target, node, expectedChanges };
     await metadata.propose(command, { timeoutMs: REQUEST_TIMEOUT_MS });

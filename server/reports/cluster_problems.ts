@@ -174,7 +174,7 @@ function misplacementProblems(
     severity: "warning",
     text: `${segments(count)} ${count === 1 ? "is" : "are"} ${where}: ${names.join(", ")}${more}`,
     advice: "Wait before you stop a zone or a machine: the cluster moves them. " +
-      "If the number stays, look for a full disk or a failing repair",
+      "If the number stays, look for a full disk, a failing job, or segment.move.bytes.per.second=0",
   }];
 }
 

@@ -38,10 +38,15 @@ export const PLANTED_MOVE_BUGS: Readonly<Record<string, PlantedBug>> = {
     await this.#parts.metadata.propose(drop, { timeoutMs: REQUEST_TIMEOUT_MS });
     const lastSlice = await this.#copy(step, options);\n`,
   }),
-  oldDigestsCount: bug("V2: … and no other change is in between", repair("a move's digests"), {
+  oldDigestsCount: bug("V2: … and no other change is in between", repair("a copy's digests"), {
     file: RUNNER,
     from: "{ ...sealed, expectedChanges: sealed.expectedChanges + 1 }",
     to: "this.#sealed(step)",
+  }),
+  deletedCopyCounts: bug("V2: … and the target still has the copy", repair("copy was deleted"), {
+    file: RUNNER,
+    from: "digests.set(step.node, await this.#parts.link.digest(step.node, sealed.target));",
+    to: "",
   }),
   surplusNeedsMajority: bug("V3: a healthy replica goes only if all others are whole", {
     file: "server/repair/repair_test.ts",
