@@ -6,7 +6,7 @@
  */
 
 import type { WalrusClient } from "../../client/mod.ts";
-import { problemLine } from "../../server/reports/cluster_problems.ts";
+import { problemLine } from "../../server/reports/problem.ts";
 import type { BackgroundJob, Cluster, ClusterProblem } from "../../server/sessions/http/api.ts";
 import { printableText } from "../../world/mod.ts";
 import { EXIT, type Output } from "../common/mod.ts";

@@ -12,7 +12,7 @@ import { splitPartition } from "../../client/wire/mod.ts";
 import type { BackupFolder, SecretRotation, TopicDetails } from "../../server/sessions/http/api.ts";
 import { printableJson } from "../../world/mod.ts";
 import { FailureError, integerBetween } from "../common/mod.ts";
-import { problemLine, storageFailureOf } from "../../server/reports/cluster_problems.ts";
+import { problemLine, storageFailureOf } from "../../server/reports/problem.ts";
 import { checkCluster } from "./check.ts";
 import { nodesTable, topicsTable } from "./cluster_view.ts";
 import { listOf } from "./lists.ts";

@@ -5,7 +5,7 @@
  */
 
 import type { BucketReport, NodeMetrics } from "../../client/report_types.ts";
-import type { ClusterProblem } from "./cluster_problems.ts";
+import type { ClusterProblem } from "./problem.ts";
 
 /** The backup is late after five minutes, or after five rounds if those are longer. */
 const BEHIND_MS_MAX = 300_000;

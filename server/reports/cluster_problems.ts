@@ -10,25 +10,13 @@ import { chooseVoters, Topology } from "../placement/mod.ts";
 import { backupProblems } from "./backup_problems.ts";
 import { jobProblems } from "./job_problems.ts";
 import type { MisplacedCount, MisplacedSegments } from "./misplaced_segments.ts";
+import { type ClusterProblem, storageFailureOf } from "./problem.ts";
 
 /** Partitions that are named among those with too few replicas. A dead node can affect all of them. */
 const NAMED_MAX = 3;
 
 /** `check` warns above this used share of a counter. At 100 new segments a second, more than 100 days are left then. */
 const COUNTER_WARNING_RATIO = 0.5;
-
-/** Something that needs attention. */
-export interface ClusterProblem {
-  /** `note`: no message is at risk, and nodes may be stopped. */
-  readonly severity: "error" | "warning" | "note";
-  readonly text: string;
-  readonly advice: string;
-}
-
-/** A problem and its advice in one line. */
-export function problemLine({ advice, text }: ClusterProblem): string {
-  return `${text.replace(/\.$/, "")}. ${advice}`;
-}
 
 /** What of a partition can be a problem. `name`: what requests call it. `holes`: segments that are nowhere. */
 export type PartitionHealth =
@@ -79,22 +67,6 @@ export function problemsOf(view: ClusterView): ClusterProblem[] {
     ...[asked, ...others].flatMap(oldDataProblems),
     ...[asked, ...others].flatMap(queueProblems),
   ];
-}
-
-/**
- * Returns why the node's view of the cluster is useless, or `null`. A node whose storage has failed is cut off: it sees the
- * other nodes as down.
- */
-export function storageFailureOf(asked: NodeMetrics): ClusterProblem | null {
-  const { id, membership_config: config, storage_failure: failure } = asked;
-  if (!failure) return null;
-  const hasOthers = Object.keys(config?.membership?.nodes ?? {}).length > 1;
-  return {
-    severity: "error",
-    text: `the storage of node ${id}, which was asked, has failed: ${failure}`,
-    advice: (hasOthers ? "It is cut off: ask another node about the cluster. " : "") +
-      "Repair its disk, then restart it",
-  };
 }
 
 /** Metadata counts replicas on a full disk as present, so they are reported here. */

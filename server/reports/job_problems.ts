@@ -6,7 +6,7 @@
 
 import type { NodeMetrics } from "../../client/report_types.ts";
 import { spanText } from "./backup_problems.ts";
-import type { ClusterProblem } from "./cluster_problems.ts";
+import type { ClusterProblem } from "./problem.ts";
 
 /** Returns one problem for each such job of a node. */
 export function jobProblems({ background_jobs: jobs = [], id }: NodeMetrics): ClusterProblem[] {

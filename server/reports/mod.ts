@@ -14,6 +14,7 @@ export * from "./node_metrics_calls.ts";
 export * from "./nodes_report.ts";
 export * from "./old_data_report.ts";
 export * from "./overview_report.ts";
+export * from "./problem.ts";
 export * from "./shared_reports.ts";
 export * from "./state_report.ts";
 export * from "./topics_report.ts";

@@ -8,7 +8,7 @@
 import type { NodeMetrics, WaitingPartition } from "../../client/report_types.ts";
 import type { OpenTransaction, TransactionsReport } from "../common/mod.ts";
 import type { TransactionCalls } from "../transactions/mod.ts";
-import type { ClusterProblem } from "./cluster_problems.ts";
+import type { ClusterProblem } from "./problem.ts";
 
 /** Partitions in `METRICS` of a node: those whose readers have waited longest. */
 const WAITING_MAX = 100;

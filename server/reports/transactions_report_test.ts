@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import type { NodeMetrics } from "../../client/report_types.ts";
 import type { OpenTransaction } from "../common/mod.ts";
 import type { TransactionReport } from "../transactions/mod.ts";
-import { problemLine } from "./cluster_problems.ts";
+import { problemLine } from "./problem.ts";
 import {
   transactionProblems,
   transactionsReport,

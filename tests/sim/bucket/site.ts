@@ -11,7 +11,7 @@ import { withLimit } from "../../../server/common/mod.ts";
 import type { MetadataState } from "../../../server/metadata/mod.ts";
 import type { Node } from "../../../server/mod.ts";
 import { backupProblems } from "../../../server/reports/backup_problems.ts";
-import { problemLine } from "../../../server/reports/cluster_problems.ts";
+import { problemLine } from "../../../server/reports/problem.ts";
 import type { MethodName } from "../../../server/rpc/mod.ts";
 import { sleep } from "../../../world/mod.ts";
 import { Machine, type MachineEnvironment, RAFT_PORT } from "../machine.ts";
