@@ -20,6 +20,7 @@ import {
 } from "../server/replication/segment/mod.ts";
 import { logNameOf } from "../storage/library/mod.ts";
 import {
+  COLD_LIST_NAME,
   type EntryTaker,
   type TakenEntry,
   type VerifyReport,
@@ -163,7 +164,9 @@ function describe(
   >,
   { logs, bad, missing }: VerifyReport,
 ): string {
-  const absent = missing.map((text) => `\n${text}: there may be more messages`).join("");
+  const hasLostLogs = bad.some(({ log }) => log === COLD_LIST_NAME);
+  const absent = [...missing, ...hasLostLogs ? ["The index of sealed logs is damaged"] : []]
+    .map((text) => `\n${text}: there may be more messages`).join("");
   if (logs.length === 0) return `This disk has nothing of topic ${topic}.${absent}`;
   const targets = logs.flatMap(({ name }) => parseSegmentLogName(name) ?? []);
   const byPartition = Map.groupBy(targets, ({ partition }) => partition);
@@ -173,7 +176,7 @@ function describe(
     return `${place}${word} ${rangesOf(found.map(({ segment }) => segment))}`;
   });
   const places = segments.length === 0 ? "" : ` of ${segments.join("; ")}`;
-  const lost = bad.filter(({ kind }) => kind === "corrupt")
+  const lost = bad.filter(({ kind, log }) => kind === "corrupt" && log !== COLD_LIST_NAME)
     .map(({ log, firstPosition, endPosition }) =>
       `\n${log}: positions ${firstPosition} to ${endPosition - 1} can't be read`
     );

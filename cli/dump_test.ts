@@ -145,6 +145,25 @@ Deno.test("runDump() prints what is left around damage, and reports what is miss
   await Deno.remove(dataDir, { recursive: true });
 });
 
+Deno.test("runDump() reports that a damaged cold list may hide segments", async () => {
+  const dataDir = await nodeDirectory(), disk = await openDisk({ directory: dataDir });
+  const store = await openLogStore({ disk, clock: new RealClock(), random: new RealRandom() });
+  store.get("segment/logs/9")!.seal();
+  store.get("segment/logs.old/1")!.seal();
+  for (let pass = 0; pass < 4; pass++) await store.erase();
+  assert.equal(store.stats.coldLogs, 2);
+  await store.close();
+  await disk.close();
+  for (const copy of ["a", "b"]) await Deno.truncate(`${dataDir}/cold-00000001-${copy}`, 10);
+  const warning = "\nThe index of sealed logs is damaged: there may be more messages\n";
+  for (const topic of ["logs", "logs.old"]) {
+    const { code, error } = await dump(topic, { dataDir });
+    assert.ok(error.endsWith(warning) && !error.includes("positions"), error);
+    assert.equal(code, 1);
+  }
+  await Deno.remove(dataDir, { recursive: true });
+});
+
 Deno.test("runDump() reads a backup without the empty lock file", async () => {
   const dataDir = await nodeDirectory();
   await Deno.remove(`${dataDir}/LOCK`);

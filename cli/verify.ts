@@ -4,7 +4,7 @@
  * @module
  */
 
-import { keepAdvice, type VerifyReport, verifyStore } from "../storage/mod.ts";
+import { COLD_LIST_NAME, keepAdvice, type VerifyReport, verifyStore } from "../storage/mod.ts";
 import { openDisk } from "../storage/disk/mod.ts";
 import { RealClock } from "../world/real/mod.ts";
 import { EXIT, FailureError, type Output } from "./common/mod.ts";
@@ -38,8 +38,6 @@ export async function runVerify(args: VerifyArgs, out: Pick<Output, "out">): Pro
 
 /** The report's name for the store's journal. */
 const JOURNAL = "catalog";
-/** The same for its cold list. */
-const COLD_LIST = "cold list";
 
 /** Fails if the directory doesn't exist: opening it would create it. @throws {FailureError} */
 export async function mustBeStore(dataDir: string): Promise<void> {
@@ -83,7 +81,7 @@ function describe(report: VerifyReport): string {
         `${keepAdvice()} If there are none, a backup may have more.`,
     );
   }
-  if (report.bad.some(({ log }) => log === COLD_LIST)) {
+  if (report.bad.some(({ log }) => log === COLD_LIST_NAME)) {
     lines.push(
       "Both copies of the index of sealed logs are damaged: no node can start with this directory, and the list " +
         `above is incomplete. ${keepAdvice()} If there are none, a backup may have more.`,

@@ -106,11 +106,14 @@ export class CorruptJournalError extends CorruptionError {
   }
 }
 
+/** The name under which errors and reports list damage of the cold list, in place of a log's name. */
+export const COLD_LIST_NAME = "cold list";
+
 /** A record of the cold list is corrupt in both copies. The extents of a sealed log are unknown. */
 export class CorruptColdListError extends CorruptionError {
   /** Names the copies and the record's place in them, and the ways to go on. */
   constructor(files: readonly string[], fileOffset: number) {
-    super("cold list", 0, files[0]!, fileOffset);
+    super(COLD_LIST_NAME, 0, files[0]!, fileOffset);
     this.message = `The index of sealed logs is corrupt in both ${files.join(" and ")} at byte ` +
       `${fileOffset}. Nothing was changed. ${keepAdvice()} If there are none, a backup may have more.`;
   }
