@@ -7,7 +7,7 @@
  * @module
  */
 
-import type { DiskFile, DiskRead, DiskWrite } from "../../world/mod.ts";
+import { DiskError, type DiskFile, type DiskRead, type DiskWrite } from "../../world/mod.ts";
 import { closeDescriptor } from "./calls.ts";
 import { acquire, type Descriptors, type OpenFile, release } from "./open_file.ts";
 
@@ -53,18 +53,34 @@ export class DescriptorPool {
 
   /** Adds a file that has got its descriptors. May close those of others. */
   add(file: OpenFile): void {
-    // Two rounds: the first one may only take away second chances.
-    for (let left = 2 * this.#open.size; left > 0 && this.#open.size >= OPEN_FILES_MAX; left--) {
-      const [oldest] = this.#open as Iterable<OpenFile>;
-      this.#open.delete(oldest!);
-      if (!this.#maybeClose(oldest!)) this.#open.add(oldest!);
-    }
+    this.#shrinkTo(OPEN_FILES_MAX - 1);
     this.#open.add(file);
   }
 
   /** Forgets a file that its owner closes. */
   remove(file: OpenFile): void {
     this.#open.delete(file);
+  }
+
+  /** Closes files until at most `count` are open, as far as they can be closed. */
+  #shrinkTo(count: number): void {
+    // Two rounds: the first one may only take away second chances.
+    for (let left = 2 * this.#open.size; left > 0 && this.#open.size > count; left--) {
+      const [oldest] = this.#open as Iterable<OpenFile>;
+      this.#open.delete(oldest!);
+      if (!this.#maybeClose(oldest!)) this.#open.add(oldest!);
+    }
+  }
+
+  /** Connections may have taken all descriptors. That must not stop reads and commits, so another file is closed. */
+  async #reopenOrReplace(file: OpenFile): Promise<Descriptors> {
+    try {
+      return await this.#reopen(file);
+    } catch (error) {
+      if (!(error instanceof DiskError && error.code === "NoSpace")) throw error;
+      this.#shrinkTo(Math.max(0, this.#open.size - 1));
+      return await this.#reopen(file);
+    }
   }
 
   #maybeClose(file: OpenFile): boolean {
@@ -80,7 +96,7 @@ export class DescriptorPool {
   #wake(file: OpenFile): Promise<void> {
     let opening = this.#opening.get(file);
     if (opening === undefined) {
-      opening = this.#reopen(file).then((descriptors) => {
+      opening = this.#reopenOrReplace(file).then((descriptors) => {
         file.setDescriptors(descriptors);
         this.add(file);
       }).finally(() => this.#opening.delete(file));

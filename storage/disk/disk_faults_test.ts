@@ -391,6 +391,40 @@ Deno.test({
 });
 
 Deno.test({
+  ...skippable("An idle file takes the descriptors of another if none are left", whyNoPrlimit),
+  fn: () =>
+    inTemporaryDirectory(async (directory) => {
+      const names = ["a", "b", "c", "d"];
+      for (const name of names) await Deno.writeFile(`${directory}/${name}`, Uint8Array.of(1));
+      const program = `
+        import * as fs from "node:fs";
+        import { openDisk } from ${JSON.stringify(import.meta.resolve("./mod.ts"))};
+        const options = { directory: ${JSON.stringify(directory)}, disableUring: true };
+        const disk = await openDisk(options), files = [];
+        const onFile = (file) => files.push(file);
+        await disk.openIdle(${JSON.stringify(names)}, { tailBytes: 1, onFile });
+        const commit = (file) => {
+          const write = { file, fileOffset: 0, buffer: Uint8Array.of(2), bufferOffset: 0, length: 1 };
+          return disk.commit([write], [file]).then(() => "written", ({ code }) => code);
+        };
+        await commit(files[0]);
+        const open = [], outcomes = [];
+        try { for (;;) open.push(fs.openSync("/dev/null")); } catch {}
+        for (const file of files.slice(1)) outcomes.push(await commit(file));
+        for (const fd of open) fs.closeSync(fd);
+        await disk.close();
+        console.log(outcomes.join());`;
+      const { ok, text } = await run(
+        "prlimit",
+        "--nofile=256:256",
+        ...[Deno.execPath(), "eval", program],
+      );
+      assert(ok, text);
+      assert.equal(text, "written,written,written");
+    }),
+});
+
+Deno.test({
   ...skippable(
     "Disk.writeSmall() without descriptors keeps the former file, and reports no failed sync",
     whyNoPrlimit,
