@@ -129,9 +129,9 @@ export class WalStore implements LogStore {
       mark: new CheckpointMark(epoch),
     };
     this.#parts = parts;
-    const cold = this.#cold = new ColdLogs(parts);
-    this.reader = new LogReader({ ...parts, loadExtents: (log) => cold.load(log) });
     this.#reserve = new Reserve(parts, options.reserve);
+    const cold = this.#cold = new ColdLogs(parts, this.#reserve);
+    this.reader = new LogReader({ ...parts, loadExtents: (log) => cold.load(log) });
     mustDifferInName(image.logs.filter(({ id }) => id !== CATALOG_LOG_ID));
     for (const log of image.logs) if (log.id !== CATALOG_LOG_ID) this.#add(log);
     // ⛔ The old journal is kept until this process has written its own checkpoints. After a power loss

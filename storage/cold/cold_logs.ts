@@ -24,7 +24,7 @@ import {
   EXTENT_SHRINK_MAX,
   TERMINATOR_BYTES,
 } from "../layout/mod.ts";
-import type { ColdStorage, LogState, StoreParts } from "../writing/mod.ts";
+import type { ColdStorage, LogState, Reserve, StoreParts } from "../writing/mod.ts";
 import { ColdBatch, ColdList } from "./cold_list.ts";
 import { LoadedExtents } from "./loaded_extents.ts";
 
@@ -51,6 +51,7 @@ export class ColdLogs implements ColdStorage {
   /** A deleted log's record could not be read. Its space stays taken, and isn't erased, until the next start. */
   hasLostSpace = false;
   readonly #store: StoreParts;
+  readonly #reserve: Pick<Reserve, "mustBeHeld">;
   readonly #loaded: LoadedExtents;
   /** Sealed logs that aren't cold yet. */
   readonly #sealed = new Set<LogState>();
@@ -64,10 +65,12 @@ export class ColdLogs implements ColdStorage {
   #retired: Retired[] = [];
   #checkpoints = 0;
   #rewriteAtMs = -Infinity;
+  /** The last write that `onWrite` has seen has failed. */
   #hasFailed = false;
 
-  constructor(store: StoreParts) {
+  constructor(store: StoreParts, reserve: Pick<Reserve, "mustBeHeld">) {
     this.#store = store;
+    this.#reserve = reserve;
     this.#loaded = new LoadedExtents(store, (log) => this.#list!.load(log.cold!));
   }
 
@@ -78,7 +81,7 @@ export class ColdLogs implements ColdStorage {
     return this.#sealed.size > 0;
   }
   get needsCheckpoint(): boolean {
-    return this.hasSealed || this.#retired.length > 0 || this.#isDamaged;
+    return this.hasSealed || this.#retired.length > 0 || this.#isDamaged || this.#hasFailed;
   }
 
   /** What a checkpoint says of the list, without the bits of its logs. */
@@ -165,7 +168,9 @@ export class ColdLogs implements ColdStorage {
   beforeCheckpoint(pause: () => Promise<void>): Promise<void> | undefined {
     const isRewriteDue = this.#isRewriteDue();
     if (isRewriteDue && this.#store.clock.nowMs() < this.#rewriteAtMs) {
-      return this.#isDamaged || !this.hasSealed ? undefined : this.#quietly(this.#freeze(pause));
+      if (this.#isDamaged || !this.hasSealed) return undefined;
+      // The failed rewrite remains the reported outcome.
+      return this.#freeze(pause).catch(() => {});
     }
     if (!isRewriteDue && !this.hasSealed && !this.#hasFailed) return undefined;
     const writing = (async () => {
@@ -225,7 +230,7 @@ export class ColdLogs implements ColdStorage {
       }
       const list = this.#list!, batch = new ColdBatch(list);
       const logs = this.#encodeSome(waiting, batch);
-      if (logs.length > 0) await list.append(this.#store.disk, batch);
+      if (logs.length > 0) await this.#append(list, batch);
       for (const [index, { changes, log }] of logs.entries()) {
         // ⛔ The log may have changed during the append. Then its record never counts.
         const isSame = log.changes === changes && !log.isClosed && log.damaged.length === 0;
@@ -344,13 +349,18 @@ export class ColdLogs implements ColdStorage {
       batch.add((out: ByteWriter) => out.raw(coldRecordBody(record)));
       places.set(log, batch.places.at(-1)!);
       if (batch.out.lengthBytes < BATCH_BYTES) continue;
-      await to.append(this.#store.disk, batch);
+      await this.#append(to, batch);
       await pause();
       batch = new ColdBatch(to);
     }
     // ⛔ Also without records: it makes the names durable.
-    await to.append(this.#store.disk, batch);
+    await this.#append(to, batch);
     return places;
+  }
+
+  async #append(list: ColdList, batch: ColdBatch): Promise<void> {
+    await this.#reserve.mustBeHeld();
+    await list.append(this.#store.disk, batch);
   }
 }
 

@@ -420,3 +420,21 @@ Deno.test("A cold log whose record can't be read is deleted, and a restart frees
   await bench.mustRestart();
   await bench.freeze();
 });
+
+Deno.test("An idle store repeats a failed rewrite of the cold list, and reports its success", async () => {
+  const bench = await Bench.withCold("a", "b", "c", "d"), outcomes: boolean[] = [];
+  bench.store.observeColdList((writing) =>
+    writing.then(() => outcomes.push(true), () => outcomes.push(false))
+  );
+  bench.drive.fail({ op: "allocate", code: "NoSpace", file: "cold-00000002-a" });
+  for (const name of ["a", "b", "c"]) await bench.settle(bench.delete(name));
+  await bench.freeze();
+  // This one is appended to the old list, while the rewrite waits.
+  await bench.append("e", 1);
+  await bench.freeze("e");
+  assert.deepEqual([outcomes, bench.store.stats.coldLogs], [[false], 2]);
+  await bench.clock.runFor(60_000);
+  await bench.freeze();
+  assert.deepEqual(outcomes, [false, true]);
+  await bench.mustRestart();
+});

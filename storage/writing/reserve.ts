@@ -94,6 +94,23 @@ export class Reserve {
     return this.#work ?? undefined;
   }
 
+  /**
+   * ⛔ Call it before work that takes space and can wait. Otherwise that work takes a freed reserve, and no checkpoint fits.
+   *
+   * @throws {DiskFullError} if the file is missing or short, and can't be restored now.
+   */
+  async mustBeHeld(): Promise<void> {
+    if (this.#isHeld) return;
+    this.#maybeHold();
+    await this.#work;
+    if (this.#isHeld) return;
+    throw new DiskFullError("There is no room on disk besides the reserve. Make room first.");
+  }
+
+  get #isHeld(): boolean {
+    return this.#options === null || (this.#heldBytes > 0 && !this.#isShort);
+  }
+
   /** Says how many bytes of records are only in the journal now. */
   setJournaledBytes(journaledOnlyBytes: number): void {
     this.#journaledOnlyBytes = journaledOnlyBytes;
@@ -124,7 +141,7 @@ export class Reserve {
 
   /** The error for a batch that must leave the remaining space to others; `null` if it may be appended. */
   refusal(logName: string, batch: RecordBatch): Error | null {
-    if (this.#options === null || (this.#heldBytes > 0 && !this.#isShort)) return null;
+    if (this.#options === null || this.#isHeld) return null;
     // Control records are small, and consumers must be able to go on: a read moves the shared cursor, and readers wait
     // for the marker of a transaction.
     if (!hasMessages(batch) || this.shareOf(logName, false) !== null) return null;

@@ -276,3 +276,46 @@ Deno.test("The reserve grows with the vital logs, and refuses other appends if i
   await assert.rejects(clock.settle(other.append(batchOf(record))), { name: "DiskFullError" });
   await clock.settle(store.delete("other"));
 });
+
+Deno.test("The cold list takes none of a freed reserve, so a restart on a full disk can delete", async () => {
+  const clock = new SimClock(), random = new SeededRandom("reserve");
+  const drive = new SimDrive({ clock, random });
+  const reserve = { ...RESERVE, aheadBytes: { min: 16 * KIB, max: 16 * KIB } };
+  const limits = { ...TINY_LIMITS, checkpointEveryBytes: 2 ** 30 };
+  const open = () => {
+    drive.kill();
+    return clock.settle(openLogStore({ disk: drive.mount(), clock, random }, { limits, reserve }));
+  };
+  let store = await open();
+  const appendVital = () => {
+    const vital = store.get("vital") ?? store.create("vital");
+    const append = () => clock.settle(vital.append(batchOf(record)));
+    // The first append may find no room. It frees the reserve then.
+    return append().catch(append);
+  };
+  const names = Array.from({ length: 400 }, (_, index) => `${index}`.padEnd(500, "-"));
+  const sealAndErase = async () => {
+    for (const name of names) store.get(name)?.seal();
+    await clock.settle(store.erase()).catch(() => {});
+  };
+  for (const name of names) store.create(name);
+  await clock.settle(store.close());
+  // This frees the journal. Otherwise its file would make room later.
+  store = await open();
+  await clock.settle(store.erase());
+  await clock.settle(store.close());
+  drive.capacityBytes = drive.usedBytes;
+
+  store = await open();
+  await appendVital();
+  assert.ok(!drive.names().includes("reserve"));
+  await sealAndErase();
+
+  store = await open();
+  await assert.doesNotReject(appendVital());
+  await clock.settle(store.delete(names[0]!));
+  drive.capacityBytes = Infinity;
+  await clock.runFor(1000);
+  await sealAndErase();
+  assert.equal(store.stats.coldLogs, names.length - 1, "they become cold when there is room");
+});

@@ -94,6 +94,11 @@ export const PLANTED_COLD_BUGS: Readonly<Record<string, PlantedBug>> = {
       to: "let written = 0;",
     },
   ),
+  coldListTakesReserve: reserveBug("C7: the cold list takes no freed reserve", "takes none", {
+    file: COLD_LOGS,
+    from: "await this.#reserve.mustBeHeld();",
+    to: "",
+  }),
   reserveIgnoresSnapshot: reserveBug("C7: the reserve has room for a snapshot", "with the vital", {
     file: RESERVE,
     from: "written += log.payloadBytes;",
