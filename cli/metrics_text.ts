@@ -80,24 +80,12 @@ const NODE_NUMBERS: readonly [name: string, help: string, path: string][] = [
     "Logs of the node itself in which corrupt data was found.",
     "scrub.rotten_own",
   ],
-  ["log_ids_used_ratio", "Used share of the data directory's log ids.", "counters.log_ids"],
-  [
-    "segment_numbers_used_ratio",
-    "Used share of the segment numbers, in the partition with the highest one.",
-    "counters.segment_numbers",
-  ],
   ["metadata_segments", "Segments of the cluster, folded ones included.", "counters.segments"],
   [
     "metadata_entries",
     "Their entries in metadata. A folded range is one.",
     "counters.metadata_entries",
   ],
-  [
-    "metadata_snapshot_bytes",
-    "Estimated size of a snapshot of metadata.",
-    "counters.metadata_bytes",
-  ],
-  ["metadata_used_ratio", "That size as a share of its limit.", "counters.metadata"],
   ["compactions_total", "Runs of compaction that came to their end.", "compaction.runs"],
   ["compactions_failed_total", "Runs that were given up. They are retried.", "compaction.failed"],
   ["compaction_read_bytes_total", "Bytes that compaction has read.", "compaction.read_bytes"],
@@ -151,11 +139,6 @@ const NODE_NUMBERS: readonly [name: string, help: string, path: string][] = [
     "evicted_transactional_ids_total",
     "Idle transactional ids that were evicted because their owner's share was full.",
     "quotas.evicted_transactional_ids",
-  ],
-  [
-    "producer_table_largest",
-    "Idempotent producers of the led partition that has the most.",
-    "producers.largest_table",
   ],
   [
     "producer_tables_dropped_total",
@@ -333,6 +316,7 @@ function* metricsOf(source: NodeReports): Iterable<Metric> {
       { id, isLive },
     ) => [isLive ? 1 : 0, { node: id }]),
   ];
+  yield* limitMetrics(metrics);
   yield* memoryMetrics(metrics);
   yield* jobMetrics(metrics);
   yield* bucketMetrics(metrics);
@@ -340,6 +324,14 @@ function* metricsOf(source: NodeReports): Iterable<Metric> {
   yield* queueMetrics(metrics);
   yield* transactionMetrics(metrics);
   yield* topicMetrics(source);
+}
+
+function* limitMetrics({ limits }: NodeMetrics): Iterable<Metric> {
+  if (limits === undefined) return;
+  const of = (key: "used" | "max") =>
+    Object.entries(limits).map(([limit, use]): Sample => [use[key], { limit }]);
+  yield ["walrus_limit_used", "Use of a limit, in its own unit. See SIZING.md.", of("used")];
+  yield ["walrus_limit_max", "Size of that limit.", of("max")];
 }
 
 function* memoryMetrics({ memory }: NodeMetrics): Iterable<Metric> {

@@ -94,6 +94,7 @@ export interface NodeMetrics {
   awaits_bucket?: boolean;
   old_data?: OldDataReport;
   counters?: CountersReport;
+  limits?: LimitsReport;
   placement?: PlacementReport;
   /** The partitions led here whose readers wait for a transaction: the 100 that have waited longest. */
   open_transactions?: readonly WaitingPartition[];
@@ -351,20 +352,34 @@ export interface BucketReport extends BucketHealth {
   is_verified: boolean;
 }
 
-/** The used share of the counters that have an end. Above 1, appends are refused. */
+/** A limit that a growing cluster can reach. spec/SIZING.md describes each. */
+export type LimitName =
+  | "partitions"
+  | "metadata_bytes"
+  | "segment_numbers"
+  | "log_ids"
+  | "connections"
+  | "partition_producers"
+  | "remote_waits";
+
+/** The use of one limit, in its own unit. */
+export interface LimitUse {
+  used: number;
+  max: number;
+}
+
+/** The use of all limits, as one node sees it. */
+export type LimitsReport = Record<LimitName, LimitUse>;
+
+/** The segments of the cluster, counted. */
 export interface CountersReport {
-  /** Of the log ids of the node's data directory. */
-  log_ids: number;
-  /** Of the segment numbers of `partition`. */
-  segment_numbers: number;
+  /** The number of the open segment of `partition`. */
+  segment_number: number;
   /** The partition with the highest segment number; `null`: there is none. */
   partition: string | null;
   /** Segments of the cluster, and their entries in metadata. A folded range is one entry. */
   segments: number;
   metadata_entries: number;
-  /** The estimated size of a snapshot of metadata, and its share of the limit. */
-  metadata_bytes: number;
-  metadata: number;
 }
 
 /** The cluster's segments whose replicas could be spread better. */

@@ -295,6 +295,7 @@ class RunningNode implements Node {
       wrongPasswords: () => this.#wrongPasswords.count,
       bugs: this.#bugs,
       connections: () => this.#clients!.connections,
+      connectionsMax: this.#clients!.connectionsMax,
       unpacking: this.#unpacking,
       memory: this.#memory,
       events: this.#world.segmentEvents,

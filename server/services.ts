@@ -125,6 +125,7 @@ export interface ServicesParts {
   bugs: RequestBugs;
   /** Number of client connections by protocol. */
   connections: () => Record<string, number>;
+  connectionsMax: number;
   unpacking: Unpacking;
   memory: MemoryBudget;
   storageQuotas: StorageQuotas;
@@ -555,6 +556,8 @@ export class Services {
         wrongPasswords: parts.wrongPasswords,
         bugs: parts.bugs,
         connections: parts.connections,
+        connectionsMax: parts.connectionsMax,
+        remoteWaits: () => endWatcher.waitingCalls,
         memory: parts.memory,
         unpacking: parts.unpacking,
         queues: new QueueMeter({ clock, metadata, led }),

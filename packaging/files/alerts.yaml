@@ -109,22 +109,15 @@ groups:
             metadata log, replace the node.
           runbook: "OPERATIONS.md: Damaged data"
 
-      - alert: WalrusCounterNearEnd
-        expr: walrus_log_ids_used_ratio > 0.5 or walrus_segment_numbers_used_ratio > 0.5
+      - alert: WalrusNearLimit
+        expr: max by (job, limit) (walrus_limit_used / walrus_limit_max) > 0.5
+        for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "Node {{ $labels.instance }} reports that half of the log ids or segment numbers are used"
+          summary: "{{ $value | humanizePercentage }} of the limit {{ $labels.limit }} is used"
           description: >-
-            At their end, appends are refused. `walrus cli check` names the node or the partition, and says what to do.
-          runbook: "OPERATIONS.md: Limits"
-
-      - alert: WalrusMetadataNearLimit
-        expr: max by (job) (walrus_metadata_used_ratio) > 0.5
-        labels: { severity: warning }
-        annotations:
-          summary: "Metadata has more than half of its maximum size"
-          description: >-
-            At the limit no node can join. Delete old segments, or offload them, so that they are folded.
+            `walrus cli check` names the node or the partition, and says what to do. SIZING.md says what happens at
+            each limit.
           runbook: "OPERATIONS.md: Limits"
 
       - alert: WalrusBackupBehind
@@ -322,16 +315,29 @@ groups:
             evicted. Reuse producers, groups and ids, or give the nodes a larger --memory.
           runbook: "OPERATIONS.md: Memory"
 
-      - alert: WalrusManyProducers
-        expr: walrus_producer_table_largest > 50000
+      - alert: WalrusMemoryAlmostFull
+        # The minimum leaves out garbage that waits for its collection.
+        expr: min_over_time(process_resident_memory_bytes[30m]) > 0.75 * walrus_memory_budget_bytes
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "A partition at node {{ $labels.instance }} has {{ $value }} idempotent producers"
+          summary: "Node {{ $labels.instance }} has used over three quarters of its memory for half an hour"
           description: >-
-            Above 100,000 it forgets some early, and their retries can be stored twice. Look for an application that
-            creates a producer for each message.
-          runbook: "OPERATIONS.md: Limits"
+            From 78 % on, large requests wait for garbage collections. Give the nodes a larger --memory. SIZING.md says
+            what partitions and stored data need.
+          runbook: "OPERATIONS.md: Memory"
+
+      - alert: WalrusProcessorBusy
+        # It counts all threads, so it fires before the serving thread is saturated.
+        expr: rate(process_cpu_seconds_total{job="walrus"}[10m]) > 0.8
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "Node {{ $labels.instance }} uses {{ $value | humanizePercentage }} of a core"
+          description: >-
+            One thread serves all clients of a node, so more cores don't help. Add nodes, also on the same machine, or
+            send larger batches.
+          runbook: "OPERATIONS.md: Producers are slow"
 
       - alert: WalrusFailedLogins
         expr: increase(walrus_wrong_passwords_total[10m]) > 20

@@ -133,6 +133,11 @@ export class PartitionEndWatcher {
     return this.#isClosed;
   }
 
+  /** Number of calls that wait at other nodes, at most {@link ASKS_MAX}. */
+  get waitingCalls(): number {
+    return this.#asks;
+  }
+
   /** Number of waits for all partitions. */
   get size(): number {
     let size = 0;

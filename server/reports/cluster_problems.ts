@@ -9,14 +9,12 @@ import type { NodeReport, PartitionRow } from "../common/mod.ts";
 import { chooseVoters, Topology } from "../placement/mod.ts";
 import { backupProblems } from "./backup_problems.ts";
 import { jobProblems } from "./job_problems.ts";
+import { limitProblems } from "./limits_report.ts";
 import type { MisplacedCount, MisplacedSegments } from "./misplaced_segments.ts";
 import { type ClusterProblem, storageFailureOf } from "./problem.ts";
 
 /** Partitions that are named among those with too few replicas. A dead node can affect all of them. */
 const NAMED_MAX = 3;
-
-/** `check` warns above this used share of a counter. At 100 new segments a second, more than 100 days are left then. */
-const COUNTER_WARNING_RATIO = 0.5;
 
 /** What of a partition can be a problem. `name`: what requests call it. `holes`: segments that are nowhere. */
 export type PartitionHealth =
@@ -61,7 +59,7 @@ export function problemsOf(view: ClusterView): ClusterProblem[] {
     ...asked.current_leader === null ? [] : [asked, ...others].flatMap(jobProblems),
     ...asked.bucket ? exclusionProblems(view.notBackedUp) : [],
     ...lossProblems(all),
-    ...counterProblems([asked, ...others]),
+    ...limitProblems([asked, ...others]),
     ...[asked, ...others].flatMap(rebalanceProblems),
     ...[asked, ...others].flatMap(compactionProblems),
     ...[asked, ...others].flatMap(oldDataProblems),
@@ -289,38 +287,4 @@ export function queueProblems({ queues }: NodeMetrics): ClusterProblem[] {
 
 function segments(count: number): string {
   return count === 1 ? "1 segment" : `${count} segments`;
-}
-
-/** Returns the counters that approach their end. Segment numbers and metadata are the cluster's, so the first node speaks for all. */
-export function counterProblems(nodes: readonly NodeMetrics[]): ClusterProblem[] {
-  const { partition = null, segment_numbers: segments = 0 } = nodes[0]?.counters ?? {};
-  return [
-    ...nodes.flatMap(({ counters, id }) =>
-      counterProblemAt(counters?.log_ids ?? 0, {
-        text: (share) => `node ${id} has used ${share} of the log ids of its data directory`,
-        advice:
-          "At 100 % it stores no new segments. Replace it: add a node with a new directory, " +
-          `then walrus cli remove-node ${id}`,
-      })
-    ),
-    ...counterProblemAt(segments, {
-      text: (share) => `${partition} has used ${share} of its segment numbers`,
-      advice: "At 100 % it is read-only. Raise segment_bytes and segment_ms, " +
-        "or move to a topic with another name",
-    }),
-    ...counterProblemAt(nodes[0]?.counters?.metadata ?? 0, {
-      text: (share) => `metadata has ${share} of its maximum size`,
-      advice: "From 75 % on, segment_ms seals no segments. At 100 % no node can join. " +
-        "Delete old segments, or offload them with local_retention_ms, so that they are folded",
-    }),
-  ];
-}
-
-function counterProblemAt(
-  ratio: number,
-  { advice, text }: { text: (share: string) => string; advice: string },
-): ClusterProblem[] {
-  if (ratio <= COUNTER_WARNING_RATIO) return [];
-  const severity = ratio > 1 ? "error" : "warning";
-  return [{ severity, text: text(`${Math.floor(100 * Math.min(ratio, 1))} %`), advice }];
 }

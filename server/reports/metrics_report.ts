@@ -26,7 +26,8 @@
  * | `uptime_ms` | time since the node has started |
  * | `awaits_bucket` | whether a restore has written the node's directory, and it has had no bucket since |
  * | `old_data` | has_bucket, has_moment, released_segments, released_bytes, returning_segments, in_other_folders, waiting (reports/old_data_report.ts) |
- * | `counters` | log_ids, segment_numbers, partition, metadata: the used share of counters that have an end; segments, metadata_entries, metadata_bytes (reports/counters_report.ts) |
+ * | `counters` | segments, metadata_entries; segment_number, partition: the highest number (reports/counters_report.ts) |
+ * | `limits` | {name: {used, max}}: the limits that a growing cluster can reach (reports/limits_report.ts) |
  * | `placement` | sharing_zone, sharing_machine: the cluster's misplaced segments (reports/misplaced_segments.ts) |
  * | `disk_full` | whether the disk was full at a recent append: the node leads nothing until there is room |
  * | `storage_failure` | why the storage refuses writes until a restart; null while it works. Such a node's view of other nodes is outdated |
@@ -74,10 +75,11 @@ import {
 import type { TrimmedReport } from "../groups/mod.ts";
 import type { Identity } from "../membership/identity.ts";
 import type { Unpacking } from "../messages/mod.ts";
-import type { MetadataState, NodeInfo } from "../metadata/mod.ts";
+import { estimatedSnapshotBytes, type MetadataState, type NodeInfo } from "../metadata/mod.ts";
 import type { Topology } from "../placement/mod.ts";
 import type { RepairProgress, ScrubProgress } from "../repair/mod.ts";
 import type { AppendMeter, Segments } from "../replication/mod.ts";
+import { limitsReport } from "./limits_report.ts";
 import { placementReport } from "./misplaced_segments.ts";
 import { oldDataReport, type TiersStatus } from "./old_data_report.ts";
 import { waitingPartitions } from "./transactions_report.ts";
@@ -100,6 +102,9 @@ export interface MetricsParts {
   wrongPasswords: () => number;
   bugs: RequestBugs;
   connections: () => Record<string, number>;
+  connectionsMax: number;
+  /** Calls of this node that wait at other leaders for new messages. */
+  remoteWaits: () => number;
   zoneReads: () => ZoneReadsReport;
   memory: MemoryBudget;
   unpacking: Unpacking;
@@ -132,6 +137,8 @@ export function metricsReport(
   const status = raft.status;
   const { stats } = store;
   const state = parts.metadata();
+  const counters = countersReport(state), connections = parts.connections();
+  const producers = parts.segments.producerBudget.report;
   return {
     id: status.id,
     state: roleText(status),
@@ -166,13 +173,25 @@ export function metricsReport(
     bucket: parts.bucket(),
     awaits_bucket: identity.awaitsBucket === true,
     old_data: oldDataReport(state, { clusterId: identity.clusterId, tiers: parts.tiers() }),
-    counters: countersReport(state, stats),
+    counters,
+    limits: limitsReport({
+      partitions: state.partitions.size,
+      metadata_bytes: estimatedSnapshotBytes(state),
+      segment_numbers: counters.segment_number,
+      log_ids: stats.nextLogId,
+      connections: {
+        used: Object.values(connections).reduce((sum, count) => sum + count, 0),
+        max: parts.connectionsMax,
+      },
+      partition_producers: producers.largest_table,
+      remote_waits: parts.remoteWaits(),
+    }),
     placement: placementReport(state, parts),
     disk_full: parts.isDiskFull(),
-    client_connections: parts.connections(),
+    client_connections: connections,
     zone_reads: parts.zoneReads(),
     memory: parts.memory.report,
-    producers: parts.segments.producerBudget.report,
+    producers,
     wrong_passwords: parts.wrongPasswords(),
     request_bugs: parts.bugs.count,
     login_required: config.passwords?.areNeeded === true || state.users.byName.size > 0,

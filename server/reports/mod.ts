@@ -9,6 +9,7 @@ export * from "./cluster_problems.ts";
 export * from "./group_lags.ts";
 export * from "./groups_report.ts";
 export * from "./job_problems.ts";
+export * from "./limits_report.ts";
 export * from "./metrics_report.ts";
 export * from "./node_metrics_calls.ts";
 export * from "./nodes_report.ts";

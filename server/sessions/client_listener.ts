@@ -146,6 +146,11 @@ export class ClientListener {
     this.#every(SWEEP_MS, () => this.#sweep());
   }
 
+  /** Maximum number of connections. It follows the memory budget. */
+  get connectionsMax(): number {
+    return this.#connectionsMax;
+  }
+
   /** Number of connections by protocol. Those that have sent nothing yet count as `unknown`. */
   get connections(): ConnectionCounts {
     const counts = { text: 0, kafka: 0, http: 0, tls: 0, unknown: 0 };

@@ -27,6 +27,7 @@ const OTHERS = [
   "spec/WORKERS.md",
   "spec/CONCEPTS.md",
   "spec/DESIGN.md",
+  "spec/SIZING.md",
   "spec/PERFORMANCE.md",
   "spec/PERFORMANCE_NOTES.md",
 ];

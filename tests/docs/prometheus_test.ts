@@ -1,5 +1,6 @@
 /**
- * Compares what nodes report to Prometheus with what names it: the alert rules, the Grafana dashboard and OPERATIONS.md.
+ * Compares what nodes report to Prometheus with what names it: the alert rules, the Grafana dashboard, OPERATIONS.md and
+ * SIZING.md.
  *
  * @module
  */
@@ -7,9 +8,16 @@
 import assert from "node:assert/strict";
 import { parse } from "yaml";
 import { expositionOf, type NodeReports } from "../../cli/metrics_text.ts";
+import { LIMIT_WARNING_RATIO, limitsReport } from "../../server/reports/mod.ts";
+import { CLIENT_CONNECTIONS_MAX } from "../../server/sessions/client_listener.ts";
 import { RealClock } from "../../world/real/mod.ts";
 
 const OPERATIONS = await textOf("spec/OPERATIONS.md");
+const SIZING = await textOf("spec/SIZING.md");
+const LIMITS = limitsReport({
+  ...{ partitions: 0, metadata_bytes: 0, segment_numbers: 0, log_ids: 0, remote_waits: 0 },
+  ...{ partition_producers: 0, connections: { used: 0, max: CLIENT_CONNECTIONS_MAX } },
+});
 /** Prometheus adds these to all metrics. */
 const TARGET_LABELS = ["instance", "job"];
 const METRIC = /\b(?:walrus|process)_[a-z_]+\b/g;
@@ -47,6 +55,7 @@ async function metricsOfNode(): Promise<Map<string, string[]>> {
       current_leader: 1,
       client_connections: { text: 1 },
       replication_lag: { 2: 1 },
+      limits: LIMITS,
       memory: {
         budget_bytes: 2,
         shares: [{ name: "s", limit_bytes: 1, used_bytes: 0, waiting: 0 }],
@@ -110,10 +119,44 @@ function unknownIn(expr: string, shown: readonly string[]): string[] {
   ];
 }
 
-Deno.test("OPERATIONS.md names only Prometheus metrics that exist", () => {
-  const named = OPERATIONS.match(METRIC) ?? [];
+Deno.test("OPERATIONS.md and SIZING.md name only Prometheus metrics and alerts that exist", () => {
+  const alerts = (OPERATIONS + SIZING).match(/\bWalrus[A-Z]\w+(?=`)/g)!;
+  assert.deepEqual(alerts.filter((name) => !rules.some(({ alert }) => alert === name)), []);
+  const named = (OPERATIONS + SIZING).match(METRIC) ?? [];
   assert.ok(named.length > 0);
   assert.deepEqual(named.filter((name) => !known.has(name)), []);
+});
+
+/** The rows of the table of limits in SIZING.md: limit, size, metric, alert, effect. */
+function sizingRows(): string[][] {
+  const section = SIZING.split("\n## Limits\n")[1]!.split("\n## ")[0]!;
+  return section.split("\n").filter((line) => line.startsWith("| ")).slice(2)
+    .map((line) => line.slice(1, -1).split("|").map((cell) => cell.replaceAll("`", "").trim()));
+}
+
+Deno.test("Each limit in SIZING.md has a metric, and an alert that uses it", () => {
+  assert.ok(sizingRows().length > Object.keys(LIMITS).length);
+  for (const [limit, , metric, warning] of sizingRows()) {
+    const [name = "", label = ""] = /^(\w+)(?:\{\w+="(\w+)"\})?$/.exec(metric!)?.slice(1) ?? [];
+    const expr = rules.find(({ alert }) => alert === warning!.split(" ")[0])?.expr ?? "";
+    assert.ok(known.has(name), `${limit}: ${metric}`);
+    assert.ok(expr.match(METRIC)?.includes(name), `${limit}: ${warning}`);
+    const selector = new RegExp(`${name}\\{([^}]*)\\}`).exec(expr)?.[1] ?? label;
+    assert.ok(selector.includes(label), `${limit}: the alert leaves out ${label}`);
+    const threshold = Number(/at (\d+) %$/.exec(warning!)?.[1]) / 100;
+    assert.match(expr, new RegExp(`[<>] ${threshold}\\b`), limit);
+  }
+});
+
+Deno.test("SIZING.md has exactly the limits that nodes report, and their sizes", () => {
+  const listed = sizingRows().flatMap(([, size, metric, warning]) => {
+    const [, name] = /^walrus_limit_used\{limit="(\w+)"\}$/.exec(metric!) ?? [];
+    if (name === undefined) return [];
+    assert.equal(warning, `WalrusNearLimit at ${100 * LIMIT_WARNING_RATIO} %`);
+    const [, count, unit] = /^([\d,]+)( MiB)?/.exec(size!)!;
+    return [[name, { used: 0, max: Number(count!.replaceAll(",", "")) * (unit ? 2 ** 20 : 1) }]];
+  });
+  assert.deepEqual(Object.fromEntries(listed), LIMITS);
 });
 
 Deno.test("alerts.yaml uses only metrics and labels that exist, and headings of OPERATIONS.md", () => {

@@ -10,7 +10,7 @@ import { batchesIn, decodeBatchHeader, messagesOf } from "../../server/messages/
 import { SeededRandom } from "./world/mod.ts";
 import { FIRST_OFFSETS, importTopic, LARGE_GAPS } from "./large_offsets.ts";
 import { WRITABLE_SEGMENT_NUMBER_MAX } from "../../server/metadata/mod.ts";
-import { counterProblems } from "../../server/reports/cluster_problems.ts";
+import { limitProblems } from "../../server/reports/mod.ts";
 import { keyedBatch } from "../helpers/messages/mod.ts";
 import {
   type DirectedCluster,
@@ -25,7 +25,7 @@ Deno.test("A partition at the end of its segment numbers refuses messages, and c
     node!.inspect().metadata.deleted.set("t", WRITABLE_SEGMENT_NUMBER_MAX);
   }
   const problems = async () =>
-    counterProblems(await administer((broker) => broker.allMetrics()))
+    limitProblems(await administer((broker) => broker.allMetrics()))
       .map(({ severity, text }) => `${severity}: ${text}`);
   assert.equal(await ask("REGISTER t"), "OK");
   assert.deepEqual(await problems(), ["warning: t has used 100 % of its segment numbers"]);

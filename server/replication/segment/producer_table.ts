@@ -62,7 +62,7 @@ export const PRODUCER_SILENT_MS_MIN: number = 3600 * 1000;
 const SPENT_KEPT = 1000;
 const SPENT_MS_MAX = 300_000;
 /** Above this number, memory counts more: the users with the most producers lose those that were silent for longest. */
-const PRODUCERS_MAX = 100_000;
+export const PRODUCERS_MAX = 100_000;
 /** Silent producers are looked for after so many new ones. */
 const SWEEP_EVERY = 10_000;
 /**
