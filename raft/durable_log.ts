@@ -333,11 +333,15 @@ export class DurableRaftLog {
   }
 }
 
-/** Writes the log of a new group with one voter, whose state machine begins with `snapshot`. The store has no Raft log yet. */
+/**
+ * Writes the log of a new group whose state machine begins with `snapshot`. The store has no Raft log yet. By default `id` is
+ * the only voter. All `voters` must begin with the same snapshot.
+ */
 export async function beginWithSnapshot(
   store: LogStore,
-  { id, snapshot: data, ...parts }: {
+  { id, snapshot: data, voters = [id], ...parts }: {
     id: number;
+    voters?: readonly number[];
     snapshot: Uint8Array;
     clock: Clock;
     logger: Logger;
@@ -345,7 +349,7 @@ export async function beginWithSnapshot(
 ): Promise<void> {
   const { log, state } = await DurableRaftLog.open(store, parts);
   assert(state === null, "a new group's log is empty");
-  const snapshot = { index: 1, term: 1, config: configurationOf([id]), data };
+  const snapshot = { index: 1, term: 1, config: configurationOf(voters), data };
   await log.persist({
     hardState: { term: 1, vote: NO_NODE, committed: 1 },
     entries: [],

@@ -7,7 +7,7 @@
 import assert from "node:assert/strict";
 import type { Broker } from "../../server/broker/mod.ts";
 import { BALANCE_AFTER_MS_DEFAULT } from "../../server/common/mod.ts";
-import { onBrokenInvariant } from "../../world/mod.ts";
+import { type ObjectStore, onBrokenInvariant } from "../../world/mod.ts";
 import { SeededRandom, SimBucket, SimClock, SimNetwork } from "./world/mod.ts";
 import { SimClient } from "./client.ts";
 import { Machine, type MachineEnvironment, RAFT_PORT } from "./machine.ts";
@@ -47,6 +47,10 @@ export interface DirectedClusterOptions {
   nodes?: number;
   onBytes?: MachineEnvironment["onBytes"];
   diskLatencyMs?: Shape["diskLatencyMs"];
+  /** The nodes use this instead of `bucket`. */
+  objectStore?: () => ObjectStore;
+  /** Called with each line of the transcript. */
+  onLine?: ((line: string) => void) | undefined;
 }
 
 /**
@@ -80,12 +84,12 @@ export function directedCluster(
   const stopListening = onBrokenInvariant((error) => failures.push(`uncaught: ${error.stack}`));
   const bucket = new SimBucket({ clock, random: random.fork("bucket") });
   const environment = {
-    bucket,
+    bucket: options.objectStore ? { store: options.objectStore } : bucket,
     clock,
     network,
     random,
     shape,
-    transcript: new Transcript(() => clock.nowMs()),
+    transcript: new Transcript(() => clock.nowMs(), options.onLine),
     onFailure: (message: string) => failures.push(message),
     onSpecEvent: () => {},
     onBytes,

@@ -82,6 +82,8 @@ export class Machine {
   volumeBytes = Infinity;
   /** The node's `--zone` and `--machine` from its next start on. */
   location: Pick<NodeConfig, "zone" | "machine"> = {};
+  /** Replaces settings that follow from the shape, from the next start on. */
+  settings: Partial<NodeConfig> = {};
   readonly #in: MachineEnvironment;
   readonly #trace: SegmentTrace;
   /** Segments of which this replica is uncertain. `null` until the process knows. */
@@ -172,7 +174,7 @@ export class Machine {
         },
       },
     };
-    startNode(this.#config(), world).then((node) => {
+    startNode({ ...this.#config(), ...this.settings }, world).then((node) => {
       if (gate.isDead) return;
       this.node = node;
       this.state = "up";

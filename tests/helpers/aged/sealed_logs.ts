@@ -8,7 +8,7 @@
 
 import * as fs from "node:fs";
 import { ColdBatch, ColdList } from "../../../storage/cold/mod.ts";
-import { openDisk, type RealDisk } from "../../../storage/disk/mod.ts";
+import { openDisk } from "../../../storage/disk/mod.ts";
 import {
   alignExtent,
   CHECKPOINT_NAMES,
@@ -22,9 +22,9 @@ import {
   newLogImage,
   type StoreImage,
 } from "../../../storage/layout/mod.ts";
-import { openLogStore } from "../../../storage/mod.ts";
+import { type Crc32c, openLogStore } from "../../../storage/mod.ts";
 import { readCheckpoint } from "../../../storage/recovery/mod.ts";
-import { assert } from "../../../world/mod.ts";
+import { assert, type Clock, type Disk, type Random } from "../../../world/mod.ts";
 import { RealClock, RealRandom } from "../../../world/real/mod.ts";
 
 /** Number of logs that were written at the same time. Their extents alternate in the files. */
@@ -48,6 +48,16 @@ export interface SealedLogsSummary {
   coldListBytes: number;
 }
 
+/** A real or a simulated data directory. */
+export interface SealedLogsTarget {
+  readonly disk: Disk;
+  readonly crc: Crc32c;
+  readonly clock: Clock;
+  readonly random: Random;
+  /** Creates a sparse file that has only its footer. */
+  readonly putFile: (name: string, end: { offset: number; footer: Uint8Array }) => void;
+}
+
 /**
  * Adds cold logs to the store in `directory`, or to a new one. No process may use the directory, its last one must have
  * closed the store, and the store must have no cold logs yet.
@@ -56,45 +66,50 @@ export async function writeSealedLogs(
   directory: string,
   logs: Iterable<SealedLog>,
 ): Promise<SealedLogsSummary> {
-  const disk = await openDisk({ directory }), crc = disk.crc32c;
-  try {
-    const image = await cleanImageOf(disk);
-    const numbers = (await disk.list()).map(({ name }) => dataFileNumber(name) ?? 0);
-    const files = new SparseFiles(directory, { image, firstNumber: Math.max(...numbers) + 1 });
-    const list = await ColdList.create(disk, { generation: 1, key: { crc, salt: image.salt } });
-    let batch = new ColdBatch(list);
-    for (const group of groupsOf(logs)) {
-      for (const log of files.place(group)) batch.add((out) => encodeLog(out, log));
-      if (batch.out.lengthBytes < BATCH_BYTES) continue;
-      await list.append(disk, batch);
-      batch = new ColdBatch(list);
-    }
-    await list.append(disk, batch);
-    files.endFile();
-    const { lengthBytes, records } = list;
-    const live = new Uint8Array(Math.ceil(records / 8)).fill(0xff);
-    const coldList = { generation: 1, lengthBytes, records, live };
-    for (const sequence of [image.sequence + 1, image.sequence + 2]) {
-      const name = CHECKPOINT_NAMES[sequence % CHECKPOINT_NAMES.length]!;
-      await disk.writeSmall(name, encodeCheckpoint({ ...image, sequence, coldList }, crc));
-    }
-    return { files: files.count, extents: files.extents, coldListBytes: lengthBytes };
-  } finally {
-    await disk.close();
-  }
+  const disk = await openDisk({ directory });
+  const putFile: SealedLogsTarget["putFile"] = (name, { footer, offset }) => {
+    const fd = fs.openSync(`${directory}/${name}`, "wx", 0o600);
+    fs.writeSync(fd, footer, 0, footer.length, offset);
+    fs.closeSync(fd);
+  };
+  const world = { disk, crc: disk.crc32c, clock: new RealClock(), random: new RealRandom() };
+  return await writeSealedLogsTo({ ...world, putFile }, logs).finally(() => disk.close());
 }
 
-async function cleanImageOf(disk: RealDisk): Promise<StoreImage> {
-  const crc = disk.crc32c, found = await readCheckpoint(disk, crc);
+/** The same for any disk. The caller closes it. */
+export async function writeSealedLogsTo(
+  target: SealedLogsTarget,
+  logs: Iterable<SealedLog>,
+): Promise<SealedLogsSummary> {
+  const { crc, disk } = target;
+  const image = await cleanImageOf(target);
+  const numbers = (await disk.list()).map(({ name }) => dataFileNumber(name) ?? 0);
+  const files = new SparseFiles(target.putFile, { image, firstNumber: Math.max(...numbers) + 1 });
+  const list = await ColdList.create(disk, { generation: 1, key: { crc, salt: image.salt } });
+  let batch = new ColdBatch(list);
+  for (const group of groupsOf(logs)) {
+    for (const log of files.place(group)) batch.add((out) => encodeLog(out, log));
+    if (batch.out.lengthBytes < BATCH_BYTES) continue;
+    await list.append(disk, batch);
+    batch = new ColdBatch(list);
+  }
+  await list.append(disk, batch);
+  files.endFile();
+  const { lengthBytes, records } = list;
+  const live = new Uint8Array(Math.ceil(records / 8)).fill(0xff);
+  const coldList = { generation: 1, lengthBytes, records, live };
+  for (const sequence of [image.sequence + 1, image.sequence + 2]) {
+    const name = CHECKPOINT_NAMES[sequence % CHECKPOINT_NAMES.length]!;
+    await disk.writeSmall(name, encodeCheckpoint({ ...image, sequence, coldList }, crc));
+  }
+  return { files: files.count, extents: files.extents, coldListBytes: lengthBytes };
+}
+
+async function cleanImageOf(target: SealedLogsTarget): Promise<StoreImage> {
+  const found = await readCheckpoint(target.disk, target.crc);
   if (found === null) {
-    const store = await openLogStore({
-      disk,
-      crc,
-      clock: new RealClock(),
-      random: new RealRandom(),
-    });
-    await store.close();
-    return await cleanImageOf(disk);
+    await (await openLogStore(target)).close();
+    return await cleanImageOf(target);
   }
   assert(found.image.isClean, "the store was closed");
   assert(found.image.coldList === undefined, "the store has no cold logs yet");
@@ -111,13 +126,16 @@ function* groupsOf(logs: Iterable<SealedLog>): Generator<SealedLog[]> {
 class SparseFiles {
   count = 0;
   extents = 0;
-  readonly #directory: string;
+  readonly #putFile: SealedLogsTarget["putFile"];
   readonly #image: StoreImage;
   #number: number;
   #start = 0;
 
-  constructor(directory: string, options: { image: StoreImage; firstNumber: number }) {
-    this.#directory = directory;
+  constructor(
+    putFile: SealedLogsTarget["putFile"],
+    options: { image: StoreImage; firstNumber: number },
+  ) {
+    this.#putFile = putFile;
     this.#image = options.image;
     this.#number = options.firstNumber;
   }
@@ -138,9 +156,7 @@ class SparseFiles {
     if (this.#start === 0) return;
     const number = this.#number++,
       footer = encodeFileFooter({ number, storeId: this.#image.storeId });
-    const fd = fs.openSync(`${this.#directory}/${dataFileName(number)}`, "wx", 0o600);
-    fs.writeSync(fd, footer, 0, footer.length, this.#start);
-    fs.closeSync(fd);
+    this.#putFile(dataFileName(number), { offset: this.#start, footer });
     this.count++;
     this.#start = 0;
   }

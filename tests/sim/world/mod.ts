@@ -12,3 +12,4 @@ export * from "./random.ts";
 export * from "./sim_bucket.ts";
 export type { DiskFault, FaultyOp } from "./sim_disk.ts";
 export * from "./sim_drive.ts";
+export * from "./sparse_inode.ts";

@@ -193,6 +193,12 @@ export class SimDrive {
     this.#pendingNames = this.#pendingNames.filter((pending) => pending.name !== name);
   }
 
+  /** Adds a file, durably. */
+  putInode(name: string, inode: SimInode): void {
+    this.#names.set(name, inode);
+    this.#durableNames.set(name, inode);
+  }
+
   /** Deletes a file without its owner's knowledge. */
   loseFile(name: string): void {
     this.#names.delete(name);

@@ -1,0 +1,32 @@
+/**
+ * Runs the steps of `tests/sim/aged_steps.ts` on a simulated cluster of any size, and prints what each costs. The default is
+ * 20 TB on each of three nodes, and ten million segments in the bucket. Exits with 1 if a step fails.
+ *
+ * `deno run -A tests/scaling/aged_cluster.ts [terabytes] [segments] [partitions] [segment MiB] [--log]`
+ *
+ * @module
+ */
+
+// deno-lint-ignore-file no-console
+
+import process from "node:process";
+import { agedCluster } from "../sim/aged_cluster.ts";
+import { AgedSteps } from "../sim/aged_steps.ts";
+
+const [terabytes = 20, offloaded = 10_000_000, partitions = 1000, segmentMib = 1024] = Deno.args
+  .filter((arg) => !arg.startsWith("--")).map(Number);
+const onLine = Deno.args.includes("--log") ? console.log : undefined;
+
+async function timed<T>(name: string, run: () => Promise<T>): Promise<T> {
+  const before = process.cpuUsage(), result = await run();
+  const { system, user } = process.cpuUsage(before);
+  console.log(`ok ${name}: ${((system + user) / 1e6).toFixed(1)} s of processor time`);
+  return result;
+}
+
+const cluster = await timed(
+  "the cluster is made",
+  () => agedCluster("aged", { terabytes, offloaded, partitions, segmentMib, onLine }),
+);
+for (const [name, run] of new AgedSteps(cluster).all) await timed(name, run);
+cluster.finish();
