@@ -42,7 +42,7 @@ export interface NamedCursors {
   owner: string;
   /** What they take of the owner's share. */
   bytes: number;
-  /** Offset of their last move, or of the group's last state. */
+  /** Sequence number of their last use: a move, a skipped commit, or a saved state of the group. Each use raises it. */
   usedAt: number;
 }
 
@@ -66,6 +66,8 @@ export class CursorTable {
   /** By the name of the cursors. */
   readonly #names: Map<string, NamedCursors> = new Map();
   readonly #transactionalIds: Map<string, StoredId> = new Map();
+  /** Number of uses so far. ⛔ Not the log's offset: a skipped commit doesn't advance that. */
+  #uses = 0;
   /** What the owners have of the memory for groups. The coordinator adds what only it knows. */
   readonly shares: Shares;
 
@@ -113,14 +115,14 @@ export class CursorTable {
     else places.set(cursor, { offset, note, storedAt });
     if (places.size === 0) this.#partitions.delete(id);
 
-    const named = this.#names.get(cursor) ?? { owner, bytes: 0, usedAt: at };
+    const named = this.#names.get(cursor) ?? { owner, bytes: 0, usedAt: 0 };
     if (owner !== "" && owner !== named.owner) {
       this.shares.add(named.owner, -named.bytes);
       this.shares.add(owner, named.bytes);
       named.owner = owner;
     }
     named.bytes += growth;
-    if (offset !== null) named.usedAt = at;
+    if (offset !== null) named.usedAt = ++this.#uses;
     this.shares.add(named.owner, growth);
     if (named.bytes === 0) this.#names.delete(cursor);
     else this.#names.set(cursor, named);
@@ -128,7 +130,7 @@ export class CursorTable {
 
   /** Counts the name as used now, for a commit that is not written. Only the coordinator's table knows of it. */
   noteUse(cursor: string): void {
-    this.#names.get(cursor)!.usedAt = this.end;
+    this.#names.get(cursor)!.usedAt = ++this.#uses;
   }
 
   /** Whether an earlier entry with the same key has a value. */

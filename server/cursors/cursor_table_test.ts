@@ -116,3 +116,17 @@ Deno.test("CursorAppend doesn't store a long name for each partition, and charge
   assert.deepEqual(keyedMessagesOf(append.entries, 0).map(decodeEntry), append.said);
   assert.ok(charged > 2 * 1000 * cursor.length);
 });
+
+Deno.test("CursorTable.noteUse() makes a name the newest, also while the log doesn't grow", () => {
+  const table = new CursorTable();
+  const step = { partition: PARTITIONS[0]!, offset: 1, metadata: "", owner: "" };
+  for (const message of written([{ ...step, name: "a" }, { ...step, name: "b" }]).log) {
+    table.apply(decodeEntry(message), message.offset);
+  }
+  const usedAt = (name: string) => table.names.get(name)!.usedAt;
+  for (const name of ["a", "b", "a", "a"]) {
+    const newest = Math.max(usedAt("a"), usedAt("b"));
+    table.noteUse(name);
+    assert.ok(usedAt(name) > newest, name);
+  }
+});
