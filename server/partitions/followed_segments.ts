@@ -14,6 +14,8 @@ import type { CommittedEnd } from "./messages.ts";
 /** The state for one open segment. */
 export class FollowedSegment {
   readonly number: number;
+  /** Calls in flight that ask the leader to confirm the end. */
+  pendingCalls = 0;
   /** When the first and the last of the calls failed, since the leader last confirmed an end. `null`: none has. */
   #failures: { firstMs: number; lastMs: number } | null = null;
   /** ⛔ The end and its transactions come from one response: they are valid only together. */

@@ -101,12 +101,15 @@ export class ZoneFetch {
     const followed = routes.followed.of(known);
     const view = followed.extend(viewOf(routes, known));
     if (endFor(view, isolation) !== offset) return null;
-    if (this.#asked.get(partition)?.followed !== followed) {
+    const isCutOff = followed.unconfirmedMs > UNCONFIRMED_MS_MAX;
+    // A refused fetch doesn't wait for its call. With a call for each, a client's retries would take all call slots.
+    const mayAsk = !isCutOff || followed.pendingCalls === 0;
+    if (mayAsk && this.#asked.get(partition)?.followed !== followed) {
       const asked = { leader, followed, isConfirmed: false };
       this.#asked.set(partition, asked);
       this.#unsent.push([partition, asked]);
     }
-    if (followed.unconfirmedMs > UNCONFIRMED_MS_MAX) return "cutOff";
+    if (isCutOff) return "cutOff";
     return nothingAt(routes, view, offset);
   }
 
@@ -150,9 +153,11 @@ export class ZoneFetch {
   /** One call to one leader. Never rejects. */
   async #ask(partitions: ReadonlyMap<string, AskedEnd>): Promise<void> {
     const { routes } = this.#parts;
+    for (const { followed } of partitions.values()) followed.pendingCalls++;
     const ends = await findEnds(routes, partitions.keys());
     for (const [partition, asked] of partitions) {
       const { followed } = asked, told = ends.get(partition);
+      followed.pendingCalls--;
       if (told?.segment === followed.number && told.mayBeEnd) {
         followed.onConfirmed({ end: told.next, transactions: told.transactions });
         asked.isConfirmed = true;

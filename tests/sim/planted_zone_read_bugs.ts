@@ -74,7 +74,7 @@ export const PLANTED_ZONE_READ_BUGS: Readonly<Record<string, PlantedBug>> = {
     filter: "sends its consumers away",
   }, {
     file: ZONE_FETCH,
-    from: 'if (followed.unconfirmedMs > UNCONFIRMED_MS_MAX) return "cutOff";',
+    from: 'if (isCutOff) return "cutOff";',
     to: "",
   }),
 };

@@ -244,6 +244,21 @@ Deno.test("A follower that is cut off sends its consumers away", async () => {
   finish();
 });
 
+Deno.test("Fetches that a follower refuses share one call to a stalled leader", async () => {
+  const { clock, fetch, finish, follower, leader, tap } = await setUp("stalled leader");
+  tap.dropped.partitionEnds = leader;
+  for (let i = 0; i < 2; i++) {
+    await fetch(follower, 0);
+    await clock.runFor(UNCONFIRMED_MS_MAX + 100);
+  }
+  tap.calls.length = 0;
+  for (let i = 0; i < 20; i++) {
+    assert.equal((await fetch(follower, 0)).errorCode, ERROR_CODES.NOT_LEADER_OR_FOLLOWER);
+  }
+  assert.equal(tap.calls.filter((method) => method === "partitionEnds").length, 1);
+  finish();
+});
+
 Deno.test("A follower hides undecided and aborted messages from read_committed", async () => {
   const cluster = await setUp("transactions");
   const { begin, clock, fetch, finish, follower, put } = cluster;
