@@ -87,10 +87,10 @@ export class Topology {
     return this.#sites.get(node)?.volume;
   }
 
-  /** The free share of the node's volume, from 0 to 1. An unknown volume counts as empty. */
-  freeShareOf(node: number): number {
+  /** The free share of the node's volume, at most 1, after it has taken `moreBytes`. An unknown volume counts as empty. */
+  freeShareOf(node: number, moreBytes = 0): number {
     const volume = this.volumeOf(node);
-    return volume === undefined ? 1 : volume.freeBytes / volume.sizeBytes;
+    return volume === undefined ? 1 : (volume.freeBytes - moreBytes) / volume.sizeBytes;
   }
 
   /** Whether less than {@link FREE_SHARE_MIN} of the node's volume is free. */

@@ -7,6 +7,8 @@
  * 2. away from a node that is low on space;
  * 3. from a fuller node to an emptier one.
  *
+ * A plan has moves by rules 1 and 2 together, and those by rule 2 begin first: a full disk stops appends.
+ *
  * A node's _load_ is the bytes of its sealed replicas, by metadata, divided by the size of its volume. The volume's free
  * space would be a bad measure: it follows a move a minute late, and nodes may share a volume.
  *
@@ -15,6 +17,7 @@
  * @module
  */
 
+import { segmentSubject } from "../common/mod.ts";
 import {
   indexFrom,
   type MetadataState,
@@ -31,7 +34,7 @@ const TARGET_FREE_SHARE_MIN = 2 * FREE_SHARE_MIN;
 export const FREE_SHARE_FLOOR: number = FREE_SHARE_MIN / 2;
 /** What a replica costs besides its payload, bytes: the smallest extent. So tiny segments are balanced by their number. */
 const REPLICA_OVERHEAD_BYTES = 64 * 1024;
-/** Moves of one plan. The next plan begins with current loads. */
+/** Moves of one plan by rule 1, and by the other rules. The next plan begins with current loads. */
 export const PLANNED_MOVES_MAX = 256;
 
 /** A replica that should be on another node. */
@@ -60,9 +63,12 @@ export interface MovePlanParts {
 
 type NodePair = Pick<PlannedMove, "from" | "to">;
 
-/** One plan. Pass all sealed segments to {@link count}. If that plans no move, pass them to {@link balance}. */
+/** One plan. Pass all sealed segments to {@link count}. Then pass them to {@link balance}. */
 export class MovePlan {
-  readonly moves: PlannedMove[] = [];
+  /** The moves by rule 1. */
+  readonly #forPlacement: PlannedMove[] = [];
+  /** The moves by rules 2 and 3. */
+  readonly #forSpace: PlannedMove[] = [];
   /** Sealed segments that were counted. */
   segments = 0;
   /** Those of them that need a move by rule 1, also beyond {@link PLANNED_MOVES_MAX}. */
@@ -92,8 +98,16 @@ export class MovePlan {
     );
   }
 
+  /** In the order in which they should begin. No two have the same segment. */
+  get moves(): PlannedMove[] {
+    const subjects = new Set(this.#forSpace.map(segmentSubject));
+    const others = this.#forPlacement.filter((move) => !subjects.has(segmentSubject(move)));
+    return [...this.#forSpace, ...others];
+  }
+
+  /** Whether {@link balance} has planned as many moves as it may. */
   get isFull(): boolean {
-    return this.moves.length >= PLANNED_MOVES_MAX;
+    return this.#forSpace.length >= PLANNED_MOVES_MAX;
   }
 
   /** The difference between the largest and the smallest load, as a share of the largest: from 0 to 1. */
@@ -122,15 +136,15 @@ export class MovePlan {
     const assignedMove = assigned && this.#moveToAssigned(assigned, segment.replicas);
     if (assignedMove === null) return;
     this.misplaced++;
-    if (this.isFull || !mayMove) return;
+    if (this.#forPlacement.length >= PLANNED_MOVES_MAX || !mayMove) return;
     const pair = assignedMove ?? this.#parts.topology.bestMove(
       { partition: partition.name, segment: segment.number },
       { replicas: segment.replicas, candidates: this.#roomy },
     );
-    if (pair !== null) this.#plan({ partition, segment }, pair);
+    if (pair !== null) this.#forPlacement.push(moveOf({ partition, segment }, pair));
   }
 
-  /** Plans the segment's move by rule 2 or 3. */
+  /** Plans the segment's move by rule 2. Rule 3 applies only if the plan has no move by rule 1. */
   balance(partition: PartitionInfo, segment: SegmentInfo): void {
     if (partition.assigned !== undefined || !this.#isMovable(partition, segment)) return;
     const bytes = weightOf(segment);
@@ -140,20 +154,12 @@ export class MovePlan {
       (this.#isLowOnSpace(from) || this.#loadOf(to, bytes) <= this.#loadOf(from, -bytes))
     );
     if (pair === undefined) return;
-    this.#plan({ partition, segment }, pair);
+    this.#forSpace.push(moveOf({ partition, segment }, pair));
     for (const [id, change] of [[pair.from, -bytes], [pair.to, bytes]] as const) {
       this.#heldBytes.set(id, this.#heldBytes.get(id)! + change);
       this.#gainedBytes.set(id, (this.#gainedBytes.get(id) ?? 0) + change);
     }
     this.#pairs.clear();
-  }
-
-  #plan(
-    { partition, segment }: { partition: PartitionInfo; segment: SegmentInfo },
-    pair: NodePair,
-  ): void {
-    const { number, replicaChanges } = segment;
-    this.moves.push({ partition: partition.name, segment: number, replicaChanges, ...pair });
   }
 
   /** Other segments are released, or repair comes first. */
@@ -202,8 +208,9 @@ export class MovePlan {
   #isWorthwhile({ from, to }: NodePair): boolean {
     if (this.#freeShareOf(to) < TARGET_FREE_SHARE_MIN) return false;
     if (this.#isLowOnSpace(from)) return true;
+    if (this.#forPlacement.length > 0) return false;
     const load = this.#loadOf(from), gap = load - this.#loadOf(to);
-    if (this.#parts.isBalancing || this.moves.length > 0) return gap > IMBALANCE.end * load;
+    if (this.#parts.isBalancing || this.#forSpace.length > 0) return gap > IMBALANCE.end * load;
     return gap > IMBALANCE.begin * load &&
       gap * this.#sizes.get(from)! >= this.#parts.imbalanceBytesMin;
   }
@@ -222,6 +229,14 @@ export class MovePlan {
     if (volume === undefined) return 1;
     return (volume.freeBytes - (this.#gainedBytes.get(node) ?? 0) - moreBytes) / volume.sizeBytes;
   }
+}
+
+function moveOf(
+  { partition, segment }: { partition: PartitionInfo; segment: SegmentInfo },
+  pair: NodePair,
+): PlannedMove {
+  const { number, replicaChanges } = segment;
+  return { partition: partition.name, segment: number, replicaChanges, ...pair };
 }
 
 function weightOf(segment: SegmentInfo): number {

@@ -26,10 +26,10 @@ export class NodeSlots {
     return node === BUCKET ? 0 : this.#giving.get(node) ?? 0;
   }
 
-  /** Whether the step may begin. A move needs idle nodes, so it leaves a slot for repair on each. */
+  /** Whether the step may begin. A throttled step needs idle nodes, so it leaves a slot for repair on each. */
   admits(step: RepairStep): boolean {
     if (step.kind === "drop") return step.keepers.every((id) => this.giving(id) < SLOTS_PER_NODE);
-    const slots = step.kind === "move" ? 1 : SLOTS_PER_NODE;
+    const slots = step.kind === "move" || step.isThrottled ? 1 : SLOTS_PER_NODE;
     return this.taking(step.node) < slots && this.giving(step.from) < slots;
   }
 

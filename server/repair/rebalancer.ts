@@ -198,7 +198,7 @@ export class Rebalancer {
       const { imbalance, misplaced } = plan;
       // A node that has just come or gone may be part of a rolling restart, or the first of several new ones.
       const isCalm = clock.nowMs() - this.#nodes.sinceMs >= bounds.afterMs;
-      const isForSpace = plan.moves.length === 0 && isCalm && plan.isUneven;
+      const isForSpace = isCalm && plan.isUneven;
       if (isForSpace) {
         await this.#walk(() => isAbandoned() || plan.isFull, (...found) => {
           if (this.#mayMove(...found)) plan.balance(...found);

@@ -22,7 +22,7 @@ import { NodeSlots } from "./node_slots.ts";
 import { Rebalancer, type RebalancerParts } from "./rebalancer.ts";
 import { hasSealed, RepairList } from "./repair_list.ts";
 import type { CopyStep, RepairStep, RepairView } from "./repair_plan.ts";
-import { type RepairLink, StepRunner } from "./step_runner.ts";
+import { CopyPostponedError, type RepairLink, StepRunner } from "./step_runner.ts";
 
 /** How often repair looks for work, milliseconds. */
 const CHECK_MS = 1000;
@@ -62,8 +62,15 @@ export interface RepairProgress {
 /** One per node. It acts only on the Raft leader's node. */
 export class Repair {
   readonly #parts: RepairParts;
-  /** ⛔ The way back from the bucket comes last: it may take days, and the replicas of a lost node must not wait for that. */
-  readonly #lists = [new RepairList()];
+  /**
+   * In the order of priority. ⛔ The way back from the bucket comes last: it may take days, and the replicas of a lost
+   * node must not wait for that.
+   */
+  readonly #lists = [
+    new RepairList("lastReplica"),
+    new RepairList("ordinary"),
+    new RepairList("raised"),
+  ];
   readonly #rebalancer: Rebalancer;
   readonly #runner: StepRunner;
   readonly #slots = new NodeSlots();
@@ -93,7 +100,7 @@ export class Repair {
       advice: "Start or remove the nodes that are down",
       severity: "note",
     });
-    if (parts.hasBucket) this.#lists.push(new RepairList({ isOfReleased: true }));
+    if (parts.hasBucket) this.#lists.push(new RepairList("released"));
     const shared = { ...parts, ...parts.moves, view: () => this.#view() };
     this.#runner = new StepRunner({ ...shared, isActive: () => this.#isActive });
     this.#rebalancer = new Rebalancer({ ...shared, onPlanned: () => this.#startSteps() });
@@ -220,7 +227,7 @@ export class Repair {
     try {
       await job.track(this.#runner.run(step, () => job.progressed()), subject);
     } catch (error) {
-      if (step.kind !== "drop" && step.from === BUCKET) {
+      if (step.kind !== "drop" && step.from === BUCKET && !(error instanceof CopyPostponedError)) {
         this.#bucketFailedMs = this.#parts.clock.nowMs();
       }
       this.#failed++;

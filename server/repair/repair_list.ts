@@ -11,10 +11,18 @@ import {
   isReleased,
   type MetadataState,
   type PartitionInfo,
+  type SegmentInfo,
   segmentOf,
 } from "../metadata/mod.ts";
 import { NodeSlots } from "./node_slots.ts";
-import { type RepairStep, type RepairView, stepFor, wantedReplicas } from "./repair_plan.ts";
+import {
+  hasLastReplica,
+  isBelowRaisedFactor,
+  type RepairStep,
+  type RepairView,
+  stepFor,
+  wantedReplicas,
+} from "./repair_plan.ts";
 
 /** Segments that are checked at a time. The rest waits for the next check, so that clients needn't wait. */
 const LOOKS_MAX = 2000;
@@ -62,18 +70,21 @@ interface StepLimits {
 /** The segment of a step. */
 type Target = Pick<RepairStep, "partition" | "segment">;
 
+/** The segments of a list: those with one replica left, those below a raised factor, those on no disk, or all others. */
+type Scope = "lastReplica" | "raised" | "released" | "ordinary";
+
 /** The list of one node. At first it has all segments. */
 export class RepairList {
   readonly #partitions: Map<string, Suspects> = new Map();
   #isAll = true;
   /** The state of the nodes when the list was last used. */
   #nodes = "";
-  readonly #isOfReleased: boolean;
+  readonly #scope: Scope | undefined;
   #hasUnchecked = false;
 
-  /** @param options `isOfReleased`: it has only the segments that are on no disk, and otherwise none of them. */
-  constructor({ isOfReleased = false }: { isOfReleased?: boolean } = {}) {
-    this.#isOfReleased = isOfReleased;
+  /** @param scope Default: all segments. */
+  constructor(scope?: Scope) {
+    this.#scope = scope;
   }
 
   /** Metadata changed; `null`: anything may have. */
@@ -133,6 +144,12 @@ export class RepairList {
   steps(state: MetadataState, view: RepairView, limits: StepLimits): RepairStep[] {
     const { isRunning, limit, nowMs, slots = new NodeSlots() } = limits;
     view = remembered(view);
+    if (this.#scope === "lastReplica" && !state.nodes.keys().some(view.isLost)) {
+      // No segment is in this scope. The loss of a node makes the list check all of them.
+      this.changed(null);
+      this.#hasUnchecked = false;
+      return [];
+    }
     this.#maybeSuspectAll(state, view);
     const steps: RepairStep[] = [], retries: RepairStep[] = [];
     const admit = (step: RepairStep) => {
@@ -148,6 +165,10 @@ export class RepairList {
     for (const [name, suspects] of this.#partitions) {
       if (isOver()) break;
       const partition = state.partitions.get(name);
+      if (this.#scope === "raised" && partition?.topic.reassignments === 0) {
+        this.#partitions.delete(name);
+        continue;
+      }
       const factor = partition?.topic.replicationFactor ?? 0;
       const wanted = wantedByFactor.get(factor) ??
         (partition ? wantedReplicas(state, partition, view) : 0);
@@ -160,7 +181,7 @@ export class RepairList {
         const failure = suspects.failures.get(number);
         const { attempts: attempt = 0, resumesAt } = failure ?? {};
         const subject = { partition: partition!, segment, wanted, attempt, resumesAt, slots };
-        const step = segment && isReleased(segment) === this.#isOfReleased
+        const step = segment && this.#isInScope(state, { partition: partition!, segment }, view)
           ? stepFor(state, subject, view)
           : null;
         looks++;
@@ -187,6 +208,18 @@ export class RepairList {
     return steps;
   }
 
+  #isInScope(
+    state: MetadataState,
+    subject: { partition: PartitionInfo; segment: SegmentInfo },
+    view: RepairView,
+  ): boolean {
+    const { segment } = subject;
+    if (this.#scope === undefined) return true;
+    if (isReleased(segment)) return this.#scope === "released";
+    if (isBelowRaisedFactor(state, subject, view)) return this.#scope === "raised";
+    return this.#scope === (hasLastReplica(state, segment, view) ? "lastReplica" : "ordinary");
+  }
+
   #maybeSuspectAll(state: MetadataState, view: RepairView): void {
     const nodes = [...state.nodes.keys()].map((id) =>
       `${id} ${view.isLive(id)} ${view.isLost(id)} ${view.isAwaited?.(id)} ${
@@ -198,6 +231,7 @@ export class RepairList {
     this.#isAll = false;
     for (const suspects of this.#partitions.values()) suspects.failures.clear();
     for (const partition of state.partitions.values()) {
+      if (this.#scope === "raised" && partition.topic.reassignments === 0) continue;
       if (hasSealed(partition)) this.#suspect(partition.name).from = 0;
     }
   }

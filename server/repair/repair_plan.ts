@@ -13,10 +13,13 @@ import {
 } from "../metadata/mod.ts";
 import type { Topology } from "../placement/mod.ts";
 import { BUCKET } from "../replication/mod.ts";
+import { FREE_SHARE_FLOOR } from "./move_plan.ts";
 import { type NodeSlots, SLOTS_PER_NODE } from "./node_slots.ts";
 
 /** A segment with so many live replicas waits for a silent zone. */
 const WAITING_REPLICAS_MIN = 2;
+/** The copy of a segment's last replica leaves this share of the target's volume free. */
+const LAST_REPLICA_FREE_SHARE_FLOOR = 0.02;
 
 /** What the plan needs to know besides metadata. */
 export interface RepairView {
@@ -41,6 +44,8 @@ export interface CopyStep {
   from: number;
   /** Of a move: the node whose replica is dropped afterwards. */
   replaces?: number;
+  /** Of a copy: it is for a raised replication factor, so it has the rate and the slots of a move. */
+  isThrottled?: true;
 }
 
 /** Drops the replica on `node`, but only if enough of `keepers` have the segment whole. */
@@ -72,6 +77,45 @@ export interface StepSubject {
   replaces?: number | undefined;
   /** Among equally good nodes, those with a free slot come first. */
   slots?: NodeSlots | undefined;
+}
+
+/** Whether all replicas of the segment but one are on lost nodes. A segment that never had more doesn't count. */
+export function hasLastReplica(
+  state: MetadataState,
+  { replicas }: SegmentInfo,
+  view: Pick<RepairView, "isLost">,
+): boolean {
+  let lost = 0;
+  for (const id of replicas) if (state.nodes.has(id) && view.isLost(id)) lost++;
+  return lost > 0 && replicas.length - lost <= 1;
+}
+
+/**
+ * Whether the segment lacks replicas only because its topic's factor was raised. Metadata doesn't have the former factor.
+ * So this holds if the topic was ever reassigned, and no replica is lost or leaving.
+ */
+export function isBelowRaisedFactor(
+  state: MetadataState,
+  { partition: { topic }, segment }: { partition: PartitionInfo; segment: SegmentInfo },
+  view: Pick<RepairView, "isLost">,
+): boolean {
+  const { length } = segment.replicas;
+  return topic.reassignments > 0 && length > 0 && length < topic.replicationFactor &&
+    remainingReplicas(state, segment, view).length === length;
+}
+
+/** The share of the target's volume that a copy of the segment leaves free for appends. */
+export function freeShareFloorOf(
+  state: MetadataState,
+  segment: SegmentInfo,
+  view: Pick<RepairView, "isLost">,
+): number {
+  return hasLastReplica(state, segment, view) ? LAST_REPLICA_FREE_SHARE_FLOOR : FREE_SHARE_FLOOR;
+}
+
+/** Whether the step copies at the rate of moves. */
+export function isThrottled(step: RepairStep): boolean {
+  return step.kind !== "drop" && (step.kind === "move" || step.isThrottled === true);
 }
 
 /** How many replicas a segment of the partition should have with the present nodes. */
@@ -136,7 +180,9 @@ export function stepFor(
     const node = targetFor(state, { ...subject, segment, staying, round }, view);
     if (node === undefined) return null;
     const from = sourceFor(state, { segment, node, attempt, slots }, view);
-    return from === undefined ? null : { kind: "copy", ...target, node, from };
+    if (from === undefined) return null;
+    const isRaised = isBelowRaisedFactor(state, { partition, segment }, view);
+    return { kind: "copy", ...target, node, from, ...isRaised && { isThrottled: true } };
   }
   const gone = goneReplica(state, { partition, segment, keepers }, view);
   const node = gone ?? surplusReplica({ ...subject, segment, keepers }, view);
@@ -217,17 +263,22 @@ function remainingReplicas(
 
 /**
  * A live node without a replica, by the placement's order. Only the replicas that stay count for that. If the first
- * node is busy, the next equally good one with a free slot takes the copy, so that all nodes work.
+ * node is busy, the next equally good one with a free slot takes the copy, so that all nodes work. If no node has
+ * enough free space, it returns one that hasn't: that step fails before it copies, and its error tells the operator.
  */
 function targetFor(
   state: MetadataState,
   subject: StepSubject & { segment: SegmentInfo; staying: readonly number[]; round: number },
-  { isLive, topology }: RepairView,
+  view: RepairView,
 ): number | undefined {
+  const { isLive, topology } = view;
   const { partition: { assigned, name }, resumesAt, round, segment, slots, staying } = subject;
-  const candidates = [...state.nodes.keys()].filter((id) =>
+  const live = [...state.nodes.keys()].filter((id) =>
     isLive(id) && !state.draining.has(id) && !segment.replicas.includes(id)
   );
+  const floor = freeShareFloorOf(state, segment, view);
+  const withSpace = live.filter((id) => topology.freeShareOf(id, segment.bytes ?? 0) >= floor);
+  const candidates = withSpace.length > 0 ? withSpace : live;
   if (resumesAt !== undefined && candidates.includes(resumesAt)) return resumesAt;
   const isAssigned = (id: number) => assigned?.includes(id) === true;
   const key = { partition: name, segment: segment.number };

@@ -6,7 +6,7 @@ import { SimClock } from "../../tests/sim/world/mod.ts";
 import { BackgroundJobs, RefusedError } from "../common/mod.ts";
 import { type Change, type Command, type Metadata, MetadataState } from "../metadata/mod.ts";
 import type { Digest } from "../replication/mod.ts";
-import { Topology } from "../placement/mod.ts";
+import { Topology, type Volume } from "../placement/mod.ts";
 import { Repair, type RepairParts, ZONE_WAIT_MS } from "./repair.ts";
 import type { RepairLink } from "./step_runner.ts";
 import {
@@ -54,6 +54,7 @@ function repairAt(
     lost: number[];
     logger?: Logger;
     moveBytesPerSecond?: () => number;
+    volumeOf?: (node: number) => Volume;
     /** Called before a command is applied. */
     onPropose?: (command: Command) => void;
   },
@@ -62,6 +63,7 @@ function repairAt(
   const { moveBytesPerSecond = usual.moves.moveBytesPerSecond } = parts;
   const repair = new Repair({
     ...usual,
+    topology: () => new Topology(state.nodes.values(), parts.volumeOf),
     moves: { ...usual.moves, moveBytesPerSecond },
     jobs: new BackgroundJobs({ clock, logger: parts.logger ?? silentLogger }),
     nodeId: 1,
@@ -389,14 +391,14 @@ Deno.test("Repair waits an hour for a silent zone, but not with a single live re
 
 Deno.test("Repair follows a topic's replication factor, up and down, and keeps the zones", async () => {
   const clock = new SimClock(), { state, replicas } = inZones("abcabc");
-  const repair = repairAt(clock, state, { lost: [], copySlice: copyAll });
+  const repair = repairAt(clock, state, MOVING);
   const zonesAfter = async (replicationFactor: number) => {
     const { bornSegment, reassignments: expectedReassignments } = state.topics.get("t")!;
     const command = { topic: "t", bornSegment, expectedReassignments, assignments: [] };
     const changes: Change[] = [];
     assert.ok(state.apply({ kind: "reassignTopic", ...command, replicationFactor }, changes).ok);
     for (const change of changes) repair.changed(change);
-    await clock.runFor(LOOK_MS);
+    await clock.runFor(5 * LOOK_MS);
     return replicas().map((id) => state.nodes.get(id)!.zone).sort().join("");
   };
   assert.equal(await zonesAfter(3), "abc");
@@ -405,4 +407,143 @@ Deno.test("Repair follows a topic's replication factor, up and down, and keeps t
   assert.equal((await zonesAfter(1)).length, 1);
   assert.equal(await zonesAfter(3), "abc");
   repair.stop();
+});
+
+const GB = 1e9;
+
+/** Partition t has a sealed segment of 1 GB for each replica set. `zones`: a letter for each node. */
+function withSegments(zones: string, sets: readonly number[][]) {
+  const state = stateAfter([
+    ...[...zones].map((_, i) => registration(i + 1)),
+    creation([1], { replicationFactor: sets[0]!.length }),
+    ...sets.map((_, i) => sealing(i + 1, LENGTH, { expectedNodeEpoch: "r1", nextReplicas: [1] })),
+  ]);
+  for (const [i, zone] of [...zones].entries()) state.nodes.get(i + 1)!.zone = zone;
+  const sealed = () => state.partitions.get("t")!.segments.slice(0, -1);
+  for (const [i, set] of sets.entries()) {
+    Object.assign(sealed()[i]!, { replicas: state.shared(set), bytes: GB });
+  }
+  const heldBy = (node: number) => sealed().filter((s) => s.replicas.includes(node)).length;
+  return { state, heldBy };
+}
+
+/** Volumes of 100 GB with so many GB free, by node. The reports never change. */
+function volumesWith(...freeGb: number[]): (node: number) => Volume {
+  const volumes = freeGb.map((free) => ({ sizeBytes: 100 * GB, freeBytes: free * GB }));
+  return (node) => volumes[node - 1]!;
+}
+
+function raiseFactor(state: MetadataState, replicationFactor: number): void {
+  const { bornSegment, reassignments: expectedReassignments } = state.topics.get("t")!;
+  const command = { topic: "t", bornSegment, expectedReassignments, assignments: [] };
+  assert.ok(state.apply({ kind: "reassignTopic", ...command, replicationFactor }, []).ok);
+}
+
+const copyGb: RepairLink["copySlice"] = () => Promise.resolve({ position: LENGTH, bytes: GB });
+
+Deno.test("Repair leaves free space on the target, says why it waits, and goes on later", async () => {
+  for (const [lost, copies] of [[[3], 3], [[2, 3], 6]] as const) {
+    const clock = new SimClock(), reasons = new Set<unknown>();
+    const { state, heldBy } = withSegments("aaaa", Array(10).fill([1, 2, 3]));
+    let volumeOf = volumesWith(50, 50, 50, 8.5);
+    const repair = repairAt(clock, state, {
+      lost: [...lost],
+      copySlice: copyGb,
+      volumeOf: (node) => volumeOf(node),
+      logger: {
+        ...silentLogger,
+        log: (level, _, fields) => void (level === "warn" && reasons.add(fields?.reason)),
+      },
+    });
+    await clock.runFor(120_000);
+    assert.equal(heldBy(4), copies);
+    assert.match([...reasons].join(), /node 4 has \d+ bytes free.*Add disk space/);
+    volumeOf = volumesWith(50, 50, 50, 50);
+    await clock.runFor(40_000);
+    assert.equal(heldBy(4), 10);
+    repair.stop();
+  }
+});
+
+Deno.test("Repair copies to another zone if the node in the best zone has no free space", async () => {
+  const clock = new SimClock(), { state, heldBy } = withSegments("abcca", [[1, 2, 3]]);
+  const volumeOf = volumesWith(50, 50, 50, 4, 50);
+  const repair = repairAt(clock, state, { lost: [3], copySlice: copyGb, volumeOf });
+  await clock.runFor(LOOK_MS);
+  repair.stop();
+  assert.deepEqual([heldBy(4), heldBy(5)], [0, 1]);
+});
+
+Deno.test("Repair copies segments with one replica left first", async () => {
+  const clock = new SimClock(), copied: number[] = [];
+  const { state, heldBy } = withSegments("aaaaa", [...Array(50).fill([1, 2, 4]), [1, 4, 5]]);
+  const repair = repairAt(clock, state, {
+    lost: [4, 5],
+    copySlice: (node, target, slice) => (copied.push(target.segment), copyAll(node, target, slice)),
+  });
+  await clock.runFor(5 * LOOK_MS);
+  repair.stop();
+  assert.deepEqual([copied[0], heldBy(2), heldBy(3)], [51, 51, 51]);
+});
+
+Deno.test("Repair copies for a raised factor at the rate of moves, until a replica is lost", async () => {
+  const clock = new SimClock(), { state, heldBy } = withSegments("aaa", Array(20).fill([1, 2]));
+  raiseFactor(state, 3);
+  const lost: number[] = [];
+  let rate = 0;
+  const repair = repairAt(clock, state, {
+    lost,
+    copySlice: copyGb,
+    moveBytesPerSecond: () => rate,
+  });
+  await clock.runFor(LOOK_MS);
+  assert.equal(heldBy(3), 0);
+  rate = GB / 10;
+  await clock.runFor(45_000);
+  assert.equal(heldBy(3), 5);
+  lost.push(2);
+  await clock.runFor(2 * LOOK_MS);
+  repair.stop();
+  assert.equal(heldBy(3), 20);
+});
+
+Deno.test("Repair relieves a nearly full node while other segments move to a second zone", async () => {
+  const clock = new SimClock();
+  const { state, heldBy } = withSegments("aabb", [[3, 1], [3, 1], ...Array(300).fill([1, 2])]);
+  const repair = repairAt(clock, state, {
+    lost: [],
+    copySlice: copyGb,
+    moveBytesPerSecond: () => GB,
+    volumeOf: volumesWith(90, 90, 4, 90),
+  });
+  await clock.runFor(5 * LOOK_MS);
+  repair.stop();
+  assert.equal(heldBy(3), 0);
+  assert.ok(heldBy(4) > 2, "the moves for zones go on");
+});
+
+Deno.test("Repair keeps a very low rate without long pauses inside a copy", async () => {
+  const clock = new SimClock(), state = onOneNode(2), callsMs: number[] = [];
+  state.partitions.get("t")!.assigned = [2];
+  const repair = repairAt(clock, state, {
+    ...MOVING,
+    copySlice: () => {
+      const position = 1 + (callsMs.push(clock.nowMs()) - 1) % LENGTH;
+      return Promise.resolve({ position, bytes: 100_000 });
+    },
+  });
+  await clock.runFor(510_000);
+  repair.stop();
+  const seconds = callsMs.map((ms) => Math.round((ms - callsMs[0]!) / 1000));
+  assert.deepEqual(seconds, [0, 30, 60, 90, 120, 500]);
+});
+
+Deno.test("Repair replaces a lost replica before the copies for a raised factor are done", async () => {
+  const clock = new SimClock();
+  const { state } = withSegments("aaaaa", [...Array(50).fill([1, 2, 3]), [1, 2, 5]]);
+  raiseFactor(state, 4);
+  const repair = repairAt(clock, state, { ...MOVING, lost: [5], copySlice: copyGb });
+  await clock.runFor(5 * LOOK_MS);
+  repair.stop();
+  assert.deepEqual(state.partitions.get("t")!.segments[50]!.replicas.toSorted(), [1, 2, 3, 4]);
 });

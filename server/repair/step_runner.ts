@@ -11,6 +11,7 @@ import { majorityOf } from "../../raft/mod.ts";
 import { assert, type Clock, type Logger, sleep } from "../../world/mod.ts";
 import { REQUEST_TIMEOUT_MS } from "../common/mod.ts";
 import { type Metadata, segmentOf } from "../metadata/mod.ts";
+import type { Volume } from "../placement/mod.ts";
 import {
   BUCKET,
   type CopiedSlice,
@@ -25,6 +26,8 @@ import {
 import {
   type CopyStep,
   type DropStep,
+  freeShareFloorOf,
+  isThrottled,
   type RepairStep,
   type RepairView,
   stepFor,
@@ -37,11 +40,21 @@ const SLICE_BYTES_MAX = 32 * 1024 * 1024;
 const MOVE_SLICE_MS = 50;
 /** A move that waits for its rate checks this often whether it should end, milliseconds. */
 const PAUSE_MS_MAX = 1000;
+/**
+ * The longest pause inside a copy, milliseconds. The target deletes a partial copy after 70 s without a call
+ * (`unregistered_copies.ts`). At a very low rate, the rest of the time passes after the copy.
+ */
+const SLICE_GAP_MS_MAX = 30_000;
 
 const LOG_TEXTS = {
   copy: { level: "info", one: "segment copied", many: "segments copied" },
   move: { level: "debug", one: "segment moved", many: "segments moved" },
 } as const;
+
+/** A copy can't go on until the operator acts. Its source is not at fault. */
+export class CopyPostponedError extends Error {
+  override readonly name = "CopyPostponedError";
+}
 
 /** What repair asks of all replicas, this node's own included. */
 export interface RepairLink {
@@ -69,7 +82,7 @@ interface Sealed {
   readonly expectedChanges: number;
 }
 
-/** A slice that was copied, and when it began. */
+/** A slice that was copied, and when it began. Its bytes include earlier ones whose pause was cut short. */
 interface TimedSlice {
   readonly bytes: number;
   readonly startMs: number;
@@ -81,6 +94,10 @@ export class StepRunner {
   readonly counts = { copied: 0, dropped: 0, moved: 0, moved_bytes: 0 };
   readonly #parts: StepRunnerParts;
   readonly #log: SummedLog<keyof typeof LOG_TEXTS>;
+  /** By a node's volume report: the bytes that were copied to the node since then. */
+  readonly #unreportedBytes: WeakMap<Volume, number> = new WeakMap();
+  /** The running copies, with the bytes that each has yet to write. */
+  readonly #pendingBytes: Map<CopyStep, number> = new Map();
 
   constructor(parts: StepRunnerParts) {
     this.#parts = parts;
@@ -100,10 +117,12 @@ export class StepRunner {
     const sealed = this.#sealed(step);
     if (step.kind === "drop") return await this.#drop(step, { sealed, digests: new Map() });
     const added = await this.#addCopy(step, { sealed, onProgress }).catch((error) => {
+      this.#pendingBytes.delete(step);
       // The segment was deleted, compacted or released meanwhile. That is no failure of these nodes.
       if (this.#isUnchanged(sealed)) throw error;
       return null;
     });
+    this.#pendingBytes.delete(step);
     if (added === null) return;
     const { digests, lastSlice } = added;
     // ⛔ V2. The digests are evidence only for this log, and only if the addition was the one change since they were taken.
@@ -115,10 +134,13 @@ export class StepRunner {
       digests.set(step.node, await this.#parts.link.digest(step.node, sealed.target));
       await this.#drop(next, { sealed: afterAdd, digests });
     }
-    if (step.kind === "copy") return;
-    if (next?.kind === "drop") this.counts.moved++;
+    if (!isThrottled(step)) return;
+    if (step.kind === "move" && next?.kind === "drop") this.counts.moved++;
     // Not before the addition: the target keeps a copy that metadata doesn't list only for a limited time.
-    await this.#pause(step, { ...lastSlice, onProgress, isWanted: () => this.#mayMove(step) });
+    const shortUntilMs = lastSlice.startMs + (step.kind === "move" ? SLICE_GAP_MS_MAX : 0);
+    const isWanted = () =>
+      this.#mayMove(step) && (this.#parts.clock.nowMs() < shortUntilMs || !this.#needsRepair(step));
+    await this.#pause(step, { ...lastSlice, onProgress, isWanted });
   }
 
   /** Copies, compares and adds. `null`: the step is no longer wanted. */
@@ -140,25 +162,81 @@ export class StepRunner {
   ): Promise<TimedSlice | null> {
     const { clock, isActive, link, moveBytesPerSecond } = this.#parts;
     const { from, kind, node } = step, { end, target } = sealed;
+    const isSlow = isThrottled(step);
+    if (step.isThrottled && moveBytesPerSecond(node) === 0) {
+      throw new CopyPostponedError(
+        `segment.move.bytes.per.second is 0 for node ${node}. Raise it to copy for a higher replication factor`,
+      );
+    }
     // A slow move must not delay the repair of its segment.
     const isWanted = () =>
       this.#isUnchanged(sealed) &&
-      (kind === "copy" ? isActive() : this.#mayMove(step) && this.#nextStep(step) === null);
-    for (let reached = -1; isWanted();) {
+      (isSlow ? this.#mayMove(step) && !this.#needsRepair(step) : isActive());
+    for (let reached = -1, owedBytes = 0; isWanted();) {
+      if (kind === "copy") this.#mustHaveSpace(step);
       const startMs = clock.nowMs();
       const pacedBytes = Math.ceil(moveBytesPerSecond(node) * MOVE_SLICE_MS / 1000);
-      const maxBytes = Math.min(kind === "move" ? pacedBytes : Infinity, SLICE_BYTES_MAX);
+      const maxBytes = Math.min(isSlow ? pacedBytes : Infinity, SLICE_BYTES_MAX);
       const { bytes, position } = await link.copySlice(node, target, { from, end, maxBytes });
       onProgress();
       if (kind === "move") this.counts.moved_bytes += bytes;
-      if (position >= end) return { bytes, startMs };
+      this.#noteCopied(step, bytes);
+      const slice = { bytes: owedBytes + bytes, startMs };
+      if (position >= end) return slice;
       if (position <= reached) {
         throw new Error(`the copy on node ${node} went back to ${position} of ${end} records`);
       }
       reached = position;
-      if (kind === "move") await this.#pause(step, { bytes, startMs, onProgress, isWanted });
+      if (!isSlow) continue;
+      const untilMs = clock.nowMs() + SLICE_GAP_MS_MAX, isInGap = () => clock.nowMs() < untilMs;
+      await this.#pause(step, { ...slice, onProgress, isWanted: () => isInGap() && isWanted() });
+      const paidBytes = moveBytesPerSecond(node) * (clock.nowMs() - startMs) / 1000;
+      owedBytes = isInGap() ? 0 : Math.max(0, slice.bytes - paidBytes);
     }
     return null;
+  }
+
+  /**
+   * Reserves space for the rest of the copy. Appends need the space below the floor.
+   *
+   * @throws {CopyPostponedError}
+   */
+  #mustHaveSpace(step: CopyStep): void {
+    const { state } = this.#parts.metadata, view = this.#parts.view();
+    const volume = view.topology.volumeOf(step.node);
+    if (volume === undefined) return;
+    const segment = segmentOf(state.partitions.get(step.partition)!, step.segment)!;
+    const neededBytes = this.#pendingBytes.get(step) ?? segment.bytes ?? 0;
+    let freeBytes = volume.freeBytes - (this.#unreportedBytes.get(volume) ?? 0);
+    for (const [other, bytes] of this.#pendingBytes) {
+      if (other !== step && other.node === step.node) freeBytes -= bytes;
+    }
+    const floorBytes = Math.ceil(freeShareFloorOf(state, segment, view) * volume.sizeBytes);
+    if (freeBytes - neededBytes < floorBytes) {
+      this.#pendingBytes.delete(step);
+      throw new CopyPostponedError(
+        `node ${step.node} has ${
+          Math.max(0, freeBytes)
+        } bytes free. The copy needs ${neededBytes}, ` +
+          `and must leave ${floorBytes} for appends. Add disk space or nodes, or delete data`,
+      );
+    }
+    this.#pendingBytes.set(step, neededBytes);
+  }
+
+  #noteCopied(step: CopyStep, bytes: number): void {
+    const volume = this.#parts.view().topology.volumeOf(step.node);
+    if (volume === undefined) return;
+    this.#unreportedBytes.set(volume, (this.#unreportedBytes.get(volume) ?? 0) + bytes);
+    const pending = this.#pendingBytes.get(step);
+    if (pending !== undefined) this.#pendingBytes.set(step, Math.max(0, pending - bytes));
+  }
+
+  /** Whether the step's segment needs a step that isn't throttled. */
+  #needsRepair(step: CopyStep): boolean {
+    if (!this.#parts.metadata.state.partitions.has(step.partition)) return false;
+    const next = this.#nextStep(step);
+    return next !== null && !isThrottled(next);
   }
 
   #mayMove({ node }: CopyStep): boolean {
