@@ -4,6 +4,7 @@ import { connectedEnds } from "../../tests/helpers/world/mod.ts";
 import { SimClock } from "../../tests/sim/world/mod.ts";
 import { MemoryPool } from "../common/mod.ts";
 import { UserQuotas } from "../quotas/mod.ts";
+import { ADMISSION_TIMEOUT_MS } from "./admission.ts";
 import { ClientConnection, PIECE_BYTES } from "./client_connection.ts";
 import { FakeConnection } from "../../tests/helpers/text/mod.ts";
 
@@ -76,6 +77,20 @@ Deno.test("ClientConnection returns bytes once more, the latest first", async ()
   const read: number[] = [];
   while (read.length < 5) read.push(...into.subarray(0, await connection.read(into) ?? 0));
   assert.deepEqual(read, [1, 2, 3, 4, 5]);
+});
+
+Deno.test("ClientConnection is evicted for another user if a delayed lookup keeps its memory", async () => {
+  const clock = new SimClock(), pool = new MemoryPool(100, clock);
+  const quotas = new UserQuotas({ clock, quotaOf: () => null });
+  quotas.lookupWaitMs = () => 60_000;
+  const socket = { ...connectedEnds()[0], close: () => {} };
+  const connection = new ClientConnection(socket, { clock, quotas, user: () => "in debt" });
+  const { release } = await connection.reserve(pool, 80, 1000);
+  connection.awaitLookup(80)!.then(release);
+  await clock.runFor(30_000);
+  assert.equal(pool.usedBytes, 80);
+  await clock.settle(pool.reserve(70, { owner: "other", timeoutMs: ADMISSION_TIMEOUT_MS }));
+  assert.equal(pool.usedBytes, 70);
 });
 
 Deno.test("ClientConnection is evicted for another user if it reads nothing, but not if it reads slowly", async () => {

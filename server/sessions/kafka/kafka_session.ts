@@ -386,7 +386,8 @@ export class KafkaSession implements Session {
     }
     this.#longRequest.received();
     const frame = bytes.subarray(start, end);
-    // Before the admission: a delayed request must not hold memory that others need.
+    // Before the admission: a delayed request must not hold the memory for its response. A long one keeps the reservation
+    // for its own bytes, which are in memory. The pool evicts it if others wait for that.
     const delay = isLookupFrame(frame) ? connection.awaitLookup(lengthBytes) : undefined;
     const request = delay?.then(() => this.#admitAndDecode(frame)) ?? this.#admitAndDecode(frame);
     if (!(request instanceof Promise)) return this.#serveDecoded(request, lengthBytes);
