@@ -57,6 +57,11 @@ const ABORTS_TOGETHER = 256;
 /** A table in use reports to the budget at least this often, in milliseconds. It also reports each change of its size. */
 const USE_REPORT_MS = 1000;
 
+/** A table up to this size may be dropped without saving its producers' tags. It is far below the size that evicts. */
+export const UNTAGGED_PRODUCERS_MAX = 1000;
+/** Minimum time between a table record and one that only saves the producers' tags, in milliseconds. */
+export const TAGS_SAVE_MS_MIN = 60_000;
+
 /** What a segment needs to append batches. */
 export interface BatchAppenderParts {
   writer: SegmentWriter;
@@ -281,7 +286,10 @@ export class BatchAppender {
   /** All producers that the partition knows. */
   async describe(): Promise<ProducerDescription[]> {
     for (let wait = this.#mustLoad(); wait !== null; wait = this.#mustLoad()) await wait;
-    return this.#table!.describe(this.#parts.clock.nowMs());
+    const producers = this.#table!.describe(this.#parts.clock.nowMs());
+    // A reload may have made the table due. No append may follow, and then each call would replay the same batches.
+    this.maintain();
+    return producers;
   }
 
   /** The producer of the oldest open transaction; `null`: there is none, or the table wasn't read yet. */
@@ -392,9 +400,25 @@ export class BatchAppender {
   maybeDropTable(): boolean {
     const { control, isAtRest } = this.#parts.writer;
     if (!isAtRest || control.transactions.undecidedFrom !== null) return false;
+    if (this.#table?.hasUnsavedTags && this.#table.size > UNTAGGED_PRODUCERS_MAX) {
+      this.#maybeSaveTags();
+      return false;
+    }
     this.#isDropped ||= this.#table !== null;
     this.#table = null;
     return true;
+  }
+
+  /**
+   * ⛔ Only a table record has the tags. A reload without it would put the new producers of all users into one share, where
+   * one user's can evict those of others.
+   */
+  #maybeSaveTags(): void {
+    const { clock } = this.#parts;
+    if (clock.nowMs() - (this.#writtenMs ?? -Infinity) < TAGS_SAVE_MS_MIN) return;
+    this.#writtenAtBytes = -Infinity;
+    // Not in this turn: a write reports to the budget, which is the caller.
+    clock.soon(() => void this.maintain());
   }
 
   /** The segment has ended, so its table leaves the budget. */
@@ -467,6 +491,7 @@ export class BatchAppender {
     written.catch(() => {});
     this.#writtenAtBytes = writer.log.payloadBytes;
     this.#writtenMs = nowMs;
+    this.#table!.hasUnsavedTags = false;
     this.#noteUse();
     return null;
   }

@@ -13,7 +13,8 @@ import {
   SegmentClosedError,
   TransactionEndingError,
 } from "../../common/mod.ts";
-import { decodeBatchHeader } from "../../messages/mod.ts";
+import { ByteWriter } from "../../../world/mod.ts";
+import { decodeBatchHeader, setWriterTag } from "../../messages/mod.ts";
 import { producedBatch, type TestBatch } from "../../../tests/helpers/messages/mod.ts";
 import {
   type AbortedRange,
@@ -23,7 +24,7 @@ import {
   readProducers,
 } from "../segment/mod.ts";
 import { openWriter } from "../../../tests/helpers/replication/mod.ts";
-import { BatchAppender } from "./batch_appender.ts";
+import { BatchAppender, TAGS_SAVE_MS_MIN, UNTAGGED_PRODUCERS_MAX } from "./batch_appender.ts";
 import { ProducerBudget, TABLE_IDLE_MS_MIN } from "./producer_budget.ts";
 import type { SegmentWriter } from "./segment_writer.ts";
 
@@ -447,6 +448,51 @@ Deno.test("BatchAppender doesn't date a batch behind a dropped table back to tha
   assert.ok(await idle(2 * HOUR_MS));
   await clock.settle(batches.carryOver());
   assert.deepEqual(await append(of(0)), [BASE + 1]);
+});
+
+Deno.test("BatchAppender.describe() reads the batches behind a dropped table only once", async () => {
+  const { append, idle, ids, writer: { log } } = await setUpOverBudget();
+  await append(of(0, "x".repeat(50_000)));
+  let readBytes = 0;
+  const read = log.read.bind(log);
+  log.read = async (...args) => {
+    const found = await read(...args);
+    readBytes += found.bytes.length;
+    return found;
+  };
+  for (let i = 0; i < 4; i++) {
+    assert.ok(await idle());
+    assert.deepEqual(await ids(), [7n]);
+  }
+  assert.ok(readBytes > 50_000 && readBytes < 100_000, `${readBytes} bytes`);
+});
+
+Deno.test("BatchAppender saves the users of a large table's producers before it drops the table", async () => {
+  const { append, batches, clock, idle, inherited, writer } = await setUpOverBudget();
+  for (let i = 0; i < UNTAGGED_PRODUCERS_MAX; i++) {
+    const batch = {
+      producerId: BigInt(100 + i),
+      producerEpoch: 0,
+      baseSequence: 0,
+      recordCount: 1,
+    };
+    inherited.found(batch, { offset: 0, nowMs: clock.nowMs() });
+  }
+  await append({});
+  const tag = 0x12345678, records = packed(of(0));
+  setWriterTag(records.bytes.subarray(16), tag);
+  await clock.settle(batches.append(records));
+  const { endPosition } = writer.log;
+  await idle();
+  assert.equal(writer.log.endPosition, endPosition, "a new producer doesn't cost a table at once");
+  await idle(TAGS_SAVE_MS_MIN);
+  await clock.runFor(100);
+  assert.ok(await idle());
+  const durable = new BoundedLog(writer.log, writer.log.endPosition);
+  const table = await clock.settle(readProducers(durable, { baseOffset: BASE, nowMs: 0 }));
+  const encoded = new ByteWriter();
+  table.write(encoded, 0);
+  assert.deepEqual(encoded.view.slice(-4), new ByteWriter().u32(tag).view);
 });
 
 Deno.test("BatchAppender.check() forgets the producers of a partition that nobody writes to", async () => {

@@ -150,6 +150,8 @@ interface Producer {
 
 /** One per open segment whose producers are known. `nowMs` is always by the same clock, which never jumps. */
 export class ProducerTable {
+  /** Whether {@link accept} has changed a producer's tag. The caller resets it when the log has the table. */
+  hasUnsavedTags = false;
   readonly #producers: Map<bigint, Producer> = new Map();
   /** Whose batches were accepted since the last {@link keep}, in order. */
   readonly #accepted: Producer[] = [];
@@ -186,6 +188,7 @@ export class ProducerTable {
       mustFollow(producer, batch);
     }
     const added = this.#add(producer, batch, { offset, nowMs });
+    this.hasUnsavedTags ||= added.tag !== (batch.leaderEpoch ?? 0);
     added.tag = batch.leaderEpoch ?? 0;
     this.#accepted.push(added);
     return offset;
