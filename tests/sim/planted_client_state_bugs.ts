@@ -49,6 +49,20 @@ export const PLANTED_CLIENT_STATE_BUGS: Readonly<Record<string, PlantedBug>> = {
       to: "this.#isDropped ? this.#writtenMs! :",
     },
   ),
+  dropLosesTags: tested(
+    "a large table's tags are saved before it is dropped",
+    [APPENDER_TEST, "saves the users of a large table"],
+    { file: APPENDER, from: "this.#table?.hasUnsavedTags &&", to: "this.#table && false &&" },
+  ),
+  skippedCommitIsNoUse: tested(
+    "each skipped commit makes its group the newest",
+    ["server/cursors/cursor_table_test.ts", "makes a name the newest"],
+    {
+      file: "server/cursors/cursor_table.ts",
+      from: "!.usedAt = ++this.#uses;",
+      to: "!.usedAt = this.end;",
+    },
+  ),
   skippedCommitUnconfirmed: tested(
     "a majority confirms an unchanged commit",
     [COMMIT_TEST, "coordinator that was replaced"],
