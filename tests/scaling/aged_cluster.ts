@@ -1,8 +1,9 @@
 /**
  * Runs the steps of `tests/sim/aged_steps.ts` on a simulated cluster of any size, and prints what each costs. The default is
- * 20 TB on each of three nodes, and ten million segments in the bucket. Exits with 1 if a step fails.
+ * 20 TB on three nodes together, and two million segments in the bucket. That needs about 3 GB of memory. Exits with 1 if a
+ * step fails.
  *
- * `deno run -A tests/scaling/aged_cluster.ts [terabytes] [segments] [partitions] [segment MiB] [--log]`
+ * `deno run -A tests/scaling/aged_cluster.ts [TB a node] [segments] [partitions] [segment MiB] [--log]`
  *
  * @module
  */
@@ -13,7 +14,7 @@ import process from "node:process";
 import { agedCluster } from "../sim/aged_cluster.ts";
 import { AgedSteps } from "../sim/aged_steps.ts";
 
-const [terabytes = 20, offloaded = 10_000_000, partitions = 1000, segmentMib = 1024] = Deno.args
+const [terabytes = 6.7, offloaded = 2_000_000, partitions = 100, segmentMib = 256] = Deno.args
   .filter((arg) => !arg.startsWith("--")).map(Number);
 const onLine = Deno.args.includes("--log") ? console.log : undefined;
 
