@@ -119,7 +119,7 @@ const CRASH_SCENARIO_LIST = {
   /** A node is down for so long that its segments are copied to another one. */
   "steps:repair": {
     shape: { nodes: 4, maxSegmentEntries: 30, producers: 1, consumers: 0, thinkMsMax: 40 },
-    opensAt: "completeReplica",
+    opensAt: "copySlice",
     windowMs: 120,
     run: async (crasher, { clock, machines }) => {
       const leader = leaderOf(machines);
