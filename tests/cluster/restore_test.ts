@@ -217,7 +217,9 @@ async function loseAndRestore(
     const { startMs, timeMs } = await newest();
     assert.equal(await restoreFirstNode(running), timeMs);
     const joinToken = await walrus(["join-token", "--data-dir", running.nodes[0]!.options.dataDir]);
-    running.nodes[1]!.options.environment!["WALRUS_JOIN_TOKEN"] = joinToken.out.trim();
+    for (const { options } of running.nodes) {
+      options.environment!["WALRUS_JOIN_TOKEN"] = joinToken.out.trim();
+    }
     await running.restart();
     await using client = await connect(running);
 
