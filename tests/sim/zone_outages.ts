@@ -31,6 +31,11 @@ const OUTAGE_MS_MAX = 3000;
 /** Each step must end within this simulated time. */
 const STEP_MS_MAX = 30_000;
 const RETRY_MS = 200;
+/**
+ * Time for nodes to reconnect after an outage, milliseconds. `check` doesn't see an outage of less than a few seconds, but
+ * placement avoids its nodes sooner. So a rollover in flight may still put a segment into two zones.
+ */
+const RECONNECT_MS = 1000;
 
 /** Runs one seed to its end. */
 export async function simulateZoneOutages(options: SimOptions): Promise<SimResult> {
@@ -157,6 +162,7 @@ class ZoneOutages {
   async #heal(): Promise<void> {
     this.#network.healAll();
     for (const machine of this.#machines) machine.start();
+    await this.#clock.runFor(RECONNECT_MS);
     await this.#step("the cluster heals", this.#retry(() => this.#check()));
     const { metadata, voters } = this.#raftLeader()!.inspect();
     const zoneOf = (id: number) => this.#machines[id - 1]!.location.zone;
