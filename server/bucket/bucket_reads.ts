@@ -72,7 +72,7 @@ interface Shared extends BucketReadsParts {
   readonly readEnds: Map<string, number>;
 }
 
-/** Returns what opens the logs in the bucket, and what reads its manifests. One per node. */
+/** Creates the node's readers of the bucket's logs and manifests. */
 export function bucketReadsOf(
   parts: BucketReadsParts,
 ): { storedLogs: StoredLogs; manifests: Manifests } {
@@ -294,7 +294,7 @@ class BucketLog implements StoredLog {
     }
   }
 
-  /** `undefined`: its manifest is on its way. */
+  /** `undefined`: its manifest is being downloaded. */
   #segmentAhead(offset: number): SegmentInfo | undefined {
     const { partition } = this.#stored, range = segmentAt(partition, offset);
     if (!isFolded(range)) return range;

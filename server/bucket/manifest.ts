@@ -46,8 +46,17 @@ const MAGIC = 0x4d524c57;
 const HEAD_BYTES = 5;
 /** Where each field begins in a segment's row. */
 const AT = {
-  ...{ number: 0, generation: 4, leader: 8, baseOffset: 12, count: 20, length: 28, bytes: 36 },
-  ...{ sealedMs: 44, timestampMsMax: 52, abortedFrom: 60, sha256: 68 },
+  number: 0,
+  generation: 4,
+  leader: 8,
+  baseOffset: 12,
+  count: 20,
+  length: 28,
+  bytes: 36,
+  sealedMs: 44,
+  timestampMsMax: 52,
+  abortedFrom: 60,
+  sha256: 68,
 } as const;
 const ROW_BYTES = AT.sha256 + SHA256_BYTES;
 /** ⛔ U1. No larger object is read. */

@@ -5,7 +5,7 @@ import type { BackupContext } from "./backup_calls.ts";
 import { MetadataLog } from "./metadata_log.ts";
 import { encodeSnapshotObject } from "./moment.ts";
 
-/** Makes a snapshot of 1,000 partitions. In so many of its first pauses, the last partition gets a new segment. */
+/** Makes a snapshot of 1,000 partitions. In each of the given number of pauses, the last partition gets a new segment. */
 async function pausesOfSnapshot(commands: number): Promise<number> {
   const machine = new MetadataMachine(), { state } = machine;
   const partitions = Array(1000).fill({ leader: 1, replicas: [1] });

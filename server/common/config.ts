@@ -173,7 +173,7 @@ export interface BucketBounds {
   readonly sweepEveryMs: number;
   /** After so long without an answer or upload of a partition, moments go on without it, milliseconds. */
   readonly silentMs: number;
-  /** A piece of so many bytes gets an object of its own. The daily rewrite has a lower limit (bucket/uploads.ts). */
+  /** Minimum size of a piece that gets its own object, in bytes. The daily rewrite has a lower limit (bucket/uploads.ts). */
   readonly pieceBytes: number;
   /** A tail object that partitions share has about so many bytes at most. */
   readonly sharedBytes: number;

@@ -244,7 +244,7 @@ export class GroupShares {
     });
   }
 
-  /** The names that were used least lately, of the owner and of removed users, until they have so many bytes. Each with its `usedAt`. */
+  /** Returns the least recently used names of the owner and of removed users, with their `usedAt`, until they total `bytes`. */
   async #oldest(owner: string, bytes: number): Promise<Map<string, number>> {
     const { clock, cursors: { table }, hasMembers } = this.#parts;
     const unused: { name: string; bytes: number; usedAt: number }[] = [];

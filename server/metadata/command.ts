@@ -531,7 +531,10 @@ const COMMANDS = {
    * back from the bucket. Refused unless the entries are what it names, and `sequence` is the partition's next one.
    */
   foldSegments: struct({
-    ...{ partition: string, folder: string, sequence: u32, sha256: sha256Field },
+    partition: string,
+    folder: string,
+    sequence: u32,
+    sha256: sha256Field,
     replaced: list(struct({ number: u32, generation: u32, sha256: sha256Field })),
   }),
   /** Deletes the first segments of the range with this manifest, if it is the partition's first entry. `rest` describes what stays. */

@@ -70,7 +70,7 @@ export class FollowedSegment {
   }
 }
 
-/** One per node. It has at most one entry for each partition. */
+/** Owns this node's state for follower reads: at most one entry for each partition. */
 export class FollowedSegments {
   readonly #byPartition: WeakMap<PartitionInfo, FollowedSegment> = new WeakMap();
 

@@ -6,7 +6,7 @@
 
 import type { ZoneReadsReport } from "../../client/report_types.ts";
 
-/** One per node. A node without a zone is in no other zone, so nothing is counted for it. */
+/** Counts this node's consumer traffic by zone. A node without a zone is in no other zone, so nothing is counted for it. */
 export class ZoneTraffic {
   /** The zone of a node, if it has one. */
   readonly zoneOf: (node: number) => string | undefined;

@@ -49,7 +49,7 @@ export interface RebalancerParts {
   bounds: RebalanceBounds & { afterMs: number };
 }
 
-/** One per node. `Repair` calls it while this node leads Raft. */
+/** Plans and starts the moves of sealed segments. `Repair` calls it while this node leads Raft. */
 export class Rebalancer {
   /** Its subjects are the nodes that take segments. */
   readonly job: BackgroundJob;

@@ -16,7 +16,7 @@ import { BUCKET } from "../replication/mod.ts";
 import { FREE_SHARE_FLOOR } from "./move_plan.ts";
 import { type NodeSlots, SLOTS_PER_NODE } from "./node_slots.ts";
 
-/** A segment with so many live replicas waits for a silent zone. */
+/** Minimum number of live replicas with which a segment waits for a silent zone. */
 const WAITING_REPLICAS_MIN = 2;
 /** The copy of a segment's last replica leaves this share of the target's volume free. */
 const LAST_REPLICA_FREE_SHARE_FLOOR = 0.02;

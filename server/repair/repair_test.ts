@@ -304,7 +304,7 @@ Deno.test("Repair doesn't rely on a copy's digests after another change of the s
   repair.stop();
 });
 
-/** Two nodes. Node 1 has the only replica of so many sealed segments. */
+/** Two nodes. Node 1 has the only replica of each sealed segment. */
 function onOneNode(segments: number): MetadataState {
   const next = { expectedNodeEpoch: "r1", nextReplicas: [1] };
   return stateAfter([
@@ -427,7 +427,7 @@ function withSegments(zones: string, sets: readonly number[][]) {
   return { state, heldBy };
 }
 
-/** Volumes of 100 GB with so many GB free, by node. The reports never change. */
+/** Volumes of 100 GB with the given free GB, by node. The reports never change. */
 function volumesWith(...freeGb: number[]): (node: number) => Volume {
   const volumes = freeGb.map((free) => ({ sizeBytes: 100 * GB, freeBytes: free * GB }));
   return (node) => volumes[node - 1]!;

@@ -27,7 +27,7 @@ const FIRST_PASS_AFTER_MS = 10_000;
 const PASS_MS_MIN = 24 * 3600 * 1000;
 /** Without a configured rate, a pass takes at most this long, seconds: 14 days. */
 const PASS_SECONDS_MAX = 14 * 24 * 3600;
-/** … and reads at least so many bytes per second: 86 GB a day. */
+/** Minimum read rate of the scrub, in bytes per second: 86 GB a day. */
 const BYTES_PER_SECOND_MIN = 1_000_000;
 /** How often that rate is computed, milliseconds. */
 const RATE_EVERY_MS = 60_000;

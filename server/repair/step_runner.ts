@@ -88,7 +88,7 @@ interface TimedSlice {
   readonly startMs: number;
 }
 
-/** One per node. `Repair` calls it. */
+/** Runs the steps that `Repair` starts, and reserves disk space for their copies. */
 export class StepRunner {
   /** Since the start. A move also counts as a copy and as a drop. */
   readonly counts = { copied: 0, dropped: 0, moved: 0, moved_bytes: 0 };

@@ -127,7 +127,7 @@ export class ColdList {
     return decodeLog(coldRecordBody(record));
   }
 
-  /** Makes a cursor for ascending offsets, which reads so many bytes at a time. */
+  /** Makes a cursor for ascending offsets, with a read window of the given size. */
   cursor(windowBytes: number = SCAN_BYTES): ColdCursor {
     const disk = new SalvageReader(this.#disk);
     const windows = this.files.map((file) => new FileWindow(file, { disk, windowBytes }));

@@ -35,14 +35,14 @@ const MIB = 1024 * 1024;
 const TIMEOUT_MS = 300_000;
 const GOALS = { peakMib: 300, extraStartSeconds: 2, checkpointShare: 0.03 };
 const OLD = { partitions: 50, segmentBytes: 1e9, segmentEntries: 1e6 };
-/** So many partitions get one batch in turn, as from many producers. */
+/** Number of partitions that get one batch in turn, as from many producers. */
 const LOAD = { partitions: 200, perRequest: 50, requests: 400, valueBytes: 8000 };
 /** The room that the full disk has at first. */
 const ROOM_BYTES = 100 * MIB;
 /** Names the tmpfs, in the process that has it. */
 const MOUNT_VARIABLE = "TERABYTES_MOUNT";
 
-/** Writes the directory of a cluster of one node, whose topic `old` has so many terabytes. */
+/** Writes the directory of a cluster of one node, whose topic `old` has the given size in terabytes. */
 async function writeDirectory(directory: string, terabytes: number): Promise<void> {
   const disk = await openDisk({ directory }), clock = new RealClock(), random = new RealRandom();
   const identity = newIdentity(1, random), state = new MetadataState();

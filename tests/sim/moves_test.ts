@@ -45,7 +45,7 @@ const stateOf = ({ machines }: DirectedCluster) => machines[0]!.node!.inspect().
 const sealedOf = (cluster: DirectedCluster) =>
   stateOf(cluster).topics.get("t")!.partitions.flatMap(({ segments }) => segments.slice(0, -1));
 
-/** Appends until each partition of topic t has so many sealed segments. */
+/** Appends until each partition of topic t has the given number of sealed segments. */
 async function fill(cluster: DirectedCluster, segments: number): Promise<void> {
   const { partitions } = stateOf(cluster).topics.get("t")!;
   await cluster.administer((broker) =>
@@ -65,7 +65,7 @@ async function stepUntil({ clock }: DirectedCluster, isDone: () => boolean): Pro
   }
 }
 
-/** The time in which so many nodes replace the 360 sealed replicas of a dead one, milliseconds. */
+/** The time in which the remaining nodes replace the 360 sealed replicas of a dead one, milliseconds. */
 async function repairMs(survivors: number): Promise<number> {
   const dead = survivors + 1, cluster = clusterOf(dead), { clock, machines } = cluster;
   await grow(cluster, dead);

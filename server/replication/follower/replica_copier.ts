@@ -70,7 +70,7 @@ export interface CopySource {
 
 /** A part of a sealed segment's copy. It begins where the replica ends. */
 export interface CopySlice extends Pick<CopySource, "end" | "from"> {
-  /** No piece is requested that is expected to begin after so many bytes. */
+  /** No piece is requested that is expected to begin after this number of bytes. */
   maxBytes: number;
 }
 

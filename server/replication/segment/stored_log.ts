@@ -62,7 +62,7 @@ export async function mustReadManifest(
   );
 }
 
-/** The records are on their way to this node: from the bucket, or from the leader. */
+/** The records are in flight to this node: from the bucket, or from the leader. */
 export class NotYetError extends UnavailableError {
   /** @param arrival Resolves when another attempt may succeed. */
   constructor(readonly arrival: Promise<void>) {

@@ -200,7 +200,7 @@ class FetchRound implements Look {
   hasMore = false;
   /** Where new messages would be. */
   readonly places: GrowthWait[] = [];
-  /** For partitions whose messages are on their way from the bucket or the leader. All of these requests run together. */
+  /** For partitions whose messages are in flight from the bucket or the leader. All of these requests run together. */
   readonly arrivals: Set<Promise<void>> = new Set();
   readonly #isolation: Isolation;
   readonly #request: FetchRequest;
