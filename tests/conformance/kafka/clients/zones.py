@@ -24,9 +24,6 @@ BACKLOG = 300
 ROUNDS = 30
 PER_ROUND = 10
 CROSSING_SHARE_MAX = 0.05
-# A busy machine can stall a node for so long that other zones rightly stand in for it. Then the share is measured again.
-# A wrong or missing message fails at once.
-ATTEMPTS_MAX = 3
 TIMEOUT_S = 120
 METRICS = ("consumer_same_zone", "consumer_cross_zone", "forwarded_cross_zone")
 
@@ -104,12 +101,10 @@ def measure(bootstrap, topic, zone, command):
 
 
 def judge(bootstrap, topic, zone, *command):
-    for attempt in range(1, ATTEMPTS_MAX + 1):
-        share, verdict = measure(bootstrap, f"{topic}-{attempt}", zone, command)
-        print(f"attempt {attempt}: {verdict}", flush=True)
-        if share <= CROSSING_SHARE_MAX:
-            return
-    sys.exit(1)
+    share, verdict = measure(bootstrap, topic, zone, command)
+    print(verdict, flush=True)
+    if share > CROSSING_SHARE_MAX:
+        sys.exit(1)
 
 
 {"judge": judge, "librdkafka": read}[sys.argv[1]](*sys.argv[2:])
