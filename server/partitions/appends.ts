@@ -55,9 +55,9 @@ import { firstOffsetOf, isCompacted, openSegmentOf, segmentBytesOf } from "../me
 import type { BatchAnswer, BatchesWaiter, OpenSegment } from "../replication/mod.ts";
 import { ask } from "../rpc/mod.ts";
 import { BatchChecks } from "./batch_checks.ts";
-import { APPEND, type AppendRequest } from "./messages.ts";
+import { APPEND, type AppendRequest } from "./routing/messages.ts";
 import { Outcomes } from "./outcomes.ts";
-import { isNotLeading, type Routes } from "./routes.ts";
+import { isNotLeading, type Routes } from "./routing/routes.ts";
 import { joinFor } from "./transaction_router.ts";
 
 /** Longer appends go alone: copying them would cost more than it saves. */

@@ -4,7 +4,7 @@ import { sleep } from "../../world/mod.ts";
 import { SimClock } from "../../tests/sim/world/mod.ts";
 import { MemoryBudget, NotLeaderError, UnavailableError } from "../common/mod.ts";
 import { appendTo } from "./appends.ts";
-import { Routes, type RoutesParts } from "./routes.ts";
+import { Routes, type RoutesParts } from "./routing/routes.ts";
 
 Deno.test("appendTo() waits once for a silent disk of this node, and not again", async () => {
   const clock = new SimClock();

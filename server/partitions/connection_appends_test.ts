@@ -15,8 +15,8 @@ import type { SegmentInfo } from "../metadata/mod.ts";
 import type { BatchAnswer } from "../replication/mod.ts";
 import { Appends } from "./appends.ts";
 import { ConnectionAppends } from "./appends.ts";
-import { APPEND } from "./messages.ts";
-import type { Routes } from "./routes.ts";
+import { APPEND } from "./routing/messages.ts";
+import type { Routes } from "./routing/routes.ts";
 
 const batchOf = (text: string, messages = 1) =>
   producedBatch({ values: Array.from({ length: messages }, () => text) });

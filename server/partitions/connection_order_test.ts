@@ -14,8 +14,8 @@ import type { SegmentInfo } from "../metadata/mod.ts";
 import type { BatchesWaiter } from "../replication/mod.ts";
 import { Appends } from "./appends.ts";
 import { ConnectionAppends } from "./appends.ts";
-import { APPEND } from "./messages.ts";
-import type { Routes } from "./routes.ts";
+import { APPEND } from "./routing/messages.ts";
+import type { Routes } from "./routing/routes.ts";
 
 const CONNECTIONS = 3;
 const BATCHES = 30;

@@ -12,7 +12,7 @@ import { errorCodeOf } from "../common/mod.ts";
 import { isTransactionalBatch } from "../messages/mod.ts";
 import { isHole, type PartitionInfo, segmentAt, segmentOf } from "../metadata/mod.ts";
 import { type FetchSpec, type FoundEntries, routeFetch } from "./fetch_router.ts";
-import type { Routes } from "./routes.ts";
+import type { Routes } from "./routing/routes.ts";
 
 /** The offsets from `first` to `end`, exclusive. */
 export interface OffsetRange {

@@ -4,10 +4,10 @@ import { OffsetOutOfRangeError } from "../common/mod.ts";
 import type { PartitionInfo } from "../metadata/mod.ts";
 import { NO_TRANSACTIONS, type OpenSegment } from "../replication/mod.ts";
 import { fetchHere, fetchHereLater, nothingFrom, routeFetch } from "./fetch_router.ts";
-import { writeReadReply } from "./messages.ts";
-import type { Routes } from "./routes.ts";
+import { writeReadReply } from "./routing/messages.ts";
+import type { Routes } from "./routing/routes.ts";
 import type { PartitionEndWatcher } from "./partition_end_watcher.ts";
-import { ZoneTraffic } from "./zone_traffic.ts";
+import { ZoneTraffic } from "./routing/zone_traffic.ts";
 
 const NO_ZONES = new ZoneTraffic(1, () => undefined);
 

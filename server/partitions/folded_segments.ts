@@ -6,7 +6,7 @@
 
 import { isFolded, type PartitionInfo, type SegmentInfo } from "../metadata/mod.ts";
 import { mustReadManifest } from "../replication/mod.ts";
-import type { Routes } from "./routes.ts";
+import type { Routes } from "./routing/routes.ts";
 
 /**
  * Returns the segments that an entry of the partition stands for.

@@ -11,11 +11,11 @@ import { OutOfRangeError } from "../../storage/mod.ts";
 import { UnavailableError } from "../common/mod.ts";
 import type { PartitionInfo, SegmentInfo } from "../metadata/mod.ts";
 import { NotYetError, targetOf } from "../replication/mod.ts";
-import { endFor, type PartitionView } from "./committed_reads.ts";
+import { endFor, type PartitionView } from "./routing/committed_reads.ts";
 import type { FetchSpec } from "./fetch_router.ts";
-import type { OpenEntries } from "./messages.ts";
+import type { OpenEntries } from "./routing/messages.ts";
 import { readReplica } from "./partition_reader.ts";
-import type { Routes } from "./routes.ts";
+import type { Routes } from "./routing/routes.ts";
 
 /** Maximum time that reads wait for a replica that is behind, milliseconds. Then they read from another node. */
 export const FOLLOWER_LAG_MS_MAX = 1000;

@@ -39,8 +39,13 @@ import type { BatchAnswer } from "../replication/mod.ts";
 import { METHOD, type MethodHandlers } from "../rpc/mod.ts";
 import { appendHere } from "./appends.ts";
 import type { Lane, Lanes } from "./lanes.ts";
-import { batchAnswer } from "./messages.ts";
-import { asRequestError, isNotLeading, type Routes, wasCertainlyNotDone } from "./routes.ts";
+import { batchAnswer } from "./routing/messages.ts";
+import {
+  asRequestError,
+  isNotLeading,
+  type Routes,
+  wasCertainlyNotDone,
+} from "./routing/routes.ts";
 import type { ValueAppend } from "./value_groups.ts";
 
 /** What would make a list longer begins a new one, bytes. */

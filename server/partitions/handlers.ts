@@ -8,7 +8,7 @@ import type { LogStore } from "../../storage/mod.ts";
 import { decodeField } from "../../world/mod.ts";
 import { answering, type MethodHandlers } from "../rpc/mod.ts";
 import { readAborts } from "../replication/mod.ts";
-import { ABORTS } from "./abort_lists.ts";
+import { ABORTS } from "./routing/abort_lists.ts";
 import { END, endAllHere, PRODUCERS, producersHere } from "./transaction_router.ts";
 import { appendHere } from "./appends.ts";
 import { CONSUMED_BYTES_MAX, consumeHere, fetchHereLater } from "./fetch_router.ts";
@@ -19,8 +19,8 @@ import {
   readRequest,
   writeReadOpenReply,
   writeReadReply,
-} from "./messages.ts";
-import { isNotLeading, type Routes } from "./routes.ts";
+} from "./routing/messages.ts";
+import { isNotLeading, type Routes } from "./routing/routes.ts";
 import { readReplica } from "./partition_reader.ts";
 import { ENDS, endsHere } from "./partition_ends.ts";
 import type { PartitionEndWatcher } from "./partition_end_watcher.ts";

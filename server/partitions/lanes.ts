@@ -8,7 +8,7 @@
 import { type PartitionKey, PartitionTable } from "../common/mod.ts";
 import { isCompacted, openSegmentOf, partitionName, type SegmentInfo } from "../metadata/mod.ts";
 import type { SegmentWriter } from "../replication/mod.ts";
-import type { Routes } from "./routes.ts";
+import type { Routes } from "./routing/routes.ts";
 
 /** What one version of metadata says of a partition. */
 export interface Lane extends PartitionKey {

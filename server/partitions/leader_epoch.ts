@@ -9,7 +9,7 @@ import { FencedLeaderEpochError, UnknownLeaderEpochError } from "../common/mod.t
 import { firstOffsetOf, lastNumberOf, openSegmentOf, type SegmentInfo } from "../metadata/mod.ts";
 import { routeEnd } from "./fetch_router.ts";
 import { segmentsIn } from "./folded_segments.ts";
-import type { Routes } from "./routes.ts";
+import type { Routes } from "./routing/routes.ts";
 
 /**
  * Returns nothing if this node knows the epoch, so that most requests wait for nothing. Otherwise it brings its

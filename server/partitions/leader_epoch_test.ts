@@ -3,7 +3,7 @@ import { FencedLeaderEpochError, UnknownLeaderEpochError } from "../common/mod.t
 import type { Command } from "../metadata/mod.ts";
 import { creation, sealing, stateAfter } from "../../tests/helpers/metadata/mod.ts";
 import { checkLeaderEpoch, routeEpochEnd } from "./leader_epoch.ts";
-import type { Routes } from "./routes.ts";
+import type { Routes } from "./routing/routes.ts";
 
 /** A node that learns of `news` when it refreshes its metadata. */
 function routesWith(known: Command[], news: Command[] = []) {

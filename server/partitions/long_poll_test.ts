@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { SimClock } from "../../tests/sim/world/mod.ts";
-import type { Routes } from "./routes.ts";
+import type { Routes } from "./routing/routes.ts";
 import { longPoll, SharedFetches } from "./long_poll.ts";
 
 const spec = { offset: 0, count: 1, maxBytes: 100 };

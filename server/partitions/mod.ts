@@ -9,15 +9,12 @@
 
 export * from "./appends.ts";
 export * from "./batch_checks.ts";
-export * from "./committed_reads.ts";
 export * from "./fetch_past_holes.ts";
 export * from "./fetch_router.ts";
 export * from "./folded_segments.ts";
 export * from "./handlers.ts";
-export type { Isolation } from "./messages.ts";
-export * from "./read_memory.ts";
 export * from "./leader_epoch.ts";
-export * from "./routes.ts";
+export * from "./routing/mod.ts";
 export * from "./takeovers.ts";
 export * from "./partition_ends.ts";
 export * from "./partition_reader.ts";

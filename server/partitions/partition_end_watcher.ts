@@ -10,10 +10,10 @@ import { type Clock, encodeField, SharedTimers, type Timer } from "../../world/m
 import { REQUEST_TIMEOUT_MS } from "../common/mod.ts";
 import { openSegmentOf, type SegmentInfo } from "../metadata/mod.ts";
 import { METHOD } from "../rpc/mod.ts";
-import { endFor } from "./committed_reads.ts";
+import { endFor } from "./routing/committed_reads.ts";
 import type { GrowthOptions, GrowthWait } from "./long_poll.ts";
-import { readOpenRequest, readReadOpenReply } from "./messages.ts";
-import type { Routes } from "./routes.ts";
+import { readOpenRequest, readReadOpenReply } from "./routing/messages.ts";
+import type { Routes } from "./routing/routes.ts";
 
 /**
  * How long one call waits at the leader, milliseconds. A call stays open for that long after its clients have gone, and a

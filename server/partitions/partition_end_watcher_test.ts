@@ -3,9 +3,9 @@ import { decodeField } from "../../world/mod.ts";
 import { SimClock } from "../../tests/sim/world/mod.ts";
 import type { PartitionInfo } from "../metadata/mod.ts";
 import { PartitionWaiters } from "../metadata/partition_waiters.ts";
-import { FollowedSegments } from "./followed_segments.ts";
-import { type ReadOpenRequest, readOpenRequest, writeReadOpenReply } from "./messages.ts";
-import type { Routes } from "./routes.ts";
+import { FollowedSegments } from "./routing/followed_segments.ts";
+import { type ReadOpenRequest, readOpenRequest, writeReadOpenReply } from "./routing/messages.ts";
+import type { Routes } from "./routing/routes.ts";
 import { ASKS_MAX, type PartitionEndWait, PartitionEndWatcher } from "./partition_end_watcher.ts";
 import { NO_TRANSACTIONS } from "../replication/mod.ts";
 

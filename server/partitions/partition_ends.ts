@@ -9,7 +9,7 @@ import { bool, list, orNull, string, struct, u32, u64 } from "../../world/mod.ts
 import { openSegmentOf } from "../metadata/mod.ts";
 import { type TransactionSummary, transactionSummary } from "../replication/mod.ts";
 import { ask, type NodeCall } from "../rpc/mod.ts";
-import type { Routes } from "./routes.ts";
+import type { Routes } from "./routing/routes.ts";
 
 /** Partitions in one call. */
 const PARTITIONS_MAX = 10_000;

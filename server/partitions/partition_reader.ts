@@ -32,11 +32,11 @@ import {
   readReadReply,
   type ReadRequest,
   readRequest,
-} from "./messages.ts";
-import { hideAborted, stableEndOf, viewOf } from "./committed_reads.ts";
-import type { LogRead } from "./next_reads.ts";
-import type { ReadBuffers } from "./read_memory.ts";
-import type { Routes } from "./routes.ts";
+} from "./routing/messages.ts";
+import { hideAborted, stableEndOf, viewOf } from "./routing/committed_reads.ts";
+import type { LogRead } from "./routing/next_reads.ts";
+import type { ReadBuffers } from "./routing/read_memory.ts";
+import type { Routes } from "./routing/routes.ts";
 
 /** Bytes that a reader fetches at once. */
 const READ_AHEAD_BYTES = 256 * 1024;

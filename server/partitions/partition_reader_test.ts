@@ -10,13 +10,13 @@ import { refusalOf, UnavailableError } from "../common/mod.ts";
 import { Unpacking } from "../messages/mod.ts";
 import type { Segments } from "../replication/mod.ts";
 import { RemoteError } from "../rpc/mod.ts";
-import { writeReadReply } from "./messages.ts";
+import { writeReadReply } from "./routing/messages.ts";
 import type { SegmentInfo } from "../metadata/mod.ts";
-import type { Routes } from "./routes.ts";
-import { ReadBuffers } from "./read_memory.ts";
-import { SealedWindows } from "./sealed_windows.ts";
+import type { Routes } from "./routing/routes.ts";
+import { ReadBuffers } from "./routing/read_memory.ts";
+import { SealedWindows } from "./routing/sealed_windows.ts";
 import { PartitionReader, readEntries, readReplica, readSegment } from "./partition_reader.ts";
-import { ZoneTraffic } from "./zone_traffic.ts";
+import { ZoneTraffic } from "./routing/zone_traffic.ts";
 
 const NO_ZONES = new ZoneTraffic(1, () => undefined);
 

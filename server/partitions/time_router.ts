@@ -21,7 +21,7 @@ import { RecordReader } from "../../storage/mod.ts";
 import { targetOf } from "../replication/mod.ts";
 import { type FoundEntries, routeEnd, routeFetch } from "./fetch_router.ts";
 import { segmentsIn } from "./folded_segments.ts";
-import type { Routes } from "./routes.ts";
+import type { Routes } from "./routing/routes.ts";
 
 /** A message that was found by its timestamp. */
 export interface TimedOffset {

@@ -5,7 +5,7 @@ import { Unpacking } from "../messages/mod.ts";
 import { producedBatch, TightUnpacking } from "../../tests/helpers/messages/mod.ts";
 import { type MetadataState, openSegmentOf } from "../metadata/mod.ts";
 import { creation, sealing, stateAfter } from "../../tests/helpers/metadata/mod.ts";
-import type { Routes } from "./routes.ts";
+import type { Routes } from "./routing/routes.ts";
 import { routeOffsetAt } from "./time_router.ts";
 
 /** A replica of a segment whose messages have these timestamps. */

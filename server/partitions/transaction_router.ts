@@ -23,8 +23,8 @@ import {
 } from "../common/mod.ts";
 import type { AskCoordinator, BatchAnswer, SegmentTarget } from "../replication/mod.ts";
 import { ask, type NodeCall } from "../rpc/mod.ts";
-import { batchAnswer } from "./messages.ts";
-import { isNotLeading, type Routes } from "./routes.ts";
+import { batchAnswer } from "./routing/messages.ts";
+import { isNotLeading, type Routes } from "./routing/routes.ts";
 
 /** Ends in one call. */
 const ENDS_MAX = 4096;

@@ -16,7 +16,7 @@ import { appendTo, COPIED_BYTES_MAX, GROUP_BYTES_MAX } from "./appends.ts";
 import { type ForwardedAppend, ForwardedValues } from "./forwarded_values.ts";
 import { type Lane, Lanes } from "./lanes.ts";
 import { Outcomes } from "./outcomes.ts";
-import { isNotLeading, type Routes } from "./routes.ts";
+import { isNotLeading, type Routes } from "./routing/routes.ts";
 
 /**
  * Values of one client, which waits for them without a promise. They must not change before it has the answer: the offset

@@ -13,8 +13,8 @@ import type { Values } from "../messages/mod.ts";
 import type { Metadata, PartitionInfo, SegmentInfo } from "../metadata/mod.ts";
 import { ConnectionLostError, METHOD, type MethodHandler, OverloadedError } from "../rpc/mod.ts";
 import { ANSWERS_AHEAD_MS } from "./forwarded_values.ts";
-import { APPEND } from "./messages.ts";
-import { Routes, type RoutesParts } from "./routes.ts";
+import { APPEND } from "./routing/messages.ts";
+import { Routes, type RoutesParts } from "./routing/routes.ts";
 import { ValueGroups } from "./value_groups.ts";
 
 const encoder = new TextEncoder();

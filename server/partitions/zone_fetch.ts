@@ -7,12 +7,12 @@
  */
 
 import { openSegmentOf, type PartitionInfo } from "../metadata/mod.ts";
-import { endFor, viewOf } from "./committed_reads.ts";
+import { endFor, viewOf } from "./routing/committed_reads.ts";
 import { type FoundEntries, nothingAt } from "./fetch_router.ts";
-import type { FollowedSegment } from "./followed_segments.ts";
-import type { Isolation } from "./messages.ts";
+import type { FollowedSegment } from "./routing/followed_segments.ts";
+import type { Isolation } from "./routing/messages.ts";
 import { findEnds } from "./partition_ends.ts";
-import type { Routes } from "./routes.ts";
+import type { Routes } from "./routing/routes.ts";
 
 /** If a leader confirms no end for this long, consumers are told to look for the leader, milliseconds. */
 export const UNCONFIRMED_MS_MAX = 3000;

@@ -7,14 +7,14 @@
  * | 3 propose | metadata/metadata.ts |
  * | 2 join, 15 set availability, 16 await drained, 19 confirm secret | membership/messages.ts |
  * | 18 known addresses | membership/peer_discovery.ts |
- * | 4 append, 5 consume, 6 read, 14 read open | partitions/messages.ts |
+ * | 4 append, 5 consume, 6 read, 14 read open | partitions/routing/messages.ts |
  * | 7 replicate, 8 probe, 9 fence, 10 complete replica, 11 copy records, 12 digest, 13 copy slice, 20 producers, 54 queues | replication/replica_calls.ts |
  * | 21 coordinator, 30 transactions | groups/coordinator_calls.ts |
  * | 22 append values, 23 values appended, one-way | partitions/forwarded_values.ts |
  * | 24 partition ends | partitions/partition_ends.ts |
  * | 26 node metrics | reports/node_metrics_calls.ts |
  * | 27 end transactions, 28 describe producers | partitions/transaction_router.ts |
- * | 29 aborts | partitions/abort_lists.ts |
+ * | 29 aborts | partitions/routing/abort_lists.ts |
  * | 40 has sign | placement/failure_detector.ts |
  * | 42 volume, one-way | placement/volumes.ts |
  * | 50 take from queue, 51 await work, 52 change queue, 53 report queues | queues/queue_messages.ts |

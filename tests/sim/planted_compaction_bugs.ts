@@ -116,7 +116,7 @@ export const PLANTED_COMPACTION_BUGS: Readonly<Record<string, PlantedBug>> = {
     "a node with old metadata doesn't serve compacted topics",
     situation("is cut off serves"),
     {
-      file: "server/partitions/routes.ts",
+      file: "server/partitions/routing/routes.ts",
       from: "return this.#clock.nowMs() - this.#metadata.refreshedMs > ageMsMax;",
       to: "return ageMsMax < 0;",
     },

@@ -7,8 +7,8 @@
 import type { Edit, PlantedBug } from "./planted_bugs.ts";
 
 const FETCH = "server/sessions/kafka/apis/fetch.ts";
-const FOLLOWED = "server/partitions/followed_segments.ts";
-const FOLLOWED_TEST = "server/partitions/followed_segments_test.ts";
+const FOLLOWED = "server/partitions/routing/followed_segments.ts";
+const FOLLOWED_TEST = "server/partitions/routing/followed_segments_test.ts";
 const READS = "server/partitions/follower_reads.ts";
 const ROUTER = "server/partitions/fetch_router.ts";
 const ZONE_FETCH = "server/partitions/zone_fetch.ts";

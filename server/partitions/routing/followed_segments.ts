@@ -7,7 +7,7 @@
  * @module
  */
 
-import { openSegmentOf, type PartitionInfo } from "../metadata/mod.ts";
+import { openSegmentOf, type PartitionInfo } from "../../metadata/mod.ts";
 import { type PartitionView, stableEndOf } from "./committed_reads.ts";
 import type { CommittedEnd } from "./messages.ts";
 

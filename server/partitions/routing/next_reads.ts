@@ -7,8 +7,8 @@
  * @module
  */
 
-import type { Log } from "../../storage/mod.ts";
-import type { Clock } from "../../world/mod.ts";
+import type { Log } from "../../../storage/mod.ts";
+import type { Clock } from "../../../world/mod.ts";
 import type { PlacedEntries } from "./messages.ts";
 
 /** Reads that wait for their consumers. Each holds a buffer of more than 1 MiB. */

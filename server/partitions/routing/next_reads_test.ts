@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
-import { type Log, RecordBatchBuilder } from "../../storage/mod.ts";
-import { SimClock } from "../../tests/sim/world/mod.ts";
-import { readEntries } from "./partition_reader.ts";
+import { type Log, RecordBatchBuilder } from "../../../storage/mod.ts";
+import { SimClock } from "../../../tests/sim/world/mod.ts";
+import { readEntries } from "../partition_reader.ts";
 import { ReadBuffers } from "./read_memory.ts";
 
 const MAX_BYTES = 512 * 1024;

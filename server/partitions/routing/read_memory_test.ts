@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { SimClock } from "../../tests/sim/world/mod.ts";
+import { SimClock } from "../../../tests/sim/world/mod.ts";
 import { ReadAhead, ReadBuffers } from "./read_memory.ts";
 
 Deno.test("ReadBuffers.begin() limits concurrent reads, and lets others start in order", async () => {

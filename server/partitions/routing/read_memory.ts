@@ -5,9 +5,9 @@
  * @module
  */
 
-import type { Clock, Scheduler } from "../../world/mod.ts";
-import type { Entries } from "../replication/mod.ts";
-import { shareBytes } from "../common/mod.ts";
+import type { Clock, Scheduler } from "../../../world/mod.ts";
+import type { Entries } from "../../replication/mod.ts";
+import { shareBytes } from "../../common/mod.ts";
 import { NextReads } from "./next_reads.ts";
 
 /** Large enough for a read of {@link READ_BYTES_MAX}, with the rest of its frames. */

@@ -8,9 +8,9 @@
  * @module
  */
 
-import { bool, string, struct, u32, u64 } from "../../world/mod.ts";
-import { RemoteCorruptionError, UnavailableError } from "../common/mod.ts";
-import { isHole, type SegmentInfo, segmentOf } from "../metadata/mod.ts";
+import { bool, string, struct, u32, u64 } from "../../../world/mod.ts";
+import { RemoteCorruptionError, UnavailableError } from "../../common/mod.ts";
+import { isHole, type SegmentInfo, segmentOf } from "../../metadata/mod.ts";
 import {
   type AbortedRange,
   type AbortList,
@@ -21,8 +21,8 @@ import {
   readAborts,
   type SegmentTarget,
   type WantedAborts,
-} from "../replication/mod.ts";
-import { ask, type NodeCall } from "../rpc/mod.ts";
+} from "../../replication/mod.ts";
+import { ask, type NodeCall } from "../../rpc/mod.ts";
 import type { Patience } from "./messages.ts";
 import type { Routes } from "./routes.ts";
 

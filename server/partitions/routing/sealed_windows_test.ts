@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { RecordBatchBuilder } from "../../storage/mod.ts";
-import { SimClock } from "../../tests/sim/world/mod.ts";
-import { concatBytes } from "../../world/mod.ts";
+import { RecordBatchBuilder } from "../../../storage/mod.ts";
+import { SimClock } from "../../../tests/sim/world/mod.ts";
+import { concatBytes } from "../../../world/mod.ts";
 import type { PlacedEntries, ReadRequest } from "./messages.ts";
 import { ReadBuffers } from "./read_memory.ts";
 import { type SealedSource, SealedWindows } from "./sealed_windows.ts";

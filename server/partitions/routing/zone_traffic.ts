@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { ZoneReadsReport } from "../../client/report_types.ts";
+import type { ZoneReadsReport } from "../../../client/report_types.ts";
 
 /** Counts this node's consumer traffic by zone. A node without a zone is in no other zone, so nothing is counted for it. */
 export class ZoneTraffic {

@@ -20,7 +20,7 @@
  * @module
  */
 
-import { BATCH_MESSAGES_MAX, countRecords, type RecordBatch } from "../../storage/mod.ts";
+import { BATCH_MESSAGES_MAX, countRecords, type RecordBatch } from "../../../storage/mod.ts";
 import {
   bool,
   ByteReader,
@@ -36,16 +36,16 @@ import {
   u32,
   U32_MAX,
   u64,
-} from "../../world/mod.ts";
+} from "../../../world/mod.ts";
 import {
   type BatchAnswer,
   type ConsumedEntries,
   type Entries,
   type TransactionSummary,
   transactionSummary,
-} from "../replication/mod.ts";
-import { type NodeCall, RemoteError, type Reply } from "../rpc/mod.ts";
-import { refusalOf, type TransactionalWrite } from "../common/mod.ts";
+} from "../../replication/mod.ts";
+import { type NodeCall, RemoteError, type Reply } from "../../rpc/mod.ts";
+import { refusalOf, type TransactionalWrite } from "../../common/mod.ts";
 
 const NO_DETAIL = new Uint8Array(0);
 /** Records of this size are sent from where they are, bytes. Copying shorter ones costs less than a write. */

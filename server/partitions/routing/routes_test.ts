@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
-import { SimClock } from "../../tests/sim/world/mod.ts";
-import { MemoryBudget, OutcomeUnknownError, UnavailableError } from "../common/mod.ts";
-import type { Metadata, PartitionInfo, SegmentInfo } from "../metadata/mod.ts";
-import { CallTooLongError, ConnectionLostError, PeerUnavailableError } from "../rpc/mod.ts";
+import { SimClock } from "../../../tests/sim/world/mod.ts";
+import { MemoryBudget, OutcomeUnknownError, UnavailableError } from "../../common/mod.ts";
+import type { Metadata, PartitionInfo, SegmentInfo } from "../../metadata/mod.ts";
+import { CallTooLongError, ConnectionLostError, PeerUnavailableError } from "../../rpc/mod.ts";
 import { Routes, type RoutesParts } from "./routes.ts";
 
 /** Routes of a node that knows one partition, which node 2 leads. */

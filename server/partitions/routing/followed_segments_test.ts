@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import type { PartitionInfo } from "../metadata/mod.ts";
-import { NO_TRANSACTIONS } from "../replication/mod.ts";
+import type { PartitionInfo } from "../../metadata/mod.ts";
+import { NO_TRANSACTIONS } from "../../replication/mod.ts";
 import { FollowedSegment, FollowedSegments } from "./followed_segments.ts";
 
 const endAt = (end: number, undecidedFrom: number | null) => (

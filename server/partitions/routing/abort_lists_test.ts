@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { AbortLists } from "./abort_lists.ts";
 import type { Routes } from "./routes.ts";
-import { abortList } from "../replication/mod.ts";
-import { encodeField } from "../../world/mod.ts";
+import { abortList } from "../../replication/mod.ts";
+import { encodeField } from "../../../world/mod.ts";
 
 Deno.test("AbortLists evicts the oldest lists above its memory limit", async () => {
   const ranges = Array.from({ length: 1000 }, (_, at) => ({ producerId: 1n, first: at, last: at }));

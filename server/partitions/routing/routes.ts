@@ -5,7 +5,7 @@
  * @module
  */
 
-import { type Clock, nextTurn, type Timer } from "../../world/mod.ts";
+import { type Clock, nextTurn, type Timer } from "../../../world/mod.ts";
 import {
   type BornPartition,
   type JoinTransaction,
@@ -18,7 +18,7 @@ import {
   TopicRecreatedError,
   UnavailableError,
   UnknownTopicError,
-} from "../common/mod.ts";
+} from "../../common/mod.ts";
 import {
   compactionSettingsOf,
   isCompacted,
@@ -27,7 +27,7 @@ import {
   type PartitionInfo,
   type SegmentInfo,
   TopicIds,
-} from "../metadata/mod.ts";
+} from "../../metadata/mod.ts";
 import {
   CallTimeoutError,
   ConnectionLostError,
@@ -36,9 +36,9 @@ import {
   PeerUnavailableError,
   RemoteError,
   RpcCode,
-} from "../rpc/mod.ts";
-import type { Unpacking } from "../messages/mod.ts";
-import type { Segments } from "../replication/mod.ts";
+} from "../../rpc/mod.ts";
+import type { Unpacking } from "../../messages/mod.ts";
+import type { Segments } from "../../replication/mod.ts";
 import { AbortLists } from "./abort_lists.ts";
 import { FollowedSegments } from "./followed_segments.ts";
 import { ReadAhead, ReadBuffers } from "./read_memory.ts";

@@ -4,9 +4,9 @@
  * @module
  */
 
-import { RecordReader } from "../../storage/mod.ts";
-import { UnavailableError } from "../common/mod.ts";
-import { isTransactionalBatch, producerIdOf } from "../messages/mod.ts";
+import { RecordReader } from "../../../storage/mod.ts";
+import { UnavailableError } from "../../common/mod.ts";
+import { isTransactionalBatch, producerIdOf } from "../../messages/mod.ts";
 import {
   type AbortedIn,
   foldedRangeOf,
@@ -14,8 +14,12 @@ import {
   type PartitionInfo,
   type SegmentInfo,
   segmentOf,
-} from "../metadata/mod.ts";
-import { type AbortedRange, inheritedTransactions, mustReadManifest } from "../replication/mod.ts";
+} from "../../metadata/mod.ts";
+import {
+  type AbortedRange,
+  inheritedTransactions,
+  mustReadManifest,
+} from "../../replication/mod.ts";
 import type { AbortSource } from "./abort_lists.ts";
 import type { CommittedEnd, Isolation, Patience, PlacedEntries } from "./messages.ts";
 import type { Routes } from "./routes.ts";

@@ -9,9 +9,9 @@
  * @module
  */
 
-import { RecordReader } from "../../storage/mod.ts";
-import { READ_BYTES_MAX, shareBytes } from "../common/mod.ts";
-import type { ReplyMemory } from "../rpc/mod.ts";
+import { RecordReader } from "../../../storage/mod.ts";
+import { READ_BYTES_MAX, shareBytes } from "../../common/mod.ts";
+import type { ReplyMemory } from "../../rpc/mod.ts";
 import type { PlacedEntries, ReadRequest } from "./messages.ts";
 import type { ReadBuffers } from "./read_memory.ts";
 
