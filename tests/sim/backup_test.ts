@@ -430,14 +430,17 @@ Deno.test("Backup: a message that the bucket lacks replaces no value, and check 
 
 Deno.test("Backup: $cursors is compacted without the bucket, and no restore point has a part of it", async () => {
   const cluster = await setUp("cursors without bucket", "", { silentMs: 2000 });
-  const { ask, backedUp, bucket, clock, inspect, until, write } = cluster;
+  const { backedUp, bucket, clock, inspect, until, write } = cluster;
   const cursors = () => inspect().metadata.partitions.get(CURSORS_TOPIC)!;
   await write(20);
-  assert.equal(await ask("MOVE t old 1"), "OK");
+  const kafka = await cluster.connectKafka();
+  assert.equal(await kafka.commit("old", { partition: "t", offset: 1 }), "NONE");
   await backedUp();
   bucket.intercept = ({ kind, name }) =>
     kind === "put" && (parseSegmentObjectName(name)?.generation ?? 0) > 0 ? "refused" : undefined;
-  for (let at = 0; at < 20; at++) assert.equal(await ask(`MOVE t busy ${at}`), "OK");
+  for (let offset = 0; offset < 20; offset++) {
+    assert.equal(await kafka.commit("busy", { partition: "t", offset }), "NONE");
+  }
   await until(() => cursors().segments[0]!.generation > 0);
   await clock.runFor(15_000);
   assert.match(`${inspect().backup!.error}`, /cursors could not be uploaded/);

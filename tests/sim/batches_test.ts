@@ -30,7 +30,7 @@ async function produce(
 
 Deno.test("A batch is never divided, neither between segments nor between replicas, and each message is found", async () => {
   const cluster = await startedCluster("batches");
-  const { ask, clock, connect, finish, machines } = cluster;
+  const { ask, clock, finish, machines } = cluster;
   assert.equal(await ask("REGISTER t"), "OK");
   const clients: SimKafkaClient[] = [];
   for (const { host } of machines) {
@@ -81,7 +81,6 @@ Deno.test("A batch is never divided, neither between segments nor between replic
   }
 
   for (const { host } of machines) {
-    const askThere = await connect(host);
     const client = await clock.settle(SimKafkaClient.connect(cluster, "client", host));
     const placeOf = async (timestamp: number) => {
       const topics = [{ name: "t", partitions: [{ partitionIndex: 0, timestamp }] }];
@@ -91,16 +90,8 @@ Deno.test("A batch is never divided, neither between segments nor between replic
     };
     for (const [index, { messages, offset, sentMs }] of begins.entries()) {
       const inside = offset + Math.floor(messages / 2);
-      const text = await askThere(`FETCH t ${inside} count=1`);
-      assert.ok(text.endsWith(expected[inside]!), `${text} at ${inside}`);
-      const fetched = await clock.settle(client.ask("Fetch", 11, {
-        ...{ minBytes: 1, maxWaitMs: 100, maxBytes: 1e6 },
-        topics: [{
-          topic: "t",
-          partitions: [{ partition: 0, fetchOffset: inside, partitionMaxBytes: 1e6 }],
-        }],
-      }));
-      const { highWatermark, records } = fetched.responses[0]!.partitions[0]!;
+      const { highWatermark, records, values } = await clock.settle(client.fetch("t", inside));
+      assert.equal(values[0], expected[inside]);
       assert.equal(decodeBatchHeader(records!).baseOffset, offset);
       assert.ok(highWatermark > inside && highWatermark <= expected.length);
       assert.deepEqual(await placeOf(sentMs), [offset, 0], `round ${index} by time`);

@@ -1,5 +1,5 @@
 /**
- * A client of the simulated cluster: one connection, with requests and responses in order.
+ * A text client of the simulated cluster: one connection, with requests and responses in order.
  *
  * @module
  */
@@ -12,6 +12,7 @@ import { CLIENT_PORT } from "./machine.ts";
 const CONNECT_TIMEOUT_MS = 1000;
 /** A client that waits longer for a response closes its connection. */
 const ANSWER_TIMEOUT_MS = 12_000;
+const DECODER = new TextDecoder();
 
 /** The connection ended. The request may or may not have been executed. */
 export class ConnectionEndedError extends Error {
@@ -19,7 +20,7 @@ export class ConnectionEndedError extends Error {
 }
 
 interface Waiter {
-  resolve: (answer: Uint8Array) => void;
+  resolve: (answer: string) => void;
   reject: (error: Error) => void;
 }
 
@@ -60,12 +61,7 @@ export class SimClient {
   }
 
   /** Sends the request that `write` adds, and returns the response as text. @throws {ConnectionEndedError} */
-  async ask(write: (writer: RequestWriter) => void): Promise<string> {
-    return new TextDecoder().decode(await this.askForBytes(write));
-  }
-
-  /** Like `ask()`, but returns bytes, which the caller may keep. @throws {ConnectionEndedError} */
-  askForBytes(write: (writer: RequestWriter) => void): Promise<Uint8Array> {
+  ask(write: (writer: RequestWriter) => void): Promise<string> {
     if (this.#isClosed) return Promise.reject(new ConnectionEndedError("closed before"));
     const writer = this.#gathered ?? new RequestWriter();
     write(writer);
@@ -107,6 +103,10 @@ export class SimClient {
     for (const { reject } of this.#waiting.splice(0)) reject(new ConnectionEndedError("ended"));
   }
 
+  [Symbol.dispose](): void {
+    this.close();
+  }
+
   async #receiveAll(): Promise<void> {
     const reader = new FrameReader();
     try {
@@ -115,7 +115,9 @@ export class SimClient {
         if (count === null) break;
         reader.filled(count);
         while (reader.next() === "frame") {
-          this.#waiting.shift()?.resolve(reader.bytes.slice(reader.start, reader.end));
+          this.#waiting.shift()?.resolve(
+            DECODER.decode(reader.bytes.subarray(reader.start, reader.end)),
+          );
         }
       }
     } catch {

@@ -11,7 +11,7 @@ const MESSAGES = Array.from(
 Deno.test("Replicas of sealed segments become cold, also after a restart, and can be read and deleted", async () => {
   const shape = { monitorCheckMs: 300, replicationFactor: 3 };
   const cluster = await startedCluster("cold replicas", { shape });
-  const { ask, clock, connect, machines } = cluster;
+  const { ask, clock, connectKafka, machines } = cluster;
   const untilAll = (isReached: (coldLogs: number) => boolean) =>
     clock.runUntil(
       () => machines.every(({ node }) => node && isReached(node.inspect().store.stats.coldLogs)),
@@ -29,9 +29,9 @@ Deno.test("Replicas of sealed segments become cold, also after a restart, and ca
   last.crash();
   last.start();
   await clock.runFor(5000);
-  const reader = await connect(last.host);
+  const reader = await connectKafka(last.host);
   for (const [offset, message] of MESSAGES.entries()) {
-    assert.ok((await reader(`FETCH t ${offset} count=1`)).endsWith(message));
+    assert.equal((await reader.fetch("t", offset, { maxBytes: 1 })).values[0], message);
   }
   await cluster.administer((broker) => broker.deleteTopic("t"));
   await untilAll((coldLogs) => coldLogs === 0);

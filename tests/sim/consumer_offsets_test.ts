@@ -38,7 +38,9 @@ async function setUp() {
     return found;
   };
   const topic = () => machines[0]!.node!.inspect().metadata.partitions.get(CURSORS_TOPIC)!;
-  return { ...cluster, fill, kafka, read, topic };
+  const commit = async (offset: number) =>
+    assert.equal(await clock.settle(client.commit("g", { partition: "t", offset })), "NONE");
+  return { ...cluster, commit, fill, kafka, read, topic };
 }
 
 /** Version 1, the group `g`, the topic `t`, partition 0. */
@@ -46,32 +48,36 @@ const KEY = "0001" + "000167" + "000174" + "00000000";
 const NOBODYS_KEY = "0001" + "0000" + "0000" + "ffffffff";
 
 Deno.test("__consumer_offsets has positions and tombstones in Kafka's form, also when it is compacted", async () => {
-  const { ask, clock, finish, kafka, read, topic } = await setUp();
+  const { clock, commit, finish, kafka, read, topic } = await setUp();
   // A monitor may come before the first group.
   const asked = { topics: [{ name: NAME }], allowAutoTopicCreation: true };
   assert.equal((await kafka("Metadata", 9, asked)).topics[0]!.errorCode, ERROR_CODES.NONE);
   assert.deepEqual(await read(), []);
-  for (let i = 1; i <= 9; i++) assert.equal(await ask(`MOVE t g ${i}`), "OK");
+  for (let i = 1; i <= 7; i++) await commit(i);
+  const startMs = Math.floor(clock.wallMs());
+  for (const offset of [8, 9]) await commit(offset);
   await clock.runUntil(() => topic().compaction.cleanedBefore === 8, { maxMs: STEP_MS_MAX });
-  assert.equal(await ask("MOVE t g forget"), "OK");
+  await commit(-1);
   const found = await read();
-  // Version 3, the offset, no leader epoch, no text, the time.
-  const valueOf = (i: number) =>
-    "0003" + `${8 + i}`.padStart(16, "0") + "ffffffff" + "0000" +
-    found[i]!.ms.toString(16).padStart(16, "0");
+  // Version 3, the offset, no leader epoch, no text. Then comes the time of the commit.
+  const headOf = (offset: number) => "0003" + `${offset}`.padStart(16, "0") + "ffffffff" + "0000";
   assert.deepEqual(
-    found.map(({ key, value }) => [key, value]),
-    [[KEY, valueOf(0)], [KEY, valueOf(1)], [KEY, undefined]],
+    found.map(({ key, value }) => [key, value?.slice(0, -16)]),
+    [[KEY, headOf(8)], [KEY, headOf(9)], [KEY, undefined]],
   );
+  for (const { ms, value } of found.slice(0, 2)) {
+    const committedMs = parseInt(value!.slice(-16), 16);
+    assert.ok(startMs <= committedMs && committedMs <= ms, `committed at ${committedMs}`);
+  }
   finish();
 });
 
 Deno.test("__consumer_offsets ends with a message, and has nothing of ids or of an earlier topic of a name", async () => {
-  const { administer, ask, clock, fill, finish, machines, read, topic } = await setUp();
-  assert.equal(await ask("MOVE t g 1"), "OK");
+  const { administer, clock, commit, fill, finish, machines, read, topic } = await setUp();
+  await commit(1);
   await administer((broker) => broker.deleteTopic("t"));
   await fill();
-  assert.equal(await ask("MOVE t g 2"), "OK");
+  await commit(2);
   await clock.runFor(1000); // the tombstone of the first position
   const { host } = machines[topic().segments.at(-1)!.leader - 1]!;
   await administer((broker) => broker.transactions.init("id", { timeoutMs: 1000 }), host);
@@ -82,8 +88,8 @@ Deno.test("__consumer_offsets ends with a message, and has nothing of ids or of 
 });
 
 Deno.test("__consumer_offsets is found by its id, and may only be read", async () => {
-  const { ask, finish, kafka } = await setUp();
-  assert.equal(await ask("MOVE t g 1"), "OK");
+  const { commit, finish, kafka } = await setUp();
+  await commit(1);
   const describe = async (topic: { name: string | null; topicId?: string }) =>
     (await kafka("Metadata", 12, { topics: [topic], includeTopicAuthorizedOperations: true }))
       .topics[0]!;

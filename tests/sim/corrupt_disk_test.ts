@@ -13,7 +13,7 @@ const MESSAGES = Array.from(
 const CHECK_MS = 500;
 
 Deno.test("A segment whose replicas are all corrupt is repaired, if they are corrupt at different places", async () => {
-  const { ask, clock, connect, machines } = await startedCluster("corrupt everywhere");
+  const { ask, clock, connectKafka, machines } = await startedCluster("corrupt everywhere");
   assert.equal(await ask("REGISTER t"), "OK");
   for (const message of MESSAGES) assert.equal(await ask(`PUT t ${message}`), "OK");
   await clock.runFor(5000); // sealed, and written
@@ -32,9 +32,9 @@ Deno.test("A segment whose replicas are all corrupt is repaired, if they are cor
     await clock.runFor(CHECK_MS);
   }
   for (const { host } of machines) {
-    const reader = await connect(host);
+    const reader = await connectKafka(host);
     for (const [i, message] of MESSAGES.entries()) {
-      assert.ok((await reader(`FETCH t ${i} count=1`)).endsWith(message));
+      assert.equal((await reader.fetch("t", i, { maxBytes: 1 })).values[0], message);
     }
   }
 });
@@ -43,12 +43,12 @@ Deno.test("A segment whose replicas are all corrupt is repaired, if they are cor
 const MESSAGE = "a message that rots ".repeat(1000);
 
 Deno.test("A leader whose replica of the open segment is corrupt returns the entry from another replica", async () => {
-  const { ask, clock, connect, machines } = await startedCluster("corrupt leader");
+  const { ask, clock, connect, connectKafka, machines } = await startedCluster("corrupt leader");
   assert.equal(await ask("REGISTER t"), "OK");
   const leaderId: number = JSON.parse(await ask("STATE t")).leader_node;
   const leader = machines.find(({ nodeId }) => nodeId === leaderId)!;
-  const reader = await connect(leader.host);
-  assert.equal(await reader(`PUT t ${MESSAGE}`), "OK");
+  const producer = await connect(leader.host);
+  assert.equal(await producer(`PUT t ${MESSAGE}`), "OK");
   await clock.runFor(5000);
   assert.ok(
     new DiskCorruption(new SeededRandom("rot")).flipIn(
@@ -56,6 +56,6 @@ Deno.test("A leader whose replica of the open segment is corrupt returns the ent
       new TextEncoder().encode(MESSAGE),
     ),
   );
-  const fetched = await reader("FETCH t 0");
-  assert.ok(fetched.startsWith("OK 0 1 ") && fetched.endsWith(MESSAGE), fetched.slice(0, 200));
+  const reader = await connectKafka(leader.host);
+  assert.deepEqual((await reader.fetch("t", 0)).values, [MESSAGE]);
 });

@@ -13,11 +13,18 @@ import { SimClient } from "./client.ts";
 import { Machine, type MachineEnvironment, RAFT_PORT } from "./machine.ts";
 import { drawShape, type Shape } from "./shape.ts";
 import { Transcript } from "./transcript.ts";
+import { SimKafkaClient } from "./kafka_client.ts";
 
 /** How long a step of such a test may take, in simulated milliseconds. */
 export const STEP_MS_MAX = 60_000;
 /** A segment with so many entries is sealed. */
 export const ENTRIES_PER_SEGMENT = 4;
+
+/** A Kafka client whose calls run the simulation until their response arrives. */
+export type DirectedKafkaClient = Pick<
+  SimKafkaClient,
+  "fetch" | "offsets" | "epochOf" | "commit" | "committed"
+>;
 
 /** See {@link directedCluster}. */
 export interface DirectedCluster {
@@ -32,8 +39,10 @@ export interface DirectedCluster {
   readonly failures: readonly string[];
   /** Starts all machines, and waits until all of them are voters. */
   start(): Promise<void>;
-  /** Connects a client to a machine. The result sends one request and returns the response. */
+  /** Connects a text client to a machine. The result sends one request and returns the response. */
   connect(host: string): Promise<(text: string) => Promise<string>>;
+  /** Connects a Kafka client to a machine, by default the first one. */
+  connectKafka(host?: string): Promise<DirectedKafkaClient>;
   /** Calls the broker of a node, by default the first one. So do administrators, by HTTP. */
   administer<T>(call: (broker: Broker) => Promise<T>, host?: string): Promise<T>;
   /** Begins to remove a node. */
@@ -120,6 +129,16 @@ export function directedCluster(
     connect: async (host: string) => {
       const client = await clock.settle(SimClient.connect({ clock, network }, "client", host));
       return (text: string) => clock.settle(client.ask((out) => out.addCommand(text)));
+    },
+    connectKafka: async (host = "n1") => {
+      const client = await clock.settle(SimKafkaClient.connect({ clock, network }, "client", host));
+      return {
+        fetch: (...all) => clock.settle(client.fetch(...all)),
+        offsets: (...all) => clock.settle(client.offsets(...all)),
+        epochOf: (...all) => clock.settle(client.epochOf(...all)),
+        commit: (...all) => clock.settle(client.commit(...all)),
+        committed: (...all) => clock.settle(client.committed(...all)),
+      };
     },
     finish: () => {
       stopListening();

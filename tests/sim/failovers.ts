@@ -19,11 +19,24 @@ import { type DirectedCluster, startedCluster, STEP_MS_MAX } from "./directed_cl
 import { SimKafkaClient } from "./kafka_client.ts";
 import type { Machine } from "./machine.ts";
 import { framesIn, joinFrames } from "./rpc_tap.ts";
+import type { Fetched } from "./fetched.ts";
+import { ERROR_CODES } from "../../server/sessions/kafka/codec/mod.ts";
 
 /** With the sign, a partition takes messages again within this time, in milliseconds. No timeout is so short. */
 const QUICK_MS = 150;
 /** Long enough for connections, elections and repairs after a fault. */
 const SETTLE_MS = 3000;
+
+/** A request. `answer` is `null` until the response arrives. */
+interface Pending<T> {
+  answer: T | null;
+}
+
+function pending<T>(response: Promise<T>): Pending<T> {
+  const sent: Pending<T> = { answer: null };
+  response.then((answer) => sent.answer = answer, () => {});
+  return sent;
+}
 
 /** A cluster, and a topic with one message, which a `GET` has taken. */
 class Scene {
@@ -97,26 +110,36 @@ class Scene {
     return clock.nowMs() - startMs;
   }
 
-  /** Sends a request to the first leader. The result has the answer when it has come. */
-  async send(request: string): Promise<{ answer: string | null }> {
+  /** Sends a text request to the first leader. */
+  async send(request: string): Promise<Pending<string>> {
     const client = await this.cluster.clock.settle(
       SimClient.connect(this.cluster, "client", this.leader.host),
     );
-    const sent: { answer: string | null } = { answer: null };
-    client.ask((out) => out.addCommand(request)).then((answer) => sent.answer = answer, () => {});
-    return sent;
+    return pending(client.ask((out) => out.addCommand(request)));
   }
 
-  /** The high watermark that the first leader tells a Kafka consumer who has read the first message. */
+  /** Fetches from the first leader, as a consumer that has read the first message. */
+  async fetch(waitMs = 0): Promise<Pending<Fetched>> {
+    return pending((await this.#connectKafka()).fetch(this.topic, 1, { waitMs }));
+  }
+
+  /** Asks the first leader for the latest offset. */
+  async listOffsets(): Promise<Pending<{ errorCode: number }>> {
+    const topics = [{ name: this.topic, partitions: [{ partitionIndex: 0, timestamp: -1 }] }];
+    const response = (await this.#connectKafka()).ask("ListOffsets", 7, { topics });
+    return pending(response.then(({ topics }) => topics[0]!.partitions[0]!));
+  }
+
+  /** The high watermark in the response to {@link fetch}. */
   async highWatermark(): Promise<number> {
-    const { clock } = this.cluster;
-    const client = await clock.settle(
-      SimKafkaClient.connect(this.cluster, "client", this.leader.host),
-    );
-    const partitions = [{ partition: 0, fetchOffset: 1, partitionMaxBytes: 1000 }];
-    const request = { maxWaitMs: 0, minBytes: 1, topics: [{ topic: this.topic, partitions }] };
-    const { responses } = await clock.settle(client.ask("Fetch", 11, request));
-    return responses[0]!.partitions[0]!.highWatermark;
+    const sent = await this.fetch();
+    await this.until(() => sent.answer !== null);
+    return sent.answer!.highWatermark;
+  }
+
+  #connectKafka(): Promise<SimKafkaClient> {
+    const { cluster, leader } = this;
+    return cluster.clock.settle(SimKafkaClient.connect(cluster, "client", leader.host));
   }
 
   /** Stops the first leader's process for some time. */
@@ -163,15 +186,11 @@ export const SITUATIONS = {
     assert.equal(await scene.highWatermark(), 1);
     scene.cluster.network.firewall(scene.leader.host, scene.otherHosts);
     assertWithin(await scene.takeOver(), 0, QUICK_MS);
-    const sent = [];
-    for (
-      const request of [`FETCH ${scene.topic} 1`, `GET ${scene.topic}`, `OFFSETS ${scene.topic}`]
-    ) {
-      sent.push(await scene.send(request));
-    }
+    const get = await scene.send(`GET ${scene.topic}`), latest = await scene.listOffsets();
     assert.notEqual(await scene.highWatermark(), 1);
     await scene.wait(7000);
-    for (const { answer } of sent) assert.match(answer!, /^ERR unavailable/);
+    assert.match(get.answer!, /^ERR unavailable/);
+    assert.equal(latest.answer?.errorCode, ERROR_CODES.NOT_LEADER_OR_FOLLOWER);
     return scene;
   }],
 
@@ -196,32 +215,29 @@ export const SITUATIONS = {
     const scene = await Scene.of(seed, "follows");
     const { leader: { host, nodeId }, cluster: { network }, otherHosts } = scene;
     for (const other of otherHosts) network.cut(other, host);
-    const early = await scene.send(`OFFSETS ${scene.topic}`);
+    const early = await scene.listOffsets();
     await scene.wait(5);
     // The answer is on its way, and nothing follows it.
     scene.isLost = ({ to }) => to === nodeId;
     network.partition([host], otherHosts);
     await scene.takeOver();
-    const late = await scene.send(`FETCH ${scene.topic} 1`);
+    const late = await scene.fetch();
     await scene.wait(5);
     network.heal(scene.raftLeader!.host, host);
     await scene.wait(5);
-    assert.match(early.answer ?? "nothing", /^OK/);
-    assert.notEqual(late.answer, "EMPTY");
+    assert.equal(early.answer?.errorCode, ERROR_CODES.NONE);
+    assert.notEqual(late.answer?.status, "end");
     return scene;
   }],
 
   unanswered: ["Consumers get a message while their question has no answer", async (seed) => {
     const scene = await Scene.of(seed, "follows");
     scene.isLost = ({ type }) => type === "ReadRequest";
-    const waiting = [
-      await scene.send(`GET ${scene.topic}`),
-      await scene.send(`FETCH ${scene.topic} 1`),
-    ];
+    const get = await scene.send(`GET ${scene.topic}`), fetch = await scene.fetch(5000);
     await scene.wait(30);
     await scene.send(`PUT ${scene.topic} second`);
     await scene.wait(QUICK_MS);
-    for (const { answer } of waiting) assert.match(answer ?? "nothing", /^OK .*second/s);
+    assert.deepEqual([get.answer, fetch.answer?.values], ["OK second", ["second"]]);
     return scene;
   }],
 

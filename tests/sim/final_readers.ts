@@ -14,9 +14,12 @@ import { OffsetReader } from "./offset_reader.ts";
 import type { Shape } from "./shape.ts";
 import type { Transcript } from "./transcript.ts";
 import type { Workload } from "./workload.ts";
+import { SimKafkaClient } from "./kafka_client.ts";
 
 /** How long a client waits for an entry that is appended meanwhile, in simulated time. */
 const WAKE_MS = 5000;
+/** A fetch that takes so long has reached its timeout, also at a node with a fast clock. */
+const TIMED_OUT_MS = 0.9 * WAKE_MS;
 const APPEND_RETRY_MS = 100;
 /** `GET`s in flight, and how often so many are sent to one node before the next node is asked. */
 const DRAIN_DEPTH = 32;
@@ -32,6 +35,7 @@ export interface FinalReadersParts {
   machines: readonly Machine[];
   workload: Workload;
   bornAt: (host: string, topic: string) => number;
+  isUp: (host: string) => boolean;
   onFailure: (message: string) => void;
 }
 
@@ -54,18 +58,30 @@ export class FinalReaders {
       }
       const next = (await this.#endOf(reader, topic))?.next;
       if (next === undefined) continue;
-      const waits = this.#parts.machines.map(async (machine) => {
-        const client = await this.#connect("waker", machine);
-        const request = { topic, reader: "waker", offset: next, limits: { waitMs: WAKE_MS } };
-        const outcome = await reader.fetch(client, request);
-        client.close();
-        if (outcome === "empty") {
-          this.#parts.onFailure(`a client that waits for ${topic} at ${machine.host} is not woken`);
-        }
-      });
+      const waits = this.#parts.machines.map((machine) =>
+        this.#awaitEntry(machine, { topic, offset: next })
+      );
       await sleep(this.#parts.clock, 2 * this.#parts.shape.latencyMs.max + 1);
       await this.#append(topic);
       await Promise.all(waits);
+    }
+  }
+
+  /** Waits at the end of a topic. A fetch also returns without an entry when the leader changes. */
+  async #awaitEntry(
+    { host }: Machine,
+    { offset, topic }: { topic: string; offset: number },
+  ): Promise<void> {
+    const { clock, onFailure } = this.#parts;
+    using client = await SimKafkaClient.connect(this.#parts, "waker", host);
+    const request = { topic, reader: "waker", offset, options: { waitMs: WAKE_MS } };
+    for (const startMs = clock.nowMs();;) {
+      const fetched = await this.#reader.fetch(client, request);
+      if (fetched === null || fetched.errorCode !== 0) return;
+      if (clock.nowMs() - startMs >= TIMED_OUT_MS) {
+        return onFailure(`a client that waits for ${topic} at ${host} is not woken`);
+      }
+      if (fetched.status === "records") return;
     }
   }
 
@@ -86,10 +102,12 @@ export class FinalReaders {
     reader: OffsetReader,
     topic: string,
   ): Promise<{ first: number; next: number } | null> {
-    const client = await this.#connect("waker", this.#parts.machines[0]!);
-    const offsets = await reader.offsets(client, topic);
-    client.close();
-    return offsets;
+    using client = await SimKafkaClient.connect(
+      this.#parts,
+      "waker",
+      this.#parts.machines[0]!.host,
+    );
+    return await reader.offsets(client, topic);
   }
 
   /** Reads all entries of a topic by offset, through one node. */
@@ -97,24 +115,20 @@ export class FinalReaders {
     reader: OffsetReader,
     { topic, machine }: { topic: string; machine: Machine },
   ): Promise<void> {
-    const client = await this.#connect("waker", machine);
+    using client = await SimKafkaClient.connect(this.#parts, "waker", machine.host);
     const { first, next } = await reader.offsets(client, topic) ?? { first: 0, next: 0 };
     for (let offset = first; offset < next;) {
-      const outcome = await reader.fetch(client, { topic, reader: "waker", offset, limits: {} });
+      const fetched = await reader.fetch(client, { topic, reader: "waker", offset, options: {} });
+      const status = fetched?.status, isOutOfRange = status === "OFFSET_OUT_OF_RANGE";
+      if (status !== "records") await sleep(this.#parts.clock, 20);
       // Entries that retention doesn't cover can be trimmed at any time.
-      const isTrimmed = outcome === "out of range" && offset < this.#parts.knownEnds.firstOf(topic);
-      if (isTrimmed) return await this.#readThrough(reader, { topic, machine });
-      if (outcome === "empty" || outcome === "out of range") {
-        this.#parts.onFailure(
-          `${topic} goes from ${first} to ${next}, and ${offset} is ${outcome}`,
-        );
+      const isTrimmed = isOutOfRange && offset < this.#parts.knownEnds.firstOf(topic);
+      if (fetched === null || isTrimmed) return await this.#readThrough(reader, { topic, machine });
+      if (status === "end" || isOutOfRange) {
+        this.#parts.onFailure(`${topic} goes from ${first} to ${next}, and ${offset} is ${status}`);
       }
-      if (outcome === null || typeof outcome === "string") {
-        await sleep(this.#parts.clock, 20);
-        if (client.isClosed) return await this.#readThrough(reader, { topic, machine });
-      } else offset = outcome.nextOffset;
+      offset = fetched.nextOffset;
     }
-    client.close();
   }
 
   /** Consumes the rest of each topic, through each node in turn. */

@@ -8,6 +8,7 @@ import {
   STEP_MS_MAX,
 } from "./directed_cluster.ts";
 import { framesIn } from "./rpc_tap.ts";
+import { SimKafkaClient } from "./kafka_client.ts";
 
 /** So long that a few messages fill the disk. */
 const MESSAGE = "x".repeat(1000);
@@ -167,9 +168,12 @@ Deno.test("When all disks are full, producers get an error, consumers go on, and
   assert.equal(lastNumber(), before);
 
   const kept: string[] = [];
-  for (let answer; (answer = await ask(`FETCH t ${kept.length} count=1`)) !== "EMPTY";) {
-    assert.match(answer, /^OK /);
-    kept.push(answer.slice(answer.lastIndexOf("\0") + 1)); // behind its length
+  using reader = await clock.settle(SimKafkaClient.connect({ clock, network }, "reader", "n1"));
+  for (;;) {
+    const { status, values } = await clock.settle(reader.fetch("t", kept.length));
+    if (status === "end") break;
+    assert.equal(status, "records");
+    kept.push(...values);
   }
   assert.deepEqual(taken.filter((message) => !kept.includes(message)), []);
   // A move of the shared cursor may need a new leader first.

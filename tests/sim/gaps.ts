@@ -11,24 +11,22 @@
 import assert from "node:assert/strict";
 import { addGap } from "../../server/compaction/cleaner.ts";
 import { FIRST_OFFSETS, importTopic, LARGE_GAPS } from "./large_offsets.ts";
-import { readFetched } from "../../client/offset_requests.ts";
 import type { SegmentInfo } from "../../server/metadata/mod.ts";
 import { batchesIn, decodeBatchHeader, readMessages } from "../../server/messages/mod.ts";
 import { RecordBatchBuilder } from "../../storage/mod.ts";
 import { print } from "../../world/real/mod.ts";
 import { producedBatch } from "../helpers/messages/mod.ts";
-import { SimClient } from "./client.ts";
-import { type DirectedCluster, directedCluster } from "./directed_cluster.ts";
+import { type DirectedCluster, directedCluster, STEP_MS_MAX } from "./directed_cluster.ts";
 import { SimKafkaClient } from "./kafka_client.ts";
 import { SeededRandom } from "./world/mod.ts";
+import { readPage } from "./http_client.ts";
+import type { Fetched } from "./fetched.ts";
 
 const STEPS = 30;
 /** In a batch's attributes. */
 const CONTROL_AT = 22;
 const CONTROL_BIT = 32;
-const OK_BYTES = 3;
-const WAIT_MS = 20_000;
-const ENCODER = new TextEncoder();
+const WAIT_MS = 10_000;
 const DECODER = new TextDecoder();
 
 /** Offset and value of each message. */
@@ -42,7 +40,7 @@ export async function runWithGaps(seed: number): Promise<void> {
   await cluster.start();
   const run = new GapRun(cluster, random);
   await run.write();
-  await run.readByOffset();
+  await run.readByHttp();
   await run.readAsKafkaClient();
   await run.consume();
   cluster.finish();
@@ -77,45 +75,38 @@ class GapRun {
       else await this.#append(1 + random.below(4));
     }
     // A client that waits before a gap gets the message behind it.
-    const client = await this.#connect();
-    const end = this.#messages.at(-1)![0] + 1;
-    const waiting = client.askForBytes((out) => out.addFetch("t", end, { waitMs: WAIT_MS }));
+    const waiting = this.#awaitMessage(this.#messages.at(-1)![0] + 1);
     while (!await this.#appendBlank());
     await clock.runFor(100);
     await this.#append(1);
-    const { entries, firstOffset: foundOffset } = readFetched(
-      (await clock.settle(waiting)).subarray(OK_BYTES),
-      {
-        hasId: false,
-      },
-    )!;
     assert.deepEqual(
-      [[foundOffset, DECODER.decode(entries[0])]],
+      await clock.settle(waiting, { maxMs: WAIT_MS / 2 }),
       this.#messages.slice(-1),
       "a client that waits passes a gap",
     );
   }
 
-  async readByOffset(): Promise<void> {
-    const client = await this.#connect();
-    const found: Messages = [];
-    const end = this.#messages.at(-1)![0] + 1;
-    for (let offset = this.#firstOffset; offset < end;) {
-      const limits = { maxEntries: 1 + this.#random.below(20) };
-      const answer = await this.#cluster.clock.settle(
-        client.askForBytes((out) => out.addFetch("t", offset, limits)),
-      );
-      const fetched = readFetched(answer.subarray(OK_BYTES), { hasId: false });
-      assert.ok(
-        fetched && fetched.nextOffset > offset,
-        `FETCH ${offset}: ${DECODER.decode(answer)}`,
-      );
-      for (const [index, value] of fetched.entries.entries()) {
-        found.push([fetched.firstOffset + index, DECODER.decode(value)]);
-      }
-      offset = fetched.nextOffset;
+  async #awaitMessage(offset: number): Promise<Fetched["messages"]> {
+    using client = await SimKafkaClient.connect(this.#cluster, "kafka", this.#anyHost());
+    for (;;) {
+      const { errorCode, messages, nextOffset } = await client.fetch("t", offset, {
+        waitMs: WAIT_MS,
+      });
+      if (messages.length > 0 || errorCode !== 0) return messages;
+      offset = nextOffset;
     }
-    assert.deepEqual(found, this.#messages, "what FETCH returns");
+  }
+
+  async readByHttp(): Promise<void> {
+    const found: Messages = [], host = this.#anyHost();
+    const end = this.#messages.at(-1)![0] + 1;
+    for (let offset = this.#firstOffset; offset < end; offset = found.at(-1)![0] + 1) {
+      const request = { partition: "t", offset, count: 1 + this.#random.below(20) };
+      const page = await this.#cluster.clock.settle(readPage(this.#cluster, request, host));
+      assert.ok(page?.length, `an HTTP client stands still at ${offset}`);
+      found.push(...page);
+    }
+    assert.deepEqual(found, this.#messages, "what HTTP clients get");
   }
 
   async readAsKafkaClient(): Promise<void> {
@@ -149,23 +140,19 @@ class GapRun {
   }
 
   async consume(): Promise<void> {
-    const client = await this.#connect();
-    for (const [, value] of this.#messages) {
-      const answer = client.ask((out) => out.addTopicRequest("GET", "t"));
-      assert.equal(await this.#cluster.clock.settle(answer), `OK ${value}`);
-    }
+    const ask = await this.#cluster.connect(this.#anyHost());
+    for (const [, value] of this.#messages) assert.equal(await ask("GET t"), `OK ${value}`);
   }
 
   async #append(count: number): Promise<void> {
     const values = Array.from({ length: count }, (_, at) => `${this.#messages.length + at}`);
-    const client = await this.#connect();
-    const answer = client.askForBytes((out) =>
-      out.addAppend("t", values.map((value) => ENCODER.encode(value)))
+    const { clock } = this.#cluster;
+    using client = await clock.settle(
+      SimKafkaClient.connect(this.#cluster, "kafka", this.#anyHost()),
     );
-    const text = new TextDecoder().decode(
-      (await this.#cluster.clock.settle(answer)).subarray(OK_BYTES),
-    );
-    const offset = Number(text);
+    const batch = producedBatch({ values, timestampMs: Math.floor(clock.wallMs()) });
+    const { baseOffset: offset, errorMessage } = await clock.settle(client.produce("t", batch));
+    assert.equal(errorMessage, null);
     for (const [at, value] of values.entries()) this.#messages.push([offset + at, value]);
   }
 
@@ -195,7 +182,7 @@ class GapRun {
     const machine = this.#random.pick(machines);
     machine.kill();
     machine.start();
-    await clock.runUntil(() => machine.state === "up", { maxMs: WAIT_MS });
+    await clock.runUntil(() => machine.state === "up", { maxMs: STEP_MS_MAX });
     await clock.runFor(3000);
   }
 
@@ -204,11 +191,8 @@ class GapRun {
     return node!.inspect().metadata.partitions.get("t")!.segments.at(-1)!;
   }
 
-  #connect(): Promise<SimClient> {
-    const { clock, machines, network } = this.#cluster;
-    return clock.settle(
-      SimClient.connect({ clock, network }, "text", this.#random.pick(machines).host),
-    );
+  #anyHost(): string {
+    return this.#random.pick(this.#cluster.machines).host;
   }
 }
 

@@ -11,13 +11,16 @@ const ASSIGNMENT = Uint8Array.of(
 );
 
 Deno.test("Any node reports groups, and moves and deletes those without members", async () => {
-  const { administer, ask, clock, finish, machines, network } = await startedCluster("groups");
+  const { administer, ask, clock, connectKafka, finish, machines, network } = await startedCluster(
+    "groups",
+  );
   const groupsOf = (name?: string, host?: string) =>
     administer((broker) => broker.groupReports(name), host);
   assert.deepEqual(await groupsOf(), []);
   assert.equal(await ask("REGISTER t partitions=2"), "OK");
   for (let i = 0; i < 10; i++) assert.equal(await ask(`PUT t/1 ${i}`), "OK");
-  assert.equal(await ask("MOVE t/0 old.cursor 0"), "OK");
+  const kafka = await connectKafka();
+  assert.equal(await kafka.commit("old.cursor", { partition: "t", offset: 0 }), "NONE");
 
   const coordinator = machines.find(({ nodeId }) =>
     machines[0]!.node!.inspect().metadata.partitions.get(CURSORS_TOPIC)!.segments.at(-1)!.leader ===

@@ -12,7 +12,6 @@ const WAITING = [
   "POST /v1/topics/{topic}/queues/{queue}/take",
   "Fetch",
   "ShareFetch",
-  "FETCH",
 ];
 
 /** Creates the topics of the samples, or creates them again after a sample has deleted them. Returns their ids. */

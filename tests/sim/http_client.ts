@@ -9,6 +9,8 @@ import "../../server/sessions/http/http_server.ts";
 import type { Connection } from "../../world/mod.ts";
 import type { DirectedCluster } from "./directed_cluster.ts";
 import { CLIENT_PORT } from "./machine.ts";
+import { parsePartitionName } from "../../server/metadata/mod.ts";
+import type { MessagePage } from "../../server/sessions/http/messages.ts";
 
 type Cluster = Pick<DirectedCluster, "clock" | "network">;
 
@@ -57,4 +59,18 @@ export async function sendHttp(
   const [head = "", body = ""] = text.split("\r\n\r\n");
   const json = /^content-type: .*json/m.test(head) ? JSON.parse(body) : null;
   return { status: Number(head.split(" ")[1]), json, head };
+}
+
+/** Reads up to `count` committed messages of a partition, from `offset` on. `null`: the response is an error. */
+export async function readPage(
+  cluster: Cluster,
+  { count, offset, partition }: { partition: string; offset: number; count: number },
+  host: string,
+): Promise<[offset: number, value: string][] | null> {
+  const { index, topic } = parsePartitionName(partition);
+  const line =
+    `GET /v1/topics/${topic}/messages?partition=${index}&offset=${offset}&count=${count}`;
+  const { json, status } = await sendHttp(cluster, { line }, host);
+  if (status !== 200) return null;
+  return (json as MessagePage).messages.map(({ offset, value }) => [offset, value as string]);
 }

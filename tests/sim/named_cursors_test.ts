@@ -5,32 +5,48 @@ import { NOBODY } from "../../server/groups/mod.ts";
 import { Routes } from "../../server/partitions/mod.ts";
 import { sleep } from "../../world/mod.ts";
 import { SeededRandom } from "./world/mod.ts";
-import { SimClient } from "./client.ts";
+import { SimKafkaClient } from "./kafka_client.ts";
 import {
   type DirectedCluster,
   directedCluster,
+  type DirectedKafkaClient,
   ENTRIES_PER_SEGMENT,
   startedCluster,
   STEP_MS_MAX,
 } from "./directed_cluster.ts";
 
-Deno.test("Named cursors are the same on each node, survive their leader, and take no growing space", async () => {
-  const cluster = await startedCluster("cursors");
-  const { administer, ask, clock, connect, finish, machines } = cluster;
-  const other = await connect("n2");
-  assert.match(await ask("CURSOR t billing"), /^ERR unknown topic/);
-  assert.equal(await ask("REGISTER t"), "OK");
-  assert.equal(await other("CURSOR t billing"), "EMPTY");
-  for (let i = 0; i < 10; i++) assert.equal(await ask(`PUT t ${i}`), "OK");
-  assert.match(await ask("MOVE t billing 11"), /^ERR offset out of range: 11 is beyond 10/);
-  assert.equal(await ask("MOVE t billing 7"), "OK");
-  assert.equal(await other("CURSOR t billing"), "OK 7");
-  assert.equal(await other("MOVE t audit 3"), "OK");
-  assert.equal(await ask("CURSOR t"), '{"cursors":{"audit":3,"billing":7}}');
+/** In place of an offset: the group has none. */
+const NONE = -1;
 
-  // Each move is an entry. Only the last ones count, and compaction removes the others.
+/** Commits an offset in `t`. */
+async function commit(client: DirectedKafkaClient, group: string, offset: number): Promise<void> {
+  assert.equal(await client.commit(group, { partition: "t", offset }), "NONE");
+}
+
+/** The committed offsets of some groups in `t`. */
+async function committed(client: DirectedKafkaClient, ...groups: string[]): Promise<unknown[]> {
+  const offsets = [];
+  for (const group of groups) offsets.push(await client.committed(group, "t"));
+  return offsets;
+}
+
+Deno.test("Committed offsets are the same on each node, survive their leader, and take no growing space", async () => {
+  const cluster = await startedCluster("cursors");
+  const { administer, ask, clock, connect, connectKafka, finish, machines } = cluster;
+  const first = await connectKafka("n1"), other = await connectKafka("n2");
+  const early = await first.commit("billing", { partition: "t", offset: 0 });
+  assert.equal(early, "UNKNOWN_TOPIC_OR_PARTITION");
+  assert.equal(await ask("REGISTER t"), "OK");
+  assert.equal(await other.committed("billing", "t"), NONE);
+  for (let i = 0; i < 10; i++) assert.equal(await ask(`PUT t ${i}`), "OK");
+  await commit(first, "billing", 7);
+  assert.equal(await other.committed("billing", "t"), 7);
+  await commit(other, "audit", 3);
+  assert.deepEqual(await committed(first, "audit", "billing"), [3, 7]);
+
+  // Each commit is a record. Only the last ones count, and compaction removes the others.
   const topic = () => machines[1]!.node!.inspect().metadata.partitions.get(CURSORS_TOPIC)!;
-  for (let i = 0; i < 200; i++) assert.equal(await other(`MOVE t billing ${i % 10}`), "OK");
+  for (let i = 0; i < 200; i++) await commit(other, "billing", i % 10);
   await clock.runUntil(
     () => topic().segments.length < 5,
     { maxMs: STEP_MS_MAX },
@@ -39,14 +55,14 @@ Deno.test("Named cursors are the same on each node, survive their leader, and ta
   const leader = machines.find(({ nodeId }) => nodeId === topic().segments.at(-1)!.leader)!;
   leader.kill();
   const [asked] = machines.filter((machine) => machine !== leader);
-  const survivor = await connect(asked!.host);
-  assert.equal(await survivor("CURSOR t"), '{"cursors":{"audit":3,"billing":9}}');
-  assert.equal(await survivor("MOVE t billing forget"), "OK");
-  assert.equal(await survivor("CURSOR t billing"), "EMPTY");
-  // A topic that is created again has no cursors.
+  const survivor = await connectKafka(asked!.host);
+  assert.deepEqual(await committed(survivor, "audit", "billing"), [3, 9]);
+  await commit(survivor, "billing", NONE);
+  assert.equal(await survivor.committed("billing", "t"), NONE);
+  // A topic that is created again has no committed offsets.
   await administer((broker) => broker.deleteTopic("t"), asked!.host);
-  assert.equal(await survivor("REGISTER t"), "OK");
-  assert.equal(await survivor("CURSOR t"), '{"cursors":{}}');
+  assert.equal(await (await connect(asked!.host))("REGISTER t"), "OK");
+  assert.deepEqual(await committed(survivor, "audit", "billing"), [NONE, NONE]);
   finish();
 });
 
@@ -61,9 +77,15 @@ async function withMessages(name: string) {
   await fill();
   const topic = () => machines[0]!.node!.inspect().metadata.partitions.get(CURSORS_TOPIC)!;
   const isLeader = ({ nodeId }: { nodeId: number }) => nodeId === topic().segments.at(-1)!.leader;
-  /** Moves another cursor until all that is there now is in sealed segments. */
-  const seal = async (moves = 2 * ENTRIES_PER_SEGMENT) => {
-    for (let i = 0; i < moves; i++) assert.equal(await ask("MOVE t busy 1"), "OK");
+  const kafka = await cluster.connectKafka();
+  let commits = 0;
+  /** Commits for another group until all that is there now is in sealed segments. */
+  const seal = async (count = 2 * ENTRIES_PER_SEGMENT) => {
+    for (let i = 0; i < count; i++) {
+      // An unchanged commit stores nothing.
+      const next = { partition: "t", offset: 1, metadata: `${commits++}` };
+      assert.equal(await kafka.commit("busy", next), "NONE");
+    }
   };
   const compact = async () => {
     await seal();
@@ -71,69 +93,71 @@ async function withMessages(name: string) {
     await clock.runUntil(() => topic().compaction.cleanedBefore >= end, { maxMs: STEP_MS_MAX });
   };
   const bystander = () => machines.find((each) => each.host !== "n1" && !isLeader(each))!;
-  return { ...cluster, bystander, compact, fill, isLeader, seal, topic };
+  return { ...cluster, bystander, compact, fill, isLeader, kafka, seal, topic };
 }
 
 Deno.test("A late move in a deleted topic doesn't replace the cursor of the next topic of that name", async () => {
   const cluster = await withMessages("late move");
-  const { administer, ask, clock, compact, connect, finish, machines } = cluster;
+  const { administer, clock, compact, connectKafka, finish, kafka, machines } = cluster;
   const { bornSegment } = machines[0]!.node!.inspect().metadata.partitions.get("t")!;
   await administer((broker) => broker.deleteTopic("t"));
   await cluster.fill();
-  assert.equal(await ask("MOVE t billing 50"), "OK");
+  await commit(kafka, "billing", 50);
   const late = { partition: { name: "t", bornSegment }, cursor: "billing", offset: 7, note: null };
   const { groups } = machines.find(cluster.isLeader)!.node!.broker as ClusterBroker;
   await clock.settle(groups.move(null, "billing", NOBODY, [late], ""));
-  assert.equal(await ask("CURSOR t billing"), "OK 50");
+  assert.equal(await kafka.committed("billing", "t"), 50);
   await compact();
-  assert.equal(await (await connect(cluster.bystander().host))("CURSOR t billing"), "OK 50");
+  assert.equal(await (await connectKafka(cluster.bystander().host)).committed("billing", "t"), 50);
   finish();
 });
 
 Deno.test("A coordinator that was cut off appends nothing behind the next one's move", async () => {
   const cluster = await withMessages("old coordinator");
-  const { ask, clock, connect, finish, machines, network } = cluster;
-  assert.equal(await ask("MOVE t billing 1"), "OK");
+  const { clock, connectKafka, finish, kafka, machines, network } = cluster;
+  await commit(kafka, "billing", 1);
   const old = machines.find(cluster.isLeader)!;
   const others = machines.filter((machine) => machine !== old).map(({ host }) => host);
-  const other = await connect(others[0]!);
+  const other = await connectKafka(others[0]!);
   network.partition([old.host], others);
   const { groups } = old.node!.broker as ClusterBroker;
   const partition = old.node!.inspect().metadata.partitions.get("t")!;
   const move = { partition, cursor: "billing", offset: 7, note: null };
   const late = groups.move(null, "billing", NOBODY, [move], "").catch(() => {});
   await clock.runFor(2000);
-  assert.equal(await other("MOVE t billing 50"), "OK");
+  await commit(other, "billing", 50);
   network.healAll();
   await clock.settle(late);
-  assert.equal(await other("CURSOR t billing"), "OK 50");
+  assert.equal(await other.committed("billing", "t"), 50);
   finish();
 });
 
 Deno.test("A node that hasn't read cursors for longer than tombstones stay reads them anew", async () => {
-  const { administer, ask, bystander, clock, compact, connect, finish, topic } = await withMessages(
-    "idle table",
-  );
+  const { administer, ask, bystander, clock, compact, connectKafka, finish, kafka, topic } =
+    await withMessages(
+      "idle table",
+    );
   assert.equal(await ask("REGISTER u"), "OK");
-  for (const move of ["t billing 5", "u audit 0"]) assert.equal(await ask(`MOVE ${move}`), "OK");
+  await commit(kafka, "billing", 5);
+  assert.equal(await kafka.commit("audit", { partition: "u", offset: 0 }), "NONE");
   const idle = bystander();
-  const asked = await connect(idle.host);
-  assert.equal(await asked("CURSOR t"), '{"cursors":{"billing":5}}');
-  assert.equal(await ask("MOVE t billing forget"), "OK");
+  const asked = await connectKafka(idle.host);
+  assert.equal(await asked.committed("billing", "t"), 5);
+  await commit(kafka, "billing", NONE);
   await administer((broker) => broker.deleteTopic("u"));
   await clock.runFor(2000);
   await compact();
   assert.ok(topic().compaction.tombstones.length > 0);
   await clock.runUntil(() => topic().compaction.tombstones.length === 0, { maxMs: STEP_MS_MAX });
-  assert.equal(await asked("CURSOR t"), '{"cursors":{"busy":1}}');
+  assert.deepEqual(await committed(asked, "billing", "busy"), [NONE, 1]);
   assert.deepEqual([...(idle.node!.broker as ClusterBroker).cursors.table.names.keys()], ["busy"]);
   finish();
 });
 
 Deno.test("A node that reads cursors while they are compacted reads the later moves, too", async () => {
-  const { ask, bystander, clock, finish, seal, topic } = await withMessages("slow reader");
+  const { bystander, clock, finish, kafka, seal, topic } = await withMessages("slow reader");
   await seal(40);
-  assert.equal(await ask("MOVE t billing 1"), "OK");
+  await commit(kafka, "billing", 1);
   // The node knows where the topic of cursors ends, and then it waits for long.
   const { node, nodeId } = bystander();
   const { cursors } = node!.broker as ClusterBroker;
@@ -149,7 +173,7 @@ Deno.test("A node that reads cursors while they are compacted reads the later mo
   const positions = cursors.positionsOf("billing", ["t"]);
   await clock.runUntil(() => cursors.table.end > 0, { maxMs: STEP_MS_MAX });
   await seal();
-  assert.equal(await ask("MOVE t billing 2"), "OK");
+  await commit(kafka, "billing", 2);
   await seal();
   await clock.runUntil(() => topic().compaction.readBefore > 50, { maxMs: STEP_MS_MAX });
   resolve();
@@ -166,7 +190,7 @@ Deno.test("Cursors are compacted on disks that have too little room to compact o
   finish();
 });
 
-Deno.test("Named cursors are the same on each node after a reported loss", async () => {
+Deno.test("Committed offsets are the same on each node after a reported loss", async () => {
   const lost: number[] = [];
   for (let run = 0; run < 4; run++) lost.push(await loseMoves(`cursors after loss ${run}`));
   // A power loss takes nothing if the disks have just written everything back.
@@ -175,20 +199,21 @@ Deno.test("Named cursors are the same on each node after a reported loss", async
 
 /** All replicas of the topic of cursors lose power. Returns how many moves were lost. */
 async function loseMoves(name: string): Promise<number> {
-  const { ask, clock, connect, finish, machines } = await startedCluster(name, {
+  const { ask, clock, connectKafka, finish, machines } = await startedCluster(name, {
     nodes: 5,
     shape: { durability: "none", maxSegmentEntries: 1000, monitorCheckMs: 10_000 },
   });
   assert.equal(await ask("REGISTER t"), "OK");
   for (let i = 0; i < 100; i++) assert.equal(await ask(`PUT t ${i}`), "OK");
   const moves = 20;
-  for (let i = 0; i < moves; i++) assert.equal(await ask(`MOVE t billing ${i}`), "OK");
+  const kafka = await connectKafka();
+  for (let i = 0; i < moves; i++) await commit(kafka, "billing", i);
   const topicOn = (id: number) =>
     machines[id - 1]!.node!.inspect().metadata.partitions.get(CURSORS_TOPIC)!;
   const { replicas } = topicOn(1).segments.at(-1)!;
   const [other] = machines.filter(({ nodeId }) => !replicas.includes(nodeId));
-  const bystander = await connect(other!.host);
-  assert.equal(await bystander("CURSOR t billing"), `OK ${moves - 1}`);
+  const bystander = await connectKafka(other!.host);
+  assert.equal(await bystander.committed("billing", "t"), moves - 1);
 
   // All of the segment's replicas lose power, and everything that they have not synced.
   const rack = machines.filter(({ nodeId }) => replicas.includes(nodeId));
@@ -197,11 +222,11 @@ async function loseMoves(name: string): Promise<number> {
   const isTold = () => topicOn(other!.nodeId).segments.some((segment) => segment.mayHaveLost);
   await clock.runUntil(isTold, { maxMs: STEP_MS_MAX });
   const { baseOffset } = topicOn(other!.nodeId).segments.at(-1)!;
-  const survivor = await connect(rack[0]!.host);
-  assert.equal(await survivor("MOVE t audit 77"), "OK");
-  for (let i = 50; i < 60; i++) assert.equal(await survivor(`MOVE t billing ${i}`), "OK");
+  const survivor = await connectKafka(rack[0]!.host);
+  await commit(survivor, "audit", 77);
+  for (let i = 50; i < 60; i++) await commit(survivor, "billing", i);
   for (const { host } of machines) {
-    assert.equal(await (await connect(host))("CURSOR t"), '{"cursors":{"audit":77,"billing":59}}');
+    assert.deepEqual(await committed(await connectKafka(host), "audit", "billing"), [77, 59]);
   }
   finish();
   return moves - baseOffset;
@@ -209,22 +234,22 @@ async function loseMoves(name: string): Promise<number> {
 
 Deno.test("A node counts entries that were trimmed before a named cursor reached them, whichever node moved the cursor", async () => {
   const cluster = await startedCluster("trimmed before it was read");
-  const { ask, clock, connect, finish } = cluster;
-  const other = await connect("n2");
+  const { ask, clock, finish } = cluster;
+  const move = (host: string, offset: number) =>
+    cluster.administer((broker) => broker.moveCursor("t", { cursor: "billing", offset }), host);
   assert.equal(await ask("REGISTER t"), "OK");
   for (let i = 0; i < 3 * ENTRIES_PER_SEGMENT; i++) assert.equal(await ask(`PUT t ${i}`), "OK");
-  assert.equal(await ask("MOVE t billing 1"), "OK");
-  assert.equal(await other("MOVE t billing 3"), "OK");
+  await move("n1", 1);
+  await move("n2", 3);
   const first = 2 * ENTRIES_PER_SEGMENT;
   await cluster.administer((broker) => broker.deleteRecords("t", first));
-  assert.equal(await ask("OFFSETS t"), `OK ${first} ${3 * ENTRIES_PER_SEGMENT}`);
   const counted = async () => JSON.parse(await ask("METRICS")).cursors;
   // The cursor was at offset 3 when the entries were trimmed.
-  assert.equal(await other("MOVE t billing 5"), "OK");
-  assert.equal(await ask("MOVE t billing 6"), "OK");
+  await move("n2", 5);
+  await move("n1", 6);
   assert.deepEqual(await counted(), { trimmed_entries: 0, trimmed: [] });
   for (const offset of [first + 1, first + 2]) {
-    assert.equal(await ask(`MOVE t billing ${offset}`), "OK");
+    await move("n1", offset);
     const trimmed = [{ topic: "t", cursor: "billing", entries: first - 6 }];
     assert.deepEqual(await counted(), { trimmed_entries: first - 6, trimmed });
   }
@@ -237,17 +262,13 @@ const ENTRIES = 150;
 const FAULTS = 6;
 
 /** Sends one request. `null`: the connection ended, and the request may or may not have been executed. */
-async function ask(
-  { clock, network }: DirectedCluster,
-  { host, text }: { host: string; text: string },
-): Promise<string | null> {
-  for (;;) {
-    const client = await SimClient.connect({ clock, network }, "client", host).catch(() => null);
-    if (client === null) return "ERR unavailable: not connected";
-    const answer = await client.ask((writer) => writer.addCommand(text)).catch(() => null);
-    client.close();
-    return answer;
-  }
+async function send<T>(
+  cluster: DirectedCluster,
+  host: string,
+  request: (client: SimKafkaClient) => Promise<T>,
+): Promise<T | "not connected" | null> {
+  using client = await SimKafkaClient.connect(cluster, "client", host).catch(() => null);
+  return client === null ? "not connected" : await request(client).catch(() => null);
 }
 
 /** Kills one node after the other, or cuts its power, and starts it again. Ends when `isOver`. */
@@ -280,10 +301,10 @@ async function run(seed: number): Promise<void> {
   const first = await cluster.connect("n1");
   assert.equal(await first("REGISTER t"), "OK");
   for (let i = 0; i < ENTRIES; i++) assert.equal(await first(`PUT t ${i}`), "OK");
-  assert.equal(await first("MOVE t idle 42"), "OK");
+  await commit(await cluster.connectKafka(), "idle", 42);
 
   /** The last acknowledged move, and all moves whose outcome is unknown. */
-  let acknowledged = 0;
+  let acknowledged = NONE;
   const unknown: number[] = [];
   const mustBeKnownPlace = (place: number, host: string) =>
     assert.ok(
@@ -293,14 +314,15 @@ async function run(seed: number): Promise<void> {
   const move = async () => {
     for (let offset = 1; offset <= ENTRIES; offset++) {
       const { host } = random.pick(machines);
-      const answer = await ask(cluster, { host, text: `MOVE t busy ${offset}` });
-      if (answer === "OK") acknowledged = offset;
-      else if (answer === null || answer.startsWith("ERR outcome unknown")) unknown.push(offset);
-      else assert.match(answer, /^ERR unavailable/);
+      const next = { partition: "t", offset };
+      const answer = await send(cluster, host, (client) => client.commit("busy", next));
+      if (answer === "NONE") acknowledged = offset;
+      // A coordinator also answers NOT_COORDINATOR for what it was writing.
+      else if (answer === null || answer === "NOT_COORDINATOR") unknown.push(offset);
+      else assert.equal(answer, "not connected");
       const other = random.pick(machines).host;
-      const [, place] =
-        /^OK (\d+)$/.exec(await ask(cluster, { host: other, text: "CURSOR t busy" }) ?? "") ?? [];
-      if (place !== undefined) mustBeKnownPlace(Number(place), other);
+      const place = await send(cluster, other, (client) => client.committed("busy", "t"));
+      if (typeof place === "number") mustBeKnownPlace(place, other);
       await sleep(clock, random.between(0, 40));
     }
   };
@@ -309,22 +331,24 @@ async function run(seed: number): Promise<void> {
   const moved = move().then(() => isOver = true);
   await clock.settle(Promise.all([moved, faults]), { maxMs: 10 * STEP_MS_MAX });
 
-  for (const { host } of machines) {
-    let answer: string | null = null;
-    const deadlineMs = clock.nowMs() + STEP_MS_MAX;
-    while (!answer?.startsWith("{")) {
+  const committedAt = async (host: string, group: string) => {
+    for (const deadlineMs = clock.nowMs() + STEP_MS_MAX;;) {
+      const answer = await clock.settle(
+        send(cluster, host, (client) => client.committed(group, "t")),
+      );
+      if (typeof answer === "number") return answer;
       assert.ok(clock.nowMs() < deadlineMs, `seed ${seed}: ${host} says ${answer}`);
-      answer = await clock.settle(ask(cluster, { host, text: "CURSOR t" }));
     }
-    const { cursors } = JSON.parse(answer);
-    assert.equal(cursors.idle, 42, `seed ${seed}`);
-    mustBeKnownPlace(cursors.busy, host);
+  };
+  for (const { host } of machines) {
+    assert.equal(await committedAt(host, "idle"), 42, `seed ${seed}`);
+    mustBeKnownPlace(await committedAt(host, "busy"), host);
   }
   assert.deepEqual(failures, [], `seed ${seed}`);
   for (const machine of machines) machine.kill();
 }
 
-Deno.test("Named cursors lose no acknowledged move, whichever node is killed while they are compacted", async () => {
+Deno.test("No acknowledged commit is lost, whichever node is killed while offsets are compacted", async () => {
   for (let seed = 1; seed <= SEEDS; seed++) await run(seed);
 });
 
@@ -332,7 +356,7 @@ Deno.test("Compressed commits of a group with a long name survive compaction and
   const { administer, ask, clock, finish, machines } = await startedCluster("long name");
   assert.equal(await ask("REGISTER t partitions=8"), "OK");
   const group = "g".repeat(1000), partitions = ["t", ...[1, 2, 3, 4, 5, 6, 7].map((i) => `t/${i}`)];
-  const commit = async (names: string[], offset: number) => {
+  const commitAll = async (names: string[], offset: number) => {
     const offsets = names.map((partition) => ({
       partition,
       offset,
@@ -344,8 +368,8 @@ Deno.test("Compressed commits of a group with a long name survive compaction and
   };
   await administer(({ groups }) => groups.coordinator());
   // Compaction keeps half of the first batch.
-  await commit(partitions, 1);
-  for (let i = 0; i < 30; i++) await commit(partitions.slice(4), 2);
+  await commitAll(partitions, 1);
+  for (let i = 0; i < 30; i++) await commitAll(partitions.slice(4), 2);
   const topic = () => machines[1]!.node!.inspect().metadata.partitions.get(CURSORS_TOPIC)!;
   await clock.runUntil(() => topic().segments[0]!.generation > 0, { maxMs: STEP_MS_MAX });
   const leader = machines.find(({ nodeId }) => nodeId === topic().segments.at(-1)!.leader)!;

@@ -1,15 +1,16 @@
 /**
- * Clients that read by offset. They follow a topic, wait at its end, sometimes go back, and start again at a valid
- * offset if theirs was trimmed.
+ * Kafka consumers without a group. They follow a topic, wait at its end, sometimes seek back, and reset their offset if
+ * it is out of range. They fetch from any node. On every other connection they send the leader epoch.
  *
  * @module
  */
 
-import { type FetchedEntries, readFetched, readOffsets } from "../../client/offset_requests.ts";
-import { ANY_TOPIC } from "../../client/wire/mod.ts";
+import { batchesIn } from "../../server/messages/mod.ts";
+import type { ErrorName } from "../../server/sessions/kafka/codec/mod.ts";
 import { sleep } from "../../world/mod.ts";
 import type { SeededRandom, SimClock } from "./world/mod.ts";
-import type { SimClient } from "./client.ts";
+import type { Fetched, FetchOptions } from "./fetched.ts";
+import type { PartitionEpoch, SimKafkaClient } from "./kafka_client.ts";
 import type { KnownTopicEnds } from "./known_topic_ends.ts";
 import type { Shape } from "./shape.ts";
 import type { Seen } from "./topic_history.ts";
@@ -19,7 +20,12 @@ import type { Transcript } from "./transcript.ts";
 const REQUESTS_MAX = 40;
 /** The longest pause after an error, in milliseconds. */
 const ERROR_PAUSE_MS = 150;
-const OK_BYTES = 3;
+/** A consumer that sends its leader epoch gets these when its metadata is stale. */
+const STALE_METADATA: ReadonlySet<string> = new Set<ErrorName>([
+  "NOT_LEADER_OR_FOLLOWER",
+  "FENCED_LEADER_EPOCH",
+  "UNKNOWN_LEADER_EPOCH",
+]);
 
 /** What a reader uses. */
 export interface OffsetReaderParts {
@@ -28,6 +34,8 @@ export interface OffsetReaderParts {
   transcript: Transcript;
   knownEnds: KnownTopicEnds;
   bornAt: (host: string, topic: string) => number;
+  /** Whether the node on that host has started, and doesn't stop. */
+  isUp: (host: string) => boolean;
   isReading: () => boolean;
   onFailure: (message: string) => void;
 }
@@ -38,15 +46,22 @@ export interface ReaderNotes {
   checkError: (request: string, answer: string) => void;
 }
 
-/** The result of one `FETCH`. `null`: an error. */
-export type FetchOutcome = FetchedEntries | "empty" | "out of range" | null;
+/** One Fetch request. */
+export interface FetchRequest {
+  readonly topic: string;
+  readonly reader: string;
+  readonly offset: number;
+  readonly options: FetchOptions;
+  /** The topic id that `options.leaderEpoch` belongs to. */
+  readonly topicId?: string | undefined;
+}
 
 /** A reader, which remembers its offsets across connections. */
 export class OffsetReader {
   readonly #parts: OffsetReaderParts;
   readonly #notes: ReaderNotes;
-  /** The next offset by topic name, with the topic's id if it is known. */
-  readonly #places = new Map<string, { next: number; topicId?: string }>();
+  /** The next offset by topic name. */
+  readonly #positions = new Map<string, number>();
   #connections = 0;
 
   constructor(parts: OffsetReaderParts, notes: ReaderNotes) {
@@ -55,139 +70,118 @@ export class OffsetReader {
   }
 
   /** Reads from one topic until the connection ends or a random number of requests was sent. */
-  async read(name: string, client: SimClient, random: SeededRandom): Promise<void> {
+  async read(reader: string, client: SimKafkaClient, random: SeededRandom): Promise<void> {
     const { clock, isReading, shape } = this.#parts;
     const topic = random.pick(shape.topics);
-    const namesTopic = this.#connections++ % 2 === 0;
+    const sendsEpoch = this.#connections++ % 2 === 0;
+    let epoch: PartitionEpoch | null = null;
     for (let left = random.below(REQUESTS_MAX); left >= 0 && isReading(); left--) {
-      if (client.isClosed) return;
-      const { next: place, topicId = ANY_TOPIC } = this.#places.get(topic) ?? { next: 0 };
+      if (sendsEpoch) epoch ??= await client.epochOf(topic);
+      const position = this.#positions.get(topic) ?? 0;
       const isBack = random.chance(0.15);
-      const offset = isBack ? random.below(place + 1) : place;
-      const waitMs = random.pick([undefined, undefined, 50, 400, 3000]);
-      const limits = {
-        ...(random.chance(0.5) && { maxEntries: 1 + random.below(20) }),
-        ...(random.chance(0.3) && { maxBytes: 1 + random.below(200) }),
-        ...(waitMs !== undefined && { waitMs }),
-        ...(namesTopic && { topicId }),
+      const offset = isBack ? random.below(position + 1) : position;
+      const options = {
+        waitMs: random.pick([0, 0, 50, 400, 3000]),
+        maxBytes: random.pick([1, 1 + random.below(1000), 1e6, 1e6]),
+        isReadCommitted: random.chance(0.5),
+        leaderEpoch: epoch?.leaderEpoch ?? -1,
       };
-      const outcome = await this.fetch(client, { topic, reader: name, offset, limits });
-      if (outcome === "out of range") await this.#restart(client, { topic, random });
-      else if (outcome === null) await sleep(clock, random.between(0, ERROR_PAUSE_MS));
-      else {
-        if (outcome !== "empty" && !isBack) {
-          const { nextOffset: next, topicId } = outcome;
-          this.#places.set(topic, namesTopic ? { next, topicId } : { next });
-        }
-        await sleep(clock, random.between(0, shape.thinkMsMax));
-      }
+      const request: FetchRequest = { topic, reader, offset, options, topicId: epoch?.topicId };
+      const fetched = await this.fetch(client, request);
+      if (fetched === null) return await sleep(clock, random.between(0, ERROR_PAUSE_MS));
+      const { errorCode, nextOffset, status } = fetched;
+      if (status === "OFFSET_OUT_OF_RANGE") await this.#reset(client, { topic, random });
+      if (status === "records" && !isBack) this.#positions.set(topic, nextOffset);
+      const isStale = epoch !== null && STALE_METADATA.has(status);
+      if (errorCode !== 0) epoch = null;
+      const pauseMsMax = errorCode === 0 || isStale ? shape.thinkMsMax : ERROR_PAUSE_MS;
+      await sleep(clock, random.between(0, pauseMsMax));
     }
   }
 
-  /** Sends one `FETCH` and checks the response. */
-  async fetch(
-    client: SimClient,
-    request: {
-      topic: string;
-      reader: string;
-      offset: number;
-      limits: { maxEntries?: number; maxBytes?: number; waitMs?: number; topicId?: string };
-    },
-  ): Promise<FetchOutcome> {
-    const { bornAt, knownEnds, onFailure, transcript } = this.#parts;
-    const { topic, reader, offset, limits } = request;
+  /** Sends one Fetch request and checks the response. `null`: the connection has ended. */
+  async fetch(client: SimKafkaClient, request: FetchRequest): Promise<Fetched | null> {
+    const { bornAt, isUp, knownEnds, onFailure, transcript } = this.#parts;
+    const { offset, options, reader, topic, topicId = "" } = request;
     const minBorn = bornAt(client.host, topic);
     const knownEnd = knownEnds.endOf(topic);
-    const answer = await client.askForBytes((out) => out.addFetch(topic, offset, limits))
-      .catch(() => null);
-    const what = `FETCH ${topic} ${offset} ${JSON.stringify(limits)} at ${client.host}`;
-    const text = answer === null ? "(closed)" : new TextDecoder().decode(answer).slice(0, 60);
-    transcript.add(reader, `${what} → ${text}`);
-    if (answer === null) return null;
+    const wasUp = isUp(client.host);
+    const fetched = await client.fetch(topic, offset, options).catch(() => null);
+    const what = `Fetch ${topic} ${offset} ${JSON.stringify(options)} at ${client.host}`;
+    transcript.add(reader, `${what} → ${fetched?.status ?? "(closed)"} ${fetched?.nextOffset}`);
+    if (fetched === null) return null;
+    const { errorCode, status, values } = fetched;
     // What was known of a topic doesn't count after it is deleted.
     const isKnown = knownEnd > 0 && !knownEnds.isUnclear(topic);
-    if (text === "EMPTY") {
+    if (status === "records") {
+      this.#checkRecords(what, request, fetched);
+      this.#notes.seen.push({ topic, topicId, reader, minBorn, offset, values });
+      knownEnds.note(topic, fetched.nextOffset);
+    } else if (status === "end") {
       if (isKnown && offset < knownEnd) {
-        onFailure(`${what} is EMPTY, but the topic ends at ${knownEnd}`);
+        onFailure(`${what} is at the end, but the topic ends at ${knownEnd}`);
       }
-      return "empty";
-    }
-    // The connection has read an earlier topic of that name, whose offsets mean nothing here.
-    if (text.startsWith("ERR offset out of range: topic re-created")) return "out of range";
-    if (text.startsWith("ERR offset out of range")) {
-      const isThere = offset >= knownEnds.firstOf(topic) && offset <= knownEnd;
-      if (isKnown && isThere) {
+    } else if (status === "OFFSET_OUT_OF_RANGE") {
+      if (isKnown && offset >= knownEnds.firstOf(topic) && offset <= knownEnd) {
         onFailure(`${what} is out of range, but the topic ends at ${knownEnd}`);
       }
-      return "out of range";
+    } else if (errorCode !== 0 && wasUp && isUp(client.host)) {
+      const isStale = topicId !== "" && STALE_METADATA.has(status);
+      if (!isStale) this.#notes.checkError(what, `ERR ${status}`);
     }
-    this.#notes.checkError(what, text);
-    if (text.startsWith("ERR ")) return null;
-    const { topicId: asked } = limits;
-    const fetched = readFetched(answer.subarray(OK_BYTES), { hasId: asked !== undefined });
-    if (asked !== undefined && asked !== ANY_TOPIC && fetched?.topicId !== asked) {
-      onFailure(`${what} is answered by the topic ${fetched?.topicId}`);
+    return fetched;
+  }
+
+  #checkRecords(what: string, { offset, options, topic }: FetchRequest, fetched: Fetched): void {
+    const { knownEnds, onFailure } = this.#parts;
+    const { highWatermark, messages, nextOffset, records } = fetched;
+    const isDense = messages.every(([at], index) => at === offset + index);
+    if (messages.length === 0 || !isDense || nextOffset !== offset + messages.length) {
+      onFailure(`${what} returned the offsets [${messages.map(([at]) => at)}]`);
     }
-    if (asked !== undefined && fetched?.entries.length === 0) {
-      if (isKnown && offset < knownEnd) {
-        onFailure(`${what} is empty, but the topic ends at ${knownEnd}`);
-      }
-      return "empty";
+    // Only the first batch may exceed the limit.
+    if (records!.length > (options.maxBytes ?? Infinity) && [...batchesIn(records!)].length > 1) {
+      onFailure(`${what} returned ${records!.length} bytes`);
     }
-    if (fetched === null || fetched.firstOffset !== offset || fetched.entries.length === 0) {
-      onFailure(`${what} is answered ${text}`);
-      return null;
-    }
-    if (fetched.entries.length > (limits.maxEntries ?? Infinity)) {
-      onFailure(`${what} returned ${fetched.entries.length} entries`);
+    if (nextOffset > highWatermark) {
+      onFailure(`${what} returned entries beyond its high watermark ${highWatermark}`);
     }
     const committedEnd = knownEnds.committedEndOf(topic);
-    if (!knownEnds.isUnclear(topic) && fetched.nextOffset > committedEnd) {
+    if (!knownEnds.isUnclear(topic) && nextOffset > committedEnd) {
       onFailure(
         `${what} returned entries that are not committed: only those before ${committedEnd} are`,
       );
     }
-    const values = fetched.entries.map((entry) => new TextDecoder().decode(entry));
-    const { topicId } = fetched;
-    this.#notes.seen.push({ topic, topicId, reader, minBorn, offset, values });
-    knownEnds.note(topic, fetched.nextOffset);
-    return fetched;
   }
 
-  /** Sends `OFFSETS` and checks the response. `null`: an error. */
+  /** Asks for the earliest and the latest offset, and checks the responses. `null`: an error. */
   async offsets(
-    client: SimClient,
+    client: SimKafkaClient,
     topic: string,
   ): Promise<{ first: number; next: number } | null> {
     const { knownEnds, onFailure, transcript } = this.#parts;
     const knownEnd = knownEnds.endOf(topic);
-    const answer = await client.askForBytes((out) => out.addTextFrame(`OFFSETS ${topic}`))
-      .catch(() => null);
-    const text = answer === null ? "(closed)" : new TextDecoder().decode(answer);
-    transcript.add("offsets", `OFFSETS ${topic} at ${client.host} → ${text}`);
-    if (!text.startsWith("OK ")) return null;
-    const offsets = readOffsets(answer!.subarray(OK_BYTES))!;
-    if (knownEnds.isUnclear(topic)) return offsets;
-    const isRight = offsets.first <= offsets.next && offsets.next >= knownEnd &&
-      offsets.first <= knownEnds.firstOf(topic);
-    if (!isRight) {
-      onFailure(
-        `OFFSETS ${topic} is ${text}, but the topic goes from ${
-          knownEnds.firstOf(topic)
-        } to ${knownEnd}`,
-      );
+    const offsets = await client.offsets(topic).catch(() => "(closed)");
+    const what = `ListOffsets ${topic} at ${client.host} → ${JSON.stringify(offsets)}`;
+    transcript.add("offsets", what);
+    if (typeof offsets === "string") return null;
+    const [first, next] = offsets, knownFirst = knownEnds.firstOf(topic);
+    const isRight = first <= next && next >= knownEnd && first <= knownFirst;
+    if (!isRight && !knownEnds.isUnclear(topic)) {
+      onFailure(`${what}, but the topic goes from ${knownFirst} to ${knownEnd}`);
     }
-    return offsets;
+    return { first, next };
   }
 
-  async #restart(
-    client: SimClient,
+  async #reset(
+    client: SimKafkaClient,
     { topic, random }: { topic: string; random: SeededRandom },
   ): Promise<void> {
     const offsets = await this.offsets(client, topic);
     if (offsets === null) return;
     const { first, next } = offsets;
-    const place = random.chance(0.5) ? first : first + random.below(next - first + 1);
-    this.#places.set(topic, { next: place });
+    // The two offsets may be from different lives of the topic.
+    const skipped = random.chance(0.5) ? 0 : random.below(Math.max(0, next - first) + 1);
+    this.#positions.set(topic, first + skipped);
   }
 }

@@ -423,9 +423,9 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
   appendOffsetWrong: {
     rule: "the answer to a batch is the offset of its first entry, through other nodes too",
     edits: [{
-      file: "server/partitions/value_groups.ts",
-      from: "let next = firstOffset + this.#first.count;",
-      to: "let next = firstOffset;",
+      file: CONNECTION_APPENDS,
+      from: 'if (typeof answer === "number") waiter.resolve(answer);',
+      to: 'if (typeof answer === "number") waiter.resolve(answers[0] as number);',
     }],
     scenario: "batches",
     seedsMax: 20,
@@ -716,11 +716,11 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     seedsMax: 20,
   },
   gapReadAgain: {
-    rule: "a read that finds no message says where to go on",
+    rule: "a fetch that finds only a gap reads on behind it",
     edits: [{
-      file: "server/messages/packed_messages.ts",
-      from: "if (count === 0) firstOffset = reader.endOffset;",
-      to: "",
+      file: "server/sessions/kafka/apis/fetch.ts",
+      from: ": records.length === 0 && offset < next && next < visibleEnd;",
+      to: ": false;",
     }],
     scenario: "gaps",
     seedsMax: 20,

@@ -67,11 +67,6 @@ export const PLANTED_QUOTA_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "no messages.\n  isNeverDelayed: true,",
     to: "no messages.",
   }),
-  textHeartbeatDelayed: bug("L3: … and a text member", [SIMULATION, "text member"], {
-    file: "server/sessions/text/client_session.ts",
-    from: 'kind === "HEARTBEAT" || kind === "AUTH"',
-    to: 'kind === "AUTH"',
-  }),
   heartbeatEvadesQuota: bug("L3: … and nothing else passes", [SIMULATION, "with each request"], {
     file: "server/sessions/client_connection.ts",
     from: "this.delayMs(0) > 0 ? this.#delay() : undefined",

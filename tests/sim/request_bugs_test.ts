@@ -60,9 +60,9 @@ Deno.test("A bug in the reaction to a hang-up is logged, and ends nothing else",
 
 Deno.test("A bug in a text request is logged, and ends its connection", async () => {
   const cluster = await setUp("text");
-  cluster.broker.offsets = bug;
+  cluster.broker.state = bug;
   const ask = await cluster.connect(cluster.leader.host);
-  await assert.rejects(ask("OFFSETS t"), { name: "ConnectionEndedError" });
+  await assert.rejects(ask("STATE t"), { name: "ConnectionEndedError" });
   await cluster.finishWithBug();
 });
 
@@ -85,7 +85,8 @@ Deno.test("A bug in a forwarded request is logged at the leader, and fails only 
   const { writer } = cluster.leader.node!.inspect().segments.led("t")!;
   writer.confirmEnd = bug;
   const ask = await cluster.connect(cluster.other.host);
-  assert.match(await ask("OFFSETS t"), /^ERR .*planted/);
+  const kafka = await cluster.connectKafka(cluster.other.host);
+  assert.equal(await kafka.offsets("t"), "UNKNOWN_SERVER_ERROR");
   assert.equal(await ask("PUT t second"), "OK");
   await cluster.finishWithBug();
 });
@@ -96,7 +97,7 @@ Deno.test("A broken invariant fails a simulation, also if the request catches it
     assert.throws(() => assertInvariant(false, "planted"));
     return Promise.resolve({ first: 0, next: 1, stable: 1, topicId: "" });
   };
-  await (await cluster.connect(cluster.leader.host))("OFFSETS t");
+  await (await cluster.connectKafka(cluster.leader.host)).offsets("t");
   assert.match(cluster.failures.pop()!, /Invariant broken: planted/);
   cluster.finish();
 });

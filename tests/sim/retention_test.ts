@@ -50,23 +50,24 @@ Deno.test("Uncommitted entries cause no trim", async () => {
 });
 
 Deno.test("An idle topic keeps its messages about as long as retention_ms says, and creates no needless segments", async () => {
-  const { ask, clock, finish, machines, shape } = await startedCluster("quiet", {
+  const { ask, clock, connectKafka, finish, machines, shape } = await startedCluster("quiet", {
     shape: { monitorCheckMs: 300 },
   });
+  const kafka = await connectKafka();
   const keepMs = 5000;
   assert.equal(await ask(`REGISTER t retention_ms=${keepMs}`), "OK");
   assert.equal(await ask("PUT t entry"), "OK");
   await clock.runFor(keepMs - 100);
-  assert.equal(await ask("OFFSETS t"), "OK 0 1");
+  assert.deepEqual(await kafka.offsets("t"), [0, 1]);
   await clock.runFor(keepMs + 3 * shape.monitorCheckMs);
-  assert.equal(await ask("OFFSETS t"), "OK 1 1");
+  assert.deepEqual(await kafka.offsets("t"), [1, 1]);
   await clock.runFor(10 * keepMs);
   assert.equal(machines[0]!.node!.inspect().metadata.partitions.get("t")!.segments[0]!.number, 2);
   finish();
 });
 
 Deno.test("A slow topic with retention_ms and retention_entries creates no tiny segments", async () => {
-  const { ask, clock, machines } = await startedCluster("two promises", {
+  const { ask, clock, connectKafka, machines } = await startedCluster("two promises", {
     shape: { monitorCheckMs: 300, maxSegmentEntries: 1_000_000 },
   });
   assert.equal(await ask("REGISTER t retention_ms=5000 retention_entries=10"), "OK");
@@ -78,8 +79,8 @@ Deno.test("A slow topic with retention_ms and retention_entries creates no tiny 
   assert.ok(segments[0]!.number > 1, "something was trimmed");
   assert.ok(segments.length <= 3, `${segments.length} segments`);
   for (const { count } of segments) assert.ok(count === null || count <= 11, `${count} messages`);
-  const [first, next] = (await ask("OFFSETS t")).split(" ").slice(1).map(Number);
-  assert.ok(next! - first! >= 10, "it keeps as many as promised");
+  const [first, next] = await (await connectKafka()).offsets("t");
+  assert.ok(Number(next) - Number(first) >= 10, "it keeps as many as promised");
   for (const machine of machines) machine.kill();
 });
 
@@ -97,8 +98,8 @@ Deno.test("Restarts do not prolong retention_ms on a single node", async () => {
     await clock.runUntil(() => machine!.state === "up", { maxMs: STEP_MS_MAX });
     ask = await cluster.connect("n1");
   }
-  const first = Number((await ask("OFFSETS t")).split(" ")[1]);
-  assert.ok(first >= 5, `all from ${first} on are kept`);
+  const [first] = await (await cluster.connectKafka()).offsets("t");
+  assert.ok(Number(first) >= 5, `all from ${first} on are kept`);
   assert.ok(machine!.node!.inspect().metadata.partitions.get("t")!.segments.length <= 3);
   machine!.kill();
 });

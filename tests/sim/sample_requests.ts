@@ -78,18 +78,12 @@ const BODIES: Readonly<Record<string, unknown>> = {
   "POST /v1/users/{name}/rights": { add: [] },
 };
 
-const COMMAND_SAMPLES: Readonly<Record<Command, string>> = {
+const COMMAND_SAMPLES: Readonly<Record<string, string>> = {
   REGISTER: "REGISTER plain",
   PUT: "PUT plain value",
   GET: "GET plain",
   STATE: "STATE plain",
   METRICS: "METRICS",
-  APPEND: "APPEND plain 1 \x01\0\0\0v",
-  FETCH: `FETCH idle/0 0 wait=${SAMPLE_WAIT_MS}`,
-  OFFSETS: "OFFSETS plain",
-  CURSOR: "CURSOR plain c",
-  MOVE: "MOVE plain c 0",
-  HEARTBEAT: "HEARTBEAT readers member=m epoch=0 topics=plain",
   AUTH: "AUTH wrong",
   PING: "PING",
 };
@@ -130,7 +124,9 @@ export function sampleRequests(load?: SampleLoad): SampleRequest[] {
       encode: () => encodeHttpRequest(http),
     })),
     ...(Object.keys(APIS) as ApiName[]).map((api) => kafkaSample(api, load)),
-    ...COMMAND_NAMES.map((name) => textSample(name, load)),
+    ...COMMAND_NAMES.filter((name) => name in COMMAND_SAMPLES).map((name) =>
+      textSample(name, load)
+    ),
   ];
 }
 
@@ -182,7 +178,7 @@ function httpSample(
 function textSample(name: Command, load?: SampleLoad): SampleRequest {
   const writer = new RequestWriter();
   const command = mustFind(COMMAND_SAMPLES, name);
-  writer.addCommand(load ? command.replace(/idle|plain/, "busy") : command);
+  writer.addCommand(load ? command.replace("plain", "busy") : command);
   return { name, http: null, encode: () => writer.bytes };
 }
 

@@ -109,7 +109,7 @@ export interface SimResult {
   puts?: number;
   acknowledged: number;
   taken?: number;
-  /** How many responses to `FETCH` had entries. */
+  /** How many Fetch responses had entries. */
   fetched?: number;
   batches?: number;
   /** How many commits of a consumer group, of transactions, or of jobs were acknowledged. */
@@ -244,6 +244,7 @@ class Simulation {
       ...of,
       random: random.fork("load"),
       bornAt: (host, topic) => this.#bornAt(host, topic),
+      isUp: (host) => this.#isUp(host),
       onError: (message) => shape.mustNotFail && this.fail(message),
     });
     this.#kafkaProducers = new KafkaProducers({
@@ -599,6 +600,7 @@ class Simulation {
       machines: this.#machines,
       workload: this.#workload,
       bornAt: (host, topic) => this.#bornAt(host, topic),
+      isUp: (host) => this.#isUp(host),
       onFailure: (message) => this.fail(message),
     });
   }
@@ -610,8 +612,8 @@ class Simulation {
     return metadata?.bornSegmentOf(topic) ?? 0;
   }
 
-  #connect(from: string, machine: Machine): Promise<SimClient> {
-    return SimClient.connect({ clock: this.#clock, network: this.#network }, from, machine.host);
+  #isUp(host: string): boolean {
+    return this.#machines.some((machine) => machine.host === host && machine.state === "up");
   }
 
   /**

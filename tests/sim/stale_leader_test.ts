@@ -4,8 +4,10 @@ import { startedCluster, STEP_MS_MAX } from "./directed_cluster.ts";
 
 const PAUSE_MS = 10;
 
-Deno.test("A partitioned leader never answers EMPTY after other nodes have taken over the topic", async () => {
-  const { ask, clock, connect, machines, network } = await startedCluster("cut-off leader");
+Deno.test("A partitioned leader never reports an end after other nodes have taken over the topic", async () => {
+  const { ask, clock, connect, connectKafka, machines, network } = await startedCluster(
+    "cut-off leader",
+  );
   assert.equal(await ask("REGISTER t"), "OK");
   assert.equal(await ask("PUT t first"), "OK");
   assert.equal(await ask("GET t"), "OK first");
@@ -13,7 +15,8 @@ Deno.test("A partitioned leader never answers EMPTY after other nodes have taken
   const leader = machines.find(({ nodeId }) => nodeId === leaderId)!;
   const others = machines.filter((machine) => machine !== leader).map(({ host }) => host);
   const old = await connect(leader.host);
-  assert.equal(await old("FETCH t 1"), "EMPTY");
+  const consumer = await connectKafka(leader.host);
+  assert.equal((await consumer.fetch("t", 1)).status, "end");
   network.partition([leader.host], others);
   let isTaken = false;
   const put = async () => {
@@ -21,15 +24,21 @@ Deno.test("A partitioned leader never answers EMPTY after other nodes have taken
     isTaken ||= await client.ask((out) => out.addCommand("PUT t second")) === "OK";
   };
   const deadlineMs = clock.nowMs() + STEP_MS_MAX;
-  for (let answer = ""; !answer.startsWith("ERR unavailable");) {
+  /** Each one resolves with whether the old leader has refused to name the end. */
+  const questions = {
+    Fetch: async () => (await consumer.fetch("t", 1)).status !== "end",
+    GET: async () => (await old("GET t")).startsWith("ERR unavailable"),
+    ListOffsets: async () => await consumer.offsets("t") === "NOT_LEADER_OR_FOLLOWER",
+  };
+  for (let isChecked = false; !isChecked;) {
+    isChecked = isTaken;
     // Sends a new request each time, since the earlier ones still wait for the old leader.
     if (!isTaken) put();
-    for (const question of ["FETCH t 1", "GET t", "OFFSETS t"]) {
+    for (const [name, isRefused] of Object.entries(questions)) {
       const wasTaken = isTaken;
-      answer = await old(question);
-      if (wasTaken) assert.match(answer, /^ERR unavailable/, question);
+      assert.ok(await isRefused() || !wasTaken, name);
     }
-    assert.ok(clock.nowMs() < deadlineMs, "the leader notices that it is partitioned");
+    assert.ok(clock.nowMs() < deadlineMs, "the other nodes take over");
     await clock.runFor(PAUSE_MS);
   }
 });
@@ -38,7 +47,7 @@ Deno.test("A partitioned leader never answers EMPTY after other nodes have taken
 const SLOW_MS = 1500;
 
 Deno.test("A consumer that has read an entry before the leader's own disk has it gets no offset error", async () => {
-  const { ask, clock, connect, machines, network } = await startedCluster("slow leader");
+  const { ask, clock, connectKafka, machines, network } = await startedCluster("slow leader");
   assert.equal(await ask("REGISTER t"), "OK");
   assert.equal(await ask("PUT t first"), "OK");
   const leaderId: number = JSON.parse(await ask("STATE t")).leader_node;
@@ -49,14 +58,16 @@ Deno.test("A consumer that has read an entry before the leader's own disk has it
     SimClient.connect({ clock, network }, "client", leader.host),
   );
   const put = producer.ask((out) => out.addCommand("PUT t second"));
-  const reader = await connect(other.host);
+  const reader = await connectKafka(other.host);
+  const fetch = async (offset: number, waitMs = 0) =>
+    (await reader.fetch("t", offset, { waitMs })).status;
   const deadlineMs = clock.nowMs() + STEP_MS_MAX;
-  while (await reader("FETCH t 1") === "EMPTY") {
+  while (await fetch(1) !== "records") {
     assert.ok(clock.nowMs() < deadlineMs, "the other nodes have it");
     await clock.runFor(10);
   }
-  assert.equal(await reader("FETCH t 2"), "EMPTY");
-  assert.equal(await reader("FETCH t 2 wait=100"), "EMPTY");
+  assert.equal(await fetch(2), "end");
+  assert.equal(await fetch(2, 100), "end");
   assert.equal(await clock.settle(put), "OK");
-  assert.match(await reader("FETCH t 3"), /^ERR offset out of range/);
+  assert.equal(await fetch(3), "OFFSET_OUT_OF_RANGE");
 });

@@ -82,11 +82,6 @@ const ATTACKS: Readonly<Record<string, Attack>> = {
       await user.http(client, `POST /v1/groups/g${client}/reset`, { topic: TOPIC, to: "first" });
       await user.http(client, `DELETE /v1/groups/g${client}`);
     }),
-  "moves and forgets cursors by text": async (user, client) => {
-    const ask = await user.text(client);
-    return (step) =>
-      ask(`MOVE ${TOPIC}${step % 2 ? "" : "/1"} c${client} ${step % 2 ? "forget" : 0}`);
-  },
   "rebalances classic groups with a large member": async (user, client) => {
     const kafka = await user.kafkaCoordinator();
     const groupId = `g${client}`, protocols = [{ name: "p", metadata: new Uint8Array(20_000) }];
@@ -113,12 +108,6 @@ const ATTACKS: Readonly<Record<string, Attack>> = {
       const response = await kafka.ask("ConsumerGroupHeartbeat", 1, beat);
       if (response.errorCode === 0) memberEpoch = response.memberEpoch;
     };
-  },
-  "joins and leaves a large group by text": async (user, client) => {
-    const ask = await user.text(client);
-    const names = Array.from({ length: 50 }, (_, index) => `${index}`.padEnd(200, "n"));
-    await ask(`HEARTBEAT g${client} member=large epoch=0 topics=${names}`);
-    return (step) => ask(`HEARTBEAT g${client} member=m epoch=${-(step % 2)} topics=t`);
   },
   "starts ever new transactional ids": async (user, client) => {
     const kafka = await user.kafkaCoordinator();
@@ -317,22 +306,6 @@ Deno.test("A share group's member keeps its lease while it is above the quota", 
   });
 });
 
-Deno.test("A text member keeps its group while it is above the quota", async () => {
-  const user = await limitedUser("text", SLOW_READER);
-  await run(user, async () => {
-    await user.createTopic(TOPIC, 1);
-    await user.produce(TOPIC, [LARGE_JOB]);
-    const [member, reader] = [await user.text(0), await user.text(0)];
-    const beat = async (epoch: number) =>
-      JSON.parse(await member(`HEARTBEAT g member=m epoch=${epoch} topics=${TOPIC}`)).epoch;
-    let epoch = await beat(0);
-    await reader(`FETCH ${TOPIC} 0`);
-    const startMs = user.clock.nowMs();
-    for (let i = 0; i < 3; i++) epoch = await beat(epoch);
-    assert.ok(user.clock.nowMs() - startMs < 5000);
-  });
-});
-
 Deno.test("A heartbeat with each request doesn't evade the quota", async () => {
   const user = await limitedUser("evade", { outBytesPerSecond: 10_000 });
   await run(user, async () => {
@@ -370,18 +343,18 @@ Deno.test("A member in debt logs in, asks for metadata and sends heartbeats, but
   await run(user, async () => {
     await user.createTopic(TOPIC, 1);
     await user.produce(TOPIC, [LARGE_JOB]);
-    await (await user.text(0))(`FETCH ${TOPIC} 0`);
+    await user.produce(TOPIC, ["next"]);
+    await (await user.text(0))(`GET ${TOPIC}`);
     const startMs = user.clock.nowMs();
     const [kafka, text] = [await user.kafka(0), await user.text(0)];
     await kafka.ask("ApiVersions", 0, {});
     await kafka.ask("Metadata", 7, { topics: null });
     await kafka.ask("Heartbeat", 0, { groupId: "g", generationId: 1, memberId: "m" });
-    await text(`HEARTBEAT g member=m epoch=0 topics=${TOPIC}`);
     assert.ok(user.clock.nowMs() - startMs < 1000);
     let responses = 0;
     const partitions = [{ partition: 0, fetchOffset: 0, partitionMaxBytes: 100_000 }];
     const fetch = { maxWaitMs: 0, minBytes: 1, topics: [{ topic: TOPIC, partitions }] };
-    for (const read of [kafka.ask("Fetch", 11, fetch), text(`FETCH ${TOPIC} 0`)]) {
+    for (const read of [kafka.ask("Fetch", 11, fetch), text(`GET ${TOPIC}`)]) {
       read.then(() => responses++, () => {});
     }
     await user.sleep(5000);

@@ -10,21 +10,21 @@ import type { Attempt } from "../checkers/history.ts";
 import { type GroundTruth, type Life, offsetOf, type Place, recordOf } from "./ground_truth.ts";
 import type { ReportedLosses } from "./reported_losses.ts";
 
-/** One `PUT` or `APPEND`. */
+/** One `PUT` or Produce request. */
 export interface Sent {
   readonly topic: string;
   /** One attempt for each entry, in order. */
   readonly attempts: readonly Attempt[];
   /** The topic's life that the node knew when it got the request, or an older one. */
   readonly minBorn: number;
-  /** The offset in the response to an `APPEND`. `null`: unknown. */
+  /** The offset in the response to a Produce request. `null`: unknown. */
   offset: number | null;
 }
 
-/** One response to a `FETCH` that had entries. */
+/** One Fetch response that had entries. */
 export interface Seen {
   readonly topic: string;
-  /** The topic's id in the response. Empty if it has none. */
+  /** The topic id that came with the request's leader epoch. Empty if the request had no epoch. */
   readonly topicId: string;
   readonly reader: string;
   readonly minBorn: number;

@@ -1,12 +1,10 @@
 import assert from "node:assert/strict";
-import { readFetched } from "../../client/offset_requests.ts";
 import type { ClusterBroker } from "../../server/broker/mod.ts";
 import { producedBatch } from "../helpers/messages/mod.ts";
-import { SimClient } from "./client.ts";
+import { readPage } from "./http_client.ts";
 import { SimKafkaClient } from "./kafka_client.ts";
 import { ENTRIES_PER_SEGMENT, startedCluster, STEP_MS_MAX } from "./directed_cluster.ts";
 
-const OK_BYTES = 3;
 const HOSTS = ["n1", "n2", "n3"];
 
 /** A cluster with the topic `t`, and producers that use the brokers' own calls. */
@@ -35,16 +33,22 @@ async function setUp(seed: string, settings = "") {
       clock.settle(broker().transactionCalls.end(producer, { isCommit, isAwaited: true }));
   };
   const fetch = async (host: string, offset: number, waitMs = 0) => {
-    const client = await SimClient.connect({ clock, network }, "reader", host);
-    const answer = await client.askForBytes((out) => out.addFetch("t", offset, { waitMs }));
-    const found = readFetched(answer.subarray(OK_BYTES), { hasId: false });
-    const values = found?.entries.map((value) => new TextDecoder().decode(value)) ?? [];
-    return { values, next: found?.nextOffset ?? offset };
+    using client = await SimKafkaClient.connect({ clock, network }, "reader", host);
+    return await client.fetch("t", offset, { waitMs, isReadCommitted: true });
   };
-  /** All that a text client gets through a node. */
+  /** All that a `read_committed` consumer gets through a node. An HTTP client must get the same. */
   const readAll = async (host: string, from = 0): Promise<string[]> => {
-    const { next, values } = await clock.settle(fetch(host, from));
-    return next === from ? [] : [...values, ...await readAll(host, next)];
+    const messages: (readonly [number, string])[] = [];
+    for (let offset = from;;) {
+      const fetched = await clock.settle(fetch(host, offset));
+      if (fetched.status === "end") break;
+      assert.equal(fetched.status, "records");
+      messages.push(...fetched.messages);
+      offset = fetched.nextOffset;
+    }
+    const request = { partition: "t", offset: from, count: 1000 };
+    assert.deepEqual(await clock.settle(readPage(cluster, request, host)), messages);
+    return messages.map(([, value]) => value);
   };
   const partition = () => node().inspect().metadata.partitions.get("t")!;
   return { ...cluster, begin, fetch, partition, readAll };
@@ -53,19 +57,16 @@ async function setUp(seed: string, settings = "") {
 const many = (word: string, count: number) =>
   Array.from({ length: count }, (_, at) => `${word}${at}`);
 
-Deno.test("Text clients get committed messages only, through each node and over rollovers", async () => {
-  const { ask, begin, finish, readAll } = await setUp("committed only");
+Deno.test("Readers get committed messages only, through each node and over rollovers", async () => {
+  const { ask, begin, connectKafka, finish, readAll } = await setUp("committed only");
   assert.equal(await ask("PUT t before"), "OK");
   const endLost = await begin("lost", ...many("lost", 2 * ENTRIES_PER_SEGMENT));
   const endKept = await begin("kept", "kept");
   assert.equal(await ask("PUT t behind"), "OK");
   await endKept(true);
   for (const host of HOSTS) assert.deepEqual(await readAll(host), ["before"]);
-  assert.deepEqual([await ask("GET t"), await ask("GET t"), await ask("OFFSETS t")], [
-    "OK before",
-    "EMPTY",
-    "OK 0 1",
-  ]);
+  assert.deepEqual([await ask("GET t"), await ask("GET t")], ["OK before", "EMPTY"]);
+  assert.deepEqual(await (await connectKafka()).offsets("t", { isReadCommitted: true }), [0, 1]);
   await endLost(false);
   for (const host of HOSTS) assert.deepEqual(await readAll(host), ["before", "kept", "behind"]);
   assert.deepEqual([await ask("GET t"), await ask("GET t"), await ask("GET t")], [
@@ -79,7 +80,7 @@ Deno.test("Text clients get committed messages only, through each node and over 
 Deno.test("A reader that waits behind an open transaction is woken by its end, at each node", async () => {
   const { begin, clock, fetch, finish } = await setUp("woken");
   const end = await begin("one", "x");
-  const answers: string[][] = [];
+  const answers: (readonly string[])[] = [];
   for (const host of HOSTS) fetch(host, 0, 10_000).then(({ values }) => answers.push(values));
   await clock.runFor(1000);
   assert.deepEqual(answers, []);
@@ -113,27 +114,20 @@ Deno.test("A transaction stays open when retention deletes its beginning, and it
 });
 
 Deno.test("Readers pass many aborted messages, and get none before its marker", async () => {
-  const { ask, begin, clock, fetch, finish, network, partition, readAll } = await setUp(
+  const { ask, begin, clock, fetch, finish, partition, readAll } = await setUp(
     "many aborted",
   );
   const count = 70 * ENTRIES_PER_SEGMENT;
   const endLost = await begin("lost", ...many("lost", count));
   const endKept = await begin("kept", "kept");
   await endLost(false);
-  // One answer doesn't pass all of them, and says how far it came.
-  const { next, values } = await clock.settle(fetch("n1", 0));
-  assert.ok(values.length === 0 && next > 0 && next < count, `it goes on at ${next}`);
+  // One response doesn't pass all of them, and moves the consumer forward.
+  const { nextOffset, values } = await clock.settle(fetch("n1", 0));
+  assert.ok(values.length === 0 && nextOffset > 0 && nextOffset < count, `it is at ${nextOffset}`);
+  // Then the consumer stays where it is, and takes that for the end.
   const host = `n${partition().segments.at(-1)!.leader}`;
-  const client = await clock.settle(SimKafkaClient.connect({ clock, network }, "kafka", host));
-  const { responses } = await clock.settle(client.ask("Fetch", 12, {
-    ...{ maxWaitMs: 0, minBytes: 1, isolationLevel: 1 },
-    topics: [{
-      topic: "t",
-      partitions: [{ partition: 0, fetchOffset: next, partitionMaxBytes: 1000 }],
-    }],
-  }));
-  const { lastStableOffset, records } = responses[0]!.partitions[0]!;
-  assert.deepEqual([records!.length, lastStableOffset], [0, next]);
+  const { lastStableOffset, status } = await clock.settle(fetch(host, nextOffset));
+  assert.deepEqual([status, lastStableOffset], ["end", nextOffset]);
   await endKept(true);
   assert.deepEqual([await readAll("n2"), await ask("GET t")], [["kept"], "OK kept"]);
   finish();

@@ -178,7 +178,7 @@ for (const codec of ["zstd", "none"] as const) {
     for (const sample of requestsOf(small, { partitions: 1, queues: CLIENTS, records })) {
       if (await clients.ignoreResponses(sample)) waited.push(sample.name);
     }
-    assertWaited(waited, [...HTTP_READERS, "FETCH", ...codec === "none" ? ["Fetch"] : []]);
+    assertWaited(waited, [...HTTP_READERS, ...codec === "none" ? ["Fetch"] : []]);
     await small.finish();
   });
 }

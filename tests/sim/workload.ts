@@ -1,5 +1,6 @@
 /**
- * Producers and consumers of the simulated cluster. They record every request and its response.
+ * The clients of the topics in `Shape.topics`: producers (`PUT`, and Kafka's Produce for batches), consumers of the shared
+ * cursor (`GET`), and Kafka consumers (`offset_reader.ts`). They record every request and its response.
  *
  * @module
  */
@@ -14,6 +15,10 @@ import type { Shape } from "./shape.ts";
 import type { Seen, Sent, SimTake } from "./topic_history.ts";
 import type { KnownTopicEnds } from "./known_topic_ends.ts";
 import type { Transcript } from "./transcript.ts";
+import { SimKafkaClient } from "./kafka_client.ts";
+import { errorNameOf } from "./fetched.ts";
+import { producedBatch } from "../helpers/messages/mod.ts";
+import type { ErrorName } from "../../server/sessions/kafka/codec/mod.ts";
 
 /** How many requests a client sends at most before it opens another connection. */
 const REQUESTS_PER_CONNECTION_MAX = 60;
@@ -24,6 +29,11 @@ const ERROR_PAUSE_MS = 150;
 const CALM_PAUSE_MS = 300;
 /** The share of a producer's requests that consume, where it sends many at once. */
 const TAKE_CHANCE = 0.1;
+/** After these errors a batch is certainly not in the log. */
+const NOT_APPENDED: ReadonlySet<string> = new Set<ErrorName>([
+  "UNKNOWN_TOPIC_OR_PARTITION",
+  "NOT_LEADER_OR_FOLLOWER",
+]);
 
 /** What the workload uses. */
 export interface WorkloadParts {
@@ -37,11 +47,27 @@ export interface WorkloadParts {
   knownEnds: KnownTopicEnds;
   /** The topic's life that the node on that host knows, or an older one. */
   bornAt: (host: string, topic: string) => number;
+  /** Whether the node on that host has started, and doesn't stop. */
+  isUp: (host: string) => boolean;
   /** Called when a response is wrong. */
   onFailure: (message: string) => void;
   /** Called when a node answers with an error, except that it is starting or stopping. */
   onError: (message: string) => void;
 }
+
+/** What a client does at one node, before it picks another one. */
+interface Session {
+  /** The client's host. */
+  readonly from: string;
+  /** The node's host. */
+  readonly host: string;
+  /** Unique among all sessions. */
+  readonly name: string;
+  readonly random: SeededRandom;
+}
+
+/** A connection, and a function that sends one request on it. That resolves with whether the request succeeded. */
+type Burst = [client: Pick<SimClient, "together">, request: () => Promise<boolean>];
 
 /** All clients of one simulation. */
 export class Workload {
@@ -70,15 +96,19 @@ export class Workload {
 
   start(): void {
     const { shape } = this.#parts;
+    const isProducing = () => this.#isProducing, isReading = () => this.#isConsuming;
     for (let i = 1; i <= shape.producers; i++) {
-      this.#run(`p${i}`, (...args) => this.#produce(...args));
+      this.#run(`p${i}`, isProducing, (session) => this.#produce(session));
     }
     for (let i = 1; i <= shape.consumers; i++) {
-      this.#run(`c${i}`, (...args) => this.#consume(...args));
+      this.#run(`c${i}`, isReading, (session) => this.#consume(session));
     }
     for (let i = 1; i <= shape.readers; i++) {
-      const reader = new OffsetReader({ ...this.#parts, isReading: () => this.#isConsuming }, this);
-      this.#run(`r${i}`, (...args) => reader.read(...args));
+      const reader = new OffsetReader({ ...this.#parts, isReading }, this);
+      this.#run(`r${i}`, isReading, async ({ from, host, name, random }) => {
+        using client = await SimKafkaClient.connect(this.#parts, from, host);
+        await reader.read(name, client, random);
+      });
     }
   }
 
@@ -103,18 +133,33 @@ export class Workload {
     const { topic } = request;
     const sent = this.#begin(client, request, 1);
     const value = encode(sent.attempts[0]!.value);
-    return await this.#settle(sent, "PUT", client.ask((out) => out.addPut(topic, value)));
+    const answer = await client.ask((out) => out.addPut(topic, value)).catch(() => "(closed)");
+    const outcome = answer === "OK" ? "ok" : isCertainlyNotDone(answer) ? "failed" : "unknown";
+    return this.#settle(sent, { command: "PUT", answer, outcome });
   }
 
-  /** Sends several values as one batch to a node (`APPEND`). */
+  /** Sends several values as one record batch to a node, as a producer without idempotence. */
   async append(
-    client: SimClient,
+    client: SimKafkaClient,
     request: { topic: string; writer: string; bytes: number; entries: number },
   ): Promise<Outcome> {
-    const { topic } = request;
-    const sent = this.#begin(client, request, request.entries);
-    const values = sent.attempts.map(({ value }) => encode(value));
-    return await this.#settle(sent, "APPEND", client.ask((out) => out.addAppend(topic, values)));
+    const { clock, knownEnds } = this.#parts;
+    const { entries, topic } = request, command = "Produce";
+    const sent = this.#begin(client, request, entries);
+    const values = sent.attempts.map(({ value }) => value);
+    const batch = producedBatch({ values, timestampMs: Math.floor(clock.wallMs()) });
+    const response = await client.produce(topic, batch).catch(() => null);
+    if (response === null) {
+      return this.#settle(sent, { command, answer: "(closed)", outcome: "unknown" });
+    }
+    const { baseOffset, errorCode, errorMessage } = response, error = errorNameOf(errorCode);
+    if (error !== "NONE") {
+      const outcome = NOT_APPENDED.has(error) ? "failed" : "unknown";
+      return this.#settle(sent, { command, answer: `ERR ${errorMessage} (${error})`, outcome });
+    }
+    sent.offset = baseOffset;
+    knownEnds.note(topic, baseOffset + entries);
+    return this.#settle(sent, { command, answer: `OK ${baseOffset}`, outcome: "ok" });
   }
 
   /** Consumes one entry (`GET`). */
@@ -157,7 +202,7 @@ export class Workload {
   }
 
   #begin(
-    client: SimClient,
+    client: { readonly host: string },
     { topic, writer, bytes }: { topic: string; writer: string; bytes: number },
     entries: number,
   ): Sent {
@@ -185,41 +230,29 @@ export class Workload {
     }
   }
 
-  async #settle(sent: Sent, command: string, answering: Promise<string>): Promise<Outcome> {
-    const [{ value, writer }] = sent.attempts as [Attempt];
-    let answer: string;
-    try {
-      answer = await answering;
-    } catch {
-      answer = "(closed)";
-    }
-    const count = sent.attempts.length;
-    const what = `${command} ${value.slice(0, 24)}${count > 1 ? ` and ${count - 1} more` : ""}`;
-    this.#parts.transcript.add(writer, `${what} → ${answer}`);
+  #settle(
+    { attempts }: Sent,
+    { answer, command, outcome }: { command: string; answer: string; outcome: Outcome },
+  ): Outcome {
+    const [{ value, writer }] = attempts as [Attempt];
+    const more = attempts.length > 1 ? ` and ${attempts.length - 1} more` : "";
+    this.#parts.transcript.add(writer, `${command} ${value.slice(0, 24)}${more} → ${answer}`);
     this.checkError(`${command} ${value}`, answer);
-    const isDone = command === "PUT" ? answer === "OK" : /^OK \d+$/.test(answer);
-    if (isDone && command === "APPEND") {
-      sent.offset = Number(answer.slice(3));
-      this.#parts.knownEnds.note(sent.topic, sent.offset + count);
-    }
-    const outcome = isDone ? "ok" : isCertainlyNotDone(answer) ? "failed" : "unknown";
-    for (const attempt of sent.attempts) this.history.settle(attempt, outcome);
+    for (const attempt of attempts) this.history.settle(attempt, outcome);
     return outcome;
   }
 
   async #run(
-    name: string,
-    client: (name: string, client: SimClient, random: SeededRandom) => Promise<void>,
+    from: string,
+    goesOn: () => boolean,
+    work: (session: Session) => Promise<void>,
   ): Promise<void> {
-    const { clock, hosts, network, random } = this.#parts;
-    const own = random.fork(name);
-    const isProducer = name.startsWith("p");
+    const { clock, hosts } = this.#parts;
+    const random = this.#parts.random.fork(from);
     this.#running++;
-    for (let n = 1; isProducer ? this.#isProducing : this.#isConsuming; n++) {
+    for (let n = 1; goesOn(); n++) {
       try {
-        const connection = await SimClient.connect({ clock, network }, name, own.pick(hosts));
-        await client(`${name}.${n}`, connection, own);
-        connection.close();
+        await work({ from, host: random.pick(hosts), name: `${from}.${n}`, random });
       } catch {
         await sleep(clock, RECONNECT_MS);
       }
@@ -227,56 +260,67 @@ export class Workload {
     this.#running--;
   }
 
-  async #produce(name: string, client: SimClient, random: SeededRandom): Promise<void> {
+  /** A producer has a connection for each protocol. Each burst uses one of them. */
+  async #produce(session: Session): Promise<void> {
     const { shape } = this.#parts;
-    await this.#pipeline(client, random, () => this.#isProducing, async () => {
-      const topic = random.pick(shape.topics);
+    const { from, host, name, random } = session;
+    using text = await SimClient.connect(this.#parts, from, host);
+    using kafka = await SimKafkaClient.connect(this.#parts, from, host);
+    let hasBatchFailed = false;
+    const next = () => ({
+      topic: random.pick(shape.topics),
+      bytes: random.below(shape.valueBytesMax),
+    });
+    const sendText = async () => {
       if (shape.isPipelined && random.chance(TAKE_CHANCE)) {
-        const { outcome } = await this.take(client, { topic, reader: name });
-        return outcome === "ok" || outcome === "empty";
+        return isAnswered(await this.take(text, { topic: next().topic, reader: name }));
       }
-      const request = {
-        topic,
-        writer: name,
-        bytes: random.below(shape.valueBytesMax),
-      };
-      const isBatch = random.chance(shape.batchChance);
-      const entries = isBatch ? 1 + random.below(shape.batchEntriesMax) : 0;
-      const outcome = isBatch
-        ? await this.append(client, { ...request, entries })
-        : await this.put(client, request);
+      return await this.put(text, { ...next(), writer: name }) === "ok";
+    };
+    const sendBatch = async () => {
+      const entries = 1 + random.below(shape.batchEntriesMax);
+      const outcome = await this.append(kafka, { ...next(), writer: `${name}k`, entries });
+      // A batch with an unknown outcome may be appended after later ones.
+      hasBatchFailed ||= outcome === "unknown";
       return outcome === "ok";
+    };
+    await this.#sendBursts(random, {
+      goesOn: () => this.#isProducing && !text.isClosed && !hasBatchFailed,
+      nextBurst: () => random.chance(shape.batchChance) ? [kafka, sendBatch] : [text, sendText],
     });
   }
 
-  async #consume(name: string, client: SimClient, random: SeededRandom): Promise<void> {
-    const { shape } = this.#parts;
-    const topic = random.pick(shape.topics);
-    await this.#pipeline(client, random, () => this.#isConsuming, async () => {
-      const { outcome } = await this.take(client, { topic, reader: name });
-      return outcome === "ok" || outcome === "empty";
+  async #consume({ from, host, name, random }: Session): Promise<void> {
+    using client = await SimClient.connect(this.#parts, from, host);
+    const topic = random.pick(this.#parts.shape.topics);
+    await this.#sendBursts(random, {
+      goesOn: () => this.#isConsuming && !client.isClosed,
+      nextBurst: () => [client, () => this.take(client, { topic, reader: name }).then(isAnswered)],
     });
   }
 
-  /** Sends bursts of requests with pauses, until the connection ends or a random number of requests was sent. */
-  async #pipeline(
-    client: SimClient,
+  /** Sends bursts of requests with pauses, until `goesOn` says no or a random number of requests was sent. */
+  async #sendBursts(
     random: SeededRandom,
-    goesOn: () => boolean,
-    request: () => Promise<boolean>,
+    { goesOn, nextBurst }: { goesOn: () => boolean; nextBurst: () => Burst },
   ): Promise<void> {
     const { clock, shape } = this.#parts;
     let left = 1 + random.below(REQUESTS_PER_CONNECTION_MAX);
-    while (left > 0 && goesOn() && !client.isClosed) {
-      const burst = 1 + random.below(shape.depthMax);
-      left -= burst;
-      const begin = () => Array.from({ length: burst }, request);
+    while (left > 0 && goesOn()) {
+      const [client, request] = nextBurst();
+      const length = 1 + random.below(shape.depthMax);
+      left -= length;
+      const begin = () => Array.from({ length }, request);
       const done = await Promise.all(shape.isPipelined ? client.together(begin) : begin());
       // Avoids a flood of errors while a node starts. They cost time and find nothing.
       const thinkMsMax = this.#isCalm ? CALM_PAUSE_MS : shape.thinkMsMax;
       await sleep(clock, random.between(0, done.every(Boolean) ? thinkMsMax : ERROR_PAUSE_MS));
     }
   }
+}
+
+function isAnswered({ outcome }: SimTake): boolean {
+  return outcome === "ok" || outcome === "empty";
 }
 
 /** Whether the response proves that the request had no effect. */

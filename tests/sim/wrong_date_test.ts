@@ -53,7 +53,10 @@ for (
     clock.jumpWall(-jumpMs);
     await put();
     await clock.runFor(4500);
-    assert.match(await ask("OFFSETS t"), /^OK 0 /);
+    assert.deepEqual(await (await cluster.connectKafka()).offsets("t"), [
+      0,
+      6 * ENTRIES_PER_SEGMENT,
+    ]);
     for (const machine of machines) machine.kill();
   });
 }

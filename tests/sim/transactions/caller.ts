@@ -5,17 +5,15 @@
  */
 
 import { parsePartitionName } from "../../../server/metadata/mod.ts";
-import { batchesIn, decodeBatchHeader, readMessages } from "../../../server/messages/mod.ts";
 import { ERROR_CODES } from "../../../server/sessions/kafka/codec/mod.ts";
 import { sleep } from "../../../world/mod.ts";
 import { SimKafkaClient } from "../kafka_client.ts";
 import type { SeededRandom, SimClock, SimNetwork } from "../world/mod.ts";
-import type { Reading, Seen, TransactionHistory } from "./history.ts";
+import type { Reading, TransactionHistory } from "./history.ts";
 
 const RETRY_MS = 30;
 /** So often a client closes its connection before the answer comes, while there are faults. */
 const LOSS_CHANCE = 0.04;
-const DECODER = new TextDecoder();
 
 /** After these a request is sent again. */
 const RETRIED: ReadonlySet<number> = new Set([
@@ -120,44 +118,20 @@ export class Caller {
     return await SimKafkaClient.connect(this.#parts, this.name, host);
   }
 
-  /** Reads committed messages once, and drops aborted ones as Kafka's consumers do. */
+  /** Reads committed messages once. */
   async read(
     partition: string,
     from: number,
     { maxBytes, waitMs }: { maxBytes: number; waitMs: number },
   ): Promise<Reading & { stableEnd: number }> {
-    const { index, topic } = parsePartitionName(partition);
-    const found = await this.call(`fetch ${partition} ${from}`, "any", async (client) => {
-      const { responses } = await client.ask("Fetch", 12, {
-        ...{ maxWaitMs: waitMs, minBytes: 1, isolationLevel: 1, rackId: this.rack },
-        topics: [{
-          topic,
-          partitions: [{ partition: index, fetchOffset: from, partitionMaxBytes: maxBytes }],
-        }],
-      });
-      return responses[0]!.partitions[0]!;
-    });
+    const options = { maxBytes, waitMs, isReadCommitted: true, rack: this.rack };
+    const fetch = (client: SimKafkaClient) => client.fetch(partition, from, options);
+    const found = await this.call(`fetch ${partition} ${from}`, "any", fetch);
     if (found.preferredReadReplica >= 0) {
       this.close("any");
       this.#preferredHost = `n${found.preferredReadReplica}`;
     }
-    const listed = [...found.abortedTransactions ?? []];
-    const aborted = new Set<bigint>();
-    const messages: Seen[] = [];
-    let to = from;
-    for (const batch of batchesIn(found.records!)) {
-      const { baseOffset, isControl, isTransactional, lastOffsetDelta, producerId } =
-        decodeBatchHeader(batch);
-      to = baseOffset + lastOffsetDelta + 1;
-      while (listed.length > 0 && listed[0]!.firstOffset < to) {
-        aborted.add(listed.shift()!.producerId);
-      }
-      if (isControl) aborted.delete(producerId);
-      if (isControl || (isTransactional && aborted.has(producerId))) continue;
-      for (const { offset, value } of readMessages(batch)) {
-        if (offset >= from) messages.push([offset, DECODER.decode(value!)]);
-      }
-    }
+    const { messages, nextOffset: to } = found;
     if (to > from && to > found.lastStableOffset) {
       this.#parts.onFailure(
         `${this.name} got ${partition} up to ${to}, and its stable end is ${found.lastStableOffset}`,

@@ -5,11 +5,10 @@
  * @module
  */
 
-import { readFetched } from "../../../client/offset_requests.ts";
 import { ERROR_CODES } from "../../../server/sessions/kafka/codec/mod.ts";
 import { sleep } from "../../../world/mod.ts";
 import { producedBatch } from "../../helpers/messages/mod.ts";
-import { SimClient } from "../client.ts";
+import { readPage } from "../http_client.ts";
 import type { TopicAdmin } from "../topic_admin.ts";
 import type { SeededRandom } from "../world/mod.ts";
 import { Caller, RefusalError, type TransactionParts } from "./caller.ts";
@@ -35,8 +34,6 @@ const BRIEF_SETTINGS = "retention_entries=10";
 /** No node does what it was asked so long ago. */
 const LATE_MS_MAX = 12_000;
 const PAUSE_MS = 100;
-const OK_BYTES = 3;
-const DECODER = new TextDecoder();
 
 /** One per simulation. */
 export class TransactionLoad {
@@ -71,7 +68,7 @@ export class TransactionLoad {
     for (const job of JOBS) this.#begin(job.name, (random) => this.#keepRunning(job, random));
     this.#begin("kafka", (random) => this.#readAsKafkaClient(random));
     this.#begin("rack", (random) => this.#readInZone(random));
-    this.#begin("text", (random) => this.#readAsTextClient(random));
+    this.#begin("http", (random) => this.#readByHttp(random));
     this.#begin("ends", (random) => this.#watchStableEnds(random));
     this.#begin("plain", (random) => this.#appendPlain(random));
     this.#begin("deletes", (random) => this.#recreate(random));
@@ -157,26 +154,17 @@ export class TransactionLoad {
     caller.close("any");
   }
 
-  async #readAsTextClient(random: SeededRandom): Promise<void> {
-    const { history, hosts } = this.#parts;
+  /** The node itself drops aborted messages for HTTP clients. */
+  async #readByHttp(random: SeededRandom): Promise<void> {
+    const { clock, history, hosts } = this.#parts;
     await this.#readAll(random, async (partition, from) => {
-      const client = await SimClient.connect(this.#parts, "text", random.pick(hosts)).catch(() =>
-        null
-      );
-      const limits = { maxEntries: 1 + random.below(20), waitMs: random.pick([0, 50]) };
-      const answer = await client?.askForBytes((out) => out.addFetch(partition, from, limits))
-        .catch(() => {});
-      client?.close();
-      const isFound = answer !== undefined &&
-        DECODER.decode(answer.subarray(0, OK_BYTES)) === "OK ";
-      const found = isFound ? readFetched(answer.subarray(OK_BYTES), { hasId: false }) : null;
-      if (!found) return from;
-      const messages = found.entries.map((
-        value,
-        at,
-      ): Seen => [found.firstOffset + at, DECODER.decode(value)]);
-      history.read({ reader: "text", partition, from, to: found.nextOffset, messages });
-      return found.nextOffset;
+      const request = { partition, offset: from, count: 1 + random.below(20) };
+      const page = readPage(this.#parts, request, random.pick(hosts)).catch(() => null);
+      const messages = await Promise.race([page, sleep(clock, LATE_MS_MAX)]);
+      if (!messages?.length) return from;
+      const to = messages.at(-1)![0] + 1;
+      history.read({ reader: "http", partition, from, to, messages });
+      return to;
     });
   }
 
@@ -201,18 +189,12 @@ export class TransactionLoad {
   async #appendPlain(random: SeededRandom): Promise<void> {
     const caller = new Caller("plain", this.#parts, random);
     const records = producedBatch({ values: Array(4).fill(PLAIN_VALUE) });
-    const topicData = [{ name: BRIEF_TOPIC, partitionData: [{ index: 0, records }] }];
     while (!this.#isOver) {
-      await caller.call("append", "any", async (client) => {
-        const { responses } = await client.ask("Produce", 9, {
-          acks: -1,
-          timeoutMs: 5000,
-          topicData,
-        });
-        return responses[0]!.partitionResponses[0]!;
-      }).catch((error) => {
-        if (error.code !== ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION) throw error;
-      });
+      await caller.call("append", "any", (client) => client.produce(BRIEF_TOPIC, records)).catch(
+        (error) => {
+          if (error.code !== ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION) throw error;
+        },
+      );
       await sleep(this.#parts.clock, random.between(0, 5 * PAUSE_MS));
     }
     caller.close("any");
