@@ -8,6 +8,7 @@
 
 export * from "./accept.ts";
 export * from "./assert.ts";
+export * from "./backoff.ts";
 export * from "./big_endian.ts";
 export * from "./bytes.ts";
 export * from "./fields.ts";
@@ -17,6 +18,7 @@ export * from "./coarse_clock.ts";
 export * from "./disk.ts";
 export * from "./exact_json.ts";
 export * from "./lines.ts";
+export * from "./log_limiter.ts";
 export * from "./logger.ts";
 export * from "./network.ts";
 export * from "./object_store.ts";

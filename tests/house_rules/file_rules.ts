@@ -117,7 +117,13 @@ function boundedLogReads(context: Deno.lint.RuleContext): Deno.lint.LintVisitor 
 }
 
 /** Classes whose objects have no state. */
-const STATELESS_CLASSES: readonly string[] = ["TextEncoder", "TextDecoder", "RegExp", "URL"];
+const STATELESS_CLASSES: readonly string[] = [
+  "Backoff",
+  "TextEncoder",
+  "TextDecoder",
+  "RegExp",
+  "URL",
+];
 
 function noModuleState(context: Deno.lint.RuleContext): Deno.lint.LintVisitor {
   // Tests and scripts are never imported.

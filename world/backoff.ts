@@ -1,0 +1,42 @@
+/**
+ * Exponential backoff with jitter, for all retries.
+ *
+ * @module
+ */
+
+import type { Random } from "./random.ts";
+
+/** A delay is shorter than its ceiling by up to this share. So those that have failed together don't retry together. */
+const JITTER = 0.25;
+
+/**
+ * A retry policy. It has no state: the caller counts its consecutive failures, so a success allocates nothing.
+ *
+ * @example
+ * ```ts
+ * import { RealRandom } from "./real/mod.ts";
+ *
+ * const backoff = new Backoff({ minMs: 100, maxMs: 5000 });
+ * backoff.delayMs(3, new RealRandom()); // 300 to 400
+ * ```
+ */
+export class Backoff {
+  readonly minMs: number;
+  readonly maxMs: number;
+
+  constructor({ maxMs, minMs }: { minMs: number; maxMs: number }) {
+    this.minMs = minMs;
+    this.maxMs = maxMs;
+  }
+
+  /** The delay after this number of consecutive failures, 1 or more. */
+  delayMs(failures: number, random: Pick<Random, "nextU32">): number {
+    return this.ceilingMs(failures) * (1 - JITTER * random.nextU32() / 2 ** 32);
+  }
+
+  /** The delay without jitter: `minMs` after the first failure, doubled after each further one, and at most `maxMs`. */
+  ceilingMs(failures: number): number {
+    // Without a bound the factor becomes Infinity, and its product with 0 is NaN.
+    return Math.min(this.minMs * 2 ** Math.min(failures - 1, 64), this.maxMs);
+  }
+}
