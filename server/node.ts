@@ -38,7 +38,7 @@ import {
 } from "./common/mod.ts";
 import { NodeEpochHistory } from "./membership/node_epoch_history.ts";
 import { type Identity, type IdentityFile, openIdentity } from "./membership/identity.ts";
-import { StorageQuotas, UserQuotas } from "./quotas/mod.ts";
+import { QUOTA_RPC, StorageQuotas, UserQuotas } from "./quotas/mod.ts";
 import { RollbackDetector } from "./rollback_detection/mod.ts";
 import {
   admit,
@@ -52,20 +52,25 @@ import {
   Refusals,
 } from "./membership/mod.ts";
 import { Unpacking } from "./messages/mod.ts";
-import { type Change, MetadataMachine, type NodeInfo, removedText } from "./metadata/mod.ts";
+import {
+  type Change,
+  METADATA_RPC,
+  MetadataMachine,
+  type NodeInfo,
+  removedText,
+} from "./metadata/mod.ts";
 import {
   type Hello,
-  METHOD,
   NO_CLUSTER,
   type NodeIdentity,
   Peers,
   type Refusal,
   RefusalCode,
+  RpcDispatcher,
   RpcServer,
 } from "./rpc/mod.ts";
 import { openNodeStore } from "./open_node_store.ts";
 import { startErasure } from "./repair/mod.ts";
-import { handlerOf, type NodeHandlers } from "./rpc_handlers.ts";
 import { olderCopyText } from "./rpc/node_epochs.ts";
 import { restartEvent, restoreEvent } from "./replication/mod.ts";
 import { Services } from "./services.ts";
@@ -122,10 +127,7 @@ class RunningNode implements Node {
   readonly #memory: MemoryBudget;
   readonly #machine: MetadataMachine;
   readonly #refusals = new Refusals();
-  /** For calls of other nodes. */
-  readonly #handlers: Partial<NodeHandlers> = {
-    rollbackCounter: (body, caller) => this.#rollbackDetector.recordPeerCounter(caller, body),
-  };
+  readonly #dispatcher: RpcDispatcher;
   readonly #bootstrapGuard: BootstrapGuard;
   /** See `ReplicasParts.urgent`. */
   readonly #urgent = new Set<string>();
@@ -171,6 +173,7 @@ class RunningNode implements Node {
     this.#bootstrapGuard = new BootstrapGuard(world.clock);
     this.#wrongPasswords = new WrongPasswords({ ...world, logger: this.#logger });
     this.#bugs = new RequestBugs({ clock: world.clock, logger: this.#logger });
+    this.#dispatcher = new RpcDispatcher(config.nodeId, this.#bugs);
     const { segmentEvents: events } = world;
     this.#machine = new MetadataMachine({
       onApplied: (index, command, { ok: isDone }) =>
@@ -180,9 +183,9 @@ class RunningNode implements Node {
     this.#storageQuotas = new StorageQuotas({
       clock: world.clock,
       rateOf: (user) => this.#machine.state.users.byName.get(user)?.quota.inBytesPerSecond ?? null,
-      broadcast: (message) => {
+      broadcast: (charges) => {
         for (const id of this.#machine.state.nodes.keys()) {
-          if (id !== this.nodeId) this.#peers?.send(id, METHOD.storageCharges, message);
+          if (id !== this.nodeId && this.#peers) QUOTA_RPC.charges.send(this.#peers, id, charges);
         }
       },
     });
@@ -267,6 +270,7 @@ class RunningNode implements Node {
     this.#secret = new NodeSecret(this.#identityFile);
     await this.#secret.renewKey(random);
     this.#rollbackDetector = await RollbackDetector.open(this.#store);
+    this.#dispatcher.add([this.#rollbackDetector.endpoints], { isComplete: false });
     const { incarnation } = this.#identity;
     const start = { run: this.#epochs.current, incarnation, durability: this.#config.durability };
     this.#world.segmentEvents?.emit(restartEvent(this.#store.list(), start));
@@ -300,7 +304,7 @@ class RunningNode implements Node {
       memory: this.#memory,
       events: this.#world.segmentEvents,
     });
-    Object.assign(this.#handlers, this.#services.handlers);
+    this.#dispatcher.add(this.#services.endpoints, { isComplete: true });
     this.#isAnnounced = true;
     this.#services.start();
     await this.#waitUntilAnnounced();
@@ -393,7 +397,7 @@ class RunningNode implements Node {
       address: config.raft,
       waitingBytesMax: this.#memory.bytesOf("nodeReplies"),
       wrongPasswords: this.#wrongPasswords,
-      handler: handlerOf(this.nodeId, { bugs: this.#bugs, handlers: this.#handlers }),
+      handler: this.#dispatcher.handle,
       onHeard: (nodeId, address) => this.#peers?.onHeard(nodeId, address),
       onCallerGone: (nodeId) => this.#peers?.onCallerGone(nodeId),
     });
@@ -580,7 +584,7 @@ class RunningNode implements Node {
       random,
       logger: this.#logger,
       stateMachine: this.#machine,
-      send: (to, message) => void this.#peers!.send(to, METHOD.raft, message),
+      send: (to, message) => void METADATA_RPC.raft.send(this.#peers!, to, message),
       // Only the node that created the cluster may start as its sole voter, and only with an empty log.
       bootstrap: this.#identity.isFounder,
       signal: this.#startEnd.signal,

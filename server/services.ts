@@ -8,6 +8,7 @@ import type { BucketReport } from "../client/report_types.ts";
 import type { RaftNode } from "../raft/mod.ts";
 import { crc32cByTables, type LogStore } from "../storage/mod.ts";
 import { type Logger, type ObjectStore, OncePerTurn } from "../world/mod.ts";
+import { serveBackup } from "./bucket/backup_calls.ts";
 import {
   type BackgroundJobs,
   BALANCE_AFTER_MS_DEFAULT,
@@ -17,7 +18,6 @@ import {
   type MemoryBudget,
   type NodeConfig,
   type Passwords,
-  RefusedError,
   REQUEST_TIMEOUT_MS,
   type RequestBugs,
 } from "./common/mod.ts";
@@ -31,29 +31,36 @@ import {
   mustHaveRoomToCompact,
 } from "./compaction/mod.ts";
 import { CURSORS_TOPIC } from "./cursors/mod.ts";
-import { groupHandlers } from "./groups/mod.ts";
+import { serveGroups } from "./groups/mod.ts";
 import type { Identity } from "./membership/identity.ts";
 import type { Unpacking } from "./messages/mod.ts";
-import { bucketReport, metricsHandlers } from "./reports/mod.ts";
+import { bucketReport, serveMetrics } from "./reports/mod.ts";
 import type { RollbackDetector } from "./rollback_detection/mod.ts";
 import {
   findPeers,
   Membership,
-  membershipHandlers,
   type NodeSecret,
   SecretRotation,
+  serveDiscovery,
+  serveJoin,
   UnavailableNodes,
 } from "./membership/mod.ts";
 import {
   isReleased,
   Metadata,
-  metadataHandlers,
   type MetadataMachine,
   type NodeInfo,
   segmentOf,
+  serveMetadata,
 } from "./metadata/mod.ts";
-import { AvailabilityAnnouncer } from "./membership/availability_announcer.ts";
-import { type Peers, PROTOCOL_VERSION, type RpcServer } from "./rpc/mod.ts";
+import { AvailabilityAnnouncer, serveAvailability } from "./membership/availability_announcer.ts";
+import {
+  type Endpoints,
+  numberedEndpoints,
+  type Peers,
+  PROTOCOL_VERSION,
+  type RpcServer,
+} from "./rpc/mod.ts";
 import {
   FailureDetector,
   LeaderBalancer,
@@ -80,10 +87,10 @@ import {
   NodeLists,
   QueueMeter,
   Queues,
+  serveQueues,
 } from "./queues/mod.ts";
 import type { StorageQuotas } from "./quotas/mod.ts";
-import type { NodeHandlers } from "./rpc_handlers.ts";
-import { transactionHandlers } from "./transactions/mod.ts";
+import { serveTransactions } from "./transactions/mod.ts";
 import { Housekeeping, Repair, Scrub } from "./repair/mod.ts";
 import {
   AppendMeter,
@@ -95,10 +102,10 @@ import {
   ProducerBudget,
   recoveryLink,
   ReplicaCalls,
-  replicaHandlers,
   Replicas,
   type SegmentEvents,
   Segments,
+  serveReplicas,
   settleUncertain,
 } from "./replication/mod.ts";
 import type { NodeWorld } from "./types.ts";
@@ -135,7 +142,7 @@ export interface ServicesParts {
 /** One per node. */
 export class Services {
   readonly broker: ClusterBroker;
-  readonly handlers: Omit<NodeHandlers, "rollbackCounter">;
+  readonly endpoints: readonly Endpoints[];
   readonly membership: Membership;
   readonly segments: Segments;
   readonly #parts: ServicesParts;
@@ -466,32 +473,6 @@ export class Services {
       random: world.random,
       isLive: (node) => liveness.isLive(node),
     });
-    this.handlers = {
-      ...this.#secretRotation.handlers,
-      ...metadataHandlers({ raft, metadata }),
-      ...membershipHandlers({
-        raft,
-        metadata,
-        peers,
-        cluster: { clusterId, secret: parts.secret, random: world.random },
-        unavailableNodes,
-        answered: (node) => routes.forwarded.drained(node),
-      }),
-      ...detector.handlers,
-      ...volumes.handlers,
-      ...replicaHandlers(segments, clock),
-      ...routingHandlers({ routes, store, endWatcher }),
-      ...values.forwarded.handlers,
-      ...groupHandlers({ coordinator: () => this.broker.groups }),
-      ...transactionHandlers(() => this.broker.transactionCalls),
-      ...led.handlers(),
-      ...isolation.handlers(),
-      ...forwardedTakes.handlers(),
-      storageCharges: (body) => storageQuotas.handleCharges(body),
-      ...metricsHandlers(() => this.broker.metrics()),
-      backup: this.#backup?.handler ??
-        (() => Promise.reject(new RefusedError(`node ${nodeId} was started without --bucket`))),
-    };
     this.broker = new ClusterBroker({
       jobs,
       clock,
@@ -564,6 +545,30 @@ export class Services {
         isDiskFull: () => this.availability.isDiskFull,
       },
     });
+    const cluster = { clusterId, secret: parts.secret, random: world.random };
+    const answered = (node: number) => routes.forwarded.drained(node);
+    this.endpoints = [
+      serveMetadata({ raft, metadata }),
+      serveJoin({ raft, metadata, peers, cluster }),
+      serveDiscovery(peers),
+      serveAvailability({ metadata, unavailableNodes, answered }),
+      this.#secretRotation.endpoints,
+      detector.endpoints,
+      volumes.endpoints,
+      serveReplicas(segments, clock),
+      numberedEndpoints({
+        ...routingHandlers({ routes, store, endWatcher }),
+        ...values.forwarded.handlers,
+      }),
+      serveGroups(() => this.broker.groups),
+      serveTransactions(this.broker.transactions),
+      serveQueues({ clock: queueClock, led }),
+      isolation.endpoints,
+      forwardedTakes.endpoints,
+      storageQuotas.endpoints,
+      serveMetrics(() => this.broker.metrics()),
+      this.#backup?.endpoints ?? serveBackup({ nodeId, segments }, null),
+    ];
     this.#housekeeping = new Housekeeping({
       ...{ metadata, segments, liveness, placer, volumes, logger },
       jobs,

@@ -11,14 +11,17 @@ import type { RaftNode } from "../../raft/mod.ts";
 import type { Timer } from "../../world/mod.ts";
 import { type BucketBounds, type BucketConfig, RefusedError } from "../common/mod.ts";
 import type { AppendMeter, Segments } from "../replication/mod.ts";
-import type { MethodHandler, Peers } from "../rpc/mod.ts";
+import type { Endpoints, Peers } from "../rpc/mod.ts";
 import {
-  type BackupCalls,
+  type Appointment,
+  type AppointmentResponse,
   type BackupContext,
   type BackupStatus,
   callerOf,
-  handlerOf,
+  serveBackup,
   type ToldStatus,
+  type UploadJob,
+  type UploadResult,
 } from "./backup_calls.ts";
 import { BLOCK_BYTES } from "./data_object.ts";
 import { writerOf } from "./names.ts";
@@ -72,8 +75,7 @@ export interface BackupParts
 
 /** One per node that has a bucket. */
 export class Backup {
-  /** Answers the other nodes. */
-  readonly handler: MethodHandler;
+  readonly endpoints: Endpoints;
   readonly #parts: BackupParts;
   readonly #context: BackupContext;
   readonly #stop = new AbortController();
@@ -98,33 +100,16 @@ export class Backup {
   readonly #released: Set<string> = new Set();
 
   constructor(parts: BackupParts) {
-    const { bounds, config, nodeEpoch, nodeId, segments } = parts;
-    const calls: BackupCalls = {
-      appoint: (told) => Promise.resolve(this.#onAppoint(told)),
-      ends: (asked) =>
-        Promise.resolve(asked.map(([partition, number]) => {
-          const led = segments.led(partition);
-          if (led?.number !== number) return null;
-          // ⛔ Rule 2. What only some disks have may never be part of the segment.
-          const { bytes, offset, position } = led.writer.committed;
-          return { position, offset, bytes };
-        })),
-      withhold: (ms) => Promise.resolve(this.#withhold(ms)),
-      upload: (job) => {
-        const max = Math.max(BYTES_PER_SECOND_MAX, 2 * parts.meter.peakBytesPerSecond);
-        const pace = { ...job.pace, bytesPerSecond: Math.min(job.pace.bytesPerSecond, max) };
-        return this.#uploader.upload({ ...job, pace });
-      },
-    };
+    const { bounds, config, nodeEpoch, nodeId } = parts;
+    this.endpoints = serveBackup(parts, this);
     this.#parts = parts;
     this.#context = {
       ...{ ...parts, ...config, ...BUCKET_BOUNDS, ...bounds },
       writer: writerOf({ id: nodeId, nodeEpoch }),
-      call: callerOf(parts, calls),
+      call: callerOf(parts, this.endpoints),
     };
     this.#uploader = new Uploader(this.#context, this.#stop.signal);
     this.#startedMs = parts.clock.nowMs();
-    this.handler = handlerOf(calls);
   }
 
   start(): void {
@@ -184,13 +169,21 @@ export class Backup {
     return this.#withheld?.names.add(name) !== undefined;
   }
 
-  #withhold(ms: number): null {
+  /** Writes an object for the planner. */
+  upload(job: UploadJob): Promise<UploadResult> {
+    const max = Math.max(BYTES_PER_SECOND_MAX, 2 * this.#parts.meter.peakBytesPerSecond);
+    const pace = { ...job.pace, bytesPerSecond: Math.min(job.pace.bytesPerSecond, max) };
+    return this.#uploader.upload({ ...job, pace });
+  }
+
+  /** See `BACKUP_RPC`. */
+  withhold(ms: number): null {
     const { clock, segments } = this.#parts;
     const names = [...this.#withheld?.names ?? []];
     this.#withheld?.end.cancel();
     if (this.#stop.signal.aborted) return null;
     this.#withheld = ms > 0
-      ? { names: new Set(), end: clock.after(ms, () => this.#withhold(0)) }
+      ? { names: new Set(), end: clock.after(ms, () => this.withhold(0)) }
       : null;
     if (names.length === 0) return null;
     for (const name of names) this.#released.add(name);
@@ -248,9 +241,8 @@ export class Backup {
     this.#currentMs = Math.max(this.#currentMs ?? -Infinity, currentMs);
   }
 
-  #onAppoint(
-    told: Parameters<BackupCalls["appoint"]>[0],
-  ): Awaited<ReturnType<BackupCalls["appoint"]>> {
+  /** Starts, keeps or ends this node's planner. */
+  onAppoint(told: Appointment): AppointmentResponse {
     const { planner, status, sweepsAtOnce, tenure, wasUnshared } = told;
     const { clock, nodeId, raft } = this.#parts, uploader = this.#uploader;
     const folder = this.#followFolder();

@@ -1,5 +1,5 @@
 /**
- * What the nodes ask each other for the backup. A request is JSON, `[name of the call, its argument]`, and so is the reply.
+ * What the nodes ask each other for the backup.
  *
  * @module
  */
@@ -11,11 +11,21 @@ import {
   type BucketBounds,
   type BucketConfig,
   CallTimeoutError,
+  RefusedError,
   REQUEST_TIMEOUT_MS,
   withLimit,
 } from "../common/mod.ts";
 import type { Metadata, MetadataMachine } from "../metadata/mod.ts";
-import { METHOD, type MethodHandler, type Peers } from "../rpc/mod.ts";
+import type { Segments } from "../replication/mod.ts";
+import {
+  defineService,
+  type Endpoints,
+  type Handlers,
+  type Peers,
+  rpc,
+  type RpcMethod,
+  serve,
+} from "../rpc/mod.ts";
 import type { SegmentHeader } from "./data_object.ts";
 import type { SegmentId } from "./names.ts";
 import type { ObjectBuilder } from "./object_builder.ts";
@@ -100,38 +110,44 @@ export interface UploadResult {
   readonly failures: { range: number; isDamaged: boolean; reason: string }[];
 }
 
-/** What a node does for the backup. */
-export interface BackupCalls {
-  /** From Raft's leader: who plans, since when, and how the backup is doing. */
-  appoint(
-    told: {
-      planner: number;
-      tenure: string;
-      /** As the leader knows it. A node with other metadata doesn't plan. */
-      folder: string;
-      status: ToldStatus;
-      /** Some node has had another bucket, and no sweep has followed yet. */
-      wasUnshared: boolean;
-      sweepsAtOnce: boolean;
-    },
-  ): Promise<{
-    isUnshared: boolean;
-    planned: (ToldStatus & { isCutOff: boolean }) | null;
-  }>;
-  /** How far these open segments are committed; `null`: the node doesn't lead it. */
-  ends(segments: readonly (readonly [string, number])[]): Promise<(LogEnd | null)[]>;
-  /** Deletes the logs that were withheld so far, and withholds those that go within the next milliseconds. */
-  withhold(ms: number): Promise<null>;
-  upload(job: UploadJob): Promise<UploadResult>;
+/** From Raft's leader: who plans, since when, and how the backup is doing. */
+export interface Appointment {
+  planner: number;
+  tenure: string;
+  /** As the leader knows it. A node with other metadata doesn't plan. */
+  folder: string;
+  status: ToldStatus;
+  /** Some node has had another bucket, and no sweep has followed yet. */
+  wasUnshared: boolean;
+  sweepsAtOnce: boolean;
 }
 
+/** A node's response to an {@link Appointment}. `planned` is `null` unless it is the planner. */
+export interface AppointmentResponse {
+  isUnshared: boolean;
+  planned: (ToldStatus & { isCutOff: boolean }) | null;
+}
+
+/** What a node does for the backup. */
+export const BACKUP_RPC = defineService("backup", {
+  appoint: rpc<Appointment, AppointmentResponse>(),
+  /** How far these open segments are committed; `null`: the node doesn't lead it. */
+  ends: rpc<readonly (readonly [string, number])[], (LogEnd | null)[]>(),
+  /** Deletes the logs that were withheld so far, and withholds those that go within the next milliseconds. */
+  withhold: rpc<number, null>(),
+  upload: rpc<UploadJob, UploadResult>(),
+});
+
+/** The handlers of {@link BACKUP_RPC}. */
+export type BackupHandlers = Handlers<typeof BACKUP_RPC>;
+
 /** Calls any node, also this one. */
-export type CallNode = <Name extends keyof BackupCalls>(
+export type CallNode = <Name extends keyof BackupHandlers>(
   node: number,
   name: Name,
-  request: Parameters<BackupCalls[Name]>[0],
+  request: Parameters<BackupHandlers[Name]>[0],
   timeoutMs?: number,
-) => ReturnType<BackupCalls[Name]>;
+) => Promise<Awaited<ReturnType<BackupHandlers[Name]>>>;
 
 /** What all parts of a node's backup share. */
 export interface BackupContext extends BucketConfig, BucketBounds {
@@ -163,35 +179,48 @@ export interface FolderContext extends BackupContext {
   readonly folder: string;
 }
 
-/** Returns what calls the nodes. */
+/** Returns the client of {@link BACKUP_RPC}. Calls to this node go to its `own` endpoints, with the same timeout. */
 export function callerOf(
   { clock, nodeId, peers }: { clock: Clock; nodeId: number; peers: Pick<Peers, "call"> },
-  own: BackupCalls,
+  own: Endpoints,
 ): CallNode {
-  const call = async (node: number, name: string, request: never, timeoutMs: number) => {
-    if (node !== nodeId) {
-      return decode(await peers.call(node, METHOD.backup, encode([name, request]), { timeoutMs }));
-    }
-    const reply = own[name as keyof BackupCalls](request);
-    if (await withLimit(clock, timeoutMs, reply)) return await reply;
+  return (async (node, name, request, timeoutMs = REQUEST_TIMEOUT_MS) => {
+    const method: RpcMethod<unknown, unknown> = BACKUP_RPC[name];
+    if (node !== nodeId) return await method.call(peers, node, request, { timeoutMs });
+    const response = Promise.resolve(
+      (own[name]!.handler as (request: unknown) => unknown)(request),
+    );
+    if (await withLimit(clock, timeoutMs, response)) return await response;
     throw new CallTimeoutError(`node ${node} did not end "${name}" within ${timeoutMs} ms`);
+  }) as CallNode;
+}
+
+/** Serves {@link BACKUP_RPC}. `backup` is `null` on a node without a bucket, which refuses all calls. */
+export function serveBackup(
+  { nodeId, segments }: { nodeId: number; segments: Pick<Segments, "led"> },
+  backup: {
+    onAppoint(told: Appointment): AppointmentResponse;
+    withhold(ms: number): null;
+    upload(job: UploadJob): Promise<UploadResult>;
+  } | null,
+): Endpoints {
+  const mustHaveBackup = () => {
+    if (backup === null) throw new RefusedError(`node ${nodeId} was started without --bucket`);
+    return backup;
   };
-  return ((node, name, request, timeoutMs = REQUEST_TIMEOUT_MS) =>
-    call(node, name, request as never, timeoutMs)) as CallNode;
-}
-
-/** Returns what answers the other nodes. */
-export function handlerOf(own: BackupCalls): MethodHandler {
-  return async (body) => {
-    const [name, request] = decode(body) as [keyof BackupCalls, never];
-    return encode(await own[name](request));
-  };
-}
-
-function encode(value: unknown): Uint8Array {
-  return new TextEncoder().encode(JSON.stringify(value));
-}
-
-function decode(bytes: Uint8Array): unknown {
-  return JSON.parse(new TextDecoder().decode(bytes));
+  return serve(BACKUP_RPC, {
+    appoint: (told) => mustHaveBackup().onAppoint(told),
+    ends: (asked) => {
+      mustHaveBackup();
+      return asked.map(([partition, number]) => {
+        const led = segments.led(partition);
+        if (led?.number !== number) return null;
+        // ⛔ Rule 2. What only some disks have may never be part of the segment.
+        const { bytes, offset, position } = led.writer.committed;
+        return { position, offset, bytes };
+      });
+    },
+    withhold: (ms) => mustHaveBackup().withhold(ms),
+    upload: (job) => mustHaveBackup().upload(job),
+  });
 }

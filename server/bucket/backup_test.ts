@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
+import { loopbackPeers } from "../../tests/helpers/rpc/mod.ts";
 import { SimClock } from "../../tests/sim/world/mod.ts";
 import { Backup, type BackupParts } from "./backup.ts";
-import { callerOf } from "./backup_calls.ts";
+import { BACKUP_RPC } from "./backup_calls.ts";
 import type { ObjectPlan } from "./object_builder.ts";
 
 const MB = 1e6;
@@ -22,11 +23,11 @@ async function rateOf({ appended, asked }: { appended: number; asked: number }):
     },
     meter: { peakBytesPerSecond: appended * MB },
   } as unknown as BackupParts);
-  const peers = { call: (_: number, __: number, body: Uint8Array) => backup.handler(body, null!) };
+  const peers = loopbackPeers(() => backup.endpoints);
   const id = { partition: "t", bornSegment: 1, segment: 1, baseOffset: 0, generation: 0 };
   const startMs = clock.nowMs();
   await clock.settle(
-    callerOf({ clock, nodeId: 2, peers } as never, null!)(1, "upload", {
+    BACKUP_RPC.upload.call(peers, 1, {
       ...{ object: { kind: "piece" }, ranges: [{ ...id, from: 0, to: 500 }] },
       folder: "cluster",
       pace: { key: "", bytesPerSecond: asked * MB },

@@ -35,6 +35,8 @@ export const RpcCode = {
   internal: 0,
   /** Too many calls of this connection are being handled: the handler did not get this one. */
   overloaded: 1,
+  /** The node runs an older program, which lacks the method. */
+  unknownMethod: 2,
 } as const;
 /** First code for the parts' own refusals. */
 export const FIRST_OWN_CODE = 16;

@@ -185,6 +185,11 @@ export class RemoteCorruptionError extends Error {
  */
 export class RefusedError extends Error {
   override readonly name: string = "RefusedError";
+
+  /** What another node gets besides the code and the message, as `RemoteError.detail`. */
+  get refusalDetail(): string {
+    return "";
+  }
 }
 
 /** The request is about one partition, and the topic has several. */
@@ -284,7 +289,8 @@ export function refusalOf(error: unknown): RpcRefusal {
   if (error instanceof RpcRefusal) return error;
   // An error of a third node keeps its code.
   const number = error instanceof RemoteError ? error.code : rowOf(error).number;
-  return new RpcRefusal(number, wireMessage(error));
+  const detail = error instanceof RefusedError ? error.refusalDetail : "";
+  return new RpcRefusal(number, wireMessage(error), new TextEncoder().encode(detail));
 }
 
 function rowOf(error: unknown): typeof ERRORS[number] {

@@ -1,92 +1,55 @@
 /**
- * Calls to the node that coordinates groups and transactions. Between nodes a call is JSON, and so is its answer:
- *
- * | field | |
- * | ----- | - |
- * | segment | the one in which the called node coordinates |
- * | name | of a method |
- * | arguments | what the method gets |
- *
- * A `bigint` is `{"$bigint": "digits"}`. A refusal of a group has its {@link GroupProblem} as detail.
+ * RPCs to the node that coordinates groups and transactions, which may be this one.
  *
  * @module
  */
 
-import { errorCodeOf, refusalOf, RefusedError } from "../common/mod.ts";
+import { errorCodeOf } from "../common/mod.ts";
 import { CURSORS_TOPIC } from "../cursors/mod.ts";
 import type { SegmentInfo } from "../metadata/mod.ts";
 import type { Routes } from "../partitions/mod.ts";
 import {
-  METHOD,
-  type MethodHandler,
-  type MethodName,
+  jsonWithBigints,
+  type LocalEndpoint,
   RemoteError,
-  RpcRefusal,
+  rpc,
+  type RpcMethod,
 } from "../rpc/mod.ts";
 import { GroupError, type GroupProblem } from "./group_error.ts";
 
-const BIGINT = "$bigint";
+/** The segment in which the called node coordinates, and the arguments of the coordinator's method. */
+type Request<Args extends unknown[]> = [segment: number, ...Args];
 
-/** One call. */
-export interface CoordinatorCall<T> {
-  readonly method: MethodName;
-  readonly name: string;
-  readonly others: readonly unknown[];
-  /** Whether it is repeated when the answer is lost. */
-  readonly isRepeatable: boolean;
-  /** Makes the call, if this node coordinates in that segment. */
-  readonly here: (segment: number) => Promise<T>;
+/** The endpoint of a method that {@link coordinatorRpc} has declared. */
+export type CoordinatorEndpoint<Args extends unknown[], Response> = LocalEndpoint<
+  Request<Args>,
+  Response
+>;
+
+/** Declares a method of the coordinator. */
+export function coordinatorRpc<Args extends unknown[], Response>(
+  { isIdempotent }: { isIdempotent: boolean },
+): (name: string) => RpcMethod<Request<Args>, Response> {
+  return rpc({ isIdempotent, request: jsonWithBigints(), response: jsonWithBigints() });
 }
 
-/** Asks the coordinator, which may be this node. @throws {UnknownTopicError} if none was ever needed. */
-export async function askCoordinator<T>(
+/** Calls the coordinator, and its successor if that is safe. @throws {UnknownTopicError} if none was ever needed. */
+export async function callCoordinator<Args extends unknown[], Response>(
   routes: Routes,
-  { here, isRepeatable: isRead, method, name, others }: CoordinatorCall<T>,
-): Promise<T> {
-  const attempt = async ({ leader, number: segment }: SegmentInfo, timeoutMs: number) => {
-    if (leader === routes.nodeId) return { answer: await here(segment) };
-    const body = encode([segment, name, ...others]);
+  { handler, method }: CoordinatorEndpoint<Args, Response>,
+  args: NoInfer<Args>,
+): Promise<Response> {
+  const attempt = async ({ leader, number }: SegmentInfo, timeoutMs: number) => {
+    const request: Request<Args> = [number, ...args];
+    if (leader === routes.nodeId) return { response: await handler(request) };
     try {
-      const answer = await routes.peers.call(leader, METHOD[method], body, { timeoutMs });
-      return { answer: decode<T>(answer) };
+      return { response: await method.call(routes.peers, leader, request, { timeoutMs }) };
     } catch (error) {
       if (errorCodeOf(error) === "notLeader") return null;
       if (!(error instanceof RemoteError) || error.detail.length === 0) throw error;
-      throw new GroupError(decode<GroupProblem>(error.detail), error.message);
+      throw new GroupError(new TextDecoder().decode(error.detail) as GroupProblem, error.message);
     }
   };
-  return (await routes.callLeader(CURSORS_TOPIC, attempt, { isRead })).answer;
-}
-
-/** Handles the calls of other nodes. `call` returns `undefined` for a name that it doesn't know. */
-export function coordinatorHandler(
-  call: (segment: number, name: string, others: unknown[]) => Promise<unknown> | undefined,
-): MethodHandler {
-  return async (body) => {
-    const [segment, name, ...others] = decode<[number, string, ...unknown[]]>(body);
-    try {
-      const answer = call(segment, name, others);
-      if (answer === undefined) throw new RefusedError(`no coordinator knows ${name}`);
-      return encode(await answer);
-    } catch (error) {
-      if (!(error instanceof GroupError)) throw error;
-      throw new RpcRefusal(refusalOf(error).code, error.message, encode(error.problem));
-    }
-  };
-}
-
-const ENCODER = new TextEncoder();
-const DECODER = new TextDecoder();
-
-function encode(value: unknown): Uint8Array {
-  const replace = (_: string, each: unknown) =>
-    typeof each === "bigint" ? { [BIGINT]: `${each}` } : each;
-  return ENCODER.encode(JSON.stringify(value ?? null, replace));
-}
-
-function decode<T>(bytes: Uint8Array): T {
-  const text = DECODER.decode(bytes);
-  const revive = (_: string, each: Record<string, string> | null) =>
-    each?.[BIGINT] === undefined ? each : BigInt(each[BIGINT]);
-  return text.includes(BIGINT) ? JSON.parse(text, revive) : JSON.parse(text);
+  const options = { isRead: method.isIdempotent };
+  return (await routes.callLeader(CURSORS_TOPIC, attempt, options)).response;
 }

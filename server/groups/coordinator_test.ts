@@ -2,13 +2,13 @@ import assert from "node:assert/strict";
 import type { RecordBatch } from "../../storage/mod.ts";
 import { type KeyedMessage, keyedMessagesOf } from "../../tests/helpers/keyed_messages.ts";
 import { noStorageQuotas } from "../../tests/helpers/no_storage_quotas.ts";
+import { loopbackPeers } from "../../tests/helpers/rpc/mod.ts";
 import { silentLogger } from "../../world/mod.ts";
 import { SeededRandom, SimClock } from "../../tests/sim/world/mod.ts";
 import {
   NO_QUOTA,
   NotLeaderError,
   OffsetOutOfRangeError,
-  refusalOf,
   SegmentClosedError,
 } from "../common/mod.ts";
 import {
@@ -26,10 +26,9 @@ import {
   UserTable,
 } from "../metadata/mod.ts";
 import type { Attempt, Routes } from "../partitions/mod.ts";
-import { RemoteError } from "../rpc/mod.ts";
 import type { JoinRequest } from "./classic_group.ts";
 import { GroupCoordinator, NAME_CHARS_MAX, NOBODY } from "./coordinator.ts";
-import { GroupCalls, groupHandlers } from "./group_calls.ts";
+import { GroupCalls, serveGroups } from "./group_calls.ts";
 import type { GroupProblem } from "./group_error.ts";
 import { GROUP_BYTES } from "./group_shares.ts";
 
@@ -41,7 +40,6 @@ const JOIN: JoinRequest = {
   protocols: [{ name: "range", metadata: new Uint8Array(0) }],
 };
 
-const CALLER = { nodeId: 1, incarnation: "", nodeEpoch: "", isProved: true, version: 1 };
 const TOPIC_ID = "00000000-0000-5000-8000-000000000001";
 const TOPIC = { name: "t", partitions: [{}] } as unknown as TopicInfo;
 
@@ -103,19 +101,7 @@ class Pair {
       changeOf: () => new Promise<void>((resolve) => this.clock.after(20, resolve)),
       callLeader: (_: string, attempt: Attempt<unknown>) =>
         attempt(this.#open as SegmentInfo, 1000),
-      peers: {
-        call: async (leader: number, _: number, body: Uint8Array) => {
-          const { coordinator } = this.nodes[leader - 1]!;
-          const answer = groupHandlers({ coordinator: () => coordinator }).coordinator(
-            body,
-            CALLER,
-          );
-          return await (answer as Promise<unknown>).catch((error) => {
-            const { code, detail, message } = refusalOf(error);
-            throw new RemoteError(code, message, detail);
-          });
-        },
-      },
+      peers: loopbackPeers((leader) => serveGroups(() => this.nodes[leader - 1]!.coordinator)),
       segments: {
         led: () => {
           if (this.#open.leader !== nodeId) return undefined;

@@ -47,6 +47,10 @@ export class GroupError extends RefusedError {
     super(message);
     this.memberId = memberId;
   }
+
+  override get refusalDetail(): GroupProblem {
+    return this.problem;
+  }
 }
 
 /** Says that there is no such group. */

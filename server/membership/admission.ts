@@ -136,8 +136,8 @@ function refusalOfWelcome({ claim, isProved, nodeId }: Hello): Admission | null 
 }
 
 /**
- * ⛔ The only place that lets somebody in who has proved nothing, or has a token. Both can only ask what `mustBeAllowed()`
- * (rpc_handlers.ts) lets visitors ask.
+ * ⛔ The only place that lets somebody in who has proved nothing, or has a token. Both can only ask what `mustAllowVisitor()`
+ * (rpc/dispatcher.ts) lets visitors ask.
  */
 function refusalOfStranger(view: AdmissionView, hello: Hello): Admission | null {
   const { claim: { kind }, clusterId, isProved, nodeId } = hello;

@@ -7,13 +7,49 @@
 
 import { type Clock, type Logger, sleep } from "../../world/mod.ts";
 import { AWAIT_DRAINED_TIMEOUT_MS, SET_AVAILABILITY_TIMEOUT_MS } from "../common/mod.ts";
-import { AWAIT_DRAINED, SET_AVAILABILITY } from "./messages.ts";
-import { NO_NODE_EPOCH } from "./unavailable_nodes.ts";
-import type { MetadataMachine, NodeInfo } from "../metadata/mod.ts";
-import { ask, type Peers } from "../rpc/mod.ts";
+import { NO_NODE_EPOCH, type UnavailableNodes } from "./unavailable_nodes.ts";
+import type { Metadata, MetadataMachine, NodeInfo } from "../metadata/mod.ts";
+import { defineService, type Endpoints, type Peers, rpc, serve } from "../rpc/mod.ts";
 
 /** Pause before a node is told again whether this one is available, milliseconds. */
 const RETRY_MS = 500;
+/** Time limit to refresh metadata while a node waits to stop, milliseconds. That node waits longer. */
+const DRAINED_REFRESH_TIMEOUT_MS = AWAIT_DRAINED_TIMEOUT_MS / 2;
+
+/** Each request is the caller's node epoch; `NO_NODE_EPOCH`: the caller is available again. */
+const AVAILABILITY_RPC = defineService("availability", {
+  setAvailability: rpc<string, void>({ timeoutMs: SET_AVAILABILITY_TIMEOUT_MS }),
+  awaitDrained: rpc<string, void>({ timeoutMs: AWAIT_DRAINED_TIMEOUT_MS }),
+});
+
+/** Serves the announcements of other nodes. `answered` resolves when no call to a node is open for this node's clients. */
+export function serveAvailability({ answered, metadata, unavailableNodes }: {
+  metadata: Pick<Metadata, "refresh" | "settled">;
+  unavailableNodes: UnavailableNodes;
+  answered: (node: number) => Promise<void>;
+}): Endpoints {
+  return serve(AVAILABILITY_RPC, {
+    /**
+     * A node should get nothing new. Proposals that are on their way to the Raft leader may still give it a segment,
+     * and would be repeated after the node has gone. So the node gets its reply when there are none left.
+     */
+    setAvailability: async (nodeEpoch, { nodeId }) => {
+      unavailableNodes.note(nodeId, nodeEpoch);
+      await metadata.settled();
+    },
+    /**
+     * A node that stops has handed over what it led. Nodes that know this call it no more, and earlier calls have their
+     * replies when it gets this one. Only then may it close its connections. Otherwise clients would get "outcome
+     * unknown" for their requests.
+     */
+    awaitDrained: async (nodeEpoch, { nodeId }) => {
+      unavailableNodes.note(nodeId, nodeEpoch);
+      // Without a Raft leader this node may still call it later. But the open calls are replied to in any case.
+      await metadata.refresh({ timeoutMs: DRAINED_REFRESH_TIMEOUT_MS }).catch(() => {});
+      await answered(nodeId);
+    },
+  });
+}
 
 /** What an announcer needs. */
 export interface AvailabilityAnnouncerParts {
@@ -95,7 +131,7 @@ export class AvailabilityAnnouncer {
     const { peers, self } = this.#parts;
     const others = this.#others().filter((id) => peers.isConnected(id));
     await Promise.allSettled(
-      others.map((id) => ask(peers, id, AWAIT_DRAINED, self.nodeEpoch, AWAIT_DRAINED_TIMEOUT_MS)),
+      others.map((id) => AVAILABILITY_RPC.awaitDrained.call(peers, id, self.nodeEpoch)),
     );
   }
 
@@ -104,8 +140,8 @@ export class AvailabilityAnnouncer {
     await Promise.allSettled(this.#others().map((id) => this.#tell(id, nodeEpoch)));
   }
 
-  #tell(id: number, nodeEpoch: string): Promise<object> {
-    return ask(this.#parts.peers, id, SET_AVAILABILITY, nodeEpoch, SET_AVAILABILITY_TIMEOUT_MS);
+  #tell(id: number, nodeEpoch: string): Promise<void> {
+    return AVAILABILITY_RPC.setAvailability.call(this.#parts.peers, id, nodeEpoch);
   }
 
   async #announceAvailable(id: number): Promise<void> {

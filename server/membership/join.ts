@@ -7,28 +7,44 @@
 import type { RaftNode } from "../../raft/mod.ts";
 import {
   type Address,
+  bytes,
   type Clock,
   decodeField,
   encodeField,
   formatAddress,
+  list,
   type Logger,
   type Random,
   sleep,
+  string,
+  struct,
 } from "../../world/mod.ts";
-import { errorCodeOf, RefusedError, UnavailableError } from "../common/mod.ts";
+import { errorCodeOf, RefusedError, REQUEST_TIMEOUT_MS, UnavailableError } from "../common/mod.ts";
+import { tooOldText } from "./admission.ts";
 import { type Identity, peersOf } from "./identity.ts";
-import { type Metadata, type NodeInfo, otherDiskText } from "../metadata/mod.ts";
+import { type Metadata, type NodeInfo, nodeInfo, otherDiskText } from "../metadata/mod.ts";
 import {
+  binary,
+  defineService,
+  type Endpoints,
   HandshakeRefusedError,
-  METHOD,
   type Peers,
   PeerUnavailableError,
+  RAW,
   RefusalCode,
   RemoteError,
+  rpc,
+  serve,
 } from "../rpc/mod.ts";
-import { JOIN, type JoinReply } from "./messages.ts";
 import type { NodeSecret } from "./node_secret.ts";
-import { isPublicKey, openSecret, sealSecret } from "./sealed_secret.ts";
+import { DISCOVERY_RPC } from "./peer_discovery.ts";
+import {
+  isPublicKey,
+  openSecret,
+  type SealedSecret,
+  sealedSecret,
+  sealSecret,
+} from "./sealed_secret.ts";
 
 /** Time limit for one attempt to join, milliseconds. */
 const JOIN_TIMEOUT_MS = 5000;
@@ -38,6 +54,27 @@ const REACH_TIMEOUT_MS = 2000;
 const JOIN_RETRY_MS = 250;
 /** After so many attempts the log says again what a node waits for. */
 const LOGGED_ATTEMPTS = 20;
+
+/** What a joining node gets. */
+export interface JoinReply {
+  clusterId: string;
+  /** What its members prove to each other (cluster_keys.ts). */
+  secret: SealedSecret;
+  /** The rotation that brought the secret; empty if there was none. */
+  rotation: Uint8Array;
+  nodes: NodeInfo[];
+}
+
+/** The request is a `nodeInfo` (metadata/command.ts). The handler decodes it after it has checked the caller's version. */
+export const JOIN_RPC = defineService("membership", {
+  join: rpc<Uint8Array, JoinReply>({
+    request: RAW,
+    response: binary(
+      struct({ clusterId: string, secret: sealedSecret, rotation: bytes, nodes: list(nodeInfo) }),
+    ),
+    allowedVisitors: "withoutCluster",
+  }),
+});
 
 /**
  * Logs the cluster that a node belongs to. Warns if the node was first started without `--join`, and so has a cluster
@@ -96,9 +133,8 @@ export async function isClusterAt(
 
 /** Whether the node there belongs to a cluster. Rejects if it doesn't tell. */
 async function isMemberAt({ peers }: JoinParts, address: Address): Promise<boolean> {
-  const nothing = new Uint8Array(0);
   try {
-    await peers.callAddress(address, METHOD.knownAddresses, nothing, {
+    await DISCOVERY_RPC.knownAddresses.callAddress(peers, address, undefined, {
       timeoutMs: JOIN_TIMEOUT_MS,
     });
     return true;
@@ -138,11 +174,9 @@ export async function askToJoin(
   for (let attempt = 0;; attempt++) {
     const address = addresses[attempt % addresses.length]!;
     try {
-      const body = encodeField(JOIN.request, self);
-      const reply = await parts.peers.callAddress(address, METHOD.join, body, {
+      return await JOIN_RPC.join.callAddress(parts.peers, address, encodeField(nodeInfo, self), {
         timeoutMs: JOIN_TIMEOUT_MS,
       });
-      return decodeField(JOIN.reply, reply);
     } catch (error) {
       if (errorCodeOf(error) === "refused") throw new RefusedError((error as Error).message);
       // Each address has its turn: the others' reasons may be the ones that somebody must know.
@@ -166,6 +200,42 @@ export interface JoinedCluster {
   readonly random: Random;
 }
 
+/** Serves {@link JOIN_RPC}. A follower forwards the request to the Raft leader. */
+export function serveJoin(
+  parts: { raft: RaftNode; metadata: Metadata; peers: Peers; cluster: JoinedCluster },
+): Endpoints {
+  const { metadata, peers, raft } = parts;
+  return serve(JOIN_RPC, {
+    join: async (body, caller) => {
+      // Check it here: the leader may get the call from this node, whose program may have another version.
+      const tooOld = tooOldText(caller, metadata.state.format);
+      if (tooOld !== null) throw new RefusedError(tooOld);
+      const ownBody = body.slice();
+      if (!caller.isProved) await mustBeOpen(metadata);
+      // ⛔ A connection with the old secret stays open for a moment after a rotation. It must not get the new one.
+      if (caller.session && caller.session.generation < parts.cluster.secret.generation) {
+        throw new UnavailableError("the nodes' secret was replaced just now: try again");
+      }
+      const { role, leader } = raft.status;
+      if (role === "leader") return await admitNewNode(parts, decodeField(nodeInfo, ownBody));
+      if (leader === null) {
+        throw new UnavailableError("the cluster has no leader now: try again later");
+      }
+      return await JOIN_RPC.join.call(peers, leader, ownBody);
+    },
+  });
+}
+
+/**
+ * ⛔ The handshake has let a stranger in since this node knows of no users. It may have missed the first one, and whoever
+ * joins gets the cluster's secret.
+ */
+async function mustBeOpen(metadata: Metadata): Promise<void> {
+  await metadata.refresh({ timeoutMs: REQUEST_TIMEOUT_MS });
+  if (metadata.state.users.byName.size === 0) return;
+  throw new UnavailableError("the cluster has got its first user just now: try again");
+}
+
 /** Admits a node, on the Raft leader: registers it, and makes it a learner. */
 export async function admitNewNode(
   parts: {
@@ -175,7 +245,7 @@ export async function admitNewNode(
     cluster: JoinedCluster;
   },
   node: NodeInfo,
-): Promise<Uint8Array> {
+): Promise<JoinReply> {
   const { raft, metadata, cluster } = parts;
   const isMember = () => {
     const { voters, learners } = raft.status.config;
@@ -205,12 +275,12 @@ export async function admitNewNode(
   // ⛔ Also for a member: its configuration may not be committed yet. If this leader died now, the next one would not know
   // the node. That would have its reply, and would never ask again.
   await raft.addLearner(node.id, { timeoutMs: JOIN_TIMEOUT_MS });
-  return encodeField(JOIN.reply, {
+  return {
     clusterId,
     secret: sealSecret(secret.secret, { recipients: [publicKey], random }),
     rotation: secret.rotation,
     nodes: [...metadata.state.nodes.values()],
-  });
+  };
 }
 
 /**
@@ -222,11 +292,10 @@ async function mustBeReachable(
   { id, raftHost, raftPort }: NodeInfo,
 ): Promise<void> {
   const address = { host: raftHost, port: raftPort };
-  const nothing = new Uint8Array(0);
-  const failure: Error = await peers
-    .callAddress(address, METHOD.join, nothing, { timeoutMs: REACH_TIMEOUT_MS })
-    .then(() => new RemoteError(0, "", nothing), (error) => error);
-  const isMember = failure instanceof RemoteError ||
+  const failure: Error | null = await DISCOVERY_RPC.knownAddresses
+    .callAddress(peers, address, undefined, { timeoutMs: REACH_TIMEOUT_MS })
+    .then(() => null, (error) => error);
+  const isMember = failure === null || failure instanceof RemoteError ||
     (failure instanceof HandshakeRefusedError && failure.byOther?.code === RefusalCode.sameId);
   // The new node itself refuses the visit, since it belongs to no cluster yet. That is the expected result.
   if (!isMember && !(failure instanceof PeerUnavailableError)) return;

@@ -10,7 +10,7 @@ import {
 import type { Metadata, NodeInfo } from "../metadata/mod.ts";
 import { type Logger, silentLogger } from "../../world/mod.ts";
 import { SeededRandom, SimClock } from "../../tests/sim/world/mod.ts";
-import { admitNewNode, askToJoin, isClusterAt, logExistingMembership } from "./join.ts";
+import { admitNewNode, askToJoin, isClusterAt, logExistingMembership, serveJoin } from "./join.ts";
 import { publicKeyOf } from "./sealed_secret.ts";
 
 function nodeOf(incarnation: string): NodeInfo {
@@ -179,4 +179,16 @@ Deno.test("logExistingMembership() warns if a node with --join has a cluster of 
   assert.match(warningsOf([], join), /does not join another.*empty --data-dir/);
   assert.equal(warningsOf([], null), "");
   assert.equal(warningsOf([peer], join), "");
+});
+
+Deno.test("join refuses a node whose program can't read the cluster's metadata", async () => {
+  const parts = { metadata: { state: { format: 4 } } } as Parameters<typeof serveJoin>[0];
+  const caller = { nodeId: 5, incarnation: "disk", nodeEpoch: "", isProved: true, version: 3 };
+  await assert.rejects(
+    async () => await serveJoin(parts).join!.dispatch(new Uint8Array(0), caller),
+    {
+      name: "RefusedError",
+      message: /^node 5 runs an older program, .*: upgrade node 5$/,
+    },
+  );
 });

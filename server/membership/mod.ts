@@ -8,7 +8,6 @@ export * from "./admission.ts";
 export * from "./unavailable_nodes.ts";
 export * from "./bootstrap_guard.ts";
 export * from "./cluster_keys.ts";
-export * from "./handlers.ts";
 export * from "./join.ts";
 export * from "./membership.ts";
 export * from "./node_secret.ts";

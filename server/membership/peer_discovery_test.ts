@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import type { Address } from "../../world/mod.ts";
-import { METHOD } from "../rpc/mod.ts";
+import type { RpcHandler } from "../rpc/mod.ts";
 import { makeSimWorld, startNode, type TestNode } from "../../tests/helpers/rpc/mod.ts";
-import { findPeers, writeKnownAddresses } from "./peer_discovery.ts";
+import { DISCOVERY_RPC, findPeers, serveDiscovery } from "./peer_discovery.ts";
 
 /** The old address of a node that has moved. Nothing listens there. */
 const formerly = ({ server }: TestNode): Address => ({ ...server.address, port: 1 });
@@ -11,9 +11,9 @@ async function startNodes() {
   const world = makeSimWorld();
   const nodes: TestNode[] = [];
   for (const id of [1, 2, 3]) {
-    const handler = (_from: unknown, method: number) => {
-      assert.equal(method, METHOD.knownAddresses);
-      return writeKnownAddresses(nodes[id - 1]!.peers);
+    const handler: RpcHandler = (from, method, body) => {
+      assert.equal(method, DISCOVERY_RPC.knownAddresses.id);
+      return serveDiscovery(nodes[id - 1]!.peers).knownAddresses!.dispatch(body, from);
     };
     nodes.push(await startNode(world, id, { handler }));
   }

@@ -11,11 +11,11 @@
 
 import type { RaftNode } from "../../raft/mod.ts";
 import {
+  bytes,
   type Clock,
-  decodeField,
-  encodeField,
   type Logger,
   type Random,
+  struct,
   type Timer,
 } from "../../world/mod.ts";
 import {
@@ -26,9 +26,18 @@ import {
   REQUEST_TIMEOUT_MS,
 } from "../common/mod.ts";
 import type { Metadata, NodeInfo } from "../metadata/mod.ts";
-import { ask, type Hello, type MethodHandlers, type Peers, type RpcServer } from "../rpc/mod.ts";
+import {
+  binary,
+  defineService,
+  type Endpoints,
+  type Hello,
+  type Peers,
+  RAW,
+  rpc,
+  type RpcServer,
+  serve,
+} from "../rpc/mod.ts";
 import { isSameProof, prove, type SecretSession } from "../rpc/proof.ts";
-import { CONFIRM_SECRET } from "./messages.ts";
 import type { NodeSecret } from "./node_secret.ts";
 import { EARLIER_SECRETS_MAX, encodeRotation, newKey, sealSecret } from "./sealed_secret.ts";
 
@@ -37,6 +46,15 @@ export const CONFIRM_TIMEOUT_MS = 5000;
 /** Interval at which unfinished work is repeated, in milliseconds. */
 const RETRY_MS = 500;
 const ENCODER = new TextEncoder();
+
+/** After a rotation, both sides of an open connection prove the new secret. The response is the other side's proof. */
+const SECRET_RPC = defineService("secret", {
+  confirm: rpc<{ rotation: Uint8Array; proof: Uint8Array }, Uint8Array>({
+    request: binary(struct({ rotation: bytes, proof: bytes })),
+    response: RAW,
+    timeoutMs: CONFIRM_TIMEOUT_MS,
+  }),
+});
 
 /** What {@link SecretRotation} needs. */
 export interface SecretRotationParts {
@@ -140,23 +158,17 @@ export class SecretRotation {
     return { generation, unreachableNodes: [...nodes.keys()].filter((id) => !isLive(id)) };
   }
 
-  /** Answers another node that proves the new secret on its connection. */
-  get handlers(): MethodHandlers<"confirmSecret"> {
-    return {
-      confirmSecret: (body, { session }) => {
-        const { proof, rotation } = decodeField(CONFIRM_SECRET.request, body);
-        const { secret } = this.#parts;
-        secret.learn(rotation);
-        if (session === undefined || !isSameProof(proof, this.#proof("confirm", session))) {
-          return Promise.reject(new RefusedError("this node has another secret"));
-        }
-        session.generation = secret.generation;
-        return Promise.resolve(
-          encodeField(CONFIRM_SECRET.reply, this.#proof("confirmed", session)),
-        );
-      },
-    };
-  }
+  readonly endpoints: Endpoints = serve(SECRET_RPC, {
+    confirm: ({ proof, rotation }, { session }) => {
+      const { secret } = this.#parts;
+      secret.learn(rotation);
+      if (session === undefined || !isSameProof(proof, this.#proof("confirm", session))) {
+        throw new RefusedError("this node has another secret");
+      }
+      session.generation = secret.generation;
+      return this.#proof("confirmed", session);
+    },
+  });
 
   #mustHaveNewest(): void {
     const { metadata, secret } = this.#parts;
@@ -197,7 +209,7 @@ export class SecretRotation {
       if (session === undefined || session.generation >= generation) continue;
       const expected = this.#proof("confirmed", session);
       const request = { rotation, proof: this.#proof("confirm", session) };
-      ask(peers, node, CONFIRM_SECRET, request, CONFIRM_TIMEOUT_MS).then((proof) => {
+      SECRET_RPC.confirm.call(peers, node, request).then((proof) => {
         if (isSameProof(proof, expected)) {
           session.generation = Math.max(session.generation, generation);
         }

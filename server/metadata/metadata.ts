@@ -6,25 +6,31 @@
  */
 
 import {
+  isDurabilityClaim,
   MAX_COMMAND_BYTES,
   OutcomeUnknownError as RaftOutcomeUnknownError,
   type RaftNode,
 } from "../../raft/mod.ts";
+import { type Clock, MalformedError, sleep } from "../../world/mod.ts";
 import {
-  type Clock,
-  decodeField,
-  type Field,
-  MalformedError,
-  mapped,
-  orNull,
-  sleep,
-  string,
-  struct,
-  u64,
-} from "../../world/mod.ts";
-import { OutcomeUnknownError, RefusedError, UnavailableError } from "../common/mod.ts";
+  OutcomeUnknownError,
+  RefusedError,
+  REQUEST_TIMEOUT_MS,
+  UnavailableError,
+} from "../common/mod.ts";
 import { ENTRY_OVERHEAD_BYTES, type StorageQuotas } from "../quotas/mod.ts";
-import { METHOD, type Peers, PeerUnavailableError, RemoteError } from "../rpc/mod.ts";
+import {
+  defineService,
+  type Endpoints,
+  oneWay,
+  type Peers,
+  PeerUnavailableError,
+  RAW,
+  RemoteError,
+  rpc,
+  type RpcCaller,
+  serve,
+} from "../rpc/mod.ts";
 import { type Command, decodeCommand, encodeCommand } from "./command.ts";
 import type { MetadataMachine } from "./machine.ts";
 import { type MetadataState, openSegmentOf, type Outcome } from "./state.ts";
@@ -32,8 +38,6 @@ import { PartitionWaiters } from "./partition_waiters.ts";
 
 /** Pause between attempts while Raft has no leader, milliseconds. */
 const RETRY_MS = 30;
-/** ⛔ A reason may quote what a client sent. If the reply couldn't be read, the command would be proposed again and again. */
-const REASON_CHARS_MAX = 1000;
 
 /**
  * The Raft leader's reply to a proposal of another node: the command's index in the log, and why it was refused. `null`: this
@@ -41,16 +45,34 @@ const REASON_CHARS_MAX = 1000;
  */
 export type ProposeReply = { index: number; refusal: string | null } | null;
 
-/** How it is sent. */
-export const PROPOSE_REPLY: Field<ProposeReply> = orNull(
-  struct({
-    index: u64,
-    refusal: orNull(mapped(string, {
-      from: (reason: string) => reason.slice(0, REASON_CHARS_MAX),
-      to: (reason) => reason,
-    })),
-  }),
-);
+/** Requests are Raft messages (raft/message_codec.ts) and commands (command.ts). */
+export const METADATA_RPC = defineService("metadata", {
+  raft: oneWay({ request: RAW }),
+  propose: rpc<Uint8Array, ProposeReply>({ request: RAW }),
+});
+
+/** Serves {@link METADATA_RPC}. */
+export function serveMetadata(
+  { metadata, raft }: { raft: RaftNode; metadata: Metadata },
+): Endpoints {
+  return serve(METADATA_RPC, {
+    raft: (message, caller) => {
+      if (isDurabilityClaim(message) && isOtherDisk(metadata, caller)) return;
+      raft.step(caller.nodeId, message);
+    },
+    propose: (command) => metadata.proposeHere(command.slice(), REQUEST_TIMEOUT_MS),
+  });
+}
+
+/**
+ * ⛔ Whether the sender's id belongs to another data directory, as far as this node knows. Such a sender can't vouch for
+ * what the known one had. It may be a new directory, when this node was away, or a removed one whose message is late.
+ * The handshake refuses it as well, but the connection may be older than this node's knowledge. (spec/DECISIONS.md, 7)
+ */
+function isOtherDisk(metadata: Metadata, { nodeId, incarnation }: RpcCaller): boolean {
+  const known = metadata.state.nodes.get(nodeId);
+  return known !== undefined && known.incarnation !== incarnation;
+}
 
 /** What {@link Metadata} needs. */
 export interface MetadataParts {
@@ -238,8 +260,7 @@ export class Metadata {
     const { leader, id } = this.#raft.status;
     if (leader === null || leader === id) return "no leader";
     try {
-      const body = await this.#peers.call(leader, METHOD.propose, bytes, { timeoutMs });
-      const reply = decodeField(PROPOSE_REPLY, body);
+      const reply = await METADATA_RPC.propose.call(this.#peers, leader, bytes, { timeoutMs });
       if (reply === null) return "no leader";
       await this.#raft.waitApplied(reply.index, { timeoutMs });
       return reply.refusal === null ? { ok: true } : { ok: false, reason: reply.refusal };

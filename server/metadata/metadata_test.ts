@@ -1,12 +1,11 @@
 import assert from "node:assert/strict";
 import { type RaftNode, RaftTimeoutError } from "../../raft/mod.ts";
 import { SimClock } from "../../tests/sim/world/mod.ts";
-import { decodeField, encodeField } from "../../world/mod.ts";
 import { RefusedError, UnavailableError } from "../common/mod.ts";
 import type { Peers } from "../rpc/mod.ts";
 import type { Command } from "./command.ts";
 import { MetadataMachine } from "./machine.ts";
-import { Metadata, PROPOSE_REPLY } from "./metadata.ts";
+import { Metadata, METADATA_RPC } from "./metadata.ts";
 
 Deno.test("Metadata.stop() ends proposals that wait for a leader", async () => {
   const clock = new SimClock();
@@ -64,6 +63,7 @@ Deno.test("Metadata.propose() refuses a command that no node could read", async 
 
 Deno.test("Another node can read why a command was refused, whatever a client sent", () => {
   const refusal = `there is no user ${"x".repeat(65_530)}`;
-  const reply = decodeField(PROPOSE_REPLY, encodeField(PROPOSE_REPLY, { index: 7, refusal }));
+  const { decode, encode } = METADATA_RPC.propose.response;
+  const reply = decode(encode({ index: 7, refusal }) as Uint8Array);
   assert.match(reply!.refusal!, /^there is no user x+$/);
 });

@@ -13,7 +13,6 @@ export * from "./compaction_settings.ts";
 export * from "./dead_letter_topics.ts";
 export * from "./folded_fields.ts";
 export * from "./folds.ts";
-export * from "./handlers.ts";
 export type { LeaderCounts } from "./leader_counts.ts";
 export * from "./letter_choices.ts";
 export * from "./machine.ts";

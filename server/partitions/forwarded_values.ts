@@ -131,7 +131,7 @@ export class ForwardedValues {
   #send(node: number, list: OutgoingList): void {
     const { forwarded, peers } = this.#routes;
     const { appends, body, number } = list;
-    // In the same event loop turn as the look at metadata: see `awaitDrained` in membership/handlers.ts.
+    // In the same event loop turn as the look at metadata: see `awaitDrained` in membership/availability_announcer.ts.
     forwarded.begin(node);
     this.#sent.set(number, appends);
     peers.call(node, METHOD.appendValues, body.view, { timeoutMs: REQUEST_TIMEOUT_MS })

@@ -14,17 +14,17 @@
  */
 
 import { majorityOf, type RaftNode } from "../../raft/mod.ts";
-import { bool, type Clock, struct, u32, uuid } from "../../world/mod.ts";
+import type { Clock } from "../../world/mod.ts";
 import { withLimit } from "../common/mod.ts";
 import type { MetadataState } from "../metadata/mod.ts";
 import {
   ACCEPT_MS,
-  answering,
-  ask,
-  type MethodHandlers,
-  type NodeCall,
+  defineService,
+  type Endpoints,
   type Peers,
   type PortProbe,
+  rpc,
+  serve,
 } from "../rpc/mod.ts";
 
 /** How long a process may stand still, milliseconds. */
@@ -45,11 +45,7 @@ interface NodeProcess {
 }
 
 /** Asks a voter whether it has the sign for this process. If it hasn't yet, it answers when it has, or after `failoverMs`. */
-const HAS_SIGN: Readonly<NodeCall<NodeProcess, boolean>> = {
-  method: "hasSign",
-  request: struct({ node: u32, nodeEpoch: uuid }),
-  reply: bool,
-};
+const DETECTOR_RPC = defineService("failureDetector", { hasSign: rpc<NodeProcess, boolean>() });
 
 /** What the detector is made from. */
 export interface FailureDetectorParts {
@@ -76,9 +72,9 @@ interface Silence {
 
 /** One per node. */
 export class FailureDetector {
-  readonly handlers: MethodHandlers<"hasSign"> = {
-    hasSign: answering(HAS_SIGN, (asked) => this.#awaitSign(asked)),
-  };
+  readonly endpoints: Endpoints = serve(DETECTOR_RPC, {
+    hasSign: (asked) => this.#awaitSign(asked),
+  });
   readonly #parts: FailureDetectorParts;
   readonly #silences: Map<number, Silence> = new Map();
   /** When each node last stood still for long. */
@@ -176,7 +172,8 @@ export class FailureDetector {
     count(nodeId);
     for (const voter of raft.status.config.voters) {
       if (voter === nodeId || voter === node) continue;
-      ask(peers, voter, HAS_SIGN, signed).then((hasSign) => hasSign && count(voter), () => {});
+      DETECTOR_RPC.hasSign.call(peers, voter, signed)
+        .then((hasSign) => hasSign && count(voter), () => {});
     }
   }
 

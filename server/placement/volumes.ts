@@ -1,22 +1,18 @@
 /**
  * The size and free space of each node's volume. A node sends its own to all peers at each regular check.
  *
- * | method | message |
- * | ------ | ------- |
- * | 42 volume, one-way | size in bytes (8), free bytes (8) |
- *
  * The numbers are not in metadata: they change all the time, and a full disk must not have to write them. So nodes may
  * disagree for one check. That costs a worse choice, never safety.
  *
  * @module
  */
 
-import { decodeField, encodeField, type Logger, struct, u64 } from "../../world/mod.ts";
+import type { Logger } from "../../world/mod.ts";
 import type { BackgroundJob, BackgroundJobs } from "../common/mod.ts";
-import { METHOD, type MethodHandlers, type Peers } from "../rpc/mod.ts";
+import { defineService, type Endpoints, oneWay, type Peers, serve } from "../rpc/mod.ts";
 import { FREE_SHARE_MIN, type Volume } from "./topology.ts";
 
-const VOLUME = struct<Volume>({ sizeBytes: u64, freeBytes: u64 });
+const VOLUME_RPC = defineService("volumes", { report: oneWay<Volume>() });
 
 /** What {@link Volumes} needs. */
 export interface VolumesParts {
@@ -30,9 +26,9 @@ export interface VolumesParts {
 
 /** Owns the latest volume report of each node. `Housekeeping` makes it report, and `Placer` reads it. */
 export class Volumes {
-  readonly handlers: MethodHandlers<"volume"> = {
-    volume: (body, { nodeId }) => this.#note(nodeId, decodeField(VOLUME, body)),
-  };
+  readonly endpoints: Endpoints = serve(VOLUME_RPC, {
+    report: (volume, { nodeId }) => this.#note(nodeId, volume),
+  });
   readonly #parts: VolumesParts;
   readonly #job: BackgroundJob;
   readonly #byNode: Map<number, Volume> = new Map();
@@ -65,8 +61,7 @@ export class Volumes {
     for (const id of this.#byNode.keys()) if (!others.includes(id)) this.#byNode.delete(id);
     if (volume === null || !Number.isSafeInteger(volume.sizeBytes)) return;
     this.#note(nodeId, volume);
-    const message = encodeField(VOLUME, volume);
-    for (const id of others) peers.send(id, METHOD.volume, message);
+    for (const id of others) VOLUME_RPC.report.send(peers, id, volume);
     const isLow = volume.freeBytes < FREE_SHARE_MIN * volume.sizeBytes;
     if (isLow && !this.#isLow && others.length > 0) {
       logger.log("info", "less than a tenth of the volume is free: other nodes are preferred", {

@@ -8,13 +8,25 @@
  * @module
  */
 
-import { type Clock, list, sleep, string, struct } from "../../world/mod.ts";
+import {
+  bool,
+  bytes,
+  type Clock,
+  list,
+  orNull,
+  sleep,
+  string,
+  struct,
+  u32,
+  u64,
+} from "../../world/mod.ts";
 import { withLimit } from "../common/mod.ts";
 import { partitionName } from "../metadata/mod.ts";
 import type { Routes } from "../partitions/mod.ts";
-import { answering, ask, type MethodHandlers, type NodeCall } from "../rpc/mod.ts";
+import { binary, defineService, type Endpoints, rpc, serve } from "../rpc/mod.ts";
 import type { LedQueues } from "./led_queues.ts";
-import { TAKE, type TakeHere, type TakenHere } from "./queue_messages.ts";
+import type { TakeHere, TakenHere, TakenMessages } from "./queue_messages.ts";
+import type { TakenSpan } from "./queue_state.ts";
 
 /** Maximum number of takes of one node that a leader remembers, and of cancellations that wait for one leader. */
 const TAKES_MAX = 1024;
@@ -22,12 +34,29 @@ const TAKES_MAX = 1024;
 const RETRY_MS = 500;
 const RETRIES_MAX = 120;
 
-/** Has the ids of takes. Idempotent. */
-const CANCEL_TAKES: Readonly<NodeCall<readonly string[], object>> = {
-  method: "cancelTakes",
-  request: list(string),
-  reply: struct({}),
-};
+const TAKE_RPC = defineService("takes", {
+  /** Takes messages, and doesn't wait. */
+  take: rpc<TakeHere, TakenHere>({
+    response: binary(struct<TakenHere>({
+      taken: list(struct<Omit<TakenMessages, "lent">>({
+        partition: u32,
+        leaderEpoch: u32,
+        firstOffset: u64,
+        bytes,
+        sizeBytes: u32,
+        deliveryMax: u32,
+        isAfterExpiry: bool,
+        spans: list(struct<TakenSpan>({ first: u64, end: u64, attempt: u32 })),
+      })),
+      version: u64,
+      isCut: bool,
+      isDeferred: bool,
+      problem: orNull(string),
+    })),
+  }),
+  /** Cancels the takes with these ids. */
+  cancel: rpc<readonly string[], void>({ isIdempotent: true }),
+});
 
 /** A take that this node has served. */
 interface ServedTake extends Pick<TakeHere, "id" | "payer"> {
@@ -60,16 +89,12 @@ export class ForwardedTakes {
     this.#idPrefix = `${parts.routes.nodeId}.${Math.round(parts.clock.wallMs())}.`;
   }
 
-  /** Answers other nodes. */
-  handlers(): MethodHandlers<"cancelTakes" | "takeFromQueue"> {
-    return {
-      takeFromQueue: answering(TAKE, (request, from) => this.#serve(request, from)),
-      cancelTakes: answering(CANCEL_TAKES, async (takeIds, from) => {
-        await Promise.allSettled(takeIds.map((takeId) => this.#returnJobs(takeId, from)));
-        return {};
-      }),
-    };
-  }
+  readonly endpoints: Endpoints = serve(TAKE_RPC, {
+    take: (request, { nodeId }) => this.#serve(request, nodeId),
+    cancel: async (takeIds, { nodeId }) => {
+      await Promise.allSettled(takeIds.map((takeId) => this.#returnJobs(takeId, nodeId)));
+    },
+  });
 
   /**
    * Takes jobs at the node. Returns `null` if it has not replied within `waitMs`.
@@ -83,7 +108,7 @@ export class ForwardedTakes {
     const { clock, routes } = this.#parts, takeId = `${this.#idPrefix}${this.#count++}`;
     let reply: TakenHere | null = null;
     try {
-      const asking = ask(routes.peers, node, TAKE, { ...wanted, takeId });
+      const asking = TAKE_RPC.take.call(routes.peers, node, { ...wanted, takeId });
       if (waitMs === null || await withLimit(clock, waitMs, asking)) reply = await asking;
       return reply;
     } finally {
@@ -104,7 +129,7 @@ export class ForwardedTakes {
     for (let retries = 0; waiting.length > 0 && retries < RETRIES_MAX && !led.isStopped;) {
       const sent = [...waiting];
       try {
-        await ask(routes.peers, node, CANCEL_TAKES, sent);
+        await TAKE_RPC.cancel.call(routes.peers, node, sent);
         waiting.splice(0, sent.length);
         retries = 0;
       } catch {
@@ -135,7 +160,7 @@ export class ForwardedTakes {
     if (topic === undefined) return;
     await Promise.all(indexes.map((index) => {
       const partition = partitionName(topic, index);
-      return led.change({ id, partition, payer, call: "cancelTake", args: [takeId] });
+      return led.change({ id, partition, payer }, (queue) => queue.cancelTake(takeId));
     }));
   }
 }

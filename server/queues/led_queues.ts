@@ -24,20 +24,16 @@ import {
   type TopicSettings,
 } from "../metadata/mod.ts";
 import { isNotLeading } from "../partitions/mod.ts";
-import { answering, type MethodHandlers } from "../rpc/mod.ts";
 import { addTo, hasRoom } from "./delivery.ts";
 import { ScanLimiter } from "./gap_scanner.ts";
 import type { LedQueue } from "./led_queue.ts";
 import { PartitionQueues, type QueueParts } from "./partition_queues.ts";
-import {
-  AWAIT_WORK,
-  CHANGE,
-  type PartitionQueueReport,
-  type QueueChange,
-  REPORT,
-  type TakeHere,
-  type TakenHere,
-  type TakenMessages,
+import type {
+  PartitionQueueReport,
+  QueueTarget,
+  TakeHere,
+  TakenHere,
+  TakenMessages,
 } from "./queue_messages.ts";
 import { QueueReads } from "./queue_reads.ts";
 import { emptyReport } from "./queue_reports.ts";
@@ -123,21 +119,6 @@ export class LedQueues {
       settingsOf: (queue) => this.settingsOf(queue),
       onLost: (count) => this.lost += count,
       onWork: (id, partition) => this.#ready.get(id)?.add(partition),
-    };
-  }
-
-  /** Answers other nodes. */
-  handlers(): MethodHandlers<"awaitWork" | "changeQueue" | "reportQueues"> {
-    return {
-      awaitWork: answering(AWAIT_WORK, async ({ id, version, waitMs }) => {
-        const { promise, resolve } = Promise.withResolvers<void>();
-        const cancel = this.onWork({ id, version }, resolve);
-        await withLimit(this.#parts.clock, waitMs, promise);
-        cancel();
-        return {};
-      }),
-      changeQueue: answering(CHANGE, (change) => this.change(change)),
-      reportQueues: answering(REPORT, (ids) => this.report(ids)),
     };
   }
 
@@ -347,16 +328,17 @@ export class LedQueues {
   }
 
   /** Resolves when the change is committed. `null`: this node doesn't lead the partition, and has done nothing. */
-  async change(
-    { args, call, id, partition: name, payer }: QueueChange,
-  ): Promise<{ result: unknown } | null> {
+  async change<Result>(
+    { id, partition: name, payer }: QueueTarget,
+    apply: (queue: LedQueue) => Result | Promise<Result>,
+  ): Promise<{ result: Result } | null> {
     const info = this.#parts.metadata.state.queues.byId.get(id) ?? await this.#mustFind(id);
     try {
       const partition = this.#partitionOf(name);
       if (partition === undefined) return null;
       const queue = partition.opened(id) ?? await partition.open(info);
       queue.payer = partition.lastCaller = payer;
-      return { result: await (queue[call] as (...all: unknown[]) => Promise<unknown>)(...args) };
+      return { result: await apply(queue) };
     } catch (error) {
       if (isNotLeading(error)) return null;
       throw error;

@@ -17,9 +17,9 @@
  * @module
  */
 
-import { bool, type Clock, string, struct } from "../../world/mod.ts";
+import type { Clock } from "../../world/mod.ts";
 import type { Routes } from "../partitions/mod.ts";
-import { answering, ask, type MethodHandlers, type NodeCall } from "../rpc/mod.ts";
+import { defineService, type Endpoints, rpc, serve } from "../rpc/mod.ts";
 import { countOf } from "./delivery.ts";
 import type { TakenMessages } from "./queue_messages.ts";
 import type { Acknowledgement } from "./queue_state.ts";
@@ -44,11 +44,9 @@ interface MemberStatus {
 const IDLE: MemberStatus = { isBusy: false, isIsolated: false, isClaimed: false };
 
 /** Asks for a member's status. With `isClaim`, the node also stops its deliveries to the member. */
-const MEMBER_STATUS: Readonly<NodeCall<{ key: string; isClaim: boolean }, MemberStatus>> = {
-  method: "memberStatus",
-  request: struct({ key: string, isClaim: bool }),
-  reply: struct({ isBusy: bool, isIsolated: bool, isClaimed: bool }),
-};
+const ISOLATION_RPC = defineService("isolation", {
+  status: rpc<{ key: string; isClaim: boolean }, MemberStatus>({ timeoutMs: CALL_MS_MAX }),
+});
 
 interface Member {
   session: string | undefined;
@@ -98,18 +96,15 @@ export class MemberIsolation {
     this.#parts = parts;
   }
 
-  /** Answers other nodes. */
-  handlers(): MethodHandlers<"memberStatus"> {
-    return {
-      memberStatus: answering(MEMBER_STATUS, ({ isClaim, key }, from) => {
-        const member = isClaim ? this.#remember(key) : this.#find(key);
-        if (member === undefined) return Promise.resolve(IDLE);
-        if (isClaim) member.claims.set(from, { untilMs: Infinity });
-        const { held, isClaimed, isolated } = member;
-        return Promise.resolve({ isBusy: held > 0, isIsolated: isolated !== null, isClaimed });
-      }),
-    };
-  }
+  readonly endpoints: Endpoints = serve(ISOLATION_RPC, {
+    status: ({ isClaim, key }, { nodeId }) => {
+      const member = isClaim ? this.#remember(key) : this.#find(key);
+      if (member === undefined) return IDLE;
+      if (isClaim) member.claims.set(nodeId, { untilMs: Infinity });
+      const { held, isClaimed, isolated } = member;
+      return { isBusy: held > 0, isIsolated: isolated !== null, isClaimed };
+    },
+  });
 
   /** Returns a round whose jobs may be delivered, or `null` if the member must acknowledge other jobs first. */
   async take<R extends Round>(request: MemberFetch<R>): Promise<R | null> {
@@ -188,8 +183,7 @@ export class MemberIsolation {
   }
 
   #ask(node: number, request: { key: string; isClaim: boolean }): Promise<MemberStatus> {
-    return ask(this.#parts.routes.peers, node, MEMBER_STATUS, request, CALL_MS_MAX)
-      .catch(() => IDLE);
+    return ISOLATION_RPC.status.call(this.#parts.routes.peers, node, request).catch(() => IDLE);
   }
 
   #find(key: string): Member | undefined {

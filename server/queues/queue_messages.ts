@@ -1,32 +1,12 @@
 /**
- * What nodes ask the leaders of partitions about queues. A queue is named by its id.
- *
- * | method | request | reply |
- * | ------ | ------- | ----- |
- * | 50 take | {@link TakeHere} as JSON | {@link TakenHere} |
- * | 51 await work | id (4), `version` (8), longest wait in milliseconds (4) | nothing |
- * | 52 change a queue | {@link QueueChange} as JSON | as JSON: `null` if the node doesn't lead the partition, or the result |
- * | 53 report queues | ids (4 each) | a {@link PartitionQueueReport} for each partition that the node leads, as JSON |
+ * The requests and responses of `queue_rpc.ts` and `forwarded_takes.ts`. A queue is named by its id.
  *
  * @module
  */
 
-import {
-  bool,
-  bytes,
-  type Field,
-  list,
-  mapped,
-  orNull,
-  string,
-  struct,
-  u32,
-  u64,
-} from "../../world/mod.ts";
 import type { StoredRecords } from "../messages/mod.ts";
-import type { NodeCall } from "../rpc/mod.ts";
 import type { Delivery } from "./delivery.ts";
-import type { Acknowledgement, Lease, Letters, TakenSpan } from "./queue_state.ts";
+import type { Lease, Letters, TakenSpan } from "./queue_state.ts";
 
 /** What a worker asks for. */
 export interface Wanted
@@ -107,27 +87,12 @@ export interface UnfinishedJob {
   readonly preview: string | null;
 }
 
-/** The calls that change a queue in one partition, with their results. */
-export interface QueueChanges {
-  acknowledge(said: readonly Acknowledgement[], options: { isAllOrNothing: boolean }): boolean[];
-  releaseAll(holder: string, options: { isOrderly: boolean }): void;
-  cancelTake(takeId: string): void;
-  reset(offset: number): number;
-  sendBack(options: { mayAppend: boolean }): SentBack;
-  sendOneBack(options: { mayAppend: boolean; topic: string; letterOffset: number }): RedriveOutcome;
-  purge(): void;
-  unfinished(): UnfinishedJob[];
-  decide(offset: number, action: "release" | "reject"): boolean;
-}
-
-/** One of these calls. */
-export interface QueueChange<Name extends keyof QueueChanges = keyof QueueChanges> {
+/** The queue and partition that a change is for. */
+export interface QueueTarget {
   readonly id: number;
   readonly partition: string;
   /** The caller: see `LedQueue.payer`. */
   readonly payer: string;
-  readonly call: Name;
-  readonly args: Parameters<QueueChanges[Name]>;
 }
 
 /** The numbers of a queue. They count jobs, not offsets: see `gap_scanner.ts`. */
@@ -162,54 +127,3 @@ export interface PartitionQueueReport extends QueueNumbers {
   readonly end: number;
   readonly letters: readonly Letters[];
 }
-
-const ENCODER = new TextEncoder();
-const DECODER = new TextDecoder();
-
-function json<T>(): Field<T> {
-  return mapped(bytes, {
-    from: (value) => ENCODER.encode(JSON.stringify(value)),
-    to: (text) => JSON.parse(DECODER.decode(text)),
-  });
-}
-
-/** Takes messages, and doesn't wait. */
-export const TAKE: Readonly<NodeCall<TakeHere, TakenHere>> = {
-  method: "takeFromQueue",
-  request: json(),
-  reply: struct<TakenHere>({
-    taken: list(struct<Omit<TakenMessages, "lent">>({
-      ...{ partition: u32, leaderEpoch: u32, firstOffset: u64, bytes, sizeBytes: u32 },
-      deliveryMax: u32,
-      isAfterExpiry: bool,
-      spans: list(struct<TakenSpan>({ first: u64, end: u64, attempt: u32 })),
-    })),
-    version: u64,
-    isCut: bool,
-    isDeferred: bool,
-    problem: orNull(string),
-  }),
-};
-
-/** Is answered when the queue has another version there, or the time is over. */
-export const AWAIT_WORK: Readonly<
-  NodeCall<{ id: number; version: number; waitMs: number }, object>
-> = {
-  method: "awaitWork",
-  request: struct({ id: u32, version: u64, waitMs: u32 }),
-  reply: struct({}),
-};
-
-/** Is answered when the change is committed. */
-export const CHANGE: Readonly<NodeCall<QueueChange, { result: unknown } | null>> = {
-  method: "changeQueue",
-  request: json(),
-  reply: json(),
-};
-
-/** Partitions that can't tell now are missing. */
-export const REPORT: Readonly<NodeCall<readonly number[], readonly PartitionQueueReport[]>> = {
-  method: "reportQueues",
-  request: list(u32),
-  reply: json(),
-};

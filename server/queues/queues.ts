@@ -27,7 +27,6 @@ import {
   type QueueInfo,
 } from "../metadata/mod.ts";
 import type { Routes } from "../partitions/mod.ts";
-import { ask } from "../rpc/mod.ts";
 import { addTo, hasRoom } from "./delivery.ts";
 import type { ForwardedTakes } from "./forwarded_takes.ts";
 import type { LedQueues } from "./led_queues.ts";
@@ -39,21 +38,17 @@ import {
   partitionOfLetter,
   type PendingLetters,
 } from "./pending_letters.ts";
-import {
-  AWAIT_WORK,
-  CHANGE,
-  type QueueChange,
-  type QueueChanges,
-  type RedriveOutcome,
-  REPORT,
-  type SentBack,
-  type TakeHere,
-  type TakenHere,
-  type TakenMessages,
-  type UnfinishedJob,
-  type Wanted,
+import type {
+  RedriveOutcome,
+  SentBack,
+  TakeHere,
+  TakenHere,
+  TakenMessages,
+  UnfinishedJob,
+  Wanted,
 } from "./queue_messages.ts";
 import { type QueueReport, queueReport } from "./queue_reports.ts";
+import { type ChangeEndpoint, QUEUE_RPC, serveQueues } from "./queue_rpc.ts";
 import {
   findSeekChange,
   mustBeUnambiguous,
@@ -154,6 +149,7 @@ export interface QueuesParts extends Pick<QueueParts, "dates" | "logger"> {
 /** One per node. */
 export class Queues {
   readonly #parts: QueuesParts;
+  readonly #rpc: ReturnType<typeof serveQueues>;
   /** By node and queue. */
   readonly #remoteWaits: Map<string, RemoteWait> = new Map();
   /** Number of partitions of each queue that this node is creating, by topic and name. */
@@ -163,6 +159,7 @@ export class Queues {
 
   constructor(parts: QueuesParts) {
     this.#parts = parts;
+    this.#rpc = serveQueues(parts);
   }
 
   /** Who the caller is, if it may work on the queues of this name. Nobody, where no rights are checked. */
@@ -351,7 +348,7 @@ export class Queues {
     if (wait !== known) {
       const { clock, routes } = this.#parts;
       this.#remoteWaits.set(key, wait);
-      ask(routes.peers, node, AWAIT_WORK, { id, version, waitMs: LOOK_AGAIN_MS })
+      QUEUE_RPC.awaitWork.call(routes.peers, node, { id, version, waitMs: LOOK_AGAIN_MS })
         .catch(() => sleep(clock, RETRY_MS_MAX)).then(() => {
           if (this.#remoteWaits.get(key) === wait) this.#remoteWaits.delete(key);
           for (const each of wait.waiting) each();
@@ -368,17 +365,17 @@ export class Queues {
   ): Promise<boolean[]> {
     const leaseMs = () => this.#leaseMsOf(place.queue);
     this.#parts.isolation.onAcknowledged(place, { said, leaseMs });
-    return this.#change(place, "acknowledge", [said, options]);
+    return this.#change(place, this.#rpc.acknowledge, [said, options]);
   }
 
   /** Ends all leases of a share session. Each counts as an attempt, unless `isOrderly`: the member has closed it. */
   releaseAll(place: QueuePartition, session: string, { isOrderly = false } = {}): Promise<void> {
-    return this.#change(place, "releaseAll", [session, { isOrderly }]);
+    return this.#change(place, this.#rpc.releaseAll, [session, { isOrderly }]);
   }
 
   /** Lets the queue go on at an offset, as if nothing from there on was ever taken. Returns the offset that it has got. */
   reset(place: QueuePartition, offset: number): Promise<number> {
-    return this.#change(place, "reset", [offset]);
+    return this.#change(place, this.#rpc.reset, [offset]);
   }
 
   /** Lets the messages of dead letters wait again, in this queue only. `mayAppend`: the caller may write to the topic. */
@@ -386,7 +383,7 @@ export class Queues {
     const reports = mustHaveReports(await this.#reportOf(name), null);
     const results = await mapTogether(
       reports.filter(({ deadLetters }) => deadLetters > 0),
-      ({ partition }) => this.#change({ ...name, partition }, "sendBack", [{ mayAppend }]),
+      ({ partition }) => this.#change({ ...name, partition }, this.#rpc.sendBack, [{ mayAppend }]),
     );
     const sum = (key: keyof SentBack) => results.reduce((total, some) => total + some[key], 0);
     return { sent: sum("sent"), deleted: sum("deleted"), left: sum("left") };
@@ -403,7 +400,7 @@ export class Queues {
       offset: letterOffset,
     });
     if (partition === null) return "unknown";
-    return await this.#change({ ...name, partition }, "sendOneBack", [{
+    return await this.#change({ ...name, partition }, this.#rpc.sendOneBack, [{
       mayAppend,
       topic,
       letterOffset,
@@ -429,7 +426,7 @@ export class Queues {
       .filter(({ end, start }) => start < end);
     await this.#changeAll(
       reports,
-      ({ partition }) => this.#change({ ...name, partition }, "purge", []),
+      ({ partition }) => this.#change({ ...name, partition }, this.#rpc.purge, []),
     );
     return reports.reduce((sum, { delayed, waiting }) => sum + waiting + delayed, 0);
   }
@@ -489,32 +486,32 @@ export class Queues {
       .filter((each) => each.partition === (partition ?? each.partition))
       .filter(({ delayed, taken, waiting }) => waiting + delayed + taken > 0)
       .slice(0, SHOWN_PARTITIONS_MAX)
-      .map(({ partition }) => this.#change({ ...name, partition }, "unfinished", []));
+      .map(({ partition }) => this.#change({ ...name, partition }, this.#rpc.unfinished, []));
     return (await Promise.all(asked)).flat();
   }
 
   /** Lets one of these be due at once, or die, whoever has it. Returns false if it isn't one of these any more. */
   decide(place: QueuePartition, offset: number, action: "release" | "reject"): Promise<boolean> {
-    return this.#change(place, "decide", [offset, action]);
+    return this.#change(place, this.#rpc.decide, [offset, action]);
   }
 
-  async #change<Name extends keyof QueueChanges>(
+  async #change<Args, Result>(
     place: QueuePartition,
-    call: Name,
-    args: QueueChange<Name>["args"],
-  ): Promise<ReturnType<QueueChanges[Name]>> {
-    const { led, routes } = this.#parts;
+    { handler, method }: ChangeEndpoint<Args, Result>,
+    args: NoInfer<Args>,
+  ): Promise<Result> {
+    const { routes } = this.#parts;
     const { id } = this.#find(place) ?? await this.#mustFind(place);
     const partition = partitionName(place.topic, place.partition);
-    const change = { id, partition, payer: place.owner ?? "", call, args };
+    const change = { id, partition, payer: place.owner ?? "", args };
     const { result } = await routes.callLeader(
       change.partition,
       ({ leader }, timeoutMs) =>
         leader === routes.nodeId
-          ? led.change(change)
-          : ask(routes.peers, leader, CHANGE, change, timeoutMs),
+          ? Promise.resolve(handler(change))
+          : method.call(routes.peers, leader, change, { timeoutMs }),
     );
-    return result as ReturnType<QueueChanges[Name]>;
+    return result;
   }
 
   /** Creates the queue unless it exists, also after a deletion. `isShareGroup`: with Kafka's defaults. */
@@ -707,7 +704,7 @@ export class Queues {
     const nodes = new Set(queues.flatMap(({ topic }) => this.#leadersOf(topic, null)));
     const answers = await Promise.all([...nodes].map((node) => {
       if (node === routes.nodeId) return led.report(ids);
-      return isLive(node) ? ask(routes.peers, node, REPORT, ids).catch(() => []) : [];
+      return isLive(node) ? QUEUE_RPC.report.call(routes.peers, node, ids).catch(() => []) : [];
     }));
     const byId = Map.groupBy(answers.flat(), ({ id }) => id);
     return queues.map((info) => {

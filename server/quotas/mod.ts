@@ -1,5 +1,5 @@
 /**
- * Quotas and shares. Uses `common/` and the client's types.
+ * Quotas and shares. Uses `common/`, `rpc/` and the client's types.
  *
  * - `user_quotas.ts`: what one user may send to a node, and receive from it. Connections apply it
  *   (`sessions/client_connection.ts`), so no protocol session has to know it.

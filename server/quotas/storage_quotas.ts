@@ -4,28 +4,12 @@
  * The node that stores the bytes charges them, and tells the other nodes. So all nodes have about the same balance for a
  * user, and each of them delays the user's calls while that balance is negative.
  *
- * | bytes | message `storageCharges` |
- * | ----- | ------------------------ |
- * | 4 | number of charges. For each: |
- * | 4, n | the user |
- * | 1 | the account: its index in {@link STORAGE_ACCOUNTS} |
- * | 8 | bytes |
- *
  * @module
  */
 
-import {
-  type Clock,
-  decodeField,
-  encodeField,
-  list,
-  oneOf,
-  string,
-  struct,
-  type Timer,
-  u64,
-} from "../../world/mod.ts";
+import type { Clock, Timer } from "../../world/mod.ts";
 import { UnavailableError } from "../common/mod.ts";
+import { defineService, type Endpoints, oneWay, serve } from "../rpc/mod.ts";
 import { type Priority, StorageAccount } from "./storage_account.ts";
 
 /** What a log adds to the key and value of an entry, bytes: mostly the header of its batch. */
@@ -58,9 +42,8 @@ interface Charge {
   bytes: number;
 }
 
-const CHARGES = list(
-  struct<Charge>({ user: string, account: oneOf(STORAGE_ACCOUNTS), bytes: u64 }),
-);
+/** Nodes tell each other what they have charged. */
+export const QUOTA_RPC = defineService("quotas", { charges: oneWay<readonly Charge[]>() });
 
 /** The call was not made: its user has stored more than its quota allows. The client retries. */
 export class ThrottledError extends UnavailableError {}
@@ -83,12 +66,15 @@ export interface StorageQuotasParts {
   readonly clock: Clock;
   /** The user's present quota, bytes per second. `null`: the user has none, or doesn't exist. */
   readonly rateOf: (user: string) => number | null;
-  /** Sends a message to {@link StorageQuotas.handleCharges} of all other nodes. It may be lost. */
-  readonly broadcast: (message: Uint8Array) => void;
+  /** Sends charges to {@link StorageQuotas.handleCharges} of all other nodes. They may be lost. */
+  readonly broadcast: (charges: readonly Charge[]) => void;
 }
 
 /** Owns a node's accounts, which exist only for users with a quota. Writers charge it, and the broker asks it. */
 export class StorageQuotas {
+  readonly endpoints: Endpoints = serve(QUOTA_RPC, {
+    charges: (charges) => this.handleCharges(charges),
+  });
   /** Number of calls that have waited for a quota, or failed because of it. */
   throttledCalls = 0;
   readonly #parts: StorageQuotasParts;
@@ -121,9 +107,9 @@ export class StorageQuotas {
     this.#timer ??= this.#parts.clock.after(BROADCAST_MS, () => this.#broadcast());
   }
 
-  /** Handles the charges of another node. @throws {MalformedError} */
-  handleCharges(message: Uint8Array): void {
-    for (const { account, bytes, user } of decodeField(CHARGES, message)) {
+  /** Handles the charges of another node. */
+  handleCharges(charges: readonly Charge[]): void {
+    for (const { account, bytes, user } of charges) {
       this.#accountOf(user, account)?.take(bytes);
     }
   }
@@ -211,7 +197,7 @@ export class StorageQuotas {
 
   #broadcast(): void {
     this.#timer = null;
-    this.#parts.broadcast(encodeField(CHARGES, [...this.#unsent.values()]));
+    this.#parts.broadcast([...this.#unsent.values()]);
     this.#unsent.clear();
   }
 }

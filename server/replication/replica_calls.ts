@@ -1,17 +1,17 @@
 /**
  * What nodes ask each other about replicas of segments.
  *
- * | method | request | reply |
- * | ------ | ------- | ----- |
- * | 7 replicate, in order | one or more: topic string, partition (4), segment (4), position (8), packed records, committed entries of the segment (8), `transactionSummary` there | for each of them: {@link extent} |
- * | 8 probe | {@link segmentTarget} | {@link extent} |
- * | 9 fence | {@link segmentTarget} | {@link fenceAnswer} |
- * | 10 completeReplica | {@link completeRequest} | |
- * | 11 copyRecords | {@link copyRequest} | position (8), packed records |
- * | 12 digest | {@link logTarget} | {@link segmentDigest} |
- * | 13 copySlice | {@link sliceRequest} | position (8), bytes (8) |
- * | 20 producers | {@link producersRequest} | table (segment/producer_table.ts) |
- * | 54 queues | {@link segmentTarget}, {@link SealedQueues} | what that record has |
+ * A `replicate` request has one or more of these messages, and its response an {@link extent} for each:
+ *
+ * | bytes | field |
+ * | ----- | ----- |
+ * | 4, n | topic |
+ * | 4 | partition |
+ * | 4 | segment |
+ * | 8 | position |
+ * | 4, n | packed records |
+ * | 8 | committed entries of the segment |
+ * | n | the `transactionSummary` there |
  *
  * @module
  */
@@ -21,13 +21,11 @@ import { countRecords, NO_RECORDS, type RecordBatch } from "../../storage/mod.ts
 import {
   bool,
   ByteReader,
-  bytes,
   ByteWriter,
   type Clock,
   type Field,
   listOf,
   MalformedError,
-  mapped,
   orNull,
   prefetcher,
   string,
@@ -44,12 +42,14 @@ import {
   REQUEST_TIMEOUT_MS,
 } from "../common/mod.ts";
 import {
-  answering,
-  ask,
-  METHOD,
-  type MethodHandlers,
-  type NodeCall,
+  binary,
+  type Codec,
+  defineService,
+  type Endpoints,
   type Peers,
+  RAW,
+  rpc,
+  serve,
 } from "../rpc/mod.ts";
 import type {
   CopiedSlice,
@@ -104,15 +104,6 @@ const prefetchListeners = prefetcher<ReplicateListener>(4, (listeners, { depth, 
 /** Names a segment. */
 const segmentTarget: Field<SegmentTarget> = struct({ partition: string, segment: u32 });
 
-/** Names one of a segment's logs. */
-const logTarget: Field<SegmentTarget> = mapped(
-  struct({ partition: string, number: u32, generation: u32 }),
-  {
-    from: ({ generation = 0, partition, segment }) => ({ partition, number: segment, generation }),
-    to: (log) => targetOf(log.partition, log),
-  },
-);
-
 const EXTENTS = ["refused", "failed"] as const;
 
 /** How much a replica has (1: 0), or why it took nothing (1: 1 or 2); end (8), durable (8). */
@@ -143,36 +134,6 @@ const fenceAnswer: Field<FenceAnswer> = struct({
   transactions: orNull(transactionSummary),
 });
 
-/** Asks a node to copy the records that it lacks, up to `end`, from the node `from`. */
-const completeRequest: Field<{ target: SegmentTarget; from: number; end: number }> = struct({
-  target: logTarget,
-  from: u32,
-  end: u64,
-});
-
-/** Asks a node to copy the next slice of a sealed segment. */
-const sliceRequest: Field<{ target: SegmentTarget } & CopySlice> = struct({
-  target: logTarget,
-  from: u32,
-  end: u64,
-  maxBytes: u32,
-});
-
-/** Asks for the records between two positions, control records included. `piece`: see `follower/piece_streams.ts`. */
-const copyRequest: Field<
-  { target: SegmentTarget; position: number; end: number; piece: number | null }
-> = struct({ target: logTarget, position: u64, end: u64, piece: orNull(u32) });
-
-/** Asks for the producers at the end of a sealed segment. */
-type ProducersRequest = { target: SegmentTarget; sealed: SealedEnd };
-const producersRequest: Field<ProducersRequest> = struct({
-  target: segmentTarget,
-  sealed: struct({ length: u64, baseOffset: u64 }),
-});
-
-/** What two replicas of a segment must have in common. */
-const segmentDigest: Field<Digest> = struct({ length: u64, entries: u64, checksum: u32 });
-
 /** Records at their position. They are read as a view. */
 const placedBatch: Field<PlacedBatch> = {
   write: (writer, { batch, position }) => void writer.u64(position).bytes(batch.bytes),
@@ -188,76 +149,78 @@ function recordsIn(bytes: Uint8Array): RecordBatch {
   return { bytes, count: counts.count, entryCount: counts.entryCount };
 }
 
-const PROBE = { method: "probe", request: segmentTarget, reply: extent } as const;
-const FENCE = { method: "fence", request: segmentTarget, reply: fenceAnswer } as const;
-const COMPLETE = {
-  method: "completeReplica",
-  request: completeRequest,
-  reply: struct({}),
-} as const;
-const SLICE = {
-  method: "copySlice",
-  request: sliceRequest,
-  reply: struct({ position: u64, bytes: u64 }),
-} as const;
-const COPY = { method: "copyRecords", request: copyRequest, reply: placedBatch } as const;
-const DIGEST = { method: "digest", request: logTarget, reply: segmentDigest } as const;
-
-/** Ages in the table count from the moment at which it is written, and read. */
-function producersCall(clock: Clock): NodeCall<ProducersRequest, ProducerTable> {
-  const reply: Field<ProducerTable> = {
-    write: (writer, table) => table.write(writer, clock.nowMs()),
-    read: (reader) => ProducerTable.read(reader, clock.nowMs()),
-  };
-  return { method: "producers", request: producersRequest, reply };
-}
-
-const QUEUES: NodeCall<{ target: SegmentTarget } & SealedQueues, Uint8Array> = {
-  method: "queues",
-  request: struct({ target: segmentTarget, length: u64, position: orNull(u64) }),
-  reply: bytes,
+const extents: Codec<ReplicateAnswer[]> = {
+  encode(answers) {
+    const writer = new ByteWriter(EXTENT_BYTES * answers.length);
+    for (const answer of answers) extent.write(writer, answer);
+    return writer.view;
+  },
+  decode(body) {
+    const reader = new ByteReader(body), answers: ReplicateAnswer[] = listOf();
+    while (reader.remainingBytes > 0) answers.push(extent.read(reader));
+    return answers;
+  },
 };
 
-/** Answers what other nodes ask of this node's replicas. */
-export function replicaHandlers(
-  segments: Segments,
-  clock: Clock,
-): MethodHandlers<
-  | "replicate"
-  | "probe"
-  | "fence"
-  | "completeReplica"
-  | "copyRecords"
-  | "copySlice"
-  | "digest"
-  | "producers"
-  | "queues"
-> {
+/** A request about one of a segment's logs. */
+type ForLog<Request> = { target: SegmentTarget } & Request;
+
+const SLOW = { timeoutMs: COMPLETE_TIMEOUT_MS };
+
+/** A failover calls `probe` and `fence` for thousands of partitions, so these are binary, too. */
+export const REPLICA_RPC = defineService("replicas", {
+  replicate: rpc({ request: RAW, response: extents }),
+  probe: rpc({ request: binary(segmentTarget), response: binary(extent) }),
+  fence: rpc({
+    request: binary(segmentTarget),
+    response: binary(fenceAnswer),
+    timeoutMs: FENCE_TIMEOUT_MS,
+  }),
+  /** The node copies the records that it lacks, up to `end`, from the node `from`. */
+  completeReplica: rpc<ForLog<{ from: number; end: number }>, void>(SLOW),
+  /** The node copies the next slice of a sealed segment. */
+  copySlice: rpc<ForLog<CopySlice>, CopiedSlice>(SLOW),
+  /** The records between two positions, control records included. `piece`: see `follower/piece_streams.ts`. */
+  copyRecords: rpc<ForLog<{ position: number; end: number; piece: number | null }>, PlacedBatch>({
+    response: binary(placedBatch),
+  }),
+  digest: rpc<SegmentTarget, Digest>(SLOW),
+  /** The `ProducerTable` at the end of a sealed segment. Its ages count from the moment when it is written, and read. */
+  producers: rpc<ForLog<SealedEnd>, Uint8Array>({ response: RAW }),
+  /** The queue record of a sealed segment. */
+  queues: rpc<ForLog<SealedQueues>, Uint8Array>({ response: RAW }),
+});
+
+/** Serves {@link REPLICA_RPC} with this node's replicas. */
+export function serveReplicas(segments: Segments, clock: Clock): Endpoints {
   const { replicas } = segments;
   const names = new TopicNames();
-  return {
+  return serve(REPLICA_RPC, {
     replicate: (body, { nodeId }) => takeAll(replicas, nodeId, new NameReader(body, names)),
-    probe: answering(PROBE, (target, from) => replicas.probe(from, target)),
-    fence: answering(FENCE, (target) => replicas.fence(target)),
-    completeReplica: answering(COMPLETE, async ({ target, ...source }) => {
-      await replicas.complete(target, source);
-      return {};
-    }),
-    copySlice: answering(SLICE, ({ target, ...slice }) => replicas.copySlice(target, slice)),
-    copyRecords: answering(COPY, async ({ target, position, end, piece }) => {
+    probe: (target, { nodeId }) => replicas.probe(nodeId, target),
+    fence: (target) => replicas.fence(target),
+    completeReplica: ({ target, ...source }) => replicas.complete(target, source),
+    copySlice: ({ target, ...slice }) => replicas.copySlice(target, slice),
+    copyRecords: async ({ target, position, end, piece }) => {
       const log = segments.mustHold(target), maxBytes = segments.messageBytes;
       if (piece !== null) return replicas.pieces.read(log, { position, end, piece, maxBytes });
       return { position, batch: await new BoundedLog(log, end).readAppendsAt(position, maxBytes) };
-    }),
-    producers: answering(producersCall(clock), ({ target, sealed }) => {
-      const log = new BoundedLog(segments.mustHold(target), sealed.length);
-      return readProducers(log, { baseOffset: sealed.baseOffset, nowMs: clock.nowMs() });
-    }),
-    queues: answering(QUEUES, ({ length, position, target }) => {
-      return readQueues(new BoundedLog(segments.mustHold(target), length), position);
-    }),
-    digest: answering(DIGEST, (target) => replicas.digest(target)),
-  };
+    },
+    digest: (target) => replicas.digest(target),
+    producers: async ({ baseOffset, length, target }) => {
+      const log = new BoundedLog(segments.mustHold(target), length), writer = new ByteWriter();
+      const table = await readProducers(log, { baseOffset, nowMs: clock.nowMs() });
+      table.write(writer, clock.nowMs());
+      return writer.view;
+    },
+    queues: ({ length, position, target }) =>
+      readQueues(new BoundedLog(segments.mustHold(target), length), position),
+  });
+}
+
+/** Copies the fields that name a log. A target may be a larger object, and JSON would carry all of it. */
+function logOf({ generation = 0, partition, segment }: SegmentTarget): SegmentTarget {
+  return targetOf(partition, { number: segment, generation });
 }
 
 /**
@@ -267,7 +230,7 @@ export function replicaHandlers(
  * A segment may be fenced while its answer waits for the others. That is safe, as if the network had delayed the
  * answer: what it acknowledges was durable before the fence, so the fence's answer has it too.
  */
-async function takeAll(replicas: Replicas, from: number, reader: NameReader): Promise<Uint8Array> {
+function takeAll(replicas: Replicas, from: number, reader: NameReader): Promise<ReplicateAnswer[]> {
   const call = new TakenCall(replicas);
   const messages: TakenMessage[] = listOf();
   while (reader.remainingBytes > 0) messages.push(new TakenMessage(call, reader));
@@ -277,14 +240,14 @@ async function takeAll(replicas: Replicas, from: number, reader: NameReader): Pr
     replicas.append(from, message, message, message);
     message.batch = NO_RECORDS;
   }
-  return await call.reply();
+  return call.reply();
 }
 
 /** The answers to the messages of one call. */
 class TakenCall {
   readonly answers: (ReplicateAnswer | null)[] = listOf();
   #answered = 0;
-  readonly #reply = Promise.withResolvers<Uint8Array>();
+  readonly #reply = Promise.withResolvers<ReplicateAnswer[]>();
 
   constructor(readonly replicas: Replicas) {}
 
@@ -296,11 +259,9 @@ class TakenCall {
   }
 
   /** Resolves when all have their answer. */
-  reply(): Promise<Uint8Array> {
+  reply(): Promise<ReplicateAnswer[]> {
     if (this.#answered === this.answers.length) {
-      const writer = new ByteWriter(EXTENT_BYTES * this.answers.length);
-      for (const answer of this.answers.splice(0)) extent.write(writer, answer!);
-      this.#reply.resolve(writer.view);
+      this.#reply.resolve(this.answers.splice(0) as ReplicateAnswer[]);
     }
     return this.#reply.promise;
   }
@@ -359,37 +320,46 @@ export class ReplicaCalls implements ReplicaLink {
   }
 
   probe(node: number, target: SegmentTarget): Promise<ReplicateAnswer> {
-    return ask(this.#peers, node, PROBE, target);
+    return REPLICA_RPC.probe.call(this.#peers, node, target);
   }
 
-  producers(node: number, target: SegmentTarget, sealed: SealedEnd): Promise<ProducerTable> {
-    return ask(this.#peers, node, producersCall(this.#clock), { target, sealed });
+  async producers(
+    node: number,
+    target: SegmentTarget,
+    { baseOffset, length }: SealedEnd,
+  ): Promise<ProducerTable> {
+    const request = { target: logOf(target), baseOffset, length };
+    const table = await REPLICA_RPC.producers.call(this.#peers, node, request);
+    return ProducerTable.read(new ByteReader(table), this.#clock.nowMs());
   }
 
   queues(node: number, target: SegmentTarget, wanted: SealedQueues): Promise<Uint8Array> {
-    return ask(this.#peers, node, QUEUES, { target, ...wanted });
+    return REPLICA_RPC.queues.call(this.#peers, node, { target: logOf(target), ...wanted });
   }
 
   fence(node: number, target: SegmentTarget): Promise<FenceAnswer> {
-    return ask(this.#peers, node, FENCE, target, FENCE_TIMEOUT_MS);
+    return REPLICA_RPC.fence.call(this.#peers, node, target);
   }
 
-  async complete(
+  complete(
     node: number,
     target: SegmentTarget,
     source: { from: number; end: number },
   ): Promise<void> {
-    await ask(this.#peers, node, COMPLETE, { target, ...source }, COMPLETE_TIMEOUT_MS);
+    return REPLICA_RPC.completeReplica.call(this.#peers, node, {
+      target: logOf(target),
+      ...source,
+    });
   }
 
   copySlice(node: number, target: SegmentTarget, slice: CopySlice): Promise<CopiedSlice> {
-    return ask(this.#peers, node, SLICE, { target, ...slice }, COMPLETE_TIMEOUT_MS);
+    return REPLICA_RPC.copySlice.call(this.#peers, node, { target: logOf(target), ...slice });
   }
 
   /** @throws {RemoteCorruptionError} The replica is corrupt there. */
   async digest(node: number, target: SegmentTarget): Promise<Digest> {
     if (node === BUCKET) return await mustBeStored(this.#storedLogs, target).digest();
-    return await ask(this.#peers, node, DIGEST, target, COMPLETE_TIMEOUT_MS).catch(failRead);
+    return await REPLICA_RPC.digest.call(this.#peers, node, logOf(target)).catch(failRead);
   }
 
   /** Copies records that this node lacks. @throws {RemoteCorruptionError} They are corrupt there. */
@@ -401,8 +371,10 @@ export class ReplicaCalls implements ReplicaLink {
     if (node !== BUCKET) {
       // A piece of a stream waits for those before it.
       const timeoutMs = piece ? COMPLETE_TIMEOUT_MS : REQUEST_TIMEOUT_MS;
-      const request = { target, position, end, piece };
-      return await ask(this.#peers, node, COPY, request, timeoutMs).catch(failRead);
+      const request = { target: logOf(target), position, end, piece };
+      return await REPLICA_RPC.copyRecords.call(this.#peers, node, request, { timeoutMs }).catch(
+        failRead,
+      );
     }
     const log = new BoundedLog(mustBeStored(this.#storedLogs, target), end);
     return { position, batch: await log.readAt(position, { maxBytes: READ_BYTES_MAX }) };
@@ -444,16 +416,12 @@ export class ReplicaCalls implements ReplicaLink {
     if (listeners.length === 0) return; // it was full before the microtask came
     const { body } = outgoing;
     const bytes = body.view;
-    this.#peers.call(node, METHOD.replicate, bytes, { timeoutMs: REQUEST_TIMEOUT_MS })
-      .then((answer) => {
-        const reader = new ByteReader(answer);
-        return listeners.map(() => extent.read(reader));
-      })
-      .catch((): ReplicateAnswer[] => listeners.map(() => "failed"))
+    REPLICA_RPC.replicate.call(this.#peers, node, bytes)
+      .catch((): ReplicateAnswer[] => [])
       .then((answers) => {
         for (let index = 0; index < listeners.length; index++) {
           prefetchListeners(listeners, index);
-          listeners[index]!.onAnswer(answers[index]!);
+          listeners[index]!.onAnswer(answers[index] ?? "failed");
         }
       });
     if (bytes.length > KEPT_BYTES_MAX) outgoing.body = new ByteWriter();

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { placed } from "../../tests/helpers/replication/mod.ts";
-import type { MethodHandler, Peers } from "../rpc/mod.ts";
+import { loopbackPeers } from "../../tests/helpers/rpc/mod.ts";
+import type { Peers } from "../rpc/mod.ts";
 import type { Clock } from "../../world/mod.ts";
 import type {
   ReplicateAnswer,
@@ -9,7 +10,7 @@ import type {
   StreamTarget,
 } from "./follower/mod.ts";
 import type { Segments } from "./leader/mod.ts";
-import { ReplicaCalls, replicaHandlers } from "./replica_calls.ts";
+import { ReplicaCalls, serveReplicas } from "./replica_calls.ts";
 
 /** Sends to a node. Each replica takes all, except those of `refusing` and `full`. */
 function setUp() {
@@ -28,13 +29,11 @@ function setUp() {
     queueMicrotask(() => listener.onAnswer(answer));
   };
   const clock = {} as Clock;
-  const { replicate } = replicaHandlers({ replicas: { append } } as unknown as Segments, clock);
-  const peers = {
-    call: (_node: number, _method: number, body: Uint8Array) => {
-      calls.push([]);
-      return replicate(body, { nodeId: 1 } as Parameters<MethodHandler>[1]);
-    },
-  } as unknown as Peers;
+  const endpoints = serveReplicas({ replicas: { append } } as unknown as Segments, clock);
+  const peers = loopbackPeers(() => {
+    calls.push([]);
+    return endpoints;
+  }) as Peers;
   const others = new ReplicaCalls({ clock, peers });
   const answers: Record<string, ReplicateAnswer> = {};
   const send = (partition: string, position: number, ...entries: string[]) =>

@@ -1,18 +1,19 @@
 /**
- * Asks the other nodes for their metrics. The request has no bytes, the reply is JSON (metrics_report.ts).
+ * Asks the other nodes for their metrics. See metrics_report.ts.
  *
  * @module
  */
 
 import type { NodeMetrics } from "../../client/report_types.ts";
-import { METHOD, type MethodHandlers, type Peers } from "../rpc/mod.ts";
+import { defineService, type Endpoints, type Peers, rpc, serve } from "../rpc/mod.ts";
 
-/** A report doesn't wait longer for a node, milliseconds. */
-const TIMEOUT_MS = 1000;
+const METRICS_RPC = defineService("metrics", {
+  report: rpc<void, NodeMetrics>({ timeoutMs: 1000 }),
+});
 
-/** Handles the call. */
-export function metricsHandlers(own: () => Promise<NodeMetrics>): MethodHandlers<"nodeMetrics"> {
-  return { nodeMetrics: async () => new TextEncoder().encode(JSON.stringify(await own())) };
+/** Serves this node's metrics. */
+export function serveMetrics(report: () => Promise<NodeMetrics>): Endpoints {
+  return serve(METRICS_RPC, { report });
 }
 
 /** Returns the metrics of the nodes that answer. */
@@ -20,14 +21,8 @@ export async function metricsOf(
   peers: Pick<Peers, "call">,
   nodes: readonly number[],
 ): Promise<NodeMetrics[]> {
-  const answers = await Promise.all(nodes.map(async (node): Promise<NodeMetrics[]> => {
-    try {
-      const options = { timeoutMs: TIMEOUT_MS };
-      const reply = await peers.call(node, METHOD.nodeMetrics, new Uint8Array(0), options);
-      return [JSON.parse(new TextDecoder().decode(reply))];
-    } catch {
-      return [];
-    }
-  }));
-  return answers.flat();
+  const calls = nodes.map((node) =>
+    METRICS_RPC.report.call(peers, node, undefined).catch(() => [])
+  );
+  return (await Promise.all(calls)).flat();
 }

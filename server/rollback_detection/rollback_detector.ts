@@ -1,16 +1,21 @@
 /**
  * Writes this node's rollback counter, tells it to the other nodes, and remembers theirs.
  *
- * The message `rollbackCounter` between nodes (rpc/methods.ts) has a body of 8 bytes: the sender's highest durable
- * counter.
- *
  * @module
  */
 
-import { ByteReader, ByteWriter, type Clock, type Timer } from "../../world/mod.ts";
+import { type Clock, type Timer, u64 } from "../../world/mod.ts";
 import type { BackgroundJob, BackgroundJobs } from "../common/mod.ts";
 import type { LogStore } from "../../storage/mod.ts";
-import { type Hello, METHOD, type Peers } from "../rpc/mod.ts";
+import {
+  binary,
+  defineService,
+  type Endpoints,
+  type Hello,
+  oneWay,
+  type Peers,
+  serve,
+} from "../rpc/mod.ts";
 import { type PeerCounters, RollbackCounterLog } from "./rollback_counter_log.ts";
 
 /**
@@ -23,6 +28,9 @@ const SAVE_EVERY_MS = 10_000;
 /** How long to wait after a counter found no room, milliseconds. Each attempt costs a full disk more than a counter. */
 const RETRY_MS = 10_000;
 
+/** The message is the sender's highest durable counter. */
+const ROLLBACK_RPC = defineService("rollback", { counter: oneWay({ request: binary(u64) }) });
+
 /** What the detector needs to write and tell counters. */
 export interface RollbackDetectorParts {
   clock: Clock;
@@ -34,6 +42,9 @@ export interface RollbackDetectorParts {
 
 /** One per process. It remembers the counters of others from the beginning, and tells its own once it is started. */
 export class RollbackDetector {
+  readonly endpoints: Endpoints = serve(ROLLBACK_RPC, {
+    counter: (counter, caller) => this.recordPeerCounter(caller, counter),
+  });
   readonly #store: LogStore;
   readonly #log: RollbackCounterLog;
   readonly #peerCounters: PeerCounters;
@@ -73,9 +84,8 @@ export class RollbackDetector {
   /** Another node told its counter, which is durable there. */
   recordPeerCounter(
     { incarnation, nodeEpoch }: Pick<Hello, "incarnation" | "nodeEpoch">,
-    body: Uint8Array,
+    counter: number,
   ): void {
-    const counter = new ByteReader(body).u64();
     if (counter <= (this.#peerCounters.get(incarnation)?.counter ?? 0)) return;
     this.#peerCounters.set(incarnation, { nodeEpoch, counter });
     this.#hasNews = true;
@@ -170,11 +180,10 @@ export class RollbackDetector {
    */
   #sendToPeers({ peers }: RollbackDetectorParts): void {
     if (this.#durable === 0) return;
-    const body = new ByteWriter(8).u64(this.#durable).view;
     for (const id of peers.nodeIds()) {
       const hello = peers.helloOf(id);
       if (hello === undefined || this.#sent.get(hello) === this.#durable) continue;
-      if (peers.send(id, METHOD.rollbackCounter, body)) this.#sent.set(hello, this.#durable);
+      if (ROLLBACK_RPC.counter.send(peers, id, this.#durable)) this.#sent.set(hello, this.#durable);
     }
   }
 }

@@ -74,7 +74,7 @@ class Nodes {
         },
         send: (other, _method, body) => {
           this.told++;
-          this.detectors[other]?.recordPeerCounter(own, body.slice());
+          this.detectors[other]?.endpoints.counter?.dispatch(body, own);
           return true;
         },
       },

@@ -5,8 +5,7 @@
  * | ------ | ----- | ----- |
  * | 0 | 4 | length of all that follows: 8 + n, little-endian |
  * | 4 | 1 | kind, see {@link FrameKind} |
- * | 5 | 1 | method (request, one-way), else 0 |
- * | 6 | 2 | 0 |
+ * | 5 | 3 | method id (request, one-way), else 0: see `service.ts` |
  * | 8 | 4 | call id (request, response, error), else 0 |
  * | 12 | n | body |
  *
@@ -78,9 +77,7 @@ export function writeFrame(
   const { view, at } = into;
   assert(at + FRAME_HEADER_BYTES + body.length <= into.bytes.length, "there is room for the frame");
   view.setUint32(at, asU32(LENGTH_OVERHEAD_BYTES + body.length + restBytes), true);
-  view.setUint8(at + 4, asU8(header.kind));
-  view.setUint8(at + 5, asU8(header.method));
-  view.setUint16(at + 6, 0, true);
+  view.setUint32(at + 4, asU32(header.method * 256 + asU8(header.kind)), true);
   view.setUint32(at + 8, asU32(header.callId), true);
   into.bytes.set(body, at + FRAME_HEADER_BYTES);
   return at + FRAME_HEADER_BYTES + body.length;
@@ -197,7 +194,7 @@ export class FrameReader {
     const kind = this.#view.getUint8(at + 4);
     if (kind < 1 || kind > LAST_KIND) throw new MalformedError(`No frame has kind ${kind}.`);
     this.kind = kind as FrameKind;
-    this.method = this.#view.getUint8(at + 5);
+    this.method = this.#view.getUint32(at + 4, true) >>> 8;
     this.callId = this.#view.getUint32(at + 8, true);
   }
 

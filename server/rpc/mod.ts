@@ -1,12 +1,15 @@
 /**
  * Calls between nodes over any {@link Network}: handshakes, frames, one connection per peer with reconnects, time
- * limits and bounds, and which nodes are alive. It doesn't know the messages: a method is a number, a body is bytes
- * (`methods.ts` says which part owns them). Uses `world/` and `common/`.
+ * limits and bounds, and which nodes are alive. Each part declares its own RPCs with
+ * `service.ts`, and `dispatcher.ts` passes requests to them. Uses `world/` and `common/`.
  *
  * @module
  */
 
 export * from "../common/call_errors.ts";
+export * from "./codecs.ts";
+export * from "./dispatcher.ts";
+export * from "./service.ts";
 export * from "./methods.ts";
 export * from "./node_call.ts";
 export {

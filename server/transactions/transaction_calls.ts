@@ -18,9 +18,9 @@ import {
   UnknownTopicError,
 } from "../common/mod.ts";
 import { CURSORS_TOPIC } from "../cursors/mod.ts";
-import { askCoordinator, coordinatorHandler } from "../groups/mod.ts";
+import { callCoordinator, type CoordinatorEndpoint, coordinatorRpc } from "../groups/mod.ts";
 import type { Routes } from "../partitions/mod.ts";
-import type { MethodHandlers } from "../rpc/mod.ts";
+import { defineService, type LocalEndpoints, serve } from "../rpc/mod.ts";
 import type {
   Producer,
   TransactionCoordinator,
@@ -29,25 +29,45 @@ import type {
 } from "./transaction_coordinator.ts";
 import type { Decision, ProducerEpoch, ProducerStart } from "./transactional_id.ts";
 
-/** What other nodes may call. All of it may be repeated when the answer is lost. */
-function callsOf(coordinator: TransactionCoordinator) {
-  return {
-    abort: coordinator.abort.bind(coordinator),
-    async addOffsets(producer: Producer, offsets: TransactionOffsets): Promise<void> {
+/** Declares the coordinator's method of this name. All of them are idempotent. */
+function transactionRpc<Name extends keyof TransactionCoordinator>() {
+  type Parts = TransactionCoordinator[Name] extends (...args: infer Args) => Promise<infer Response>
+    ? [Args, Response]
+    : never;
+  return coordinatorRpc<Parts[0], Parts[1]>({ isIdempotent: true });
+}
+
+const TRANSACTION_RPC = defineService("transactions", {
+  addOffsets: coordinatorRpc<[Producer, TransactionOffsets], void>({ isIdempotent: true }),
+  abort: transactionRpc<"abort">(),
+  describe: transactionRpc<"describe">(),
+  end: transactionRpc<"end">(),
+  idOf: transactionRpc<"idOf">(),
+  init: transactionRpc<"init">(),
+  join: transactionRpc<"join">(),
+  pendingOf: transactionRpc<"pendingOf">(),
+  unfinished: transactionRpc<"unfinished">(),
+});
+
+/** Serves the calls of all nodes to this node's transaction coordinator. */
+export function serveTransactions(
+  coordinator: TransactionCoordinator,
+): LocalEndpoints<typeof TRANSACTION_RPC> {
+  return serve(TRANSACTION_RPC, {
+    addOffsets: async ([, producer, offsets]) => {
       const error = (await coordinator.addOffsets(producer, offsets)).find((each) => each !== null);
       if (error !== undefined) throw error;
     },
-    describe: coordinator.describe.bind(coordinator),
-    end: coordinator.end.bind(coordinator),
-    idOf: coordinator.idOf.bind(coordinator),
-    init: coordinator.init.bind(coordinator),
-    join: coordinator.join.bind(coordinator),
-    pendingOf: coordinator.pendingOf.bind(coordinator),
-    unfinished: coordinator.unfinished.bind(coordinator),
-  };
+    abort: ([, ...args]) => coordinator.abort(...args),
+    describe: ([, ...args]) => coordinator.describe(...args),
+    end: ([, ...args]) => coordinator.end(...args),
+    idOf: ([, ...args]) => coordinator.idOf(...args),
+    init: ([, ...args]) => coordinator.init(...args),
+    join: ([, ...args]) => coordinator.join(...args),
+    pendingOf: ([, ...args]) => coordinator.pendingOf(...args),
+    unfinished: ([, ...args]) => coordinator.unfinished(...args),
+  });
 }
-
-type Calls = ReturnType<typeof callsOf>;
 
 /** What the calls need. */
 export interface TransactionCallsParts {
@@ -58,34 +78,21 @@ export interface TransactionCallsParts {
   readonly register: () => Promise<void>;
 }
 
-/** Handles calls of other nodes. */
-export function transactionHandlers(
-  calls: () => TransactionCalls,
-): MethodHandlers<"transactions"> {
-  return {
-    transactions: coordinatorHandler((_, name, others) => calls().callHere(name, others)),
-  };
-}
-
 /** One per node. The coordinator's methods of the same names say more. */
 export class TransactionCalls {
   readonly #parts: TransactionCallsParts;
-  readonly #calls: Readonly<Record<string, (...others: never[]) => Promise<unknown>>>;
+  readonly #rpc: ReturnType<typeof serveTransactions>;
 
   constructor(parts: TransactionCallsParts) {
     this.#parts = parts;
-    this.#calls = callsOf(parts.coordinator);
+    this.#rpc = serveTransactions(parts.coordinator);
   }
 
-  /** Calls this node's coordinator. `undefined`: it has no such method. */
-  callHere(name: string, others: readonly unknown[]): Promise<unknown> | undefined {
-    return Object.hasOwn(this.#calls, name) ? this.#calls[name]!(...others as never[]) : undefined;
-  }
-
-  #ask<Name extends keyof Calls>(name: Name, ...others: Parameters<Calls[Name]>) {
-    const here = () => this.callHere(name, others) as Promise<Awaited<ReturnType<Calls[Name]>>>;
-    const call = { method: "transactions" as const, name, others, isRepeatable: true, here };
-    return askCoordinator(this.#parts.routes, call);
+  #call<Args extends unknown[], Response>(
+    endpoint: CoordinatorEndpoint<Args, Response>,
+    ...args: NoInfer<Args>
+  ): Promise<Response> {
+    return callCoordinator(this.#parts.routes, endpoint, args);
   }
 
   async #mustHaveTopic(): Promise<void> {
@@ -98,13 +105,13 @@ export class TransactionCalls {
     start: ProducerStart,
   ): Promise<Producer & { result: string | null }> {
     await this.#mustHaveTopic();
-    return await this.#ask("init", transactionalId, start);
+    return await this.#call(this.#rpc.init, transactionalId, start);
   }
 
   /** For the leaders of partitions. */
   readonly join: JoinTransaction = async (join) => {
     await this.#mustHaveTopic();
-    return await this.#ask("join", join);
+    return await this.#call(this.#rpc.join, join);
   };
 
   /** Throws the first error of any offset. Abort the transaction then. */
@@ -112,39 +119,39 @@ export class TransactionCalls {
     producer: Producer,
     offsets: Omit<TransactionOffsets, "isOldProtocol">,
   ): Promise<void> {
-    return this.#ask("addOffsets", producer, offsets);
+    return this.#call(this.#rpc.addOffsets, producer, offsets);
   }
 
   end(
     producer: Producer,
     decision: Omit<Decision, "isOldProtocol"> & { readonly isAwaited?: boolean },
   ): Promise<Producer> {
-    return this.#ask("end", producer, decision);
+    return this.#call(this.#rpc.end, producer, decision);
   }
 
   /** Aborts the id's open transaction, and fences its producer. Returns false if none is open. */
   abort(transactionalId: string): Promise<boolean> {
-    return this.#ask("abort", transactionalId).catch(ifUnused(false));
+    return this.#call(this.#rpc.abort, transactionalId).catch(ifUnused(false));
   }
 
   /** `null`: there is no such id. */
   describe(transactionalId: string): Promise<TransactionReport | null> {
-    return this.#ask("describe", transactionalId).catch(ifUnused(null));
+    return this.#call(this.#rpc.describe, transactionalId).catch(ifUnused(null));
   }
 
   /** The id whose open or ending transaction has this number; `null`: none has. */
   idOf(transaction: TransactionNumber): Promise<string | null> {
-    return this.#ask("idOf", transaction).catch(ifUnused(null));
+    return this.#call(this.#rpc.idOf, transaction).catch(ifUnused(null));
   }
 
   /** The oldest 1,000 transactions that are open or ending, each with ten of its partitions and groups. */
   list(): Promise<readonly TransactionReport[]> {
-    return this.#ask("unfinished").catch(ifUnused([]));
+    return this.#call(this.#rpc.unfinished).catch(ifUnused([]));
   }
 
   /** The partitions in which a transaction may yet move the group. ⛔ Ask this before the offsets are read. */
   pendingOf(groupId: string): Promise<readonly string[]> {
-    return this.#ask("pendingOf", groupId).catch(ifUnused([]));
+    return this.#call(this.#rpc.pendingOf, groupId).catch(ifUnused([]));
   }
 
   /** What the partition knows of its producers. */

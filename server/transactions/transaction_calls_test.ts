@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { loopbackPeers } from "../../tests/helpers/rpc/mod.ts";
 import {
   InvalidTransactionStateError,
   ProducerFencedError,
@@ -7,12 +8,11 @@ import {
 import type { SegmentInfo } from "../metadata/mod.ts";
 import type { Attempt } from "../partitions/mod.ts";
 import {
+  serveTransactions,
   TransactionCalls,
   type TransactionCallsParts,
-  transactionHandlers,
 } from "./transaction_calls.ts";
 
-const CALLER = { nodeId: 1, incarnation: "", nodeEpoch: "", isProved: true, version: 1 };
 /** Too large for a number. */
 const TRANSACTION = 2n ** 60n + 1n;
 const PRODUCER = { producerId: 7n, epoch: 3 };
@@ -21,8 +21,9 @@ const PRODUCER = { producerId: 7n, epoch: 3 };
 function callsWith(known: readonly bigint[]): { calls: TransactionCalls; ends: TransactionEnd[] } {
   const ends: TransactionEnd[] = [];
   const idOf = (transaction: bigint) => Promise.resolve(known.includes(transaction) ? "id" : null);
+  const coordinator = { idOf } as TransactionCallsParts["coordinator"];
   const parts = {
-    coordinator: new Proxy({}, { get: (_, name) => name === "idOf" ? idOf : assert.fail }),
+    coordinator,
     partitions: {
       producers:
         () => [{ producerId: 7n, producerEpoch: 3, transaction: TRANSACTION, openFrom: 0 }],
@@ -33,10 +34,7 @@ function callsWith(known: readonly bigint[]): { calls: TransactionCalls; ends: T
       mustFindPartition: () => ({ bornSegment: 1 }),
       callLeader: (_: string, attempt: Attempt<unknown>) =>
         attempt({ number: 1, leader: 2 } as SegmentInfo, 1000),
-      peers: {
-        call: (_node: number, _method: number, body: Uint8Array) =>
-          transactionHandlers(() => calls).transactions(body, CALLER),
-      },
+      peers: loopbackPeers(() => serveTransactions(coordinator)),
     },
   };
   const calls: TransactionCalls = new TransactionCalls(parts as unknown as TransactionCallsParts);

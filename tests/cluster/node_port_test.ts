@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { readOwnerToken } from "../../cli/common/mod.ts";
 import { newJoinToken } from "../../cli/join_token.ts";
 import { WalrusClient } from "../../client/mod.ts";
+import { DISCOVERY_RPC, JOIN_RPC } from "../../server/membership/mod.ts";
 import { PATIENT } from "../helpers/client/mod.ts";
 import { encodeCommand, METADATA_FORMAT } from "../../server/metadata/mod.ts";
 import {
@@ -9,10 +10,11 @@ import {
   initiateHandshake,
   type NodeIdentity,
 } from "../../server/rpc/handshake.ts";
-import { METHOD, NO_CLUSTER, type NodeKeys } from "../../server/rpc/mod.ts";
+import { NO_CLUSTER, type NodeKeys } from "../../server/rpc/mod.ts";
 import { RpcConnection } from "../../server/rpc/rpc_connection.ts";
 import { keysOf, NO_KEYS } from "../helpers/rpc/mod.ts";
 import { RealClock, RealNetwork, RealRandom } from "../../world/real/mod.ts";
+import { TAPPED_METHODS } from "../sim/rpc_tap.ts";
 import { joinCluster, until, withCluster, withExtraNode } from "./mod.ts";
 import { usersBy } from "../helpers/users.ts";
 
@@ -80,7 +82,13 @@ Deno.test("Once there are users, no stranger can call a node, members need nothi
     for (const as of [member, unknown, { ...unknown, clusterId: NO_CLUSTER }]) {
       for (const keys of [NO_KEYS, keysOf("guess")]) {
         for (const purpose of ["stream", "visit"] as const) {
-          for (const [name, method] of Object.entries(METHOD)) {
+          for (
+            const [name, { id: method }] of Object.entries({
+              ...TAPPED_METHODS,
+              ...JOIN_RPC,
+              ...DISCOVERY_RPC,
+            })
+          ) {
             for (const { options: { raftPort } } of running.nodes.slice(0, 2)) {
               const reply = await call(raftPort, method, { as, keys, purpose });
               assert.match(reply, /refused this node: /, `${name} as ${JSON.stringify(as)}`);

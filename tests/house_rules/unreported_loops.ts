@@ -28,7 +28,7 @@ const AT_START = "it is a part of the node's start, and logs why it waits";
 export const EXEMPT_LOOPS: Readonly<Record<string, string>> = {
   "server/broker/topic_admin.ts #proposeInShare": CALLER_WAITS,
   "server/broker/topic_imports.ts finish": CALLER_WAITS,
-  "server/bucket/backup.ts #withhold": CANNOT_FAIL,
+  "server/bucket/backup.ts withhold": CANNOT_FAIL,
   "server/bucket/backup.ts start": "its failure is `bucket.behind_ms` in METRICS and `check`",
   "server/bucket/guard.ts #lookAfter": "its failure is `bucket.problem` in METRICS and `check`",
   "server/bucket/survey.ts #ask": CALLER_WAITS,

@@ -10,10 +10,10 @@ import { openSegmentOf } from "../../server/metadata/mod.ts";
 import { STALLED_MS } from "../../server/replication/mod.ts";
 import { batchOf } from "../../storage/mod.ts";
 import { PRODUCED_TOPIC } from "../checkers/kafka_producers.ts";
+import type { MethodName } from "./rpc_tap.ts";
 import type { SeededRandom, SimClock, SimNetwork } from "./world/mod.ts";
 import type { Machine } from "./machine.ts";
 import type { DiskCorruption } from "./disk_corruption.ts";
-import type { MethodName } from "../../server/rpc/mod.ts";
 import type { Shape } from "./shape.ts";
 
 /** A fault that happens when a certain message is sent. */

@@ -10,9 +10,9 @@
  */
 
 import { sleep } from "../../world/mod.ts";
+import type { MethodName } from "./rpc_tap.ts";
 import type { SimClock } from "./world/mod.ts";
 import { openSegmentOf } from "../../server/metadata/mod.ts";
-import type { MethodName } from "../../server/rpc/mod.ts";
 import type { TopicAdmin } from "./topic_admin.ts";
 import type { Machine } from "./machine.ts";
 import type { Shape } from "./shape.ts";

@@ -5,11 +5,11 @@
  */
 
 import { sleep } from "../../world/mod.ts";
+import type { MethodName } from "./rpc_tap.ts";
 import type { SeededRandom, SimClock, SimNetwork } from "./world/mod.ts";
 import type { Machine } from "./machine.ts";
 import type { Operator } from "./operator.ts";
 import { DiskCorruption } from "./disk_corruption.ts";
-import type { MethodName } from "../../server/rpc/mod.ts";
 import { type Ambush, CombinedFaults } from "./combined_faults.ts";
 import { type FaultName, isSynced, leastReplicas, type Shape } from "./shape.ts";
 import type { Transcript } from "./transcript.ts";

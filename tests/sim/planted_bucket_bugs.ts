@@ -45,7 +45,7 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
       this.#failover = new Failover({`,
   }),
   uncommittedUploaded: bug("rule 2: only committed records go there", "Rule 2:", {
-    file: "server/bucket/backup.ts",
+    file: "server/bucket/backup_calls.ts",
     from: "const { bytes, offset, position } = led.writer.committed;",
     to: "const { payloadBytes: bytes, endOffset: offset, endPosition: position } = led.writer.log;",
   }),

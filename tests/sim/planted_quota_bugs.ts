@@ -25,9 +25,9 @@ export const PLANTED_QUOTA_BUGS: Readonly<Record<string, PlantedBug>> = {
     to: "",
   }),
   chargesStayLocal: bug("L1: … at all nodes", [SIMULATION, "don't coordinate"], {
-    file: "server/services.ts",
-    from: "storageQuotas.handleCharges(body)",
-    to: "void body",
+    file: "server/quotas/storage_quotas.ts",
+    from: "this.handleCharges(charges)",
+    to: "void charges",
   }),
   heartbeatsStoreFreely: bug("L1: … also for heartbeats", [SIMULATION, "changes subscriptions"], {
     file: "server/groups/coordinator.ts",

@@ -4,12 +4,31 @@
  * @module
  */
 
+import { METADATA_RPC } from "../../server/metadata/mod.ts";
+import { REPLICA_RPC } from "../../server/replication/mod.ts";
 import { FRAME_HEADER_BYTES, FrameKind } from "../../server/rpc/frame.ts";
-import { type MethodName, methodNameOf } from "../../server/rpc/mod.ts";
+import { METHOD } from "../../server/rpc/mod.ts";
 import { concatBytes } from "../../world/mod.ts";
 
 /** How much the length field counts in addition to the body. */
 const LENGTH_OVERHEAD_BYTES = FRAME_HEADER_BYTES - 4;
+
+/** The methods that faults aim at. */
+export const TAPPED_METHODS = {
+  ...METADATA_RPC,
+  ...REPLICA_RPC,
+  ...Object.fromEntries(Object.entries(METHOD).map(([name, id]) => [name, { id }])) as Record<
+    keyof typeof METHOD,
+    { id: number }
+  >,
+};
+
+/** The name of one of these, or `other`. */
+export type MethodName = keyof typeof TAPPED_METHODS | "other";
+
+const NAMES: ReadonlyMap<number, MethodName> = new Map(
+  Object.entries(TAPPED_METHODS).map(([name, { id }]) => [id, name as MethodName]),
+);
 
 /** One frame that a node sends. `method` is set for calls and one-way messages. */
 export interface TappedFrame {
@@ -30,7 +49,7 @@ export function framesIn(bytes: Uint8Array): TappedFrame[] | null {
       return null;
     }
     const isAsked = kind === FrameKind.request || kind === FrameKind.oneway;
-    const method = isAsked ? methodNameOf(view.getUint8(at + 5)) ?? null : null;
+    const method = isAsked ? NAMES.get(view.getUint32(at + 4, true) >>> 8) ?? "other" : null;
     frames.push({ method, bytes: bytes.subarray(at, end) });
     at = end;
   }

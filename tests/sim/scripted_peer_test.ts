@@ -2,9 +2,14 @@ import assert from "node:assert/strict";
 import { keysOf, makeSimWorld, startNode as startPeer, type TestNode } from "../helpers/rpc/mod.ts";
 import { RaftNode } from "../../raft/mod.ts";
 import { openLogStore } from "../../storage/mod.ts";
-import { type Command, encodeCommand, METADATA_FORMAT } from "../../server/metadata/mod.ts";
+import {
+  type Command,
+  encodeCommand,
+  METADATA_FORMAT,
+  METADATA_RPC,
+} from "../../server/metadata/mod.ts";
 import type { Identity } from "../../server/membership/identity.ts";
-import { METHOD, RefusalCode } from "../../server/rpc/mod.ts";
+import { RefusalCode } from "../../server/rpc/mod.ts";
 import { type Node, type NodeConfig, startNode } from "../../server/mod.ts";
 import type { SegmentEvent } from "../../server/replication/segment/mod.ts";
 import { silentLogger } from "../../world/mod.ts";
@@ -150,7 +155,7 @@ Deno.test("A metadata command that can't be decoded is rejected before it is in 
   const node = await restart();
   other.peers.setAddress(1, { host: HOST, port: RAFT_PORT });
   await clock.runUntil(() => other.peers.isConnected(1), { maxMs: 1000 });
-  const proposal = other.peers.call(1, METHOD.propose, NEWER_COMMAND, { timeoutMs: 1000 });
+  const proposal = METADATA_RPC.propose.call(other.peers, 1, NEWER_COMMAND, { timeoutMs: 1000 });
   await assert.rejects(clock.settle(proposal), /metadata command has format/);
   const client = await clock.settle(SimClient.connect({ clock, network }, "client", HOST));
   assert.equal(await clock.settle(client.ask((out) => out.addCommand("REGISTER t"))), "OK");

@@ -3,13 +3,12 @@ import { batchesIn, decodeBatchHeader, readMessages } from "../../server/message
 import { openSegmentOf } from "../../server/metadata/mod.ts";
 import { FOLLOWER_LAG_MS_MAX } from "../../server/partitions/follower_reads.ts";
 import { UNCONFIRMED_MS_MAX } from "../../server/partitions/mod.ts";
-import type { MethodName } from "../../server/rpc/mod.ts";
 import { ERROR_CODES } from "../../server/sessions/kafka/codec/mod.ts";
 import { batchOf } from "../../storage/mod.ts";
 import { directedCluster, ENTRIES_PER_SEGMENT } from "./directed_cluster.ts";
 import { SimKafkaClient } from "./kafka_client.ts";
 import { openTransaction } from "./open_transaction.ts";
-import { framesIn, joinFrames } from "./rpc_tap.ts";
+import { framesIn, joinFrames, type MethodName } from "./rpc_tap.ts";
 
 const ZONES = ["a", "b", "c"];
 /** Pads values, so that a response between nodes with a value is longer than any without. */

@@ -273,7 +273,7 @@ export class Routes {
     timeoutMs: number,
     otherwise: () => Promise<Other>,
   ): Promise<T | Other> {
-    // In the same event loop turn as the look at metadata: see `awaitDrained` in membership/handlers.ts.
+    // In the same event loop turn as the look at metadata: see `awaitDrained` in membership/availability_announcer.ts.
     this.forwarded.begin(segment.leader);
     return attempt(segment, timeoutMs).then<T | Other, T | Other>((done) => {
       this.forwarded.end(segment.leader);

@@ -4,4 +4,5 @@
  * @module
  */
 
+export * from "./loopback.ts";
 export * from "./test_world.ts";

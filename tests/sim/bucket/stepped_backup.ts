@@ -5,21 +5,20 @@
  * @module
  */
 
+import { BACKUP_RPC } from "../../../server/bucket/backup_calls.ts";
 import { Backup, type BackupParts } from "../../../server/bucket/mod.ts";
 import type { Clock } from "../../../world/mod.ts";
 
 /** What the backup is about to do. */
 export interface Step {
   /** `refresh`: it reads metadata with a confirmation. Others are calls to the node `to` (`backup_calls.ts`). */
-  readonly kind: "refresh" | "appoint" | "ends" | "withhold" | "upload";
+  readonly kind: "refresh" | keyof typeof BACKUP_RPC;
   readonly from: number;
   readonly to: number | null;
 }
 
 /** See {@link steppedBackup}. */
 export type StepListener = (step: Step) => Promise<unknown> | void;
-
-const DECODER = new TextDecoder();
 
 /** Returns the class. Each step waits for what `onStep` returns. */
 export function steppedBackup(onStep: StepListener): typeof Backup {
@@ -42,7 +41,8 @@ export function steppedBackup(onStep: StepListener): typeof Backup {
         },
         peers: {
           call: (to, method, body, options) => {
-            const [kind] = JSON.parse(DECODER.decode(body as Uint8Array));
+            const names = Object.keys(BACKUP_RPC) as (keyof typeof BACKUP_RPC)[];
+            const kind = names.find((name) => BACKUP_RPC[name].id === method)!;
             return after({ kind, from, to }, () => peers.call(to, method, body, options));
           },
         },

@@ -1,8 +1,7 @@
 import assert from "node:assert/strict";
 import { decodeMessage, encodeMessage, type RaftNode } from "../../raft/mod.ts";
 import { PROTOCOL_VERSION } from "../rpc/mod.ts";
-import { metadataHandlers } from "./handlers.ts";
-import type { Metadata } from "./metadata.ts";
+import { type Metadata, serveMetadata } from "./metadata.ts";
 
 Deno.test("The raft handler drops only durability claims from another disk with a known id", () => {
   const heard: string[] = [];
@@ -11,7 +10,7 @@ Deno.test("The raft handler drops only durability claims from another disk with 
     step: (from: number, message: Uint8Array) =>
       heard.push(`${from} ${decodeMessage(message).type}`),
   };
-  const handlers = metadataHandlers({
+  const endpoints = serveMetadata({
     raft: raft as unknown as RaftNode,
     metadata: { state: { nodes } } as unknown as Metadata,
   });
@@ -31,7 +30,7 @@ Deno.test("The raft handler drops only durability claims from another disk with 
         isProved: true,
         version: PROTOCOL_VERSION,
       };
-      handlers.raft(encodeMessage(message), caller);
+      endpoints.raft!.dispatch(encodeMessage(message), caller);
     }
   };
   say(2, "other disk");

@@ -1,0 +1,37 @@
+/**
+ * Calls to endpoints without a network. Bodies and errors are converted as between nodes.
+ *
+ * @module
+ */
+
+import { refusalOf, RemoteError } from "../../../server/common/mod.ts";
+import {
+  type Endpoints,
+  type Peers,
+  PROTOCOL_VERSION,
+  type RpcCaller,
+} from "../../../server/rpc/mod.ts";
+
+/** Node 1, a member. */
+export const CALLER: Readonly<RpcCaller> = {
+  nodeId: 1,
+  incarnation: "",
+  nodeEpoch: "",
+  isProved: true,
+  version: PROTOCOL_VERSION,
+};
+
+/** Returns peers through which {@link CALLER} calls the endpoints of each node. */
+export function loopbackPeers(endpointsOf: (node: number) => Endpoints): Pick<Peers, "call"> {
+  return {
+    async call(node, id, body) {
+      const endpoint = Object.values(endpointsOf(node)).find(({ method }) => method.id === id)!;
+      try {
+        return await endpoint.dispatch(body, CALLER) as Uint8Array;
+      } catch (error) {
+        const { code, detail, message } = refusalOf(error);
+        throw new RemoteError(code, message, detail);
+      }
+    },
+  };
+}
