@@ -76,7 +76,6 @@ import {
   Routes,
   routingHandlers,
   Takeovers,
-  ValueGroups,
   ZoneFetch,
 } from "./partitions/mod.ts";
 import {
@@ -306,15 +305,12 @@ export class Services {
     }, { replicas, fences, jobs });
     const routes: Routes = new Routes({
       ...{ nodeId, clusterId, metadata, segments, peers, clock },
-      nodeEpoch: self.nodeEpoch,
       unpacking: parts.unpacking,
       memory: parts.memory,
-      bugs: parts.bugs,
       joinTransaction: (join) => this.broker.transactionCalls.join(join),
     });
     const available = new OncePerTurn(clock, () => new Set(liveness.availableNodes()));
     const zoneParts = { routes, isAvailable: (node: number) => available.value.has(node) };
-    const values = new ValueGroups(routes);
     const endWatcher = this.#endWatcher = new PartitionEndWatcher(routes, clock);
     this.#takeovers = new Takeovers({
       ...{ clock, metadata, peers, endWatcher },
@@ -480,7 +476,7 @@ export class Services {
       random: world.random,
       clusterId,
       routes,
-      values,
+      crc32c: world.crc32c ?? crc32cByTables,
       endWatcher,
       endQuestions,
       zoneFetch: (rack, mayRead) => new ZoneFetch(zoneParts, rack, mayRead),
@@ -557,8 +553,7 @@ export class Services {
       volumes.endpoints,
       serveReplicas(segments, clock),
       numberedEndpoints({
-        ...routingHandlers({ routes, store, endWatcher }),
-        ...values.forwarded.handlers,
+        ...routingHandlers({ routes, endWatcher }),
       }),
       serveGroups(() => this.broker.groups),
       serveTransactions(this.broker.transactions),

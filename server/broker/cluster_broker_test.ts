@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import { batchOf } from "../../storage/mod.ts";
 import { silentJobs } from "../../tests/helpers/silent_jobs.ts";
 import { SeededRandom, SimClock } from "../../tests/sim/world/mod.ts";
 import { type BrokerParts, ClusterBroker } from "./cluster_broker.ts";
@@ -213,12 +212,12 @@ Deno.test("ClusterBroker creates topics for messages where that is allowed, and 
   assert.deepEqual(open.proposed, ["createTopic"]);
 });
 
-Deno.test("ClusterBroker.append() says why a topic can't be created", async () => {
-  const batch = batchOf(new Uint8Array(1));
+Deno.test("ClusterBroker.put() says why a topic can't be created", async () => {
+  const values = [new Uint8Array(1)];
   const node = new Behind({ isAutoCreateForText: true });
-  await assert.rejects(node.broker.append("__consumer_offsets", batch), InvalidSettingError);
+  await assert.rejects(node.broker.put("__consumer_offsets", values), InvalidSettingError);
   node.isCutOff = true;
-  await assert.rejects(node.broker.append("new", batch), UnavailableError);
+  await assert.rejects(node.broker.put("new", values), UnavailableError);
 });
 
 Deno.test("ClusterBroker.describeTopic() creates a topic with as many partitions as the node says", async () => {

@@ -31,8 +31,8 @@ export function unavailableBroker(reason: string): Broker {
     }),
     notReadyReason: () => reason,
     // These have other ways to refuse.
-    append: () => Promise.reject(error),
-    appendNow: () => false,
+    put: () => Promise.reject(error),
+    maybePut: () => false,
     openAppends: () => ({
       append: () => Promise.reject(error),
       begin: (_partition, _batch, waiter) => waiter.reject(error),

@@ -145,7 +145,7 @@ export interface NodeBounds {
   messageBytes?: number;
   /** After so many payload bytes a segment's log gets a new table of producers (leader/batch_appender.ts). */
   producersEveryBytes?: number;
-  /** A longer group of batches is appended before the one before it is committed (partitions/appends.ts). */
+  /** A longer append is sent before its predecessor is committed (partitions/append/partition_queue.ts). */
   earlyGroupBytes?: number;
   /** How long the topic of cursors keeps tombstones, milliseconds. */
   cursorTombstoneMs?: number;

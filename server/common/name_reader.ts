@@ -19,21 +19,11 @@ export class NameReader extends ByteReader {
     this.#names = names;
   }
 
-  /** Where the next byte is. */
-  get at(): number {
-    return this.place;
-  }
-
   /** A string, which is ASCII. */
   name(): string {
     const length = this.u32();
     if (length > NAME_BYTES_MAX) throw new MalformedError(`No name has ${length} bytes.`);
     const start = this.take(length);
     return this.#names.intern(this.source, start, start + length);
-  }
-
-  /** Passes bytes with their length. */
-  skipBytes(): void {
-    this.take(this.u32());
   }
 }

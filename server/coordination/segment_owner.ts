@@ -12,9 +12,9 @@
  * @module
  */
 
-import type { RecordBatch } from "../../storage/mod.ts";
 import type { Clock } from "../../world/mod.ts";
 import { errorCodeOf, NotLeaderError, SegmentClosedError } from "../common/mod.ts";
+import type { KeyedEntries } from "../messages/mod.ts";
 import { openSegmentOf } from "../metadata/mod.ts";
 import { isNotLeading, type Routes } from "../partitions/mod.ts";
 
@@ -83,13 +83,13 @@ export class SegmentOwner {
    *
    * @throws {NotLeaderError} if another node is the owner. Nothing was appended.
    */
-  async append(batch: RecordBatch): Promise<void> {
-    if (batch.count === 0) return;
+  async append(entries: KeyedEntries): Promise<void> {
+    if (entries.count === 0) return;
     const led = this.#parts.routes.segments.led(this.#parts.topic);
     if (led?.number !== this.#segment) throw this.notOwner();
     this.#writes++;
     try {
-      await led.writer.append(batch);
+      await led.appendEntries(entries);
     } catch (error) {
       if (isNotLeading(error)) throw this.notOwner();
       this.#isUncertain = true;

@@ -112,7 +112,7 @@ Deno.test("CursorAppend doesn't store a long name for each partition, and charge
     });
   }
   const batches = new ValueBatches({ clock: { wallMs: () => 0 }, crc32c: crc32cByTables });
-  assert.ok(batches.pack(append.entries, 0, 0).bytes.length < 100_000);
+  assert.ok(batches.pack(append.entries, 0).bytes.length < 100_000);
   assert.deepEqual(keyedMessagesOf(append.entries, 0).map(decodeEntry), append.said);
   assert.ok(charged > 2 * 1000 * cursor.length);
 });

@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import type { RecordBatch } from "../../storage/mod.ts";
 import { type KeyedMessage, keyedMessagesOf } from "../../tests/helpers/keyed_messages.ts";
 import { noStorageQuotas } from "../../tests/helpers/no_storage_quotas.ts";
 import { loopbackPeers } from "../../tests/helpers/rpc/mod.ts";
@@ -11,6 +10,7 @@ import {
   OffsetOutOfRangeError,
   SegmentClosedError,
 } from "../common/mod.ts";
+import type { KeyedEntries } from "../messages/mod.ts";
 import {
   type Cursors,
   CURSORS_TOPIC,
@@ -105,9 +105,7 @@ class Pair {
       segments: {
         led: () => {
           if (this.#open.leader !== nodeId) return undefined;
-          const { number } = this.#open;
-          const writer = this.#writer(number, node);
-          return { number, baseOffset: 0, writer };
+          return this.#led(this.#open.number, node);
         },
       },
     } as unknown as Routes;
@@ -147,14 +145,18 @@ class Pair {
     return Object.assign(node, { calls, coordinator });
   }
 
-  #writer(number: number, node: { awaits: Promise<void> }) {
+  #led(number: number, node: { awaits: Promise<void> }) {
     return {
-      log: this.#accepted,
-      hasLease: true,
-      allCommitted: () => Promise.resolve(),
-      mustWait: () => null,
-      confirmEnd: () => Promise.resolve(this.#open.number === number),
-      append: async (batch: RecordBatch) => {
+      number,
+      baseOffset: 0,
+      writer: {
+        log: this.#accepted,
+        hasLease: true,
+        allCommitted: () => Promise.resolve(),
+        mustWait: () => null,
+        confirmEnd: () => Promise.resolve(this.#open.number === number),
+      },
+      appendEntries: async (batch: KeyedEntries) => {
         const entries = keyedMessagesOf(batch, this.#accepted.endOffset);
         this.#accepted.endOffset += entries.length;
         this.appended.push(entries.length);

@@ -8,11 +8,11 @@
 
 import {
   type Crc32c,
-  RECORD_HEADER_BYTES,
   type RecordBatch,
   RecordBatchBuilder,
+  RecordReader,
 } from "../../storage/mod.ts";
-import { asU32, ByteWriter, type Clock, getU32 } from "../../world/mod.ts";
+import { asU32, ByteWriter, type Clock } from "../../world/mod.ts";
 import { packRecords } from "./codecs.ts";
 import {
   BATCH_HEADER_BYTES,
@@ -40,7 +40,7 @@ const COMPRESSED_MESSAGES_MIN = 4;
 const DATE_MS = 1;
 
 /** Messages with keys that the cluster writes itself. Each entry has the key and the value as a record has them. */
-export class KeyedEntries implements RecordBatch {
+export class KeyedEntries {
   count = 0;
   readonly #writer = new ByteWriter(256);
   #keyBytes = 0;
@@ -48,10 +48,6 @@ export class KeyedEntries implements RecordBatch {
   /** Whether its batches are compressed. Long keys repeat a name: that of a group, for each of its partitions. */
   get hasLongKeys(): boolean {
     return this.#keyBytes > LONG_KEY_BYTES * this.count;
-  }
-
-  get entryCount(): number {
-    return this.count;
   }
 
   get bytes(): Uint8Array {
@@ -76,21 +72,8 @@ export class KeyedEntries implements RecordBatch {
   }
 }
 
-/** Takes values, and copies them. */
-export interface ValueSink {
-  /** One value: `source[start, end)`. */
-  add(source: Uint8Array, start: number, end: number): void;
-  /** So many packed entries. */
-  addPacked(source: Uint8Array, start: number, end: number, count: number): void;
-}
-
-/** Values that are where they have arrived. */
-export interface Values {
-  addTo(sink: ValueSink): void;
-}
-
 /** The buffer is used again. So one is enough for a node. */
-export class ValueBatches implements ValueSink {
+export class ValueBatches {
   readonly #clock: Pick<Clock, "wallMs">;
   readonly #crc32c: Crc32c;
   /** The last date, and until when it is used. */
@@ -100,7 +83,6 @@ export class ValueBatches implements ValueSink {
   /** The header of a batch with `#timestampMs`. */
   readonly #header = new Uint8Array(BATCH_HEADER_BYTES);
   #timestampMs = -1;
-  #largestMs = -1;
   #hasKeys = false;
   #isCompressing = false;
   /** The batch that is being written: where it begins, where it ends so far and at most, and its messages. */
@@ -128,38 +110,27 @@ export class ValueBatches implements ValueSink {
   }
 
   /**
-   * Returns the batches of values, or of packed entries. ⚠ They are valid until the next call.
+   * Returns the record batches of values, or of keyed entries. ⚠ They are valid until the next call.
    *
    * It runs for each `PUT`. `BatchWriter` takes ten times as long, as it can write any message.
-   *
-   * @param largestMs The largest timestamp of the segment up to and including these.
    */
-  pack(entries: RecordBatch | Values, timestampMs: number, largestMs: number): RecordBatch {
-    if (this.#records.capacityBytes > KEPT_BYTES_MAX) this.#records = new RecordBatchBuilder();
-    this.#records.clear();
+  pack(entries: readonly Uint8Array[] | KeyedEntries, timestampMs: number): RecordBatch {
+    const records = this.#records;
+    records.clear();
     if (timestampMs !== this.#timestampMs) this.#setTimestamp(timestampMs);
-    this.#largestMs = largestMs;
     this.#hasKeys = entries instanceof KeyedEntries;
-    this.#isCompressing = this.#hasKeys && (entries as KeyedEntries).hasLongKeys;
+    this.#isCompressing = entries instanceof KeyedEntries && entries.hasLongKeys;
     this.#to = this.#endMax = this.#messages = 0;
-    if ("addTo" in entries) entries.addTo(this);
-    else this.addPacked(entries.bytes, 0, entries.bytes.length);
+    if (entries instanceof KeyedEntries) {
+      for (const each = new RecordReader(entries.bytes); each.next();) this.#add(each.payload());
+    } else for (const value of entries) this.#add(value);
     this.#endBatch();
-    return this.#records;
+    if (records.capacityBytes > KEPT_BYTES_MAX) this.#records = new RecordBatchBuilder();
+    return records;
   }
 
-  /** For {@link pack}. */
-  addPacked(source: Uint8Array, start: number, end: number): void {
-    while (start < end) {
-      const at = start + RECORD_HEADER_BYTES;
-      start = at + getU32(source, start);
-      this.add(source, at, start);
-    }
-  }
-
-  /** The same. */
-  add(source: Uint8Array, start: number, end: number): void {
-    const valueBytes = end - start;
+  #add(value: Uint8Array): void {
+    const valueBytes = value.length;
     if (this.#to + MESSAGE_HEAD_BYTES_MAX + valueBytes > this.#endMax) this.#beginBatch(valueBytes);
     const { buffer } = this.#records;
     const index = this.#messages++;
@@ -173,7 +144,7 @@ export class ValueBatches implements ValueSink {
       buffer[to++] = ABSENT;
       to = putNumber(buffer, to, valueBytes);
     }
-    buffer.set(source.subarray(start, end), to);
+    buffer.set(value, to);
     to += valueBytes;
     buffer[to] = 0;
     this.#to = to + 1;
@@ -203,7 +174,7 @@ export class ValueBatches implements ValueSink {
       recordCount: messages,
       maxTimestampMs: this.#timestampMs,
     }, this.#crc32c);
-    this.#records.endBatch(end, { messages, timestampMs: this.#largestMs });
+    this.#records.endBatch(end, { messages, timestampMs: this.#timestampMs });
   }
 
   /** Compresses the records of the current batch in place, if that makes them shorter. */

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import { APPEND_ENTRIES_MAX } from "../../client/wire/mod.ts";
-import { crc32cByTables, RecordBatchBuilder, RecordReader } from "../../storage/mod.ts";
+import { crc32cByTables, RecordReader } from "../../storage/mod.ts";
 import { APPEND_BYTES_MAX, MAX_FRAME_BYTES_MAX } from "../common/mod.ts";
 import { checkProducedBatch, readMessages, ValueBatches } from "./mod.ts";
 
@@ -12,16 +12,15 @@ Deno.test("ValueBatches packs values of any length into batches that Kafka's cli
   const lengths = fc.oneof(fc.nat(200), fc.integer({ min: 8180, max: 8200 }), fc.nat(40_000));
   fc.assert(
     fc.property(fc.array(lengths, { minLength: 1, maxLength: 300 }), fc.nat(), (lengths, time) => {
-      const entries = new RecordBatchBuilder();
-      for (const length of lengths) entries.add(new Uint8Array(length).fill(length));
-      const records = batches.pack(entries, time, time + 1);
+      const values = lengths.map((length) => new Uint8Array(length).fill(length));
+      const records = batches.pack(values, time);
       assert.deepEqual([records.count, records.entryCount], [lengths.length, lengths.length]);
       const reader = new RecordReader(records.bytes);
       let at = 0;
       while (reader.next()) {
         const batch = reader.payload();
         assert.equal(checkProducedBatch(batch, crc32cByTables).recordCount, reader.positions);
-        assert.equal(reader.largestTimestampMs, time + 1);
+        assert.equal(reader.largestTimestampMs, time);
         assert.ok(reader.positions === 1 || batch.length <= 16 * 1024, "a read of one is short");
         for (const { key, timestampMs, value } of readMessages(batch)) {
           assert.deepEqual([key, timestampMs], [null, time]);
@@ -37,9 +36,7 @@ Deno.test("ValueBatches packs values of any length into batches that Kafka's cli
 
 Deno.test("The longest APPEND of a client still fits into a message between nodes when it is packed", () => {
   const valueBytes = Math.floor(MAX_FRAME_BYTES_MAX / APPEND_ENTRIES_MAX) - 4;
-  const entries = new RecordBatchBuilder(MAX_FRAME_BYTES_MAX);
-  const value = new Uint8Array(valueBytes);
-  for (let at = 0; at < APPEND_ENTRIES_MAX; at++) entries.add(value);
-  const { bytes } = new ValueBatches({ clock, crc32c: () => 0 }).pack(entries, 0, 0);
+  const values = Array<Uint8Array>(APPEND_ENTRIES_MAX).fill(new Uint8Array(valueBytes));
+  const { bytes } = new ValueBatches({ clock, crc32c: () => 0 }).pack(values, 0);
   assert.ok(bytes.length <= APPEND_BYTES_MAX, `${bytes.length} ≤ ${APPEND_BYTES_MAX}`);
 });

@@ -4,13 +4,12 @@
  * @module
  */
 
-import type { LogStore } from "../../storage/mod.ts";
 import { decodeField } from "../../world/mod.ts";
 import { answering, type MethodHandlers } from "../rpc/mod.ts";
 import { readAborts } from "../replication/mod.ts";
 import { ABORTS } from "./routing/abort_lists.ts";
 import { END, endAllHere, PRODUCERS, producersHere } from "./transaction_router.ts";
-import { appendHere } from "./appends.ts";
+import { appendAsLeader } from "./append/mod.ts";
 import { CONSUMED_BYTES_MAX, consumeHere, fetchHereLater } from "./fetch_router.ts";
 import {
   APPEND,
@@ -27,11 +26,7 @@ import type { PartitionEndWatcher } from "./partition_end_watcher.ts";
 
 /** Handlers of the methods in messages.ts. */
 export function routingHandlers(
-  { routes, store, endWatcher }: {
-    routes: Routes;
-    store: LogStore;
-    endWatcher: PartitionEndWatcher;
-  },
+  { routes, endWatcher }: { routes: Routes; endWatcher: PartitionEndWatcher },
 ): MethodHandlers<
   | "aborts"
   | "describeProducers"
@@ -43,11 +38,7 @@ export function routingHandlers(
   | "readOpen"
 > {
   return {
-    append: answering(APPEND, ({ batch, ...request }) => {
-      // An append that waits for memory is kept longer than the body's bytes are valid.
-      const kept = store.backlogged ? { ...batch, bytes: batch.bytes.slice() } : batch;
-      return ifLeading(appendHere(routes, { ...request, batch: kept }));
-    }),
+    append: answering(APPEND, (request) => ifLeading(appendAsLeader(routes, request))),
     consume: answering(
       CONSUME,
       (request) => ifLeading(consumeHere(routes, request, CONSUMED_BYTES_MAX)),

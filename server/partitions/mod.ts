@@ -1,5 +1,5 @@
 /**
- * Partitions, wherever their segments are: one way to append (`appends.ts`, `value_groups.ts`), one to read (`fetch_router.ts`) and one to wait
+ * Partitions, wherever their segments are: one way to append (`append/`), one to read (`fetch_router.ts`) and one to wait
  * (`long_poll.ts`), for all protocols. `committed_reads.ts` hides what is undecided or aborted. `zone_fetch.ts` keeps a consumer's
  * reads in its zone. Calls the leader, with retries (`routes.ts`). Uses metadata, segments and the network
  * between nodes.
@@ -7,8 +7,7 @@
  * @module
  */
 
-export * from "./appends.ts";
-export * from "./batch_checks.ts";
+export * from "./append/mod.ts";
 export * from "./fetch_past_holes.ts";
 export * from "./fetch_router.ts";
 export * from "./folded_segments.ts";
@@ -22,5 +21,4 @@ export * from "./partition_end_watcher.ts";
 export * from "./transaction_router.ts";
 export * from "./time_router.ts";
 export * from "./long_poll.ts";
-export * from "./value_groups.ts";
 export * from "./zone_fetch.ts";

@@ -79,10 +79,10 @@ export class CoordinatorState {
     for (const [key, value] of this.#entries(parts, wallMs)) {
       entries.addMessage(key, value);
       if (entries.count < ENTRIES_TOGETHER && entries.bytes.length < APPEND_BYTES) continue;
-      yield batches.pack(entries, wallMs, wallMs);
+      yield batches.pack(entries, wallMs);
       entries = new KeyedEntries();
     }
-    if (entries.count > 0) yield batches.pack(entries, wallMs, wallMs);
+    if (entries.count > 0) yield batches.pack(entries, wallMs);
   }
 
   *#entries(parts: RewriteParts, wallMs: number): Iterable<[Uint8Array, Uint8Array | null]> {

@@ -14,8 +14,6 @@ export const METHOD = {
   consume: 5,
   read: 6,
   readOpen: 14,
-  appendValues: 22,
-  valuesAppended: 23,
   partitionEnds: 24,
   endTransactions: 27,
   describeProducers: 28,

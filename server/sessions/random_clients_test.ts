@@ -19,7 +19,6 @@ import { MemoryBudget, RequestBugs, type Right, UnauthenticatedError } from "../
 import { Unpacking } from "../messages/mod.ts";
 import { producedBatch } from "../../tests/helpers/messages/mod.ts";
 import { UserQuotas } from "../quotas/mod.ts";
-import type { ValueAppend } from "../partitions/mod.ts";
 import { BrokerCaller } from "../users/callers.ts";
 import type { Access } from "../users/mod.ts";
 import { ClientListener, SWEEP_MS } from "./client_listener.ts";
@@ -97,15 +96,15 @@ function slowBroker(clock: Clock, random: SeededRandom): { broker: Broker; memor
   const wait = () => sleep(clock, random.below(20));
   const own: Partial<Broker> = {
     partitions: unavailable.partitions,
-    async append() {
+    async put() {
       await wait();
       return 0;
     },
-    appendNow(_partition: string, append: ValueAppend): boolean {
+    maybePut(_partition, _values, waiter) {
       if (random.below(3) === 0) return false;
       const isFull = random.below(3) === 0;
       wait().then(() =>
-        isFull ? append.reject(new DiskFullError("the disk is full")) : append.resolve(0)
+        isFull ? waiter.reject(new DiskFullError("the disk is full")) : waiter.resolve(0)
       );
       return true;
     },

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { DiskFullError, type RecordBatch } from "../../storage/mod.ts";
+import { DiskFullError } from "../../storage/mod.ts";
 import { silentJobs } from "../../tests/helpers/silent_jobs.ts";
 import { type KeyedMessage, keyedMessagesOf } from "../../tests/helpers/keyed_messages.ts";
 import { noStorageQuotas } from "../../tests/helpers/no_storage_quotas.ts";
@@ -17,6 +17,7 @@ import {
   TransactionEndingError,
   UnavailableError,
 } from "../common/mod.ts";
+import type { KeyedEntries } from "../messages/mod.ts";
 import { type Cursors, CursorTable, decodeEntry } from "../cursors/mod.ts";
 import { GroupCoordinator, NOBODY } from "../groups/mod.ts";
 import { MetadataState } from "../metadata/mod.ts";
@@ -65,8 +66,8 @@ class World {
       mustWait: () => null,
       allCommitted: () => this.#lastAppend,
       confirmEnd: () => Promise.resolve(!this.isReplaced),
-      append: (batch: RecordBatch) => this.#append(batch),
     };
+    const appendEntries = (batch: KeyedEntries) => this.#append(batch);
     const partitionNow = (name: string) => (
       { ...PARTITION, name, index: 0, topic: {}, segments: [{ number: 1, leader: 1, count: null }] }
     );
@@ -75,7 +76,7 @@ class World {
       partitionNow,
       mustFindPartition: (name: string) => Promise.resolve(partitionNow(name)),
       topicIds: { of: () => "" },
-      segments: { led: () => ({ number: 1, baseOffset: 0, writer }) },
+      segments: { led: () => ({ number: 1, baseOffset: 0, writer, appendEntries }) },
     } as unknown as Routes;
     const table = new CursorTable();
     const cursors = {
@@ -121,7 +122,7 @@ class World {
     this.coordinator.check();
   }
 
-  #append(batch: RecordBatch): Promise<unknown> {
+  #append(batch: KeyedEntries): Promise<unknown> {
     if (this.failure instanceof DiskFullError) return Promise.reject(this.failure);
     const entries = keyedMessagesOf(batch, this.#log.endOffset);
     this.#log.endOffset += entries.length;

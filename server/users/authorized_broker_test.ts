@@ -220,7 +220,7 @@ Deno.test("authorizedBroker() lets a client without rights, or without a login, 
         assert.doesNotMatch(JSON.stringify(result) ?? "", /logs|secret|billing/, name);
         const isHarmless = FOR_EVERYBODY.includes(name) ||
           [
-            "appendNow",
+            "maybePut",
             "describeOffsetsTopic",
             "growth",
             "nothingFrom",
@@ -348,17 +348,17 @@ Deno.test("authorizedBroker() doesn't let a writer create topics by using them",
   const reached: string[] = [];
   const inner = recording(reached);
   const broker = (...rights: Right[]) => authorizedBroker(inner, callerWith(rights));
-  const batch = { bytes: new Uint8Array(0), count: 0, entryCount: 0 };
+  const values = [new Uint8Array(0)];
   const write = rightTo("write", "logs");
-  await assert.rejects(broker(write).append("logs", batch), UnknownTopicError);
+  await assert.rejects(broker(write).put("logs", values), UnknownTopicError);
   const message = { keys: [null], connection: 1 };
   await assert.rejects(broker(write).partitions.forKeys("logs", message), UnknownTopicError);
   await assert.rejects(broker(write).register("logs"), ForbiddenError);
-  assert.ok(!["append", "partitions.forKeys", "register"].some((call) => reached.includes(call)));
+  assert.ok(!["put", "partitions.forKeys", "register"].some((call) => reached.includes(call)));
   const create = rightTo("create", "", "cluster");
-  await broker(write, create).append("logs", batch);
+  await broker(write, create).put("logs", values);
   await broker(write, create).register("logs");
-  assert.ok(reached.includes("append") && reached.includes("register"));
+  assert.ok(reached.includes("put") && reached.includes("register"));
 });
 
 Deno.test("authorizedBroker().register() needs the right to alter only for a change", async () => {

@@ -83,7 +83,7 @@ function costOfPartitions(count: number): CallCost {
 /** The calls of the broker itself. */
 export const BROKER_COSTS: Costs<Broker> = {
   // The connection counts the bytes of messages.
-  ...free("append", "appendNow", "openAppends", "newProducerId"),
+  ...free("put", "maybePut", "openAppends", "newProducerId"),
   ...free("fetch", "askForEnds", "nothingFrom", "growth", "offsets", "firstOffset", "tierOffsets"),
   ...free("zoneFetch"),
   ...free("offsetAt", "checkLeaderEpoch", "epochEnd", "awaitLeaders", "openTransactions"),

@@ -4,14 +4,19 @@
  * @module
  */
 
-import { type Message, messagesOf, ValueBatches } from "../../server/messages/mod.ts";
-import { crc32cByTables, type RecordBatch } from "../../storage/mod.ts";
+import {
+  type KeyedEntries,
+  type Message,
+  messagesOf,
+  ValueBatches,
+} from "../../server/messages/mod.ts";
+import { crc32cByTables } from "../../storage/mod.ts";
 
 /** A message of the topic of cursors. */
 export type KeyedMessage = Pick<Message, "key" | "offset" | "value">;
 
 /** Packs the entries as a leader does, and reads them. */
-export function keyedMessagesOf(entries: RecordBatch, firstOffset: number): KeyedMessage[] {
+export function keyedMessagesOf(entries: KeyedEntries, firstOffset: number): KeyedMessage[] {
   const batches = new ValueBatches({ clock: { wallMs: () => 0 }, crc32c: crc32cByTables });
-  return [...messagesOf({ bytes: batches.pack(entries, 0, 0).bytes, firstOffset })];
+  return [...messagesOf({ bytes: batches.pack(entries, 0).bytes, firstOffset })];
 }

@@ -42,7 +42,6 @@ export const EXEMPT_LOOPS: Readonly<Record<string, string>> = {
   "server/membership/join.ts askToJoin": AT_START,
   "server/membership/join.ts isClusterAt": AT_START,
   "server/metadata/metadata.ts #propose": CALLER_WAITS,
-  "server/partitions/forwarded_values.ts #sendAhead": CALLER_WAITS,
   "server/queues/forwarded_takes.ts #sendCancellations": CONNECTION,
   "server/queues/queue_reads.ts #dropOld": CANNOT_FAIL,
   "server/queues/queues.ts take": CALLER_WAITS,

@@ -5,7 +5,6 @@ import { ALL_NODES } from "../../server/broker/mod.ts";
 import type { PartitionInfo } from "../../server/metadata/mod.ts";
 import { segmentLogName } from "../../server/replication/mod.ts";
 import { rebalanceProblems } from "../../server/reports/mod.ts";
-import { batchOf } from "../../storage/mod.ts";
 import {
   type DirectedCluster,
   directedCluster,
@@ -51,7 +50,7 @@ async function fill(cluster: DirectedCluster, segments: number): Promise<void> {
   await cluster.administer((broker) =>
     Promise.all(partitions.map(async ({ name }) => {
       for (let i = 0; i < segments * ENTRIES_PER_SEGMENT; i++) {
-        await broker.append(name, batchOf(VALUE));
+        await broker.put(name, [VALUE]);
       }
     }))
   );
@@ -121,7 +120,7 @@ Deno.test("Three nodes that are added to three are filled at the configured rate
     administer(async (broker) => {
       const startMs = clock.nowMs();
       let appends = 0;
-      for (; !isDone(); appends++) await broker.append("p", batchOf(VALUE.subarray(0, 1)));
+      for (; !isDone(); appends++) await broker.put("p", [VALUE.subarray(0, 1)]);
       return appends / (clock.nowMs() - startMs);
     });
   const usualEndMs = clock.nowMs() + 1200;

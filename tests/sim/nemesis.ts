@@ -155,9 +155,8 @@ export class Nemesis {
 
   /** Called before a node sends a message to another one. Returns whether the message arrives. */
   onMessage(method: MethodName, sender: Machine, receiver: Machine): boolean {
-    const kind = method === "appendValues" ? "append" : method;
     for (const ambush of this.#ambushes) {
-      if (ambush.method !== kind || ambush.countdown-- > 0) continue;
+      if (ambush.method !== method || ambush.countdown-- > 0) continue;
       this.#ambushes = this.#ambushes.filter((other) => other !== ambush);
       const victim = ambush.victim === "sender" ? sender : receiver;
       if (ambush.delayMs === 0) ambush.act(victim);

@@ -7,9 +7,9 @@
 import type { Edit, PlantedBug } from "./planted_bugs.ts";
 
 const REPLICAS = "server/replication/follower/replicas.ts";
+const PENDING_APPEND = "server/partitions/append/pending_append.ts";
+const ORDER = "server/partitions/append/connection_order.ts";
 const BOUNDED = "server/replication/segment/bounded_log.ts";
-const FORWARDED = "server/partitions/forwarded_values.ts";
-const VALUE_GROUPS = "server/partitions/value_groups.ts";
 
 /** A bug that a test of the file `of` finds. Default: one of the edited file. */
 function tested(
@@ -22,19 +22,6 @@ function tested(
 
 /** By name. */
 export const PLANTED_APPEND_BUGS: Readonly<Record<string, PlantedBug>> = {
-  payloadsMixed: {
-    rule: "what a session keeps isn't in a parser that others use before it is copied",
-    edits: [{
-      file: "server/sessions/text/put_shortcut.ts",
-      from: "    if (this.#count === 1) return sink.add(this.#into, this.#start, this.#end);\n" +
-        "    this.#puts.parse(this.#into, this.#received);\n",
-      to: "",
-    }],
-    // Few random clusters have this order: of the first few dozen seeds, none does.
-    scenario: null,
-    seedsMax: 1,
-    test: { file: "server/sessions/text/put_shortcut_test.ts", filter: "copied later are whole" },
-  },
   lateAppendRead: {
     rule: "a read of a sealed segment ends at the sealed length, also if appends arrive meanwhile",
     edits: [{
@@ -70,25 +57,25 @@ export const PLANTED_APPEND_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "if (append.deadlineMs >= 0) this",
     to: "this",
   }),
-  earlierListAnswered: tested("an answer that is sent ahead is for this process", {
-    name: "earlier process",
-    of: VALUE_GROUPS,
-    file: FORWARDED,
-    from: "if (reader.string() !== this.#routes.nodeEpoch) return;",
-    to: "reader.string();",
+  secondOutcomeCounts: tested("only the first outcome of an append counts", {
+    name: "the first outcome",
+    of: ORDER,
+    file: PENDING_APPEND,
+    from: 'if (this.#state !== "local" && this.#state !== "early") return;',
+    to: "",
   }),
   replacedSegmentAppended: tested("batches go only to the open segment that metadata names", {
     name: "metadata has replaced",
-    of: "server/partitions/connection_order.ts",
-    file: "server/partitions/appends.ts",
+    of: ORDER,
+    file: PENDING_APPEND,
     from: " && openSegmentOf(known).number === led.number;",
     to: ";",
   }),
-  lostListSentAgain: tested("forwarded values are sent again only if nothing was done", {
+  lostAppendSentAgain: tested("a forwarded append is sent again only if nothing was done", {
     name: "certainly done nothing",
-    of: VALUE_GROUPS,
-    file: FORWARDED,
-    from: "wasCertainlyNotDone(error) ?",
-    to: "error !== null ?",
+    of: "server/partitions/append/forward.ts",
+    file: "server/partitions/routing/routes.ts",
+    from: "(isRead && isAnswerLost(error))",
+    to: "isAnswerLost(error)",
   }),
 };

@@ -79,7 +79,8 @@ const REPLICAS = "server/replication/follower/replicas.ts";
 const RECOVERY = "server/replication/recovery/recovery.ts";
 const COORDINATOR = "server/groups/coordinator.ts";
 const SEGMENT_OWNER = "server/coordination/segment_owner.ts";
-const CONNECTION_APPENDS = "server/partitions/appends.ts";
+const PARTITION_QUEUE = "server/partitions/append/partition_queue.ts";
+const PENDING_APPEND = "server/partitions/append/pending_append.ts";
 const TRACKER = "server/replication/leader/commit_tracker.ts";
 
 /** A disk that has failed a sync takes no changes any more, which hides what a store would do wrong then. */
@@ -398,24 +399,23 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     rule: "a batch is whole in one segment, or not there",
     edits: [{
       file: "server/replication/leader/segment_writer.ts",
-      from: "      const stored = this.#withTime(batch);",
-      to: `      const room = Math.max(1, this.#parts.limits.entries - this.log.endOffset);
-      const packed = new RecordBatchBuilder();
-      if ("addTo" in batch) batch.addTo(packed);
-      const whole = "addTo" in batch ? packed : batch;
-      const isDivided = whole.entryCount > room;
-      const part = isDivided ? splitRecords(whole, room).before : whole;
-      const stored = this.#withTime(part);`,
+      from: "  appendWhole(caller: AppendWaiter, batch: RecordBatch): void {\n",
+      to: `  appendWhole(caller: AppendWaiter, batch: RecordBatch): void {
+    const room = Math.max(1, this.#entriesMax - this.log.endOffset);
+    const first = new RecordReader(batch.bytes);
+    if (first.next() && first.positions > room) {
+      const values = [...readMessages(first.payload())].slice(0, room).map(({ value }) => value!);
+      const encoder = new ValueBatches({ clock: { wallMs: () => 0 }, crc32c: crc32cByTables });
+      const part = encoder.pack(values, first.largestTimestampMs);
+      this.appendWhole({ resolve() {}, reject() {} }, part);
+      return caller.reject(new SegmentClosedError("the segment is full"));
+    }
+`,
     }, {
       file: "server/replication/leader/segment_writer.ts",
-      from: "      this.appendWhole(caller, stored);",
-      to: `      const waiter = isDivided ? { resolve() {}, reject() {} } : caller;
-      this.appendWhole(waiter, stored);
-      if (isDivided) this.mustAccept();`,
-    }, {
-      file: "server/replication/leader/segment_writer.ts",
-      from: "  type RecordBatch,\n",
-      to: "  type RecordBatch,\n  splitRecords,\n",
+      from: '} from "../../../storage/mod.ts";\n',
+      to: 'crc32cByTables, RecordReader } from "../../../storage/mod.ts";\n' +
+        'import { readMessages, ValueBatches } from "../../messages/mod.ts";\n',
     }],
     scenario: "batches",
     seedsMax: 20,
@@ -423,7 +423,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
   appendOffsetWrong: {
     rule: "the answer to a batch is the offset of its first entry, through other nodes too",
     edits: [{
-      file: CONNECTION_APPENDS,
+      file: PENDING_APPEND,
       from: 'if (typeof answer === "number") waiter.resolve(answer);',
       to: 'if (typeof answer === "number") waiter.resolve(answers[0] as number);',
     }],
@@ -533,9 +533,9 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
   batchesOvertake: {
     rule: "what one connection sends to one partition enters the log in that order",
     edits: [{
-      file: CONNECTION_APPENDS,
-      from: "if (this.#sent === null) {",
-      to: "if (this.#sent === null || batch.length > 0) {",
+      file: PARTITION_QUEUE,
+      from: "if (this.#inFlight === null) {",
+      to: "if (this.#inFlight === null || batch.length > 0) {",
     }],
     scenario: "repetitions",
     seedsMax: 20,
@@ -543,10 +543,10 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
   earlyGroupOvertakes: {
     rule: "a group is appended early only right behind the one before it",
     edits: [{
-      file: CONNECTION_APPENDS,
-      from: "if (logged === null || group.producer !== null",
+      file: PENDING_APPEND,
+      from: "const led = previous.#loggedIn;",
       to:
-        "logged ??= this.#routes.segments.led(group.partition)!;\nif (!logged || group.producer !== null",
+        "const led = previous.#loggedIn ?? this.#context.routes.segments.led(this.partition) ?? null;",
     }],
     scenario: "repetitions",
     seedsMax: 40,
@@ -554,7 +554,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
   behindStays: {
     rule: "if a batch is given up, so is what waits behind it",
     edits: [{
-      file: CONNECTION_APPENDS,
+      file: PARTITION_QUEUE,
       from: "of this.#behind.splice(0)) {",
       to: "of this.#behind.slice(this.#behind.length)) {",
     }],
@@ -607,14 +607,14 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     rule: "a coordinator writes into its own segment only: what a seal refuses is not sent on",
     edits: [{
       file: SEGMENT_OWNER,
-      from: "await led.writer.append(batch);",
-      to: `await led.writer.append(batch).catch(async () => {
-        const { appendTo } = await import("../partitions/mod.ts");
+      from: "await led.appendEntries(entries);",
+      to: `await led.appendEntries(entries).catch(async () => {
+        const { sendToLeader } = await import("../partitions/append/forward.ts");
         const { ValueBatches } = await import("../messages/mod.ts");
         const { crc32cByTables: crc32c } = await import("../../storage/mod.ts");
         const { clock, routes, topic } = this.#parts;
-        const packed = new ValueBatches({ clock, crc32c }).pack(batch, 0, 0);
-        await appendTo(routes, topic, packed, { form: "batches", write: null });
+        const batch = new ValueBatches({ clock, crc32c }).pack(entries, 0);
+        await sendToLeader(routes, { partition: topic, batch, write: null, hasPuts: false });
       });`,
     }],
     // A seal must refuse a commit whose coordinator then reaches the next one: random faults rarely do that.
@@ -626,8 +626,8 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     rule: "a committed offset is as durable as a message, and is answered only then",
     edits: [{
       file: SEGMENT_OWNER,
-      from: "await led.writer.append(batch);",
-      to: "led.writer.append(batch).catch(() => {});",
+      from: "await led.appendEntries(entries);",
+      to: "led.appendEntries(entries).catch(() => {});",
     }],
     scenario: "groups",
     seedsMax: 60,

@@ -151,9 +151,9 @@ export const PLANTED_TRANSACTION_BUGS: Readonly<Record<string, PlantedBug>> = {
   }),
   failedJoinOvertaken: tested("T11: if a join fails, what was sent behind the batch is given up", {
     name: "whose join fails",
-    of: "server/partitions/connection_appends.ts",
-    file: "server/partitions/appends.ts",
-    from: "sender.onEnd(error);",
-    to: "sender.onEnd(this.producer === null ? error : undefined);",
+    of: "server/partitions/append/connection_appends.ts",
+    file: "server/partitions/append/pending_append.ts",
+    from: "listener.onAppendDone(error);",
+    to: "listener.onAppendDone(this.producer === null ? error : undefined);",
   }),
 };

@@ -10,7 +10,6 @@
 
 import { majorityOf } from "../../raft/mod.ts";
 import { problemsOf } from "../../server/reports/mod.ts";
-import { batchOf } from "../../storage/mod.ts";
 import { onBrokenInvariant, sleep } from "../../world/mod.ts";
 import { ConformanceChecker } from "../conformance/replication/checker.ts";
 import { Machine, type MachineEnvironment, RAFT_PORT } from "./machine.ts";
@@ -209,7 +208,7 @@ class ZoneOutages {
       this.#retry(async () => {
         const value = `message ${++this.#sent}`;
         const { broker } = this.#random.pick(machines).node!;
-        const offset = await broker.append(partition, batchOf(new TextEncoder().encode(value)));
+        const offset = await broker.put(partition, [new TextEncoder().encode(value)]);
         this.#acknowledged.push({ partition, offset, value });
       })
     );

@@ -4,7 +4,6 @@ import { openSegmentOf } from "../../server/metadata/mod.ts";
 import { FOLLOWER_LAG_MS_MAX } from "../../server/partitions/follower_reads.ts";
 import { UNCONFIRMED_MS_MAX } from "../../server/partitions/mod.ts";
 import { ERROR_CODES } from "../../server/sessions/kafka/codec/mod.ts";
-import { batchOf } from "../../storage/mod.ts";
 import { directedCluster, ENTRIES_PER_SEGMENT } from "./directed_cluster.ts";
 import { SimKafkaClient } from "./kafka_client.ts";
 import { openTransaction } from "./open_transaction.ts";
@@ -177,8 +176,8 @@ Deno.test("A follower doesn't serve its uncommitted tail", async () => {
   assert.deepEqual((await fetch(follower, 0, { maxWaitMs: 500 })).values, ["committed"]);
   stall(follower, leader);
   stall(other, leader);
-  const batch = batchOf(new TextEncoder().encode("uncommitted"));
-  const appended = machines[leader - 1]!.node!.broker.append("t", batch);
+  const values = [new TextEncoder().encode("uncommitted")];
+  const appended = machines[leader - 1]!.node!.broker.put("t", values);
   await clock.runFor(50);
   const { segments } = machines[follower - 1]!.node!.inspect();
   assert.equal(segments.heldEntries({ partition: "t", segment: open().number }), 2);

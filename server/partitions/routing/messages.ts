@@ -3,14 +3,14 @@
  *
  * | method | request | reply |
  * | ------ | ------- | ----- |
- * | 4 append | {@link APPEND}: partition string, segment (4), form (1), transaction, packed records | answers |
+ * | 4 append | {@link APPEND}: partition string, segment (4), has `PUT`s (1), transaction, packed records | answers |
  * | 5 consume | {@link CONSUME} | exhausted (1), count (4), packed entries |
  * | 6 read | {@link readRequest}, its offset is in the segment | count (4), packed records, offset of the first in the segment (8; may be missing) |
  * | 14 read open | the same with an offset in the partition, wait ms (4), also undecided ones (1) | committed end in the partition (8), `transactionSummary` there, count (4), packed records, offset of the first in the partition (8; may be missing) |
  *
  * If the offset of the first is missing, it is the requested one.
  *
- * Form: 0 values, which have one answer together; 1 Kafka's record batches, with an answer for each. An answer is 0 (1) and
+ * An append has an answer for each record batch. An answer is 0 (1) and
  * the offset of the first message in the partition (8), or 1 (1) and why it was refused: code (2), text string,
  * or 2 (1), the offset (8) and the time that the leader gave the batch (8).
  *
@@ -29,7 +29,6 @@ import {
   list,
   MalformedError,
   mapped,
-  oneOf,
   orNull,
   string,
   struct,
@@ -51,14 +50,12 @@ const NO_DETAIL = new Uint8Array(0);
 /** Records of this size are sent from where they are, bytes. Copying shorter ones costs less than a write. */
 const LONG_READ_BYTES = 32 * 1024;
 
-/** What is appended: values of text clients, or the record batches of Kafka's. */
-export type MessageForm = "values" | "batches";
-
 /** Appends messages to an open segment that the called node leads: all, or none. */
 export interface AppendRequest {
   partition: string;
   segment: number;
-  form: MessageForm;
+  /** Whether a batch has values of `PUT`: see `NodeConfig.maxTextSegmentEntries`. */
+  hasPuts: boolean;
   /** For batches of a transaction, which are all of one producer and epoch; `null`: these are others. */
   write: TransactionalWrite | null;
   batch: RecordBatch;
@@ -165,7 +162,7 @@ export const APPEND: Readonly<NodeCall<AppendRequest, BatchAnswer[] | null>> = {
   request: struct({
     partition: string,
     segment: u32,
-    form: oneOf<MessageForm>(["values", "batches"]),
+    hasPuts: bool,
     write: orNull(struct<TransactionalWrite>({ transactionalId: string, mayAdd: bool })),
     batch: newRecords,
   }),

@@ -13,7 +13,6 @@ import {
   NotLeaderError,
   OutcomeUnknownError,
   REQUEST_TIMEOUT_MS,
-  type RequestBugs,
   SegmentClosedError,
   TopicRecreatedError,
   UnavailableError,
@@ -64,7 +63,6 @@ const METADATA_AGE_MS = { min: 1000, max: 3_600_000 } as const;
 /** What routing needs of a node. */
 export interface RoutesParts {
   nodeId: number;
-  nodeEpoch: string;
   clusterId: string;
   metadata: Metadata;
   segments: Segments;
@@ -72,7 +70,6 @@ export interface RoutesParts {
   clock: Clock;
   unpacking: Unpacking;
   memory: MemoryBudget;
-  bugs: RequestBugs;
   joinTransaction: JoinTransaction;
 }
 
@@ -118,13 +115,11 @@ export class ForwardedRequests {
 /** One per node. */
 export class Routes {
   readonly nodeId: number;
-  readonly nodeEpoch: string;
   readonly segments: Segments;
   readonly peers: Peers;
   readonly topicIds: TopicIds;
   readonly unpacking: Unpacking;
   readonly memory: MemoryBudget;
-  readonly bugs: RequestBugs;
   readonly joinTransaction: JoinTransaction;
   readonly aborts: AbortLists;
   readonly followed: FollowedSegments = new FollowedSegments();
@@ -150,13 +145,11 @@ export class Routes {
 
   constructor(parts: RoutesParts) {
     this.nodeId = parts.nodeId;
-    this.nodeEpoch = parts.nodeEpoch;
     this.segments = parts.segments;
     this.peers = parts.peers;
     this.topicIds = new TopicIds(parts.clusterId);
     this.unpacking = parts.unpacking;
     this.memory = parts.memory;
-    this.bugs = parts.bugs;
     this.joinTransaction = parts.joinTransaction;
     this.#metadata = parts.metadata;
     this.#clock = parts.clock;
@@ -180,11 +173,6 @@ export class Routes {
 
   after(delayMs: number, task: () => void): Timer {
     return this.#clock.after(delayMs, task);
-  }
-
-  /** See `MetadataState.version`. */
-  get metadataVersion(): object {
-    return this.#metadata.state.version;
   }
 
   /** Resolves when others have had their turn. */
@@ -224,15 +212,10 @@ export class Routes {
     return this.#metadata.state.isGone(target);
   }
 
-  /** Whether requests for any segment may fail at once. If not, nobody needs to call {@link succeeded}. */
+  /** Whether requests for any segment may fail at once. Only a success of {@link callLeader} ends that. */
   get hasUnavailable(): boolean {
     const { lastMs } = this.#unavailable;
     return lastMs > -Infinity && this.#clock.nowMs() - lastMs < UNAVAILABLE_FOR_MS;
-  }
-
-  /** The segment's leader has taken something: requests may wait for it again. */
-  succeeded(segment: SegmentInfo): void {
-    this.#unavailable.writes.delete(segment);
   }
 
   /** Resolves at the next change of the partition's metadata, or after `timeoutMs`. */
@@ -396,7 +379,7 @@ export function isNotLeading(error: unknown): boolean {
 }
 
 /** Whether a call that has failed like this may be made again. */
-export function wasCertainlyNotDone(error: unknown): boolean {
+function wasCertainlyNotDone(error: unknown): boolean {
   return isNotLeading(error) || error instanceof PeerUnavailableError ||
     error instanceof OverloadedError ||
     (error instanceof RemoteError && error.code === RpcCode.overloaded);
@@ -407,7 +390,7 @@ function isAnswerLost(error: unknown): boolean {
 }
 
 /** What a client is told of a call that has failed otherwise. */
-export function asRequestError(error: unknown, partition: string, segment: SegmentInfo): unknown {
+function asRequestError(error: unknown, partition: string, segment: SegmentInfo): unknown {
   if (isAnswerLost(error)) {
     return new OutcomeUnknownError(
       `node ${segment.leader}, which leads segment ${segment.number} of ${partition}, did not answer: ` +

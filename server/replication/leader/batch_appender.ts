@@ -1,5 +1,5 @@
 /**
- * Appends the record batches of Kafka clients to an open segment, and recognizes those that it has already. Begins and
+ * Appends the record batches to an open segment, and recognizes those that it has already. Begins and
  * ends their transactions.
  *
  * ⛔ What is known of producers follows from the log alone. Each segment has a record with the table of producers before
@@ -94,7 +94,7 @@ export interface StampedAnswer {
   readonly appendMs: number;
 }
 
-/** Waits for batches without a promise, as a caller of `SegmentWriter.appendFor` does. The offset that it is told means nothing. */
+/** Waits for batches without a promise, as a caller of `SegmentWriter.appendWhole` does. The offset that it is told means nothing. */
 export interface BatchesWaiter extends AppendWaiter {
   /** One for each batch. ⛔ They count only when it is resolved. */
   answers: readonly BatchAnswer[];
@@ -136,7 +136,7 @@ export class BatchAppender {
    * Appends batches in order. Resolves when they are committed, with an answer for each. Offset, leader epoch and timestamp are written into `records`, which
    * the caller may reuse after the first wait.
    *
-   * @throws errors like `SegmentWriter.append`.
+   * @throws errors like `SegmentWriter.appendWhole`.
    */
   append(records: RecordBatch): Promise<readonly BatchAnswer[]> {
     const isSequenced = hasSequences(records.bytes);
@@ -220,7 +220,7 @@ export class BatchAppender {
    * ⛔ Also without messages it takes a committed record to say "done". A leader that was replaced knows of no open
    * transaction, though the next one does. And the record keeps a late batch from opening it.
    *
-   * @throws errors like `SegmentWriter.append`.
+   * @throws errors like `SegmentWriter.appendWhole`.
    */
   async end(end: TransactionEnd): Promise<void> {
     const { clock, writer } = this.#parts;

@@ -19,5 +19,6 @@ export { LOST_QUEUES, type RecordPlace } from "./queue_records.ts";
 export * from "./replica_feed.ts";
 export * from "./retention.ts";
 export * from "./segment_writer.ts";
+export { SILENT_DISK_MS, STALLED_MS } from "./stall_detector.ts";
 export * from "./segments.ts";
 export * from "./shared_cursor.ts";

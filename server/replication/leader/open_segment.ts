@@ -41,7 +41,7 @@ import {
   type TransactionSummary,
 } from "../segment/mod.ts";
 import type { EntrySource } from "./shared_cursor.ts";
-import type { ValueBatches } from "../../messages/mod.ts";
+import type { KeyedEntries, ValueBatches } from "../../messages/mod.ts";
 import { inheritedProducers } from "./batch_appender.ts";
 import type { EndQuestions } from "./end_question.ts";
 import type { Leases } from "./leases.ts";
@@ -220,7 +220,13 @@ export class OpenSegment {
     });
   }
 
-  /** Appends what producers of Kafka's protocol send. */
+  /** Appends the cluster's own entries, all or none. Resolves when they are committed. @throws like `BatchAppender.append`. */
+  appendEntries(entries: KeyedEntries): Promise<unknown> {
+    const { coarseClock, values } = this.#context;
+    return this.batches.append(values.pack(entries, values.dateMs(coarseClock.nowMs())));
+  }
+
+  /** Appends record batches. All messages pass it. */
   get batches(): BatchAppender {
     return this.#batches ??= this.#makeAppender();
   }

@@ -126,7 +126,7 @@ export class QueueRecords {
       position === writer.control.queuesAt;
   }
 
-  /** Appends a record before it returns. Resolves when that is committed. @throws like `SegmentWriter.append`. */
+  /** Appends a record before it returns. Resolves when that is committed. @throws like `SegmentWriter.appendWhole`. */
   append(queues: Uint8Array, { isChange = false, listsFrom, parts }: NamedLists): Promise<void> {
     return this.#writer.appendControl((before, position) =>
       encodeQueuesRecords(before, { isChange, listsFrom, parts, queues, position })

@@ -18,7 +18,7 @@ import {
   StoreFailedError,
   TooLargeError,
 } from "../../../storage/mod.ts";
-import { assert, joinBytes } from "../../../world/mod.ts";
+import { joinBytes } from "../../../world/mod.ts";
 import {
   APPEND_BYTES_MAX,
   NotLeaderError,
@@ -27,7 +27,6 @@ import {
   SegmentClosedError,
   withLimit,
 } from "../../common/mod.ts";
-import type { ValueBatches, Values } from "../../messages/mod.ts";
 import type { AcceptedAppend } from "./accepted_append.ts";
 import { CommitTracker, type SegmentPoint } from "./commit_tracker.ts";
 import {
@@ -41,19 +40,7 @@ import {
 } from "../segment/mod.ts";
 import type { SegmentContext } from "./open_segment.ts";
 import type { ReplicaStreams } from "./replica_feed.ts";
-
-/**
- * How long accepted records may wait without any of them being committed, before the writer abandons the segment,
- * milliseconds. A replica that became uncertain refuses records while the segment is open. If too few others are left,
- * only a recovery and the next segment take appends again.
- */
-export const STALLED_MS = 3000;
-
-/**
- * How long this node's own disk may not answer, before the writer abandons a segment that has other replicas,
- * milliseconds. It is longer than {@link STALLED_MS}, since a slow disk with much to write isn't dead.
- */
-export const SILENT_DISK_MS = 10_000;
+import { SILENT_DISK_MS, StallDetector, STALLED_MS } from "./stall_detector.ts";
 
 /** How long a node with a full disk keeps a segment that has other replicas, milliseconds. */
 export const DISK_FULL_GRACE_MS = 2000;
@@ -61,24 +48,20 @@ export const DISK_FULL_GRACE_MS = 2000;
 const STALL = `no majority confirmed anything for ${STALLED_MS} ms`;
 const SILENT_DISK = `this node's disk wrote nothing for ${SILENT_DISK_MS} ms`;
 
-assert(STALLED_MS < REQUEST_TIMEOUT_MS, "a stall is noticed while its first request waits");
-
 /** What the writers of a node share. */
-export type WriterContext =
-  & Pick<
-    SegmentContext,
-    | "coarseClock"
-    | "endQuestions"
-    | "isFullEverywhere"
-    | "leases"
-    | "meter"
-    | "nodeId"
-    | "onReadable"
-    | "room"
-    | "spareAppends"
-    | "store"
-  >
-  & { /** Absent in tests that append packed records without timestamps. */ values?: ValueBatches };
+export type WriterContext = Pick<
+  SegmentContext,
+  | "coarseClock"
+  | "endQuestions"
+  | "isFullEverywhere"
+  | "leases"
+  | "meter"
+  | "nodeId"
+  | "onReadable"
+  | "room"
+  | "spareAppends"
+  | "store"
+>;
 
 /** What a writer is made from. */
 export interface SegmentWriterParts {
@@ -133,9 +116,8 @@ export class SegmentWriter {
   readonly log: Log;
   /** `null`: there are no other replicas. */
   readonly #streams: SegmentWriterParts["streams"] | null;
-  /** It becomes the second one at the first append that is not a batch of Kafka's format. */
+  /** {@link applyPutLimit} lowers it. */
   #entriesMax: number;
-  readonly #textEntriesMax: number;
   readonly #bytesMax: number;
   #isBusy = false;
   #isClosed = false;
@@ -153,8 +135,7 @@ export class SegmentWriter {
   #waitingSinceMs = 0;
   /** Ends the waits for a store that has too much to write. Those of an abandoned writer stay here until it has room. */
   #storeWaits: Set<() => void> | null = null;
-  /** Where progress stopped while records were waiting, and when that was noticed. */
-  #stalled: { position: number; sinceMs: number } | null = null;
+  readonly #stalls = new StallDetector();
 
   constructor(context: WriterContext, parts: SegmentWriterParts) {
     this.log = parts.log;
@@ -165,7 +146,6 @@ export class SegmentWriter {
     this.#partition = parts.partition;
     this.#streams = parts.replicas.length === 1 ? null : parts.streams;
     this.#entriesMax = parts.limits.entries;
-    this.#textEntriesMax = Math.min(parts.limits.textEntries ?? Infinity, parts.limits.entries);
     this.#bytesMax = parts.limits.bytes;
     this.#emit = parts.emit;
     this.#endPosition = parts.log.endPosition;
@@ -292,55 +272,9 @@ export class SegmentWriter {
     return this.log.endOffset >= this.#entriesMax || this.log.payloadBytes >= this.#bytesMax;
   }
 
-  /**
-   * Appends entries: all of them, even if this makes the segment longer than its limit, or none. Resolves when they are
-   * committed, with the offset of the first one in the segment.
-   *
-   * @throws {NotLeaderError | SegmentClosedError} Nothing of the batch was appended.
-   * @throws {OutcomeUnknownError} No majority confirmed the batch in time, a recovery took over, or this node's disk
-   * failed after another replica or the disk itself may have taken it.
-   * @throws {DiskFullError} Nothing of the batch is kept: no room here, and no other replica has it. Other errors of
-   * the storage mean the same.
-   */
-  append(batch: RecordBatch): Promise<number> {
-    if (this.mustWaitForStore) return this.#appendLater(batch);
-    const caller = Promise.withResolvers<number>();
-    this.appendFor(caller, batch);
-    return caller.promise;
-  }
-
-  /**
-   * The same for a caller that may do without a promise. Afterwards the batch may change. ⛔ It doesn't wait for the store:
-   * see {@link mustWaitForStore}.
-   *
-   * As for a promise, only the first answer counts, and more may follow. ⛔ The writer is in the middle of its work: the
-   * caller may neither throw nor call it.
-   */
-  appendFor(caller: AppendWaiter, batch: RecordBatch | Values): void {
-    const timestampMsMax = this.#timestampMsMax;
-    try {
-      this.mustAccept();
-      const stored = this.#withTime(batch);
-      // ⛔ As long as what a full disk has refused is remembered. Otherwise each such append would try it again.
-      this.mustHaveRoomFor(stored.bytes.length);
-      this.#entriesMax = this.#textEntriesMax;
-      this.appendWhole(caller, stored);
-    } catch (error) {
-      this.#timestampMsMax = timestampMsMax;
-      caller.reject(error);
-    }
-  }
-
-  async #appendLater(batch: RecordBatch): Promise<number> {
-    for (let wait = this.mustWait(); wait !== null; wait = this.mustWait()) await wait;
-    return await this.append(batch);
-  }
-
-  #withTime(entries: RecordBatch | Values): RecordBatch {
-    const { coarseClock, values } = this.#context;
-    if (values === undefined) return entries as RecordBatch;
-    const dateMs = values.dateMs(coarseClock.nowMs());
-    return values.pack(entries, dateMs, this.noteTimestamp(dateMs));
+  /** Call it before an append with values of `PUT`: see `NodeConfig.maxTextSegmentEntries`. */
+  applyPutLimit(): void {
+    this.#entriesMax = Math.min(this.#entriesMax, this.#parts.limits.textEntries ?? Infinity);
   }
 
   /**
@@ -354,7 +288,19 @@ export class SegmentWriter {
     return this.#context.store.backlogged ? this.#waitForStore() : null;
   }
 
-  /** Appends a batch of entries immediately, which {@link mustWait} has allowed. For the caller, see {@link appendFor}. */
+  /**
+   * Appends records immediately, which {@link mustWait} has allowed: all of them, even beyond the segment's limit, or none.
+   * They are copied before this returns. `caller` is resolved when they are committed, with the offset of the first one in
+   * the segment. It is rejected with:
+   *
+   * - `NotLeaderError`, `SegmentClosedError`: nothing was appended.
+   * - `OutcomeUnknownError`: no majority confirmed them in time, a recovery took over, or this node's disk failed after a
+   *   replica may have stored them.
+   * - `DiskFullError`, or another error of the storage: nothing is kept, here or on another replica.
+   *
+   * Only the first outcome counts, and more may follow. ⛔ The writer reports it in the middle of its work: the caller may
+   * neither throw nor call the writer.
+   */
   appendWhole(caller: AppendWaiter, batch: RecordBatch): void {
     this.#append(batch, caller, this.#context.coarseClock.nowMs());
     if (this.isFull) this.#closeNow();
@@ -534,7 +480,7 @@ export class SegmentWriter {
    * long.
    */
   expire(nowMs: number): void {
-    this.#maybeAbandon(nowMs);
+    this.#maybeHandleStall(nowMs);
     const late = () =>
       new OutcomeUnknownError(
         `too few replicas of ${this.#name} confirmed it within ${REQUEST_TIMEOUT_MS} ms ` +
@@ -574,7 +520,7 @@ export class SegmentWriter {
     this.#isClosed = true;
     this.#waitingSinceMs = reason === SILENT_DISK
       ? -Infinity
-      : this.#stalled?.sinceMs ?? this.#context.coarseClock.nowMs();
+      : this.#stalls.sinceMs ?? this.#context.coarseClock.nowMs();
     this.#abandoned =
       `${this.#name} was taken from its leader (${reason}): it may or may not be kept`;
     this.#tracker.finish();
@@ -596,30 +542,21 @@ export class SegmentWriter {
     this.#parts.onAbandoned(this.#abandoned);
   }
 
-  #maybeAbandon(nowMs: number): void {
-    const { committedPosition, donePosition: position } = this.#tracker;
-    if (position === this.log.endPosition) {
-      this.#stalled = null;
-    } else if (this.#stalled?.position !== position) {
-      this.#stalled = { position, sinceMs: nowMs };
-    } else {
-      const isAlone = this.#isAlone;
-      const isOwnDisk = isAlone || position < committedPosition;
-      const stalledMs = nowMs - this.#stalled.sinceMs;
-      const mayCutShort = !isAlone && !this.#isCutShort && this.#context.leases.isValid;
-      if (stalledMs >= STALLED_MS && mayCutShort) {
-        if (!isOwnDisk) this.#noteStalled();
-        return this.#cutShort();
-      }
-      const limitMs = isOwnDisk ? SILENT_DISK_MS : this.#isCutShort ? 2 * STALLED_MS : STALLED_MS;
-      if (stalledMs < limitMs) return;
-      if (!isOwnDisk) this.#noteStalled();
-      if (!isAlone) return this.abandon(isOwnDisk ? SILENT_DISK : STALL);
-      // No other node can take over. The writer continues when the disk does, but the appends have waited long enough.
-      this.#stalled = null;
-      const error = new OutcomeUnknownError(`${SILENT_DISK}: it may or may not be kept`);
-      for (let next = this.#tracker.waiting; next !== null; next = next.next) next.refuse(error);
-    }
+  #maybeHandleStall(nowMs: number): void {
+    const stall = this.#stalls.check({
+      endPosition: this.log.endPosition,
+      committedPosition: this.#tracker.committedPosition,
+      donePosition: this.#tracker.donePosition,
+      isAlone: this.#isAlone,
+      isCutShort: this.#isCutShort,
+      hasLease: this.hasLease,
+    }, nowMs);
+    if (stall === null) return;
+    if (!stall.isOwnDisk) this.#noteStalled();
+    if (stall.action === "cutShort") return this.#cutShort();
+    if (stall.action === "abandon") return this.abandon(stall.isOwnDisk ? SILENT_DISK : STALL);
+    const error = new OutcomeUnknownError(`${SILENT_DISK}: it may or may not be kept`);
+    for (let next = this.#tracker.waiting; next !== null; next = next.next) next.refuse(error);
   }
 
   /**

@@ -13,9 +13,9 @@ import {
   OutcomeUnknownError,
   SegmentClosedError,
 } from "../../common/mod.ts";
-import type { ValueBatches } from "../../messages/mod.ts";
-import { DISK_FULL_GRACE_MS, SILENT_DISK_MS, STALLED_MS } from "./segment_writer.ts";
-import { openWriter } from "../../../tests/helpers/replication/mod.ts";
+import { DISK_FULL_GRACE_MS } from "./segment_writer.ts";
+import { SILENT_DISK_MS, STALLED_MS } from "./stall_detector.ts";
+import { appendTo, openWriter } from "../../../tests/helpers/replication/mod.ts";
 
 const entry = batchOf(new Uint8Array(10));
 
@@ -23,10 +23,10 @@ const entry = batchOf(new Uint8Array(10));
 async function stalledWriter() {
   const opened = await openWriter([1, 2, 3]);
   const { clock, writer } = opened;
-  const kept = writer.append(entry);
+  const kept = appendTo(writer, entry);
   writer.acknowledge(2, 1);
   await clock.settle(kept);
-  const waiting = writer.append(entry);
+  const waiting = appendTo(writer, entry);
   await clock.runFor(1);
   writer.expire(0);
   writer.expire(STALLED_MS);
@@ -54,13 +54,13 @@ Deno.test('SegmentWriter.abandon() answers "outcome unknown" if a recovery has s
 
 Deno.test("SegmentWriter.expire() abandons a segment in which nothing is committed, and whose seal isn't either", async () => {
   const { clock, writer, abandoned } = await openWriter([1, 2, 3]);
-  const first = writer.append(entry);
+  const first = appendTo(writer, entry);
   await clock.runFor(1);
   writer.expire(0);
   writer.acknowledge(2, 1);
   await clock.settle(first);
   writer.expire(STALLED_MS); // nothing waits
-  const second = assert.rejects(writer.append(entry), OutcomeUnknownError);
+  const second = assert.rejects(appendTo(writer, entry), OutcomeUnknownError);
   await clock.runFor(1);
   writer.expire(2 * STALLED_MS);
   writer.expire(4 * STALLED_MS - 1);
@@ -70,16 +70,16 @@ Deno.test("SegmentWriter.expire() abandons a segment in which nothing is committ
   await second;
 });
 
-Deno.test("SegmentWriter.append() passes on each refusal of its log", async () => {
+Deno.test("SegmentWriter passes on each refusal of its log", async () => {
   const { clock, drive, writer } = await openWriter([1]);
   drive.fail({ op: "sync", code: "Io", times: 1 });
   const mustFail = (how: new (message: string) => Error = StoreFailedError) =>
-    assert.rejects(writer.append(entry), how);
+    assert.rejects(appendTo(writer, entry), how);
   await clock.settle(mustFail(OutcomeUnknownError)); // its sync failed: a restart may find it
   await clock.settle(Promise.all([mustFail(), mustFail()]));
 });
 
-Deno.test("SegmentWriter.append() refuses what no message to another node can hold", async () => {
+Deno.test("SegmentWriter refuses what no message to another node can hold", async () => {
   const { writer } = await openWriter([1, 2, 3]);
   const { log } = writer;
   const asked: number[] = [];
@@ -90,7 +90,7 @@ Deno.test("SegmentWriter.append() refuses what no message to another node can ho
   };
   for (const more of [0, 1]) {
     const batch = batchOf(new Uint8Array(APPEND_BYTES_MAX - RECORD_HEADER_BYTES + more));
-    await assert.rejects(writer.append(batch), TooLargeError);
+    await assert.rejects(appendTo(writer, batch), TooLargeError);
   }
   assert.deepEqual(asked, [APPEND_BYTES_MAX]);
 });
@@ -104,11 +104,11 @@ async function failureOf(append: () => Promise<unknown>): Promise<unknown> {
   throw new Error("nothing was rejected");
 }
 
-Deno.test('SegmentWriter.append() answers "outcome unknown" if its disk is full and others may have the entry', async () => {
+Deno.test('SegmentWriter answers "outcome unknown" if its disk is full and others may have the entry', async () => {
   const { clock, drive, writer, abandoned } = await openWriter([1, 2, 3]);
   drive.capacityBytes = drive.usedBytes;
   const error = await clock.settle(failureOf(async () => {
-    const appended = writer.append(entry);
+    const appended = appendTo(writer, entry);
     writer.acknowledge(2, writer.log.endPosition);
     await appended;
   }));
@@ -124,16 +124,16 @@ Deno.test('SegmentWriter.moveCursor() answers "outcome unknown" if its disk fail
   assert.ok(error instanceof OutcomeUnknownError, String(error));
 });
 
-Deno.test('SegmentWriter.append() answers "disk full" and reports it if it has the only replica', async () => {
+Deno.test('SegmentWriter answers "disk full" and reports it if it has the only replica', async () => {
   const { clock, drive, refused, writer, abandoned } = await openWriter([1]);
   drive.capacityBytes = drive.usedBytes;
-  const error = await clock.settle(failureOf(() => writer.append(entry)));
+  const error = await clock.settle(failureOf(() => appendTo(writer, entry)));
   assert.ok(error instanceof DiskFullError, String(error));
   assert.deepEqual(abandoned, []);
   assert.deepEqual(refused, [entry.bytes.length]);
 });
 
-Deno.test("SegmentWriter.append() abandons a segment when its disk has been full for a while", async () => {
+Deno.test("SegmentWriter abandons a segment when its disk has been full for a while", async () => {
   const { clock, writer, abandoned, setFullEverywhere } = await openWriter([1, 2, 3]);
   const append = writer.log.appendFor.bind(writer.log);
   let isFull = true;
@@ -141,7 +141,7 @@ Deno.test("SegmentWriter.append() abandons a segment when its disk has been full
     if (!isFull || batch.entryCount === 0) append(waiter, batch);
     else queueMicrotask(() => waiter.reject(new DiskFullError("full")));
   };
-  const refused = () => clock.settle(assert.rejects(writer.append(entry), DiskFullError));
+  const refused = () => clock.settle(assert.rejects(appendTo(writer, entry), DiskFullError));
   const taken = (appended: Promise<unknown>) => {
     writer.acknowledge(2, writer.log.endPosition);
     return clock.settle(appended);
@@ -149,7 +149,7 @@ Deno.test("SegmentWriter.append() abandons a segment when its disk has been full
   await refused();
   await clock.runFor(DISK_FULL_GRACE_MS);
   isFull = false;
-  await taken(writer.append(entry));
+  await taken(appendTo(writer, entry));
   isFull = true;
   await refused();
   assert.equal(abandoned.length, 0, "it has had room since it was full");
@@ -168,7 +168,7 @@ Deno.test("SegmentWriter.expire() abandons a segment if its own disk doesn't ans
   const { clock, writer, abandoned } = await openWriter([1, 2, 3]);
   const append = writer.log.appendFor.bind(writer.log);
   writer.log.appendFor = (_, batch) => append({ resolve: () => {}, reject: () => {} }, batch);
-  const appended = assert.rejects(writer.append(entry), OutcomeUnknownError);
+  const appended = assert.rejects(appendTo(writer, entry), OutcomeUnknownError);
   for (const replica of [2, 3]) writer.acknowledge(replica, writer.log.endPosition);
   writer.expire(0);
   assert.equal(writer.isAtRest, false);
@@ -188,7 +188,7 @@ Deno.test("SegmentWriter ends appends that wait for a silent disk, but keeps a s
     append({ resolve, reject: (error) => waiter.reject(error) }, batch);
   };
   let isAnswered = false;
-  const appended = assert.rejects(writer.append(entry), OutcomeUnknownError)
+  const appended = assert.rejects(appendTo(writer, entry), OutcomeUnknownError)
     .then(() => isAnswered = true);
   await clock.runFor(10);
   writer.expire(0);
@@ -205,15 +205,15 @@ Deno.test("SegmentWriter ends appends that wait for a silent disk, but keeps a s
 
   Object.defineProperty(store, "backlogged", { value: true });
   store.drained = () => new Promise(() => {});
-  await clock.settle(assert.rejects(writer.append(entry), NotLeaderError));
+  await clock.settle(assert.rejects(appendTo(writer, entry), NotLeaderError));
   assert.deepEqual(abandoned, []);
 });
 
-Deno.test("SegmentWriter.append() abandons the segment and appends nothing if its store stays full", async () => {
+Deno.test("SegmentWriter abandons the segment and appends nothing if its store stays full", async () => {
   const { clock, store, writer, abandoned } = await openWriter([1, 2, 3]);
   Object.defineProperty(store, "backlogged", { value: true });
   store.drained = () => new Promise(() => {});
-  await clock.settle(assert.rejects(writer.append(entry), SegmentClosedError));
+  await clock.settle(assert.rejects(appendTo(writer, entry), SegmentClosedError));
   assert.equal(abandoned.length, 1);
   assert.equal(writer.log.endPosition, 0);
 });
@@ -226,7 +226,7 @@ Deno.test("SegmentWriter.isDiskSilent is also true if others took the segment be
     const resolve = (position: number) => answer = () => waiter.resolve(position);
     append({ resolve, reject: (error) => waiter.reject(error) }, batch);
   };
-  const appended = assert.rejects(writer.append(entry), OutcomeUnknownError);
+  const appended = assert.rejects(appendTo(writer, entry), OutcomeUnknownError);
   await clock.runFor(10);
   writer.abandon("it was fenced by a recovery");
   await appended;
@@ -237,12 +237,12 @@ Deno.test("SegmentWriter.isDiskSilent is also true if others took the segment be
   assert.equal(writer.isDiskSilent, false);
 });
 
-Deno.test("SegmentWriter.append() waits no longer for its store when others have taken the segment", async () => {
+Deno.test("SegmentWriter waits no longer for its store when others have taken the segment", async () => {
   const { clock, store, writer } = await openWriter([1, 2, 3]);
   const { promise: drained, resolve: giveRoom } = Promise.withResolvers<void>();
   Object.defineProperty(store, "backlogged", { value: true });
   store.drained = () => drained;
-  const appended = assert.rejects(writer.append(entry), SegmentClosedError);
+  const appended = assert.rejects(appendTo(writer, entry), SegmentClosedError);
   writer.abandon("it was fenced by a recovery");
   await appended; // without any time
   await clock.runFor(SILENT_DISK_MS);
@@ -252,46 +252,36 @@ Deno.test("SegmentWriter.append() waits no longer for its store when others have
   assert.equal(writer.isDiskSilent, false);
 });
 
-Deno.test("SegmentWriter.append() takes nothing if another append that waited has filled the segment", async () => {
+Deno.test("SegmentWriter takes nothing if another append that waited has filled the segment", async () => {
   const { clock, store, writer } = await openWriter([1], 1);
   let isBacklogged = true;
   let giveRoom!: () => void;
   const drained = new Promise<void>((resolve) => giveRoom = resolve);
   Object.defineProperty(store, "backlogged", { get: () => isBacklogged });
   store.drained = () => drained;
-  const first = writer.append(entry);
-  const second = assert.rejects(writer.append(entry), SegmentClosedError);
+  const first = appendTo(writer, entry);
+  const second = assert.rejects(appendTo(writer, entry), SegmentClosedError);
   isBacklogged = false;
   giveRoom();
   await clock.settle(Promise.all([first, second]));
   assert.equal(writer.log.endPosition, 1);
 });
 
-Deno.test("SegmentWriter.append() knows by the stored length what a full disk has refused", async () => {
-  const stored = batchOf(new Uint8Array(100));
-  const values = { dateMs: () => 0, pack: () => stored } as unknown as ValueBatches;
-  const mayFit = (lengthBytes: number) => lengthBytes < stored.bytes.length;
-  const { setFullEverywhere, writer } = await openWriter([1, 2, 3], 1000, { mayFit, values });
-  setFullEverywhere(true);
-  await assert.rejects(writer.append(entry), DiskFullError);
-  assert.equal(writer.timestampMsMax, -1, "a refused append has no time");
-});
-
 Deno.test("SegmentWriter takes cursor moves but no entries if too few nodes have room", async () => {
   const { clock, writer, setFullEverywhere } = await openWriter([1, 2, 3]);
   setFullEverywhere(true);
-  await assert.rejects(writer.append(entry), DiskFullError);
+  await assert.rejects(appendTo(writer, entry), DiskFullError);
   assert.equal(writer.log.endPosition, 0, "nothing was appended");
   const moved = writer.moveCursor(1);
   writer.acknowledge(2, writer.log.endPosition);
   await clock.settle(moved);
   setFullEverywhere(false);
-  const taken = writer.append(entry);
+  const taken = appendTo(writer, entry);
   writer.acknowledge(2, writer.log.endPosition);
   await clock.settle(taken);
 });
 
-Deno.test("SegmentWriter.append() takes a late word of its log for no other append", async () => {
+Deno.test("SegmentWriter takes a late word of its log for no other append", async () => {
   const { clock, writer } = await openWriter([1]);
   const { log } = writer;
   // The log resolves only the second append in time, as if the first one were watched for the store's reserve.
@@ -299,20 +289,16 @@ Deno.test("SegmentWriter.append() takes a late word of its log for no other appe
   const appendFor = log.appendFor.bind(log);
   log.appendFor = (waiter, batch) =>
     appendFor(waiters.push(waiter) === 2 ? waiter : { resolve() {}, reject() {} }, batch);
-  await clock.settle(Promise.all([writer.append(entry), writer.append(entry)]));
-  for (let i = 0; i < 2; i++) void writer.append(entry);
+  await clock.settle(Promise.all([appendTo(writer, entry), appendTo(writer, entry)]));
+  for (let i = 0; i < 2; i++) void appendTo(writer, entry);
   waiters[0]!.resolve(0);
   assert.equal(writer.committed.position, 2);
 });
 
 Deno.test("SegmentWriter is full at its limit for text only after an append of values", async () => {
   const { clock, writer } = await openWriter([1], 100, { textEntries: 2 });
-  for (let count = 0; count < 3; count++) {
-    const caller = Promise.withResolvers<number>();
-    writer.appendWhole(caller, batchOf(Uint8Array.of(1)));
-    await clock.settle(caller.promise);
-  }
+  for (let count = 0; count < 3; count++) await clock.settle(appendTo(writer, entry));
   assert.equal(writer.isFull, false);
-  await clock.settle(writer.append(batchOf(Uint8Array.of(1))));
+  writer.applyPutLimit();
   assert.equal(writer.isFull, true);
 });

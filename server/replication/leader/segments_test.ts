@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import {
-  batchOf,
   crc32cByTables,
   openLogStore,
   payloadBytesOf,
   RecordBatchBuilder,
 } from "../../../storage/mod.ts";
+import { appendTo } from "../../../tests/helpers/replication/mod.ts";
 import { silentJobs } from "../../../tests/helpers/silent_jobs.ts";
 import { silentLogger } from "../../../world/mod.ts";
 import { SeededRandom, SimClock, SimDrive } from "../../../tests/sim/world/mod.ts";
@@ -146,17 +146,17 @@ class Lone {
   }
 }
 
-const entry = batchOf(new Uint8Array(10));
+const entry = storedValues([new Uint8Array(10)]);
 const STORED_BYTES = payloadBytesOf(storedValues([new Uint8Array(10)]))!;
 
 Deno.test("Segments.metadataChanged() ends the segment of a partition that a snapshot lacks", async () => {
   const lone = await Lone.start();
   const { clock, segments } = lone;
   const { writer } = segments.led("t")!;
-  await clock.settle(writer.append(entry));
+  await clock.settle(appendTo(writer, entry));
   await lone.restoreBehind([DELETE]);
   assert.ok(segments.led("t") === undefined);
-  await clock.settle(assert.rejects(writer.append(entry), /closed/));
+  await clock.settle(assert.rejects(appendTo(writer, entry), /closed/));
   segments.check({ isMisplaced: () => true, nextLeaderOf: () => null });
 });
 
@@ -164,11 +164,11 @@ Deno.test("Segments.metadataChanged() leads the new partition of a name if a sna
   const lone = await Lone.start();
   const { clock, segments } = lone;
   const { writer } = segments.led("t")!;
-  await clock.settle(writer.append(entry));
+  await clock.settle(appendTo(writer, entry));
   await lone.restoreBehind([DELETE, creation([1], { firstSegment: 2 })]);
-  await clock.settle(assert.rejects(writer.append(entry), /closed/));
+  await clock.settle(assert.rejects(appendTo(writer, entry), /closed/));
   assert.equal(segments.led("t")?.number, 2);
-  await clock.settle(segments.led("t")!.writer.append(entry));
+  await clock.settle(appendTo(segments.led("t")!.writer, entry));
 });
 
 Deno.test("Segments closes a segment at the size that its topic has asked for", async () => {
@@ -177,14 +177,14 @@ Deno.test("Segments closes a segment at the size that its topic has asked for", 
   const settings = { segment_bytes: `${2 * STORED_BYTES - 1}` };
   await lone.restoreBehind([DELETE, creation([1], { firstSegment: 2, settings })]);
   const { writer } = segments.led("t")!;
-  for (let i = 0; i < 2; i++) await clock.settle(writer.append(entry));
-  await clock.settle(assert.rejects(writer.append(entry), /closed/));
+  for (let i = 0; i < 2; i++) await clock.settle(appendTo(writer, entry));
+  await clock.settle(assert.rejects(appendTo(writer, entry), /closed/));
 });
 
 Deno.test("Segments.check() ends a segment that is longer than its topic wants by now", async () => {
   const lone = await Lone.start();
   const { clock, segments } = lone;
-  for (let i = 0; i < 2; i++) await clock.settle(segments.led("t")!.writer.append(entry));
+  for (let i = 0; i < 2; i++) await clock.settle(appendTo(segments.led("t")!.writer, entry));
   const numberWith = async (segmentBytes: number) => {
     const { settings: before } = lone.machine.state.topics.get("t")!;
     const settings = { ...before, segment_bytes: `${segmentBytes}` };
@@ -243,7 +243,7 @@ Deno.test("Segments tells each replica once how much is committed, also after th
   segments.metadataChanged();
   await clock.runFor(1000);
   const names = [...lone.machine.state.partitions.keys()].filter((name) => name !== "t");
-  const appended = names.map((name) => segments.led(name)!.writer.append(entry));
+  const appended = names.map((name) => appendTo(segments.led(name)!.writer, entry));
   await clock.settle(Promise.all(appended));
   await clock.runFor(60_000);
   assert.deepEqual(names.filter((name) => told.get(name)?.join() !== "0,1"), []);
@@ -402,7 +402,7 @@ Deno.test("Segments reports a trim that keeps failing, and a seal that hangs", a
   const settings = { ...before, retention_bytes: "1" };
   lone.apply({ kind: "changeSettings", topic: "t", bornSegment: 1, before, settings });
   for (let i = 0; i < 2; i++) {
-    await clock.settle(segments.led("t")!.writer.append(entry));
+    await clock.settle(appendTo(segments.led("t")!.writer, entry));
     await clock.settle(segments.led("t")!.seal());
     await clock.runFor(100);
   }

@@ -1,12 +1,7 @@
 import assert from "node:assert/strict";
 import type { NodeMetrics, TopicState } from "../../../client/report_types.ts";
 import { RequestWriter } from "../../../client/wire/mod.ts";
-import {
-  DiskFullError,
-  type RecordBatch,
-  RecordBatchBuilder,
-  RecordReader,
-} from "../../../storage/mod.ts";
+import { DiskFullError, RecordBatchBuilder } from "../../../storage/mod.ts";
 import { concatBytes, TURN_MS } from "../../../world/mod.ts";
 import { SimClock } from "../../../tests/sim/world/mod.ts";
 import { type Broker, type NewTopic, unavailableBroker } from "../../broker/mod.ts";
@@ -38,12 +33,10 @@ class FakeBroker implements Partial<Broker> {
     return Promise.resolve();
   }
 
-  appendNow = () => false;
+  maybePut = () => false;
 
-  append(topic: string, batch: RecordBatch): Promise<number> {
-    const entries: string[] = [];
-    const reader = new RecordReader(batch.bytes);
-    while (reader.next()) entries.push(text(reader.payload()));
+  put(topic: string, values: readonly Uint8Array[]): Promise<number> {
+    const entries = values.map(text);
     this.calls.push(`append ${topic} ${entries.join("|")}`);
     const known = this.topics_.get(topic);
     if (!known) return Promise.reject(new UnknownTopicError(topic));
@@ -349,7 +342,7 @@ Deno.test("ClientSession handles nothing behind a fetch that waits", async () =>
 
 Deno.test("ClientSession.end() sends no reason while a request is being handled", async () => {
   const broker = new FakeBroker();
-  broker.append = () => new Promise(() => {});
+  broker.put = () => new Promise(() => {});
   const busy = await serve((connection) => connection.requests("PUT a 1"), broker);
   busy.session.end("too many bytes");
   const idle = await serve(() => {}, broker);

@@ -4,7 +4,6 @@
  * @module
  */
 
-import { asU32 } from "../../../world/mod.ts";
 import {
   FRAME_HEADER_BYTES,
   lengthAt,
@@ -20,10 +19,6 @@ export const PUTS_MAX = 1024;
 export class PutParser {
   /** The topic or partition that all of them name. */
   topic = "";
-  /** How many there are. The payload of each is `bytes[starts[i], ends[i])`. */
-  count = 0;
-  readonly starts: Uint32Array = new Uint32Array(PUTS_MAX);
-  readonly ends: Uint32Array = new Uint32Array(PUTS_MAX);
   readonly #maxFrameBytes: number;
   readonly #topics: TopicNames;
   readonly #request = new Request();
@@ -34,23 +29,22 @@ export class PutParser {
     this.#topics = options.topics;
   }
 
-  /** Returns false if `bytes[0, end)` has anything else than whole `PUT`s to one topic. */
-  parse(bytes: Uint8Array, end: number): boolean {
+  /** Returns views of their values. `null`: `bytes[0, end)` has anything else than whole `PUT`s to one topic. */
+  parse(bytes: Uint8Array, end: number): Uint8Array[] | null {
     const request = this.#request;
-    this.count = 0;
-    for (let at = 0; at < end; this.count++) {
+    const values: Uint8Array[] = [];
+    for (let at = 0; at < end;) {
       const start = at + FRAME_HEADER_BYTES;
-      if (start > end || this.count === PUTS_MAX) return false;
+      if (start > end || values.length === PUTS_MAX) return null;
       const length = lengthAt(bytes, at);
       at = start + length;
-      if (at > end || length > this.#maxFrameBytes) return false;
-      if (parseRequest(bytes, start, at, request) !== "PUT") return false;
+      if (at > end || length > this.#maxFrameBytes) return null;
+      if (parseRequest(bytes, start, at, request) !== "PUT") return null;
       const topic = this.#topics.intern(bytes, request.topicStart, request.topicEnd);
-      if (this.count > 0 && topic !== this.topic) return false;
+      if (values.length > 0 && topic !== this.topic) return null;
       this.topic = topic;
-      this.starts[this.count] = asU32(request.payloadStart);
-      this.ends[this.count] = asU32(request.payloadEnd);
+      values.push(bytes.subarray(request.payloadStart, request.payloadEnd));
     }
-    return this.count > 0;
+    return values.length > 0 ? values : null;
   }
 }

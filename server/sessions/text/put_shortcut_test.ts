@@ -1,41 +1,28 @@
 import { Scheduler } from "../../../world/mod.ts";
 import assert from "node:assert/strict";
 import { RequestWriter } from "../../../client/wire/mod.ts";
-import {
-  batchOf,
-  DiskFullError,
-  type RecordBatch,
-  RecordBatchBuilder,
-  RecordReader,
-} from "../../../storage/mod.ts";
+import { batchOf, DiskFullError } from "../../../storage/mod.ts";
 import { type Broker, unavailableBroker } from "../../broker/mod.ts";
-import type { FoundEntries, Growth, ValueAppend } from "../../partitions/mod.ts";
+import type { BatchWaiter, FoundEntries, Growth } from "../../partitions/mod.ts";
 import { ClientConnection, type SessionBudgets } from "../mod.ts";
 import { ClientSession } from "./client_session.ts";
-import { PutShortcut } from "./put_shortcut.ts";
 import { FakeConnection, sessionOptions, StillClock } from "../../../tests/helpers/text/mod.ts";
 
 /** Knows the topic `a`. Appends wait until the test settles them. */
 class SlowBroker implements Partial<Broker> {
   readonly partitions = unavailableBroker("not needed").partitions;
   /** Appends of the shortcut that wait. */
-  readonly waiting: ValueAppend[] = [];
+  readonly waiting: BatchWaiter[] = [];
   /** What was appended either way. */
   readonly short: string[] = [];
   readonly usual: string[] = [];
   #found: FoundEntries = { bytes: new Uint8Array(0), count: 0 };
   #onGrown = () => {};
 
-  appendNow(partition: string, append: ValueAppend): boolean {
+  maybePut(partition: string, values: readonly Uint8Array[], waiter: BatchWaiter): boolean {
     if (partition !== "a") return false;
-    const records = new RecordBatchBuilder();
-    append.addTo(records);
-    if (!(append instanceof PutShortcut)) {
-      this.append(partition, records).then((offset) => append.resolve(offset));
-      return true;
-    }
-    this.short.push(`${partition}: ${valuesOf(records)}`);
-    this.waiting.push(append);
+    this.short.push(`${partition}: ${textOf(values)}`);
+    this.waiting.push(waiter);
     return true;
   }
 
@@ -57,17 +44,14 @@ class SlowBroker implements Partial<Broker> {
     this.#onGrown();
   }
 
-  append(partition: string, batch: RecordBatch): Promise<number> {
-    this.usual.push(`${partition}: ${valuesOf(batch)}`);
+  put(partition: string, values: readonly Uint8Array[]): Promise<number> {
+    this.usual.push(`${partition}: ${textOf(values)}`);
     return Promise.resolve(0);
   }
 }
 
-function valuesOf({ bytes }: RecordBatch): string {
-  const reader = new RecordReader(bytes);
-  const values: string[] = [];
-  while (reader.next()) values.push(new TextDecoder().decode(reader.payload()));
-  return values.join("|");
+function textOf(values: readonly Uint8Array[]): string {
+  return values.map((value) => new TextDecoder().decode(value)).join("|");
 }
 
 async function turn(): Promise<void> {
@@ -102,34 +86,6 @@ Deno.test("A read with PUTs for one partition is one append, and one response fo
   assert.deepEqual(broker.usual, []);
   connection.endOfStream();
   await ended;
-});
-
-Deno.test("PUTs that are copied later are whole, though other sessions have used the parser meanwhile", async () => {
-  const late: ValueAppend[] = [];
-  const broker: Partial<Broker> = {
-    partitions: unavailableBroker("not needed").partitions,
-    appendNow: (_, append) => late.push(append) > 0,
-  };
-  const options = sessionOptions(new StillClock(), { broker });
-  const all = [["PUT a first"], ["PUT a 2", "PUT a second"], ["PUT a 3", "PUT a the third"]];
-  const sessions = all.map((requests) => {
-    const connection = Object.assign(new FakeConnection(), { isDirect: true, roomBytes: Infinity });
-    const ended = new ClientSession(new ClientConnection(connection), options).run();
-    connection.requests(...requests);
-    return { connection, ended };
-  });
-  await turn();
-  const copied = late.map((append) => {
-    const records = new RecordBatchBuilder();
-    append.addTo(records);
-    return valuesOf(records);
-  });
-  assert.deepEqual(copied, ["first", "2|second", "3|the third"]);
-  for (const append of late) append.resolve(0);
-  for (const { connection, ended } of sessions) {
-    connection.endOfStream();
-    await ended;
-  }
 });
 
 Deno.test("PUTs that aren't committed get the reason, each of them", async () => {

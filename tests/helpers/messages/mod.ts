@@ -5,7 +5,7 @@
  */
 
 import { concatBytes } from "../../../world/mod.ts";
-import { crc32cByTables, type RecordBatch, RecordBatchBuilder } from "../../../storage/mod.ts";
+import { crc32cByTables, type RecordBatch, type RecordBatchBuilder } from "../../../storage/mod.ts";
 import { packRecords } from "../../../server/messages/codecs.ts";
 import {
   BATCH_HEADER_BYTES,
@@ -85,10 +85,8 @@ export function keyedBatch(
 
 /** What text clients send, as a leader stores it. */
 export function storedValues(values: readonly Uint8Array[], timestampMs = 0): RecordBatch {
-  const entries = new RecordBatchBuilder();
-  for (const value of values) entries.add(value);
   const batches = new ValueBatches({ clock: { wallMs: () => 0 }, crc32c: crc32cByTables });
-  return batches.pack(entries, timestampMs, timestampMs);
+  return batches.pack(values, timestampMs);
 }
 
 /** Adds them to other records. */

@@ -4,8 +4,7 @@
  * @module
  */
 
-import type { ValueBatches } from "../../../server/messages/mod.ts";
-import type { LogStore } from "../../../storage/mod.ts";
+import type { LogStore, RecordBatch } from "../../../storage/mod.ts";
 import { simulatedStore } from "../storage/mod.ts";
 import type { SimClock, SimDrive } from "../../sim/world/mod.ts";
 import {
@@ -41,10 +40,9 @@ export interface TestWriter {
 export async function openWriter(
   replicas: readonly number[],
   entriesMax = 100_000,
-  { mayFit = () => false, textEntries, ...values }: {
+  { mayFit = () => false, textEntries }: {
     textEntries?: number;
     mayFit?: (lengthBytes: number) => boolean;
-    values?: ValueBatches;
   } = {},
 ): Promise<TestWriter> {
   const { clock, drive, store } = await simulatedStore();
@@ -53,7 +51,6 @@ export async function openWriter(
   let isFullEverywhere = false;
   const log = store.create("segment/t/1");
   const context = {
-    ...values,
     nodeId: 1,
     spareAppends: new SpareAppends(),
     onReadable: () => {},
@@ -99,4 +96,11 @@ export async function openWriter(
     refused,
     setFullEverywhere: (isFull: boolean) => isFullEverywhere = isFull,
   };
+}
+
+/** Calls the writer as `BatchAppender` does, for records of any kind. Resolves with the first offset. */
+export async function appendTo(writer: SegmentWriter, records: RecordBatch): Promise<number> {
+  for (let wait = writer.mustWait(); wait !== null; wait = writer.mustWait()) await wait;
+  writer.mustHaveRoomFor(records.bytes.length);
+  return await new Promise((resolve, reject) => writer.appendWhole({ resolve, reject }, records));
 }

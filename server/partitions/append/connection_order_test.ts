@@ -1,21 +1,22 @@
 import assert from "node:assert/strict";
-import { RecordReader } from "../../storage/mod.ts";
-import { decodeField, encodeField, sleep } from "../../world/mod.ts";
-import { SeededRandom, SimClock } from "../../tests/sim/world/mod.ts";
-import { producedBatch } from "../../tests/helpers/messages/mod.ts";
+import { crc32cByTables, DiskFullError, RecordReader } from "../../../storage/mod.ts";
+import { decodeField, encodeField, sleep } from "../../../world/mod.ts";
+import { SeededRandom, SimClock } from "../../../tests/sim/world/mod.ts";
+import { producedBatch } from "../../../tests/helpers/messages/mod.ts";
 import {
   errorCodeOf,
   MemoryBudget,
   OutcomeUnknownError,
   SegmentClosedError,
-} from "../common/mod.ts";
-import { Unpacking } from "../messages/mod.ts";
-import type { SegmentInfo } from "../metadata/mod.ts";
-import type { BatchesWaiter } from "../replication/mod.ts";
-import { Appends } from "./appends.ts";
-import { ConnectionAppends } from "./appends.ts";
-import { APPEND } from "./routing/messages.ts";
-import type { Routes } from "./routing/routes.ts";
+} from "../../common/mod.ts";
+import { Unpacking } from "../../messages/mod.ts";
+import type { SegmentInfo } from "../../metadata/mod.ts";
+import type { BatchesWaiter } from "../../replication/mod.ts";
+import { Accumulator } from "./accumulator.ts";
+import { ConnectionAppends } from "./connection_appends.ts";
+import { PutProducer } from "./put_producer.ts";
+import { APPEND } from "../routing/messages.ts";
+import type { Routes } from "../routing/routes.ts";
 
 const CONNECTIONS = 3;
 const BATCHES = 30;
@@ -74,9 +75,9 @@ async function run(seed: number): Promise<{ log: readonly number[]; sent: readon
     segments: { led: () => undefined },
     peers: { call: (_node: number, _method: number, body: Uint8Array) => leader.append(body) },
   } as unknown as Routes;
-  const joined = new Appends(routes);
+  const accumulator = new Accumulator(routes);
   const connection = async (c: number): Promise<Sent[]> => {
-    const appends = new ConnectionAppends({ clock, appends: joined, routes });
+    const appends = new ConnectionAppends({ clock, accumulator, routes });
     const answered: Promise<Sent>[] = [];
     for (let n = 1; n <= BATCHES; n++) {
       const name = n * CONNECTIONS + c;
@@ -119,7 +120,15 @@ class OwnSegment {
   readonly count = null;
   /** Appends that came without a promise. */
   direct = 0;
-  readonly writer = { hasLease: true, log: { endOffset: 0 }, noteTakenBack: () => 0 };
+  hasPutLimit = false;
+  readonly writer = {
+    hasLease: true,
+    log: { endOffset: 0 },
+    takenBack: 0,
+    applyPutLimit: () => void (this.hasPutLimit = true),
+  };
+  /** The waiters of those appends. */
+  readonly callers: BatchesWaiter[] = [];
   readonly appends: ({ names: number[] } & PromiseWithResolvers<number[]>)[] = [];
   isClosed = false;
   isLed = true;
@@ -139,6 +148,7 @@ class OwnSegment {
     maybeAppendFor: (caller: BatchesWaiter, records: { bytes: Uint8Array }) => {
       if (this.isClosed) return false;
       this.direct++;
+      this.callers.push(caller);
       this.batches.append(records).then((answers) => {
         caller.answers = answers;
         caller.resolve(0);
@@ -148,8 +158,8 @@ class OwnSegment {
   };
 }
 
-/** A connection that has sent the batches 1 to 3, one after the other, to the leader. */
-async function withThreeEarly() {
+/** A node that leads all partitions. Appends of any length are sent early. */
+function ownLeader() {
   const clock = new SimClock(), segments = [new OwnSegment(1)];
   const callLeader = (
     _partition: string,
@@ -162,10 +172,30 @@ async function withThreeEarly() {
     memory: new MemoryBudget(clock),
     ...{ callLeader, nodeId: 1 },
     unpacking: new Unpacking(clock),
-    partitionNow: () => ({ segments, topic: { settings: {} } }),
-    segments: { led: () => segments.findLast(({ isLed }) => isLed) },
+    partitionNow: (name: string) => ({ name, segments, topic: { settings: {} } }),
+    segments: {
+      led(name: string) {
+        assert.notEqual(name, "broken", "a bug");
+        return segments.findLast(({ isLed }) => isLed);
+      },
+    },
   } as unknown as Routes;
-  const appends = new ConnectionAppends({ clock, appends: new Appends(routes, 0), routes });
+  const accumulator = new Accumulator(routes, 0);
+  const appends = new ConnectionAppends({ clock, accumulator, routes });
+  const puts = new PutProducer(accumulator, { clock, crc32c: crc32cByTables });
+  /** The responses to `put`. */
+  const told: unknown[] = [];
+  const put = (partition: string, ...lengths: number[]) =>
+    puts.put(routes.partitionNow(partition)!, lengths.map((length) => new Uint8Array(length)), {
+      resolve: (offset) => told.push(offset),
+      reject: (error) => told.push(errorCodeOf(error)),
+    });
+  return { appends, clock, put, segments, told };
+}
+
+/** A connection that has sent the batches 1 to 3, one after the other, to the leader. */
+async function withThreeEarly() {
+  const { appends, clock, segments } = ownLeader();
   const answers: unknown[] = [];
   const send = async (name: number) => {
     const batch = producedBatch({ values: Array.from({ length: name }, () => "") });
@@ -213,4 +243,58 @@ Deno.test("ConnectionAppends appends nothing to a segment that metadata has repl
   segments.push(Object.assign(new OwnSegment(2), { isLed: false }));
   await send(4);
   assert.equal(segments[0]!.appends.length, 3);
+});
+
+Deno.test("PutProducer.put() shares an append with Produce, and gets the offset of its first value", async () => {
+  const { appends, clock, put, segments: [segment], told } = ownLeader();
+  const produced = appends.append("t", producedBatch({ values: ["a", "b"] }));
+  put("t", 1, 1, 20_000, 1);
+  put("t", 1);
+  await clock.runFor(1);
+  assert.deepEqual(segment!.appends.map(({ names }) => names), [[2, 2, 1, 1, 1]]);
+  segment!.appends[0]!.resolve([0, 2, 4, 5, 6]);
+  await clock.runFor(1);
+  assert.deepEqual([await produced, told], [0, [2, 6]]);
+});
+
+Deno.test("PutProducer.put() keeps long values in one append, which the next segment gets whole", async () => {
+  const { appends, clock, put, segments, told } = ownLeader();
+  const [old] = segments, next = new OwnSegment(2);
+  void appends.append("u", producedBatch({}));
+  await clock.runFor(1);
+  assert.equal(old!.hasPutLimit, false);
+  put("t", 400_000, 400_000, 1);
+  await clock.runFor(1);
+  put("v", 5, 5); // the encoder's buffer is used again
+  await clock.runFor(1);
+  segments.push(next);
+  old!.appends[1]!.reject(new SegmentClosedError("sealed"));
+  await clock.runFor(1);
+  assert.deepEqual(next.appends.map(({ names }) => names), [[1, 1, 1]]);
+  next.appends[0]!.resolve([7, 8, 9]);
+  await clock.runFor(1);
+  assert.deepEqual([told, old!.hasPutLimit, next.hasPutLimit], [[7], true, true]);
+});
+
+Deno.test("PendingAppend passes on the first outcome from its segment, later, and no other", async () => {
+  const { clock, put, segments: [segment], told } = ownLeader();
+  put("t", 1);
+  put("u", 1);
+  await clock.runFor(1);
+  const [first, second] = segment!.callers, full = new DiskFullError("full");
+  first!.answers = second!.answers = [5];
+  first!.reject(full);
+  first!.resolve(0);
+  second!.resolve(0);
+  second!.reject(new SegmentClosedError("closed"));
+  assert.deepEqual(told, [], "the writer is in the middle of its work");
+  await clock.runFor(10);
+  assert.deepEqual([told, segment!.appends.length], [[errorCodeOf(full), 5], 2]);
+});
+
+Deno.test("Accumulator sends the appends of other partitions after an unexpected error", async () => {
+  const { clock, put, segments: [segment], told } = ownLeader();
+  for (const partition of ["t", "broken", "u"]) put(partition, 1);
+  await clock.runFor(1);
+  assert.deepEqual([told, segment!.appends.length], [["internal"], 2]);
 });

@@ -5,8 +5,8 @@
  * @module
  */
 
-import { TooLargeError } from "../../storage/mod.ts";
-import type { Clock } from "../../world/mod.ts";
+import { TooLargeError } from "../../../storage/mod.ts";
+import type { Clock } from "../../../world/mod.ts";
 import {
   firstTimestampOf,
   maxTimestampOf,
@@ -15,14 +15,14 @@ import {
   RecordBatchError,
   recordCountOf,
   type Unpacking,
-} from "../messages/mod.ts";
+} from "../../messages/mod.ts";
 import {
   hasAppendTime,
   isCompacted,
   numberIn,
   type TopicInfo,
   type TopicSettings,
-} from "../metadata/mod.ts";
+} from "../../metadata/mod.ts";
 
 /** Longer batches are refused where their keys must be checked, if the node has used up its share for that, bytes. */
 const BUSY_BYTES_MAX = 1024 * 1024;
@@ -33,7 +33,10 @@ export const TIME_LIMITS = {
   after: { setting: "message.timestamp.after.max.ms", defaultMs: 3_600_000 },
 } as const;
 
-/** One per connection. */
+/** The node is too busy to decompress the batch now. Its code makes clients retry. */
+export class CheckPostponedError extends RecordBatchError {}
+
+/** Validates the batches of one connection. `ConnectionAppends` calls it. */
 export class BatchChecks {
   readonly #clock: Pick<Clock, "wallMs">;
   readonly #unpacking: Unpacking;
@@ -46,24 +49,24 @@ export class BatchChecks {
   }
 
   /**
-   * Checks what the topic's settings say about a batch. `onPostponed` is called if the client will send it again.
+   * Checks what the topic's settings say about a batch.
    *
    * @throws {RecordBatchError | TooLargeError}
    */
-  check(batch: Uint8Array, topic: TopicInfo, onPostponed: () => void): void {
+  check(batch: Uint8Array, topic: TopicInfo): void {
     const { settings } = topic;
     const batchBytesMax = numberIn(settings, "max_message_bytes");
     if (batchBytesMax !== null && batch.length > batchBytesMax) {
       const text = `the topic takes batches of ${batchBytesMax} bytes, not ${batch.length}`;
       throw new TooLargeError(text);
     }
-    if (isCompacted(topic)) this.#mustHaveKeys(batch, onPostponed);
+    if (isCompacted(topic)) this.#mustHaveKeys(batch);
     if (!hasAppendTime(settings)) this.#mustHaveRightTime(batch, settings);
     mustBeReadable(batch, this.#unpacking);
   }
 
   /** ⛔ A request may have thousands of batches with a kilobyte that unpack to megabytes. Clients send them again. */
-  #mustHaveKeys(batch: Uint8Array, onPostponed: () => void): void {
+  #mustHaveKeys(batch: Uint8Array): void {
     const unpacking = this.#unpacking;
     const startMs = unpacking.nowMs();
     const isBusy = unpacking.isSpent;
@@ -73,8 +76,7 @@ export class BatchChecks {
     } catch (error) {
       unpacking.spendSince(startMs);
       const mayBeRight = error instanceof RecordBatchError && error.code === "CORRUPT_MESSAGE";
-      if (isBusy && mayBeRight) onPostponed();
-      throw error;
+      throw isBusy && mayBeRight ? new CheckPostponedError(error.code, error.message) : error;
     }
   }
 

@@ -1,22 +1,22 @@
 import assert from "node:assert/strict";
 import { gzipSync } from "node:zlib";
-import { crc32cByTables, RecordReader } from "../../storage/mod.ts";
-import { concatBytes, decodeField, encodeField, sleep } from "../../world/mod.ts";
-import { SimClock } from "../../tests/sim/world/mod.ts";
+import { crc32cByTables, RecordReader } from "../../../storage/mod.ts";
+import { concatBytes, decodeField, encodeField, sleep } from "../../../world/mod.ts";
+import { SimClock } from "../../../tests/sim/world/mod.ts";
 import {
   errorCodeOf,
   MemoryBudget,
   OutOfOrderSequenceError,
   TransactionEndingError,
-} from "../common/mod.ts";
-import { type RecordBatchError, Unpacking } from "../messages/mod.ts";
-import { encodeBatch, producedBatch } from "../../tests/helpers/messages/mod.ts";
-import type { SegmentInfo } from "../metadata/mod.ts";
-import type { BatchAnswer } from "../replication/mod.ts";
-import { Appends } from "./appends.ts";
-import { ConnectionAppends } from "./appends.ts";
-import { APPEND } from "./routing/messages.ts";
-import type { Routes } from "./routing/routes.ts";
+} from "../../common/mod.ts";
+import { type RecordBatchError, Unpacking } from "../../messages/mod.ts";
+import { encodeBatch, producedBatch } from "../../../tests/helpers/messages/mod.ts";
+import type { SegmentInfo } from "../../metadata/mod.ts";
+import type { BatchAnswer } from "../../replication/mod.ts";
+import { Accumulator } from "./accumulator.ts";
+import { ConnectionAppends } from "./connection_appends.ts";
+import { APPEND } from "../routing/messages.ts";
+import type { Routes } from "../routing/routes.ts";
 
 const batchOf = (text: string, messages = 1) =>
   producedBatch({ values: Array.from({ length: messages }, () => text) });
@@ -59,8 +59,8 @@ function setUp(
     peers: { call },
   };
   const parts = { routes: routes as unknown as Routes, clock };
-  const joined = new Appends(parts.routes);
-  const connect = () => new ConnectionAppends({ ...parts, appends: joined });
+  const accumulator = new Accumulator(parts.routes);
+  const connect = () => new ConnectionAppends({ ...parts, accumulator });
   const settled = (appended: Promise<number>[]) =>
     clock.settle(Promise.all(appended.map((one) => one.catch((error) => error))), { maxMs: 100 });
   return { appends: connect(), clock, connect, flights, settled };

@@ -1,0 +1,42 @@
+/**
+ * Reusable buffers for appends. Allocating one costs more than copying the batches into it.
+ *
+ * @module
+ */
+
+import { RecordBatchBuilder } from "../../../storage/mod.ts";
+import type { MemoryBudget } from "../../common/mod.ts";
+
+/** A larger buffer is not reused. */
+const CAPACITY_BYTES_MAX = 2 * 1024 * 1024;
+
+/** Owns a node's idle append buffers, within their share of the memory budget. `PendingAppend` calls it. */
+export class BufferPool {
+  readonly #idle: RecordBatchBuilder[] = [];
+  readonly #idleBytesMax: number;
+  #idleBytes = 0;
+
+  constructor(memory: MemoryBudget) {
+    this.#idleBytesMax = memory.bytesOf("appendBuffers");
+    memory.observe("appendBuffers", () => this.#idleBytes);
+  }
+
+  /** Returns an empty buffer. */
+  acquire(): RecordBatchBuilder {
+    const idle = this.#idle.pop();
+    if (idle === undefined) return new RecordBatchBuilder();
+    this.#idleBytes -= idle.capacityBytes;
+    return idle;
+  }
+
+  /** ⛔ Call it once for a buffer, when nobody uses its bytes any more. */
+  release(buffer: RecordBatchBuilder): void {
+    const { capacityBytes } = buffer;
+    const isKept = capacityBytes <= CAPACITY_BYTES_MAX &&
+      this.#idleBytes + capacityBytes <= this.#idleBytesMax;
+    if (!isKept) return;
+    this.#idleBytes += capacityBytes;
+    buffer.clear();
+    this.#idle.push(buffer);
+  }
+}

@@ -1,0 +1,51 @@
+import assert from "node:assert/strict";
+import { batchOf } from "../../../storage/mod.ts";
+import { sleep } from "../../../world/mod.ts";
+import { SimClock } from "../../../tests/sim/world/mod.ts";
+import {
+  MemoryBudget,
+  NotLeaderError,
+  OutcomeUnknownError,
+  UnavailableError,
+} from "../../common/mod.ts";
+import { ConnectionLostError, OverloadedError } from "../../rpc/mod.ts";
+import { sendToLeader } from "./forward.ts";
+import { Routes, type RoutesParts } from "../routing/routes.ts";
+
+const REQUEST = { partition: "t", batch: batchOf(new Uint8Array(1)), write: null, hasPuts: false };
+
+/** Node 1 routes to the only replica of `t`. `append` is called for each attempt, here or there. */
+function routesTo(leader: number, clock: SimClock, append: () => Promise<never>): Routes {
+  const segment = { number: 1, baseOffset: 0, leader, replicas: [leader], count: null };
+  return new Routes({
+    nodeId: 1,
+    clock,
+    peers: { call: append, isConnected: () => true },
+    memory: new MemoryBudget(clock),
+    segments: { led: () => ({ number: 1, writer: { hasLease: true }, batches: { append } }) },
+    metadata: {
+      state: {
+        partitions: new Map([["t", { name: "t", topic: { settings: {} }, segments: [segment] }]]),
+      },
+      changeOf: (_partition: string, ms: number) => sleep(clock, ms),
+    },
+  } as unknown as RoutesParts);
+}
+
+Deno.test("sendToLeader() waits once for a silent disk of this node, and not again", async () => {
+  const clock = new SimClock();
+  const routes = routesTo(1, clock, async () => {
+    await sleep(clock, 10_000);
+    throw new NotLeaderError("this node's disk wrote nothing");
+  });
+  await clock.settle(assert.rejects(sendToLeader(routes, REQUEST), UnavailableError));
+  assert.ok(clock.nowMs() < 11_000, `${clock.nowMs()} ms`);
+});
+
+Deno.test("sendToLeader() retries only if the other node has certainly done nothing", async () => {
+  const clock = new SimClock();
+  const errors = [new OverloadedError("busy"), new ConnectionLostError("lost"), new Error("again")];
+  const routes = routesTo(2, clock, () => Promise.reject(errors.shift()));
+  await clock.settle(assert.rejects(sendToLeader(routes, REQUEST), OutcomeUnknownError));
+  assert.equal(errors.length, 1);
+});
