@@ -70,12 +70,12 @@ import {
   Volumes,
 } from "./placement/mod.ts";
 import {
-  fetchPastHoles,
-  PartitionEndWatcher,
-  PartitionReader,
+  CursorSource,
+  RangeCache,
   Routes,
   routingHandlers,
   Takeovers,
+  WatermarkWatcher,
   ZoneFetch,
 } from "./partitions/mod.ts";
 import {
@@ -148,7 +148,8 @@ export class Services {
   readonly #metadata: Metadata;
   readonly #secretRotation: SecretRotation;
   readonly #takeovers: Takeovers;
-  readonly #endWatcher: PartitionEndWatcher;
+  readonly #cache: RangeCache;
+  readonly #endWatcher: WatermarkWatcher;
   readonly #queues: LedQueues;
   readonly #fences: Fences;
   readonly #leases: Leases;
@@ -237,11 +238,13 @@ export class Services {
       crc32c: world.crc32c ?? crc32cByTables,
       sha256: world.sha256,
     };
+    const cache = this.#cache = new RangeCache(clock, parts.memory.bytesOf("readCache"));
+    parts.memory.observe("readCache", () => cache.usedBytes);
     const { manifests, storedLogs } = bucket?.bucketReadsOf({
       ...objects,
       metadata: state,
       clock,
-      memory: parts.memory,
+      cache,
       outcomes: new bucket.FailedReads(jobs),
     }) ?? {};
     const calls = new ReplicaCalls({ clock, peers, storedLogs });
@@ -295,7 +298,7 @@ export class Services {
       manifests,
       placeNext: (partition, leader) => placer.placeNext(partition, leader),
       isFullEverywhere: (replicas) => liveness.isFullEverywhere(replicas),
-      sourceOf: (partition) => new PartitionReader(routes, partition, fetchPastHoles),
+      sourceOf: (partition) => new CursorSource(routes, partition),
       onReadable: (partition, end, stableEnd) => {
         endWatcher.grown(partition, end, stableEnd);
         led.grown(partition);
@@ -307,11 +310,12 @@ export class Services {
       ...{ nodeId, clusterId, metadata, segments, peers, clock },
       unpacking: parts.unpacking,
       memory: parts.memory,
+      cache,
       joinTransaction: (join) => this.broker.transactionCalls.join(join),
     });
     const available = new OncePerTurn(clock, () => new Set(liveness.availableNodes()));
     const zoneParts = { routes, isAvailable: (node: number) => available.value.has(node) };
-    const endWatcher = this.#endWatcher = new PartitionEndWatcher(routes, clock);
+    const endWatcher = this.#endWatcher = new WatermarkWatcher(routes, clock);
     this.#takeovers = new Takeovers({
       ...{ clock, metadata, peers, endWatcher },
       isLeaving: (id) => !liveness.isLive(id) || unavailableNodes.has(machine.state.nodes.get(id)!),
@@ -682,6 +686,7 @@ export class Services {
     this.detector.stop();
     this.#queues.stop();
     this.#endWatcher.close();
+    this.#cache.stop();
     this.segments.stop();
     this.#metadata.stop();
     this.#leases.stop();

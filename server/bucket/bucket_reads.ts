@@ -6,8 +6,8 @@
  */
 
 import { type ReadLimits, type ReadResult, RecordReader } from "../../storage/mod.ts";
-import { assertLocal, type Clock, MalformedError } from "../../world/mod.ts";
-import { type MemoryBudget, REQUEST_TIMEOUT_MS, UnavailableError } from "../common/mod.ts";
+import { type Clock, MalformedError } from "../../world/mod.ts";
+import { REQUEST_TIMEOUT_MS, UnavailableError } from "../common/mod.ts";
 import {
   firstOffsetOf,
   foldedRangeOf,
@@ -19,6 +19,7 @@ import {
   type SegmentInfo,
   segmentOf,
 } from "../metadata/mod.ts";
+import { RangeCache, type SegmentPlace, sliceRecords } from "../partitions/cache/mod.ts";
 import {
   type Digest,
   type Manifests,
@@ -26,17 +27,17 @@ import {
   type StoredLog,
   type StoredLogs,
 } from "../replication/mod.ts";
+import {
+  BucketSource,
+  type IndexedObject,
+  type Window,
+  WINDOW_BYTES,
+  WINDOW_BYTES_MIN,
+} from "./bucket_source.ts";
 import type { Block, ObjectSource, SegmentObject } from "./data_object.ts";
 import type { FailedReads } from "./failed_reads.ts";
 import { manifestObjectOf } from "./manifest.ts";
 import { segmentIdOf, segmentObjectName } from "./names.ts";
-import {
-  type CachedObject,
-  ObjectCache,
-  type Window,
-  WINDOW_BYTES,
-  WINDOW_BYTES_MIN,
-} from "./object_cache.ts";
 
 /** So many times what a reader has read in order is read ahead for it, up to {@link AHEAD_BYTES_MAX}. */
 const GROWTH = 8;
@@ -52,8 +53,8 @@ export interface BucketReadsParts extends ObjectSource {
   clock: Clock;
   /** Gets the outcome of each read. `null`: the caller reports failures itself. */
   outcomes: Pick<FailedReads, "failed" | "succeeded"> | null;
-  /** Missing outside of a node. */
-  memory?: MemoryBudget;
+  /** The node's read cache. Default: a new one. */
+  cache?: RangeCache;
   /** Default: {@link WAIT_MS_MAX}. */
   waitMsMax?: number;
 }
@@ -67,7 +68,8 @@ interface Stored {
 /** What the logs of a node share. */
 interface Shared extends BucketReadsParts {
   readonly waitMsMax: number;
-  readonly cache: ObjectCache;
+  readonly cache: RangeCache;
+  readonly source: BucketSource;
   /** By partition and offset: how many bytes a reader has read in order before it. The oldest comes first. */
   readonly readEnds: Map<string, number>;
 }
@@ -76,8 +78,9 @@ interface Shared extends BucketReadsParts {
 export function bucketReadsOf(
   parts: BucketReadsParts,
 ): { storedLogs: StoredLogs; manifests: Manifests } {
-  const cache = new ObjectCache(parts, parts);
-  const shared: Shared = { waitMsMax: WAIT_MS_MAX, ...parts, cache, readEnds: new Map() };
+  const { cache = new RangeCache(parts.clock), waitMsMax = WAIT_MS_MAX } = parts;
+  const source = new BucketSource({ ...parts, cache, waitMsMax });
+  const shared: Shared = { ...parts, cache, waitMsMax, source, readEnds: new Map() };
   const storedLogs: StoredLogs = (target, { isImpatient = false, known } = {}) => {
     const { generation = 0, segment: number } = target;
     const partition = parts.metadata().partitions.get(target.partition);
@@ -91,10 +94,7 @@ export function bucketReadsOf(
   };
   const manifests: Manifests = ({ partition, range }, { isImpatient = false } = {}) =>
     attempt(shared, { partition, segment: range, isImpatient }, () => {
-      const manifest = cache.manifest(manifestObjectOf({ partition, range }))?.take(
-        shared.waitMsMax,
-      );
-      if (manifest === undefined) throw cache.noRoom();
+      const manifest = source.mustHave(source.manifest(manifestObjectOf({ partition, range })));
       return manifest.segmentsOf(range);
     });
   return { storedLogs, manifests };
@@ -218,8 +218,8 @@ class BucketLog implements StoredLog {
     return this.#attempt((object) => {
       const number = object.blocks.findLastIndex(({ count, entryCount }) => count > entryCount);
       if (number < 0) return null;
-      const { first, load } = this.#window(object, number);
-      const { bytes, firstPosition } = load.take(this.#shared.waitMsMax)[number - first]!;
+      const { blocks, window } = this.#window(object, number);
+      const { bytes, firstPosition } = blocks[number - window.start]!;
       const reader = new RecordReader(bytes);
       let last = null;
       for (let position = firstPosition; reader.next(); position += reader.positions) {
@@ -229,34 +229,32 @@ class BucketLog implements StoredLog {
     });
   }
 
-  #attempt<T>(use: (object: CachedObject) => T): Promise<T> {
-    const { cache, waitMsMax } = this.#shared;
+  #attempt<T>(use: (object: IndexedObject) => T): Promise<T> {
+    const { source } = this.#shared;
     return attempt(this.#shared, { ...this.#stored, isImpatient: this.#isImpatient }, () => {
-      const object = cache.index(this.#object)?.take(waitMsMax);
-      if (object === undefined) throw cache.noRoom();
+      const object = source.mustHave(source.index(this.#object));
       mustFit(object.digest, this.#stored.segment);
       return use(object);
     });
   }
 
-  #window(object: CachedObject, block: number): Window {
-    const { cache } = this.#shared;
-    const window = cache.window(object, block, this.#isImpatient ? "impatient" : "patient");
-    if (window === null) throw cache.noRoom();
-    return window;
+  #window(object: IndexedObject, block: number): { window: Window; blocks: ReadResult[] } {
+    const { source } = this.#shared;
+    const window = source.window(object, block, this.#isImpatient ? "deferred" : "blocking");
+    return { blocks: source.mustHave(window), window: window! };
   }
 
-  #read(object: CachedObject, place: Place, limits: ReadLimits): ReadResult {
+  #read(object: IndexedObject, place: SegmentPlace, limits: ReadLimits): ReadResult {
     const number = blockAt(object.blocks, place);
-    const window = this.#window(object, number);
-    const blocks = window.load.take(this.#shared.waitMsMax);
-    const from = blocks[number - window.first]!, { bytes: last } = blocks.at(-1)!;
+    const { blocks, window } = this.#window(object, number);
+    const from = blocks[number - window.start]!, { bytes: last } = blocks.at(-1)!;
     const { buffer, byteOffset } = from.bytes, endAt = last.byteOffset + last.length;
     const bytes = new Uint8Array(buffer, byteOffset, endAt - byteOffset);
-    const read = recordsAt({ ...from, bytes }, place, limits);
+    const read = sliceRecords({ ...from, bytes }, place, limits);
     // Who reads single records reads no second one there, mostly.
-    window.isSpent = limits.maxBytes === 1 || read.firstOffset + read.entryCount ===
+    const isConsumed = limits.maxBytes === 1 || read.firstOffset + read.entryCount ===
         blocks.at(-1)!.firstOffset + blocks.at(-1)!.entryCount;
+    this.#shared.cache.touch(window, { isConsumed });
     this.#readAhead(read, { block: number, goesOn: place.by === "offset" });
     return read;
   }
@@ -268,7 +266,7 @@ class BucketLog implements StoredLog {
     { bytes, entryCount, firstOffset }: ReadResult,
     { block, goesOn }: { block: number; goesOn: boolean },
   ): void {
-    const { cache, readEnds } = this.#shared;
+    const { readEnds, source } = this.#shared;
     let { segment } = this.#stored;
     const { partition } = this.#stored, start = segment.baseOffset + firstOffset;
     const beforeBytes = readEnds.get(`${partition.name} ${start}`) ?? 0;
@@ -276,13 +274,15 @@ class BucketLog implements StoredLog {
     if (readEnds.size > READ_ENDS_MAX) readEnds.delete(readEnds.keys().next().value!);
     let leftBytes = Math.min(GROWTH * beforeBytes, AHEAD_BYTES_MAX);
     for (; leftBytes > 0 && segment.stored !== null; block = 0) {
-      const index = cache.index(storedObjectOf({ partition, segment })), object = index?.value;
+      const index = source.index(storedObjectOf({ partition, segment })), object = index?.value;
       if (!object) {
-        index?.arrival.then(() => index.value?.blocks[0] && cache.window(index.value, 0, "ahead"));
+        index?.arrival.then(() =>
+          index.value?.blocks[0] && source.window(index.value, 0, "prefetch")
+        );
         leftBytes -= segment.bytes!;
       }
       for (; object && block < object.blocks.length && leftBytes > 0; block++) {
-        if (cache.window(object, block, "ahead") === null) return;
+        if (source.window(object, block, "prefetch") === null) return;
         leftBytes -= object.blocks[block]!.lengthBytes;
       }
       leftBytes -= WINDOW_BYTES_MIN;
@@ -298,19 +298,13 @@ class BucketLog implements StoredLog {
   #segmentAhead(offset: number): SegmentInfo | undefined {
     const { partition } = this.#stored, range = segmentAt(partition, offset);
     if (!isFolded(range)) return range;
-    const manifest = this.#shared.cache.manifest(manifestObjectOf({ partition, range }))?.value;
+    const manifest = this.#shared.source.manifest(manifestObjectOf({ partition, range }))?.value;
     return manifest?.segmentsOf(range).at(offset);
   }
 }
 
-/** A position or an offset in a segment. */
-interface Place {
-  readonly by: "position" | "offset";
-  readonly at: number;
-}
-
 /** The number of the block with the place. One without entries has the offset of the next: the search ends behind it. */
-function blockAt(blocks: readonly Block[], { at, by }: Place): number {
+function blockAt(blocks: readonly Block[], { at, by }: SegmentPlace): number {
   let low = 0;
   for (let high = blocks.length - 1; low < high;) {
     const middle = (low + high + 1) >> 1;
@@ -318,31 +312,4 @@ function blockAt(blocks: readonly Block[], { at, by }: Place): number {
     else high = middle - 1;
   }
   return low;
-}
-
-/** A view of the records from the one with the place on: at least that one, otherwise within the limits. */
-function recordsAt(
-  { bytes, firstOffset, firstPosition }: ReadResult,
-  { at, by }: Place,
-  { maxBytes, maxRecords = Infinity }: ReadLimits,
-): ReadResult {
-  const reader = new RecordReader(bytes), isByOffset = by === "offset";
-  let next = isByOffset ? firstOffset : firstPosition;
-  let startAt = 0, endAt = 0, count = 0, entryCount = 0;
-  while (reader.next()) {
-    next += isByOffset ? reader.offsets : reader.positions;
-    if (next <= at) {
-      startAt = reader.end;
-      firstPosition += reader.positions;
-      firstOffset += reader.offsets;
-      continue;
-    }
-    if (count > 0 && (next > at + maxRecords || reader.end - startAt > maxBytes)) break;
-    endAt = reader.end;
-    count += reader.positions;
-    entryCount += reader.offsets;
-  }
-  assertLocal(count > 0, "a read begins inside the segment");
-  const place = { firstPosition, firstOffset, isContinued: false };
-  return { bytes: bytes.subarray(startAt, endAt), count, entryCount, ...place };
 }

@@ -32,18 +32,14 @@ export const MEMORY_SHARES = {
   responses: { percent: 4, mibMax: 32 },
   /** Messages above 1 MiB, decompressed, from their read until the client has received them. */
   longMessages: { percent: 8, mibMax: 96 },
-  /** Records that were read ahead for consumers. */
-  readAhead: { percent: 2, mibMax: 64 },
-  /** Records of sealed segments that were read from other nodes. */
-  remoteReads: { percent: 2, mibMax: 32 },
+  /** Committed ranges from the disk, peers and the bucket, with their indexes (`partitions/cache/`). */
+  readCache: { percent: 8, mibMax: 176 },
   /** Idle buffers for appends. */
   appendBuffers: { percent: 1, mibMax: 32 },
   /** Idle buffers for writes to the disk. */
   diskBuffers: { percent: 4, mibMax: 72 },
   /** Replies that wait for another node, for each connection. */
   nodeReplies: { percent: 4, mibMax: 128 },
-  /** Records and indexes that were read from the bucket. */
-  bucketReads: { percent: 4, mibMax: 80 },
   /** Keys of one compaction run. */
   compaction: { percent: 4, mibMax: 128 },
   /** Key indexes of tables. */

@@ -26,7 +26,7 @@ import {
   type PartitionInfo,
   type StoredObject,
 } from "../metadata/mod.ts";
-import { routeFetch, type Routes } from "../partitions/mod.ts";
+import { fetchPartition, type Routes } from "../partitions/mod.ts";
 import type { Liveness, Placer } from "../placement/mod.ts";
 import { earliestWallMs, type SegmentClock } from "../replication/mod.ts";
 import { addGap, type CleanerThread } from "./cleaner.ts";
@@ -344,7 +344,7 @@ export class Compactor {
     this.#releaseRead();
     const startMs = await this.#untilNextRead();
     for (let turn = 0; turn < TURNS_BETWEEN_READS; turn++) await nextTurn(this.#parts.clock);
-    const { bytes, count, firstOffset, release } = await routeFetch(routes, partition.name, {
+    const { bytes, count, firstOffset, release } = await fetchPartition(routes, partition.name, {
       offset: from,
       count: end - from,
       maxBytes: READ_BYTES,

@@ -7,10 +7,10 @@
 import { decodeField } from "../../world/mod.ts";
 import { answering, type MethodHandlers } from "../rpc/mod.ts";
 import { readAborts } from "../replication/mod.ts";
-import { ABORTS } from "./routing/abort_lists.ts";
+import { ABORTS } from "./read/abort_lists.ts";
 import { END, endAllHere, PRODUCERS, producersHere } from "./transaction_router.ts";
 import { appendAsLeader } from "./append/mod.ts";
-import { CONSUMED_BYTES_MAX, consumeHere, fetchHereLater } from "./fetch_router.ts";
+import { CONSUMED_BYTES_MAX, consumeHere } from "./read/consume.ts";
 import {
   APPEND,
   CONSUME,
@@ -20,13 +20,13 @@ import {
   writeReadReply,
 } from "./routing/messages.ts";
 import { isNotLeading, type Routes } from "./routing/routes.ts";
-import { readReplica } from "./partition_reader.ts";
-import { ENDS, endsHere } from "./partition_ends.ts";
-import type { PartitionEndWatcher } from "./partition_end_watcher.ts";
+import { readLocalReplica } from "./read/segment_reads.ts";
+import { ENDS, endsHere } from "./read/partition_ends.ts";
+import { longPollAsLeader, type WatermarkWatcher } from "./wait/watermark_watcher.ts";
 
 /** Handlers of the methods in messages.ts. */
 export function routingHandlers(
-  { routes, endWatcher }: { routes: Routes; endWatcher: PartitionEndWatcher },
+  { routes, endWatcher }: { routes: Routes; endWatcher: WatermarkWatcher },
 ): MethodHandlers<
   | "aborts"
   | "describeProducers"
@@ -45,7 +45,7 @@ export function routingHandlers(
     ),
     read: async (body) => {
       const request = decodeField(readRequest, body);
-      return writeReadReply(await readReplica(routes.segments, request, routes.buffers), request);
+      return writeReadReply(await readLocalReplica(routes, request), request);
     },
     aborts: answering(ABORTS, (wanted) => readAborts(routes.segments.mustHold(wanted), wanted)),
     endTransactions: answering(END, (ends) => endAllHere(routes, ends)),
@@ -53,7 +53,7 @@ export function routingHandlers(
     partitionEnds: answering(ENDS, (names) => Promise.resolve(endsHere(routes, names))),
     readOpen: async (body) => {
       const request = decodeField(readOpenRequest, body);
-      return writeReadOpenReply(await fetchHereLater({ routes, endWatcher }, request), request);
+      return writeReadOpenReply(await longPollAsLeader({ routes, endWatcher }, request), request);
     },
   };
 }

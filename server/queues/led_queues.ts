@@ -222,7 +222,6 @@ export class LedQueues {
 
   stop(): void {
     this.#isStopped = true;
-    this.#parts.reads.stop();
     for (const partition of this.#partitions.values()) partition.end();
     for (const ready of this.#ready.values()) ready.wake();
   }

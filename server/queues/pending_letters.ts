@@ -6,7 +6,7 @@
 
 import { errorCodeOf } from "../common/mod.ts";
 import { firstOffsetOf, type QueueInfo } from "../metadata/mod.ts";
-import { routeEnd, type Routes } from "../partitions/mod.ts";
+import { findHighWatermark, type Routes } from "../partitions/mod.ts";
 import { findLetters, type FoundLetter } from "./dead_letters.ts";
 import { withLetterMemory } from "./letter_reads.ts";
 import { previewOf } from "./queue_jobs.ts";
@@ -103,7 +103,7 @@ async function rangeOf(
   topic: string,
 ): Promise<{ first: number; end: number } | null> {
   try {
-    const end = await routeEnd(routes, topic);
+    const end = await findHighWatermark(routes, topic);
     return { first: firstOffsetOf(await routes.mustFindPartition(topic)), end };
   } catch (error) {
     if (errorCodeOf(error) === "unknownTopic") return null;

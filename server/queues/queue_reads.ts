@@ -5,7 +5,7 @@
  */
 
 import { type Crc32c, RecordBatchBuilder, RecordReader } from "../../storage/mod.ts";
-import type { Clock, Timer } from "../../world/mod.ts";
+import type { Clock } from "../../world/mod.ts";
 import { READ_BYTES_MAX } from "../common/mod.ts";
 import {
   type BatchReader,
@@ -17,7 +17,7 @@ import {
   thinBatch,
   type Unpacking,
 } from "../messages/mod.ts";
-import { fetchPastHoles, type Routes } from "../partitions/mod.ts";
+import { BUFFER_BYTES, fetchPastHoles, type RangeKind, type Routes } from "../partitions/mod.ts";
 import type { Wanted } from "./queue_messages.ts";
 import type { FoundMessages, Span } from "./queue_state.ts";
 import { deliverAfterIn, isForOtherQueue, SERVER_EPOCH } from "./steering_headers.ts";
@@ -25,12 +25,10 @@ import { deliverAfterIn, isForOtherQueue, SERVER_EPOCH } from "./steering_header
 /** The due date of a message whose `deliver-after` is invalid: the end of the year 9999. */
 export const HELD_DATE_MS = 253_402_300_799_000;
 
-/** Reads whose rest a node keeps, each of about a megabyte. Further queues read only what a worker wants. */
-const RESTS_MAX = 16;
 /** A read of a long message leaves no rest, in bytes. */
 const REST_BYTES_MAX = 2 * READ_BYTES_MAX;
-/** A rest is dropped between once and twice this time after its read, milliseconds. */
-const REST_MS = 1000;
+/** A rest is used for this time after its read, in milliseconds. Compaction may have removed its messages since. */
+const REST_AGE_MS_MAX = 2000;
 /** Reads of which workers may have parts, at most. A client that takes no answer keeps a megabyte for each. */
 const LENT_MAX = 16;
 /** Less is copied, bytes. */
@@ -93,18 +91,24 @@ interface Rest extends StoredRecords {
   readonly readMs: number;
 }
 
+/** By their queue. ⛔ A read takes its rest out of the cache, so that no eviction frees it meanwhile. */
+const QUEUE_RESTS: RangeKind<Rest> = {
+  isRemote: false,
+  expiryMs: 1000,
+  sizeOf: ({ bytes }) => bytes.buffer.byteLength,
+  free: ({ memory }) => leave(memory),
+};
+
 /**
  * The reads of a node's queues. A read of the log costs as much as hundreds of messages, and a worker may want only one. So
- * new messages are read ahead, and the next worker gets the rest. What was read never changes.
+ * new messages are read ahead, and the next worker gets the rest from the read cache. If that has no space, a queue reads
+ * only what a worker wants.
  */
 export class QueueReads {
   readonly #routes: Routes;
   readonly #clock: Clock;
-  /** By their queues, the oldest first. ⛔ A read takes its rest out: only what is in here may be released. */
-  readonly #rests: Map<object, Rest> = new Map();
   /** Reads of which parts are lent. */
   #lent = 0;
-  #timer: Timer | null = null;
 
   constructor({ clock, routes }: { clock: Clock; routes: Routes }) {
     this.#routes = routes;
@@ -123,9 +127,11 @@ export class QueueReads {
     wanted: WantedSpan & { aheadEnd: number },
   ): Promise<ReadSpan> {
     const { aheadEnd, bytesMax, end, first, isUncommitted } = wanted;
+    const { cache, unpacking } = this.#routes;
     let rest = this.#restAt(queue, wanted), lost = NOTHING_LOST;
     const isAhead = rest !== null ||
-      (aheadEnd > end && (this.#rests.size < RESTS_MAX || this.#rests.has(queue)));
+      (aheadEnd > end &&
+        cache.makeSpace(QUEUE_RESTS, { bytes: BUFFER_BYTES, priority: "prefetch" }));
     if (rest === null) {
       const maxBytes = isAhead ? READ_BYTES_MAX : Math.min(bytesMax, (end - first) * USUAL_BYTES);
       const spec = {
@@ -146,7 +152,7 @@ export class QueueReads {
         readMs: this.#clock.nowMs(),
       };
     }
-    const { unpacking } = this.#routes, { bytes, firstOffset, leaderEpoch, memory } = rest;
+    const { bytes, firstOffset, leaderEpoch, memory } = rest;
     if (unpacking.mustWait(bytes.length)) await unpacking.next();
     const isLong = bytes.length > REST_BYTES_MAX;
     let left = rest;
@@ -170,7 +176,9 @@ export class QueueReads {
       },
       // A rest doesn't know what was lost in it.
       release: () =>
-        isAhead && lost.length === 0 && !isLong ? this.#keep(queue, left) : leave(memory),
+        isAhead && lost.length === 0 && !isLong
+          ? void cache.put(QUEUE_RESTS, { key: queue, value: left, priority: "prefetch" })
+          : leave(memory),
     };
   }
 
@@ -187,39 +195,17 @@ export class QueueReads {
 
   /** Takes the queue's rest out, from the record with the first wanted offset on. `null`: it doesn't have that. */
   #restAt(queue: object, { first: offset, isUncommitted }: WantedSpan): Rest | null {
-    const rest = this.#rests.get(queue);
-    if (rest?.isUncommitted !== isUncommitted || offset < rest.firstOffset) return null;
+    const { cache } = this.#routes, cached = cache.find(QUEUE_RESTS, queue), rest = cached?.value;
+    if (!cached || rest?.isUncommitted !== isUncommitted || offset < rest.firstOffset) return null;
     const reader = new RecordReader(rest.bytes);
-    for (let { firstOffset } = rest; reader.next(); firstOffset += reader.offsets) {
+    const isFresh = this.#clock.nowMs() - rest.readMs < REST_AGE_MS_MAX;
+    for (let { firstOffset } = rest; isFresh && reader.next(); firstOffset += reader.offsets) {
       if (firstOffset + reader.offsets <= offset) continue;
-      this.#rests.delete(queue);
+      cache.take(cached);
       return { ...rest, bytes: rest.bytes.subarray(reader.recordStart), firstOffset };
     }
-    this.#drop(queue); // the next read can use its memory
+    cache.remove(cached); // the next read can use its memory
     return null;
-  }
-
-  #keep(queue: object, rest: Rest): void {
-    this.#drop(queue);
-    if (this.#rests.size >= RESTS_MAX) return leave(rest.memory);
-    this.#rests.set(queue, rest);
-    this.#timer ??= this.#clock.after(REST_MS, () => this.#dropOld());
-  }
-
-  #drop(queue: object): void {
-    const rest = this.#rests.get(queue);
-    if (rest !== undefined) leave(rest.memory);
-    this.#rests.delete(queue);
-  }
-
-  #dropOld(): void {
-    const oldMs = this.#clock.nowMs() - REST_MS;
-    for (const [queue, { readMs }] of this.#rests) if (readMs <= oldMs) this.#drop(queue);
-    this.#timer = this.#rests.size === 0 ? null : this.#clock.after(REST_MS, () => this.#dropOld());
-  }
-
-  stop(): void {
-    this.#timer?.cancel();
   }
 }
 

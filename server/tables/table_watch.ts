@@ -8,7 +8,7 @@
  */
 
 import { type Scheduler, untilAborted } from "../../world/mod.ts";
-import type { PartitionEndWait, PartitionEndWatcher } from "../partitions/mod.ts";
+import type { WatermarkWait, WatermarkWatcher } from "../partitions/mod.ts";
 import { type Found, KeyScan, type Table } from "./table.ts";
 
 /** The table is read again after this time, also without a message, in milliseconds. It may have got more partitions. */
@@ -28,7 +28,7 @@ export interface KeyWaiter {
 
 /** Dependencies of a watch. */
 export interface TableWatchParts {
-  readonly endWatcher: Pick<PartitionEndWatcher, "isClosed" | "waitForAny">;
+  readonly endWatcher: Pick<WatermarkWatcher, "isClosed" | "waitForAny">;
   readonly turns: Scheduler;
   /** Returns the table with all that is committed, for these users. */
   readonly current: (users: Iterable<string>) => Promise<Table>;
@@ -42,7 +42,7 @@ export class TableWatch {
   readonly #waiters: Map<KeyWaiter, PromiseWithResolvers<void>> = new Map();
   /** Waiters whose key must be looked up in all partitions: a message may have come before they were added. */
   readonly #unchecked: Set<KeyWaiter> = new Set();
-  #growth: PartitionEndWait | null = null;
+  #growth: WatermarkWait | null = null;
   #isRunning = false;
   /** The end of each partition when the current round began. */
   #seen: { table: Table; ends: readonly number[] } | null = null;

@@ -180,7 +180,7 @@ export const PLANTED_COMPACTION_BUGS: Readonly<Record<string, PlantedBug>> = {
     { file: PLAN, from: "stableEnd < highWatermark ? lastOffset : stableEnd", to: "highWatermark" },
   ),
   highestNumberKept: bug("joined segments keep the lowest number as their leader epoch", {
-    file: "server/partitions/leader_epoch.ts",
+    file: "server/partitions/read/leader_epoch.ts",
     from: "number <= leaderEpoch && (count ?? 0) > 0",
     to:
       "    (known.segments.find((next) => next.number > number)?.number ?? 0) - 1 <= leaderEpoch &&\n" +

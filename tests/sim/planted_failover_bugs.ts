@@ -37,7 +37,7 @@ export const PLANTED_FAILOVER_BUGS: Readonly<Record<string, PlantedBug>> = {
     to: "",
   }),
   wideGetNotConfirmed: foundIn("manyPartitions", "a GET confirms the ends of all partitions", {
-    file: "server/partitions/fetch_router.ts",
+    file: "server/partitions/read/consume.ts",
     from: "if (isAnswered && openSegments()",
     to: "if (openSegments()",
   }),

@@ -8,7 +8,7 @@ import type { Edit, PlantedBug } from "./planted_bugs.ts";
 
 const INDEX = "server/tables/key_index.ts";
 const TABLES = "server/tables/tables.ts";
-const HOLES = "server/partitions/fetch_past_holes.ts";
+const HOLES = "server/partitions/read/fetch_past_holes.ts";
 const BUGS_TEST = "tests/sim/request_bugs_test.ts";
 const TABLES_TEST = "tests/sim/tables_test.ts";
 const LIMITS_TEST = "tests/sim/table_limits_test.ts";

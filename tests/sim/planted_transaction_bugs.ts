@@ -144,7 +144,7 @@ export const PLANTED_TRANSACTION_BUGS: Readonly<Record<string, PlantedBug>> = {
     to: `    ${READ_OFFSETS}\n    ${ASK_PENDING}\n`,
   }),
   abortsOfOneSegment: simulated("T10: a read looks for aborts in later segments, too", {
-    file: "server/partitions/routing/committed_reads.ts",
+    file: "server/partitions/read/aborted_records.ts",
     from: "    const info = segmentOf(partition, segment);\n",
     to:
       "    const info = segmentOf(partition, segment);\n    if (info && info.baseOffset > start) continue;\n",

@@ -9,9 +9,8 @@ import type { Edit, PlantedBug } from "./planted_bugs.ts";
 const FETCH = "server/sessions/kafka/apis/fetch.ts";
 const FOLLOWED = "server/partitions/routing/followed_segments.ts";
 const FOLLOWED_TEST = "server/partitions/routing/followed_segments_test.ts";
-const READS = "server/partitions/follower_reads.ts";
-const ROUTER = "server/partitions/fetch_router.ts";
-const ZONE_FETCH = "server/partitions/zone_fetch.ts";
+const ROUTER = "server/partitions/read/fetch.ts";
+const ZONE_FETCH = "server/partitions/read/zone_fetch.ts";
 
 /** A bug that a test finds, by default one in `zone_reads_test.ts`. */
 function foundBy(
@@ -31,9 +30,9 @@ export const PLANTED_ZONE_READ_BUGS: Readonly<Record<string, PlantedBug>> = {
     rule: "a follower reads its replica only up to the committed end",
     filter: "uncommitted tail",
   }, {
-    file: READS,
-    from: "Math.min(spec.count, endFor(view, spec) - spec.offset);",
-    to: "spec.count;",
+    file: ROUTER,
+    from: "Math.min(visibleEndOf(view, spec), baseOffset + (count ?? Infinity));",
+    to: "baseOffset + (count ?? Infinity);",
   }),
   followerEndNotConfirmed: foundBy({
     rule: "a follower reports an end only after the leader's response",

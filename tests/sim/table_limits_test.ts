@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { PartitionEndWatcher } from "../../server/partitions/mod.ts";
+import { WatermarkWatcher } from "../../server/partitions/mod.ts";
 import { KeyIndex } from "../../server/tables/key_index.ts";
 import { keyedBatch } from "../helpers/messages/mod.ts";
 import { startedCluster } from "./directed_cluster.ts";
@@ -41,8 +41,8 @@ function spyOn<T extends object>(
 Deno.test("Waiters of one table share one wait, and only those of a changed key end", async () => {
   const { clock, create, finish, tables, write } = await setUp("waiters");
   await create("t", 4);
-  const watchers = new Set<PartitionEndWatcher>(), client = new AbortController();
-  using _spy = spyOn(PartitionEndWatcher.prototype, "waitForAny", (self) => watchers.add(self));
+  const watchers = new Set<WatermarkWatcher>(), client = new AbortController();
+  using _spy = spyOn(WatermarkWatcher.prototype, "waitForAny", (self) => watchers.add(self));
   const waits = () => Math.max(0, ...watchers.values().map(({ size }) => size));
   const ended: number[] = [];
   const all = Array.from({ length: 50 }, (_, i) =>

@@ -8,8 +8,8 @@
  */
 
 import { openSegmentOf, type PartitionInfo } from "../../metadata/mod.ts";
-import { type PartitionView, stableEndOf } from "./committed_reads.ts";
-import type { CommittedEnd } from "./messages.ts";
+import { lastStableOffsetOf, type PartitionView } from "./watermarks.ts";
+import type { Watermarks } from "./messages.ts";
 
 /** The state for one open segment. */
 export class FollowedSegment {
@@ -19,7 +19,7 @@ export class FollowedSegment {
   /** When the first and the last of the calls failed, since the leader last confirmed an end. `null`: none has. */
   #failures: { firstMs: number; lastMs: number } | null = null;
   /** ⛔ The end and its transactions come from one response: they are valid only together. */
-  #committed: CommittedEnd | null = null;
+  #committed: Watermarks | null = null;
   /** The committed offset that the local replica lacked last, and since when reads wait for it. */
   #lag = { offset: -1, sinceMs: 0 };
 
@@ -28,7 +28,7 @@ export class FollowedSegment {
   }
 
   /** The latest committed end that the leader has told; `null`: none. */
-  get committed(): CommittedEnd | null {
+  get committed(): Watermarks | null {
     return this.#committed;
   }
 
@@ -38,7 +38,7 @@ export class FollowedSegment {
   }
 
   /** The leader has told its end, with a lease and an open writer. */
-  onConfirmed(committed: CommittedEnd): void {
+  onConfirmed(committed: Watermarks): void {
     this.#failures = null;
     this.learn(committed);
   }
@@ -49,7 +49,7 @@ export class FollowedSegment {
   }
 
   /** Takes a committed end from the segment's leader. An older one changes nothing. */
-  learn({ end, transactions }: CommittedEnd): void {
+  learn({ end, transactions }: Watermarks): void {
     const told = { end, transactions };
     if (this.#committed === null || !isBefore(told, this.#committed)) this.#committed = told;
   }
@@ -89,6 +89,6 @@ export class FollowedSegments {
 }
 
 /** The stable end can move while the end stays. */
-function isBefore(a: CommittedEnd, b: CommittedEnd): boolean {
-  return a.end === b.end ? stableEndOf(a) < stableEndOf(b) : a.end < b.end;
+function isBefore(a: Watermarks, b: Watermarks): boolean {
+  return a.end === b.end ? lastStableOffsetOf(a) < lastStableOffsetOf(b) : a.end < b.end;
 }

@@ -45,6 +45,7 @@ import {
 } from "../../replication/mod.ts";
 import { type NodeCall, RemoteError, type Reply } from "../../rpc/mod.ts";
 import { refusalOf, type TransactionalWrite } from "../../common/mod.ts";
+import type { PlacedEntries, WantedEntries } from "../cache/mod.ts";
 
 const NO_DETAIL = new Uint8Array(0);
 /** Records of this size are sent from where they are, bytes. Copying shorter ones costs less than a write. */
@@ -71,15 +72,11 @@ export interface ConsumeRequest {
 }
 
 /** Reads committed entries of a segment that the called node holds. */
-export interface ReadRequest {
+export interface ReadRequest extends WantedEntries {
   partition: string;
   segment: number;
   /** Of the segment's log. Default: 0. */
   generation?: number | undefined;
-  /** Offset of the first entry, counted from the segment's beginning. */
-  offset: number;
-  count: number;
-  maxBytes: number;
 }
 
 /**
@@ -91,12 +88,6 @@ export interface ReadOpenRequest extends Omit<ReadRequest, "generation">, Isolat
   waitMs: number;
 }
 
-/** Packed records without control records, and their place. */
-export interface PlacedEntries extends Entries {
-  /** Offset of the first message: before the requested one if that is inside a record. */
-  firstOffset: number;
-}
-
 /** What a reader gets of transactions. */
 export interface Isolation {
   /** All messages, also undecided and aborted ones. Default: only committed ones. */
@@ -104,7 +95,7 @@ export interface Isolation {
 }
 
 /** A committed end of a partition, and what was undecided and aborted there. */
-export interface CommittedEnd {
+export interface Watermarks {
   /** Offset after the partition's last committed entry. */
   readonly end: number;
   /** Of the open segment. */
@@ -112,7 +103,7 @@ export interface CommittedEnd {
 }
 
 /** Records of an open segment, with aborted ones; none if there is nothing for the reader at the offset yet. */
-export interface OpenEntries extends PlacedEntries, CommittedEnd {}
+export interface OpenEntries extends PlacedEntries, Watermarks {}
 
 /** Records that a client sends. They are read as a view. */
 const newRecords: Field<RecordBatch> = {

@@ -38,10 +38,8 @@ import {
 } from "../../rpc/mod.ts";
 import type { Unpacking } from "../../messages/mod.ts";
 import type { Segments } from "../../replication/mod.ts";
-import { AbortLists } from "./abort_lists.ts";
+import { type RangeCache, ReadBuffers } from "../cache/mod.ts";
 import { FollowedSegments } from "./followed_segments.ts";
-import { ReadAhead, ReadBuffers } from "./read_memory.ts";
-import { SealedWindows } from "./sealed_windows.ts";
 import { ZoneTraffic } from "./zone_traffic.ts";
 
 /**
@@ -70,6 +68,7 @@ export interface RoutesParts {
   clock: Clock;
   unpacking: Unpacking;
   memory: MemoryBudget;
+  cache: RangeCache;
   joinTransaction: JoinTransaction;
 }
 
@@ -121,12 +120,10 @@ export class Routes {
   readonly unpacking: Unpacking;
   readonly memory: MemoryBudget;
   readonly joinTransaction: JoinTransaction;
-  readonly aborts: AbortLists;
   readonly followed: FollowedSegments = new FollowedSegments();
   readonly zones: ZoneTraffic;
   readonly buffers: ReadBuffers;
-  readonly windows: SealedWindows;
-  readonly readAhead: ReadAhead;
+  readonly cache: RangeCache;
   readonly forwarded: ForwardedRequests = new ForwardedRequests();
   readonly #metadata: Metadata;
   readonly #clock: Clock;
@@ -155,15 +152,7 @@ export class Routes {
     this.#clock = parts.clock;
     this.zones = new ZoneTraffic(this.nodeId, (id) => this.#metadata.state.nodes.get(id)?.zone);
     this.buffers = new ReadBuffers(parts.clock);
-    // Abort lists take up to half of the share, and windows the rest.
-    const remoteBytes = this.memory.bytesOf("remoteReads");
-    this.aborts = new AbortLists(remoteBytes / 2);
-    this.windows = new SealedWindows(this.buffers, remoteBytes, {
-      otherBytes: () => this.aborts.usedBytes,
-    });
-    this.readAhead = new ReadAhead(this.memory.bytesOf("readAhead"));
-    this.memory.observe("remoteReads", () => this.windows.usedBytes + this.aborts.usedBytes);
-    this.memory.observe("readAhead", () => this.readAhead.usedBytes);
+    this.cache = parts.cache;
     this.#startMs = parts.clock.nowMs();
   }
 

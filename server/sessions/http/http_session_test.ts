@@ -9,7 +9,7 @@ import type { Broker } from "../../broker/mod.ts";
 import { InvalidSettingError, MemoryPool } from "../../common/mod.ts";
 import { Unpacking } from "../../messages/mod.ts";
 import { producedBatch } from "../../../tests/helpers/messages/mod.ts";
-import { type Growth, PartitionEndWait } from "../../partitions/mod.ts";
+import { type Growth, WatermarkWait } from "../../partitions/mod.ts";
 import { MemoryBroker } from "../../../tests/helpers/kafka/mod.ts";
 import type { Access } from "../../users/mod.ts";
 import { ClientConnection, type OpenSession, type Session } from "../mod.ts";
@@ -500,9 +500,9 @@ Deno.test("HttpSession gives messages in JSON the key of the request, unless the
 Deno.test("HttpSession stops to look for live messages when the client has gone", async () => {
   const memory = new MemoryBroker();
   await memory.describeTopic("logs", { create: true });
-  const waits: PartitionEndWait[] = [];
+  const waits: WatermarkWait[] = [];
   const growth = () => {
-    const wait = new PartitionEndWait();
+    const wait = new WatermarkWait();
     waits.push(wait);
     return wait;
   };

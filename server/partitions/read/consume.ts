@@ -1,0 +1,82 @@
+/**
+ * Routes a `GET` to the partition's leader, which owns the shared cursor. The cursor reads through `cursor_source.ts`.
+ *
+ * @module
+ */
+
+import { CONSUME_ENTRIES_MAX, MAX_BODY_BYTES } from "../../common/mod.ts";
+import { openSegmentOf } from "../../metadata/mod.ts";
+import { type ConsumedEntries, END_LOOK_MS_MAX, type EndQuestion } from "../../replication/mod.ts";
+import { ask } from "../../rpc/mod.ts";
+import { CONSUME, type ConsumeRequest } from "../routing/messages.ts";
+import type { Routes } from "../routing/routes.ts";
+
+const NO_ENTRIES: ConsumedEntries = { bytes: new Uint8Array(0), count: 0, isExhausted: true };
+
+/** The most bytes of entries that a reply to another node holds, besides its other fields. */
+export const CONSUMED_BYTES_MAX: number = MAX_BODY_BYTES - 16;
+
+/** Consumes up to `count` entries from the shared cursor, which the leader of the open segment owns. If the reply was full, there are fewer, and `isExhausted` is false. */
+export function routeConsume(
+  routes: Routes,
+  partition: string,
+  { count, isUnconfirmed = false }: { count: number; isUnconfirmed?: boolean },
+): Promise<ConsumedEntries> {
+  return routes.callLeader(partition, ({ leader, number: segment }, timeoutMs) => {
+    const request = {
+      partition,
+      segment,
+      count: Math.min(count, CONSUME_ENTRIES_MAX),
+      isUnconfirmed,
+    };
+    if (leader === routes.nodeId) return consumeHere(routes, request);
+    return ask(routes.peers, leader, CONSUME, request, timeoutMs);
+  });
+}
+
+/**
+ * Consumes from the first of the partitions that has entries. If none seems to have any, one question confirms that for all
+ * of them: their segments are still open after its answer. So no partition waits for the question about another one.
+ */
+export async function routeConsumeAny(
+  routes: Routes,
+  partitions: readonly string[],
+  { askForEnds, count }: { askForEnds: () => EndQuestion; count: number },
+): Promise<ConsumedEntries> {
+  const openSegments = () =>
+    partitions.map((name) => routes.partitionNow(name)).map((known) =>
+      known && openSegmentOf(known)
+    );
+  const before = openSegments();
+  for (const isUnconfirmed of [true, false]) {
+    for (const partition of partitions) {
+      const taken = await routeConsume(routes, partition, { count, isUnconfirmed });
+      if (taken.count > 0) return { ...taken, isExhausted: false };
+    }
+    const isAnswered = isUnconfirmed &&
+      await askForEnds().answer((ageMs) => ageMs < END_LOOK_MS_MAX);
+    if (isAnswered && openSegments().every((open, i) => open === before[i] && !open?.isSealing)) {
+      break;
+    }
+  }
+  return NO_ENTRIES;
+}
+
+/**
+ * Consumes from a shared cursor that this node owns, for its own clients or for another node.
+ *
+ * @param bytesMax See `SharedCursor.consume`.
+ * @throws {NotLeaderError | SegmentClosedError | TooLargeError} Nothing was taken.
+ */
+export function consumeHere(
+  routes: Routes,
+  { count, isUnconfirmed, partition, segment }: ConsumeRequest,
+  bytesMax?: number,
+): Promise<ConsumedEntries | null> {
+  const led = routes.segments.led(partition);
+  if (led === undefined || led.number !== segment) return Promise.resolve(null);
+  if (isUnconfirmed && led.writer.mayBeEnd && led.cursor.isAtEnd) {
+    return Promise.resolve(NO_ENTRIES);
+  }
+  return led.cursor.consume(Math.min(count, CONSUME_ENTRIES_MAX), bytesMax);
+}

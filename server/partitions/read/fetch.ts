@@ -1,0 +1,294 @@
+/**
+ * Fetches committed entries by offset, at any node. This is the top of the read path (`mod.ts`).
+ *
+ * A sealed segment is read from any source that has it. The open segment is read from the local replica as far as this node
+ * knows the high watermark, and otherwise at the leader. Unless a reader asks for all messages, it gets none from the last
+ * stable offset on, and none of an aborted transaction.
+ *
+ * @module
+ */
+
+import { OffsetOutOfRangeError } from "../../common/mod.ts";
+import {
+  firstOffsetOf,
+  type FoldedRange,
+  isFolded,
+  openSegmentOf,
+  type PartitionInfo,
+  segmentAt,
+  type SegmentInfo,
+} from "../../metadata/mod.ts";
+import { mustReadManifest, NotYetError } from "../../replication/mod.ts";
+import type { Isolation, OpenEntries, Patience, ReadRequest } from "../routing/messages.ts";
+import type { Routes } from "../routing/routes.ts";
+import {
+  lastStableOffsetOf,
+  type PartitionView,
+  viewOf,
+  visibleEndOf,
+} from "../routing/watermarks.ts";
+import { hideAborted } from "./aborted_records.ts";
+import type { FetchSpec, FoundEntries } from "./fetch_spec.ts";
+import { awaitLocalReplica } from "./follower_reads.ts";
+import { askLeader, ledEndOf, readLedSegment } from "./leader_reads.ts";
+import { readLocalReplica, readSegment } from "./segment_reads.ts";
+
+const NO_BYTES = new Uint8Array(0);
+
+/** `"stale"`: the segment was sealed or rewritten during the read. The fetch starts again with the new metadata. */
+type SegmentResult = OpenEntries | "stale";
+
+/**
+ * Returns entries from an offset on, as many as one segment and the limits allow; none at the partition's end.
+ *
+ * @throws {OffsetOutOfRangeError | TopicRecreatedError | UnknownTopicError | UnavailableError}
+ */
+export function fetchPartition(
+  routes: Routes,
+  partition: string,
+  spec: FetchSpec,
+): Promise<FoundEntries> {
+  return tryFastPath(routes, partition, spec) ?? retryWhileStale(routes, partition, spec);
+}
+
+/**
+ * Most fetches are at the leader, for entries that it has just committed. This serves them in fewer steps. `null`: the
+ * fetch needs {@link retryWhileStale}, which also works without this.
+ */
+function tryFastPath(
+  routes: Routes,
+  partition: string,
+  spec: FetchSpec,
+): Promise<FoundEntries> | null {
+  const { count, isUncommitted, maxBytes, offset, topicId = null } = spec;
+  const known = routes.partitionNow(partition);
+  if (known === undefined || count === 0 || topicId !== null) return null;
+  const { baseOffset, number: segment } = openSegmentOf(known);
+  const led = routes.segments.led(partition);
+  const startOffset = firstOffsetOf(known);
+  if (led?.number !== segment || offset < baseOffset || offset < startOffset) return null;
+  if (offset >= led.readableEnd || offset >= ledEndOf(led, spec)) return null;
+  if (!isUncommitted && led.transactions.abortsAt !== null) return null;
+  if (routes.mayMissTombstones(known)) return null;
+  const request = { partition, segment, offset, count, maxBytes, isUncommitted, waitMs: 0 };
+  return readLedSegment(routes, led, request).then((entries) => ({
+    ...entries,
+    stableEnd: lastStableOffsetOf(entries),
+    leaderEpoch: segment,
+    startOffset,
+    topicId: routes.topicIds.of(known.topic),
+  }), () => retryWhileStale(routes, partition, spec));
+}
+
+async function retryWhileStale(
+  routes: Routes,
+  partition: string,
+  spec: FetchSpec,
+): Promise<FoundEntries> {
+  for (let isRefreshed = false;;) {
+    const known = await routes.mustFindPartition(partition, spec.topicId);
+    if (!isRefreshed && spec.count > 0 && routes.mayMissTombstones(known)) {
+      await routes.refresh(`${partition} may have been compacted`);
+      isRefreshed = true;
+      continue;
+    }
+    const place = { topicId: routes.topicIds.of(known.topic), startOffset: firstOffsetOf(known) };
+    try {
+      mustBePossible(known, spec.offset);
+      if (spec.count === 0) return nothingAt(routes, viewOf(routes, known), spec.offset)!;
+      const found = await readVisible(routes, known, spec);
+      if (found !== "stale") return { ...found, ...place };
+    } catch (error) {
+      // If the partition was deleted during the fetch, the next round reports that.
+      if (routes.partitionNow(partition)?.bornSegment === known.bornSegment) throw error;
+    }
+  }
+}
+
+/** Reads the segment that has the offset, and hides aborted transactions. */
+async function readVisible(
+  routes: Routes,
+  known: PartitionInfo,
+  spec: FetchSpec,
+): Promise<FoundEntries | "stale"> {
+  const own = viewOf(routes, known);
+  const view = isInZone(routes, own.open, spec) ? routes.followed.of(known).extend(own) : own;
+  const entry = segmentAt(known, spec.offset);
+  const segment = isFolded(entry)
+    ? await foldedSegmentAt(routes, { partition: known, range: entry }, spec)
+    : entry;
+  if (segment === null) return "stale";
+  const found = segment === view.open
+    ? await readOpenSegment(routes, view, spec)
+    : await readSealedSegment(routes, view, { segment, spec });
+  if (found === "stale") return found;
+  const { end, transactions } = found;
+  try {
+    const hidden = spec.isUncommitted
+      ? undefined
+      : hideAborted(routes, { ...view, end, transactions, isImpatient: spec.isImpatient }, found);
+    if (hidden !== undefined) await hidden;
+  } catch (error) {
+    found.release?.();
+    // The segment that knows of the aborts may have been trimmed or compacted.
+    const now = routes.partitionNow(known.name);
+    if (now?.aborted !== view.aborted || openSegmentOf(now) !== view.open) return "stale";
+    throw error;
+  }
+  return { ...found, leaderEpoch: segment.number, stableEnd: lastStableOffsetOf(found) };
+}
+
+/** Returns `null` if the read of the manifest has failed, and the range has changed meanwhile. */
+async function foldedSegmentAt(
+  routes: Routes,
+  folded: { partition: PartitionInfo; range: FoldedRange },
+  spec: FetchSpec,
+): Promise<SegmentInfo | null> {
+  try {
+    return (await mustReadManifest(routes.segments.manifests, folded, spec)).at(spec.offset);
+  } catch (error) {
+    if (routes.partitionNow(folded.partition.name)?.segments.includes(folded.range)) throw error;
+    return null;
+  }
+}
+
+/**
+ * Reads the local replica, or else asks the leader. ⛔ At and after the high watermark that this node knows, it always asks
+ * the leader. For a consumer in this zone it asks only for the offsets, and waits for the local replica.
+ */
+async function readOpenSegment(
+  routes: Routes,
+  view: PartitionView,
+  spec: FetchSpec,
+): Promise<SegmentResult> {
+  const { open: segment, partition } = view, waitsForReplica = isInZone(routes, segment, spec);
+  if (spec.offset >= visibleEndOf(view, spec)) {
+    if (!waitsForReplica) return await askLeader(routes, view, spec);
+    const followed = routes.followed.of(view.partition);
+    const told = await askLeader(routes, view, { ...spec, count: 0, maxBytes: 0 });
+    if (told === "stale") return told;
+    followed.learn(told);
+    if (spec.offset >= visibleEndOf(told, spec)) return told;
+    view = followed.extend(view);
+  }
+  const request = boundedRequest(view, segment, spec), { end, transactions } = view;
+  const entries = waitsForReplica
+    ? await awaitLocalReplica(routes, { partition, segment }, request)
+    : await readLocalReplica(routes, request).catch(() => null);
+  if (entries === null) return await askLeader(routes, view, spec);
+  return { ...entries, firstOffset: segment.baseOffset + entries.firstOffset, end, transactions };
+}
+
+/** A transaction that was open at the last seal may have ended since. So from its first offset on, this asks the leader. */
+async function readSealedSegment(
+  routes: Routes,
+  view: PartitionView,
+  { segment, spec }: { segment: SegmentInfo; spec: FetchSpec },
+): Promise<SegmentResult> {
+  const { offset } = spec, { open, partition } = view;
+  const told = offset < visibleEndOf(view, spec)
+    ? view
+    : await askLeader(routes, view, { offset: open.baseOffset, count: 0, maxBytes: 0 });
+  if (told === "stale") return told;
+  const { end, transactions } = told;
+  const request = boundedRequest({ ...view, end, transactions }, segment, spec);
+  if (request.count <= 0) {
+    return { bytes: NO_BYTES, count: 0, firstOffset: offset, end, transactions };
+  }
+  try {
+    const local = isInZone(routes, segment, spec)
+      ? await awaitLocalReplica(routes, { partition, segment }, request)
+      : null;
+    const entries = local ?? await readSegment(routes, segment, request);
+    return { ...entries, firstOffset: segment.baseOffset + entries.firstOffset, end, transactions };
+  } catch (error) {
+    if (error instanceof NotYetError) throw error;
+    if (await routes.isReplaced(partition, segment)) return "stale";
+    // If the entry was trimmed during the read, report that instead.
+    const now = routes.partitionNow(partition.name);
+    if (now !== undefined) mustBePossible(now, offset);
+    throw error;
+  }
+}
+
+/** ⛔ The request ends at the high watermark or the last stable offset. A recovery may truncate what a replica has after it. */
+function boundedRequest(
+  view: PartitionView,
+  { baseOffset, count, generation, number }: SegmentInfo,
+  spec: FetchSpec,
+): ReadRequest & Patience {
+  const end = Math.min(visibleEndOf(view, spec), baseOffset + (count ?? Infinity));
+  return {
+    partition: view.partition.name,
+    segment: number,
+    generation,
+    offset: spec.offset - baseOffset,
+    count: Math.min(spec.count, end - spec.offset),
+    maxBytes: spec.maxBytes,
+    isImpatient: spec.isImpatient,
+  };
+}
+
+/** Whether the reader is in this node's zone, and this node has a replica of the segment. */
+function isInZone({ nodeId }: Routes, segment: SegmentInfo, spec: FetchSpec): boolean {
+  return spec.isZoneLocal === true && segment.replicas.includes(nodeId);
+}
+
+/** Refuses an offset that was trimmed, or that no partition reaches: other nodes can't even be asked for that. */
+function mustBePossible(partition: PartitionInfo, offset: number): void {
+  if (offset > Number.MAX_SAFE_INTEGER) {
+    throw new OffsetOutOfRangeError(`${offset} is beyond the end of ${partition.name}`);
+  }
+  const first = firstOffsetOf(partition);
+  if (offset >= first) return;
+  throw new OffsetOutOfRangeError(
+    `${offset} is before ${first}, which is the first that is left in ${partition.name}`,
+  );
+}
+
+/**
+ * Says that a partition ends at `offset`, as far as this node knows, if it leads it. `null`: `fetchPartition` knows more. A
+ * consumer asks for all its partitions, again and again, and most of them have nothing new. ⛔ Tell it so only if this was
+ * called after the answer to an `EndQuestion`.
+ */
+export function nothingFrom(
+  routes: Routes,
+  partition: string,
+  offset: number,
+  isolation: Isolation = {},
+): FoundEntries | null {
+  const known = routes.partitionNow(partition);
+  if (known === undefined) return null;
+  const led = routes.segments.led(partition);
+  const open = openSegmentOf(known);
+  if (led?.number !== open.number || ledEndOf(led, isolation) !== offset || !led.writer.mayBeEnd) {
+    return null;
+  }
+  const { committedEnd: end, transactions } = led;
+  return nothingAt(
+    routes,
+    { partition: known, open, aborted: known.aborted, end, transactions },
+    offset,
+  );
+}
+
+/** Says that a partition has nothing for a reader at `offset`, as far as the view tells. `null`: the offset was trimmed. */
+export function nothingAt(
+  routes: Routes,
+  view: PartitionView,
+  offset: number,
+): FoundEntries | null {
+  const { end, open, partition } = view;
+  const startOffset = firstOffsetOf(partition);
+  if (offset < startOffset) return null;
+  return {
+    bytes: NO_BYTES,
+    count: 0,
+    firstOffset: offset,
+    leaderEpoch: open.number,
+    startOffset,
+    end,
+    stableEnd: lastStableOffsetOf(view),
+    topicId: routes.topicIds.of(partition.topic),
+  };
+}

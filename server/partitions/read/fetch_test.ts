@@ -1,0 +1,166 @@
+import assert from "node:assert/strict";
+import { batchOf, type Log } from "../../../storage/mod.ts";
+import { newReadMemory } from "../../../tests/helpers/read_memory.ts";
+import { OffsetOutOfRangeError } from "../../common/mod.ts";
+import type { PartitionInfo } from "../../metadata/mod.ts";
+import { NO_TRANSACTIONS, type OpenSegment } from "../../replication/mod.ts";
+import { fetchPartition, nothingFrom } from "./fetch.ts";
+import { readAsLeader } from "./leader_reads.ts";
+import { writeReadReply } from "../routing/messages.ts";
+import type { Routes } from "../routing/routes.ts";
+import { longPollAsLeader, type WatermarkWatcher } from "../wait/watermark_watcher.ts";
+import { ZoneTraffic } from "../routing/zone_traffic.ts";
+
+const NO_ZONES = new ZoneTraffic(1, () => undefined);
+
+/** A node that leads t/1, which has one committed entry. */
+function leader(
+  lease: { isValid: boolean; isClosed?: boolean; isUnanswered?: boolean },
+): { routes: Routes; endWatcher: WatermarkWatcher; waits: number[] } {
+  const entry = { ...batchOf(new Uint8Array(3)), firstPosition: 0, firstOffset: 0 };
+  const log = { endOffset: 1, endPosition: 1, readFromOffset: () => Promise.resolve(entry) };
+  const writer = {
+    log: log as unknown as Log,
+    get mayBeEnd() {
+      return lease.isValid && !lease.isClosed;
+    },
+    confirmEnd: () => Promise.resolve(writer.mayBeEnd && !lease.isUnanswered),
+  };
+  const ends = { readableEnd: 1, committedEnd: 1, stableEnd: 1, transactions: NO_TRANSACTIONS };
+  const led = { number: 1, baseOffset: 0, ...ends, writer } as unknown as OpenSegment;
+  const waits: number[] = [];
+  const routes = {
+    ...newReadMemory(),
+    segments: { led: () => led, emitterOf: () => undefined },
+    partitionNow: () => ({ segments: [{ number: 1, count: null }] }) as unknown as PartitionInfo,
+  } as unknown as Routes;
+  const endWatcher = {
+    waitForAny: (_places: unknown, waitMs: number) => {
+      waits.push(waitMs);
+      return { done: Promise.resolve().then(() => lease.isValid = false) };
+    },
+  } as unknown as WatermarkWatcher;
+  return { routes, endWatcher, waits };
+}
+
+const first = { partition: "t", segment: 1, offset: 0, count: 1, maxBytes: 100, waitMs: 0 };
+const beyond = { ...first, offset: 1 };
+
+Deno.test("readAsLeader() reports the partition's end only when a majority has answered", async () => {
+  const lease = { isValid: true, isUnanswered: false };
+  const { routes } = leader(lease);
+  assert.equal((await readAsLeader(routes, { ...first, count: 0 }))?.end, 1);
+  assert.equal((await readAsLeader(routes, beyond))?.count, 0);
+  lease.isUnanswered = true;
+  assert.equal(await readAsLeader(routes, { ...first, count: 0 }), null);
+  assert.equal(await readAsLeader(routes, beyond), null);
+});
+
+Deno.test("readAsLeader() returns entries that come while it asks, without the answer", async () => {
+  const { routes } = leader({ isValid: true, isUnanswered: true });
+  const led = Object.assign(routes.segments.led("t")!, { committedEnd: 0, stableEnd: 0 });
+  const found = readAsLeader(routes, first);
+  led.committedEnd = led.stableEnd = 1;
+  assert.equal((await found)?.count, 1);
+});
+
+Deno.test("readAsLeader() doesn't report the partition's end from a closed segment", async () => {
+  const { routes } = leader({ isValid: true, isClosed: true });
+  assert.equal(await readAsLeader(routes, { ...first, count: 0 }), null);
+  assert.equal(await readAsLeader(routes, beyond), null);
+  assert.equal((await readAsLeader(routes, first))?.count, 1);
+});
+
+Deno.test("readAsLeader() reads from another replica what is committed and not on this node's disk yet", async () => {
+  const { routes } = leader({ isValid: true });
+  const led = routes.segments.led("t")!;
+  Object.assign(led, { committedEnd: 2, stableEnd: 2, replicas: [1, 2] });
+  const reply = writeReadReply({ ...batchOf(new Uint8Array(9)), firstOffset: 1 }, { offset: 1 });
+  const mustHold = () => assert.fail("its own replica doesn't have it");
+  Object.assign(routes, {
+    nodeId: 1,
+    zones: NO_ZONES,
+    peers: { isConnected: () => true, call: () => Promise.resolve(reply) },
+    segments: { ...routes.segments, mustHold },
+  });
+  assert.equal((await readAsLeader(routes, { ...first, count: 0 }))?.end, 2);
+  const found = await readAsLeader(routes, beyond);
+  assert.deepEqual([found?.firstOffset, found?.count, found?.bytes.length], [1, 1, 13]);
+});
+
+Deno.test("readAsLeader() returns committed entries with and without a lease", async () => {
+  const { routes } = leader({ isValid: false });
+  assert.equal((await readAsLeader(routes, first))?.count, 1);
+});
+
+Deno.test("longPollAsLeader() doesn't wait without a lease, and returns null if the lease ends meanwhile", async () => {
+  const lease = { isValid: false };
+  const { waits, ...parts } = leader(lease);
+  assert.equal(await longPollAsLeader(parts, { ...beyond, waitMs: 100 }), null);
+  lease.isValid = true;
+  assert.equal((await longPollAsLeader(parts, { ...first, waitMs: 100 }))?.count, 1);
+  assert.equal((await longPollAsLeader(parts, beyond))?.count, 0);
+  assert.deepEqual(waits, []);
+  assert.equal(await longPollAsLeader(parts, { ...beyond, waitMs: 100 }), null);
+  assert.deepEqual(waits, [100]);
+});
+
+Deno.test("nothingFrom() answers only at the end of an open segment that this node leads with a lease", () => {
+  const lease = { isValid: true, isClosed: false };
+  const { routes } = leader(lease);
+  const known = { segments: [{ number: 1, baseOffset: 0, count: null }], hiddenBefore: 0 };
+  Object.assign(routes, { partitionNow: () => known, topicIds: { of: () => "id" } });
+  const { count, end, firstOffset, leaderEpoch, startOffset } = nothingFrom(routes, "t", 1)!;
+  assert.deepEqual([count, end, firstOffset, leaderEpoch, startOffset], [0, 1, 1, 1, 0]);
+  for (const offset of [0, 2]) assert.equal(nothingFrom(routes, "t", offset), null);
+  lease.isClosed = true; // the next segment may have entries already
+  assert.equal(nothingFrom(routes, "t", 1), null);
+  lease.isClosed = false;
+  lease.isValid = false;
+  assert.equal(nothingFrom(routes, "t", 1), null);
+  lease.isValid = true;
+  known.hiddenBefore = 2; // deleted records: the offset is out of range
+  assert.equal(nothingFrom(routes, "t", 1), null);
+  known.hiddenBefore = 0;
+  known.segments[0]!.number = 2; // metadata is ahead of what this node leads
+  assert.equal(nothingFrom(routes, "t", 1), null);
+});
+
+Deno.test("fetchPartition() reads what this node leads, and looks further if that fails", async () => {
+  const { routes } = leader({ isValid: false });
+  const segment = { number: 1, baseOffset: 0, count: null, replicas: [] };
+  const known = { name: "t", segments: [segment], hiddenBefore: 0 };
+  let asked = 0;
+  Object.assign(routes, {
+    partitionNow: () => known,
+    topicIds: { of: () => "id" },
+    mayMissTombstones: () => false,
+    isReplaced: () => Promise.resolve(false),
+    mustFindPartition: () => (asked++, Promise.reject(new Error("another way"))),
+  });
+  const spec = { offset: 0, count: 1, maxBytes: 100 };
+  const { count, end, leaderEpoch, startOffset, topicId } = await fetchPartition(routes, "t", spec);
+  assert.deepEqual([count, end, leaderEpoch, startOffset, topicId], [1, 1, 1, 0, "id"]);
+  assert.equal(asked, 0);
+  const { log } = routes.segments.led("t")!.writer;
+  Object.assign(log, { readFromOffset: () => Promise.reject(new Error("a broken sector")) });
+  await assert.rejects(fetchPartition(routes, "t", spec), /another way/);
+});
+
+Deno.test("fetchPartition() asks no other node for an offset that no partition reaches", async () => {
+  const segment = { number: 1, baseOffset: 0, count: null, leader: 2 };
+  const known = { name: "t", segments: [segment], hiddenBefore: 0 };
+  const routes = {
+    partitionNow: () => known,
+    topicIds: { of: () => "id" },
+    mayMissTombstones: () => false,
+    isReplaced: () => Promise.resolve(false),
+    mustFindPartition: () => Promise.resolve(known),
+    segments: { led: () => undefined, replicas: { committedEntries: () => 0 } },
+    callLeader: () => assert.fail("it asks"),
+  } as unknown as Routes;
+  for (const count of [0, 1]) {
+    const spec = { offset: 2 ** 60, count, maxBytes: 100 };
+    await assert.rejects(fetchPartition(routes, "t", spec), OffsetOutOfRangeError);
+  }
+});

@@ -1,0 +1,72 @@
+import assert from "node:assert/strict";
+import { FencedLeaderEpochError, UnknownLeaderEpochError } from "../../common/mod.ts";
+import type { Command } from "../../metadata/mod.ts";
+import { creation, sealing, stateAfter } from "../../../tests/helpers/metadata/mod.ts";
+import { checkLeaderEpoch, routeEpochEnd } from "./leader_epoch.ts";
+import type { Routes } from "../routing/routes.ts";
+
+/** A node that learns of `news` when it refreshes its metadata. */
+function routesWith(known: Command[], news: Command[] = []) {
+  const state = stateAfter(known);
+  const partitionNow = (partition: string) => state.partitions.get(partition);
+  return {
+    partitionNow,
+    mustFindPartition: (partition: string) => Promise.resolve(partitionNow(partition)),
+    refresh: () => {
+      for (const command of news.splice(0)) state.apply(command, []);
+      return Promise.resolve();
+    },
+  } as unknown as Routes;
+}
+
+const RECREATED: Command[] = [
+  creation([1]),
+  { kind: "deleteTopic", topic: "t", bornSegment: 1 },
+  creation([1], { firstSegment: 2 }),
+];
+
+Deno.test("checkLeaderEpoch() accepts the present leader epoch and older ones at once", () => {
+  const routes = routesWith([
+    creation([1]),
+    { kind: "beginSeal", partition: "t", segment: 1 },
+    sealing(1, 5, { expectedNodeEpoch: null }),
+  ]);
+  assert.equal(checkLeaderEpoch(routes, "t", 2), undefined);
+  assert.equal(checkLeaderEpoch(routes, "t", 1), undefined);
+});
+
+Deno.test("checkLeaderEpoch() refuses an epoch from before the topic was re-created", async () => {
+  await assert.rejects(checkLeaderEpoch(routesWith(RECREATED), "t", 1)!, FencedLeaderEpochError);
+});
+
+Deno.test("checkLeaderEpoch() refreshes metadata before it refuses an epoch", async () => {
+  await checkLeaderEpoch(routesWith(RECREATED.slice(0, 1), RECREATED.slice(1)), "t", 2);
+  await assert.rejects(checkLeaderEpoch(routesWith(RECREATED), "t", 3)!, UnknownLeaderEpochError);
+});
+
+Deno.test("routeEpochEnd() knows where epochs without messages end, though metadata has no segments for them", async () => {
+  const routes = routesWith([
+    creation([1]),
+    sealing(1, 0),
+    sealing(2, 5),
+    sealing(3, 0),
+    sealing(4, 0),
+    sealing(5, 2),
+  ]);
+  let openEnd = 7;
+  routes.callLeader = () => Promise.resolve({ end: openEnd }) as Promise<never>;
+  const endOf = async (epoch: number) => {
+    const { endOffset, leaderEpoch } = await routeEpochEnd(routes, "t", epoch);
+    return [leaderEpoch, endOffset];
+  };
+  // As Kafka: the last epoch up to the wanted one that has messages.
+  assert.deepEqual(await endOf(2), [2, 5]);
+  assert.deepEqual(await endOf(3), [2, 5]);
+  assert.deepEqual(await endOf(4), [2, 5]);
+  assert.deepEqual(await endOf(5), [5, 7]);
+  assert.deepEqual(await endOf(6), [5, 7]);
+  openEnd = 8;
+  assert.deepEqual(await endOf(6), [6, 8]);
+  assert.deepEqual(await endOf(1), [1, 0], "there were none before");
+  assert.deepEqual(await endOf(7), [-1, -1]);
+});

@@ -1,0 +1,202 @@
+/**
+ * Reads committed entries of one segment from the nearest source that has them: the local replica, a peer, or the bucket.
+ * Offsets count from the segment's beginning here. ⛔ The caller knows that all requested entries are committed.
+ *
+ * @module
+ */
+
+import { encodeField } from "../../../world/mod.ts";
+import {
+  errorCodeOf,
+  READ_BYTES_MAX,
+  RemoteCorruptionError,
+  REQUEST_TIMEOUT_MS,
+  UnavailableError,
+} from "../../common/mod.ts";
+import { type SegmentInfo, segmentOf } from "../../metadata/mod.ts";
+import { logNameOf, mustBeStored, readMessagesBefore } from "../../replication/mod.ts";
+import { METHOD, RemoteError, type ReplyMemory } from "../../rpc/mod.ts";
+import {
+  type PlacedEntries,
+  readFromDisk,
+  readFromPeer,
+  type WantedEntries,
+} from "../cache/mod.ts";
+import {
+  type Patience,
+  readReadReply,
+  type ReadRequest,
+  readRequest,
+} from "../routing/messages.ts";
+import type { Routes } from "../routing/routes.ts";
+
+/** The open segment, and the nodes that hold it. */
+interface HeldSegment {
+  readonly number: number;
+  readonly replicas: readonly number[];
+  readonly count?: undefined;
+  readonly stored?: undefined;
+}
+
+/** Tries the local replica, then the other replicas in turn, then the bucket. */
+export async function readSegment(
+  routes: Routes,
+  segment: HeldSegment | SegmentInfo,
+  request: ReadRequest & Patience,
+): Promise<PlacedEntries> {
+  const { replicas } = segment;
+  try {
+    if (replicas.length > 0 || !segment.stored) {
+      return await readAnyReplica(routes, segment, request);
+    }
+  } catch (error) {
+    const moved = segment.count ? await movedSegment(routes, { request, replicas, error }) : null;
+    if (moved !== null) return await readSegment(routes, moved, request);
+    // It may have been offloaded meanwhile.
+    if (!segment.stored || routes.segments.storedLogs === undefined) throw error;
+  }
+  return await readFromBucket(routes, segment, request);
+}
+
+async function readAnyReplica(
+  routes: Routes,
+  segment: HeldSegment | SegmentInfo,
+  request: ReadRequest,
+): Promise<PlacedEntries> {
+  let failure: unknown = null;
+  if (segment.replicas.includes(routes.nodeId)) {
+    try {
+      return await readLocalReplica(routes, request);
+    } catch (error) {
+      failure = error;
+    }
+  }
+  const call = (wanted: WantedEntries, memory?: ReplyMemory) =>
+    callReplicas(routes, { segment, memory, failure }, { ...request, ...wanted });
+  const { count = null } = segment;
+  // An open segment isn't cached: a prefetch can't know how much of it is committed.
+  if (count === null) return await call(request);
+  return await readFromPeer(routes, { logName: logNameOf(request), count, call }, request);
+}
+
+/**
+ * Reads this node's replica, for its own clients or for another node.
+ *
+ * @throws {UnavailableError} if there is no replica, or it doesn't have these entries yet.
+ */
+export async function readLocalReplica(
+  routes: Routes,
+  request: ReadRequest,
+): Promise<PlacedEntries> {
+  const { segments } = routes;
+  const log = segments.mustHold(request);
+  if (log.endOffset <= request.offset) {
+    throw new UnavailableError(
+      `this node's replica of segment ${request.segment} of ${request.partition} has ` +
+        `${log.endOffset} entries so far`,
+    );
+  }
+  const { count, offset } = request;
+  const maxBytes = Math.min(request.maxBytes, READ_BYTES_MAX);
+  const entries = await readFromDisk(routes, { log, offset, count, maxBytes });
+  if (entries.count > 0) {
+    // A record of several messages is committed as a whole, also if fewer were asked for.
+    const known = Math.max(offset + count, entries.firstOffset + entries.count);
+    const { firstOffset } = entries;
+    segments.emitterOf(request)?.({ kind: "read", offset: firstOffset, known, batch: entries });
+    return entries;
+  }
+  // Other nodes may have committed an entry that this node's disk has not written yet.
+  entries.release?.();
+  throw new UnavailableError(
+    `entry ${offset} of segment ${request.segment} of ${request.partition} is on its way to this node's disk`,
+  );
+}
+
+/** Asks the other replicas in turn. `failure`: why the local one could not be read. */
+async function callReplicas(
+  { nodeId, peers, zones }: Routes,
+  { segment, memory, failure }: {
+    segment: HeldSegment | SegmentInfo;
+    memory: ReplyMemory | undefined;
+    failure: unknown;
+  },
+  request: ReadRequest,
+): Promise<PlacedEntries> {
+  if (segment.replicas.length === 0) {
+    throw new RemoteCorruptionError(
+      `segment ${segment.number} of ${request.partition} is lost: the backup from which the cluster was ` +
+        `restored lacked it. Go on behind it: walrus cli state ${request.partition} shows its offsets`,
+    );
+  }
+  // Connected nodes first: a host that is switched off would cost a whole timeout. Among them, those in this zone.
+  const rank = (id: number) => (peers.isConnected(id) ? 0 : 2) + Number(zones.isRemote(id));
+  const others = segment.replicas.filter((id) => id !== nodeId).sort((a, b) => rank(a) - rank(b));
+  const options = { timeoutMs: REQUEST_TIMEOUT_MS, memory };
+  let refusal: RemoteError | undefined;
+  for (const holder of others) {
+    try {
+      const reply = await peers.call(
+        holder,
+        METHOD.read,
+        encodeField(readRequest, request),
+        options,
+      );
+      const entries = readReadReply(reply, request);
+      const { bytes, count, firstOffset } = entries;
+      zones.countReceived(holder, bytes.length);
+      if (firstOffset <= request.offset && request.offset < firstOffset + count) return entries;
+      failure = new Error(`node ${holder} has sent other messages than ${request.offset}`);
+    } catch (error) {
+      failure = error;
+      if (error instanceof RemoteError && errorCodeOf(error) === "unavailable") refusal = error;
+    }
+  }
+  throw new UnavailableError(
+    `segment ${segment.number} of ${request.partition} is held by node ${
+      segment.replicas.join(", ")
+    }, ` +
+      `and can't be read now: ${(failure as Error).message}`,
+    { cause: refusal },
+  );
+}
+
+async function readFromBucket(
+  routes: Routes,
+  known: SegmentInfo,
+  request: ReadRequest & Patience,
+): Promise<PlacedEntries> {
+  const { count, isImpatient, offset } = request;
+  const log = mustBeStored(routes.segments.storedLogs, request, { isImpatient, known });
+  const maxBytes = Math.min(request.maxBytes, READ_BYTES_MAX);
+  let memory = {};
+  const copy = (shared: Uint8Array) => {
+    const { bytes, ...taken } = routes.buffers.copyOf(shared);
+    memory = taken;
+    return bytes;
+  };
+  const limits = { maxBytes, maxRecords: count };
+  const { messages } = await readMessagesBefore(log, { offset, end: offset + count, limits, copy });
+  return { ...messages, ...memory };
+}
+
+/**
+ * After a failed read from `replicas`: the segment, if it has other ones by now. A node deletes a replica that has moved,
+ * and may learn of the move before this node does.
+ */
+async function movedSegment(
+  routes: Routes,
+  { error, replicas, request }: {
+    request: ReadRequest;
+    replicas: readonly number[];
+    error: unknown;
+  },
+): Promise<SegmentInfo | null> {
+  // If no node has answered, the refresh would probably only delay the error.
+  if (!(error instanceof Error && error.cause instanceof RemoteError)) return null;
+  await routes.refresh("a read failed").catch(() => {});
+  const partition = routes.partitionNow(request.partition);
+  const segment = partition && segmentOf(partition, request.segment);
+  if (segment?.generation !== (request.generation ?? 0)) return null;
+  return segment.replicas.join() === replicas.join() ? null : segment;
+}

@@ -1,0 +1,213 @@
+import assert from "node:assert/strict";
+import { encodeBatch } from "../../../tests/helpers/messages/mod.ts";
+import { batchOf, crc32cByTables, type Log, RecordBatchBuilder } from "../../../storage/mod.ts";
+import { newReadMemory } from "../../../tests/helpers/read_memory.ts";
+import { newDrive, open } from "../../../tests/helpers/storage/mod.ts";
+import { SimClock } from "../../../tests/sim/world/mod.ts";
+import { refusalOf, UnavailableError } from "../../common/mod.ts";
+import { Unpacking } from "../../messages/mod.ts";
+import type { Segments } from "../../replication/mod.ts";
+import { RemoteError } from "../../rpc/mod.ts";
+import { writeReadReply } from "../routing/messages.ts";
+import type { SegmentInfo } from "../../metadata/mod.ts";
+import type { Routes } from "../routing/routes.ts";
+import { CursorSource } from "./cursor_source.ts";
+import { readLocalReplica, readSegment } from "./segment_reads.ts";
+import { ZoneTraffic } from "../routing/zone_traffic.ts";
+
+const NO_ZONES = new ZoneTraffic(1, () => undefined);
+
+/** A replica that has accepted one entry. The test says what of it can be read. */
+function segmentsWith(written: () => boolean): Segments {
+  const entry = { ...batchOf(new Uint8Array(3)), firstPosition: 0, firstOffset: 0 };
+  const nothing = { ...entry, bytes: new Uint8Array(0), count: 0, entryCount: 0 };
+  const log = {
+    endOffset: 1,
+    endPosition: 1,
+    readFromOffset: () => Promise.resolve(written() ? entry : nothing),
+  } as unknown as Log;
+  return { mustHold: () => log, emitterOf: () => undefined } as unknown as Segments;
+}
+
+/** The metadata of a node that knows one partition. */
+function knowing(segments: object[]) {
+  const known = { name: "t", segments, undecidedFrom: null, aborted: [], hiddenBefore: 0 };
+  return {
+    partitionNow: () => known,
+    mustFindPartition: () => Promise.resolve(known),
+    mayMissTombstones: () => false,
+    topicIds: { of: () => "id" },
+  };
+}
+
+/** What a node knows of a partition whose only sealed segment is on node 2. */
+function withSealed({ baseOffset, count }: { baseOffset: number; count: number }) {
+  const open = { number: 2, baseOffset: baseOffset + count, count: null };
+  const segments = [{ number: 1, baseOffset, count, replicas: [2] }, open];
+  const replicas = { committedEntries: () => 0, transactionsOf: () => null };
+  return {
+    ...knowing(segments),
+    segments: { led: () => undefined, replicas },
+  };
+}
+
+Deno.test("readLocalReplica() refuses committed entries that this node has not written yet", async () => {
+  let isWritten = false;
+  const routes = { ...newReadMemory(), segments: segmentsWith(() => isWritten) } as Routes;
+  const request = { partition: "t", segment: 1, offset: 0, count: 1, maxBytes: 100 };
+  await assert.rejects(readLocalReplica(routes, request), UnavailableError);
+  isWritten = true;
+  assert.equal((await readLocalReplica(routes, request)).count, 1);
+});
+
+Deno.test("readSegment() asks connected nodes first", async () => {
+  const asked: number[] = [];
+  const peers = {
+    isConnected: (node: number) => node === 4,
+    call: (node: number) => {
+      asked.push(node);
+      if (node === 4 && asked.length === 1) return Promise.reject(new Error("it has none of it"));
+      return Promise.resolve(
+        writeReadReply({ ...batchOf(new Uint8Array(3)), firstOffset: 0 }, { offset: 0 }),
+      );
+    },
+  };
+  const routes = { nodeId: 1, peers, zones: NO_ZONES } as unknown as Routes;
+  const segment = { number: 7, replicas: [2, 3, 4] } as unknown as SegmentInfo;
+  const request = { partition: "t", segment: 7, offset: 0, count: 1, maxBytes: 100 };
+  assert.equal((await readSegment(routes, segment, request)).count, 1);
+  assert.deepEqual(asked, [4, 2]);
+});
+
+Deno.test("readSegment() follows a segment that has moved before this node has learned of it", async () => {
+  const stale = { number: 1, generation: 0, count: 1, replicas: [2] } as unknown as SegmentInfo;
+  const segments = [stale];
+  let isMoved = false;
+  const { code, detail, message } = refusalOf(new UnavailableError("no replica is held here"));
+  const reply = writeReadReply({ ...batchOf(new Uint8Array(3)), firstOffset: 0 }, { offset: 0 });
+  const routes = {
+    nodeId: 1,
+    ...newReadMemory(),
+    refresh: () => Promise.resolve(segments[0] = { ...stale, replicas: [isMoved ? 3 : 2] }),
+    partitionNow: () => ({ segments }),
+    zones: NO_ZONES,
+    peers: {
+      isConnected: () => true,
+      call: (node: number) =>
+        node === 3
+          ? Promise.resolve(reply)
+          : Promise.reject(new RemoteError(code, message, detail)),
+    },
+  } as unknown as Routes;
+  const request = { partition: "t", segment: 1, offset: 0, count: 1, maxBytes: 100 };
+  const read = () => readSegment(routes, stale, request).then(({ count }) => count, () => 0);
+  assert.equal(await read(), 0);
+  isMoved = true;
+  assert.equal(await read(), 1);
+});
+
+Deno.test("CursorSource keeps what it has read ahead until it has returned all of it", async () => {
+  const packed = new RecordBatchBuilder();
+  for (let i = 0; i < 2; i++) packed.add(new Uint8Array(3));
+  const routes = {
+    nodeId: 1,
+    ...newReadMemory(),
+    unpacking: new Unpacking(new SimClock()),
+    ...withSealed({ baseOffset: 0, count: 2 }),
+    zones: NO_ZONES,
+    peers: {
+      isConnected: () => true,
+      call: () =>
+        Promise.resolve(writeReadReply({ ...packed.copy(), firstOffset: 0 }, { offset: 0 })),
+    },
+  } as unknown as Routes;
+  const reader = new CursorSource(routes, "t");
+  const limits = { count: 1, maxBytes: 100 };
+  await reader.read(0, limits);
+  const usedBytes = routes.cache.usedBytes;
+  await reader.read(1, limits);
+  assert.ok(routes.cache.usedBytes < usedBytes);
+});
+
+/** A reader of an open segment with 21 messages, of which 3 are decided. */
+async function readerOfOpenSegment() {
+  const store = await open(newDrive());
+  const log = store.create("t");
+  for (let value = 0; value < 21; value++) await log.append(batchOf(Uint8Array.of(value)));
+  const segments = [{ number: 1, baseOffset: 0, count: null, replicas: [1] }];
+  const transactions = { undecidedFrom: 3, abortsAt: null };
+  // Without a readable end the fetch takes the general path, which asks for the replica.
+  const led = { number: 1, committedEnd: 20, readableEnd: 0, transactions };
+  const clock = new SimClock(), memory = newReadMemory(clock);
+  let reads = 0;
+  const reader = new CursorSource({
+    nodeId: 1,
+    ...memory,
+    unpacking: new Unpacking(new SimClock()),
+    ...knowing(segments),
+    segments: { led: () => led, mustHold: () => (reads++, log), emitterOf: () => undefined },
+  } as unknown as Routes, "t");
+  const countAt = async (offset: number, count: number) =>
+    (await reader.read(offset, { count, maxBytes: 100 })).count;
+  return { clock, countAt, led, reads: () => reads, store };
+}
+
+Deno.test("CursorSource reads ahead in the open segment, as far as it is decided", async () => {
+  const { countAt, led, reads, store } = await readerOfOpenSegment();
+  assert.deepEqual([await countAt(0, 1), await countAt(1, 9), reads()], [1, 2, 1]);
+  led.transactions.undecidedFrom = 5;
+  assert.deepEqual([await countAt(3, 9), reads()], [2, 2]);
+  await store.close();
+});
+
+Deno.test("CursorSource reads little ahead after it had to drop messages, and then more", async () => {
+  const { clock, countAt, led, reads, store } = await readerOfOpenSegment();
+  led.transactions.undecidedFrom = 20;
+  await countAt(0, 1);
+  await clock.runFor(61_000); // the rest expires
+  const readsAt: number[] = [];
+  for (let offset = 1; offset < 16; offset++) {
+    const before = reads();
+    await countAt(offset, 1);
+    if (reads() > before) readsAt.push(offset);
+  }
+  assert.deepEqual(readsAt, [1, 2, 4, 8]);
+  await store.close();
+});
+
+Deno.test("CursorSource returns single messages of batches, and unpacks them once", async () => {
+  const stored = new RecordBatchBuilder();
+  const values = ["a", "b", "c"].map((text) => new TextEncoder().encode(text));
+  const batch = encodeBatch(
+    values.map((value, offset) => ({ offset, timestampMs: 5, key: null, value, headers: [] })),
+    { leaderEpoch: 1, crc32c: crc32cByTables },
+  );
+  stored.addBatch(batch, { messages: 3, timestampMs: 5 });
+  let reads = 0;
+  const reply = () => {
+    reads++;
+    return Promise.resolve(writeReadReply({ ...stored.copy(), firstOffset: 0 }, { offset: 0 }));
+  };
+  const routes = {
+    nodeId: 1,
+    ...newReadMemory(),
+    unpacking: new Unpacking(new SimClock()),
+    ...withSealed({ baseOffset: 10, count: 3 }),
+    zones: NO_ZONES,
+    peers: { isConnected: () => true, call: reply },
+  } as unknown as Routes;
+  const reader = new CursorSource(routes, "t");
+  for (const offset of [11, 12]) {
+    const { bytes, count, firstOffset } = await reader.read(offset, { count: 1, maxBytes: 100 });
+    assert.deepEqual([count, firstOffset], [1, offset]);
+    assert.deepEqual(bytes.slice(), batchOf(values[offset - 10]!).bytes);
+  }
+  assert.equal(reads, 1);
+
+  batch[22] = 1; // as if it were compressed
+  stored.clear();
+  stored.addBatch(batch, { messages: 3, timestampMs: 5 });
+  const other = new CursorSource({ ...routes, ...newReadMemory() } as Routes, "t");
+  const { count, firstOffset } = await other.read(11, { count: 1, maxBytes: 100 });
+  assert.deepEqual([count, firstOffset, routes.unpacking.unreadable], [0, 13, 2]);
+});

@@ -1,0 +1,240 @@
+/**
+ * Finds messages by their timestamp, at any node.
+ *
+ * Metadata knows the largest timestamp of most sealed segments. In a segment, records say the largest one so far, which
+ * only rises: a binary search finds the first record that has reached the wanted time.
+ *
+ * @module
+ */
+
+import { READ_BYTES_MAX } from "../../common/mod.ts";
+import { MessageReader, type StoredRecords } from "../../messages/mod.ts";
+import {
+  firstOffsetOf,
+  isHole,
+  isReleased,
+  openSegmentOf,
+  type PartitionInfo,
+  type SegmentInfo,
+} from "../../metadata/mod.ts";
+import { RecordReader } from "../../../storage/mod.ts";
+import { targetOf } from "../../replication/mod.ts";
+import { fetchPartition } from "./fetch.ts";
+import type { FoundEntries } from "./fetch_spec.ts";
+import { findHighWatermark } from "./leader_reads.ts";
+import { segmentsIn } from "./folded_segments.ts";
+import type { Routes } from "../routing/routes.ts";
+
+/** A message that was found by its timestamp. */
+export interface TimedOffset {
+  readonly offset: number;
+  readonly timestampMs: number;
+}
+
+const ONE_RECORD = { count: 1, maxBytes: 1 };
+const MANY_RECORDS = { count: READ_BYTES_MAX, maxBytes: READ_BYTES_MAX };
+
+/** A range of offsets. */
+interface Range {
+  start: number;
+  /** One past the last one. */
+  end: number;
+}
+
+/**
+ * Finds the first message at or after a time, or the first one with the largest timestamp; `null`: there is none.
+ *
+ * @param options `stopsAtHole`: if the message may be in a hole of a restore, return the hole's first offset. Default: throw.
+ * @throws errors like `fetchPartition`.
+ */
+export async function routeOffsetAt(
+  routes: Routes,
+  partition: string,
+  time: number | "largest",
+  { stopsAtHole = false } = {},
+): Promise<TimedOffset | null> {
+  const firstOffset = () => {
+    const known = routes.partitionNow(partition);
+    return known && firstOffsetOf(known);
+  };
+  for (;;) {
+    const before = firstOffset();
+    try {
+      return await findOffsetAt(routes, partition, { time, stopsAtHole });
+    } catch (error) {
+      // If messages were deleted during the search, what is wanted may be among those that are left.
+      if (firstOffset() === before) throw error;
+    }
+  }
+}
+
+async function findOffsetAt(
+  routes: Routes,
+  partition: string,
+  { stopsAtHole, time }: { time: number | "largest"; stopsAtHole: boolean },
+): Promise<TimedOffset | null> {
+  const timestampMs = time === "largest"
+    ? await largestTimestamp(routes, partition)
+    : Math.max(0, time); // before 1970 there are no messages
+  if (timestampMs < 0) return null;
+  const { known, openEnd, segments } = await segmentsNow(routes, partition);
+  const topicId = routes.topicIds.of(known.topic);
+  const first = firstOffsetOf(known);
+  const isSkipped = ({ count, timestampMsMax }: SegmentInfo) =>
+    count !== null && timestampMsMax >= 0 && timestampMsMax < timestampMs;
+  for (const entry of segments.filter((entry) => !isSkipped(entry))) {
+    for (const segment of await segmentsIn(routes, { partition: known, entry })) {
+      if (isSkipped(segment)) continue;
+      const { baseOffset, count } = segment;
+      const end = count === null ? openEnd : baseOffset + count;
+      if (stopsAtHole && isHole(segment) && end > first) {
+        return { offset: Math.max(first, baseOffset), timestampMs };
+      }
+      const lookup = new TimeLookup(routes, { partition, topicId, timestampMs });
+      const found = await lookup.find({ start: Math.max(first, baseOffset), end }, segment);
+      if (found !== null) return found;
+    }
+  }
+  return null;
+}
+
+/**
+ * The partition's segments, and where the open one ends. ⛔ Both belong together: if the segment is sealed meanwhile, the
+ * end is that of a later one, whose times begin anew. Then a search would miss messages. It would also miss a segment if
+ * it went through the list that metadata changes: when others are trimmed, those behind them move up.
+ */
+async function segmentsNow(
+  routes: Routes,
+  partition: string,
+): Promise<{ known: PartitionInfo; openEnd: number; segments: readonly SegmentInfo[] }> {
+  for (;;) {
+    const known = await routes.mustFindPartition(partition);
+    const open = openSegmentOf(known);
+    const openEnd = await findHighWatermark(routes, partition);
+    if (openSegmentOf(await routes.mustFindPartition(partition)) === open) {
+      return { known, openEnd, segments: [...known.segments] };
+    }
+  }
+}
+
+/** The largest timestamp in a partition; −1 if no message has one. */
+async function largestTimestamp(routes: Routes, partition: string): Promise<number> {
+  const { known, openEnd, segments } = await segmentsNow(routes, partition);
+  const topicId = routes.topicIds.of(known.topic);
+  const lookup = new TimeLookup(routes, { partition, topicId, timestampMs: 0 });
+  const first = firstOffsetOf(known);
+  let largestMs = -1;
+  for (const entry of segments) {
+    const isKnown = entry.timestampMsMax >= 0;
+    const parts = isKnown ? [entry] : await segmentsIn(routes, { partition: known, entry });
+    for (const { baseOffset, count, timestampMsMax } of parts) {
+      let ms = count === null ? -1 : timestampMsMax;
+      const end = count === null ? openEnd : baseOffset + count;
+      // The last record says the largest time of its segment.
+      if (ms < 0 && end > Math.max(first, baseOffset)) {
+        ms = (await lookup.recordAt(end - 1)).largestMs;
+      }
+      largestMs = Math.max(largestMs, ms);
+    }
+  }
+  return largestMs;
+}
+
+/** Looks for one time in one segment. */
+class TimeLookup {
+  readonly #routes: Routes;
+  readonly #partition: string;
+  readonly #topicId: string;
+  readonly #timestampMs: number;
+
+  constructor(
+    routes: Routes,
+    wanted: { partition: string; topicId: string; timestampMs: number },
+  ) {
+    this.#routes = routes;
+    this.#partition = wanted.partition;
+    this.#topicId = wanted.topicId;
+    this.#timestampMs = wanted.timestampMs;
+  }
+
+  async find(messages: Range, segment: SegmentInfo): Promise<TimedOffset | null> {
+    if (messages.start >= messages.end) return null;
+    const likely = isReleased(segment) ? await this.#blockIn(segment) : messages;
+    if (likely === null) return null;
+    let start = Math.max(messages.start, likely.start);
+    // Most segments without a time in metadata have none in their log, either.
+    const last = await this.recordAt(Math.max(start, likely.end - 1));
+    if (last.largestMs < this.#timestampMs) return null;
+    for (let end = last.start; start < end;) {
+      const record = await this.recordAt(Math.floor((start + end) / 2));
+      if (record.largestMs >= this.#timestampMs) end = record.start;
+      else start = record.end;
+    }
+    return await this.#scan({ start, end: messages.end });
+  }
+
+  /** The object's index knows the block. A search in the whole segment would be a request for each step. */
+  async #blockIn(segment: SegmentInfo): Promise<Range | null> {
+    const { baseOffset, count } = segment;
+    const log = this.#routes.segments.storedLogs?.(targetOf(this.#partition, segment), {
+      known: segment,
+    });
+    // It was compacted or deleted meanwhile, or the reads will say why it can't be read.
+    if (!log) return { start: baseOffset, end: baseOffset + count! };
+    const block = await log.offsetsAt(this.#timestampMs);
+    return block && { start: baseOffset + block.start, end: baseOffset + block.end };
+  }
+
+  /** The first record mostly has the message. If not, trimmed messages had reached the time before. */
+  async #scan({ start, end }: Range): Promise<TimedOffset | null> {
+    for (let limits = ONE_RECORD; start < end; limits = MANY_RECORDS) {
+      const { release, ...records } = await this.#routes.unpacking.readInTurn(() =>
+        this.#fetch(start, limits)
+      );
+      const found = await this.#firstIn(records, start).finally(release);
+      if (typeof found !== "number") return found;
+      start = found;
+    }
+    return null;
+  }
+
+  /** Returns the wanted message, or the offset after all that were looked at. */
+  async #firstIn(records: StoredRecords, offset: number): Promise<TimedOffset | number> {
+    const { unpacking } = this.#routes;
+    const sinceMs = this.#timestampMs;
+    for (;;) {
+      const reader = new MessageReader(records, { offset, sinceMs, unpacking });
+      let first: TimedOffset | null = null;
+      while (reader.next()) {
+        const { offset, timestampMs } = reader;
+        if (timestampMs >= sinceMs) return { offset, timestampMs };
+        first ??= { offset, timestampMs: sinceMs };
+      }
+      if (!reader.isCut) return reader.endOffset;
+      // ⛔ Its batch says that it has the wanted time, and that is wrong. Thousands may say so, with megabytes in each. Who
+      // begins here misses nothing.
+      if (first !== null) return first;
+      offset = reader.endOffset;
+      await unpacking.next();
+    }
+  }
+
+  /** The range of the record with this message, and the largest time of the segment up to its end. */
+  async recordAt(offset: number): Promise<Range & { largestMs: number }> {
+    const { bytes, firstOffset, release } = await this.#fetch(offset, ONE_RECORD);
+    const reader = new RecordReader(bytes);
+    reader.next();
+    const { largestTimestampMs: largestMs, offsets } = reader;
+    release?.();
+    return { start: firstOffset, end: firstOffset + offsets, largestMs };
+  }
+
+  async #fetch(
+    offset: number,
+    limits: { count: number; maxBytes: number },
+  ): Promise<FoundEntries & { firstOffset: number }> {
+    const spec = { offset, ...limits, topicId: this.#topicId, isUncommitted: true };
+    const found = await fetchPartition(this.#routes, this.#partition, spec);
+    return { ...found, firstOffset: found.firstOffset ?? offset };
+  }
+}

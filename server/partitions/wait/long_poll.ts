@@ -1,0 +1,143 @@
+/**
+ * Long poll, for all protocols: looks at partitions, and again when they have grown, until there is enough.
+ *
+ * @module
+ */
+
+import type { Clock } from "../../../world/mod.ts";
+import { fetchPartition, type FetchSpec, type FoundEntries } from "../read/mod.ts";
+import type { Isolation } from "../routing/messages.ts";
+import { withoutLongBuffer } from "../cache/read_buffers.ts";
+import type { Routes } from "../routing/routes.ts";
+
+/** Shortest pause between two looks that bring nothing new, milliseconds. It prevents a busy loop, whatever ends the waits. */
+const PAUSE_MS = 10;
+
+/** What a caller waits for: entries from `offset` on. */
+export interface GrowthWait extends Isolation {
+  readonly partition: string;
+  readonly offset: number;
+}
+
+/** A wait for new entries. */
+export interface Growth {
+  /** Resolves when one of the partitions has grown or changed, the time is up, or after `cancel`. Never rejects. */
+  readonly done: Promise<void>;
+  cancel(): void;
+  /** When it is done: the client should get its answer after the next look, since it may want to ask for more. */
+  readonly isLast?: boolean;
+}
+
+/** Options of `Broker.growth`. */
+export interface GrowthOptions {
+  /** The client asks each node for the partitions that it leads, with one request: see `takeovers.ts`. */
+  readonly followsLeaders?: boolean;
+}
+
+/** What one look has found. */
+export interface Look {
+  /** That is enough, or there is nothing to wait for. */
+  readonly isEnough: boolean;
+  /** There is something, and more is wanted. */
+  readonly isSome: boolean;
+  /** Where more would be. */
+  readonly places: readonly GrowthWait[];
+  /** Frees the memory of what was found, since there will be another look. */
+  readonly release?: (() => void) | undefined;
+}
+
+/** How to wait. */
+export interface PollOptions<Found extends Look> {
+  readonly clock: Clock;
+  /** Longest time for all waits, milliseconds. */
+  readonly waitMs: number;
+  /** Begins to wait, as `Broker.growth` does. */
+  readonly growth: (places: readonly GrowthWait[], waitMs: number) => Growth;
+  /** Resolves when the wait is over. The caller may cancel it. */
+  readonly wait: (growth: Growth) => Promise<void>;
+  /** Whether to wait no more. */
+  readonly isOver: () => boolean;
+  /** What the caller has found already. */
+  readonly first?: Found;
+}
+
+/** Returns the last look. No memory is reserved during the waits. */
+export async function longPoll<Found extends Look>(
+  look: () => Promise<Found>,
+  { clock, first, growth, isOver, wait, waitMs }: PollOptions<Found>,
+): Promise<Found> {
+  let deadlineMs = clock.nowMs() + waitMs;
+  /** When the first entries were found. */
+  let foundMs = Infinity;
+  for (let rounds = 0;; rounds++) {
+    const found = rounds === 0 && first !== undefined ? first : await look();
+    const nowMs = clock.nowMs();
+    if (found.isEnough || nowMs >= deadlineMs || isOver()) return found;
+    found.release?.();
+    // A wait may end without new entries, for instance when a leader changes.
+    if (found.isSome || rounds > 0) {
+      // ⛔ Each look reads everything again. So the pauses double: there are a few, and not a hundred in a second.
+      if (found.isSome) foundMs = Math.min(foundMs, nowMs);
+      const pauseMs = Math.max(PAUSE_MS, nowMs - foundMs);
+      await wait(pause(clock, Math.min(deadlineMs - nowMs, pauseMs)));
+    }
+    const next = growth(found.places, Math.max(0, deadlineMs - clock.nowMs()));
+    await wait(next);
+    if (next.isLast) deadlineMs = -Infinity;
+  }
+}
+
+/** The same wait, which also ends when one of the promises resolves. */
+export function orArrival(growth: Growth, arrivals: Iterable<Promise<void>>): Growth {
+  for (const arrival of arrivals) arrival.then(() => growth.cancel());
+  return growth;
+}
+
+/** A wait for nothing but the time. */
+function pause(clock: Clock, ms: number): Growth {
+  const { promise: done, resolve } = Promise.withResolvers<void>();
+  const timer = clock.after(ms, resolve);
+  const cancel = () => {
+    timer.cancel();
+    resolve();
+  };
+  return { done, cancel };
+}
+
+/** One fetch, and the number of its users. */
+interface SharedFetch {
+  readonly entries: Promise<FoundEntries>;
+  users: number;
+}
+
+/** Shares equal fetches: waiting clients that wake up together mostly ask for the same entries. */
+export class SharedFetches {
+  readonly #fetchOnce: (partition: string, spec: FetchSpec) => Promise<FoundEntries>;
+  readonly #running: Map<string, SharedFetch> = new Map();
+
+  /** @param read Replaces `fetchPartition` in tests. */
+  constructor(routes: Routes, read = fetchPartition) {
+    this.#fetchOnce = (partition, spec) => read(routes, partition, spec);
+  }
+
+  /** See `fetchPartition`. The memory is released when all users of a shared fetch have released it. */
+  async fetch(partition: string, spec: FetchSpec): Promise<FoundEntries> {
+    const { offset, count: countMax, maxBytes, topicId = null } = spec;
+    const key = `${partition} ${offset} ${countMax} ${maxBytes} ${topicId} ${spec.isUncommitted}`;
+    const shared = this.#running.get(key) ?? this.#begin(key, partition, spec);
+    shared.users++;
+    const { release, ...entries } = await shared.entries;
+    return { ...entries, roomBefore: 0, release: () => --shared.users === 0 && release?.() };
+  }
+
+  #begin(key: string, partition: string, spec: FetchSpec): SharedFetch {
+    // No user can join a finished fetch, so `users` only falls from here on.
+    const entries = this.#fetchOnce(partition, spec)
+      // ⛔ One client may wait with many fetches, and never take what they find.
+      .then((found) => withoutLongBuffer(found, spec.maxBytes))
+      .finally(() => this.#running.delete(key));
+    const shared = { entries, users: 0 };
+    this.#running.set(key, shared);
+    return shared;
+  }
+}

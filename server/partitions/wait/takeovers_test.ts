@@ -1,0 +1,31 @@
+import assert from "node:assert/strict";
+import { creation, registration, stateAfter } from "../../../tests/helpers/metadata/mod.ts";
+import { SimClock } from "../../../tests/sim/world/mod.ts";
+import { sleep } from "../../../world/mod.ts";
+import { SUCCESSOR_MS_MAX, Takeovers } from "./takeovers.ts";
+
+/** How long each question waits, one after the other. Node 1 leads, is lost right before them, and has no successor. */
+async function waitsMs(replicas: number[]): Promise<number[]> {
+  const clock = new SimClock();
+  const lostMs = clock.nowMs();
+  const state = stateAfter([...replicas.map((id) => registration(id)), creation(replicas)]);
+  const takeovers = new Takeovers({
+    clock,
+    metadata: { state, changeOf: (_, timeoutMs) => sleep(clock, timeoutMs) },
+    peers: { disconnectedSinceMs: () => lostMs },
+    endWatcher: { hurry: () => {} },
+    isLeaving: () => true,
+  });
+  const waits = [];
+  for (let i = 0; i < 2; i++) {
+    const startMs = clock.nowMs();
+    await clock.settle(takeovers.awaitSuccessor("t"));
+    waits.push(clock.nowMs() - startMs);
+  }
+  return waits;
+}
+
+Deno.test("Takeovers.awaitSuccessor() waits only right after the loss, and not for the only replica", async () => {
+  assert.deepEqual(await waitsMs([1, 2, 3]), [SUCCESSOR_MS_MAX, 0]);
+  assert.deepEqual(await waitsMs([1]), [0, 0]);
+});

@@ -1,0 +1,160 @@
+import assert from "node:assert/strict";
+import { decodeField } from "../../../world/mod.ts";
+import { SimClock } from "../../../tests/sim/world/mod.ts";
+import type { PartitionInfo } from "../../metadata/mod.ts";
+import { PartitionWaiters } from "../../metadata/partition_waiters.ts";
+import { FollowedSegments } from "../routing/followed_segments.ts";
+import { type ReadOpenRequest, readOpenRequest, writeReadOpenReply } from "../routing/messages.ts";
+import type { Routes } from "../routing/routes.ts";
+import { ASKS_MAX, type WatermarkWait, WatermarkWatcher } from "./watermark_watcher.ts";
+import { NO_TRANSACTIONS } from "../../replication/mod.ts";
+
+const HERE = 1;
+const THERE = 2;
+
+/** Node 1, with partitions that it leads and partitions that node 2 leads. */
+class Bench {
+  readonly clock = new SimClock();
+  readonly waiters = new PartitionWaiters(this.clock);
+  readonly partitions: Map<string, PartitionInfo> = new Map();
+  /** Offset after the leader's last entry. */
+  readonly ends: Map<string, number> = new Map();
+  isCutOff = false;
+  /** Calls that wait at node 2: now, and the most at one time. */
+  waiting = 0;
+  mostWaiting = 0;
+  readonly endWatcher: WatermarkWatcher;
+
+  constructor() {
+    const routes = {
+      nodeId: HERE,
+      followed: new FollowedSegments(),
+      partitionNow: (partition: string) => this.partitions.get(partition),
+      changeOf: (partition: string, timeoutMs: number) => this.waiters.wait(partition, timeoutMs),
+      segments: { led: (partition: string) => this.#led(partition) },
+      peers: {
+        call: (_node: number, _method: number, body: Uint8Array) =>
+          this.#answer(decodeField(readOpenRequest, body)),
+      },
+    };
+    this.endWatcher = new WatermarkWatcher(routes as unknown as Routes, this.clock);
+  }
+
+  /** A partition with one open segment, its first. */
+  make(partition: string, { leader, end }: { leader: number; end: number }): void {
+    const segments = [{ number: 1, baseOffset: 0, count: null, leader }];
+    this.partitions.set(partition, { name: partition, segments } as unknown as PartitionInfo);
+    this.ends.set(partition, end);
+  }
+
+  #led(partition: string) {
+    const writer = { hasLease: !this.isCutOff };
+    return { number: 1, readableEnd: this.ends.get(partition)!, stableEnd: Infinity, writer };
+  }
+
+  async #answer({ offset, partition, waitMs }: ReadOpenRequest): Promise<Uint8Array> {
+    if (waitMs > 0) {
+      this.waiting++;
+      this.mostWaiting = Math.max(this.mostWaiting, this.waiting);
+      await new Promise<void>((resolve) => this.clock.after(waitMs, resolve));
+      this.waiting--;
+    }
+    const nothing = { bytes: new Uint8Array(0), count: 0, firstOffset: 0 };
+    const reply = writeReadOpenReply({
+      end: this.ends.get(partition)!,
+      transactions: NO_TRANSACTIONS,
+      ...nothing,
+    }, { offset });
+    return reply as Uint8Array;
+  }
+}
+
+function isDone(wait: WatermarkWait): () => boolean {
+  let isDone = false;
+  wait.done.then(() => isDone = true);
+  return () => isDone;
+}
+
+Deno.test("WatermarkWatcher.wait() ignores the known end of another segment", async () => {
+  const bench = new Bench();
+  bench.make("t", { leader: HERE, end: 1000 });
+  const old = isDone(bench.endWatcher.wait("t", 1000, 30_000));
+  await bench.clock.runFor(10);
+  bench.make("t", { leader: HERE, end: 0 });
+  const fresh = isDone(bench.endWatcher.wait("t", 0, 30_000));
+  await bench.clock.runFor(10);
+  assert.deepEqual([old(), fresh()], [true, false]);
+  bench.endWatcher.grown("t", 1);
+  await bench.clock.runFor(1);
+  assert.equal(fresh(), true);
+});
+
+Deno.test("WatermarkWatcher wakes all waits when the leader has no lease", async () => {
+  const bench = new Bench();
+  bench.make("t", { leader: HERE, end: 5 });
+  const done = isDone(bench.endWatcher.wait("t", 5, 30_000));
+  await bench.clock.runFor(6000);
+  assert.equal(done(), false);
+  bench.isCutOff = true;
+  await bench.clock.runFor(6000);
+  assert.equal(done(), true);
+});
+
+Deno.test("WatermarkWatcher.waitForAny() ends when one of the partitions grows, also if it is named twice", async () => {
+  const bench = new Bench();
+  for (const partition of ["t", "u"]) bench.make(partition, { leader: HERE, end: 5 });
+  const places = [{ partition: "u", offset: 5 }, { partition: "t", offset: 5 }];
+  const wait = bench.endWatcher.waitForAny([...places, { partition: "t", offset: 9 }], 30_000);
+  const done = isDone(wait);
+  await bench.clock.runFor(10);
+  assert.equal(done(), false);
+  bench.endWatcher.grown("t", 6);
+  await bench.clock.runFor(1);
+  assert.equal(done(), true);
+  assert.equal(bench.endWatcher.size, 0);
+});
+
+Deno.test("WatermarkWatcher knows what a partition has grown while nobody waited", async () => {
+  const bench = new Bench();
+  bench.make("t", { leader: HERE, end: 5 });
+  bench.endWatcher.wait("t", 5, 30_000).cancel();
+  const first = isDone(bench.endWatcher.wait("t", 5, 30_000));
+  await bench.clock.runFor(10);
+  bench.endWatcher.grown("t", 6);
+  await bench.clock.runFor(10);
+  assert.equal(first(), true);
+  bench.endWatcher.grown("t", 7);
+  const [known, news] = [6, 7].map((at) => isDone(bench.endWatcher.wait("t", at, 30_000)));
+  await bench.clock.runFor(1);
+  assert.deepEqual([known!(), news!()], [true, false]);
+});
+
+Deno.test("WatermarkWatcher wakes a wait that begins after the leader has lost its lease", async () => {
+  const bench = new Bench();
+  bench.make("t", { leader: HERE, end: 5 });
+  const first = bench.endWatcher.wait("t", 5, 30_000);
+  await bench.clock.runFor(10);
+  first.cancel();
+  bench.isCutOff = true;
+  const done = isDone(bench.endWatcher.wait("t", 5, 30_000));
+  await bench.clock.runFor(10);
+  assert.equal(done(), true);
+});
+
+Deno.test("WatermarkWatcher limits its waiting calls, and polls for the other partitions", async () => {
+  const bench = new Bench();
+  const waits: (() => boolean)[] = [];
+  for (let i = 0; i < ASKS_MAX + 100; i++) {
+    bench.make(`t${i}`, { leader: THERE, end: 5 });
+    waits.push(isDone(bench.endWatcher.wait(`t${i}`, 5, 30_000)));
+  }
+  await bench.clock.runFor(4000);
+  assert.equal(bench.mostWaiting, ASKS_MAX);
+  assert.equal(waits.some((done) => done()), false);
+  bench.ends.set(`t${ASKS_MAX + 50}`, 6);
+  await bench.clock.runFor(1500);
+  assert.equal(waits[ASKS_MAX + 50]!(), true);
+  await bench.clock.runFor(10_000);
+  assert.equal(bench.mostWaiting, ASKS_MAX);
+  bench.endWatcher.close();
+});

@@ -1,0 +1,13 @@
+/**
+ * The read cache and the read buffers of a node, for tests of the read path.
+ *
+ * @module
+ */
+
+import { RangeCache, ReadBuffers, type ReadMemory } from "../../server/partitions/cache/mod.ts";
+import { SimClock } from "../sim/world/mod.ts";
+
+/** Returns an empty cache of `bytesMax`, by default of the default share. */
+export function newReadMemory(clock: SimClock = new SimClock(), bytesMax?: number): ReadMemory {
+  return { cache: new RangeCache(clock, bytesMax), buffers: new ReadBuffers(clock) };
+}
