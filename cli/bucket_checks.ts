@@ -7,6 +7,7 @@
 
 import {
   asU8,
+  Backoff,
   type Clock,
   DELETE_OBJECTS_MAX,
   isObjectStoreError,
@@ -27,8 +28,9 @@ const SMALL_BYTES = 1000;
 const REQUESTS_IN_FLIGHT = 16;
 /** A larger difference between the clocks is reported, in milliseconds. */
 const SKEW_MS_MAX = 60_000;
-/** Pauses before a list is repeated, in milliseconds. A list may lack the newest objects. */
-const LIST_BACKOFF_MS: readonly number[] = [1000, 4000, 10_000];
+/** Before a list is repeated. A list may lack the newest objects. */
+const LIST_BACKOFF = new Backoff({ minMs: 2500, maxMs: 10_000 });
+const LIST_RETRIES_MAX = 3;
 /** Object names contain these characters, which a signature must encode. */
 const SMALL = "segments/=orders~1/small_0.a";
 
@@ -236,11 +238,11 @@ class BucketChecks {
         return attempt === 0 ? undefined : { text: "new objects appear in lists with a delay" };
       }
       expect(
-        attempt < LIST_BACKOFF_MS.length,
+        attempt < LIST_RETRIES_MAX,
         `the lists differ from what was written: they have ${objects.length} objects and ` +
           `${found.length} folders, of ${folders.length} each`,
       );
-      await sleep(this.#options.clock, LIST_BACKOFF_MS[attempt]!);
+      await sleep(this.#options.clock, LIST_BACKOFF.ceilingMs(attempt + 1));
     }
   }
 

@@ -8,7 +8,7 @@
  * @module
  */
 
-import type { Logger, Scheduler, Throttle } from "../world/mod.ts";
+import { type Logger, LogLimiter, type Scheduler, type Throttle } from "../world/mod.ts";
 import { type GarbageCollector, trimMalloc, unmapLargeBuffers } from "./garbage_collector.ts";
 
 const MIB = 1024 * 1024;
@@ -168,7 +168,8 @@ export function watchMemory(
   { collector, logger, turns }: { collector: GarbageCollector; logger: Logger; turns: Scheduler },
 ): void {
   const pressure = new MemoryPressure(budgetBytes);
-  let isUnmapping = false, warnedMs = -Infinity;
+  let isUnmapping = false;
+  const warnings = new LogLimiter({ intervalMs: WARNING_INTERVAL_MS });
   /** When glibc is trimmed next; `null`: nothing was collected since the last time. */
   let trimMs: number | null = null;
   const measure = () => {
@@ -189,8 +190,7 @@ export function watchMemory(
       collector[COLLECTIONS[collection].method]();
       trimMs ??= nowMs + SWEEP_MS;
     }
-    if (rss - fileBytes > budgetBytes && nowMs - warnedMs >= WARNING_INTERVAL_MS) {
-      warnedMs = nowMs;
+    if (rss - fileBytes > budgetBytes && warnings.admit(nowMs)) {
       logger.log("warn", "this node uses more memory than its budget: raise --memory", {
         residentMib: Math.ceil(rss / MIB),
         budgetMib: Math.floor(budgetBytes / MIB),

@@ -16,7 +16,7 @@ import {
   withUntrusted,
 } from "../server/restore/mod.ts";
 import { crc32cByTables } from "../storage/mod.ts";
-import { ObjectStoreError, printableText } from "../world/mod.ts";
+import { LogLimiter, ObjectStoreError, printableText } from "../world/mod.ts";
 import { RealClock, sha256InBackground } from "../world/real/mod.ts";
 import { openBucket } from "./bucket_thread.ts";
 import { FailureError } from "./common/mod.ts";
@@ -37,11 +37,9 @@ export async function withPlan<T>(
   const opened = await openShim({}), clock = new RealClock();
   const crc32c = opened.ok ? opened.shim.crc32c : crc32cByTables;
   const store = openBucket(from, worker);
-  let notedMs = -Infinity;
+  const notes = new LogLimiter({ intervalMs: RETRY_NOTE_MS });
   const onRetry = ({ message }: Error) => {
-    if (clock.nowMs() - notedMs < RETRY_NOTE_MS) return;
-    notedMs = clock.nowMs();
-    output.error(`Trying again: ${printableText(message)}\n`);
+    if (notes.admit(clock.nowMs())) output.error(`Trying again: ${printableText(message)}\n`);
   };
   try {
     const backup = await Backup.open(

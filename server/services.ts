@@ -185,7 +185,7 @@ export class Services {
     this.#parts = parts;
     this.#fences = fences;
     const { config, events, identity, logger, machine, peers, raft, self, store, world } = parts;
-    const { jobs, storageQuotas } = parts;
+    const { jobs, storageQuotas } = parts, { random } = world;
     const clock = new ClusterClock(world.clock, { othersMs: () => peers.wallsMs(), logger });
     const unavailableNodes = new UnavailableNodes(clock);
     this.availability = new AvailabilityAnnouncer({ ...parts, clock });
@@ -229,6 +229,7 @@ export class Services {
     const meter = new AppendMeter();
     const room = new DiskSpace({ store, clock, availability: this.availability, logger });
     const guard = this.#bucketGuard = bucket && new bucket.BucketGuard({
+      random,
       ...{ store: world.objectStore!, clusterId, self, metadata, clock, logger },
       isLive: (node) => liveness.isLive(node),
       everyMs: config.bucket!.everyMs,
@@ -252,6 +253,7 @@ export class Services {
     const mustHaveRoom = async (partition: string) =>
       mustHaveRoomToCompact(partition, { nodeId, freeBytes: await freeBytes() });
     const replicas = new Replicas({
+      random,
       jobs,
       nodeId,
       store,
@@ -274,6 +276,7 @@ export class Services {
     const producerBudget = new ProducerBudget(clock, parts.memory.bytesOf("producers"));
     parts.memory.observe("producers", () => producerBudget.usedBytes);
     const segments: Segments = this.segments = new Segments({
+      random,
       producerBudget,
       nodeId,
       nodeEpoch: self.nodeEpoch,
@@ -320,9 +323,9 @@ export class Services {
       ...{ clock, metadata, peers, endWatcher },
       isLeaving: (id) => !liveness.isLive(id) || unavailableNodes.has(machine.state.nodes.get(id)!),
     });
-    const queueClock = new GuardedClock(clock, { bugs: parts.bugs, part: "queues" });
+    const queueClock = new GuardedClock(clock, { bugs: parts.bugs, part: "queues", random });
     const dates = () => clock.presentDates();
-    const queueParts = { clock: queueClock, dates, logger, metadata, routes, random: world.random };
+    const queueParts = { clock: queueClock, dates, logger, metadata, routes, random };
     const queueBytes = parts.memory.bytesOf("queues"),
       jobMemory = new JobMemory(0.875 * queueBytes);
     parts.memory.observe("queues", () => jobMemory.usedBytes);
@@ -350,6 +353,7 @@ export class Services {
     const link = recoveryLink(self.id, calls, replicas);
     const placeMany = new OncePerTurn(clock, () => placer.placeMany());
     this.#failover = new Failover({
+      random,
       metadata,
       link,
       jobs,
@@ -363,6 +367,7 @@ export class Services {
     const settings = new NodeSettings(config, metadata);
     const balanceAfterMs = config.balanceAfterMs ?? BALANCE_AFTER_MS_DEFAULT;
     this.#repair = new Repair({
+      random,
       jobs,
       nodeId,
       raft,
@@ -398,7 +403,7 @@ export class Services {
           }),
       ),
       jobs,
-      random: world.random,
+      random,
       recheckBucket: () => guard!.recheck(),
       unseenNodes: () => guard!.health.unseen_nodes,
       isLive: (node) => liveness.isLive(node),
@@ -418,7 +423,7 @@ export class Services {
       jobs,
       store,
       clock,
-      random: world.random,
+      random,
       logger,
       bytesPerSecond: config.scrubBytesPerSecond,
       isSealed: (target) => {
@@ -433,7 +438,7 @@ export class Services {
       partitions: () => state().partitions.keys().filter((name) => name !== CURSORS_TOPIC),
       ...{ nodeId, metadata, store, link, routes, liveness, placer, clock, logger, mustHaveRoom },
       nodeEpoch: self.nodeEpoch,
-      random: world.random,
+      random,
       startCleaner: world.startCleaner ?? (() => new Cleaner()),
       segmentBytes: config.maxSegmentBytes,
       everyMs: config.monitorCheckMs,
@@ -470,14 +475,14 @@ export class Services {
       ...parts,
       metadata,
       clock,
-      random: world.random,
+      random,
       isLive: (node) => liveness.isLive(node),
     });
     this.broker = new ClusterBroker({
       jobs,
       clock,
       logger,
-      random: world.random,
+      random,
       clusterId,
       routes,
       crc32c: world.crc32c ?? crc32cByTables,
@@ -497,7 +502,7 @@ export class Services {
       }),
       imports: (admin) =>
         new TopicImports({
-          ...{ nodeId, admin, metadata, store, clock, random: world.random },
+          ...{ nodeId, admin, metadata, store, clock, random },
           ...{ crc32c: world.crc32c ?? crc32cByTables, segmentBytes: config.maxSegmentBytes },
         }),
       settings,
@@ -545,7 +550,7 @@ export class Services {
         isDiskFull: () => this.availability.isDiskFull,
       },
     });
-    const cluster = { clusterId, secret: parts.secret, random: world.random };
+    const cluster = { clusterId, secret: parts.secret, random };
     const answered = (node: number) => routes.forwarded.drained(node);
     this.endpoints = [
       serveMetadata({ raft, metadata }),

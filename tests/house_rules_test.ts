@@ -98,6 +98,21 @@ Deno.test("House rules find a read of a segment's log without a bound", () => {
   }
 });
 
+Deno.test("House rules find a hand-written backoff", () => {
+  const rulesOf = (code: string) =>
+    rulesBroken(
+      plant("server/mod.ts", `${DOC}export class A { #waitMs; f(waitMs, attempt) { ${code}; } }\n`),
+    );
+  const doubled = [
+    "waitMs = Math.min(2 * waitMs, 100)",
+    "this.#waitMs = Math.min(100, this.#waitMs * 2)",
+    "waitMs *= 2",
+    "return 50 * 2 ** attempt",
+  ];
+  for (const code of doubled) assert.deepEqual(rulesOf(code), ["one-backoff server/mod.ts"], code);
+  assert.deepEqual(rulesOf("this.#waitMs = 2 * waitMs"), []);
+});
+
 Deno.test("House rules find integers that are truncated silently", () => {
   const rulesOf = (code: string) =>
     rulesBroken(

@@ -4,6 +4,7 @@
  * @module
  */
 
+import { LogLimiter } from "./log_limiter.ts";
 import type { Scheduler } from "./scheduler.ts";
 import { type Clock, sleep } from "./clock.ts";
 import type { Logger } from "./logger.ts";
@@ -44,7 +45,7 @@ export async function acceptAll(
   { clock, logger, who }: AcceptOptions,
   serve: (connection: Connection) => void,
 ): Promise<void> {
-  let loggedMs = -Infinity;
+  const failureLog = new LogLimiter({ intervalMs: FAILURE_LOG_MS });
   for (;;) {
     try {
       const connection = await listener.accept();
@@ -53,8 +54,7 @@ export async function acceptAll(
       // Let existing connections run, however many new ones arrive.
       await admitConnection(clock.turns);
     } catch (error) {
-      if (clock.nowMs() - loggedMs >= FAILURE_LOG_MS) {
-        loggedMs = clock.nowMs();
+      if (failureLog.admit(clock.nowMs())) {
         const address = formatAddress(listener.address);
         const reason = (error as Error).message;
         logger.log("warn", `can't accept ${who}, will try again`, { address, reason });

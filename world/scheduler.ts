@@ -8,6 +8,9 @@
  * The clock can't measure work that has not run yet, and a simulated clock stands still during a turn. So each lane
  * also has a budget for estimated and for reported work. These budgets make a simulation yield, too.
  *
+ * Three helpers know of turns, and do other jobs. `nextTurn()` waits once for pending I/O, so that writes are combined.
+ * `TurnTasks` batches small tasks at the end of a turn. `OncePerTurn` caches a value. None of them divides long work.
+ *
  * @module
  */
 
@@ -61,6 +64,8 @@ const LANES = {
   connection: { isUrgent: true },
   /** Partitions that are opened or recovered. They are unavailable until then. */
   takeover: { isUrgent: true },
+  /** The steps of a checkpoint. Appends wait for it when the journal is full. */
+  checkpoint: { isUrgent: true },
   /** Requests and sessions with much to do. */
   request: {},
   /** Socket reads of long requests. */
@@ -184,7 +189,7 @@ export class Scheduler {
     return this.next(steps <= SHORT_STEPS_MAX ? "short" : "request");
   }
 
-  /** Resolves in the next turn, without waiting in a lane. For a session that has finished its work. */
+  /** Resolves in the next turn, without waiting in a lane. For a caller that only lets others go first. */
   rest(): Promise<void> {
     this.#scheduleTurn();
     return new Promise((resolve) => this.#resting.push(resolve));
@@ -253,6 +258,14 @@ export class Scheduler {
       this.spend("background", ITEMS_PER_CHECK * ITEM_MS_MIN);
       // Before the next item is taken: it may be removed during the wait.
       if (this.isTimeUp || this.isSpent("background")) await this.next("background");
+    }
+  }
+
+  /** Runs each step in a turn of its own, as background work, and returns their result. The first one runs at once. */
+  async run<T>(steps: Iterator<void, T>): Promise<T> {
+    for (;; await this.next("background")) {
+      const { done, value } = steps.next();
+      if (done) return value;
     }
   }
 

@@ -11,6 +11,7 @@
 
 import type { BucketHealth } from "../../client/report_types.ts";
 import {
+  Backoff,
   type Clock,
   isObjectStoreError,
   listObjects,
@@ -18,6 +19,7 @@ import {
   type ObjectStore,
   ObjectStoreError,
   type ObjectStoreErrorKind,
+  type Random,
   type Timer,
 } from "../../world/mod.ts";
 import { REQUEST_TIMEOUT_MS } from "../common/mod.ts";
@@ -51,6 +53,7 @@ const OUTAGE_ADVICE =
 
 /** What the guard needs. */
 export interface BucketGuardParts {
+  random: Random;
   store: ObjectStore;
   clusterId: string;
   self: Pick<NodeInfo, "id" | "nodeEpoch">;
@@ -94,7 +97,7 @@ export class BucketGuard {
     { nodeEpoch: string; sinceMs: number; state: "sought" | "found" | "overdue" }
   >();
   #timer: Timer | null = null;
-  #pauseMs = 0;
+  #failures = 0;
   #state: "idle" | "looking" | "stopped" = "idle";
 
   constructor(parts: BucketGuardParts) {
@@ -192,7 +195,7 @@ export class BucketGuard {
     for (const id of this.#others.keys()) if (!nodes.has(id)) this.#others.delete(id);
     const isNew = ({ id, nodeEpoch }: NodeInfo) => this.#others.get(id)?.nodeEpoch !== nodeEpoch;
     if (!this.#unfound({ isDeadToo: true }).some(isNew)) return;
-    this.#pauseMs = 0;
+    this.#failures = 0;
     this.#lookAfter(this.#nextPauseMs());
   }
 
@@ -279,8 +282,9 @@ export class BucketGuard {
   }
 
   #nextPauseMs(): number {
-    const { everyMs } = this.#parts;
-    return this.#pauseMs = Math.min(everyMs, 2 * this.#pauseMs || FIRST_PAUSE_ROUNDS * everyMs);
+    const { everyMs, random } = this.#parts;
+    const backoff = new Backoff({ minMs: FIRST_PAUSE_ROUNDS * everyMs, maxMs: everyMs });
+    return backoff.delayMs(++this.#failures, random);
   }
 
   async #look(): Promise<void> {
@@ -293,7 +297,7 @@ export class BucketGuard {
     if (this.#problem !== null || this.#unfound({ isDeadToo: true }).length > 0) {
       return this.#lookAfter(this.#nextPauseMs());
     }
-    this.#pauseMs = 0;
+    this.#failures = 0;
     this.#lookAfter(this.#probedMs + (this.#isProbeDue ? everyMs : PROBE_EVERY_MS) - clock.nowMs());
   }
 

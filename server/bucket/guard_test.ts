@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { creation, registration, sealing, stateAfter } from "../../tests/helpers/metadata/mod.ts";
+import { NO_JITTER } from "../../tests/helpers/no_jitter.ts";
 import { SimBucket, SimClock } from "../../tests/sim/world/mod.ts";
 import { type Logger, type ObjectStore, silentLogger } from "../../world/mod.ts";
 import { BucketGuard } from "./guard.ts";
@@ -19,6 +20,7 @@ function setUp() {
   const logger: Logger = { ...silentLogger, log: (level, text) => lines.push(`${level} ${text}`) };
   const start = (id: number, store: ObjectStore = bucket.store()) => {
     const guard = new BucketGuard({
+      random: NO_JITTER,
       ...{ store, clock, clusterId: "c", self: state.nodes.get(id)!, everyMs: MINUTE_MS },
       logger: id === 1 ? logger : silentLogger,
       metadata: { state, refresh: () => Promise.resolve() },

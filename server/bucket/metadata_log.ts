@@ -5,7 +5,6 @@
  */
 
 import { UnavailableError } from "../common/mod.ts";
-import { resultInTurns } from "../metadata/mod.ts";
 import type { BackupContext } from "./backup_calls.ts";
 import { checksumIn, encodeSnapshotObject, type IndexedCommand } from "./moment.ts";
 
@@ -55,7 +54,7 @@ export class MetadataLog {
     if (known && known.budgetBytes > 0 && startMs - known.usedMs <= roundMsMax) return known;
     const commands = this.#commands = { list: [], bytes: 0 }, { index } = machine;
     this.#snapshot = null;
-    const encoded = await resultInTurns(machine.encodeInSteps(), clock);
+    const encoded = await clock.turns.run(machine.encodeInSteps());
     const object = encodeSnapshotObject(encoded);
     const budgetBytes = Math.max(object.length, REPEATED_BYTES_MIN);
     const checksum = checksumIn(object);

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { creation, sealing } from "../../tests/helpers/metadata/mod.ts";
+import { SimClock } from "../../tests/sim/world/mod.ts";
 import { encodeCommand, encodeSnapshot, MetadataMachine } from "../metadata/mod.ts";
 import type { BackupContext } from "./backup_calls.ts";
 import { MetadataLog } from "./metadata_log.ts";
@@ -21,7 +22,8 @@ async function pausesOfSnapshot(commands: number): Promise<number> {
     }
     return Promise.resolve();
   };
-  const context = { clock: { turns: { next } }, machine, metadata: { state } };
+  const turns = Object.assign(new SimClock().turns, { next });
+  const context = { clock: { turns }, machine, metadata: { state } };
   const log = new MetadataLog(context as unknown as BackupContext), before = encodeSnapshot(state);
   const snapshot = await log.begin(0);
   assert.equal(snapshot.index, 1);

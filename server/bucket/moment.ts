@@ -40,7 +40,6 @@ import {
   type MetadataState,
   parsePartitionName,
   partitionName,
-  resultInTurns,
 } from "../metadata/mod.ts";
 import { BUCKET_FORMAT, mustKnowFormat, type ObjectSource } from "./data_object.ts";
 import { mustBeValidMoment, mustBeValidState } from "./moment_checks.ts";
@@ -191,7 +190,7 @@ export async function readStateBefore(
   const reader = await readChecked(source, { name, bytesMax: GET_BYTES_MAX });
   const state = source.clock === undefined
     ? decodeSnapshot(reader.rest())
-    : await resultInTurns(decodeSnapshotInSteps(reader.rest()), source.clock);
+    : await source.clock.turns.run(decodeSnapshotInSteps(reader.rest()));
   mustBeValidState(state);
   for (const { bytes, index } of moment.commands) {
     if (index <= moment.indexBefore) state.apply(decodeCommand(bytes), []);

@@ -6,7 +6,14 @@
  */
 
 import { CURSORS_TOPIC } from "../cursors/mod.ts";
-import { AssertionError, MalformedError, ObjectStoreError, sleep } from "../../world/mod.ts";
+import {
+  AssertionError,
+  Backoff,
+  LogLimiter,
+  MalformedError,
+  ObjectStoreError,
+  sleep,
+} from "../../world/mod.ts";
 import { type BackgroundJob, REQUEST_TIMEOUT_MS, UnavailableError } from "../common/mod.ts";
 import { isFolded, type SegmentInfo } from "../metadata/mod.ts";
 import type { FolderContext, LogEnd, ToldStatus } from "./backup_calls.ts";
@@ -100,7 +107,7 @@ export class Planner {
   #silent: string[] = [];
   #error: string | null = null;
   #unanswered = 0;
-  #warnedMs = -Infinity;
+  readonly #clockWarnings = new LogLimiter({ intervalMs: WARNING_MS });
 
   constructor(context: FolderContext, parts: PlannerParts) {
     this.#context = context;
@@ -171,7 +178,8 @@ export class Planner {
   }
 
   async #run(): Promise<void> {
-    const { clock, everyMs } = this.#context, { signal } = this.#stop;
+    const { clock, everyMs, random } = this.#context, { signal } = this.#stop;
+    const backoff = new Backoff({ minMs: RETRY_MS_MIN, maxMs: everyMs / 4 });
     for (let failures = 0; !signal.aborted;) {
       const beganMs = clock.nowMs();
       // The objects of segments take turns with the rounds, unless a round is long.
@@ -195,7 +203,7 @@ export class Planner {
       this.#storeSegments();
       const pauseMs = failures === 0
         ? beganMs + everyMs - clock.nowMs()
-        : Math.min(RETRY_MS_MIN * 2 ** (failures - 1), everyMs / 4);
+        : backoff.delayMs(failures, random);
       await sleep(clock, Math.max(0, pauseMs), signal).catch(() => {});
     }
   }
@@ -318,8 +326,7 @@ export class Planner {
     if (toldMs <= limitMs || (this.#newest?.timeMs ?? Infinity) > limitMs) {
       return Math.floor(toldMs);
     }
-    if (clock.nowMs() - this.#warnedMs >= WARNING_MS) {
-      this.#warnedMs = clock.nowMs();
+    if (this.#clockWarnings.admit(clock.nowMs())) {
       const told = new Date(toldMs).toISOString();
       logger.log("warn", "the bucket's clock is far ahead: the backup uses the cluster's", {
         told,

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { sleep } from "../../world/mod.ts";
+import { Backoff, sleep } from "../../world/mod.ts";
 import { REQUEST_TIMEOUT_MS, UnavailableError } from "../common/mod.ts";
 import { CURSORS_TOPIC } from "../cursors/mod.ts";
 import {
@@ -20,9 +20,8 @@ import type { BackupContext, LogEnd } from "./backup_calls.ts";
 const ASKED_TOGETHER = 1024;
 /** How long steps 2 and 3 wait for a leader, milliseconds. While they wait, outputs get ahead of their inputs. */
 const LATER_STEP_MS = 1000;
-/** The pause before a leader is asked again doubles from the first value to the second, milliseconds. */
-const RETRY_MS_MIN = 10;
-const RETRY_MS_MAX = 1000;
+/** Before a leader is called again. */
+const BACKOFF = new Backoff({ minMs: 10, maxMs: 1000 });
 
 /** A log without records. */
 export const NO_END: LogEnd = { position: 0, offset: 0, bytes: 0 };
@@ -149,14 +148,10 @@ export class Survey {
     step: "first" | "second",
     patienceMs: number,
   ): Promise<void> {
-    const { clock, silentMs } = this.#context;
+    const { clock, random, silentMs } = this.#context;
     const deadlineMs = clock.nowMs() + patienceMs, sinceMs = this.#silentSinceMs;
     let left = partitions.map((partition) => ({ partition, open: partition.segments.at(-1)! }));
-    for (
-      let retryMs = RETRY_MS_MIN;
-      left.length > 0;
-      retryMs = Math.min(2 * retryMs, RETRY_MS_MAX)
-    ) {
+    for (let failures = 1; left.length > 0; failures++) {
       const ends = await this.#askLeaders(left);
       left = left.filter(({ open, partition }) => {
         const { name } = partition.info, { number } = partition.segments.at(-1)!;
@@ -176,7 +171,7 @@ export class Survey {
       if (this.#flaw !== null || clock.nowMs() > deadlineMs) {
         throw new UnavailableError(this.#flaw ?? `${left[0]!.partition.info.name} has no leader`);
       }
-      await sleep(clock, Math.min(retryMs, silentMs / 4), this.#signal);
+      await sleep(clock, Math.min(BACKOFF.delayMs(failures, random), silentMs / 4), this.#signal);
       await this.#confirm();
     }
   }

@@ -6,7 +6,7 @@
  */
 
 import { type LocatedFrames, type ReadResult, UnreadableFramesError } from "../../storage/mod.ts";
-import { getU32, isObjectStoreError, nextTurn, sleep } from "../../world/mod.ts";
+import { getU32, isObjectStoreError, sleep } from "../../world/mod.ts";
 import { errorCodeOf } from "../common/mod.ts";
 import { BoundedLog, logNameOf } from "../replication/mod.ts";
 import {
@@ -244,7 +244,7 @@ export class Uploader {
     const { clock } = this.#context, nowMs = clock.nowMs();
     this.#signal.throwIfAborted();
     if (dueMs >= nowMs + 1) await sleep(clock, dueMs - nowMs, this.#signal);
-    else await nextTurn(clock);
+    else await clock.turns.next("background");
   }
 }
 

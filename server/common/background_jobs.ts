@@ -16,7 +16,7 @@
  */
 
 import type { BackgroundJobReport } from "../../client/report_types.ts";
-import { type Clock, type Logger, ObjectStoreError, type Timer } from "../../world/mod.ts";
+import { Backoff, type Clock, type Logger, ObjectStoreError, type Timer } from "../../world/mod.ts";
 
 /** Longer than a failover or the restart of a node, milliseconds. */
 const GRACE_MS_DEFAULT = 60_000;
@@ -250,8 +250,9 @@ export class BackgroundJob {
   ): boolean {
     const failure = this.#failures.get(subject);
     if (failure === undefined) return false;
-    const backoffMs = stepMs * (2 ** Math.min(failure.count - 1, doublingsMax) - 1);
-    return this.#clock.nowMs() < failure.lastMs + backoffMs;
+    // No jitter: the caller asks once in each step, and another result each time would be no backoff.
+    const backoff = new Backoff({ minMs: stepMs, maxMs: stepMs * 2 ** doublingsMax });
+    return this.#clock.nowMs() < failure.lastMs + backoff.ceilingMs(failure.count) - stepMs;
   }
 
   /**

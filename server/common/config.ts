@@ -229,7 +229,7 @@ export const APPEND_BYTES_MAX: number = MAX_BODY_BYTES - READ_BYTES_MAX -
 export const FAILOVER_MS_DEFAULT = 1000;
 /** `bootstrapWaitMs` on a network: a node that looks for another one calls it again within four seconds. */
 export const BOOTSTRAP_WAIT_MS = 5000;
-/** `bootstrapWaitMs` on one machine, where nodes call each other much more often (`LOOPBACK_BACKOFF_MS_MAX`). */
+/** `bootstrapWaitMs` on one machine, where nodes call each other much more often (`LOOPBACK_BACKOFF`). */
 export const BOOTSTRAP_WAIT_LOOPBACK_MS = 500;
 /** Default of `repairAfterMs`. It is long enough for a restart or an upgrade, which should not copy anything. */
 export const REPAIR_AFTER_MS_DEFAULT = 60_000;

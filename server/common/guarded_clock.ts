@@ -5,11 +5,11 @@
  * @module
  */
 
-import type { Clock, Scheduler, Timer } from "../../world/mod.ts";
+import { Backoff, type Clock, type Random, type Scheduler, type Timer } from "../../world/mod.ts";
 import type { RequestBugs } from "./request_bugs.ts";
 
-/** The backoff before a task that has thrown runs again, milliseconds. It doubles up to the maximum. */
-const RETRY_MS = { min: 1000, max: 60_000 };
+/** Before a task that has thrown runs again. */
+const BACKOFF = new Backoff({ minMs: 1000, maxMs: 60_000 });
 
 /** A node's clock also knows the dates of the other nodes. */
 type DatedClock = Clock & { earliestWallMs?(): number };
@@ -20,14 +20,16 @@ type DatedClock = Clock & { earliestWallMs?(): number };
  */
 export class GuardedClock implements Clock {
   readonly #clock: DatedClock;
+  readonly #random: Random;
   readonly #report: (error: unknown) => void;
 
   /** @param options.part Names the owner of the timers in the log. */
   constructor(
     clock: DatedClock,
-    { bugs, part }: { bugs: Pick<RequestBugs, "report">; part: string },
+    { bugs, part, random }: { bugs: Pick<RequestBugs, "report">; part: string; random: Random },
   ) {
     this.#clock = clock;
+    this.#random = random;
     this.#report = (error) => bugs.report(error, { timer: part });
   }
 
@@ -44,12 +46,10 @@ export class GuardedClock implements Clock {
   }
 
   after(delayMs: number, task: () => void): Timer {
-    let retryMs = RETRY_MS.min, isCancelled = false;
+    let failures = 0, isCancelled = false;
     const run = () => this.#run(task, retry);
     const retry = () => {
-      if (isCancelled) return;
-      timer = this.#clock.after(retryMs, run);
-      retryMs = Math.min(2 * retryMs, RETRY_MS.max);
+      if (!isCancelled) timer = this.#clock.after(BACKOFF.delayMs(++failures, this.#random), run);
     };
     let timer = this.#clock.after(delayMs, run);
     return {
@@ -65,7 +65,7 @@ export class GuardedClock implements Clock {
   }
 
   soon(task: () => void): void {
-    this.#clock.soon(() => this.#run(task, () => this.after(RETRY_MS.min, task)));
+    this.#clock.soon(() => this.#run(task, () => this.after(BACKOFF.minMs, task)));
   }
 
   /** Calls `retry` if the task throws, or if its promise rejects. */

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { NO_JITTER } from "../../tests/helpers/no_jitter.ts";
 import { SimClock } from "../../tests/sim/world/mod.ts";
 import { sleep } from "../../world/mod.ts";
 import { GuardedClock } from "./guarded_clock.ts";
@@ -6,7 +7,11 @@ import { GuardedClock } from "./guarded_clock.ts";
 function guarded() {
   const clock = new SimClock(), reported: unknown[] = [];
   const bugs = { report: (error: unknown) => void reported.push(error) };
-  return { clock, reported, guard: new GuardedClock(clock, { bugs, part: "groups" }) };
+  return {
+    clock,
+    reported,
+    guard: new GuardedClock(clock, { bugs, part: "groups", random: NO_JITTER }),
+  };
 }
 
 Deno.test("GuardedClock reports a timer's exception, and repeats its task with a backoff", async () => {

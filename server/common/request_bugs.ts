@@ -4,7 +4,13 @@
  * @module
  */
 
-import { AssertionError, type Clock, type LogFields, type Logger } from "../../world/mod.ts";
+import {
+  AssertionError,
+  type Clock,
+  type LogFields,
+  type Logger,
+  LogLimiter,
+} from "../../world/mod.ts";
 
 /** The message of each such line in the log. The simulation fails a run that logs it. */
 export const REQUEST_BUG_MESSAGE = "bug: a request failed with an unexpected exception";
@@ -43,8 +49,11 @@ export class RequestBugs {
   count = 0;
   readonly #clock: Pick<Clock, "nowMs">;
   readonly #logger: Logger;
-  /** The time of the last log line, by the source line that threw. */
-  readonly #loggedMs: Map<string, number> = new Map();
+  /** Its keys are the source lines that threw. */
+  readonly #limiter = new LogLimiter({
+    intervalMs: BUG_LOG_INTERVAL_MS,
+    keysMax: BUG_LOG_LINES_MAX,
+  });
 
   constructor({ clock, logger }: { clock: Pick<Clock, "nowMs">; logger: Logger }) {
     this.#clock = clock;
@@ -54,15 +63,10 @@ export class RequestBugs {
   /** Counts a bug, and logs it with its stack trace unless the rate limit is reached. `fields` identify the request. */
   report(error: unknown, fields: LogFields): void {
     this.count++;
-    const nowMs = this.#clock.nowMs();
-    for (const [source, loggedMs] of this.#loggedMs) {
-      if (nowMs - loggedMs >= BUG_LOG_INTERVAL_MS) this.#loggedMs.delete(source);
-    }
     const stack = error instanceof Error ? error.stack ?? error.message : String(error);
     // Not by the message: it may contain a client's values. The first frame alone may be an assertion's.
     const source = stack.match(/^ +at .*$/gm)?.slice(0, 2).join() ?? "";
-    if (this.#loggedMs.has(source) || this.#loggedMs.size >= BUG_LOG_LINES_MAX) return;
-    this.#loggedMs.set(source, nowMs);
+    if (!this.#limiter.admit(this.#clock.nowMs(), source)) return;
     this.#logger.log("error", REQUEST_BUG_MESSAGE, { ...fields, total: this.count, error: stack });
   }
 }

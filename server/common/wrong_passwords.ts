@@ -13,6 +13,7 @@
  */
 
 import {
+  Backoff,
   type Clock,
   type Connection,
   type Logger,
@@ -25,10 +26,8 @@ import { UnavailableError } from "./errors.ts";
 
 /** So many wrong passwords cause no delay: somebody mistyped, or the password has changed. */
 const FREE = 3;
-/** The delay after the next one, milliseconds. It doubles with each further one. */
-const DELAY_MS_MIN = 50;
-/** The longest delay, milliseconds. It is short, since other clients with the same address wait, too. */
-const DELAY_MS_MAX = 1000;
+/** The delay after each further one. Its maximum is short, since other clients with the same address wait, too. */
+const DELAY = new Backoff({ minMs: 50, maxMs: 1000 });
 /** A host without wrong passwords for so long is forgotten, milliseconds. */
 const MEMORY_MS = 60_000;
 /** Hosts that are remembered at most. */
@@ -115,7 +114,7 @@ export class WrongPasswords {
     const host = this.#hosts.get(name);
     if (host === undefined || host.count <= FREE) return 0;
     if (this.#clock.nowMs() - host.lastMs > MEMORY_MS) return 0;
-    return Math.min(DELAY_MS_MIN * 2 ** (host.count - FREE - 1), DELAY_MS_MAX);
+    return DELAY.ceilingMs(host.count - FREE);
   }
 
   /** By how much the guesses so far are over what a host may do, milliseconds. */

@@ -7,7 +7,7 @@
 
 import type { CompactionReport } from "../../client/report_types.ts";
 import { RecordBatchBuilder } from "../../storage/mod.ts";
-import { type Logger, nextTurn, sleep, type Timer } from "../../world/mod.ts";
+import { type Logger, sleep, type Timer } from "../../world/mod.ts";
 import type { NewLogUpload } from "../bucket/mod.ts";
 import {
   type BackgroundJob,
@@ -343,7 +343,7 @@ export class Compactor {
     if (from >= end) return gapOf(offset, end);
     this.#releaseRead();
     const startMs = await this.#untilNextRead();
-    for (let turn = 0; turn < TURNS_BETWEEN_READS; turn++) await nextTurn(this.#parts.clock);
+    for (let turn = 0; turn < TURNS_BETWEEN_READS; turn++) await this.#parts.clock.turns.rest();
     const { bytes, count, firstOffset, release } = await fetchPartition(routes, partition.name, {
       offset: from,
       count: end - from,

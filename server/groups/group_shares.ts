@@ -9,7 +9,7 @@
  * @module
  */
 
-import type { Clock, Logger } from "../../world/mod.ts";
+import { type Clock, type Logger, LogLimiter } from "../../world/mod.ts";
 import {
   bytesOf,
   type CursorPosition,
@@ -91,7 +91,7 @@ export class GroupShares {
   readonly #parts: GroupSharesParts;
   /** Searches for room, by their owners. Those that found nothing stay for {@link FULL_MS}. */
   readonly #searches: Map<string, Promise<boolean>> = new Map();
-  #loggedMs = -Infinity;
+  readonly #evictionLog = new LogLimiter({ intervalMs: LOGGED_MS });
 
   constructor(parts: GroupSharesParts) {
     this.#parts = parts;
@@ -234,9 +234,7 @@ export class GroupShares {
 
   #log(owner: string, names: readonly string[]): void {
     const { clock, logger } = this.#parts;
-    const nowMs = clock.nowMs();
-    if (nowMs - this.#loggedMs < LOGGED_MS) return;
-    this.#loggedMs = nowMs;
+    if (!this.#evictionLog.admit(clock.nowMs())) return;
     logger.log("warn", "old groups and cursors were forgotten: their owner's share is full", {
       user: owner,
       groups: names.length,

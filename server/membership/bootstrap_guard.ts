@@ -5,7 +5,14 @@
  * @module
  */
 
-import { type Clock, formatAddress, type Logger, type Random, sleep } from "../../world/mod.ts";
+import {
+  type Clock,
+  formatAddress,
+  type Logger,
+  LogLimiter,
+  type Random,
+  sleep,
+} from "../../world/mod.ts";
 import type { NodeConfig } from "../common/mod.ts";
 import { foundCluster, type Identity } from "./identity.ts";
 import { type Hello, NO_CLUSTER } from "../rpc/mod.ts";
@@ -72,12 +79,11 @@ export class BootstrapGuard {
         waitMs,
       });
     }
-    let loggedMs = -Infinity;
+    const warnings = new LogLimiter({ intervalMs: CALL_COUNTS_MS });
     for (let i = 0, claimant: Hello | undefined; i < WAITS || claimant !== undefined; i++) {
       if (waitMs > 0) await sleep(this.#clock, waitMs / WAITS, signal);
       claimant = this.#claimant(nodeId);
-      if (claimant === undefined || this.#clock.nowMs() - loggedMs < CALL_COUNTS_MS) continue;
-      loggedMs = this.#clock.nowMs();
+      if (claimant === undefined || !warnings.admit(this.#clock.nowMs())) continue;
       logger.log("warn", claimText(nodeId, claimant));
     }
     foundCluster(identity, random);

@@ -11,7 +11,6 @@ import {
   ByteReader,
   bytes,
   ByteWriter,
-  type Clock,
   concatBytes,
   type Field,
   list,
@@ -167,17 +166,6 @@ const QUEUES = struct({
 /** Encodes the whole state. Equal states give equal bytes, since maps keep the order of the commands. */
 export function encodeSnapshot(state: MetadataState): Uint8Array {
   return resultOf(encodeSnapshotInSteps(state, new StateCapture(state)));
-}
-
-/** Runs the steps of a snapshot as background work, and returns their result. */
-export async function resultInTurns<T>(
-  steps: Iterator<void, T>,
-  { turns }: Pick<Clock, "turns">,
-): Promise<T> {
-  for (;; await turns.next("background")) {
-    const { done, value } = steps.next();
-    if (done) return value;
-  }
 }
 
 function resultOf<T>(steps: Iterator<void, T>): T {

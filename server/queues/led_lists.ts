@@ -4,7 +4,7 @@
  * @module
  */
 
-import { sleep } from "../../world/mod.ts";
+import { Backoff, sleep } from "../../world/mod.ts";
 import { type ListBounds, UnavailableError, wireMessage } from "../common/mod.ts";
 import { isNotLeading } from "../partitions/mod.ts";
 import { PartReader } from "./list_part.ts";
@@ -14,9 +14,8 @@ import type { Moment, QueueState } from "./queue_state.ts";
 
 /** How long workers are told to ask again while a part is read or a list is written, milliseconds. */
 const BUSY_MS_MAX = 200;
-/** The wait after a failure doubles from the first to the second, milliseconds. */
-const RETRY_MS_MIN = 10;
-const RETRY_MS_MAX = 1000;
+/** After a failed read or merge. */
+const BACKOFF = new Backoff({ minMs: 10, maxMs: 1000 });
 
 /** A part that was read. `reader`: `null` if it is lost. */
 interface HeldPart {
@@ -152,11 +151,11 @@ export class LedLists {
 
   /** Reads the list's present part, however long that takes. */
   async #readNext(list: StoredList, { nowMs }: Moment): Promise<void> {
-    const { clock, delayJob, lists } = this.#partition.parts;
+    const { clock, delayJob, lists, random } = this.#partition.parts;
     const { part } = list;
     this.#isReading = true;
     this.#busyUntilMs = nowMs + BUSY_MS_MAX;
-    for (let retryMs = RETRY_MS_MIN; !this.#hasEnded && this.#state.stored.lists.includes(list);) {
+    for (let failures = 0; !this.#hasEnded && this.#state.stored.lists.includes(list);) {
       try {
         lists.hold(list, {
           part,
@@ -167,8 +166,7 @@ export class LedLists {
         if (!isNotLeading(error)) {
           this.problem ??= `delayed messages can't be read: ${wireMessage(error)}`;
         }
-        await sleep(clock, retryMs);
-        retryMs = Math.min(2 * retryMs, RETRY_MS_MAX);
+        await sleep(clock, BACKOFF.delayMs(++failures, random));
       }
     }
     delayJob.forget(this.#subject);
@@ -185,18 +183,18 @@ export class LedLists {
   }
 
   async #mergeAll(): Promise<void> {
-    const partition = this.#partition, { clock, delayJob, lists } = partition.parts;
+    const partition = this.#partition, { clock, delayJob, lists, random } = partition.parts;
     const subject = `${this.#subject}, merge`;
     this.#isMerging = true;
-    for (let retryMs = RETRY_MS_MIN; !this.#hasEnded && this.#lists.toMerge().length > 0;) {
+    for (let failures = 0; !this.#hasEnded && this.#lists.toMerge().length > 0;) {
       const isDone = partition.hasDiskSpace() &&
         await lists.inTurn(() => delayJob.track(this.#merge(() => this.#lists.toMerge()), subject))
           .then(
             () => true,
             () => false,
           );
-      if (!isDone) await sleep(clock, retryMs);
-      retryMs = isDone ? RETRY_MS_MIN : Math.min(2 * retryMs, RETRY_MS_MAX);
+      if (isDone) failures = 0;
+      else await sleep(clock, BACKOFF.delayMs(++failures, random));
     }
     delayJob.forget(subject);
     this.#isMerging = false;

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { sleep, type Timer } from "../../world/mod.ts";
+import { Backoff, sleep, type Timer } from "../../world/mod.ts";
 import { READ_BYTES_MAX, UnavailableError, wireMessage, withLimit } from "../common/mod.ts";
 import { type QueueInfo, retentionOf } from "../metadata/mod.ts";
 import { isNotLeading } from "../partitions/mod.ts";
@@ -48,9 +48,8 @@ const READS_MAX = 32;
 const SKIPPED_OFFSETS = 1024;
 /** The date may jump, so it is looked at this often while messages are delayed, milliseconds. */
 const TIMER_MS_MAX = 10_000;
-/** The wait after dead letters couldn't be written doubles from the first to the second, milliseconds. */
-const LETTERS_RETRY_MS_MIN = 50;
-const LETTERS_RETRY_MS_MAX = 5000;
+/** After dead letters couldn't be written. */
+const LETTERS_BACKOFF = new Backoff({ minMs: 50, maxMs: 5000 });
 /** Maximum time between two checks of the quota that dead letters wait for, in milliseconds. */
 const QUOTA_CHECK_MS = 500;
 /** How long reports show an invalid `deliver-after`, milliseconds. */
@@ -435,7 +434,7 @@ export class LedQueue {
       this.#update();
     } catch (error) {
       if (!isNotLeading(error)) throw error;
-      this.#arm(this.#partition.now(), LETTERS_RETRY_MS_MIN);
+      this.#arm(this.#partition.now(), LETTERS_BACKOFF.minMs);
     }
   }
 
@@ -450,22 +449,21 @@ export class LedQueue {
 
   /** Writes the dead letters. A message stays in its run until it has one, however long that takes. */
   async #buryAll(): Promise<void> {
-    const { clock, deadLetterJob } = this.#partition.parts;
+    const { clock, deadLetterJob, random } = this.#partition.parts;
     const subject = `${this.#partition.name}, queue ${this.#info.name}`;
     this.#isBurying = true;
-    for (let retryMs = LETTERS_RETRY_MS_MIN; !this.#hasEnded;) {
+    for (let failures = 0; !this.#hasEnded;) {
       try {
         const delayMs = await deadLetterJob.track(this.#burySome(), subject);
         if (delayMs === null) break;
-        retryMs = LETTERS_RETRY_MS_MIN;
+        failures = 0;
         // Meanwhile the quota may be raised, or another user may reject a job.
         if (delayMs > 0) await sleep(clock, Math.min(delayMs, QUOTA_CHECK_MS));
       } catch (error) {
-        if (retryMs === LETTERS_RETRY_MS_MAX) {
+        if (LETTERS_BACKOFF.ceilingMs(++failures) === LETTERS_BACKOFF.maxMs) {
           this.#problem = `dead letters can't be written: ${wireMessage(error)}`;
         }
-        await sleep(clock, retryMs);
-        retryMs = Math.min(2 * retryMs, LETTERS_RETRY_MS_MAX);
+        await sleep(clock, LETTERS_BACKOFF.delayMs(failures, random));
       }
     }
     deadLetterJob.forget(subject);
@@ -489,7 +487,7 @@ export class LedQueue {
         ms: copyDelayMs(partition.parts, payer),
       }));
       const { ms, payer } = delays.reduce((first, each) => each.ms < first.ms ? each : first);
-      if (ms > LETTERS_RETRY_MS_MAX) {
+      if (ms > LETTERS_BACKOFF.maxMs) {
         this.#problem =
           `dead letters wait for the quota of ${payer}: walrus cli users quota raises it`;
       }

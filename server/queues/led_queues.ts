@@ -5,7 +5,6 @@
  * @module
  */
 
-import type { Random } from "../../world/mod.ts";
 import {
   type BackgroundJobs,
   NotLeaderError,
@@ -79,7 +78,6 @@ export class LedQueues {
   /** Messages that queues have lost here: see `StoredQueue`. */
   lost = 0;
   readonly #parts: QueueParts;
-  readonly #random: Random;
   readonly #partitions: Map<string, PartitionQueues> = new Map();
   /** Led partitions without any message, whose queues were asked for and not opened. The first message opens them. */
   readonly #empty: Set<string> = new Set();
@@ -93,12 +91,8 @@ export class LedQueues {
   constructor(
     parts:
       & Omit<QueueParts, "onLost" | "onWork" | "reads" | "scans" | "settingsOf" | `${string}Job`>
-      & {
-        random: Random;
-        jobs: BackgroundJobs;
-      },
+      & { jobs: BackgroundJobs },
   ) {
-    this.#random = parts.random;
     // Notes: a user's wrong setting must not keep an operator from restarting a node.
     const register = (name: string, impact: string) =>
       parts.jobs.register({
@@ -128,7 +122,7 @@ export class LedQueues {
       NO_SETTINGS;
     const known = this.#settings.get(queue);
     if (known?.given === given) return known;
-    const settings = new QueueSettings(queue, { given, random: this.#random });
+    const settings = new QueueSettings(queue, { given, random: this.#parts.random });
     this.#settings.set(queue, settings);
     return settings;
   }

@@ -7,7 +7,7 @@
  * @module
  */
 
-import { type Logger, sleep } from "../../world/mod.ts";
+import { Backoff, type Logger, type Random, sleep } from "../../world/mod.ts";
 import {
   type BackgroundJob,
   NotLeaderError,
@@ -40,8 +40,8 @@ import { startOffsetOf } from "./queue_start.ts";
 import { type Moment, QueueState } from "./queue_state.ts";
 import { RECORD_OVERHEAD_BYTES, RecordChain } from "./record_chain.ts";
 
-/** The wait after a record that has failed doubles up to this, milliseconds. */
-const RETRY_MS_MAX = 250;
+/** After a record that has failed. */
+const BACKOFF = new Backoff({ minMs: 2, maxMs: 250 });
 /** How long a caller waits for its record, milliseconds. It gets an answer before its own time limit. */
 const COMMIT_MS_MAX = 0.8 * REQUEST_TIMEOUT_MS;
 
@@ -50,6 +50,7 @@ const DOUBT_MS_MAX = 1000;
 
 /** What the queues of a node share. */
 export interface QueueParts extends DeadLetterParts {
+  readonly random: Random;
   readonly logger: Logger;
   /** The earlier and the later of this node's date and that of most nodes, milliseconds since 1970. */
   readonly dates: () => { readonly earliestMs: number; readonly latestMs: number };
@@ -368,10 +369,9 @@ export class PartitionQueues {
   async #writeAll(): Promise<void> {
     this.#isWriting = true;
     await undefined; // a request may change several things
-    for (let retryMs = 1; this.#next !== null && !this.#hasEnded;) {
-      const isCommitted = await this.#write();
-      retryMs = isCommitted ? 1 : Math.min(2 * retryMs, RETRY_MS_MAX);
-      if (!isCommitted) await sleep(this.parts.clock, retryMs);
+    for (let failures = 0; this.#next !== null && !this.#hasEnded;) {
+      if (await this.#write()) failures = 0;
+      else await sleep(this.parts.clock, BACKOFF.delayMs(++failures, this.parts.random));
     }
     this.#isWriting = false;
     this.parts.stateJob.forget(this.name);

@@ -5,7 +5,7 @@
  * @module
  */
 
-import type { Random } from "../../world/mod.ts";
+import { Backoff, type Random } from "../../world/mod.ts";
 import { InvalidSettingError } from "../common/mod.ts";
 import {
   DEAD_LETTER_PREFIX,
@@ -216,7 +216,9 @@ export class QueueSettings implements QueuePolicy {
     if (mode === "off") return 0;
     const firstMs = Number(this.valueOf(QUEUE_SETTINGS.backoffMs));
     const mostMs = Math.max(firstMs, Number(this.valueOf(QUEUE_SETTINGS.backoffMsMax)));
-    const ms = mode === "fixed" ? firstMs : Math.min(firstMs * 2 ** (attempts - 1), mostMs);
+    const ms = new Backoff({ minMs: firstMs, maxMs: mostMs }).ceilingMs(
+      mode === "fixed" ? 1 : attempts,
+    );
     return ms * (1 + JITTER * (this.#random.nextU32() / 2 ** 31 - 1));
   }
 

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { type Clock, type Random, sleep, untilAborted } from "../../world/mod.ts";
+import { Backoff, type Clock, type Random, sleep, untilAborted } from "../../world/mod.ts";
 import {
   affordablePartitions,
   InvalidSettingError,
@@ -66,8 +66,8 @@ export const QUEUE_NAME_CHARS_MAX = 255;
 const LOOK_AGAIN_MS = 2000;
 /** How long a worker waits for a partition that can't serve it, if it gets nothing else, milliseconds. */
 const PATIENCE_MS = REQUEST_TIMEOUT_MS;
-/** It tries again after a time that doubles up to this, milliseconds. */
-const RETRY_MS_MAX = 250;
+/** Before it tries that partition again. */
+const BACKOFF = new Backoff({ minMs: 2, maxMs: 250 });
 /**
  * Waits of a member that must acknowledge other jobs first, milliseconds. The first is for the acknowledgements in the same
  * request. After the last it gets an empty response, since its next acknowledgements wait behind this fetch.
@@ -180,9 +180,9 @@ export class Queues {
    * @throws {UnknownQueueError} See {@link refusalOf}.
    */
   async take(request: TakeRequest): Promise<Taken[]> {
-    const { clock } = this.#parts;
+    const { clock, random } = this.#parts;
     const startMs = clock.nowMs();
-    for (let failingMs = Infinity, retryMs = 1; !request.signals.some(isAborted);) {
+    for (let failingMs = Infinity, failures = 0; !request.signals.some(isAborted);) {
       const round =
         await (request.isPortable ? this.#takeOnce(request) : this.#takeShared(request));
       if (round === null) break;
@@ -192,7 +192,8 @@ export class Queues {
       const nowMs = clock.nowMs();
       const leftMs = startMs + request.waitMs - nowMs;
       failingMs = problem === null ? Infinity : Math.min(failingMs, nowMs);
-      retryMs = problem === null ? 1 : Math.min(2 * retryMs, RETRY_MS_MAX);
+      failures = problem === null ? 0 : failures + 1;
+      const retryMs = problem === null ? 1 : BACKOFF.delayMs(failures, random);
       // A share group's member gets its answer in time. It asks again by itself.
       const patienceMs = request.isPortable ? PATIENCE_MS : 0;
       if (leftMs <= 0 && nowMs - failingMs >= patienceMs) throw new UnavailableError(problem!);
@@ -349,7 +350,7 @@ export class Queues {
       const { clock, routes } = this.#parts;
       this.#remoteWaits.set(key, wait);
       QUEUE_RPC.awaitWork.call(routes.peers, node, { id, version, waitMs: LOOK_AGAIN_MS })
-        .catch(() => sleep(clock, RETRY_MS_MAX)).then(() => {
+        .catch(() => sleep(clock, BACKOFF.maxMs)).then(() => {
           if (this.#remoteWaits.get(key) === wait) this.#remoteWaits.delete(key);
           for (const each of wait.waiting) each();
         });

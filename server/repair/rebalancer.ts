@@ -5,7 +5,7 @@
  */
 
 import type { RebalanceReport } from "../../client/report_types.ts";
-import type { Clock, Logger } from "../../world/mod.ts";
+import { Backoff, type Clock, type Logger, type Random } from "../../world/mod.ts";
 import {
   type BackgroundJob,
   type BackgroundJobs,
@@ -33,6 +33,7 @@ const FAILURES_MAX = 1000;
 
 /** What a rebalancer is made from. */
 export interface RebalancerParts {
+  random: Random;
   metadata: Pick<Metadata, "state">;
   view: () => RepairView;
   /** See `Liveness.availableNodes`. */
@@ -145,8 +146,9 @@ export class Rebalancer {
     }
     this.#queue = this.#queue.filter(({ to }) => to !== step.node);
     this.#nextPlanMs = clock.nowMs() + everyMs;
-    const pauses = PAUSES_AFTER_FAILURE * 2 ** Math.min(attempts, DOUBLINGS_MAX);
-    const untilMs = clock.nowMs() + pauses * everyMs;
+    const minMs = PAUSES_AFTER_FAILURE * everyMs;
+    const backoff = new Backoff({ minMs, maxMs: minMs * 2 ** DOUBLINGS_MAX });
+    const untilMs = clock.nowMs() + backoff.delayMs(attempts + 1, this.#parts.random);
     this.#failures.set(subject, { to: step.node, untilMs, attempts: attempts + 1 });
     if (this.#failures.size > FAILURES_MAX) {
       this.#failures.delete(this.#failures.keys().next().value!);

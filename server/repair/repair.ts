@@ -7,7 +7,7 @@
 
 import type { RebalanceReport } from "../../client/report_types.ts";
 import type { RaftNode } from "../../raft/mod.ts";
-import type { Clock, Logger, Timer } from "../../world/mod.ts";
+import type { Clock, Logger, Random, Timer } from "../../world/mod.ts";
 import {
   type BackgroundJob,
   type BackgroundJobs,
@@ -37,6 +37,7 @@ export const ZONE_WAIT_MS = 3_600_000;
 
 /** What a repair is made from. */
 export interface RepairParts extends Pick<RepairView, "isLive" | "isLost"> {
+  random: Random;
   nodeId: number;
   raft: RaftNode;
   metadata: Metadata;
@@ -204,7 +205,8 @@ export class Repair {
     } catch (error) {
       // A failed repair waits for the next check.
       const isSlow = error instanceof CallTimeoutError;
-      return list.failed(step, { nowMs: this.#parts.clock.nowMs(), isSlow });
+      const { clock, random } = this.#parts;
+      return list.failed(step, { nowMs: clock.nowMs(), isSlow, random });
     }
     list.done(step);
     // Start the next repair at once. Otherwise it would take minutes to remove a node with a thousand small segments.

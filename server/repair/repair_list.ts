@@ -5,6 +5,7 @@
  * @module
  */
 
+import { Backoff, type Random } from "../../world/mod.ts";
 import {
   type Change,
   indexFrom,
@@ -31,12 +32,8 @@ const LOOKS_MAX = 2000;
  * mostly have the same nodes, so other partitions are more likely to have work for idle ones.
  */
 const BLOCKED_MAX = { inPartition: 16, inAll: 128 } as const;
-/**
- * How long to wait before a failed step is tried again, milliseconds. It doubles from the first value to the second. A
- * change of the nodes ends the wait.
- */
-const RETRY_MS_MIN = 1000;
-const RETRY_MS_MAX = 30_000;
+/** Before a failed step is tried again. A change of the nodes ends the wait. */
+const BACKOFF = new Backoff({ minMs: 1000, maxMs: 30_000 });
 
 /** The segments of a partition that may need repair. */
 interface Suspects {
@@ -51,7 +48,8 @@ interface Suspects {
 interface Failure {
   /** How often it failed, timeouts not included. */
   attempts: number;
-  delayMs: number;
+  /** The same with timeouts. */
+  count: number;
   notBeforeMs: number;
   /** See `StepSubject.resumesAt`. */
   resumesAt: number | undefined;
@@ -104,14 +102,14 @@ export class RepairList {
    */
   failed(
     { node, partition, segment }: RepairStep,
-    { nowMs, isSlow }: { nowMs: number; isSlow: boolean },
+    { nowMs, isSlow, random }: { nowMs: number; isSlow: boolean; random: Random },
   ): void {
     const suspects = this.#suspect(partition);
-    const last = suspects.failures.get(segment) ?? { attempts: 0, delayMs: RETRY_MS_MIN / 2 };
-    const delayMs = Math.min(2 * last.delayMs, RETRY_MS_MAX);
+    const last = suspects.failures.get(segment) ?? { attempts: 0, count: 0 };
+    const count = last.count + 1, notBeforeMs = nowMs + BACKOFF.delayMs(count, random);
     const attempts = last.attempts + (isSlow ? 0 : 1);
     const resumesAt = isSlow ? node : undefined;
-    suspects.failures.set(segment, { attempts, delayMs, notBeforeMs: nowMs + delayMs, resumesAt });
+    suspects.failures.set(segment, { attempts, count, notBeforeMs, resumesAt });
     // Move it to the end of both orders. Otherwise failed steps could block all others forever, if there are as many
     // as are checked at a time.
     suspects.single.delete(segment);

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
+import { NO_JITTER } from "../../tests/helpers/no_jitter.ts";
 import type { MetadataState } from "../metadata/mod.ts";
 import { BUCKET } from "../replication/mod.ts";
 import { Topology } from "../placement/mod.ts";
@@ -219,7 +220,7 @@ Deno.test("RepairList.steps() doesn't let failing steps block others", () => {
   for (let nowMs = 0; nowMs < 3000; nowMs += 1000) {
     for (const step of list.steps(state, viewOf({}), { limit: 2, nowMs })) {
       tried.push(step.partition);
-      list.failed(step, { nowMs, isSlow: false });
+      list.failed(step, { nowMs, isSlow: false, random: NO_JITTER });
     }
   }
   assert.deepEqual([...new Set(tried.slice(0, 5))].sort(), ["t", "u", "v", "w", "x"]);
@@ -232,7 +233,7 @@ Deno.test("RepairList.steps() retries failed steps after growing delays, and at 
   for (let nowMs = 0; nowMs < 100_000; nowMs += 500) {
     for (const step of list.steps(state, viewOf({}), { limit: 2, nowMs })) {
       triedAtMs.push(nowMs);
-      list.failed(step, { nowMs, isSlow: false });
+      list.failed(step, { nowMs, isSlow: false, random: NO_JITTER });
     }
   }
   assert.deepEqual(triedAtMs, [0, 1000, 3000, 7000, 15_000, 31_000, 61_000, 91_000]);
@@ -245,7 +246,7 @@ Deno.test("RepairList.steps() returns the next step of a segment at once", () =>
   const state = stateWith({ nodes: 4, replicas: [3], factor: 1, draining: [3] });
   const list = new RepairList();
   const [copy] = list.steps(state, viewOf({}), { limit: 2, nowMs: 0 });
-  list.failed(copy!, { nowMs: 0, isSlow: false });
+  list.failed(copy!, { nowMs: 0, isSlow: false, random: NO_JITTER });
   list.done(copy!);
   const { partition, segment, node } = copy!;
   state.apply(repairing(state, "addReplica", { partition, segment, node }), []);
@@ -261,7 +262,7 @@ Deno.test("RepairList.steps() copies from another node after a failure, and late
   const next = (isSlow: boolean) => {
     const [step] = list.steps(state, view, { limit: 1, nowMs });
     assert.ok(step?.kind === "copy");
-    list.failed(step, { nowMs, isSlow });
+    list.failed(step, { nowMs, isSlow, random: NO_JITTER });
     nowMs += 60_000;
     return `${step.from} to ${step.node}`;
   };

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import type { RaftNode } from "../../raft/mod.ts";
+import { NO_JITTER } from "../../tests/helpers/no_jitter.ts";
 import { silentJobs } from "../../tests/helpers/silent_jobs.ts";
 import { type Logger, silentLogger } from "../../world/mod.ts";
 import { SimClock } from "../../tests/sim/world/mod.ts";
@@ -62,6 +63,7 @@ function repairAt(
   const usual = usualParts(state);
   const { moveBytesPerSecond = usual.moves.moveBytesPerSecond } = parts;
   const repair = new Repair({
+    random: NO_JITTER,
     ...usual,
     topology: () => new Topology(state.nodes.values(), parts.volumeOf),
     moves: { ...usual.moves, moveBytesPerSecond },
@@ -166,6 +168,7 @@ Deno.test("Repair doesn't remove a member of Raft that this node's metadata lack
   for (const id of [1, 2]) register(id);
   const removed: number[] = [];
   const repair = new Repair({
+    random: NO_JITTER,
     ...usualParts(state),
     jobs: silentJobs(clock),
     nodeId: 1,
@@ -197,6 +200,7 @@ Deno.test("Repair collects no changes while this node doesn't lead Raft", () => 
     const raft = { isLeader: role === "leader" } as unknown as RaftNode;
     const repair = new Repair(
       {
+        random: NO_JITTER,
         raft,
         jobs: silentJobs(new SimClock()),
         metadata: { state: new MetadataState() },

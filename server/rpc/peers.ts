@@ -6,6 +6,7 @@
 
 import {
   type Address,
+  Backoff,
   type Connection,
   formatAddress,
   isLoopback,
@@ -31,9 +32,8 @@ import { type CallOptions, DEAD_AFTER_MS, RpcConnection } from "./rpc_connection
 
 /** Time limit for connecting, and for the handshake, milliseconds each. */
 const CONNECT_TIMEOUT_MS = 2000;
-/** Pause after the first failed attempt, milliseconds. It doubles after each further one, and half of it is random. */
-const BACKOFF_MS_MIN = 50;
-const BACKOFF_MS_MAX = 2000;
+/** Between two attempts to connect. */
+const CONNECT_BACKOFF = new Backoff({ minMs: 100, maxMs: 2000 });
 /** Attempts without a pause after a connection has ended. A process that is being killed mostly accepts once more. */
 const QUICK_ATTEMPTS = 5;
 /** Only after a connection that has lasted so long, milliseconds: a peer may close each one at once. */
@@ -41,11 +41,11 @@ const STEADY_MS = 250;
 /** After more failed attempts in a row, the peer's messages don't cause the next one at once. */
 const FAILURES_MANY = 5;
 /**
- * The longest pause for a peer on this machine, milliseconds. An attempt costs next to nothing there, and a node with
+ * The backoff for a peer on this machine. An attempt costs next to nothing there, and a node with
  * an empty disk waits only a short time for a call before it creates a cluster of its own
  * (`BOOTSTRAP_WAIT_LOOPBACK_MS`).
  */
-const LOOPBACK_BACKOFF_MS_MAX = 200;
+const LOOPBACK_BACKOFF = new Backoff({ minMs: 100, maxMs: 200 });
 /**
  * After so long an unreachable peer is logged as a warning, milliseconds. Nodes that join or restart are reachable
  * before that.
@@ -519,14 +519,13 @@ class PeerLink {
 
   async #pause(): Promise<void> {
     const { clock, random } = this.#options;
-    const maxMs = isLoopback(this.address.host) ? LOOPBACK_BACKOFF_MS_MAX : BACKOFF_MS_MAX;
-    const longestMs = Math.min(maxMs, BACKOFF_MS_MIN * 2 ** this.#failures);
-    // Half of it is random, so that nodes that lost their connections together don't reconnect together.
-    const pauseMs = longestMs / 2 * (1 + random.nextU32() / 2 ** 32);
+    const backoff = isLoopback(this.address.host) ? LOOPBACK_BACKOFF : CONNECT_BACKOFF;
+    // A connection that has ended is no failure, and gets half of the first delay.
+    const pauseMs = backoff.delayMs(this.#failures, random);
     this.#endPause = new AbortController();
     const signal = AbortSignal.any([this.#endPause.signal, this.#stop.signal]);
     // `wake` is called for everything that the peer sends. After some failures it may not end this part.
-    const firstMs = this.#failures > FAILURES_MANY ? Math.min(pauseMs, BACKOFF_MS_MIN) : 0;
+    const firstMs = this.#failures > FAILURES_MANY ? Math.min(pauseMs, backoff.minMs / 2) : 0;
     if (firstMs > 0) await sleep(clock, firstMs, this.#stop.signal).catch(() => {});
     await sleep(clock, pauseMs - firstMs, signal).catch(() => {});
     this.#endPause = null;

@@ -10,6 +10,7 @@ import {
   type Connection,
   type Listener,
   type Logger,
+  LogLimiter,
   type Network,
   PendingConnections,
 } from "../../world/mod.ts";
@@ -92,7 +93,7 @@ export class RpcServer {
   /** They aren't forgotten again before this time. */
   #keepFailuresMs = 0;
   #isClosed = false;
-  #fullLoggedMs = -Infinity;
+  readonly #fullLog = new LogLimiter({ intervalMs: FULL_LOG_MS });
 
   /** @throws {NetworkError} when it can't listen. */
   static async listen(options: RpcServerOptions): Promise<RpcServer> {
@@ -142,8 +143,7 @@ export class RpcServer {
     const isFull = this.#pending.isFull ||
       this.#pending.count + this.#streams.size >= MAX_NODE_CONNECTIONS;
     const { clock, logger } = this.#options;
-    if (isFull && clock.nowMs() - this.#fullLoggedMs >= FULL_LOG_MS) {
-      this.#fullLoggedMs = clock.nowMs();
+    if (isFull && this.#fullLog.admit(clock.nowMs())) {
       logger.log("warn", "too many node connections: closing some", {
         remote: connection.remote,
         open: this.#open.size,

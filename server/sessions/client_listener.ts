@@ -11,6 +11,7 @@ import {
   type Listener,
   type LogFields,
   type Logger,
+  LogLimiter,
   NetworkError,
   networkOf,
   PendingConnections,
@@ -110,8 +111,10 @@ export class ClientListener {
   #timers: Timer[] = [];
   #check: Timer | null = null;
   #isClosed = false;
-  /** When lines of {@link #log} were last logged, by line and host. */
-  readonly #loggedMs: Map<string, number> = new Map();
+  readonly #logLimiter = new LogLimiter({
+    intervalMs: REPEATED_LINE_MS,
+    keysMax: REPEATED_LINES_MAX,
+  });
 
   constructor(listeners: readonly Listener[], parts: ClientListenerParts) {
     this.#listeners = parts.ownerListener ? [...listeners, parts.ownerListener] : listeners;
@@ -311,14 +314,7 @@ export class ClientListener {
 
   #log(level: "error" | "warn", line: string, fields: LogFields, host = ""): void {
     const { clock, logger } = this.#parts;
-    const nowMs = clock.nowMs();
-    for (const [key, loggedMs] of this.#loggedMs) {
-      if (nowMs - loggedMs >= REPEATED_LINE_MS) this.#loggedMs.delete(key);
-    }
-    const key = `${line} ${host}`;
-    if (this.#loggedMs.has(key) || this.#loggedMs.size >= REPEATED_LINES_MAX) return;
-    this.#loggedMs.set(key, nowMs);
-    logger.log(level, line, fields);
+    if (this.#logLimiter.admit(clock.nowMs(), `${line} ${host}`)) logger.log(level, line, fields);
   }
 
   /**

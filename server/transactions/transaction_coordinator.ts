@@ -11,7 +11,7 @@
  * @module
  */
 
-import type { Clock, Logger, Timer } from "../../world/mod.ts";
+import { type Clock, type Logger, LogLimiter, type Timer } from "../../world/mod.ts";
 import {
   type BackgroundJob,
   type BackgroundJobs,
@@ -185,7 +185,7 @@ export class TransactionCoordinator {
   /** What waits to be decided, by the names of the ids. */
   readonly #asked: Map<string, Asked[]> = new Map();
   #isScheduled = false;
-  #evictionLoggedMs = -Infinity;
+  readonly #evictionLog = new LogLimiter({ intervalMs: LOGGED_MS });
   #timer: Timer | null = null;
   #isStopped = false;
 
@@ -589,8 +589,7 @@ export class TransactionCoordinator {
   #noteEviction(name: string, user: string): void {
     const { clock, logger } = this.#parts;
     this.evictedIds++;
-    if (clock.nowMs() - this.#evictionLoggedMs < LOGGED_MS) return;
-    this.#evictionLoggedMs = clock.nowMs();
+    if (!this.#evictionLog.admit(clock.nowMs())) return;
     const fields = { user, id: name, total: this.evictedIds };
     logger.log("warn", "idle transactional ids were evicted: their owner's share is full", fields);
   }

@@ -5,7 +5,7 @@
  */
 
 import { emptyExtent } from "./frame_allocator.ts";
-import { DIRECT_BLOCK_BYTES, nextTurn } from "../../world/mod.ts";
+import { DIRECT_BLOCK_BYTES } from "../../world/mod.ts";
 import { DiskFullError } from "../common/mod.ts";
 import type { CheckpointContent, CheckpointWriter } from "./checkpoint_writer.ts";
 import type { Cycle, CycleLayout } from "./cycle.ts";
@@ -500,7 +500,7 @@ export class CheckpointManager {
       if (this.#begun !== begun) throw new Error("a new journal epoch has begun");
     };
     const pause = async () => {
-      await nextTurn(clock);
+      await clock.turns.next("checkpoint");
       mustBeCurrent();
     };
     const sync = async () => {

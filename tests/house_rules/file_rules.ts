@@ -35,6 +35,7 @@ export const fileRules: Readonly<Deno.lint.Plugin> = {
     "no-silent-truncation": { create: noSilentTruncation },
     "module-doc": { create: moduleDoc },
     "contained-requests": { create: containedRequests },
+    "one-backoff": { create: oneBackoff },
     "bounded-log-reads": { create: boundedLogReads },
   },
 };
@@ -114,6 +115,22 @@ function boundedLogReads(context: Deno.lint.RuleContext): Deno.lint.LintVisitor 
       });
     },
   };
+}
+
+/** A delay that is computed from its own double, or from a power of a count of attempts. */
+const HAND_WRITTEN_BACKOFF =
+  /^((?:this\.#?)?\w+Ms) (?:\*= 2$|= .*(?:\b2 \* \1\b|\1 \* 2\b))|\* 2 \*\* \(?(?:attempt|failure|retr)/s;
+
+function oneBackoff(context: Deno.lint.RuleContext): Deno.lint.LintVisitor {
+  if (
+    isTestCode(context.filename) ||
+    /^(client|console|cli\/shell|server\/partitions)\//.test(context.filename)
+  ) return {};
+  const check = (node: Node) => {
+    if (!HAND_WRITTEN_BACKOFF.test(context.sourceCode.getText(node))) return;
+    context.report({ node, message: "A hand-written backoff: use Backoff (world/backoff.ts)." });
+  };
+  return { AssignmentExpression: check, 'BinaryExpression[operator="*"]': check };
 }
 
 /** Classes whose objects have no state. */

@@ -9,7 +9,7 @@ import type { FetchedPartition } from "../../server/sessions/kafka/client/mod.ts
 import { ERROR_CODES, type ErrorName } from "../../server/sessions/kafka/codec/mod.ts";
 
 const DECODER = new TextDecoder();
-const ERROR_NAMES = new Map(
+const ERROR_NAMES: ReadonlyMap<number, keyof typeof ERROR_CODES> = new Map(
   Object.entries(ERROR_CODES).map(([name, code]) => [code as number, name as ErrorName]),
 );
 

@@ -6,7 +6,14 @@
  */
 
 import { type Crc32c, DiskFullError, type LogStore } from "../../../storage/mod.ts";
-import { type Clock, type Logger, type Prefetched, sleep } from "../../../world/mod.ts";
+import {
+  Backoff,
+  type Clock,
+  type Logger,
+  type Prefetched,
+  type Random,
+  sleep,
+} from "../../../world/mod.ts";
 import {
   type BackgroundJob,
   type BackgroundJobs,
@@ -56,12 +63,8 @@ import {
 } from "./replica_copier.ts";
 import { UnregisteredCopies } from "./unregistered_copies.ts";
 
-/**
- * How long to wait before a missing tail is requested again, milliseconds. It doubles from the first value to the
- * second, since a record that is corrupt on all replicas never arrives.
- */
-const COMPLETE_RETRY_MS_MIN = 200;
-const COMPLETE_RETRY_MS_MAX = 5000;
+/** Before a missing tail is requested again. A record that is corrupt on all replicas never arrives. */
+const COMPLETE_BACKOFF = new Backoff({ minMs: 200, maxMs: 5000 });
 
 /**
  * How long a probe waits for a node that was just started, milliseconds. Shorter than its caller does. Thousands of
@@ -124,6 +127,7 @@ export interface FenceAnswer {
 
 /** What the replicas of one node share. */
 export interface ReplicasParts {
+  random: Random;
   jobs: BackgroundJobs;
   nodeId: number;
   store: LogStore;
@@ -711,8 +715,7 @@ export class Replicas {
         return job.succeeded(subject);
       } catch (error) {
         job.failed(error, subject);
-        const retryMs = COMPLETE_RETRY_MS_MIN * 2 ** attempt;
-        await sleep(clock, Math.min(COMPLETE_RETRY_MS_MAX, retryMs));
+        await sleep(clock, COMPLETE_BACKOFF.delayMs(attempt + 1, this.#parts.random));
       }
     }
     job.forget(subject);

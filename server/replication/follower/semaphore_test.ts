@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { batchOf, crc32cByTables } from "../../../storage/mod.ts";
+import { NO_JITTER } from "../../../tests/helpers/no_jitter.ts";
 import { silentJobs } from "../../../tests/helpers/silent_jobs.ts";
 import { silentLogger } from "../../../world/mod.ts";
 import { RealClock } from "../../../world/real/mod.ts";
@@ -31,6 +32,7 @@ async function holderOf(state: MetadataState, copy: OtherReplicas["copy"]) {
   const store = await open(drive, { limits: {} });
   const digests: Map<string, Digest> = new Map();
   const replicas = new Replicas({
+    random: NO_JITTER,
     jobs: silentJobs(clock),
     nodeId: 2,
     store,

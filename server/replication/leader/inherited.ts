@@ -4,7 +4,7 @@
  * @module
  */
 
-import { sleep } from "../../../world/mod.ts";
+import { Backoff, sleep } from "../../../world/mod.ts";
 import { errorCodeOf, REQUEST_TIMEOUT_MS, UnavailableError } from "../../common/mod.ts";
 import { isReleased, type PartitionInfo, type SegmentInfo, segmentOf } from "../../metadata/mod.ts";
 import {
@@ -16,14 +16,13 @@ import {
 } from "../segment/mod.ts";
 import type { SegmentContext } from "./open_segment.ts";
 
-/** How long to wait before the replicas are asked again, milliseconds. It doubles from the first value to the second. */
-const RETRY_MS_MIN = 10;
-const RETRY_MS_MAX = 200;
+/** Before the replicas are asked again. */
+const BACKOFF = new Backoff({ minMs: 10, maxMs: 200 });
 
 /** What the search needs. */
 export type InheritedParts = Pick<
   SegmentContext,
-  "clock" | "link" | "logger" | "metadata" | "nodeId" | "store" | "storedLogs"
+  "clock" | "link" | "logger" | "metadata" | "nodeId" | "random" | "store" | "storedLogs"
 >;
 
 /** What to look for. */
@@ -48,7 +47,7 @@ export async function readInherited<T>(
 ): Promise<T | null> {
   const { clock, metadata } = parts;
   const deadlineMs = clock.nowMs() + REQUEST_TIMEOUT_MS / 2;
-  for (let retryMs = RETRY_MS_MIN;; retryMs = Math.min(2 * retryMs, RETRY_MS_MAX)) {
+  for (let failures = 1;; failures++) {
     const info = metadata.state.partitions.get(partition);
     const sealed = info && segmentOf(info, wanted.segmentIn(info) ?? 0);
     if (sealed === undefined || sealed.number >= segment) return null;
@@ -59,7 +58,7 @@ export async function readInherited<T>(
         `the ${wanted.what} of ${partition} are known to segment ${sealed.number}, which can't be read now`,
       );
     }
-    await sleep(clock, retryMs);
+    await sleep(clock, BACKOFF.delayMs(failures, parts.random));
   }
 }
 

@@ -6,7 +6,14 @@
  */
 
 import type { Crc32c, Log, LogStore } from "../../../storage/mod.ts";
-import { assert, type Clock, type Logger, sleep, type TurnTasks } from "../../../world/mod.ts";
+import {
+  assert,
+  type Clock,
+  type Logger,
+  type Random,
+  sleep,
+  type TurnTasks,
+} from "../../../world/mod.ts";
 import { type BackgroundJob, REQUEST_TIMEOUT_MS } from "../../common/mod.ts";
 import {
   firstOffsetOf,
@@ -98,6 +105,7 @@ export interface SegmentContext {
   endQuestions: Pick<EndQuestions, "ask">;
   metadata: Metadata;
   clock: SegmentClock;
+  random: Random;
   crc32c: Crc32c;
   /** For what is asked once per append. */
   coarseClock: Clock;

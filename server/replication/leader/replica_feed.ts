@@ -7,7 +7,14 @@
  */
 
 import { type Log, NO_RECORDS, type RecordBatch } from "../../../storage/mod.ts";
-import { assert, type Clock, type TurnTask, type TurnTasks } from "../../../world/mod.ts";
+import {
+  assert,
+  Backoff,
+  type Clock,
+  type Random,
+  type TurnTask,
+  type TurnTasks,
+} from "../../../world/mod.ts";
 import type {
   ReplicaExtent,
   ReplicateAnswer,
@@ -31,12 +38,10 @@ const WINDOW_BYTES = 8 * 1024 * 1024;
 /** Bytes on their way to a node at a time. One more message may exceed it. */
 export const STREAMED_BYTES_MAX: number = 16 * 1024 * 1024;
 /**
- * Pause before a broken stream is started again, milliseconds. It doubles from the first value to the second. It is
- * short at first, since a new segment's replicas refuse until they have learned of the segment, a moment after the
- * leader.
+ * Before a broken stream is started again. It is short at first: a new segment's replicas refuse until they have learned of
+ * the segment, a moment after the leader.
  */
-const PAUSE_MS_MIN = 2;
-const PAUSE_MS_MAX = 500;
+const BACKOFF = new Backoff({ minMs: 2, maxMs: 500 });
 
 assert(MESSAGE_BYTES <= WINDOW_BYTES, "the window has room for a message");
 
@@ -56,7 +61,7 @@ export class ReplicaStreams {
   }
 
   start(
-    { clock, limits, link, turn, windowOf }: SegmentContext,
+    { clock, limits, link, random, turn, windowOf }: SegmentContext,
     { nodes, onUninformed, target, writer }: {
       nodes: readonly number[];
       target: SegmentTarget & PartitionKey;
@@ -67,6 +72,7 @@ export class ReplicaStreams {
     this.#feeds = nodes.map((node) =>
       new ReplicaFeed({
         ...{ clock, link, node, onUninformed, target, turn, writer },
+        random,
         tail: this.#tail,
         window: windowOf(node),
         messageBytes: limits.messageBytes,
@@ -135,6 +141,7 @@ export interface FeedParts {
   link: Pick<ReplicaLink, "connected" | "probe" | "send">;
   tail: TailBuffer;
   clock: Clock;
+  random: Random;
   turn: TurnTasks;
   /** Shared by all streams to the node. Default: the stream has one of its own. */
   window?: StreamWindow;
@@ -221,7 +228,7 @@ export class ReplicaFeed implements StreamTarget, TurnTask, WaitingStream {
   #sentCommitted = 0;
   /** The number of the current stream. */
   #epoch = 0;
-  #pauseMs = PAUSE_MS_MIN;
+  #failures = 0;
   #isReading = false;
   /** `wake` was called since the log was last read. */
   #hasNews = false;
@@ -363,8 +370,8 @@ export class ReplicaFeed implements StreamTarget, TurnTask, WaitingStream {
   }
 
   #pause(): void {
-    this.#parts.clock.after(this.#pauseMs, () => this.#connect());
-    this.#pauseMs = Math.min(PAUSE_MS_MAX, this.#pauseMs * 2);
+    const { clock, random } = this.#parts;
+    clock.after(BACKOFF.delayMs(++this.#failures, random), () => this.#connect());
   }
 
   #begin({ end, durable }: ReplicaExtent): void {
@@ -373,7 +380,7 @@ export class ReplicaFeed implements StreamTarget, TurnTask, WaitingStream {
       throw new Error(`the replica holds ${end} records, its writer ${log.endPosition}`);
     }
     this.#isStuck = durable === this.#reached;
-    if (!this.#isStuck) this.#pauseMs = PAUSE_MS_MIN;
+    if (!this.#isStuck) this.#failures = 0;
     this.#reached = durable;
     this.#epoch++;
     this.#next = end;

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { batchOf, type Log, type ReadResult } from "../../../storage/mod.ts";
+import { NO_JITTER } from "../../../tests/helpers/no_jitter.ts";
 import { TurnTasks } from "../../../world/mod.ts";
 import { SimClock } from "../../../tests/sim/world/mod.ts";
 import type { ReplicateAnswer, StreamedBatch } from "../follower/mod.ts";
@@ -11,7 +12,7 @@ import { TailBuffer } from "./replica_feed.ts";
 const record = batchOf(new Uint8Array(10));
 
 /** The parts of a feed, with functions for its writer and its link. */
-interface Parts extends Omit<FeedParts, "link" | "node" | "target" | "writer"> {
+interface Parts extends Omit<FeedParts, "random" | "link" | "node" | "target" | "writer"> {
   log: Log;
   connected: () => Promise<void> | null;
   probe: () => Promise<ReplicateAnswer>;
@@ -22,6 +23,7 @@ interface Parts extends Omit<FeedParts, "link" | "node" | "target" | "writer"> {
 
 function feedOf({ committed, connected, log, onDurable, probe, send, ...parts }: Parts) {
   return new ReplicaFeed({
+    random: NO_JITTER,
     ...parts,
     node: 2,
     target: { partition: "t", topic: "t", index: 0, segment: 1 },

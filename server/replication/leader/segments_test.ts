@@ -6,6 +6,7 @@ import {
   RecordBatchBuilder,
 } from "../../../storage/mod.ts";
 import { appendTo } from "../../../tests/helpers/replication/mod.ts";
+import { NO_JITTER } from "../../../tests/helpers/no_jitter.ts";
 import { silentJobs } from "../../../tests/helpers/silent_jobs.ts";
 import { silentLogger } from "../../../world/mod.ts";
 import { SeededRandom, SimClock, SimDrive } from "../../../tests/sim/world/mod.ts";
@@ -69,6 +70,7 @@ class Lone {
       refusedElsewhere: () => {},
     };
     const replicas = new Replicas({
+      random: NO_JITTER,
       jobs: silentJobs(clock),
       nodeId: 1,
       store,
@@ -99,6 +101,7 @@ class Lone {
       },
     } as Partial<SegmentContext["metadata"]> as SegmentContext["metadata"];
     lone.segments = new Segments({
+      random: NO_JITTER,
       nodeId: 1,
       nodeEpoch: "epoch",
       store,

@@ -4,7 +4,14 @@
  * @module
  */
 
-import { type Clock, OncePerTurn, SharedTimers, type Timer } from "../../../world/mod.ts";
+import {
+  Backoff,
+  type Clock,
+  OncePerTurn,
+  type Random,
+  SharedTimers,
+  type Timer,
+} from "../../../world/mod.ts";
 import type { BackgroundJob, BackgroundJobs } from "../../common/mod.ts";
 import { type NodeInfo, openSegmentOf, type SegmentInfo } from "../../metadata/mod.ts";
 import { wallStamp } from "../leader/mod.ts";
@@ -32,12 +39,8 @@ const BEGIN_MS = 1 / 32;
  * suspended, and hasn't read yet what they sent meanwhile.
  */
 const LATE_MS = 250;
-/**
- * How long to wait before a failed recovery is tried again, milliseconds. It doubles from the first value to the
- * second. A change of the nodes ends the wait.
- */
-const RETRY_MS_MIN = 100;
-const RETRY_MS_MAX = 3000;
+/** Before a failed recovery is tried again. A change of the nodes ends the wait. */
+const BACKOFF = new Backoff({ minMs: 100, maxMs: 3000 });
 
 /** What is logged about recoveries. */
 const TEXTS = {
@@ -62,6 +65,7 @@ const TEXTS = {
 /** What failover needs besides what a recovery needs. */
 export interface FailoverParts extends Omit<RecoveryParts, "timers" | "stampMs" | "onMayHaveLost"> {
   clock: Clock;
+  random: Random;
   jobs: BackgroundJobs;
   isRaftLeader: () => boolean;
   /**
@@ -72,7 +76,7 @@ export interface FailoverParts extends Omit<RecoveryParts, "timers" | "stampMs" 
 
 /** A recovery that failed. It may have to wait for a node for a long time. */
 interface Failure {
-  delayMs: number;
+  count: number;
   notBeforeMs: number;
 }
 
@@ -279,8 +283,8 @@ export class Failover {
       this.#failures.delete(partition);
       this.#log.add("done", target, { entries: open.count });
     } catch (error) {
-      const delayMs = Math.min(failure ? 2 * failure.delayMs : RETRY_MS_MIN, RETRY_MS_MAX);
-      this.#failures.set(partition, { delayMs, notBeforeMs: clock.nowMs() + delayMs });
+      const count = (failure?.count ?? 0) + 1, delayMs = BACKOFF.delayMs(count, this.#parts.random);
+      this.#failures.set(partition, { count, notBeforeMs: clock.nowMs() + delayMs });
       this.#log.add("failed", target, { reason: (error as Error).message });
     } finally {
       this.#running.delete(partition);

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { NO_JITTER } from "../../../tests/helpers/no_jitter.ts";
 import { type Logger, silentLogger } from "../../../world/mod.ts";
 import { silentJobs } from "../../../tests/helpers/silent_jobs.ts";
 import { SimClock } from "../../../tests/sim/world/mod.ts";
@@ -46,6 +47,7 @@ function setUp({
     transactions: null,
   };
   const failover = new Failover({
+    random: NO_JITTER,
     jobs: silentJobs(clock),
     metadata: {
       state,

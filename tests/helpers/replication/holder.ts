@@ -5,6 +5,7 @@
  */
 
 import { type Digest, NO_TRANSACTIONS } from "../../../server/replication/segment/mod.ts";
+import { NO_JITTER } from "../no_jitter.ts";
 import { silentJobs } from "../silent_jobs.ts";
 import {
   crc32cByTables,
@@ -60,6 +61,7 @@ export class Holder {
     this.store = await openLogStore({ disk: this.drive.mount(), clock, random });
     this.fences = await Fences.open(this.store);
     this.replicas = new Replicas({
+      random: NO_JITTER,
       jobs: silentJobs(clock),
       nodeId: 2,
       store: this.store,

@@ -5,8 +5,10 @@
  */
 
 import { AwsV4Signer } from "aws4fetch";
+import { Backoff } from "../../backoff.ts";
 import { type Clock, sleep, type Timer } from "../../clock.ts";
 import { ObjectStoreError, type ObjectStoreErrorKind } from "../../object_store.ts";
+import { RealRandom } from "../random.ts";
 import { adviceForConnection, adviceForRefusal } from "./advice.ts";
 import { type Credentials, CredentialSource } from "./credentials.ts";
 import { readResponseBody } from "./response_body.ts";
@@ -14,8 +16,9 @@ import { type Environment, readSettings, type S3Settings } from "./settings.ts";
 import { CHUNK_BYTES, reasonOf, Transport } from "./transport.ts";
 import { textIn } from "./xml.ts";
 
-/** The longest pause before each further attempt, milliseconds. */
-const BACKOFF_MS: readonly number[] = [100, 500, 2000];
+/** Between the attempts of one request. */
+const BACKOFF = new Backoff({ minMs: 300, maxMs: 2000 });
+const RETRIES_MAX = 3;
 /** No attempt begins later than this after the first, milliseconds. */
 const ATTEMPTS_MS_MAX = 40_000;
 /** A request fails after so long without progress, milliseconds. */
@@ -110,6 +113,7 @@ interface Route {
 
 /** One for each bucket. */
 export class S3Client {
+  readonly #random = new RealRandom();
   readonly #bucket: string;
   readonly #parts: S3ClientParts;
   #route: Promise<Route> | null = null;
@@ -150,12 +154,12 @@ export class S3Client {
         const reason = reasonOf(error), advice = adviceForConnection(reason, route.settings);
         failure = new ObjectStoreError("unavailable", `${what}: ${host}: ${reason}`, { advice });
       }
-      if (attempt === BACKOFF_MS.length || clock.nowMs() > endMs) throw failure;
+      if (attempt === RETRIES_MAX || clock.nowMs() > endMs) throw failure;
       const mayPass = isPassing(failure) || signed.region !== route.region ||
         signed.skewMs !== this.#skewMs ||
         (failure.kind === "denied" && await route.credentials.replace(credentials));
       if (!mayPass) throw failure;
-      await sleep(clock, BACKOFF_MS[attempt]! * (1 + Math.random()) / 2);
+      await sleep(clock, BACKOFF.delayMs(attempt + 1, this.#random));
     }
   }
 
