@@ -83,7 +83,7 @@ class Behind {
         refresh: () => Promise.resolve(),
         callLeader: (partition: string) =>
           this.state.partitions.has(partition)
-            ? Promise.resolve({ end: 3, transactions: NO_TRANSACTIONS }).finally(() =>
+            ? Promise.resolve({ highWatermark: 3, transactions: NO_TRANSACTIONS }).finally(() =>
               this.onAsked()
             )
             : Promise.reject(new UnknownTopicError(partition)),

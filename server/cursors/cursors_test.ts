@@ -21,11 +21,11 @@ Deno.test("Cursors.refresh() ends if a recovery loses moves after their end was 
     };
     state.apply(command, []);
   }
-  const replies = [{ end: 3 }, {
+  const replies = [{ highWatermark: 3 }, {
     bytes: new Uint8Array(0),
     count: 0,
     transactions: NO_TRANSACTIONS,
-  }, { end: 0 }];
+  }, { highWatermark: 0 }];
   const routes = {
     memory: new MemoryBudget(new SimClock()),
     partitionNow: (topic: string) => state.partitions.get(topic),

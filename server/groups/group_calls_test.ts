@@ -12,7 +12,7 @@ Deno.test("GroupCalls.move() costs the same, however many cursors and partitions
   const routes = {
     partitionNow: (name: string) => state.partitions.get(name) ?? {},
     mustFindPartition: (name: string) => Promise.resolve(state.partitions.get(name)),
-    callLeader: () => Promise.resolve({ end: 5, answer: null }),
+    callLeader: () => Promise.resolve({ highWatermark: 5, answer: null }),
   } as unknown as Routes;
   const table = new CursorTable();
   table.cursorsOf = () => assert.fail("it lists all cursors");

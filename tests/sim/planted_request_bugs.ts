@@ -66,7 +66,7 @@ export const PLANTED_REQUEST_BUGS: Readonly<Record<string, PlantedBug>> = {
     "while transactions are open",
   ], {
     file: TABLES,
-    from: "index.end < committed.end &&",
+    from: "index.end < committed.highWatermark &&",
     to: "index.end < end &&",
   }),
   tableKeepsAbortedKeys: tested("V1: a table applies a transaction's keys at its commit marker", [

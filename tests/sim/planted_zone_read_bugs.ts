@@ -48,13 +48,17 @@ export const PLANTED_ZONE_READ_BUGS: Readonly<Record<string, PlantedBug>> = {
   }, {
     file: ROUTER,
     from: "  const followed = routes.followed.of(view.partition);",
-    to: `  if (spec.offset > view.end) throw new OffsetOutOfRangeError("after the end");
+    to: `  if (spec.offset > view.highWatermark) throw new OffsetOutOfRangeError("after the end");
   const followed = routes.followed.of(view.partition);`,
   }),
   followerIgnoresTransactions: foundBy({
     rule: "a follower takes a committed end together with its transactions",
     filter: "undecided and aborted",
-  }, { file: FOLLOWED, from: "{ ...view, ...told };", to: "{ ...view, end: told.end };" }),
+  }, {
+    file: FOLLOWED,
+    from: "{ ...view, ...told };",
+    to: "{ ...view, highWatermark: told.highWatermark };",
+  }),
   followedEndOutlivesSeal: foundBy({
     rule: "what a leader has told applies to its segment only",
     file: FOLLOWED_TEST,

@@ -19,7 +19,14 @@ import {
   type SegmentInfo,
 } from "../../metadata/mod.ts";
 import { mustReadManifest, NotYetError } from "../../replication/mod.ts";
-import type { Isolation, OpenEntries, Patience, ReadRequest } from "../routing/messages.ts";
+import type { PlacedEntries } from "../cache/mod.ts";
+import type {
+  Isolation,
+  OpenEntries,
+  Patience,
+  ReadRequest,
+  Watermarks,
+} from "../routing/messages.ts";
 import type { Routes } from "../routing/routes.ts";
 import {
   lastStableOffsetOf,
@@ -73,7 +80,7 @@ function tryFastPath(
   const request = { partition, segment, offset, count, maxBytes, isUncommitted, waitMs: 0 };
   return readLedSegment(routes, led, request).then((entries) => ({
     ...entries,
-    stableEnd: lastStableOffsetOf(entries),
+    lastStableOffset: lastStableOffsetOf(entries),
     leaderEpoch: segment,
     startOffset,
     topicId: routes.topicIds.of(known.topic),
@@ -122,11 +129,13 @@ async function readVisible(
     ? await readOpenSegment(routes, view, spec)
     : await readSealedSegment(routes, view, { segment, spec });
   if (found === "stale") return found;
-  const { end, transactions } = found;
+  const { highWatermark, transactions } = found;
   try {
-    const hidden = spec.isUncommitted
-      ? undefined
-      : hideAborted(routes, { ...view, end, transactions, isImpatient: spec.isImpatient }, found);
+    const hidden = spec.isUncommitted ? undefined : hideAborted(
+      routes,
+      { ...view, highWatermark, transactions, isImpatient: spec.isImpatient },
+      found,
+    );
     if (hidden !== undefined) await hidden;
   } catch (error) {
     found.release?.();
@@ -135,7 +144,7 @@ async function readVisible(
     if (now?.aborted !== view.aborted || openSegmentOf(now) !== view.open) return "stale";
     throw error;
   }
-  return { ...found, leaderEpoch: segment.number, stableEnd: lastStableOffsetOf(found) };
+  return { ...found, leaderEpoch: segment.number, lastStableOffset: lastStableOffsetOf(found) };
 }
 
 /** Returns `null` if the read of the manifest has failed, and the range has changed meanwhile. */
@@ -171,12 +180,12 @@ async function readOpenSegment(
     if (spec.offset >= visibleEndOf(told, spec)) return told;
     view = followed.extend(view);
   }
-  const request = boundedRequest(view, segment, spec), { end, transactions } = view;
+  const request = boundedRequest(view, segment, spec);
   const entries = waitsForReplica
     ? await awaitLocalReplica(routes, { partition, segment }, request)
     : await readLocalReplica(routes, request).catch(() => null);
   if (entries === null) return await askLeader(routes, view, spec);
-  return { ...entries, firstOffset: segment.baseOffset + entries.firstOffset, end, transactions };
+  return inPartition(entries, segment, view);
 }
 
 /** A transaction that was open at the last seal may have ended since. So from its first offset on, this asks the leader. */
@@ -190,17 +199,17 @@ async function readSealedSegment(
     ? view
     : await askLeader(routes, view, { offset: open.baseOffset, count: 0, maxBytes: 0 });
   if (told === "stale") return told;
-  const { end, transactions } = told;
-  const request = boundedRequest({ ...view, end, transactions }, segment, spec);
+  const { highWatermark, transactions } = told;
+  const request = boundedRequest({ ...view, highWatermark, transactions }, segment, spec);
   if (request.count <= 0) {
-    return { bytes: NO_BYTES, count: 0, firstOffset: offset, end, transactions };
+    return { bytes: NO_BYTES, count: 0, firstOffset: offset, highWatermark, transactions };
   }
   try {
     const local = isInZone(routes, segment, spec)
       ? await awaitLocalReplica(routes, { partition, segment }, request)
       : null;
     const entries = local ?? await readSegment(routes, segment, request);
-    return { ...entries, firstOffset: segment.baseOffset + entries.firstOffset, end, transactions };
+    return inPartition(entries, segment, told);
   } catch (error) {
     if (error instanceof NotYetError) throw error;
     if (await routes.isReplaced(partition, segment)) return "stale";
@@ -227,6 +236,16 @@ function boundedRequest(
     maxBytes: spec.maxBytes,
     isImpatient: spec.isImpatient,
   };
+}
+
+/** Gives entries of a segment their offset in the partition, and the watermarks up to which they were read. */
+function inPartition(
+  entries: PlacedEntries,
+  segment: SegmentInfo,
+  { highWatermark, transactions }: Watermarks,
+): OpenEntries {
+  const firstOffset = segment.baseOffset + entries.firstOffset;
+  return { ...entries, firstOffset, highWatermark, transactions };
 }
 
 /** Whether the reader is in this node's zone, and this node has a replica of the segment. */
@@ -264,10 +283,10 @@ export function nothingFrom(
   if (led?.number !== open.number || ledEndOf(led, isolation) !== offset || !led.writer.mayBeEnd) {
     return null;
   }
-  const { committedEnd: end, transactions } = led;
+  const { committedEnd: highWatermark, transactions } = led;
   return nothingAt(
     routes,
-    { partition: known, open, aborted: known.aborted, end, transactions },
+    { partition: known, open, aborted: known.aborted, highWatermark, transactions },
     offset,
   );
 }
@@ -278,7 +297,7 @@ export function nothingAt(
   view: PartitionView,
   offset: number,
 ): FoundEntries | null {
-  const { end, open, partition } = view;
+  const { highWatermark, open, partition } = view;
   const startOffset = firstOffsetOf(partition);
   if (offset < startOffset) return null;
   return {
@@ -287,8 +306,8 @@ export function nothingAt(
     firstOffset: offset,
     leaderEpoch: open.number,
     startOffset,
-    end,
-    stableEnd: lastStableOffsetOf(view),
+    highWatermark,
+    lastStableOffset: lastStableOffsetOf(view),
     topicId: routes.topicIds.of(partition.topic),
   };
 }

@@ -29,9 +29,9 @@ export interface FoundEntries extends Entries {
   /** Number of the segment that the entries are in. */
   leaderEpoch?: number;
   /** The offset after the last message that is known here to be committed. */
-  end?: number;
-  /** The offset of the first message that may be undecided, or `end`. */
-  stableEnd?: number;
+  highWatermark?: number;
+  /** The offset of the first message that may be undecided, or `highWatermark`. */
+  lastStableOffset?: number;
   /** The first offset that is left in the partition. */
   startOffset?: number;
   /** Id of the topic; missing if a wait found nothing. */

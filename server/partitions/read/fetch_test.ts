@@ -49,7 +49,7 @@ const beyond = { ...first, offset: 1 };
 Deno.test("readAsLeader() reports the partition's end only when a majority has answered", async () => {
   const lease = { isValid: true, isUnanswered: false };
   const { routes } = leader(lease);
-  assert.equal((await readAsLeader(routes, { ...first, count: 0 }))?.end, 1);
+  assert.equal((await readAsLeader(routes, { ...first, count: 0 }))?.highWatermark, 1);
   assert.equal((await readAsLeader(routes, beyond))?.count, 0);
   lease.isUnanswered = true;
   assert.equal(await readAsLeader(routes, { ...first, count: 0 }), null);
@@ -83,7 +83,7 @@ Deno.test("readAsLeader() reads from another replica what is committed and not o
     peers: { isConnected: () => true, call: () => Promise.resolve(reply) },
     segments: { ...routes.segments, mustHold },
   });
-  assert.equal((await readAsLeader(routes, { ...first, count: 0 }))?.end, 2);
+  assert.equal((await readAsLeader(routes, { ...first, count: 0 }))?.highWatermark, 2);
   const found = await readAsLeader(routes, beyond);
   assert.deepEqual([found?.firstOffset, found?.count, found?.bytes.length], [1, 1, 13]);
 });
@@ -110,8 +110,12 @@ Deno.test("nothingFrom() answers only at the end of an open segment that this no
   const { routes } = leader(lease);
   const known = { segments: [{ number: 1, baseOffset: 0, count: null }], hiddenBefore: 0 };
   Object.assign(routes, { partitionNow: () => known, topicIds: { of: () => "id" } });
-  const { count, end, firstOffset, leaderEpoch, startOffset } = nothingFrom(routes, "t", 1)!;
-  assert.deepEqual([count, end, firstOffset, leaderEpoch, startOffset], [0, 1, 1, 1, 0]);
+  const { count, highWatermark, firstOffset, leaderEpoch, startOffset } = nothingFrom(
+    routes,
+    "t",
+    1,
+  )!;
+  assert.deepEqual([count, highWatermark, firstOffset, leaderEpoch, startOffset], [0, 1, 1, 1, 0]);
   for (const offset of [0, 2]) assert.equal(nothingFrom(routes, "t", offset), null);
   lease.isClosed = true; // the next segment may have entries already
   assert.equal(nothingFrom(routes, "t", 1), null);
@@ -139,8 +143,12 @@ Deno.test("fetchPartition() reads what this node leads, and looks further if tha
     mustFindPartition: () => (asked++, Promise.reject(new Error("another way"))),
   });
   const spec = { offset: 0, count: 1, maxBytes: 100 };
-  const { count, end, leaderEpoch, startOffset, topicId } = await fetchPartition(routes, "t", spec);
-  assert.deepEqual([count, end, leaderEpoch, startOffset, topicId], [1, 1, 1, 0, "id"]);
+  const { count, highWatermark, leaderEpoch, startOffset, topicId } = await fetchPartition(
+    routes,
+    "t",
+    spec,
+  );
+  assert.deepEqual([count, highWatermark, leaderEpoch, startOffset, topicId], [1, 1, 1, 0, "id"]);
   assert.equal(asked, 0);
   const { log } = routes.segments.led("t")!.writer;
   Object.assign(log, { readFromOffset: () => Promise.reject(new Error("a broken sector")) });

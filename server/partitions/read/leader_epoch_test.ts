@@ -54,7 +54,7 @@ Deno.test("routeEpochEnd() knows where epochs without messages end, though metad
     sealing(5, 2),
   ]);
   let openEnd = 7;
-  routes.callLeader = () => Promise.resolve({ end: openEnd }) as Promise<never>;
+  routes.callLeader = () => Promise.resolve({ highWatermark: openEnd }) as Promise<never>;
   const endOf = async (epoch: number) => {
     const { endOffset, leaderEpoch } = await routeEpochEnd(routes, "t", epoch);
     return [leaderEpoch, endOffset];

@@ -28,7 +28,7 @@ const NO_BYTES = new Uint8Array(0);
 
 /** Returns the offset after the partition's last committed entry, as its leader confirms it. */
 export async function findHighWatermark(routes: Routes, partition: string): Promise<number> {
-  return (await findWatermarks(routes, partition)).end;
+  return (await findWatermarks(routes, partition)).highWatermark;
 }
 
 /** Returns the confirmed high watermark, with the transactions that are open or aborted there. */
@@ -102,14 +102,16 @@ export async function readLedSegment(
   request: ReadOpenRequest,
 ): Promise<OpenEntries> {
   const { offset, count, maxBytes } = request;
-  const { committedEnd: end, transactions } = led;
-  if (offset > end) {
+  const { committedEnd: highWatermark, transactions } = led;
+  if (offset > highWatermark) {
     throw new OffsetOutOfRangeError(
-      `${offset} is beyond ${end}, which is the next one to come in ${request.partition}`,
+      `${offset} is beyond ${highWatermark}, which is the next one to come in ${request.partition}`,
     );
   }
   const wanted = Math.min(count, ledEndOf(led, request) - offset);
-  if (wanted <= 0) return { end, transactions, bytes: NO_BYTES, count: 0, firstOffset: offset };
+  if (wanted <= 0) {
+    return { highWatermark, transactions, bytes: NO_BYTES, count: 0, firstOffset: offset };
+  }
   const first = offset - led.baseOffset;
   const readOwnLog = async () => {
     const count = Math.min(wanted, led.readableEnd - offset);
@@ -122,14 +124,14 @@ export async function readLedSegment(
     const limits = { count: wanted, maxBytes };
     return readSegment(routes, led, { partition, segment, offset: first, ...limits });
   });
-  const known = end - led.baseOffset;
+  const known = highWatermark - led.baseOffset;
   routes.segments.emitterOf(request)?.({
     kind: "read",
     offset: firstOffset,
     known,
     batch: entries,
   });
-  return { end, transactions, ...entries, firstOffset: led.baseOffset + firstOffset };
+  return { highWatermark, transactions, ...entries, firstOffset: led.baseOffset + firstOffset };
 }
 
 /** The request's segment, if it is open and this node leads it. */

@@ -47,7 +47,7 @@ function routesWith(
       mustHold: ({ segment }: { segment: number }) => logOf(segment),
       replicas: { transactionsOf: () => null, committedEntries: () => 2 },
     },
-    callLeader: () => Promise.resolve({ end: end() }),
+    callLeader: () => Promise.resolve({ highWatermark: end() }),
   } as unknown as Routes;
 }
 

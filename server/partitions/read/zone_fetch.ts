@@ -136,7 +136,7 @@ export class ZoneFetch {
     timer.cancel();
   }
 
-  /** Whether the leader of that epoch has told its committed end since the request arrived. */
+  /** Whether the leader of that epoch has told its high watermark since the request arrived. */
   isConfirmed(partition: string, leaderEpoch: number): boolean {
     const asked = this.#asked.get(partition);
     return asked?.followed.number === leaderEpoch && asked.isConfirmed;
@@ -160,7 +160,7 @@ export class ZoneFetch {
       const { followed } = asked, told = ends.get(partition);
       followed.pendingCalls--;
       if (told?.segment === followed.number && told.mayBeEnd) {
-        followed.onConfirmed({ end: told.next, transactions: told.transactions });
+        followed.onConfirmed({ highWatermark: told.next, transactions: told.transactions });
         asked.isConfirmed = true;
       } else followed.onUnconfirmed(routes.nowMs());
     }

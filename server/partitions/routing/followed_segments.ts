@@ -1,8 +1,8 @@
 /**
  * What this node knows of open segments that other nodes lead, beyond what their replication streams have told it.
  *
- * A stream tells the committed end only with the next append, or after a pause. A consumer at the end of a partition can't
- * wait for that. So the node keeps the committed ends from the leaders' responses, and reads up to them in its own replica.
+ * A stream tells the high watermark only with the next append, or after a pause. A consumer at the end of a partition can't
+ * wait for that. So the node keeps the high watermarks from the leaders' responses, and reads up to them in its own replica.
  *
  * @module
  */
@@ -27,7 +27,7 @@ export class FollowedSegment {
     this.number = number;
   }
 
-  /** The latest committed end that the leader has told; `null`: none. */
+  /** The latest high watermark that the leader has told; `null`: none. */
   get committed(): Watermarks | null {
     return this.#committed;
   }
@@ -48,13 +48,13 @@ export class FollowedSegment {
     this.#failures = { firstMs: this.#failures?.firstMs ?? nowMs, lastMs: nowMs };
   }
 
-  /** Takes a committed end from the segment's leader. An older one changes nothing. */
-  learn({ end, transactions }: Watermarks): void {
-    const told = { end, transactions };
+  /** Takes a high watermark from the segment's leader. An older one changes nothing. */
+  learn({ highWatermark, transactions }: Watermarks): void {
+    const told = { highWatermark, transactions };
     if (this.#committed === null || !isBefore(told, this.#committed)) this.#committed = told;
   }
 
-  /** Returns the view with the latest committed end that is known. The local replica may end before it. */
+  /** Returns the view with the latest high watermark that is known. The local replica may end before it. */
   extend(view: PartitionView): PartitionView {
     const told = this.#committed;
     return told === null || isBefore(told, view) ? view : { ...view, ...told };
@@ -88,7 +88,9 @@ export class FollowedSegments {
   }
 }
 
-/** The stable end can move while the end stays. */
+/** The last stable offset can move while the high watermark stays. */
 function isBefore(a: Watermarks, b: Watermarks): boolean {
-  return a.end === b.end ? lastStableOffsetOf(a) < lastStableOffsetOf(b) : a.end < b.end;
+  return a.highWatermark === b.highWatermark
+    ? lastStableOffsetOf(a) < lastStableOffsetOf(b)
+    : a.highWatermark < b.highWatermark;
 }

@@ -3,8 +3,8 @@ import type { PartitionInfo } from "../../metadata/mod.ts";
 import { NO_TRANSACTIONS } from "../../replication/mod.ts";
 import { FollowedSegment, FollowedSegments } from "./followed_segments.ts";
 
-const endAt = (end: number, undecidedFrom: number | null) => (
-  { end, transactions: { ...NO_TRANSACTIONS, undecidedFrom } }
+const endAt = (highWatermark: number, undecidedFrom: number | null) => (
+  { highWatermark, transactions: { ...NO_TRANSACTIONS, undecidedFrom } }
 );
 
 Deno.test("FollowedSegment keeps the latest end with its own transactions", () => {

@@ -6,7 +6,7 @@
  * | 4 append | {@link APPEND}: partition string, segment (4), has `PUT`s (1), transaction, packed records | answers |
  * | 5 consume | {@link CONSUME} | exhausted (1), count (4), packed entries |
  * | 6 read | {@link readRequest}, its offset is in the segment | count (4), packed records, offset of the first in the segment (8; may be missing) |
- * | 14 read open | the same with an offset in the partition, wait ms (4), also undecided ones (1) | committed end in the partition (8), `transactionSummary` there, count (4), packed records, offset of the first in the partition (8; may be missing) |
+ * | 14 read open | the same with an offset in the partition, wait ms (4), also undecided ones (1) | high watermark in the partition (8), `transactionSummary` there, count (4), packed records, offset of the first in the partition (8; may be missing) |
  *
  * If the offset of the first is missing, it is the requested one.
  *
@@ -81,7 +81,7 @@ export interface ReadRequest extends WantedEntries {
 
 /**
  * Reads committed entries of an open segment that the called node leads. Here `offset` is counted from the partition's
- * beginning. `count` 0 only asks for the committed end.
+ * beginning. `count` 0 only asks for the high watermark.
  */
 export interface ReadOpenRequest extends Omit<ReadRequest, "generation">, Isolation {
   /** How long to wait if nothing is committed at the offset yet, milliseconds. */
@@ -94,10 +94,10 @@ export interface Isolation {
   readonly isUncommitted?: boolean | undefined;
 }
 
-/** A committed end of a partition, and what was undecided and aborted there. */
+/** A high watermark of a partition, and what was undecided and aborted there. */
 export interface Watermarks {
   /** Offset after the partition's last committed entry. */
-  readonly end: number;
+  readonly highWatermark: number;
   /** Of the open segment. */
   readonly transactions: TransactionSummary;
 }
@@ -224,7 +224,7 @@ export function writeReadOpenReply(
 ): Reply {
   const writer = new ByteWriter().bool(read !== null);
   if (read === null) return writer.view;
-  transactionSummary.write(writer.u64(read.end), read.transactions);
+  transactionSummary.write(writer.u64(read.highWatermark), read.transactions);
   return writeReadReply(read, request, writer);
 }
 
@@ -234,7 +234,7 @@ export function readReadOpenReply(
 ): OpenEntries | null {
   const reader = new ByteReader(body);
   if (!reader.bool()) return null;
-  const committed = { end: reader.u64(), transactions: transactionSummary.read(reader) };
+  const committed = { highWatermark: reader.u64(), transactions: transactionSummary.read(reader) };
   return { ...committed, ...readReadReply(body, request, reader) };
 }
 

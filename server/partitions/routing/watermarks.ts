@@ -33,20 +33,28 @@ export function viewOf(
   const { aborted, name } = partition;
   const led = segments.led(name);
   if (led?.number === open.number) {
-    return { partition, open, aborted, end: led.committedEnd, transactions: led.transactions };
+    return {
+      partition,
+      open,
+      aborted,
+      highWatermark: led.committedEnd,
+      transactions: led.transactions,
+    };
   }
   const target = { partition: name, segment: open.number };
-  const end = open.baseOffset + segments.replicas.committedEntries(target);
+  const highWatermark = open.baseOffset + segments.replicas.committedEntries(target);
   const transactions = segments.replicas.transactionsOf(target) ?? inheritedTransactions(partition);
-  return { partition, open, aborted, end, transactions };
+  return { partition, open, aborted, highWatermark, transactions };
 }
 
 /** Offset of the first message of an open transaction, or the high watermark. */
-export function lastStableOffsetOf({ end, transactions: { undecidedFrom } }: Watermarks): number {
-  return undecidedFrom === null ? end : Math.min(end, undecidedFrom);
+export function lastStableOffsetOf(
+  { highWatermark, transactions: { undecidedFrom } }: Watermarks,
+): number {
+  return undecidedFrom === null ? highWatermark : Math.min(highWatermark, undecidedFrom);
 }
 
 /** Where the partition ends at a reader's isolation level. */
 export function visibleEndOf(committed: Watermarks, { isUncommitted }: Isolation): number {
-  return isUncommitted ? committed.end : lastStableOffsetOf(committed);
+  return isUncommitted ? committed.highWatermark : lastStableOffsetOf(committed);
 }

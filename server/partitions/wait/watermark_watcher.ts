@@ -1,7 +1,7 @@
 /**
  * Wakes fetches that wait for a partition to grow. If this node leads the partition, its writer reports new entries.
  * Otherwise this node keeps one call open at the leader, for all who wait here. Readers of committed messages wait for the
- * stable end, so the two kinds are watched apart.
+ * last stable offset, so the two kinds are watched apart.
  *
  * @module
  */
@@ -104,7 +104,7 @@ class WatchedPartition {
     this.segment = segment;
   }
 
-  /** Sets the committed end, and wakes those who wait for an entry before it. */
+  /** Sets the high watermark, and wakes those who wait for an entry before it. */
   advance(end: number): void {
     if (end <= this.end) return;
     this.end = end;
@@ -251,7 +251,7 @@ export class WatermarkWatcher {
     if (all.get(partition) === watched) all.delete(partition);
   }
 
-  /** Gets the committed end from the segment's leader, and waits for it to grow. `change`: of metadata. */
+  /** Gets the high watermark from the segment's leader, and waits for it to grow. `change`: of metadata. */
   async #news(
     partition: string,
     { change, segment, watched }: {

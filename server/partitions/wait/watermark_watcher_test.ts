@@ -61,7 +61,7 @@ class Bench {
     }
     const nothing = { bytes: new Uint8Array(0), count: 0, firstOffset: 0 };
     const reply = writeReadOpenReply({
-      end: this.ends.get(partition)!,
+      highWatermark: this.ends.get(partition)!,
       transactions: NO_TRANSACTIONS,
       ...nothing,
     }, { offset });

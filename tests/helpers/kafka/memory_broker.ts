@@ -146,7 +146,7 @@ export class MemoryBroker implements Partial<Broker> {
     if (partition === undefined || offset !== partition.next) return null;
     const { first: startOffset, next: end } = partition;
     const nothing = { bytes: new Uint8Array(0), count: 0, firstOffset: offset };
-    return { ...nothing, leaderEpoch: EPOCH, startOffset, end };
+    return { ...nothing, leaderEpoch: EPOCH, startOffset, highWatermark: end };
   }
 
   async fetch(
@@ -168,7 +168,7 @@ export class MemoryBroker implements Partial<Broker> {
       count: builder.entryCount,
       firstOffset,
       leaderEpoch: EPOCH,
-      end,
+      highWatermark: end,
     };
   }
 

@@ -348,8 +348,8 @@ class FetchRound implements Look {
     const result = {
       partitionIndex,
       errorCode: ERROR_CODES.NONE,
-      highWatermark: nothing.end ?? fetchOffset,
-      lastStableOffset: Math.max(nothing.stableEnd ?? fetchOffset, nothing.startOffset ?? 0),
+      highWatermark: nothing.highWatermark ?? fetchOffset,
+      lastStableOffset: Math.max(nothing.lastStableOffset ?? fetchOffset, nothing.startOffset ?? 0),
       logStartOffset: nothing.startOffset ?? -1,
       records: NO_RECORDS,
     };
@@ -420,10 +420,10 @@ class FetchRound implements Look {
       throw new NotLeaderError(`${partition} is in leader epoch ${leaderEpoch} now`);
     }
     // There may be messages in a partition that was skipped: the client mustn't take its place for the end.
-    const end = Math.max(found.end ?? 0, isSkipped ? offset + 1 : offset);
+    const end = Math.max(found.highWatermark ?? 0, isSkipped ? offset + 1 : offset);
     const { isUncommitted } = this.#isolation;
     const stableEnd = Math.max(
-      found.stableEnd ?? end,
+      found.lastStableOffset ?? end,
       startOffset,
       isSkipped && !isUncommitted ? offset + 1 : 0,
     );

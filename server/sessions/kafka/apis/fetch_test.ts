@@ -32,7 +32,7 @@ async function answer(found: FoundEntries, { maxBytes = 50_000, takesParts = fal
   const clock = new RealClock();
   const budgets = testBudgets(clock, { responses: new BufferBudget(maxBytes) });
   const releases: (() => void)[] = [];
-  const fetch = () => Promise.resolve({ ...found, firstOffset: 0, end: found.count });
+  const fetch = () => Promise.resolve({ ...found, firstOffset: 0, highWatermark: found.count });
   const call = {
     ...{ budgets, clock, client: { isSarama: false }, parts: { crc32c: crc32cByTables } },
     broker: Object.assign(new MemoryBroker(), { fetch, nothingFrom: () => null }),
