@@ -54,13 +54,7 @@ import {
   serveMetadata,
 } from "./metadata/mod.ts";
 import { AvailabilityAnnouncer, serveAvailability } from "./membership/availability_announcer.ts";
-import {
-  type Endpoints,
-  numberedEndpoints,
-  type Peers,
-  PROTOCOL_VERSION,
-  type RpcServer,
-} from "./rpc/mod.ts";
+import { type Endpoints, type Peers, PROTOCOL_VERSION, type RpcServer } from "./rpc/mod.ts";
 import {
   FailureDetector,
   LeaderBalancer,
@@ -73,7 +67,7 @@ import {
   CursorSource,
   RangeCache,
   Routes,
-  routingHandlers,
+  servePartitions,
   Takeovers,
   WatermarkWatcher,
   ZoneFetch,
@@ -310,6 +304,7 @@ export class Services {
       events,
     }, { replicas, fences, jobs });
     const routes: Routes = new Routes({
+      random,
       ...{ nodeId, clusterId, metadata, segments, peers, clock },
       unpacking: parts.unpacking,
       memory: parts.memory,
@@ -561,9 +556,7 @@ export class Services {
       detector.endpoints,
       volumes.endpoints,
       serveReplicas(segments, clock),
-      numberedEndpoints({
-        ...routingHandlers({ routes, endWatcher }),
-      }),
+      ...servePartitions(routes, endWatcher),
       serveGroups(() => this.broker.groups),
       serveTransactions(this.broker.transactions),
       serveQueues({ clock: queueClock, led }),

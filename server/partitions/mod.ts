@@ -8,7 +8,7 @@
 
 export * from "./append/mod.ts";
 export * from "./cache/mod.ts";
-export * from "./handlers.ts";
+export * from "./endpoints.ts";
 export * from "./read/mod.ts";
 export * from "./routing/mod.ts";
 export * from "./transaction_router.ts";

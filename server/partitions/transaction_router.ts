@@ -1,15 +1,10 @@
 /**
  * Transactions, between their coordinator and the leaders of partitions.
  *
- * | method | request | reply |
- * | ------ | ------- | ----- |
- * | 27 end transactions | {@link END} | for each: 0 (1) if the node doesn't lead the segment, or 1 (1) and an answer as to an append |
- * | 28 describe producers | {@link PRODUCERS} | 0 (1) for the same, or 1 (1) and the producers |
- *
  * @module
  */
 
-import { bigU64, bool, list, mapped, orNull, string, struct, u32, u64 } from "../../world/mod.ts";
+import { bigU64, bool, list, orNull, string, struct, u32 } from "../../world/mod.ts";
 import {
   type ErrorCode,
   errorCodeOf,
@@ -22,9 +17,9 @@ import {
   wireMessage,
 } from "../common/mod.ts";
 import type { AskCoordinator, BatchAnswer, SegmentTarget } from "../replication/mod.ts";
-import { ask, type NodeCall } from "../rpc/mod.ts";
+import { binary, defineService, type Endpoints, jsonWithBigints, rpc, serve } from "../rpc/mod.ts";
 import { batchAnswer } from "./routing/messages.ts";
-import { isNotLeading, type Routes } from "./routing/routes.ts";
+import { ifLeading, isNotLeading, type Routes } from "./routing/routes.ts";
 
 /** Ends in one call. */
 const ENDS_MAX = 4096;
@@ -44,35 +39,34 @@ const REFUSALS: ReadonlySet<ErrorCode> = new Set([
 /** An end, for the leader of this segment. */
 type EndRequest = TransactionEnd & Omit<SegmentTarget, "generation">;
 
-/** Ends transactions. An answer is `null` if the node doesn't lead the segment, and 0 if it is done. */
-export const END: Readonly<NodeCall<readonly EndRequest[], (BatchAnswer | null)[]>> = {
-  method: "endTransactions",
-  request: list(struct<EndRequest>({
-    partition: string,
-    bornSegment: u32,
-    segment: u32,
-    producerId: bigU64,
-    producerEpoch: u32,
-    transaction: bigU64,
-    isCommit: bool,
-  })),
-  reply: list(orNull(batchAnswer)),
-};
+/** In a response, `null` says that the node doesn't lead the segment. */
+export const MARKER_RPC = defineService("partitions", {
+  /** The answer for an end is 0 if it is done. */
+  endTransactions: rpc<readonly EndRequest[], (BatchAnswer | null)[]>({
+    request: binary(list(struct<EndRequest>({
+      partition: string,
+      bornSegment: u32,
+      segment: u32,
+      producerId: bigU64,
+      producerEpoch: u32,
+      transaction: bigU64,
+      isCommit: bool,
+    }))),
+    response: binary(list(orNull(batchAnswer))),
+  }),
+  describeProducers: rpc<SegmentTarget, ProducerDescription[] | null>({
+    response: jsonWithBigints(),
+    isIdempotent: true,
+  }),
+});
 
-/** Asks for the producers of a partition. */
-export const PRODUCERS: Readonly<NodeCall<SegmentTarget, ProducerDescription[] | null>> = {
-  method: "describeProducers",
-  request: struct({ partition: string, segment: u32 }),
-  reply: orNull(list(struct<ProducerDescription>({
-    producerId: bigU64,
-    producerEpoch: u32,
-    lastSequence: mapped(u32, { from: (last: number) => last + 1, to: (next) => next - 1 }),
-    silentMs: u64,
-    transaction: bigU64,
-    openFrom: orNull(u64),
-    openMs: u64,
-  }))),
-};
+/** Serves {@link MARKER_RPC}. */
+export function serveMarkers(routes: Routes): Endpoints {
+  return serve(MARKER_RPC, {
+    endTransactions: (ends) => Promise.all(ends.map((end) => endHere(routes, end))),
+    describeProducers: (target) => ifLeading(producersHere(routes, target)),
+  });
+}
 
 /** Ends that travel to a node together. */
 interface EndCall {
@@ -122,7 +116,7 @@ export class TransactionRouter implements TransactionPartitions {
     const ends: EndRequest[] = [];
     const answers = Promise.resolve().then(() => {
       this.#calls.delete(node);
-      return ask(this.#routes.peers, node, END, ends);
+      return MARKER_RPC.endTransactions.call(this.#routes.peers, node, ends);
     });
     const call = { ends, answers };
     this.#calls.set(node, call);
@@ -134,8 +128,8 @@ export class TransactionRouter implements TransactionPartitions {
     return routes.callLeader(partition, ({ leader, number: segment }, timeoutMs) => {
       const target = { partition, segment };
       if (leader === routes.nodeId) return producersHere(routes, target);
-      return ask(routes.peers, leader, PRODUCERS, target, timeoutMs);
-    }, { isRead: true });
+      return MARKER_RPC.describeProducers.call(routes.peers, leader, target, { timeoutMs });
+    }, { isRead: MARKER_RPC.describeProducers.isIdempotent });
   }
 
   oldestOpenHere(): OpenTransaction[] {
@@ -152,14 +146,6 @@ export class TransactionRouter implements TransactionPartitions {
   }
 }
 
-/** Answers {@link END}. */
-export function endAllHere(
-  routes: Routes,
-  ends: readonly EndRequest[],
-): Promise<(BatchAnswer | null)[]> {
-  return Promise.all(ends.map((end) => endHere(routes, end)));
-}
-
 /** Never rejects. */
 async function endHere({ segments }: Routes, end: EndRequest): Promise<BatchAnswer | null> {
   const led = segments.led(end.partition);
@@ -172,8 +158,7 @@ async function endHere({ segments }: Routes, end: EndRequest): Promise<BatchAnsw
   }
 }
 
-/** Answers {@link PRODUCERS}. */
-export async function producersHere(
+async function producersHere(
   { segments }: Routes,
   { partition, segment }: SegmentTarget,
 ): Promise<ProducerDescription[] | null> {

@@ -10,8 +10,6 @@ export * from "../common/call_errors.ts";
 export * from "./codecs.ts";
 export * from "./dispatcher.ts";
 export * from "./service.ts";
-export * from "./methods.ts";
-export * from "./node_call.ts";
 export {
   type Admission,
   type Admit,

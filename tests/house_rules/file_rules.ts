@@ -124,7 +124,7 @@ const HAND_WRITTEN_BACKOFF =
 function oneBackoff(context: Deno.lint.RuleContext): Deno.lint.LintVisitor {
   if (
     isTestCode(context.filename) ||
-    /^(client|console|cli\/shell|server\/partitions)\//.test(context.filename)
+    /^(client|console|cli\/shell)\//.test(context.filename)
   ) return {};
   const check = (node: Node) => {
     if (!HAND_WRITTEN_BACKOFF.test(context.sourceCode.getText(node))) return;

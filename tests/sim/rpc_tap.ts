@@ -5,9 +5,15 @@
  */
 
 import { METADATA_RPC } from "../../server/metadata/mod.ts";
+import { APPEND_RPC } from "../../server/partitions/append/forward.ts";
+import { ABORTS_RPC } from "../../server/partitions/read/abort_lists.ts";
+import { CONSUME_RPC } from "../../server/partitions/read/consume.ts";
+import { LEADER_READ_RPC } from "../../server/partitions/read/leader_reads.ts";
+import { ENDS_RPC } from "../../server/partitions/read/partition_ends.ts";
+import { SEGMENT_READ_RPC } from "../../server/partitions/read/segment_reads.ts";
+import { MARKER_RPC } from "../../server/partitions/transaction_router.ts";
 import { REPLICA_RPC } from "../../server/replication/mod.ts";
 import { FRAME_HEADER_BYTES, FrameKind } from "../../server/rpc/frame.ts";
-import { METHOD } from "../../server/rpc/mod.ts";
 import { concatBytes } from "../../world/mod.ts";
 
 /** How much the length field counts in addition to the body. */
@@ -17,10 +23,13 @@ const LENGTH_OVERHEAD_BYTES = FRAME_HEADER_BYTES - 4;
 export const TAPPED_METHODS = {
   ...METADATA_RPC,
   ...REPLICA_RPC,
-  ...Object.fromEntries(Object.entries(METHOD).map(([name, id]) => [name, { id }])) as Record<
-    keyof typeof METHOD,
-    { id: number }
-  >,
+  ...APPEND_RPC,
+  ...CONSUME_RPC,
+  ...SEGMENT_READ_RPC,
+  ...LEADER_READ_RPC,
+  ...ABORTS_RPC,
+  ...ENDS_RPC,
+  ...MARKER_RPC,
 };
 
 /** The name of one of these, or `other`. */

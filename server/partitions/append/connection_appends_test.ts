@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { gzipSync } from "node:zlib";
 import { crc32cByTables, RecordReader } from "../../../storage/mod.ts";
-import { concatBytes, decodeField, encodeField, sleep } from "../../../world/mod.ts";
+import { concatBytes, sleep } from "../../../world/mod.ts";
 import { SimClock } from "../../../tests/sim/world/mod.ts";
 import {
   errorCodeOf,
@@ -15,8 +15,8 @@ import type { SegmentInfo } from "../../metadata/mod.ts";
 import type { BatchAnswer } from "../../replication/mod.ts";
 import { Accumulator } from "./accumulator.ts";
 import { ConnectionAppends } from "./connection_appends.ts";
-import { APPEND } from "../routing/messages.ts";
 import type { Routes } from "../routing/routes.ts";
+import { APPEND_RPC } from "./forward.ts";
 
 const batchOf = (text: string, messages = 1) =>
   producedBatch({ values: Array.from({ length: messages }, () => text) });
@@ -31,14 +31,14 @@ function setUp(
   let segment = 1;
   const call = async (_node: number, _method: number, body: Uint8Array) => {
     await new Promise<void>((resolve) => clock.after(1, resolve));
-    const request = decodeField(APPEND.request, body);
+    const request = APPEND_RPC.append.request.decode(body);
     const reader = new RecordReader(request.batch.bytes);
     const counts: number[] = [];
     while (reader.next()) counts.push(reader.positions);
     flights.push(`${request.partition}/${request.segment}: ${counts.join(" ")}`);
     const answers = answer(request.partition, counts);
     if (answers instanceof Error) throw answers;
-    return encodeField(APPEND.reply, answers);
+    return APPEND_RPC.append.response.encode(answers) as Uint8Array;
   };
   const callLeader = async (
     _partition: string,

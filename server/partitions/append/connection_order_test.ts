@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { crc32cByTables, DiskFullError, RecordReader } from "../../../storage/mod.ts";
-import { decodeField, encodeField, sleep } from "../../../world/mod.ts";
+import { sleep } from "../../../world/mod.ts";
 import { SeededRandom, SimClock } from "../../../tests/sim/world/mod.ts";
 import { producedBatch } from "../../../tests/helpers/messages/mod.ts";
 import {
@@ -14,8 +14,8 @@ import type { SegmentInfo } from "../../metadata/mod.ts";
 import type { BatchesWaiter } from "../../replication/mod.ts";
 import { Accumulator } from "./accumulator.ts";
 import { ConnectionAppends } from "./connection_appends.ts";
+import { APPEND_RPC } from "./forward.ts";
 import { PutProducer } from "./put_producer.ts";
-import { APPEND } from "../routing/messages.ts";
 import type { Routes } from "../routing/routes.ts";
 
 const CONNECTIONS = 3;
@@ -44,14 +44,16 @@ class Leader {
   async append(body: Uint8Array): Promise<Uint8Array> {
     await sleep(this.#clock, this.#random.between(0, 5));
     const names: number[] = [];
-    const reader = new RecordReader(decodeField(APPEND.request, body).batch.bytes);
+    const reader = new RecordReader(APPEND_RPC.append.request.decode(body).batch.bytes);
     while (reader.next()) names.push(reader.positions);
     const fate = this.#random.below(10);
-    if (fate < 2) return encodeField(APPEND.reply, null);
+    if (fate < 2) return APPEND_RPC.append.response.encode(null) as Uint8Array;
     if (fate !== 9) this.log.push(...names);
     await sleep(this.#clock, this.#random.between(0, 5));
     if (fate > 7) throw new Error("the connection ended");
-    return encodeField(APPEND.reply, names.map((name) => this.log.indexOf(name)));
+    return APPEND_RPC.append.response.encode(
+      names.map((name) => this.log.indexOf(name)),
+    ) as Uint8Array;
   }
 }
 

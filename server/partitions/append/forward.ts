@@ -5,11 +5,27 @@
  * @module
  */
 
+import { list, orNull } from "../../../world/mod.ts";
 import type { BatchAnswer } from "../../replication/mod.ts";
-import { ask } from "../../rpc/mod.ts";
-import { APPEND, type AppendRequest } from "../routing/messages.ts";
-import type { Routes } from "../routing/routes.ts";
+import { binary, defineService, type Endpoints, rpc, serve } from "../../rpc/mod.ts";
+import { type AppendRequest, appendRequest, batchAnswer } from "../routing/messages.ts";
+import { ifLeading, type Routes } from "../routing/routes.ts";
 import { joinFor } from "../transaction_router.ts";
+
+/** The response has an answer for each batch. `null`: the node doesn't lead the segment, and has done nothing. */
+export const APPEND_RPC = defineService("partitions", {
+  append: rpc<AppendRequest, readonly BatchAnswer[] | null>({
+    request: binary(appendRequest),
+    response: binary(orNull(list(batchAnswer))),
+  }),
+});
+
+/** Serves {@link APPEND_RPC}. */
+export function serveAppends(routes: Routes): Endpoints {
+  return serve(APPEND_RPC, {
+    append: (request) => ifLeading(appendAsLeader(routes, request)),
+  });
+}
 
 /**
  * Resolves when the append is committed, with an answer for each batch. If this node's open segment takes it at once, the
@@ -24,7 +40,7 @@ export function sendToLeader(
   return routes.callLeader(partition, ({ leader, number: segment }, timeoutMs) => {
     const request = { partition, segment, hasPuts, write, batch };
     if (leader === routes.nodeId) return appendAsLeader(routes, request);
-    return ask(routes.peers, leader, APPEND, request, timeoutMs);
+    return APPEND_RPC.append.call(routes.peers, leader, request, { timeoutMs });
   });
 }
 
@@ -34,7 +50,7 @@ export function sendToLeader(
  *
  * @throws {NotLeaderError | SegmentClosedError} Nothing was appended.
  */
-export function appendAsLeader(
+function appendAsLeader(
   routes: Routes,
   { batch, hasPuts, partition, segment, write }: AppendRequest,
 ): Promise<readonly BatchAnswer[] | null> {

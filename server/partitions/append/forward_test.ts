@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { batchOf } from "../../../storage/mod.ts";
+import { NO_JITTER } from "../../../tests/helpers/no_jitter.ts";
 import { sleep } from "../../../world/mod.ts";
 import { SimClock } from "../../../tests/sim/world/mod.ts";
 import {
@@ -18,6 +19,7 @@ const REQUEST = { partition: "t", batch: batchOf(new Uint8Array(1)), write: null
 function routesTo(leader: number, clock: SimClock, append: () => Promise<never>): Routes {
   const segment = { number: 1, baseOffset: 0, leader, replicas: [leader], count: null };
   return new Routes({
+    random: NO_JITTER,
     nodeId: 1,
     clock,
     peers: { call: append, isConnected: () => true },

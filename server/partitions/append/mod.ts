@@ -17,6 +17,6 @@
 export { Accumulator } from "./accumulator.ts";
 export * from "./batch_checks.ts";
 export { ConnectionAppends } from "./connection_appends.ts";
-export { appendAsLeader } from "./forward.ts";
+export { serveAppends } from "./forward.ts";
 export type { BatchWaiter } from "./pending_append.ts";
 export { PutProducer } from "./put_producer.ts";

@@ -1,10 +1,6 @@
 /**
  * The transactions that were aborted in a segment, from any of its replicas or the bucket. The read cache keeps the lists.
  *
- * | method | request | reply |
- * | ------ | ------- | ----- |
- * | 29 aborts | {@link ABORTS} | `abortList` (replication/segment/control_record.ts) |
- *
  * @module
  */
 
@@ -22,7 +18,7 @@ import {
   type SegmentTarget,
   type WantedAborts,
 } from "../../replication/mod.ts";
-import { ask, type NodeCall } from "../../rpc/mod.ts";
+import { binary, defineService, type Endpoints, rpc, serve } from "../../rpc/mod.ts";
 import type { RangeKind } from "../cache/mod.ts";
 import type { Patience } from "../routing/messages.ts";
 import type { Routes } from "../routing/routes.ts";
@@ -31,17 +27,21 @@ import type { Routes } from "../routing/routes.ts";
 const RANGE_BYTES = 84;
 
 /** Reads lists of a replica. */
-export const ABORTS: Readonly<NodeCall<SegmentTarget & WantedAborts, AbortList>> = {
-  method: "aborts",
-  request: struct({
-    partition: string,
-    segment: u32,
-    position: u64,
-    isLength: bool,
-    knownBefore: u64,
+export const ABORTS_RPC = defineService("partitions", {
+  aborts: rpc<SegmentTarget & WantedAborts, AbortList>({
+    request: binary(
+      struct({ partition: string, segment: u32, position: u64, isLength: bool, knownBefore: u64 }),
+    ),
+    response: binary(abortList),
   }),
-  reply: abortList,
-};
+});
+
+/** Serves {@link ABORTS_RPC}. */
+export function serveAborts(routes: Routes): Endpoints {
+  return serve(ABORTS_RPC, {
+    aborts: (wanted) => readAborts(routes.segments.mustHold(wanted), wanted),
+  });
+}
 
 /** A segment, and up to where its aborts are wanted. */
 export interface AbortSource extends SegmentTarget, Omit<WantedAborts, "knownBefore">, Patience {
@@ -161,7 +161,7 @@ async function readAnywhere(
         return await readAborts(mustBeStored(segments.storedLogs, wanted, { known }), wanted);
       }
       if (node === nodeId) return await readAborts(segments.mustHold(wanted), wanted);
-      return await ask(peers, node, ABORTS, wanted);
+      return await ABORTS_RPC.aborts.call(peers, node, wanted);
     } catch (error) {
       failure = error;
     }

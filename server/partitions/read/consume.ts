@@ -4,17 +4,33 @@
  * @module
  */
 
+import { bool, orNull, string, struct, u32 } from "../../../world/mod.ts";
 import { CONSUME_ENTRIES_MAX, MAX_BODY_BYTES } from "../../common/mod.ts";
 import { openSegmentOf } from "../../metadata/mod.ts";
 import { type ConsumedEntries, END_LOOK_MS_MAX, type EndQuestion } from "../../replication/mod.ts";
-import { ask } from "../../rpc/mod.ts";
-import { CONSUME, type ConsumeRequest } from "../routing/messages.ts";
-import type { Routes } from "../routing/routes.ts";
+import { binary, defineService, type Endpoints, rpc, serve } from "../../rpc/mod.ts";
+import { consumedEntries, type ConsumeRequest } from "../routing/messages.ts";
+import { ifLeading, type Routes } from "../routing/routes.ts";
 
 const NO_ENTRIES: ConsumedEntries = { bytes: new Uint8Array(0), count: 0, isExhausted: true };
 
 /** The most bytes of entries that a reply to another node holds, besides its other fields. */
 export const CONSUMED_BYTES_MAX: number = MAX_BODY_BYTES - 16;
+
+/** The response is `null` if the node doesn't lead the segment, or it is closed. */
+export const CONSUME_RPC = defineService("partitions", {
+  consume: rpc<ConsumeRequest, ConsumedEntries | null>({
+    request: binary(struct({ partition: string, segment: u32, count: u32, isUnconfirmed: bool })),
+    response: binary(orNull(consumedEntries)),
+  }),
+});
+
+/** Serves {@link CONSUME_RPC}. */
+export function serveConsume(routes: Routes): Endpoints {
+  return serve(CONSUME_RPC, {
+    consume: (request) => ifLeading(consumeHere(routes, request, CONSUMED_BYTES_MAX)),
+  });
+}
 
 /** Consumes up to `count` entries from the shared cursor, which the leader of the open segment owns. If the reply was full, there are fewer, and `isExhausted` is false. */
 export function routeConsume(
@@ -30,7 +46,7 @@ export function routeConsume(
       isUnconfirmed,
     };
     if (leader === routes.nodeId) return consumeHere(routes, request);
-    return ask(routes.peers, leader, CONSUME, request, timeoutMs);
+    return CONSUME_RPC.consume.call(routes.peers, leader, request, { timeoutMs });
   });
 }
 

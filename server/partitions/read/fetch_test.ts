@@ -6,7 +6,7 @@ import type { PartitionInfo } from "../../metadata/mod.ts";
 import { NO_TRANSACTIONS, type OpenSegment } from "../../replication/mod.ts";
 import { fetchPartition, nothingFrom } from "./fetch.ts";
 import { readAsLeader } from "./leader_reads.ts";
-import { writeReadReply } from "../routing/messages.ts";
+import { readResponse } from "../routing/messages.ts";
 import type { Routes } from "../routing/routes.ts";
 import { longPollAsLeader, type WatermarkWatcher } from "../wait/watermark_watcher.ts";
 import { ZoneTraffic } from "../routing/zone_traffic.ts";
@@ -75,7 +75,7 @@ Deno.test("readAsLeader() reads from another replica what is committed and not o
   const { routes } = leader({ isValid: true });
   const led = routes.segments.led("t")!;
   Object.assign(led, { committedEnd: 2, stableEnd: 2, replicas: [1, 2] });
-  const reply = writeReadReply({ ...batchOf(new Uint8Array(9)), firstOffset: 1 }, { offset: 1 });
+  const reply = readResponse.encode({ ...batchOf(new Uint8Array(9)), firstOffset: 1 });
   const mustHold = () => assert.fail("its own replica doesn't have it");
   Object.assign(routes, {
     nodeId: 1,

@@ -5,18 +5,17 @@
  * @module
  */
 
-import { encodeField } from "../../../world/mod.ts";
 import { OffsetOutOfRangeError, UnavailableError } from "../../common/mod.ts";
 import { openSegmentOf } from "../../metadata/mod.ts";
 import type { OpenSegment } from "../../replication/mod.ts";
-import { METHOD } from "../../rpc/mod.ts";
+import { binary, defineService, rpc } from "../../rpc/mod.ts";
 import { readFromDisk } from "../cache/mod.ts";
 import {
   type Isolation,
   type OpenEntries,
   type ReadOpenRequest,
   readOpenRequest,
-  readReadOpenReply,
+  readOpenResponse,
   type Watermarks,
 } from "../routing/messages.ts";
 import type { Routes } from "../routing/routes.ts";
@@ -25,6 +24,11 @@ import type { FetchSpec } from "./fetch_spec.ts";
 import { readSegment } from "./segment_reads.ts";
 
 const NO_BYTES = new Uint8Array(0);
+
+/** A read may wait for records, so `wait/watermark_watcher.ts` serves it. */
+export const LEADER_READ_RPC = defineService("partitions", {
+  readOpen: rpc({ request: binary(readOpenRequest), response: readOpenResponse }),
+});
 
 /** Returns the offset after the partition's last committed entry, as its leader confirms it. */
 export async function findHighWatermark(routes: Routes, partition: string): Promise<number> {
@@ -61,9 +65,7 @@ async function sendToLeader(
   { leader, timeoutMs }: { leader: number; timeoutMs: number },
 ): Promise<OpenEntries | null> {
   if (leader === routes.nodeId) return await readAsLeader(routes, request);
-  const body = encodeField(readOpenRequest, request);
-  const reply = await routes.peers.call(leader, METHOD.readOpen, body, { timeoutMs });
-  const entries = readReadOpenReply(reply, request);
+  const entries = await LEADER_READ_RPC.readOpen.call(routes.peers, leader, request, { timeoutMs });
   routes.zones.countReceived(leader, entries?.bytes.length ?? 0);
   return entries;
 }

@@ -8,7 +8,7 @@
 import { bool, list, orNull, string, struct, u32, u64 } from "../../../world/mod.ts";
 import { openSegmentOf } from "../../metadata/mod.ts";
 import { type TransactionSummary, transactionSummary } from "../../replication/mod.ts";
-import { ask, type NodeCall } from "../../rpc/mod.ts";
+import { binary, defineService, type Endpoints, rpc, serve } from "../../rpc/mod.ts";
 import type { Routes } from "../routing/routes.ts";
 
 /** Partitions in one call. */
@@ -31,17 +31,32 @@ export interface PartitionEnd {
 }
 
 /** Names partitions. The answer for one is `null` if the node doesn't lead it. */
-export const ENDS: Readonly<NodeCall<readonly string[], (PartitionEnd | null)[]>> = {
-  method: "partitionEnds",
-  request: list(string),
-  reply: list(orNull(struct({
-    next: u64,
-    cursor: u64,
-    segment: u32,
-    transactions: transactionSummary,
-    mayBeEnd: bool,
-  }))),
-};
+export const ENDS_RPC = defineService("partitions", {
+  partitionEnds: rpc<readonly string[], (PartitionEnd | null)[]>({
+    request: binary(list(string)),
+    response: binary(
+      list(
+        orNull(
+          struct({
+            next: u64,
+            cursor: u64,
+            segment: u32,
+            transactions: transactionSummary,
+            mayBeEnd: bool,
+          }),
+        ),
+      ),
+    ),
+    timeoutMs: TIMEOUT_MS,
+  }),
+});
+
+/** Serves {@link ENDS_RPC}. */
+export function servePartitionEnds(routes: Routes): Endpoints {
+  return serve(ENDS_RPC, {
+    partitionEnds: (names) => endsHere(routes, names),
+  });
+}
 
 /** Where the partitions end. Those whose leader doesn't answer are missing. */
 export async function findEnds(
@@ -59,7 +74,7 @@ export async function findEnds(
       const some = names.slice(start, start + PARTITIONS_MAX);
       const found = leader === routes.nodeId
         ? endsHere(routes, some)
-        : await ask(routes.peers, leader!, ENDS, some, TIMEOUT_MS).catch(() => null);
+        : await ENDS_RPC.partitionEnds.call(routes.peers, leader!, some).catch(() => null);
       if (found === null) return; // it doesn't answer the next call, either
       for (const [i, end] of found.entries()) if (end !== null) ends.set(some[i]!, end);
     }

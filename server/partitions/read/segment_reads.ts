@@ -5,7 +5,6 @@
  * @module
  */
 
-import { encodeField } from "../../../world/mod.ts";
 import {
   errorCodeOf,
   READ_BYTES_MAX,
@@ -15,20 +14,35 @@ import {
 } from "../../common/mod.ts";
 import { type SegmentInfo, segmentOf } from "../../metadata/mod.ts";
 import { logNameOf, mustBeStored, readMessagesBefore } from "../../replication/mod.ts";
-import { METHOD, RemoteError, type ReplyMemory } from "../../rpc/mod.ts";
+import {
+  binary,
+  defineService,
+  type Endpoints,
+  RemoteError,
+  type ReplyMemory,
+  rpc,
+  serve,
+} from "../../rpc/mod.ts";
 import {
   type PlacedEntries,
   readFromDisk,
   readFromPeer,
   type WantedEntries,
 } from "../cache/mod.ts";
-import {
-  type Patience,
-  readReadReply,
-  type ReadRequest,
-  readRequest,
-} from "../routing/messages.ts";
+import { type Patience, type ReadRequest, readRequest, readResponse } from "../routing/messages.ts";
 import type { Routes } from "../routing/routes.ts";
+
+/** Reads the replica of another node. */
+export const SEGMENT_READ_RPC = defineService("partitions", {
+  read: rpc({ request: binary(readRequest), response: readResponse }),
+});
+
+/** Serves {@link SEGMENT_READ_RPC}. */
+export function serveSegmentReads(routes: Routes): Endpoints {
+  return serve(SEGMENT_READ_RPC, {
+    read: (request) => readLocalReplica(routes, request),
+  });
+}
 
 /** The open segment, and the nodes that hold it. */
 interface HeldSegment {
@@ -136,13 +150,7 @@ async function callReplicas(
   let refusal: RemoteError | undefined;
   for (const holder of others) {
     try {
-      const reply = await peers.call(
-        holder,
-        METHOD.read,
-        encodeField(readRequest, request),
-        options,
-      );
-      const entries = readReadReply(reply, request);
+      const entries = await SEGMENT_READ_RPC.read.call(peers, holder, request, options);
       const { bytes, count, firstOffset } = entries;
       zones.countReceived(holder, bytes.length);
       if (firstOffset <= request.offset && request.offset < firstOffset + count) return entries;

@@ -8,7 +8,7 @@ import { refusalOf, UnavailableError } from "../../common/mod.ts";
 import { Unpacking } from "../../messages/mod.ts";
 import type { Segments } from "../../replication/mod.ts";
 import { RemoteError } from "../../rpc/mod.ts";
-import { writeReadReply } from "../routing/messages.ts";
+import { readResponse } from "../routing/messages.ts";
 import type { SegmentInfo } from "../../metadata/mod.ts";
 import type { Routes } from "../routing/routes.ts";
 import { CursorSource } from "./cursor_source.ts";
@@ -68,7 +68,7 @@ Deno.test("readSegment() asks connected nodes first", async () => {
       asked.push(node);
       if (node === 4 && asked.length === 1) return Promise.reject(new Error("it has none of it"));
       return Promise.resolve(
-        writeReadReply({ ...batchOf(new Uint8Array(3)), firstOffset: 0 }, { offset: 0 }),
+        readResponse.encode({ ...batchOf(new Uint8Array(3)), firstOffset: 0 }),
       );
     },
   };
@@ -84,7 +84,7 @@ Deno.test("readSegment() follows a segment that has moved before this node has l
   const segments = [stale];
   let isMoved = false;
   const { code, detail, message } = refusalOf(new UnavailableError("no replica is held here"));
-  const reply = writeReadReply({ ...batchOf(new Uint8Array(3)), firstOffset: 0 }, { offset: 0 });
+  const reply = readResponse.encode({ ...batchOf(new Uint8Array(3)), firstOffset: 0 });
   const routes = {
     nodeId: 1,
     ...newReadMemory(),
@@ -117,8 +117,7 @@ Deno.test("CursorSource keeps what it has read ahead until it has returned all o
     zones: NO_ZONES,
     peers: {
       isConnected: () => true,
-      call: () =>
-        Promise.resolve(writeReadReply({ ...packed.copy(), firstOffset: 0 }, { offset: 0 })),
+      call: () => Promise.resolve(readResponse.encode({ ...packed.copy(), firstOffset: 0 })),
     },
   } as unknown as Routes;
   const reader = new CursorSource(routes, "t");
@@ -186,7 +185,7 @@ Deno.test("CursorSource returns single messages of batches, and unpacks them onc
   let reads = 0;
   const reply = () => {
     reads++;
-    return Promise.resolve(writeReadReply({ ...stored.copy(), firstOffset: 0 }, { offset: 0 }));
+    return Promise.resolve(readResponse.encode({ ...stored.copy(), firstOffset: 0 }));
   };
   const routes = {
     nodeId: 1,

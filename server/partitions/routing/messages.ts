@@ -1,21 +1,13 @@
 /**
- * The calls that nodes make for their clients.
+ * The bodies of the RPCs that nodes make for their clients. Each is a table of fields, except the responses of reads:
  *
- * | method | request | reply |
- * | ------ | ------- | ----- |
- * | 4 append | {@link APPEND}: partition string, segment (4), has `PUT`s (1), transaction, packed records | answers |
- * | 5 consume | {@link CONSUME} | exhausted (1), count (4), packed entries |
- * | 6 read | {@link readRequest}, its offset is in the segment | count (4), packed records, offset of the first in the segment (8; may be missing) |
- * | 14 read open | the same with an offset in the partition, wait ms (4), also undecided ones (1) | high watermark in the partition (8), `transactionSummary` there, count (4), packed records, offset of the first in the partition (8; may be missing) |
- *
- * If the offset of the first is missing, it is the requested one.
- *
- * An append has an answer for each record batch. An answer is 0 (1) and
- * the offset of the first message in the partition (8), or 1 (1) and why it was refused: code (2), text string,
- * or 2 (1), the offset (8) and the time that the leader gave the batch (8).
- *
- * Replies of leaders begin with 1 (1), or are 0 (1): the node doesn't lead the segment, or it is closed. Then nothing was
- * done: call the next leader.
+ * | bytes | field |
+ * | ----- | ----- |
+ * | 1 | only from a leader: 0 if it doesn't lead the segment, and nothing follows |
+ * | 8, n | only from a leader: the high watermark, and the `transactionSummary` there |
+ * | 8 | offset of the first record |
+ * | 4 | number of records |
+ * | rest | packed records |
  *
  * @module
  */
@@ -26,7 +18,6 @@ import {
   ByteReader,
   ByteWriter,
   type Field,
-  list,
   MalformedError,
   mapped,
   orNull,
@@ -39,11 +30,10 @@ import {
 import {
   type BatchAnswer,
   type ConsumedEntries,
-  type Entries,
   type TransactionSummary,
   transactionSummary,
 } from "../../replication/mod.ts";
-import { type NodeCall, RemoteError, type Reply } from "../../rpc/mod.ts";
+import { type Codec, RemoteError, type Reply } from "../../rpc/mod.ts";
 import { refusalOf, type TransactionalWrite } from "../../common/mod.ts";
 import type { PlacedEntries, WantedEntries } from "../cache/mod.ts";
 
@@ -135,42 +125,27 @@ export const batchAnswer: Field<BatchAnswer> = {
   },
 };
 
-/** A count, and records with as many messages. */
-const entries: Field<Entries> = {
-  write: (writer, { bytes, count }) => void writer.u32(count).bytes(bytes),
+function mustHoldRecords(bytes: Uint8Array, count: number): Uint8Array {
+  const counts = countRecords(bytes);
+  if (counts?.entryCount === count && counts.count === count) return bytes;
+  throw new MalformedError(`${bytes.length} bytes that are not ${count} packed messages`);
+}
+
+export const appendRequest: Field<AppendRequest> = struct({
+  partition: string,
+  segment: u32,
+  hasPuts: bool,
+  write: orNull(struct<TransactionalWrite>({ transactionalId: string, mayAdd: bool })),
+  batch: newRecords,
+});
+
+export const consumedEntries: Field<ConsumedEntries> = {
+  write: (writer, { bytes, count, isExhausted }) =>
+    void writer.bool(isExhausted).u32(count).bytes(bytes),
   read(reader) {
-    const count = reader.u32();
-    const bytes = reader.bytes();
-    const counts = countRecords(bytes);
-    if (counts?.entryCount === count && counts.count === count) return { bytes, count };
-    throw new MalformedError(`${bytes.length} bytes that are not ${count} packed messages`);
+    const isExhausted = reader.bool(), count = reader.u32();
+    return { isExhausted, count, bytes: mustHoldRecords(reader.bytes(), count) };
   },
-};
-
-/** The reply is `null` if the node doesn't lead the segment, or it is closed. */
-export const APPEND: Readonly<NodeCall<AppendRequest, BatchAnswer[] | null>> = {
-  method: "append",
-  request: struct({
-    partition: string,
-    segment: u32,
-    hasPuts: bool,
-    write: orNull(struct<TransactionalWrite>({ transactionalId: string, mayAdd: bool })),
-    batch: newRecords,
-  }),
-  reply: orNull(list(batchAnswer)),
-};
-
-/** The same. */
-export const CONSUME: Readonly<NodeCall<ConsumeRequest, ConsumedEntries | null>> = {
-  method: "consume",
-  request: struct({ partition: string, segment: u32, count: u32, isUnconfirmed: bool }),
-  reply: orNull({
-    write(writer, taken) {
-      writer.bool(taken.isExhausted);
-      entries.write(writer, taken);
-    },
-    read: (reader) => ({ isExhausted: reader.bool(), ...entries.read(reader) }),
-  }),
 };
 
 /**
@@ -193,49 +168,47 @@ export const readOpenRequest: Field<ReadOpenRequest> = struct<ReadOpenRequest>({
   isUncommitted: mapped<boolean | undefined, boolean>(bool, { from: Boolean, to: Boolean }),
 });
 
-/** Releases the entries when they are no longer needed. */
-export function writeReadReply(
+/** Encoding releases the entries when they are no longer needed. */
+export const readResponse: Codec<PlacedEntries, Reply> = {
+  encode: (entries) => writeEntries(new ByteWriter(), entries),
+  decode: (body) => readEntries(new ByteReader(body)),
+};
+
+/** The same. `null`: the node doesn't lead the segment, or it is closed. */
+export const readOpenResponse: Codec<OpenEntries | null, Reply> = {
+  encode(entries) {
+    const writer = new ByteWriter().bool(entries !== null);
+    if (entries === null) return writer.view;
+    transactionSummary.write(writer.u64(entries.highWatermark), entries.transactions);
+    return writeEntries(writer, entries);
+  },
+  decode(body) {
+    const reader = new ByteReader(body);
+    if (!reader.bool()) return null;
+    return {
+      highWatermark: reader.u64(),
+      transactions: transactionSummary.read(reader),
+      ...readEntries(reader),
+    };
+  },
+};
+
+function writeEntries(
+  writer: ByteWriter,
   { bytes, count, firstOffset, release = () => {}, roomBefore }: PlacedEntries,
-  { offset }: Pick<ReadRequest, "offset">,
-  writer: ByteWriter = new ByteWriter(),
 ): Reply {
-  writer.u32(count);
-  if (bytes.length >= LONG_READ_BYTES && firstOffset === offset) {
-    return { head: writer.u32(bytes.length).view, rest: bytes, release, roomBefore };
+  writer.u64(firstOffset).u32(count);
+  if (bytes.length >= LONG_READ_BYTES) {
+    return { head: writer.view, rest: bytes, release, roomBefore };
   }
-  writer.bytes(bytes).u64(firstOffset);
+  writer.raw(bytes);
   release();
   return writer.view;
 }
 
-export function readReadReply(
-  body: Uint8Array,
-  { offset }: Pick<ReadRequest, "offset">,
-  reader: ByteReader = new ByteReader(body),
-): PlacedEntries {
-  const found = entries.read(reader);
-  return { ...found, firstOffset: reader.remainingBytes > 0 ? reader.u64() : offset };
-}
-
-/** `null`: not the leader, or closed. Releases the entries when they are no longer needed. */
-export function writeReadOpenReply(
-  read: OpenEntries | null,
-  request: Pick<ReadRequest, "offset">,
-): Reply {
-  const writer = new ByteWriter().bool(read !== null);
-  if (read === null) return writer.view;
-  transactionSummary.write(writer.u64(read.highWatermark), read.transactions);
-  return writeReadReply(read, request, writer);
-}
-
-export function readReadOpenReply(
-  body: Uint8Array,
-  request: Pick<ReadRequest, "offset">,
-): OpenEntries | null {
-  const reader = new ByteReader(body);
-  if (!reader.bool()) return null;
-  const committed = { highWatermark: reader.u64(), transactions: transactionSummary.read(reader) };
-  return { ...committed, ...readReadReply(body, request, reader) };
+function readEntries(reader: ByteReader): PlacedEntries {
+  const firstOffset = reader.u64(), count = reader.u32();
+  return { bytes: mustHoldRecords(reader.rest(), count), count, firstOffset };
 }
 
 /** Whether a reader waits for the bucket. */

@@ -5,7 +5,7 @@
  * @module
  */
 
-import { type Clock, nextTurn, type Timer } from "../../../world/mod.ts";
+import { Backoff, type Clock, nextTurn, type Random, type Timer } from "../../../world/mod.ts";
 import {
   type BornPartition,
   type JoinTransaction,
@@ -43,11 +43,10 @@ import { FollowedSegments } from "./followed_segments.ts";
 import { ZoneTraffic } from "./zone_traffic.ts";
 
 /**
- * How long to wait for new metadata before the same leader is called again, milliseconds. It starts short: at a
+ * How long to wait for new metadata before the same leader is called again. It starts short: at a
  * rollover this node may learn of the next leader a moment before that node does. Then it grows.
  */
-const RETRY_MS_MIN = 1;
-const RETRY_MS_MAX = 250;
+const BACKOFF = new Backoff({ minMs: 1, maxMs: 250 });
 
 /** The same while the leader isn't connected, milliseconds. Its connection ends the wait. */
 const RETRY_AWAY_MS = 1000;
@@ -66,6 +65,7 @@ export interface RoutesParts {
   segments: Segments;
   peers: Peers;
   clock: Clock;
+  random: Random;
   unpacking: Unpacking;
   memory: MemoryBudget;
   cache: RangeCache;
@@ -127,6 +127,7 @@ export class Routes {
   readonly forwarded: ForwardedRequests = new ForwardedRequests();
   readonly #metadata: Metadata;
   readonly #clock: Clock;
+  readonly #random: Random;
   readonly #startMs: number;
   /** Nodes without a connection for which requests wait. */
   readonly #awaited: Set<number> = new Set();
@@ -150,6 +151,7 @@ export class Routes {
     this.joinTransaction = parts.joinTransaction;
     this.#metadata = parts.metadata;
     this.#clock = parts.clock;
+    this.#random = parts.random;
     this.zones = new ZoneTraffic(this.nodeId, (id) => this.#metadata.state.nodes.get(id)?.zone);
     this.buffers = new ReadBuffers(parts.clock);
     this.cache = parts.cache;
@@ -262,7 +264,7 @@ export class Routes {
   /** Calls leader after leader. `last`: the segment whose leader was asked already. */
   async #callAgain<T>(call: LeaderCall<T>, last: SegmentInfo | null): Promise<T> {
     const { partition, isRead, deadlineMs } = call;
-    for (let retryMs = RETRY_MS_MIN;; retryMs = Math.min(2 * retryMs, RETRY_MS_MAX)) {
+    for (let failures = 1;; failures++) {
       const now = this.partitionNow(partition);
       if (last !== null && now && openSegmentOf(now) === last) {
         const sinceMs = this.#clock.nowMs() - (this.#hopeless(isRead).get(last) ?? -Infinity);
@@ -273,7 +275,7 @@ export class Routes {
             isRead ? "has not answered for" : "has taken nothing for",
           );
         }
-        await this.#changeFor(partition, last.leader, { retryMs, deadlineMs });
+        await this.#changeFor(partition, last.leader, { failures, deadlineMs });
       }
       const segment = openSegmentOf(await this.mustFindPartition(partition));
       const timeoutMs = deadlineMs - this.#clock.nowMs();
@@ -303,10 +305,10 @@ export class Routes {
   #changeFor(
     partition: string,
     leader: number,
-    { retryMs, deadlineMs }: { retryMs: number; deadlineMs: number },
+    { failures, deadlineMs }: { failures: number; deadlineMs: number },
   ): Promise<void> {
     if (leader === this.nodeId || this.peers.isConnected(leader)) {
-      return this.#metadata.changeOf(partition, retryMs);
+      return this.#metadata.changeOf(partition, BACKOFF.delayMs(failures, this.#random));
     }
     if (!this.#awaited.has(leader)) {
       this.#awaited.add(leader);
@@ -365,6 +367,16 @@ export class Routes {
 /** Whether this node has refused something since it doesn't lead the segment (any more). */
 export function isNotLeading(error: unknown): boolean {
   return error instanceof NotLeaderError || error instanceof SegmentClosedError;
+}
+
+/** `null`: this node doesn't lead the segment (any more), and has done nothing. */
+export async function ifLeading<T>(done: Promise<T | null>): Promise<T | null> {
+  try {
+    return await done;
+  } catch (error) {
+    if (isNotLeading(error)) return null;
+    throw error;
+  }
 }
 
 /** Whether a call that has failed like this may be made again. */

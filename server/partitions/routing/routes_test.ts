@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { NO_JITTER } from "../../../tests/helpers/no_jitter.ts";
 import { SimClock } from "../../../tests/sim/world/mod.ts";
 import { MemoryBudget, OutcomeUnknownError, UnavailableError } from "../../common/mod.ts";
 import type { Metadata, PartitionInfo, SegmentInfo } from "../../metadata/mod.ts";
@@ -28,6 +29,7 @@ function setUp() {
     connected: () => away.returned,
   };
   const parts = {
+    random: NO_JITTER,
     nodeId: 1,
     metadata,
     clock,

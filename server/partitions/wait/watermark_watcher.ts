@@ -6,19 +6,20 @@
  * @module
  */
 
-import { type Clock, encodeField, SharedTimers, type Timer } from "../../../world/mod.ts";
+import { type Clock, SharedTimers, type Timer } from "../../../world/mod.ts";
 import { REQUEST_TIMEOUT_MS } from "../../common/mod.ts";
 import { openSegmentOf, type SegmentInfo } from "../../metadata/mod.ts";
-import { METHOD } from "../../rpc/mod.ts";
-import { ledBy, ledEndOf, readAsLeader, readLedSegment } from "../read/leader_reads.ts";
+import { type Endpoints, serve } from "../../rpc/mod.ts";
+import {
+  LEADER_READ_RPC,
+  ledBy,
+  ledEndOf,
+  readAsLeader,
+  readLedSegment,
+} from "../read/leader_reads.ts";
 import { visibleEndOf } from "../routing/watermarks.ts";
 import type { GrowthOptions, GrowthWait } from "./long_poll.ts";
-import {
-  type OpenEntries,
-  type ReadOpenRequest,
-  readOpenRequest,
-  readReadOpenReply,
-} from "../routing/messages.ts";
+import type { OpenEntries, ReadOpenRequest } from "../routing/messages.ts";
 import type { Routes } from "../routing/routes.ts";
 
 /**
@@ -309,14 +310,12 @@ export class WatermarkWatcher {
     const timeoutMs = waitMs + REQUEST_TIMEOUT_MS;
     const isWaiting = waitMs > 0;
     if (isWaiting) this.#asks++;
-    let answer: Uint8Array;
+    let reply: OpenEntries | null;
     try {
-      const body = encodeField(readOpenRequest, request);
-      answer = await peers.call(segment.leader, METHOD.readOpen, body, { timeoutMs });
+      reply = await LEADER_READ_RPC.readOpen.call(peers, segment.leader, request, { timeoutMs });
     } finally {
       if (isWaiting) this.#asks--;
     }
-    const reply = readReadOpenReply(answer, request);
     if (reply === null) return await this.#routes.changeOf(partition, RETRY_MS);
     followed.learn(reply);
     watched.advance(visibleEndOf(reply, watched));
@@ -343,4 +342,11 @@ export async function longPollAsLeader(
 function openSegmentAt(routes: Routes, partition: string): SegmentInfo | undefined {
   const known = routes.partitionNow(partition);
   return known && openSegmentOf(known);
+}
+
+/** Serves {@link LEADER_READ_RPC}. */
+export function serveLeaderReads(routes: Routes, endWatcher: WatermarkWatcher): Endpoints {
+  return serve(LEADER_READ_RPC, {
+    readOpen: (request) => longPollAsLeader({ routes, endWatcher }, request),
+  });
 }

@@ -4,7 +4,7 @@ import { SimClock } from "../../../tests/sim/world/mod.ts";
 import type { PartitionInfo } from "../../metadata/mod.ts";
 import { PartitionWaiters } from "../../metadata/partition_waiters.ts";
 import { FollowedSegments } from "../routing/followed_segments.ts";
-import { type ReadOpenRequest, readOpenRequest, writeReadOpenReply } from "../routing/messages.ts";
+import { type ReadOpenRequest, readOpenRequest, readOpenResponse } from "../routing/messages.ts";
 import type { Routes } from "../routing/routes.ts";
 import { ASKS_MAX, type WatermarkWait, WatermarkWatcher } from "./watermark_watcher.ts";
 import { NO_TRANSACTIONS } from "../../replication/mod.ts";
@@ -52,7 +52,7 @@ class Bench {
     return { number: 1, readableEnd: this.ends.get(partition)!, stableEnd: Infinity, writer };
   }
 
-  async #answer({ offset, partition, waitMs }: ReadOpenRequest): Promise<Uint8Array> {
+  async #answer({ partition, waitMs }: ReadOpenRequest): Promise<Uint8Array> {
     if (waitMs > 0) {
       this.waiting++;
       this.mostWaiting = Math.max(this.mostWaiting, this.waiting);
@@ -60,11 +60,11 @@ class Bench {
       this.waiting--;
     }
     const nothing = { bytes: new Uint8Array(0), count: 0, firstOffset: 0 };
-    const reply = writeReadOpenReply({
+    const reply = readOpenResponse.encode({
       highWatermark: this.ends.get(partition)!,
       transactions: NO_TRANSACTIONS,
       ...nothing,
-    }, { offset });
+    });
     return reply as Uint8Array;
   }
 }

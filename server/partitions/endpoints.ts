@@ -1,0 +1,28 @@
+/**
+ * The services with which a node works for the clients of other nodes. Each is declared beside its caller.
+ *
+ * @module
+ */
+
+import type { Endpoints } from "../rpc/mod.ts";
+import { serveAppends } from "./append/mod.ts";
+import { serveAborts } from "./read/abort_lists.ts";
+import { serveConsume } from "./read/consume.ts";
+import { servePartitionEnds } from "./read/partition_ends.ts";
+import { serveSegmentReads } from "./read/segment_reads.ts";
+import type { Routes } from "./routing/routes.ts";
+import { serveMarkers } from "./transaction_router.ts";
+import { serveLeaderReads, type WatermarkWatcher } from "./wait/watermark_watcher.ts";
+
+/** Returns the endpoints of all these services. */
+export function servePartitions(routes: Routes, endWatcher: WatermarkWatcher): Endpoints[] {
+  return [
+    serveAppends(routes),
+    serveConsume(routes),
+    serveSegmentReads(routes),
+    serveLeaderReads(routes, endWatcher),
+    serveAborts(routes),
+    servePartitionEnds(routes),
+    serveMarkers(routes),
+  ];
+}
