@@ -8,6 +8,7 @@ import { PartitionWriters } from "../../scaling/partition_writers.ts";
 import { inTurn } from "../comparison.ts";
 import { generate, MEMORY, type Row, type Turn } from "../row.ts";
 import { leaderPort } from "../topics.ts";
+import { KafkaPartitionsDialect } from "../wire/kafka_dialect.ts";
 import { PartitionsDialect, TOPIC, WalrusBatchDialect } from "../wire/walrus_dialect.ts";
 
 /** The load on many partitions. */
@@ -67,7 +68,7 @@ export function partitionsOn({ nodes, partitions }: { nodes: 1 | 3; partitions: 
   const [one, many] = ["one: messages/s", "many: messages/s"];
   const where = nodes === 1 ? "one node" : "three nodes";
   return {
-    title: `PUT of 100 B to ${partitions} partitions and to one, 64 × 64 in flight, on ${where}`,
+    title: `Produce of 64 batches of 100 B to ${partitions} partitions and to one, on ${where}`,
     nodes,
     ratios: {
       "many ÷ one": { of: many, by: one },
@@ -86,10 +87,12 @@ export function partitionsOn({ nodes, partitions }: { nodes: 1 | 3; partitions: 
     },
     async load(turn) {
       for (const name of inTurn(["one", "many"], turn.round)) {
-        const dialect = name === "one" ? turn.dialect : new PartitionsDialect(name, partitions);
+        const dialect = name === "one"
+          ? new KafkaPartitionsDialect(TOPIC, { batches: SPREAD.group, partitions: 1 })
+          : new KafkaPartitionsDialect(name, { batches: SPREAD.group, partitions });
         // Messages move from the journal to their partitions in waves, which a short load could miss.
         const seconds = name === "one" ? turn.seconds : 2 * turn.seconds;
-        const { mib } = await generate(turn, { ...SPREAD, dialect, name, seconds });
+        const { mib } = await generate(turn, { ...SPREAD, group: 1, dialect, name, seconds });
         if (name === "many") turn.keep(MEMORY, mib);
       }
     },

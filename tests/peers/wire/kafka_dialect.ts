@@ -63,26 +63,50 @@ export class KafkaDialect implements Dialect {
     });
   }
 
-  request(payload: Uint8Array): Uint8Array {
+  request(payload: Uint8Array, number = 0): Uint8Array {
     const header = { api: "Produce", version: PRODUCE_VERSION, clientId: "bench" } as const;
-    const request = encodeRequest({ ...header, correlationId: 1 }, this.#produce(payload));
+    const request = encodeRequest({ ...header, correlationId: 1 }, this.#produce(payload, number));
     const length = new Uint8Array(4);
     new DataView(length.buffer).setInt32(0, request.length);
     return concatBytes([length, request]);
   }
 
-  #produce(value: Uint8Array): SentRequest<"Produce"> {
+  /** The batches of the request with this number: their partitions, and how many messages each has. */
+  protected batchesOf(_number: number): { indexes: number[]; messages: number } {
+    return { indexes: [0], messages: this.messagesPerRequest };
+  }
+
+  #produce(value: Uint8Array, number = 0): SentRequest<"Produce"> {
+    const { indexes, messages } = this.batchesOf(number);
     const message = { timestampMs: Date.now(), key: null, value, headers: [] };
-    const all = Array.from(
-      { length: this.messagesPerRequest },
-      (_, offset) => ({ ...message, offset }),
-    );
+    const all = Array.from({ length: messages }, (_, offset) => ({ ...message, offset }));
     const records = encodeBatch(all, { leaderEpoch: -1, crc32c: crc32cByTables });
-    const partitionData = [{ index: 0, records }];
+    const partitionData = indexes.map((index) => ({ index, records }));
     return {
       acks: -1,
       timeoutMs: TIMEOUT_MS,
       topicData: [{ name: this.#topic, partitionData }],
     };
+  }
+}
+
+/**
+ * Appends batches of one message to all partitions of an existing topic in turn. A request has up to 126 batches. The load
+ * generator checks only the first partition of a response.
+ */
+export class KafkaPartitionsDialect extends KafkaDialect {
+  readonly variants: number;
+  readonly #partitions: number;
+
+  constructor(topic: string, { batches, partitions }: { batches: number; partitions: number }) {
+    super(topic, batches);
+    this.variants = Math.ceil(partitions / batches);
+    this.#partitions = partitions;
+  }
+
+  protected override batchesOf(number: number): { indexes: number[]; messages: number } {
+    const length = this.messagesPerRequest;
+    const indexes = Array.from({ length }, (_, at) => (number * length + at) % this.#partitions);
+    return { indexes, messages: 1 };
   }
 }
