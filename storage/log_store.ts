@@ -666,11 +666,6 @@ class WalLog extends LogState implements Log {
     this.#store = parts.store;
   }
 
-  /** With a depth, all that an append needs. */
-  override prefetch(depth: number): number {
-    return super.prefetch(0) + (depth > 0 ? this.start.payload + Number(this.isVital) : 0);
-  }
-
   get startPosition(): number {
     return this.start.position;
   }

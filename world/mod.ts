@@ -24,7 +24,6 @@ export * from "./network.ts";
 export * from "./object_store.ts";
 export * from "./sha256.ts";
 export * from "./once_per_turn.ts";
-export * from "./prefetch.ts";
 export * from "./printable.ts";
 export * from "./random.ts";
 export * from "./scheduler.ts";

@@ -27,7 +27,6 @@ import {
   listOf,
   MalformedError,
   orNull,
-  prefetcher,
   string,
   struct,
   u32,
@@ -86,20 +85,6 @@ const CALL_BYTES = 1024 * 1024;
 /** A buffer that has grown beyond this is not kept. */
 const KEPT_BYTES_MAX = 2 * CALL_BYTES;
 const EXTENT_BYTES = 17;
-
-/** A message's replica, and its log. */
-const prefetchTaken = prefetcher<TakenMessage>(1, (messages, { depth, end, start }) => {
-  let bits = 0;
-  for (let at = start; at < end; at++) bits |= messages[at]!.prefetch(depth);
-  return bits;
-});
-
-/** A message, its stream, its writer, and what that has. */
-const prefetchListeners = prefetcher<ReplicateListener>(4, (listeners, { depth, end, start }) => {
-  let bits = 0;
-  for (let at = start; at < end; at++) bits |= listeners[at]?.prefetch?.(depth) ?? 0;
-  return bits;
-});
 
 /** Names a segment. */
 const segmentTarget: Field<SegmentTarget> = struct({ partition: string, segment: u32 });
@@ -234,9 +219,7 @@ function takeAll(replicas: Replicas, from: number, reader: NameReader): Promise<
   const call = new TakenCall(replicas);
   const messages: TakenMessage[] = listOf();
   while (reader.remainingBytes > 0) messages.push(new TakenMessage(call, reader));
-  for (let index = 0; index < messages.length; index++) {
-    prefetchTaken(messages, index);
-    const message = messages[index]!;
+  for (const message of messages) {
     replicas.append(from, message, message, message);
     message.batch = NO_RECORDS;
   }
@@ -290,10 +273,6 @@ class TakenMessage implements StreamTarget, StreamedBatch, ReplicateListener {
     this.transactions = transactionSummary.read(reader);
     this.#call = call;
     this.#place = call.answers.push(null) - 1;
-  }
-
-  prefetch(depth: number): number {
-    return this.#call.replicas.prefetch(this, depth);
   }
 
   onAnswer(answer: ReplicateAnswer): void {
@@ -420,7 +399,6 @@ export class ReplicaCalls implements ReplicaLink {
       .catch((): ReplicateAnswer[] => [])
       .then((answers) => {
         for (let index = 0; index < listeners.length; index++) {
-          prefetchListeners(listeners, index);
           listeners[index]!.onAnswer(answers[index] ?? "failed");
         }
       });

@@ -4,7 +4,6 @@
  * @module
  */
 
-import type { Prefetched } from "../../world/mod.ts";
 import type { RecordBatch } from "./record_batch.ts";
 
 /**
@@ -81,7 +80,7 @@ export interface LocatedFrames {
  * ⛔ For a log, `resolve` is called in the middle of the store's work, for one append after the other. It may append again,
  * and must not throw. `reject` is called when the log has taken its records back.
  */
-export interface AppendWaiter extends Prefetched {
+export interface AppendWaiter {
   /** The batch is as durable as the log's mode says. `first`: where it begins. In a log, that is a position. */
   resolve(first: number): void;
   reject(error: unknown): void;
@@ -92,7 +91,7 @@ export interface AppendWaiter extends Prefetched {
  * at 0 and have no gaps. `startPosition ≤ durablePosition ≤ endPosition`. ⛔ A batch, which is one record with
  * many messages, is never divided: a cut or a trim inside one happens before it.
  */
-export interface Log extends Prefetched {
+export interface Log {
   readonly name: string;
   /** The first record that still exists. Grows with `trimHead`. */
   readonly startPosition: number;

@@ -5,7 +5,7 @@
  * @module
  */
 
-import { DiskError, type DiskWrite, prefetcher } from "../../world/mod.ts";
+import { DiskError, type DiskWrite } from "../../world/mod.ts";
 import type { ByteRange, CatalogRecord, DataFile } from "../layout/mod.ts";
 import {
   type AppendWaiter,
@@ -16,7 +16,7 @@ import {
 } from "../common/mod.ts";
 import type { ExtentPlacement, ExtentPlacer } from "./extent_placer.ts";
 import type { Journal, JournalData, JournalDataList } from "./journal.ts";
-import { type LogState, prefetchLogs } from "./log_state.ts";
+import type { LogState } from "./log_state.ts";
 import { LoneWrites } from "./lone_writes.ts";
 import { SHORT_APPEND_BYTES_MAX, ShortAppends } from "./short_appends.ts";
 import {
@@ -30,13 +30,6 @@ import {
   Staging,
 } from "./staging.ts";
 import type { StoreParts } from "./store_parts.ts";
-
-/** A waiter, its writer, and what that has. */
-const prefetchWaiters = prefetcher<AppendWaiter | null>(3, (waiters, { depth, end, start }) => {
-  let bits = 0;
-  for (let at = start; at < end; at++) bits |= waiters[at]?.prefetch?.(depth) ?? 0;
-  return bits;
-});
 
 /** One cycle: first it is filled, then it is in flight, then it is reused. */
 export class Cycle {
@@ -111,10 +104,9 @@ export class Cycle {
   /** Ends the filling. Later appends go to another cycle. */
   close(): void {
     for (let index = 0; index < this.dirty.length; index++) {
-      prefetchLogs(this.dirty, index);
       const log = this.dirty[index]!;
       this.#pieces.push(log.pieces);
-      if (log.pieces !== NO_PIECES) log.pieces = NO_PIECES; // to store a pointer, V8 reads another cache line
+      log.pieces = NO_PIECES;
       log.dirtyIndex = -1;
     }
   }
@@ -188,7 +180,6 @@ export class Cycle {
   }
 
   #resolve(index: number): void {
-    prefetchWaiters(this.#waiters.items, index, this.#waiters.length);
     if (this.#logs.items[index] === null) return;
     try {
       this.#waiters.items[index]!.resolve(this.#positions.items[index]!);

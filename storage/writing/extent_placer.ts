@@ -212,7 +212,6 @@ export class ExtentPlacer {
     const owner: PieceOwner = { pieces: NO_PIECES, blockOffset: -1 };
     staging.startBlock(this.#leadOf(log, pieces));
     const frames = this.#store.journaled.framesOf(log);
-    frames.prefetch();
     while (frames.next()) staging.addBuffered(owner, frames);
     for (const piece of pieces) {
       const { chunk, count, entryCount, payloadBytes, isContinued } = piece;

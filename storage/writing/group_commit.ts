@@ -20,7 +20,7 @@ import {
 } from "../common/mod.ts";
 import type { Journal } from "./journal.ts";
 import type { JournaledRecords } from "./journaled_records.ts";
-import { type LogState, prefetchLogs } from "./log_state.ts";
+import type { LogState } from "./log_state.ts";
 import type { RecordMover } from "./record_mover.ts";
 import type { StoreParts } from "./store_parts.ts";
 
@@ -437,10 +437,7 @@ export class GroupCommit {
   async #finishMoving(): Promise<void> {
     try {
       const logs = (await this.#mover.finish()).map(({ log }) => log);
-      const ahead = logs.values();
-      for (let index = 0; index < logs.length; index++) {
-        const log = logs[index]!;
-        this.journaled.prefetchAt(index, ahead);
+      for (const log of logs) {
         log.moveToExtents(false);
         this.journaled.dropBefore(log, log.extentsWritten.position);
         this.#noteUnsynced(log);
@@ -535,7 +532,6 @@ export class GroupCommit {
       if (!isSynced) this.#noteUnsynced(log);
     }
     for (let index = 0; index < journaled.length; index++) {
-      prefetchLogs(cycle.dirty, index); // nearly the same logs
       const { log } = data.at(index)!;
       const frame = journaled[index]!;
       const isSynced = cycle.mustSync || log.durability === "each";

@@ -21,8 +21,6 @@ const ROW_BITS = 10;
 const BLOCK_ROWS = 1 << ROW_BITS;
 const ROW_MASK = BLOCK_ROWS - 1;
 const NO_CHUNK: Readonly<Chunk> = new Chunk(new Uint8Array(0));
-/** So many rows of so many logs are prefetched together. */
-const PREFETCHED_FRAMES = 48, PREFETCHED_LOGS = 16;
 
 /** Rows are taken one after the other. The block is reused when all of them are free again. */
 class RowBlock {
@@ -69,20 +67,6 @@ export class JournaledFrames implements BufferedRecords {
     this.count = this.entryCount = 0;
   }
 
-  /** Brings the bytes of the frames that are left into the cache: see `world/prefetch.ts`. */
-  prefetch(): void {
-    let bits = 0;
-    for (let index = 0; index < this.#left; index++) {
-      const frame = this.#frames[index]!;
-      const { chunks, numbers } = this.#blocks[frame >>> ROW_BITS]!;
-      const { bytes } = chunks[frame & ROW_MASK]!;
-      const row = (frame & ROW_MASK) * FIELDS;
-      const start = numbers[row + START]!, last = numbers[row + END]! - 1;
-      bits |= bytes[start]! | bytes[start + (last - start >> 1)]! | bytes[last]!;
-    }
-    this.payloadBytes = bits; // unused, but otherwise the compiler would read nothing
-  }
-
   /** Moves to the next frame; false at the end. */
   next(): boolean {
     if (this.#left === 0) {
@@ -116,7 +100,6 @@ export class JournaledRecords {
   /** The number of the next frame. If it is the first of a block, another block must be taken. */
   #next = 0;
   readonly #frames = new JournaledFrames(this.#blocks);
-  readonly #prefetched = new Int32Array(PREFETCHED_LOGS);
   readonly #logs = new Set<LogState>();
   readonly #busyLogs = new Set<LogState>();
   /** Number of calls of {@link markOld}. */
@@ -160,27 +143,6 @@ export class JournaledRecords {
   framesOf(log: LogState, measure: "position" | "offset" = "position", at = 0): JournaledFrames {
     this.#frames.seek(log, measure, at);
     return this.#frames;
-  }
-
-  /**
-   * See `world/prefetch.ts`. Call it for each index of a loop over logs; `ahead` has the same ones. Each row names the next one
-   * to read, so only the rows of several logs can be waited for together.
-   */
-  prefetchAt(index: number, ahead: Iterator<LogState, undefined>): void {
-    if (index % PREFETCHED_LOGS !== 0 || this.#logs.size < PREFETCHED_LOGS) return;
-    const frames = this.#prefetched;
-    for (let at = 0; at < PREFETCHED_LOGS; at++) {
-      frames[at] = ahead.next().value?.lastJournaled ?? NO_FRAME;
-    }
-    for (let depth = 0; depth < PREFETCHED_FRAMES; depth++) {
-      for (let at = 0; at < PREFETCHED_LOGS; at++) {
-        const frame = frames[at]!;
-        if (frame === NO_FRAME) continue;
-        const { chunks, numbers } = this.#blocks[frame >>> ROW_BITS]!;
-        const previous = numbers[(frame & ROW_MASK) * FIELDS + PREVIOUS]!;
-        frames[at] = chunks[frame & ROW_MASK] === NO_CHUNK ? NO_FRAME : previous;
-      }
-    }
   }
 
   /** From now on {@link hasOld} tells whether records from before are left to move: a checkpoint begins, or would. */

@@ -5,7 +5,7 @@
  * @module
  */
 
-import { assert, DIRECT_BLOCK_BYTES, prefetcher } from "../../world/mod.ts";
+import { assert, DIRECT_BLOCK_BYTES } from "../../world/mod.ts";
 import {
   type ColdPlace,
   copyPoint,
@@ -111,11 +111,6 @@ export class LogState {
     for (const [index, { hasStaleRest }] of image.extents.entries()) {
       if (hasStaleRest) this.extents[index]!.markRestStale();
     }
-  }
-
-  /** See `world/prefetch.ts`: what a cycle needs. */
-  prefetch(_depth: number): number {
-    return this.endPosition + this.writtenPayload + this.dirtyIndex + this.id;
   }
 
   /** The end of the frames that have a place in the log's extents, also in the cycle in flight. */
@@ -270,13 +265,6 @@ export class LogState {
     return image;
   }
 }
-
-/** The logs of a cycle. */
-export const prefetchLogs = prefetcher<LogState>(0, (logs, { depth, end, start }) => {
-  let bits = 0;
-  for (let at = start; at < end; at++) bits |= logs[at]!.prefetch(depth);
-  return bits;
-});
 
 function setWritten(log: LogState, { offset, payload, position }: Readonly<LogPoint>): void {
   log.writtenPosition = position;

@@ -104,10 +104,7 @@ export class RecordMover {
     { bytesMax, logsMax, next }: { bytesMax: number; logsMax: number; next: Cycle },
   ): Promise<void> {
     const { records } = next;
-    const ahead = logs.values();
-    let index = 0;
     for (const log of logs) {
-      this.#store.journaled.prefetchAt(index++, ahead);
       if (this.movedBytes >= bytesMax || this.#placer.placements.length >= logsMax) break;
       // The commit in flight may write to the log's extents.
       const isPlaced = log.laidOut.position > log.extentsWritten.position;

@@ -51,12 +51,6 @@ export const PLANTED_APPEND_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "if (version === this.#metadataVersion && ",
     to: "if (",
   }),
-  appendReusedEarly: tested("an append's object is used again only when the log has resolved it", {
-    name: "late word of its log",
-    file: "server/replication/leader/segment_writer.ts",
-    from: "if (append.deadlineMs >= 0) this",
-    to: "this",
-  }),
   secondOutcomeCounts: tested("only the first outcome of an append counts", {
     name: "the first outcome",
     of: ORDER,

@@ -16,7 +16,6 @@ import {
   type RecordBatch,
   splitRecords,
 } from "../../../storage/mod.ts";
-import type { Prefetched } from "../../../world/mod.ts";
 import {
   type DiskSpace,
   logNameOf,
@@ -51,7 +50,7 @@ export interface ReplicaExtent {
 }
 
 /** Waits for an append without a promise. ⛔ It may be called in the middle of the store's work, and must not throw. */
-export interface ExtentWaiter extends Prefetched {
+export interface ExtentWaiter {
   resolve(extent: ReplicaExtent): void;
   reject(error: unknown): void;
 }
@@ -67,11 +66,6 @@ class ReplicaAppend implements AppendWaiter {
     readonly end: number,
     readonly lengthBytes: number,
   ) {}
-
-  prefetch(depth: number): number {
-    if (depth === 1) return this.replica.prefetch(0) + (this.waiter.prefetch?.(0) ?? 0);
-    return depth === 0 ? this.end + this.lengthBytes : 0;
-  }
 
   resolve(): void {
     this.replica.onDurable(this);
@@ -132,12 +126,6 @@ export class Replica {
     this.#emit = parts.emit;
     this.#room = parts.room;
     this.#log = store.get(this.#name);
-  }
-
-  /** See `world/prefetch.ts`. */
-  prefetch(depth: number): number {
-    if (depth > 0) return this.#log?.prefetch?.(1) ?? 0;
-    return this.segment + this.#durable + Number(this.#hasFound);
   }
 
   /** Names its log for other nodes. */

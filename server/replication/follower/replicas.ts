@@ -6,14 +6,7 @@
  */
 
 import { type Crc32c, DiskFullError, type LogStore } from "../../../storage/mod.ts";
-import {
-  Backoff,
-  type Clock,
-  type Logger,
-  type Prefetched,
-  type Random,
-  sleep,
-} from "../../../world/mod.ts";
+import { Backoff, type Clock, type Logger, type Random, sleep } from "../../../world/mod.ts";
 import {
   type BackgroundJob,
   type BackgroundJobs,
@@ -94,7 +87,7 @@ export interface StreamTarget extends PartitionKey {
 }
 
 /** Learns what became of a message to a replica. */
-export interface ReplicateListener extends Prefetched {
+export interface ReplicateListener {
   onAnswer(answer: ReplicateAnswer): void;
 }
 
@@ -277,11 +270,6 @@ export class Replicas {
     } catch {
       listener.onAnswer("failed");
     }
-  }
-
-  /** See `world/prefetch.ts`: the replica that a message is for. */
-  prefetch({ index, topic }: StreamTarget, depth: number): number {
-    return this.#followed.get(topic, index)?.prefetch(depth) ?? 0;
   }
 
   /**

@@ -68,12 +68,6 @@ export class CommitTracker<Append extends AppendEnd<Append>> {
     this.committedTransactions = start.control.transactions;
   }
 
-  /** See `world/prefetch.ts`. */
-  prefetch(depth: number): number {
-    if (depth > 0) return (this.#durable?.[0] ?? 0) + (this.waiting?.position ?? 0);
-    return this.committedPosition + this.#writtenPosition + Number(this.#durable === null);
-  }
-
   /** The end of what is committed now. */
   get committed(): Readonly<SegmentPoint> {
     const { committedOffset: offset, committedPosition: position } = this;

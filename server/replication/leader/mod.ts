@@ -7,7 +7,6 @@
  * @module
  */
 
-export { SpareAppends } from "./accepted_append.ts";
 export * from "./append_meter.ts";
 export * from "./batch_appender.ts";
 export * from "./commit_tracker.ts";

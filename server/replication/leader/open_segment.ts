@@ -26,7 +26,6 @@ import {
   type SegmentInfo,
   segmentOf,
 } from "../../metadata/mod.ts";
-import type { SpareAppends } from "./accepted_append.ts";
 import type { AppendMeter } from "./append_meter.ts";
 import { BatchAppender } from "./batch_appender.ts";
 import {
@@ -115,7 +114,6 @@ export interface SegmentContext {
   /** Learns which appends found no room. */
   room: Pick<DiskSpace, "isFull" | "mayFit" | "refused" | "refusedElsewhere" | "taken">;
   values: ValueBatches;
-  spareAppends: SpareAppends;
   warnings: SegmentWarnings;
   /** Sealing and opening segments. Its subjects are partitions. */
   rolloverJob: BackgroundJob;

@@ -81,13 +81,6 @@ export class ReplicaStreams {
     for (const feed of this.#feeds) feed.start();
   }
 
-  /** See `world/prefetch.ts`. */
-  prefetch(depth: number): number {
-    let sum = this.#feeds.length;
-    if (depth > 0) { for (const feed of this.#feeds) sum += feed.prefetch(0); }
-    return sum;
-  }
-
   /** The log has accepted a batch at this position. */
   append(position: number, batch: RecordBatch): void {
     let isNeeded = false;
@@ -136,7 +129,7 @@ export interface FeedParts {
   target: SegmentTarget & PartitionKey;
   writer: Pick<
     SegmentWriter,
-    "acknowledge" | "committedOffset" | "committedTransactions" | "isAwaited" | "log" | "prefetch"
+    "acknowledge" | "committedOffset" | "committedTransactions" | "isAwaited" | "log"
   >;
   link: Pick<ReplicaLink, "connected" | "probe" | "send">;
   tail: TailBuffer;
@@ -178,10 +171,6 @@ class SentMessage implements StreamedBatch, ReplicateListener {
     this.lengthBytes = batch.bytes.length;
     this.epoch = epoch;
     this.#feed = feed;
-  }
-
-  prefetch(depth: number): number {
-    return depth === 0 ? this.end + this.epoch : this.#feed.prefetch(depth - 1);
   }
 
   onAnswer(answer: ReplicateAnswer): void {
@@ -244,14 +233,6 @@ export class ReplicaFeed implements StreamTarget, TurnTask, WaitingStream {
     this.#log = parts.writer.log;
     this.#link = parts.link;
     this.#window = parts.window ?? new StreamWindow();
-  }
-
-  /** See `world/prefetch.ts`. */
-  prefetch(depth: number): number {
-    if (depth > 0) {
-      return this.#writer.prefetch(depth - 1) + (depth > 1 ? 0 : this.#log.endPosition);
-    }
-    return this.index + Number(this.#isStreaming) + this.#next + this.#epoch;
   }
 
   start(): void {

@@ -30,7 +30,6 @@ function feedOf({ committed, connected, log, onDurable, probe, send, ...parts }:
     writer: {
       log,
       isAwaited: false,
-      prefetch: () => 0,
       get committedOffset() {
         return committed();
       },

@@ -27,7 +27,7 @@ import {
   SegmentClosedError,
   withLimit,
 } from "../../common/mod.ts";
-import type { AcceptedAppend } from "./accepted_append.ts";
+import { AcceptedAppend } from "./accepted_append.ts";
 import { CommitTracker, type SegmentPoint } from "./commit_tracker.ts";
 import {
   type Control,
@@ -59,7 +59,6 @@ export type WriterContext = Pick<
   | "nodeId"
   | "onReadable"
   | "room"
-  | "spareAppends"
   | "store"
 >;
 
@@ -79,7 +78,7 @@ export interface SegmentWriterParts {
   /** `textEntries`: see `NodeConfig.maxTextSegmentEntries`. */
   limits: { entries: number; bytes: number; textEntries?: number | undefined };
   /** To the other replicas. */
-  streams: Pick<ReplicaStreams, "append" | "prefetch" | "wake">;
+  streams: Pick<ReplicaStreams, "append" | "wake">;
   /** Called for the first append, and for the first one after {@link SegmentWriter.noteIdle}. */
   onBusy: () => void;
   /** Called once, when the writer has closed the segment: it is full, or a disk doesn't answer. */
@@ -95,11 +94,7 @@ export interface SegmentEnd {
   position: number;
 }
 
-/**
- * Appends in order, and knows what is committed. Once closed, it stays closed.
- *
- * With thousands of partitions it is in no cache. So it has its own copy of the parts that each append needs, and they come first.
- */
+/** Appends in order, and knows what is committed. Once closed, it stays closed. */
 export class SegmentWriter {
   readonly #tracker: CommitTracker<AcceptedAppend>;
   readonly #context: WriterContext;
@@ -156,20 +151,6 @@ export class SegmentWriter {
       bytes: parts.log.payloadBytes,
       control: parts.control,
     });
-  }
-
-  /** See `world/prefetch.ts`: what an acknowledgement needs. */
-  prefetch(depth: number): number {
-    if (depth > 0) return this.#tracker.prefetch(depth - 1);
-    return Number(this.#closing === null) + this.#inFlight;
-  }
-
-  /** The same for an append. */
-  prefetchAppend(depth: number): number {
-    if (depth === 0) return this.prefetch(0) + this.#endPosition;
-    const streams = this.#streams?.prefetch(depth - 1) ?? 0;
-    if (depth > 1) return streams;
-    return streams + this.prefetch(1) + this.log.prefetch!(1) + Number(this.#timestampMsMax > 0);
   }
 
   /** For messages. */
@@ -609,8 +590,7 @@ export class SegmentWriter {
     }
     const { log } = this;
     const position = log.endPosition;
-    const append = this.#context.spareAppends.take();
-    append.begin(this, caller, batch);
+    const append = new AcceptedAppend(this, caller, batch);
     append.acceptedMs = acceptedMs;
     append.firstOffset = log.endOffset;
     append.hasMessages = control === undefined ? batch.entryCount > 0 : hasMessages(batch);
@@ -678,8 +658,6 @@ export class SegmentWriter {
       this.#context.meter.add({ entries, lengthBytes }, nowMs - acceptedMs);
     }
     append.answer();
-    // ⛔ Only if the log has resolved it. Otherwise that would count for the next append with this object.
-    if (append.deadlineMs >= 0) this.#context.spareAppends.give(append);
   }
 
   /**

@@ -1,6 +1,5 @@
 import assert from "node:assert/strict";
 import {
-  type AppendWaiter,
   batchOf,
   DiskFullError,
   RECORD_HEADER_BYTES,
@@ -279,20 +278,6 @@ Deno.test("SegmentWriter takes cursor moves but no entries if too few nodes have
   const taken = appendTo(writer, entry);
   writer.acknowledge(2, writer.log.endPosition);
   await clock.settle(taken);
-});
-
-Deno.test("SegmentWriter takes a late word of its log for no other append", async () => {
-  const { clock, writer } = await openWriter([1]);
-  const { log } = writer;
-  // The log resolves only the second append in time, as if the first one were watched for the store's reserve.
-  const waiters: AppendWaiter[] = [];
-  const appendFor = log.appendFor.bind(log);
-  log.appendFor = (waiter, batch) =>
-    appendFor(waiters.push(waiter) === 2 ? waiter : { resolve() {}, reject() {} }, batch);
-  await clock.settle(Promise.all([appendTo(writer, entry), appendTo(writer, entry)]));
-  for (let i = 0; i < 2; i++) void appendTo(writer, entry);
-  waiters[0]!.resolve(0);
-  assert.equal(writer.committed.position, 2);
 });
 
 Deno.test("SegmentWriter is full at its limit for text only after an append of values", async () => {

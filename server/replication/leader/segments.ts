@@ -27,7 +27,6 @@ import {
 } from "../../metadata/mod.ts";
 import type { Fences, Replicas } from "../follower/mod.ts";
 import { ValueBatches } from "../../messages/mod.ts";
-import { SpareAppends } from "./accepted_append.ts";
 import {
   askForRecovery,
   earliestWallMs,
@@ -158,7 +157,7 @@ export class Segments {
   constructor(
     context: Omit<
       SegmentContext,
-      "coarseClock" | "rolloverJob" | "spareAppends" | "values" | "turn" | "warnings" | "windowOf"
+      "coarseClock" | "rolloverJob" | "values" | "turn" | "warnings" | "windowOf"
     >,
     parts: { replicas: Replicas; fences: Fences; jobs: BackgroundJobs },
   ) {
@@ -168,7 +167,6 @@ export class Segments {
       ...context,
       coarseClock: new CoarseClock(clock),
       values: new ValueBatches(context),
-      spareAppends: new SpareAppends(),
       turn: new TurnTasks(clock),
       windowOf: (node) => {
         const window = windows.get(node) ?? new StreamWindow();

@@ -12,7 +12,6 @@ import {
   type AppendMeter,
   type Leases,
   SegmentWriter,
-  SpareAppends,
 } from "../../../server/replication/leader/mod.ts";
 import {
   type Control,
@@ -52,7 +51,6 @@ export async function openWriter(
   const log = store.create("segment/t/1");
   const context = {
     nodeId: 1,
-    spareAppends: new SpareAppends(),
     onReadable: () => {},
     store,
     leases: { isValid: true } as Leases,
@@ -80,7 +78,7 @@ export async function openWriter(
       log,
       control,
       limits: { entries: entriesMax, textEntries, bytes: 1e9 },
-      streams: { append: () => {}, prefetch: () => 0, wake: () => {} },
+      streams: { append: () => {}, wake: () => {} },
       onBusy: () => {},
       onClosed: () => {},
       onAbandoned: (reason) => abandoned.push(reason),
