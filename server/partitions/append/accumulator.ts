@@ -17,7 +17,7 @@ import { type AppendContext, PendingAppend, type TransactionalProducer } from ".
 /** A longer append is not merged into another one: the copy would cost more than it saves. */
 const MERGED_BYTES_MAX = 16 * 1024;
 /** A batch that would make an append longer begins the next one. */
-const APPEND_TARGET_BYTES = 512 * 1024;
+export const APPEND_TARGET_BYTES: number = 512 * 1024;
 /** A segment takes its last append whole. This bounds how far it exceeds `segment.bytes`. */
 const APPENDS_PER_SEGMENT_MIN = 16;
 

@@ -163,6 +163,7 @@ class OwnSegment {
 /** A node that leads all partitions. Appends of any length are sent early. */
 function ownLeader() {
   const clock = new SimClock(), segments = [new OwnSegment(1)];
+  const partitions: Record<string, object> = {};
   const callLeader = (
     _partition: string,
     attempt: (segment: SegmentInfo, timeoutMs: number) => Promise<unknown>,
@@ -174,7 +175,8 @@ function ownLeader() {
     memory: new MemoryBudget(clock),
     ...{ callLeader, nodeId: 1 },
     unpacking: new Unpacking(clock),
-    partitionNow: (name: string) => ({ name, segments, topic: { settings: {} } }),
+    partitionNow: (name: string) =>
+      partitions[name] ??= { name, segments, topic: { settings: {} } },
     segments: {
       led(name: string) {
         assert.notEqual(name, "broken", "a bug");
@@ -249,14 +251,14 @@ Deno.test("ConnectionAppends appends nothing to a segment that metadata has repl
 
 Deno.test("PutProducer.put() shares an append with Produce, and gets the offset of its first value", async () => {
   const { appends, clock, put, segments: [segment], told } = ownLeader();
-  const produced = appends.append("t", producedBatch({ values: ["a", "b"] }));
   put("t", 1, 1, 20_000, 1);
   put("t", 1);
+  const produced = appends.append("t", producedBatch({ values: ["a", "b", "c"] }));
   await clock.runFor(1);
-  assert.deepEqual(segment!.appends.map(({ names }) => names), [[2, 2, 1, 1, 1]]);
-  segment!.appends[0]!.resolve([0, 2, 4, 5, 6]);
+  assert.deepEqual(segment!.appends.map(({ names }) => names), [[3, 2, 1, 2]]);
+  segment!.appends[0]!.resolve([0, 3, 5, 6]);
   await clock.runFor(1);
-  assert.deepEqual([await produced, told], [0, [2, 6]]);
+  assert.deepEqual([await produced, told], [0, [3, 7]]);
 });
 
 Deno.test("PutProducer.put() keeps long values in one append, which the next segment gets whole", async () => {
