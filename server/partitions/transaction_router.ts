@@ -5,36 +5,19 @@
  */
 
 import { bigU64, bool, list, orNull, string, struct, u32 } from "../../world/mod.ts";
-import {
-  type ErrorCode,
-  errorCodeOf,
-  type OpenTransaction,
-  type ProducerDescription,
-  type TransactionalWrite,
-  type TransactionEnd,
-  TransactionEndingError,
-  type TransactionPartitions,
-  wireMessage,
+import type {
+  OpenTransaction,
+  ProducerDescription,
+  TransactionEnd,
+  TransactionPartitions,
 } from "../common/mod.ts";
-import type { AskCoordinator, BatchAnswer, SegmentTarget } from "../replication/mod.ts";
+import type { BatchAnswer, SegmentTarget } from "../replication/mod.ts";
 import { binary, defineService, type Endpoints, jsonWithBigints, rpc, serve } from "../rpc/mod.ts";
 import { batchAnswer } from "./routing/messages.ts";
 import { ifLeading, isNotLeading, type Routes } from "./routing/routes.ts";
 
 /** Ends in one call. */
 const ENDS_MAX = 4096;
-
-/** What the coordinator says about the producer itself. After anything else the producer tries again. */
-const REFUSALS: ReadonlySet<ErrorCode> = new Set([
-  "forbidden",
-  "invalidTransactionState",
-  "producerFenced",
-  "refused",
-  "shareFull",
-  "tooLarge",
-  "transactionEnding",
-  "unknownProducer",
-]);
 
 /** An end, for the leader of this segment. */
 type EndRequest = TransactionEnd & Omit<SegmentTarget, "generation">;
@@ -164,22 +147,4 @@ async function producersHere(
 ): Promise<ProducerDescription[] | null> {
   const led = segments.led(partition);
   return led?.number === segment && led.writer.hasLease ? await led.batches.describe() : null;
-}
-
-/** How the leader of a partition asks the coordinator for the batches of a request. */
-export function joinFor(
-  routes: Routes,
-  partition: string,
-  write: TransactionalWrite,
-): AskCoordinator {
-  const bornSegment = routes.partitionNow(partition)?.bornSegment ?? 0;
-  return ({ producerEpoch, producerId }) =>
-    routes.joinTransaction({ ...write, partition, bornSegment, producerId, producerEpoch }).catch(
-      (error) => {
-        if (REFUSALS.has(errorCodeOf(error))) throw error;
-        throw new TransactionEndingError(
-          `the coordinator can't be asked now: ${wireMessage(error)}`,
-        );
-      },
-    );
 }

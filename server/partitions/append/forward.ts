@@ -6,11 +6,29 @@
  */
 
 import { list, orNull } from "../../../world/mod.ts";
-import type { BatchAnswer } from "../../replication/mod.ts";
+import {
+  type ErrorCode,
+  errorCodeOf,
+  type TransactionalWrite,
+  TransactionEndingError,
+  wireMessage,
+} from "../../common/mod.ts";
+import type { AskCoordinator, BatchAnswer } from "../../replication/mod.ts";
 import { binary, defineService, type Endpoints, rpc, serve } from "../../rpc/mod.ts";
 import { type AppendRequest, appendRequest, batchAnswer } from "../routing/messages.ts";
 import { ifLeading, type Routes } from "../routing/routes.ts";
-import { joinFor } from "../transaction_router.ts";
+
+/** What the coordinator says about the producer itself. After anything else the producer tries again. */
+const REFUSALS: ReadonlySet<ErrorCode> = new Set([
+  "forbidden",
+  "invalidTransactionState",
+  "producerFenced",
+  "refused",
+  "shareFull",
+  "tooLarge",
+  "transactionEnding",
+  "unknownProducer",
+]);
 
 /** The response has an answer for each batch. `null`: the node doesn't lead the segment, and has done nothing. */
 export const APPEND_RPC = defineService("partitions", {
@@ -60,4 +78,22 @@ function appendAsLeader(
   if (hasPuts) led.writer.applyPutLimit();
   if (write === null) return led.batches.append(batch);
   return led.batches.appendInTransaction(batch, joinFor(routes, partition, write));
+}
+
+/** How the leader of a partition asks the coordinator for the batches of a request. */
+function joinFor(
+  routes: Routes,
+  partition: string,
+  write: TransactionalWrite,
+): AskCoordinator {
+  const bornSegment = routes.partitionNow(partition)?.bornSegment ?? 0;
+  return ({ producerEpoch, producerId }) =>
+    routes.joinTransaction({ ...write, partition, bornSegment, producerId, producerEpoch }).catch(
+      (error) => {
+        if (REFUSALS.has(errorCodeOf(error))) throw error;
+        throw new TransactionEndingError(
+          `the coordinator can't be asked now: ${wireMessage(error)}`,
+        );
+      },
+    );
 }

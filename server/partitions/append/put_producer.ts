@@ -90,6 +90,7 @@ export class PutProducer {
       throw new RefusedError(`${name} is compacted: ${advice}`);
     }
     const { bytes } = this.#encoder.pack(puts.values, this.#encoder.dateMs(nowMs));
+    puts.values.length = 0; // the views need not live until the commit
     // ⛔ One append for all batches. Several could overtake each other when a segment ends.
     const append = this.#accumulator.join(name, bytes.length, false);
     append.hasPuts = true;
