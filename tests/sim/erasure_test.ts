@@ -6,7 +6,6 @@
  */
 
 import assert from "node:assert/strict";
-import { Buffer } from "node:buffer";
 import type { BackgroundJobReport } from "../../client/report_types.ts";
 import { parseMomentName } from "../../server/bucket/mod.ts";
 import { sleep } from "../../world/mod.ts";
@@ -14,7 +13,7 @@ import { BackedUpSite } from "./bucket/backed_up_site.ts";
 import { DELAY_MS, JOBS, TABLE } from "./bucket/clients.ts";
 import type { Content } from "./bucket/history.ts";
 import { drawBucketShape } from "./bucket/shape.ts";
-import { BrokenPromiseError } from "./bucket/site.ts";
+import { BrokenPromiseError, hasText } from "./bucket/site.ts";
 import { SeededRandom } from "./world/mod.ts";
 
 const MARK = "personal-data";
@@ -71,7 +70,7 @@ class ErasureSite extends BackedUpSite {
       "a quiet topic shares an object",
       () => this.bucket.objects.entries().some(isShared),
     );
-    const places = this.search();
+    const places = this.search(MARK);
     for (const place of ["n1/", "n2/", "n3/", "/segments/"]) {
       assert.ok(places.some((name) => name.includes(place)), `${place} has the marked values`);
     }
@@ -84,22 +83,14 @@ class ErasureSite extends BackedUpSite {
     }
   }
 
-  /** The files and objects that have a marked value. */
-  search(): string[] {
-    const files = this.machines.flatMap(({ drive, host }) =>
-      drive.names().filter((name) => has(drive.copyFile(name), MARK)).map((name) =>
-        `${host}/${name}`
-      )
-    );
-    const objects = [...this.bucket.objects].filter(([, { bytes }]) => has(bytes, MARK));
-    return [...files, ...objects.map(([name]) => name)];
-  }
-
   /** No client writes meanwhile: nothing overwrites the values by chance. */
   async awaitErased(): Promise<void> {
-    await this.poll(() => `the values leave ${this.search()}`, () => this.search().length === 0);
+    await this.poll(
+      () => `the values leave ${this.search(MARK)}`,
+      () => this.search(MARK).length === 0,
+    );
     for (const machine of this.machines) machine.crash("lost");
-    assert.deepEqual(this.search(), [], "a power loss brings nothing back");
+    assert.deepEqual(this.search(MARK), [], "a power loss brings nothing back");
     await this.start();
     await this.restoreEach();
   }
@@ -115,16 +106,6 @@ class ErasureSite extends BackedUpSite {
     for (const timeMs of new Set([times[0]!, times.at(-1)!])) {
       assert.ok(await this.restore({ at: () => timeMs }));
     }
-  }
-
-  /** Like `until`, for a condition that is too expensive for each step of the simulation. */
-  poll(what: string | (() => string), condition: () => boolean): Promise<void> {
-    let dueMs = 0;
-    return this.until(what, () => {
-      if (this.clock.nowMs() < dueMs) return false;
-      dueMs = this.clock.nowMs() + 100;
-      return condition();
-    });
   }
 
   /** Waits until the job `bucket-sweep` has a problem, or none. Returns what `check` says about it. */
@@ -148,11 +129,7 @@ class ErasureSite extends BackedUpSite {
 
 /** Whether an object has both marked values and those of a quiet topic. */
 function isShared([name, { bytes }]: [string, { bytes: Uint8Array }]): boolean {
-  return name.includes("/tail/days/") && has(bytes, MARK) && has(bytes, `${QUIET} `);
-}
-
-function has(bytes: Uint8Array, text: string): boolean {
-  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).includes(text);
+  return name.includes("/tail/days/") && hasText(bytes, MARK) && hasText(bytes, `${QUIET} `);
 }
 
 function test(name: string, play: (site: ErasureSite) => Promise<void>): void {
@@ -193,7 +170,7 @@ test("No file and no object has a value whose key has a tombstone, in any genera
   await site.settle("a setting", site.broker.changeSettings(TABLE, lag));
   await site.append(TABLE, [{ writer: MARK, key: KEYS[0]! }, { writer: "stays", key: "other" }]);
   const isRewritten = (name: string) => name.includes(`/segments/${TABLE}~`) && !/-0$/.test(name);
-  await site.poll("compaction copies the values", () => site.search().some(isRewritten));
+  await site.poll("compaction copies the values", () => site.search(MARK).some(isRewritten));
   await site.append(TABLE, KEYS.map((key) => ({ writer: "eraser", key, isTombstone: true })));
   await site.awaitErased();
 });
@@ -217,7 +194,7 @@ test("A sweep reports a tail object that it can't read, and erases the others", 
   const name = `${site.folder}/tail/days/0-damaged`;
   await site.settle("a write", site.bucket.store().put(name, new Uint8Array(100)));
   await site.deletePeople();
-  await site.poll("the values are erased", () => site.search().length === 0);
+  await site.poll("the values are erased", () => site.search(MARK).length === 0);
   const { advice, error } = (await site.awaitSweepJob({ isFailing: true }))!;
   assert.ok(error.includes(name), error);
   assert.match(advice, /delete it in the store/);
@@ -240,6 +217,6 @@ test("A sweep holds only one shared object in memory while it removes deleted va
     await sleep(site.clock, 50);
   };
   await site.deletePeople();
-  await site.poll("the values are erased", () => site.search().length === 0);
+  await site.poll("the values are erased", () => site.search(MARK).length === 0);
   assert.equal(heldMax, 1);
 });

@@ -11,6 +11,7 @@
 
 import {
   type Change,
+  type Command,
   firstOffsetOf,
   isFolded,
   MetadataState,
@@ -64,6 +65,8 @@ export interface TrimmedSegments {
 /** Callbacks, called when something happens. */
 export interface GroundTruthOptions {
   onTrim: (trim: TrimmedSegments) => void;
+  /** Called once with each command that has changed metadata, after it was applied. */
+  onCommand?: (command: Command) => void;
   onFailure: (message: string) => void;
 }
 
@@ -162,6 +165,7 @@ export class GroundTruth {
     }
     if (ok && command.kind === "replaceSegments") this.#swaps++;
     for (const change of changes) if (change.kind === "partition") this.#look(change.partition);
+    if (changes.length > 0) this.#options.onCommand?.(command);
   }
 
   #look(name: string): void {

@@ -84,6 +84,9 @@ export class Machine {
   location: Pick<NodeConfig, "zone" | "machine"> = {};
   /** Replaces settings that follow from the shape, from the next start on. */
   settings: Partial<NodeConfig> = {};
+  /** How often it has lost power while a process ran, and the sum of the cold logs that its store had then. */
+  powerCuts = 0;
+  coldLogsAtPowerCuts = 0;
   readonly #in: MachineEnvironment;
   readonly #trace: SegmentTrace;
   /** Segments of which this replica is uncertain. `null` until the process knows. */
@@ -197,6 +200,8 @@ export class Machine {
 
   /** The machine loses power, and any part of what was not synced. With mode `lost` it loses all of that. */
   crash(mode?: "lost"): void {
+    if (this.state !== "off") this.powerCuts++;
+    this.coldLogsAtPowerCuts += this.node?.inspect().store.stats.coldLogs ?? 0;
     this.#end("lost power");
     this.drive.crash(mode);
     this.#boots++;

@@ -19,6 +19,8 @@ const SEEDS_MAX = 2000;
 const SCENARIO_SEEDS_MAX = 15;
 /** So many seeds with more faults than a cluster can survive are enough to lose something. */
 const LOSING_SEEDS = 6;
+/** These seeds of `aging` have each kind of its work. */
+const AGING_SEEDS = 12;
 /** The number of processes. */
 const WORKERS = 2;
 /** A scenario that is crashed at every step has at least so many steps. With fewer it doesn't do what it should. */
@@ -106,6 +108,15 @@ Deno.test("Simulated clusters come back from their bucket, as of any moment", as
   ];
   const { totals } = await mustHold(ranges, { atLeast: 6, seconds: 15 });
   for (const count of ["restores", "sweptMoments", "sweptTails", "released", "swaps", "lost"]) {
+    assert.ok(totals[count]! > 0, `no ${count}`);
+  }
+});
+
+Deno.test("Simulated clusters keep every promise through moves, folds, power cuts and restores", async () => {
+  const ranges = [{ from: 1, to: AGING_SEEDS, scenario: "aging" as const }];
+  const { totals } = await mustHold(ranges, { atLeast: 1, seconds: 0 });
+  assert.ok(totals.seedsWithAll! >= AGING_SEEDS / 2, `only ${totals.seedsWithAll} have all four`);
+  for (const count of ["reassignments", "erasures", "coldLogsAtPowerCuts", "triggeredCuts"]) {
     assert.ok(totals[count]! > 0, `no ${count}`);
   }
 });

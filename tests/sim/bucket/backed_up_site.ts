@@ -80,9 +80,9 @@ export class BackedUpSite extends Site {
     return this.#folder;
   }
 
-  /** Starts the nodes, and creates what the clients use. */
+  /** Starts the nodes except the late ones, and creates what the clients use. */
   async begin(topics: Topics): Promise<void> {
-    await this.start();
+    await this.start(this.shape.nodes - this.shape.lateNodes);
     this.#folder = this.broker.describeCluster(0).clusterId;
     await this.settle("topics are created", this.clients.register(topics));
   }

@@ -121,15 +121,15 @@ export class Clients {
 
   /** Starts all clients. Between two steps each waits for a multiple of the shape's `thinkMsMax` at most. */
   start(): void {
-    this.#repeat("orders", 1, (random) => this.order(random));
-    this.#repeat(BILLING, 2, (random) => this.bill(random));
-    this.#repeat("worker", 2, (random) => this.work(random));
-    for (const job of JOBS) this.#repeat(job.name, 2, (random) => this.copy(job, random));
-    this.#repeat("keys", 1.5, (random) => this.writeKeys(random));
-    this.#repeat(BRIEF, 2, (random) => this.writeBrief(random));
-    this.#repeat("GET", 5, (random) => this.consume(random));
-    this.#repeat("reader", 4, (random) => this.#readOldOrders(random));
-    this.#repeat("admin", 6, (random) => this.#administer(random));
+    this.repeat("orders", 1, (random) => this.order(random));
+    this.repeat(BILLING, 2, (random) => this.bill(random));
+    this.repeat("worker", 2, (random) => this.work(random));
+    for (const job of JOBS) this.repeat(job.name, 2, (random) => this.copy(job, random));
+    this.repeat("keys", 1.5, (random) => this.writeKeys(random));
+    this.repeat(BRIEF, 2, (random) => this.writeBrief(random));
+    this.repeat("GET", 5, (random) => this.consume(random));
+    this.repeat("reader", 4, (random) => this.#readOldOrders(random));
+    this.repeat("admin", 6, (random) => this.#administer(random));
   }
 
   /** Each ends after its present step. */
@@ -137,7 +137,8 @@ export class Clients {
     this.#isOver = true;
   }
 
-  async #repeat(
+  /** Starts one more client. It ends with the others. */
+  async repeat(
     name: string,
     pauses: number,
     step: (random: SeededRandom) => Promise<unknown>,

@@ -7,7 +7,12 @@
 
 import { BatchWriter, type Message, messagesOf } from "../../../server/messages/mod.ts";
 import type { BatchProducer } from "../../../server/messages/mod.ts";
-import { firstOffsetOf, isInternal, type MetadataState } from "../../../server/metadata/mod.ts";
+import {
+  type Command,
+  firstOffsetOf,
+  isInternal,
+  type MetadataState,
+} from "../../../server/metadata/mod.ts";
 import { DELIVER_AFTER } from "../../../server/queues/mod.ts";
 import type { TraceEvent } from "../../../server/replication/segment/mod.ts";
 import { crc32cByTables } from "../../../storage/mod.ts";
@@ -68,6 +73,8 @@ export class BucketHistory {
   /** When the acknowledgement of each job was answered, by its offset. */
   readonly finishedMs: Map<number, number> = new Map();
   readonly catalogs: Catalog[] = [];
+  /** See `GroundTruthOptions.onCommand`. */
+  onCommand: (command: Command) => void = () => {};
   /** By `partition segment`: what its writer has appended, by offset in the segment. Markers are missing. */
   readonly #logs: Map<string, (Sent | undefined)[]> = new Map();
   readonly #nowMs: () => number;
@@ -75,7 +82,8 @@ export class BucketHistory {
 
   constructor(nowMs: () => number, onFailure: (message: string) => void) {
     this.#nowMs = nowMs;
-    this.truth = new GroundTruth({ onTrim: () => {}, onFailure });
+    const onCommand = (command: Command) => this.onCommand(command);
+    this.truth = new GroundTruth({ onTrim: () => {}, onCommand, onFailure });
   }
 
   /** Notes messages that are about to be sent, and returns them with their batch. */

@@ -1,10 +1,11 @@
 /**
- * The scenarios `bucket` and `briefBucket`. A cluster with a bucket serves clients while nodes and bucket fail. Then it is
- * restored, as if it had burnt down at random times and at the end, and each result is compared with what clients were told.
+ * The scenarios `bucket`, `briefBucket` and `aging`. A cluster with a bucket serves clients while nodes and bucket fail. Then
+ * it is restored, as if it had burnt down at random times and at the end. Each result is compared with what clients were told.
  *
  * - `site.ts` is a cluster; `backed_up_site.ts` the first one, and `restored_site.ts` one that is restored.
  * - `clients.ts` has the load, `history.ts` what it was told, and `checks.ts` the promises.
  * - `shape.ts` and `faults.ts` have what a seed decides.
+ * - `aging.ts` adds moves, folds, reassignments and erasure. `replica_changes.ts` checks the moves.
  *
  * @module
  */
@@ -16,6 +17,7 @@ import { Operator } from "../operator.ts";
 import { findPartialReplica } from "../replicas_checker.ts";
 import type { SimOptions, SimResult } from "../simulation.ts";
 import { SeededRandom } from "../world/mod.ts";
+import { Aging } from "./aging.ts";
 import { BackedUpSite } from "./backed_up_site.ts";
 import { DAY_MS } from "./clients.ts";
 import { BucketFaults } from "./faults.ts";
@@ -45,6 +47,7 @@ export async function simulateBucket(
   });
   site.onMessage = (method, from, to) => nemesis.onMessage(method, from, to);
   const faults = new BucketFaults(site);
+  const aging = scenario === "aging" ? new Aging(site) : null;
   const onRejection = (event: PromiseRejectionEvent) => {
     event.preventDefault();
     site.fail(`unhandled rejection: ${event.reason?.stack ?? event.reason}`);
@@ -55,13 +58,18 @@ export async function simulateBucket(
   try {
     const hasLocalRetention = random.chance(0.75);
     await site.begin({ hasLocalRetention, changesFolded: hasLocalRetention && random.chance(0.5) });
+    await aging?.prepare();
     site.clients.start();
     faults.run();
+    aging?.start();
     await site.settle("the faults end", nemesis.run());
+    aging?.endFaults();
     nemesis.end();
     faults.end();
     await site.until("all nodes run", () => nemesis.isSettled && !operator.isBusy);
-    await restoreAll(site, { scenario, sinceMs: await calmDown(site) });
+    await stopClients(site);
+    await aging?.check();
+    await restoreAll(site, { scenario, sinceMs: await catchUp(site) });
   } catch (error) {
     if (!(error instanceof BrokenPromiseError)) site.fail(`uncaught: ${(error as Error).stack}`);
   } finally {
@@ -76,17 +84,21 @@ export async function simulateBucket(
     ...{ swaps: history.truth.swaps, trimmed: history.truth.trimmed },
     deleted: history.truth.deleted,
     faults: { ...Object.fromEntries(nemesis.counts), ...faults.counts },
-    reached: reachedBy(site),
+    reached: reachedBy(site, aging),
     lines: transcript.lines,
   };
 }
 
-/** After the faults, the backup must catch up. Returns when the clients have ended. */
-async function calmDown(site: BackedUpSite): Promise<number> {
-  const { bucket, clients, clock, shape } = site;
+async function stopClients(site: BackedUpSite): Promise<void> {
+  const { clients } = site;
   clients.isCalm = true;
   clients.stop();
   await site.until("all clients end", () => clients.running === 0);
+}
+
+/** After the faults, the backup must catch up. Returns the time of the last acknowledgement. */
+async function catchUp(site: BackedUpSite): Promise<number> {
+  const { bucket, clients, clock, shape } = site;
   await site.awaitUploadedAgain();
   await site.awaitMoment();
   // The last one has no moment yet. A backup that takes the cluster for idle would never write one.
@@ -133,13 +145,19 @@ async function restoreAll(
   }
 }
 
-/** What shows that a run gets to all parts of the backup. */
-function reachedBy({ changes, history, restores }: BackedUpSite): Record<string, number> {
+/** What shows that a run gets to all parts of the backup. `seedsWithAll`: it has moves, folds, power cuts and restores. */
+function reachedBy(site: BackedUpSite, aging: Aging | null): Record<string, number> {
+  const { changes, history, machines, restores } = site;
   const count = (text: string, isWritten: boolean) =>
     changes.filter(({ isVanished, name, object }) =>
       name.includes(text) && isWritten === (object !== undefined) && !isVanished
     ).length;
   const segments = [...history.truth.state.partitions.values()].flatMap((each) => each.segments);
+  const powerCuts = machines.reduce((sum, machine) => sum + machine.powerCuts, 0);
+  const aged = aging?.counts;
+  const hasAll = [aged?.moves, aged?.folds, powerCuts, restores.whole + restores.partial].every(
+    Boolean,
+  );
   return {
     moments: count("/moments/", true),
     partialMoments: count("-partial", true),
@@ -154,5 +172,7 @@ function reachedBy({ changes, history, restores }: BackedUpSite): Record<string,
     transactions: new Set(history.sent.map(({ transaction }) => transaction)).size - 1,
     restores: restores.whole,
     partialRestores: restores.partial,
+    powerCuts,
+    ...aged && { ...aged, seedsWithAll: Number(hasAll) },
   };
 }

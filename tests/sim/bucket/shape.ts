@@ -8,7 +8,8 @@
 import { drawShape, LIGHT_STORAGE, type Shape } from "../shape.ts";
 import type { SeededRandom } from "../world/mod.ts";
 
-const MIB = 1024 * 1024;
+const KIB = 1024;
+const MIB = 1024 * KIB;
 
 /** `restores`: how many there are at random times, besides the last one. */
 export const BUCKET_SCENARIOS = {
@@ -16,6 +17,8 @@ export const BUCKET_SCENARIOS = {
   bucket: { faultPhaseMs: 8000, restores: 6, isBrief: false },
   /** Short, so that thousands can be run. */
   briefBucket: { faultPhaseMs: 1500, restores: 1, isBrief: true },
+  /** Brief, too, with added nodes and much background work (`aging.ts`). */
+  aging: { faultPhaseMs: 1300, restores: 1, isBrief: true },
 } as const;
 
 /** One of {@link BUCKET_SCENARIOS}. */
@@ -31,7 +34,7 @@ export function drawBucketShape(random: SeededRandom, scenario: BucketScenarioNa
   const { faultPhaseMs, isBrief } = BUCKET_SCENARIOS[scenario];
   const drawn = drawShape(random, { scenario: "briefTransactions" });
   const nodes = isBrief ? 3 : random.pick([3, 3, 4]);
-  return {
+  const shape: Shape = {
     ...{ ...drawn, nodes, faultPhaseMs, storage: LIGHT_STORAGE },
     maxSegmentEntries: random.pick([6, 10, 25]),
     monitorCheckMs: 300,
@@ -49,6 +52,31 @@ export function drawBucketShape(random: SeededRandom, scenario: BucketScenarioNa
       blockBytes: random.pick([300, 20_000]),
       foldEntriesMin: random.pick([2, 2, 3]),
       manifestSegmentsMax: random.pick([3, 5, 1000]),
+    },
+  };
+  return scenario === "aging" ? withAging(shape, random) : shape;
+}
+
+/** Adds nodes, and makes moves, folds and checkpoints frequent. The clients are slower, so that a seed stays cheap. */
+function withAging(shape: Shape, random: SeededRandom): Shape {
+  const lateNodes = random.pick([1, 1, 1, 1, 1, 2]);
+  const journalBytes = random.pick([4, 8, 16]) * KIB;
+  return {
+    ...shape,
+    nodes: shape.nodes + lateNodes,
+    lateNodes,
+    moveBytesPerSecond: random.pick([5000, 1e6]),
+    maxSegmentEntries: random.pick([4, 6, 10]),
+    monitorCheckMs: 250,
+    thinkMsMax: 400,
+    faultEveryMs: random.pick([250, 500]),
+    restartMsMax: 300,
+    bucket: { everyMs: 250, keepMs: 400 },
+    faults: { ...shape.faults, crashOne: 6, blackout: 1 },
+    storage: {
+      ...shape.storage,
+      checkpointEveryJournalBytesMin: journalBytes,
+      checkpointEveryJournalBytes: journalBytes,
     },
   };
 }

@@ -4,6 +4,7 @@
  * @module
  */
 
+import { Buffer } from "node:buffer";
 import type { NodeMetrics } from "../../../client/report_types.ts";
 import type { ClusterBroker } from "../../../server/broker/mod.ts";
 import type { BackupStatus } from "../../../server/bucket/mod.ts";
@@ -31,6 +32,7 @@ import {
 const STEP_MS_MAX = 60_000;
 const ANSWER_MS_MAX = 1500;
 const RETRY_MS = 40;
+const POLL_MS = 100;
 const STEPS_MAX = 5_000_000;
 
 /** A promise is broken. The simulation ends. */
@@ -45,6 +47,11 @@ export interface SiteOptions extends Partial<Pick<MachineEnvironment, "onAppend"
   readonly onLine?: ((line: string) => void) | undefined;
   /** This one has the other's clock and bucket, and a network of its own. The bucket sees its nodes as `clone n1`. */
   readonly cloneOf?: Site;
+}
+
+/** Whether the bytes have this text, in UTF-8. */
+export function hasText(bytes: Uint8Array, text: string): boolean {
+  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).includes(text);
 }
 
 /** Its machines are not started yet. */
@@ -145,6 +152,17 @@ export class Site {
     };
   }
 
+  /** The files and objects that have this text. */
+  search(text: string): string[] {
+    const files = this.machines.flatMap(({ drive, host }) =>
+      drive.names().filter((name) => hasText(drive.copyFile(name), text)).map((name) =>
+        `${host}/${name}`
+      )
+    );
+    const objects = [...this.bucket.objects].filter(([, { bytes }]) => hasText(bytes, text));
+    return [...files, ...objects.map(([name]) => name)];
+  }
+
   /** What `check` says of the backup, without its notes. */
   backupProblems(): string[] {
     const metrics = this.machines.flatMap(({ node, nodeId: id }) => {
@@ -207,7 +225,17 @@ export class Site {
     if (problems.length > 0) throw new BrokenPromiseError(problems.join("\n"));
   }
 
-  /** The same until `work` is done. */
+  /** Like `until`, for a condition that is too expensive for each step of the simulation. */
+  poll(what: string | (() => string), condition: () => boolean): Promise<void> {
+    let dueMs = 0;
+    return this.until(what, () => {
+      if (this.clock.nowMs() < dueMs) return false;
+      dueMs = this.clock.nowMs() + POLL_MS;
+      return condition();
+    });
+  }
+
+  /** Like `until`, until `work` is done. */
   async settle<T>(what: string, work: Promise<T>): Promise<T> {
     let isDone = false;
     work.finally(() => isDone = true).catch(() => {});

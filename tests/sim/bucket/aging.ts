@@ -1,0 +1,233 @@
+/**
+ * What the scenario `aging` adds to a cluster with a bucket: the background work of months, within seconds.
+ *
+ * | work          | cause                                                                         | in            |
+ * | ------------- | ----------------------------------------------------------------------------- | ------------- |
+ * | moves         | three nodes have sealed segments, and one or two nodes are added              | all seeds     |
+ * | folds         | the topic `offloaded` seals segments often, and keeps none on the disks       | all seeds     |
+ * | cold logs     | checkpoints are frequent                                                      | all seeds     |
+ * | power cuts    | of one node or all, within milliseconds of a step of a move or a fold         | all seeds     |
+ * | reassignments | a topic gets another replication factor or other nodes, up to two times       | half of them  |
+ * | releases      | the topic `kept` gets a local retention while its segments move               | a quarter     |
+ * | erasure       | the topic `personal` is deleted. Then no file and no object may have a value  | a fifth       |
+ * | repair        | a node counts as lost soon after its failover                                 | a fifth       |
+ *
+ * @module
+ */
+
+import { type Command, isFolded } from "../../../server/metadata/mod.ts";
+import { sleep } from "../../../world/mod.ts";
+import type { Machine } from "../machine.ts";
+import { findPartialReplicaOf, readReplicas } from "../replicas_checker.ts";
+import type { SeededRandom } from "../world/mod.ts";
+import type { BackedUpSite } from "./backed_up_site.ts";
+import { ORDERS } from "./clients.ts";
+import { ReplicaChanges } from "./replica_changes.ts";
+
+const KEPT = "kept";
+const OFFLOADED = "offloaded";
+const PERSONAL = "personal";
+/** Each value of the topic `personal` has this text. */
+const MARK = "personal-data";
+const NO_LOCAL_COPIES = { local_retention_bytes: "0" };
+/** The zone of each node, one letter each. The added nodes open a zone, or join one. */
+const ZONE_LAYOUTS: readonly string[] = ["", "abcab", "abcca", "aabcc", "abacb"];
+/** Sealed segments that each of these topics has before the faults. */
+const FIRST_SEGMENTS = 4;
+/** `repairAfterMs`: just above the failover's time, or longer than any run. */
+const REPAIR_AFTER_MS = { soon: 1100, never: 3_600_000 } as const;
+/** A power cut may follow these commands. Uploads of manifests and slices of copies are triggers, too. */
+const TRIGGERS: ReadonlySet<Command["kind"]> = new Set([
+  "addReplica",
+  "dropReplica",
+  "foldSegments",
+  "trimFolded",
+  "unfoldSegments",
+  "reassignTopic",
+]);
+/** How long a seed without any move waits for one after the faults, milliseconds. */
+const FIRST_MOVE_MS_MAX = 2500;
+/** The chance of a power cut after a trigger. */
+const CUT_CHANCE = 0.15;
+/** Maximum number of triggered power cuts. With more, the cluster would do little else than start. */
+const CUTS_MAX = 2;
+
+/** Drives and checks that work in one simulation. Make it before the nodes start. */
+export class Aging {
+  readonly #site: BackedUpSite;
+  readonly #random: SeededRandom;
+  readonly #replicaChanges: ReplicaChanges;
+  readonly #erases: boolean;
+  readonly #counts = { folds: 0, unfolds: 0, reassignments: 0, erasures: 0, triggeredCuts: 0 };
+  /** The steps of the operator, until they are done. */
+  readonly #operations: Promise<unknown>[] = [];
+  #hasFaults = false;
+
+  constructor(site: BackedUpSite) {
+    const { history, machines } = this.#site = site;
+    const random = this.#random = site.random.fork("aging");
+    const zones = random.pick(ZONE_LAYOUTS), mayLoseNodes = random.chance(0.2);
+    this.#erases = random.chance(0.2);
+    for (const [at, machine] of machines.entries()) {
+      if (zones !== "") machine.location = { zone: zones[at]! };
+      machine.settings = { repairAfterMs: REPAIR_AFTER_MS[mayLoseNodes ? "soon" : "never"] };
+    }
+    const { state } = history.truth, onFailure = (message: string) => site.fail(message);
+    this.#replicaChanges = new ReplicaChanges({ state, machines, mayLoseNodes, onFailure });
+    history.onCommand = (command) => this.#onCommand(command);
+  }
+
+  /** How often each kind of work was done. */
+  get counts(): Record<string, number> {
+    const coldLogs = this.#site.machines.reduce((sum, each) => sum + each.coldLogsAtPowerCuts, 0);
+    return { ...this.#counts, moves: this.#replicaChanges.moves, coldLogsAtPowerCuts: coldLogs };
+  }
+
+  /** Gives the first nodes sealed segments, and starts the others. */
+  async prepare(): Promise<void> {
+    const site = this.#site, random = this.#random;
+    const fill = async (topic: string, settings: Record<string, string>) => {
+      await site.broker.createTopic(topic, { partitions: 1, settings });
+      for (let left = FIRST_SEGMENTS; left > 0;) {
+        await this.#appendSegment(topic, random).then(() => left--, () => {});
+      }
+    };
+    const filled = Promise.all([
+      fill(KEPT, {}),
+      fill(OFFLOADED, NO_LOCAL_COPIES),
+      this.#erases && fill(PERSONAL, random.pick([{}, NO_LOCAL_COPIES])),
+    ]);
+    await site.settle("the first segments are sealed", filled);
+    // Not `Site.start()`: with zones, not every node becomes a voter.
+    for (const machine of site.machines) machine.start();
+    await site.until("the added nodes run", () => site.machines.every(({ node }) => node !== null));
+  }
+
+  /** Starts its clients, the operator and the power cuts. Call it after the other faults have their hooks. */
+  start(): void {
+    const site = this.#site, random = this.#random, { bucket, clients, onMessage } = site;
+    this.#hasFaults = true;
+    clients.repeat(OFFLOADED, 1.5, (random) => this.#appendSegment(OFFLOADED, random));
+    clients.repeat(KEPT, 4, (random) => this.#appendSegment(KEPT, random));
+    site.onMessage = (method, from, to) => {
+      if (method === "copySlice") this.#maybeCutPower();
+      return onMessage(method, from, to);
+    };
+    const { onChange } = bucket;
+    bucket.onChange = (request, ...rest) => {
+      onChange(request, ...rest);
+      if (request.kind === "put" && request.name.includes("/manifests/")) this.#maybeCutPower();
+    };
+    for (let left = random.pick([0, 0, 1, 2]); left > 0; left--) {
+      this.#later(() => this.#reassign());
+    }
+    if (random.chance(0.25)) {
+      this.#later(() =>
+        site.call(random, (broker) => broker.changeSettings(KEPT, NO_LOCAL_COPIES))
+      );
+    }
+    if (this.#erases) this.#later(() => this.#deletePersonal());
+  }
+
+  /** Ends the power cuts. A seed that has had none gets one now. */
+  endFaults(): void {
+    this.#hasFaults = false;
+    const { machines } = this.#site;
+    if (machines.every(({ powerCuts }) => powerCuts === 0)) this.#cutPower(machines);
+  }
+
+  /** Checks the replicas and the erasure. Call it when all nodes run, and the clients have ended. */
+  async check(): Promise<void> {
+    const site = this.#site, { history: { truth: { state } }, machines } = site;
+    await site.settle("the operator is done", Promise.all(this.#operations));
+    // Faults may have kept all moves from starting. A reassignment or a release may have made them needless.
+    const untilMs = site.clock.nowMs() + FIRST_MOVE_MS_MAX;
+    await site.until(
+      "a segment moves",
+      () => this.#replicaChanges.moves > 0 || site.clock.nowMs() > untilMs,
+    );
+    const findPartial = () =>
+      state.partitions.values().map((each) => findPartialReplicaOf(each, machines)).find(Boolean);
+    await site.poll(() => `sealed replicas are whole (${findPartial()})`, () => !findPartial());
+    const problems: string[] = [];
+    const compared = [KEPT, ORDERS].flatMap((name) =>
+      state.partitions.get(name)!.segments.slice(0, -1).filter((each) => !isFolded(each))
+        .map((segment) => readReplicas(machines, name, segment, problems))
+    );
+    await site.settle("replicas are compared", Promise.all(compared));
+    for (const problem of problems) site.fail(problem);
+    if (!this.#erases) return;
+    await site.poll(
+      () => `the deleted values leave ${site.search(MARK)}`,
+      () => site.search(MARK).length === 0,
+    );
+    this.#counts.erasures++;
+  }
+
+  #onCommand(command: Command): void {
+    this.#replicaChanges.onCommand(command);
+    if (command.kind === "foldSegments") this.#counts.folds++;
+    if (command.kind === "unfoldSegments") this.#counts.unfolds++;
+    if (command.kind === "reassignTopic") this.#counts.reassignments++;
+    if (TRIGGERS.has(command.kind)) this.#maybeCutPower();
+  }
+
+  #maybeCutPower(): void {
+    const { clock, machines } = this.#site, random = this.#random;
+    if (!this.#hasFaults || !random.chance(CUT_CHANCE)) return;
+    clock.after(random.pick([0, random.between(0, 3), random.between(0, 20)]), () => {
+      if (!this.#hasFaults || this.#counts.triggeredCuts === CUTS_MAX) return;
+      this.#counts.triggeredCuts++;
+      this.#cutPower(random.chance(0.3) ? machines : [random.pick(machines)]);
+    });
+  }
+
+  #cutPower(machines: readonly Machine[]): void {
+    const random = this.#random;
+    for (const machine of machines.filter(({ state }) => state !== "off")) {
+      machine.crash(random.pick(["lost", undefined]));
+      this.#site.clock.after(random.between(0, 100), () => machine.start());
+    }
+  }
+
+  /** One batch fills a segment. */
+  #appendSegment(topic: string, random: SeededRandom): Promise<void> {
+    const { clients, shape } = this.#site, writer = topic === PERSONAL ? MARK : topic;
+    return clients.append(topic, Array(shape.maxSegmentEntries).fill({ writer }), random);
+  }
+
+  /** Runs a step of the operator at a random time of the faults. It may fail. */
+  #later(step: () => Promise<unknown>): void {
+    const { clock, shape, transcript } = this.#site;
+    const due = sleep(clock, this.#random.between(0, 0.8 * shape.faultPhaseMs));
+    this.#operations.push(
+      due.then(step).catch(({ message }) => transcript.add("operator", message)),
+    );
+  }
+
+  #reassign(): Promise<void> {
+    const site = this.#site, random = this.#random;
+    const topic = random.pick([KEPT, KEPT, OFFLOADED, ORDERS]);
+    const replicationFactor = random.pick([1, 2, 2, 3, 4, 4]);
+    const first = random.below(site.machines.length);
+    const nodes = Array.from(
+      { length: replicationFactor },
+      (_, at) => 1 + (first + at) % site.machines.length,
+    );
+    const assignments = replicationFactor === 3 || random.chance(0.3)
+      ? [{ index: 0, nodes }]
+      : null;
+    return site.call(
+      random,
+      (broker) => broker.reassign(topic, { replicationFactor, assignments }),
+    );
+  }
+
+  #deletePersonal(): Promise<void> {
+    const site = this.#site;
+    if (site.search(MARK).length === 0) site.fail("the search finds no value before the deletion");
+    return site.insist(this.#random, async (broker) => {
+      if (site.history.truth.state.topics.has(PERSONAL)) await broker.deleteTopic(PERSONAL);
+    });
+  }
+}
