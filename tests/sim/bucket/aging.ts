@@ -88,8 +88,9 @@ export class Aging {
     const site = this.#site, random = this.#random;
     const fill = async (topic: string, settings: Record<string, string>) => {
       await site.broker.createTopic(topic, { partitions: 1, settings });
-      for (let left = FIRST_SEGMENTS; left > 0;) {
-        await this.#appendSegment(topic, random).then(() => left--, () => {});
+      if (topic === OFFLOADED && random.chance(0.5)) await this.#abortTransaction(topic);
+      for (let left = FIRST_SEGMENTS; left > 0; left--) {
+        await this.#untilDone(() => this.#appendSegment(topic, random));
       }
     };
     const filled = Promise.all([
@@ -194,6 +195,20 @@ export class Aging {
   #appendSegment(topic: string, random: SeededRandom): Promise<void> {
     const { clients, shape } = this.#site, writer = topic === PERSONAL ? MARK : topic;
     return clients.append(topic, Array(shape.maxSegmentEntries).fill({ writer }), random);
+  }
+
+  /** Its message must stay hidden after its segment is folded. */
+  async #abortTransaction(topic: string): Promise<void> {
+    const { broker: { transactionCalls }, clients } = this.#site;
+    const producer = await transactionCalls.init(topic, { timeoutMs: 10_000 });
+    const content = { writer: topic, transaction: { sentMs: Infinity, doneMs: Infinity } };
+    await this.#untilDone(() => clients.append(topic, [content], this.#random, producer));
+    await transactionCalls.end(producer, { isCommit: false });
+  }
+
+  /** Repeats a call that has picked a node which isn't added yet. */
+  async #untilDone(call: () => Promise<void>): Promise<void> {
+    while (!await call().then(() => true, () => false)) await sleep(this.#site.clock, 1);
   }
 
   /** Runs a step of the operator at a random time of the faults. It may fail. */
