@@ -83,8 +83,8 @@ function describe(report: VerifyReport): string {
   }
   if (report.bad.some(({ log }) => log === COLD_LIST_NAME)) {
     lines.push(
-      "Both copies of the index of sealed logs are damaged: no node can start with this directory, and the list " +
-        `above is incomplete. ${keepAdvice()} If there are none, a backup may have more.`,
+      "Both copies of the index of sealed logs are damaged, so the list above is incomplete. A start drops the " +
+        'missing logs, or refuses. See "Damaged data" in OPERATIONS.md.',
     );
   }
   if (report.badIndex !== null) {

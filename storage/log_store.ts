@@ -131,7 +131,11 @@ export class WalStore implements LogStore {
     this.#parts = parts;
     this.#reserve = new Reserve(parts, options.reserve);
     const cold = this.#cold = new ColdLogs(parts, this.#reserve);
-    this.reader = new LogReader({ ...parts, loadExtents: (log) => cold.load(log) });
+    this.reader = new LogReader({
+      ...parts,
+      loadExtents: (log) => cold.load(log),
+      thaw: (log) => cold.thaw(log),
+    });
     mustDifferInName(image.logs.filter(({ id }) => id !== CATALOG_LOG_ID));
     for (const log of image.logs) if (log.id !== CATALOG_LOG_ID) this.#add(log);
     // ⛔ The old journal is kept until this process has written its own checkpoints. After a power loss
@@ -143,7 +147,9 @@ export class WalStore implements LogStore {
       for (const extent of state.extents) files.claim(extent.range);
     }
     for (const { fileNumber, sizeBytes, start } of options.coldRanges) {
-      files.claim({ file: files.get(fileNumber), start, length: sizeBytes });
+      const file = files.get(fileNumber);
+      files.claim({ file, start, length: sizeBytes });
+      file.cold.give(start, start + sizeBytes);
     }
     const allocator = new FrameAllocator(parts);
     const placer = new ExtentPlacer(parts, allocator);
@@ -170,7 +176,7 @@ export class WalStore implements LogStore {
       cold,
       commit: this.#commit,
       journal,
-      logs: () => this.#logs.values(),
+      logs: () => cold.warm,
       isNew: this.#isNew,
     });
     if (recovered.journaled.size === 0) return;
@@ -447,7 +453,7 @@ export class WalStore implements LogStore {
     const log = new WalLog(image, { durability, files, isVital, store: this });
     this.#logs.set(image.name, log);
     if (isVital) this.#reserve.vitalLogs.add(log);
-    if (log.cold !== null) this.#cold.adopt(log);
+    this.#cold.add(log);
     return log;
   }
 
@@ -547,7 +553,7 @@ export class WalStore implements LogStore {
   }
 
   #describe(): ReturnType<CheckpointManagerOptions["describe"]> {
-    const logs = { [Symbol.iterator]: () => this.#parts.mark.images(this.#logs.values()) };
+    const logs = { [Symbol.iterator]: () => this.#parts.mark.images(this.#cold.warm) };
     return { ...this.#identity, nextLogId: this.#nextLogId, logs, coldList: this.#cold.image };
   }
 
@@ -681,6 +687,15 @@ class WalLog extends LogState implements Log {
     return this.endPayload - this.start.payload;
   }
   get damage(): readonly DamagedRange[] {
+    if (this.coldError !== null) {
+      const { file, fileOffset } = this.coldError;
+      return [{
+        firstPosition: this.startPosition,
+        endPosition: this.endPosition,
+        file,
+        fileOffset,
+      }];
+    }
     return this.damaged.length === 0 ? UNDAMAGED : this.damaged.map(toDamagedRange);
   }
   get certain(): boolean {

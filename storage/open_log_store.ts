@@ -112,7 +112,12 @@ export async function openLogStore(
     });
     // ⛔ Only now: everything that the store needs was found, and its space is taken.
     await files.allowChanges(disk, image.storeId);
-    const { damaged } = checkpoint.cold;
+    const { damaged, lost } = checkpoint.cold;
+    if (lost.length > 0) {
+      const text =
+        "sealed logs are dropped: their records are corrupt in both copies of the cold list";
+      logger.log("error", text, { logs: lost.length });
+    }
     await store.begin({ list: image.coldList, damaged, isClean: report.clean });
     return store;
   } catch (error) {

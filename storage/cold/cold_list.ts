@@ -71,6 +71,8 @@ export class ColdList {
   readonly damaged: Set<string> = new Set();
   /** The copies that exist. */
   readonly files: DiskFile[] = [];
+  /** The disk has failed a read. Such bytes look corrupt, but a later read may get them. */
+  hasReadError = false;
   readonly #disk: ReadableDisk;
   readonly #loads = new Set<Promise<unknown>>();
   #isClosed = false;
@@ -129,7 +131,13 @@ export class ColdList {
 
   /** Makes a cursor for ascending offsets, with a read window of the given size. */
   cursor(windowBytes: number = SCAN_BYTES): ColdCursor {
-    const disk = new SalvageReader(this.#disk);
+    const disk = new SalvageReader({
+      read: (reads) =>
+        this.#disk.read(reads).catch((error) => {
+          this.hasReadError = true;
+          throw error;
+        }),
+    });
     const windows = this.files.map((file) => new FileWindow(file, { disk, windowBytes }));
     return async (offset) => {
       let found: Uint8Array | null = null;

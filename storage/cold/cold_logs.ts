@@ -5,12 +5,16 @@
  * image in the checkpoint itself. So the journal's rules hold for cold logs, too. A deletion is a journal record and a
  * cleared bit, and needs no room in the list. A cut, a trim or damage *thaws* a log: checkpoints have its image again.
  *
+ * If a record is corrupt in both copies, its log reports damage, so the owner replaces it. The rewrite after that deletion
+ * finds the log's space (`lost_space.ts`).
+ *
  * The list changes only before a checkpoint is encoded, as a part of its write. So no two changes run at the same time.
  *
  * @module
  */
 
-import type { ByteWriter } from "../../world/mod.ts";
+import { ByteWriter } from "../../world/mod.ts";
+import { CorruptColdListError } from "../common/mod.ts";
 import {
   alignExtent,
   type ByteRange,
@@ -22,11 +26,13 @@ import {
   encodeLog,
   type Extent,
   EXTENT_SHRINK_MAX,
+  type LogImage,
   TERMINATOR_BYTES,
 } from "../layout/mod.ts";
 import type { ColdStorage, LogState, Reserve, StoreParts } from "../writing/mod.ts";
 import { ColdBatch, ColdList } from "./cold_list.ts";
 import { LoadedExtents } from "./loaded_extents.ts";
+import { LostSpace } from "./lost_space.ts";
 
 /** Bytes of records that are appended with one sync. The serving thread copies them. */
 const BATCH_BYTES = 1 << 20;
@@ -48,15 +54,21 @@ interface Retired {
 export class ColdLogs implements ColdStorage {
   /** See `LogStore.observeColdList()`. */
   onWrite: ((writing: Promise<void>) => void) | null = null;
-  /** A deleted log's record could not be read. Its space stays taken, and isn't erased, until the next start. */
-  hasLostSpace = false;
+  /** The logs that are neither cold nor deleted. Checkpoints and the eraser visit only these. */
+  readonly warm: Set<LogState> = new Set();
   readonly #store: StoreParts;
   readonly #reserve: Pick<Reserve, "mustBeHeld">;
   readonly #loaded: LoadedExtents;
   /** Sealed logs that aren't cold yet. */
   readonly #sealed = new Set<LogState>();
-  /** Logs with a record in the list. One that a read has thawed stays until the next checkpoint. */
+  /** Logs with a record in the list. A deleted one stays while its record is read. */
   readonly #cold = new Set<LogState>();
+  /** Bytes of their records. */
+  #liveBytes = 0;
+  /** See `ColdListImage.live`. It has room to grow. */
+  #live = new Uint8Array(0);
+  /** Number of deleted logs whose records could not be read, and how many of them had their space found, and freed. */
+  readonly #losses = { total: 0, found: 0, freed: 0 };
   /** `null` until a log has become cold. */
   #list: ColdList | null = null;
   /** Earlier lists, until their files are closed. */
@@ -71,7 +83,7 @@ export class ColdLogs implements ColdStorage {
   constructor(store: StoreParts, reserve: Pick<Reserve, "mustBeHeld">) {
     this.#store = store;
     this.#reserve = reserve;
-    this.#loaded = new LoadedExtents(store, (log) => this.#list!.load(log.cold!));
+    this.#loaded = new LoadedExtents(store, (log) => this.#read(log));
   }
 
   get count(): number {
@@ -80,20 +92,24 @@ export class ColdLogs implements ColdStorage {
   get hasSealed(): boolean {
     return this.#sealed.size > 0;
   }
+  get hasLostSpace(): boolean {
+    return this.#losses.freed < this.#losses.total;
+  }
   get needsCheckpoint(): boolean {
     return this.hasSealed || this.#retired.length > 0 || this.#isDamaged || this.#hasFailed;
   }
 
-  /** What a checkpoint says of the list, without the bits of its logs. */
+  /** What a checkpoint says of the list. ⛔ `live` is a view: it follows the logs that are thawed during the encoding. */
   get image(): ColdListImage | undefined {
     if (this.#list === null) return undefined;
     const { key: { generation }, lengthBytes, records } = this.#list;
-    return { generation, lengthBytes, records, live: new Uint8Array(Math.ceil(records / 8)) };
+    return { generation, lengthBytes, records, live: this.#bitsOf(records) };
   }
 
-  /** Takes a log that recovery has found in the list. */
-  adopt(log: LogState): void {
-    this.#cold.add(log);
+  /** Takes a new log, or one that recovery has found. */
+  add(log: LogState): void {
+    if (log.cold === null) this.warm.add(log);
+    else this.#enlist(log, log.cold);
   }
 
   /** Opens the list that the store was recovered from. Call it before the first checkpoint. @throws {DiskError} */
@@ -144,24 +160,33 @@ export class ColdLogs implements ColdStorage {
 
   /** ⛔ Call it before a log changes, with its extents loaded. Otherwise checkpoints would name its old record. */
   thaw(log: LogState): void {
+    if (log.cold !== null) {
+      this.#setLive(log.cold, false);
+      this.#liveBytes -= log.cold.lengthBytes;
+      for (const { range: { file, length, start } } of log.extents) {
+        file.cold.claim(start, start + length);
+      }
+    }
     log.cold = null;
     this.#cold.delete(log);
     this.#loaded.remove(log);
+    if (log.isClosed) this.warm.delete(log);
+    else this.warm.add(log);
     if (log.isSealed && !log.isClosed) this.#sealed.add(log);
     else this.#sealed.delete(log);
   }
 
   /** Thaws a cold log that is being deleted, so that its space can be freed. Never rejects. */
   async thawDeleted(log: LogState): Promise<void> {
+    // ⛔ At once: the next checkpoint may have a new log of this name.
+    this.#setLive(log.cold!, false);
     try {
       await this.withExtents(log, () => Promise.resolve(this.thaw(log)));
     } catch (error) {
       this.thaw(log);
-      this.hasLostSpace = true;
-      this.#store.logger.log("warn", "the space of a deleted log stays taken until a restart", {
-        log: log.name,
-        error: String(error),
-      });
+      this.#losses.total++;
+      const text = "the space of a deleted log stays taken until the cold list is rewritten";
+      this.#store.logger.log("warn", text, { log: log.name, error: String(error) });
     }
   }
 
@@ -192,7 +217,39 @@ export class ColdLogs implements ColdStorage {
   }
 
   get #isDamaged(): boolean {
+    if (this.#losses.found < this.#losses.total) return true;
     return this.#list !== null && this.#list.damaged.size > 0;
+  }
+
+  async #read(log: LogState): Promise<LogImage> {
+    try {
+      const image = await this.#list!.load(log.cold!);
+      log.coldError = null;
+      return image;
+    } catch (error) {
+      if (error instanceof CorruptColdListError) log.coldError = error;
+      throw error;
+    }
+  }
+
+  #enlist(log: LogState, place: ColdPlace): void {
+    log.cold = place;
+    this.#setLive(place, !log.isClosed);
+    this.#liveBytes += place.lengthBytes;
+    this.#cold.add(log);
+    this.warm.delete(log);
+  }
+
+  #setLive({ ordinal }: ColdPlace, isLive: boolean): void {
+    const bits = this.#bitsOf(ordinal + 1), at = bits.length - 1, bit = 1 << ordinal % 8;
+    bits[at] = isLive ? bits[at]! | bit : bits[at]! & ~bit;
+  }
+
+  /** A view of the bits of the first records. */
+  #bitsOf(records: number): Uint8Array {
+    const length = Math.ceil(records / 8), before = this.#live;
+    if (length > before.length) (this.#live = new Uint8Array(2 * length)).set(before);
+    return this.#live.subarray(0, length);
   }
 
   /** A failure doesn't stop the checkpoint, which then has the images itself. */
@@ -290,35 +347,35 @@ export class ColdLogs implements ColdStorage {
   }
 
   #makeCold(log: LogState, place: ColdPlace): void {
-    // Its frames have overwritten what was stale there, and are synced.
-    for (const { file, start, usedBytes } of log.extents) file.noteErased(start, start + usedBytes);
-    log.cold = place;
+    for (const { file, range, start, usedBytes } of log.extents) {
+      // Its frames have overwritten what was stale there, and are synced.
+      file.noteErased(start, start + usedBytes);
+      file.cold.give(start, start + range.length);
+    }
+    this.#enlist(log, place);
     this.#sealed.delete(log);
-    this.#cold.add(log);
     this.#loaded.add(log);
   }
 
   /** Whether a copy is damaged, or more than half of the list doesn't count any more. */
   #isRewriteDue(): boolean {
     if (this.#list === null) return false;
-    let liveBytes = 0;
-    for (const log of this.#cold) {
-      if (log.cold === null) this.#cold.delete(log);
-      else liveBytes += log.cold.lengthBytes;
-    }
-    const deadBytes = this.#list.lengthBytes - liveBytes;
+    const liveBytes = this.#liveBytes, deadBytes = this.#list.lengthBytes - liveBytes;
     return this.#isDamaged || deadBytes > Math.max(liveBytes, this.#store.limits.coldDeadBytesMin);
   }
 
   /** Replaces the list by one of the next generation, with only the records that count. */
   async #rewrite(pause: () => Promise<void>): Promise<void> {
-    const { clock, disk, key } = this.#store;
+    const { clock, disk, files, key } = this.#store;
     const generation = this.#nextGeneration++, old = this.#list;
+    const { found, total } = this.#losses, lost = found < total ? new LostSpace(files) : null;
     let list: ColdList | null = null;
     try {
       list = await ColdList.create(disk, { generation, key });
-      const places = await this.#copyRecords(list, pause);
-      for (const [log, place] of places) if (log.cold !== null) log.cold = place;
+      const places = await this.#copyRecords(list, { lost, pause });
+      this.#live.fill(0);
+      this.#liveBytes = 0;
+      for (const [log, place] of places) if (log.cold !== null) this.#enlist(log, place);
       this.#list = list;
     } catch (error) {
       this.#rewriteAtMs = clock.nowMs() + REWRITE_RETRY_MS;
@@ -328,6 +385,14 @@ export class ColdLogs implements ColdStorage {
         await disk.remove(name).catch(() => this.#retire(() => disk.remove(name)));
       }
       throw error;
+    }
+    if (lost !== null) {
+      const ranges = lost.take();
+      this.#losses.found = total;
+      this.#retire(() => {
+        for (const range of ranges) files.give(range);
+        this.#losses.freed = total;
+      });
     }
     if (old === null) return;
     this.#oldLists.add(old);
@@ -339,14 +404,21 @@ export class ColdLogs implements ColdStorage {
   }
 
   /** Copies the records of all cold logs to an empty list, and returns their places in it. */
-  async #copyRecords(to: ColdList, pause: () => Promise<void>): Promise<Map<LogState, ColdPlace>> {
+  async #copyRecords(
+    to: ColdList,
+    { lost, pause }: { lost: LostSpace | null; pause: () => Promise<void> },
+  ): Promise<Map<LogState, ColdPlace>> {
     const from = this.#list, cursor = from?.cursor(), places = new Map<LogState, ColdPlace>();
-    const logs = [...this.#cold].flatMap((log) => log.cold === null ? [] : { log, ...log.cold });
+    const logs = [...this.#cold].map((log) => ({ log, offset: log.cold!.offset }));
     let batch = new ColdBatch(to);
     for (const { log, offset } of logs.sort((a, b) => a.offset - b.offset)) {
       const record = await cursor!(offset);
-      if (record === null) throw from!.errorAt(offset);
-      batch.add((out: ByteWriter) => out.raw(coldRecordBody(record)));
+      if (log.cold === null) continue;
+      log.coldError = record === null && log.isUnloaded ? from!.errorAt(offset) : null;
+      if (log.coldError !== null) throw log.coldError;
+      const body = record === null ? encodedLog(log) : coldRecordBody(record);
+      lost?.keep(body);
+      batch.add((out) => out.raw(body));
       places.set(log, batch.places.at(-1)!);
       if (batch.out.lengthBytes < BATCH_BYTES) continue;
       await this.#append(to, batch);
@@ -362,6 +434,12 @@ export class ColdLogs implements ColdStorage {
     await this.#reserve.mustBeHeld();
     await list.append(this.#store.disk, batch);
   }
+}
+
+function encodedLog(log: LogState): Uint8Array {
+  const out = new ByteWriter();
+  encodeLog(out, log.image());
+  return out.view;
 }
 
 /** The length of the free range right behind an extent, if that is short for the extent or its file; otherwise 0. */

@@ -45,6 +45,8 @@ class Bench {
   store!: LogStore;
   /** Runs before each append to a copy of the cold list. */
   beforeColdWrite = () => Promise.resolve();
+  /** Runs before each read of a copy. */
+  beforeColdRead: (() => Promise<void>) | null = null;
   /** Runs after each checkpoint. */
   afterCheckpoint = () => {};
   readBytes = 0;
@@ -117,6 +119,18 @@ class Bench {
     await this.mustHaveAll();
   }
 
+  /** Flips a bit of the log's record in both copies. */
+  corruptRecord(name: string): void {
+    const { offset } = this.log(name).cold!;
+    for (const file of this.coldFiles) this.drive.flipBit(file, offset + 30, 0);
+  }
+
+  /** Whether any file has a record of the log. */
+  hasBytesOf(name: string): boolean {
+    const { drive } = this;
+    return drive.names().some((file) => Buffer.from(drive.copyFile(file)).includes(`<${name} `));
+  }
+
   corruptNewerCheckpoint(): void {
     const [a, b] = CHECKPOINT_NAMES.map((name) =>
       decodeCheckpoint(this.drive.copyFile(name), { name, crc })!.sequence
@@ -163,7 +177,8 @@ class Bench {
         await disk.writeSmall(name, bytes);
         this.afterCheckpoint();
       },
-      read: (reads) => {
+      read: async (reads) => {
+        if (coldFileGeneration(reads[0]!.file.name) !== null) await this.beforeColdRead?.();
         for (const { length } of reads) this.readBytes += length;
         return disk.read(reads);
       },
@@ -377,24 +392,48 @@ Deno.test("The cold list survives damage in one copy of each record, and is repa
   }
 });
 
-Deno.test("A store doesn't open if a cold record is damaged in both copies, and verify reads the others", async () => {
-  const bench = await Bench.withCold("a", "b", "c"), { coldFiles, drive } = bench;
+Deno.test("A start drops only the log whose cold record is corrupt in both copies, and erases it", async () => {
+  for (const lost of ["a", "c"]) {
+    const bench = await Bench.withCold("a", "b", "c");
+    bench.corruptRecord(lost);
+    const { bad, logs } = await bench.verify();
+    assert.deepEqual([bad.map(({ log }) => log), logs.length], [["cold list"], 2]);
+    bench.texts.delete(lost);
+    await bench.open();
+    await bench.freeze();
+    assert.ok(!bench.hasBytesOf(lost));
+    assert.deepEqual((await bench.verify()).bad, []);
+    await bench.mustRestart();
+  }
+});
+
+Deno.test("A store doesn't open if a corrupt cold record may come back, and changes nothing", async () => {
+  const bench = await Bench.withCold("a", "b", "c"), { coldFiles: [a, b], drive } = bench;
   const content = () => drive.names().map((name) => drive.copyFile(name));
-  for (const at of [17, drive.copyFile(coldFiles[0]!).length - 100]) {
-    drive.kill();
-    for (const name of coldFiles) drive.flipBit(name, at, 3);
+  const mustRefuse = async () => {
     const before = content();
     await assert.rejects(bench.open(), /corrupt in both cold-00000001-a and cold-00000001-b/);
     assert.deepEqual(content(), before);
-    const { bad, logs } = await bench.verify();
-    assert.deepEqual([bad.map(({ log }) => log), logs.length], [["cold list"], 2]);
-    for (const name of coldFiles) drive.flipBit(name, at, 3);
-  }
+  };
   drive.kill();
-  const bringBack = coldFiles.map((name) => drive.hideFile(name));
+  drive.flipBit(a!, 17, 3);
+  drive.fail({ op: "read", code: "Io", file: b!, times: 1000 });
+  await mustRefuse();
+  drive.clearFaults();
+  const bringBack = [drive.hideFile(b!)];
+  await mustRefuse();
+  bringBack.push(drive.hideFile(a!));
   await assert.rejects(bench.open(), MissingFileError);
   for (const bring of bringBack) bring();
   await bench.mustRestart();
+});
+
+Deno.test("A store doesn't open if more cold records are corrupt than one block holds", async () => {
+  const bench = await Bench.withCold(), names = Array.from({ length: 65 }, (_, i) => `${i}`);
+  for (const name of names) await bench.append(name, 1, 60);
+  await bench.freeze(...names);
+  for (const name of names) bench.corruptRecord(name);
+  await assert.rejects(bench.open(), /corrupt in both/);
 });
 
 Deno.test("A store doesn't open without a file that has only cold logs", async () => {
@@ -409,16 +448,81 @@ Deno.test("A store doesn't open without a file that has only cold logs", async (
   await bench.mustRestart();
 });
 
-Deno.test("A cold log whose record can't be read is deleted, and a restart frees its space", async () => {
+Deno.test("A cold log is damaged as a whole while its record can't be read", async () => {
   const bench = await Bench.withCold("a", "b");
   await bench.open();
-  const { offset } = bench.log("a").cold!;
-  for (const name of bench.coldFiles) bench.drive.flipBit(name, offset + 30, 0);
-  await assert.rejects(bench.settle(bench.log("a").read(0, { maxBytes: 1 })), CorruptionError);
-  await bench.settle(bench.delete("a"));
-  await assert.rejects(bench.settle(bench.store.erase()), /Restart the node/);
+  const log = bench.log("a"), read = () => bench.settle(log.read(0, { maxBytes: 1 }));
+  bench.corruptRecord("a");
+  await assert.rejects(read(), CorruptionError);
+  assert.deepEqual(log.damage.map((range) => [range.firstPosition, range.endPosition]), [[0, 7]]);
+  bench.corruptRecord("a"); // the bit flips back
+  await read();
+  assert.deepEqual(log.damage, []);
+});
+
+Deno.test("A rewrite of the cold list takes a corrupt record from memory, or reports its log as damaged", async () => {
+  const bench = await Bench.withCold("loaded", "unloaded", "found");
+  await bench.open();
+  bench.log("loaded").users++;
+  await bench.settle(textsOf(bench.log("loaded")));
+  for (const name of ["loaded", "unloaded", "found"]) bench.corruptRecord(name);
+  await assert.rejects(bench.settle(textsOf(bench.log("found"))), CorruptionError);
+  for (const name of ["found", "unloaded"]) {
+    assert.equal(bench.log(name).damage.length, 1, name);
+    await bench.settle(bench.delete(name));
+    await bench.clock.runFor(60_000);
+    await bench.freeze().catch(() => {});
+  }
   await bench.mustRestart();
-  await bench.freeze();
+});
+
+Deno.test("The space of a deleted cold log is freed and erased, also if its record can't be read", async () => {
+  const faults = [
+    (bench: Bench) => bench.corruptRecord("a"),
+    ({ coldFiles, drive }: Bench) => {
+      for (const file of coldFiles) drive.fail({ op: "read", code: "Io", file, times: 1000 });
+    },
+  ];
+  for (const fault of faults) {
+    const bench = await Bench.withCold("a", "b", "cut", "deleted");
+    await bench.open();
+    await bench.append("later", 7);
+    await bench.freeze("later");
+    fault(bench);
+    await bench.settle(bench.delete("a"));
+    bench.drive.clearFaults();
+    // These leave the list while it is rewritten. Their space is not lost.
+    bench.beforeColdRead = async () => {
+      bench.beforeColdRead = null;
+      await Promise.all([bench.log("cut").truncateTail(6), bench.delete("deleted")]);
+    };
+    bench.texts.get("cut")!.length = 6;
+    await assert.doesNotReject(bench.settle(bench.store.erase()));
+    assert.ok(!bench.hasBytesOf("a"));
+    await bench.mustHaveAll();
+    await bench.mustRestart();
+  }
+});
+
+Deno.test("A checkpoint looks at no cold log", async () => {
+  const bench = await Bench.withCold("a"), { cold } = bench.log("a");
+  let looks = 0;
+  Object.defineProperty(bench.log("a"), "cold", { get: () => (looks++, cold) });
+  await bench.append("b", 7);
+  await bench.freeze("b");
+  assert.deepEqual([bench.store.stats.coldLogs, looks], [2, 0]);
+});
+
+Deno.test("A checkpoint has only the new log of a name whose cold log is being deleted", async () => {
+  const bench = await Bench.withCold("a");
+  await bench.open();
+  bench.beforeColdRead = () => new Promise(() => {});
+  bench.delete("a").catch(() => {});
+  await bench.append("a", 1);
+  bench.log("a").seal();
+  await bench.killAfterCheckpoint(() => true);
+  bench.beforeColdRead = null;
+  await bench.mustRestart();
 });
 
 Deno.test("An idle store repeats a failed rewrite of the cold list, and reports its success", async () => {

@@ -9,6 +9,7 @@ import type { ReadableDisk } from "../../world/mod.ts";
 import { type CorruptColdListError, type Crc32c, MissingFileError } from "../common/mod.ts";
 import {
   alignExtent,
+  BLOCK_BYTES,
   COLD_RECORD_ALIGN_BYTES,
   type ColdListImage,
   coldRecordBody,
@@ -23,14 +24,19 @@ import {
 } from "../layout/mod.ts";
 import { ColdList } from "./cold_list.ts";
 
+/** Maximum number of logs that a start drops: the records of one block. More suggest that the files are the wrong ones. */
+const DROPPED_LOGS_MAX = BLOCK_BYTES / COLD_RECORD_ALIGN_BYTES;
+
 /** What one checkpoint's cold list has. */
 export class FoundColdLogs {
   /** Names of the copies that are damaged or missing. */
   damaged: string[] = [];
-  /** Places where records that count are damaged in both copies. Their logs are unknown. */
+  /** One for each record that counts and is damaged in both copies. Its log is unknown. */
   readonly lost: CorruptColdListError[] = [];
   /** What is wrong if no copy exists. */
   missing: string[] = [];
+  /** Both copies have their length, and were read without an error. */
+  #isFullyRead = false;
   readonly #disk: ReadableDisk;
   readonly #key: FrameKey;
   readonly #image: ColdListImage | undefined;
@@ -51,18 +57,20 @@ export class FoundColdLogs {
       if (list.files.length > 0) await this.#scan(list, logs);
       else this.missing = list.names.map((name) => `${name} is missing`);
       this.damaged = [...list.damaged];
+      const whole = list.files.filter(({ sizeBytes }) => sizeBytes >= list.lengthBytes);
+      this.#isFullyRead = whole.length === list.names.length && !list.hasReadError;
     });
     logs.sort((a, b) => a.id - b.id);
   }
 
   /**
-   * ⛔ The space of a lost record would look free, and the next append would overwrite a sealed log.
+   * ⛔ C3. A start drops the log of a lost record, and its space is overwritten. So the record must be lost for good.
    *
    * @throws {MissingFileError | CorruptColdListError}
    */
-  mustBeComplete(): void {
+  mustBeUsable(): void {
     if (this.missing.length > 0) throw new MissingFileError(this.missing);
-    if (this.lost.length > 0) throw this.lost[0];
+    if (this.lost.length > (this.#isFullyRead ? DROPPED_LOGS_MAX : 0)) throw this.lost[0];
   }
 
   /** Gives logs their extents, one by one. They are ordinary logs afterwards. @throws {CorruptColdListError | DiskError} */
@@ -101,8 +109,9 @@ export class FoundColdLogs {
     // The ordinal that is due, and where its record should begin.
     let due = 0, dueOffset = 0;
     const skipTo = (ordinal: number) => {
-      while (due < ordinal && !isLiveRecord(this.#image!, due)) due++;
-      if (due < ordinal) this.lost.push(list.errorAt(dueOffset));
+      for (let error; due < ordinal; due++) {
+        if (isLiveRecord(this.#image!, due)) this.lost.push(error ??= list.errorAt(dueOffset));
+      }
     };
     for (let offset = 0; offset < list.lengthBytes;) {
       const record = await cursor(offset);

@@ -68,8 +68,6 @@ export class LoadedExtents {
 
   #unload(log: LogState): void {
     this.remove(log);
-    // ⛔ A read has found damage. The log isn't cold any more, and the next checkpoint needs its extents.
-    if (log.cold === null) return;
     for (const extent of log.extents) this.#store.indexes.noteUnloaded(extent);
     log.extents = [];
     log.isUnloaded = true;

@@ -1,7 +1,8 @@
 /**
  * Sealed logs outside the checkpoint (spec/DECISIONS.md, 106). `cold_list.ts` reads and appends to the two files,
  * `found_cold_logs.ts` reads them at a start, `cold_logs.ts` moves logs into them, and `loaded_extents.ts` keeps the
- * extents of recently read logs in memory. Uses `common/`, `layout/`, `reading/` and `writing/`.
+ * extents of recently read logs in memory. `lost_space.ts` finds the space of deleted logs without a readable record.
+ * Uses `common/`, `layout/`, `reading/` and `writing/`.
  *
  * @module
  */

@@ -192,16 +192,13 @@ export function* encodeInSteps(
   HEAD.write(out, image);
   const countAt = out.lengthBytes;
   out.u32(0);
-  const coldList = image.coldList ? { ...image.coldList, live: image.coldList.live.slice() } : null;
-  let count = 0, seen = 0;
+  let count = 0;
   for (const log of image.logs) {
-    if (log.cold === undefined) {
-      encodeLog(out, log);
-      count++;
-    } else coldList!.live[Math.floor(log.cold.ordinal / 8)]! |= 1 << log.cold.ordinal % 8;
-    if (++seen % logsPerStep === 0) yield;
+    encodeLog(out, log);
+    if (++count % logsPerStep === 0) yield;
   }
-  COLD_LIST.write(out, coldList);
+  // ⛔ In the same turn as the end of `logs`. A log that is thawed between two steps is then in exactly one of them.
+  COLD_LIST.write(out, image.coldList ?? null);
   const bytes = out.view;
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   view.setUint32(countAt, asU32(count), true);

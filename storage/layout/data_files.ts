@@ -49,6 +49,8 @@ export class DataFile {
   readonly stale: FreeSpace = new FreeSpace(0);
   /** The stale ranges that the running pass has yet to erase. */
   readonly erasing: FreeSpace = new FreeSpace(0);
+  /** The space of cold logs. Their extents aren't in memory, and a record of them may get lost. */
+  readonly cold: FreeSpace = new FreeSpace(0);
   /** Written since its last sync. */
   isDirty = false;
   /** Changes when a write begins, and when it ends. If it does not change during a sync, that has covered everything. */

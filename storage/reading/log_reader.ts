@@ -41,6 +41,8 @@ type ReaderParts = Pick<StoreParts, "indexes" | "journaled" | "key" | "limits"> 
   disk: Pick<Disk, "read">;
   /** Gives a cold log its extents. Returns a promise only if it must read them. */
   loadExtents: (log: LogState) => Promise<void> | undefined;
+  /** Brings a cold log back into the checkpoints. */
+  thaw: (log: LogState) => void;
 };
 
 /** Reads from the logs of one store. */
@@ -378,6 +380,8 @@ export class LogReader {
     const next = await cursor.skipDamage();
     this.#checkStale(log, extent, null);
     this.#checkCut(log, extent, first.position);
+    // ⛔ C4. Its record doesn't have the damage.
+    if (log.cold !== null) this.#store.thaw(log);
     log.addDamage({ fileNumber: extent.file.number, fileOffset, first, next: { ...next } });
     if (extent.index !== null && cursor.place < cursor.endPlace) {
       if (extent.index === FrameIndex.NO_POINTS) extent.index = new FrameIndex();

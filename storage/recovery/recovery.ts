@@ -176,7 +176,7 @@ export async function recover(
 ): Promise<Recovered> {
   const startMs = world.clock.nowMs();
   const { cold, isFallback } = checkpoint;
-  if (!world.isReadOnly) cold.mustBeComplete();
+  if (!world.isReadOnly) cold.mustBeUsable();
   const clean = checkpoint.image.isClean && !isFallback;
   const report: RecoveryReport = {
     clean,

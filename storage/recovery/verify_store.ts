@@ -132,7 +132,7 @@ export async function verifyStore(
     const journal: BadFrame[] = catalogDamage === null
       ? []
       : [{ log: "catalog", ...catalogDamage, kind: "corrupt" }];
-    const lost = cold.lost.map(({ file, fileOffset, log }): BadFrame => (
+    const lost = [...new Set(cold.lost)].map(({ file, fileOffset, log }): BadFrame => (
       { log, file, fileOffset, firstPosition: 0, endPosition: 0, kind: "corrupt" }
     ));
     const isColdListWhole = lost.length + cold.missing.length === 0;

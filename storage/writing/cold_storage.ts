@@ -10,7 +10,7 @@ export interface ColdStorage {
   readonly hasSealed: boolean;
   /** Some work is done only with the next checkpoint. */
   readonly needsCheckpoint: boolean;
-  /** The space of a deleted log is unknown, so it can't be erased. */
+  /** The space of a deleted log isn't free yet, because its record could not be read. */
   readonly hasLostSpace: boolean;
   /**
    * Writes to the cold list, before a checkpoint with a mark is encoded. `pause` lets others run. Returns a promise only

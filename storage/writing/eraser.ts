@@ -58,7 +58,7 @@ export interface EraserOptions {
   readonly cold: ColdStorage;
   readonly commit: GroupCommit;
   readonly journal: Journal;
-  /** All logs except the journal. */
+  /** All logs except the journal and the cold ones, which have no stale ranges (C5). */
   readonly logs: () => Iterable<LogState>;
 }
 
@@ -175,7 +175,7 @@ export class Eraser {
   /** Erases what is stale now. What becomes stale later is left to the next pass, so a pass ends on a busy store, too. */
   async #eraseStale(): Promise<void> {
     const { checkpoints, commit, journal } = this.#options, { files } = this.#store;
-    const passed = checkpoints.passedJournal;
+    const passed = checkpoints.passedJournal, { hasLostSpace } = this.#options.cold;
     if (passed !== null) markStale({ ...passed.extent.range, length: passed.bytes });
     for (const file of files.all()) file.beginErasure();
     const isDone = () => [...files.all()].every(({ erasing }) => erasing.freeBytes === 0);
@@ -189,10 +189,8 @@ export class Eraser {
       await this.#zeroInExtents([...this.#options.logs()]);
     }
     await this.#sync();
-    if (this.#options.cold.hasLostSpace) {
-      throw new Error(
-        "The extents of a deleted log could not be read. Restart the node to erase them.",
-      );
+    if (hasLostSpace) {
+      throw new Error("The extents of a deleted log are unknown until the cold list is rewritten.");
     }
     if (isDone()) return;
     throw new Error(

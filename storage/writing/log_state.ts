@@ -17,7 +17,7 @@ import {
   type LogImage,
   type LogPoint,
 } from "../layout/mod.ts";
-import type { DamagedRange, Durability, RecordCounts } from "../common/mod.ts";
+import type { CorruptionError, DamagedRange, Durability, RecordCounts } from "../common/mod.ts";
 import { NO_PIECES, type Piece } from "./staging.ts";
 
 /** Shared by all logs without damage. */
@@ -81,6 +81,8 @@ export class LogState {
   changes = 0;
   /** Its record in the cold list. ⛔ It is `null` unless that record is exactly the log's image. */
   cold: ColdPlace | null;
+  /** Set while the last read of that record has found it corrupt in both copies. */
+  coldError: CorruptionError | null = null;
   /** It is cold, and `extents` is empty until they are loaded. */
   isUnloaded: boolean;
   /** Reads and changes in flight. While there are any, it keeps its extents. */
@@ -248,7 +250,6 @@ export class LogState {
     if (isKnown) return;
     this.damaged = [...this.damaged, damage].sort((a, b) => a.first.position - b.first.position);
     this.isUncertain = true;
-    this.cold = null;
   }
 
   /** The log with its first `count` extents, and what is written to them. ⚠ It is valid until the log changes. */
@@ -256,7 +257,7 @@ export class LogState {
     const { extents, extentsWritten } = this;
     // The next extent may have been laid out and not be written yet.
     const next = count < extents.length ? extents[count]!.first : extentsWritten;
-    const image: LogImage = {
+    return {
       id: this.id,
       name: this.name,
       durability: this.ownDurability,
@@ -266,8 +267,6 @@ export class LogState {
       damage: this.damaged as DamageImage[],
       extents: count < extents.length ? extents.slice(0, count) : extents,
     };
-    if (this.cold !== null) image.cold = this.cold;
-    return image;
   }
 }
 

@@ -1,4 +1,7 @@
 import assert from "node:assert/strict";
+import { segmentLogName } from "../../server/replication/mod.ts";
+import type { Log } from "../../storage/mod.ts";
+import type { LogState } from "../../storage/writing/mod.ts";
 import { ENTRIES_PER_SEGMENT, startedCluster, STEP_MS_MAX } from "./directed_cluster.ts";
 
 const SEALED_SEGMENTS = 2;
@@ -35,5 +38,43 @@ Deno.test("Replicas of sealed segments become cold, also after a restart, and ca
   }
   await cluster.administer((broker) => broker.deleteTopic("t"));
   await untilAll((coldLogs) => coldLogs === 0);
+  cluster.finish();
+});
+
+Deno.test("A replica whose cold record is corrupt in both copies is copied again, while the node runs or at its start", async () => {
+  const shape = { monitorCheckMs: 300, replicationFactor: 3 };
+  const cluster = await startedCluster("lost cold records", { shape });
+  const { ask, clock, machines } = cluster, last = machines.at(-1)!;
+  assert.equal(await ask("REGISTER t"), "OK");
+  for (const message of MESSAGES) assert.equal(await ask(`PUT t ${message}`), "OK");
+  const first = () => last.node?.inspect().store.get(segmentLogName("t", 1)) as Log & LogState;
+  const read = () => clock.settle(first().read(0, { maxBytes: 1 }));
+  const untilCold = () =>
+    clock.runUntil(() => first()?.cold != null && first().damage.length === 0, {
+      maxMs: STEP_MS_MAX,
+    });
+  await untilCold();
+  const { bytes } = await read(), expected = bytes.slice();
+  for (const isFoundAtStart of [false, true]) {
+    // Until the list is at rest. After a start the log's extents aren't in memory.
+    await clock.runFor(6000);
+    const { cold, id } = first();
+    const corrupt = () => {
+      for (const name of last.drive.names().filter((name) => name.startsWith("cold-"))) {
+        last.drive.flipBit(name, cold!.offset + 30, 0);
+      }
+    };
+    last.kill();
+    if (isFoundAtStart) corrupt();
+    last.start();
+    await untilCold();
+    if (!isFoundAtStart) {
+      corrupt();
+      await assert.rejects(read(), { name: "CorruptionError" });
+      await untilCold();
+    }
+    assert.notEqual(first().id, id);
+    assert.deepEqual((await read()).bytes, expected);
+  }
   cluster.finish();
 });

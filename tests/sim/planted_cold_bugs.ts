@@ -47,14 +47,24 @@ export const PLANTED_COLD_BUGS: Readonly<Record<string, PlantedBug>> = {
     to: "const CHECKPOINTS = 1;",
   }),
   coldSpaceLooksFree: coldBug(
-    "C3: a lost cold record never makes space look free",
-    "in both copies",
+    "C3: a start drops a log only if its cold record is lost for good",
+    "may come back",
     {
       file: "storage/cold/found_cold_logs.ts",
-      from: "if (this.lost.length > 0) throw",
-      to: "if (this.lost.length < 0) throw",
+      from: "(this.#isFullyRead ? DROPPED_LOGS_MAX : 0)",
+      to: "(this.#isFullyRead ? DROPPED_LOGS_MAX : 64)",
     },
   ),
+  lostSpaceOfOthers: coldBug("C3: lost space is what no cold log has", "is freed and erased", {
+    file: "storage/cold/lost_space.ts",
+    from: "space.shared(file.cold)",
+    to: "space.shared(space)",
+  }),
+  deletedColdLogStays: coldBug("C4: a deleted log loses its bit at once", "is being deleted", {
+    file: COLD_LOGS,
+    from: "this.#setLive(log.cold!, false);",
+    to: "",
+  }),
   coldCopyNotRepaired: coldBug("C3: the cold list exists twice", "is repaired", {
     file: COLD_LOGS,
     from: "this.#list.damaged.size > 0",
@@ -66,8 +76,8 @@ export const PLANTED_COLD_BUGS: Readonly<Record<string, PlantedBug>> = {
     to: "changes >= 0 && ",
   }),
   coldDamageForgotten: coldBug("C4: damage thaws a cold log", "damage is in", {
-    file: "storage/writing/log_state.ts",
-    from: "    this.cold = null;\n",
+    file: "storage/reading/log_reader.ts",
+    from: "if (log.cold !== null) this.#store.thaw(log);",
     to: "",
   }),
   coldAfterMark: coldBug("C4: a cold record is the log's image at the mark", "checkpoint's mark", {
