@@ -267,8 +267,11 @@ export class Membership {
       known.match + CAUGHT_UP_ENTRIES >= committed;
   }
 
+  /** A node whose disk hangs is still heard. But it lacks the entry that made the change necessary. */
   #isLive(node: number): boolean {
-    return this.#parts.silentMs(node) < LIVE_WITHIN_MS;
+    const { raft: { status }, self, silentMs } = this.#parts;
+    const match = status.progress.get(node)?.match ?? 0;
+    return node === self.id || (silentMs(node) < LIVE_WITHIN_MS && match >= status.committed);
   }
 }
 

@@ -104,16 +104,22 @@ Deno.test("Membership doesn't promote a dead learner that had caught up", async 
   membership.stop();
 });
 
-Deno.test("Membership demotes a voter of a zone with half of the votes, but not while another voter is down", async () => {
+Deno.test("Membership demotes a voter of a zone with half of the votes, but not while another voter is down or its disk hangs", async () => {
   const { apply, clock, membership, raft, silent } = setUp({ zone: "a" });
   for (const [i, zone] of [..."abca"].entries()) {
     apply({ kind: "registerNode", ...nodeInfo(i + 1), zone });
   }
   raft.status.config.voters.push(4);
+  const third = { match: 100, recentlyActive: true };
+  raft.status.progress.set(2, { ...third }).set(3, third);
   membership.start();
   await clock.runFor(10_000);
   assert.deepEqual(raft.status.config.voters, [1, 2, 3, 4]);
   silent.clear();
+  third.match = 99;
+  await clock.runFor(10_000);
+  assert.deepEqual(raft.status.config.voters, [1, 2, 3, 4], "node 3 is heard, and writes nothing");
+  third.match = 100;
   await clock.runFor(1000);
   assert.deepEqual(raft.status.config.voters, [1, 2, 3]);
   membership.stop();
