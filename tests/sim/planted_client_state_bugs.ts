@@ -52,7 +52,7 @@ export const PLANTED_CLIENT_STATE_BUGS: Readonly<Record<string, PlantedBug>> = {
   dropLosesTags: tested(
     "a large table's tags are saved before it is dropped",
     [APPENDER_TEST, "saves the users of a large table"],
-    { file: APPENDER, from: "this.#table?.hasUnsavedTags &&", to: "this.#table && false &&" },
+    { file: APPENDER, from: "this.#table?.unsavedTags &&", to: "this.#table && false &&" },
   ),
   skippedCommitIsNoUse: tested(
     "each skipped commit makes its group the newest",

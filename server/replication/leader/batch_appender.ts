@@ -59,6 +59,8 @@ const USE_REPORT_MS = 1000;
 
 /** A table up to this size may be dropped without saving its producers' tags. It is far below the size that evicts. */
 export const UNTAGGED_PRODUCERS_MAX = 1000;
+/** Above that size, the table is written when this share of its tags is unsaved. A takeover loses at most those. */
+const UNSAVED_TAGS_SHARE = 1 / 8;
 /** Minimum time between a table record and one that only saves the producers' tags, in milliseconds. */
 export const TAGS_SAVE_MS_MIN = 60_000;
 
@@ -400,7 +402,7 @@ export class BatchAppender {
   maybeDropTable(): boolean {
     const { control, isAtRest } = this.#parts.writer;
     if (!isAtRest || control.transactions.undecidedFrom !== null) return false;
-    if (this.#table?.hasUnsavedTags && this.#table.size > UNTAGGED_PRODUCERS_MAX) {
+    if (this.#table?.unsavedTags && this.#table.size > UNTAGGED_PRODUCERS_MAX) {
       this.#maybeSaveTags();
       return false;
     }
@@ -438,7 +440,10 @@ export class BatchAppender {
   }
 
   get #isTableDue(): boolean {
-    const { control, log } = this.#parts.writer;
+    const { control, log } = this.#parts.writer, unsaved = this.#table?.unsavedTags ?? 0;
+    if (unsaved >= UNTAGGED_PRODUCERS_MAX && unsaved >= UNSAVED_TAGS_SHARE * this.#table!.size) {
+      return true;
+    }
     return control.tableAt === null || log.payloadBytes - this.#writtenAtBytes >= this.#everyBytes;
   }
 
@@ -491,7 +496,7 @@ export class BatchAppender {
     written.catch(() => {});
     this.#writtenAtBytes = writer.log.payloadBytes;
     this.#writtenMs = nowMs;
-    this.#table!.hasUnsavedTags = false;
+    this.#table!.unsavedTags = 0;
     this.#noteUse();
     return null;
   }

@@ -5,6 +5,7 @@ import {
   DiskFullError,
   type RecordBatch,
   RecordBatchBuilder,
+  RecordReader,
 } from "../../../storage/mod.ts";
 import {
   InvalidTransactionStateError,
@@ -493,6 +494,22 @@ Deno.test("BatchAppender saves the users of a large table's producers before it 
   const encoded = new ByteWriter();
   table.write(encoded, 0);
   assert.deepEqual(encoded.view.slice(-4), new ByteWriter().u32(tag).view);
+});
+
+Deno.test("BatchAppender saves the users of new producers, so that a takeover knows all but a few", async () => {
+  const { batches, clock, writer } = await setUp();
+  const tag = 0x12345678, producers = 3 * UNTAGGED_PRODUCERS_MAX;
+  for (let first = 0; first < producers; first += 100) {
+    const ids = Array.from({ length: 100 }, (_, i) => BigInt(first + i));
+    const records = packed(...ids.map((producerId) => ({ ...of(0), producerId })));
+    const reader = new RecordReader(records.bytes);
+    while (reader.next()) setWriterTag(records.bytes.subarray(reader.start), tag);
+    await clock.settle(batches.append(records));
+  }
+  const durable = new BoundedLog(writer.log, writer.log.endPosition), encoded = new ByteWriter();
+  (await clock.settle(readProducers(durable, { baseOffset: BASE, nowMs: 0 }))).write(encoded, 0);
+  const tagged = encoded.view.join().split(new ByteWriter().u32(tag).view.join()).length - 1;
+  assert.ok(producers - tagged <= UNTAGGED_PRODUCERS_MAX, `${tagged} have their tag`);
 });
 
 Deno.test("BatchAppender.check() forgets the producers of a partition that nobody writes to", async () => {

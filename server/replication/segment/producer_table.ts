@@ -150,8 +150,8 @@ interface Producer {
 
 /** One per open segment whose producers are known. `nowMs` is always by the same clock, which never jumps. */
 export class ProducerTable {
-  /** Whether {@link accept} has changed a producer's tag. The caller resets it when the log has the table. */
-  hasUnsavedTags = false;
+  /** Number of tags that {@link accept} has changed. The caller resets it when the log has the table. */
+  unsavedTags = 0;
   readonly #producers: Map<bigint, Producer> = new Map();
   /** Whose batches were accepted since the last {@link keep}, in order. */
   readonly #accepted: Producer[] = [];
@@ -188,7 +188,7 @@ export class ProducerTable {
       mustFollow(producer, batch);
     }
     const added = this.#add(producer, batch, { offset, nowMs });
-    this.hasUnsavedTags ||= added.tag !== (batch.leaderEpoch ?? 0);
+    if (added.tag !== (batch.leaderEpoch ?? 0)) this.unsavedTags++;
     added.tag = batch.leaderEpoch ?? 0;
     this.#accepted.push(added);
     return offset;
