@@ -1,6 +1,7 @@
 /** Sealed segments that are copied and moved: after a node's death, and to added nodes. */
 
 import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
 import { ALL_NODES } from "../../server/broker/mod.ts";
 import type { PartitionInfo } from "../../server/metadata/mod.ts";
 import { segmentLogName } from "../../server/replication/mod.ts";
@@ -12,6 +13,7 @@ import {
   ENTRIES_PER_SEGMENT,
   STEP_MS_MAX,
 } from "./directed_cluster.ts";
+import type { Machine } from "./machine.ts";
 import { findPartialReplica } from "./replicas_checker.ts";
 import { LIGHT_STORAGE, type Shape } from "./shape.ts";
 import { simulate } from "./simulation.ts";
@@ -151,6 +153,47 @@ Deno.test("Three nodes that are added to three are filled at the configured rate
   const gained = holdings().slice(3).reduce((sum, held) => sum + held);
   assert.ok(after.rebalance!.moved <= gained + 6, "hardly any segment moves twice");
   assert.equal(findPartialReplica(machines), null);
+  cluster.finish();
+});
+
+Deno.test("No file has a deleted value after a move, nor after a deletion in the middle of one", async () => {
+  const shape = { moveBytesPerSecond: 8 * VALUE.length, replicationFactor: 1 };
+  const cluster = clusterOf(2, shape), { administer, clock, machines } = cluster;
+  await grow(cluster, 1);
+  await administer((broker) => broker.register("t", { partitions: 1, settings: {} }));
+  await fill(cluster, 8);
+  const [source, target] = machines as [Machine, Machine];
+  const valuesOn = ({ drive }: Machine) =>
+    drive.names().reduce((sum, name) => {
+      const text = Buffer.from(drive.copyFile(name)).toString("latin1");
+      return sum + text.split("x".repeat(VALUE.length)).length - 1;
+    }, 0);
+  /** Housekeeping and two passes of the eraser. */
+  const erase = () => clock.runFor(5000);
+  const setRate = (rate: number) =>
+    administer((broker) =>
+      broker.changeNodeSettings(ALL_NODES, { "segment.move.bytes.per.second": `${rate}` })
+    );
+  const isMoved = ({ replicas }: { replicas: readonly number[] }) => replicas.join() === "2";
+  await grow(cluster, 2);
+  await stepUntil(cluster, () => sealedOf(cluster).some(isMoved));
+  await setRate(0);
+  await erase();
+  const staying = sealedOf(cluster).filter((segment) => !isMoved(segment));
+  assert.equal(valuesOn(source), staying.length * ENTRIES_PER_SEGMENT);
+
+  await setRate(VALUE.length);
+  const lengthOf = (number: number) =>
+    target.node!.inspect().store.get(segmentLogName("t", number))?.durablePosition ?? 0;
+  const before = staying.map(({ number }) => lengthOf(number));
+  await stepUntil(
+    cluster,
+    () => staying.some(({ length, number }, i) => ![before[i], length].includes(lengthOf(number))),
+  );
+  await administer((broker) => broker.deleteTopic("t"));
+  await erase();
+  for (const machine of machines) machine.crash("lost");
+  assert.deepEqual(machines.map(valuesOn), [0, 0]);
   cluster.finish();
 });
 
