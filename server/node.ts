@@ -14,7 +14,7 @@ import {
   type Logger,
 } from "../world/mod.ts";
 import { openHttp } from "./sessions/http/mod.ts";
-import { openKafka } from "./sessions/kafka/mod.ts";
+import { type NodeShareSessions, openKafka, SHARE_SESSIONS_MAX } from "./sessions/kafka/mod.ts";
 import { ClientListener } from "./sessions/mod.ts";
 import { openText } from "./sessions/text/mod.ts";
 import { type Broker, localReadsOnlyBroker, unavailableBroker } from "./broker/mod.ts";
@@ -129,6 +129,7 @@ class RunningNode implements Node {
   readonly #bootstrapGuard: BootstrapGuard;
   /** See `ReplicasParts.urgent`. */
   readonly #urgent = new Set<string>();
+  readonly #shareSessions: NodeShareSessions = new Map();
   #resolveStopped!: (reason: Error | null) => void;
   #stopping: Promise<void> | null = null;
   /** The cluster may know of this node epoch: a failed start must not undo it. */
@@ -296,6 +297,7 @@ class RunningNode implements Node {
       bugs: this.#bugs,
       connections: () => this.#clients!.connections,
       connectionsMax: this.#clients!.connectionsMax,
+      shareSessions: () => ({ used: this.#shareSessions.size, max: SHARE_SESSIONS_MAX }),
       unpacking: this.#unpacking,
       memory: this.#memory,
       events: this.#world.segmentEvents,
@@ -437,7 +439,7 @@ class RunningNode implements Node {
           crc32c,
           maxFrameBytes,
           self: { nodeId: this.nodeId, addresses: this.#clientAddresses },
-        }),
+        }, this.#shareSessions),
         http: openHttp({
           ...{ crc32c, loadConsole, maxFrameBytes, unpacking: this.#unpacking },
           metricsText: this.#config.metricsText ?? null,

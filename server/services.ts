@@ -126,6 +126,7 @@ export interface ServicesParts {
   /** Number of client connections by protocol. */
   connections: () => Record<string, number>;
   connectionsMax: number;
+  shareSessions: () => { used: number; max: number };
   unpacking: Unpacking;
   memory: MemoryBudget;
   storageQuotas: StorageQuotas;
@@ -251,7 +252,8 @@ export class Services {
       isEnded: (target) => machine.isPermanentlyEnded(target),
       others: calls,
       storedLogs,
-      freeBytes,
+      measure,
+      copyBytesMax: parts.memory.bytesOf("copies"),
       crc32c: world.crc32c ?? crc32cByTables,
       onFenced: (partition, segment) => this.segments.fenced(partition, segment),
       room,
@@ -557,6 +559,7 @@ export class Services {
         bugs: parts.bugs,
         connections: parts.connections,
         connectionsMax: parts.connectionsMax,
+        shareSessions: parts.shareSessions,
         remoteWaits: () => endWatcher.waitingCalls,
         memory: parts.memory,
         unpacking: parts.unpacking,

@@ -18,7 +18,7 @@ export const MEMORY_BYTES_DEFAULT: number = 4096 * MIB;
 /** Memory of the runtime, the program and the worker threads, in bytes. The shares divide the rest of the budget. */
 export const RUNTIME_BYTES: number = 128 * MIB;
 /** Percentage that no share gets. It holds metadata, partitions, replication, temporary copies and garbage. */
-const UNSHARED_PERCENT = 17;
+const UNSHARED_PERCENT = 14;
 
 /** The share of each part: a percentage of the budget above {@link RUNTIME_BYTES}, up to a size where more is useless. */
 export const MEMORY_SHARES = {
@@ -42,6 +42,8 @@ export const MEMORY_SHARES = {
   diskBuffers: { percent: 4, mibMax: 72 },
   /** Replies that wait for another node, for each connection. */
   nodeReplies: { percent: 4, mibMax: 128 },
+  /** Pieces of sealed segments that are copied to this node. */
+  copies: { percent: 3, mibMax: 32 },
   /** Records and indexes that were read from the bucket. */
   bucketReads: { percent: 4, mibMax: 80 },
   /** Keys of one compaction run. */

@@ -55,6 +55,21 @@ export class QueueTable {
   /** The partitions of each topic with queues, as `#partitionShares` counts them. */
   readonly #partitionCounts: Map<string, number> = new Map();
 
+  /** What counts toward {@link CLUSTER_QUEUES_MAX}. */
+  get count(): number {
+    return this.#shares.total;
+  }
+
+  /** What counts toward {@link QUEUE_PARTITIONS_MAX}. */
+  get partitionCount(): number {
+    return this.#partitionShares.total;
+  }
+
+  /** The largest number of queues that one topic has. */
+  get mostOfOneTopic(): number {
+    return this.#byTopic.values().reduce((most, { size }) => Math.max(most, size), 0);
+  }
+
   /** The topic's queues by their names. */
   of(topic: string): ReadonlyMap<string, QueueInfo> {
     return this.#byTopic.get(topic) ?? NONE;

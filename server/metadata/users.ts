@@ -56,6 +56,11 @@ export class UserTable {
   /** Known to the nodes only. All of them invent the same salt for a user that doesn't exist. */
   secret: Uint8Array = new Uint8Array(0);
 
+  /** Number of rights of all users. */
+  get rightCount(): number {
+    return this.rights.values().reduce((sum, { length }) => sum + length, 0);
+  }
+
   apply(command: UserCommand, changes: Change[]): Outcome {
     const outcome = this.#apply(command);
     const user = command.kind === "changeRights" ? command.user : command.name;
@@ -114,8 +119,7 @@ export class UserTable {
     const rights = new Map(before.map((right) => [keyOf(right), right]));
     for (const right of remove) rights.delete(keyOf(right));
     for (const right of add) rights.set(keyOf(right), right);
-    let count = rights.size - before.length;
-    for (const { length } of this.rights.values()) count += length;
+    const count = this.rightCount + rights.size - before.length;
     if (count > RIGHTS_MAX && rights.size > before.length) {
       return refuse(`the limit is ${RIGHTS_MAX} rights: use prefixes, such as logs*`);
     }

@@ -5,11 +5,8 @@
  * @module
  */
 
-import { BUCKET } from "../replication/mod.ts";
+import { BUCKET, SLOTS_PER_NODE } from "../replication/mod.ts";
 import type { RepairStep } from "./repair_plan.ts";
-
-/** Copies that a node takes at the same time, and copies that it gives. It is low, so that clients aren't slowed down. */
-export const SLOTS_PER_NODE = 2;
 
 /** The running steps of the Raft leader, by node. A drop reads the replicas that stay, so it counts as giving. */
 export class NodeSlots {

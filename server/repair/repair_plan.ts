@@ -12,14 +12,12 @@ import {
   type SegmentInfo,
 } from "../metadata/mod.ts";
 import type { Topology } from "../placement/mod.ts";
-import { BUCKET } from "../replication/mod.ts";
+import { BUCKET, FREE_SHARE_FLOOR_MIN, SLOTS_PER_NODE } from "../replication/mod.ts";
 import { FREE_SHARE_FLOOR } from "./move_plan.ts";
-import { type NodeSlots, SLOTS_PER_NODE } from "./node_slots.ts";
+import type { NodeSlots } from "./node_slots.ts";
 
 /** Minimum number of live replicas with which a segment waits for a silent zone. */
 const WAITING_REPLICAS_MIN = 2;
-/** The copy of a segment's last replica leaves this share of the target's volume free. */
-const LAST_REPLICA_FREE_SHARE_FLOOR = 0.02;
 
 /** What the plan needs to know besides metadata. */
 export interface RepairView {
@@ -110,7 +108,7 @@ export function freeShareFloorOf(
   segment: SegmentInfo,
   view: Pick<RepairView, "isLost">,
 ): number {
-  return hasLastReplica(state, segment, view) ? LAST_REPLICA_FREE_SHARE_FLOOR : FREE_SHARE_FLOOR;
+  return hasLastReplica(state, segment, view) ? FREE_SHARE_FLOOR_MIN : FREE_SHARE_FLOOR;
 }
 
 /** Whether the step copies at the rate of moves. */

@@ -10,7 +10,18 @@
 import type { LimitName, LimitsReport, LimitUse, NodeMetrics } from "../../client/report_types.ts";
 import { MAX_SNAPSHOT_BYTES } from "../../raft/mod.ts";
 import { WRITABLE_LOG_ID_MAX } from "../../storage/mod.ts";
-import { CLUSTER_PARTITIONS_MAX, WRITABLE_SEGMENT_NUMBER_MAX } from "../metadata/mod.ts";
+import { affordablePartitions } from "../common/mod.ts";
+import {
+  CLUSTER_PARTITIONS_MAX,
+  CLUSTER_QUEUES_MAX,
+  estimatedSnapshotBytes,
+  type MetadataState,
+  QUEUE_PARTITIONS_MAX,
+  RIGHTS_MAX,
+  TOPIC_QUEUES_MAX,
+  USERS_MAX,
+  WRITABLE_SEGMENT_NUMBER_MAX,
+} from "../metadata/mod.ts";
 import { ASKS_MAX } from "../partitions/mod.ts";
 import { PRODUCERS_MAX } from "../replication/mod.ts";
 import type { ClusterProblem } from "./problem.ts";
@@ -29,12 +40,10 @@ interface Limit {
 }
 
 const LIMITS: Readonly<Record<LimitName, Limit>> = {
-  partitions: {
-    isOfCluster: true,
-    severity: "note",
-    text: (share) => `the cluster has ${share} of its maximum number of partitions`,
-    advice: () => "At the limit no topic can be created. Delete topics, or use a second cluster",
-  },
+  partitions: clusterNote(
+    "partitions",
+    "At the limit no topic can be created. Delete topics, raise --memory to 1 GiB, or use a second cluster",
+  ),
   metadata_bytes: {
     isOfCluster: true,
     severity: "warning",
@@ -83,22 +92,58 @@ const LIMITS: Readonly<Record<LimitName, Limit>> = {
       "At the limit its consumers get new messages up to a second late. " +
       "Add nodes to its zone, or let some consumers read at the leaders",
   },
+  share_sessions: {
+    isOfCluster: false,
+    severity: "note",
+    text: (share, { id }) => `node ${id} has ${share} of its maximum number of share sessions`,
+    advice: () => "At the limit it refuses new share consumers. Use fewer of them, or add nodes",
+  },
+  queues: clusterNote("queues", "At the limit no queue can be created. Delete unused ones"),
+  queue_partitions: clusterNote(
+    "partitions in queues",
+    "At the limit no queue can be created. Delete unused ones, or raise --memory to 2 GiB",
+  ),
+  topic_queues: clusterNote(
+    "queues on one topic",
+    "At the limit that topic gets no new queue. walrus cli queues lists them",
+  ),
+  users: clusterNote("users", "At the limit no user can be added. Remove unused ones"),
+  rights: clusterNote("rights", "At the limit none can be granted. Use prefixes, such as logs*"),
 };
 
-/** Returns the key `limits`. Only the maximum of `connections` depends on the node. */
+function clusterNote(what: string, advice: string): Limit {
+  const text = (share: string) => `the cluster has ${share} of its maximum number of ${what}`;
+  return { isOfCluster: true, severity: "note", text, advice: () => advice };
+}
+
+/** The use of the limits that doesn't follow from metadata alone. */
+export type NodeLimitUse =
+  & Record<"log_ids" | "partition_producers" | "remote_waits" | "segment_numbers", number>
+  & Record<"connections" | "share_sessions", LimitUse>;
+
+/** Returns the key `limits`. A node with little memory has lower limits for partitions. */
 export function limitsReport(
-  { connections, ...used }: Record<Exclude<LimitName, "connections">, number> & {
-    connections: LimitUse;
-  },
+  state: MetadataState,
+  { memoryBytes, ...used }: NodeLimitUse & { memoryBytes: number },
 ): LimitsReport {
+  const { partitions, queues, users } = state, affordable = affordablePartitions(memoryBytes);
   return {
-    partitions: { used: used.partitions, max: CLUSTER_PARTITIONS_MAX },
-    metadata_bytes: { used: used.metadata_bytes, max: MAX_SNAPSHOT_BYTES },
+    partitions: { used: partitions.size, max: Math.min(CLUSTER_PARTITIONS_MAX, affordable) },
+    metadata_bytes: { used: estimatedSnapshotBytes(state), max: MAX_SNAPSHOT_BYTES },
     segment_numbers: { used: used.segment_numbers, max: WRITABLE_SEGMENT_NUMBER_MAX },
     log_ids: { used: used.log_ids, max: WRITABLE_LOG_ID_MAX },
-    connections,
+    connections: used.connections,
     partition_producers: { used: used.partition_producers, max: PRODUCERS_MAX },
     remote_waits: { used: used.remote_waits, max: ASKS_MAX },
+    share_sessions: used.share_sessions,
+    queues: { used: queues.count, max: CLUSTER_QUEUES_MAX },
+    queue_partitions: {
+      used: queues.partitionCount,
+      max: Math.min(QUEUE_PARTITIONS_MAX, affordable),
+    },
+    topic_queues: { used: queues.mostOfOneTopic, max: TOPIC_QUEUES_MAX },
+    users: { used: users.byName.size, max: USERS_MAX },
+    rights: { used: users.rightCount, max: RIGHTS_MAX },
   };
 }
 

@@ -8,15 +8,22 @@
 import assert from "node:assert/strict";
 import { parse } from "yaml";
 import { expositionOf, type NodeReports } from "../../cli/metrics_text.ts";
+import { MetadataState } from "../../server/metadata/mod.ts";
 import { LIMIT_WARNING_RATIO, limitsReport } from "../../server/reports/mod.ts";
 import { CLIENT_CONNECTIONS_MAX } from "../../server/sessions/client_listener.ts";
+import { SHARE_SESSIONS_MAX } from "../../server/sessions/kafka/mod.ts";
 import { RealClock } from "../../world/real/mod.ts";
 
 const OPERATIONS = await textOf("spec/OPERATIONS.md");
 const SIZING = await textOf("spec/SIZING.md");
-const LIMITS = limitsReport({
-  ...{ partitions: 0, metadata_bytes: 0, segment_numbers: 0, log_ids: 0, remote_waits: 0 },
-  ...{ partition_producers: 0, connections: { used: 0, max: CLIENT_CONNECTIONS_MAX } },
+const LIMITS = limitsReport(new MetadataState(), {
+  memoryBytes: 2 ** 32,
+  segment_numbers: 0,
+  log_ids: 0,
+  remote_waits: 0,
+  partition_producers: 0,
+  connections: { used: 0, max: CLIENT_CONNECTIONS_MAX },
+  share_sessions: { used: 0, max: SHARE_SESSIONS_MAX },
 });
 /** Prometheus adds these to all metrics. */
 const TARGET_LABELS = ["instance", "job"];
@@ -154,9 +161,12 @@ Deno.test("SIZING.md has exactly the limits that nodes report, and their sizes",
     if (name === undefined) return [];
     assert.equal(warning, `WalrusNearLimit at ${100 * LIMIT_WARNING_RATIO} %`);
     const [, count, unit] = /^([\d,]+)( MiB)?/.exec(size!)!;
-    return [[name, { used: 0, max: Number(count!.replaceAll(",", "")) * (unit ? 2 ** 20 : 1) }]];
+    return [[name, Number(count!.replaceAll(",", "")) * (unit ? 2 ** 20 : 1)]];
   });
-  assert.deepEqual(Object.fromEntries(listed), LIMITS);
+  assert.deepEqual(
+    Object.fromEntries(listed),
+    Object.fromEntries(Object.entries(LIMITS).map(([name, { max }]) => [name, max])),
+  );
 });
 
 Deno.test("alerts.yaml uses only metrics and labels that exist, and headings of OPERATIONS.md", () => {

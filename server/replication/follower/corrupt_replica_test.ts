@@ -21,10 +21,10 @@ const LONG_ENTRIES = ["first entry", "second entry", "third entry"].map((text) =
 );
 
 /** A node that has them in a sealed segment, and can copy them from another node. `whole`: their digest. */
-async function sealedHolder(): Promise<{ holder: Holder; whole: Digest }> {
+async function sealedHolder(bytes = 900_000): Promise<{ holder: Holder; whole: Digest }> {
   const holder = await Holder.start();
   for (const [i, entry] of LONG_ENTRIES.entries()) await holder.append(i, entry);
-  sealAt(holder.state, LONG_ENTRIES.length);
+  sealAt(holder.state, LONG_ENTRIES.length, { bytes });
   holder.replicas.partitionChanged(holder.state.partitions.get("t")!, null);
   const whole = await holder.replicas.digest(target);
   holder.digestAt = () => Promise.resolve(whole);
@@ -195,4 +195,54 @@ Deno.test("Replicas reads the new copy from its extents before it deletes a corr
   assert.notEqual(holder.store.get(name), corrupt);
   assert.ok(wasInExtents, "the replacement was compared from memory");
   assert.notEqual(await holder.store.get(name)!.locate(0, 1), null);
+});
+
+/** The error of the job that completes replicas, if its last attempt has failed. */
+function completionError({ jobs }: Holder): string {
+  return JSON.stringify(jobs.report.find(({ name }) => name === "replica-completion"));
+}
+
+Deno.test("Replicas copies a corrupt or missing replica only if that leaves space for appends", async () => {
+  for (const fault of ["corrupt", "missing"]) {
+    const { holder, whole } = await sealedHolder(5e6), name = segmentLogName("t", 1);
+    corruptText(holder.drive, LONG_ENTRIES[1]!);
+    await assert.rejects(holder.replicas.digest(target), { name: "CorruptionError" });
+    if (fault === "missing") await holder.store.delete(name);
+    let copies = 0;
+    holder.onCopied = () => copies++;
+    holder.volume = { sizeBytes: 1e9, freeBytes: 24e6 };
+    holder.replicas.recheck(holder.state.partitions.get("t")!, 1);
+    await until(() => copies > 0 || /24000000 bytes free/.test(completionError(holder)));
+    assert.equal(copies, 0, fault);
+    holder.volume.freeBytes = 25e6;
+    const own = () => holder.store.get(name);
+    await until(() => own()?.damage.length === 0 && own()?.durablePosition === whole.length);
+  }
+});
+
+Deno.test("Replicas reports a missing replica that no other node has", async () => {
+  const holder = await Holder.start();
+  sealAt(holder.state, 1);
+  for (const node of [1, 3]) {
+    holder.state.apply(repairing(holder.state, "dropReplica", { ...target, node }), []);
+  }
+  holder.replicas.partitionChanged(holder.state.partitions.get("t")!, null);
+  await until(() => /only replica/.test(completionError(holder)));
+  holder.replicas.stop();
+});
+
+Deno.test("Replicas.copySlice() requests no more pieces ahead than the share of memory has room for", async () => {
+  for (const [mib, expected] of [[3, 1], [12, 3], [32, 8]] as const) {
+    const holder = await Holder.start();
+    await holder.store.close();
+    holder.drive.kill();
+    await holder.open({ copyBytesMax: mib * 2 ** 20 });
+    let requests = 0;
+    holder.copyRecords = () =>
+      requests++ === 0 ? Promise.resolve(placed(0, "a")) : Promise.reject(new Error("enough"));
+    const slice = { from: 3, end: 100, maxBytes: 1e6 };
+    await assert.rejects(holder.replicas.copySlice(target, slice), /enough/);
+    // The first piece is in flight until it is durable.
+    assert.equal(requests, Math.max(2, expected));
+  }
 });

@@ -1,11 +1,13 @@
 /**
  * The replicas that this node holds and doesn't write. `replicas.ts` knows all of them: it answers writers, recoveries
  * and repairs. Its parts: one replica, which appends at its own end (`replica.ts`), the fences (`fences.ts`), and
- * copies of what a replica lacks (`replica_copier.ts`; `piece_streams.ts` at their source). Uses `segment/`.
+ * copies of what a replica lacks (`replica_copier.ts`, within the floors of `copy_space.ts`; `piece_streams.ts` at their
+ * source). Uses `segment/`.
  *
  * @module
  */
 
+export { FREE_SHARE_FLOOR_MIN } from "./copy_space.ts";
 export * from "./fences.ts";
 export * from "./piece_streams.ts";
 export * from "./replica.ts";

@@ -13,7 +13,12 @@
 
 import { DiskFullError, type Log } from "../../../storage/mod.ts";
 import { type Clock, sleep } from "../../../world/mod.ts";
-import { READ_BYTES_MAX, RemoteCorruptionError, UnavailableError } from "../../common/mod.ts";
+import {
+  READ_BYTES_MAX,
+  RemoteCorruptionError,
+  shareBytes,
+  UnavailableError,
+} from "../../common/mod.ts";
 import { type MetadataState, type SegmentInfo, segmentOf } from "../../metadata/mod.ts";
 import {
   BoundedLog,
@@ -24,13 +29,12 @@ import {
   replacementLogName,
   type SegmentTarget,
 } from "../segment/mod.ts";
+import { mustHaveSpaceToComplete } from "./copy_space.ts";
 import { type PlacedBatch, Replica } from "./replica.ts";
 import type { ReplicasParts } from "./replicas.ts";
 
-/** Pieces that are copied at the same time where nobody waits for them. */
-const COPIES_MAX = 16;
-/** Pieces of a slice that are requested, or not durable yet, at the same time. Half of them may wait for the disk. */
-const PIECES_IN_FLIGHT_MAX = 8;
+/** Slices that a node takes at the same time. The Raft leader keeps this limit. It is low, so that clients aren't slowed down. */
+export const SLOTS_PER_NODE = 2;
 /** How long to wait before one piece tries a full disk again, milliseconds. */
 const ROOM_RETRY_MS = 5000;
 /**
@@ -85,6 +89,8 @@ export interface CopiedSlice {
 export class ReplicaCopier {
   readonly #parts: Omit<ReplicasParts, "fences">;
   readonly #limiter: CopyLimiter;
+  /** Pieces of a slice that are requested, or not durable yet, at the same time. Half of them may wait for the disk. */
+  readonly #inFlightMax: number;
   /**
    * Replaces one corrupt replica at a time. A lost file may have had a piece of each, and copies of all of them at
    * once would fill the disk.
@@ -93,7 +99,10 @@ export class ReplicaCopier {
 
   constructor(parts: Omit<ReplicasParts, "fences">) {
     this.#parts = parts;
-    this.#limiter = new CopyLimiter(parts.clock);
+    // Slices get up to half of the memory, and the copies that nobody waits for get the rest.
+    const pieces = Math.floor((parts.copyBytesMax ?? shareBytes("copies")) / READ_BYTES_MAX);
+    this.#inFlightMax = Math.max(1, Math.floor(pieces / 2 / SLOTS_PER_NODE));
+    this.#limiter = new CopyLimiter(parts.clock, pieces - SLOTS_PER_NODE * this.#inFlightMax);
   }
 
   /**
@@ -115,6 +124,11 @@ export class ReplicaCopier {
   /** Copies one piece after the other. Hundreds of these may run side by side. */
   async copyUpTo(replica: Replica, source: CopySource): Promise<void> {
     const copy = async () => {
+      // Not from a replacement: the corrupt replica has just left its space.
+      if (source.isBackground && !source.replacement) {
+        const sealedBytes = segmentWith(this.#parts.metadata(), replica)?.bytes ?? 0;
+        await mustHaveSpaceToComplete(this.#parts, sealedBytes - (replica.log?.payloadBytes ?? 0));
+      }
       const position = replica.extent.end, placed = await this.#readPiece(replica, source);
       mustBeginAt(placed, { position, replica, from: source.from });
       await this.#appendPiece(replica, placed, source);
@@ -135,7 +149,7 @@ export class ReplicaCopier {
       for await (const placed of this.#pieces(replica, { ...slice, start, appends })) {
         bytes += placed.batch.bytes.length;
         appends.push(handled(this.#appendPiece(replica, placed, slice)));
-        if (appends.length > PIECES_IN_FLIGHT_MAX / 2) await appends.shift();
+        if (appends.length > this.#inFlightMax / 2) await appends.shift();
       }
     } finally {
       // A full disk takes appends back, and then the next piece doesn't fit. The first error names the cause.
@@ -155,7 +169,7 @@ export class ReplicaCopier {
     const { appends, end, from, maxBytes, start } = slice, { target } = replica;
     const requests: Promise<PlacedBatch>[] = [];
     for (let position = start, bytes = 0, piece = 0, ahead = 1; position < end;) {
-      while (requests.length < Math.min(ahead, PIECES_IN_FLIGHT_MAX - appends.length)) {
+      while (requests.length < Math.min(ahead, this.#inFlightMax - appends.length)) {
         const place = from === BUCKET ? { position } : { position: start, piece: piece++ };
         requests.push(handled(this.#parts.others.copy(from, { ...target, ...place, end })));
       }
@@ -330,12 +344,14 @@ class Semaphore {
  */
 export class CopyLimiter {
   readonly #clock: Clock;
-  readonly #turns = new Semaphore(COPIES_MAX);
+  readonly #turns: Semaphore;
   /** When the next piece may try a full disk. `null` while there is room. */
   #nextTryMs: number | null = null;
 
-  constructor(clock: Clock) {
+  /** @param piecesMax Pieces that are copied at the same time. */
+  constructor(clock: Clock, piecesMax: number) {
     this.#clock = clock;
+    this.#turns = new Semaphore(piecesMax);
   }
 
   /**

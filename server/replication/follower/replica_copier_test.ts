@@ -5,7 +5,7 @@ import { CopyLimiter } from "./replica_copier.ts";
 
 Deno.test("CopyLimiter lets one piece try a full disk now and then, for all of them", async () => {
   const clock = new SimClock();
-  const turns = new CopyLimiter(clock);
+  const turns = new CopyLimiter(clock, 16);
   let isFull = true;
   let copies = 0;
   const copyAll = async () => {
@@ -34,7 +34,7 @@ Deno.test("CopyLimiter lets one piece try a full disk now and then, for all of t
 
 Deno.test("CopyLimiter lets another piece try a full disk if the first failed for another reason", async () => {
   const clock = new SimClock();
-  const turns = new CopyLimiter(clock);
+  const turns = new CopyLimiter(clock, 16);
   await assert.rejects(turns.take(() => Promise.reject(new DiskFullError("no room"))));
   await clock.runFor(5000);
   await assert.rejects(turns.take(() => Promise.reject(new Error("nobody has it"))), /nobody/);

@@ -17,7 +17,6 @@ import {
 } from "../../common/mod.ts";
 import {
   foldedRangeOf,
-  isPinned,
   type MetadataState,
   openSegmentOf,
   type PartitionInfo,
@@ -43,6 +42,7 @@ import {
   targetOf,
   type TransactionSummary,
 } from "../segment/mod.ts";
+import { isReturning, mustHaveSpaceToReturn } from "./copy_space.ts";
 import type { Fences } from "./fences.ts";
 import { PieceStreams } from "./piece_streams.ts";
 import { type ExtentWaiter, Replica, type ReplicaExtent, type StreamedBatch } from "./replica.ts";
@@ -72,9 +72,6 @@ const READY_WAIT_MS = 3000;
 
 /** Logs of trimmed segments and deleted topics are looked for at most so often, milliseconds. */
 const REMOVAL_EVERY_MS = 250;
-
-/** What a disk keeps free when released segments come back: so many bytes, and this share of what it holds. */
-const RETURN_ROOM = { bytes: 1024 ** 3, share: 0.1 } as const;
 
 /** Logs that are deleted at the same time. */
 const DELETES_MAX = 256;
@@ -140,8 +137,10 @@ export interface ReplicasParts {
   room: Pick<DiskSpace, "refused">;
   /** Rejects if the disk has too little room for more of a log that compaction writes. */
   mustHaveRoomForRewrite?: (partition: string) => Promise<void>;
-  /** The room that the disk has. Default: enough. */
-  freeBytes?: () => Promise<number>;
+  /** Measures this node's volume. Default, and `null`: it has enough space. */
+  measure?: () => Promise<{ sizeBytes: number; freeBytes: number } | null>;
+  /** Memory for the pieces in flight. Default: the share `copies` of the default budget. */
+  copyBytesMax?: number;
   /** Whether a log that is gone stays a little longer. Whoever says so calls `segmentsRemoved()` later. */
   isWithheld?: (name: string) => boolean;
   /** Names of logs that may use the store's reserve on a full disk: a recovery waits for the ends of these segments. */
@@ -408,10 +407,10 @@ export class Replicas {
   }
 
   async #copyTo<T>(target: SegmentTarget, copy: (replica: Replica) => Promise<T>): Promise<T> {
-    const name = logNameOf(target);
-    if (this.#isReturning(target)) {
+    const name = logNameOf(target), info = this.#infoOf(target);
+    if (isReturning(this.#parts, { info, partition: target.partition })) {
       const copiedBytes = this.#parts.store.get(name)?.payloadBytes ?? 0;
-      await this.#mustHaveRoomFor(this.#infoOf(target)!.bytes! - copiedBytes);
+      await mustHaveSpaceToReturn(this.#parts, info!.bytes! - copiedBytes);
     }
     mustNotBeDeleted(this.#parts.metadata(), target);
     const endCopy = this.#unregisteredCopies.begin(name);
@@ -424,26 +423,6 @@ export class Replicas {
       endCopy();
       this.#maybeAlignWithSeal(target);
     }
-  }
-
-  /** Whether the bucket has the segment, and it gets more replicas than it has, as opposed to other ones. */
-  #isReturning(target: SegmentTarget): boolean {
-    const info = this.#infoOf(target);
-    if (!info?.stored) return false;
-    const partition = this.#parts.metadata().partitions.get(target.partition)!;
-    return info.replicas.length < partition.topic.replicationFactor && !isPinned(partition, info);
-  }
-
-  /** ⛔ The bucket may have far more than fits on the disks. The way back must leave room for appends. */
-  async #mustHaveRoomFor(bytes: number): Promise<void> {
-    const { freeBytes, nodeId, store } = this.#parts;
-    const free = await freeBytes?.() ?? Infinity;
-    const usedBytes = store.stats.fileBytes - store.unusedBytes;
-    const needed = bytes + Math.max(RETURN_ROOM.bytes, Math.ceil(RETURN_ROOM.share * usedBytes));
-    if (free >= needed) return;
-    throw new UnavailableError(
-      `the disk of node ${nodeId} has ${free} bytes free, and takes a segment that the bucket has only with ${needed}`,
-    );
   }
 
   /**
@@ -706,6 +685,9 @@ export class Replicas {
         });
         if (replica.extent.end > info.length!) {
           throw new Error("its writer appended until just now");
+        }
+        if (others.length === 0 && replica.log === undefined && !replica.isDeleted) {
+          throw new Error("this node had the only replica, and has lost it");
         }
         if (this.#live.get(name) === replica) this.#live.delete(name);
         return job.succeeded(subject);

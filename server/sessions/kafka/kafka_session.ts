@@ -622,7 +622,9 @@ function schemaOf(api: ApiName): ApiSchema & { readonly handle: Handler<ApiSchem
 }
 
 /** Returns the function that makes a session for each client. */
-export function openKafka(parts: KafkaParts): OpenSession {
-  const shareSessions: NodeShareSessions = new Map();
+export function openKafka(
+  parts: KafkaParts,
+  shareSessions: NodeShareSessions = new Map(),
+): OpenSession {
   return (client) => new KafkaSession(client, parts, shareSessions);
 }

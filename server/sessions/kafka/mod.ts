@@ -8,4 +8,5 @@
  */
 
 export type { KafkaParts } from "./apis/api.ts";
+export { type NodeShareSessions, SHARE_SESSIONS_MAX } from "./apis/share_sessions.ts";
 export { openKafka } from "./kafka_session.ts";

@@ -5,6 +5,7 @@
  */
 
 import { type Digest, NO_TRANSACTIONS } from "../../../server/replication/segment/mod.ts";
+import { shareBytes } from "../../../server/common/mod.ts";
 import { silentJobs } from "../silent_jobs.ts";
 import {
   crc32cByTables,
@@ -34,6 +35,7 @@ export class Holder {
   readonly random = new SeededRandom(7);
   readonly drive = new SimDrive({ clock: this.clock, random: this.random });
   readonly state = new MetadataState();
+  readonly jobs = silentJobs(this.clock);
   store!: LogStore;
   fences!: Fences;
   replicas!: Replicas;
@@ -46,6 +48,8 @@ export class Holder {
   digestAt = (): Promise<Digest> => Promise.reject(new Error("nobody is there"));
   /** Called when records were copied, before they are appended. */
   onCopied: () => void = () => {};
+  /** What the node measures. */
+  volume = { sizeBytes: 1e12, freeBytes: 1e12 };
 
   static async start(durability: "none" | null = null): Promise<Holder> {
     const holder = new Holder();
@@ -55,12 +59,12 @@ export class Holder {
     return holder;
   }
 
-  async open({ isReady = true } = {}): Promise<void> {
+  async open({ isReady = true, copyBytesMax = shareBytes("copies") } = {}): Promise<void> {
     const { clock, random, state } = this;
     this.store = await openLogStore({ disk: this.drive.mount(), clock, random });
     this.fences = await Fences.open(this.store);
     this.replicas = new Replicas({
-      jobs: silentJobs(clock),
+      jobs: this.jobs,
       nodeId: 2,
       store: this.store,
       fences: this.fences,
@@ -74,6 +78,8 @@ export class Holder {
         digest: () => this.digestAt(),
       },
       crc32c: crc32cByTables,
+      copyBytesMax,
+      measure: () => Promise.resolve(this.volume),
       onFenced: () => {},
       room: { refused: async () => {} },
       clock,
@@ -94,10 +100,10 @@ export class Holder {
 }
 
 /** Applies a recovery's seal to this node's metadata. */
-export function sealAt(state: MetadataState, length: number): void {
+export function sealAt(state: MetadataState, length: number, more: { bytes?: number } = {}): void {
   state.apply({ kind: "beginSeal", ...target }, []);
   state.apply(
-    sealing(1, length, { expectedNodeEpoch: null, nextLeader: 3, nextReplicas: [3] }),
+    sealing(1, length, { expectedNodeEpoch: null, nextLeader: 3, nextReplicas: [3], ...more }),
     [],
   );
 }
