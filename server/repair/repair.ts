@@ -189,6 +189,8 @@ export class Repair {
       const limit = STEPS_MAX - this.#running.size;
       const limits = { limit, nowMs: clock.nowMs(), slots, isRunning };
       for (const step of list.steps(metadata.state, view, limits)) this.#repair(step, list);
+      // A change of the nodes makes all lists long. One of them is enough for a turn.
+      if (list.hasUnchecked) break;
     }
     for (const step of this.#rebalancer.take(slots, isRunning)) this.#move(step);
     if (!this.#lists.some(({ hasUnchecked }) => hasUnchecked)) return;

@@ -80,8 +80,8 @@ const MAINTAINED_MAX = 1024;
  */
 const OPENING_MS = 1 / 16;
 /**
- * Segments that a stopping node seals at a time. The others take appends meanwhile, and what can't be sealed before the
- * node has stopped costs nothing.
+ * Segments that a check or a stopping node seals at a time. The others take appends meanwhile. A node that joins may make
+ * thousands due, and Raft applies all seals of one commit in one turn.
  */
 const SEALED_TOGETHER = 128;
 /** After this time the next segment is sealed, too, milliseconds. A segment may never get its majority. */
@@ -339,10 +339,16 @@ export class Segments {
     });
     const dateMs = earliestWallMs(clock);
     const isCrowded = estimatedSnapshotBytes(metadata.state) >= METADATA_CROWDED_BYTES;
+    const seals: Promise<void>[] = [];
     let given = 0;
     await clock.turns.forEach([...this.#led.keys()].reverse(), (name) => {
       const segment = this.#led.get(name);
-      if (segment && this.#checkLed(name, segment, { dateMs, advice, isCrowded })) given++;
+      if (segment === undefined) return;
+      const wasSealed = segment.isSealedHere;
+      if (this.#checkLed(name, segment, { dateMs, advice, isCrowded })) given++;
+      if (!wasSealed && segment.isSealedHere) seals.push(segment.seal());
+      if (seals.length < SEALED_TOGETHER) return;
+      return withLimit(clock, SEAL_PATIENCE_MS, Promise.all(seals.splice(0))).then(() => {});
     });
     return given;
   }

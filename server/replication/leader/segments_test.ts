@@ -356,6 +356,18 @@ Deno.test("Segments.check() gives partitions to the nodes that should lead them,
   assert.ok(asked.includes("last-99"));
 });
 
+Deno.test("Segments.check() seals some at a time, and those that get stuck don't keep the others", async () => {
+  const lone = await startLeaving();
+  const { clock, segments } = lone;
+  lone.isStuck = () => true;
+  const checked = segments.check({ isMisplaced: () => true, nextLeaderOf: () => null });
+  const sealing = () => [...segments.allLed.values()].filter((each) => each.isSealedHere).length;
+  await clock.runFor(100);
+  assert.equal(sealing(), 128);
+  await clock.settle(checked);
+  assert.equal(sealing(), segments.ledCount);
+});
+
 Deno.test("Segments.check() looks at some segments in each turn, while partitions come and go", async () => {
   const lone = await startLeaving();
   const { clock, segments } = lone;
