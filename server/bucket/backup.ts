@@ -21,6 +21,7 @@ import {
   type ToldStatus,
 } from "./backup_calls.ts";
 import { BLOCK_BYTES } from "./data_object.ts";
+import { describeMissing } from "./manifest.ts";
 import { writerOf } from "./names.ts";
 import { Planner } from "./planner.ts";
 import { Uploader } from "./uploader.ts";
@@ -154,7 +155,9 @@ export class Backup {
       error: conflict ?? this.#status.error,
       isCopy: conflict !== null,
       damage,
-      missing: [...new Set([...missing, ...this.#status.missing])],
+      missing: [...new Set([...missing, ...this.#status.missing])].flatMap((name) =>
+        describeMissing(metadata.state, name) ?? []
+      ),
       unverifiedMs: ageOf(this.#verifiedMs),
       isVerified: this.#verifiedMs !== null,
     };

@@ -40,7 +40,7 @@ export interface BackupStatus {
   isCopy: boolean;
   /** The first partitions that the newest moment is without. */
   silent: string[];
-  /** The first objects that are missing or archived, and can't be uploaded again. */
+  /** The first objects that are missing or archived, and can't be uploaded again. A manifest has its offsets. */
   missing: string[];
   /** Why the last sweep failed; `null`: it didn't. */
   sweepError: string | null;

@@ -189,7 +189,8 @@ export class Inspector {
     const folder = range.stored!, absent: string[] = [];
     const segments = await unlessUnusable(readRange(this.#context, folded));
     if (segments === null) return [manifestObjectOf(folded, folder).name];
-    const listed = await listEntries({ store, folder }, { partition, entries: [range] });
+    const last = segments.withNumber(range.manifest.lastNumber)!;
+    const listed = await listEntries({ store, folder }, { partition, from: range.number, last });
     await clock.turns.next("background");
     for (const segment of segments.all()) {
       const name = segmentObjectName(folder, segmentIdOf(partition, segment));

@@ -30,6 +30,7 @@ import {
   type FoldedRange,
   type FoldedSegment,
   MANIFEST_SEGMENTS_MAX,
+  type MetadataState,
   offloadedSegment,
   type PartitionInfo,
 } from "../metadata/mod.ts";
@@ -40,7 +41,7 @@ import {
   type ObjectSource,
   ReplacedObjectError,
 } from "./data_object.ts";
-import { manifestObjectName } from "./names.ts";
+import { manifestObjectName, parseManifestName } from "./names.ts";
 
 const MAGIC = 0x4d524c57;
 const HEAD_BYTES = 5;
@@ -81,6 +82,16 @@ export function manifestObjectOf(
 ): ManifestObject {
   const { manifest: { sequence } } = range, sha256 = range.sha256!;
   return { name: manifestObjectName(folder, { partition, bornSegment, sequence, sha256 }), sha256 };
+}
+
+/** Adds the offsets of its range to the name of a lost manifest; `null`: no range needs it any more. Other names stay. */
+export function describeMissing({ partitions }: MetadataState, name: string): string | null {
+  const id = parseManifestName(name);
+  if (id === null) return name;
+  const range = partitions.get(id.partition)?.segments.find(({ sha256 }) => sha256 === id.sha256);
+  if (range === undefined) return null;
+  const { baseOffset, count } = range;
+  return `${name} (offsets ${baseOffset} to ${baseOffset + count! - 1} of ${id.partition})`;
 }
 
 /** Encodes adjacent offloaded segments. */
@@ -147,9 +158,14 @@ export class Manifest {
       this.#u32(last, AT.number) === lastNumber && this.#u64(first, AT.baseOffset) === baseOffset &&
       this.#endOf(last) === baseOffset + count!;
     if (!fits) throw invalid("range of segments");
-    // M8. A restore moves the range's date, and can't change the manifest.
-    const shiftMs = range.sealedMs - this.#u64(last, AT.sealedMs);
-    const decode = (row: number) => this.#decode(row, { shiftMs, folder: range.stored! });
+    // ⛔ M8. A restore moves the range's dates, and can't change the manifest. It moves a date in the future back, and that
+    // must not age the other segments.
+    const shiftMs = Math.max(
+      0,
+      range.sealedMs - this.#u64(last, AT.sealedMs),
+      range.manifest.first.sealedMs - this.#u64(first, AT.sealedMs),
+    );
+    const decode = (row: number) => this.#decode(row, { shiftMs, range });
     const lastWhere = (isAtOrBefore: (row: number) => boolean) => {
       let low = first;
       for (let high = last; low < high;) {
@@ -161,6 +177,11 @@ export class Manifest {
     };
     return {
       all: () => Array.from({ length: segmentCount }, (_, at) => decode(first + at)),
+      reaching: (timestampMs) =>
+        Array(segmentCount).keys().filter((at) => {
+          const largestMs = this.#u64(first + at, AT.timestampMsMax) - 1;
+          return largestMs < 0 || largestMs >= timestampMs;
+        }).map((at) => decode(first + at)),
       at: (offset) => decode(lastWhere((row) => this.#u64(row, AT.baseOffset) <= offset)),
       withNumber: (wanted) => {
         const row = lastWhere((row) => this.#u32(row, AT.number) <= wanted);
@@ -177,7 +198,7 @@ export class Manifest {
     };
   }
 
-  #decode(row: number, { folder, shiftMs }: { folder: string; shiftMs: number }): FoldedSegment {
+  #decode(row: number, { range, shiftMs }: { range: FoldedRange; shiftMs: number }): FoldedSegment {
     const abortedFrom = this.#u64(row, AT.abortedFrom) - 1;
     const sha256At = HEAD_BYTES + row * ROW_BYTES + AT.sha256;
     return offloadedSegment({
@@ -188,11 +209,11 @@ export class Manifest {
       count: this.#u64(row, AT.count),
       length: this.#u64(row, AT.length),
       bytes: this.#u64(row, AT.bytes),
-      sealedMs: Math.max(1, this.#u64(row, AT.sealedMs) + shiftMs),
+      sealedMs: Math.min(range.sealedMs, this.#u64(row, AT.sealedMs) + shiftMs),
       timestampMsMax: this.#u64(row, AT.timestampMsMax) - 1,
       abortedFrom: abortedFrom < 0 ? null : abortedFrom,
       sha256: this.#bytes.subarray(sha256At, sha256At + SHA256_BYTES).toHex(),
-    }, folder);
+    }, range.stored!);
   }
 
   #endOf(row: number): number {

@@ -10,9 +10,9 @@ import {
   type ObjectStore,
   PAGE_OBJECTS_MAX,
 } from "../../world/mod.ts";
-import { isFolded, lastNumberOf, type PartitionInfo, type SegmentInfo } from "../metadata/mod.ts";
+import { isFolded, type PartitionInfo, type SegmentInfo } from "../metadata/mod.ts";
 import { inLanes } from "./lanes.ts";
-import { segmentNamesFrom, topicPrefixOf } from "./names.ts";
+import { segmentIdOf, segmentNamesFrom, segmentObjectName, topicPrefixOf } from "./names.ts";
 
 /** Where to list. */
 export interface ListSource {
@@ -22,21 +22,23 @@ export interface ListSource {
 
 type Partition = Pick<PartitionInfo, "bornSegment" | "name" | "segments">;
 
-/** Returns the objects that have the numbers of these adjacent entries, by name. */
+/** Returns the objects of the segments from the number `from` up to `last` by name, and perhaps those of their other generations. */
 export async function listEntries(
   { folder, store }: ListSource,
-  { entries, partition }: {
+  { from, last, partition }: {
     partition: Omit<Partition, "segments">;
-    entries: readonly SegmentInfo[];
+    from: number;
+    last: SegmentInfo;
   },
 ): Promise<Map<string, ObjectInfo>> {
   const id = { partition: partition.name, bornSegment: partition.bornSegment };
-  const { after, prefix } = segmentNamesFrom(folder, { ...id, segment: entries[0]!.number });
-  const end = segmentNamesFrom(folder, { ...id, segment: lastNumberOf(entries.at(-1)!) + 1 }).after;
+  const { after, prefix } = segmentNamesFrom(folder, { ...id, segment: from });
+  const end = segmentObjectName(folder, segmentIdOf(partition, last));
   const listed = new Map<string, ObjectInfo>();
   for await (const object of listObjects(store, prefix, after)) {
-    if (object.name > end) break;
-    listed.set(object.name, object);
+    if (object.name <= end) listed.set(object.name, object);
+    // The segments of a full manifest are exactly one page.
+    if (object.name >= end) break;
   }
   return listed;
 }
@@ -70,8 +72,9 @@ export async function listUnfolded(
     }
   }
   await inLanes(folded.values().flatMap((ofTopic) => ofTopic), async (partition) => {
-    for (const entries of unfoldedRunsOf(partition)) {
-      (await listEntries(source, { partition, entries })).forEach((object) => visit(object));
+    for (const run of unfoldedRunsOf(partition)) {
+      const span = { partition, from: run[0]!.number, last: run.at(-1)! };
+      (await listEntries(source, span)).forEach((object) => visit(object));
     }
   });
 }

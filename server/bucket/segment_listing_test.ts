@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
-import { creation, stateAfter } from "../../tests/helpers/metadata/mod.ts";
+import { creation, sealing, stateAfter } from "../../tests/helpers/metadata/mod.ts";
 import { PAGE_OBJECTS_MAX } from "../../world/mod.ts";
 import { segmentObjectName } from "./names.ts";
-import { listUnfolded } from "./segment_listing.ts";
+import { listEntries, listUnfolded } from "./segment_listing.ts";
 
 const namesOf = (partition: string, length: number) =>
   Array.from({ length }, (_, at) => {
@@ -28,4 +28,16 @@ Deno.test("listUnfolded() skips the objects of other topics, which may be millio
   const expected = wanted.flatMap((topic) => namesOf(topic, counts[topic]));
   assert.ok(visited.join() === expected.join(), `${visited.length} objects were visited`);
   assert.equal(requests, 5);
+});
+
+Deno.test("listEntries() needs one request for the segments of a full manifest", async () => {
+  const seals = Array.from({ length: PAGE_OBJECTS_MAX }, (_, at) => sealing(at + 1, 1));
+  const partition = stateAfter([creation([1]), ...seals]).partitions.get("t")!;
+  const objects = namesOf("t", PAGE_OBJECTS_MAX)
+    .map((name) => ({ name, lengthBytes: 1, modifiedMs: 0, isArchived: false }));
+  const pages = [{ objects, hasMore: true }];
+  const store = { list: () => Promise.resolve(pages.pop() ?? assert.fail("a second request")) };
+  const span = { partition, from: 1, last: partition.segments.at(-2)! };
+  const listed = await listEntries({ store, folder: "cluster" }, span);
+  assert.equal(listed.size, PAGE_OBJECTS_MAX);
 });

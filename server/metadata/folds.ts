@@ -109,7 +109,9 @@ export function summaryOf(segments: readonly FoldedSegment[]): RangeSummary {
     segments.reduce((total, segment) => total + of(segment), 0);
   const isUntimed = segments.some(({ count, timestampMsMax }) => count! > 0 && timestampMsMax < 0);
   const abortedFrom = Math.min(...segments.map(({ abortedFrom }) => abortedFrom ?? Infinity));
-  const { bytes, count, length, sealedMs } = first.manifest?.first ?? first;
+  const { bytes, count, length } = first.manifest?.first ?? first;
+  // As in `firstKept()`, no segment is younger than a later one. So a date in the future delays no trim.
+  const sealedMs = Math.min(...segments.map((each) => (each.manifest?.first ?? each).sealedMs));
   return {
     ...{ number, leader, baseOffset, sealedMs: segments.at(-1)!.sealedMs },
     count: sum(({ count }) => count!),

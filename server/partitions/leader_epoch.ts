@@ -90,7 +90,7 @@ export async function routeEpochEnd(
     // An idle consumer asks for the end of a folded range after each new epoch. It must not depend on the bucket.
     last = lastNumberOf(entry) <= leaderEpoch
       ? entry
-      : (await segmentsIn(routes, { partition: known, entry })).findLast(hasMessages);
+      : [...await segmentsIn(routes, { partition: known, entry })].findLast(hasMessages);
     if (last !== undefined) break;
   }
   const firstOffset = firstOffsetOf(known);

@@ -81,8 +81,9 @@ async function findOffsetAt(
   const isSkipped = ({ count, timestampMsMax }: SegmentInfo) =>
     count !== null && timestampMsMax >= 0 && timestampMsMax < timestampMs;
   for (const entry of segments.filter((entry) => !isSkipped(entry))) {
-    for (const segment of await segmentsIn(routes, { partition: known, entry })) {
-      if (isSkipped(segment)) continue;
+    for (
+      const segment of await segmentsIn(routes, { partition: known, entry, sinceMs: timestampMs })
+    ) {
       const { baseOffset, count } = segment;
       const end = count === null ? openEnd : baseOffset + count;
       if (stopsAtHole && isHole(segment) && end > first) {

@@ -16,6 +16,9 @@ const UNVERIFIED_MS_MAX = 36 * 3_600_000;
 const RESTART_PAUSE_MS_MAX = 3_600_000;
 const NAMED_MAX = 3;
 const SEE = 'See "When the backup fails" in OPERATIONS.md';
+const MANIFEST_ADVICE =
+  "Any copy of a manifest will do: its name ends with its SHA-256. The objects of its segments are kept meanwhile. " +
+  "Without a copy, delete these and all older messages: walrus cli trim <partition> <last offset + 1>. ";
 
 /** Says how far the backup is: `s3://backups/prod: 42 s behind`. `null`: none of these nodes has a bucket. */
 export function backupLine(metrics: readonly NodeMetrics[]): string | null {
@@ -136,7 +139,10 @@ function progressProblems(report: BucketReport | null): ClusterProblem[] {
     const text = `objects that no disk has are missing in the bucket, damaged or archived: ${
       some(missing)
     }`;
-    const advice = `Bring them back from older versions or the archive. ${SEE}`;
+    const hasManifest = missing.some((name) => name.includes("/manifests/"));
+    const advice = `Bring them back from older versions or the archive. ${
+      hasManifest ? MANIFEST_ADVICE : ""
+    }${SEE}`;
     problems.push({ severity: "error", text, advice });
   }
   if (silent.length > 0) {

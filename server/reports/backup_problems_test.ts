@@ -59,6 +59,15 @@ Deno.test("backupProblems() tells what is lost or left behind, and each warning 
   ]);
 });
 
+Deno.test("backupProblems() gives the remedy for a lost manifest", () => {
+  const advice = (name: string) => backupProblems(nodes({ missing: [name] }))[0]!.advice;
+  const hasRemedy = (name: string) => /SHA-256.* trim /.test(advice(name)!);
+  deepStrictEqual(["c/manifests/t~1/0/1-a", "c/segments/t~1/0/1-0-0"].map(hasRemedy), [
+    true,
+    false,
+  ]);
+});
+
 Deno.test("backupProblems() fails for a backup that is damaged, or was not verified for 36 hours", () => {
   deepStrictEqual(found({ damage: "the bucket has lost x" }), [
     "error the newest restore point can't be restored: the bucket has lost x",

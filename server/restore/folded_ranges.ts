@@ -130,11 +130,12 @@ export async function findMissing(plan: RestorePlan): Promise<Hole[]> {
   const ranges = all.filter(({ segment }) => isFolded(segment));
   await eachAtOnce(ranges, RANGES_TOGETHER, async ({ planned, segment }) => {
     const range = segment as FoldedRange, listed = new Set<string>();
+    const wanted = await wantedIn(plan, { planned, range });
+    const span = { partition: planned.info, from: range.number, last: wanted.at(-1)!.segment };
     for (const folder of new Set([range.stored!, clusterId])) {
-      const entries = { partition: planned.info, entries: [range] };
-      (await listEntries({ store, folder }, entries)).forEach(noteIn(listed));
+      (await listEntries({ store, folder }, span)).forEach(noteIn(listed));
     }
-    const missing = await records.findMissing(await wantedIn(plan, { planned, range }), listed);
+    const missing = await records.findMissing(wanted, listed);
     holes.push(...holesOf(missing, { joins: true }));
   });
   return holes;

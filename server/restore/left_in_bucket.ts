@@ -107,7 +107,8 @@ async function wholeFolderOf(
   for (const folder of new Set([clusterId, range.stored!])) {
     try {
       const segments = await readRange(backup, folded, folder);
-      const listed = await listEntries({ store, folder }, { partition, entries: [range] });
+      const last = segments.withNumber(range.manifest.lastNumber)!;
+      const listed = await listEntries({ store, folder }, { partition, from: range.number, last });
       const isListed = (segment: SegmentInfo) =>
         listed.has(segmentObjectName(folder, segmentIdOf(partition, segment)));
       if (segments.all().every(isListed)) return folder;

@@ -36,6 +36,8 @@ export type StoredLogs = (
 /** The segments of a folded range, from its manifest. */
 export interface RangeSegments {
   all(): FoldedSegment[];
+  /** The segments whose largest timestamp is unknown, or at least this one. Each is decoded when it is taken. */
+  reaching(timestampMs: number): Iterable<FoldedSegment>;
   /** Returns the segment with this offset, which is in the range. */
   at(offset: number): FoldedSegment;
   /** `undefined`: it was dropped without entries, or compaction has joined it to an earlier one. */

@@ -26,10 +26,8 @@ Deno.test("agedMetadata() has folded segments that can be read and listed", asyn
   assert.deepEqual([known.number, read.firstOffset], [1201, 1024]);
   const names = await Array.fromAsync(listObjects(store, "c/segments/"), ({ name }) => name);
   assert.deepEqual([names.length, names], [3 * 1505, names.toSorted()]);
-  assert.equal(
-    (await listEntries({ store, folder: "c" }, { partition, entries: [range] })).size,
-    500,
-  );
+  const span = { partition, from: range.number, last: known };
+  assert.equal((await listEntries({ store, folder: "c" }, span)).size, 201);
   await store.deleteMany([names[1]!]);
   assert.deepEqual(
     (await store.list("c/segments/", { after: names[0]! })).objects[0]!.name,

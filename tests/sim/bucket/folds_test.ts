@@ -245,7 +245,41 @@ Deno.test("F2: the sweep deletes replaced logs in a range, and nothing if its ma
   bucket.objects.set(replaced, bucket.objects.get(second!)!);
   await sweeps();
   assert.deepEqual(objects(), upTo(9, 1));
-  assert.deepEqual(machine.node!.inspect().backup!.missing, [first]);
+  assert.deepEqual(machine.node!.inspect().backup!.missing, [`${first} (offsets 0 to 15 of t)`]);
+  finish();
+});
+
+Deno.test("Both remedies for a lost manifest work: a copy, and a trim", async () => {
+  const { bucket, call, fill, finish, keys, machine, named, until, untilEntries } = await folding(
+    "remedies",
+  );
+  await fill(8);
+  await untilEntries("1-4 5-8 9");
+  const lost = named("/manifests/").map((name) => ({ name, copy: bucket.objects.get(name)! }));
+  const missing = () => machine.node!.inspect().backup!.missing.join();
+  for (const { name } of lost) bucket.objects.delete(name);
+  await until(
+    "both are reported",
+    () => /0 to 15 of t/.test(missing()) && /16 to 31 of t/.test(missing()),
+  );
+  await call((broker) => broker.deleteRecords("t", 16));
+  assert.doesNotMatch(missing(), /0 to 15/);
+  for (const { copy, name } of lost) bucket.objects.set(name, copy);
+  await until("nothing is reported", () => missing() === "");
+  assert.deepEqual(await keys(16), upTo(32, 16));
+  finish();
+});
+
+Deno.test("Repeated lookups by time find the manifest in the cache", async () => {
+  const { call, fill, finish, untilEntries } = await folding("reads");
+  await fill(4);
+  await untilEntries("1-4 5");
+  const calls = async () => (await call((broker) => broker.metrics())).bucket!.calls;
+  const before = await calls();
+  for (let left = 200; left > 0; left--) {
+    assert.equal((await call((broker) => broker.offsetAt("t", 1009)))?.offset, 9);
+  }
+  assert.ok(await calls() - before < 50);
   finish();
 });
 
@@ -309,7 +343,10 @@ Deno.test("The verification and a restore find a folded segment that is lost, an
     // Otherwise a restore finds the records there.
     for (const name of named("/tail/")) bucket.objects.delete(name);
     const missing = () => machine.node!.inspect().backup!.missing.toSorted().join();
-    await until("both are reported", () => missing() === [manifest, object].join());
+    await until(
+      "both are reported",
+      () => missing() === `${manifest} (offsets 32 to 47 of t),${object}`,
+    );
     const holes = (await clock.settle(findMissing(await plan()))).map((
       hole,
     ) => [hole.firstOffset, hole.endOffset]);
