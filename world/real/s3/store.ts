@@ -258,21 +258,21 @@ export class S3Store implements ObjectStore {
     throw new ObjectStoreError("unavailable", `GET ${this.url}/${name}: a valid range is refused`);
   }
 
-  async #page(query: { prefix: string } & Record<string, string>): Promise<S3Answer> {
+  async #page(query: { prefix: string } & Record<string, string>): Promise<string> {
     const all = { "list-type": "2", ...query, prefix: this.#folder + query.prefix };
-    const answer = await this.#client.send({ method: "GET", key: "", query: all });
+    const xml = textOf(await this.#client.send({ method: "GET", key: "", query: all }));
     // A proxy's page, or another service at that address, must not look like an empty bucket.
-    if (!textOf(answer).includes("</ListBucketResult>")) {
+    if (!xml.includes("</ListBucketResult>")) {
       throw new ObjectStoreError("unavailable", `the server of ${this.url} doesn't answer like S3`);
     }
     this.#bucketSeenMs = this.#parts.clock.nowMs();
-    return answer;
+    return xml;
   }
 
   async *#pages(query: { prefix: string } & Record<string, string>): AsyncGenerator<string> {
     for (let token = "", count = 0; count < PAGES_MAX; count++) {
       const next = token === "" ? {} : { "continuation-token": token };
-      const xml = textOf(await this.#page({ ...query, ...next }));
+      const xml = await this.#page({ ...query, ...next });
       yield xml;
       token = textIn(xml, "NextContinuationToken");
       if (token === "" || textIn(xml, "IsTruncated") !== "true") return;
