@@ -5,7 +5,8 @@
  *
  * `deno run -A tests/scaling/aged_metadata.ts [segments] [partitions] [seconds]`
  *
- * With `seconds`, it watches the verification and the sweep only for that time, and doesn't restore.
+ * With `seconds`, it watches the verification and the sweep only for that time, and doesn't restore. Pauses are processor time
+ * of the serving thread, so a busy machine doesn't add its waits.
  *
  * @module
  */
@@ -33,6 +34,8 @@ const MIB = 2 ** 20;
 const GOALS = { memoryMib: 400, pauseMs: 50 } as const;
 const TIMEOUT_MS = 1_800_000;
 const POLL_MS = 1000;
+/** Latency of a page of a list. A real store takes longer. */
+const LIST_MS = 20;
 /** Partitions whose old messages are read. */
 const READS = 20;
 const READ_ATTEMPTS = 20;
@@ -137,6 +140,8 @@ async function main(folder: string, nodes: ProbedNode[]): Promise<boolean> {
       } MiB`,
   );
   addExpiredRestorePoint(bucket, clusterId);
+  const list = bucket.list.bind(bucket);
+  bucket.list = (...args) => sleep(LIST_MS).then(() => list(...args));
   await using s3 = serveAsS3(bucket);
   const environment = { ...s3.environment, WALRUS_BUCKET: bucket.url, NO_COLOR: "1" };
   const results: boolean[] = [], first = new ProbedNode(1, { folder, environment });
@@ -166,7 +171,20 @@ async function main(folder: string, nodes: ProbedNode[]): Promise<boolean> {
   results.push(await first.report("Raft's snapshot"));
 
   const hasSwept = async () => (await bucket.list(`${clusterId}/sweeps/`)).objects.length > 0;
-  const isDone = async ({ bucket }: NodeMetrics) => bucket!.is_verified && await hasSwept();
+  const ended = new Set<string>();
+  const noteEnd = (work: string) => {
+    if (!ended.has(work)) {
+      console.log(
+        `     the ${work} has ended after ${Math.round((performance.now() - beganMs) / 1000)} s`,
+      );
+    }
+    ended.add(work);
+  };
+  const isDone = async ({ bucket }: NodeMetrics) => {
+    if (bucket!.is_verified) noteEnd("verification");
+    if (await hasSwept()) noteEnd("sweep");
+    return ended.size === 2;
+  };
   const endMs = Date.now() + 1000 * seconds;
   const last = await first.until(async (metrics) => Date.now() > endMs || await isDone(metrics));
   const part = await isDone(last) ? "" : "a part of ";
