@@ -16,8 +16,8 @@ export interface Span {
 export class FreeSpace {
   /** Called whenever a range was added. */
   onGive: (() => void) | null = null;
-  readonly #starts: number[] = [];
-  readonly #ends: number[] = [];
+  #starts: number[] = [];
+  #ends: number[] = [];
   readonly #longBytesMin: number;
   #freeBytes = 0;
   #longBytes = 0;
@@ -144,6 +144,12 @@ export class FreeSpace {
   /** Without `splice`, which allocates: a start gives millions of ranges. */
   #insert(index: number, start: number, end: number): void {
     const starts = this.#starts, ends = this.#ends;
+    if (starts.length === 0) {
+      // An array that grows gets room for 17. Most files of a large store have one cold range.
+      this.#starts = [start];
+      this.#ends = [end];
+      return;
+    }
     for (let at = starts.length; at > index; at--) {
       starts[at] = starts[at - 1]!;
       ends[at] = ends[at - 1]!;
