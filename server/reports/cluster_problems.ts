@@ -144,7 +144,7 @@ function misplacementProblems(
     severity: "warning",
     text: `${segments(count)} ${count === 1 ? "is" : "are"} ${where}: ${names.join(", ")}${more}`,
     advice: "Wait before you stop a zone or a machine: the cluster moves them. " +
-      "If the number stays, look for a full disk, a failing job, or segment.move.bytes.per.second=0",
+      "If the number stays, look for nodes that are down, a full disk, a failing job, or segment.move.bytes.per.second=0",
   }];
 }
 
