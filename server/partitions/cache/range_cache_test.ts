@@ -33,6 +33,15 @@ Deno.test("RangeCache evicts consumed ranges first, then the least recently used
   assert.equal(c!.value, null);
 });
 
+Deno.test("RangeCache evicts no range that is pinned or in flight", () => {
+  const { freed, load, newKind, put } = setUp(), kind = newKind();
+  const inFlight = load(kind, "in flight", new Promise(() => {}))!;
+  put(kind, "pinned")!.pins++;
+  for (const key of ["a", "b", "c", "d"]) put(kind, key);
+  assert.deepEqual(freed, ["a", "b"]);
+  assert.ok(inFlight.sizeBytes > 0);
+});
+
 Deno.test("RangeCache lets no kind evict the others, also not with a range above the limit", () => {
   const { cache, newKind, put } = setUp(), quiet = newKind(), greedy = newKind();
   put(quiet, "quiet");
