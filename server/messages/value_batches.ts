@@ -1,5 +1,5 @@
 /**
- * Packs what text clients send into record batches with the broker's time, so that the log has one form of messages. The
+ * Packs the values of `PUT`, and the cluster's own entries, into record batches, so that the log has one form of messages. The
  * layout is in record_batch.ts and records.ts: each message has a value, no headers, and no key unless it is one of
  * {@link KeyedEntries}.
  *
@@ -54,6 +54,13 @@ export class KeyedEntries {
     return this.#writer.view;
   }
 
+  /** A view of each entry. */
+  views(): Uint8Array[] {
+    const views: Uint8Array[] = [];
+    for (const each = new RecordReader(this.bytes); each.next();) views.push(each.payload());
+    return views;
+  }
+
   /** `value`: `null` for a tombstone. */
   addMessage(key: Uint8Array, value: Uint8Array | null): void {
     const valueBytes = value === null ? 1 : numberBytes(value.length) + value.length;
@@ -79,7 +86,11 @@ export class ValueBatches {
   /** The last date, and until when it is used. */
   #dateMs = 0;
   #untilMs = -Infinity;
-  #records = new RecordBatchBuilder();
+  #own = new RecordBatchBuilder();
+  /** Where the batches are written, how many there are, and at most how many bytes the remaining messages take. */
+  #records = this.#own;
+  #batches = 0;
+  #leftBytes = 0;
   /** The header of a batch with `#timestampMs`. */
   readonly #header = new Uint8Array(BATCH_HEADER_BYTES);
   #timestampMs = -1;
@@ -109,24 +120,42 @@ export class ValueBatches {
     return this.#dateMs;
   }
 
-  /**
-   * Returns the record batches of values, or of keyed entries. ⚠ They are valid until the next call.
-   *
-   * It runs for each `PUT`. `BatchWriter` takes ten times as long, as it can write any message.
-   */
+  /** Returns the record batches of values, or of keyed entries. ⚠ They are valid until the next call. */
   pack(entries: readonly Uint8Array[] | KeyedEntries, timestampMs: number): RecordBatch {
-    const records = this.#records;
+    const records = this.#own;
     records.clear();
+    this.packInto(records, entries, timestampMs);
+    if (records.capacityBytes > KEPT_BYTES_MAX) {
+      this.#records = this.#own = new RecordBatchBuilder();
+    }
+    return records;
+  }
+
+  /**
+   * Adds these batches to `records`, and returns their number. It runs for each `PUT`. `BatchWriter` takes ten times as long,
+   * as it can write any message.
+   */
+  packInto(
+    records: RecordBatchBuilder,
+    entries: readonly Uint8Array[] | KeyedEntries,
+    timestampMs: number,
+  ): number {
+    this.#records = records;
     if (timestampMs !== this.#timestampMs) this.#setTimestamp(timestampMs);
     this.#hasKeys = entries instanceof KeyedEntries;
     this.#isCompressing = entries instanceof KeyedEntries && entries.hasLongKeys;
-    this.#to = this.#endMax = this.#messages = 0;
-    if (entries instanceof KeyedEntries) {
-      for (const each = new RecordReader(entries.bytes); each.next();) this.#add(each.payload());
-    } else for (const value of entries) this.#add(value);
+    this.#to =
+      this.#endMax =
+      this.#messages =
+      this.#batches =
+      this.#leftBytes =
+        0;
+    const values = entries instanceof KeyedEntries ? entries.views() : entries;
+    for (const { length } of values) this.#leftBytes += MESSAGE_HEAD_BYTES_MAX + length;
+    for (const value of values) this.#add(value);
     this.#endBatch();
-    if (records.capacityBytes > KEPT_BYTES_MAX) this.#records = new RecordBatchBuilder();
-    return records;
+    this.#records = this.#own;
+    return this.#batches;
   }
 
   #add(value: Uint8Array): void {
@@ -148,13 +177,16 @@ export class ValueBatches {
     to += valueBytes;
     buffer[to] = 0;
     this.#to = to + 1;
+    this.#leftBytes -= MESSAGE_HEAD_BYTES_MAX + valueBytes;
   }
 
   /** `valueBytes`: of its first message. */
   #beginBatch(valueBytes: number): void {
     this.#endBatch();
     const neededBytes = BATCH_HEADER_BYTES + MESSAGE_HEAD_BYTES_MAX + valueBytes;
-    const lengthMax = Math.max(BATCH_BYTES_MAX, neededBytes);
+    const usualBytes = Math.min(BATCH_BYTES_MAX, BATCH_HEADER_BYTES + this.#leftBytes);
+    const lengthMax = Math.max(usualBytes, neededBytes);
+    this.#batches++;
     const start = this.#start = this.#records.beginBatch(lengthMax);
     this.#records.buffer.set(this.#header, start);
     this.#to = start + BATCH_HEADER_BYTES;

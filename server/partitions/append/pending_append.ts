@@ -17,7 +17,12 @@
 import type { AppendWaiter, RecordBatchBuilder } from "../../../storage/mod.ts";
 import { NO_ITEMS, withItem } from "../../../world/mod.ts";
 import { OutcomeUnknownError, type TransactionalWrite } from "../../common/mod.ts";
-import { isSequencedBatch, maxTimestampOf, recordCountOf } from "../../messages/mod.ts";
+import {
+  isSequencedBatch,
+  maxTimestampOf,
+  recordCountOf,
+  type ValueBatches,
+} from "../../messages/mod.ts";
 import { openSegmentOf } from "../../metadata/mod.ts";
 import type { BatchAnswer, BatchesWaiter, OpenSegment } from "../../replication/mod.ts";
 import { isNotLeading, type Routes } from "../routing/routes.ts";
@@ -32,6 +37,9 @@ export interface BatchWaiter extends AppendWaiter {
   /** `appendMs`: the batch's log append time, if the topic uses that. */
   resolve(firstOffset: number, appendMs?: number): void;
 }
+
+/** For all batches of `PUT` values but the first. They have no sequence numbers, so they share its outcome. */
+const NO_WAITER: BatchWaiter = { resolve() {}, reject() {} };
 
 /** A queue that has batches in an append. */
 export interface AppendListener {
@@ -62,11 +70,11 @@ export class PendingAppend implements BatchesWaiter {
   readonly producer: TransactionalProducer | null;
   /** Whether a batch is from an idempotent producer. */
   isSequenced = false;
-  /** See `AppendRequest.hasPuts`. */
-  hasPuts = false;
   /** Set by the local segment. ⛔ They count only after {@link resolve}. */
   answers: readonly BatchAnswer[] = NO_ITEMS;
   #state: AppendState = "accumulating";
+  /** See `AppendRequest.hasPuts`. */
+  #hasPuts = false;
   readonly #context: AppendContext;
   readonly #bytesMax: number;
   readonly #records: RecordBatchBuilder;
@@ -111,6 +119,18 @@ export class PendingAppend implements BatchesWaiter {
     this.#records.addBatch(batch, { messages, timestampMs: maxTimestampOf(batch) });
     this.#waiters = withItem(this.#waiters, waiter);
     this.isSequenced ||= isSequencedBatch(batch, 0);
+  }
+
+  /** Like {@link add} for the batches of `PUT` values. They are encoded in place, which saves a copy. */
+  addValues(
+    values: readonly Uint8Array[],
+    { encoder, nowMs, waiter }: { encoder: ValueBatches; nowMs: number; waiter: BatchWaiter },
+  ): void {
+    const batches = encoder.packInto(this.#records, values, encoder.dateMs(nowMs));
+    for (let index = 0; index < batches; index++) {
+      this.#waiters = withItem(this.#waiters, index === 0 ? waiter : NO_WAITER);
+    }
+    this.#hasPuts = true;
   }
 
   /** Moves the batches of an append without listeners to the end. */
@@ -158,7 +178,7 @@ export class PendingAppend implements BatchesWaiter {
   /** Returns false, and does nothing, if the segment can't take it at once. */
   #maybeAppendTo(led: OpenSegment, state: "local" | "early", takenBack?: number): boolean {
     const endBefore = led.writer.log.endOffset;
-    if (this.hasPuts) led.writer.applyPutLimit();
+    if (this.#hasPuts) led.writer.applyPutLimit();
     this.#state = state; // the segment may reject it within the call
     const isTaken = led.batches.maybeAppendFor(this, this.#records, takenBack);
     if (isTaken) this.#noteLogged(led, endBefore);
@@ -169,12 +189,12 @@ export class PendingAppend implements BatchesWaiter {
   /** ⛔ Each retry comes here: only routing has one time limit for all attempts. */
   #route(): void {
     const { routes } = this.#context;
-    const { hasPuts, partition, producer } = this;
+    const { partition, producer } = this;
     const led = routes.segments.led(partition);
     const endBefore = led?.writer.log.endOffset ?? Infinity;
     this.#state = "routed";
     const write = producer?.write ?? null;
-    sendToLeader(routes, { partition, batch: this.#records, write, hasPuts })
+    sendToLeader(routes, { partition, batch: this.#records, write, hasPuts: this.#hasPuts })
       .then((answers) => this.#succeed(answers), (error) => this.fail(error));
     this.#noteLogged(led, endBefore);
   }

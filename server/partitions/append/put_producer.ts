@@ -9,7 +9,7 @@
  * @module
  */
 
-import { type Crc32c, RecordReader } from "../../../storage/mod.ts";
+import type { Crc32c } from "../../../storage/mod.ts";
 import { type Clock, listOf, ShortLivedMap } from "../../../world/mod.ts";
 import { RefusedError } from "../../common/mod.ts";
 import { ValueBatches } from "../../messages/mod.ts";
@@ -19,8 +19,6 @@ import type { BatchWaiter } from "./pending_append.ts";
 
 /** About how much a record adds to its value. */
 const RECORD_OVERHEAD_BYTES = 8;
-/** For all batches of an append but the first. They have no sequence numbers, so they share its outcome. */
-const NO_WAITER: BatchWaiter = { resolve() {}, reject() {} };
 
 /** Values for one partition, from one or more connections. */
 class Puts implements BatchWaiter {
@@ -89,13 +87,9 @@ export class PutProducer {
       const advice = "send messages with a key, by HTTP or a Kafka client";
       throw new RefusedError(`${name} is compacted: ${advice}`);
     }
-    const { bytes } = this.#encoder.pack(puts.values, this.#encoder.dateMs(nowMs));
-    puts.values.length = 0; // the views need not live until the commit
     // ⛔ One append for all batches. Several could overtake each other when a segment ends.
-    const append = this.#accumulator.join(name, bytes.length, false);
-    append.hasPuts = true;
-    for (const batches = new RecordReader(bytes); batches.next();) {
-      append.add(batches.payload(), batches.recordStart === 0 ? puts : NO_WAITER);
-    }
+    const append = this.#accumulator.join(name, puts.lengthBytes, false);
+    append.addValues(puts.values, { encoder: this.#encoder, nowMs, waiter: puts });
+    puts.values.length = 0; // the views need not live until the commit
   }
 }
