@@ -51,6 +51,8 @@ export class GroupHistory {
   readonly #handled: Map<number, number> = new Map();
   /** The newest generation in which a member has got a partition. */
   readonly #newest: Map<number, number> = new Map();
+  /** By partition: when the newest acknowledged commit was sent. */
+  readonly #lastAcknowledgedMs: Map<number, number> = new Map();
 
   constructor(onFailure: (message: string) => void) {
     this.#onFailure = onFailure;
@@ -67,8 +69,8 @@ export class GroupHistory {
 
   /** Whether something was committed in each of the partitions since then. */
   hasProgressed(partitions: number, sinceMs: number): boolean {
-    const recent = this.#acknowledged.filter(({ startMs }) => startMs >= sinceMs);
-    return new Set(recent.map(({ partition }) => partition)).size === partitions;
+    return this.#lastAcknowledgedMs.values().filter((ms) => ms >= sinceMs).toArray().length ===
+      partitions;
   }
 
   /** A member has got its assignment. */
@@ -112,7 +114,10 @@ export class GroupHistory {
   end(commit: GroupCommit, outcome: CommitOutcome, nowMs: number): void {
     commit.outcome = outcome;
     commit.endMs = nowMs;
-    if (outcome !== "ok" || commit.newestGeneration <= commit.generation) return;
+    if (outcome !== "ok") return;
+    const lastMs = this.#lastAcknowledgedMs.get(commit.partition) ?? -Infinity;
+    this.#lastAcknowledgedMs.set(commit.partition, Math.max(lastMs, commit.startMs));
+    if (commit.newestGeneration <= commit.generation) return;
     this.#onFailure(`${textOf(commit)} was accepted after generation ${commit.newestGeneration}`);
   }
 

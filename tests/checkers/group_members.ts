@@ -13,10 +13,6 @@ import { type Clock, sleep } from "../../world/mod.ts";
 import type { SeededRandom } from "../sim/world/mod.ts";
 import { type FoundCommit, GroupHistory } from "./group_history.ts";
 
-/** The topic that they share. */
-export const SHARED_TOPIC = "shared";
-export const SHARED_PARTITIONS = 3;
-
 const GROUP = "group";
 /** In place of an epoch. */
 const LEAVES = -1;
@@ -37,6 +33,11 @@ export type MemberClient = Pick<KafkaConnection, "ask" | "close">;
 /** What the members use. */
 export interface GroupMembersParts {
   readonly members: number;
+  /** The topic that they share, and its number of partitions. */
+  readonly topic: string;
+  readonly partitions: number;
+  /** No member dies or pauses, so that the group never waits for a session timeout. */
+  readonly isSteady: boolean;
   /** `consumer`: that of KIP-848. */
   readonly protocol: "classic" | "consumer";
   /** The longest pause between two commits, milliseconds. */
@@ -101,7 +102,7 @@ export class GroupMembers {
     this.#running++;
     while (this.#isRunning) {
       await sleep(clock, random.between(0, this.#isCalm ? CALM_MS_MAX : thinkMsMax));
-      const partition = random.below(SHARED_PARTITIONS);
+      const partition = random.below(this.#parts.partitions);
       await this.read("watcher", partition, random).catch(() => {});
     }
     this.#running--;
@@ -113,7 +114,7 @@ export class GroupMembers {
     const client = await connect(name, random.pick(hosts));
     try {
       const startMs = clock.nowMs();
-      const topics = [{ name: SHARED_TOPIC, partitionIndexes: [partition] }];
+      const topics = [{ name: this.#parts.topic, partitionIndexes: [partition] }];
       const answer = await client.ask("OffsetFetch", 5, { groupId: GROUP, topics });
       mustBeDone(answer);
       const { committedOffset: offset, metadata } = answer.topics![0]!.partitions[0]!;
@@ -124,6 +125,11 @@ export class GroupMembers {
     } finally {
       client.close();
     }
+  }
+
+  /** Whether an offset of each partition was committed since then. */
+  hasProgressed(sinceMs: number): boolean {
+    return this.history.hasProgressed(this.#parts.partitions, sinceMs);
   }
 
   /** From now on they neither die nor pause. */
@@ -245,8 +251,8 @@ class Member {
     this.#id = joined.memberId;
     this.#generation = joined.generationId;
     // Another assignment each time, so that two for one generation would differ.
-    const shift = random.below(SHARED_PARTITIONS * this.#parts.members);
-    const partitions = Array.from({ length: SHARED_PARTITIONS }, (_, i) => i);
+    const shift = random.below(this.#parts.partitions * this.#parts.members);
+    const partitions = Array.from({ length: this.#parts.partitions }, (_, i) => i);
     const synced = await coordinator.ask("SyncGroup", 3, {
       ...this.#identity,
       assignments: joined.members.map(({ memberId }, i) => ({
@@ -280,6 +286,8 @@ class Member {
   }
 
   async #beginEpochs(): Promise<void> {
+    // If the response with an id from the coordinator is lost, that member stays until its session ends.
+    if (this.#parts.isSteady) this.#id ||= this.#name;
     this.#generation = 0;
     this.#places = new Map();
     await this.#followEpoch(this.#coordinator ??= await this.#find());
@@ -292,7 +300,7 @@ class Member {
     const owned = [{ topicId: this.#topicId, partitions: [...this.#places.keys()] }];
     const answer = await coordinator.ask("ConsumerGroupHeartbeat", 0, {
       ...{ groupId: GROUP, memberId: this.#id, memberEpoch: this.#generation },
-      ...{ rebalanceTimeoutMs: REBALANCE_MS, subscribedTopicNames: [SHARED_TOPIC] },
+      ...{ rebalanceTimeoutMs: REBALANCE_MS, subscribedTopicNames: [this.#parts.topic] },
       topicPartitions: this.#places.size === 0 ? [] : owned,
     });
     const { assignment, errorCode, memberEpoch } = answer;
@@ -350,6 +358,7 @@ class Member {
   async #maybeMisbehave(coordinator: MemberClient): Promise<void> {
     const { clock, onAnswer, random } = this.#parts;
     const what = random.below(150);
+    if (this.#parts.isSteady && (what === 1 || what === 2)) return;
     if (what === 0) await this.#leave(coordinator);
     else if (what === 1) {
       onAnswer(this.#name, "dies");
@@ -392,7 +401,7 @@ class Member {
     const timer = clock.after(random.between(PATIENCE_MS.min, PATIENCE_MS.max), close);
     const answer = await ask("OffsetCommit", 9, {
       ...{ groupId: GROUP, memberId, generationIdOrMemberEpoch: generationId },
-      topics: [{ name: SHARED_TOPIC, partitions: [place] }],
+      topics: [{ name: this.#parts.topic, partitions: [place] }],
     }).catch((error) => {
       onAnswer(this.#name, `${commit.id} is given up`);
       history.end(commit, "unknown", clock.nowMs());

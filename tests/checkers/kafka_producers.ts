@@ -98,6 +98,12 @@ export class KafkaProducers {
     return this.#running;
   }
 
+  /** How many batches of idempotent producers were acknowledged. */
+  get acknowledged(): number {
+    return this.#producers.filter(({ isIdempotent }) => isIdempotent)
+      .reduce((sum, { settled }) => sum + settled, 0);
+  }
+
   start(): void {
     for (let i = 1; i <= this.#parts.producers; i++) {
       const isIdempotent = i % 3 !== 0;

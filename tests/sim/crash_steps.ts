@@ -58,6 +58,8 @@ const NO_FAULTS: Shape = {
   messageBytes: 1024 * 1024,
   topics: ["t"],
   settings: [],
+  // More kinds of clients would multiply the steps, and each step is a run.
+  hasBackgroundLoad: false,
   producers: 2,
   batchChance: 0.2,
   batchEntriesMax: 3,

@@ -11,7 +11,8 @@ import { type ObjectStore, onBrokenInvariant } from "../../world/mod.ts";
 import { SeededRandom, SimBucket, SimClock, SimNetwork } from "./world/mod.ts";
 import { SimClient } from "./client.ts";
 import { Machine, type MachineEnvironment, RAFT_PORT } from "./machine.ts";
-import { drawShape, type Shape } from "./shape.ts";
+import { drawShape } from "./draw_shape.ts";
+import type { Shape } from "./shape.ts";
 import { Transcript } from "./transcript.ts";
 import { SimKafkaClient } from "./kafka_client.ts";
 

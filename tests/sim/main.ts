@@ -17,7 +17,7 @@ import {
 } from "./parallel_seeds.ts";
 import { BUCKET_SCENARIOS } from "./bucket/mod.ts";
 import { CRASH_SCENARIOS } from "./crash_steps.ts";
-import { SCENARIOS } from "./shape.ts";
+import { SCENARIOS } from "./scenarios.ts";
 import { type ScenarioName, simulate } from "./simulation.ts";
 
 const PROBLEMS_SHOWN_MAX = 12;

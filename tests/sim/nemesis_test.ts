@@ -2,7 +2,8 @@ import assert from "node:assert/strict";
 import { SeededRandom, SimClock, SimNetwork } from "./world/mod.ts";
 import type { Machine, MachineState } from "./machine.ts";
 import { Nemesis, type NemesisParts } from "./nemesis.ts";
-import { drawShape, type FaultName } from "./shape.ts";
+import { drawShape } from "./draw_shape.ts";
+import type { FaultName } from "./shape.ts";
 import { Transcript } from "./transcript.ts";
 
 /** A fake machine that shuts down until `stopped()` is called. */

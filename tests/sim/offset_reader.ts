@@ -70,7 +70,10 @@ export class OffsetReader {
   }
 
   /** Reads from one topic until the connection ends or a random number of requests was sent. */
-  async read(reader: string, client: SimKafkaClient, random: SeededRandom): Promise<void> {
+  async read(
+    client: SimKafkaClient,
+    { random, reader, thinkMsMax }: { reader: string; random: SeededRandom; thinkMsMax: number },
+  ): Promise<void> {
     const { clock, isReading, shape } = this.#parts;
     const topic = random.pick(shape.topics);
     const sendsEpoch = this.#connections++ % 2 === 0;
@@ -94,7 +97,9 @@ export class OffsetReader {
       if (status === "records" && !isBack) this.#positions.set(topic, nextOffset);
       const isStale = epoch !== null && STALE_METADATA.has(status);
       if (errorCode !== 0) epoch = null;
-      const pauseMsMax = errorCode === 0 || isStale ? shape.thinkMsMax : ERROR_PAUSE_MS;
+      const pauseMsMax = errorCode === 0 || isStale
+        ? thinkMsMax
+        : Math.max(thinkMsMax, ERROR_PAUSE_MS);
       await sleep(clock, random.between(0, pauseMsMax));
     }
   }

@@ -18,7 +18,7 @@ import { KeyedTable, TABLE_TOPIC } from "./keyed_table.ts";
 import { KnownTopicEnds } from "./known_topic_ends.ts";
 import { TopicAdmin } from "./topic_admin.ts";
 import { noLosses } from "./reported_losses.ts";
-import { GroupMembers, SHARED_PARTITIONS, SHARED_TOPIC } from "../checkers/group_members.ts";
+import { GroupMembers } from "../checkers/group_members.ts";
 import { KafkaProducers, PRODUCED_TOPIC, type StoredBatches } from "../checkers/kafka_producers.ts";
 import { Machine, RAFT_PORT } from "./machine.ts";
 import { Nemesis } from "./nemesis.ts";
@@ -39,13 +39,16 @@ import {
   type TopicContent,
 } from "./replicas_checker.ts";
 import { framesIn, joinFrames } from "./rpc_tap.ts";
-import { drawShape, type FaultScenarioName, type Shape } from "./shape.ts";
+import { drawShape } from "./draw_shape.ts";
+import type { FaultScenarioName } from "./scenarios.ts";
+import type { Shape } from "./shape.ts";
 import { type CrashScenarioName, isCrashScenario, shapeOf, StepCrasher } from "./crash_steps.ts";
 import { checkHistory } from "./topic_history.ts";
 import { Transcript } from "./transcript.ts";
-import { SETTLED_MS_MAX, TransactionLoad, ZONES } from "./transactions/mod.ts";
+import { COPIES_TOPIC, SETTLED_MS_MAX, TransactionLoad, ZONES } from "./transactions/mod.ts";
 import { Workload } from "./workload.ts";
 import { simulateZoneOutages } from "./zone_outages.ts";
+import { type Load, type LoadName, loadsOf } from "./loads.ts";
 
 /** Simulated time for a cluster to form. */
 const FORM_MS_MAX = 60_000;
@@ -112,7 +115,13 @@ export interface SimResult {
   /** How many Fetch responses had entries. */
   fetched?: number;
   batches?: number;
-  /** How many commits of a consumer group, of transactions, or of jobs were acknowledged. */
+  /** How many batches of idempotent producers were acknowledged. */
+  idempotentBatches?: number;
+  /** How many offset commits of group members were acknowledged. */
+  groupCommits?: number;
+  /** How many transactions were committed. */
+  transactions?: number;
+  /** How many jobs were accepted. */
   commits?: number;
   sealed?: number;
   /** How many segments were trimmed. */
@@ -164,6 +173,7 @@ class Simulation {
   readonly #clock = new SimClock({ stepsMax: STEPS_MAX });
   readonly #random: SeededRandom;
   readonly #shape: Shape;
+  readonly #loads: Readonly<Record<LoadName, Load>>;
   readonly #network: SimNetwork;
   readonly #transcript: Transcript;
   readonly #machines: Machine[] = [];
@@ -197,6 +207,7 @@ class Simulation {
     const shape = this.#shape = crashScenario !== null
       ? shapeOf(crashScenario)
       : drawShape(random.fork("shape"), { scenario: scenario as FaultScenarioName | null });
+    const loads = this.#loads = loadsOf(shape);
     const clock = this.#clock;
     this.#transcript = new Transcript(() => clock.nowMs(), options.onLine);
     const transcript = this.#transcript;
@@ -248,8 +259,8 @@ class Simulation {
       onError: (message) => shape.mustNotFail && this.fail(message),
     });
     this.#kafkaProducers = new KafkaProducers({
-      producers: shape.kafkaProducers,
-      thinkMsMax: shape.thinkMsMax,
+      producers: loads.kafkaProducers.clients,
+      thinkMsMax: loads.kafkaProducers.thinkMsMax,
       clock,
       random: random.fork("produce"),
       connect: (name, random) => SimKafkaClient.connect(of, name, random.pick(hosts)),
@@ -258,9 +269,12 @@ class Simulation {
       onFailure,
     });
     this.#groupMembers = new GroupMembers({
-      members: shape.groupMembers,
+      members: loads.groupMembers.clients,
+      topic: COPIES_TOPIC,
+      partitions: groupPartitionsOf(loads.groupMembers),
+      isSteady: loads.groupMembers.isBackground,
       protocol: shape.groupProtocol,
-      thinkMsMax: shape.thinkMsMax,
+      thinkMsMax: loads.groupMembers.thinkMsMax,
       clock,
       random: random.fork("group"),
       hosts,
@@ -273,9 +287,9 @@ class Simulation {
       ? null
       : new KeyedTable({ ...of, random: random.fork("table"), machines, groundTruth, tombstoneMs });
     const onAnswer = (name: string, text: string) => transcript.add(name, text);
-    this.#transactions = shape.hasTransactions
+    this.#transactions = loads.transactions.clients > 0
       ? new TransactionLoad(
-        { ...of, thinkMsMax: shape.thinkMsMax, onAnswer },
+        { ...of, ...loads.transactions, onAnswer },
         random.fork("transactions"),
       )
       : null;
@@ -332,8 +346,10 @@ class Simulation {
       taken: takes.filter((take) => take.outcome === "ok").length,
       fetched: seen.length,
       batches: sent.filter(({ offset }) => offset !== null).length,
-      commits: this.#groupMembers.history.acknowledged +
-        (this.#transactions?.history.commits ?? 0) + (this.#queues?.history.accepted ?? 0),
+      idempotentBatches: this.#kafkaProducers.acknowledged,
+      groupCommits: this.#groupMembers.history.acknowledged,
+      transactions: this.#transactions?.history.commits ?? 0,
+      commits: this.#queues?.history.accepted ?? 0,
       sealed: this.#metadata.sealed,
       trimmed: this.#groundTruth.trimmed,
       swaps: this.#groundTruth.swaps,
@@ -385,20 +401,12 @@ class Simulation {
       RECOVERY_MS_MAX,
     );
     this.#recoveryMs = this.#clock.nowMs() - endedMs;
-    if (this.#shape.groupMembers > 0) {
-      const hasProgressed = () =>
-        this.#groupMembers.history.hasProgressed(SHARED_PARTITIONS, endedMs);
-      await this.#until("the group consumes all partitions", hasProgressed, GROUP_MS_MAX);
-    }
-    if (this.#transactions !== null) await this.#endTransactions(this.#transactions, endedMs);
+    this.#workload.stop();
+    await this.#endKafkaClients(endedMs);
     const jobsDone = this.#queues?.finish().then((problems) => {
       for (const problem of problems.slice(0, PROBLEMS_SHOWN_MAX)) this.fail(problem);
     });
     if (jobsDone !== undefined) await this.#settle("all jobs are done", jobsDone, JOBS_MS_MAX);
-    this.#workload.stopProducers();
-    this.#workload.stopConsumers();
-    this.#kafkaProducers.stop();
-    this.#groupMembers.stop();
     this.#table?.stop();
     const clients = [this.#workload, this.#kafkaProducers, this.#groupMembers];
     const areDone = () => clients.every(({ running }) => running === 0);
@@ -426,10 +434,29 @@ class Simulation {
     if (this.#shape.isEmptied) await this.#empty();
   }
 
-  /** `endedMs`: when the faults ended. */
-  async #endTransactions(load: TransactionLoad, endedMs: number): Promise<void> {
-    await this.#until("each job commits again", () => load.hasProgressed(endedMs), SETTLED_MS_MAX);
-    load.stop();
+  /** Stops each kind of Kafka client when it has succeeded again. `endedMs`: when the faults ended. */
+  async #endKafkaClients(endedMs: number): Promise<void> {
+    const { groupMembers, kafkaProducers } = this.#loads, transactions = this.#transactions;
+    if (kafkaProducers.clients > 0) {
+      const before = this.#kafkaProducers.acknowledged;
+      const hasProduced = () => this.#kafkaProducers.acknowledged > before;
+      await this.#until("an idempotent producer appends again", hasProduced, RECOVERY_MS_MAX);
+      this.#kafkaProducers.stop();
+    }
+    if (transactions !== null) {
+      const haveCommitted = () => transactions.hasProgressed(endedMs);
+      await this.#until("each job commits again", haveCommitted, SETTLED_MS_MAX);
+      transactions.stop();
+    }
+    if (groupMembers.clients > 0) {
+      const hasConsumed = () => this.#groupMembers.hasProgressed(endedMs);
+      await this.#until("the group consumes all partitions", hasConsumed, GROUP_MS_MAX);
+      this.#groupMembers.stop();
+    }
+    if (transactions !== null) await this.#checkTransactions(transactions);
+  }
+
+  async #checkTransactions(load: TransactionLoad): Promise<void> {
     await this.#until("all jobs end", () => load.running === 0, SETTLED_MS_MAX);
     await this.#settle("all transactions end", load.settle(), SETTLED_MS_MAX);
     const checked = load.check().then((problems) => {
@@ -445,14 +472,15 @@ class Simulation {
     const knowsAll = (machine: Machine) =>
       machine.node?.inspect().metadata.nodes.size === first.length;
     await this.#until("the cluster forms", () => first.every(knowsAll), FORM_MS_MAX);
+    const { groupMembers, kafkaProducers } = this.#loads;
     const register = async () => {
       await this.#table?.register();
       for (const topic of this.#shape.topics) await this.#topicAdmin.register(topic);
-      if (this.#shape.kafkaProducers > 0) await this.#topicAdmin.register(PRODUCED_TOPIC);
+      if (kafkaProducers.clients > 0) await this.#topicAdmin.register(PRODUCED_TOPIC);
       await this.#queues?.register();
       await this.#transactions?.register(this.#topicAdmin);
-      if (this.#shape.groupMembers > 0) {
-        await this.#topicAdmin.register(`${SHARED_TOPIC}/${SHARED_PARTITIONS - 1}`);
+      if (groupMembers.clients > 0) {
+        await this.#topicAdmin.register(`${COPIES_TOPIC}/${groupPartitionsOf(groupMembers) - 1}`);
       }
     };
     await this.#settle("topics are registered", register(), FORM_MS_MAX);
@@ -683,6 +711,11 @@ class Simulation {
     this.fail(`not within ${maxMs} ms of simulated time: ${text} (${error.message})`);
     throw new GivenUpError();
   }
+}
+
+/** How many partitions a group shares. In the background it uses only those that the background transactions have. */
+function groupPartitionsOf({ isBackground }: Load): number {
+  return isBackground ? 2 : 3;
 }
 
 /** Appends an entry to a topic through one node. Retries until the node accepts it. */

@@ -4,7 +4,8 @@ import { ConformanceChecker } from "../conformance/replication/checker.ts";
 import { SimClient } from "./client.ts";
 import { Machine } from "./machine.ts";
 import { DiskCorruption } from "./disk_corruption.ts";
-import { drawShape, type Shape } from "./shape.ts";
+import { drawShape } from "./draw_shape.ts";
+import type { Shape } from "./shape.ts";
 import { Transcript } from "./transcript.ts";
 
 const STEP_MS_MAX = 60_000;

@@ -19,6 +19,7 @@ import { SimKafkaClient } from "./kafka_client.ts";
 import { errorNameOf } from "./fetched.ts";
 import { producedBatch } from "../helpers/messages/mod.ts";
 import type { ErrorName } from "../../server/sessions/kafka/codec/mod.ts";
+import { type Load, loadsOf } from "./loads.ts";
 
 /** How many requests a client sends at most before it opens another connection. */
 const REQUESTS_PER_CONNECTION_MAX = 60;
@@ -76,8 +77,7 @@ export class Workload {
   readonly seen: Seen[] = [];
   readonly takes: SimTake[] = [];
   readonly #parts: WorkloadParts;
-  #isProducing = true;
-  #isConsuming = true;
+  #isRunning = true;
   #isCalm = false;
   #running = 0;
   #numbers = 0;
@@ -95,19 +95,19 @@ export class Workload {
   }
 
   start(): void {
-    const { shape } = this.#parts;
-    const isProducing = () => this.#isProducing, isReading = () => this.#isConsuming;
-    for (let i = 1; i <= shape.producers; i++) {
-      this.#run(`p${i}`, isProducing, (session) => this.#produce(session));
+    const { consumers, producers, readers } = loadsOf(this.#parts.shape);
+    const isReading = () => this.#isRunning;
+    for (let i = 1; i <= producers.clients; i++) {
+      this.#run(`p${i}`, (session) => this.#produce(session, producers));
     }
-    for (let i = 1; i <= shape.consumers; i++) {
-      this.#run(`c${i}`, isReading, (session) => this.#consume(session));
+    for (let i = 1; i <= consumers.clients; i++) {
+      this.#run(`c${i}`, (session) => this.#consume(session, consumers));
     }
-    for (let i = 1; i <= shape.readers; i++) {
+    for (let i = 1; i <= readers.clients; i++) {
       const reader = new OffsetReader({ ...this.#parts, isReading }, this);
-      this.#run(`r${i}`, isReading, async ({ from, host, name, random }) => {
+      this.#run(`r${i}`, async ({ from, host, name, random }) => {
         using client = await SimKafkaClient.connect(this.#parts, from, host);
-        await reader.read(name, client, random);
+        await reader.read(client, { reader: name, random, thinkMsMax: readers.thinkMsMax });
       });
     }
   }
@@ -117,12 +117,8 @@ export class Workload {
     this.#isCalm = true;
   }
 
-  stopProducers(): void {
-    this.#isProducing = false;
-  }
-
-  stopConsumers(): void {
-    this.#isConsuming = false;
+  stop(): void {
+    this.#isRunning = false;
   }
 
   /** Sends one value to a node (`PUT`). */
@@ -244,13 +240,12 @@ export class Workload {
 
   async #run(
     from: string,
-    goesOn: () => boolean,
     work: (session: Session) => Promise<void>,
   ): Promise<void> {
     const { clock, hosts } = this.#parts;
     const random = this.#parts.random.fork(from);
     this.#running++;
-    for (let n = 1; goesOn(); n++) {
+    for (let n = 1; this.#isRunning; n++) {
       try {
         await work({ from, host: random.pick(hosts), name: `${from}.${n}`, random });
       } catch {
@@ -261,7 +256,7 @@ export class Workload {
   }
 
   /** A producer has a connection for each protocol. Each burst uses one of them. */
-  async #produce(session: Session): Promise<void> {
+  async #produce(session: Session, load: Load): Promise<void> {
     const { shape } = this.#parts;
     const { from, host, name, random } = session;
     using text = await SimClient.connect(this.#parts, from, host);
@@ -285,16 +280,18 @@ export class Workload {
       return outcome === "ok";
     };
     await this.#sendBursts(random, {
-      goesOn: () => this.#isProducing && !text.isClosed && !hasBatchFailed,
+      load,
+      goesOn: () => !text.isClosed && !hasBatchFailed,
       nextBurst: () => random.chance(shape.batchChance) ? [kafka, sendBatch] : [text, sendText],
     });
   }
 
-  async #consume({ from, host, name, random }: Session): Promise<void> {
+  async #consume({ from, host, name, random }: Session, load: Load): Promise<void> {
     using client = await SimClient.connect(this.#parts, from, host);
     const topic = random.pick(this.#parts.shape.topics);
     await this.#sendBursts(random, {
-      goesOn: () => this.#isConsuming && !client.isClosed,
+      load,
+      goesOn: () => !client.isClosed,
       nextBurst: () => [client, () => this.take(client, { topic, reader: name }).then(isAnswered)],
     });
   }
@@ -302,19 +299,25 @@ export class Workload {
   /** Sends bursts of requests with pauses, until `goesOn` says no or a random number of requests was sent. */
   async #sendBursts(
     random: SeededRandom,
-    { goesOn, nextBurst }: { goesOn: () => boolean; nextBurst: () => Burst },
+    { goesOn, load, nextBurst }: { load: Load; goesOn: () => boolean; nextBurst: () => Burst },
   ): Promise<void> {
     const { clock, shape } = this.#parts;
     let left = 1 + random.below(REQUESTS_PER_CONNECTION_MAX);
-    while (left > 0 && goesOn()) {
+    while (left > 0 && this.#isRunning && goesOn()) {
       const [client, request] = nextBurst();
       const length = 1 + random.below(shape.depthMax);
       left -= length;
       const begin = () => Array.from({ length }, request);
       const done = await Promise.all(shape.isPipelined ? client.together(begin) : begin());
       // Avoids a flood of errors while a node starts. They cost time and find nothing.
-      const thinkMsMax = this.#isCalm ? CALM_PAUSE_MS : shape.thinkMsMax;
-      await sleep(clock, random.between(0, done.every(Boolean) ? thinkMsMax : ERROR_PAUSE_MS));
+      const thinkMsMax = Math.max(load.thinkMsMax, this.#isCalm ? CALM_PAUSE_MS : 0);
+      await sleep(
+        clock,
+        random.between(
+          0,
+          done.every(Boolean) ? thinkMsMax : Math.max(load.thinkMsMax, ERROR_PAUSE_MS),
+        ),
+      );
     }
   }
 }

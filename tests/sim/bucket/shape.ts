@@ -5,7 +5,8 @@
  * @module
  */
 
-import { drawShape, LIGHT_STORAGE, type Shape } from "../shape.ts";
+import { drawShape } from "../draw_shape.ts";
+import { LIGHT_STORAGE, type Shape } from "../shape.ts";
 import type { SeededRandom } from "../world/mod.ts";
 
 const KIB = 1024;

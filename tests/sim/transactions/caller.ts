@@ -35,6 +35,8 @@ export interface TransactionParts {
   readonly hosts: readonly string[];
   readonly history: TransactionHistory;
   readonly thinkMsMax: number;
+  /** Only one job and one reader run, and there is no `BRIEF_TOPIC`. */
+  readonly isBackground: boolean;
   /** Whether the faults have ended. Then clients behave, too. */
   readonly isCalm: () => boolean;
   readonly onAnswer: (name: string, text: string) => void;

@@ -134,7 +134,8 @@ export class Copier {
     if (inputs.length === 0) return next;
     const attempt = history.begin();
     const values = inputs.map((input) => `${this.#job.name} ${attempt.number} ${input}`);
-    const outputs = [...this.#job.outputs, ...random.chance(0.3) ? [BRIEF_TOPIC] : []];
+    const isBrief = !this.#parts.isBackground && random.chance(0.3);
+    const outputs = [...this.#job.outputs, ...isBrief ? [BRIEF_TOPIC] : []];
     const plan = isCalm() ? 1 : random.between(0, 1);
     if (this.#isOldProtocol) await this.#addPartitions(outputs);
     const written = Promise.all(outputs.map((output) => this.#write(output, values)));

@@ -1,6 +1,6 @@
 /**
- * The load of the scenario `transactions`: jobs that copy exactly once (`copier.ts`), readers of committed messages, and
- * the checks of what they see (`history.ts`).
+ * The transactional load: jobs that copy exactly once (`copier.ts`), readers of committed messages, and the checks of what
+ * they see (`history.ts`). The scenario `transactions` has all of them. Other seeds have one job and one reader.
  *
  * @module
  */
@@ -21,7 +21,9 @@ export const SETTLED_MS_MAX: number = TRANSACTION_TIMEOUT_MS + 20_000;
 /** The machines of the scenario are in these zones, in turn. */
 export const ZONES: readonly string[] = ["a", "b", "c"];
 
-const PARTITIONS = ["copies", "copies/1", "copies/2"] as const;
+/** The topic that the jobs write to. */
+export const COPIES_TOPIC = "copies";
+const PARTITIONS = [COPIES_TOPIC, `${COPIES_TOPIC}/1`, `${COPIES_TOPIC}/2`] as const;
 /** The transactions of the first two overlap in both their partitions. */
 const JOBS: readonly Job[] = [
   { name: "a", source: null, outputs: [PARTITIONS[0], PARTITIONS[1]] },
@@ -42,6 +44,11 @@ export class TransactionLoad {
   readonly #random: SeededRandom;
   /** By partition: the largest stable end that a client was told. */
   readonly #stableEnds: Map<string, number> = new Map();
+  readonly #jobs: readonly Job[];
+  /** The partitions that the jobs write to, without the brief topic. */
+  readonly #outputs: readonly string[];
+  /** All partitions that get transactions. */
+  readonly #partitions: readonly string[];
   #admin: TopicAdmin | null = null;
   #isCalm = false;
   #isOver = false;
@@ -51,6 +58,9 @@ export class TransactionLoad {
     this.history = new TransactionHistory(parts.onFailure);
     this.#parts = { ...parts, history: this.history, isCalm: () => this.#isCalm };
     this.#random = random;
+    this.#jobs = parts.isBackground ? JOBS.slice(0, 1) : JOBS;
+    this.#outputs = [...new Set(this.#jobs.flatMap(({ outputs }) => outputs))];
+    this.#partitions = parts.isBackground ? this.#outputs : [...this.#outputs, BRIEF_TOPIC];
   }
 
   /** How many clients still run. */
@@ -60,13 +70,14 @@ export class TransactionLoad {
 
   async register(admin: TopicAdmin): Promise<void> {
     this.#admin = admin;
-    await admin.register(PARTITIONS.at(-1)!);
-    await admin.register(BRIEF_TOPIC, BRIEF_SETTINGS);
+    await admin.register(this.#outputs.at(-1)!);
+    if (!this.#parts.isBackground) await admin.register(BRIEF_TOPIC, BRIEF_SETTINGS);
   }
 
   start(): void {
-    for (const job of JOBS) this.#begin(job.name, (random) => this.#keepRunning(job, random));
+    for (const job of this.#jobs) this.#begin(job.name, (random) => this.#keepRunning(job, random));
     this.#begin("kafka", (random) => this.#readAsKafkaClient(random));
+    if (this.#parts.isBackground) return;
     this.#begin("rack", (random) => this.#readInZone(random));
     this.#begin("http", (random) => this.#readByHttp(random));
     this.#begin("ends", (random) => this.#watchStableEnds(random));
@@ -85,7 +96,7 @@ export class TransactionLoad {
 
   /** Whether each job has committed since then. */
   hasProgressed(sinceMs: number): boolean {
-    return JOBS.every(({ name }) => (this.history.committedMs.get(name) ?? -1) > sinceMs);
+    return this.#jobs.every(({ name }) => (this.history.committedMs.get(name) ?? -1) > sinceMs);
   }
 
   #begin(name: string, work: (random: SeededRandom) => Promise<void>): Promise<void> {
@@ -115,7 +126,7 @@ export class TransactionLoad {
   ): Promise<void> {
     const places = new Map<string, number>();
     while (!this.#isOver) {
-      const partition = random.pick([...PARTITIONS, BRIEF_TOPIC]);
+      const partition = random.pick(this.#partitions);
       const place = places.get(partition) ?? 0;
       const isAgain = partition !== BRIEF_TOPIC && random.chance(0.3);
       const to = await read(partition, isAgain ? random.below(place + 1) : place);
@@ -212,7 +223,7 @@ export class TransactionLoad {
   /** After all clients have ended: resolves when no transaction is open in any partition. */
   async settle(): Promise<void> {
     const caller = new Caller("settler", this.#parts, this.#random.fork("settler"));
-    for (const partition of [...PARTITIONS, BRIEF_TOPIC]) {
+    for (const partition of this.#partitions) {
       while (await caller.offset(partition, "stable") < await caller.offset(partition, "end")) {
         await sleep(this.#parts.clock, PAUSE_MS);
       }
@@ -224,11 +235,11 @@ export class TransactionLoad {
   async check(): Promise<string[]> {
     const caller = new Caller("checker", this.#parts, this.#random.fork("checker"));
     const positions = new Map<string, number>();
-    for (const job of JOBS) {
+    for (const job of this.#jobs) {
       positions.set(job.name, await caller.position(job.name, positionPartitionOf(job)));
     }
     const partitions = new Map<string, Seen[]>();
-    for (const partition of PARTITIONS) {
+    for (const partition of this.#outputs) {
       const all: Seen[] = [];
       for (let from = 0, end = await caller.offset(partition, "end"); from < end;) {
         const { messages, to } = await caller.read(partition, from, {
@@ -241,6 +252,6 @@ export class TransactionLoad {
       partitions.set(partition, all);
     }
     caller.close("any");
-    return this.history.check(JOBS, { partitions, positions });
+    return this.history.check(this.#jobs, { partitions, positions });
   }
 }

@@ -19,7 +19,7 @@
 // deno-lint-ignore-file no-console
 import { parseArgs } from "node:util";
 import type { TraceEvent } from "../../../../server/replication/segment/mod.ts";
-import { type FaultScenarioName, SCENARIOS } from "../../../sim/shape.ts";
+import { type FaultScenarioName, SCENARIOS } from "../../../sim/scenarios.ts";
 import { simulate } from "../../../sim/simulation.ts";
 import { mergeTraces, parseTrace } from "../merge.ts";
 import type { SpecTrace } from "./spec_step.ts";
