@@ -29,9 +29,12 @@ export const PLANTED_APPEND_BUGS: Readonly<Record<string, PlantedBug>> = {
       from: "Math.min(limits.maxRecords ?? Infinity, this.length - position);",
       to: "limits.maxRecords ?? Infinity;",
     }, { file: BOUNDED, from: " && position + result.count <= this.length;", to: ";" }],
-    scenario: "lateAppends",
-    seedsMax: 80,
-    firstSeed: 14,
+    // Fewer than one seed of `lateAppends` in ten finds it.
+    scenario: null,
+    test: {
+      file: "server/replication/segment/bounded_log_test.ts",
+      filter: "returns no record that arrives",
+    },
   },
   lateControlRead: tested("the last control record of a sealed segment is before its length", {
     name: "refuses a control record that arrives",

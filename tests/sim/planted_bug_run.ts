@@ -4,7 +4,7 @@
  * @module
  */
 
-import { type Edit, PLANTED_BUGS } from "./planted_bugs.ts";
+import { type Edit, PLANTED_BUGS, SEEDS_MAX } from "./planted_bugs.ts";
 import { V8_FLAGS } from "./parallel_seeds.ts";
 
 /** The folders that a simulation needs. */
@@ -90,21 +90,20 @@ async function search(
   options: SearchOptions,
 ): Promise<PlantedBugFinding> {
   const bug = PLANTED_BUGS[name]!;
+  const seedsMax = options.seedsMax ?? bug.seedsMax ?? SEEDS_MAX;
   if (bug.test !== undefined) return await findByTest(name, copy, bug.test);
   if (bug.scenario === "store" || bug.scenario === "raft" || bug.scenario === "gaps") {
-    return await findInPart(name, copy, PARTS[bug.scenario](bug.seedsMax, bug.firstSeed));
+    return await findInPart(name, copy, PARTS[bug.scenario](seedsMax, bug.firstSeed));
   }
   if (bug.scenario === "failovers") {
-    const program = ["tests/sim/failovers.ts", bug.situation!, `${bug.seedsMax}`];
+    const program = ["tests/sim/failovers.ts", bug.situation!, `${seedsMax}`];
     return await findInPart(name, copy, program);
   }
-  const { outside: given = null, seedsMax } = bug;
-  const wanted = given?.isRare && !options.isThorough ? null : given;
-  const isOutside = wanted !== null || options.seedsMax !== undefined;
-  const bound = Math.max(wanted?.seedsMax ?? 0, seedsMax);
+  const needsOutside = bug.outside === "always" ||
+    (bug.outside === "byHand" && !!options.isThorough);
+  const isOutside = needsOutside || options.seedsMax !== undefined;
   const args = ["run", "-A", V8_FLAGS, "tests/sim/main.ts", "--until-failure"];
-  const first = options.seedsMax === undefined ? bug.firstSeed ?? 1 : 1;
-  args.push("--seeds", `${first}..${first - 1 + (options.seedsMax ?? bound)}`);
+  args.push("--seeds", `1..${seedsMax}`);
   if (isOutside) args.push("--outside");
   if (bug.scenario) args.push("--scenario", bug.scenario);
   const command = new Deno.Command(Deno.execPath(), { args, cwd: copy });
@@ -115,10 +114,7 @@ async function search(
   if (!success && !failed) throw new Error(`The bug ${name} can't be run:\n${report}`);
   const inside = isOutside ? sightingIn(report, "refused") : failed;
   const outside = isOutside ? failed : null;
-  const isInTime = (sighting: Sighting | null, seeds: number) =>
-    sighting !== null && sighting.seed < first + seeds;
-  const isFound = isInTime(inside ?? outside, seedsMax) &&
-    (wanted === null || isInTime(outside, wanted.seedsMax));
+  const isFound = (needsOutside ? outside : inside ?? outside) !== null;
   return { name, inside, outside, isFound, report };
 }
 

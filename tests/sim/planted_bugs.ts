@@ -47,27 +47,27 @@ export interface PlantedBug {
   readonly situation?: SituationName;
   /** For a schedule that random faults rarely make: the test that makes it, and must fail. Then no seed is run. */
   readonly test?: { readonly file: string; readonly filter: string };
-  /** The search must find the bug within so many seeds, mostly by a step that violates the specification. */
-  readonly seedsMax: number;
   /**
-   * Where the search begins: at a seed that found the bug when it was last measured (`deno task sim --bug NAME`), if
-   * that takes many. After a change of the product's code that may be any seed. Absent: 1.
+   * The search must find the bug within so many seeds. Default: {@link SEEDS_MAX}. Only the simulations of single parts need
+   * another bound.
    */
+  readonly seedsMax?: number;
+  /** For `raft`: the seed at which the search begins. */
   readonly firstSeed?: number;
   /**
-   * The search without the specification, which compares only what clients were told, the replicas, and the recovery
-   * after the faults. `null`: it doesn't find the bug. Absent: not required.
+   * Whether the search must also find the bug without the specification: only by what clients were told, the replicas, and
+   * the recovery after the faults. `byHand`: only with `--bug all --outside`, since it takes more seeds than a test has time
+   * for. `null`: it doesn't find the bug. Absent: not required.
    */
-  readonly outside?: Outside | null;
+  readonly outside?: "always" | "byHand" | null;
 }
 
-/** The search for a planted bug without the specification. */
-export interface Outside {
-  /** It must find the bug within so many seeds. */
-  readonly seedsMax: number;
-  /** Only run by hand (`--bug all --outside`), since it takes more seeds than a test has time for. */
-  readonly isRare?: true;
-}
+/**
+ * Each change of the product changes which seeds find a bug. A search ends at the first one, so a large bound costs nothing
+ * while the bug is found. A bug that one seed in ten finds is missed by 200 seeds once in a billion changes. Give a rarer
+ * bug a `test`: its search would be slow.
+ */
+export const SEEDS_MAX = 200;
 
 /** Replaces a text that occurs exactly once in a file. */
 export interface Edit {
@@ -127,8 +127,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
       to: "const { durable } = replica.extent;\n      const { log }",
     }],
     scenario: "isolatedWriter",
-    seedsMax: 40,
-    outside: { seedsMax: 80, isRare: true },
+    outside: "byHand",
   },
   cutShortWriterCommits: {
     rule: "no entry is acknowledged after the count was taken",
@@ -138,7 +137,6 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
       to: "    this.#isCutShort = true;\n",
     }],
     scenario: "stalledDisks",
-    seedsMax: 40,
   },
   fencedReplicaAcknowledges: {
     rule: "a fenced replica refuses the writer",
@@ -148,9 +146,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
       to: "this.#isCertain(target, name) && fences !== null;",
     }],
     scenario: "isolatedWriter",
-    seedsMax: 20,
-    firstSeed: 5,
-    outside: { seedsMax: 150, isRare: true },
+    outside: "byHand",
   },
   uncertainAppends: {
     rule: "an uncertain replica accepts no append and acknowledges nothing",
@@ -165,7 +161,6 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
       to: "info.number === target.segment &&",
     }],
     scenario: "forgottenFences",
-    seedsMax: 60,
     outside: null,
   },
   fencesRestOnLeases: {
@@ -176,9 +171,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
       to: "    const durable = Promise.resolve();",
     }],
     scenario: "isolatedWriter",
-    seedsMax: 20,
-    firstSeed: 5,
-    outside: { seedsMax: 200, isRare: true },
+    outside: "byHand",
   },
   acknowledgedBeforeDurable: {
     rule: "an entry is committed when it is durable on a majority, and not before",
@@ -196,8 +189,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
         "    queueMicrotask(() => append.position >= 0 && append.resolve());\n",
     }],
     scenario: "blackouts",
-    seedsMax: 20,
-    outside: { seedsMax: 20 },
+    outside: "always",
   },
   absentFileCut: {
     rule: "a store without one of its files does not open, and changes nothing",
@@ -207,8 +199,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
       to: "if (this.missing.length < 0) {",
     }],
     scenario: "absentFiles",
-    seedsMax: 10,
-    outside: { seedsMax: 10 },
+    outside: "always",
   },
   failedSyncRetried: {
     rule: "a failed fsync is final",
@@ -221,11 +212,9 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
         return this.#store.disk.commit([], files);
       });`,
     }, FORGETFUL_DISK],
-    scenario: "blackouts",
-    // One seed in 25 finds it: what a failed sync has lost is mostly written again before the next loss of power.
-    seedsMax: 100,
-    firstSeed: 11,
-    outside: { seedsMax: 100, isRare: true },
+    // One seed of `blackouts` in 25 finds it: what a failed sync has lost is mostly written again before the next power loss.
+    scenario: null,
+    test: { file: "storage/log_store_faults_test.ts", filter: "after a failed sync" },
   },
   checkpointAfterFailedSync: {
     rule: "a store that has failed writes no checkpoint",
@@ -250,8 +239,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
       to: "return replicas > 0 ? 1 : 0;",
     }],
     scenario: "laggingReplicas",
-    seedsMax: 60,
-    outside: { seedsMax: 60, isRare: true },
+    outside: "byHand",
   },
   countFromTheFirst: {
     rule: "the count is the largest length among the fenced replicas",
@@ -261,8 +249,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
       to: "answer.length < longest.length",
     }],
     scenario: "laggingReplicas",
-    seedsMax: 20,
-    outside: { seedsMax: 20 },
+    outside: "always",
   },
   uncertainCounts: {
     rule: "an uncertain replica gives data but not a vote",
@@ -272,9 +259,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
       to: "certain++;",
     }],
     scenario: "forgottenWrites",
-    seedsMax: 40,
-    firstSeed: 4,
-    outside: { seedsMax: 40 },
+    outside: "always",
   },
   writerResumes: {
     rule: "a node that restarts does not append to an open segment that it led before",
@@ -292,8 +277,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
       },
     ],
     scenario: null,
-    seedsMax: 20,
-    outside: { seedsMax: 20 },
+    outside: "always",
   },
   sealedTwice: {
     rule: "SealSegment expects the state of the segment that it names",
@@ -303,8 +287,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
       to: "    if (segment !== null) return segment;\n",
     }],
     scenario: "ambushes",
-    seedsMax: 60,
-    outside: { seedsMax: 150, isRare: true },
+    outside: "byHand",
   },
   acknowledgedBeforeMajority: {
     rule: "an entry is committed when a majority of the replica set has it durable",
@@ -314,9 +297,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
       to: "position : Math.max(...durable);",
     }],
     scenario: "laggingReplicas",
-    seedsMax: 40,
-    firstSeed: 14,
-    outside: { seedsMax: 40 },
+    outside: "always",
   },
   acknowledgedAfterCount: {
     rule: "no entry is acknowledged in a segment after its count was taken",
@@ -326,8 +307,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
       to: "  mustAccept(): void {\n    if (this.#isClosed && this.#abandoned) {",
     }],
     scenario: null,
-    seedsMax: 20,
-    outside: { seedsMax: 20 },
+    outside: "always",
   },
   tailNotCut: {
     rule: "a replica that holds more than the sealed count cuts it",
@@ -337,9 +317,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
       to: "if (this.#log === undefined || this.#log.endPosition >= 0) return;",
     }],
     scenario: "laggingReplicas",
-    seedsMax: 60,
-    firstSeed: 8,
-    outside: { seedsMax: 60 },
+    outside: "always",
   },
   cursorMovesFirst: {
     rule: "a cursor's move is appended only after the entries before it were read",
@@ -356,8 +334,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
         });`,
     }],
     scenario: null,
-    seedsMax: 60,
-    outside: { seedsMax: 60, isRare: true },
+    outside: "byHand",
   },
   cursorForgotten: {
     rule: "cursors are carried across a recovery by their last control record",
@@ -367,9 +344,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
       to: "const cursor = partition.cursor;",
     }],
     scenario: null,
-    seedsMax: 20,
-    firstSeed: 4,
-    outside: { seedsMax: 20 },
+    outside: "always",
   },
   lossNotReported: {
     rule: "if too few replicas are certain, the possible loss is reported",
@@ -379,8 +354,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
       to: "return { longest, mayHaveLost: needed < 0 };",
     }],
     scenario: "beyondPromise",
-    seedsMax: 20,
-    outside: { seedsMax: 20 },
+    outside: "always",
   },
   wipedDiskAccepted: {
     rule: "a node id that comes back with another incarnation is refused",
@@ -394,8 +368,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
       to: "  if (known && node.incarnation === cluster.clusterId) {",
     }],
     scenario: "replacements",
-    seedsMax: 20,
-    outside: { seedsMax: 20 },
+    outside: "always",
   },
   batchDivided: {
     rule: "a batch is whole in one segment, or not there",
@@ -420,7 +393,6 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
         'import { readMessages, ValueBatches } from "../../messages/mod.ts";\n',
     }],
     scenario: "batches",
-    seedsMax: 20,
   },
   appendOffsetWrong: {
     rule: "the answer to a batch is the offset of its first entry, through other nodes too",
@@ -430,7 +402,6 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
       to: 'if (typeof answer === "number") waiter.resolve(answers[0] as number);',
     }],
     scenario: "batches",
-    seedsMax: 20,
   },
   fetchUncommitted: {
     rule: "only committed entries are read by their offset",
@@ -452,7 +423,6 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
         "    return this.#info.baseOffset + Math.max(committed.offset, readableOffset);",
     }],
     scenario: "laggingReplicas",
-    seedsMax: 40,
   },
   trimUndone: {
     rule: "what was trimmed stays trimmed",
@@ -469,7 +439,6 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
         "    Object.assign(partition, { gone: [] });\n",
     }],
     scenario: "trims",
-    seedsMax: 20,
   },
   trimmedKept: {
     rule: "trimmed segments are removed from every disk",
@@ -485,7 +454,6 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
         "if (target !== null && target.segment < (state.partitions.get(target.partition)?.segments[0]!.number ?? 0)) return",
     }],
     scenario: "trims",
-    seedsMax: 20,
   },
   trimmedTooMuch: {
     rule: "a topic keeps what it has promised to keep",
@@ -495,7 +463,6 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
       to: "entriesLeft >= (entries ?? 0) / 2",
     }],
     scenario: "retention",
-    seedsMax: 20,
   },
   cursorLeftBehind: {
     rule: "the cursor is carried past what was trimmed",
@@ -510,7 +477,6 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
       to: "if (this.#firstOffset() > reading && consumers.length === 0) {",
     }],
     scenario: "trims",
-    seedsMax: 40,
   },
   numberUsedAgain: {
     rule: "the number of a segment is never used twice: nothing of a deleted topic is seen again",
@@ -520,7 +486,6 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
       to: "return this.deleted.size < 0 ? this.deleted.get(topic)! : 1;",
     }],
     scenario: "recreations",
-    seedsMax: 20,
   },
   reusedPartition: {
     rule: "a topic's new partitions have new segment numbers, whatever the old ones had",
@@ -530,7 +495,6 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
       to: "last ||= openSegmentOf(partition).number;",
     }],
     scenario: "partitions",
-    seedsMax: 20,
   },
   batchesOvertake: {
     rule: "what one connection sends to one partition enters the log in that order",
@@ -540,7 +504,6 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
       to: "if (this.#inFlight === null || batch.length > 0) {",
     }],
     scenario: "repetitions",
-    seedsMax: 20,
   },
   earlyGroupOvertakes: {
     rule: "a group is appended early only right behind the one before it",
@@ -551,7 +514,6 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
         "const led = previous.#loggedIn ?? this.#context.routes.segments.led(this.partition) ?? null;",
     }],
     scenario: "repetitions",
-    seedsMax: 40,
   },
   behindStays: {
     rule: "if a batch is given up, so is what waits behind it",
@@ -560,9 +522,12 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
       from: "of this.#behind.splice(0)) {",
       to: "of this.#behind.slice(this.#behind.length)) {",
     }],
-    scenario: "repetitions",
-    seedsMax: 150,
-    firstSeed: 3,
+    // About one seed of `repetitions` in thirty finds it.
+    scenario: null,
+    test: {
+      file: "server/partitions/append/connection_appends_test.ts",
+      filter: "behind a batch that it gives up",
+    },
   },
   producersForgotten: {
     rule: "whoever leads next knows each producer's last batches",
@@ -572,7 +537,6 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
       to: "if (sealed === undefined || sealed.number !== segment) return",
     }],
     scenario: "repetitions",
-    seedsMax: 20,
   },
   producersBeyondSeal: {
     rule: "what is known of producers follows from the log alone, up to the sealed length",
@@ -582,7 +546,6 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
       to: "this.length = source.endPosition;",
     }],
     scenario: "lateAppends",
-    seedsMax: 30,
   },
   repetitionNotCommitted: {
     rule: "a repetition is answered only once the first one is committed",
@@ -592,7 +555,6 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
       to: "pass(Promise.resolve(), caller)",
     }],
     scenario: "repetitions",
-    seedsMax: 20,
   },
   gapAccepted: {
     rule: "a gap in a producer's sequence is refused",
@@ -601,9 +563,9 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
       from: "if (sequence === expected) return;",
       to: "if (sequence >= 0 && expected >= 0) return;",
     }],
-    scenario: "repetitions",
-    seedsMax: 40,
-    firstSeed: 14,
+    // The clients of the simulation rarely send a gap.
+    scenario: null,
+    test: { file: "server/replication/segment/producer_table_test.ts", filter: "refuses a gap" },
   },
   commitRoutedOn: {
     rule: "a coordinator writes into its own segment only: what a seal refuses is not sent on",
@@ -621,7 +583,6 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     }],
     // A seal must refuse a commit whose coordinator then reaches the next one: random faults rarely do that.
     scenario: null,
-    seedsMax: 1,
     test: { file: "tests/sim/named_cursors_test.ts", filter: "coordinator that was cut off" },
   },
   commitNotDurable: {
@@ -632,7 +593,6 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
       to: "led.appendEntries(entries).catch(() => {});",
     }],
     scenario: "groups",
-    seedsMax: 60,
   },
   groupsNotLoaded: {
     rule: "a new coordinator continues with what the one before has saved",
@@ -642,7 +602,6 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
       to: "if (isContinued === null) {",
     }],
     scenario: "groups",
-    seedsMax: 60,
   },
   generationNotChecked: {
     rule: "no commit of an old generation is accepted",
@@ -655,7 +614,6 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     member.expiresMs = nowMs + member.sessionTimeoutMs;`,
     }],
     scenario: "groups",
-    seedsMax: 60,
   },
   assignmentNotDurable: {
     rule: "members get their assignments only when these are durable",
@@ -667,8 +625,6 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
         const error = await Promise.resolve(null);`,
     }],
     scenario: "groups",
-    seedsMax: 60,
-    firstSeed: 5,
   },
   oldCommitsRead: {
     rule: "any node knows all commits that were acknowledged before the read",
@@ -679,7 +635,6 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
         "this.refresh().catch(() => {});\n    const found = new Map<string, CommittedPosition>();",
     }],
     scenario: "groups",
-    seedsMax: 60,
   },
   ownerNotChecked: {
     rule: "a member of a KIP-848 group only commits for partitions that it owns",
@@ -688,9 +643,9 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
       from: "if (!isAllowed) throw this.#stale(member, generation);",
       to: "if (isAllowed === null) throw this.#stale(member, generation);",
     }],
-    scenario: "consumerGroups",
-    seedsMax: 30,
-    firstSeed: 7,
+    // A member must commit late, after its partition has a new owner: few seeds of `consumerGroups` have that.
+    scenario: null,
+    test: { file: "server/groups/consumer_group_test.ts", filter: "before the old one lets go" },
   },
   ...PLANTED_RAFT_BUGS,
   gapTakesNoOffsets: {
@@ -701,7 +656,6 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
       to: "return this.isControl || this.isBlank ? 0 : this.positions;",
     }],
     scenario: "gaps",
-    seedsMax: 20,
   },
   gapSentToKafka: {
     rule: "a gap is never sent to a Kafka client, in no form",
@@ -715,7 +669,6 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
       to: "if (false) {",
     }],
     scenario: "gaps",
-    seedsMax: 20,
   },
   gapReadAgain: {
     rule: "a fetch that finds only a gap reads on behind it",
@@ -725,6 +678,5 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
       to: ": false;",
     }],
     scenario: "gaps",
-    seedsMax: 20,
   },
 };

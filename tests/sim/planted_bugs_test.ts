@@ -1,7 +1,7 @@
 // Searches for all planted bugs, or for those that are named after `--`.
 import assert from "node:assert/strict";
 import { RepositoryCopy } from "./planted_bug_run.ts";
-import { PLANTED_BUGS } from "./planted_bugs.ts";
+import { PLANTED_BUGS, SEEDS_MAX } from "./planted_bugs.ts";
 
 let copy: RepositoryCopy | undefined;
 
@@ -9,8 +9,8 @@ for (const name of Deno.args.length > 0 ? Deno.args : Object.keys(PLANTED_BUGS))
   Deno.test(`Simulated clusters find a planted bug: ${name}`, async () => {
     copy ??= await RepositoryCopy.of(new URL("../..", import.meta.url).pathname);
     const { isFound, report } = await copy.find(name);
-    const { outside, rule, seedsMax } = PLANTED_BUGS[name]!;
-    const wanted = outside && !outside.isRare ? `, and ${outside.seedsMax} from outside` : "";
+    const { outside, rule, seedsMax = SEEDS_MAX } = PLANTED_BUGS[name]!;
+    const wanted = outside === "always" ? ", also from outside" : "";
     assert.ok(isFound, `not within ${seedsMax} seeds${wanted}, without "${rule}"\n${report}`);
   });
 }

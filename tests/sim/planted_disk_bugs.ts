@@ -17,7 +17,6 @@ export const PLANTED_DISK_BUGS: Readonly<Record<string, PlantedBug>> = {
     return this.#store.disk.commit(writes, files.slice(files.length > 1 ? 1 : 0));`,
     }],
     scenario: "blackouts",
-    seedsMax: 60,
   },
   allocateNotRolledBack: {
     rule: "after a failed allocate, the remembered length of a file is the real one",

@@ -34,7 +34,7 @@ function tested(
 
 /** A bug that the scenario `queues` finds. */
 function bug(rule: string, ...edits: Edit[]): PlantedBug {
-  return { rule, edits, scenario: "queues", seedsMax: 30 };
+  return { rule, edits, scenario: "queues" };
 }
 
 /** By name. */
