@@ -36,7 +36,7 @@ export interface GroupMembersParts {
   /** The topic that they share, and its number of partitions. */
   readonly topic: string;
   readonly partitions: number;
-  /** No member dies or pauses, so that the group never waits for a session timeout. */
+  /** No member leaves, dies or pauses, so that the group never waits for a session timeout. */
   readonly isSteady: boolean;
   /** `consumer`: that of KIP-848. */
   readonly protocol: "classic" | "consumer";
@@ -358,7 +358,7 @@ class Member {
   async #maybeMisbehave(coordinator: MemberClient): Promise<void> {
     const { clock, onAnswer, random } = this.#parts;
     const what = random.below(150);
-    if (this.#parts.isSteady && (what === 1 || what === 2)) return;
+    if (this.#parts.isSteady && what <= 2) return;
     if (what === 0) await this.#leave(coordinator);
     else if (what === 1) {
       onAnswer(this.#name, "dies");

@@ -113,7 +113,7 @@ export function drawShape(
     clockRates: Array.from({ length: nodes }, () => random.between(0.95, 1.05)),
     faults: USUAL_FAULTS,
     restartMsMax: random.pick([100, 3000, 3000]),
-    faultPhaseMs: 4_000 + random.below(7_000),
+    faultPhaseMs: 3_000 + random.below(5_500),
     faultEveryMs: random.pick([150, 500, 1500]),
     mustNotFail: false,
     isBeyondPromise: false,
