@@ -15,7 +15,7 @@ const RUN = "server/compaction/run.ts";
 const REWRITES = "server/metadata/rewrites.ts";
 
 function bug(rule: string, ...edits: Edit[]): PlantedBug {
-  return { rule, edits, scenario: "briefCompaction" };
+  return { rule, edits, scenario: "compaction" };
 }
 
 function rare(rule: string, test: NonNullable<PlantedBug["test"]>, ...edits: Edit[]): PlantedBug {

@@ -16,7 +16,7 @@ const READ_OFFSETS = "const found = await broker.groups.positionsOf(groupId, nam
 
 /** A bug that the scenario `transactions` finds. */
 function simulated(rule: string, edit: Edit): PlantedBug {
-  return { rule, edits: [edit], scenario: "briefTransactions" };
+  return { rule, edits: [edit], scenario: "transactions" };
 }
 
 /** A bug whose schedule random faults rarely bring about. A test plays it: by default one beside the edited file. */
