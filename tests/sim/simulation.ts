@@ -271,7 +271,7 @@ class Simulation {
     this.#groupMembers = new GroupMembers({
       members: loads.groupMembers.clients,
       topic: COPIES_TOPIC,
-      partitions: groupPartitionsOf(loads.groupMembers),
+      partitions: copiesPartitionsOf(loads),
       isSteady: loads.groupMembers.isBackground,
       protocol: shape.groupProtocol,
       thinkMsMax: loads.groupMembers.thinkMsMax,
@@ -480,7 +480,7 @@ class Simulation {
       await this.#queues?.register();
       await this.#transactions?.register(this.#topicAdmin);
       if (groupMembers.clients > 0) {
-        await this.#topicAdmin.register(`${COPIES_TOPIC}/${groupPartitionsOf(groupMembers) - 1}`);
+        await this.#topicAdmin.register(`${COPIES_TOPIC}/${copiesPartitionsOf(this.#loads) - 1}`);
       }
     };
     await this.#settle("topics are registered", register(), FORM_MS_MAX);
@@ -713,9 +713,9 @@ class Simulation {
   }
 }
 
-/** How many partitions a group shares. In the background it uses only those that the background transactions have. */
-function groupPartitionsOf({ isBackground }: Load): number {
-  return isBackground ? 2 : 3;
+/** The number of partitions of the topic that the group and the transactions share. Each one costs time at each failover. */
+function copiesPartitionsOf({ groupMembers, transactions }: Record<LoadName, Load>): number {
+  return groupMembers.isBackground && transactions.isBackground ? 2 : 3;
 }
 
 /** Appends an entry to a topic through one node. Retries until the node accepts it. */
