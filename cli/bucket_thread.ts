@@ -12,6 +12,7 @@ import {
   type ObjectStore,
   ObjectStoreError,
   type ObjectStoreErrorKind,
+  ShortLivedMap,
 } from "../world/mod.ts";
 import { workerInSource, type WorkerSource } from "./workers.ts";
 
@@ -98,7 +99,8 @@ interface Call extends Request, PromiseWithResolvers<unknown> {
 class BucketThread {
   readonly #settings: BucketSettings;
   readonly #source: WorkerSource;
-  readonly #calls = new Map<number, Call>();
+  /** A call holds its result, which may be a page of a list or megabytes of an object. */
+  readonly #calls = new ShortLivedMap<number, Call>();
   #worker: Promise<Worker> | null = null;
   #nextId = 0;
   #isClosed = false;
@@ -147,7 +149,7 @@ class BucketThread {
   #end(why: string): void {
     this.#worker?.then((worker) => worker.terminate(), () => {});
     this.#worker = null;
-    for (const call of this.#calls.values()) call.reject(new ObjectStoreError("unavailable", why));
+    for (const [, call] of this.#calls) call.reject(new ObjectStoreError("unavailable", why));
   }
 
   #send(worker: Worker, message: ToBucket): void {

@@ -20,8 +20,10 @@ import { RealClock } from "../world/real/clock.ts";
 import { DirectoryStore } from "../world/real/directory_store.ts";
 import type { BucketMethod, BucketSettings, FromBucket, ToBucket } from "./bucket_thread.ts";
 import { GarbageCollector } from "./garbage_collector.ts";
-import { watchOldGarbage } from "./old_garbage.ts";
 import { lowerPriority } from "./worker_priority.ts";
+
+/** Limit for this thread's young generation. Node's workers have an option for it, but their messages are slow with bytes. */
+const YOUNG_BYTES_MAX = 6 * 1024 * 1024;
 
 /** What a worker has of its own. */
 interface WorkerScope {
@@ -128,14 +130,15 @@ class BucketWorker {
 }
 
 function serveCalls(scope: WorkerScope): void {
+  // This thread has a heap of its own, which the lists of a sweep fill with garbage.
+  const collector = new GarbageCollector();
   let worker: BucketWorker;
   scope.onmessage = ({ data }) => {
+    if ("method" in data) collector.limitYoung(YOUNG_BYTES_MAX);
     if ("url" in data) worker = new BucketWorker(scope, data);
     else worker.handle(data);
   };
 }
 
 lowerPriority();
-// This thread has a heap of its own, which the lists of a sweep fill with garbage.
-watchOldGarbage(new GarbageCollector());
 serveCalls(self as unknown as WorkerScope);

@@ -5,7 +5,7 @@
  * @module
  */
 
-import { getHeapStatistics, setFlagsFromString } from "node:v8";
+import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import { openLibc } from "../world/real/mod.ts";
 
@@ -56,6 +56,12 @@ export class GarbageCollector {
   /** Frees the buffers that have died young. It takes some milliseconds, whatever the size of the heap. */
   collectYoung(): void {
     if (!this.isCollecting) withBallast(YOUNG_BYTES, () => new ArrayBuffer(EXTERNAL_BYTES));
+  }
+
+  /** Collects the young generation if it holds more. V8 grows it to 64 MiB, but unused pages aren't resident. */
+  limitYoung(bytesMax: number): void {
+    const young = getHeapSpaceStatistics().find(({ space_name }) => space_name === "new_space");
+    if ((young?.space_used_size ?? 0) > bytesMax) this.collectYoung();
   }
 
   /** Starts a collection of the whole heap. V8 marks in short steps, for about 1 ms per MiB of the heap in all. */

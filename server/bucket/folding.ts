@@ -84,12 +84,7 @@ export class Folding {
     const run = this.#isCurrent(partition) ? this.#nextRun(partition, folder) : null;
     if (run === null) return;
     const sequence = (partition.foldCount ?? 0) + 1, entries = withAborts(partition, run);
-    const segments: FoldedSegment[] = [];
-    for (const [at, entry] of run.entries()) {
-      if (!isFolded(entry)) segments.push(entries[at]!);
-      else segments.push(...await this.#segmentsOf({ partition, range: entry }));
-    }
-    const bytes = encodeManifest(segments), sha256 = sha256Of(bytes);
+    const bytes = await this.#encode(partition, { run, entries }), sha256 = sha256Of(bytes);
     const { bornSegment, name: partitionName } = partition;
     const id = { partition: partitionName, sequence, sha256 };
     const name = manifestObjectName(folder, { ...id, bornSegment });
@@ -98,6 +93,19 @@ export class Folding {
     await readManifest(this.#parts, { name, sha256 });
     const replaced = entries.map((entry) => ({ ...entry, sha256: entry.sha256! }));
     await this.#propose({ kind: "foldSegments", ...id, folder, replaced });
+  }
+
+  /** The decoded rows die here. If they lived until the end of the fold, they would reach the old generation. */
+  async #encode(
+    partition: PartitionInfo,
+    { entries, run }: { run: readonly SegmentInfo[]; entries: readonly FoldedSegment[] },
+  ): Promise<Uint8Array> {
+    const segments: FoldedSegment[] = [];
+    for (const [at, entry] of run.entries()) {
+      if (!isFolded(entry)) segments.push(entries[at]!);
+      else segments.push(...await this.#segmentsOf({ partition, range: entry }));
+    }
+    return encodeManifest(segments);
   }
 
   async #segmentsOf(folded: Folded): Promise<FoldedSegment[]> {

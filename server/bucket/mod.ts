@@ -3,7 +3,7 @@
  * `moment.ts` that of moments and metadata. `backup.ts` is a node's part. One node runs `planner.ts`, which asks how far the
  * partitions are (`survey.ts`), gives the uploads to nodes (`uploads.ts`, `uploader.ts`, `object_builder.ts`), and deletes what
  * is no longer needed (`sweep.ts`). `claims.ts` keeps copies of the cluster out of its folder. `verifier.ts` and
- * `inspection.ts` verify the newest restore point.
+ * `inspection.ts` verify the newest restore point. Both jobs read through `scan_store.ts`.
  * Tiered storage: `bucket_reads.ts` reads segments there, and `tiers.ts` lets them leave the disks. `folding.ts` moves their
  * entries from metadata to segment manifests (`manifest.ts`).
  * Uses metadata and replication. A node loads this part only if it has a bucket.

@@ -45,6 +45,7 @@ import {
   sweepObjectName,
   timeInName,
 } from "./names.ts";
+import { ScanStore } from "./scan_store.ts";
 import { reduceTail } from "./tail_erasure.ts";
 import { Upload, type Uploads } from "./uploads.ts";
 
@@ -85,6 +86,7 @@ export class Sweeper {
   readonly #context: FolderContext;
   readonly #parts: SweepParts;
   readonly #job: BackgroundJob;
+  readonly #scan: ScanStore;
   /** Add to it only within {@link #inLanes}, which sends the last batch. */
   readonly #deletions: Deletions;
   /** When the next sweep and the next {@link maybeFreeSpace} are due, by the node's clock. */
@@ -95,7 +97,8 @@ export class Sweeper {
   readonly #lengths: Map<string, Promise<number>> = new Map();
 
   constructor(context: FolderContext, parts: SweepParts) {
-    this.#context = context;
+    this.#scan = new ScanStore(context, parts.signal);
+    this.#context = { ...context, store: this.#scan.store };
     this.#parts = parts;
     this.#deletions = new Deletions(context.store, () => this.#mustGoOn());
     this.#job = context.jobs.register({
@@ -130,6 +133,7 @@ export class Sweeper {
   }
 
   async #run(work: () => Promise<unknown>): Promise<void> {
+    this.#scan.begin();
     await this.#job.run(work);
     this.error = this.#job.failureOf()?.error.message ?? null;
     this.#lengths.clear();

@@ -15,6 +15,7 @@ import type { FolderContext } from "./backup_calls.ts";
 import { historyOf } from "./claims.ts";
 import { type Findings, Inspector, type RestorePoint } from "./inspection.ts";
 import { segmentObjectName } from "./names.ts";
+import { ScanStore } from "./scan_store.ts";
 import type { Uploads } from "./uploads.ts";
 
 /** Minimum pause between two verifications, in backup cycles. The maximum is the period of the sweep. */
@@ -46,6 +47,7 @@ export class Verifier {
   readonly #context: FolderContext;
   readonly #parts: VerifierParts;
   readonly #job: BackgroundJob;
+  readonly #scan: ScanStore;
   readonly #inspector: Inspector;
   /** Of the verification that is running. */
   #cost = { requests: 0, bytes: 0 };
@@ -58,6 +60,7 @@ export class Verifier {
   constructor(context: FolderContext, parts: VerifierParts) {
     this.#context = context;
     this.#parts = parts;
+    this.#scan = new ScanStore(context, parts.signal);
     this.#inspector = new Inspector({ ...context, store: this.#meteredStore() }, parts.signal);
     this.#job = context.jobs.register({
       name: "backup-verification",
@@ -109,6 +112,7 @@ export class Verifier {
     if (this.#job.isRunning || clock.nowMs() < this.#dueMs) return;
     this.#dueMs = Infinity;
     this.#cost = { requests: 0, bytes: 0 };
+    this.#scan.begin();
     const isDone = await this.#job.run(() => this.#verify(point));
     const { bytes, requests } = this.#cost;
     const isPrompt = isDone && this.#repairs > 0 && this.#repairs <= PROMPT_REPAIRS_MAX;
@@ -181,7 +185,7 @@ export class Verifier {
 
   /** Counts the cost of the inspections, and tells the job that they make progress. */
   #meteredStore(): FolderContext["store"] {
-    const { store } = this.#context;
+    const { store } = this.#scan;
     const counted = async <T>(request: Promise<T>): Promise<T> => {
       this.#cost.requests++;
       this.#job.progressed();

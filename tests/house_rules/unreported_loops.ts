@@ -31,6 +31,7 @@ export const EXEMPT_LOOPS: Readonly<Record<string, string>> = {
   "server/bucket/backup.ts #withhold": CANNOT_FAIL,
   "server/bucket/backup.ts start": "its failure is `bucket.behind_ms` in METRICS and `check`",
   "server/bucket/guard.ts #lookAfter": "its failure is `bucket.problem` in METRICS and `check`",
+  "server/bucket/scan_store.ts #read": CALLER_WAITS,
   "server/bucket/survey.ts #ask": CALLER_WAITS,
   "server/common/memory_pool.ts #grant": CANNOT_FAIL,
   "server/common/wrong_passwords.ts #armTurn": CANNOT_FAIL,

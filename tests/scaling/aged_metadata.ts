@@ -1,7 +1,7 @@
 /**
  * Measures a node whose cluster has millions of segments in its bucket: memory, the longest pause after its start, and a
  * second node that joins. It reads old messages, and waits for a verification and a sweep of the whole bucket. Then it
- * restores the backup. Exits with 1 if a goal is missed. It needs Linux, and some minutes of processor time.
+ * restores the backup. Exits with 1 if a goal is missed. It needs Linux, and about 40 minutes.
  *
  * `deno run -A tests/scaling/aged_metadata.ts [segments] [partitions] [seconds]`
  *
@@ -27,12 +27,12 @@ import {
   serveAsS3,
   writeAgedNode,
 } from "../helpers/aged/mod.ts";
-import { peakBytesOf, processorUsOf } from "../process_usage.ts";
+import { peakBytesOf, processorUsOf, residentBytesOf } from "../process_usage.ts";
 import { type Probe, PROBE_PREFIX } from "./probed_node.ts";
 
 const MIB = 2 ** 20;
 const GOALS = { memoryMib: 400, pauseMs: 50 } as const;
-const TIMEOUT_MS = 1_800_000;
+const TIMEOUT_MS = 3_600_000;
 const POLL_MS = 1000;
 /** Latency of a page of a list. A real store takes longer. */
 const LIST_MS = 20;
@@ -185,8 +185,14 @@ async function main(folder: string, nodes: ProbedNode[]): Promise<boolean> {
     if (await hasSwept()) noteEnd("sweep");
     return ended.size === 2;
   };
-  const endMs = Date.now() + 1000 * seconds;
-  const last = await first.until(async (metrics) => Date.now() > endMs || await isDone(metrics));
+  const endMs = Date.now() + 1000 * seconds, residentMib: number[] = [];
+  const last = await first.until(async (metrics) => {
+    residentMib.push(Math.round(residentBytesOf(first.node.pid!) / MIB));
+    return Date.now() > endMs || await isDone(metrics);
+  });
+  const tenths = Map.groupBy(residentMib, (_, at) => Math.floor(10 * at / residentMib.length));
+  const peaks = [...tenths.values()].map((tenth) => Math.max(...tenth));
+  console.log(`     the most MiB in each tenth of that time: ${peaks.join(" ")}`);
   const part = await isDone(last) ? "" : "a part of ";
   results.push(await first.report(`${part}a verification and a sweep`), bucket.deleted.size === 0);
   console.log(
