@@ -56,11 +56,6 @@ const NODE_NUMBERS: readonly [name: string, help: string, path: string][] = [
     "Batches committed in segments that the node leads.",
     "appends.batches",
   ],
-  [
-    "cursor_trimmed_entries_total",
-    "Entries that were trimmed before a named cursor reached them, as seen by this node.",
-    "cursors.trimmed_entries",
-  ],
   ["repairs_running", "Replicas of the whole cluster that are being copied.", "repair.running"],
   ["repairs_copied_total", "Replicas that were copied.", "repair.copied"],
   ["repairs_dropped_total", "Replicas that were dropped.", "repair.dropped"],
@@ -418,7 +413,7 @@ function* bucketMetrics({ bucket }: NodeMetrics): Iterable<Metric> {
 function* groupMetrics({ groups }: NodeMetrics): Iterable<Metric> {
   if (!groups) return;
   const { lags } = groups;
-  yield ["walrus_groups", "Consumer groups and named cursors.", groups.groups];
+  yield ["walrus_groups", "Consumer groups, with or without members.", groups.groups];
   yield [
     "walrus_group_lag_messages",
     "Messages of a topic that a group has not consumed. Of many groups those that lag most.",
@@ -427,7 +422,7 @@ function* groupMetrics({ groups }: NodeMetrics): Iterable<Metric> {
   const members = new Map(lags.map(({ group, members }) => [group, members]));
   yield [
     "walrus_group_members",
-    "Members of these groups. A named cursor has none.",
+    "Members of these groups.",
     [...members].map(([group, count]) => [count, { group }]),
   ];
 }

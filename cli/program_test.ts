@@ -267,7 +267,7 @@ testCli("walrus cli accepts commands in capitals, as in the protocol", async (cl
 testCli("walrus cli groups shows how far groups lag, moves and deletes them", async (cli) => {
   await cli("register", "t", "--partitions", "2");
   for (let i = 0; i < 3; i++) await cli("put", "t/1", "x");
-  await cli("cursor", "t/1", "billing", "1");
+  await cli("groups", "reset", "billing", "t/1", "--to", "1");
   strictEqual(
     (await cli("groups")).out,
     "group    state  members  partitions  lag  topics\nbilling  empty        0           1    2  t\n",
@@ -304,7 +304,7 @@ Deno.test("positionsTable() shows the member of each partition", () => {
   ]);
 });
 
-testFake("walrus cli put appends a file as lines, records, or one message", async (cli, node) => {
+testCli("walrus cli put appends a file as lines, records, or one message", async (cli) => {
   const file = await Deno.makeTempFile();
   try {
     await cli("register", "t");
@@ -313,7 +313,8 @@ testFake("walrus cli put appends a file as lines, records, or one message", asyn
     strictEqual((await cli("put", "t", "-f", file, "-0")).out, "OK 2\n");
     strictEqual((await cli("put", "t", "-f", file, "--whole")).out, "OK partition 0, offset 4\n");
     strictEqual((await cli("put", "t", "--", "--file")).out, "OK partition 0, offset 5\n");
-    deepStrictEqual(node.texts("t"), [
+    const { out } = await cli("get", "t", "--all", "--json");
+    deepStrictEqual(out.trimEnd().split("\n").map((line) => JSON.parse(line).text), [
       ...["one", "two\0three"],
       ...["one\ntwo", "three\n"],
       "one\ntwo\0three\n",
@@ -345,25 +346,17 @@ testCli("walrus cli writes and prints keys, headers and partitions", async (cli)
   const file = await Deno.makeTempFile();
   try {
     await Deno.writeTextFile(file, out);
-    strictEqual((await cli("put", "copy", "--json", "--file", file)).out, "OK 2\n");
+    match((await cli("put", "copy", "--json", "--file", file)).out, /^OK 2\b/);
   } finally {
     await Deno.remove(file);
   }
   const copied = (await cli("tail", "copy", "--from", "0", "--no-follow", "--json")).out;
   deepStrictEqual(copied.match(/"key":"a","headers":.*"v 1"/g)?.length, 1);
-  // A cursor has a place in each partition.
-  const billing = ["tail", "t", "--cursor", "billing", "--from", "beginning", "--no-follow"];
+  // A group has an offset in each partition.
+  const billing = ["tail", "t", "--group", "billing", "--from", "beginning", "--no-follow"];
   deepStrictEqual((await cli(...billing)).out.split("\n").sort(), ["", "v 1", "v 2"]);
   strictEqual((await cli(...billing)).error, "EMPTY\n");
-  match(
-    (await cli("cursor", "t", "billing")).out,
-    /^partition 0: \d\npartition 1: \d\npartition 2: 1\n$/,
-  );
-  match((await cli("cursor", "t")).out, /^cursor +partition +offset +unread\n(billing .*\n){3}$/);
-  strictEqual((await cli("cursor", "t/2", "billing")).out, "1\n");
-  strictEqual((await cli("cursor", "t", "billing", "end")).out, "OK\n");
-  strictEqual((await cli("cursor", "t", "billing", "--forget")).out, "OK\n");
-  strictEqual((await cli("cursor", "t", "billing")).code, 3);
+  match((await cli("groups", "billing")).out, /\nt\/0 .*\nt\/1 .*\nt\/2 +([12]) +\1 +0 /);
   strictEqual(JSON.parse((await cli("state", "t", "--json")).out).partitions.length, 3);
   strictEqual((await cli("state", "t/2")).code, 0);
   strictEqual((await cli("put", "t", "x", "--header", "wrong")).code, 2);
@@ -377,39 +370,11 @@ testCli("walrus cli topics --settings lists all settings, without a node", async
   }
 });
 
-testFake(
-  "walrus cli put retries only with --retry, and then warns about duplicates",
-  async (cli, node) => {
-    await cli("register", "t");
-    node.behaviour = "doubt";
-    const once = await cli("put", "t", "x");
-    deepStrictEqual([once.code, once.out, node.texts("t")], [4, "", ["x"]]);
-    match(once.error, /^walrus: outcome unknown: .*\n$/);
-    const twice = await cli("put", "t", "x", "--retry", "1");
-    deepStrictEqual([twice.code, node.texts("t").length], [4, 3]);
-    match(twice.error, /^walrus: Message 1 is sent again; it may be in the topic already, once/);
-  },
-);
-
 Deno.test("walrus cli tries its addresses in turn", async () => {
   await using standIn = await startFakeNode();
   const answer = await run("cli", "--addr", `127.0.0.1:1,${standIn.address}`, "register", "t");
   deepStrictEqual(answer, { code: 0, out: "OK\n", error: "" });
 });
-
-testFake(
-  "walrus cli tail without a majority prints what the node has, then fails",
-  async (cli, node) => {
-    await cli("register", "t");
-    for (const message of ["a", "b"]) await cli("put", "t", message);
-    node.behaviour = "alone";
-    const { code, out, error } = await cli("tail", "t", "--from", "beginning", "--no-follow");
-    deepStrictEqual([code, out], [1, "a\nb\n"]);
-    match(error, /^walrus: unavailable: no majority/);
-    strictEqual((await cli("tail", "t", "--from", "1", "-n", "1")).out, "b\n");
-    strictEqual((await cli("tail", "t", "--from", "-1", "--no-follow")).code, 1);
-  },
-);
 
 testCli("walrus cli tail reads from any place and moves no cursor", async (cli) => {
   await cli("register", "t");
@@ -423,24 +388,19 @@ testCli("walrus cli tail reads from any place and moves no cursor", async (cli) 
   );
   strictEqual((await cli("tail", "t", "--from", "beginning", "-n", "2", "-0")).out, "a\0b\0");
   strictEqual((await cli("tail", "t", "--from", "start")).code, 2);
-  const billing = ["--cursor", "billing", "--no-follow"];
-  strictEqual((await cli("cursor", "t", "billing")).code, 3);
+  const billing = ["--group", "billing", "--no-follow"];
   strictEqual(
     (await cli("tail", "t", ...billing, "--from", "beginning", "-n", "3")).out,
     "a\nb\nc\n",
   );
   strictEqual((await cli("tail", "t", ...billing)).out, "d\n");
   strictEqual((await cli("tail", "t", ...billing)).code, 3);
-  strictEqual((await cli("cursor", "t", "billing", "-2")).out, "OK\n");
-  strictEqual((await cli("cursor", "t", "billing")).out, "2\n");
-  strictEqual((await cli("cursor", "t")).out, "cursor   offset  unread\nbilling       2       2\n");
-  strictEqual((await cli("cursor", "t", "billing", "--forget")).out, "OK\n");
-  const forgotten = await cli("cursor", "t", "billing");
-  deepStrictEqual(forgotten, { code: 3, out: "", error: "t has no cursor billing yet.\n" });
-  // A new cursor that begins at the end misses no message between two runs.
-  strictEqual((await cli("tail", "t", "--cursor", "nightly", "--no-follow")).code, 3);
+  await cli("groups", "reset", "billing", "t", "--to", "2");
+  strictEqual((await cli("tail", "t", ...billing)).out, "c\nd\n");
+  // A new group that begins at the end misses no message between two runs.
+  strictEqual((await cli("tail", "t", "--group", "nightly", "--no-follow")).code, 3);
   await cli("put", "t", "e");
-  strictEqual((await cli("tail", "t", "--cursor", "nightly", "--no-follow")).out, "e\n");
+  strictEqual((await cli("tail", "t", "--group", "nightly", "--no-follow")).out, "e\n");
   strictEqual((await cli("tail", "nobody")).code, 1);
   strictEqual((await cli("get", "t")).out, "a\n");
 });
@@ -450,7 +410,7 @@ testCli(
   async (cli) => {
     await cli("register", "t");
     for (const message of ["a", "b", "c", "d"]) await cli("put", "t", message);
-    const billing = ["tail", "t", "--cursor", "billing", "--no-follow", "--json"];
+    const billing = ["tail", "t", "--group", "billing", "--no-follow", "--json"];
     await cli(...billing, "--from", "beginning", "-n", "1");
     await cli("trim", "t", "3");
     deepStrictEqual(await cli(...billing), {

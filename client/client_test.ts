@@ -6,7 +6,6 @@ import {
   ClientClosedError,
   ConnectError,
   InvalidRequestError,
-  OffsetOutOfRangeError,
   OutcomeUnknownError,
   ProtocolError,
   RequestTimeoutError,
@@ -97,7 +96,7 @@ Deno.test("WalrusClient refuses invalid requests without sending them", async ()
     const isShown =
       /A message can't be kept as it is: "(party )?\\ud83c" has half of a surrogate pair/;
     await rejects(client.put("t", text), isShown);
-    await rejects(client.appendBatch("t", ["good", text]), InvalidRequestError);
+    await rejects(client.produce("t", ["good", text]), InvalidRequestError);
     await rejects(client.register(text), InvalidRequestError);
   }
   await bench.run(client.register("t"));
@@ -245,20 +244,6 @@ Deno.test("WalrusClient.close() waits for outstanding requests, and refuses new 
   strictEqual(bench.clock.pending, 0, "no timer is left behind");
 });
 
-Deno.test("WalrusClient.close() ends readers, though they have more messages already", async () => {
-  const bench = await Bench.make();
-  const client = await bench.connect();
-  await bench.run(client.register("t"));
-  await bench.run(client.appendBatch("t", ["a", "b", "c"]));
-  let handled = 0;
-  const reading = client.cursor("t", "billing").each(async () => {
-    handled++;
-    await client.close();
-  });
-  await rejects(bench.run(reading), ClientClosedError);
-  strictEqual(handled, 1);
-});
-
 Deno.test("WalrusClient.connect() reports the error of each address", async () => {
   const bench = await Bench.make();
   for (const node of bench.nodes) node.stop();
@@ -295,84 +280,6 @@ Deno.test("WalrusClient over TCP notices a closed port, and a node that stops", 
   await rejects(WalrusClient.connect(address, PATIENT), /refused/);
 });
 
-Deno.test("WalrusClient appends batches and reads them from any offset", async () => {
-  const bench = await Bench.make();
-  const client = await bench.connect();
-  await bench.run(client.register("t"));
-  const place = await bench.run(client.appendBatch("t", ["a", Uint8Array.of(0, 255), ""]));
-  deepStrictEqual(place, { partition: 0, offset: 0 });
-  strictEqual((await bench.run(client.appendBatch("t", ["d"]))).offset, 3);
-  const { topicId, ...offsets } = await bench.run(client.offsets("t"));
-  deepStrictEqual(offsets, { first: 0, next: 4 });
-  const all = await bench.run(client.fetch("t", 1));
-  deepStrictEqual([all.topicId, all.nextOffset], [topicId, 4]);
-  deepStrictEqual(all.messages.map(({ offset, value }) => [offset, value]), [
-    [1, Uint8Array.of(0, 255)],
-    [2, new Uint8Array(0)],
-    [3, Uint8Array.of(0x64)],
-  ]);
-  const { messages, nextOffset } = await bench.run(client.fetch("t", 0, { maxEntries: 2 }));
-  deepStrictEqual([messages.length, nextOffset], [2, 2]);
-  deepStrictEqual(await bench.run(client.fetch("t", 4)), {
-    topicId,
-    messages: [],
-    nextOffset: 4,
-  });
-  await rejects(bench.run(client.fetch("t", 5)), OffsetOutOfRangeError);
-  await rejects(bench.run(client.fetch("t", 0.5)), InvalidRequestError);
-  await rejects(bench.run(client.fetch("t", 0, { maxEntries: 0 })), InvalidRequestError);
-  await rejects(bench.run(client.appendBatch("t", [])), InvalidRequestError);
-  await rejects(bench.run(client.appendBatch("t", ["x".repeat(20 * 1024 * 1024)])), /limit/);
-  await rejects(bench.run(client.appendBatch("nobody", ["x"])), UnknownTopicError);
-});
-
-Deno.test("WalrusClient repeats a fetch, but never a batch whose answer was lost", async () => {
-  const bench = await Bench.make();
-  const client = await bench.connect();
-  await bench.run(client.register("t"));
-  bench.a.behaviour = "close";
-  bench.b.topics.set("t", { messages: [Uint8Array.of(1)], cursor: 0 });
-  await rejects(bench.run(client.appendBatch("t", ["a", "b"])), OutcomeUnknownError);
-  deepStrictEqual(bench.a.texts("t"), ["a", "b"]);
-  strictEqual(bench.b.texts("t").length, 1);
-  const again = await bench.connect();
-  const { messages } = await bench.run(again.fetch("t", 0));
-  deepStrictEqual(messages.map(({ value }) => value), [Uint8Array.of(1)]);
-});
-
-Deno.test("WalrusClient.fetch() with waitMs delays no other request, and can be cancelled", async () => {
-  const bench = await Bench.make();
-  const client = await bench.connect();
-  await bench.run(client.register("t"));
-  const giveUp = new AbortController();
-  const reason = new Error("enough");
-  await bench.run((async () => {
-    bench.a.behaviour = "silent";
-    const fetch = client.fetch("t", 0, { waitMs: 5000, signal: giveUp.signal });
-    const failed = rejects(fetch, reason);
-    await sleep(bench.clock, 100);
-    bench.a.behaviour = "answer";
-    await client.put("t", "not behind it");
-    giveUp.abort(reason);
-    await failed;
-    await rejects(client.fetch("t", 0, { waitMs: 1, signal: giveUp.signal }), reason);
-  })());
-  strictEqual(client.outstanding, 0);
-});
-
-Deno.test("WalrusClient.fetch() waits no longer than waitMs in total, even if its node fails", async () => {
-  const bench = await Bench.make();
-  const client = await bench.connect();
-  bench.b.topics.set("t", { messages: [], cursor: 0 });
-  bench.a.behaviour = "silent";
-  const fetch = client.fetch("t", 0, { waitMs: 5000 });
-  await bench.clock.runFor(4000);
-  bench.a.stop();
-  deepStrictEqual((await bench.run(fetch)).messages, []);
-  const [, waitedMs] = /^FETCH t 0 wait=(\d+)$/.exec(bench.b.requests.at(-1)!)!;
-  ok(Number(waitedMs) <= 1000, `${waitedMs} ms more than were left`);
-});
-
 Deno.test("WalrusClient.close() ends the search for a node", async () => {
   const bench = await Bench.make();
   const wires = bench.network.host("client");
@@ -398,45 +305,6 @@ Deno.test("WalrusClient.close() ends the search for a node", async () => {
   strictEqual(connects, before);
 });
 
-Deno.test("WalrusClient.close() cancels waiting fetches", async () => {
-  const bench = await Bench.make();
-  const client = await bench.connect();
-  await bench.run((async () => {
-    bench.a.behaviour = bench.b.behaviour = "silent";
-    const failed = rejects(client.fetch("t", 0, { waitMs: 60_000 }), ClientClosedError);
-    await sleep(bench.clock, 100);
-    await client.close();
-    await failed;
-  })());
-  ok(bench.clock.nowMs() < 5000, "close() did not wait for the fetch");
-});
-
-Deno.test("WalrusClient.tail() yields each message once, even if nodes fail, until its signal aborts", async () => {
-  const bench = await Bench.make();
-  const client = await bench.connect();
-  const messages = Array.from({ length: 30 }, (_, i) => new TextEncoder().encode(`${i}`));
-  for (const node of bench.nodes) node.topics.set("t", { messages, cursor: 0 });
-  const stop = new AbortController();
-  const seen: string[] = [];
-  const run = async () => {
-    for await (
-      const { offset, value } of client.tail("t", { from: 3, maxBytes: 20, signal: stop.signal })
-    ) {
-      seen.push(`${offset}=${new TextDecoder().decode(value!)}`);
-      if (offset % 7 === 0) { for (const node of bench.nodes) node.dropConnections(); }
-      if (offset === 25) stop.abort();
-    }
-  };
-  await bench.run(run());
-  deepStrictEqual(seen, Array.from({ length: 23 }, (_, i) => `${i + 3}=${i + 3}`));
-  await rejects(
-    bench.run((async () => {
-      for await (const _ of client.tail("nobody")) ok(false);
-    })()),
-    UnknownTopicError,
-  );
-});
-
 Deno.test("WalrusClient sends a request to another node if the first one is unavailable", async () => {
   const bench = await Bench.make();
   const client = await bench.connect();
@@ -460,43 +328,6 @@ Deno.test("WalrusClient doesn't repeat a refused request after a later one has t
   bench.a.behaviour = "answer";
   await bench.run(Promise.all([first, client.put("t", "second")]));
   deepStrictEqual([bench.a.texts("t"), bench.b.texts("t")], [["second"], []]);
-});
-
-Deno.test("WalrusClient.tail() continues when a node can serve again", async () => {
-  const bench = await Bench.make();
-  const client = await bench.connect();
-  for (const node of bench.nodes) {
-    node.topics.set("t", { messages: [Uint8Array.of(1)], cursor: 0 });
-    node.behaviour = "unable";
-  }
-  let answers = 0;
-  const first = client.tail("t", { onAnswer: () => answers++ }).next();
-  await bench.clock.runFor(3000);
-  strictEqual(answers, 0);
-  bench.b.behaviour = "answer";
-  deepStrictEqual((await bench.run(first)).value?.value, Uint8Array.of(1));
-  strictEqual(answers, 1);
-
-  bench.b.behaviour = "unable";
-  const errors: Error[] = [];
-  const onRetry = (error: Error) => {
-    errors.push(error);
-    if (errors.length === 3) throw error;
-  };
-  await rejects(bench.run(client.tail("t", { onRetry }).next()), UnavailableError);
-  strictEqual(errors.length, 3);
-});
-
-Deno.test("WalrusClient.tail() soon changes to another node if its own one stops answering", async () => {
-  const bench = await Bench.make();
-  const client = await bench.connect();
-  const messages = [Uint8Array.of(1)];
-  for (const node of bench.nodes) node.topics.set("t", { messages, cursor: 0 });
-  bench.a.behaviour = "silent";
-  const startMs = bench.clock.nowMs();
-  await bench.run(client.tail("t").next());
-  const stillMs = bench.clock.nowMs() - startMs;
-  ok(stillMs < 10_000, `${stillMs} ms`);
 });
 
 Deno.test("WalrusClient accepts time limits that are longer than the runtime's timers", async () => {

@@ -18,6 +18,8 @@ export class ClientError extends Error {
  */
 export class ServerError extends ClientError {
   override readonly name: string = "ServerError";
+  /** The stable code of an HTTP error, such as `tooLarge`; `null` for errors of the text protocol. */
+  code: string | null = null;
 }
 
 /** The user may not do this. `message` says which right is missing, and how to get it. */
@@ -39,7 +41,7 @@ export class UnavailableError extends ServerError {
 }
 
 /**
- * The topic has no entry at this offset, and waiting won't help: the offset is past the topic's end, or the entry was
+ * The partition has no message at this offset, and waiting won't help: the offset is past its end, or the message was
  * trimmed. `message` says which offsets there are.
  */
 export class OffsetOutOfRangeError extends ServerError {
@@ -55,7 +57,7 @@ export class TopicRecreatedError extends OffsetOutOfRangeError {
 }
 
 /**
- * The topic has several partitions, and an offset is a place in one of them: name it, as in `logs/3`. `WalrusClient.partitions`
+ * The topic has several partitions, and an offset is a place in one of them: name it, as in `logs/3`. `WalrusClient.offsets`
  * lists them.
  */
 export class PartitionNeededError extends ServerError {
@@ -81,9 +83,8 @@ export class RequestTimeoutError extends ClientError {
  * The request was sent, but its answer was lost: it may have taken effect or not. The node can report this, too, when it lost
  * the answer of another node (`ERR outcome unknown …`).
  *
- * This happens only to `put`, `appendBatch`, `get`, a cursor's `move`, and HTTP requests that change something. The client never
- * repeats these by itself. A repeated `put` could append the message twice, a repeated `get` could skip one, and the others
- * could hit something new of the same name.
+ * The client never repeats `put`, `get` and `http`. A repeated `put` could append the message twice, and a repeated `get` could
+ * skip one. It does repeat `produce`, `commit` and transactions: they reject with this error only when their time is up.
  */
 export class OutcomeUnknownError extends ClientError {
   override readonly name: string = "OutcomeUnknownError";
@@ -97,6 +98,11 @@ export class ClientClosedError extends ClientError {
 /** Too many requests are waiting (`maxWaiting`), so this one was not sent. Await some of them first. */
 export class TooManyRequestsError extends ClientError {
   override readonly name: string = "TooManyRequestsError";
+  constructor(maxWaiting: number) {
+    super(
+      `${maxWaiting} requests are waiting to be sent: await some of them before you make more.`,
+    );
+  }
 }
 
 /** The arguments are wrong, for example a bad topic name or a message that is too long. Nothing was sent. */

@@ -5,7 +5,7 @@
  * @module
  */
 
-import { concatBytes } from "../world/bytes.ts";
+import { joinBytes } from "../world/bytes.ts";
 import type { Clock, Timer } from "../world/clock.ts";
 import type { Connection } from "../world/network.ts";
 import { STOOD_STILL_MS } from "./dispatcher.ts";
@@ -22,7 +22,9 @@ const STATUSES_WITHOUT_BODY: readonly number[] = [204, 304];
 /** A complete response. */
 export interface HttpResponse {
   readonly status: number;
-  readonly text: string;
+  /** The status line and the headers. */
+  readonly head: string;
+  readonly body: Uint8Array;
 }
 
 /** Limits of one exchange. */
@@ -131,7 +133,7 @@ export class HttpConnection {
     if (status < 200) return this.#readResponse();
     const body = STATUSES_WITHOUT_BODY.includes(status) ? [] : await this.#readBody(head);
     if (minorVersion === "0" || /^connection:.*close/im.test(head)) this.close();
-    return { status, text: this.#decoder.decode(concatBytes(body)) };
+    return { status, head, body: joinBytes(body) };
   }
 
   /** Nodes send a length. Proxies may use the other two forms. */

@@ -31,7 +31,9 @@ async function connected(timerDelayMs = 0) {
       }
     };
     respond().catch(() => {});
-    return await clock.settle(connection.exchange(Uint8Array.of(1), { timeoutMs: TIMEOUT_MS }));
+    const exchanged = connection.exchange(Uint8Array.of(1), { timeoutMs: TIMEOUT_MS });
+    const got = await clock.settle(exchanged);
+    return got && { status: got.status, text: new TextDecoder().decode(got.body) };
   };
   return { clock, connection, exchange, far: far! };
 }

@@ -1,5 +1,5 @@
 /**
- * Sends all HTTP requests of a client (spec/HTTP.md): those of workers, of transactions and of `client.http()`. It
+ * Sends all HTTP requests of a client (spec/HTTP.md): those of producers, consumers, workers and `client.http()`. It
  * keeps connections for the next request, and fails over to the next node. A request whose repetition could do harm
  * is sent at most once.
  *
@@ -42,6 +42,10 @@ export interface HttpOptions {
 export interface SendOptions<T> extends HttpOptions {
   /** Sent as JSON, unless it is a `Uint8Array`. */
   body?: unknown;
+  /** Whether the request may be repeated at the next node if its response is lost. Default: only a `GET`. */
+  isRepeatable?: boolean;
+  /** Converts a successful response. If it throws, the response counts as lost. Default: it parses JSON. */
+  decode?: (response: HttpResponse) => T;
   /** Replaces the client's time limit, milliseconds. */
   timeoutMs?: number;
   /** Whether a successful response reports failures of single items. The next request then goes to another node. */
@@ -64,6 +68,8 @@ type Outcome =
   | { kind: "failed"; error: Error }
   | { kind: "unsent" | "unavailable" | "lost"; reason: string };
 
+type Decode = (response: HttpResponse) => unknown;
+
 /** One per client. */
 export class HttpTransport {
   readonly #nodes: NodeSelector;
@@ -83,10 +89,10 @@ export class HttpTransport {
   }
 
   /**
-   * Tries one node after the other, until one serves the request. Returns the JSON of the response; `undefined` if it
-   * has none. A `waitMs` in the query is added to the time limit.
+   * Tries one node after the other, until one serves the request. Returns the decoded response; `undefined` if it
+   * has no body. A `waitMs` in the query is added to the time limit.
    *
-   * @throws {OutcomeUnknownError} if the response is lost, unless the request is a `GET`.
+   * @throws {OutcomeUnknownError} if the response is lost, unless the request is repeatable.
    * @throws {UnavailableError} if the nodes that respond are unavailable.
    * @throws {RequestTimeoutError} if no node responds.
    */
@@ -107,6 +113,8 @@ export class HttpTransport {
 
   async #send<T>(request: HttpRequest, options: SendOptions<T>): Promise<T> {
     const { body, headers, signal, timeoutMs = this.#options.timeoutMs } = options;
+    const { decode = jsonOf, isRepeatable = isRead(request) } = options;
+    signal?.throwIfAborted();
     const bytes = encodeRequest(request, { body, headers: { ...this.#login, ...headers } });
     const limits = { signal, timeoutMs: timeoutMs + waitMsOf(request) };
     const candidates = this.#nodes.candidates();
@@ -118,7 +126,8 @@ export class HttpTransport {
       const outcome: Outcome = await this.#sendTo(node, bytes, {
         ...limits,
         mustProbe,
-        isRead: isRead(request),
+        isRepeatable,
+        decode,
       });
       if (outcome.kind === "served") {
         if (options.isPartialFailure?.(outcome.json as T)) this.#nodes.onFailure(node);
@@ -129,7 +138,7 @@ export class HttpTransport {
         throw outcome.error;
       }
       if (!signal?.aborted) this.#nodes.onFailure(node);
-      if (outcome.kind === "lost" && !isRead(request)) {
+      if (outcome.kind === "lost" && !isRepeatable) {
         throw new OutcomeUnknownError(`${request}: ${outcome.reason} So it may be done or not.`);
       }
       signal?.throwIfAborted();
@@ -142,7 +151,7 @@ export class HttpTransport {
   async #sendTo(
     node: KnownNode,
     request: Uint8Array,
-    options: ExchangeOptions & { mustProbe: boolean; isRead: boolean },
+    options: ExchangeOptions & { mustProbe: boolean; isRepeatable: boolean; decode: Decode },
   ): Promise<Outcome> {
     const { clock } = this.#options, idle = this.#takeIdle(node), startMs = clock.nowMs();
     const connection = idle ?? await this.#connect(node, options).catch((error: Error) => error);
@@ -153,8 +162,10 @@ export class HttpTransport {
       // The node may have closed a kept connection just now. A read can be repeated on another one.
       const isStale = response === null && idle !== null &&
         clock.nowMs() - startMs < options.timeoutMs;
-      if (isStale && options.isRead) return await this.#sendTo(node, request, options);
-      return outcomeOf(response, formatAddress(node.address));
+      if (isStale && options.isRepeatable && !options.signal?.aborted) {
+        return await this.#sendTo(node, request, options);
+      }
+      return outcomeOf(response, { address: formatAddress(node.address), decode: options.decode });
     } finally {
       this.#keep(node, connection);
     }
@@ -223,17 +234,22 @@ export function isRetriable(error: unknown): boolean {
     error instanceof UnavailableError;
 }
 
-function outcomeOf(response: HttpResponse | null, address: string): Outcome {
+function outcomeOf(
+  response: HttpResponse | null,
+  { address, decode }: { address: string; decode: Decode },
+): Outcome {
   const lost = { kind: "lost", reason: `${address} did not answer.` } as const;
   if (response === null) return lost;
-  const { status, text } = response, parsed = parseJson(text);
+  const { status } = response, parsed = tryDecode(response, status < 300 ? decode : jsonOf);
   if (status < 300) return parsed === null ? lost : { kind: "served", json: parsed.json };
-  const { detail } = (parsed?.json ?? {}) as { detail?: string };
+  const { code = null, detail } = (parsed?.json ?? {}) as { code?: string; detail?: string };
   const summary = `${address} responded with status ${status}`;
   if (STATUSES_TO_FAIL_OVER.includes(status)) {
     return { kind: "unavailable", reason: detail ?? `unavailable: ${summary}` };
   }
-  if (detail !== undefined) return { kind: "failed", error: errorFrom(detail) };
+  if (detail !== undefined) {
+    return { kind: "failed", error: Object.assign(errorFrom(detail), { code }) };
+  }
   if (STATUSES_OF_LOST_RESPONSE.includes(status)) return lost;
   return { kind: "failed", error: new ProtocolError(`${summary}: is this Walrus?`) };
 }
@@ -246,10 +262,14 @@ function waitMsOf(request: HttpRequest): number {
   return Number(/[?&]waitMs=(\d{1,6})(&|$)/.exec(request)?.[1] ?? 0);
 }
 
-/** Returns `null` if the text is not JSON. */
-function parseJson(text: string): { json: unknown } | null {
+function jsonOf({ body }: HttpResponse): unknown {
+  return body.length === 0 ? undefined : JSON.parse(new TextDecoder().decode(body));
+}
+
+/** Returns `null` if the response is malformed. */
+function tryDecode(response: HttpResponse, decode: Decode): { json: unknown } | null {
   try {
-    return { json: text === "" ? undefined : JSON.parse(text) };
+    return { json: decode(response) };
   } catch {
     return null;
   }

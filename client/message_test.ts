@@ -1,4 +1,4 @@
-import { deepStrictEqual, rejects, throws } from "node:assert/strict";
+import { deepStrictEqual, rejects } from "node:assert/strict";
 import { InvalidRequestError } from "./errors.ts";
 import { Bench } from "../tests/helpers/client/client_bench.ts";
 
@@ -19,16 +19,8 @@ Deno.test("WalrusClient refuses a value that is no message, and works afterwards
   await bench.run(client.register("t"));
   for (const misfit of PROBLEMS as string[]) {
     await rejects(client.put("t", misfit), /A message is a text or a Uint8Array, not .+: make/);
-    await rejects(client.appendBatch("t", ["good", misfit]), InvalidRequestError);
+    await rejects(client.produce("t", ["good", misfit]), InvalidRequestError);
   }
   await bench.run(client.put("t", new TextEncoder().encode("x")));
   deepStrictEqual(bench.a.texts("t"), ["x"]);
-});
-
-Deno.test("WalrusClient.cursor() refuses a name that would change the request's meaning", async () => {
-  const bench = await Bench.make();
-  const client = await bench.connect();
-  for (const name of ["", "two words"]) {
-    throws(() => client.cursor("t", name), InvalidRequestError);
-  }
 });

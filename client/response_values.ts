@@ -18,18 +18,8 @@ import {
 } from "./errors.ts";
 import type { Command, Response } from "./wire/mod.ts";
 
-/** Returns the value of an answer, or the error that it means, or `null` if it can't be an answer to this command. */
-export type ResponseReader<T> = (response: Response) => { value: T } | { error: Error } | null;
-
-/** Makes a reader for answers of the form `OK <payload>`. */
-export function ofPayload<T>(
-  read: (payload: Uint8Array) => T | null,
-): (response: Response) => { value: T } | null {
-  return (response) => {
-    const value = response.kind === "payload" ? read(response.payload) : null;
-    return value === null ? null : { value };
-  };
-}
+/** Returns the value of an answer, or `null` if it can't be an answer to this command. */
+export type ResponseReader<T> = (response: Response) => { value: T } | null;
 
 export function readOk(response: Response): { value: void } | null {
   return response.kind === "ok" ? { value: undefined } : null;

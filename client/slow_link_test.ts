@@ -1,6 +1,6 @@
 import { deepStrictEqual, rejects, strictEqual } from "node:assert/strict";
 import { type Connection, type Network, sleep } from "../world/mod.ts";
-import { RequestTimeoutError } from "./errors.ts";
+import { OutcomeUnknownError } from "./errors.ts";
 import { Bench, TIMEOUT_MS } from "../tests/helpers/client/client_bench.ts";
 
 const READ_MS = 1000;
@@ -38,14 +38,16 @@ async function setUp(messages: readonly Uint8Array[]) {
 }
 
 Deno.test("WalrusClient waits longer than its timeout for an answer while it is arriving", async () => {
-  const { clock, client, link, settle } = await setUp([new Uint8Array(40 * READ_BYTES)]);
-  const fetch = () => settle(client.fetch("t", 0));
+  const { clock, client, link, settle } = await setUp(
+    Array(2).fill(new Uint8Array(40 * READ_BYTES)),
+  );
+  const get = () => settle(client.get("t"));
   const startMs = clock.nowMs();
-  strictEqual((await fetch()).messages[0]!.value!.length, 40 * READ_BYTES);
+  strictEqual((await get())!.length, 40 * READ_BYTES);
   strictEqual(Math.round((clock.nowMs() - startMs) / READ_MS) > 30, true);
-  const stuck = fetch();
+  const stuck = get();
   clock.after(5 * READ_MS, () => link.isStuck = true);
-  await rejects(stuck, RequestTimeoutError);
+  await rejects(stuck, OutcomeUnknownError);
 });
 
 Deno.test("WalrusClient.get() loses no message behind others that arrive slowly", async () => {

@@ -1,243 +1,250 @@
 /**
- * Follows a topic with one fetch after the other. At the topic's end, a fetch waits at the node.
+ * Follows the partitions of a topic. Each partition has one fetch in flight, which waits at the node for new messages.
+ * The next fetch runs while the caller handles the last one. With a group, a background loop commits what was handled.
  *
  * @module
  */
 
-import {
-  ClientClosedError,
-  OffsetOutOfRangeError,
-  PartitionNeededError,
-  RequestTimeoutError,
-  TopicRecreatedError,
-  UnavailableError,
-  UnknownTopicError,
-} from "./errors.ts";
+import { type Clock, sleep } from "../world/clock.ts";
 import { untilLeft } from "../world/until_left.ts";
-import type { Message } from "./message.ts";
-import type { Fetched } from "./offset_requests.ts";
+import { type Consumer, type Fetched, type KnownOffsets, mustHaveEnd } from "./consumer.ts";
+import { OffsetOutOfRangeError, TopicRecreatedError } from "./errors.ts";
+import { type Message, mustSplit, type OffsetRange } from "./message.ts";
+import { retry } from "./retry.ts";
 
-/**
- * How long one fetch of a tail waits at the node, milliseconds. If a machine loses power, nothing closes the connection. The
- * client notices that when the answer doesn't come after this time.
- */
-const TAIL_WAIT_MS = 5_000;
-
-/** Pause of a tail after no node could serve, milliseconds. It doubles from the minimum to the maximum. */
-const PAUSE_MS = { min: 200, max: 2000 };
-
-/**
- * After its topic was deleted, a tail waits so long for a new topic of this name, milliseconds. Then it can end with
- * `TopicRecreatedError`, which is clearer than an unknown topic that exists again.
- */
-const RECREATED_WITHIN_MS = 5_000;
-
-/** Bytes of one fetch. */
-const FETCH_BYTES = { min: 16 * 1024, max: 1024 * 1024 };
-/** All tails of a client share so many bytes for their fetches, down to the minimum. There can be 10,000 of them. */
+/** How long a fetch waits at the node, milliseconds. The client detects a dead machine only after this time. */
+const WAIT_MS = 5_000;
+/** Time between two commits, milliseconds. After a crash, the messages of this time come again. */
+const COMMIT_EVERY_MS = 1000;
+/** Maximum number of fetches in flight, each with a connection. Further partitions take turns. */
+export const FETCHES_MAX = 1024;
+/** The fetches of a tail share this memory, bytes. */
 const SHARED_BYTES = 128 * 1024 * 1024;
+const FETCH_BYTES_MAX = 1024 * 1024;
+
+/** Where a tail begins in each partition: an offset; −n for the last n messages; or a list with an offset for each. */
+export type TailStart = "beginning" | "end" | number | readonly number[];
 
 /** Options of `WalrusClient.tail`. */
 export interface TailOptions {
-  /**
-   * Offset of the first message. Default: the first one of the topic. For new messages only, use
-   * `(await client.offsets(topic)).next`. If the topic has several partitions, this is the offset in each of them, or a list
-   * with one offset for each.
-   */
-  from?: number | readonly number[];
+  /** Default: `"beginning"`. A group's committed offset takes precedence. */
+  from?: TailStart;
+  /** The group whose offsets the tail reads and commits. It must have no members. Default: none. */
+  group?: string | undefined;
+  /** `false`: ends at the topic's present end, and gives up after the client's time limit. Default: `true`. */
+  follow?: boolean;
+  /** The topic that `from` belongs to; see `FetchOptions.topicId`. */
+  topicId?: string;
+  /** Maximum size of one fetch, bytes. Default: 1 MiB, or less with more than 128 partitions. */
+  maxBytes?: number;
   /** Ends the loop without an error. */
   signal?: AbortSignal;
-  /**
-   * Called each time that no node could serve, with the reason: several times a second at first, then every few seconds. The
-   * tail keeps trying. To end it instead, throw an error.
-   */
-  onRetry?: (error: RequestTimeoutError | UnavailableError) => void;
-  /** Called after each successful fetch, even if there was nothing new. On a quiet topic that is every few seconds. */
-  onAnswer?: () => void;
-  /**
-   * Called when entries were trimmed before they were read. The tail goes on with the first entry that is left. Without this
-   * callback, the tail ends with `OffsetOutOfRangeError`.
-   */
-  onTrimmed?: (trimmed: TrimmedEntries) => void;
-  /**
-   * Called when the tail skips offsets that have no message for it. Mostly that is normal: they are the end of a transaction,
-   * aborted, or compacted. But it also happens when no node can unpack a batch, which `METRICS` counts.
-   */
-  onUnreadable?: (skipped: TrimmedEntries) => void;
-  /** Id of the topic that `from` belongs to; see `FetchOptions.topicId`. */
-  topicId?: string;
-  /**
-   * Bytes of one fetch. The tail keeps at most twice as much in memory, for each partition. Default: 1 MiB, or less while the
-   * client reads more than 128 partitions.
-   */
-  maxBytes?: number;
+  /** Called before each retry while the cluster is unavailable. To end the tail, throw an error. */
+  onRetry?: (error: Error, failingMs: number) => void;
+  /** Called for messages that were trimmed before they were read. Without it, the tail rejects with `OffsetOutOfRangeError`. */
+  onTrimmed?: (range: OffsetRange) => void;
+  /** Called for messages that are skipped because their batch is corrupt. */
+  onUnreadable?: (range: OffsetRange) => void;
 }
 
-/** Entries that a reader doesn't get: they were trimmed before it reached them, or can't be unpacked. */
-export interface TrimmedEntries {
-  /** Number of the partition, from 0. */
-  partition: number;
-  /** Offset of the first one. */
-  offset: number;
-  count: number;
-}
-
-/** The topic has got more partitions since the tail began. */
-export class PartitionsAddedError extends PartitionNeededError {
-  /** Where to go on in partition 0, which was the only one. */
-  readonly place: { from: number; topicId: string };
-
-  constructor({ message }: PartitionNeededError, place: PartitionsAddedError["place"]) {
-    super(message);
-    this.place = place;
-  }
-}
-
-/** Returns the offset where a partition begins, if one is given. */
-export function startOf(from: TailOptions["from"], partition: number): number | undefined {
-  return typeof from === "object" ? from[partition] ?? 0 : from;
-}
-
-/** Fetches from an offset on. */
-export type Fetch = (
-  offset: number,
-  options: { waitMs: number; signal: AbortSignal; maxBytes?: number; topicId?: string },
-) => Promise<Fetched>;
-
-/** What a tail of one partition needs from its client. */
+/** What a tail needs from its client. */
 export interface TailParts {
-  /** Number of the partition. Default: 0. */
-  partition?: number;
-  /** `TailOptions.from` and `topicId` are from an answer about the only partition. Default: false. */
-  isBegun?: boolean;
-  read: Fetch;
-  /** Returns the offset of the first entry. `topicId`: fails if another topic has the name now. */
-  first: (topicId?: string) => Promise<{ first: number; topicId: string }>;
-  /** Resolves after `delayMs`, or rejects when the signal aborts. */
-  pause: (delayMs: number, signal: AbortSignal) => Promise<void>;
-  /** How many partitions the client reads now. */
-  tails: { count: number };
-  /** Aborts when the client is closed. */
-  closed: AbortSignal;
+  readonly consumer: Pick<Consumer, keyof Consumer>;
+  readonly clock: Clock;
+  readonly timeoutMs: number;
 }
 
-/** Yields the entries from an offset on, without end. It fetches the next entries while the caller handles the last ones. */
-export function tailEntries(
+/** The progress in one partition. */
+interface Position {
+  readonly partition: number;
+  /** Where the tail stops; infinite if it follows. */
+  readonly endOffset: number;
+  fetchOffset: number;
+  /** The offset after the last message that the caller has handled. */
+  offset: number;
+  committedOffset: number | null;
+}
+
+/** A fetch that waits for the caller. */
+type Delivery = Fetched & { position: Position; trimmed?: OffsetRange };
+
+/** See `WalrusClient.tail`. */
+export function tail(
   parts: TailParts,
+  name: string,
   options: TailOptions,
 ): AsyncGenerator<Message, void, undefined> {
-  return untilLeft((ending) => follow(parts, options, ending));
+  return untilLeft((ending) => new Tail(parts, { ...options, ending, name }).messages());
 }
 
-async function* follow(
-  { closed, read, first, isBegun = false, pause, partition = 0, tails }: TailParts,
-  options: TailOptions,
-  ending: AbortController,
-): AsyncGenerator<Message, void, undefined> {
-  const end = () => ending.abort();
-  const { onTrimmed, signal } = options;
-  // ⛔ From the first answer on, read only this topic: in another one of the same name, offsets mean other entries.
-  let { topicId } = options;
-  signal?.addEventListener("abort", end);
-  if (signal?.aborted) end();
-  const fetchFrom = (offset: number) => {
-    const share = Math.floor(SHARED_BYTES / tails.count);
-    const fetched = read(offset, {
-      waitMs: TAIL_WAIT_MS,
-      signal: ending.signal,
-      maxBytes: options.maxBytes ?? Math.min(FETCH_BYTES.max, Math.max(FETCH_BYTES.min, share)),
-      ...topicId !== undefined && { topicId },
-    });
-    fetched.catch(() => {}); // The error is handled when the fetch is awaited.
-    return fetched;
-  };
-  tails.count++;
-  try {
-    let offset = startOf(options.from, partition) ?? null;
-    let pauseMs = PAUSE_MS.min;
-    let coming: Promise<Fetched> | null = null;
-    let missing: Missing | null = null;
-    let goneMs = 0;
-    let hasAnswer = isBegun;
-    while (!ending.signal.aborted) {
-      let fetched: Fetched;
-      try {
-        if (offset === null) {
-          const found = await first(topicId);
-          if (missing !== null) onTrimmed?.({ partition, ...trimmedBefore(found.first, missing) });
-          missing = null;
-          ({ first: offset, topicId } = found);
-          hasAnswer = true;
+/** Owns the positions of one loop. */
+class Tail {
+  readonly #parts: TailParts;
+  readonly #options: TailOptions & { name: string; ending: AbortController };
+  readonly #topic: string;
+  /** Aborts when the loop ends, for whatever reason. */
+  readonly #signal: AbortSignal;
+  readonly #positions: Position[] = [];
+  /** Partitions that wait for their next fetch. */
+  readonly #due: Position[] = [];
+  /** Results that the loop hasn't taken. They are settled. */
+  readonly #ready: Promise<Delivery>[] = [];
+  /** Fetches that are in flight or ready. */
+  #fetches = 0;
+  #topicId = "";
+  #wake = (): void => {};
+
+  constructor(parts: TailParts, options: TailOptions & { name: string; ending: AbortController }) {
+    this.#parts = parts;
+    this.#options = options;
+    this.#topic = mustSplit(options.name).topic;
+    const signals = [options.ending.signal, parts.consumer.closed, options.signal ?? []];
+    this.#signal = AbortSignal.any(signals.flat());
+  }
+
+  async *messages(): AsyncGenerator<Message, void, undefined> {
+    const { ending, signal: given } = this.#options, signal = this.#signal;
+    let committing = Promise.resolve(), hasFailed = false;
+    try {
+      await this.#begin();
+      committing = this.#keepCommitting();
+      for (let delivery; (delivery = await this.#next()) !== null;) {
+        for (const message of delivery.messages) {
+          signal.throwIfAborted();
+          yield message;
+          delivery.position.offset = message.offset + 1;
         }
-        coming ??= fetchFrom(offset);
-        fetched = await coming;
-      } catch (error) {
-        if (ending.signal.aborted) return;
-        coming = null;
-        if (hasAnswer && error instanceof PartitionNeededError) {
-          const from = offset ?? missing!.offset;
-          throw new PartitionsAddedError(error, { from, topicId: topicId! });
-        }
-        const isGone = error instanceof UnknownTopicError && topicId !== undefined;
-        if (isGone && goneMs < RECREATED_WITHIN_MS) {
-          await pause(pauseMs, ending.signal).catch(() => {});
-          goneMs += pauseMs;
-          pauseMs = Math.min(2 * pauseMs, PAUSE_MS.max);
-          continue;
-        }
-        if (onTrimmed !== undefined && offset !== null && isOutOfRange(error)) {
-          missing = { offset, error };
-          offset = null;
-          continue;
-        }
-        // No node could be reached, or there was no majority. It is safe to try again.
-        const isLate = error instanceof RequestTimeoutError;
-        if (!isLate && !(error instanceof UnavailableError)) throw error;
-        options.onRetry?.(error);
-        if (!isLate) await pause(pauseMs, ending.signal).catch(() => {});
-        pauseMs = Math.min(2 * pauseMs, PAUSE_MS.max);
-        continue;
+        delivery.position.offset = delivery.nextOffset;
       }
-      options.onAnswer?.();
-      pauseMs = PAUSE_MS.min;
-      goneMs = 0;
-      hasAnswer = true;
-      const firstOffset = fetched.messages[0]?.offset ?? fetched.nextOffset;
-      if (firstOffset > offset) {
-        options.onUnreadable?.({ partition, offset, count: firstOffset - offset });
-      }
-      ({ nextOffset: offset, topicId } = fetched);
-      coming = fetchFrom(offset);
-      for (const message of fetched.messages) {
-        if (ending.signal.aborted) return;
-        // There can be thousands. A cursor can't move past them any more, so they come again.
-        if (closed.aborted) throw new ClientClosedError("The client is closed.");
-        yield message;
-      }
+    } catch (error) {
+      hasFailed = !ending.signal.aborted && !given?.aborted;
+      if (hasFailed) throw error;
+    } finally {
+      ending.abort();
+      await committing;
+      await retry(() => this.#commit(), this.#parts).catch((error) => {
+        if (!hasFailed) throw error; // Otherwise the first error counts.
+      });
     }
-  } finally {
-    tails.count--;
-    signal?.removeEventListener("abort", end);
-    ending.abort();
+  }
+
+  async #begin(): Promise<void> {
+    const { follow = true, from = "beginning", group, name, topicId } = this.#options;
+    const positions = await this.#retry(async () => {
+      const all = await this.#parts.consumer.offsets(name, group);
+      this.#topicId = topicId ?? all[0]!.topicId;
+      return all.map((known) => {
+        const { committedOffset, partition } = known;
+        const offset = committedOffset ?? startOf(from, known);
+        const endOffset = follow ? Infinity : known.endOffset ?? Infinity;
+        return { partition, endOffset, fetchOffset: offset, offset, committedOffset };
+      });
+    });
+    for (const position of positions) this.#add(position);
+    // ⛔ Otherwise a new group that begins at the end, and restarts before its first message, would miss those between.
+    await this.#retry(() => this.#commit());
+  }
+
+  #add(position: Position): void {
+    this.#positions.push(position);
+    // Beyond the end, the node says what is wrong.
+    if (position.offset !== position.endOffset) this.#due.push(position);
+  }
+
+  /** Returns the next fetch that is complete; `null` if all partitions are at their end. */
+  async #next(): Promise<Delivery | null> {
+    const { follow = true, name, onTrimmed, onUnreadable } = this.#options;
+    this.#beginFetches();
+    if (this.#fetches === 0) return null;
+    if (this.#ready.length === 0) await new Promise<void>((resolve) => this.#wake = resolve);
+    const delivery = await this.#ready.shift()!, { nextOffset, position, trimmed } = delivery;
+    this.#signal.throwIfAborted();
+    this.#fetches--;
+    const hasMore = nextOffset > position.fetchOffset && nextOffset < position.endOffset;
+    position.fetchOffset = nextOffset;
+    if (follow || hasMore) this.#due.push(position);
+    // All messages of an added partition are new.
+    const added = { endOffset: Infinity, fetchOffset: 0, offset: 0, committedOffset: null };
+    while (follow && name === this.#topic && this.#positions.length < delivery.partitionCount) {
+      this.#add({ partition: this.#positions.length, ...added });
+    }
+    this.#beginFetches();
+    if (trimmed !== undefined) onTrimmed!(trimmed);
+    for (const range of delivery.unreadable) onUnreadable?.(range);
+    return delivery;
+  }
+
+  #beginFetches(): void {
+    for (; this.#fetches < FETCHES_MAX && this.#due.length > 0; this.#fetches++) {
+      const position = this.#due.shift()!;
+      this.#deliver(this.#retry(() => this.#fetch(position)));
+    }
+  }
+
+  /** Passes a result or an error to the loop, when it is there. */
+  #deliver(result: Promise<Delivery>): void {
+    const onSettled = () => {
+      this.#ready.push(result);
+      this.#wake();
+    };
+    result.then(onSettled, onSettled);
+  }
+
+  async #fetch(position: Position): Promise<Delivery> {
+    const { consumer } = this.#parts, { follow = true, onTrimmed } = this.#options;
+    const { fetchOffset: offset, partition } = position, name = `${this.#topic}/${partition}`;
+    const share = Math.floor(SHARED_BYTES / Math.min(this.#positions.length, FETCHES_MAX));
+    const { maxBytes = Math.min(share, FETCH_BYTES_MAX) } = this.#options, topicId = this.#topicId;
+    try {
+      const options = { maxBytes, topicId, waitMs: follow ? WAIT_MS : 0, signal: this.#signal };
+      return { ...await consumer.fetch(name, offset, options), position };
+    } catch (error) {
+      const mayBeTrimmed = error instanceof OffsetOutOfRangeError &&
+        !(error instanceof TopicRecreatedError);
+      if (!mayBeTrimmed || onTrimmed === undefined) throw error;
+      const { startOffset: nextOffset, ...now } = (await consumer.offsets(name, undefined))[0]!;
+      if (nextOffset <= offset || now.topicId !== topicId) throw error;
+      const trimmed = { partition, offset, count: nextOffset - offset };
+      const nothing = { messages: [], unreadable: [], partitionCount: 0 };
+      return { ...nothing, nextOffset, topicId, position, trimmed };
+    }
+  }
+
+  /** Never rejects. If a commit is refused, the loop gets the error. */
+  async #keepCommitting(): Promise<void> {
+    try {
+      while (this.#options.group !== undefined) {
+        await sleep(this.#parts.clock, COMMIT_EVERY_MS, this.#signal);
+        await this.#retry(() => this.#commit());
+      }
+    } catch (error) {
+      this.#deliver(Promise.reject(error));
+    }
+  }
+
+  async #commit(): Promise<void> {
+    const { group } = this.#options;
+    const moved = this.#positions.filter((each) => each.offset !== each.committedOffset);
+    if (group === undefined || moved.length === 0) return;
+    const offsets = moved.map(({ offset, partition }) => ({ partition, offset }));
+    await this.#parts.consumer.commit(group, {
+      topic: this.#topic,
+      topicId: this.#topicId,
+      offsets,
+    });
+    for (const [i, position] of moved.entries()) position.committedOffset = offsets[i]!.offset;
+  }
+
+  #retry<T>(send: () => Promise<T>): Promise<T> {
+    const { follow = true, onRetry } = this.#options, { clock, timeoutMs } = this.#parts;
+    const signal = this.#signal;
+    return retry(send, { clock, onRetry, signal, timeoutMs: follow ? Infinity : timeoutMs });
   }
 }
 
-/** An offset that the node reported as out of range. */
-interface Missing {
-  offset: number;
-  error: OffsetOutOfRangeError;
-}
-
-/** Returns which entries were trimmed. @throws the node's error if none were, because the offset is past the topic's end. */
-function trimmedBefore(
-  first: number,
-  { offset, error }: Missing,
-): Omit<TrimmedEntries, "partition"> {
-  if (first <= offset) throw error;
-  return { offset, count: first - offset };
-}
-
-/** Whether the offset is out of range in the same topic, not because the topic was created again. */
-function isOutOfRange(error: unknown): error is OffsetOutOfRangeError {
-  return error instanceof OffsetOutOfRangeError && !(error instanceof TopicRecreatedError);
+function startOf(from: TailStart, known: KnownOffsets): number {
+  if (from === "beginning") return known.startOffset;
+  if (typeof from === "object") return from[known.partition] ?? known.startOffset;
+  if (from !== "end" && from >= 0) return from;
+  return Math.max(known.startOffset, mustHaveEnd(known).endOffset + (from === "end" ? 0 : from));
 }

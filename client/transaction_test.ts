@@ -5,31 +5,47 @@ import {
   PositionMovedError,
   UnavailableError,
 } from "./errors.ts";
+import { SimClock } from "../tests/sim/world/mod.ts";
+import type { Message } from "./message.ts";
 import { runTransaction, type TransactionParts } from "./transaction.ts";
 
+type Fetch = TransactionParts["consumer"]["fetch"];
+
+/** The result of a fetch that finds one message. */
+function fetched(offset: number, more: Partial<Message> = {}): ReturnType<Fetch> {
+  const message = { partition: 0, offset, timestampMs: 0, key: null, headers: [], value: null };
+  const messages = [{ ...message, ...more }];
+  return Promise.resolve({
+    messages,
+    unreadable: [],
+    nextOffset: offset + 1,
+    topicId: "id",
+    partitionCount: 2,
+  });
+}
+
 /** A cluster with two partitions of one message each. `errors`: what the commits get, in turn. */
-function clusterWith(errors: Error[], more: Partial<TransactionParts> = {}) {
+function clusterWith(errors: Error[], fetch: Fetch = (_, offset) => fetched(offset)) {
   const sent: { key: string; body: unknown }[] = [];
+  const clock = new SimClock(), range = { startOffset: 4, endOffset: 5, topicId: "id" };
+  // Partition 0 was trimmed behind the group's position. In partition 1 it has none.
+  const offsets = [2, null].map((committedOffset, partition) => ({
+    partition,
+    committedOffset,
+    ...range,
+  }));
   let ids = 0;
   const parts: TransactionParts = {
     newId: () => `key ${++ids}`,
-    partitions: () =>
-      Promise.resolve([0, 1].map((partition) => ({ partition, first: 4, next: 5, topicId: "id" }))),
-    // Partition 0 was trimmed behind the group's position. In partition 1 it has none.
-    place: (name) =>
-      Promise.resolve(name === "in/0" ? { offset: 4, savedOffset: 2, topicId: "id" } : null),
-    fetch: (_, offset) => {
-      const message = { partition: 0, offset, timestampMs: 0, key: null, headers: [], value: null };
-      return Promise.resolve({ messages: [message], nextOffset: offset + 1, topicId: "id" });
-    },
+    consumer: { fetch, offsets: () => Promise.resolve(offsets) },
+    clock,
     commit: (body, { key }) => {
       sent.push({ key, body });
       return errors.length === 0 ? Promise.resolve() : Promise.reject(errors.shift());
     },
-    pause: () => Promise.resolve(),
-    ...more,
   };
-  const put = () => runTransaction(parts, (transaction) => transaction.put("out", "x"), {});
+  const put = () =>
+    clock.settle(runTransaction(parts, (transaction) => transaction.put("out", "x"), {}));
   return { parts, put, sent, keys: () => sent.map(({ key }) => key) };
 }
 
@@ -50,10 +66,10 @@ Deno.test("runTransaction() names the position that is stored, and reads nothing
 });
 
 Deno.test("runTransaction() moves no position of a read that has failed", async () => {
-  const { fetch } = clusterWith([]).parts;
-  const { parts, sent } = clusterWith([], {
-    fetch: (name, ...more) => name === "in/1" ? Promise.reject(new Error()) : fetch(name, ...more),
-  });
+  const { parts, sent } = clusterWith(
+    [],
+    (name, offset) => name === "in/1" ? Promise.reject(new Error()) : fetched(offset),
+  );
   await runTransaction(parts, (each) => each.read("in").catch(() => {}), { group: "g" });
   assert.deepEqual(sent, []);
 });
@@ -81,12 +97,9 @@ Deno.test("runTransaction() gives up if others always come first", async () => {
 
 Deno.test("runTransaction() reads no more long messages than one commit can copy", async () => {
   const value = new Uint8Array(13e6);
-  const { parts } = clusterWith([], {
-    fetch: (name, offset) => {
-      const partition = Number(name.at(-1)), timestampMs = 10 - partition;
-      const message = { partition, offset, timestampMs, key: null, headers: [], value };
-      return Promise.resolve({ messages: [message], nextOffset: offset + 1, topicId: "id" });
-    },
+  const { parts } = clusterWith([], (name, offset) => {
+    const partition = Number(name.at(-1));
+    return fetched(offset, { partition, timestampMs: 10 - partition, value });
   });
   const reads = await runTransaction(
     parts,

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { startFakeNode } from "../tests/helpers/client/mod.ts";
+import { startTestNode } from "../tests/helpers/test_node.ts";
 import { inFolder } from "../tests/helpers/world/mod.ts";
 import { fileURLToPath } from "node:url";
 
@@ -21,13 +21,11 @@ console.log(await WalrusClient.connect("127.0.0.1:1").catch(message));
 console.log(await Walrus.open({ dataDir: "data" }).catch(message));
 const client = await WalrusClient.connect(process.argv[2], { connectTimeoutMs: 60_000 });
 await client.register("orders", { partitions: 2 });
-await client.put("orders", { key: "k", value: "3 apples" });
-console.log(await client.http("GET /v1/topics").catch(message));
-const ending = new AbortController();
-await client.group("billing", ["orders"]).each(({ value }) => {
+await client.produce("orders", { key: "k", value: "3 apples" });
+console.log((await client.http("GET /v1/topics")).topics[0].name);
+for await (const { value } of client.tail("orders", { group: "billing", follow: false })) {
   console.log(new TextDecoder().decode(value));
-  ending.abort();
-}, { signal: ending.signal });
+}
 await client.close();
 `;
 
@@ -65,12 +63,12 @@ async function packAndRun(): Promise<void> {
     await Deno.mkdir(installed, { recursive: true });
     await run("tar", ["-xzf", archive, "-C", installed, "--strip-components=1"], folder);
     await Deno.writeTextFile(`${folder}/program.mjs`, PROGRAM);
-    await using node = await startFakeNode();
+    await using node = await startTestNode();
     const output = await run("node", ["program.mjs", node.address], folder);
     const [client, engine, http, message] = output.split("\n");
     assert.match(client!, /^ConnectError: Can't connect to 127\.0\.0\.1:1/);
     assert.match(engine!, /^Error: Walrus\.open\(\) needs Deno/);
-    assert.match(http!, /status 404/, "a fake node has no HTTP API");
+    assert.equal(http, "orders");
     assert.equal(message, "3 apples");
   });
 }

@@ -438,7 +438,7 @@ class RunningNode implements Node {
     return new ClientListener(listeners, {
       ownerListener: this.#world.ownerListener,
       sessions: {
-        text: openText({ crc32c, maxFrameBytes, unpacking: this.#unpacking }),
+        text: openText({ maxFrameBytes }),
         kafka: openKafka({
           crc32c,
           maxFrameBytes,

@@ -1,9 +1,10 @@
 import { deepStrictEqual, ok, rejects, strictEqual } from "node:assert/strict";
 import { startFakeNode } from "../../tests/helpers/client/mod.ts";
+import { startTestNode } from "../../tests/helpers/test_node.ts";
 import { type Clock, type Connection, parseAddress } from "../../world/mod.ts";
 import { RealClock, RealNetwork } from "../../world/real/mod.ts";
 import { type BenchPlan, type BenchResult, runBench } from "./bench.ts";
-import { ConnectionLoad } from "./load.ts";
+import { ConnectionLoad, textRequest } from "./load.ts";
 import { OpenLoad } from "./open_load.ts";
 
 const world = { clock: new RealClock(), network: new RealNetwork() };
@@ -12,10 +13,7 @@ const connect = (address: string) =>
 /** One message at a time. */
 const LOAD = {
   clock: world.clock,
-  kind: "put",
-  batch: 1,
-  topic: "t",
-  payload: new Uint8Array(1),
+  request: textRequest("t", new Uint8Array(1)),
   depth: 1,
   sink: { record: () => {} },
 } as const;
@@ -28,7 +26,7 @@ Deno.test("ConnectionLoad appends messages, and counts each answer once", async 
   const load = new ConnectionLoad({
     ...LOAD,
     connection,
-    payload: new Uint8Array(726).fill(0x61),
+    request: textRequest("t", new Uint8Array(726).fill(0x61)),
     depth: 7,
     sink: {
       record(latencyMs, count) {
@@ -58,8 +56,8 @@ Deno.test("ConnectionLoad needs little memory for many long messages in flight",
     },
     close: () => {},
   };
-  const payload = new Uint8Array(100_000);
-  const load = new ConnectionLoad({ ...LOAD, connection, payload, depth: 101 });
+  const request = textRequest("t", new Uint8Array(100_000));
+  const load = new ConnectionLoad({ ...LOAD, connection, request, depth: 101 });
   await rejects(load.run(), /closed the connection/);
   strictEqual(writes.reduce((sum, bytes) => sum + bytes), 101 * (100_000 + "....PUT t ".length));
 });
@@ -69,7 +67,12 @@ Deno.test("ConnectionLoad takes messages, and ends when all are read", async () 
   const messages = Array.from({ length: 1000 }, () => new Uint8Array(50));
   standIn.node.topics.set("t", { messages, cursor: 0 });
   const connection = await connect(standIn.address);
-  const load = new ConnectionLoad({ ...LOAD, connection, kind: "get", depth: 9 });
+  const load = new ConnectionLoad({
+    ...LOAD,
+    connection,
+    request: textRequest("t", null),
+    depth: 9,
+  });
   await load.run();
   connection.close();
   strictEqual(load.answered, 1000);
@@ -79,7 +82,7 @@ Deno.test("ConnectionLoad takes messages, and ends when all are read", async () 
 Deno.test("ConnectionLoad fails with the node's error message", async () => {
   await using standIn = await startFakeNode();
   const connection = await connect(standIn.address);
-  const load = new ConnectionLoad({ ...LOAD, connection, topic: "nobody" });
+  const load = new ConnectionLoad({ ...LOAD, connection, request: textRequest("nobody", null) });
   await rejects(load.run(), /unknown topic nobody/);
   connection.close();
 });
@@ -129,7 +132,7 @@ Deno.test("runBench() spreads connections over topics, and counts the messages",
 });
 
 Deno.test("runBench() with a rate sends requests when they are due, spread over all connections", async () => {
-  await using standIn = await startFakeNode();
+  await using standIn = await startTestNode();
   const seen: number[] = [];
   const result = await benchUntil(500, {
     kind: "put",
@@ -146,7 +149,9 @@ Deno.test("runBench() with a rate sends requests when they are due, spread over 
     withTails: true,
     onProgress: ({ seconds }) => seen.push(seconds),
   });
-  const taken = [0, 1, 2, 3].map((i) => standIn.node.topics.get(`r-${i}`)!.messages.length);
+  const taken = await Promise.all(
+    [0, 1, 2, 3].map(async (i) => (await standIn.node.broker.offsets(`r-${i}`)).next),
+  );
   ok(taken.every((count) => count > 0), `${taken}`);
   ok(result.messages <= result.seconds * 2000 * 1.5, `${result.messages} in ${result.seconds} s`);
   strictEqual(result.rate_per_second, 2000);
@@ -195,7 +200,7 @@ Deno.test("OpenLoad counts latency from the due time, also for requests that a s
   const load = new OpenLoad({
     connection,
     clock,
-    request: Uint8Array.of(7),
+    request: { ...LOAD.request, bytes: Uint8Array.of(7) },
     intervalMs: 10,
     startMs: 0,
     inFlightMax: 3,
@@ -218,17 +223,21 @@ Deno.test("OpenLoad counts latency from the due time, also for requests that a s
 });
 
 Deno.test("runBench() counts the messages in batches, and fetches them again and again", async () => {
-  await using standIn = await startFakeNode();
+  await using standIn = await startTestNode();
   const plan = {
     ...{ addresses: [parseAddress(standIn.address)!], connections: 3, depth: 2, sizeBytes: 10 },
     ...{ warmUpSeconds: 0, topics: 1, topicPrefix: "b", ratePerSecond: null },
     withTails: false,
   };
   const put = await benchUntil(1, { ...plan, kind: "put", batch: 7, seconds: 0.05 });
-  const { length } = standIn.node.topics.get("b-0")!.messages;
+  const { next: length } = await standIn.node.broker.offsets("b-0");
   ok(length > 0 && length % 7 === 0);
   ok(put.messages > 0 && put.messages % 7 === 0 && put.messages <= length);
-  standIn.node.topics.get("b-0")!.messages.length = 70;
-  const fetched = await benchUntil(71, { ...plan, kind: "fetch", batch: 4, seconds: 0.5 });
-  ok(fetched.messages > 70, `${fetched.messages}: some of them more than once`);
+  const fetched = await benchUntil(length + 1, {
+    ...plan,
+    kind: "fetch",
+    batch: null,
+    seconds: 0.2,
+  });
+  ok(fetched.messages > length, `${fetched.messages}: some of them more than once`);
 });

@@ -1,5 +1,5 @@
 import { ok, strictEqual } from "node:assert/strict";
-import { startFakeNode } from "../../tests/helpers/client/mod.ts";
+import { clientWithTopic, startTestNode } from "../../tests/helpers/test_node.ts";
 import { parseAddress } from "../../world/mod.ts";
 import { RealClock, RealNetwork } from "../../world/real/mod.ts";
 import { type BenchPlan, runBench } from "./bench.ts";
@@ -9,11 +9,15 @@ const TRIMMED = 30;
 
 /** Measures how fast messages are read from a topic whose first messages were trimmed. */
 async function consume(plan: Pick<BenchPlan, "kind" | "ratePerSecond" | "seconds">) {
-  await using standIn = await startFakeNode();
-  const messages = Array.from({ length: MESSAGES }, () => new Uint8Array(10));
-  standIn.node.topics.set("b-0", { messages, cursor: TRIMMED, first: TRIMMED });
+  await using node = await startTestNode();
+  await using _client = await clientWithTopic(
+    node.address,
+    "b-0",
+    Array(MESSAGES).fill("0123456789"),
+  );
+  await node.node.broker.deleteRecords("b-0", TRIMMED);
   return await runBench({
-    ...{ addresses: [parseAddress(standIn.address)!], connections: 2, depth: 4, sizeBytes: 10 },
+    ...{ addresses: [parseAddress(node.address)!], connections: 2, depth: 4, sizeBytes: 10 },
     ...{ batch: null, warmUpSeconds: 0, topics: 1, topicPrefix: "b", withTails: false },
     ...plan,
   }, { clock: new RealClock(), network: new RealNetwork() });

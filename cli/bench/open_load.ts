@@ -8,15 +8,13 @@
 
 import { FrameReader } from "../../client/mod.ts";
 import type { Clock, Connection } from "../../world/mod.ts";
-import { FailureError } from "../common/mod.ts";
-import { answerText, closedError, isEmptyAnswer, type LatencySink, repeated } from "./load.ts";
+import { closedError, type LatencySink, type LoadRequest, repeated } from "./load.ts";
 
 /** Options of {@link OpenLoad}. */
 export interface OpenLoadOptions {
   connection: Connection;
   clock: Clock;
-  /** The bytes of each request. */
-  request: Uint8Array;
+  request: LoadRequest;
   /** Time between two requests of this connection. */
   intervalMs: number;
   /** When the first request is due. */
@@ -26,9 +24,6 @@ export interface OpenLoadOptions {
   sink: LatencySink;
 }
 
-/** Answers that begin with `OK` are good. */
-const O = 0x4f;
-const K = 0x4b;
 /** Requests per write at most. */
 const GROUP_MAX = 64;
 
@@ -39,7 +34,7 @@ export class OpenLoad {
   readonly #options: OpenLoadOptions;
   /** Requests for one write, one after the other: up to `GROUP_MAX`. */
   readonly #requests: Uint8Array;
-  readonly #reader = new FrameReader();
+  readonly #reader: FrameReader;
   #sent = 0;
   /** Number of requests that have an answer. */
   #settled = 0;
@@ -49,8 +44,9 @@ export class OpenLoad {
 
   constructor(options: OpenLoadOptions) {
     this.#options = options;
-    const { request } = options;
-    this.#requests = repeated(request, GROUP_MAX);
+    const { bytes, isBigEndian } = options.request;
+    this.#requests = repeated(bytes, GROUP_MAX);
+    this.#reader = new FrameReader({ isBigEndian });
   }
 
   /** Sends the requests that are due. If a write is in progress, it sends them afterwards. */
@@ -86,7 +82,7 @@ export class OpenLoad {
   }
 
   async #sendDue(): Promise<void> {
-    const { connection, clock, request, inFlightMax } = this.#options;
+    const { connection, clock, request: { bytes: request }, inFlightMax } = this.#options;
     this.#isWriting = true;
     try {
       while (!this.#isStopped) {
@@ -110,12 +106,8 @@ export class OpenLoad {
     let count = 0;
     while (reader.next() === "frame") {
       const { bytes, start, end } = reader;
-      if (bytes[start] === O && bytes[start + 1] === K) this.answered++;
-      else if (isEmptyAnswer(bytes, start, end)) this.#isStopped = true;
-      else {
-        const text = answerText(bytes.subarray(start, end));
-        throw new FailureError(`A request was answered with: ${text}`);
-      }
+      if (this.#options.request.outcomeOf(bytes, start, end) === "ok") this.answered++;
+      else this.#isStopped = true;
       count++;
     }
     return count;

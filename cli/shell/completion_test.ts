@@ -57,7 +57,7 @@ Deno.test("complete() offers each flag once, and its values", () => {
   deepStrictEqual(candidates("get logs --raw --r"), []);
   deepStrictEqual(candidates("put logs --file l"), ["log "]);
   deepStrictEqual(candidates("put logs -f l"), ["log "]);
-  deepStrictEqual(candidates("put logs --retry "), []);
+  deepStrictEqual(candidates("put logs --key "), []);
 });
 
 Deno.test("pathsFrom() lists the folder of a path", async () => {

@@ -40,8 +40,7 @@ export function groupsCommand(parts: ShellParts): Command {
   return shellCommand(parts, {
     name: "groups",
     summary: "Show consumer groups and how far they lag.",
-    note: '"lag" counts messages that the group has not consumed. A named cursor is a group\n' +
-      "without members.",
+    note: '"lag" counts messages that the group has not consumed.',
     examples: ["groups", "groups billing"],
   }).argument("[group]", "show its partitions and members")
     .option("--json", "print JSON, which has more details")

@@ -9,7 +9,7 @@ import type { Bytes, NewMessage } from "../../client/mod.ts";
 import { FailureError } from "../common/mod.ts";
 
 /** Messages in flight. */
-const IN_FLIGHT_MAX = 1024;
+export const IN_FLIGHT_MAX = 8192;
 /**
  * Bytes in flight. Fewer messages are in flight if they are long, so that a slow link takes them within the time limit of a
  * request.
@@ -20,32 +20,25 @@ const BYTES_IN_FLIGHT_MAX = 1024 * 1024;
 const RANGES_SHOWN_MAX = 10;
 
 /** Appends one message. Resolves when it is acknowledged. */
-export type Put<M = Bytes | NewMessage> = (message: M) => Promise<void>;
-
-/** Options of {@link putMany}. */
-export interface PutManyOptions {
-  /** What an error calls a message: "line", "record". */
-  unit: string;
-  /** Messages in flight. With 1, they keep their order even if some are retried. */
-  inFlightMax?: number;
-}
+export type Put<M = Bytes | NewMessage> = (message: M) => Promise<unknown>;
 
 /**
- * Appends all messages in order and returns their number. After a failure it sends no more.
+ * Appends all messages in order and returns their number. After a failure it sends no more. `unit` is what an error calls a
+ * message: "line", "record".
  *
  * @throws {FailureError} that says which message failed first, and how many are acknowledged.
  */
 export async function putMany<M extends Bytes | NewMessage>(
   put: Put<M>,
   messages: AsyncIterable<M>,
-  { unit, inFlightMax = IN_FLIGHT_MAX }: PutManyOptions,
+  { unit }: { unit: string },
 ): Promise<number> {
-  /** Oldest first, which is also the order of the answers. */
+  /** Oldest first. */
   const inFlight: Promise<void>[] = [];
   let bytesInFlight = 0;
   let sent = 0;
   let acknowledged = 0;
-  /** Numbers of the messages that failed. There are at most `inFlightMax`. */
+  /** Numbers of the messages that failed. There are at most `IN_FLIGHT_MAX`. */
   const refused: number[] = [];
   let unknown: Error | null = null;
   let failure: { number: number; error: Error } | null = null;
@@ -53,7 +46,7 @@ export async function putMany<M extends Bytes | NewMessage>(
   let stopWaiting = () => {};
   const handleFailure = (number: number, error: Error) => {
     if (error instanceof OutcomeUnknownError) unknown ??= error;
-    failure ??= { number, error };
+    if (failure === null || number < failure.number) failure = { number, error };
     stopWaiting();
   };
   /** Returns `null` at the end of the source, or after a failure. */
@@ -76,7 +69,7 @@ export async function putMany<M extends Bytes | NewMessage>(
           })
           .finally(() => bytesInFlight -= length),
       );
-      while (inFlight.length >= inFlightMax || bytesInFlight >= BYTES_IN_FLIGHT_MAX) {
+      while (inFlight.length >= IN_FLIGHT_MAX || bytesInFlight >= BYTES_IN_FLIGHT_MAX) {
         await inFlight.shift();
       }
       if (failure !== null) break;
@@ -92,7 +85,7 @@ export async function putMany<M extends Bytes | NewMessage>(
 }
 
 /** Bytes of the message's value; characters of a text. */
-export function lengthOf(message: Bytes | NewMessage): number {
+function lengthOf(message: Bytes | NewMessage): number {
   if (typeof message !== "string" && "value" in message) return message.value?.length ?? 0;
   return message.length;
 }

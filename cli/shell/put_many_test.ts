@@ -1,7 +1,7 @@
 import { deepStrictEqual, rejects, strictEqual } from "node:assert/strict";
 import { OutcomeUnknownError, ServerError } from "../../client/mod.ts";
 import { EXIT, exitCodeOf } from "../common/mod.ts";
-import { putMany } from "./put_many.ts";
+import { IN_FLIGHT_MAX, putMany } from "./put_many.ts";
 
 const UNIT = { unit: "line" };
 
@@ -13,21 +13,17 @@ async function* lines(count: number): AsyncGenerator<Uint8Array> {
 }
 
 Deno.test("putMany() appends all messages in order, with a limit on those in flight", async () => {
-  for (const inFlightMax of [1, 1024]) {
-    const got: string[] = [];
-    let underWay = 0;
-    let underWayMax = 0;
-    const put = async (message: Uint8Array) => {
-      got.push(new TextDecoder().decode(message));
-      underWayMax = Math.max(underWayMax, ++underWay);
-      await new Promise((resolve) => setTimeout(resolve));
-      underWay--;
-    };
-    const count = inFlightMax === 1 ? 20 : 3000;
-    strictEqual(await putMany(put, lines(count), { ...UNIT, inFlightMax }), count);
-    deepStrictEqual(got, Array.from({ length: count }, (_, i) => `${i}`));
-    strictEqual(underWayMax, inFlightMax);
-  }
+  const got: string[] = [], count = 2 * IN_FLIGHT_MAX;
+  let underWay = 0, underWayMax = 0;
+  const put = async (message: Uint8Array) => {
+    got.push(new TextDecoder().decode(message));
+    underWayMax = Math.max(underWayMax, ++underWay);
+    await new Promise((resolve) => setImmediate(resolve));
+    underWay--;
+  };
+  strictEqual(await putMany(put, lines(count), UNIT), count);
+  deepStrictEqual(got, Array.from({ length: count }, (_, i) => `${i}`));
+  strictEqual(underWayMax, IN_FLIGHT_MAX);
 });
 
 Deno.test("putMany() has only few long messages in flight: all must pass a slow link in time", async () => {

@@ -19,7 +19,6 @@ export interface PutFlags {
   key?: string;
   /** The headers of each message. */
   header?: readonly { name: string; value: string }[];
-  retry: number;
 }
 
 /** One message, or many of them. */

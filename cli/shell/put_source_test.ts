@@ -6,7 +6,7 @@ import { sourceOf } from "./put_source.ts";
 const AT_A_SHELL = { standardInput: async function* () {} };
 
 Deno.test("sourceOf() joins the words, and refuses an argument that is not UTF-8", async () => {
-  const flags = { retry: 0 };
+  const flags = {};
   const source = await sourceOf(["two", "words 🎉"], flags, AT_A_SHELL)();
   deepStrictEqual(source, { kind: "one", message: new TextEncoder().encode("two words 🎉") });
   // Deno.args has this for $'x\xff'.
@@ -27,7 +27,7 @@ Deno.test("sourceOf() with --json reads what tail --json and dump --json print",
   for (const [offset, bytes] of messages.entries()) print({ value: bytes, offset });
   const read = async (text: string) => {
     const standardInput = () => ReadableStream.from([new TextEncoder().encode(text)]);
-    const source = await sourceOf(["-"], { retry: 0, json: true }, { standardInput })();
+    const source = await sourceOf(["-"], { json: true }, { standardInput })();
     return source.kind === "many" ? await Array.fromAsync(source.messages) : [];
   };
   deepStrictEqual(await read(printed), messages);

@@ -32,7 +32,7 @@ Deno.test("walrus cli queues lists and redrives dead letters, purges and seeks",
   await using client = await WalrusClient.connect(node.address, PATIENT);
   const run = (command: string) => queues(node.address, command);
   await client.register("t");
-  await client.appendBatch("t", ["a", "b", "c"]);
+  await client.produce("t", ["a", "b", "c"]);
   const { jobs } = await client.http<Jobs>(`POST ${PATH}/take?waitMs=50000&leaseMs=3600000`);
   await client.http(`POST ${PATH}/reject`, { receipts: [jobs[0]!.receipt], reason: "no address" });
   await until(

@@ -144,7 +144,7 @@ test("walrus cli on a terminal has completion, help, error messages and history"
     await second.shows("sttae x");
     await second.type("\x15quit\r");
     strictEqual(await second.exitCode(), 0);
-    strictEqual((await client.offsets("web-logs")).next, 2);
+    strictEqual((await client.offsets("web-logs"))[0]!.endOffset, 2);
   });
 });
 
@@ -178,8 +178,9 @@ test("walrus cli on a terminal returns to the prompt at Ctrl-C", async () => {
     const terminal = new Terminal(`--addr ${standIn.address}`, { XDG_STATE_HOME: home });
     await terminal.shows("walrus> ");
     standIn.node.behaviour = "unable";
+    standIn.node.httpResponse = () => "HTTP/1.1 503 .\r\n\r\n{}";
     await Deno.writeTextFile(`${home}/lines`, "a\nb\n");
-    for (const command of ["check --within 3600", `put t --file ${home}/lines --retry 1000`]) {
+    for (const command of ["check --within 3600", `put t --file ${home}/lines`]) {
       const before = standIn.node.requests.length;
       await terminal.type(`${command}\r`);
       while (standIn.node.requests.length === before) {
@@ -229,7 +230,7 @@ test("walrus cli delete asks for confirmation on a terminal", async () => {
   await using client = await WalrusClient.connect(node.address, PATIENT);
   const register = async () => {
     await client.register("t");
-    await client.appendBatch("t", Array.from({ length: 1200 }, () => "x"));
+    await client.produce("t", Array.from({ length: 1200 }, () => "x"));
   };
   const isThere = () => client.state("t").then(() => true, () => false);
   await inFolder(async (home) => {

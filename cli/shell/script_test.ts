@@ -1,6 +1,7 @@
 import { deepStrictEqual, strictEqual } from "node:assert/strict";
 import { fileURLToPath } from "node:url";
 import { startFakeNode } from "../../tests/helpers/client/mod.ts";
+import { clientWithTopic, startTestNode } from "../../tests/helpers/test_node.ts";
 
 const MAIN = fileURLToPath(new URL("../../main.ts", import.meta.url));
 const CONFIG = fileURLToPath(new URL("../../deno.json", import.meta.url));
@@ -23,10 +24,9 @@ async function type(child: Deno.ChildProcess, lines: string): Promise<void> {
 }
 
 Deno.test("walrus cli finishes a script's last command after the end of its input", async () => {
-  await using standIn = await startFakeNode();
-  const messages = ["a", "b", "c"].map((text) => new TextEncoder().encode(text));
-  standIn.node.topics.set("t", { messages, cursor: 0 });
-  const child = startScript(standIn.address);
+  await using node = await startTestNode();
+  await using _client = await clientWithTopic(node.address, "t", ["a", "b", "c"]);
+  const child = startScript(node.address);
   await type(child, "tail t --from beginning -n 3\n");
   const { code, stdout } = await child.output();
   deepStrictEqual([code, new TextDecoder().decode(stdout)], [0, "a\nb\nc\n"]);

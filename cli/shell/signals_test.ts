@@ -1,6 +1,7 @@
 import { deepStrictEqual, ok, strictEqual } from "node:assert/strict";
 import { fileURLToPath } from "node:url";
 import { startFakeNode } from "../../tests/helpers/client/mod.ts";
+import { clientWithTopic, startTestNode } from "../../tests/helpers/test_node.ts";
 import { readLines } from "../../world/mod.ts";
 
 const MAIN = fileURLToPath(new URL("../../main.ts", import.meta.url));
@@ -34,10 +35,9 @@ Deno.test({
   name: "walrus cli tail returns 0 at Ctrl-C, after printing everything it received",
   ignore: Deno.build.os === "windows",
   fn: async () => {
-    await using standIn = await startFakeNode();
-    const messages = ["one", "two"].map((text) => new TextEncoder().encode(text));
-    standIn.node.topics.set("t", { messages, cursor: 0 });
-    const child = startCli(standIn.address, "tail", "t", "--from", "beginning");
+    await using node = await startTestNode();
+    await using _client = await clientWithTopic(node.address, "t", ["one", "two"]);
+    const child = startCli(node.address, "tail", "t", "--from", "beginning");
     const lines: string[] = [];
     for await (const line of readLines(child.stdout)) {
       if (lines.push(new TextDecoder().decode(line)) === 2) child.kill("SIGINT");

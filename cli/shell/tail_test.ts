@@ -1,16 +1,16 @@
-import { deepStrictEqual, strictEqual, throws } from "node:assert/strict";
-import { firstOffsetOf, tailStart } from "./tail.ts";
+import { deepStrictEqual, throws } from "node:assert/strict";
+import { outageWarner, tailStart } from "./tail.ts";
 
-Deno.test("tailStart() and firstOffsetOf() find the first offset to read", () => {
-  const place = (text: string, first = 10, next = 100) =>
-    firstOffsetOf(tailStart(text), { partition: 0, first, next });
-  strictEqual(place("beginning"), 10);
-  strictEqual(place("end"), 100);
-  strictEqual(place("42"), 42);
-  strictEqual(place("3"), 10, "what was trimmed is passed over");
-  strictEqual(place("200"), 200, "the node says that this is too far");
-  strictEqual(place("-5"), 95);
-  strictEqual(place("-500"), 10);
-  deepStrictEqual(tailStart("-0"), { kind: "last", count: 0 });
+Deno.test("tailStart() parses the place to begin at", () => {
+  const starts = ["beginning", "end", "42", "-5", "0", "-0"].map(tailStart);
+  deepStrictEqual(starts, ["beginning", "end", 42, -5, "beginning", "end"]);
   for (const text of ["", "start", "1.5", "--1", "1e3"]) throws(() => tailStart(text));
+});
+
+Deno.test("outageWarner() is silent during a failover, and then warns once a minute", () => {
+  const warnedMs: number[] = [];
+  let nowMs = 0;
+  const onRetry = outageWarner(() => warnedMs.push(nowMs), () => nowMs);
+  for (; nowMs < 100_000; nowMs += 1000) onRetry(new Error("unavailable"), nowMs);
+  deepStrictEqual(warnedMs, [3000, 63_000]);
 });

@@ -1,7 +1,8 @@
 import { doesNotMatch, match } from "node:assert/strict";
 import { FrameReader, parseRequest, Request, ResponseWriter } from "../../client/wire/mod.ts";
-import { type Connection, formatAddress, isHttpRequest } from "../../world/mod.ts";
+import { concatBytes, type Connection, formatAddress, isHttpRequest } from "../../world/mod.ts";
 import { RealNetwork } from "../../world/real/mod.ts";
+import { producedBatch } from "../../tests/helpers/messages/mod.ts";
 import { runProgram } from "../program.ts";
 import { painterFor } from "../common/mod.ts";
 
@@ -24,7 +25,12 @@ const HTTP_ANSWER = {
   ...{ users: [{ name: HARM, canLogIn: true, quota: {}, rights: [{ name: HARM }] }], quota: {} },
   ...{
     problems: [{ severity: "error", text: HARM, advice: HARM }],
-    partitions: [{ firstOffset: 0 }],
+    partitions: [{ firstOffset: 0, partition: 0, startOffset: 0, endOffset: 1 }],
+    topicId: "id",
+    producerId: "1",
+    partitionCount: 1,
+    partition: 0,
+    offset: 0,
   },
   ...{
     time: HARM,
@@ -34,9 +40,6 @@ const HTTP_ANSWER = {
   },
 };
 
-const TOPIC_ID = "00000000-0000-5000-8000-000000000001";
-const HEAD = { firstOffset: 0, count: 1, topicId: TOPIC_ID };
-
 /** Puts such characters into every text of its answers. */
 function answer(request: Request, writer: ResponseWriter): void {
   switch (request.kind) {
@@ -44,16 +47,8 @@ function answer(request: Request, writer: ResponseWriter): void {
       return writer.json(JSON.stringify({ id: HARM, storage_failure: HARM, version: HARM }));
     case "STATE":
       return writer.json(JSON.stringify({ [HARM]: HARM }));
-    case "CURSOR":
-      return writer.json(JSON.stringify({ cursors: { [HARM]: 1 } }));
-    case "OFFSETS":
-      return writer.okText(`0 1 ${TOPIC_ID}`);
     case "GET":
       return writer.okPayload(new TextEncoder().encode(HARM));
-    case "FETCH": {
-      const entry = new TextEncoder().encode(HARM);
-      return writer.okEntries(HEAD, Uint8Array.of(entry.length, 0, 0, 0, ...entry));
-    }
     default:
       return writer.error(HARM);
   }
@@ -69,17 +64,33 @@ function refuse(_request: Request, writer: ResponseWriter): void {
   writer.error(`unavailable: ${HARM}`);
 }
 
+function httpResponse(request: string, isRefused: boolean): Uint8Array {
+  const encode = (text: string) => new TextEncoder().encode(text);
+  // Producers and consumers would retry after 503, until their time limit.
+  const status = /^\S+ \S+\/(producers|offsets)/.test(request) ? 400 : 503;
+  if (isRefused) {
+    return encode(
+      `HTTP/1.1 ${status} .\r\n\r\n${JSON.stringify({ detail: `unavailable: ${HARM}` })}`,
+    );
+  }
+  const head =
+    "HTTP/1.1 200 .\r\nwalrus-next-offset: 1\r\nwalrus-topic-id: id\r\nwalrus-partition-count: 1\r\n\r\n";
+  const isFetch = /^GET \S+\/batches/.test(request);
+  return concatBytes([
+    encode(head),
+    isFetch ? producedBatch({ values: [HARM] }) : encode(JSON.stringify(HTTP_ANSWER)),
+  ]);
+}
+
 async function serve(connection: Connection, answerOne: typeof answer): Promise<void> {
   const reader = new FrameReader();
   const request = new Request();
   for (let count; (count = await connection.read(reader.space())) !== null;) {
     reader.filled(count);
     if (isHttpRequest(reader.bytes)) {
-      const [status, body] = answerOne === refuse
-        ? [503, { detail: `unavailable: ${HARM}` }]
-        : [200, HTTP_ANSWER];
-      const text = `HTTP/1.1 ${status} .\r\n\r\n${JSON.stringify(body)}`;
-      return await connection.write(new TextEncoder().encode(text));
+      return await connection.write(
+        httpResponse(new TextDecoder().decode(reader.bytes), answerOne === refuse),
+      );
     }
     const writer = new ResponseWriter();
     while (reader.next() === "frame") {
@@ -113,8 +124,8 @@ async function said(answerOne: typeof answer, command: string): Promise<string> 
 }
 
 const COMMANDS = [
-  ...["register t", "put t x", "put t x --retry 1", "get t", "get t --json", "get t --hex"],
-  ...["tail t --from 0 -n 1", "tail t --from 0 -n 1 --json", "cursor t", "cursor t --json"],
+  ...["register t", "put t x", "get t", "get t --json", "get t --hex"],
+  ...["tail t --from 0 --no-follow -n 1", "tail t --from 0 --no-follow -n 1 --json"],
   ...["state t", "state t --json", "topics", "topics --json", "nodes", "nodes --json"],
   ...["metrics", "metrics --json", "check", "watch -n 1", "watch -n 1 --json"],
   ...["remove-node 3", "delete t --yes", "trim t 1", "groups", "groups g", "groups --json"],

@@ -4,8 +4,6 @@
  * @module
  */
 
-import { digitsEnd } from "./decimal.ts";
-
 /** Length of the longest topic name. Each character is one byte. */
 export const TOPIC_NAME_BYTES_MAX = 255;
 /** For error messages. */
@@ -24,6 +22,7 @@ const PARTITION_DIGITS_MAX = 5;
 const PARTITION_PATTERN = new RegExp(`^(0|[1-9]\\d{0,${PARTITION_DIGITS_MAX - 1}})$`);
 const SLASH = 0x2f;
 const ZERO = 0x30;
+const NINE = 0x39;
 
 /** Splits `logs/3` into topic and partition, which is `null` for `logs`. Returns `null` if it is neither. */
 export function splitPartition(text: string): { topic: string; partition: number | null } | null {
@@ -37,7 +36,8 @@ export function splitPartition(text: string): { topic: string; partition: number
 /** Returns the end of a partition's number, such as `/3`, that begins at `at`, or `at` if there is none. */
 export function partitionEnd(bytes: Uint8Array, at: number, end: number): number {
   if (at >= end || bytes[at] !== SLASH) return at;
-  const numberEnd = digitsEnd(bytes, at + 1, end);
+  let numberEnd = at + 1;
+  while (numberEnd < end && bytes[numberEnd]! >= ZERO && bytes[numberEnd]! <= NINE) numberEnd++;
   const digits = numberEnd - at - 1;
   const isNumber = digits === 1 ||
     (digits > 1 && digits <= PARTITION_DIGITS_MAX && bytes[at + 1] !== ZERO);

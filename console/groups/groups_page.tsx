@@ -34,7 +34,7 @@ export function GroupsPage({ seesAll }: { seesAll: boolean }): JSX.Element {
         ? (
           <Empty title="No groups yet">
             <p>
-              A group appears when its first consumer reads, or when a client moves a named cursor.
+              A group appears when its first consumer reads, or when a client commits an offset.
             </p>
           </Empty>
         )

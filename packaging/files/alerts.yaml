@@ -255,16 +255,6 @@ groups:
           description: "`walrus cli queues` says where. Let the topic keep more, or add workers."
           runbook: "OPERATIONS.md: Jobs wait in a queue"
 
-      - alert: WalrusConsumerMissedMessages
-        expr: increase(walrus_cursor_trimmed_entries_total[1h]) > 0
-        labels: { severity: warning }
-        annotations:
-          summary: "Messages were deleted before a consumer had read them"
-          description: >-
-            `cursors` in `walrus cli metrics`, asked at node {{ $labels.instance }}, names the consumer. Let the topic
-            keep more, or make the consumer faster.
-          runbook: "OPERATIONS.md: Old messages"
-
       - alert: WalrusBackgroundJobFailing
         expr: walrus_background_job_failing == 1
         for: 10m

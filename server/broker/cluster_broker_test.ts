@@ -199,16 +199,16 @@ Deno.test("ClusterBroker.offsets() doesn't return the old topic's end after a co
 });
 
 Deno.test("ClusterBroker creates topics for messages where that is allowed, and never for reads", async () => {
-  const message = { keys: [null], connection: 1 };
+  const message = { key: null, connection: 1 };
   const strict = new Behind();
-  await strict.broker.partitions.forKeys("new", message);
+  await strict.broker.partitions.forKey("new", message);
   assert.deepEqual(strict.proposed, []);
   const open = new Behind({ isAutoCreateForText: true });
   const spec = { offset: 0, count: 1, maxBytes: 1 };
   await assert.rejects(open.broker.offsets("typo"), UnknownTopicError);
   await assert.rejects(open.broker.fetch("typo", spec), UnknownTopicError);
   assert.deepEqual(open.proposed, []);
-  await open.broker.partitions.forKeys("new", message);
+  await open.broker.partitions.forKey("new", message);
   assert.deepEqual(open.proposed, ["createTopic"]);
 });
 

@@ -4,7 +4,8 @@
  * @module
  */
 
-import { PartitionNeededError, RefusedError } from "../common/mod.ts";
+import { partitionOfKey } from "../../client/wire/mod.ts";
+import { PartitionNeededError } from "../common/mod.ts";
 import { canonicalName, type MetadataState, type TopicInfo } from "../metadata/mod.ts";
 
 /** What the chooser needs. */
@@ -71,38 +72,18 @@ export class TopicPartitions {
     return partitions[(this.#parts.nodeId + connection) % partitions.length]!.name;
   }
 
-  /**
-   * The partition for messages that are appended together: that of their keys. Creates the topic, if the node's settings
-   * allow that.
-   *
-   * @throws {RefusedError} if there are keys that belong to different partitions.
-   */
-  async forKeys(
+  /** The partition for a message: the named one, or that of its key. Creates the topic, if the node's settings allow that. */
+  async forKey(
     name: string,
-    { keys, connection, owner }: {
-      keys: Iterable<Uint8Array | null>;
-      connection: number;
-      owner?: string;
-    },
+    { key, connection, owner }: { key: Uint8Array | null; connection: number; owner?: string },
   ): Promise<string> {
     let names = await this.allOf(name);
     if (isTopic(name) && this.#topic(name) === undefined) {
       await this.#parts.maybeCreate(name, owner);
       names = await this.allOf(name);
     }
-    let chosen: number | null = null;
-    for (const key of names.length === 1 ? [] : keys) {
-      if (key === null) continue;
-      const own = partitionOfKey(key, names.length);
-      if (chosen !== null && chosen !== own) {
-        throw new RefusedError(
-          `the keys belong to partitions ${chosen} and ${own} of ${name}: ` +
-            `send their messages in separate requests`,
-        );
-      }
-      chosen = own;
-    }
-    return chosen === null ? this.forConnection(name, connection) : names[chosen]!;
+    if (key === null) return this.forConnection(name, connection);
+    return names[partitionOfKey(key, names.length)]!;
   }
 
   #topic(topic: string): TopicInfo | undefined {
@@ -115,37 +96,4 @@ export type PartitionChooser = Pick<TopicPartitions, keyof TopicPartitions>;
 
 function isTopic(name: string): boolean {
   return !name.includes("/");
-}
-
-const SEED = 0x9747b28c;
-const MULTIPLIER = 0x5bd1e995;
-const SHIFT = 24;
-const WORD_BYTES = 4;
-const POSITIVE = 0x7fffffff;
-
-/**
- * Returns the index of the partition for this key, as Kafka's producers choose it. So messages with the same key are in the same
- * partition, whichever client wrote them.
- */
-export function partitionOfKey(key: Uint8Array, partitions: number): number {
-  return (murmur2(key) & POSITIVE) % partitions;
-}
-
-/** MurmurHash2 with 32 bits and the seed of Kafka's producers. Returns a signed number. */
-export function murmur2(bytes: Uint8Array): number {
-  const { length } = bytes;
-  let hash = SEED ^ length;
-  let at = 0;
-  for (; at + WORD_BYTES <= length; at += WORD_BYTES) {
-    let word = bytes[at]! | bytes[at + 1]! << 8 | bytes[at + 2]! << 16 | bytes[at + 3]! << 24;
-    word = Math.imul(word, MULTIPLIER);
-    word = Math.imul(word ^ word >>> SHIFT, MULTIPLIER);
-    hash = Math.imul(hash, MULTIPLIER) ^ word;
-  }
-  const left = length - at;
-  if (left > 2) hash ^= bytes[at + 2]! << 16;
-  if (left > 1) hash ^= bytes[at + 1]! << 8;
-  if (left > 0) hash = Math.imul(hash ^ bytes[at]!, MULTIPLIER);
-  hash = Math.imul(hash ^ hash >>> 13, MULTIPLIER);
-  return hash ^ hash >>> 15;
 }

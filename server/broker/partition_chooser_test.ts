@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { PartitionNeededError, RefusedError } from "../common/mod.ts";
+import { PartitionNeededError } from "../common/mod.ts";
 import { MetadataState } from "../metadata/mod.ts";
 import { creation } from "../../tests/helpers/metadata/mod.ts";
 import { TopicPartitions } from "./partition_chooser.ts";
@@ -22,8 +22,6 @@ function setUp() {
   return { chooser, created };
 }
 
-const keysOf = (...texts: string[]) => texts.map((text) => new TextEncoder().encode(text));
-
 Deno.test("TopicPartitions finds all partitions of a topic, also of one that this node doesn't know yet", async () => {
   const { chooser } = setUp();
   assert.deepEqual(await chooser.allOf("one"), ["one"]);
@@ -44,19 +42,15 @@ Deno.test("TopicPartitions.forConnection() spreads connections, and keeps each a
   assert.equal(chooser.forConnection("four/0", 7), "four");
 });
 
-Deno.test("TopicPartitions.forKeys() sends a key always to the same partition", async () => {
+Deno.test("TopicPartitions.forKey() sends a key always to the same partition", async () => {
   const { chooser, created } = setUp();
-  const connection = 1;
+  const connection = 1, key = new TextEncoder().encode("anna");
   // Computed with Kafka's producer.
-  assert.equal(await chooser.forKeys("four", { keys: keysOf("anna"), connection }), "four/3");
-  const same = [null, ...keysOf("anna", "anna")];
-  assert.equal(await chooser.forKeys("four", { keys: same, connection }), "four/3");
-  assert.equal(await chooser.forKeys("four", { keys: [null], connection }), "four/3");
-  assert.equal(await chooser.forKeys("four/1", { keys: keysOf("anna"), connection }), "four/1");
-  const mixed = chooser.forKeys("four", { keys: keysOf("anna", "foobar"), connection });
-  await assert.rejects(mixed, RefusedError);
-  assert.equal(await chooser.forKeys("one", { keys: keysOf("anna", "foobar"), connection }), "one");
+  assert.equal(await chooser.forKey("four", { key, connection }), "four/3");
+  assert.equal(await chooser.forKey("four", { key: null, connection }), "four/3");
+  assert.equal(await chooser.forKey("four/1", { key, connection }), "four/1");
+  assert.equal(await chooser.forKey("one", { key, connection }), "one");
   assert.deepEqual(created, []);
-  await chooser.forKeys("new", { keys: [null], connection });
+  await chooser.forKey("new", { key: null, connection });
   assert.deepEqual(created, ["new"]);
 });

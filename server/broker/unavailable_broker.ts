@@ -27,7 +27,7 @@ export function unavailableBroker(reason: string): Broker {
       allOf: (name) => Promise.resolve([name]),
       onlyOf: (name) => Promise.resolve(name),
       forConnection: (name) => name,
-      forKeys: (name) => Promise.resolve(name),
+      forKey: (name) => Promise.resolve(name),
     }),
     notReadyReason: () => reason,
     // These have other ways to refuse.

@@ -169,7 +169,7 @@ export class TopicRecreatedError extends OffsetOutOfRangeError {
     // Clients recognize this error by its first words (client/errors.ts).
     super(
       `topic re-created: topic ${topic} was deleted and created again, and its offsets start at 0 again: ` +
-        `OFFSETS ${topic} says which there are`,
+        "list its offsets, and begin there",
     );
   }
 }

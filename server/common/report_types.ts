@@ -62,7 +62,7 @@ export interface TopicPartition {
   partition: number;
 }
 
-/** A group of consumers, or a named cursor, which is a group without members. */
+/** A consumer group. It may have only committed offsets. */
 export interface GroupReport {
   group: string;
   /** The protocol of its members, in Kafka's words. `null`: it never had any, it only has positions. */

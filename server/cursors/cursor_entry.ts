@@ -70,7 +70,7 @@ export interface CursorKey {
 export interface Move extends CursorKey {
   /** `null`: the cursor is forgotten. */
   readonly offset: number | null;
-  /** `null`: a text client has moved it. */
+  /** `null`: it never expires. It was committed over HTTP, or by an operator. */
   readonly note: CommitNote | null;
   /** Of a transaction's offset: where in this topic it became pending. Default: the offset of its own entry. */
   readonly storedAt?: number | undefined;

@@ -1,5 +1,5 @@
 /**
- * The positions of all named cursors, the states of all groups, and the transactional ids, as the entries of one topic tell
+ * The committed offsets, the states of all groups, and the transactional ids, as the entries of one topic tell
  * them (`cursor_entry.ts`).
  *
  * @module

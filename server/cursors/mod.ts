@@ -1,5 +1,5 @@
 /**
- * Named cursors: positions in partitions that consumers choose, and the cluster keeps in a log. (The shared cursor of `GET`
+ * Committed offsets: positions in partitions that consumers choose, and the cluster keeps in a log. (The shared cursor of `GET`
  * is in replication/leader/shared_cursor.ts.) Any node reads them here, and `groups/` moves them. Uses coordination, messages, metadata and partitions.
  *
  * @module

@@ -272,7 +272,7 @@ Deno.test("GroupCoordinator forgets a large group in several appends", async () 
     note: { leaderEpoch: -1, metadata: "", committedMs: pair.clock.wallMs() },
   }));
   for (const forget of [() => coordinator.delete(null, "g"), () => coordinator.expire()]) {
-    await pair.clock.settle(coordinator.move(null, "g", NOBODY, moves, ""));
+    await pair.clock.settle(coordinator.move(null, "g", moves, ""));
     await pair.clock.runFor(8 * DAY_MS);
     pair.appended.length = 0;
     await pair.clock.settle(forget());
@@ -556,16 +556,21 @@ Deno.test("GroupCalls asks the coordinator on another node, and tells why a grou
   const pair = new Pair();
   const { calls } = pair.nodes[1]!;
   assert.equal(await pair.clock.settle(calls.describe("g")), null);
-  const beat = { member: "m", host: "h", epoch: 0, topics: ["t"], owned: [] };
-  const { epoch, partitions } = await pair.clock.settle(calls.heartbeat("g", beat));
-  assert.deepEqual(partitions, ["t/0"]);
+  const beat = (epoch: number) =>
+    pair.clock.settle(
+      pair.nodes[0]!.coordinator.consumerHeartbeat(
+        "g",
+        { ...FIRST_BEAT, memberId: "m", epoch },
+        "",
+      ),
+    );
+  await beat(0);
   const described = await pair.clock.settle(calls.describe("g"));
   assert.deepEqual(described!.members.map(({ id }) => id), ["m"]);
   assert.deepEqual((await pair.clock.settle(calls.members(null))).map(({ group }) => group), ["g"]);
   await assert.rejects(pair.clock.settle(calls.delete("g")), refused("notEmpty"));
   await assert.rejects(pair.clock.settle(calls.moveAll("g", [], "")), refused("unknownMember"));
-  await pair.clock.settle(calls.heartbeat("g", { ...beat, epoch: -1 }));
-  assert.ok(epoch > 0);
+  await beat(-1);
   await pair.clock.settle(calls.delete("g"));
   await assert.rejects(pair.clock.settle(calls.delete("g")), refused("unknownGroup"));
 });
@@ -574,7 +579,7 @@ Deno.test("GroupCoordinator writes no name that nobody could read", async () => 
   const { clock, nodes } = new Pair();
   const { coordinator } = nodes[0]!;
   const longest = "x".repeat(NAME_CHARS_MAX);
-  const move = (name: string) => clock.settle(coordinator.move(null, name, NOBODY, [], ""));
+  const move = (name: string) => clock.settle(coordinator.move(null, name, [], ""));
   await assert.rejects(move(`${longest}x`), refused("invalidGroup"));
   await move(longest);
 });

@@ -19,6 +19,10 @@ export const FORGOTTEN = { offset: null, note: null } as const;
 export interface OffsetToCommit extends Omit<CommitNote, "committedMs"> {
   readonly partition: string;
   readonly offset: number;
+  /** The commit is refused if the topic has another id. Default: any. */
+  readonly topicId?: string | undefined;
+  /** Whether the offset never expires. It has no note then. */
+  readonly isKept?: boolean;
   /** Set on the first offset of a call that continues a larger request. Its earlier offsets are committed. */
   readonly isContinuation?: boolean;
 }
@@ -40,10 +44,10 @@ export function movesOf(
 }
 
 async function moveOf(
-  { leaderEpoch, metadata, offset, partition }: OffsetToCommit,
+  { isKept, leaderEpoch, metadata, offset, partition, topicId }: OffsetToCommit,
   { committedMs, groupId, routes }: Commit,
 ): Promise<Move> {
-  const { bornSegment, name } = await routes.mustFindPartition(partition);
+  const { bornSegment, name } = await routes.mustFindPartition(partition, topicId);
   if (offset > Number.MAX_SAFE_INTEGER) {
     throw new OffsetOutOfRangeError(`${offset} is no offset of ${partition}`);
   }
@@ -55,5 +59,5 @@ async function moveOf(
   // ⛔ A negative offset means that there is none. KafkaJS commits it after its place was deleted, and ends if that fails.
   if (offset < 0) return { ...move, ...FORGOTTEN };
   const note = { leaderEpoch: Math.max(-1, leaderEpoch), metadata, committedMs };
-  return { ...move, offset, note };
+  return { ...move, offset, note: isKept ? null : note };
 }

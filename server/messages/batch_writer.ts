@@ -5,6 +5,7 @@
  * @module
  */
 
+import { fieldBytes, putSigned, signedBytes } from "../../client/wire/varint.ts";
 import type { Crc32c } from "../../storage/mod.ts";
 import { assertLocal } from "../../world/mod.ts";
 import type { Message } from "./message.ts";
@@ -130,30 +131,4 @@ export class BatchWriter {
     grown.set(this.#bytes.subarray(0, this.#at));
     this.#bytes = grown;
   }
-}
-
-function fieldBytes(value: Uint8Array | null): number {
-  return value === null ? 1 : signedBytes(value.length) + value.length;
-}
-
-/** Writes a signed number of a record, and returns where it ends. */
-export function putSigned(bytes: Uint8Array, at: number, value: number): number {
-  let rest = unsignedOf(value);
-  while (rest >= 128) {
-    bytes[at++] = rest % 128 + 128;
-    rest = Math.floor(rest / 128);
-  }
-  bytes[at++] = rest;
-  return at;
-}
-
-/** The length of a signed number. */
-export function signedBytes(value: number): number {
-  let bytes = 1;
-  for (let rest = unsignedOf(value); rest >= 128; rest /= 128) bytes++;
-  return bytes;
-}
-
-function unsignedOf(value: number): number {
-  return value < 0 ? -2 * value - 1 : 2 * value;
 }

@@ -9,9 +9,12 @@
 
 import { unpackedBytesMaxOf } from "./unpacked_size.ts";
 import { RecordReader } from "../../storage/mod.ts";
-import { NO_TIMESTAMP, PACKED_VALUE_HEAD_BYTES } from "../../client/wire/mod.ts";
-import { assertLocal } from "../../world/mod.ts";
-import type { Message, MessageHeader } from "./message.ts";
+import {
+  type Message,
+  MESSAGE_OVERHEAD_BYTES,
+  type MessageHeader,
+  NO_TIMESTAMP,
+} from "./message.ts";
 import {
   BATCH_HEADER_BYTES,
   codecOf,
@@ -68,7 +71,6 @@ export class MessageReader {
   #recordEndOffset: number;
   /** Offset of the first message in `#batch`. */
   #batchOffset = 0;
-  #isRepeated = false;
 
   constructor(records: StoredRecords, options: MessageReaderOptions = {}) {
     this.bytes = records.bytes;
@@ -88,11 +90,6 @@ export class MessageReader {
     return this.#batch?.timestampMs ?? NO_TIMESTAMP;
   }
 
-  /** Whether the current message has a value, and neither key nor headers. */
-  get isOnlyValue(): boolean {
-    return this.#batch?.isOnlyValue ?? true;
-  }
-
   /** The producer epoch of the current message's batch, or -1. */
   get producerEpoch(): number {
     return this.#batch?.header.producerEpoch ?? -1;
@@ -104,10 +101,6 @@ export class MessageReader {
 
   /** Moves to the next message; false at the end. */
   next(): boolean {
-    if (this.#isRepeated) {
-      this.#isRepeated = false;
-      return true;
-    }
     while (!this.#nextInBatch()) {
       if (this.isCut || !this.#records.next()) return false;
       const { bytes, end, isBatch, isBlank, offsets, start } = this.#records;
@@ -134,15 +127,9 @@ export class MessageReader {
     return true;
   }
 
-  /** Lets `next()` return the current message once more. */
-  repeat(): void {
-    assertLocal(this.offset >= 0, "there is a current message");
-    this.#isRepeated = true;
-  }
-
-  /** Size of the current message as limits count it: its length as a packed entry, and more for each header. */
+  /** Size of the current message as limits count it: its bytes, and more for each header. */
   get sizeBytes(): number {
-    return this.#batch?.sizeBytes ?? PACKED_VALUE_HEAD_BYTES + this.end - this.start;
+    return this.#batch?.sizeBytes ?? MESSAGE_OVERHEAD_BYTES + this.end - this.start;
   }
 
   /** The current message, with views of its bytes. */

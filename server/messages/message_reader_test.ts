@@ -1,6 +1,5 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { unpackEntries, unpackMessage } from "../../client/wire/mod.ts";
 import { crc32cByTables as crc32c, RecordBatchBuilder, RecordReader } from "../../storage/mod.ts";
 import {
   batchesIn,
@@ -8,9 +7,7 @@ import {
   decodeBatchHeader,
   kafkaRecordsOf,
   type Message,
-  MessageReader,
   messagesOf,
-  packMessages,
   packValues,
   readMessages,
 } from "./mod.ts";
@@ -95,46 +92,6 @@ Deno.test("messagesOf() reads messages of all kinds from any offset on, and coun
     assert.deepEqual(found, wanted);
     assert.equal(unreadable, corrupt.filter((each) => each >= offset).length);
   }));
-});
-
-Deno.test("packMessages() packs everything that can be read, run by run, within its limits", () => {
-  const limits = fc.record({ count: fc.integer({ min: 1, max: 5 }), maxBytes: fc.nat(200) });
-  fc.assert(fc.property(anyStored, limits, (stored, limits) => {
-    const { bytes, end, expected } = store(stored);
-    const reader = new MessageReader({ bytes, firstOffset: FIRST_OFFSET });
-    const found: unknown[] = [];
-    for (;;) {
-      const packed = packMessages(reader, limits);
-      assert.ok(packed.count <= limits.count);
-      assert.ok(packed.count <= 1 || packed.bytes.length <= limits.maxBytes);
-      if (packed.count === 0) {
-        assert.equal(packed.firstOffset, end);
-        break;
-      }
-      unpackEntries(packed.bytes, packed.count).forEach((entry, index) => {
-        found.push({ offset: packed.firstOffset + index, ...unpackMessage(entry) });
-      });
-    }
-    assert.deepEqual(found, expected);
-  }));
-});
-
-Deno.test("packMessages() gives text clients only times that they can read, whatever a producer sent", () => {
-  const times = [1000, -5000, 2 ** 60, 1500];
-  const messages = times.map((timestampMs, offset) => (
-    { offset, timestampMs, key: null, value: new Uint8Array(1), headers: [] }
-  ));
-  const batch = encodeBatch(messages, options);
-  const view = new DataView(batch.buffer, batch.byteOffset, batch.byteLength);
-  view.setBigInt64(35, 1500n); // the header's largest time
-  view.setUint32(17, crc32c(batch, 21, batch.length, 0));
-  checkProducedBatch(batch, crc32c);
-  const records = new RecordBatchBuilder();
-  records.addBatch(batch, { messages: times.length, timestampMs: 1500 });
-  const reader = new MessageReader({ bytes: records.bytes, firstOffset: 0 });
-  const packed = packMessages(reader, { count: 9, maxBytes: 1e6 });
-  const found = unpackEntries(packed.bytes, packed.count).map(unpackMessage);
-  assert.deepEqual(found.map(({ timestampMs }) => timestampMs), [1000, -1, -1, 1500]);
 });
 
 Deno.test("packValues() packs everything that can be read, run by run, within its limits", () => {

@@ -5,12 +5,12 @@
  * - `message.ts` is what a message is, in all protocols.
  * - `record_batch.ts` has the header of a batch: read, checked, and given its offset.
  * - `records.ts` reads the messages in it, which `codecs.ts` unpacks. `batch_writer.ts` makes a batch of messages.
- * - `message_reader.ts` reads messages from stored records of all kinds, for text clients and tools.
- * - `packed_values.ts` packs their values for text clients, `packed_messages.ts` everything that belongs to them.
+ * - `message_reader.ts` reads messages from stored records of all kinds, for HTTP, queues and tools.
+ * - `packed_values.ts` packs their values for `GET`.
  * - `batch_contents.ts` refuses what no reader could read, `unpacked_size.ts` tells how much a batch unpacks to.
  * - `unpacking.ts` shares that work between all that the node does.
  * - `thinned_batch.ts` makes a batch of the messages that compaction keeps, or that a worker takes.
- * - `kafka_records.ts` makes batches of them, for Kafka's consumers. `marker.ts` is the batch that ends a transaction.
+ * - `kafka_records.ts` makes batches of them for Kafka's consumers, `committed_batches.ts` for HTTP. `marker.ts` is the batch that ends a transaction.
  *
  * Whatever bytes arrive, the result is messages or a typed error.
  *
@@ -21,12 +21,11 @@
 
 export * from "./batch_contents.ts";
 export * from "./batch_writer.ts";
-export { UNPACKED_BYTES_MAX } from "./unpacked_size.ts";
+export * from "./committed_batches.ts";
 export * from "./kafka_records.ts";
 export * from "./marker.ts";
 export * from "./message.ts";
 export * from "./message_reader.ts";
-export * from "./packed_messages.ts";
 export * from "./packed_values.ts";
 export * from "./record_batch.ts";
 export * from "./records.ts";

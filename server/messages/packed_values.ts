@@ -1,48 +1,62 @@
 /**
- * Stored messages as text clients get them: the values of adjacent messages, packed.
+ * Stored messages as `GET` returns them: the values of adjacent messages, packed.
  *
  * @module
  */
 
 import { putU32 } from "../../world/mod.ts";
 import { RECORD_HEADER_BYTES, RecordBatchBuilder, RecordReader } from "../../storage/mod.ts";
-import { type PackedMessages, type PackLimits, packRun } from "./packed_messages.ts";
 import { MessageReader, type MessageReaderOptions, type StoredRecords } from "./message_reader.ts";
 import { BATCH_HEADER_BYTES, codecOf, recordCountOf } from "./record_batch.ts";
 
 /** Which values to pack. */
-export interface WantedValues extends MessageReaderOptions, PackLimits {
+export interface WantedValues extends MessageReaderOptions {
   readonly offset: number;
-  /** Others use the records' bytes, too, so they must not change. */
-  readonly isShared?: boolean;
+  readonly count: number;
+  /** At least one value is packed if there is one, even if it is longer. */
+  readonly maxBytes: number;
+}
+
+/** The values of adjacent messages. */
+export interface PackedValues {
+  readonly bytes: Uint8Array;
+  readonly count: number;
+  /** Offset of the first one. Without any, the offset after everything that was skipped. */
+  readonly firstOffset: number;
+  /** There are none, since a batch must wait for `Unpacking.next()`. Go on from `firstOffset` then. */
+  readonly mustWait: boolean;
 }
 
 /**
  * Packs the values of messages from an offset on. Ends where messages are missing, and may end where a batch is
  * compressed: call it again for those that follow.
  *
- * @param records ⛔ Their bytes are changed, unless `isShared` is set.
+ * @param records ⛔ Their bytes are changed.
  */
-export function packValues(records: StoredRecords, wanted: WantedValues): PackedMessages {
+export function packValues(records: StoredRecords, wanted: WantedValues): PackedValues {
   const packed = packPlain(records, wanted);
   if (packed.count > 0) return packed;
   const reader = new MessageReader(records, wanted);
   const values = new RecordBatchBuilder(0);
-  const run = packRun(reader, wanted, {
-    sizeBytes: () => RECORD_HEADER_BYTES + reader.end - reader.start,
-    add: () => values.add(reader.bytes, reader.start, reader.end),
-  });
-  return { ...run, bytes: values.bytes, firstOffset: Math.max(run.firstOffset, wanted.offset) };
+  let count = 0, first = -1;
+  while (count < wanted.count && reader.next()) {
+    if (count === 0) first = reader.offset;
+    const lengthBytes = values.lengthBytes + RECORD_HEADER_BYTES + reader.end - reader.start;
+    if (reader.offset !== first + count || (count > 0 && lengthBytes > wanted.maxBytes)) break;
+    values.add(reader.bytes, reader.start, reader.end);
+    count++;
+  }
+  const firstOffset = Math.max(count === 0 ? reader.endOffset : first, wanted.offset);
+  return { bytes: values.bytes, count, firstOffset, mustWait: count === 0 && reader.isCut };
 }
 
 /**
  * Packs the messages of plain batches that have only a value, as text clients send them. Ends before any other. They
  * take less room than before, so they stay in their buffer.
  */
-function packPlain({ bytes, firstOffset }: StoredRecords, wanted: WantedValues): PackedMessages {
-  const { count: countMax, isShared, maxBytes, offset: wantedOffset } = wanted;
+function packPlain({ bytes, firstOffset }: StoredRecords, wanted: WantedValues): PackedValues {
+  const { count: countMax, maxBytes, offset: wantedOffset } = wanted;
   const records = new RecordReader(bytes);
-  let copies: RecordBatchBuilder | null = null;
   let start = 0, to = 0, count = 0, first = -1;
   let offset = firstOffset;
   pack:
@@ -60,10 +74,7 @@ function packPlain({ bytes, firstOffset }: StoredRecords, wanted: WantedValues):
     // Compaction may have removed some of its messages.
     if (codecOf(batch) !== "none" || recordCountOf(batch) !== positions) break;
     let at = records.start + BATCH_HEADER_BYTES;
-    if (count === 0) {
-      start = to = at;
-      if (isShared) copies = new RecordBatchBuilder(bytes.length - at);
-    }
+    if (count === 0) start = to = at;
     for (let message = offset - positions; message < offset; message++) {
       // The length of the message, up to its value, is in a number of one to five bytes.
       let byte = bytes[at++]!, rest = byte & 127;
@@ -90,16 +101,12 @@ function packPlain({ bytes, firstOffset }: StoredRecords, wanted: WantedValues):
         const lengthBytes = RECORD_HEADER_BYTES + length;
         if (count === countMax || (count > 0 && to - start + lengthBytes > maxBytes)) break pack;
         if (count++ === 0) first = message;
-        if (copies !== null) copies.add(bytes, at, at + length);
-        else {
-          bytes.copyWithin(to + RECORD_HEADER_BYTES, at, at + length);
-          putU32(bytes, to, length);
-        }
+        bytes.copyWithin(to + RECORD_HEADER_BYTES, at, at + length);
+        putU32(bytes, to, length);
         to += lengthBytes;
       }
       at = next;
     }
   }
-  const packed = copies?.bytes ?? bytes.subarray(start, to);
-  return { bytes: packed, count, firstOffset: first, mustWait: false };
+  return { bytes: bytes.subarray(start, to), count, firstOffset: first, mustWait: false };
 }

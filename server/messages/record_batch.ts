@@ -22,7 +22,6 @@
  * @module
  */
 
-import { HEADERS_MAX } from "../../client/wire/mod.ts";
 import {
   asBigInt64,
   getInt16,
@@ -55,6 +54,8 @@ const PRODUCER_ID_AT = 43;
 const RECORD_COUNT_AT = 57;
 /** The fewest bytes of a record: seven fields of one byte. */
 const RECORD_BYTES_MIN = 7;
+/** ⛔ Headers of one message. The memory for one is many times its bytes, so the size of a request is no bound. */
+const HEADERS_MAX = 10_000;
 /**
  * Headers of all messages in a batch. ⛔ A few kilobytes can unpack to many millions. Producers that fill 16 MiB with messages
  * of ten headers don't reach this.
@@ -189,9 +190,9 @@ export function setWriterTag(batch: Uint8Array, tag: number): void {
   putInt32(batch, LENGTH_END, tag);
 }
 
-/** Names the codec in the header of an uncompressed batch. Compute its checksum after that. */
+/** Names the codec in the header of a batch. Compute its checksum after that. */
 export function setCodec(batch: Uint8Array, codec: Codec): void {
-  batch[CODEC_AT]! |= CODECS.indexOf(codec);
+  batch[CODEC_AT] = batch[CODEC_AT]! & ~7 | CODECS.indexOf(codec);
 }
 
 /** The number of messages in a batch that was checked. */

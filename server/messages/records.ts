@@ -19,9 +19,13 @@
  * @module
  */
 
-import { NO_TIMESTAMP, PACKED_VALUE_HEAD_BYTES } from "../../client/wire/mod.ts";
 import { unpackRecords } from "./codecs.ts";
-import type { Message, MessageHeader } from "./message.ts";
+import {
+  type Message,
+  MESSAGE_OVERHEAD_BYTES,
+  type MessageHeader,
+  NO_TIMESTAMP,
+} from "./message.ts";
 import {
   BATCH_HEADER_BYTES,
   type BatchHeader,
@@ -33,7 +37,6 @@ import {
 import { ELEMENT_BYTES } from "./unpacking.ts";
 
 const DECODER = new TextDecoder("utf-8", { ignoreBOM: true });
-const ENCODER = new TextEncoder();
 const SIGNED_BYTES_MAX = 10;
 
 /**
@@ -122,16 +125,11 @@ export class BatchReader {
     return this.#hasValue;
   }
 
-  /** Whether the current message has a value, and neither key nor headers. */
-  get isOnlyValue(): boolean {
-    return this.#hasValue && !this.#hasKey && this.#recordEnd === this.#headersAt + 1;
-  }
-
   /** See `MessageReader.sizeBytes`. */
   get sizeBytes(): number {
     const fieldsBytes = this.keyEnd - this.keyStart + this.end - this.start +
       this.#recordEnd - this.#headersAt - 1;
-    return PACKED_VALUE_HEAD_BYTES + fieldsBytes + ELEMENT_BYTES * this.#headers;
+    return MESSAGE_OVERHEAD_BYTES + fieldsBytes + ELEMENT_BYTES * this.#headers;
   }
 
   /** Moves to the next message; false at the end. @throws {RecordBatchError} */
@@ -153,7 +151,7 @@ export class BatchReader {
     this.#skip(1);
     const { baseTimestampMs, hasAppendTime, maxTimestampMs } = this.header;
     const timestampMs = baseTimestampMs + this.#signed();
-    // ⛔ Only the header's times were checked when the batch came. Text clients can't read a message with any other.
+    // ⛔ Only the header's times were checked when the batch came. A record may have any other.
     const own = isTimestamp(timestampMs) ? timestampMs : NO_TIMESTAMP;
     this.timestampMs = hasAppendTime ? maxTimestampMs : own;
     this.offsetAt = this.#at;
@@ -194,7 +192,7 @@ export class BatchReader {
     ];
     this.#at = this.#headersAt;
     for (let left = this.#signed(); left > 0; left--) {
-      fields.push(textBytes(this.#fieldView()!), this.#fieldView());
+      fields.push(this.#fieldView(), this.#fieldView());
     }
     return fields;
   }
@@ -290,14 +288,6 @@ export class BatchReader {
     }
     throw corrupt(`The number before byte ${this.#at} has more than ${SIGNED_BYTES_MAX} bytes.`);
   }
-}
-
-/** Returns the bytes of a text, with replacements for what is no UTF-8: text clients may refuse that. */
-function textBytes(bytes: Uint8Array): Uint8Array {
-  for (let at = 0; at < bytes.length; at++) {
-    if (bytes[at]! >= 0x80) return ENCODER.encode(DECODER.decode(bytes));
-  }
-  return bytes;
 }
 
 function corrupt(message: string): RecordBatchError {

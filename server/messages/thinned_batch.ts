@@ -7,9 +7,9 @@
  * @module
  */
 
+import { putSigned, signedBytes } from "../../client/wire/varint.ts";
 import type { Crc32c } from "../../storage/mod.ts";
 import { assertLocal } from "../../world/mod.ts";
-import { putSigned, signedBytes } from "./batch_writer.ts";
 import { packRecords } from "./codecs.ts";
 import { BATCH_HEADER_BYTES, decodeBatchHeader, finishBatch, makePlain } from "./record_batch.ts";
 import { BatchReader } from "./records.ts";

@@ -1,6 +1,5 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { APPEND_ENTRIES_MAX } from "../../client/wire/mod.ts";
 import { crc32cByTables, RecordReader } from "../../storage/mod.ts";
 import { APPEND_BYTES_MAX, MAX_FRAME_BYTES_MAX } from "../common/mod.ts";
 import { checkProducedBatch, readMessages, ValueBatches } from "./mod.ts";
@@ -34,9 +33,8 @@ Deno.test("ValueBatches packs values of any length into batches that Kafka's cli
   );
 });
 
-Deno.test("The longest APPEND of a client still fits into a message between nodes when it is packed", () => {
-  const valueBytes = Math.floor(MAX_FRAME_BYTES_MAX / APPEND_ENTRIES_MAX) - 4;
-  const values = Array<Uint8Array>(APPEND_ENTRIES_MAX).fill(new Uint8Array(valueBytes));
+Deno.test("The longest PUT of a client still fits into a message between nodes when it is packed", () => {
+  const values = [new Uint8Array(MAX_FRAME_BYTES_MAX)];
   const { bytes } = new ValueBatches({ clock, crc32c: () => 0 }).pack(values, 0);
   assert.ok(bytes.length <= APPEND_BYTES_MAX, `${bytes.length} ≤ ${APPEND_BYTES_MAX}`);
 });

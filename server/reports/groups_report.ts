@@ -3,7 +3,7 @@
  *
  * | key | value |
  * | --- | ----- |
- * | `group` | its name. A named cursor is a group without members |
+ * | `group` | its name |
  * | `kind` | the protocol of its members, `classic` or `consumer`; null: it never had any |
  * | `state` | `empty`, `joining`, `syncing` or `stable` (groups/classic_group.ts) |
  * | `members` | [{`id`, `client`, `host`}]. At most 4 MiB of them |

@@ -56,7 +56,7 @@ export class CoordinatorState {
     }
   }
 
-  /** The names of groups and named cursors. */
+  /** The names of groups. */
   get groupCount(): number {
     return this.#table.names.size;
   }

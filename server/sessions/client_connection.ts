@@ -54,8 +54,6 @@ export class ClientConnection implements Connection {
   writes = 0;
   /** Bytes that are reserved for this client, in all pools. */
   reservedBytes = 0;
-  /** Whether a write has failed. The client gets nothing any more. */
-  isBroken = false;
   /** Whether the session calls {@link awaitQuota} before each request. Then reads don't wait after a response. */
   isPacedBySession = false;
   readonly #connection: Connection;
@@ -291,7 +289,6 @@ export class ClientConnection implements Connection {
 
   readonly #onFailed = (error: unknown): never => {
     this.#waiting--;
-    this.isBroken = true;
     throw error;
   };
 

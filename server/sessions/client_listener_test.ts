@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { MemoryBudget, NO_QUOTA, RequestBugs } from "../common/mod.ts";
-import { crc32cByTables } from "../../storage/mod.ts";
+import { batchOf } from "../../storage/mod.ts";
 import {
   type Clock,
   type Connection,
@@ -22,7 +22,6 @@ import {
   LOGIN_TIMEOUT_MS,
   SWEEP_MS,
 } from "./client_listener.ts";
-import { Unpacking } from "../messages/mod.ts";
 import { UserQuotas } from "../quotas/mod.ts";
 import { DisconnectError } from "./session.ts";
 import { openText } from "./text/mod.ts";
@@ -36,11 +35,7 @@ function partsWith(
   service: Broker,
   { logger = silentLogger, mustLogIn = false }: { logger?: Logger; mustLogIn?: boolean } = {},
 ): ClientListenerParts {
-  const text = openText({
-    crc32c: crc32cByTables,
-    maxFrameBytes: MAX_FRAME_BYTES,
-    unpacking: new Unpacking(clock),
-  });
+  const text = openText({ maxFrameBytes: MAX_FRAME_BYTES });
   return {
     sessions: { text, kafka: null, http: null, tls: null },
     memory: new MemoryBudget(clock),
@@ -133,11 +128,11 @@ Deno.test("ClientListener doesn't close a client that reads a long response slow
   const line = new SlowLine();
   const listener = listenerOf([line]);
   const service = Object.assign(unavailableBroker("not needed"), {
-    fetch: () => Promise.resolve({ bytes: message, count: 1 }),
+    consume: () => Promise.resolve({ ...batchOf(message), isExhausted: true }),
   });
   const clients = listenerWith(listener, clock, service as unknown as Broker);
   clients.start();
-  line.requests("FETCH t 0");
+  line.requests("GET t");
   await clock.runFor(6 * SWEEP_MS);
   assert.equal(line.responses.length, 1);
   assert.ok(!line.isClosed);

@@ -26,12 +26,6 @@ export interface LongRead<Result> {
   readonly timeoutMs: number;
 }
 
-/** Stored records that were read for a response. */
-interface ReadEntries extends Entries {
-  /** Up to this length they need no reservation, in bytes. Default: the usual limit of a read. */
-  readonly unreservedBytesMax?: number | undefined;
-}
-
 /** The long messages of one connection. It reads one at a time. */
 export class LongMessages {
   readonly #pool: MemoryPool;
@@ -49,7 +43,7 @@ export class LongMessages {
    *
    * @throws {UnavailableError} if there is no memory in time.
    */
-  read<Found extends ReadEntries>(read: () => Promise<Found>): Promise<Found> {
+  read<Found extends Entries>(read: () => Promise<Found>): Promise<Found> {
     const retry = async () => {
       const bytes = this.#lastBytes;
       this.#lastBytes = 0; // after a timeout, the next call measures its own result
@@ -67,7 +61,7 @@ export class LongMessages {
   }
 
   /** For a caller that must not wait. Releases the records and returns `null` if there is no memory. */
-  fitting<Found extends ReadEntries>(found: Found): Found | null {
+  fitting<Found extends Entries>(found: Found): Found | null {
     if (longBytesOf(found) === 0) return found;
     const reservation = this.tryReserve(longBytesOf(found));
     if (reservation !== null) return withReservation(found, reservation);
@@ -118,8 +112,8 @@ export class LongMessages {
   }
 }
 
-function longBytesOf({ bytes, unreservedBytesMax = READ_BYTES_MAX }: ReadEntries): number {
-  return bytes.length > unreservedBytesMax ? bytes.length : 0;
+function longBytesOf({ bytes }: Entries): number {
+  return bytes.length > READ_BYTES_MAX ? bytes.length : 0;
 }
 
 function discard(found: Entries): void {

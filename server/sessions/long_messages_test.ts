@@ -98,25 +98,3 @@ Deno.test("ClientSession responds to a FETCH of a long message when there is roo
   connection.close();
   await ended;
 });
-
-Deno.test("ClientSession reserves memory for a message above the limit of its FETCH", async () => {
-  const clock = new SimClock(), room = new MemoryPool(LONG_BYTES, clock);
-  const connection = new FakeConnection();
-  const broker = Object.assign(unavailableBroker("not needed"), {
-    fetch: () => Promise.resolve(batchOf(new Uint8Array(200_000))),
-  });
-  const session = new ClientSession(
-    new ClientConnection(connection),
-    sessionOptions(clock, { broker, longMessages: room, responses: new BufferBudget(0) }),
-  );
-  const ended = session.run();
-  const other = room.charge(LONG_BYTES, "other");
-  connection.requests("FETCH t 0");
-  await clock.runFor(100);
-  assert.equal(connection.responses.length, 0);
-  other.release();
-  await clock.runFor(100);
-  assert.deepEqual([connection.responses.length, room.usedBytes], [1, 0]);
-  connection.close();
-  await clock.settle(ended);
-});

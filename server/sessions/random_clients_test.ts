@@ -160,8 +160,6 @@ class Requests {
         "PUT t 1",
         "PUT t 2",
         "GET t",
-        "FETCH t 0",
-        "FETCH t 0 wait=5000",
         "METRICS",
         "nonsense",
       ],

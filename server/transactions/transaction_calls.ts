@@ -74,7 +74,7 @@ export interface TransactionCallsParts {
   readonly coordinator: TransactionCoordinator;
   readonly partitions: TransactionPartitions;
   readonly routes: Routes;
-  /** Creates the topic of named cursors unless it exists. */
+  /** Creates the topic of committed offsets unless it exists. */
   readonly register: () => Promise<void>;
 }
 
@@ -190,7 +190,7 @@ export class TransactionCalls {
   }
 }
 
-/** Without the topic of named cursors, there has never been a transaction. */
+/** Without the topic of committed offsets, there has never been a transaction. */
 function ifUnused<T>(none: T): (error: unknown) => T {
   return (error) => {
     if (error instanceof UnknownTopicError) return none;

@@ -1,5 +1,5 @@
 /**
- * The coordinator of all transactions. It shares the log of named cursors with the coordinator of groups
+ * The coordinator of all transactions. It shares the log of committed offsets with the coordinator of groups
  * (coordination/segment_owner.ts), so a decision and the offsets that it commits are one append.
  *
  * What is asked in one turn of the event loop is decided together, on copies of the ids, and appended together. An id has
@@ -679,7 +679,7 @@ export class TransactionCoordinator {
   }
 
   /**
-   * Called when metadata of the topic of named cursors changes. A new coordinator doesn't wait to be asked: readers wait
+   * Called when metadata of the topic of committed offsets changes. A new coordinator doesn't wait to be asked: readers wait
    * for the transactions that it finds.
    */
   check(): void {

@@ -60,7 +60,6 @@ const BEFORE_LOGIN: readonly string[] = [
 const METRICS = {
   background_jobs: [{ last_error: "secret: failed", problem: { error: "secret: failed" } }],
   open_transactions: [{ partition: "logs/1" }, { partition: "secret" }],
-  cursors: { trimmed: [{ topic: "logs", cursor: "billing" }, { topic: "logs", cursor: "secret" }] },
   groups: {
     lags: [{ group: "billing", topic: "logs" }, { group: "billing", topic: "secret" }],
   },
@@ -102,7 +101,6 @@ const ANSWERS: Readonly<Record<string, unknown>> = {
     members: [],
     positions: [{ topic: "logs" }, { topic: "secret" }],
   }]),
-  cursorsOf: Promise.resolve(new Map([["billing", 1], ["secret", 1]])),
   metrics: Promise.resolve(METRICS),
   allMetrics: Promise.resolve([METRICS]),
   openAppends: { append: () => assert.fail("it reaches the log") },
@@ -120,7 +118,6 @@ const ARGUMENTS: Readonly<Record<string, unknown[]>> = {
   "groups.commit": ["billing", {}, [{ partition: "secret" }, { partition: "logs" }]],
   "groups.positionsOf": ["billing", ["logs"]],
   deleteGroupOffsets: ["billing", ["logs"]],
-  findCursor: ["logs", "billing"],
   groupReports: [],
   reassignments: [["logs"]],
   "transactions.addOffsets": [PRODUCER, { groupId: "billing", offsets: [] }],
@@ -256,7 +253,6 @@ Deno.test("authorizedBroker() leaves out of lists what the caller may not descri
     await broker.groups.list(),
     await broker.groupReports(),
     await broker.queues.list(),
-    [...await broker.cursorsOf("logs")],
     await broker.metrics(),
     await broker.allMetrics(),
     await broker.transactions.list(),
@@ -351,10 +347,10 @@ Deno.test("authorizedBroker() doesn't let a writer create topics by using them",
   const values = [new Uint8Array(0)];
   const write = rightTo("write", "logs");
   await assert.rejects(broker(write).put("logs", values), UnknownTopicError);
-  const message = { keys: [null], connection: 1 };
-  await assert.rejects(broker(write).partitions.forKeys("logs", message), UnknownTopicError);
+  const message = { key: null, connection: 1 };
+  await assert.rejects(broker(write).partitions.forKey("logs", message), UnknownTopicError);
   await assert.rejects(broker(write).register("logs"), ForbiddenError);
-  assert.ok(!["put", "partitions.forKeys", "register"].some((call) => reached.includes(call)));
+  assert.ok(!["put", "partitions.forKey", "register"].some((call) => reached.includes(call)));
   const create = rightTo("create", "", "cluster");
   await broker(write, create).put("logs", values);
   await broker(write, create).register("logs");

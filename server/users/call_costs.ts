@@ -90,7 +90,7 @@ export const BROKER_COSTS: Costs<Broker> = {
   ...free("state", "topics", "selectTopics", "topicName", "describeTopics", "describeOffsetsTopic"),
   ...free("showsCursor", "storedBytes", "settingValues", "describeCluster", "notReadyReason"),
   ...free("nodes", "metrics", "allMetrics", "overview", "nodeSettings"),
-  ...free("findCursor", "cursorsOf", "groupReports", "describeGroup", "reassignments"),
+  ...free("groupReports", "describeGroup", "reassignments"),
   // The shared cursor writes at most one short record for each message, and never moves back.
   consume: FREE,
   // Kafka's Metadata creates topics this way, and heartbeats may wait behind it.
@@ -103,8 +103,6 @@ export const BROKER_COSTS: Costs<Broker> = {
   addPartitions: ([, count]) => costOfPartitions(count),
   reassign: ([, { assignments }]) => costOfPartitions(assignments?.length ?? 0),
   commitTransaction: START,
-  moveCursor: COORDINATOR_START,
-  groupHeartbeat: ([, { epoch }]) => epoch === 0 ? COORDINATOR_START : FREE,
 };
 
 /** `broker.partitions`. */
@@ -113,7 +111,7 @@ export const PARTITION_COSTS: Costs<PartitionChooser> = free(
   "onlyOf",
   "isKnown",
   "forConnection",
-  "forKeys",
+  "forKey",
 );
 
 /** `broker.groups`. ⛔ A member's heartbeat is never refused. The coordinator paces the writes that it causes. */

@@ -43,7 +43,7 @@ export function visibleMetrics(
   { seesGroup, seesTopic }: RightsCheck,
   metrics: NodeMetrics,
 ): NodeMetrics {
-  const { compaction, cursors, groups, open_transactions: all, queues } = metrics;
+  const { compaction, groups, open_transactions: all, queues } = metrics;
   // The error of a job may name any topic or group. Only the pattern for all names matches "*".
   const jobs = seesTopic("*") && seesGroup("*") ? undefined : metrics.background_jobs;
   const led = queues?.led.filter(({ queue, topic }) => seesGroup(queue) && seesTopic(topic));
@@ -52,12 +52,9 @@ export function visibleMetrics(
   const isShown = ({ partition }: { partition: string | null }) =>
     partition === null || seesTopic(partition);
   const seesCompaction = [...named, { partition: compaction?.running ?? null }].every(isShown);
-  const trimmed = cursors?.trimmed.filter(({ cursor, topic }) =>
-    seesGroup(cursor) && seesTopic(topic)
-  );
   const lags = groups?.lags.filter(({ group, topic }) => seesGroup(group) && seesTopic(topic));
   // The same object where possible: all who ask at the same time share its JSON.
-  const isAll = trimmed?.length === cursors?.trimmed.length && lags?.length === groups?.lags.length;
+  const isAll = lags?.length === groups?.lags.length;
   const seesRest = open?.length === all?.length && led?.length === queues?.led.length;
   const hidden = metrics.counters && !isShown(metrics.counters) ? metrics.counters : undefined;
   if (isAll && seesCompaction && seesRest && !hidden && !jobs?.some(hasError)) return metrics;
@@ -75,7 +72,6 @@ export function visibleMetrics(
         keyless: compaction.keyless.filter(isShown),
       },
     },
-    ...cursors && { cursors: { ...cursors, trimmed: trimmed! } },
     ...groups && { groups: { ...groups, lags: lags! } },
   };
 }

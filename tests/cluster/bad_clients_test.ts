@@ -2,11 +2,12 @@ import assert from "node:assert/strict";
 import { findFreePorts, LocalNode } from "../../cli/local/mod.ts";
 import { testThatNeeds } from "../helpers/world/mod.ts";
 import {
-  appendRequest,
   askOnce,
+  fetchValues,
   frame,
   memoryMiB,
   pause,
+  produceValues,
   RawClient,
   READY_TIMEOUT_MS,
   type RunningCluster,
@@ -197,7 +198,14 @@ Deno.test({
 
 const CLIENTS = 1000;
 /** Each client sends one of these requests again and again. Responses have up to 1 MiB. */
-const REQUESTS = ["FETCH t 0", "METRICS", "GET t", "FETCH t 100 bytes=4194304", "STATE t"];
+const REQUESTS = [
+  ...["METRICS", "GET t", "STATE t"].map((request) => frame(request)),
+  ...[0, 100].map((offset) =>
+    new TextEncoder().encode(
+      `GET /v1/topics/t/batches?offset=${offset} HTTP/1.1\r\nhost: 127.0.0.1\r\n\r\n`,
+    )
+  ),
+];
 const REQUESTS_EACH = 100;
 /**
  * How much a node's memory may grow. It needs some 100 MiB for these clients. The rest is for garbage that is
@@ -212,8 +220,8 @@ Deno.test("With a thousand clients that never read responses, a node's memory st
     assert.equal(await askOnce(port, "REGISTER t"), "OK");
     assert.equal(await askOnce(port, "REGISTER other"), "OK");
     for (let i = 0; i < 20; i++) {
-      const batch = Array.from({ length: 1000 }, () => new Uint8Array(1000));
-      assert.equal(await askOnce(port, appendRequest("t", batch)), `OK ${i * 1000}`);
+      const batch = Array.from({ length: 1000 }, () => "x".repeat(1000));
+      assert.equal(await produceValues(port, "t", batch), i * 1000);
     }
     const before = await memoryMiB(node, "VmRSS");
     const clients: RawClient[] = [];
@@ -223,14 +231,17 @@ Deno.test("With a thousand clients that never read responses, a node's memory st
       for (let i = 0; i < 10; i++) {
         assert.equal(await other.ask("PUT other x"), "OK");
         assert.equal(await other.ask("GET other"), "OK x");
-        assert.match(await other.ask("FETCH t 19990"), /^OK 19990 \d+ /);
+        assert.deepEqual(
+          (await fetchValues(port, "other", { offset: 0, query: "maxBytes=1" })).values,
+          ["x"],
+        );
       }
       most = Math.max(most, await memoryMiB(node, "VmRSS"));
     };
     for (let i = 0; i < CLIENTS; i++) {
       const client = await RawClient.connect(port);
       clients.push(client);
-      const requests = frame(REQUESTS[i % REQUESTS.length]!);
+      const requests = REQUESTS[i % REQUESTS.length]!;
       // The write may never complete. Closing the connection ends it.
       client.sendBytes(repeated(requests, REQUESTS_EACH)).catch(() => {});
       if (i % 100 === 99) await assertServed();

@@ -1,11 +1,9 @@
 import assert from "node:assert/strict";
-import { appendRequest, askOnce, fetchTopic, pause, RawClient, until, withCluster } from "./mod.ts";
+import { askOnce, fetchTopic, pause, produceValues, until, withCluster } from "./mod.ts";
 
 /** Small segments, so that rollovers happen during batches. */
 const ENVIRONMENT = { WALRUS_MAX_SEGMENT_ENTRIES: "200" };
-const WRITERS = 6;
-/** Requests that a writer has in flight. */
-const DEPTH = 3;
+const WRITERS = 18;
 /** How many batches must be acknowledged between two kills. */
 const BETWEEN_KILLS = 40;
 /**
@@ -16,7 +14,7 @@ const SHAPES = [[3, 20], [40, 700], [1, 5], [12, 30_000], [7, 0], [30, 60_000], 
   700_000,
 ]] as const;
 
-/** One `APPEND` and its outcome. */
+/** One batch and its outcome. */
 interface Attempt {
   name: string;
   entries: number;
@@ -24,46 +22,24 @@ interface Attempt {
   offset: number | null;
 }
 
-/** Appends batches until it is stopped. Reconnects if the connection ends. */
+/** Appends batches until it is stopped. After a failure it uses the next node. */
 async function write(
   name: string,
   options: { ports: readonly number[]; attempts: Attempt[]; isStopping: () => boolean },
 ): Promise<void> {
   const { ports, attempts, isStopping } = options;
-  for (let life = 0; !isStopping(); life++) {
-    let client: RawClient;
-    try {
-      client = await RawClient.connect(ports[life % ports.length]!);
-    } catch {
-      await pause(20);
-      continue;
-    }
-    const inFlight: Attempt[] = [];
-    try {
-      for (let number = 0; !isStopping() || inFlight.length > 0;) {
-        while (inFlight.length < DEPTH && !isStopping()) {
-          const [entries, bytes] = SHAPES[(number + life) % SHAPES.length]!;
-          const attempt = { name: `${name}.${life}.${number++}`, entries, offset: null };
-          attempts.push(attempt);
-          inFlight.push(attempt);
-          const batch = Array.from(
-            { length: entries },
-            (_, index) => `${attempt.name}/${index}/`.padEnd(bytes, "x"),
-          );
-          await client.send(appendRequest("t", batch));
-        }
-        const answer = await client.receive();
-        if (answer === "(closed)") break;
-        const offset = /^OK (\d+)$/.exec(answer)?.[1];
-        if (offset !== undefined) inFlight[0]!.offset = Number(offset);
-        else assert.match(answer, /^ERR /);
-        inFlight.shift();
-      }
-    } catch (error) {
-      if (error instanceof assert.AssertionError) throw error;
-    } finally {
-      client.close();
-    }
+  for (let number = 0, failures = attempts.length; !isStopping(); number++) {
+    const [entries, bytes] = SHAPES[(number + failures) % SHAPES.length]!;
+    const attempt: Attempt = { name: `${name}.${number}`, entries, offset: null };
+    attempts.push(attempt);
+    const batch = Array.from(
+      { length: entries },
+      (_, index) => `${attempt.name}/${index}/`.padEnd(bytes, "x"),
+    );
+    attempt.offset = await produceValues(ports[failures % ports.length]!, "t", batch);
+    if (attempt.offset !== null) continue;
+    failures++;
+    await pause(20);
   }
 }
 
@@ -130,8 +106,9 @@ Deno.test("After kill -9 of all nodes at once, each batch is complete or absent"
         { length: WRITERS },
         (_, i) => write(`r${round}w${i}`, { ports, attempts, isStopping: () => isStopping }),
       );
-      const goal = attempts.length + BETWEEN_KILLS;
-      await until(`${goal} batches`, () => attempts.length >= goal);
+      const acknowledged = () => attempts.filter(({ offset }) => offset !== null).length;
+      const goal = acknowledged() + BETWEEN_KILLS;
+      await until(`${goal} batches`, () => acknowledged() >= goal);
       for (const node of running.nodes) node.signal("SIGKILL");
       isStopping = true;
       await Promise.all([...running.nodes.map((node) => node.exit), ...writers]);
@@ -140,8 +117,7 @@ Deno.test("After kill -9 of all nodes at once, each batch is complete or absent"
     await until("an entry after the last kill", async () => {
       const last = { name: `last${attempts.length}`, entries: 1, offset: null as number | null };
       attempts.push(last);
-      const answer = await askOnce(ports[0]!, appendRequest("t", [`${last.name}/0/`]));
-      last.offset = answer.startsWith("OK ") ? Number(answer.slice(3)) : null;
+      last.offset = await produceValues(ports[0]!, "t", [`${last.name}/0/`]);
       return last.offset !== null;
     });
     for (const port of ports) check(await fetchTopic("t", port), attempts);

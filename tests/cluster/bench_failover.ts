@@ -388,11 +388,6 @@ async function pollersOf(running: RunningCluster): Promise<Record<string, Poller
       (id === raftLeader) === (role === "leads")
     );
     const [topic, port] = [topics[at]!, ports[states[at]!.leader_node - 1]!];
-    pollers[`text_${role}_raft`] = async () => {
-      const client = await RawClient.connect(port);
-      const poll = async () => assert.equal(await client.ask(`FETCH ${topic} 0`), "EMPTY");
-      return { poll, close: () => client.close() };
-    };
     pollers[`kafka_${role}_raft`] = async () => {
       const client = await connectKafka(port);
       const partitions = [{ partition: 0, fetchOffset: 0, partitionMaxBytes: 1024 }];

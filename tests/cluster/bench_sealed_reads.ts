@@ -100,7 +100,7 @@ async function readAll(
     new FetchLoad({
       ...{ connection, clock: world.clock, topic: TOPIC, firstOffset: 0, endOffset: segment.count },
       offset: pattern === "together" ? 0 : Math.floor(segment.count * i / CONSUMERS),
-      ...{ batch: null, waitMs: null, sink: { record: () => {} } },
+      ...{ waitMs: null, sink: { record: () => {} } },
     })
   );
   const pids = [nodes[segment.leader - 1]!.pid!, nodes[asked - 1]!.pid!, Deno.pid];

@@ -26,8 +26,8 @@ import {
 
 const TOPIC = "orders";
 const PARTITIONS = 4;
-/** Each group's name is the protocol of its members: `text` is Walrus's own. */
-const GROUPS = ["classic", "consumer", "text"] as const;
+/** Each group's name is the protocol of its members. */
+const GROUPS = ["classic", "consumer"] as const;
 const MEMBERS = 2;
 /** How many messages each group handles between two kills. */
 const BETWEEN_KILLS = 300;
@@ -47,13 +47,12 @@ class Clients {
   readonly work: Readonly<Record<GroupName, GroupWork>> = {
     classic: new GroupWork(),
     consumer: new GroupWork(),
-    text: new GroupWork(),
   };
   /** What the producer was told, by place: `2/17`. */
   readonly acknowledged: Map<string, string> = new Map();
   /** Messages that the producer knows to be stored, but not where. */
   readonly #unplaced: { partition: string; value: string }[] = [];
-  /** What a group has read, by place. */
+  /** What the topic has in the end, by place. */
   readonly read: Map<string, string> = new Map();
   readonly errors: string[] = [];
   readonly #addresses: string;
@@ -75,8 +74,7 @@ class Clients {
 
   #startMember(group: GroupName): void {
     const name = `${group}-${++this.#lives}`;
-    const member = group === "text" ? this.#startText(name) : this.#startKafka(group, name);
-    this.#members.set(name, member);
+    this.#members.set(name, this.#startKafka(group, name));
   }
 
   #startKafka(group: GroupName, name: string): Program {
@@ -89,32 +87,6 @@ class Clients {
       else if (what === "lost" || what === "uncommitted") work.excuse(name);
       else if (what !== "revoked") this.errors.push(`${name}: ${words.join(" ")}`);
     });
-  }
-
-  #startText(name: string): Program {
-    const work = this.work.text;
-    const ending = new AbortController();
-    const run = async () => {
-      const client = await WalrusClient.connect(this.#addresses, PATIENT);
-      await client.group("text", [TOPIC]).each(({ offset, partition, value }) => {
-        this.read.set(`${partition}/${offset}`, new TextDecoder().decode(value!));
-        work.handled(name, partition, offset);
-      }, {
-        signal: ending.signal,
-        onAssigned: (partition) => work.assigned(name, partitionOf(partition)),
-        // It doesn't say whether it could commit.
-        onRevoked: () => work.excuse(name),
-      });
-      await client.close();
-    };
-    const done = run().catch((error) => this.errors.push(`${name}: ${error}`));
-    return {
-      ended: done,
-      kill: async () => {
-        ending.abort();
-        await done;
-      },
-    };
   }
 
   /** Kills the oldest member of a group of Kafka clients, and starts another one. */
@@ -151,7 +123,7 @@ class Clients {
   }
 
   /**
-   * Adds what was acknowledged without a place, where a group has read it. librdkafka takes a batch whose answer was an
+   * Adds what was acknowledged without a place, where the topic has it. librdkafka takes a batch whose answer was an
    * error for stored if a later one is: only then do its sequence numbers follow.
    */
   placeAll(): void {
@@ -169,8 +141,6 @@ class Clients {
   }
 }
 
-const partitionOf = (name: string) => Number(name.split("/")[1] ?? 0);
-
 /** Reads all groups' positions again and again. What was committed once must not come again. */
 async function followCommits(
   client: WalrusClient,
@@ -178,11 +148,13 @@ async function followCommits(
   signal: AbortSignal,
 ): Promise<void> {
   for (; !signal.aborted; await pause(READ_COMMITS_EVERY_MS)) {
-    for (let partition = 0; partition < PARTITIONS; partition++) {
-      const answer = await client.cursors(`${TOPIC}/${partition}`).catch(() => null);
-      for (const group of GROUPS) {
-        const offset = answer?.cursors[group];
-        if (offset !== undefined) clients.work[group].committed(partition, offset);
+    for (const group of GROUPS) {
+      for (
+        const { committedOffset, partition } of await client.offsets(TOPIC, { group }).catch(
+          () => [],
+        )
+      ) {
+        if (committedOffset !== null) clients.work[group].committed(partition, committedOffset);
       }
     }
   }
@@ -235,6 +207,9 @@ Deno.test({
       try {
         await killInTurns(running, clients);
         await clients.stop("SIGTERM");
+        for await (const { offset, partition, value } of client.tail(TOPIC, { follow: false })) {
+          clients.read.set(`${partition}/${offset}`, new TextDecoder().decode(value!));
+        }
       } finally {
         await clients.stop("SIGKILL");
         ending.abort();

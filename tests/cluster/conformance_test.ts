@@ -14,6 +14,7 @@ import {
   untilAcknowledged,
   withCluster,
 } from "./mod.ts";
+import { fetchValues } from "./batches.ts";
 
 const TOPIC = "alpha";
 const ACKNOWLEDGED_MIN = 300;
@@ -36,9 +37,10 @@ async function takeSome(running: RunningCluster): Promise<void> {
 async function fetchNewest(running: RunningCluster): Promise<void> {
   for (const port of running.clientPorts) {
     try {
-      const next = Number((await askOnce(port, `OFFSETS ${TOPIC}`)).split(" ")[2]);
+      const response = await fetch(`http://127.0.0.1:${port}/v1/topics/${TOPIC}/offsets`);
+      const next: number = (await response.json()).partitions[0].endOffset ?? 0;
       for (let offset = next - FETCHED; offset < next; offset++) {
-        await askOnce(port, `FETCH ${TOPIC} ${offset} count=5`);
+        await fetchValues(port, TOPIC, { offset, query: "maxBytes=500" });
       }
     } catch {
       // The node doesn't run, or knows no leader.

@@ -33,7 +33,7 @@ Deno.test("Delayed messages hold nobody up, are never early, and outlive the lea
     await using client = await WalrusClient.connect(addresses, PATIENT);
     await client.register("mails");
     const put = (duesMs: number[]) =>
-      client.appendBatch(
+      client.produce(
         "mails",
         duesMs.map((ms) => ({
           value: `${ms}`,

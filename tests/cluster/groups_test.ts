@@ -155,12 +155,12 @@ Deno.test("After kill -9 of coordinators, a group's member goes on with all that
     await t.step(`The longest commit took ${Math.round(pauseMs)} ms`, () => {});
     assert.equal(member.generation, generation, "it never had to join again");
 
-    // A text client sees the same position, but only members move it while there are any.
+    // Our client sees the same position, but only members move it while there are any.
     const client = await WalrusClient.connect(`127.0.0.1:${clientPorts[1]}`, PATIENT);
-    assert.deepEqual(await client.cursors(TOPIC), { cursors: { [GROUP]: committed } });
-    await assert.rejects(client.cursor(TOPIC, GROUP).move(0), /only members move it/);
+    assert.equal((await client.offsets(TOPIC, { group: GROUP }))[0]!.committedOffset, committed);
+    await assert.rejects(client.commit(TOPIC, 0, { group: GROUP }), /only members move it/);
     await member.leave();
-    await client.cursor(TOPIC, GROUP).move(0);
+    await client.commit(TOPIC, 0, { group: GROUP });
     assert.equal(await member.committed(), 0);
     await client.close();
     member.close();

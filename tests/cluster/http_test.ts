@@ -10,7 +10,7 @@ import type {
   TopicPage,
 } from "../../server/sessions/http/api.ts";
 import { inFolder } from "../helpers/world/mod.ts";
-import { askOnce, stepsOf, until, withCluster } from "./mod.ts";
+import { stepsOf, until, withCluster } from "./mod.ts";
 
 /** A response. Most tests look only at the JSON. */
 interface Answer<T> {
@@ -126,7 +126,8 @@ Deno.test("HTTP serves a cluster, whichever node is asked", async (t) => {
     });
 
     await step("A group is moved after a look at what would change", async () => {
-      assert.equal(await askOnce(one, "MOVE orders/0 billing 0"), "OK");
+      const body = { topic: "orders", offsets: [{ partition: 0, offset: 0 }] };
+      assert.equal((await ask(one, "/v1/groups/billing/offsets", { body })).status, 204);
       const path = "/v1/groups/billing";
       const lag = async () => (await ask<GroupDetails>(three, path)).json.lag;
       const reset = (to: string, dryRun = false) =>

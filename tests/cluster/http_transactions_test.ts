@@ -64,7 +64,7 @@ Deno.test("HTTP and the TypeScript client write and move all or nothing", async 
     for (const topic of ["orders", "stock", "mail", "copies"]) await client.register(topic);
     await client.register("invoices", { partitions: 2 });
     await client.register("tiny", { maxMessageBytes: 200 });
-    await client.appendBatch("orders", ["a", "b", "c"]);
+    await client.produce("orders", ["a", "b", "c"]);
     const first = {
       messages: [
         { topic: "invoices", partition: 1, value: "a1" },
@@ -83,15 +83,15 @@ Deno.test("HTTP and the TypeScript client write and move all or nothing", async 
       assert.deepEqual(await post(one, first, key), { status: 200, json: { appended } });
       await untilValues(client, "invoices/1", ["a1", "a3"]);
       await untilValues(client, "stock", ["a2"]);
-      assert.equal(await client.cursor("orders", "billing").offset(), 1);
+      assert.equal((await client.offsets("orders", { group: "billing" }))[0]!.committedOffset, 1);
     });
 
     await step("From an old position nothing is written, not even as aborted", async () => {
-      const { next } = await client.offsets("stock");
+      const before = await client.offsets("stock");
       const { json, status } = await post(two, first);
       assert.deepEqual([status, json.code], [409, "positionMoved"]);
       assert.match(json.detail, /billing has the position 1 in orders/);
-      assert.equal((await client.offsets("stock")).next, next);
+      assert.deepEqual(await client.offsets("stock"), before);
     });
 
     await step("The same key gets the first answer, also after all nodes were killed", async () => {
@@ -109,7 +109,7 @@ Deno.test("HTTP and the TypeScript client write and move all or nothing", async 
       assert.deepEqual([status, json.code], [413, "tooLarge"]);
       await client.put("stock", "behind");
       await untilValues(client, "stock", ["a2", "behind"]);
-      assert.equal(await client.cursor("orders", "billing").offset(), 1);
+      assert.equal((await client.offsets("orders", { group: "billing" }))[0]!.committedOffset, 1);
     });
 
     await step("Of requests that race from one position, one is committed", async () => {

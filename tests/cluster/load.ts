@@ -7,7 +7,8 @@
 import assert from "node:assert/strict";
 import { checkTopic, describeProblems } from "../checkers/topic.ts";
 import { type Attempt, History, type Outcome } from "../checkers/history.ts";
-import { askOnce, drainTopic, fetchTopic, RawClient } from "./raw_client.ts";
+import { fetchTopic } from "./batches.ts";
+import { askOnce, drainTopic, RawClient } from "./raw_client.ts";
 
 /** How long a test waits for something before it fails. */
 const PATIENCE_MS = 120_000;

@@ -32,7 +32,7 @@ Deno.test("Text clients read what Kafka clients packed, and the other way round"
     }));
     const fetched = [];
     for (let offset = 1; offset <= expected.length;) {
-      const { messages, nextOffset } = await client.fetch("logs", offset, { maxEntries: 7 });
+      const { messages, nextOffset } = await client.fetch("logs", offset, { maxBytes: 100_000 });
       fetched.push(...messages);
       offset = nextOffset;
     }

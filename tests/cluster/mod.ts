@@ -7,6 +7,7 @@
 
 export * from "../checkers/topic.ts";
 export * from "./raw_client.ts";
+export * from "./batches.ts";
 export * from "./disaster.ts";
 export * from "./kafka_client.ts";
 export * from "./members.ts";

@@ -6,6 +6,7 @@
 
 import assert from "node:assert/strict";
 import { concatBytes } from "../../world/mod.ts";
+import { fetchValues } from "./batches.ts";
 import { pause } from "./load.ts";
 import { frame, RawClient } from "./raw_client.ts";
 
@@ -19,7 +20,6 @@ const SHORT_BYTES_MAX = 6000;
 const RETRY_MS = 20;
 /** How long partitions may refuse to be read after a start. */
 const PATIENCE_MS = 120_000;
-const LENGTH_BYTES = 4;
 
 interface Partition {
   /** As in `PUT logs/3 …`. */
@@ -69,10 +69,10 @@ export class NumberedLoad {
 
   /** Reads all that has come since the last check: every acknowledged message must be there, once and in order. */
   async check(): Promise<void> {
-    await this.#share(async (own, client) => {
+    await this.#share(async (own) => {
       for (const partition of own) {
         const before = partition.found.length;
-        await readNew(client, partition, partition.found);
+        await readNew(this.#port, partition, partition.found);
         const found = new Set(partition.found.slice(before));
         const lost = partition.acknowledged.filter((number) => !found.has(number));
         assert.deepEqual(lost, [], `acknowledged, but missing in ${partition.name}`);
@@ -83,10 +83,10 @@ export class NumberedLoad {
 
   /** Reads everything again: it must be as it was at the last check. */
   async checkAll(): Promise<void> {
-    await this.#share(async (own, client) => {
+    await this.#share(async (own) => {
       for (const partition of own) {
         const found: number[] = [];
-        await readNew(client, partition, found);
+        await readNew(this.#port, partition, found);
         assert.deepEqual(found, partition.found, partition.name);
       }
     });
@@ -135,26 +135,17 @@ export class NumberedLoad {
 }
 
 /** Appends the numbers in a partition, from the offset `found.length` on. */
-async function readNew(client: RawClient, partition: Partition, found: number[]): Promise<void> {
+async function readNew(port: number, partition: Partition, found: number[]): Promise<void> {
   const endMs = performance.now() + PATIENCE_MS;
   for (;;) {
-    await client.send(`FETCH ${partition.name} ${found.length}`);
-    const answer = await client.receiveBytes();
-    assert(answer !== null, "the node has closed the connection");
-    const text = new TextDecoder().decode(answer.subarray(0, 100));
-    if (text === "EMPTY") return;
-    if (text.startsWith("ERR unavailable") && performance.now() < endMs) {
+    const { status, values } = await fetchValues(port, partition.name, { offset: found.length });
+    if (status === 503 && performance.now() < endMs) {
       await pause(RETRY_MS);
       continue;
     }
-    const [head, first, count] = /^OK (\d+) (\d+) /.exec(text) ?? assert.fail(text);
-    assert.equal(Number(first), found.length, partition.name);
-    let at = head.length;
-    for (let i = 0; i < Number(count); i++) {
-      const length = new DataView(answer.buffer, answer.byteOffset + at).getUint32(0, true);
-      const start = at + LENGTH_BYTES;
-      at = start + length;
-      const value: string = new TextDecoder().decode(answer.subarray(start, at));
+    assert.equal(status, 200, partition.name);
+    if (values.length === 0) return;
+    for (const value of values) {
       const number = Number(/^\S*:(\d+) /.exec(value)?.[1]);
       assert.equal(value, valueOf(partition.name, number), `${partition.name} at ${found.length}`);
       assert.ok(number > (found.at(-1) ?? -1) && number < partition.next, `${value} again`);

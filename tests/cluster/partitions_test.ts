@@ -28,7 +28,7 @@ Deno.test("A topic with several partitions", async (t) => {
           Array.from(
             { length: KEYS },
             (_, i) =>
-              clients[(round + i) % clients.length]!.put("orders", {
+              clients[(round + i) % clients.length]!.produce("orders", {
                 key: `key ${i}`,
                 value: `${round}`,
               }),
@@ -55,16 +55,16 @@ Deno.test("A topic with several partitions", async (t) => {
     await step(
       "PUTs of one connection go to one partition, and GET drains all of them",
       async () => {
-        const before = await client.partitions("orders");
+        const before = await client.offsets("orders");
         const writers = await Promise.all(clientPorts.map((port) => RawClient.connect(port)));
         for (const writer of writers) {
           for (let i = 0; i < 3; i++) assert.equal(await writer.ask(`PUT orders plain ${i}`), "OK");
           writer.close();
         }
-        const after = await client.partitions("orders");
-        const grown = after.map(({ next }, i) => next - before[i]!.next).filter((count) =>
-          count > 0
-        );
+        const after = await client.offsets("orders");
+        const grown = after.map(({ endOffset }, i) => endOffset - before[i]!.endOffset).filter((
+          count,
+        ) => count > 0);
         assert.ok(grown.every((count) => count % 3 === 0), grown.join());
 
         const expected = KEYS * ROUNDS + 3 * writers.length;
@@ -77,30 +77,33 @@ Deno.test("A topic with several partitions", async (t) => {
       },
     );
 
-    await step("A named cursor has a place in each partition", async () => {
+    await step("A group has an offset in each partition", async () => {
       const seen: string[] = [];
-      const cursor = client.cursor("orders", "billing");
       for (const part of [30, 70]) {
         const ending = new AbortController();
         const until = seen.length + part;
-        await cursor.each(({ partition, offset }) => {
+        const options = { group: "billing", signal: ending.signal };
+        for await (const { partition, offset } of client.tail("orders", options)) {
           seen.push(`${partition}/${offset}`);
           if (seen.length === until) ending.abort();
-        }, { signal: ending.signal });
+        }
       }
       assert.equal(new Set(seen).size, 100, "nothing came twice");
-      await assert.rejects(cursor.offset(), PartitionNeededError);
-      await cursor.forget();
-      assert.equal(await client.cursor("orders/0", "billing").offset(), null);
+      await assert.rejects(client.commit("orders", 0, { group: "billing" }), PartitionNeededError);
+      await client.http("DELETE /v1/groups/billing");
+      assert.equal(
+        (await client.offsets("orders/0", { group: "billing" }))[0]!.committedOffset,
+        null,
+      );
     });
 
     await step("More partitions can be added, and the topic is deleted as a whole", async () => {
       await client.register("orders", { partitions: PARTITIONS + 2 });
-      assert.equal((await client.partitions("orders")).length, PARTITIONS + 2);
+      assert.equal((await client.offsets("orders")).length, PARTITIONS + 2);
       await assert.rejects(client.register("orders", { partitions: 2 }));
       await client.http("DELETE /v1/topics/orders");
       for (const port of clientPorts) {
-        assert.match(await askOnce(port, "OFFSETS orders/1"), /^ERR unknown topic orders\/1/);
+        assert.match(await askOnce(port, "GET orders/1"), /^ERR unknown topic orders\/1/);
       }
     });
   });

@@ -211,7 +211,7 @@ async function untilEmpty(client: WalrusClient): Promise<QueueDetails> {
 
 async function deadLetters(client: WalrusClient): Promise<string[]> {
   const topic = "dlq.mails.senders", jobs: string[] = [];
-  const { next } = await client.offsets(topic);
+  const next = (await client.offsets(topic))[0]!.endOffset;
   for await (const { offset, value } of client.tail(topic)) {
     jobs.push(new TextDecoder().decode(value!));
     if (offset === next - 1) break;

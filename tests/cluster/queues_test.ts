@@ -23,7 +23,7 @@ Deno.test("client.queue() accepts, extends, and releases what has failed", async
     await using client = await connect(clientPorts);
     await client.register("mails");
     await client.http(`PUT ${PATH}`, { settings: { attempts: 2, backoff: "off" } });
-    await client.appendBatch("mails", ["long", "bad"]);
+    await client.produce("mails", ["long", "bad"]);
     const queue = client.queue("mails", "senders", { leaseMs: 3000, onError() {} });
     const seen: string[] = [];
     const work = async () => {
@@ -45,7 +45,7 @@ Deno.test("client.queue() accepts, extends, and releases what has failed", async
       taken: 0,
       waiting: 0,
     });
-    await client.appendBatch("mails", ["one more"]);
+    await client.produce("mails", ["one more"]);
     const [{ receipt }] = (await client.http<Jobs>(`POST ${PATH}/take`)).jobs as [Jobs["jobs"][0]];
     await assert.rejects(client.http(`POST ${PATH}/take`, { waitMs: 5 }), /take has no body/);
     await assert.rejects(client.http(`POST ${PATH}/take?count=1001`), /count.*1,?000/);
@@ -78,7 +78,7 @@ Deno.test("client.queue().each() finishes each job, while nodes are killed", asy
         const values = Array.from({ length: JOBS_PER_KILL / 2 }, () => `${sent++}`);
         await until(
           "jobs are written",
-          () => client.appendBatch(`mails/${partition}`, values).then(() => true),
+          () => client.produce(`mails/${partition}`, values).then(() => true),
         );
       }
       await victim.kill();
@@ -100,7 +100,7 @@ Deno.test("client.queue() lists and redrives dead letters, purges and seeks", as
   await withCluster({}, async ({ clientPorts }) => {
     await using client = await connect(clientPorts);
     await client.register("mails");
-    await client.appendBatch("mails", ["a", "b", "c"]);
+    await client.produce("mails", ["a", "b", "c"]);
     const queue = client.queue("mails", "senders");
     const { jobs } = await client.http<Jobs>(`POST ${PATH}/take?count=2&leaseMs=3600000`);
     await client.http(`POST ${PATH}/reject`, { receipts: jobs.map(({ receipt }) => receipt) });
@@ -137,10 +137,10 @@ Deno.test("One worker holds a job while 100,000 others are finished", async () =
         .partitions[0]!;
       return { start, taken, waiting };
     };
-    await client.appendBatch("mails", ["long"]);
+    await client.produce("mails", ["long"]);
     const long = await take(1);
     for (let finished = 0; finished < 100_000; finished += 1000) {
-      await client.appendBatch("mails", Array(1000).fill("short"));
+      await client.produce("mails", Array(1000).fill("short"));
       assert.equal(await accept(await take(1000)), 1000);
     }
     assert.deepEqual(await stateNow(), { start: 0, taken: 1, waiting: 0 });

@@ -5,8 +5,6 @@
  * @module
  */
 
-import { concatBytes } from "../../world/mod.ts";
-
 /** Some test machines are eight times slower than others, and busy. */
 const ANSWER_TIMEOUT_MS = 120_000;
 const LENGTH_BYTES = 4;
@@ -128,72 +126,6 @@ export async function askOnce(port: number, request: string | Uint8Array): Promi
   } finally {
     client.close();
   }
-}
-
-/** The content of an `APPEND` frame. */
-export function appendRequest(
-  topic: string,
-  entries: readonly (string | Uint8Array)[],
-): Uint8Array {
-  const parts: Uint8Array[] = [encode(`APPEND ${topic} ${entries.length} `)];
-  for (const entry of entries) {
-    const bytes = typeof entry === "string" ? encode(entry) : entry;
-    const length = new Uint8Array(LENGTH_BYTES);
-    new DataView(length.buffer).setUint32(0, bytes.length, true);
-    parts.push(length, bytes);
-  }
-  return concatBytes(parts);
-}
-
-/** A decoded response to `FETCH`. */
-interface RawFetched {
-  firstOffset: number;
-  entries: Uint8Array[];
-}
-
-/** Decodes a response to `FETCH`. @throws for `EMPTY`, `ERR` and everything else. */
-function parseFetched(answer: Uint8Array): RawFetched {
-  // The first bytes are enough for the offset and the count.
-  const head = /^OK (\d+) (\d+) /.exec(new TextDecoder("latin1").decode(answer.subarray(0, 64)));
-  if (head === null) throw new Error(`Not a response to FETCH: ${decode(answer.subarray(0, 200))}`);
-  const view = new DataView(answer.buffer, answer.byteOffset, answer.length);
-  const entries: Uint8Array[] = [];
-  let at = head[0].length;
-  while (entries.length < Number(head[2])) {
-    const start = at + LENGTH_BYTES;
-    at = start + view.getUint32(at, true);
-    if (at > answer.length) throw new Error("An entry is longer than its response.");
-    entries.push(answer.subarray(start, at));
-  }
-  if (at !== answer.length) throw new Error(`${answer.length - at} bytes after the last entry`);
-  return { firstOffset: Number(head[1]), entries };
-}
-
-/** Fetches all entries of a topic from one node, from offset 0 on. */
-export async function fetchTopic(topic: string, port: number, limits = ""): Promise<string[]> {
-  const client = await RawClient.connect(port);
-  const read: string[] = [];
-  try {
-    for (;;) {
-      await client.send(`FETCH ${topic} ${read.length} ${limits}`);
-      const answer = await client.receiveBytes();
-      if (answer === null) throw new Error("The connection ended.");
-      if (decode(answer.subarray(0, 5)) === "EMPTY") return read;
-      const { firstOffset, entries } = parseFetched(answer);
-      if (firstOffset !== read.length) throw new Error(`${firstOffset}, not ${read.length}`);
-      for (const entry of entries) read.push(decode(entry));
-    }
-  } finally {
-    client.close();
-  }
-}
-
-function encode(text: string): Uint8Array {
-  return new TextEncoder().encode(text);
-}
-
-function decode(bytes: Uint8Array): string {
-  return new TextDecoder().decode(bytes);
 }
 
 /** Requests in flight while draining. */

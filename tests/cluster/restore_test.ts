@@ -86,9 +86,9 @@ class Load {
       const partition = name === "orders" ? "orders/0" : name;
       for (let end = 0; !this.#isStopped; await pause(20)) {
         const batch = Array.from({ length: 10 }, (_, i) => messageAt(name, end + i));
-        assert.equal((await client.appendBatch(partition, batch)).offset, end);
+        assert.equal((await client.produce(partition, batch)).offset, end);
         this.ends.get(name)!.push({ atMs: Date.now(), end: end += batch.length });
-        await client.cursor(partition, "billing").move(end);
+        await client.commit(partition, end, { group: "billing" });
       }
     }));
   }
@@ -115,7 +115,7 @@ async function prepare(client: WalrusClient, running: RunningCluster): Promise<v
   await client.register("orders", { partitions: 3 });
   await client.register("logs", { retentionMs: 86_400_000 });
   for (const name of ["mails", "payments", "mistake"]) await client.register(name);
-  await client.appendBatch("mails", ["done", "taken", "waiting"]);
+  await client.produce("mails", ["done", "taken", "waiting"]);
   await client.http("PUT /v1/topics/mails/queues/senders", { settings: { lease_ms: 3_600_000 } });
   const jobs = client.queue("mails", "senders")[Symbol.asyncIterator]();
   await (await jobs.next()).value!.accept();
@@ -125,7 +125,7 @@ async function prepare(client: WalrusClient, running: RunningCluster): Promise<v
   const { leader_node: leader } = await client.state("payments");
   await openTransaction(running.clientPorts[leader - 1]!, { id: "open", topic: "payments" });
   await client.put("payments", "behind an open one");
-  await client.appendBatch("mistake", [0, 1, 2].map((offset) => messageAt("mistake", offset)));
+  await client.produce("mistake", [0, 1, 2].map((offset) => messageAt("mistake", offset)));
   await usersBy(client).setPassword("alice", "sesame");
   await usersBy(client).grant("alice", [{ operation: "read", resource: "topic", name: "logs" }]);
 }
@@ -185,7 +185,7 @@ async function loseAndRestore(
         const messages = await readAll(old, "back");
         assert.deepEqual(messages.map(({ offset }) => offset), [0, 1, 2]);
         for (const message of messages) assertIsAt("mistake", message);
-        assert.equal((await old.appendBatch("back", ["next"])).offset, 3);
+        assert.equal((await old.produce("back", ["next"])).offset, 3);
         assert.match((await run(...asked, ...beforeMistake)).error, /back .*exists/);
         const copy = ["restore", "--topic", "orders", "--as", "copy", ...into, ...beforeMistake];
         const copying = await run(...copy);
@@ -233,9 +233,10 @@ async function loseAndRestore(
           assert.equal(message.offset, offset);
           assertIsAt(name, message);
         }
-        const position = (await client.cursor(partition, "billing").offset())!;
+        const position =
+          ((await client.offsets(partition, { group: "billing" }))[0]!.committedOffset)!;
         assert.ok(position >= promised - 10 && position <= length, `${name}: cursor ${position}`);
-        assert.equal((await client.appendBatch(partition, ["next"])).offset, length);
+        assert.equal((await client.produce(partition, ["next"])).offset, length);
       }
     });
     await step("So are settings, queues, the shared cursor, transactions and users", async () => {

@@ -70,18 +70,21 @@ class Clients {
     this.#ports = ports;
   }
 
-  /** Writes, reads and moves a cursor through each node, with both versions of the client. */
+  /** Writes, reads and commits through each node, with both versions of the client. */
   async useAll(): Promise<void> {
     const { WalrusClient: OldClient } = await import(`${PREVIOUS}/client/mod.ts`);
     for (const [version, client] of [["new", WalrusClient], ["old", OldClient]] as const) {
       for (const port of this.#ports) {
         const connected: WalrusClient = await client.connect(`127.0.0.1:${port}`);
         const value = `${version} ${this.values.length}`;
-        await connected.appendBatch("few", [value]);
+        await connected.produce("few", [value]);
         this.values.push(value);
         const next = this.values.length;
-        await connected.cursor("few", "billing").move(next);
-        assert.equal(await askOnce(port, "CURSOR few billing"), `OK ${next}`);
+        await connected.commit("few", next, { group: "billing" });
+        assert.equal(
+          (await connected.offsets("few", { group: "billing" }))[0]!.committedOffset,
+          next,
+        );
         const { nextOffset } = await connected.fetch("few", next - 1);
         assert.equal(nextOffset, next);
         await connected.close();
@@ -126,16 +129,14 @@ Deno.test({
           async () => await produce(clientPorts[0]!, "few") === 0,
         );
         const client = await WalrusClient.connect(`127.0.0.1:${clientPorts[1]}`, PATIENT);
-        await client.put("few", { key: "k", value: "v" });
+        await client.produce("few", { key: "k", value: "v" });
         await client.register("several", { partitions: 3 });
+        const [offsets] = await client.offsets("few", { group: "billing" });
+        assert.equal(offsets!.committedOffset, clients.values.length);
         await client.close();
         assert.deepEqual(
           await fetchTopic("few", clientPorts[2]!),
           [...clients.values, "from Kafka", "v"],
-        );
-        assert.equal(
-          await askOnce(clientPorts[0]!, "CURSOR few billing"),
-          `OK ${clients.values.length}`,
         );
       });
       const lines = nodes.flatMap(({ options }) => running.logOf(options.nodeId));

@@ -13,6 +13,7 @@ import {
   untilAcknowledged,
   withCluster,
 } from "./mod.ts";
+import { fetchValues } from "./batches.ts";
 
 Deno.test("Consuming during writes returns each entry once, in order, across rollovers", async () => {
   await withCluster({ WALRUS_MAX_SEGMENT_ENTRIES: "300" }, async (running) => {
@@ -91,12 +92,10 @@ Deno.test("Committed entries of an open segment can be fetched from the only liv
     await Promise.all(nodes.filter((node) => node !== left).map((node) => node.kill()));
     const { clientPort } = left.options;
     // There is no leader, and no recovery is possible.
-    const answer = await askOnce(clientPort, "FETCH open 0");
-    assert.match(answer, /^OK 0 2 /);
-    assert.match(answer, /a.*b$/s);
+    assert.deepEqual((await fetchValues(clientPort, "open", { offset: 0 })).values, ["a", "b"]);
     await until(
       "a fetch for more gets an error",
-      async () => /^ERR /.test(await askOnce(clientPort, "FETCH open 2")),
+      async () => (await fetchValues(clientPort, "open", { offset: 2 })).status === 503,
     );
   });
 });

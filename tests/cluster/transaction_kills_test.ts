@@ -162,7 +162,7 @@ class Clients {
     const messages = Array.from({ length: FEED.messages }, () => "original");
     await Promise.all(Array.from({ length: INPUT_PARTITIONS }, async (_, partition) => {
       for (; !this.#feeding.signal.aborted; await pause(FEED.everyMs)) {
-        await client.appendBatch(`input/${partition}`, messages).catch(() => {});
+        await client.produce(`input/${partition}`, messages).catch(() => {});
       }
     }));
   }
@@ -391,8 +391,8 @@ async function copyUnderFaults(
     await injectFaults(running, { clients, faults });
     await clients.stopFeeding();
     waitMs = await lastFault(running, clients);
-    places = (await client.partitions("input")).flatMap(({ next, partition }) =>
-      Array.from({ length: next }, (_, offset) => `${partition}/${offset}`)
+    places = (await client.offsets("input")).flatMap(({ endOffset, partition }) =>
+      Array.from({ length: endOffset }, (_, offset) => `${partition}/${offset}`)
     );
     await clients.untilSeen(() => places.length, "in the end");
   } finally {

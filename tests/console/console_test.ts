@@ -108,7 +108,7 @@ async function useConsole(
 
   await step("finds a message by a field, and another one by its text", async () => {
     const orders = Array.from({ length: ORDERS }, (_, id) => JSON.stringify({ id, total: id % 7 }));
-    await client.appendBatch("orders", orders);
+    await client.produce("orders", orders);
     await page.getByLabel("Condition for a field in JSON").fill("id=417");
     await page.keyboard.press("Enter");
     await row(/418.*id.*417/).waitFor();
@@ -237,14 +237,14 @@ async function useConsole(
   });
 
   await step("moves a group, and says before what that changes", async () => {
-    await client.cursor("orders", "billing").move(1000);
+    await client.commit("orders", 1000, { group: "billing" });
     await page.getByRole("link", { name: "Groups" }).click();
     await row(/billing\s*5/).getByRole("link").click();
     await page.getByRole("button", { name: "Reset…" }).click();
     await page.getByText("The group reads 1,000 messages again.").waitFor();
     await page.getByRole("button", { name: "Move the group" }).click();
     await dialog.waitFor({ state: "detached" });
-    assert.deepEqual((await client.cursors("orders")).cursors, { billing: 0 });
+    assert.equal((await client.offsets("orders", { group: "billing" }))[0]!.committedOffset, 0);
   });
 
   await step("shows an open transaction with who waits for it", async () => {

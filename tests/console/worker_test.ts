@@ -18,7 +18,7 @@ Deno.test({
     withCluster({}, async ({ clientPorts: [port] }) => {
       await using client = await WalrusClient.connect(`127.0.0.1:${port}`, PATIENT);
       await client.register("mails");
-      await client.appendBatch("mails", ["ada@example.com", "nobody"]);
+      await client.produce("mails", ["ada@example.com", "nobody"]);
       const blocks = blocksOf(await Deno.readTextFile(DOCUMENT));
       const { text } = blocks.find(({ language }) => language === "js")!;
       await withBrowser(async (browser) => {

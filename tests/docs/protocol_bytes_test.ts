@@ -7,7 +7,6 @@ import { type ByteExample, byteExamplesOf, isAnswer } from "./protocol_bytes.ts"
 import { blocksOf } from "./doc_blocks.ts";
 
 const PROTOCOL = await Deno.readTextFile(new URL("../../spec/PROTOCOL.md", import.meta.url));
-const APPEND_AT = 300;
 
 async function ask(address: string, request: Uint8Array): Promise<Uint8Array> {
   const [hostname, port] = address.split(":") as [string, string];
@@ -57,7 +56,7 @@ async function withNode(
 
 Deno.test("A node answers every byte example in PROTOCOL.md as shown", async () => {
   const all = byteExamplesOf(PROTOCOL);
-  assert.ok(all.length > 15, `${all.length} examples were found`);
+  assert.ok(all.length > 10, `${all.length} examples were found`);
   const isLogin = ({ request }: ByteExample) => latin1(request).startsWith("AUTH ", 4);
   const [login, ...logins] = all.filter(isLogin);
   assert.deepEqual(logins, []);
@@ -67,20 +66,7 @@ Deno.test("A node answers every byte example in PROTOCOL.md as shown", async () 
   await withNode(null, async (node) => {
     await using client = await WalrusClient.connect(node.clientAddress, PATIENT);
     await client.register("logs");
-    // Batches come last: their examples need a certain number of entries before them, or a topic that is created later.
-    const isLate = (bytes: Uint8Array) =>
-      /^....(APPEND|FETCH logs 300|FETCH orders.1)/s.test(latin1(bytes));
-    const early = examples.slice(1).filter(({ request }) => !isLate(request));
-    const late = examples.filter(({ request }) => isLate(request));
-    assert.equal(late.length, 4);
-    for (const example of [...early, ...late]) {
-      if (example === late[0]) {
-        const { next } = await client.offsets("logs");
-        const rest = Array.from({ length: APPEND_AT - next }, () => "filling");
-        await client.appendBatch("logs", rest);
-      }
-      await mustAnswer(node, example);
-    }
+    for (const example of examples.slice(1)) await mustAnswer(node, example);
   });
 });
 
@@ -91,7 +77,7 @@ function latin1(bytes: Uint8Array): string {
 Deno.test("PROTOCOL.md has a byte example of every request", () => {
   const named = [...PROTOCOL.matchAll(/^\| `([A-Z-]+)[ `]/gm)].map((match) => match[1]!);
   const shown = byteExamplesOf(PROTOCOL).map(({ request }) => latin1(request.subarray(4)));
-  assert.ok(named.length > 10, named.join());
+  assert.ok(named.length >= 6, named.join());
   const missing = named.filter((name) => !shown.some((text) => text.split(" ")[0] === name));
   assert.deepEqual(missing, []);
 });

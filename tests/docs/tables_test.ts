@@ -135,8 +135,7 @@ const LIMITS: Readonly<Record<string, string>> = {
   "time without progress in a request or answer": "server/sessions/client_listener.ts SWEEP_MS",
   "elements of one request of Kafka's protocol":
     "server/sessions/kafka/codec/fields.ts ELEMENTS_MAX",
-  "entries of one `APPEND`": "client/wire/request_arguments.ts APPEND_ENTRIES_MAX",
-  "headers of a message": "client/wire/packed_messages.ts HEADERS_MAX",
+  "headers of a message": "server/messages/record_batch.ts HEADERS_MAX",
   "headers of a compressed batch": "server/messages/record_batch.ts BATCH_HEADERS_MAX",
   "decompressed size of a batch": "server/messages/unpacked_size.ts UNPACKED_BYTES_MAX",
   "HTTP requests that wait for earlier ones": "server/sessions/http/http_session.ts PIPELINED_MAX",

@@ -5,6 +5,8 @@
  */
 
 import { listenOnOwnerSocket, writeOwnerToken } from "../../cli/common/mod.ts";
+import { WalrusClient } from "../../client/mod.ts";
+import { PATIENT } from "./client/mod.ts";
 import { type Node, type NodeConfig, startNode } from "../../server/mod.ts";
 import { formatAddress, silentLogger } from "../../world/mod.ts";
 import { RealClock, RealNetwork, RealRandom } from "../../world/real/mod.ts";
@@ -56,4 +58,16 @@ export async function startTestNode(
       await ownerListener?.[Symbol.asyncDispose]();
     },
   };
+}
+
+/** Creates a topic with these messages, and returns a client of the node. */
+export async function clientWithTopic(
+  address: string,
+  topic: string,
+  values: readonly string[],
+): Promise<WalrusClient> {
+  const client = await WalrusClient.connect(address, PATIENT);
+  await client.register(topic);
+  await client.produce(topic, values);
+  return client;
 }

@@ -15,6 +15,7 @@
 import { resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
+import { textRequest } from "../../cli/bench/load.ts";
 import { OpenLoad } from "../../cli/bench/open_load.ts";
 import { WalrusClient } from "../../client/mod.ts";
 import { BUCKET_BOUNDS } from "../../server/bucket/backup.ts";
@@ -29,7 +30,6 @@ import { startedCluster } from "../sim/directed_cluster.ts";
 import { divide, type Samples, show, showRatio, summary } from "./comparison.ts";
 import { PausablePrograms } from "./pausable_programs.ts";
 import { withConnection } from "./wire/dialect.ts";
-import { WalrusDialect } from "./wire/walrus_dialect.ts";
 
 const { positionals: [what = "latency"], values } = parseArgs({
   args: Deno.args,
@@ -129,7 +129,7 @@ async function send(
       { length: TOPICS },
       (_, n) =>
         withConnection(ports[n % ports.length]!, async (connection) => {
-          const request = new WalrusDialect(`t${n}`).request(payload);
+          const request = textRequest(`t${n}`, payload);
           const startMs = clock.nowMs() + n * intervalMs / TOPICS;
           const times = { intervalMs, startMs, inFlightMax: IN_FLIGHT_MAX };
           const load = new OpenLoad({ connection, clock, request, sink, ...times });

@@ -5,8 +5,9 @@
  * @module
  */
 
+import { crc32cByTables } from "../../storage/mod.ts";
 import { concatBytes } from "../../world/mod.ts";
-import { keyedBatch } from "../helpers/messages/mod.ts";
+import { encodeBatch, keyedBatch } from "../helpers/messages/mod.ts";
 import { type Attacker, signed, sleep, zstdBatchOf } from "./attacker.ts";
 
 /** The members of new groups wait this long for others, and a little more, in milliseconds. */
@@ -27,6 +28,11 @@ type Run = () => Promise<unknown>;
 const letters = (count: number) => new Uint8Array(count).fill(0x61);
 const times = (count: number, send: (i: number) => Promise<unknown>) =>
   Promise.all(Array.from({ length: count }, (_, i) => send(i)));
+const commit = (attacker: Attacker, group: string) =>
+  attacker.http("POST", `groups/${group}/offsets`, {
+    topic: "shared",
+    offsets: [{ partition: 0, offset: 0 }],
+  });
 
 /** All attacks, by their names in the report. */
 export const ATTACKS: Readonly<Record<string, Attack>> = {
@@ -35,14 +41,11 @@ export const ATTACKS: Readonly<Record<string, Attack>> = {
     const request = `GET /main.js HTTP/1.1\r\nHost: 127.0.0.1:${attacker.port}\r\n\r\n`;
     return attacker.sendUnread(300, { bytes: ENCODER.encode(request.repeat(16)), login: false });
   },
-  "APPEND with 2,000,000 headers, without a right": (attacker) => {
-    const count = 2_000_000;
-    const fields = new Uint8Array(16 + 8 * count).fill(0xff);
-    for (let i = 0; i < count; i++) fields.fill(0, 16 + 8 * i, 20 + 8 * i);
-    const length = new Uint8Array(4);
-    new DataView(length.buffer).setUint32(0, fields.length, true);
-    const request = concatBytes([ENCODER.encode("APPEND secret meta 1 "), length, fields]);
-    return async () => attacker.ask(await attacker.connect(), request);
+  "a batch with 2,000,000 headers, without a right": (attacker) => {
+    const headers = Array(2_000_000).fill({ name: "", value: null });
+    const message = { offset: 0, timestampMs: 0, key: null, value: null, headers };
+    const batch = encodeBatch([message], { leaderEpoch: -1, crc32c: crc32cByTables });
+    return () => attacker.http("POST", "topics/secret/batches?partition=0", batch);
   },
   "a message with 8,000,000 headers, read by HTTP": async (attacker) => {
     const count = 8_000_000, topic = await attacker.createTopic();
@@ -51,13 +54,12 @@ export const ATTACKS: Readonly<Record<string, Attack>> = {
     await attacker.produce(zstdBatchOf({ headers: { count, bytes } }));
     return () => attacker.http("GET", `${topic}/messages?offset=0&count=1`);
   },
-  "100 batches that unpack to 16 MB each, read by HTTP and FETCH": async (attacker) => {
+  "100 batches that unpack to 16 MB each, read as batches and as JSON": async (attacker) => {
     const value = new Uint8Array(16_000_000), topic = await attacker.createTopic();
     const bytes = concatBytes([Uint8Array.of(0), signed(value.length), value]);
     await attacker.produce(zstdBatchOf({ headers: { count: 1, bytes } }), { count: 100 });
     return async () => {
-      const request = `FETCH ${attacker.name} 0 count=100000 bytes=4194304 meta`;
-      await attacker.ask(await attacker.connect(), request);
+      await attacker.http("GET", `${topic}/batches?offset=0`);
       await attacker.http("GET", `${topic}/messages?count=100`);
     };
   },
@@ -78,13 +80,28 @@ export const ATTACKS: Readonly<Record<string, Attack>> = {
     await kafka.ask("Metadata", 4, { topics, allowAutoTopicCreation: true });
     attacker.note("answered");
   },
-  "100,000 consumer groups": (attacker) => () =>
-    attacker.askMany(
-      100_000,
-      (i) => `HEARTBEAT ${attacker.name}-${i} member=a epoch=0 topics=shared`,
-    ),
-  "100,000 cursors in a topic of others": (attacker) => () =>
-    attacker.askMany(100_000, (i) => `MOVE shared ${attacker.name}-${i} 0`),
+  "100,000 consumer groups": (attacker) => async () => {
+    // The first group makes the node coordinate groups.
+    await commit(attacker, attacker.name);
+    await times(100, async (client) => {
+      const kafka = await attacker.connectByKafka();
+      for (let i = 0; i < 1000; i++) {
+        const { errorCode } = await kafka.ask("ConsumerGroupHeartbeat", 0, {
+          groupId: `${attacker.name}-${client}-${i}`,
+          memberId: "a",
+          memberEpoch: 0,
+          rebalanceTimeoutMs: 60_000,
+          subscribedTopicNames: ["shared"],
+          topicPartitions: [],
+        });
+        attacker.note(`code ${errorCode}`);
+      }
+    });
+  },
+  "100,000 committed offsets in a topic of others": (attacker) => () =>
+    times(100, async (client) => {
+      for (let i = 0; i < 1000; i++) await commit(attacker, `${attacker.name}-${client}-${i}`);
+    }),
   "200 groups whose members say 4 MB each": async (attacker) => {
     const protocols = [{ name: "range", metadata: new Uint8Array(4_000_000) }];
     const member = {
@@ -95,10 +112,7 @@ export const ATTACKS: Readonly<Record<string, Attack>> = {
       rebalanceTimeoutMs: 1_800_000,
     };
     // The first group makes the node coordinate groups.
-    await attacker.ask(
-      await attacker.connect(),
-      `HEARTBEAT ${attacker.name} member=a epoch=0 topics=shared`,
-    );
+    await commit(attacker, attacker.name);
     return async () => {
       for (let i = 0; i < 200; i++) {
         const kafka = await attacker.connectByKafka();
@@ -115,12 +129,8 @@ export const ATTACKS: Readonly<Record<string, Attack>> = {
     const client = await attacker.connect(), value = "x".repeat(200_000);
     await attacker.createTopic();
     for (let i = 0; i < 100; i++) await attacker.ask(client, `PUT ${attacker.name} ${value}`);
-    const request = ENCODER.encode(`FETCH ${attacker.name} 0 count=100`);
-    const frame = new Uint8Array(4 + request.length);
-    new DataView(frame.buffer).setUint32(0, request.length, true);
-    frame.set(request, 4);
-    const bytes = concatBytes(Array.from({ length: 20 }, () => frame));
-    return () => attacker.sendUnread(1000, { bytes, login: true });
+    const path = `topics/${attacker.name}/batches?offset=0`;
+    return () => attacker.httpUnread(1000, { method: "GET", path });
   },
   "10 filters that almost fit a message of 15 MB": async (attacker) => {
     const topic = await attacker.createTopic();

@@ -13,8 +13,6 @@ import { encodeBatch } from "../helpers/messages/mod.ts";
 
 /** The password of `mallory`. */
 export const PASSWORD = "sesame";
-/** Connections that make many small requests. */
-const CLIENTS = 100;
 /** How long responses stay unread, in milliseconds. */
 const UNREAD_MS = 5000;
 /** Errors after which Kafka's producers send a batch again. */
@@ -67,24 +65,17 @@ export class Attacker {
     this.note(/^\w*/.exec(await client.ask(request))![0].slice(0, 8));
   }
 
-  /** Sends `count` text requests over {@link CLIENTS} connections, and reads their responses. */
-  async askMany(count: number, request: (i: number) => string): Promise<void> {
-    let next = 0;
-    await Promise.all(Array.from({ length: CLIENTS }, async () => {
-      const client = await this.connect();
-      while (next < count) await this.ask(client, request(next++));
-    }));
-  }
-
   /** Sends an HTTP request below `/v1/`. Returns the response's bytes; `null`: the request has failed. */
   async http(method: string, path: string, body?: unknown): Promise<ArrayBuffer | null> {
+    const isBytes = body instanceof Uint8Array;
     const response = await fetch(`http://127.0.0.1:${this.port}/v1/${path}`, {
       method,
       headers: {
         authorization: AUTHORIZATION,
-        ...body !== undefined && { "content-type": "application/json" },
+        ...body !== undefined &&
+          { "content-type": isBytes ? "application/octet-stream" : "application/json" },
       },
-      body: body === undefined ? null : JSON.stringify(body),
+      body: isBytes ? new Uint8Array(body) : JSON.stringify(body) ?? null,
     }).catch(() => null);
     const bytes = await response?.arrayBuffer().catch(() => null) ?? null;
     // The node disconnects a client whose request keeps memory for long while others wait for it.

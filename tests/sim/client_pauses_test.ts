@@ -21,6 +21,7 @@ import { producedBatch } from "../helpers/messages/mod.ts";
 import { SimKafkaClient } from "./kafka_client.ts";
 import { sleep } from "../../world/mod.ts";
 import { type DirectedCluster, startedCluster, STEP_MS_MAX } from "./directed_cluster.ts";
+import "./http_client.ts";
 import { CLIENT_PORT, type Machine } from "./machine.ts";
 
 const PARTITIONS = 3;

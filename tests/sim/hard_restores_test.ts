@@ -32,6 +32,8 @@ import { QUEUE, setUp, shareMember } from "./queues/directed.ts";
 import { bloat, LONG_HOLDER } from "./queues/storage.ts";
 import type { Shape } from "./shape.ts";
 import { SeededRandom } from "./world/mod.ts";
+import { NOBODY } from "../../server/groups/mod.ts";
+import { committedOffset } from "./committed_offset.ts";
 
 const EVERY_MS = 200;
 const DAY_MS = 86_400_000;
@@ -532,12 +534,18 @@ Deno.test("A moment that lacks a partition is restored only on request, and no c
     first.node!.inspect().metadata.partitions.get(name)!.segments.at(-1)!.leader;
   assert.equal(await ask("REGISTER lone partitions=3 rf=1"), "OK");
   const name = ["lone/1", "lone/2"].find((name) => holderOf(name) !== 1)!;
+  const commit = (offset: number) =>
+    call(async ({ groups }) => {
+      await groups.coordinator();
+      const commits = [{ partition: name, offset, leaderEpoch: -1, metadata: "" }];
+      assert.deepEqual(await groups.commit("billing", NOBODY, commits), [null]);
+    });
   await ask(`PUT ${name} saved`);
-  await call((broker) => broker.moveCursor(name, { cursor: "billing", offset: 1, topicId: null }));
+  await commit(1);
   await nextMoment();
   cluster.bucket.intercept = ({ from }) => from === `n${holderOf(name)}` ? "refused" : undefined;
   await ask(`PUT ${name} lost`);
-  await call((broker) => broker.moveCursor(name, { cursor: "billing", offset: 2, topicId: null }));
+  await commit(2);
   machines[holderOf(name) - 1]!.kill();
   cluster.bucket.intercept = () => undefined;
   await wait(15_000);
@@ -550,7 +558,7 @@ Deno.test("A moment that lacks a partition is restored only on request, and no c
   await clock.settle(cluster.write(first.drive.mount(), { atMs: Date.parse(newest!) }));
   await start();
   assert.equal((await call((broker) => broker.offsets(name))).next, 1);
-  assert.equal((await call((broker) => broker.cursorsOf(name))).get("billing"), 1);
+  assert.equal(await call((broker) => committedOffset(broker, "billing", name)), 1);
   assert.deepEqual([cluster.hasLoss(name), cluster.hasLoss("t")], [true, false]);
   finish();
 });

@@ -6,7 +6,7 @@
 
 // Nodes load this on their first HTTP request. Simulated time would pass while it is read from disk.
 import "../../server/sessions/http/http_server.ts";
-import type { Connection } from "../../world/mod.ts";
+import { concatBytes, type Connection } from "../../world/mod.ts";
 import type { DirectedCluster } from "./directed_cluster.ts";
 import { CLIENT_PORT } from "./machine.ts";
 import { parsePartitionName } from "../../server/metadata/mod.ts";
@@ -14,7 +14,7 @@ import type { MessagePage } from "../../server/sessions/http/messages.ts";
 
 type Cluster = Pick<DirectedCluster, "clock" | "network">;
 
-/** A request. A body that is not a string is sent as JSON. */
+/** A request. A body that is neither a string nor bytes is sent as JSON. */
 export interface HttpRequest {
   /** Method and target, such as `GET /v1/topics`. */
   readonly line: string;
@@ -29,15 +29,18 @@ export function connectTo({ network }: Cluster, host: string): Promise<Connectio
 
 /** Returns the bytes of a request. */
 export function encodeHttpRequest({ body, headers, line }: HttpRequest): Uint8Array {
-  const encoder = new TextEncoder(), isJson = body !== undefined && typeof body !== "string";
-  const text = isJson ? JSON.stringify(body) : body as string | undefined ?? "";
+  const encoder = new TextEncoder();
+  const isJson = body !== undefined && typeof body !== "string" && !(body instanceof Uint8Array);
+  const bytes = body instanceof Uint8Array
+    ? body
+    : encoder.encode(isJson ? JSON.stringify(body) : `${body ?? ""}`);
   const head = Object.entries({
     host: "localhost",
     "content-type": isJson ? "application/json" : "application/octet-stream",
-    "content-length": encoder.encode(text).length,
+    "content-length": bytes.length,
     ...headers,
   }).map(([name, value]) => `${name}: ${value}\r\n`).join("");
-  return encoder.encode(`${line} HTTP/1.1\r\n${head}\r\n${text}`);
+  return concatBytes([encoder.encode(`${line} HTTP/1.1\r\n${head}\r\n`), bytes]);
 }
 
 /** Sends a request on a new connection. `json` is `null` if the response has no JSON. */

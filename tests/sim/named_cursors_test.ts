@@ -105,7 +105,7 @@ Deno.test("A late move in a deleted topic doesn't replace the cursor of the next
   await commit(kafka, "billing", 50);
   const late = { partition: { name: "t", bornSegment }, cursor: "billing", offset: 7, note: null };
   const { groups } = machines.find(cluster.isLeader)!.node!.broker as ClusterBroker;
-  await clock.settle(groups.move(null, "billing", NOBODY, [late], ""));
+  await clock.settle(groups.move(null, "billing", [late], ""));
   assert.equal(await kafka.committed("billing", "t"), 50);
   await compact();
   assert.equal(await (await connectKafka(cluster.bystander().host)).committed("billing", "t"), 50);
@@ -123,7 +123,7 @@ Deno.test("A coordinator that was cut off appends nothing behind the next one's 
   const { groups } = old.node!.broker as ClusterBroker;
   const partition = old.node!.inspect().metadata.partitions.get("t")!;
   const move = { partition, cursor: "billing", offset: 7, note: null };
-  const late = groups.move(null, "billing", NOBODY, [move], "").catch(() => {});
+  const late = groups.move(null, "billing", [move], "").catch(() => {});
   await clock.runFor(2000);
   await commit(other, "billing", 50);
   network.healAll();
@@ -231,31 +231,6 @@ async function loseMoves(name: string): Promise<number> {
   finish();
   return moves - baseOffset;
 }
-
-Deno.test("A node counts entries that were trimmed before a named cursor reached them, whichever node moved the cursor", async () => {
-  const cluster = await startedCluster("trimmed before it was read");
-  const { ask, clock, finish } = cluster;
-  const move = (host: string, offset: number) =>
-    cluster.administer((broker) => broker.moveCursor("t", { cursor: "billing", offset }), host);
-  assert.equal(await ask("REGISTER t"), "OK");
-  for (let i = 0; i < 3 * ENTRIES_PER_SEGMENT; i++) assert.equal(await ask(`PUT t ${i}`), "OK");
-  await move("n1", 1);
-  await move("n2", 3);
-  const first = 2 * ENTRIES_PER_SEGMENT;
-  await cluster.administer((broker) => broker.deleteRecords("t", first));
-  const counted = async () => JSON.parse(await ask("METRICS")).cursors;
-  // The cursor was at offset 3 when the entries were trimmed.
-  await move("n2", 5);
-  await move("n1", 6);
-  assert.deepEqual(await counted(), { trimmed_entries: 0, trimmed: [] });
-  for (const offset of [first + 1, first + 2]) {
-    await move("n1", offset);
-    const trimmed = [{ topic: "t", cursor: "billing", entries: first - 6 }];
-    assert.deepEqual(await counted(), { trimmed_entries: first - 6, trimmed });
-  }
-  await clock.runFor(1);
-  finish();
-});
 
 const SEEDS = 25;
 const ENTRIES = 150;

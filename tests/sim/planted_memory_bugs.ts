@@ -37,14 +37,6 @@ export const PLANTED_MEMORY_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "void queues.giveBack(request, taken)",
     to: "void taken",
   }),
-  firstMessageNotAdmitted: tested("Y1: a message above its read's limit is admitted", [
-    "server/sessions/long_messages_test.ts",
-    "above the limit of its FETCH",
-  ], {
-    file: "server/sessions/text/client_session.ts",
-    from: "release: releaseAll, unreservedBytesMax }",
-    to: "release: releaseAll, unreservedBytesMax: READ_BYTES_MAX }",
-  }),
   largeReservationWaitsForever: tested("Y2: a free quarter grants any size", [
     POOL_TEST,
     "first reservation",

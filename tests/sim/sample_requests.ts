@@ -58,6 +58,8 @@ const BODIES: Readonly<Record<string, unknown>> = {
   "POST /v1/topics": { name: "new" },
   "PATCH /v1/topics/{topic}": { settings: { retention_ms: 1e9 } },
   "POST /v1/topics/{topic}/messages": [{ key: "k", value: "v" }, { key: "gone", value: null }],
+  "POST /v1/topics/{topic}/batches": keyedBatch([{ key: "k", value: "v" }]),
+  "POST /v1/groups/{group}/offsets": { topic: "busy", offsets: [{ partition: 0, offset: 0 }] },
   "PUT /v1/topics/{topic}/replication": { replicationFactor: 3 },
   "POST /v1/imports": { name: "imported" },
   "POST /v1/imports/{id}/records": "x".repeat(200),
@@ -78,7 +80,7 @@ const BODIES: Readonly<Record<string, unknown>> = {
   "POST /v1/users/{name}/rights": { add: [] },
 };
 
-const COMMAND_SAMPLES: Readonly<Record<string, string>> = {
+const COMMAND_SAMPLES: Readonly<Record<Command, string>> = {
   REGISTER: "REGISTER plain",
   PUT: "PUT plain value",
   GET: "GET plain",
@@ -124,9 +126,7 @@ export function sampleRequests(load?: SampleLoad): SampleRequest[] {
       encode: () => encodeHttpRequest(http),
     })),
     ...(Object.keys(APIS) as ApiName[]).map((api) => kafkaSample(api, load)),
-    ...COMMAND_NAMES.filter((name) => name in COMMAND_SAMPLES).map((name) =>
-      textSample(name, load)
-    ),
+    ...COMMAND_NAMES.map((name) => textSample(name, load)),
   ];
 }
 
@@ -177,7 +177,7 @@ function httpSample(
 
 function textSample(name: Command, load?: SampleLoad): SampleRequest {
   const writer = new RequestWriter();
-  const command = mustFind(COMMAND_SAMPLES, name);
+  const command = COMMAND_SAMPLES[name];
   writer.addCommand(load ? command.replace("plain", "busy") : command);
   return { name, http: null, encode: () => writer.bytes };
 }

@@ -5,7 +5,6 @@
  */
 
 import type { Clock, Scheduler } from "../../../world/mod.ts";
-import type { Entries } from "../../replication/mod.ts";
 import { READ_BYTES_MAX } from "../../common/mod.ts";
 import type { RangeCache } from "./range_cache.ts";
 
@@ -118,17 +117,4 @@ export function mayKeepBuffer(
   reservedBytes: number,
 ): boolean {
   return buffer.byteLength <= reservedBytes || 2 * length >= buffer.byteLength;
-}
-
-/** Copies entries that may not keep their buffer, and releases that. `maxBytes`: the limit of the fetch. */
-export function withoutLongBuffer<Found extends Entries & { roomBefore?: number }>(
-  found: Found,
-  maxBytes: number,
-): Found {
-  const { bytes, release } = found;
-  // A buffer is a little longer than the longest read.
-  if (bytes.length < COPIED_BYTES_MAX || mayKeepBuffer(bytes, 2 * maxBytes)) return found;
-  const copied = { ...found, bytes: bytes.slice(), roomBefore: 0, release: undefined };
-  release?.();
-  return copied;
 }

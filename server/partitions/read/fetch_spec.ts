@@ -16,8 +16,6 @@ export interface FetchSpec extends Isolation, Patience {
   maxBytes: number;
   /** Id of the partition that the offset belongs to; `null`: of the present partition of that name. */
   topicId?: string | null;
-  /** Others who ask for the same at this moment may get the same bytes: nobody may change them. */
-  isShared?: boolean;
   /** The reader is in this node's zone. The node waits for its own replica, and asks the leader only for offsets. */
   isZoneLocal?: boolean;
 }

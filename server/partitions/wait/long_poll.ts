@@ -5,10 +5,7 @@
  */
 
 import type { Clock } from "../../../world/mod.ts";
-import { fetchPartition, type FetchSpec, type FoundEntries } from "../read/mod.ts";
 import type { Isolation } from "../routing/messages.ts";
-import { withoutLongBuffer } from "../cache/read_buffers.ts";
-import type { Routes } from "../routing/routes.ts";
 
 /** Shortest pause between two looks that bring nothing new, milliseconds. It prevents a busy loop, whatever ends the waits. */
 const PAUSE_MS = 10;
@@ -47,7 +44,7 @@ export interface Look {
 }
 
 /** How to wait. */
-export interface PollOptions<Found extends Look> {
+export interface PollOptions {
   readonly clock: Clock;
   /** Longest time for all waits, milliseconds. */
   readonly waitMs: number;
@@ -57,20 +54,18 @@ export interface PollOptions<Found extends Look> {
   readonly wait: (growth: Growth) => Promise<void>;
   /** Whether to wait no more. */
   readonly isOver: () => boolean;
-  /** What the caller has found already. */
-  readonly first?: Found;
 }
 
 /** Returns the last look. No memory is reserved during the waits. */
 export async function longPoll<Found extends Look>(
   look: () => Promise<Found>,
-  { clock, first, growth, isOver, wait, waitMs }: PollOptions<Found>,
+  { clock, growth, isOver, wait, waitMs }: PollOptions,
 ): Promise<Found> {
   let deadlineMs = clock.nowMs() + waitMs;
   /** When the first entries were found. */
   let foundMs = Infinity;
   for (let rounds = 0;; rounds++) {
-    const found = rounds === 0 && first !== undefined ? first : await look();
+    const found = await look();
     const nowMs = clock.nowMs();
     if (found.isEnough || nowMs >= deadlineMs || isOver()) return found;
     found.release?.();
@@ -102,42 +97,4 @@ function pause(clock: Clock, ms: number): Growth {
     resolve();
   };
   return { done, cancel };
-}
-
-/** One fetch, and the number of its users. */
-interface SharedFetch {
-  readonly entries: Promise<FoundEntries>;
-  users: number;
-}
-
-/** Shares equal fetches: waiting clients that wake up together mostly ask for the same entries. */
-export class SharedFetches {
-  readonly #fetchOnce: (partition: string, spec: FetchSpec) => Promise<FoundEntries>;
-  readonly #running: Map<string, SharedFetch> = new Map();
-
-  /** @param read Replaces `fetchPartition` in tests. */
-  constructor(routes: Routes, read = fetchPartition) {
-    this.#fetchOnce = (partition, spec) => read(routes, partition, spec);
-  }
-
-  /** See `fetchPartition`. The memory is released when all users of a shared fetch have released it. */
-  async fetch(partition: string, spec: FetchSpec): Promise<FoundEntries> {
-    const { offset, count: countMax, maxBytes, topicId = null } = spec;
-    const key = `${partition} ${offset} ${countMax} ${maxBytes} ${topicId} ${spec.isUncommitted}`;
-    const shared = this.#running.get(key) ?? this.#begin(key, partition, spec);
-    shared.users++;
-    const { release, ...entries } = await shared.entries;
-    return { ...entries, roomBefore: 0, release: () => --shared.users === 0 && release?.() };
-  }
-
-  #begin(key: string, partition: string, spec: FetchSpec): SharedFetch {
-    // No user can join a finished fetch, so `users` only falls from here on.
-    const entries = this.#fetchOnce(partition, spec)
-      // ⛔ One client may wait with many fetches, and never take what they find.
-      .then((found) => withoutLongBuffer(found, spec.maxBytes))
-      .finally(() => this.#running.delete(key));
-    const shared = { entries, users: 0 };
-    this.#running.set(key, shared);
-    return shared;
-  }
 }

@@ -1,39 +1,6 @@
 import assert from "node:assert/strict";
 import { SimClock } from "../../../tests/sim/world/mod.ts";
-import type { Routes } from "../routing/routes.ts";
-import { longPoll, SharedFetches } from "./long_poll.ts";
-
-const spec = { offset: 0, count: 1, maxBytes: 100 };
-
-Deno.test("SharedFetches.fetch() fetches once for all users, and releases the memory after the last one", async () => {
-  let reads = 0, releases = 0;
-  const read = () => {
-    reads++;
-    return Promise.resolve({ bytes: new Uint8Array(1), count: 1, release: () => releases++ });
-  };
-  const fetches = new SharedFetches({} as Routes, read as never);
-  const [a, b] = await Promise.all([fetches.fetch("t", spec), fetches.fetch("t", spec)]);
-  assert.equal(reads, 1);
-  a.release!();
-  assert.equal(releases, 0);
-  b.release!();
-  assert.equal(releases, 1);
-  await fetches.fetch("t", spec);
-  assert.equal(reads, 2);
-});
-
-Deno.test("SharedFetches.fetch() holds no read buffer that is much longer than what was asked for", async () => {
-  for (const [maxBytes, held] of [[16_000, 0], [1_000_000, 1]] as const) {
-    let buffers = 1;
-    const bytes = new Uint8Array(1_400_000).subarray(0, 40_000);
-    const read = () => Promise.resolve({ bytes, count: 1, release: () => buffers-- });
-    const fetches = new SharedFetches({} as Routes, read as never);
-    const found = await fetches.fetch("t", { ...spec, maxBytes });
-    assert.deepEqual([found.bytes.length, buffers], [40_000, held]);
-    found.release!();
-    assert.equal(buffers, 0);
-  }
-});
+import { longPoll } from "./long_poll.ts";
 
 /** Polls that find so many bytes with each look, of which 100 are enough. Each wait ends at once. */
 async function poll(found: number[], { overAfter = Infinity } = {}) {

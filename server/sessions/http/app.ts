@@ -7,6 +7,7 @@
 import type { Context, HonoRequest } from "hono";
 import type { RouterRoute } from "hono/types";
 import { UnauthenticatedError } from "../../common/mod.ts";
+import { batchRoutes } from "./batches.ts";
 import { consoleRoutes } from "./console.ts";
 import { groupRoutes } from "./groups.ts";
 import { healthRoutes } from "./health.ts";
@@ -16,6 +17,7 @@ import { refusalOfJson } from "./json_limit.ts";
 import { keyRoutes } from "./keys.ts";
 import { messageRoutes } from "./messages.ts";
 import { nodeRoutes } from "./nodes.ts";
+import { offsetRoutes } from "./offsets.ts";
 import type { HttpParts } from "./open_http.ts";
 import { HttpError, problemResponse } from "./problems.ts";
 import { queueOperationRoutes } from "./queue_operations.ts";
@@ -113,6 +115,8 @@ export function makeApp(parts: HttpParts): App {
   app.route("/", replicationRoutes());
   app.route("/", importRoutes());
   app.route("/", messageRoutes(parts));
+  app.route("/", batchRoutes(parts));
+  app.route("/", offsetRoutes());
   app.route("/", keyRoutes());
   if (parts.loadConsole !== null) app.route("/", consoleRoutes(parts.loadConsole));
   app.route("/", sessionRoutes(parts));

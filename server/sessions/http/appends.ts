@@ -308,11 +308,18 @@ async function appendBatch(
 
 /** Finishes a batch. @throws {TooLargeError} if no node would take it. */
 export function packBatch(
-  { crc32c, maxFrameBytes }: AppendParts,
+  parts: AppendParts,
   writer: BatchWriter,
   producer: BatchProducer | undefined,
 ): Uint8Array {
-  const batch = writer.finish({ leaderEpoch: 0, crc32c, producer });
+  return mustFit(writer.finish({ leaderEpoch: 0, crc32c: parts.crc32c, producer }), parts);
+}
+
+/** Returns the batch. @throws {TooLargeError} if no node would take it. */
+export function mustFit(
+  batch: Uint8Array,
+  { maxFrameBytes }: { maxFrameBytes: number },
+): Uint8Array {
   const limitBytes = maxFrameBytes - BATCH_HEAD_BYTES;
   if (batch.length <= limitBytes) return batch;
   throw new TooLargeError(
@@ -333,7 +340,7 @@ export async function partitionFor(
   { key, partition }: { key: Uint8Array | null; partition: number | undefined },
 ): Promise<string> {
   if (partition === undefined) {
-    return await broker.partitions.forKeys(topic, { keys: [key], connection });
+    return await broker.partitions.forKey(topic, { key, connection });
   }
   const found = await broker.describeTopic(topic, { create: true });
   const name = partitionName(topic, partition);

@@ -28,7 +28,7 @@ Deno.test("appendLines() says how many lines were stored before one that was ref
   const broker = {
     describeTopic: () => Promise.resolve(null),
     openAppends: () => ({ append }),
-    partitions: { forKeys: () => Promise.resolve("logs") },
+    partitions: { forKey: () => Promise.resolve("logs") },
   } as unknown as Broker;
   async function* lines(): AsyncGenerator<Uint8Array> {
     for (const length of [100, 300_000, 300_000, 100]) {
@@ -62,7 +62,7 @@ Deno.test("appendLines() makes no batches that are larger than the topic takes",
   const broker = {
     describeTopic: () => Promise.resolve({ settings: { max_message_bytes: "1000" } }),
     openAppends: () => ({ append }),
-    partitions: { forKeys: () => Promise.resolve("logs") },
+    partitions: { forKey: () => Promise.resolve("logs") },
   } as unknown as Broker;
   async function* lines(): AsyncGenerator<Uint8Array> {
     await Promise.resolve();
@@ -87,7 +87,7 @@ Deno.test("appendMessages() says whether other partitions have stored some of th
   const broker = {
     tables: { partitionsWith: () => Promise.resolve(null) },
     openAppends: () => ({ append }),
-    partitions: { forKeys: (_name: string, { keys }: { keys: Uint8Array[] }) => `logs/${keys[0]}` },
+    partitions: { forKey: (_name: string, { key }: { key: Uint8Array }) => `logs/${key}` },
   } as unknown as Broker;
   const clock = new RealClock();
   const parts = { broker, clock, connection: 0, crc32c: crc32cByTables, maxFrameBytes: 1e6 };

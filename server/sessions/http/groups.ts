@@ -36,7 +36,7 @@ export type GroupPosition = z.infer<typeof GroupPosition>;
 /** A group in a list. */
 export const Group = z.object({
   name: z.string(),
-  kind: z.string().describe("`classic`, `consumer` (KIP-848), or `cursor` for text clients"),
+  kind: z.string().describe("`classic`, `consumer` (KIP-848), or `simple`: it only has offsets"),
   state: z.string(),
   memberCount: count,
   topics: z.array(z.string()),
@@ -94,17 +94,15 @@ export const GroupChanges = z.object({
 }).openapi("GroupChanges");
 export type GroupChanges = z.infer<typeof GroupChanges>;
 
+export const GroupName: z.ZodString = z.string().min(1).max(1000).openapi({ example: "billing" });
 /** The group in a path. */
-const GroupPath = z.object({
-  group: z.string().min(1).max(1000).openapi({ example: "billing" }),
-});
+export const GroupPath = z.object({ group: GroupName });
 
 const tags = ["Groups"];
 const path = "/v1/groups/{group}";
 
 const listGroups = createRoute({
   ...{ tags, method: "get", path: "/v1/groups", summary: "List groups by name" },
-  description: "Named cursors of text clients are groups, too.",
   request: { query: PageQuery },
   responses: { 200: jsonOf(GroupPage, "A page"), ...PROBLEMS },
 });
@@ -174,7 +172,7 @@ function targetOf(reset: GroupReset): ResetTarget {
 function groupOf({ group: name, kind, lag, members, positions, state }: GroupReport): Group {
   return {
     ...{ name, lag, state },
-    kind: kind ?? "cursor",
+    kind: kind ?? "simple",
     memberCount: members.length,
     topics: [...new Set(positions.map(({ topic }) => topic))],
     partitionCount: positions.length,

@@ -54,7 +54,7 @@ class TestClient {
     const memory = this.memory = other?.memory ?? new MemoryBroker();
     const broker = Object.assign(memory, {
       partitions: {
-        forKeys: async (name: string) => (await memory.describeTopic(name, { create: true }))!.name,
+        forKey: async (name: string) => (await memory.describeTopic(name, { create: true }))!.name,
       },
       metrics: () => Promise.reject(new Error("not needed")),
     }) as unknown as Broker;
@@ -426,7 +426,7 @@ Deno.test("HttpSession reads on in partitions that a topic has got since", async
   let growth = (): Growth => never();
   const broker = Object.assign(memory, {
     growth: () => growth(),
-    partitions: { forKeys: () => Promise.resolve("logs") },
+    partitions: { forKey: () => Promise.resolve("logs") },
   }) as unknown as Broker;
   const connect = () => new TestClient({ broker: () => broker });
   const [client, live] = [connect(), connect()];

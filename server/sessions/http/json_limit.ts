@@ -12,6 +12,8 @@ import { JSON_TYPE, mediaTypeOf } from "./request_body.ts";
 
 /** Values of a request that appends messages. Each message takes two, or three with a key. */
 const MESSAGES_VALUES_MAX = 200_000;
+/** Values of an offset commit. Each of 10,000 partitions takes three. */
+const OFFSETS_VALUES_MAX = 40_000;
 /** Values of all other requests. */
 const VALUES_MAX = 10_000;
 
@@ -25,6 +27,8 @@ export async function refusalOfJson(request: HonoRequest): Promise<HttpError | n
   if (mediaTypeOf(request.header("content-type")) !== JSON_TYPE) return null;
   const valuesMax = /\/(messages|transactions)$/.test(request.path)
     ? MESSAGES_VALUES_MAX
+    : request.path.endsWith("/offsets")
+    ? OFFSETS_VALUES_MAX
     : VALUES_MAX;
   if (!hasMoreValues(await request.text(), valuesMax)) return null;
   const detail = `the body has more than ${valuesMax} values: send it in parts`;

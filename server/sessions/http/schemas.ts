@@ -68,6 +68,11 @@ export const TopicName: z.ZodString = z.string().regex(
 /** The topic in a path. */
 export const TopicPath = z.object({ topic: TopicName });
 
+/** The name that the broker takes for a request's topic and optional partition: `logs`, or `logs/3`. */
+export function partitionIn(topic: string, partition: number | undefined): string {
+  return partition === undefined ? topic : `${topic}/${partition}`;
+}
+
 /** How to ask for a page of a list. */
 export const PageQuery = z.object({
   limit: integer(1, PAGE_MAX).default(PAGE_DEFAULT),

@@ -23,6 +23,7 @@ import {
   page,
   PageQuery,
   PARTITION_MAX,
+  partitionIn,
   TopicName,
   TopicPath,
 } from "./schemas.ts";
@@ -243,7 +244,7 @@ export function topicRoutes(): App {
     const { topic } = context.req.valid("param");
     const { before, partition } = context.req.valid("query");
     const broker = context.var.access.broker();
-    const name = partition === undefined ? topic : `${topic}/${partition}`;
+    const name = partitionIn(topic, partition);
     await broker.deleteRecords(await broker.partitions.onlyOf(name), before);
     return context.json(await detailsOf(broker, topic), 200);
   });

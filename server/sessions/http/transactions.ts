@@ -17,6 +17,7 @@ import {
   packBatch,
   partitionFor,
 } from "./appends.ts";
+import { GroupName } from "./groups.ts";
 import { messageOf, NewMessage } from "./message_json.ts";
 import type { HttpParts } from "./open_http.ts";
 import { HttpError } from "./problems.ts";
@@ -49,7 +50,7 @@ export const NewTransaction = only({
       .describe("Default: now"),
   })).default([]),
   group: only({
-    name: z.string().min(1).max(1000).openapi({ example: "billing" }),
+    name: GroupName,
     positions: z.array(PositionChange).min(1).max(PARTITIONS_MAX).refine(
       (all) => new Set(all.map((each) => `${each.topic}/${each.partition}`)).size === all.length,
       "a partition is there twice",

@@ -6,11 +6,9 @@ import { concatBytes, TURN_MS } from "../../../world/mod.ts";
 import { SimClock } from "../../../tests/sim/world/mod.ts";
 import { type Broker, type NewTopic, unavailableBroker } from "../../broker/mod.ts";
 import { MemoryPool, UnknownTopicError } from "../../common/mod.ts";
-import type { FetchSpec, Growth } from "../../partitions/mod.ts";
-import type { ConsumedEntries, Entries } from "../../replication/mod.ts";
+import type { ConsumedEntries } from "../../replication/mod.ts";
 import { BufferBudget, ClientConnection, IDLE_SESSION_BYTES_MAX } from "../mod.ts";
 import { ClientSession } from "./client_session.ts";
-import { storedValues } from "../../../tests/helpers/messages/mod.ts";
 import { FakeConnection, sessionOptions, StillClock } from "../../../tests/helpers/text/mod.ts";
 
 const text = (bytes: Uint8Array) => new TextDecoder().decode(bytes);
@@ -22,9 +20,6 @@ class FakeBroker implements Partial<Broker> {
   readonly clock = new StillClock();
   readonly calls: string[] = [];
   isFull = false;
-  /** Number of cancelled waits. */
-  cancels = 0;
-  readonly #waiting: (() => void)[] = [];
 
   register(topic: string, { settings }: NewTopic): Promise<void> {
     const { rf } = settings;
@@ -43,46 +38,11 @@ class FakeBroker implements Partial<Broker> {
     if (this.isFull) return Promise.reject(new DiskFullError("the disk is full"));
     const firstOffset = known.length;
     known.push(...entries);
-    this.wake();
     return Promise.resolve(firstOffset);
-  }
-
-  nothingFrom(): null {
-    return null;
-  }
-
-  fetch(topic: string, { offset, count }: FetchSpec): Promise<Entries> {
-    this.calls.push(`fetch ${topic} ${offset} ${count}`);
-    const builder = new RecordBatchBuilder();
-    for (const entry of this.topics_.get(topic)!.slice(offset, offset + count)) {
-      builder.add(bytesOf(entry));
-    }
-    return Promise.resolve({ bytes: builder.bytes, count: builder.count });
   }
 
   /** Each topic has one partition. */
   readonly partitions = unavailableBroker("not needed").partitions;
-
-  /** Waits until something is appended anywhere. */
-  growth(_places: unknown, waitMs: number): Growth {
-    const { promise: done, resolve } = Promise.withResolvers<void>();
-    const timer = this.clock.after(waitMs, resolve);
-    this.#waiting.push(resolve);
-    const cancel = () => {
-      this.cancels++;
-      resolve();
-    };
-    return { done: done.finally(() => timer.cancel()), cancel };
-  }
-
-  wake(): void {
-    for (const resolve of this.#waiting.splice(0)) resolve();
-  }
-
-  offsets = (topic: string) => {
-    const next = this.topics_.get(topic)!.length;
-    return Promise.resolve({ first: 0, next, stable: next, topicId: "id" });
-  };
 
   consume(topic: string, count: number): Promise<ConsumedEntries> {
     this.calls.push(`take ${topic} ${count}`);
@@ -227,117 +187,19 @@ Deno.test("ClientSession.finish() responds to what was read, then closes", async
   assert.ok(connection.isClosed);
 });
 
-/** An `APPEND` of these entries. */
-function appendOf(topic: string, ...entries: string[]): Uint8Array {
-  const writer = new RequestWriter();
-  writer.addAppend(topic, entries.map(bytesOf));
-  return writer.bytes.slice(4);
-}
-
 const settle = async () => {
   for (let turn = 0; turn < 5; turn++) await new Promise((resolve) => setImmediate(resolve));
 };
-
-Deno.test("ClientSession appends batches and single messages of a topic together, and keeps batches whole", async () => {
-  const { connection, broker } = await serve((connection) =>
-    connection.requests(
-      "PUT a 0",
-      appendOf("a", "1", "2"),
-      appendOf("b", "x"),
-      "PUT a 3",
-      appendOf("a", "4", "5", "6"),
-    )
-  );
-  assert.deepEqual(broker.calls, ["append a 0|1|2|3|4|5|6", "append b x"]);
-  assert.deepEqual(connection.responses, ["OK", "OK 1", "OK 0", "OK", "OK 4"]);
-  assert.equal(connection.writes, 1);
-});
 
 Deno.test("ClientSession responds ERR to all that was not committed", async () => {
   const broker = new FakeBroker();
   broker.isFull = true;
   const { connection } = await serve(
-    (connection) => connection.requests(appendOf("a", "1", "2"), "PUT a 3"),
+    (connection) => connection.requests("PUT a 1", "PUT a 2"),
     broker,
   );
   const refused = "ERR disk full: the disk is full";
   assert.deepEqual(connection.responses, [refused, refused]);
-});
-
-Deno.test("ClientSession responds to FETCH with packed entries, and to OFFSETS with the range", async () => {
-  const { connection } = await serve((connection) =>
-    connection.requests(
-      appendOf("a", "one", "", "three"),
-      "FETCH a 1 count=5",
-      "FETCH a 3",
-      "OFFSETS a",
-      "FETCH a",
-      "FETCH a 0 count=0",
-    )
-  );
-  assert.deepEqual(connection.responses.slice(0, 4), [
-    "OK 0",
-    "OK 1 2 \0\0\0\0\x05\0\0\0three",
-    "EMPTY",
-    "OK 0 3",
-  ]);
-  assert.match(connection.responses[4]!, /^ERR missing offset: FETCH <topic> <offset>/);
-  assert.match(connection.responses[5]!, /^ERR FETCH does not understand "count"/);
-});
-
-Deno.test("ClientSession handles requests after a waiting fetch, and responds in order", async () => {
-  const { connection, broker } = await serve((connection) =>
-    connection.requests("FETCH a 0 wait=1000", "METRICS", "FETCH b 0 wait=1", "OFFSETS a")
-  );
-  assert.deepEqual(connection.responses, []);
-  connection.requests("GET a");
-  broker.topics_.set("a", ["now"]);
-  broker.wake();
-  await settle();
-  await broker.clock.runFor(1);
-  await settle();
-  assert.deepEqual(connection.responses, [
-    "OK 0 1 \x03\0\0\0now",
-    '{"id":1}',
-    "EMPTY",
-    "OK 0 1",
-    "OK now",
-  ]);
-});
-
-Deno.test("ClientSession ends waiting fetches when the client disconnects, and responds if it only stops sending", async () => {
-  const { connection, broker, ended } = await serve((connection) =>
-    connection.requests("FETCH a 0 wait=1000", "METRICS")
-  );
-  connection.endOfStream();
-  await ended;
-  assert.ok(broker.cancels > 0);
-  assert.deepEqual(connection.responses, ["EMPTY", '{"id":1}']);
-  assert.ok(connection.isClosed);
-});
-
-Deno.test("ClientSession.finish() ends waiting fetches and responds to them", async () => {
-  const { connection, session, ended } = await serve((connection) =>
-    connection.requests("FETCH a 0 wait=1000", "METRICS")
-  );
-  session.finish();
-  await ended;
-  assert.deepEqual(connection.responses, ["EMPTY", '{"id":1}']);
-});
-
-Deno.test("ClientSession handles nothing behind a fetch that waits", async () => {
-  const fetches = Array.from({ length: 64 }, () => "FETCH a 0 wait=1000");
-  const { connection, broker } = await serve((connection) => {
-    connection.requests(...fetches);
-    connection.requests("PUT b 1");
-  });
-  assert.ok(!broker.calls.includes("append b 1"));
-  broker.topics_.set("a", ["found"]);
-  broker.wake();
-  // Each fetch may take a turn.
-  for (let turn = 0; turn < fetches.length; turn++) await settle();
-  assert.ok(broker.calls.includes("append b 1"));
-  assert.equal(connection.responses.length, 65);
 });
 
 Deno.test("ClientSession.end() sends no reason while a request is being handled", async () => {
@@ -355,141 +217,29 @@ Deno.test("ClientSession.end() sends no reason while a request is being handled"
   ]);
 });
 
-Deno.test("ClientSession.end() sends no reason while a FETCH waits", async () => {
-  const broker = new FakeBroker();
-  broker.topics_.set("b", ["taken"]);
-  const { connection, session } = await serve(
-    (connection) => connection.requests("FETCH a 0 wait=60000", "GET b"),
-    broker,
-  );
-  session.end("too many bytes");
-  await settle();
-  // Otherwise the consumed message is lost: its GET would get the response to the FETCH.
-  assert.equal(connection.responses.includes("ERR too many bytes"), false);
-  assert.equal(connection.isClosed, true);
-});
-
 Deno.test("ClientSession.isMidRequest is false while requests wait for the node", async () => {
-  const { session, broker } = await serve((connection) =>
-    connection.requests(...Array.from({ length: 70 }, () => "FETCH a 0 wait=60000"))
-  );
-  assert.equal(session.isMidRequest, false);
-  broker.wake();
-  await settle();
+  const broker = new FakeBroker();
+  broker.consume = () => new Promise(() => {});
+  const { session } = await serve((connection) => connection.requests("GET a", "GET b"), broker);
   assert.equal(session.isMidRequest, false);
 });
 
-Deno.test("ClientSession sends small responses while clients that don't read use up the budget", async () => {
-  const broker = new FakeBroker();
+Deno.test("ClientSession releases the budget of messages that come after the connection is closed", async () => {
+  const broker = new FakeBroker(), consume = broker.consume.bind(broker);
+  const responses = new BufferBudget(2 ** 26), arrived = Promise.withResolvers<void>();
   broker.topics_.set("a", Array.from({ length: 200 }, () => "x".repeat(1000)));
-  const fetchSizes: number[] = [];
-  const fetch = broker.fetch.bind(broker);
-  broker.fetch = (topic, spec) => {
-    fetchSizes.push(spec.maxBytes);
-    return fetch(topic, spec);
-  };
-  const responses = new BufferBudget(1024 * 1024);
-  const deaf = await serve(
-    (connection) => {
-      connection.isDeaf = true;
-      connection.requests("FETCH a 0 count=100");
-    },
-    broker,
-    responses,
-  );
-  const other = await serve(
-    (connection) => connection.requests("FETCH a 0 count=100"),
-    broker,
-    responses,
-  );
-  assert.deepEqual(fetchSizes, [1024 * 1024, 16 * 1024]);
-  assert.equal(other.connection.responses.length, 1);
-  deaf.connection.close();
-  await deaf.ended;
-  await serve((connection) => connection.requests("FETCH a 0 count=100"), broker, responses);
-  assert.deepEqual(fetchSizes.slice(2), [1024 * 1024]);
-});
-
-Deno.test("ClientSession holds no read buffer for which there is no budget while a client reads nothing", async () => {
-  const value = new Uint8Array(40_000);
-  const { bytes } = storedValues([value]);
-  const broker = new FakeBroker();
-  for (const [maxBytes, released] of [[17_000, 1], [1_000_000, 0]]) {
-    const buffer = new Uint8Array(1_400_000);
-    buffer.set(bytes);
-    let count = 0;
-    broker.fetch = () =>
-      Promise.resolve({
-        ...{ bytes: buffer.subarray(0, bytes.length), count: 1, firstOffset: 0 },
-        release: () => void count++,
-      });
-    const { connection, ended } = await serve((connection) => {
-      connection.isDeaf = true;
-      connection.requests(`FETCH a 0 bytes=${maxBytes}`);
-    }, broker);
-    assert.equal(count, released);
-    connection.close();
-    await ended;
-    assert.equal(count, 1);
-  }
-});
-
-Deno.test("ClientSession reads nothing for the other fetches of a client that has left", async () => {
-  const broker = new FakeBroker();
-  broker.topics_.set("a", ["x".repeat(40_000)]);
-  const { ended } = await serve((connection) => {
-    connection.write = () => Promise.reject(new Error("it is reset"));
-    connection.requests("FETCH a 0", "FETCH a 0", "FETCH a 0");
-  }, broker);
-  await ended;
-  assert.equal(broker.calls.length, 1);
-});
-
-Deno.test("ClientSession takes budget for a waiting fetch when it wakes up, and always releases it", async () => {
-  const broker = new FakeBroker();
-  const fetchSizes: number[] = [];
-  const fetch = broker.fetch.bind(broker);
-  broker.fetch = (topic, spec) => {
-    fetchSizes.push(spec.maxBytes);
-    return fetch(topic, spec);
-  };
-  const responses = new BufferBudget(1024 * 1024);
-  const wait = (connection: FakeConnection) => connection.requests("FETCH a 0 wait=1000 count=100");
-  const deaf = await serve(wait, broker, responses);
-  const other = await serve(wait, broker, responses);
-  deaf.connection.isDeaf = other.connection.isDeaf = true;
-  fetchSizes.length = 0;
-  broker.topics_.set("a", Array.from({ length: 200 }, () => "x".repeat(1000)));
-  broker.wake();
-  await settle();
-  assert.deepEqual(fetchSizes, [1024 * 1024, 16 * 1024]);
-  for (const { connection, ended } of [deaf, other]) {
-    connection.close();
-    await ended;
-  }
-  assert.ok(responses.take(1024 * 1024));
-});
-
-Deno.test("ClientSession releases the budget of entries that come after the connection is closed", async () => {
-  const broker = new FakeBroker();
-  const responses = new BufferBudget(1024 * 1024);
-  let arrive = () => {};
-  const arrived = new Promise<void>((resolve) => arrive = resolve);
+  broker.consume = (topic, count) => arrived.promise.then(() => consume(topic, count));
+  const gets = Array.from({ length: 200 }, () => "GET a");
   const { ended, connection } = await serve(
-    (connection) => connection.requests("FETCH a 0 wait=1000 count=99"),
+    (connection) => connection.requests(...gets),
     broker,
     responses,
   );
-  const fetch = broker.fetch.bind(broker);
-  broker.fetch = (topic, spec) => arrived.then(() => fetch(topic, spec));
-  broker.topics_.set("a", Array.from({ length: 200 }, () => "x".repeat(1000)));
-  broker.wake();
-  await settle();
-  assert.equal(responses.take(1), false);
+  assert.equal(responses.take(2 ** 26), false);
   connection.break();
-  arrive();
+  arrived.resolve();
   await ended;
-  assert.ok(responses.take(1024 * 1024));
+  assert.ok(responses.take(2 ** 26));
 });
 
 Deno.test("ClientSession consumes few messages at once for many GETs while the budget is used up", async () => {

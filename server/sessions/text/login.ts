@@ -40,8 +40,10 @@ export async function logIn(connection: ClientConnection, access: Access): Promi
       else responses.error(refusal);
       await connection.write(responses.bytes);
       if (!isRight) return false;
-      connection.unread(requests.rest());
-      connection.letPass(); // a heartbeat may follow
+      const rest = requests.rest();
+      connection.unread(rest);
+      // ⛔ L3: these requests were read before their user was known.
+      if (rest.length > 0) await connection.awaitQuota();
       return true;
     }
     if (responses.lengthBytes > 0) await connection.write(responses.bytes);

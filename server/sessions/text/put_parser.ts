@@ -4,9 +4,9 @@
  * @module
  */
 
+import { getU32 } from "../../../world/mod.ts";
 import {
   FRAME_HEADER_BYTES,
-  lengthAt,
   parseRequest,
   Request,
   type TopicNames,
@@ -36,7 +36,7 @@ export class PutParser {
     for (let at = 0; at < end;) {
       const start = at + FRAME_HEADER_BYTES;
       if (start > end || values.length === PUTS_MAX) return null;
-      const length = lengthAt(bytes, at);
+      const length = getU32(bytes, at);
       at = start + length;
       if (at > end || length > this.#maxFrameBytes) return null;
       if (parseRequest(bytes, start, at, request) !== "PUT") return null;

@@ -220,28 +220,6 @@ class BusyTurns extends Scheduler {
   }
 }
 
-Deno.test("A PUT is answered after a FETCH before it whose response is still being sent", async () => {
-  const turns = new BusyTurns(new StillClock());
-  const { broker, connection, ended } = open({ turns });
-  connection.requests("FETCH a 0 wait=1000");
-  await turn();
-  connection.isDeaf = true;
-  broker.grow("found");
-  connection.requests("PUT a 1");
-  await turn();
-  assert.deepEqual([connection.responses, broker.usual], [[], []]);
-  connection.hear();
-  await turn();
-  turns.continue();
-  await turn();
-  assert.equal(connection.responses.length, 2);
-  assert.match(connection.responses[0]!, /found/);
-  assert.equal(connection.responses[1], "OK");
-  turns.continue();
-  connection.endOfStream();
-  await ended;
-});
-
 Deno.test("A short response doesn't wait for clients that have much to do", async () => {
   const turns = new BusyTurns(new StillClock());
   turns.next = () => new Promise(() => {});

@@ -9,8 +9,7 @@ const bytesOf = (text: string) => new TextEncoder().encode(text);
 Deno.test("ValueAppends makes one append of each partition's values, and answers each request", async () => {
   const sent = fc.record({
     partition: fc.constantFrom("a", "a/1", "b", "d/2"),
-    values: fc.array(fc.string({ maxLength: 20 }).map(bytesOf), { minLength: 1, maxLength: 3 }),
-    isPut: fc.boolean(),
+    value: fc.string({ maxLength: 20 }).map(bytesOf),
   });
   const reads = fc.array(fc.array(sent, { minLength: 1, maxLength: 12 }), { maxLength: 4 });
   await fc.assert(
@@ -18,13 +17,12 @@ Deno.test("ValueAppends makes one append of each partition's values, and answers
       const appends = new ValueAppends();
       for (const requests of reads) {
         const expected = new ResponseWriter(), partitions = new Map<string, Uint8Array[]>();
-        for (const { isPut, partition, values } of requests) {
-          appends.add(partition, isPut ? values[0]! : values);
+        for (const { partition, value } of requests) {
+          appends.add(partition, value);
           const before = partitions.get(partition) ?? [];
-          partitions.set(partition, [...before, ...isPut ? [values[0]!] : values]);
+          partitions.set(partition, [...before, value]);
           if (partition === full) expected.error("disk full: no room");
-          else if (isPut) expected.ok();
-          else expected.okText(`${100 + before.length}`);
+          else expected.ok();
         }
         const writer = new ResponseWriter(), calls: unknown[] = [];
         const put = (partition: string, values: readonly Uint8Array[]) => {
@@ -32,7 +30,7 @@ Deno.test("ValueAppends makes one append of each partition's values, and answers
           if (partition === full) return Promise.reject(new DiskFullError("no room"));
           return Promise.resolve(100);
         };
-        await appends.finish({ put }, { writer });
+        await appends.finish({ put }, writer);
         assert.deepEqual(writer.bytes, expected.bytes);
         assert.deepEqual(calls, [...partitions]);
         assert.equal(appends.isEmpty, true);

@@ -5,10 +5,8 @@
  */
 
 import { TopicNames } from "../../../client/wire/mod.ts";
-import { crc32cByTables } from "../../../storage/mod.ts";
 import type { Clock } from "../../../world/mod.ts";
 import type { Broker } from "../../../server/broker/mod.ts";
-import { Unpacking } from "../../../server/messages/mod.ts";
 import type { AcceptedClient, SessionBudgets } from "../../../server/sessions/mod.ts";
 import { testAccess, testBudgets, testGuard } from "../sessions/mod.ts";
 import type { ClientSession } from "../../../server/sessions/text/client_session.ts";
@@ -23,16 +21,13 @@ export function sessionOptions(
   } = {},
 ):
   & ConstructorParameters<typeof ClientSession>[1]
-  & Pick<AcceptedClient, "openAccess"> {
+  & Pick<AcceptedClient, "guard" | "listener" | "openAccess"> {
   const topics = new TopicNames();
   return {
     access: testAccess(broker),
     openAccess: () => testAccess(broker),
     awaitQuota: () => Promise.resolve(),
     maxFrameBytes,
-    unpacking: new Unpacking(clock),
-    sharedPacks: new WeakMap(),
-    crc32c: crc32cByTables,
     number: 0,
     budgets: testBudgets(clock, budgets),
     topics,

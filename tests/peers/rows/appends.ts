@@ -8,8 +8,8 @@ import { PartitionWriters } from "../../scaling/partition_writers.ts";
 import { inTurn } from "../comparison.ts";
 import { generate, MEMORY, type Row, type Turn } from "../row.ts";
 import { leaderPort } from "../topics.ts";
-import { KafkaPartitionsDialect } from "../wire/kafka_dialect.ts";
-import { PartitionsDialect, TOPIC, WalrusBatchDialect } from "../wire/walrus_dialect.ts";
+import { KafkaDialect, KafkaPartitionsDialect } from "../wire/kafka_dialect.ts";
+import { PartitionsDialect, TOPIC } from "../wire/walrus_dialect.ts";
 
 /** The load on many partitions. */
 export const SPREAD = { connections: 64, group: 64, sizeBytes: 100 } as const;
@@ -35,14 +35,14 @@ export const put: Row = {
   },
 };
 
-/** Only Walrus and the echo server take these. */
+/** Batches by Kafka's protocol. */
 export const append: Row = {
-  title: "APPEND with 100 messages of 726 B, on 64 connections with 4 in flight on each",
+  title: "Produce with 100 messages of 726 B, on 64 connections with 4 in flight on each",
   compared: ["messages/s"],
   goals: { "messages/s": ["≥", 800_000] },
   async load(turn) {
     await emptyTopic(turn);
-    await generate(turn, { dialect: new WalrusBatchDialect(TOPIC), connections: 64, group: 4 });
+    await generate(turn, { dialect: new KafkaDialect(TOPIC, 100), connections: 64, group: 4 });
   },
 };
 

@@ -221,7 +221,7 @@ async function fill(server: Server, partitions: readonly string[], count: number
   const value = new TextEncoder().encode(VALUE);
   for (let left = count; left > 0; left -= APPENDED_TOGETHER) {
     const batch = Array<Uint8Array>(Math.min(left, APPENDED_TOGETHER)).fill(value);
-    await Promise.all(partitions.map((partition) => client.appendBatch(partition, batch)));
+    await Promise.all(partitions.map((partition) => client.produce(partition, batch)));
   }
 }
 

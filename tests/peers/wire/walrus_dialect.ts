@@ -1,5 +1,5 @@
 /**
- * The text protocol of Walrus, with single messages or batches.
+ * The text protocol of Walrus.
  *
  * @module
  */
@@ -10,9 +10,6 @@ import { type AnswerRule, type Dialect, text } from "./dialect.ts";
 
 /** The topic of single appends, on all servers that have names for topics. */
 export const TOPIC = "bench";
-
-const HEADER_BYTES = 4;
-const BATCH_MESSAGES = 100;
 
 /** Appends with `PUT` to a registered topic. */
 export class WalrusDialect implements Dialect {
@@ -68,25 +65,5 @@ export class PartitionsDialect extends WalrusDialect {
 export class EchoDialect extends WalrusDialect {
   override prepare(): Promise<void> {
     return Promise.resolve();
-  }
-}
-
-/** Appends batches with `APPEND`. */
-export class WalrusBatchDialect extends WalrusDialect {
-  override readonly messagesPerRequest = BATCH_MESSAGES;
-
-  /** Encodes `APPEND <topic> <count> `, then the length and the bytes of each message. */
-  override request(payload: Uint8Array): Uint8Array {
-    const head = text(`APPEND ${this.topic} ${BATCH_MESSAGES} `);
-    const entryBytes = HEADER_BYTES + payload.length;
-    const frame = new Uint8Array(HEADER_BYTES + head.length + BATCH_MESSAGES * entryBytes);
-    const view = new DataView(frame.buffer);
-    view.setUint32(0, frame.length - HEADER_BYTES, true);
-    frame.set(head, HEADER_BYTES);
-    for (let at = HEADER_BYTES + head.length; at < frame.length; at += entryBytes) {
-      view.setUint32(at, payload.length, true);
-      frame.set(payload, at + HEADER_BYTES);
-    }
-    return frame;
   }
 }

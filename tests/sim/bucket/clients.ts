@@ -24,6 +24,7 @@ import { sleep } from "../../../world/mod.ts";
 import type { SeededRandom } from "../world/mod.ts";
 import { type BucketHistory, type Content, type Sent, textOf } from "./history.ts";
 import type { Site } from "./site.ts";
+import { committedOffset } from "../committed_offset.ts";
 
 /** See above. */
 export const ORDERS = "orders";
@@ -289,7 +290,7 @@ export class Clients {
   /** Reads some committed messages behind a group's position. */
   #readOn({ name, source }: { name: string; source: string }, random: SeededRandom) {
     return this.#site.call(random, async (broker) => {
-      const from = (await broker.findCursor(source, name))?.savedOffset ?? null;
+      const from = await committedOffset(broker, name, source);
       for (let offset = from ?? 0;;) {
         const { messages, next } = await read(broker, source, offset);
         if (messages.length > 0 || next === offset) return { from, messages, next };

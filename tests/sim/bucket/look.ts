@@ -11,6 +11,7 @@ import type { Seen, SeenMessage, SeenPartition } from "./checks.ts";
 import { BILLING, JOBS, ORDERS, QUEUE, read, take } from "./clients.ts";
 import { type BucketHistory, catalogOf, textOf } from "./history.ts";
 import type { Site } from "./site.ts";
+import { committedOffset } from "../committed_offset.ts";
 
 const PAUSE_MS = 10;
 
@@ -32,8 +33,8 @@ export function look(
     const positions = new Map<string, number>();
     for (const { name, source } of [...JOBS, { name: BILLING, source: ORDERS }]) {
       if (!partitions.has(source)) continue;
-      const place = await site.insist(random, (broker) => broker.findCursor(source, name));
-      positions.set(name, place?.savedOffset ?? 0);
+      const offset = await site.insist(random, (broker) => committedOffset(broker, name, source));
+      positions.set(name, offset ?? 0);
     }
     const hasQueue = isQueueAsked && !mayHaveHoles && metadata.queues.byId.size > 0;
     return { catalog, cursor, partitions, positions, queue: hasQueue ? await drain(site) : null };

@@ -104,7 +104,7 @@ export async function workerCluster(
     until: (condition: () => boolean) => clock.runUntil(condition, { maxMs: 600_000 }),
     /** Appends jobs, which are numbered from 0. */
     put: (count: number, partition = 0) =>
-      admin.appendBatch(`mails/${partition}`, Array.from({ length: count }, () => `${jobs++}`)),
+      admin.produce(`mails/${partition}`, Array.from({ length: count }, () => `${jobs++}`)),
     numbers: async () => {
       const { dead, retried, taken, waiting } = await run(admin.http<QueueDetails>(`GET ${PATH}`));
       return { waiting, taken, retried, dead };

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { murmur2, partitionOfKey } from "./partition_chooser.ts";
+import { murmur2, partitionOfKey } from "./key_partition.ts";
 
 Deno.test("partitionOfKey() chooses the partition that Kafka's producers choose", () => {
   // The values of Kafka's own tests.

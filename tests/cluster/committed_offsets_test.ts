@@ -7,12 +7,12 @@ const TOPIC = "orders";
 const CONSUMERS = ["audit", "billing"];
 const ENVIRONMENT = { WALRUS_MAX_SEGMENT_ENTRIES: "200" };
 const BETWEEN_FAULTS = 300;
-/** After so many entries a consumer closes its connection without a final commit. */
+/** After so many entries a consumer ends. Its last entry is not committed. */
 const LIFE_ENTRIES = 150;
 /** How often it does that, before it reads to the end. */
 const SHORT_LIVES = 5;
 
-/** Consumes a topic up to `end()`. After each reconnect it continues at its named cursor. */
+/** Consumes a topic up to `end()`. After each reconnect it continues at its group's committed offset. */
 async function consume(
   addresses: string,
   { name, end }: { name: string; end: () => number },
@@ -21,23 +21,22 @@ async function consume(
   while (handled < end()) {
     lives++;
     const client = await WalrusClient.connect(addresses, PATIENT);
-    const cursor = client.cursor(TOPIC, name);
     let next: number | null = null;
     let left = lives <= SHORT_LIVES ? LIFE_ENTRIES : Infinity;
-    await cursor.each(({ offset }) => {
+    for await (const { offset } of client.tail(TOPIC, { group: name })) {
       assert.equal(offset, next ?? offset, `${name} gets entries in order`);
       assert.ok(offset <= handled, `${name} misses none, but got ${offset} after ${handled}`);
       if (offset < handled) repeated++;
       next = offset + 1;
       handled = Math.max(handled, next);
-      if (--left <= 0 || handled >= end()) client.close();
-    }).catch(() => {}); // the client was closed, or a node died during a move
+      if (--left <= 0 || handled >= end()) break;
+    }
     await client.close();
   }
   return { lives, repeated };
 }
 
-Deno.test("Consumers with named cursors get every entry while nodes are killed in turn", async () => {
+Deno.test("Consumers with committed offsets get every entry while nodes are killed in turn", async () => {
   await withCluster(ENVIRONMENT, async (running) => {
     const ports = running.clientPorts;
     const addresses = ports.map((port) => `127.0.0.1:${port}`).join();
@@ -54,13 +53,15 @@ Deno.test("Consumers with named cursors get every entry while nodes are killed i
     }
     await load.stop();
     const client = await WalrusClient.connect(addresses, PATIENT);
-    end = (await client.offsets(TOPIC)).next;
+    end = (await client.offsets(TOPIC))[0]!.endOffset;
     await client.put(TOPIC, "the last one, which wakes waiting consumers");
     for (const { lives, repeated } of await Promise.all(consumers)) {
       assert.ok(lives > SHORT_LIVES, `${lives} lives`);
       assert.ok(repeated < end, `${repeated} of ${end} were repeated`);
     }
-    assert.deepEqual(Object.keys((await client.cursors(TOPIC)).cursors), CONSUMERS);
+    for (const group of CONSUMERS) {
+      assert.ok((await client.offsets(TOPIC, { group }))[0]!.committedOffset! >= end - 1, group);
+    }
     await client.close();
   });
 });

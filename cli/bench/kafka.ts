@@ -1,0 +1,72 @@
+/**
+ * The requests of `walrus bench` in Kafka's protocol: batches and fetches. They use partition 0 of a topic. Any node
+ * serves them, whichever leads the partition.
+ *
+ * @module
+ */
+
+import type { ClientOptions } from "../../client/mod.ts";
+import { encodeBatch } from "../../client/record_batch.ts";
+import {
+  decodeResponse,
+  encodeRequest,
+  KafkaConnection,
+  type SentRequest,
+} from "../../server/sessions/kafka/client/mod.ts";
+import { concatBytes, type Connection, getInt16, putInt32 } from "../../world/mod.ts";
+import { FailureError } from "../common/mod.ts";
+import type { LoadRequest } from "./load.ts";
+
+const COMMON = { clientId: "walrus-bench", correlationId: 0 } as const;
+const PRODUCE = { ...COMMON, api: "Produce", version: 8 } as const;
+export const FETCH = { ...COMMON, api: "Fetch", version: 11 } as const;
+/** Bytes before a Produce's error code, without the topic: correlation id, two counts, the name's length, partition. */
+const ERROR_CODE_AT = 4 + 4 + 2 + 4 + 4;
+const PRODUCE_TIMEOUT_MS = 30_000;
+const NO_PRODUCER = { producerId: -1n, epoch: -1, sequence: -1 } as const;
+
+/** Logs in with SASL/PLAIN, if there is a password. @throws {FailureError} if the node refuses it. */
+export async function logIn(
+  connection: Connection,
+  { password, user = "" }: Pick<ClientOptions, "password" | "user">,
+): Promise<void> {
+  if (password === undefined) return;
+  const kafka = new KafkaConnection(connection);
+  await kafka.ask("SaslHandshake", 1, { mechanism: "PLAIN" });
+  const authBytes = new TextEncoder().encode(`\0${user}\0${password}`);
+  const { errorCode, errorMessage } = await kafka.ask("SaslAuthenticate", 0, { authBytes });
+  if (errorCode !== 0) {
+    throw new FailureError(`${connection.remote} refused the login: ${errorMessage}`);
+  }
+}
+
+/** A Produce with `acks=all` of one batch, which has the payload `count` times. */
+export function produceRequest(
+  topic: string,
+  { count, payload, timestampMs }: { count: number; payload: Uint8Array; timestampMs: number },
+): LoadRequest {
+  const record = { timestampMs, fields: [null, payload] };
+  const records = encodeBatch(Array.from({ length: count }, () => record), NO_PRODUCER);
+  const topicData = [{ name: topic, partitionData: [{ index: 0, records }] }];
+  return {
+    bytes: framed(encodeRequest(PRODUCE, { acks: -1, timeoutMs: PRODUCE_TIMEOUT_MS, topicData })),
+    isBigEndian: true,
+    outcomeOf(bytes, start, end) {
+      if (getInt16(bytes, start + ERROR_CODE_AT + topic.length) === 0) return "ok";
+      const { responses } = decodeResponse(PRODUCE, bytes.subarray(start, end));
+      const { errorCode, errorMessage } = responses[0]!.partitionResponses[0]!;
+      throw new FailureError(`A Produce failed with error code ${errorCode}: ${errorMessage}`);
+    },
+  };
+}
+
+/** A Fetch, with its length. */
+export function fetchRequest(body: SentRequest<"Fetch">): Uint8Array {
+  return framed(encodeRequest(FETCH, body));
+}
+
+function framed(request: Uint8Array): Uint8Array {
+  const frame = concatBytes([new Uint8Array(4), request]);
+  putInt32(frame, 0, request.length);
+  return frame;
+}

@@ -1,0 +1,238 @@
+/**
+ * An idempotent producer over HTTP. It works as Kafka's producers do: it chooses partitions, collects messages while a
+ * batch is in flight, and gives each batch a sequence number. So it can repeat a batch whose response was lost.
+ *
+ * @module
+ */
+
+import type { Clock } from "../world/clock.ts";
+import {
+  InvalidRequestError,
+  ServerError,
+  TooManyRequestsError,
+  UnavailableError,
+} from "./errors.ts";
+import { type HttpTransport, isRetriable } from "./http_transport.ts";
+import {
+  type Bytes,
+  type MessagePlace,
+  mustSplit,
+  type NewMessage,
+  type NewRecord,
+  recordOf,
+} from "./message.ts";
+import { encodeBatch, recordsBytesMax } from "./record_batch.ts";
+import { retry } from "./retry.ts";
+import { partitionOfKey } from "./wire/key_partition.ts";
+
+/** Calls share a batch up to this size, bytes. */
+const BATCH_BYTES_MAX = 512 * 1024;
+/** Messages without a key go to the next partition after this many bytes (KIP-794). */
+const STICKY_BYTES = 16 * 1024;
+/** Maximum age of a topic's partition count, milliseconds. */
+const METADATA_AGE_MS_MAX = 5000;
+/** An idle producer forgets its partitions above this number. */
+const IDLE_PARTITIONS_MAX = 10_000;
+const SEQUENCES = 2 ** 31;
+/** The next epoch is reserved for the server. */
+const EPOCH_MAX = 32_766;
+/** Refusals that may be caused by one call of a batch, or by their sum. */
+const CODES_TO_SPLIT: readonly (string | null)[] = ["invalidRequest", "refused", "tooLarge"];
+
+/** What a producer needs from its client. See `ClientOptions`. */
+export interface ProducerParts {
+  readonly transport: Pick<HttpTransport, "send">;
+  readonly clock: Clock;
+  readonly timeoutMs: number;
+  readonly maxFrameBytes: number;
+  readonly maxWaiting: number;
+}
+
+interface TopicMetadata {
+  readonly response: Promise<{ producerId: string; partitionCount: number }>;
+  /** ⛔ Infinite while the request is in flight. Calls that wait for a second one could overtake those of the first. */
+  expiresMs: number;
+}
+
+/** One call of `produce`, which waits for the offset of its first message. */
+interface Call {
+  readonly records: readonly NewRecord[];
+  readonly lengthBytes: number;
+  readonly resolve: (offset: number) => void;
+  readonly reject: (error: unknown) => void;
+}
+
+/** Owns the sequence numbers of a client. `WalrusClient.produce` calls it. */
+export class Producer {
+  readonly #parts: ProducerParts;
+  readonly #topics: Map<string, TopicMetadata> = new Map();
+  readonly #partitions: Map<string, PartitionProducer> = new Map();
+  #calls = 0;
+  #keylessBytes = 0;
+  #onIdle = (): void => {};
+
+  constructor(parts: ProducerParts) {
+    this.#parts = parts;
+  }
+
+  /** See `WalrusClient.produce`. */
+  async produce(name: string, messages: readonly (Bytes | NewMessage)[]): Promise<MessagePlace> {
+    const { clock, maxFrameBytes, maxWaiting } = this.#parts;
+    const { partition: named, topic } = mustSplit(name), nowMs = Math.round(clock.wallMs());
+    const records = messages.map((message) => recordOf(message, nowMs));
+    const lengthBytes = recordsBytesMax(records);
+    if (records.length === 0 || lengthBytes > maxFrameBytes) {
+      const limit = `a batch has at least one message, and the limit is ${maxFrameBytes} bytes`;
+      throw new InvalidRequestError(
+        `${records.length} messages of ${lengthBytes} bytes: ${limit}.`,
+      );
+    }
+    if (this.#calls >= maxWaiting) throw new TooManyRequestsError(maxWaiting);
+    this.#calls++;
+    try {
+      const { partitionCount, producerId } = await this.#metadataOf(topic);
+      const partition = named ??
+        this.#choose({ records, lengthBytes }, { partitionCount, producerId });
+      const path = `/v1/topics/${topic}/batches?partition=${partition}` as const;
+      if (!this.#partitions.has(path)) {
+        this.#partitions.set(path, new PartitionProducer(this.#parts, { path, producerId }));
+      }
+      const offset = await new Promise<number>((resolve, reject) =>
+        this.#partitions.get(path)!.add({ records, lengthBytes, resolve, reject })
+      );
+      return { partition, offset };
+    } catch (error) {
+      this.expire(topic);
+      throw error;
+    } finally {
+      if (--this.#calls === 0) this.#becomeIdle();
+    }
+  }
+
+  /** The next call asks for the topic's partition count again. */
+  expire(topic: string): void {
+    if (this.#topics.get(topic)?.expiresMs !== Infinity) this.#topics.delete(topic);
+  }
+
+  /** Resolves when all calls have ended. Call it once. */
+  async close(): Promise<void> {
+    if (this.#calls > 0) await new Promise<void>((resolve) => this.#onIdle = resolve);
+  }
+
+  #becomeIdle(): void {
+    this.#onIdle();
+    if (this.#partitions.size <= IDLE_PARTITIONS_MAX) return;
+    // ⛔ Both. Sequence numbers may begin at 0 again only with new producer ids.
+    this.#partitions.clear();
+    this.#topics.clear();
+  }
+
+  #metadataOf(topic: string): TopicMetadata["response"] {
+    const { clock, transport } = this.#parts, known = this.#topics.get(topic);
+    if (known !== undefined && clock.nowMs() < known.expiresMs) return known.response;
+    const metadata: TopicMetadata = {
+      expiresMs: Infinity,
+      response: retry(
+        () => transport.send(`POST /v1/topics/${topic}/producers`, { isRepeatable: true }),
+        this.#parts,
+      ),
+    };
+    const onSettled = () => metadata.expiresMs = clock.nowMs() + METADATA_AGE_MS_MAX;
+    metadata.response.then(onSettled, onSettled);
+    this.#topics.set(topic, metadata);
+    return metadata.response;
+  }
+
+  #choose(
+    { lengthBytes, records }: Pick<Call, "lengthBytes" | "records">,
+    { partitionCount, producerId }: Awaited<TopicMetadata["response"]>,
+  ): number {
+    let chosen: number | null = null;
+    for (const { fields: [key] } of records) {
+      const own: number | null = key ? partitionOfKey(key, partitionCount) : chosen;
+      if (own !== (chosen ??= own)) {
+        const text = `The keys belong to partitions ${chosen} and ${own}: produce them separately.`;
+        throw new InvalidRequestError(text);
+      }
+    }
+    if (chosen !== null) return chosen;
+    // The id is random, so that short-lived clients don't all begin with partition 0.
+    this.#keylessBytes ||= STICKY_BYTES * Number(producerId.slice(-6));
+    const turn = Math.floor(this.#keylessBytes / STICKY_BYTES);
+    this.#keylessBytes += Math.min(lengthBytes, STICKY_BYTES);
+    return turn % partitionCount;
+  }
+}
+
+/** Sends the calls for one partition in their order. One batch is in flight at a time. */
+class PartitionProducer {
+  readonly #parts: ProducerParts;
+  readonly #path: `/${string}`;
+  readonly #waiting: Call[] = [];
+  readonly #next: { producerId: bigint; epoch: number; sequence: number };
+  #isSending = false;
+
+  constructor(parts: ProducerParts, options: { path: `/${string}`; producerId: string }) {
+    this.#parts = parts;
+    this.#path = options.path;
+    this.#next = { producerId: BigInt(options.producerId), epoch: 0, sequence: 0 };
+  }
+
+  add(call: Call): void {
+    this.#waiting.push(call);
+    // In a microtask, so that the calls of one turn share a batch.
+    if (!this.#isSending) queueMicrotask(() => this.#sendAll());
+    this.#isSending = true;
+  }
+
+  async #sendAll(): Promise<void> {
+    const waiting = this.#waiting;
+    while (waiting.length > 0) {
+      let bytes = 0;
+      const over = waiting.findIndex(({ lengthBytes }) => (bytes += lengthBytes) > BATCH_BYTES_MAX);
+      const calls = waiting.splice(0, over < 0 ? waiting.length : Math.max(over, 1));
+      await this.#send(calls).catch((cause) => {
+        // Each later batch would wait for the whole time limit again.
+        const error = new UnavailableError(`not sent after an earlier failure: ${cause.message}`);
+        for (const { reject } of [...calls, ...waiting.splice(0)]) reject(error);
+      });
+    }
+    this.#isSending = false;
+  }
+
+  /** Settles the calls. @throws if the partition is unavailable. Then some calls may be unsettled, and were not sent. */
+  async #send(calls: readonly Call[]): Promise<void> {
+    const records = calls.flatMap(({ records }) => records), next = this.#next;
+    const body = encodeBatch(records, next);
+    const send = () => this.#parts.transport.send<MessagePlace>(`POST ${this.#path}`, { body });
+    try {
+      let { offset } = await retry(send, this.#parts);
+      next.sequence = (next.sequence + records.length) % SEQUENCES;
+      for (const call of calls) {
+        call.resolve(offset);
+        offset += call.records.length;
+      }
+    } catch (error) {
+      this.#bumpEpoch();
+      const code = error instanceof ServerError ? error.code : null;
+      if (code === "outOfOrderSequence") return await this.#send(calls);
+      if (calls.length > 1 && CODES_TO_SPLIT.includes(code)) {
+        await this.#send(calls.slice(0, calls.length >> 1));
+        return await this.#send(calls.slice(calls.length >> 1));
+      }
+      for (const { reject } of calls) reject(error);
+      if (isRetriable(error)) throw error;
+    }
+  }
+
+  /**
+   * ⛔ After each failure (KIP-360). The batch may be stored all the same. With its sequence number, the next batch would
+   * be taken for a repetition: acknowledged, and not stored.
+   */
+  #bumpEpoch(): void {
+    const next = this.#next;
+    next.sequence = 0;
+    next.epoch = next.epoch === EPOCH_MAX ? 0 : next.epoch + 1;
+    if (next.epoch === 0) next.producerId = BigInt.asUintN(63, next.producerId + 1n);
+  }
+}

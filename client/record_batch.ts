@@ -1,0 +1,153 @@
+/**
+ * Kafka's record batches (format 2) without compression, as the client sends and receives them. The layout is in
+ * server/messages/record_batch.ts and records.ts.
+ *
+ * @module
+ */
+
+import { crc32cByTables } from "../storage/common/crc32c.ts";
+import { getInt32, getInt64, putInt16, putInt32, putInt64 } from "../world/big_endian.ts";
+import { asBigInt64, wrapInt32 } from "../world/fixed_width.ts";
+import type { Message, MessageHeader, NewRecord, OffsetRange } from "./message.ts";
+import { fieldBytes, putSigned, signedBytes } from "./wire/varint.ts";
+
+const HEADER_BYTES = 61;
+/** The bytes that a batch's length doesn't count. */
+const LENGTH_END = 12;
+const CRC_END = 21;
+const CODEC_BITS = 7;
+const APPEND_TIME_BIT = 8;
+/** Upper bound of a record's bytes without its fields: length, attributes, timestamp, offset and header count. */
+const RECORD_HEAD_BYTES_MAX = 26;
+const NO_HEADERS: readonly MessageHeader[] = [];
+const DECODER = new TextDecoder("utf-8", { ignoreBOM: true });
+
+/** By these a partition's leader recognizes a batch that it has stored already. */
+export interface BatchSequence {
+  readonly producerId: bigint;
+  readonly epoch: number;
+  readonly sequence: number;
+}
+
+/** Upper bound of the bytes that the records take in a batch. */
+export function recordsBytesMax(records: readonly NewRecord[]): number {
+  return records.reduce((sum, record) => sum + RECORD_HEAD_BYTES_MAX + fieldsBytes(record), 0);
+}
+
+function fieldsBytes({ fields }: NewRecord): number {
+  return fields.reduce((sum, field) => sum + fieldBytes(field), 0);
+}
+
+/** Encodes at least one record. */
+export function encodeBatch(records: readonly NewRecord[], producer: BatchSequence): Uint8Array {
+  const bytes = new Uint8Array(HEADER_BYTES + recordsBytesMax(records));
+  const baseMs = records[0]!.timestampMs;
+  let at = HEADER_BYTES, maxMs = baseMs;
+  for (const [index, record] of records.entries()) {
+    const { fields, timestampMs } = record, headers = fields.length / 2 - 1;
+    const headBytes = 1 + signedBytes(timestampMs - baseMs) + signedBytes(index);
+    at = putSigned(bytes, at, headBytes + fieldsBytes(record) + signedBytes(headers));
+    at = putSigned(bytes, putSigned(bytes, at + 1, timestampMs - baseMs), index);
+    for (const [i, field] of fields.entries()) {
+      at = putSigned(bytes, at, field?.length ?? -1);
+      if (field !== null) bytes.set(field, at);
+      at += field?.length ?? 0;
+      if (i === 1) at = putSigned(bytes, at, headers);
+    }
+    maxMs = Math.max(maxMs, timestampMs);
+  }
+  putInt32(bytes, 8, at - LENGTH_END);
+  bytes[16] = 2; // the format
+  putInt32(bytes, 23, records.length - 1);
+  putInt64(bytes, 27, baseMs);
+  putInt64(bytes, 35, maxMs);
+  new DataView(bytes.buffer).setBigInt64(43, asBigInt64(producer.producerId));
+  putInt16(bytes, 51, producer.epoch);
+  putInt32(bytes, 53, producer.sequence);
+  putInt32(bytes, 57, records.length);
+  putInt32(bytes, 17, wrapInt32(crc32cByTables(bytes, CRC_END, at, 0)));
+  return bytes.subarray(0, at);
+}
+
+/**
+ * Decodes the messages from `offset` on. Their bytes are views. Nodes don't check every record that a producer sends,
+ * so a batch may be corrupt: the rest of it is reported as `unreadable`.
+ */
+export function decodeBatches(
+  bytes: Uint8Array,
+  { offset, partition }: { offset: number; partition: number },
+): { messages: Message[]; unreadable: OffsetRange[] } {
+  const messages: Message[] = [], unreadable: OffsetRange[] = [];
+  for (let at = 0; at + HEADER_BYTES <= bytes.length;) {
+    const lengthBytes = Math.max(HEADER_BYTES, LENGTH_END + getInt32(bytes, at + 8));
+    const reader = new BatchDecoder(bytes.subarray(at, at += lengthBytes));
+    try {
+      for (let message; (message = reader.next(partition)) !== null;) {
+        if (message.offset < offset) continue;
+        messages.push(message);
+        offset = message.offset + 1;
+      }
+    } catch {
+      const first = Math.max(offset, reader.baseOffset), count = reader.endOffset - first;
+      if (count > 0) unreadable.push({ partition, offset: first, count });
+    }
+  }
+  return { messages, unreadable };
+}
+
+/** Reads the records of one batch. */
+class BatchDecoder {
+  readonly baseOffset: number;
+  readonly endOffset: number;
+  readonly #bytes: Uint8Array;
+  readonly #count: number;
+  #index = 0;
+  #at = HEADER_BYTES;
+
+  constructor(bytes: Uint8Array) {
+    this.#bytes = bytes;
+    this.baseOffset = getInt64(bytes, 0);
+    this.endOffset = this.baseOffset + getInt32(bytes, 23) + 1;
+    this.#count = getInt32(bytes, 57);
+  }
+
+  /** Returns `null` at the end. @throws {RangeError} if the record is corrupt. */
+  next(partition: number): Message | null {
+    const bytes = this.#bytes, index = this.#index++, attributes = bytes[22]!;
+    if (index >= this.#count) return null;
+    const end = this.#signed() + this.#at++;
+    const ownMs = getInt64(bytes, 27) + this.#signed(), delta = this.#signed();
+    const key = this.#field(), value = this.#field(), headers = this.#headers();
+    if (this.#at !== end || attributes & CODEC_BITS) throw new RangeError("corrupt record");
+    // Only compaction leaves gaps in a batch. Elsewhere nobody may have checked the producer's deltas.
+    const offset = this.baseOffset +
+      (this.baseOffset + this.#count < this.endOffset ? delta : index);
+    const ms = attributes & APPEND_TIME_BIT ? getInt64(bytes, 35) : ownMs;
+    const timestampMs = ms >= 0 && Number.isSafeInteger(ms) ? ms : null;
+    return { partition, offset, timestampMs, key, headers, value };
+  }
+
+  #headers(): readonly MessageHeader[] {
+    const count = this.#signed();
+    if (count === 0) return NO_HEADERS;
+    const headers = [];
+    while (headers.length < count) {
+      headers.push({ name: DECODER.decode(this.#field() ?? undefined), value: this.#field() });
+    }
+    return headers;
+  }
+
+  #field(): Uint8Array | null {
+    const length = this.#signed();
+    return length < 0 ? null : this.#bytes.subarray(this.#at, this.#at += length);
+  }
+
+  #signed(): number {
+    for (let value = 0, unit = 1; this.#at < this.#bytes.length; unit *= 128) {
+      const byte = this.#bytes[this.#at++]!;
+      value += (byte & 127) * unit;
+      if (byte < 128) return value % 2 === 0 ? value / 2 : -(value + 1) / 2;
+    }
+    throw new RangeError("the batch ends inside a record");
+  }
+}

@@ -1,0 +1,44 @@
+/**
+ * Repeats idempotent requests while the cluster is unavailable.
+ *
+ * @module
+ */
+
+import { Backoff } from "../world/backoff.ts";
+import { type Clock, sleep } from "../world/clock.ts";
+import { OutcomeUnknownError, PositionMovedError } from "./errors.ts";
+import { isRetriable } from "./http_transport.ts";
+
+const BACKOFF: Readonly<Backoff> = new Backoff({ minMs: 50, maxMs: 2000 });
+
+/** Options of {@link retry}. */
+export interface RetryOptions {
+  readonly clock: Clock;
+  /** No attempt begins later than this after the first failure, milliseconds. */
+  readonly timeoutMs: number;
+  /** Ends a backoff. */
+  readonly signal?: AbortSignal;
+  /** Called before each backoff, with the time since the first failure. */
+  readonly onRetry?: ((error: Error, failingMs: number) => void) | undefined;
+}
+
+/** Calls `send` until it succeeds, a node refuses it, or the time is up. */
+export async function retry<T>(send: () => Promise<T>, options: RetryOptions): Promise<T> {
+  const { clock, onRetry, signal, timeoutMs } = options;
+  let unknown: OutcomeUnknownError | null = null, sinceMs: number | null = null;
+  for (let failures = 1;; failures++) {
+    const backoffMs = BACKOFF.ceilingMs(failures);
+    try {
+      return await send();
+    } catch (error) {
+      // The node has looked for an earlier attempt before it says so.
+      if (error instanceof PositionMovedError) throw error;
+      if (error instanceof OutcomeUnknownError) unknown = error;
+      const failingMs = clock.nowMs() - (sinceMs ??= clock.nowMs());
+      // ⛔ Other errors say that nothing was done, but they only know of their own attempt.
+      if (!isRetriable(error) || failingMs + backoffMs > timeoutMs) throw unknown ?? error;
+      onRetry?.(error as Error, failingMs);
+    }
+    await sleep(clock, backoffMs, signal);
+  }
+}

@@ -1,0 +1,38 @@
+/**
+ * The partition of a key, for producers and for nodes.
+ *
+ * @module
+ */
+
+const SEED = 0x9747b28c;
+const MULTIPLIER = 0x5bd1e995;
+const SHIFT = 24;
+const WORD_BYTES = 4;
+const POSITIVE = 0x7fffffff;
+
+/**
+ * Returns the index of the partition for this key, as Kafka's producers choose it. So messages with the same key are in the same
+ * partition, whichever client wrote them.
+ */
+export function partitionOfKey(key: Uint8Array, partitions: number): number {
+  return (murmur2(key) & POSITIVE) % partitions;
+}
+
+/** MurmurHash2 with 32 bits and the seed of Kafka's producers. Returns a signed number. */
+export function murmur2(bytes: Uint8Array): number {
+  const { length } = bytes;
+  let hash = SEED ^ length;
+  let at = 0;
+  for (; at + WORD_BYTES <= length; at += WORD_BYTES) {
+    let word = bytes[at]! | bytes[at + 1]! << 8 | bytes[at + 2]! << 16 | bytes[at + 3]! << 24;
+    word = Math.imul(word, MULTIPLIER);
+    word = Math.imul(word ^ word >>> SHIFT, MULTIPLIER);
+    hash = Math.imul(hash, MULTIPLIER) ^ word;
+  }
+  const left = length - at;
+  if (left > 2) hash ^= bytes[at + 2]! << 16;
+  if (left > 1) hash ^= bytes[at + 1]! << 8;
+  if (left > 0) hash = Math.imul(hash ^ bytes[at]!, MULTIPLIER);
+  hash = Math.imul(hash ^ hash >>> 13, MULTIPLIER);
+  return hash ^ hash >>> 15;
+}

@@ -1,0 +1,42 @@
+import assert from "node:assert/strict";
+import fc from "fast-check";
+import { checkProducedBatch, readMessages } from "../server/messages/mod.ts";
+import { crc32cByTables } from "../storage/mod.ts";
+import { encodeBatch as encodeByServer, producedBatch } from "./helpers/messages/mod.ts";
+import { recordOf } from "../client/message.ts";
+import { decodeBatches, encodeBatch } from "../client/record_batch.ts";
+
+const START = { offset: 0, partition: 0 };
+
+Deno.test("encodeBatch() and decodeBatches() agree with the server on any messages", () => {
+  const bytes = fc.option(fc.uint8Array({ maxLength: 200 })), plain = { noNullPrototype: true };
+  const message = fc.record({
+    timestampMs: fc.integer({ min: 0, max: 2 ** 45 }),
+    key: bytes,
+    value: bytes,
+    headers: fc.array(fc.record({ name: fc.string({ unit: "grapheme" }), value: bytes }, plain)),
+  }, plain);
+  fc.assert(fc.property(fc.array(message, { minLength: 1 }), (messages) => {
+    const producer = { producerId: 1n, epoch: 2, sequence: 3 };
+    const batch = encodeBatch(messages.map((each) => recordOf(each, 0)), producer);
+    checkProducedBatch(batch, crc32cByTables);
+    const expected = messages.map((each, offset) => ({ ...each, offset }));
+    assert.deepEqual([...readMessages(batch)], expected);
+    // With gaps, as after compaction.
+    const compacted = expected.map((each) => ({ ...each, offset: 2 * each.offset, partition: 0 }));
+    const stored = encodeByServer(compacted, { leaderEpoch: 0, crc32c: crc32cByTables });
+    assert.deepEqual(decodeBatches(stored, START), { messages: compacted, unreadable: [] });
+  }));
+});
+
+Deno.test("decodeBatches() reports the rest of a corrupt batch, and accepts any bytes", () => {
+  const batch = producedBatch({ values: ["a", "b", "c"] });
+  batch[69] = 100; // the length of the second record
+  const { messages, unreadable } = decodeBatches(batch, START);
+  assert.deepEqual([messages.length, unreadable], [1, [{ partition: 0, offset: 1, count: 2 }]]);
+  fc.assert(fc.property(fc.uint8Array({ maxLength: 50 }), (records) => {
+    const random = Uint8Array.of(...batch.subarray(0, 61), ...records);
+    const { messages, unreadable } = decodeBatches(random, START);
+    assert.equal(messages.length + (unreadable[0]?.count ?? 0), 3);
+  }));
+});

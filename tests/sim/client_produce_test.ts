@@ -1,0 +1,99 @@
+import assert from "node:assert/strict";
+import {
+  InvalidRequestError,
+  OutcomeUnknownError,
+  ServerError,
+  UnknownTopicError,
+} from "../../client/errors.ts";
+import type { WalrusClient } from "../../client/mod.ts";
+import { sleep } from "../../world/mod.ts";
+import { clientCluster, valuesOf } from "./client_cluster.ts";
+
+const bytes = (text: string) => new TextEncoder().encode(text);
+const isProduce = (line: string) => /^POST .*batches/.test(line);
+const stored = async (client: WalrusClient) =>
+  valuesOf(await Array.fromAsync(client.tail("t", { follow: false })));
+
+Deno.test("produce() joins calls into batches, keeps their order, and returns each one's offset", () =>
+  clientCluster({}, async ({ client, requests }) => {
+    const places = await Promise.all(
+      [["a", "b"], "c", ["d"]].map((each) => client.produce("t", each)),
+    );
+    assert.deepEqual(places.map(({ offset }) => offset), [0, 2, 3]);
+    assert.equal(requests.filter(isProduce).length, 1);
+    assert.deepEqual(await stored(client), ["a", "b", "c", "d"]);
+    await assert.rejects(client.produce("t", []), InvalidRequestError);
+    await assert.rejects(client.produce("t", new Uint8Array(20e6)), /limit/);
+    await assert.rejects(client.produce("nobody", "x"), UnknownTopicError);
+    await assert.rejects(client.produce("t/1", "x"), UnknownTopicError);
+  }));
+
+Deno.test("produce() keeps keys, headers and timestamps, and chooses Kafka's partition for a key", () =>
+  clientCluster({ settings: "partitions=4" }, async ({ client }) => {
+    const headers = [{ name: "é", value: bytes("x") }, { name: "é", value: null }];
+    const message = { timestampMs: 7, key: bytes("anna"), headers, value: null };
+    const place = await client.produce("t", message);
+    assert.deepEqual(place, { partition: 3, offset: 0 });
+    assert.deepEqual((await client.fetch("t/3", 0)).messages, [{ ...place, ...message }]);
+    await assert.rejects(
+      client.produce("t", [message, { key: "foobar", value: "" }]),
+      /separately/,
+    );
+    for (let i = 0; i < 4; i++) await client.produce("t", new Uint8Array(20_000));
+    assert.deepEqual((await client.offsets("t")).map(({ endOffset }) => endOffset), [1, 1, 1, 2]);
+  }));
+
+Deno.test("produce() stores a batch once whose responses were lost", () =>
+  clientCluster({}, async ({ client, faults, requests }) => {
+    faults.isLost = (line) => isProduce(line) && requests.filter(isProduce).length <= 3;
+    assert.equal((await client.produce("t", ["a", "b"])).offset, 0);
+    assert.equal(requests.filter(isProduce).length, 4);
+    assert.deepEqual(await stored(client), ["a", "b"]);
+  }));
+
+Deno.test("produce() doesn't take a new batch for the repetition of one that it gave up", () =>
+  clientCluster({ timeoutMs: 2000 }, async ({ client, faults }) => {
+    faults.isLost = isProduce;
+    await assert.rejects(client.produce("t", "in doubt"), OutcomeUnknownError);
+    faults.isLost = () => false;
+    assert.equal((await client.produce("t", "next")).offset, 1);
+    assert.deepEqual(await stored(client), ["in doubt", "next"]);
+  }));
+
+Deno.test("produce() rejects only the refused call of a batch", () =>
+  clientCluster({ settings: "cleanup_policy=compact" }, async ({ client }) => {
+    const calls = ["a", null, "c"].map((key) => client.produce("t", { key, value: `${key}` }));
+    await assert.rejects(calls[1]!, ServerError);
+    await Promise.allSettled(calls);
+    assert.deepEqual(await stored(client), ["a", "c"]);
+  }));
+
+Deno.test("produce() and tail() lose and repeat nothing while each node is killed", () =>
+  clientCluster({ nodes: 3, timeoutMs: 60_000 }, async ({ client, clock, machines }) => {
+    const sent: string[] = [], calls: Promise<unknown>[] = [], read: string[] = [];
+    const reading = (async () => {
+      for await (const message of client.tail("t")) {
+        if (read.push(...valuesOf([message])) && read.at(-1) === "last") return;
+      }
+    })();
+    for (const machine of machines) {
+      for (let i = 0; i < 20; i++, await sleep(clock, 1)) {
+        calls.push(client.produce("t", sent[sent.length] = `${calls.length}`));
+        if (i === 10) machine.kill();
+      }
+      await Promise.all(calls);
+      machine.start();
+      await sleep(clock, 3000);
+    }
+    await client.produce("t", "last");
+    await reading;
+    assert.deepEqual(read, [...sent, "last"]);
+  }));
+
+Deno.test("produce() continues in a topic that was created again", () =>
+  clientCluster({}, async ({ client }) => {
+    await client.produce("t", ["a", "b"]);
+    await client.http("DELETE /v1/topics/t");
+    await client.register("t");
+    assert.equal((await client.produce("t", "c")).offset, 0);
+  }));

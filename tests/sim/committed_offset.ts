@@ -1,0 +1,18 @@
+/**
+ * A group's committed offset, by a node's broker.
+ *
+ * @module
+ */
+
+import type { Broker } from "../../server/broker/mod.ts";
+
+/** Returns it; `null` if the group has none in the partition. */
+export async function committedOffset(
+  broker: Broker,
+  group: string,
+  partition: string,
+): Promise<number | null> {
+  const position = (await broker.groups.positionsOf(group, [partition])).get(partition);
+  if (position instanceof Error) throw position;
+  return position?.offset ?? null;
+}
