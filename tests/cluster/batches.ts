@@ -5,7 +5,7 @@
  */
 
 import assert from "node:assert/strict";
-import { readMessages } from "../../server/messages/mod.ts";
+import { batchesIn, readMessages } from "../../server/messages/mod.ts";
 import { producedBatch } from "../helpers/messages/mod.ts";
 
 /** `name` is a topic with one partition, or a partition like `logs/3`. */
@@ -36,7 +36,9 @@ export async function fetchValues(
   const response = await fetch(`${urlOf(port, name)}&offset=${offset}${query && "&"}${query}`);
   const bytes = await response.bytes(), decoder = new TextDecoder();
   const messages = response.ok
-    ? [...readMessages(bytes)].filter((each) => each.offset >= offset)
+    ? [...batchesIn(bytes)].flatMap((batch) => [...readMessages(batch)]).filter((each) =>
+      each.offset >= offset
+    )
     : [];
   for (const [i, message] of messages.entries()) assert.equal(message.offset, offset + i, name);
   return { status: response.status, values: messages.map(({ value }) => decoder.decode(value!)) };
