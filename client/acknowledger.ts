@@ -7,7 +7,8 @@
  * @module
  */
 
-import { type Clock, sleep, type Timer } from "../world/clock.ts";
+import { type Clock, sleep } from "../world/clock.ts";
+import type { Timer } from "../world/event_loop.ts";
 import { JobError } from "./errors.ts";
 import { isRetriable } from "./http_transport.ts";
 import { describeJobs, type JobResult, type TakenJob } from "./job.ts";

@@ -7,7 +7,8 @@
 import { UnavailableError } from "./errors.ts";
 import type { HttpResponse } from "./http_connection.ts";
 import type { HttpTransport } from "./http_transport.ts";
-import { type Message, mustSplit, type OffsetRange } from "./message.ts";
+import { mustSplit } from "./message.ts";
+import type { Message, OffsetRange } from "./message_types.ts";
 import { decodeBatches } from "./record_batch.ts";
 
 /** Options of `WalrusClient.fetch`. */

@@ -5,7 +5,7 @@
  * @module
  */
 
-import type { Message } from "./message.ts";
+import type { Message } from "./message_types.ts";
 
 /** Base class of all errors of the client. */
 export class ClientError extends Error {

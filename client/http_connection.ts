@@ -6,7 +6,8 @@
  */
 
 import { joinBytes } from "../world/bytes.ts";
-import type { Clock, Timer } from "../world/clock.ts";
+import type { Clock } from "../world/clock.ts";
+import type { Timer } from "../world/event_loop.ts";
 import type { Connection } from "../world/network.ts";
 import { STOOD_STILL_MS } from "./dispatcher.ts";
 

@@ -7,7 +7,8 @@
  */
 
 import { concatBytes } from "../world/bytes.ts";
-import type { Clock, Timer } from "../world/clock.ts";
+import type { Clock } from "../world/clock.ts";
+import type { Timer } from "../world/event_loop.ts";
 import { formatAddress, type Network } from "../world/network.ts";
 import { QUIET_MS } from "./dispatcher.ts";
 import {

@@ -5,7 +5,7 @@
  */
 
 import { decodeJsonBytes, type JsonBytes } from "./json_bytes.ts";
-import type { Message } from "./message.ts";
+import type { Message } from "./message_types.ts";
 
 /**
  * A message that this worker has taken. Nobody else gets it while the worker lives and works on it.

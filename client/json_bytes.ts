@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { Bytes } from "./message.ts";
+import type { Bytes } from "./message_types.ts";
 
 /** Arguments of one call of `String.fromCharCode`. */
 const CHARS_TOGETHER = 8192;

@@ -4,7 +4,8 @@
  * @module
  */
 
-import type { Clock, Timer } from "../world/clock.ts";
+import type { Clock } from "../world/clock.ts";
+import type { Timer } from "../world/event_loop.ts";
 import { JobError } from "./errors.ts";
 import { describeJobs, type TakenJob } from "./job.ts";
 import { type QueueRequests, REQUEST_JOBS_MAX, RETRY_MS } from "./queue_requests.ts";

@@ -13,14 +13,8 @@ import {
   UnavailableError,
 } from "./errors.ts";
 import { type HttpTransport, isRetriable } from "./http_transport.ts";
-import {
-  type Bytes,
-  type MessagePlace,
-  mustSplit,
-  type NewMessage,
-  type NewRecord,
-  recordOf,
-} from "./message.ts";
+import { mustSplit, recordOf } from "./message.ts";
+import type { Bytes, MessagePlace, NewMessage, NewRecord } from "./message_types.ts";
 import { encodeBatch, recordsBytesMax } from "./record_batch.ts";
 import { retry } from "./retry.ts";
 import { partitionOfKey } from "./wire/key_partition.ts";

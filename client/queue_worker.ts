@@ -14,7 +14,8 @@
  * @module
  */
 
-import type { Clock, Timer } from "../world/clock.ts";
+import type { Clock } from "../world/clock.ts";
+import type { Timer } from "../world/event_loop.ts";
 import { JobError } from "./errors.ts";
 import { isRetriable } from "./http_transport.ts";
 import { Acknowledger } from "./acknowledger.ts";

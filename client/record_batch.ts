@@ -8,7 +8,7 @@
 import { crc32cByTables } from "../storage/common/crc32c.ts";
 import { getInt32, getInt64, putInt16, putInt32, putInt64 } from "../world/big_endian.ts";
 import { asBigInt64, wrapInt32 } from "../world/fixed_width.ts";
-import type { Message, MessageHeader, NewRecord, OffsetRange } from "./message.ts";
+import type { Message, MessageHeader, NewRecord, OffsetRange } from "./message_types.ts";
 import { fieldBytes, putSigned, signedBytes } from "./wire/varint.ts";
 
 const HEADER_BYTES = 61;

@@ -9,7 +9,8 @@ import { type Clock, sleep } from "../world/clock.ts";
 import { untilLeft } from "../world/until_left.ts";
 import { type Consumer, type Fetched, type KnownOffsets, mustHaveEnd } from "./consumer.ts";
 import { OffsetOutOfRangeError, TopicRecreatedError } from "./errors.ts";
-import { type Message, mustSplit, type OffsetRange } from "./message.ts";
+import { mustSplit } from "./message.ts";
+import type { Message, OffsetRange } from "./message_types.ts";
 import { retry } from "./retry.ts";
 
 /** How long a fetch waits at the node, milliseconds. The client detects a dead machine only after this time. */

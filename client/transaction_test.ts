@@ -6,7 +6,7 @@ import {
   UnavailableError,
 } from "./errors.ts";
 import { SimClock } from "../tests/sim/world/mod.ts";
-import type { Message } from "./message.ts";
+import type { Message } from "./message_types.ts";
 import { runTransaction, type TransactionParts } from "./transaction.ts";
 
 type Fetch = TransactionParts["consumer"]["fetch"];

@@ -6,7 +6,7 @@
 
 import { assert, asU32, asU53 } from "../world/mod.ts";
 import type { Transfer } from "./job.ts";
-import type { Library } from "./shim.ts";
+import type { Library } from "./shim_symbols.ts";
 
 // Results of the shim. 0 is success; others are negative errnos, those of a sync minus SYNC_FAILED.
 const SYNC_FAILED = 100_000;

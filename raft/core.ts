@@ -17,11 +17,12 @@ import {
   onOwnVoteDurable,
   tickElection,
 } from "./election.ts";
+import type { Entry } from "./entry.ts";
 import { broadcastHeartbeat, checkQuorum, handleHeartbeat } from "./heartbeat.ts";
 import { checkLimits, type CoreLimits, DEFAULT_LIMITS, MAX_COMMAND_BYTES } from "./limits.ts";
 import { configurationOf, encodeConfiguration, type MembershipChange } from "./membership.ts";
 import { type ChangeResult, proposeChange } from "./membership_change.ts";
-import type { Completion, Entry, HardState, Message, Persist, Ready } from "./messages.ts";
+import type { Completion, HardState, Message, Persist, Ready } from "./messages.ts";
 import { entryBytes } from "./raft_log.ts";
 import { confirmReads, handleRead, handleReadRequest } from "./read_index.ts";
 import {

@@ -7,6 +7,7 @@
  */
 
 import { assert, type Random } from "../world/mod.ts";
+import type { Entry, EntryKind } from "./entry.ts";
 import type { CoreLimits } from "./limits.ts";
 import {
   ConfigHistory,
@@ -16,7 +17,7 @@ import {
   isVoter,
   members,
 } from "./membership.ts";
-import type { Entry, EntryKind, HardState, Message, ReadGrant, Snapshot } from "./messages.ts";
+import type { HardState, Message, ReadGrant, Snapshot } from "./messages.ts";
 import { Progress } from "./progress.ts";
 import { entryBytes, RaftLog } from "./raft_log.ts";
 

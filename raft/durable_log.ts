@@ -39,10 +39,11 @@ import {
   RecordReader,
 } from "../storage/common/mod.ts";
 import { NO_NODE, type RestoredState } from "./core_state.ts";
+import type { Entry } from "./entry.ts";
 import { RaftLogCorruptError } from "./errors.ts";
 import { CONFIGURATION, configurationOf } from "./membership.ts";
 import { ENTRY_KINDS } from "./message_codec.ts";
-import type { Entry, HardState, Persist, Snapshot } from "./messages.ts";
+import type { HardState, Persist, Snapshot } from "./messages.ts";
 
 /** All that is left of a record. */
 const REST: Field<Uint8Array> = {

@@ -7,9 +7,10 @@ import { seedsFrom, withinTime } from "../tests/helpers/world/mod.ts";
 import { EMPTY_STATE } from "./core.ts";
 import type { RestoredState } from "./core_state.ts";
 import { DurableRaftLog, RAFT_LOG_NAME } from "./durable_log.ts";
+import type { Entry } from "./entry.ts";
 import { RaftLogCorruptError } from "./errors.ts";
 import { configurationOf } from "./membership.ts";
-import type { Entry, Persist } from "./messages.ts";
+import type { Persist } from "./messages.ts";
 import { applyPersist } from "../tests/sim/raft/mod.ts";
 import { MemoryLogStore } from "../tests/helpers/raft/mod.ts";
 

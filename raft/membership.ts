@@ -27,7 +27,7 @@ import {
   struct,
   u32,
 } from "../world/mod.ts";
-import type { Entry } from "./messages.ts";
+import type { Entry } from "./entry.ts";
 
 /** More voters make majorities slower, not safer (spec/DESIGN.md §7). */
 export const MAX_VOTERS = 7;

@@ -27,9 +27,10 @@ import {
   struct,
   u64,
 } from "../world/mod.ts";
+import type { Entry, EntryKind } from "./entry.ts";
 import { MAX_COMMAND_BYTES, MAX_MESSAGE_BYTES, MAX_SNAPSHOT_BYTES, MAX_TERM } from "./limits.ts";
 import { CONFIGURATION, decodeConfiguration } from "./membership.ts";
-import type { AppendRequest, Entry, EntryKind, Message, SnapshotChunk } from "./messages.ts";
+import type { AppendRequest, Message, SnapshotChunk } from "./messages.ts";
 
 const FORMAT = 1;
 

@@ -1,10 +1,11 @@
 import { MalformedError } from "../world/mod.ts";
 import assert from "node:assert/strict";
 import fc from "fast-check";
+import type { Entry } from "./entry.ts";
 import { MAX_MESSAGE_BYTES } from "./limits.ts";
 import { type Configuration, encodeConfiguration } from "./membership.ts";
 import { decodeMessage, encodeMessage } from "./message_codec.ts";
-import type { Entry, Message } from "./messages.ts";
+import type { Message } from "./messages.ts";
 
 const id = fc.integer({ min: 1, max: 0xffff_ffff });
 const number = fc.oneof(fc.nat(1000), fc.maxSafeNat());

@@ -53,6 +53,7 @@ export {
 } from "./membership.ts";
 export type { ChangeResult } from "./membership_change.ts";
 export * from "./messages.ts";
+export * from "./entry.ts";
 export { decodeMessage, encodeMessage, isDurabilityClaim } from "./message_codec.ts";
 export { RaftNode, type RaftOptions, type StateMachine, type WaitOptions } from "./node.ts";
 export { majorityOf, majorityValue } from "./quorum.ts";

@@ -18,6 +18,7 @@ import {
 import { bootstrapState, EMPTY_STATE, RaftCore } from "./core.ts";
 import { DurableRaftLog } from "./durable_log.ts";
 import type { RestoredState } from "./core_state.ts";
+import type { Entry } from "./entry.ts";
 import {
   busy,
   CommandTooLargeError,
@@ -43,7 +44,7 @@ import {
   type MembershipChange,
 } from "./membership.ts";
 import { decodeMessage, encodeMessage } from "./message_codec.ts";
-import type { Entry, Message, Persist, Ready, SnapshotChunk } from "./messages.ts";
+import type { Message, Persist, Ready, SnapshotChunk } from "./messages.ts";
 import { isSoleLeader, QuorumContact } from "./quorum_contact.ts";
 import { ReadQueue } from "./read_queue.ts";
 import { SnapshotPolicy } from "./snapshot_policy.ts";

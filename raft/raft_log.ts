@@ -13,8 +13,8 @@
  */
 
 import { assert } from "../world/mod.ts";
+import type { Entry } from "./entry.ts";
 import { ENTRY_OVERHEAD_BYTES } from "./limits.ts";
-import type { Entry } from "./messages.ts";
 
 /** An index and its term. Logs are compared by the place of their last entry (paper §5.4.1). */
 export interface LogPlace {

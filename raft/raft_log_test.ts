@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import type { Entry } from "./messages.ts";
+import type { Entry } from "./entry.ts";
 import { entryBytes, RaftLog } from "./raft_log.ts";
 
 const entry = (index: number, term: number, size = 0): Entry => ({

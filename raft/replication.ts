@@ -6,8 +6,9 @@
 
 import { assert } from "../world/mod.ts";
 import type { CoreState } from "./core_state.ts";
+import type { Entry } from "./entry.ts";
 import { afterCommit } from "./membership_change.ts";
-import type { AppendReply, AppendRequest, Entry, HeartbeatReply } from "./messages.ts";
+import type { AppendReply, AppendRequest, HeartbeatReply } from "./messages.ts";
 import type { Progress } from "./progress.ts";
 import { quorumValue } from "./quorum.ts";
 import { entryBytes } from "./raft_log.ts";

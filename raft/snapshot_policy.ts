@@ -5,7 +5,7 @@
  * @module
  */
 
-import type { Entry } from "./messages.ts";
+import type { Entry } from "./entry.ts";
 import { entryBytes } from "./raft_log.ts";
 
 /** Counts what was applied since the last snapshot. */

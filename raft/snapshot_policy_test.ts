@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import type { Entry } from "./messages.ts";
+import type { Entry } from "./entry.ts";
 import { SnapshotPolicy } from "./snapshot_policy.ts";
 
 const entry = (size: number): Entry => ({

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { checkImportCircles } from "./house_rules/import_circles.ts";
 import {
   checkTree,
   EXEMPT_LOOPS,
@@ -213,20 +214,32 @@ Deno.test("House rules find folders without a mod.ts", () => {
   assert.deepEqual(rulesBroken(files), ["folder-face storage/disk"]);
 });
 
-Deno.test("House rules find circular imports at run time", () => {
+Deno.test("House rules find circular imports, also of types", () => {
   const circle = (log: string, disk: string) => [
     ...plant("storage/log.ts", `${DOC}${log}\nexport const LIMIT = 5;\n`),
     { path: "storage/disk.ts", text: `${DOC}${disk}\nexport const FILES = 5;\n` },
   ];
   const disk = 'import { LIMIT } from "./log.ts";';
-  for (const log of ['import { FILES } from "./disk.ts";', 'export * from "./disk.ts";']) {
+  const imports = [
+    'import { FILES } from "./disk.ts";',
+    'export * from "./disk.ts";',
+    'import type { X } from "./disk.ts";',
+    'import { type X } from "./disk.ts";',
+  ];
+  for (const log of imports) {
     assert.deepEqual(rulesBroken(circle(log, disk)), ["no-import-circle storage/log.ts"], log);
   }
-  for (
-    const log of ['import type { X } from "./disk.ts";', 'import { type X } from "./disk.ts";']
-  ) {
-    assert.deepEqual(rulesBroken(circle(log, disk)), [], log);
-  }
+});
+
+Deno.test("House rules allow a listed back reference only as a type, and only by its name", () => {
+  const circlesWith = (names: string) =>
+    checkImportCircles([
+      { path: "server/metadata/state.ts", text: 'import { applyFold } from "./folds.ts";' },
+      { path: "server/metadata/folds.ts", text: `import { ${names} } from "./state.ts";` },
+    ]).length;
+  assert.equal(circlesWith("type MetadataState"), 0);
+  assert.equal(circlesWith("MetadataState"), 1);
+  assert.equal(circlesWith("type MetadataState, type Other"), 1);
 });
 
 Deno.test("House rules find folders that import each other, even if only types", () => {

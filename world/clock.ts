@@ -4,24 +4,13 @@
  * @module
  */
 
+import type { EventLoop } from "./event_loop.ts";
 import type { Scheduler } from "./scheduler.ts";
 
-/** A scheduled call that can be cancelled. */
-export interface Timer {
-  /** Prevents the task from running. Does nothing if it already ran. */
-  cancel(): void;
-}
-
 /** The only source of time in Walrus. Implementations: `RealClock` and `SimClock`. */
-export interface Clock {
-  /** Milliseconds with fractions, from a monotonic clock. Only differences are meaningful. */
-  nowMs(): number;
+export interface Clock extends EventLoop {
   /** Milliseconds since 1970, for logs, display and the age of entries. It may jump, so no order may depend on it. */
   wallMs(): number;
-  /** Runs `task` once, `delayMs` from now. */
-  after(delayMs: number, task: () => void): Timer;
-  /** Runs `task` once, after the I/O events that are already waiting. Cheaper than a timer. */
-  soon(task: () => void): void;
   /** The scheduler of this event loop. All work that can be long takes its turns from it. */
   readonly turns: Scheduler;
 }

@@ -4,8 +4,9 @@
  * @module
  */
 
+import type { Timer } from "./event_loop.ts";
 import type { Scheduler } from "./scheduler.ts";
-import type { Clock, Timer } from "./clock.ts";
+import type { Clock } from "./clock.ts";
 
 /**
  * Reads the clock once for all that happens without a pause. A commit may answer thousands of appends at once: reading

@@ -14,7 +14,7 @@
  * @module
  */
 
-import type { Clock } from "./clock.ts";
+import type { EventLoop } from "./event_loop.ts";
 
 /** Time for all scheduled work in one turn of the event loop, in milliseconds. A step that has begun is completed. */
 export const TURN_MS = 2;
@@ -136,7 +136,7 @@ class LaneState {
 }
 
 /**
- * The scheduler of one event loop. Each {@link Clock} has one, as `clock.turns`.
+ * The scheduler of one event loop. Each `Clock` has one, as `clock.turns`.
  *
  * @example
  * ```ts
@@ -149,7 +149,7 @@ class LaneState {
  * ```
  */
 export class Scheduler {
-  readonly #clock: Pick<Clock, "after" | "nowMs" | "soon">;
+  readonly #clock: EventLoop;
   readonly #lanes = Object.fromEntries(
     Object.entries<LaneRules>(LANES).map(([name, rules]) => [name, new LaneState(rules)]),
   ) as Record<Lane, LaneState>;
@@ -165,7 +165,7 @@ export class Scheduler {
   #recoveryEndMs: number | null = null;
   #hasRecoveryTimer = false;
 
-  constructor(clock: Pick<Clock, "after" | "nowMs" | "soon">) {
+  constructor(clock: EventLoop) {
     this.#clock = clock;
   }
 

@@ -4,7 +4,8 @@
  * @module
  */
 
-import type { Clock, Timer } from "./clock.ts";
+import type { Clock } from "./clock.ts";
+import type { Timer } from "./event_loop.ts";
 
 /** Tasks that are due within so many milliseconds run together. */
 const GRAIN_MS = 50;

@@ -22,7 +22,7 @@ import {
   TRANSACTION_TIMEOUT_MS_MAX_DEFAULT,
 } from "../common/mod.ts";
 import { type Metadata, segmentBytesOf, type TopicSettings } from "../metadata/mod.ts";
-import type { TopicDescription } from "./broker.ts";
+import type { TopicDescription } from "./broker_types.ts";
 import {
   MIN_IN_SYNC,
   parseNumber,

@@ -43,7 +43,7 @@ import {
   type TopicIds,
   type TopicInfo,
 } from "../metadata/mod.ts";
-import type { NewTopic } from "./broker.ts";
+import type { NewTopic } from "./broker_types.ts";
 import type { NodeSettings } from "./node_settings.ts";
 import {
   changesSettings,

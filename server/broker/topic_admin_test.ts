@@ -12,7 +12,7 @@ import {
   UnknownTopicError,
 } from "../common/mod.ts";
 import { type Command, MetadataState, TopicIds } from "../metadata/mod.ts";
-import type { NewTopic } from "./broker.ts";
+import type { NewTopic } from "./broker_types.ts";
 import { TopicAdmin } from "./topic_admin.ts";
 
 /** A node that applies each proposal at once. `before` runs right before the next one. */

@@ -10,7 +10,7 @@ import {
   type PartitionInfo,
   type TopicInfo,
 } from "../metadata/mod.ts";
-import type { TopicDescription } from "./broker.ts";
+import type { TopicDescription } from "./broker_types.ts";
 import { settingsOf } from "./topic_settings.ts";
 
 /** The nodes of the cluster. */

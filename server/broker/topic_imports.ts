@@ -37,7 +37,7 @@ import {
   segmentBytesOf,
 } from "../metadata/mod.ts";
 import { openSegmentLog, parseSegmentLogName, wallStamp } from "../replication/mod.ts";
-import type { NewTopic, Owned } from "./broker.ts";
+import type { NewTopic, Owned } from "./broker_types.ts";
 import type { TopicAdmin } from "./topic_admin.ts";
 
 /** Generations of imports are between this and its double. Compaction counts from 1. */

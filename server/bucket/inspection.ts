@@ -27,7 +27,8 @@ import {
 import { FoldedLogs } from "./folded_logs.ts";
 import { inLanes } from "./lanes.ts";
 import { type Folded, manifestObjectOf, readRange } from "./manifest.ts";
-import { type MomentPartition, readChecksum } from "./moment.ts";
+import { readChecksum } from "./moment.ts";
+import type { MomentPartition } from "./moment_types.ts";
 import {
   parseManifestName,
   parseSegmentObjectName,

@@ -6,7 +6,8 @@
 
 import { UnavailableError } from "../common/mod.ts";
 import type { BackupContext } from "./backup_calls.ts";
-import { checksumIn, encodeSnapshotObject, type IndexedCommand } from "./moment.ts";
+import { checksumIn, encodeSnapshotObject } from "./moment.ts";
+import type { IndexedCommand } from "./moment_types.ts";
 
 /** Moments repeat at least so many bytes of commands before a new snapshot is worth its request. */
 const REPEATED_BYTES_MIN = 64 * 1024;

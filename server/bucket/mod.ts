@@ -19,6 +19,7 @@ export * from "./failed_reads.ts";
 export * from "./guard.ts";
 export * from "./manifest.ts";
 export * from "./moment.ts";
+export * from "./moment_types.ts";
 export * from "./names.ts";
 export type { NewLogUpload } from "./new_log_upload.ts";
 export * from "./object_builder.ts";

@@ -15,7 +15,7 @@ import {
   type PartitionInfo,
   SEGMENT_NUMBER_MAX,
 } from "../metadata/mod.ts";
-import type { Answer, Moment } from "./moment.ts";
+import type { Answer, Moment } from "./moment_types.ts";
 import { parseTailName } from "./names.ts";
 
 /** The last time that a `Date` can show, in milliseconds since 1970. */

@@ -25,10 +25,9 @@ import {
   isSameAnswer,
   type ListedMoment,
   listMoments,
-  type Moment,
-  type MomentPartition,
   readMoment,
 } from "./moment.ts";
+import type { Moment, MomentPartition } from "./moment_types.ts";
 import { momentObjectName, snapshotObjectName } from "./names.ts";
 import { type FailingSince, NO_END, Survey, type Surveyed } from "./survey.ts";
 import { Sweeper } from "./sweep.ts";

@@ -15,10 +15,14 @@
  */
 
 import {
+  type Agreement,
+  type ClassicState,
   CONSUMER,
   describeClassic,
   type DescribedClassic,
+  type MemberInfo,
   namedTopics,
+  type SavedClassic,
 } from "./described_group.ts";
 import {
   type Group,
@@ -28,7 +32,6 @@ import {
   infoOf,
   MEMBER_BYTES,
   type MemberIdentity,
-  type MemberInfo,
   type MemberOfGeneration,
   MEMBERS_MAX,
   mostNamed,
@@ -40,9 +43,6 @@ import { GroupError, unsaved } from "./group_error.ts";
 const PROTOCOLS_MAX = 100;
 /** Limits for the time without a heartbeat after which a member is removed, milliseconds. As in Kafka. */
 const SESSION_TIMEOUT_MS = { min: 6000, max: 1_800_000 };
-
-/** See the table above. */
-export type ClassicState = "empty" | "joining" | "syncing" | "stable";
 
 /** A way to assign partitions that a member knows, and what it tells the leader for it. */
 export interface Protocol {
@@ -100,30 +100,6 @@ export interface SyncRequest extends MemberOfGeneration {
 /** What a member gets in the second phase. */
 export interface Synced extends Readonly<Pick<Agreement, "protocol" | "protocolType">> {
   readonly assignment: Uint8Array;
-}
-
-/** What the members have agreed on in the last rebalance. */
-interface Agreement {
-  generation: number;
-  protocolType: string;
-  protocol: string;
-  /** A member's id. */
-  leader: string;
-}
-
-/** The state of the group, as its coordinator saves it after each rebalance for the next one. */
-export interface SavedClassic extends Readonly<Agreement> {
-  readonly kind: "classic";
-  readonly members: readonly SavedMember[];
-}
-
-/** One member. */
-export interface SavedMember extends Readonly<MemberInfo> {
-  readonly sessionTimeoutMs: number;
-  /** What it said in the chosen protocol, as Base64. */
-  readonly metadata: string;
-  /** As Base64. */
-  readonly assignment: string;
 }
 
 /** What the machine is made from. */

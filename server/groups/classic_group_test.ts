@@ -1,12 +1,6 @@
 import assert from "node:assert/strict";
-import {
-  ClassicGroup,
-  type ClassicState,
-  type Joined,
-  type JoinRequest,
-  type SavedClassic,
-  type Synced,
-} from "./classic_group.ts";
+import { ClassicGroup, type Joined, type JoinRequest, type Synced } from "./classic_group.ts";
+import type { ClassicState, SavedClassic } from "./described_group.ts";
 import { GROUP_BYTES_MAX } from "./group.ts";
 import { GroupError } from "./group_error.ts";
 

@@ -15,7 +15,7 @@
  * @module
  */
 
-import type { TopicSettings } from "../metadata/mod.ts";
+import { parsePartitionName, type TopicSettings } from "../metadata/mod.ts";
 import { QUEUE_SETTINGS, type QueueSetting } from "../queues/mod.ts";
 import {
   type Assignor,
@@ -25,7 +25,12 @@ import {
   type PartitionId,
   type SubscribedTopic,
 } from "./assignor.ts";
-import { CONSUMER, describeConsumers, type DescribedConsumers } from "./described_group.ts";
+import {
+  CONSUMER,
+  type DescribedConsumers,
+  type MemberInfo,
+  type TopicPartitions,
+} from "./described_group.ts";
 import {
   type Group,
   GROUP_BYTES_MAX,
@@ -34,7 +39,6 @@ import {
   infoOf,
   MEMBER_BYTES,
   type MemberIdentity,
-  type MemberInfo,
   type MemberOfGeneration,
   MEMBERS_MAX,
   mostNamed,
@@ -674,4 +678,28 @@ function areSame<T>(a: ReadonlySet<T>, b: ReadonlySet<T>): boolean {
 function haveSameItems(items: readonly string[], sorted: readonly string[]): boolean {
   if (items === sorted) return true;
   return areSame(new Set(items), new Set(sorted));
+}
+
+/** Describes a group of the other protocol. `nameOf`: the partition's name; `null`: its topic was deleted. */
+export function describeConsumers(
+  group: ConsumerGroup,
+  nameOf: (partition: PartitionId) => string | null,
+): DescribedConsumers {
+  const byTopic = (partitions: Iterable<PartitionId>): TopicPartitions => {
+    const names = Array.from(partitions, nameOf).filter((name) => name !== null);
+    const topics = Map.groupBy(names.map(parsePartitionName), ({ topic }) => topic);
+    return Array.from(topics, ([topic, each]) => [topic, each.map(({ index }) => index)]);
+  };
+  return {
+    kind: "consumer",
+    state: group.state,
+    protocolType: CONSUMER,
+    epoch: group.generation,
+    assignor: group.assignor,
+    members: group.record.members.map(({ partitions, ...member }) => ({
+      ...member,
+      partitions: byTopic(partitions.map(([id]) => id)),
+      target: byTopic(group.targetOf(member.id)),
+    })),
+  };
 }

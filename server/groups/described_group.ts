@@ -4,11 +4,7 @@
  * @module
  */
 
-import { parsePartitionName } from "../metadata/mod.ts";
-import type { Assignor, PartitionId } from "./assignor.ts";
-import type { ClassicState, SavedClassic, SavedMember } from "./classic_group.ts";
-import type { ConsumerGroup } from "./consumer_group.ts";
-import type { MemberInfo } from "./group.ts";
+import type { Assignor } from "./assignor.ts";
 
 /** The protocol that a group's members use: the classic one, that of KIP-848, or that of queues (KIP-932). */
 export type GroupKind = "classic" | "consumer" | "share";
@@ -65,6 +61,43 @@ export type DescribedGroup = DescribedClassic | DescribedConsumers | DescribedSh
 export const CONSUMER = "consumer";
 const DECODER = new TextDecoder();
 
+/** What a member says about itself, whatever its protocol. */
+export interface MemberInfo {
+  readonly id: string;
+  /** A static member's own name (KIP-345). */
+  readonly instanceId: string | null;
+  clientId: string;
+  clientHost: string;
+  rebalanceTimeoutMs: number;
+}
+
+/** See the table above. */
+export type ClassicState = "empty" | "joining" | "syncing" | "stable";
+
+/** What the members have agreed on in the last rebalance. */
+export interface Agreement {
+  generation: number;
+  protocolType: string;
+  protocol: string;
+  /** A member's id. */
+  leader: string;
+}
+
+/** One member. */
+export interface SavedMember extends Readonly<MemberInfo> {
+  readonly sessionTimeoutMs: number;
+  /** What it said in the chosen protocol, as Base64. */
+  readonly metadata: string;
+  /** As Base64. */
+  readonly assignment: string;
+}
+
+/** The state of the group, as its coordinator saves it after each rebalance for the next one. */
+export interface SavedClassic extends Readonly<Agreement> {
+  readonly kind: "classic";
+  readonly members: readonly SavedMember[];
+}
+
 /** Describes a classic group. Its members' assignments are valid while it is stable. */
 export function describeClassic(record: SavedClassic, state: ClassicState): DescribedClassic {
   const isConsuming = state === "stable" && record.protocolType === CONSUMER;
@@ -73,30 +106,6 @@ export function describeClassic(record: SavedClassic, state: ClassicState): Desc
     partitions: isConsuming ? assignedPartitions(Uint8Array.fromBase64(member.assignment)) : [],
   }));
   return { ...record, state, members };
-}
-
-/** Describes a group of the other protocol. `nameOf`: the partition's name; `null`: its topic was deleted. */
-export function describeConsumers(
-  group: ConsumerGroup,
-  nameOf: (partition: PartitionId) => string | null,
-): DescribedConsumers {
-  const byTopic = (partitions: Iterable<PartitionId>): TopicPartitions => {
-    const names = Array.from(partitions, nameOf).filter((name) => name !== null);
-    const topics = Map.groupBy(names.map(parsePartitionName), ({ topic }) => topic);
-    return Array.from(topics, ([topic, each]) => [topic, each.map(({ index }) => index)]);
-  };
-  return {
-    kind: "consumer",
-    state: group.state,
-    protocolType: CONSUMER,
-    epoch: group.generation,
-    assignor: group.assignor,
-    members: group.record.members.map(({ partitions, ...member }) => ({
-      ...member,
-      partitions: byTopic(partitions.map(([id]) => id)),
-      target: byTopic(group.targetOf(member.id)),
-    })),
-  };
 }
 
 /**

@@ -5,7 +5,7 @@
  */
 
 import type { PartitionId } from "./assignor.ts";
-import type { DescribedGroup, GroupKind, GroupState } from "./described_group.ts";
+import type { DescribedGroup, GroupKind, GroupState, MemberInfo } from "./described_group.ts";
 import { GroupError } from "./group_error.ts";
 
 /** Members of a group. */
@@ -26,16 +26,6 @@ export interface MemberIdentity {
 /** Who asks, and in which generation. -1: it uses no generations. */
 export interface MemberOfGeneration extends MemberIdentity {
   readonly generation: number;
-}
-
-/** What a member says about itself, whatever its protocol. */
-export interface MemberInfo {
-  readonly id: string;
-  /** A static member's own name (KIP-345). */
-  readonly instanceId: string | null;
-  clientId: string;
-  clientHost: string;
-  rebalanceTimeoutMs: number;
 }
 
 /** Returns only that. */

@@ -8,7 +8,7 @@
 
 import type { SubscribedTopic } from "./assignor.ts";
 import type { GroupTopics } from "./consumer_group.ts";
-import type { DescribedShare } from "./described_group.ts";
+import type { DescribedShare, MemberInfo } from "./described_group.ts";
 import {
   type Group,
   GROUP_BYTES_MAX,
@@ -16,7 +16,6 @@ import {
   type GroupParts,
   MEMBER_BYTES,
   type MemberIdentity,
-  type MemberInfo,
   MEMBERS_MAX,
 } from "./group.ts";
 import { GroupError } from "./group_error.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { MessageHeader } from "../../client/message.ts";
+import type { MessageHeader } from "../../client/message_types.ts";
 
 export type { MessageHeader };
 

@@ -13,7 +13,14 @@
  * @module
  */
 
-import { OPERATIONS, type Quota, RESOURCES, type Right } from "../common/mod.ts";
+import {
+  OPERATIONS,
+  type Quota,
+  RESOURCES,
+  type Right,
+  type ScramKeys,
+  type ScramMechanism,
+} from "../common/mod.ts";
 import type { Durability } from "../../storage/common/mod.ts";
 import {
   type Address,
@@ -37,7 +44,6 @@ import {
   u8,
 } from "../../world/mod.ts";
 import { rangeSummary, unfoldedSegment } from "./folded_fields.ts";
-import type { ScramCredential } from "./users.ts";
 
 /**
  * The newest format of commands and snapshots. Raise it when a kind or a field is added after the first release, and let
@@ -66,6 +72,11 @@ export interface NodeInfo {
   nodeEpoch: string;
   /** New secrets are encrypted for this key (membership/sealed_secret.ts). Missing until a restored node starts. */
   publicKey?: string;
+}
+
+/** What proves a password by one mechanism, without telling it. */
+export interface ScramCredential extends ScramKeys {
+  readonly mechanism: ScramMechanism;
 }
 
 /**

@@ -9,8 +9,9 @@
 
 import { createHash } from "node:crypto";
 import type { TopicSettings } from "./command.ts";
+import type { TopicInfo } from "./partition_info.ts";
 import type { QueueInfo } from "./queues.ts";
-import type { MetadataState, TopicInfo } from "./state.ts";
+import type { MetadataState } from "./state.ts";
 import { isBackedUp } from "./stored.ts";
 
 /** The names of topics for dead letters begin like this. */

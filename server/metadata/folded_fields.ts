@@ -5,24 +5,9 @@
  */
 
 import { type Field, orNull, sha256Field, struct, timestamp, u32, u64 } from "../../world/mod.ts";
-import type { SegmentInfo } from "./state.ts";
 
 /** Maximum number of segments in a manifest. */
 export const MANIFEST_SEGMENTS_MAX = 1000;
-
-/** A sealed segment as a manifest has it. */
-export interface FoldedSegment extends SegmentInfo {
-  /** First offset of the oldest transaction that was aborted in it; `null`: none was. */
-  readonly abortedFrom: number | null;
-}
-
-/** What retention needs to know of a sealed segment. See `SegmentInfo`. */
-export interface SegmentSize {
-  readonly count: number;
-  readonly length: number;
-  readonly bytes: number;
-  readonly sealedMs: number;
-}
 
 /** The fields of a folded range that follow from its segments. */
 export interface RangeSummary extends SegmentSize {
@@ -63,3 +48,11 @@ export const unfoldedSegment: Field<UnfoldedSegment> = struct({
   generation: u32,
   sha256: sha256Field,
 });
+
+/** What retention needs to know of a sealed segment. See `SegmentInfo`. */
+export interface SegmentSize {
+  readonly count: number;
+  readonly length: number;
+  readonly bytes: number;
+  readonly sealedMs: number;
+}

@@ -20,26 +20,19 @@
 
 import type { CommandOf } from "./command.ts";
 import { isCompacted } from "./compaction_settings.ts";
-import type { FoldedSegment, RangeSummary, SegmentSize, UnfoldedSegment } from "./folded_fields.ts";
+import type { RangeSummary, UnfoldedSegment } from "./folded_fields.ts";
+import type { Change } from "./outcome.ts";
+import type {
+  AbortedIn,
+  FoldedRange,
+  FoldedSegment,
+  ManifestInfo,
+  PartitionInfo,
+  SegmentInfo,
+} from "./partition_info.ts";
 import { foldedRangeOf, indexFrom, lastNumberOf } from "./segment_lookup.ts";
-import type { AbortedIn, Change, MetadataState, PartitionInfo, SegmentInfo } from "./state.ts";
+import type { MetadataState } from "./state.ts";
 import { isPinned, isReleased, localRetentionOf, NO_REPLICAS } from "./stored.ts";
-
-/** What a folded range has besides the fields of a segment. */
-export interface ManifestInfo {
-  /** The partition's `foldCount` after this fold. It is part of the manifest's name. */
-  readonly sequence: number;
-  readonly lastNumber: number;
-  /** Segments in the range. The manifest also lists those that were trimmed since the fold. */
-  readonly segmentCount: number;
-  /** Of the first segment. With it, retention knows when a trim is due without reading the manifest. */
-  readonly first: SegmentSize;
-}
-
-/** An entry of `PartitionInfo.segments` that stands for the segments of a manifest. */
-export interface FoldedRange extends SegmentInfo {
-  readonly manifest: ManifestInfo;
-}
 
 /** Whether the entry is a folded range. */
 export function isFolded(segment: SegmentInfo): segment is FoldedRange {

@@ -1,8 +1,9 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import type { Command } from "./command.ts";
+import type { Change } from "./outcome.ts";
 import { decodeSnapshot, encodeSnapshot } from "./snapshot.ts";
-import { type Change, firstOffsetOf, type MetadataState, segmentAt, segmentOf } from "./state.ts";
+import { firstOffsetOf, type MetadataState, segmentAt, segmentOf } from "./state.ts";
 import { creation, registration, sealing, stateAfter } from "../../tests/helpers/metadata/mod.ts";
 
 /** The leader seals a segment of topic `t`. */

@@ -6,9 +6,10 @@
 
 import type { StateMachine } from "../../raft/mod.ts";
 import { type Command, decodeCommand } from "./command.ts";
+import type { Change, Outcome } from "./outcome.ts";
 import { decodeSnapshot, decodeSnapshotInSteps, encodeSnapshotInSteps } from "./snapshot.ts";
 import { StateCapture } from "./state_capture.ts";
-import { type Change, MetadataState, openSegmentOf, type Outcome } from "./state.ts";
+import { MetadataState, openSegmentOf } from "./state.ts";
 import { topicOfPartition } from "./partition_name.ts";
 
 /** Called for each change by a command. `null` after a snapshot: everything may have changed. */

@@ -33,7 +33,8 @@ import {
 } from "../rpc/mod.ts";
 import { type Command, decodeCommand, encodeCommand } from "./command.ts";
 import type { MetadataMachine } from "./machine.ts";
-import { type MetadataState, openSegmentOf, type Outcome } from "./state.ts";
+import type { Outcome } from "./outcome.ts";
+import { type MetadataState, openSegmentOf } from "./state.ts";
 import { PartitionWaiters } from "./partition_waiters.ts";
 
 /** Pause between attempts while Raft has no leader, milliseconds. */

@@ -6,9 +6,8 @@
 
 import type { Durability } from "../../storage/common/mod.ts";
 import type { TopicSettings } from "./command.ts";
-import type { ManifestInfo } from "./folds.ts";
+import type { SegmentSize } from "./folded_fields.ts";
 import type { LeaderCounts } from "./leader_counts.ts";
-import type { CompactionInfo } from "./rewrites.ts";
 
 /** One segment of a partition. */
 export interface SegmentInfo {
@@ -123,3 +122,58 @@ export interface AbortedIn {
 
 /** For all partitions without any. */
 export const NOTHING_ABORTED: readonly AbortedIn[] = [];
+
+/** What a folded range has besides the fields of a segment. */
+export interface ManifestInfo {
+  /** The partition's `foldCount` after this fold. It is part of the manifest's name. */
+  readonly sequence: number;
+  readonly lastNumber: number;
+  /** Segments in the range. The manifest also lists those that were trimmed since the fold. */
+  readonly segmentCount: number;
+  /** Of the first segment. With it, retention knows when a trim is due without reading the manifest. */
+  readonly first: SegmentSize;
+}
+
+/** An entry of `PartitionInfo.segments` that stands for the segments of a manifest. */
+export interface FoldedRange extends SegmentInfo {
+  readonly manifest: ManifestInfo;
+}
+
+/** At this time a run had removed all older values of the tombstones before this offset. */
+export interface TombstoneDate {
+  readonly before: number;
+  /** Milliseconds since 1970; 0: unknown. */
+  readonly ms: number;
+}
+
+/** The node that compacts a partition, and the log that it writes or wrote last. */
+export interface Rewrite {
+  readonly node: number;
+  readonly nodeEpoch: string;
+  /** The first segment that the log replaces. Its generation is the partition's last one. */
+  readonly segment: number;
+}
+
+/** The compaction of one partition. */
+export interface CompactionInfo {
+  /** The last generation that a log was given. */
+  readonly generation: number;
+  /** `null`: no run is in progress. */
+  readonly rewrite: Rewrite | null;
+  /** No key has two messages before this offset. */
+  readonly cleanedBefore: number;
+  /** The messages before this offset have replaced those in the clean part. */
+  readonly readBefore: number;
+  /** No tombstone is left before this offset. */
+  readonly purgedBefore: number;
+  /** In the order of their offsets. Only for runs that left tombstones. */
+  readonly tombstones: readonly TombstoneDate[];
+  /** Messages without a key that the last run found. They stay. */
+  readonly keyless: number;
+}
+
+/** A sealed segment as a manifest has it. */
+export interface FoldedSegment extends SegmentInfo {
+  /** First offset of the oldest transaction that was aborted in it; `null`: none was. */
+  readonly abortedFrom: number | null;
+}

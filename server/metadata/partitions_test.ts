@@ -2,14 +2,9 @@ import assert from "node:assert/strict";
 import { NO_QUOTA } from "../common/mod.ts";
 import type { Command } from "./command.ts";
 import { MetadataMachine } from "./machine.ts";
+import type { Change } from "./outcome.ts";
 import { decodeSnapshot, encodeSnapshot } from "./snapshot.ts";
-import {
-  type Change,
-  CLUSTER_PARTITIONS_MAX,
-  firstOffsetOf,
-  type MetadataState,
-  segmentAt,
-} from "./state.ts";
+import { CLUSTER_PARTITIONS_MAX, firstOffsetOf, type MetadataState, segmentAt } from "./state.ts";
 import { creation, registration, sealing, stateAfter } from "../../tests/helpers/metadata/mod.ts";
 
 const on = (leader: number) => ({ leader, replicas: [1, 2] });

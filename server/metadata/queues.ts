@@ -8,7 +8,8 @@ import { roomIn, Shares } from "../quotas/shares.ts";
 import { type CommandOf, mergeSettings, type TopicSettings } from "./command.ts";
 import { DeletedQueues } from "./deleted_queues.ts";
 import { LETTER_SETTINGS, type LetterChoice, withChoice } from "./letter_choices.ts";
-import type { MetadataState, TopicInfo } from "./state.ts";
+import type { TopicInfo } from "./partition_info.ts";
+import type { MetadataState } from "./state.ts";
 
 /** Queues of one topic. A snapshot has the state of all of them in a partition, and is one append. */
 export const TOPIC_QUEUES_MAX = 50;

@@ -14,7 +14,8 @@
  */
 
 import type { CommandOf } from "./command.ts";
-import type { Change, MetadataState } from "./state.ts";
+import type { Change } from "./outcome.ts";
+import type { MetadataState } from "./state.ts";
 
 /** Returns why the command is refused, or `null`. */
 export function applyReassignment(

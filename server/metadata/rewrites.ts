@@ -8,44 +8,19 @@
 import { majorityOf } from "../../raft/quorum.ts";
 import type { CommandOf } from "./command.ts";
 import { isCompacted } from "./compaction_settings.ts";
-import type { Change, MetadataState, PartitionInfo, SegmentInfo, TopicInfo } from "./state.ts";
+import type { Change } from "./outcome.ts";
+import type {
+  CompactionInfo,
+  PartitionInfo,
+  SegmentInfo,
+  TombstoneDate,
+  TopicInfo,
+} from "./partition_info.ts";
+import type { MetadataState } from "./state.ts";
 import { isLossy } from "./stored.ts";
 
 /** Dates of tombstones that a partition keeps. */
 export const TOMBSTONE_DATES_MAX = 32;
-
-/** The node that compacts a partition, and the log that it writes or wrote last. */
-export interface Rewrite {
-  readonly node: number;
-  readonly nodeEpoch: string;
-  /** The first segment that the log replaces. Its generation is the partition's last one. */
-  readonly segment: number;
-}
-
-/** At this time a run had removed all older values of the tombstones before this offset. */
-export interface TombstoneDate {
-  readonly before: number;
-  /** Milliseconds since 1970; 0: unknown. */
-  readonly ms: number;
-}
-
-/** The compaction of one partition. */
-export interface CompactionInfo {
-  /** The last generation that a log was given. */
-  readonly generation: number;
-  /** `null`: no run is in progress. */
-  readonly rewrite: Rewrite | null;
-  /** No key has two messages before this offset. */
-  readonly cleanedBefore: number;
-  /** The messages before this offset have replaced those in the clean part. */
-  readonly readBefore: number;
-  /** No tombstone is left before this offset. */
-  readonly purgedBefore: number;
-  /** In the order of their offsets. Only for runs that left tombstones. */
-  readonly tombstones: readonly TombstoneDate[];
-  /** Messages without a key that the last run found. They stay. */
-  readonly keyless: number;
-}
 
 /** A partition that was never compacted. */
 export const NEVER_COMPACTED: CompactionInfo = {

@@ -6,8 +6,7 @@
 
 import { assert } from "../../world/mod.ts";
 import { TrimmedError } from "../common/mod.ts";
-import type { FoldedRange } from "./folds.ts";
-import type { PartitionInfo, SegmentInfo } from "./state.ts";
+import type { FoldedRange, PartitionInfo, SegmentInfo } from "./partition_info.ts";
 
 /** Returns the partition's only open segment. A recovery may be sealing it. */
 export function openSegmentOf(partition: PartitionInfo): SegmentInfo {

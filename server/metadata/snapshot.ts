@@ -36,18 +36,18 @@ import {
   topicSettings,
 } from "./command.ts";
 import { segmentSize } from "./folded_fields.ts";
-import type { ManifestInfo } from "./folds.ts";
 import { LeaderCounts } from "./leader_counts.ts";
+import type {
+  AbortedIn,
+  CompactionInfo,
+  ManifestInfo,
+  PartitionInfo,
+  SegmentInfo,
+  TopicInfo,
+} from "./partition_info.ts";
 import { partitionName } from "./partition_name.ts";
-import { type CompactionInfo, NEVER_COMPACTED } from "./rewrites.ts";
-import {
-  type AbortedIn,
-  MetadataState,
-  NOTHING_ABORTED,
-  type PartitionInfo,
-  type SegmentInfo,
-  type TopicInfo,
-} from "./state.ts";
+import { NEVER_COMPACTED } from "./rewrites.ts";
+import { MetadataState, NOTHING_ABORTED } from "./state.ts";
 import { estimatedSnapshotBytes } from "./snapshot_size.ts";
 import { StateCapture } from "./state_capture.ts";
 import type { QueueInfo, QueueSettingsInfo } from "./queues.ts";

@@ -4,6 +4,7 @@
  * @module
  */
 
+import type { Change, Outcome } from "./outcome.ts";
 import {
   endOfSegment,
   firstOffsetOf,
@@ -49,9 +50,6 @@ import { UserTable } from "./users.ts";
 export * from "./partition_info.ts";
 export * from "./segment_lookup.ts";
 
-/** The result of a command. A refused one has changed nothing. */
-export type Outcome = { ok: true } | { ok: false; reason: string };
-
 /**
  * Partitions of a cluster. Each node knows all of them, and one that leads them all must start with 1 GiB: each takes 4 to
  * 8 KB there, most as a topic of its own.
@@ -64,25 +62,6 @@ export const DELETED_NAMES_MAX = 10_000;
 const SHARED_SETS_MAX = 65_536;
 const DONE: Outcome = { ok: true };
 const LEADER_NOT_REPLICA = "the leader of a segment must be one of its replicas";
-
-/** What a command has changed. */
-export type Change =
-  | { kind: "node"; id: number }
-  /** Queues were created or deleted, or have other settings. */
-  | { kind: "queues" }
-  /** The nodes' secret was replaced. */
-  | { kind: "secret" }
-  /** A topic has another replication factor or other assignments. Changes of kind `partition` come first. */
-  | { kind: "reassignment" }
-  /** A user, or the rights of that name. */
-  | { kind: "user"; user: string }
-  /** One segment of the partition changed or was dropped; `null`: any of them, or it was created or deleted. */
-  | { kind: "partition"; partition: string; segment: number | null }
-  /**
-   * Segments of the partition were trimmed, or it was deleted; `null`: many partitions have lost segments. Changes of
-   * kind `partition` come first.
-   */
-  | { kind: "gone"; partition: string | null };
 
 /** Nodes, partitions and users, after the last applied command. */
 export class MetadataState {

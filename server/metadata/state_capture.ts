@@ -5,8 +5,9 @@
  */
 
 import type { Command } from "./command.ts";
+import type { PartitionInfo, TopicInfo } from "./partition_info.ts";
 import { openSegmentOf } from "./segment_lookup.ts";
-import type { MetadataState, PartitionInfo, TopicInfo } from "./state.ts";
+import type { MetadataState } from "./state.ts";
 
 /** Copy on write: a partition is copied only if a command is about to change it before it is taken. */
 export class StateCapture {

@@ -2,14 +2,9 @@ import assert from "node:assert/strict";
 import fc from "fast-check";
 import { type Command, decodeCommand, encodeCommand, METADATA_FORMAT } from "./command.ts";
 import { MetadataMachine } from "./machine.ts";
+import type { Change } from "./outcome.ts";
 import { decodeSnapshot, encodeSnapshot } from "./snapshot.ts";
-import {
-  type Change,
-  DELETED_NAMES_MAX,
-  MetadataState,
-  openSegmentOf,
-  segmentAt,
-} from "./state.ts";
+import { DELETED_NAMES_MAX, MetadataState, openSegmentOf, segmentAt } from "./state.ts";
 import {
   creation,
   registration,

@@ -14,9 +14,11 @@
  */
 
 import { type CommandOf, KEEP_ALL, numberIn, type Retention } from "./command.ts";
+import type { Change } from "./outcome.ts";
+import type { PartitionInfo, SegmentInfo, TopicInfo } from "./partition_info.ts";
 import { isInternal } from "./partition_name.ts";
 import { foldedRangeOf, segmentOf } from "./segment_lookup.ts";
-import type { Change, MetadataState, PartitionInfo, SegmentInfo, TopicInfo } from "./state.ts";
+import type { MetadataState } from "./state.ts";
 
 /** Whether the topic goes to the bucket, if the cluster has one: `remote.storage.enable`. */
 export function isBackedUp({ settings }: Pick<TopicInfo, "settings">): boolean {

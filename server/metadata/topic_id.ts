@@ -10,7 +10,7 @@
 
 import { createHash } from "node:crypto";
 import { ByteReader, ByteWriter } from "../../world/mod.ts";
-import type { TopicInfo } from "./state.ts";
+import type { TopicInfo } from "./partition_info.ts";
 
 /** Computes and caches the ids of one cluster's topics. */
 export class TopicIds {

@@ -12,12 +12,10 @@ import {
   NO_QUOTA,
   type Quota,
   type Right,
-  type ScramKeys,
-  type ScramMechanism,
   USER_NAME_RULE,
 } from "../common/mod.ts";
-import type { CommandOf } from "./command.ts";
-import type { Change, Outcome } from "./state.ts";
+import type { CommandOf, ScramCredential } from "./command.ts";
+import type { Change, Outcome } from "./outcome.ts";
 
 export { ANONYMOUS, OPERATIONS, RESOURCES } from "../common/mod.ts";
 
@@ -27,11 +25,6 @@ export const USERS_MAX = 10_000;
 export const RIGHTS_MAX = 100_000;
 /** Characters in the name of a resource. As long as the longest topic's. */
 const RESOURCE_CHARS_MAX = 255;
-
-/** What proves a password by one mechanism, without telling it. */
-export interface ScramCredential extends ScramKeys {
-  readonly mechanism: ScramMechanism;
-}
 
 /** One user. */
 export interface UserInfo {

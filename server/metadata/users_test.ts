@@ -1,9 +1,16 @@
 import assert from "node:assert/strict";
 import { isUserName, NO_QUOTA, type Right } from "../common/mod.ts";
-import { type Command, type CommandOf, decodeCommand, encodeCommand } from "./command.ts";
+import {
+  type Command,
+  type CommandOf,
+  decodeCommand,
+  encodeCommand,
+  type ScramCredential,
+} from "./command.ts";
+import type { Change } from "./outcome.ts";
 import { decodeSnapshot, encodeSnapshot } from "./snapshot.ts";
-import { type Change, MetadataState } from "./state.ts";
-import { ANONYMOUS, type ScramCredential } from "./users.ts";
+import { MetadataState } from "./state.ts";
+import { ANONYMOUS } from "./users.ts";
 
 const CREDENTIAL: ScramCredential = {
   mechanism: "SCRAM-SHA-512",

@@ -28,7 +28,7 @@ import type { StorageQuotas } from "../quotas/mod.ts";
 import { type LetterReads, withLetterMemory } from "./letter_reads.ts";
 import { type LetterRightsParts, mustAllowLetters } from "./letter_rights.ts";
 import { QUEUE_SETTINGS, type QueueSettings } from "./queue_settings.ts";
-import type { Run } from "./queue_state.ts";
+import type { Run } from "./queue_types.ts";
 import { DELIVER_AFTER, ONLY_FOR, SERVER_EPOCH } from "./steering_headers.ts";
 
 const HEADER = "__dlq.errors.";

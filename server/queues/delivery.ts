@@ -7,7 +7,7 @@
  * @module
  */
 
-import type { QueuePolicy, Run, Span } from "./queue_state.ts";
+import type { QueuePolicy, Run, Span } from "./queue_types.ts";
 
 /** The limit of a delivery whose jobs set none. */
 export const DELIVERY_UNLIMITED = 1_000_000_000;

@@ -8,7 +8,7 @@
  * @module
  */
 
-import type { Span } from "./queue_state.ts";
+import type { Span } from "./queue_types.ts";
 import { type SpanAllowance, SPANS_MIN, UNLIMITED_SPANS } from "./span_memory.ts";
 
 /** Maximum number of spans of leases, and of dead jobs. The oldest is evicted, earlier if the node's memory is short. */

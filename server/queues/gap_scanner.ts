@@ -15,7 +15,8 @@ import { isNotLeading } from "../partitions/mod.ts";
 import type { PartitionQueues } from "./partition_queues.ts";
 import type { ReadSpan } from "./queue_reads.ts";
 import type { QueueSettings } from "./queue_settings.ts";
-import type { QueueState, Span } from "./queue_state.ts";
+import type { QueueState } from "./queue_state.ts";
+import type { Span } from "./queue_types.ts";
 import { type SpanAllowance, SPANS_MIN } from "./span_memory.ts";
 
 /** The window ends after this size of jobs, in bytes, or after this number of gaps; fewer if memory is short. */

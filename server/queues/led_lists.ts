@@ -9,8 +9,9 @@ import { type ListBounds, UnavailableError, wireMessage } from "../common/mod.ts
 import { isNotLeading } from "../partitions/mod.ts";
 import { PartReader } from "./list_part.ts";
 import type { PartitionQueues } from "./partition_queues.ts";
-import { LIST_BOUNDS, mergeLists, QueueLists, type StoredList } from "./queue_lists.ts";
-import type { Moment, QueueState } from "./queue_state.ts";
+import { LIST_BOUNDS, mergeLists, QueueLists } from "./queue_lists.ts";
+import type { QueueState } from "./queue_state.ts";
+import type { Moment, StoredList } from "./queue_types.ts";
 
 /** How long workers are told to ask again while a part is read or a list is written, milliseconds. */
 const BUSY_MS_MAX = 200;

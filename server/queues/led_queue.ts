@@ -34,11 +34,10 @@ import {
   type Acknowledgement,
   isDue,
   LATE_OFFSETS_MAX,
-  type Moment,
   type QueueState,
-  type Run,
   WAITING_MAX,
 } from "./queue_state.ts";
+import type { Moment, Run } from "./queue_types.ts";
 import { pendingCountOf, Redrive } from "./redrive.ts";
 import type { OpenAllowance } from "./span_memory.ts";
 

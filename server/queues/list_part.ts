@@ -14,15 +14,9 @@
 
 import { ByteReader, ByteWriter } from "../../world/mod.ts";
 import { NUMBER_BYTES_MAX, readNumber, writeNumber } from "./queue_record.ts";
-import type { Span } from "./queue_state.ts";
+import type { ListKey, Span } from "./queue_types.ts";
 
 const ENTRY_BYTES_MAX = 4 * NUMBER_BYTES_MAX;
-
-/** A place in the order in which messages leave lists. */
-export interface ListKey {
-  readonly dateMs: number;
-  readonly first: number;
-}
 
 /** Adjacent messages that are due at the same date. */
 export interface ListEntry extends ListKey, Span {

@@ -36,6 +36,7 @@ export * from "./queue_reports.ts";
 export type { SeekChange, SeekTarget } from "./queue_seek.ts";
 export * from "./queue_settings.ts";
 export * from "./queue_state.ts";
+export * from "./queue_types.ts";
 export { serveQueues } from "./queue_rpc.ts";
 export * from "./queues.ts";
 export { REDRIVEN_MAX } from "./redrive.ts";

@@ -32,12 +32,12 @@ import type { ScanLimiter } from "./gap_scanner.ts";
 import type { JobMemory } from "./job_memory.ts";
 import type { NodeLists } from "./led_lists.ts";
 import { LedQueue } from "./led_queue.ts";
-import type { StoredList } from "./queue_lists.ts";
 import type { QueueReads } from "./queue_reads.ts";
 import { decodeQueues } from "./queue_record.ts";
 import type { QueueSettings } from "./queue_settings.ts";
 import { startOffsetOf } from "./queue_start.ts";
-import { type Moment, QueueState } from "./queue_state.ts";
+import { QueueState } from "./queue_state.ts";
+import type { Moment, StoredList } from "./queue_types.ts";
 import { RECORD_OVERHEAD_BYTES, RecordChain } from "./record_chain.ts";
 
 /** After a record that has failed. */

@@ -8,7 +8,8 @@ import { READ_BYTES_MAX } from "../common/mod.ts";
 import type { PartitionQueues } from "./partition_queues.ts";
 import type { UnfinishedJob } from "./queue_messages.ts";
 import { readMessages } from "./queue_reads.ts";
-import type { QueueState, Run } from "./queue_state.ts";
+import type { QueueState } from "./queue_state.ts";
+import type { Run } from "./queue_types.ts";
 
 /** Messages of each state that are shown. */
 export const SHOWN_MAX = 10;

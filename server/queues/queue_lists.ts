@@ -16,8 +16,9 @@
  */
 
 import type { ListBounds } from "../common/mod.ts";
-import { compareKeys, type ListKey, type PartReader, PartsWriter } from "./list_part.ts";
-import type { Moment, QueueState } from "./queue_state.ts";
+import { compareKeys, type PartReader, PartsWriter } from "./list_part.ts";
+import type { QueueState } from "./queue_state.ts";
+import type { ListKey, Moment, StoredList } from "./queue_types.ts";
 
 /** Delayed messages in the lists of one queue and partition. At this bound they stay among the runs. */
 export const DELAYED_MAX = 16_000_000;
@@ -31,24 +32,6 @@ export const LIST_BOUNDS: ListBounds = { runsDelayed: 256, partBytes: 16 * 1024,
 
 /** The mark of a queue without lists. */
 export const NO_MARK: ListKey = { dateMs: 0, first: 0 };
-
-/** What a record says of one list. */
-export interface StoredList {
-  /** Where its part 0 is. */
-  segment: number;
-  position: number;
-  readonly parts: number;
-  /** The mark has passed all parts before this one. */
-  part: number;
-  /** Its parts, until a committed record names it. */
-  unsaved: readonly Uint8Array[] | null;
-  /** Messages that the mark hasn't passed. */
-  left: number;
-  /** None of these is before this key, after this date, or before this offset. */
-  head: ListKey;
-  readonly lastMs: number;
-  readonly lowestOffset: number;
-}
 
 /** See the top of this file. */
 export class QueueLists {

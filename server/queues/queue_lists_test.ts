@@ -2,9 +2,10 @@ import assert from "node:assert/strict";
 import fc from "fast-check";
 import { NodeLists } from "./led_lists.ts";
 import { PartReader } from "./list_part.ts";
-import { DELAYED_MAX, LISTS_MAX, mergeLists, QueueLists, type StoredList } from "./queue_lists.ts";
+import { DELAYED_MAX, LISTS_MAX, mergeLists, QueueLists } from "./queue_lists.ts";
 import { decodeQueues, encodeQueues } from "./queue_record.ts";
 import { QueueState } from "./queue_state.ts";
+import type { StoredList } from "./queue_types.ts";
 
 const BOUNDS = { runsDelayed: 2, partBytes: 48, merged: 2 };
 

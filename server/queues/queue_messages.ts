@@ -6,7 +6,8 @@
 
 import type { StoredRecords } from "../messages/mod.ts";
 import type { Delivery } from "./delivery.ts";
-import type { Lease, Letters, TakenSpan } from "./queue_state.ts";
+import type { Letters, TakenSpan } from "./queue_state.ts";
+import type { Lease } from "./queue_types.ts";
 
 /** What a worker asks for. */
 export interface Wanted

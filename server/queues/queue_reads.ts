@@ -19,7 +19,8 @@ import {
 } from "../messages/mod.ts";
 import { BUFFER_BYTES, fetchPastHoles, type RangeKind, type Routes } from "../partitions/mod.ts";
 import type { Wanted } from "./queue_messages.ts";
-import type { FoundMessages, Span } from "./queue_state.ts";
+import type { FoundMessages } from "./queue_state.ts";
+import type { Span } from "./queue_types.ts";
 import { deliverAfterIn, isForOtherQueue, SERVER_EPOCH } from "./steering_headers.ts";
 
 /** The due date of a message whose `deliver-after` is invalid: the end of the year 9999. */

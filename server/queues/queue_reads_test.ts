@@ -3,7 +3,7 @@ import fc from "fast-check";
 import { crc32cByTables as crc32c, RecordBatchBuilder } from "../../storage/mod.ts";
 import { BatchWriter, messagesOf, type StoredRecords } from "../messages/mod.ts";
 import { messagesWith } from "./queue_reads.ts";
-import type { Span } from "./queue_state.ts";
+import type { Span } from "./queue_types.ts";
 
 const FIRST_OFFSET = 1000;
 const BATCH_MESSAGES = 100;

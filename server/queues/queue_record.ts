@@ -27,7 +27,8 @@
  */
 
 import { ByteReader, ByteWriter, MalformedError } from "../../world/mod.ts";
-import { dateAfter, type Moment, QueueState, type Run, type StoredQueue } from "./queue_state.ts";
+import { dateAfter, QueueState, type StoredQueue } from "./queue_state.ts";
+import type { Moment, Run } from "./queue_types.ts";
 
 const HAS_TOTALS = 1, HAS_LETTERS = 2, HAS_LISTS = 4, HAS_RUNS = 8;
 const DUE = 0, DELAYED = 1, TAKEN = 2, DYING = 3;

@@ -15,7 +15,7 @@ import {
   type QueueInfo,
   type TopicSettings,
 } from "../metadata/mod.ts";
-import type { QueuePolicy } from "./queue_state.ts";
+import type { QueuePolicy } from "./queue_types.ts";
 
 /** The longest lease, milliseconds. It can be extended again and again. */
 export const LEASE_MS_MAX: number = 12 * 3_600_000;

@@ -21,9 +21,8 @@
 
 import { DELIVERY_UNLIMITED, deliveryMaxOf, FREE_CLOSES_MAX } from "./delivery.ts";
 import { EndedLeases, type LeaseHistory } from "./ended_leases.ts";
+import type { Lease, ListKey, Moment, QueuePolicy, Run, Span, StoredList } from "./queue_types.ts";
 import type { SpanAllowance } from "./span_memory.ts";
-import type { ListKey } from "./list_part.ts";
-import type { StoredList } from "./queue_lists.ts";
 
 /** Messages that may wait in runs, beside those that are taken. At this bound the queue looks at no new ones. */
 export const WAITING_MAX = 4000;
@@ -41,67 +40,9 @@ const NEAR_OFFSETS = 32;
 const LAPSED_MAX = WAITING_MAX / 2;
 const LAPSED_DELAY_MS_MAX = 120_000;
 
-/** A moment. Leases follow the steady clock. Delays are dates, since they outlive the leader. */
-export interface Moment {
-  readonly nowMs: number;
-  /** The earliest that the date may be, milliseconds since 1970. */
-  readonly dateMs: number;
-  /** How much later it may be, milliseconds. Absent: it is exact. */
-  readonly doubtMs?: () => number;
-}
-
 /** The date after so long. ⛔ From the latest that it may be now: the next leader may know better, and would be early. */
 export function dateAfter({ dateMs, doubtMs }: Moment, ms: number): number {
   return Math.ceil(dateMs + (doubtMs?.() ?? 0) + ms);
-}
-
-/** What the queue's settings say. */
-export interface QueuePolicy {
-  readonly attemptsMax: number;
-  /** Messages that may be taken at the same time. */
-  readonly takenMax: number;
-  /** Without them, a message that dies is finished at once. */
-  readonly hasDeadLetters: boolean;
-  /** How long a message waits after so many attempts, milliseconds. */
-  delayMs(attempts: number): number;
-}
-
-/** Offsets from `first` up to `end`, without that. */
-export interface Span {
-  readonly first: number;
-  readonly end: number;
-}
-
-/** Who has messages, and until when. */
-export interface Lease {
-  /** Only who names it can end the lease: a part of the receipt, or the id of a share group's member. */
-  readonly holder: string;
-  /** For reports. */
-  readonly worker: string;
-  /** The share session that it came through. A member has one at each node. */
-  readonly session?: string | undefined;
-  /** The take that another node has forwarded, and may cancel (`forwarded_takes.ts`). Not stored. */
-  readonly takeId?: string | undefined;
-  /** By the steady clock. */
-  readonly untilMs: number;
-  /** Its holder can name it to another leader. Kafka's clients don't. */
-  readonly isPortable: boolean;
-  /** It is in the records, so the next leader goes on with it. */
-  readonly isKept: boolean;
-}
-
-/** Adjacent messages that aren't finished. It is taken if it has a lease, dying if it has a cause, and waits otherwise. */
-export interface Run extends Span {
-  /** Attempts that have ended. */
-  readonly attempts: number;
-  /** Waiting: not before this date; 0: at once. Dying: the date of its death. */
-  readonly dateMs: number;
-  readonly lease: Lease | null;
-  readonly cause: string | null;
-  /** The lease of the last attempt, if it ended without an acknowledgement. Not stored. */
-  readonly lapsed?: Lease | undefined;
-  /** Number of share sessions that held it when they closed in order. Not stored. */
-  readonly closes?: number;
 }
 
 /** Adjacent messages in the log, with the same `deliver-after`; 0: none. */

@@ -1,14 +1,8 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import { decodeQueues, encodeQueues } from "./queue_record.ts";
-import {
-  type Acknowledgement,
-  type Lease,
-  type Moment,
-  type QueuePolicy,
-  QueueState,
-  WAITING_MAX,
-} from "./queue_state.ts";
+import { type Acknowledgement, QueueState, WAITING_MAX } from "./queue_state.ts";
+import type { Lease, Moment, QueuePolicy } from "./queue_types.ts";
 
 const POLICY: QueuePolicy = {
   ...{ attemptsMax: 3, takenMax: 12, hasDeadLetters: true },

@@ -58,7 +58,8 @@ import {
 } from "./queue_seek.ts";
 import { QUEUE_SETTINGS, QueueSettings } from "./queue_settings.ts";
 import { PROMPT_START_MS } from "./queue_start.ts";
-import type { Acknowledgement, Span } from "./queue_state.ts";
+import type { Acknowledgement } from "./queue_state.ts";
+import type { Span } from "./queue_types.ts";
 
 /** Characters in the name of a queue. */
 export const QUEUE_NAME_CHARS_MAX = 255;

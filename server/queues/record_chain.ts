@@ -9,7 +9,8 @@
 
 import { ByteWriter } from "../../world/mod.ts";
 import { imageOf, type QueueImage, writeChanges, writeDeletion } from "./queue_record.ts";
-import type { Moment, StoredQueue } from "./queue_state.ts";
+import type { StoredQueue } from "./queue_state.ts";
+import type { Moment } from "./queue_types.ts";
 
 /** Maximum number of change records in a chain. Loading needs one read for each. */
 export const CHAIN_RECORDS_MAX = 1024;

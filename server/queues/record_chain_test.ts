@@ -2,7 +2,8 @@ import assert from "node:assert/strict";
 import fc from "fast-check";
 import { joinBytes } from "../../world/mod.ts";
 import { decodeQueues, encodeQueues } from "./queue_record.ts";
-import { QueueState, type Run } from "./queue_state.ts";
+import { QueueState } from "./queue_state.ts";
+import type { Run } from "./queue_types.ts";
 import { CHAIN_RECORDS_MAX, RECORD_OVERHEAD_BYTES, RecordChain } from "./record_chain.ts";
 
 const AT = { nowMs: 0, dateMs: 1_800_000_000_000 };

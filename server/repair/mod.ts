@@ -13,5 +13,6 @@ export * from "./housekeeping.ts";
 export * from "./repair.ts";
 export * from "./repair_list.ts";
 export * from "./repair_plan.ts";
+export * from "./repair_step.ts";
 export * from "./scrub.ts";
 export * from "./step_runner.ts";

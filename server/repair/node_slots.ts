@@ -6,7 +6,7 @@
  */
 
 import { BUCKET, SLOTS_PER_NODE } from "../replication/mod.ts";
-import type { RepairStep } from "./repair_plan.ts";
+import type { RepairStep } from "./repair_step.ts";
 
 /** The running steps of the Raft leader, by node. A drop reads the replicas that stay, so it counts as giving. */
 export class NodeSlots {

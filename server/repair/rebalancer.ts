@@ -15,7 +15,8 @@ import {
 import { type Metadata, type PartitionInfo, type SegmentInfo, segmentOf } from "../metadata/mod.ts";
 import { FREE_SHARE_FLOOR, MovePlan, newestFirst, type PlannedMove } from "./move_plan.ts";
 import type { NodeSlots } from "./node_slots.ts";
-import { type CopyStep, type RepairView, sourceFor } from "./repair_plan.ts";
+import { type RepairView, sourceFor } from "./repair_plan.ts";
+import type { CopyStep } from "./repair_step.ts";
 
 /** Default of `RebalanceBounds.imbalanceBytesMin`. A nearly empty cluster moves nothing. */
 const IMBALANCE_BYTES_MIN = 4 * 1024 * 1024;

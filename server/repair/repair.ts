@@ -21,7 +21,8 @@ import { BUCKET } from "../replication/mod.ts";
 import { NodeSlots } from "./node_slots.ts";
 import { Rebalancer, type RebalancerParts } from "./rebalancer.ts";
 import { hasSealed, RepairList } from "./repair_list.ts";
-import type { CopyStep, RepairStep, RepairView } from "./repair_plan.ts";
+import type { RepairView } from "./repair_plan.ts";
+import type { CopyStep, RepairStep } from "./repair_step.ts";
 import { CopyPostponedError, type RepairLink, StepRunner } from "./step_runner.ts";
 
 /** How often repair looks for work, milliseconds. */

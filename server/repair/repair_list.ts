@@ -19,11 +19,11 @@ import { NodeSlots } from "./node_slots.ts";
 import {
   hasLastReplica,
   isBelowRaisedFactor,
-  type RepairStep,
   type RepairView,
   stepFor,
   wantedReplicas,
 } from "./repair_plan.ts";
+import type { RepairStep } from "./repair_step.ts";
 
 /** Segments that are checked at a time. The rest waits for the next check, so that clients needn't wait. */
 const LOOKS_MAX = 2000;

@@ -15,6 +15,7 @@ import type { Topology } from "../placement/mod.ts";
 import { BUCKET, FREE_SHARE_FLOOR_MIN, SLOTS_PER_NODE } from "../replication/mod.ts";
 import { FREE_SHARE_FLOOR } from "./move_plan.ts";
 import type { NodeSlots } from "./node_slots.ts";
+import type { RepairStep } from "./repair_step.ts";
 
 /** Minimum number of live replicas with which a segment waits for a silent zone. */
 const WAITING_REPLICAS_MIN = 2;
@@ -31,35 +32,6 @@ export interface RepairView {
   /** `failing`: a copy from it has just failed. Default: there is none. */
   bucket?: "good" | "failing" | undefined;
 }
-
-/** Copies a segment to `node`. A `move` does that at a limited rate, for a segment that has all its replicas. */
-export interface CopyStep {
-  kind: "copy" | "move";
-  partition: string;
-  segment: number;
-  node: number;
-  /** The source: a node, or {@link BUCKET}. */
-  from: number;
-  /** Of a move: the node whose replica is dropped afterwards. */
-  replaces?: number;
-  /** Of a copy: it is for a raised replication factor, so it has the rate and the slots of a move. */
-  isThrottled?: true;
-}
-
-/** Drops the replica on `node`, but only if enough of `keepers` have the segment whole. */
-export interface DropStep {
-  kind: "drop";
-  partition: string;
-  segment: number;
-  node: number;
-  /** All other replicas. */
-  keepers: number[];
-  /** The node is neither lost nor drained. Then all keepers must have the segment whole, otherwise a majority. */
-  isSurplus?: true;
-}
-
-/** One thing to do for one segment. */
-export type RepairStep = CopyStep | DropStep;
 
 /** The segment that a step is planned for. */
 export interface StepSubject {

@@ -24,15 +24,13 @@ import {
   targetOf,
 } from "../replication/mod.ts";
 import {
-  type CopyStep,
-  type DropStep,
   freeShareFloorOf,
   isThrottled,
-  type RepairStep,
   type RepairView,
   stepFor,
   wantedReplicas,
 } from "./repair_plan.ts";
+import type { CopyStep, DropStep, RepairStep } from "./repair_step.ts";
 
 /** Bytes that one call copies at most. Between two calls the step can end. */
 const SLICE_BYTES_MAX = 32 * 1024 * 1024;

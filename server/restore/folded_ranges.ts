@@ -25,7 +25,6 @@ import {
   type WantedSegment,
   wantedSegment,
 } from "./plan.ts";
-import type { Hole } from "./restored_partition.ts";
 
 /** Maximum number of segments that a restore moves from manifests into the new cluster's metadata. */
 export const UNFOLDED_MAX = 500_000;
@@ -36,6 +35,13 @@ export const RANGES_TOGETHER = 16;
 export interface PlannedRange {
   readonly partition: PartitionInfo;
   readonly range: FoldedRange;
+}
+
+/** Offsets that the moment has, and the backup lacks. */
+export interface Hole {
+  readonly partition: string;
+  readonly firstOffset: number;
+  readonly endOffset: number;
 }
 
 /** The ranges that the plan doesn't leave in the bucket. */

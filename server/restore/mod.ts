@@ -17,9 +17,14 @@
 
 export * from "./backup.ts";
 export * from "./committed_records.ts";
-export { expectedBatchesOf, findMissing, holesOf, isUnfoldable } from "./folded_ranges.ts";
+export {
+  expectedBatchesOf,
+  findMissing,
+  type Hole,
+  holesOf,
+  isUnfoldable,
+} from "./folded_ranges.ts";
 export { lastCompleteBefore } from "./last_complete.ts";
 export { leavingInBucket } from "./left_in_bucket.ts";
 export * from "./plan.ts";
 export * from "./restore.ts";
-export type { Hole } from "./restored_partition.ts";

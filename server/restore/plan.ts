@@ -6,15 +6,9 @@
 
 import { RecordReader } from "../../storage/mod.ts";
 import { MalformedError } from "../../world/mod.ts";
-import {
-  type Answer,
-  type ListedMoment,
-  type Moment,
-  type MomentPartition,
-  readMoment,
-  readStateBefore,
-} from "../bucket/moment.ts";
+import { type ListedMoment, readMoment, readStateBefore } from "../bucket/moment.ts";
 import { mustBeValidState } from "../bucket/moment_checks.ts";
+import type { Answer, Moment, MomentPartition } from "../bucket/moment_types.ts";
 import { segmentIdOf } from "../bucket/names.ts";
 import { transactionNumber } from "../common/mod.ts";
 import { CURSORS_TOPIC, CursorTable, decodeEntry } from "../cursors/mod.ts";

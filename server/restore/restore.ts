@@ -32,11 +32,11 @@ import {
 } from "../metadata/mod.ts";
 import { RestoreError, withUntrusted } from "./backup.ts";
 import { eachAtOnce } from "./backup_records.ts";
-import { unfoldDownloaded } from "./folded_ranges.ts";
+import { type Hole, unfoldDownloaded } from "./folded_ranges.ts";
 import { logsLeftInBucket } from "./left_in_bucket.ts";
 import { type RestorePlan, SKIPPED_SEGMENTS } from "./plan.ts";
 import { RestoredLogs } from "./restored_logs.ts";
-import { type Hole, RestoredPartition } from "./restored_partition.ts";
+import { RestoredPartition } from "./restored_partition.ts";
 
 /** Partitions that are closed at the same time: they share syncs. */
 const CLOSED_TOGETHER = 64;

@@ -38,15 +38,9 @@ import {
 import type { PlacedRecords } from "./backup_records.ts";
 import { type Closing, encodeClosing, restoredQueues } from "./closing_segment.ts";
 import { readCommitted } from "./committed_records.ts";
+import type { Hole } from "./folded_ranges.ts";
 import { type PlannedPartition, type RestorePlan, wantedOf, type WantedSegment } from "./plan.ts";
 import type { RestoredLogs } from "./restored_logs.ts";
-
-/** Offsets that the moment has, and the backup lacks. */
-export interface Hole {
-  readonly partition: string;
-  readonly firstOffset: number;
-  readonly endOffset: number;
-}
 
 /** What all partitions of a restore share. */
 export interface PartitionParts {

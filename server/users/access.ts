@@ -4,15 +4,10 @@
  * @module
  */
 
-import type { ClientAccess } from "./client_access.ts";
-
 /** Who gives the cluster's password. It has full access. No user can have such a name. */
 export const CLUSTER_OWNER = "@cluster";
 /** Who gives the token in the node's data directory. It has full access at this node. */
 export const LOCAL_OWNER = "@local";
-
-/** What a session may ask. */
-export type Access = Pick<ClientAccess, keyof ClientAccess>;
 
 /** A login by SCRAM (RFC 5802) that is going on. */
 export interface ScramExchange {

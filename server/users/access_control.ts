@@ -27,10 +27,10 @@ import {
   type UserTable,
 } from "../metadata/mod.ts";
 import type { StorageQuotas } from "../quotas/mod.ts";
-import { type Access, CLUSTER_OWNER, LOCAL_OWNER } from "./access.ts";
+import { CLUSTER_OWNER, LOCAL_OWNER } from "./access.ts";
 import type { AuditLog } from "./audit_log.ts";
 import { AnonymousCaller, type BrokerCaller, OwnerCaller, UserCaller } from "./callers.ts";
-import { ClientAccess } from "./client_access.ts";
+import { type Access, ClientAccess } from "./client_access.ts";
 import { PasswordChecks } from "./password_checks.ts";
 import { unknownUserCredential } from "./scram.ts";
 import { SessionTokens } from "./session_tokens.ts";

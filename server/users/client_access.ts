@@ -37,6 +37,9 @@ export interface ClientAccessParts
   readonly onLogIn: () => void;
 }
 
+/** What a session may ask. */
+export type Access = Pick<ClientAccess, keyof ClientAccess>;
+
 /** One client connection's access; for HTTP, one request's. */
 export class ClientAccess {
   readonly #parts: ClientAccessParts;

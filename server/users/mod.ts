@@ -7,6 +7,7 @@
  */
 
 export * from "./access.ts";
+export * from "./client_access.ts";
 export * from "./access_control.ts";
 export { AuditLog } from "./audit_log.ts";
 export { rightsOf } from "./callers.ts";

@@ -9,7 +9,7 @@
 
 import fs from "node:fs";
 import { DiskError } from "../../world/mod.ts";
-import type { OpenFile } from "./open_file.ts";
+import type { FileId, OpenFile } from "./open_file.ts";
 
 /** Time between two checks, in milliseconds. */
 const LOOK_EVERY_MS = 2000;
@@ -17,12 +17,6 @@ const LOOK_EVERY_MS = 2000;
 const FILES_PER_LOOK = 100;
 /** Errors that mean that the name leads nowhere. ESTALE: the server of a network file system has deleted it. */
 const GONE_ERRORS = ["ENOENT", "ENOTDIR", "ESTALE"];
-
-/** Identifies a file independently of its name. */
-export interface FileId {
-  dev: number;
-  ino: number;
-}
 
 /** The id of an open file; `null` if the file system gives another one each time. */
 export async function fileIdOf(fd: number, path: string): Promise<FileId | null> {

@@ -5,12 +5,17 @@
  */
 
 import { assert, type DiskFile, type DiskRead, type DiskWrite } from "../../world/mod.ts";
-import type { FileId } from "./name_watch.ts";
 
 /** What the system has given for a file. */
 export type Descriptors = Pick<OpenFile, "handle" | "directFd" | "syncFd" | "id">;
 
 const NO_DESCRIPTORS: Descriptors = { handle: -1, directFd: null, syncFd: null, id: null };
+
+/** Identifies a file independently of its name. */
+export interface FileId {
+  dev: number;
+  ino: number;
+}
 
 /** An open file of a real disk: `handle` is its descriptor. An *idle* one has none until its next use. */
 export class OpenFile implements DiskFile {

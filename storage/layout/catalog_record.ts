@@ -42,7 +42,7 @@ import {
 } from "../../world/mod.ts";
 import { DURABILITY, ORDINAL, POINT } from "./checkpoint.ts";
 import type { LogPoint } from "./extent.ts";
-import { DataRecords } from "./data_records.ts";
+import { type DataFields, DataRecords } from "./data_records.ts";
 import { forgetTrimmedDamage, type LogImage, newLogImage, type StoreImage } from "./store_image.ts";
 import type { Durability } from "../common/mod.ts";
 
@@ -81,17 +81,6 @@ export type CatalogRecord =
    * logs in the journal are written and read by themselves: see {@link DataRecords}.
    */
   | { kind: "data" } & DataFields;
-
-/** The header of a log's records in the journal. */
-export interface DataFields {
-  logId: number;
-  position: number;
-  offset: number;
-  count: number;
-  entryCount: number;
-  /** How far the log was synced in its own extents when this was written. */
-  extentsSyncedPosition: number;
-}
 
 /** Bytes of a data record before the packed records. */
 export const DATA_RECORD_BYTES = 1 + 4 + 8 + 8 + 4 + 4 + 8;

@@ -12,7 +12,6 @@ import {
   type DiskRange,
   type ReadableDisk,
 } from "../../world/mod.ts";
-import type { ByteRange } from "./extent.ts";
 import { decodeFileFooter, encodeFileFooter, FILE_FOOTER_BYTES } from "./file_footer.ts";
 import { FreeSpace, type Span } from "./free_space.ts";
 import { isLostSector } from "./lost_sector.ts";
@@ -20,6 +19,13 @@ import { alignExtent, EXTENT_SHRINK_MAX, type StorageLimits } from "./limits.ts"
 
 const NAME_PREFIX = "data-";
 const NUMBER_DIGITS = 8;
+
+/** A range of bytes in a file. */
+export interface ByteRange {
+  readonly file: DataFile;
+  readonly start: number;
+  readonly length: number;
+}
 
 /** The name of the data file with that number. */
 export function dataFileName(number: number): string {

@@ -6,10 +6,20 @@
  */
 
 import { FRAME_POSITIONS_MAX, RecordReader } from "../common/mod.ts";
-import type { DataFields } from "./catalog_record.ts";
 
 const FIRST_BUFFER_BYTES = 256;
 const NO_BYTES = new Uint8Array(0);
+
+/** The header of a log's records in the journal. */
+export interface DataFields {
+  logId: number;
+  position: number;
+  offset: number;
+  count: number;
+  entryCount: number;
+  /** How far the log was synced in its own extents when this was written. */
+  extentsSyncedPosition: number;
+}
 
 /** Adjacent records of one log, packed. */
 export class DataRecords {

@@ -4,15 +4,8 @@
  * @module
  */
 
-import type { DataFile } from "./data_files.ts";
+import type { ByteRange, DataFile } from "./data_files.ts";
 import { alignExtent } from "./limits.ts";
-
-/** A range of bytes in a file. */
-export interface ByteRange {
-  readonly file: DataFile;
-  readonly start: number;
-  readonly length: number;
-}
 
 /** A place in a log, in every unit. */
 export interface LogPoint {

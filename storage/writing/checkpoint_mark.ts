@@ -14,7 +14,12 @@
 
 import { copyLogImage, type LogImage } from "../layout/mod.ts";
 import type { LogState } from "./log_state.ts";
-import type { JournalEpoch } from "./store_parts.ts";
+
+/** Every frame of this process carries these numbers. */
+export interface JournalEpoch {
+  number: number;
+  nextGeneration: number;
+}
 
 /** The mark of one store. */
 export class CheckpointMark {

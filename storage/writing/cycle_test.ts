@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import type { DiskFile } from "../../world/mod.ts";
 import { DataFile } from "../layout/mod.ts";
-import { WriteList } from "./cycle.ts";
+import { WriteList } from "./write_list.ts";
 
 const FILES = 50;
 const buffer = new Uint8Array(8192);

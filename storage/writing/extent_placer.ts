@@ -13,11 +13,11 @@ import {
   TERMINATOR_BYTES,
 } from "../layout/mod.ts";
 import { emptyList } from "../common/mod.ts";
-import { WriteList } from "./cycle.ts";
 import { ExtentSpaceNeeded, type FrameAllocator } from "./frame_allocator.ts";
 import type { LogState } from "./log_state.ts";
 import { NO_PIECES, type Piece, type PieceOwner, type Staging } from "./staging.ts";
 import type { StoreParts } from "./store_parts.ts";
+import { WriteList } from "./write_list.ts";
 
 /** A log whose frames were placed in its own extents, and what is needed to undo that. */
 export interface ExtentPlacement {

@@ -20,9 +20,10 @@ import {
   TERMINATOR_BYTES,
 } from "../layout/mod.ts";
 import { RECORD_HEADER_BYTES, type RecordCounts } from "../common/mod.ts";
+import type { JournalEpoch } from "./checkpoint_mark.ts";
 import type { LogState } from "./log_state.ts";
 import type { Chunk } from "./staging.ts";
-import type { JournalEpoch, StoreParts } from "./store_parts.ts";
+import type { StoreParts } from "./store_parts.ts";
 
 /** Thrown when no data file has room. The log wants an extent of `bytes`, and accepts one of `bytesMin`. */
 export class ExtentSpaceNeeded {

@@ -23,12 +23,12 @@ import {
   writeDataRecord,
 } from "../layout/mod.ts";
 import { controlLengthWord, RECORD_HEADER_BYTES } from "../common/mod.ts";
-import type { WriteList } from "./cycle.ts";
 import type { FrameAllocator } from "./frame_allocator.ts";
 import { type BlockWrite, JournalBuffer } from "./journal_buffer.ts";
 import type { LogState } from "./log_state.ts";
 import { bodyBytesOf, type BufferedRecords, type Chunk } from "./staging.ts";
 import type { StoreParts } from "./store_parts.ts";
+import type { WriteList } from "./write_list.ts";
 import { zeroAhead } from "./zero_ahead.ts";
 
 /** The body of a link: a frame that has only the record of the next journal extent. */

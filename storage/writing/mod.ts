@@ -12,6 +12,7 @@ export * from "./checkpoint_mark.ts";
 export * from "./checkpoint_writer.ts";
 export * from "./cold_storage.ts";
 export * from "./cycle.ts";
+export * from "./write_list.ts";
 export * from "./eraser.ts";
 export * from "./extent_placer.ts";
 export * from "./frame_allocator.ts";

@@ -6,15 +6,9 @@
 
 import type { Clock, Disk, Logger, Random } from "../../world/mod.ts";
 import type { DataFiles, FrameIndexes, FrameKey, StorageLimits } from "../layout/mod.ts";
-import type { CheckpointMark } from "./checkpoint_mark.ts";
+import type { CheckpointMark, JournalEpoch } from "./checkpoint_mark.ts";
 import type { JournaledRecords } from "./journaled_records.ts";
 import type { ChunkPool } from "./staging.ts";
-
-/** Every frame of this process carries these numbers. */
-export interface JournalEpoch {
-  number: number;
-  nextGeneration: number;
-}
 
 /** Its disk and clock, and what its parts use together. */
 export interface StoreParts {

@@ -4,9 +4,10 @@
  * @module
  */
 
+import type { Timer } from "../event_loop.ts";
 import { Scheduler } from "../scheduler.ts";
 import { setImmediate } from "node:timers";
-import type { Clock, Timer } from "../clock.ts";
+import type { Clock } from "../clock.ts";
 
 /** The runtime ends a longer timer at once, milliseconds. */
 const DELAY_MS_MAX = 2 ** 31 - 1;

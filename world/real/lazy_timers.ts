@@ -5,7 +5,8 @@
  * @module
  */
 
-import type { Clock, Timer } from "../clock.ts";
+import type { Clock } from "../clock.ts";
+import type { Timer } from "../event_loop.ts";
 
 /** Shorter timers are set at once, milliseconds. */
 const DELAY_MS_MIN = 1000;

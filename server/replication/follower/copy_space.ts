@@ -7,7 +7,7 @@
 
 import { READ_BYTES_MAX, UnavailableError } from "../../common/mod.ts";
 import { isPinned, type SegmentInfo } from "../../metadata/mod.ts";
-import type { ReplicasParts } from "./replicas.ts";
+import type { ReplicasParts } from "./replicas_parts.ts";
 
 /** What a disk keeps free when released segments come back: so many bytes, and this share of what it holds. */
 const RETURN_ROOM = { bytes: 1024 ** 3, share: 0.1 } as const;

@@ -12,4 +12,5 @@ export * from "./fences.ts";
 export * from "./piece_streams.ts";
 export * from "./replica.ts";
 export * from "./replica_copier.ts";
+export * from "./replicas_parts.ts";
 export * from "./replicas.ts";

@@ -23,7 +23,6 @@ import { type MetadataState, type SegmentInfo, segmentOf } from "../../metadata/
 import {
   BoundedLog,
   BUCKET,
-  type Digest,
   digestOf,
   isSameDigest,
   replacementLogName,
@@ -31,7 +30,7 @@ import {
 } from "../segment/mod.ts";
 import { mustHaveSpaceToComplete } from "./copy_space.ts";
 import { type PlacedBatch, Replica } from "./replica.ts";
-import type { ReplicasParts } from "./replicas.ts";
+import type { ReplicasParts } from "./replicas_parts.ts";
 
 /** Slices that a node takes at the same time. The Raft leader keeps this limit. It is low, so that clients aren't slowed down. */
 export const SLOTS_PER_NODE = 2;
@@ -42,22 +41,6 @@ const ROOM_RETRY_MS = 5000;
  * room there is.
  */
 const REPLACEMENT_RETRY_MS = 10_000;
-
-/** The replicas on other nodes. */
-export interface OtherReplicas {
-  /**
-   * Reads records from a position on. With `piece` it reads that piece of a stream which begins there
-   * (`piece_streams.ts`).
-   *
-   * @throws {RemoteCorruptionError}
-   */
-  copy(
-    node: number,
-    place: SegmentTarget & { position: number; end: number; piece?: number },
-  ): Promise<PlacedBatch>;
-  /** @throws {RemoteCorruptionError} */
-  digest(node: number, target: SegmentTarget): Promise<Digest>;
-}
 
 /** Where a replica gets the records that it lacks. */
 export interface CopySource {

@@ -5,11 +5,10 @@
  * @module
  */
 
-import { type Crc32c, DiskFullError, type LogStore } from "../../../storage/mod.ts";
-import { Backoff, type Clock, type Logger, type Random, sleep } from "../../../world/mod.ts";
+import { DiskFullError } from "../../../storage/mod.ts";
+import { Backoff, sleep } from "../../../world/mod.ts";
 import {
   type BackgroundJob,
-  type BackgroundJobs,
   type PartitionKey,
   PartitionTable,
   segmentSubject,
@@ -27,33 +26,29 @@ import {
 import {
   BUCKET,
   type Digest,
-  type DiskSpace,
   emitterOf,
   isSegmentLogName,
   lastControlOf,
   logNameOf,
   parseSegmentLogName,
   replicaOfReplacement,
-  type SegmentEvents,
   segmentLogName,
   type SegmentTarget,
   SharedDigests,
-  type StoredLogs,
   targetOf,
   type TransactionSummary,
 } from "../segment/mod.ts";
 import { isReturning, mustHaveSpaceToReturn } from "./copy_space.ts";
-import type { Fences } from "./fences.ts";
 import { PieceStreams } from "./piece_streams.ts";
 import { type ExtentWaiter, Replica, type ReplicaExtent, type StreamedBatch } from "./replica.ts";
 import {
   type CopiedSlice,
   type CopySlice,
   mustNotBeDeleted,
-  type OtherReplicas,
   ReplicaCopier,
   segmentWith,
 } from "./replica_copier.ts";
+import type { ReplicasParts } from "./replicas_parts.ts";
 import { UnregisteredCopies } from "./unregistered_copies.ts";
 
 /** Before a missing tail is requested again. A record that is corrupt on all replicas never arrives. */
@@ -113,38 +108,6 @@ export interface FenceAnswer {
   listsFrom: number | null;
   /** What the last control record says of transactions, if there is one that can be read. */
   transactions: TransactionSummary | null;
-}
-
-/** What the replicas of one node share. */
-export interface ReplicasParts {
-  random: Random;
-  jobs: BackgroundJobs;
-  nodeId: number;
-  store: LogStore;
-  fences: Fences;
-  metadata: () => MetadataState;
-  /** Whether no node will ever follow a writer of the segment again, as every later process of this node knows, too. */
-  isEnded: (target: SegmentTarget) => boolean;
-  others: OtherReplicas;
-  /** Absent on a node without a bucket. */
-  storedLogs?: StoredLogs | undefined;
-  crc32c: Crc32c;
-  /** ⛔ Called at once, before the fence is durable: this node's own writer of the segment must stop. */
-  onFenced: (partition: string, segment: number) => void;
-  room: Pick<DiskSpace, "refused">;
-  /** Rejects if the disk has too little room for more of a log that compaction writes. */
-  mustHaveRoomForRewrite?: (partition: string) => Promise<void>;
-  /** Measures this node's volume. Default, and `null`: it has enough space. */
-  measure?: () => Promise<{ sizeBytes: number; freeBytes: number } | null>;
-  /** Memory for the pieces in flight. Default: the share `copies` of the default budget. */
-  copyBytesMax?: number;
-  /** Whether a log that is gone stays a little longer. Whoever says so calls `segmentsRemoved()` later. */
-  isWithheld?: (name: string) => boolean;
-  /** Names of logs that may use the store's reserve on a full disk: a recovery waits for the ends of these segments. */
-  urgent?: Set<string>;
-  clock: Clock;
-  logger: Logger;
-  events?: SegmentEvents | undefined;
 }
 
 /** Records of a writer that wait for a replica. */

@@ -7,10 +7,10 @@ import { RealClock } from "../../../world/real/mod.ts";
 import type { MetadataState } from "../../metadata/mod.ts";
 import { type Digest, segmentLogName } from "../segment/mod.ts";
 import { Fences } from "./fences.ts";
-import type { OtherReplicas } from "./replica_copier.ts";
 import { Replicas } from "./replicas.ts";
 import { creation, sealing, stateAfter } from "../../../tests/helpers/metadata/mod.ts";
 import { newDrive, open } from "../../../tests/helpers/storage/mod.ts";
+import type { OtherReplicas } from "./replicas_parts.ts";
 
 /** An answer usually has up to one MiB. A connection on which 64 MiB wait is closed. */
 const COPIES_MAX = 32;

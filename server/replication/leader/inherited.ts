@@ -14,7 +14,7 @@ import {
   segmentLogName,
   type SegmentTarget,
 } from "../segment/mod.ts";
-import type { SegmentContext } from "./open_segment.ts";
+import type { SegmentContext } from "./segment_context.ts";
 
 /** Before the replicas are asked again. */
 const BACKOFF = new Backoff({ minMs: 10, maxMs: 200 });

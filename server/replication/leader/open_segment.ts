@@ -5,20 +5,12 @@
  * @module
  */
 
-import type { Crc32c, Log, LogStore } from "../../../storage/mod.ts";
-import {
-  assert,
-  type Clock,
-  type Logger,
-  type Random,
-  sleep,
-  type TurnTasks,
-} from "../../../world/mod.ts";
-import { type BackgroundJob, REQUEST_TIMEOUT_MS } from "../../common/mod.ts";
+import type { Log } from "../../../storage/mod.ts";
+import { assert, type Clock, sleep } from "../../../world/mod.ts";
+import { REQUEST_TIMEOUT_MS } from "../../common/mod.ts";
 import {
   firstOffsetOf,
   hasAppendTime,
-  type Metadata,
   openSegmentOf,
   parsePartitionName,
   type PartitionInfo,
@@ -26,42 +18,24 @@ import {
   type SegmentInfo,
   segmentOf,
 } from "../../metadata/mod.ts";
-import type { AppendMeter } from "./append_meter.ts";
 import { BatchAppender } from "./batch_appender.ts";
 import {
   type Control,
   decodeControl,
-  type DiskSpace,
   emitterOf,
   inheritedTransactions,
   largestTimestampOf,
-  type Manifests,
   NO_CONTROL,
-  type ProducerTable,
-  type SealedEnd,
-  type SealedQueues,
   type SegmentEmitter,
-  type SegmentEvents,
   type SegmentTarget,
-  type StoredLogs,
   type TransactionSummary,
 } from "../segment/mod.ts";
-import type { EntrySource } from "./shared_cursor.ts";
-import type { KeyedEntries, ValueBatches } from "../../messages/mod.ts";
+import type { SegmentClock, SegmentContext } from "./segment_context.ts";
+import type { KeyedEntries } from "../../messages/mod.ts";
 import { inheritedProducers } from "./batch_appender.ts";
-import type { EndQuestions } from "./end_question.ts";
-import type { Leases } from "./leases.ts";
-import type { ProducerBudget } from "./producer_budget.ts";
 import { QueueRecords } from "./queue_records.ts";
-import type {
-  ReplicateAnswer,
-  ReplicateListener,
-  StreamedBatch,
-  StreamTarget,
-} from "../follower/mod.ts";
-import { ReplicaStreams, type StreamWindow } from "./replica_feed.ts";
+import { ReplicaStreams } from "./replica_feed.ts";
 import { type SegmentEnd, SegmentWriter } from "./segment_writer.ts";
-import type { SegmentWarnings } from "./segments.ts";
 import { SharedCursor } from "./shared_cursor.ts";
 
 /** How long to wait before a failed seal is proposed again, milliseconds. */
@@ -72,80 +46,6 @@ const SEAL_RETRY_MS = 50;
  * battery.
  */
 const NEVER_SET_BEFORE_MS = Date.UTC(2025, 0, 1);
-
-/** What the leader asks the replicas on other nodes. */
-export interface ReplicaLink {
-  /** `null` if there is a connection to the node; otherwise resolves when there is one. */
-  connected: (node: number) => Promise<void> | null;
-  probe: (node: number, target: SegmentTarget) => Promise<ReplicateAnswer>;
-  /** Sends records. All that is sent in one turn of the event loop may travel together. */
-  send: (
-    node: number,
-    target: StreamTarget,
-    streamed: StreamedBatch,
-    listener: ReplicateListener,
-  ) => void;
-  producers: (node: number, target: SegmentTarget, sealed: SealedEnd) => Promise<ProducerTable>;
-  queues: (node: number, target: SegmentTarget, wanted: SealedQueues) => Promise<Uint8Array>;
-}
-
-/** The nodes of a segment: its leader, and all that hold a replica. */
-export interface Placement {
-  leader: number;
-  replicas: number[];
-}
-
-/** What the segments of one node share. */
-export interface SegmentContext {
-  nodeId: number;
-  nodeEpoch: string;
-  store: LogStore;
-  leases: Leases;
-  endQuestions: Pick<EndQuestions, "ask">;
-  metadata: Metadata;
-  clock: SegmentClock;
-  random: Random;
-  crc32c: Crc32c;
-  /** For what is asked once per append. */
-  coarseClock: Clock;
-  logger: Logger;
-  meter: AppendMeter;
-  producerBudget: ProducerBudget;
-  /** Learns which appends found no room. */
-  room: Pick<DiskSpace, "isFull" | "mayFit" | "refused" | "refusedElsewhere" | "taken">;
-  values: ValueBatches;
-  warnings: SegmentWarnings;
-  /** Sealing and opening segments. Its subjects are partitions. */
-  rolloverJob: BackgroundJob;
-  /** For the streams to other replicas. */
-  turn: TurnTasks;
-  /** The same: what may be on its way to a node. */
-  windowOf: (node: number) => StreamWindow;
-  /** Whether too few nodes for a majority of so many replicas have free disk space. */
-  isFullEverywhere: (replicas: number) => boolean;
-  /** `messageBytes`, `producersEveryBytes`: see `NodeBounds`. */
-  limits: {
-    entries: number;
-    textEntries?: number | undefined;
-    bytes: number;
-    messageBytes?: number | undefined;
-    producersEveryBytes?: number | undefined;
-  };
-  link: ReplicaLink;
-  /** Absent on a node without a bucket. */
-  storedLogs?: StoredLogs | undefined;
-  manifests?: Manifests | undefined;
-  /**
-   * Chooses the leader and the replica set of the partition's next segment. `leader`: it should be this one; `null`: any.
-   */
-  placeNext: (partition: PartitionInfo, leader?: number | null) => Placement;
-  sourceOf: (partition: string) => EntrySource;
-  /** Entries of the partition before this offset are committed and can be read here. See also `stableEnd`. */
-  onReadable: (partition: string, endOffset: number, stableEnd: number) => void;
-  /** The partition's segment is about to be closed for a planned seal. It may still take a record. */
-  onSealing?: (partition: string) => void;
-  events?: SegmentEvents | undefined;
-}
 
 /** One per open segment that metadata assigns to this node epoch. */
 export class OpenSegment {
@@ -514,9 +414,6 @@ export async function askForRecovery(
     warnings.add("notAsked", target, { reason: (error as Error).message });
   }
 }
-
-/** A clock that may also have `earliestWallMs`: the date by which ages are measured (`cluster_clock.ts`). */
-export type SegmentClock = Clock & { earliestWallMs?: () => number };
 
 /** The earliest date that it may be, milliseconds since 1970. */
 export function earliestWallMs(clock: SegmentClock): number {

@@ -1,12 +1,13 @@
 import assert from "node:assert/strict";
 import type { Log } from "../../../storage/mod.ts";
-import { OpenSegment, type SegmentContext } from "./open_segment.ts";
+import { OpenSegment } from "./open_segment.ts";
 import {
   creation,
   registration,
   sealing,
   stateAfter,
 } from "../../../tests/helpers/metadata/mod.ts";
+import type { SegmentContext } from "./segment_context.ts";
 
 /** Metadata in which node 1, with its first node epoch, leads a partition that only it holds. */
 function setUp() {

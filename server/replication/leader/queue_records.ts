@@ -14,7 +14,7 @@ import {
   type SegmentTarget,
 } from "../segment/mod.ts";
 import { readInherited } from "./inherited.ts";
-import type { SegmentContext } from "./open_segment.ts";
+import type { SegmentContext } from "./segment_context.ts";
 import type { SegmentWriter } from "./segment_writer.ts";
 
 /** A record with only this byte stands for one whose replicas are all lost. No other one begins with it. */

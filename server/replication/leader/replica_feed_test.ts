@@ -6,8 +6,8 @@ import { SimClock } from "../../../tests/sim/world/mod.ts";
 import type { ReplicateAnswer, StreamedBatch } from "../follower/mod.ts";
 import { type FeedParts, ReplicaFeed } from "./replica_feed.ts";
 import { NO_TRANSACTIONS } from "../segment/mod.ts";
-import { STREAMED_BYTES_MAX, StreamWindow } from "./replica_feed.ts";
 import { TailBuffer } from "./replica_feed.ts";
+import { STREAMED_BYTES_MAX, StreamWindow } from "./stream_window.ts";
 
 const record = batchOf(new Uint8Array(10));
 

@@ -38,8 +38,8 @@ import {
   type SegmentEmitter,
   type TransactionSummary,
 } from "../segment/mod.ts";
-import type { SegmentContext } from "./open_segment.ts";
 import type { ReplicaStreams } from "./replica_feed.ts";
+import type { SegmentContext } from "./segment_context.ts";
 import { SILENT_DISK_MS, StallDetector, STALLED_MS } from "./stall_detector.ts";
 
 /** How long a node with a full disk keeps a segment that has other replicas, milliseconds. */

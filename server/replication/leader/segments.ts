@@ -27,12 +27,7 @@ import {
 } from "../../metadata/mod.ts";
 import type { Fences, Replicas } from "../follower/mod.ts";
 import { ValueBatches } from "../../messages/mod.ts";
-import {
-  askForRecovery,
-  earliestWallMs,
-  OpenSegment,
-  type SegmentContext,
-} from "./open_segment.ts";
+import { askForRecovery, earliestWallMs, OpenSegment } from "./open_segment.ts";
 import {
   entryBytesOf,
   firstKept,
@@ -56,12 +51,12 @@ import {
   type SegmentEmitter,
   type SegmentTarget,
   type StoredLogs,
-  SummedLog,
-  type SummedText,
 } from "../segment/mod.ts";
 import type { ProducerBudget } from "./producer_budget.ts";
+import type { SegmentContext } from "./segment_context.ts";
+import { SegmentWarnings } from "./segment_warnings.ts";
 import type { SegmentWriter } from "./segment_writer.ts";
-import { StreamWindow } from "./replica_feed.ts";
+import { StreamWindow } from "./stream_window.ts";
 
 /** How often open segments check the time limits of appends and free memory, while they have any, milliseconds. */
 const MAINTENANCE_MS = 250;
@@ -85,42 +80,6 @@ const OPENING_MS = 1 / 16;
 const SEALED_TOGETHER = 128;
 /** After this time the next segment is sealed, too, milliseconds. A segment may never get its majority. */
 const SEAL_PATIENCE_MS = 250;
-
-/** What the log says when a node can't do something for segments that it leads. */
-const TEXTS = {
-  notSealed: {
-    level: "warn",
-    one: "seal was not committed, trying again",
-    many: "seals were not committed, trying again",
-  },
-  abandoned: {
-    level: "warn",
-    one: "this node stops writing a segment that it leads",
-    many: "this node stops writing segments that it leads",
-  },
-  taken: {
-    level: "warn",
-    one: "this node was not heard for too long: another one takes over a segment that it led",
-    many: "this node was not heard for too long: others take over segments that it led",
-  },
-  notUnpinned: {
-    level: "warn",
-    one: "could not copy producer or queue state into the open segment; offloading waits for it",
-    many: "could not copy producer or queue state into open segments; offloading waits for it",
-  },
-  notAsked: {
-    level: "warn",
-    one: "could not ask for a recovery",
-    many: "could not ask for recoveries",
-  },
-} as const satisfies Record<string, SummedText>;
-
-/** One per node. */
-export class SegmentWarnings extends SummedLog<keyof typeof TEXTS> {
-  constructor(parts: ConstructorParameters<typeof SummedLog>[0]) {
-    super(parts, TEXTS);
-  }
-}
 
 /** What the regular check asks about the partitions that this node leads. */
 export interface PlacementAdvice {

@@ -21,7 +21,7 @@ import { AppendMeter } from "./append_meter.ts";
 import { Fences, Replicas } from "../follower/mod.ts";
 import { ANSWERED } from "./end_question.ts";
 import type { Leases } from "./leases.ts";
-import type { ReplicaLink, SegmentContext } from "./open_segment.ts";
+import type { ReplicaLink, SegmentContext } from "./segment_context.ts";
 import { Segments } from "./segments.ts";
 import { producedBatch, storedValues } from "../../../tests/helpers/messages/mod.ts";
 import { ProducerBudget } from "./producer_budget.ts";

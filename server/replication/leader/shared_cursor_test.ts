@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { batchOf, RecordBatchBuilder, RecordReader, TooLargeError } from "../../../storage/mod.ts";
 import { OutcomeUnknownError, READ_BYTES_MAX, SegmentClosedError } from "../../common/mod.ts";
-import type { EntrySource, SourceValues } from "./shared_cursor.ts";
+import type { EntrySource, SourceValues } from "./segment_context.ts";
 import type { SegmentWriter } from "./segment_writer.ts";
 import { type ConsumedEntries, SharedCursor } from "./shared_cursor.ts";
 import { NO_CONTROL } from "../segment/mod.ts";

@@ -14,8 +14,8 @@ import { type BatchProducer, BatchWriter, type Message } from "../../messages/mo
 import { numberIn, parsePartitionName, partitionName } from "../../metadata/mod.ts";
 import { problemWithHeaders } from "../../queues/mod.ts";
 import { explained, HttpError, problemOf } from "./problems.ts";
+import type { LinesPlace, MessagePlace } from "./schemas.ts";
 import { type RoutedMessage, tombstoneCopies, type TombstoneCopy } from "./tombstone_copies.ts";
-import type { LinesPlace, MessagePlace } from "./messages.ts";
 
 /** A request may be longer than its batch, by its other fields, bytes. */
 const BATCH_HEAD_BYTES = 64 * 1024;

@@ -19,10 +19,10 @@ import {
 import { longPoll } from "../../partitions/mod.ts";
 import { DELIVER_AFTER } from "../../queues/mod.ts";
 import { mustFit, mustHaveValidHeaders } from "./appends.ts";
-import { MessagePlace, pageBytes } from "./messages.ts";
+import { pageBytes } from "./messages.ts";
 import type { HttpParts } from "./open_http.ts";
 import { type App, jsonOf, newApp, PROBLEMS } from "./routes.ts";
-import { count, integer, PARTITION_MAX, partitionIn, TopicPath } from "./schemas.ts";
+import { count, integer, MessagePlace, PARTITION_MAX, partitionIn, TopicPath } from "./schemas.ts";
 
 const WAIT_MS_MAX = 60_000;
 /** Maximum number of consecutive reads without a batch. ⛔ Behind gigabytes of aborted batches, a client would time out. */

@@ -15,7 +15,7 @@ import { NotYetError } from "../../replication/mod.ts";
 import { FilterScan } from "./filter_scan.ts";
 import type { MessageFilter } from "./message_filter.ts";
 import { type LongValueSink, type Message, messageJson } from "./message_json.ts";
-import type { UnreadableRange } from "./messages.ts";
+import type { UnreadableRange } from "./schemas.ts";
 
 /** Messages that are read from a partition at first. If they are short, the next chunk is twice as long. */
 const CHUNK_MESSAGES_MIN = 10;

@@ -27,7 +27,16 @@ import { HttpError } from "./problems.ts";
 import { JSON_TYPE, LINES_TYPE, mediaTypeOf } from "./request_body.ts";
 import { type App, type AppEnv, jsonOf, newApp, PROBLEMS } from "./routes.ts";
 import { mustDescribe } from "./topics.ts";
-import { count, integer, listOf, PARTITION_MAX, TopicPath } from "./schemas.ts";
+import {
+  count,
+  integer,
+  LinesPlace,
+  listOf,
+  MessagePlace,
+  PARTITION_MAX,
+  TopicPath,
+  UnreadableRange,
+} from "./schemas.ts";
 
 /** Bytes of messages in a page. One long message may exceed it. */
 const PAGE_BYTES_MAX = 4 * READ_BYTES_MAX;
@@ -35,19 +44,6 @@ const PAGE_BYTES_MAX = 4 * READ_BYTES_MAX;
 const SMALL_PAGE_BYTES = 16 * 1024;
 /** How long a request looks for messages that fit its filter, milliseconds. */
 const SCAN_MS_MAX = 1000;
-
-/** Where a message was stored. */
-export const MessagePlace = z.object({ partition: count, offset: count }).openapi("MessagePlace");
-export type MessagePlace = z.infer<typeof MessagePlace>;
-
-/** Where the lines of a stream were stored. Messages of others may be between them. */
-export const LinesPlace = z.object({
-  count,
-  partition: count.nullable().describe("null, like the offsets: there was no line"),
-  firstOffset: count.nullable(),
-  lastOffset: count.nullable(),
-}).openapi("LinesPlace");
-export type LinesPlace = z.infer<typeof LinesPlace>;
 
 /** How to append. */
 export const AppendQuery = z.object({
@@ -64,14 +60,6 @@ const AppendHeaders = z.object({
       "unless more than 100,000 producers write to a partition in that time",
   ),
 });
-
-/** Adjacent messages that can't be shown. */
-export const UnreadableRange = z.object({
-  partition: count,
-  firstOffset: count,
-  lastOffset: count,
-}).openapi("UnreadableRange");
-export type UnreadableRange = z.infer<typeof UnreadableRange>;
 
 /** A part of a topic's messages. */
 export const MessagePage = z.object({

@@ -19,6 +19,27 @@ const LONG_LIST = 100;
 export const count: z.ZodInt = z.int().min(0);
 export const time: z.ZodISODateTime = z.iso.datetime();
 
+/** Where a message was stored. */
+export const MessagePlace = z.object({ partition: count, offset: count }).openapi("MessagePlace");
+export type MessagePlace = z.infer<typeof MessagePlace>;
+
+/** Where the lines of a stream were stored. Messages of others may be between them. */
+export const LinesPlace = z.object({
+  count,
+  partition: count.nullable().describe("null, like the offsets: there was no line"),
+  firstOffset: count.nullable(),
+  lastOffset: count.nullable(),
+}).openapi("LinesPlace");
+export type LinesPlace = z.infer<typeof LinesPlace>;
+
+/** Adjacent messages that can't be shown. */
+export const UnreadableRange = z.object({
+  partition: count,
+  firstOffset: count,
+  lastOffset: count,
+}).openapi("UnreadableRange");
+export type UnreadableRange = z.infer<typeof UnreadableRange>;
+
 /** A number in a path or query. `Number()` alone would take an empty text for 0. */
 export function integer(min: number, max: number): z.ZodPreprocess<z.ZodInt> {
   return z.preprocess(

@@ -27,7 +27,7 @@ import {
 import type { Call, Handler, KafkaParts } from "./apis/api.ts";
 import { PartitionNames } from "./apis/names.ts";
 import { batchBytesMax, isStored, noteOmitted, refusal, unansweredError } from "./apis/produce.ts";
-import { SaslLogin } from "./apis/sasl.ts";
+import { SaslLogin } from "./apis/sasl_login.ts";
 import { type NodeShareSessions, ShareSessions } from "./apis/share_sessions.ts";
 import { type ApiSchema, atOnce, ERROR_CODES, lengthOf, type Steps } from "./codec/mod.ts";
 import {

@@ -29,6 +29,7 @@
  * @module
  */
 
+import type { Entry } from "../../../raft/entry.ts";
 import type { Random } from "../../../world/mod.ts";
 import { bootstrapState, EMPTY_STATE, RaftCore } from "../../../raft/core.ts";
 import type { RestoredState } from "../../../raft/core_state.ts";
@@ -40,7 +41,7 @@ import {
   type MembershipChange,
 } from "../../../raft/membership.ts";
 import { decodeMessage, encodeMessage } from "../../../raft/message_codec.ts";
-import type { Completion, Entry, Message, Ready } from "../../../raft/messages.ts";
+import type { Completion, Message, Ready } from "../../../raft/messages.ts";
 import { Checker, type Observed } from "../../sim/raft/checker.ts";
 import { ModelDisk } from "../../sim/raft/durable_model.ts";
 import { formatEntry, formatMessage } from "../../sim/raft/format.ts";

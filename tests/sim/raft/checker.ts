@@ -5,7 +5,7 @@
  */
 
 import type { RaftCore } from "../../../raft/core.ts";
-import type { Entry } from "../../../raft/messages.ts";
+import type { Entry } from "../../../raft/entry.ts";
 import { quorumValue } from "../../../raft/quorum.ts";
 import type { ModelDisk } from "./durable_model.ts";
 

@@ -4,8 +4,9 @@
  * @module
  */
 
+import type { Entry } from "../../../raft/entry.ts";
 import { decodeConfiguration, formatConfiguration } from "../../../raft/membership.ts";
-import type { Entry, Message } from "../../../raft/messages.ts";
+import type { Message } from "../../../raft/messages.ts";
 
 const decoder = new TextDecoder();
 

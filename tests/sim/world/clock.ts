@@ -4,10 +4,11 @@
  * @module
  */
 
+import type { Timer } from "../../../world/event_loop.ts";
 import { Scheduler } from "../../../world/scheduler.ts";
 import { setImmediate } from "node:timers";
 import { assert } from "../../../world/assert.ts";
-import type { Clock, Timer } from "../../../world/clock.ts";
+import type { Clock } from "../../../world/clock.ts";
 import { popEvent, pushEvent } from "./event_heap.ts";
 
 /** The wall clock at the start: 2026-01-01T00:00:00Z. */

@@ -13,7 +13,8 @@
  */
 
 import { assert } from "../../../world/assert.ts";
-import type { Clock, Timer } from "../../../world/clock.ts";
+import type { Clock } from "../../../world/clock.ts";
+import type { Timer } from "../../../world/event_loop.ts";
 import {
   type Address,
   type Connection,

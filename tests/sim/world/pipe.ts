@@ -5,7 +5,8 @@
  */
 
 import { assert } from "../../../world/assert.ts";
-import type { Clock, Timer } from "../../../world/clock.ts";
+import type { Clock } from "../../../world/clock.ts";
+import type { Timer } from "../../../world/event_loop.ts";
 import { NetworkError } from "../../../world/network.ts";
 import type { Random } from "../../../world/random.ts";
 

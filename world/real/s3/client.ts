@@ -6,7 +6,8 @@
 
 import { AwsV4Signer } from "aws4fetch";
 import { Backoff } from "../../backoff.ts";
-import { type Clock, sleep, type Timer } from "../../clock.ts";
+import { type Clock, sleep } from "../../clock.ts";
+import type { Timer } from "../../event_loop.ts";
 import { ObjectStoreError, type ObjectStoreErrorKind } from "../../object_store.ts";
 import { RealRandom } from "../random.ts";
 import { adviceForConnection, adviceForRefusal } from "./advice.ts";

@@ -14,7 +14,7 @@ import type { Growth } from "../../../partitions/mod.ts";
 import type { Access } from "../../../users/mod.ts";
 import type { LongMessages, SessionBudgets } from "../../mod.ts";
 import { type ApiSchema, type Decoded, ELEMENTS_PER_STEP, type Encodable } from "../codec/mod.ts";
-import type { SaslLogin } from "./sasl.ts";
+import type { SaslLogin } from "./sasl_login.ts";
 import type { ShareSessions } from "./share_sessions.ts";
 
 export { ERROR_CODES, OPERATIONS_UNKNOWN, optional } from "../codec/mod.ts";

@@ -7,7 +7,7 @@
 
 import type { Broker } from "../../../broker/mod.ts";
 import { Shares } from "../../../quotas/mod.ts";
-import { KafkaError } from "./api.ts";
+import { KafkaError } from "./error_table.ts";
 
 /** Sessions of a node, as in Kafka, and of one connection. Clients have one on each. */
 export const SHARE_SESSIONS_MAX = 2000;

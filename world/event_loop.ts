@@ -1,0 +1,21 @@
+/**
+ * Monotonic time and deferred tasks: the part of a clock that the scheduler is built on.
+ *
+ * @module
+ */
+
+/** A scheduled call that can be cancelled. */
+export interface Timer {
+  /** Prevents the task from running. Does nothing if it already ran. */
+  cancel(): void;
+}
+
+/** The time and the task queues of one event loop. */
+export interface EventLoop {
+  /** Milliseconds with fractions, from a monotonic clock. Only differences are meaningful. */
+  nowMs(): number;
+  /** Runs `task` once, `delayMs` from now. */
+  after(delayMs: number, task: () => void): Timer;
+  /** Runs `task` once, after the I/O events that are already waiting. Cheaper than a timer. */
+  soon(task: () => void): void;
+}
