@@ -245,7 +245,8 @@ Deno.test("House rules allow a listed back reference only as a type, and only by
 Deno.test("House rules find folders that import each other, even if only types", () => {
   const files = [
     ...plant("storage/log.ts", `${DOC}import "./disk/mod.ts";\nexport const LIMIT = 5;\n`),
-    { path: "storage/disk/mod.ts", text: `${DOC}import type { Log } from "../log.ts";\n` },
+    { path: "storage/disk/mod.ts", text: `${DOC}import type { Log } from "../types.ts";\n` },
+    { path: "storage/types.ts", text: DOC },
   ];
   assert.deepEqual(rulesBroken(files), ["no-folder-circle storage"]);
 });

@@ -4,8 +4,6 @@
  * @module
  */
 
-import { bytes, string } from "../../world/mod.ts";
-
 /** A committed end of a partition, where an append ended. Position and offset count from the segment's beginning. */
 export interface Answer {
   readonly segment: number;

@@ -30,7 +30,7 @@ import {
   Staging,
 } from "./staging.ts";
 import type { StoreParts } from "./store_parts.ts";
-import { WriteList } from "./write_list.ts";
+import type { WriteList } from "./write_list.ts";
 
 /** One cycle: first it is filled, then it is in flight, then it is reused. */
 export class Cycle {

@@ -42,6 +42,8 @@ const BACK_REFERENCES: Readonly<Record<string, readonly string[]>> = {
   "server/tables/key_index.ts": ["KeyIndex", "KeyPlace"],
   // It creates the access object of each connection, which asks it for users and tokens.
   "server/users/access_control.ts": ["AccessControl", "AccessControlParts"],
+  // A simulated drive opens a disk for each process, which reads and writes the drive.
+  "tests/sim/world/sim_drive.ts": ["InFlightWrite", "SimDrive"],
 };
 
 /** Finds circles between files, and between folders. Tests are not checked. */
