@@ -454,8 +454,13 @@ testCli("walrus cli shows the cluster as tables and lines, and checks it", async
 });
 
 testFake("walrus cli warns if the storage of the asked node has failed", async (cli, node) => {
-  node.metrics = { id: 1, storage_failure: "Read-only file system." };
-  const page = { nodes: [], topics: [], next: null };
+  const page = {
+    id: 1,
+    storageFailure: "Read-only file system.",
+    nodes: [],
+    topics: [],
+    next: null,
+  };
   node.httpResponse = () => `HTTP/1.1 200 OK\r\n\r\n${JSON.stringify(page)}`;
   for (const list of ["nodes", "topics"]) {
     match((await cli(list)).error, /^walrus: the storage of node 1, which was asked, has failed: /);
@@ -475,7 +480,10 @@ Deno.test("walrus cli check --within waits for a node that doesn't accept connec
 Deno.test("walrus cli --wait chooses the address of a node that is ready", async () => {
   await using starting = await startFakeNode();
   await using ready = await startFakeNode();
-  starting.node.behaviour = "unable";
+  const answer = (raftLeader: number | null) => () =>
+    `HTTP/1.1 200 OK\r\n\r\n${JSON.stringify({ raftLeader })}`;
+  starting.node.httpResponse = answer(null);
+  ready.node.httpResponse = answer(1);
   const addresses = `${starting.address},${ready.address}`;
   // If it waited for the first node, the test would not end.
   const { code } = await run("cli", "--addr", addresses, "--wait", "3600", "register", "t");

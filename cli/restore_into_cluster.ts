@@ -7,7 +7,7 @@
 import { WalrusClient } from "../client/mod.ts";
 import { settingsOf } from "../server/broker/topic_settings.ts";
 import type { Hole, RestorePlan } from "../server/restore/mod.ts";
-import type { Import } from "../server/sessions/http/api.ts";
+import type { Import, LocalNode } from "../server/sessions/http/api.ts";
 import { RecordBatchBuilder, RecordReader } from "../storage/mod.ts";
 import { accessOf, EXIT, type Output, OWNER_SOCKET_ADDRESS, passwordPrompt } from "./common/mod.ts";
 import { readPartitions } from "./backup_inspection.ts";
@@ -32,7 +32,7 @@ export async function restoreIntoCluster(
   const addresses = flags.dataDir ? [OWNER_SOCKET_ADDRESS] : flags.addr;
   const client = await WalrusClient.connect(addresses, { timeoutMs: TIMEOUT_MS, ...access });
   try {
-    const runningId = `${(await client.metrics())["cluster_id"]}`;
+    const { clusterId: runningId } = await client.http<LocalNode>("GET /v1/node");
     return await withPlan({ ...flags, runningId }, parts, async (plan) => {
       output.out([momentLine(plan), ...notesOf(plan)].join(""));
       const { partitions } = plan, settings = settingsOf(partitions[0]!.info.topic);

@@ -6,7 +6,6 @@
 
 import {
   type ConsoleFiles,
-  type MetricsText,
   type Node,
   type NodeWorld,
   Passwords,
@@ -54,6 +53,7 @@ import { traceInto } from "./segment_trace_file.ts";
 import type { ServePlan, TlsFiles } from "./serve_options.ts";
 import { VERSION } from "./version.ts";
 import type { WorkerSource } from "./workers.ts";
+import { processMetrics } from "./process_metrics.ts";
 
 const DEV_DATA_PREFIX = "walrus-dev-";
 
@@ -163,14 +163,6 @@ async function serveFrom(
     ...(traceFolder !== null && { segmentEvents: traceInto(traceFolder, plan.config.nodeId) }),
   };
   let endMs = tls && tls.certificateEndMs;
-  let makeText: MetricsText | null = null;
-  const metricsText: MetricsText = async (reports) => {
-    makeText ??= (await import("./metrics_text.ts")).metricsTextOf(dataDir, {
-      certificateEndMs: () => endMs,
-      clock,
-    });
-    return await makeText(reports);
-  };
   const reloaded: ReloadedFile[] = [];
   if (logFile !== null) reloaded.push({ name: "log file", read: () => logFile.reopen() });
   if (auditLog !== null) reloaded.push({ name: "audit log", read: () => auditLog.reopen() });
@@ -201,12 +193,12 @@ async function serveFrom(
       ...plan.config,
       memoryBytes,
       loadConsole,
-      metricsText,
       passwords,
       ...(plan.proxies && { isProxy: (host: string) => plan.proxies!.has(host) }),
       ...ownerToken(dataDir, logger),
     };
     const node = await startNode(config, world, { signal: signals.stop });
+    node.metrics.register({ metrics: processMetrics(() => endMs) });
     reloadJob = node.jobs.register(RELOAD_JOB);
     const { listen, advertised = listen } = plan.config.clients[0]!;
     if (!isLoopback(listen.host) && isLoopback(advertised.host)) {

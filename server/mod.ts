@@ -11,6 +11,5 @@ export * from "./common/errors.ts";
 export { IDENTITY_FILES } from "./membership/identity.ts";
 export { startNode } from "./node.ts";
 export { Passwords } from "./common/passwords.ts";
-export { SharedReports } from "./reports/mod.ts";
 export type { SegmentEvent, SegmentEvents } from "./replication/segment/segment_events.ts";
 export type { Node, NodeWorld } from "./types.ts";

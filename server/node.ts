@@ -14,7 +14,7 @@ import {
   type Logger,
 } from "../world/mod.ts";
 import { openHttp } from "./sessions/http/mod.ts";
-import { type NodeShareSessions, openKafka, SHARE_SESSIONS_MAX } from "./sessions/kafka/mod.ts";
+import { type NodeShareSessions, openKafka, shareSessionMetrics } from "./sessions/kafka/mod.ts";
 import { ClientListener } from "./sessions/mod.ts";
 import { openText } from "./sessions/text/mod.ts";
 import { type Broker, localReadsOnlyBroker, unavailableBroker } from "./broker/mod.ts";
@@ -51,6 +51,7 @@ import {
   PeerAddresses,
   Refusals,
 } from "./membership/mod.ts";
+import { MetricRegistry } from "./metrics/mod.ts";
 import { Unpacking } from "./messages/mod.ts";
 import {
   type Change,
@@ -115,6 +116,7 @@ class RunningNode implements Node {
   readonly nodeId: number;
   readonly stopped: Promise<Error | null>;
   readonly jobs: BackgroundJobs;
+  readonly metrics = new MetricRegistry();
   readonly #config: NodeConfig;
   readonly #world: NodeWorld;
   readonly #logger: Logger;
@@ -280,6 +282,16 @@ class RunningNode implements Node {
     await this.#makeOrJoinCluster();
     await this.#remindOfBucket();
     await this.#startRaft();
+    this.metrics.register(
+      this.jobs,
+      this.#memory,
+      this.#bugs,
+      this.#wrongPasswords,
+      this.#unpacking,
+      this.#storageQuotas,
+      this.#clients!,
+      { metrics: shareSessionMetrics(this.#shareSessions) },
+    );
     this.#services = await Services.make({
       config: this.#config,
       world: this.#world,
@@ -297,11 +309,8 @@ class RunningNode implements Node {
       urgent: this.#urgent,
       storageQuotas: this.#storageQuotas,
       rollbackDetector: this.#rollbackDetector,
-      wrongPasswords: () => this.#wrongPasswords.count,
+      registry: this.metrics,
       bugs: this.#bugs,
-      connections: () => this.#clients!.connections,
-      connectionsMax: this.#clients!.connectionsMax,
-      shareSessions: () => ({ used: this.#shareSessions.size, max: SHARE_SESSIONS_MAX }),
       unpacking: this.#unpacking,
       memory: this.#memory,
       events: this.#world.segmentEvents,
@@ -446,7 +455,6 @@ class RunningNode implements Node {
         }, this.#shareSessions),
         http: openHttp({
           ...{ crc32c, loadConsole, maxFrameBytes, unpacking: this.#unpacking },
-          metricsText: this.#config.metricsText ?? null,
           hasPublicMetrics: this.#config.hasPublicMetrics ?? false,
           reports: () => this.#broker,
           isEncrypted: this.#world.network.isEncrypted ?? false,

@@ -4,7 +4,6 @@
  * @module
  */
 
-import type { BucketReport } from "../client/report_types.ts";
 import type { RaftNode } from "../raft/mod.ts";
 import { crc32cByTables, type LogStore } from "../storage/mod.ts";
 import { type Logger, type ObjectStore, OncePerTurn } from "../world/mod.ts";
@@ -34,7 +33,7 @@ import { CURSORS_TOPIC } from "./cursors/mod.ts";
 import { serveGroups } from "./groups/mod.ts";
 import type { Identity } from "./membership/identity.ts";
 import type { Unpacking } from "./messages/mod.ts";
-import { bucketReport, serveMetrics } from "./reports/mod.ts";
+import { type BucketReport, serveStatus } from "./reports/mod.ts";
 import type { RollbackDetector } from "./rollback_detection/mod.ts";
 import {
   findPeers,
@@ -103,6 +102,7 @@ import {
 } from "./replication/mod.ts";
 import type { NodeWorld } from "./types.ts";
 import { rightsOf } from "./users/mod.ts";
+import { type MetricRegistry, raftMetrics, storageMetrics } from "./metrics/mod.ts";
 
 /** What the services need. */
 export interface ServicesParts {
@@ -121,12 +121,8 @@ export interface ServicesParts {
   store: LogStore;
   urgent: Set<string>;
   rollbackDetector: RollbackDetector;
-  wrongPasswords: () => number;
+  registry: MetricRegistry;
   bugs: RequestBugs;
-  /** Number of client connections by protocol. */
-  connections: () => Record<string, number>;
-  connectionsMax: number;
-  shareSessions: () => { used: number; max: number };
   unpacking: Unpacking;
   memory: MemoryBudget;
   storageQuotas: StorageQuotas;
@@ -402,7 +398,7 @@ export class Services {
       jobs,
       random,
       recheckBucket: () => guard!.recheck(),
-      unseenNodes: () => guard!.health.unseen_nodes,
+      unseenNodes: () => guard!.health.unseenNodes,
       isLive: (node) => liveness.isLive(node),
       isDiskFull: () => this.availability.isDiskFull,
     });
@@ -475,6 +471,21 @@ export class Services {
       random,
       isLive: (node) => liveness.isLive(node),
     });
+    const queueMeter = new QueueMeter({ clock, metadata, led });
+    parts.registry.register(
+      { metrics: [...raftMetrics(raft), ...storageMetrics(store, world.volume)] },
+      meter,
+      segments,
+      producerBudget,
+      routes.zones,
+      endWatcher,
+      queueMeter,
+      this.#repair,
+      this.#scrub,
+      this.#compactor,
+      guard,
+      this.#backup,
+    );
     this.broker = new ClusterBroker({
       jobs,
       clock,
@@ -504,7 +515,7 @@ export class Services {
         }),
       settings,
       placeFirst: (wanted) => placer.placeFirst(wanted),
-      metrics: {
+      node: {
         config,
         identity,
         backend: world.disk.backend,
@@ -513,15 +524,9 @@ export class Services {
         segments,
         store,
         jobs,
-        repair: () => this.#repair.progress,
+        registry: parts.registry,
         rebalance: () => this.#repair.rebalance,
         bucket: () => this.bucketReport,
-        tiers: () =>
-          this.#tiers
-            ? { waiting: this.#tiers.problems, hasMoment: this.#backup!.status.momentMs !== null }
-            : null,
-        zoneReads: () => routes.zones.report,
-        scrub: () => this.#scrub.progress,
         compaction: () => {
           const { report } = this.#compactor;
           return {
@@ -535,16 +540,8 @@ export class Services {
         meter,
         clock,
         startedMs: clock.nowMs(),
-        hasLease: () => leases.isValid,
-        wrongPasswords: parts.wrongPasswords,
         bugs: parts.bugs,
-        connections: parts.connections,
-        connectionsMax: parts.connectionsMax,
-        shareSessions: parts.shareSessions,
-        remoteWaits: () => endWatcher.waitingCalls,
-        memory: parts.memory,
-        unpacking: parts.unpacking,
-        queues: new QueueMeter({ clock, metadata, led }),
+        queues: () => queueMeter.now(),
         isDiskFull: () => this.availability.isDiskFull,
       },
     });
@@ -566,7 +563,7 @@ export class Services {
       isolation.endpoints,
       forwardedTakes.endpoints,
       storageQuotas.endpoints,
-      serveMetrics(() => this.broker.metrics()),
+      serveStatus(() => this.broker.status()),
       this.#backup?.endpoints ?? serveBackup({ nodeId, segments }, null),
     ];
     this.#housekeeping = new Housekeeping({
@@ -591,9 +588,9 @@ export class Services {
     return this.#backup?.status;
   }
 
-  /** The key `bucket` of `METRICS`; `null`: the node has no bucket. */
+  /** `null`: the node has no bucket. */
   get bucketReport(): BucketReport | null {
-    return this.#backup ? bucketReport(this.#bucketGuard!.health, this.#backup.status) : null;
+    return this.#backup ? { ...this.#bucketGuard!.health, ...this.#backup.status } : null;
   }
 
   start(): void {

@@ -4,7 +4,6 @@
  * @module
  */
 
-import type { BucketReport } from "../client/report_types.ts";
 import type { RaftStatus } from "../raft/mod.ts";
 import type { LogStore } from "../storage/mod.ts";
 import type { Address, Listener, Logger, ObjectStore, World } from "../world/mod.ts";
@@ -14,6 +13,8 @@ import type * as BucketCode from "./bucket/mod.ts";
 import type { BackgroundJobs } from "./common/mod.ts";
 import type { CleanerThread } from "./compaction/mod.ts";
 import type { MetadataState } from "./metadata/mod.ts";
+import type { MetricRegistry } from "./metrics/mod.ts";
+import type { BucketReport } from "./reports/mod.ts";
 import type { StorageQuotas } from "./quotas/mod.ts";
 import type { SegmentEvents, Segments } from "./replication/mod.ts";
 
@@ -35,6 +36,8 @@ export interface Node {
   readonly broker: Broker;
   /** The node's background jobs. The program registers its own jobs here, too. */
   readonly jobs: BackgroundJobs;
+  /** The node's metrics. The program registers those of its process here. */
+  readonly metrics: MetricRegistry;
   /** The node's present state, for tests that compare nodes. Read only. */
   inspect(): NodeInspection;
 }
@@ -73,6 +76,6 @@ export interface NodeInspection {
   readonly raft: RaftStatus;
   /** `undefined`: the node has no bucket. */
   readonly backup: BucketCode.BackupStatus | undefined;
-  /** The key `bucket` of `METRICS`. */
+  /** `null`: the node has no bucket. */
   readonly bucket: BucketReport | null;
 }

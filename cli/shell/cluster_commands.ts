@@ -9,7 +9,12 @@ import { type Command, Option } from "commander";
 import { ForbiddenError } from "../../client/errors.ts";
 import type { WalrusClient } from "../../client/mod.ts";
 import { splitPartition } from "../../client/wire/mod.ts";
-import type { BackupFolder, SecretRotation, TopicDetails } from "../../server/sessions/http/api.ts";
+import type {
+  BackupFolder,
+  LocalNode,
+  SecretRotation,
+  TopicDetails,
+} from "../../server/sessions/http/api.ts";
 import { printableJson } from "../../world/mod.ts";
 import { FailureError, integerBetween } from "../common/mod.ts";
 import { problemLine, storageFailureOf } from "../../server/reports/problem.ts";
@@ -90,10 +95,17 @@ function stateCommand(parts: ShellParts): Command {
 function metricsCommand(parts: ShellParts): Command {
   return shellCommand(parts, {
     name: "metrics",
-    summary: "Show one node's metrics, as JSON.",
-    examples: ["metrics", "metrics --json"],
-  }).option("--json", "print them on one line")
-    .action((flags: JsonFlag) => printJson(parts, flags, (client) => client.metrics()));
+    summary: "Show one node's Raft metrics, or all its metrics.",
+    examples: ["metrics", "metrics --all"],
+  }).option("--all", "show all metrics that Prometheus gets")
+    .option("--json", "print them on one line")
+    .action((flags: JsonFlag & { all?: boolean }) =>
+      printJson(
+        parts,
+        flags,
+        (client) => flags.all ? client.http("GET /v1/metrics") : client.metrics(),
+      )
+    );
 }
 
 async function printJson(
@@ -127,7 +139,10 @@ function printList<Name extends "nodes" | "topics">(
   table: (items: Awaited<ReturnType<typeof listOf<Name>>>) => string[],
 ): Promise<void> {
   return parts.withClient(async (client) => {
-    const [items, asked] = await Promise.all([listOf(client, name), ifAllowed(client.metrics())]);
+    const [items, asked] = await Promise.all([
+      listOf(client, name),
+      ifAllowed(client.http<LocalNode>("GET /v1/node")),
+    ]);
     const failure = asked && storageFailureOf(asked);
     if (failure !== null) parts.warn(problemLine(failure));
     printTable(parts, { [name]: items }, { json, table: () => table(items) });

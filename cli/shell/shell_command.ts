@@ -23,6 +23,7 @@ import {
   OWNER_SOCKET_ADDRESS,
   passwordPrompt,
 } from "../common/mod.ts";
+import type { LocalNode } from "../../server/sessions/http/api.ts";
 import { type ShellParts, unknownCommandError } from "./parts.ts";
 import { shellCommands } from "./shell_commands.ts";
 import { interruptibleBySignals } from "./signals.ts";
@@ -129,9 +130,9 @@ async function connect(
     try {
       const client = await WalrusClient.connect(inTurn, { timeoutMs: timeout, ...access() });
       if (wait === 0) return client;
-      const isReady = await client.metrics()
-        .then((node) => node.current_leader !== null && !node.storage_failure)
-        // A node that knows the rights is ready, even if this user may not see its metrics.
+      const isReady = await client.http<LocalNode>("GET /v1/node")
+        .then((node) => node.raftLeader !== null && !node.storageFailure)
+        // A node that knows the rights is ready, even if this user may not describe the cluster.
         .catch((error) => error instanceof ForbiddenError);
       if (isReady || performance.now() >= readyUntilMs) return client;
       await client.close();

@@ -64,21 +64,24 @@ function refuse(_request: Request, writer: ResponseWriter): void {
   writer.error(`unavailable: ${HARM}`);
 }
 
-function httpResponse(request: string, isRefused: boolean): Uint8Array {
+function httpResponse(request: string, answerOne: typeof answer): Uint8Array {
   const encode = (text: string) => new TextEncoder().encode(text);
   // Producers and consumers would retry after 503, until their time limit.
   const status = /^\S+ \S+\/(producers|offsets)/.test(request) ? 400 : 503;
-  if (isRefused) {
+  if (answerOne === refuse) {
     return encode(
       `HTTP/1.1 ${status} .\r\n\r\n${JSON.stringify({ detail: `unavailable: ${HARM}` })}`,
     );
   }
   const head =
     "HTTP/1.1 200 .\r\nwalrus-next-offset: 1\r\nwalrus-topic-id: id\r\nwalrus-partition-count: 1\r\n\r\n";
+  const storageFailure = answerOne === answer ? HARM : null;
   const isFetch = /^GET \S+\/batches/.test(request);
   return concatBytes([
     encode(head),
-    isFetch ? producedBatch({ values: [HARM] }) : encode(JSON.stringify(HTTP_ANSWER)),
+    isFetch
+      ? producedBatch({ values: [HARM] })
+      : encode(JSON.stringify({ ...HTTP_ANSWER, storageFailure })),
   ]);
 }
 
@@ -89,7 +92,7 @@ async function serve(connection: Connection, answerOne: typeof answer): Promise<
     reader.filled(count);
     if (isHttpRequest(reader.bytes)) {
       return await connection.write(
-        httpResponse(new TextDecoder().decode(reader.bytes), answerOne === refuse),
+        httpResponse(new TextDecoder().decode(reader.bytes), answerOne),
       );
     }
     const writer = new ResponseWriter();
@@ -127,7 +130,7 @@ const COMMANDS = [
   ...["register t", "put t x", "get t", "get t --json", "get t --hex"],
   ...["tail t --from 0 --no-follow -n 1", "tail t --from 0 --no-follow -n 1 --json"],
   ...["state t", "state t --json", "topics", "topics --json", "nodes", "nodes --json"],
-  ...["metrics", "metrics --json", "check", "watch -n 1", "watch -n 1 --json"],
+  ...["metrics", "metrics --json", "metrics --all", "check", "watch -n 1", "watch -n 1 --json"],
   ...["remove-node 3", "delete t --yes", "trim t 1", "groups", "groups g", "groups --json"],
   ...["queues dead-letters t q", "topics replication t", "topics replication t --json"],
   ...["groups reset g t --to end", "users", "users --json"],

@@ -15,25 +15,25 @@ groups:
             look at its log. If it can't return, replace it.
           runbook: "OPERATIONS.md: A node dies"
 
-      - alert: WalrusNoLeader
+      - alert: WalrusNoRaftLeader
         expr: walrus_raft_has_leader == 0
         for: 30s
         labels: { severity: critical }
         annotations:
-          summary: "Node {{ $labels.instance }} is cut off from the cluster"
+          summary: "Node {{ $labels.instance }} has no Raft leader"
           description: >-
             If all nodes say so, a majority is gone, and nothing can be written: start the nodes that are down. If only
             this one does, look at the network between it and the others.
           runbook: "OPERATIONS.md: A node dies"
 
-      - alert: WalrusTopicsBlocked
-        expr: sum by (job) (walrus_topic_recovering) > 0
+      - alert: WalrusOfflinePartitions
+        expr: sum by (job) (walrus_partition_offline) > 0
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "Partitions that take no messages: {{ $value }}"
+          summary: "Offline partitions: {{ $value }}"
           description: >-
-            Too few nodes with their replicas are there. `walrus cli check` names the partitions and the nodes that are
+            Too few of their replicas are online. `walrus cli check` names the partitions and the nodes that are
             down. Start those nodes.
           runbook: "OPERATIONS.md: A node dies"
 
@@ -63,22 +63,22 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Node {{ $labels.instance }} has {{ $value | humanizePercentage }} of its disk left"
-          description: "Enlarge the volume, let topics keep less, or delete old messages."
+          description: "Enlarge the volume, lower the retention, or delete old messages."
           runbook: "OPERATIONS.md: Old messages"
 
-      - alert: WalrusReplicasMissing
-        expr: sum by (job) (walrus_topic_under_replicated_segments) > 0
+      - alert: WalrusUnderReplicatedSegments
+        expr: sum by (job) (walrus_partition_under_replicated_segments) > 0
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "Segments with too few replicas: {{ $value }}"
+          summary: "Under-replicated segments: {{ $value }}"
           description: >-
             One more lost disk may lose messages. Bring back the node that is down, or add another one. If all nodes
             run, `walrus cli check` says why a repair fails, or that the cluster has fewer nodes than expected.
           runbook: "OPERATIONS.md: A node dies"
 
-      - alert: WalrusReplicasNotSpread
-        expr: max by (job) (walrus_segments_sharing_zone + walrus_segments_sharing_machine) > 0
+      - alert: WalrusMisplacedReplicas
+        expr: max by (job) (sum by (job, instance) (walrus_misplaced_segments)) > 0
         for: 30m
         labels: { severity: warning }
         annotations:
@@ -88,8 +88,8 @@ groups:
             doesn't fall, `walrus cli check` names the partitions, and shows full disks and failing repairs.
           runbook: "OPERATIONS.md: Zones and machines"
 
-      - alert: WalrusMessagesLost
-        expr: sum by (job) (walrus_topic_lossy_segments) > 0
+      - alert: WalrusPossibleDataLoss
+        expr: sum by (job) (walrus_partition_unclean_segments) > 0
         labels: { severity: warning }
         annotations:
           summary: "Segments that may have lost acknowledged messages: {{ $value }}"
@@ -99,11 +99,11 @@ groups:
             segments are deleted.
           runbook: "OPERATIONS.md: Damaged data"
 
-      - alert: WalrusDamagedData
-        expr: increase(walrus_scrub_rotten_total[1d]) + increase(walrus_scrub_rotten_own_total[1d]) > 0
+      - alert: WalrusCorruptData
+        expr: increase(walrus_scrub_corrupt_segments_total[1d]) + increase(walrus_scrub_corrupt_internal_logs_total[1d]) > 0
         labels: { severity: warning }
         annotations:
-          summary: "Damaged data was found on the disk of node {{ $labels.instance }}"
+          summary: "Corrupt data was found on the disk of node {{ $labels.instance }}"
           description: >-
             Messages are repaired from another replica. If it happens again, replace the disk. If the log names the
             metadata log, replace the node.
@@ -120,27 +120,27 @@ groups:
             each limit.
           runbook: "OPERATIONS.md: Limits"
 
-      - alert: WalrusBackupBehind
+      - alert: WalrusBackupLag
         # A node that is cut off knows less than the others.
-        expr: min by (job) (walrus_bucket_behind_seconds) > max by (job) (walrus_bucket_behind_max_seconds)
+        expr: min by (job) (walrus_backup_lag_seconds) > max by (job) (walrus_backup_lag_threshold_seconds)
         for: 1m
         labels: { severity: warning }
         annotations:
           summary: "The backup is {{ $value | humanizeDuration }} behind"
-          description: "What is newer is only on the disks. `walrus cli check` says why."
+          description: "Newer records are only on the disks. `walrus cli check` says why."
           runbook: "OPERATIONS.md: When the backup fails"
 
       - alert: WalrusBackupConflict
-        expr: max by (job) (walrus_bucket_conflict) > 0
+        expr: max by (job) (walrus_backup_conflict) > 0
         labels: { severity: critical }
         annotations:
-          summary: "The backup has stopped: a copy of the cluster uses its folder"
-          description: "Stop the copy. Then run `walrus cli new-backup-folder` on the real cluster."
+          summary: "The backup has stopped: a clone of the cluster uses its folder"
+          description: "Stop the clone. Then run `walrus cli new-backup-folder` on the real cluster."
           runbook: "OPERATIONS.md: A copy of the cluster"
 
-      - alert: WalrusBackupDamaged
+      - alert: WalrusRestorePointCorrupt
         # It stays for an hour after the repair: what has deleted the objects may do it again.
-        expr: max by (job) (max_over_time(walrus_bucket_damaged[1h])) > 0
+        expr: max by (job) (max_over_time(walrus_backup_restore_point_corrupt[1h])) > 0
         labels: { severity: critical }
         annotations:
           summary: "The bucket has lost objects of the newest restore point"
@@ -150,7 +150,7 @@ groups:
           runbook: "OPERATIONS.md: What check knows"
 
       - alert: WalrusBackupUnverified
-        expr: min by (job) (walrus_bucket_unverified_seconds) > 36 * 3600
+        expr: min by (job) (walrus_backup_verification_age_seconds) > 36 * 3600
         labels: { severity: warning }
         annotations:
           summary: "The backup was not verified for {{ $value | humanizeDuration }}"
@@ -159,46 +159,46 @@ groups:
 
       - alert: WalrusBackupIncomplete
         expr: >-
-          walrus_bucket_usable == 0 or walrus_bucket_unseen_nodes > 0 or walrus_bucket_silent_partitions > 0
+          walrus_bucket_up == 0 or walrus_bucket_mismatched_nodes > 0 or walrus_backup_stale_partitions > 0
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "Node {{ $labels.instance }} finds that not all data reaches the bucket"
+          summary: "Node {{ $labels.instance }} reports an incomplete backup"
           description: >-
             It can't use the bucket, or another node writes elsewhere, or partitions don't answer. `walrus cli check`
             says which.
           runbook: "OPERATIONS.md: When the backup fails"
 
-      - alert: WalrusBucketLostObjects
+      - alert: WalrusBucketObjectsMissing
         expr: max by (job) (walrus_bucket_missing_objects) > 0
         labels: { severity: critical }
         annotations:
-          summary: "Objects that no disk has are missing in the bucket, or archived"
+          summary: "Objects without a local copy are missing in the bucket, or archived"
           description: >-
             Reads of these messages fail, and a restore would have holes. `walrus cli check` names objects. Look at the
             bucket's lifecycle rules before they take more.
           runbook: "OPERATIONS.md: When the backup fails"
 
-      - alert: WalrusSlowWrites
+      - alert: WalrusHighProduceLatency
         # The latency is that of the last thousand batches, so it counts only while there are new ones.
         expr: >-
-          walrus_commit_latency_seconds{quantile="0.99"} > 0.5
-          and on (job, instance) rate(walrus_appended_batches_total[5m]) > 0
+          walrus_produce_latency_seconds{quantile="0.99"} > 0.5
+          and on (job, instance) rate(walrus_produced_batches_total[5m]) > 0
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "Producers wait {{ $value | humanizeDuration }} for node {{ $labels.instance }}"
+          summary: "The p99 produce latency is {{ $value | humanizeDuration }} at node {{ $labels.instance }}"
           description: >-
-            One in a hundred batches takes that long until a majority has it. Compare
-            `walrus_storage_commit_latency_seconds` of the nodes: a high one means a slow disk. If all are low, look at
+            That is the time until a majority of replicas has a batch. Compare
+            `walrus_storage_flush_latency_seconds` of the nodes: a high one means a slow disk. If all are low, look at
             the network. `walrus_replication_lag_records` names nodes that are behind.
           runbook: "OPERATIONS.md: Producers are slow"
 
-      - alert: WalrusConsumerLags
+      - alert: WalrusConsumerLagGrowing
         # Kafka's console consumer makes a new group each time, and leaves it behind.
         expr: >-
-          max by (job, group, topic) (walrus_group_lag_messages{group!~"console-consumer-.*"}) > 1000
-          and delta(max by (job, group, topic) (walrus_group_lag_messages)[30m:1m]) > 0
+          max by (job, group, topic) (walrus_consumer_group_lag_records{group!~"console-consumer-.*"}) > 1000
+          and delta(max by (job, group, topic) (walrus_consumer_group_lag_records)[30m:1m]) > 0
         for: 30m
         labels: { severity: warning }
         annotations:
@@ -208,20 +208,20 @@ groups:
             consumers are down, too slow, or stuck at one message.
           runbook: "OPERATIONS.md: A consumer lags"
 
-      - alert: WalrusTransactionOpen
+      - alert: WalrusLongRunningTransaction
         # Raise it if your transactions take longer, as those of Flink do between two checkpoints.
-        expr: max by (job, topic) (walrus_transaction_open_seconds) > 300
+        expr: max by (job, topic) (walrus_transaction_oldest_open_age_seconds) > 300
         labels: { severity: warning }
         annotations:
-          summary: "Readers of {{ $labels.topic }} have waited {{ $value | humanizeDuration }} for a transaction"
+          summary: "A transaction in {{ $labels.topic }} has been open for {{ $value | humanizeDuration }}"
           description: >-
-            They get no message behind its first one until it ends. `walrus cli transactions` shows whose it is and
+            It holds back the last stable offset, so read_committed consumers wait. `walrus cli transactions` shows whose it is and
             who waits. If its producer is gone, or if it hangs, abort it.
           runbook: "OPERATIONS.md: A transaction stays open"
 
-      - alert: WalrusQueueWaits
+      - alert: WalrusQueueBacklog
         # A delayed job is as old as its message when it is due. So only what lasts counts.
-        expr: max by (job, topic, queue) (walrus_queue_oldest_seconds) > 900
+        expr: max by (job, topic, queue) (walrus_queue_oldest_message_age_seconds) > 900
         for: 15m
         labels: { severity: warning }
         annotations:
@@ -229,8 +229,8 @@ groups:
           description: "Its workers are gone, or too few. `walrus cli queues` shows who has jobs."
           runbook: "OPERATIONS.md: Jobs wait in a queue"
 
-      - alert: WalrusQueueStuck
-        expr: max by (job, topic, queue) (walrus_queue_stuck) > 0
+      - alert: WalrusQueueBlocked
+        expr: max by (job, topic, queue) (walrus_queue_blocked) > 0
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -239,12 +239,12 @@ groups:
           runbook: "OPERATIONS.md: Jobs wait in a queue"
 
       - alert: WalrusDeadLetters
-        expr: sum by (job, topic, queue) (walrus_queue_dead_messages) > 0
+        expr: sum by (job, topic, queue) (walrus_queue_dead_letter_messages) > 0
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $value | humanize }} jobs of {{ $labels.topic }} are dead in {{ $labels.queue }}"
-          description: "Their letters say why. Fix the cause, then `walrus cli queues send-back`."
+          summary: "{{ $value | humanize }} jobs of {{ $labels.topic }} were dead-lettered in {{ $labels.queue }}"
+          description: "The headers of the dead letters say why. Fix the cause, then `walrus cli queues send-back`."
           runbook: "OPERATIONS.md: Jobs wait in a queue"
 
       - alert: WalrusQueueLostMessages
@@ -252,7 +252,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Jobs were deleted before a worker had finished them"
-          description: "`walrus cli queues` says where. Let the topic keep more, or add workers."
+          description: "`walrus cli queues` says where. Raise the topic's retention, or add workers."
           runbook: "OPERATIONS.md: Jobs wait in a queue"
 
       - alert: WalrusBackgroundJobFailing
@@ -265,7 +265,7 @@ groups:
           runbook: "OPERATIONS.md: Background jobs"
 
       - alert: WalrusTransactionalIdsEvicted
-        expr: increase(walrus_evicted_transactional_ids_total[1h]) > 0
+        expr: increase(walrus_transactional_id_evictions_total[1h]) > 0
         labels: { severity: warning }
         annotations:
           summary: "Node {{ $labels.instance }} evicts idle transactional ids"
@@ -274,8 +274,8 @@ groups:
             names the user.
           runbook: "OPERATIONS.md: Log lines worth an alarm"
 
-      - alert: WalrusRequestBug
-        expr: increase(walrus_request_bugs_total[10m]) > 0
+      - alert: WalrusInternalErrors
+        expr: increase(walrus_request_internal_errors_total[10m]) > 0
         labels: { severity: warning }
         annotations:
           summary: "Requests failed because of a bug at node {{ $labels.instance }}"
@@ -284,8 +284,8 @@ groups:
             ("bug: a request failed"). Please report it.
           runbook: "OPERATIONS.md: Log lines worth an alarm"
 
-      - alert: WalrusMemoryShort
-        expr: min_over_time(walrus_memory_share_waiting[5m]) > 0
+      - alert: WalrusMemoryPressure
+        expr: min_over_time(walrus_memory_share_waiting_requests[5m]) > 0
         labels: { severity: warning }
         annotations:
           summary: "Requests wait for the memory share {{ $labels.share }} at node {{ $labels.instance }}"
@@ -317,7 +317,7 @@ groups:
             what partitions and stored data need.
           runbook: "OPERATIONS.md: Memory"
 
-      - alert: WalrusProcessorBusy
+      - alert: WalrusHighCpuUsage
         # It counts all threads, so it fires before the serving thread is saturated.
         expr: rate(process_cpu_seconds_total{job="walrus"}[10m]) > 0.8
         for: 30m
@@ -329,20 +329,20 @@ groups:
             send larger batches.
           runbook: "OPERATIONS.md: Producers are slow"
 
-      - alert: WalrusFailedLogins
-        expr: increase(walrus_wrong_passwords_total[10m]) > 20
+      - alert: WalrusAuthenticationFailures
+        expr: increase(walrus_authentication_failures_total[10m]) > 20
         labels: { severity: warning }
         annotations:
-          summary: "{{ $value | humanize }} wrong passwords in ten minutes at node {{ $labels.instance }}"
+          summary: "{{ $value | humanize }} failed authentications in ten minutes at node {{ $labels.instance }}"
           description: >-
             Somebody guesses passwords, or a program uses an old one. The node's log names the host ("wrong passwords
             were refused").
           runbook: "OPERATIONS.md: Users and rights"
 
-      - alert: WalrusCertificateEnds
-        expr: walrus_tls_certificate_end_seconds - time() < 21 * 86400
+      - alert: WalrusCertificateExpiring
+        expr: walrus_tls_certificate_expiry_timestamp_seconds - time() < 21 * 86400
         labels: { severity: warning }
         annotations:
-          summary: "The certificate of node {{ $labels.instance }} ends in {{ $value | humanizeDuration }}"
+          summary: "The certificate of node {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
           description: "Nobody can connect after that. Replace its files, then send SIGHUP to the node."
           runbook: "OPERATIONS.md: TLS and a password"

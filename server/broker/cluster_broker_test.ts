@@ -20,6 +20,7 @@ import type { NodeConfig } from "../common/mod.ts";
 import { NodeSettings } from "./node_settings.ts";
 import { creation, registration, sealing } from "../../tests/helpers/metadata/mod.ts";
 import { NO_TRANSACTIONS } from "../replication/mod.ts";
+import { MetricRegistry } from "../metrics/mod.ts";
 
 const IDS: Readonly<TopicIds> = new TopicIds("6ba7b810-9dad-11d1-80b4-00c04fd430c8");
 
@@ -69,7 +70,8 @@ class Behind {
       metadata,
       placeFirst: ({ partitions }: { partitions: number }) =>
         Array.from({ length: partitions }, () => ({ leader: 1, replicas: [1] })),
-      metrics: {
+      node: {
+        registry: new MetricRegistry(),
         config,
         isLive: (node: number) => this.heard.includes(node),
         isLost: () => false,

@@ -8,7 +8,7 @@
 import type { Logger, Random } from "../../world/mod.ts";
 import { RefusedError, REQUEST_TIMEOUT_MS } from "../common/mod.ts";
 import { backupFolderOf, type Metadata } from "../metadata/mod.ts";
-import type { MetricsParts } from "../reports/mod.ts";
+import type { StatusParts } from "../reports/mod.ts";
 
 /** The folders before and after a move. */
 export interface MovedBackup {
@@ -24,15 +24,15 @@ export interface MovedBackup {
  * @throws {UnavailableError | OutcomeUnknownError} without a majority.
  */
 export async function moveBackup(
-  { clusterId, logger, metadata, metrics, random }: {
+  { clusterId, logger, metadata, node, random }: {
     clusterId: string;
     logger: Logger;
     metadata: Pick<Metadata, "propose" | "refresh" | "state">;
-    metrics: Pick<MetricsParts, "bucket">;
+    node: Pick<StatusParts, "bucket">;
     random: Random;
   },
 ): Promise<MovedBackup> {
-  if (metrics.bucket() === null) {
+  if (node.bucket() === null) {
     throw new RefusedError("this node has no backup: start the nodes with --bucket first");
   }
   const wait = { timeoutMs: REQUEST_TIMEOUT_MS };

@@ -58,7 +58,7 @@ function refusing<Calls extends object>(error: Error, served: Partial<Calls> = {
 
 /** What a node can do without its storage. With the reports, the console shows what is going on. */
 const LOCAL_READS = [
-  "allMetrics",
+  "allStatuses",
   "describeCluster",
   "describeOffsetsTopic",
   "describeTopics",
@@ -67,8 +67,10 @@ const LOCAL_READS = [
   "nodes",
   "notReadyReason",
   "overview",
+  "raftReport",
   "showsCursor",
   "state",
+  "status",
   "topicName",
   "topics",
 ] as const satisfies readonly (keyof Broker)[];

@@ -12,6 +12,7 @@ import type { Timer } from "../../world/mod.ts";
 import { type BucketBounds, type BucketConfig, RefusedError } from "../common/mod.ts";
 import type { AppendMeter, Segments } from "../replication/mod.ts";
 import type { Endpoints, Peers } from "../rpc/mod.ts";
+import { defineRowMetrics, gauge, type Metrics } from "../metrics/mod.ts";
 import {
   type Appointment,
   type AppointmentResponse,
@@ -51,6 +52,10 @@ export const BUCKET_BOUNDS: Readonly<BucketBounds> = {
   foldEntriesMin: 4,
   manifestSegmentsMax: MANIFEST_SEGMENTS_MAX,
 };
+
+/** The backup is late after five minutes, or after five backup cycles if those are longer. */
+const BEHIND_MS_MAX = 300_000;
+const BEHIND_CYCLES_MAX = 5;
 
 const UNKNOWN: Omit<ToldStatus, "behindMs" | "unverifiedMs"> = {
   momentMs: null,
@@ -99,6 +104,42 @@ export class Backup {
   #withheld: { names: Set<string>; end: Timer } | null = null;
   /** Those of earlier rounds, until they are deleted. */
   readonly #released: Set<string> = new Set();
+  readonly metrics: Metrics = [
+    defineRowMetrics({ rows: () => [this.status] }, {
+      walrus_backup_lag_seconds: gauge(
+        "The bucket has all records that were acknowledged more than this time ago.",
+        (status) => status.behindMs / 1000,
+      ),
+      walrus_backup_lag_threshold_seconds: gauge(
+        "Backup lag above which `walrus cli check` warns.",
+        (status) => status.behindMsMax / 1000,
+      ),
+      walrus_backup_pending_bytes: gauge(
+        "Bytes that the running backup cycle has yet to upload.",
+        (status) => status.pendingBytes,
+      ),
+      walrus_backup_verification_age_seconds: gauge(
+        "Time since the last successful verification of the backup, or since the node's start.",
+        (status) => status.unverifiedMs / 1000,
+      ),
+      walrus_backup_restore_point_corrupt: gauge(
+        "1 if the latest restore point is known to be corrupt.",
+        (status) => status.damage !== null,
+      ),
+      walrus_backup_conflict: gauge(
+        "1 if the backup has stopped because a clone of the cluster writes to the same folder.",
+        (status) => status.isCopy,
+      ),
+      walrus_backup_stale_partitions: gauge(
+        "Partitions whose newest records the latest restore point lacks, up to 10.",
+        (status) => status.silent.length,
+      ),
+      walrus_bucket_missing_objects: gauge(
+        "Objects that are missing or archived, and have no copy on a disk, up to 10.",
+        (status) => status.missing.length,
+      ),
+    }),
+  ];
 
   constructor(parts: BackupParts) {
     const { bounds, config, nodeEpoch, nodeId } = parts;
@@ -137,6 +178,7 @@ export class Backup {
       ...this.#status,
       folder,
       behindMs: ageOf(this.#currentMs),
+      behindMsMax: Math.max(BEHIND_MS_MAX, BEHIND_CYCLES_MAX * this.#context.everyMs),
       error: conflict ?? this.#status.error,
       isCopy: conflict !== null,
       damage,

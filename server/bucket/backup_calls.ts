@@ -40,6 +40,8 @@ export interface BackupStatus {
    * count. Without any: how long the node has run.
    */
   behindMs: number;
+  /** Above this lag, the backup is late. */
+  behindMsMax: number;
   /** The time of the newest moment, by the bucket's clock; `null`: none is known. */
   momentMs: number | null;
   /** About what the present round has yet to upload. */

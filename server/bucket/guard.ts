@@ -9,7 +9,6 @@
  * @module
  */
 
-import type { BucketHealth } from "../../client/report_types.ts";
 import {
   Backoff,
   type Clock,
@@ -24,6 +23,7 @@ import {
 } from "../../world/mod.ts";
 import { REQUEST_TIMEOUT_MS } from "../common/mod.ts";
 import { backupFolderOf, isReleased, type Metadata, type NodeInfo } from "../metadata/mod.ts";
+import { counter, defineRowMetrics, gauge, type Metrics } from "../metrics/mod.ts";
 import { BUCKET_FORMAT } from "./data_object.ts";
 import { clusterObjectName, probeObjectName } from "./names.ts";
 import type { ObjectBuilder } from "./object_builder.ts";
@@ -50,6 +50,17 @@ const FULL_ADVICE =
 const FULL_ERROR = /quota|storage ?full|no space|cap exceeded|\b507\b/i;
 const OUTAGE_ADVICE =
   "Check the network, and AWS_ENDPOINT_URL_S3 or the mount. Appends go on, and the backup catches up";
+
+/** What a node knows of its own way to the bucket. */
+export interface BucketHealth {
+  url: string;
+  /** Why the node can't use it; `null`: it can. */
+  problem: { text: string; advice: string } | null;
+  /** Settings of the bucket that do harm, but don't stop the backup. */
+  warnings: string[];
+  /** Nodes that run, and whose probes this one doesn't find there. */
+  unseenNodes: number[];
+}
 
 /** What the guard needs. */
 export interface BucketGuardParts {
@@ -81,7 +92,7 @@ export class BucketGuard {
   /** For all other parts. Calls fail while the bucket isn't known to be the right one. */
   readonly store: ObjectStore;
   readonly #parts: BucketGuardParts;
-  readonly #counts = { calls: 0, failed_calls: 0, uploaded_bytes: 0, downloaded_bytes: 0 };
+  readonly #counts = { calls: 0, failedCalls: 0, uploadedBytes: 0, downloadedBytes: 0 };
   /** The latest look for `cluster.json`, and until when its result holds. */
   #acceptance = { done: Promise.resolve(), endMs: -Infinity };
   /** The folder of `#acceptance`, `#others` and the last probe. */
@@ -99,6 +110,25 @@ export class BucketGuard {
   #timer: Timer | null = null;
   #failures = 0;
   #state: "idle" | "looking" | "stopped" = "idle";
+  readonly metrics: Metrics = [
+    defineRowMetrics({ rows: () => [this.#counts] }, {
+      walrus_bucket_up: gauge(
+        "1 if this node's last probe of the bucket succeeded.",
+        () => this.health.problem === null,
+      ),
+      walrus_bucket_mismatched_nodes: gauge(
+        "Live nodes whose probe objects are missing in this node's bucket: they use another one.",
+        () => this.health.unseenNodes.length,
+      ),
+      walrus_bucket_operations_total: counter("Operations on the bucket.", (c) => c.calls),
+      walrus_bucket_operation_failures_total: counter(
+        "Failed operations on the bucket.",
+        (c) => c.failedCalls,
+      ),
+      walrus_bucket_uploaded_bytes_total: counter("Bytes uploaded.", (c) => c.uploadedBytes),
+      walrus_bucket_downloaded_bytes_total: counter("Bytes downloaded.", (c) => c.downloadedBytes),
+    }),
+  ];
 
   constructor(parts: BucketGuardParts) {
     this.#parts = parts;
@@ -107,7 +137,7 @@ export class BucketGuard {
     const counts = this.#counts;
     async function* counted(body: AsyncIterable<Uint8Array>) {
       for await (const piece of body) {
-        counts.uploaded_bytes += piece.length;
+        counts.uploadedBytes += piece.length;
         yield piece;
       }
     }
@@ -115,7 +145,7 @@ export class BucketGuard {
       url: store.url,
       put: (name, body, options) =>
         this.#call(() => {
-          if (body instanceof Uint8Array) counts.uploaded_bytes += body.length;
+          if (body instanceof Uint8Array) counts.uploadedBytes += body.length;
           return store.put(name, body instanceof Uint8Array ? body : counted(body), options);
         }),
       delete: (name) => this.#call(() => store.delete(name)),
@@ -123,7 +153,7 @@ export class BucketGuard {
       copy: (from, to) => this.#call(() => store.copy(from, to)),
       get: async (name, range) => {
         const result = await this.#call(() => store.get(name, range));
-        counts.downloaded_bytes += result.bytes.length;
+        counts.downloadedBytes += result.bytes.length;
         return result;
       },
       head: (name) => this.#call(() => store.head(name)),
@@ -138,20 +168,19 @@ export class BucketGuard {
     return async (plan, target) => {
       if (target === null) return await build(plan, null);
       await this.#call(() => build(plan, target));
-      this.#counts.uploaded_bytes += plan.fingerprint.lengthBytes;
+      this.#counts.uploadedBytes += plan.fingerprint.lengthBytes;
     };
   }
 
-  /** For `METRICS`. */
+  /** For the node's status. */
   get health(): BucketHealth {
     this.#followFolder();
-    const { everyMs, store } = this.#parts;
     return {
-      ...{ url: store.url, every_ms: everyMs, problem: this.#problem },
+      url: this.#parts.store.url,
+      problem: this.#problem,
       warnings: this.#warnings,
-      unseen_nodes: this.#unfound().map(({ id }) => id)
+      unseenNodes: this.#unfound().map(({ id }) => id)
         .filter((id) => this.#others.get(id)?.state === "overdue"),
-      ...this.#counts,
     };
   }
 
@@ -213,7 +242,7 @@ export class BucketGuard {
 
   /** A probe tells a single failure from a bucket that can't be used. */
   #callFailed(): void {
-    this.#counts.failed_calls++;
+    this.#counts.failedCalls++;
     if (this.#isProbeDue) return;
     this.#isProbeDue = true;
     this.#lookAfter(this.#probedMs + this.#parts.everyMs - this.#parts.clock.nowMs());

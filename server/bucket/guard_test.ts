@@ -3,6 +3,7 @@ import { creation, registration, sealing, stateAfter } from "../../tests/helpers
 import { NO_JITTER } from "../../tests/helpers/no_jitter.ts";
 import { SimBucket, SimClock } from "../../tests/sim/world/mod.ts";
 import { type Logger, type ObjectStore, silentLogger } from "../../world/mod.ts";
+import { partValue } from "../../tests/helpers/metric_value.ts";
 import { BucketGuard } from "./guard.ts";
 
 const MINUTE_MS = 60_000;
@@ -59,12 +60,12 @@ Deno.test("BucketGuard finds a node that has another bucket, also after that one
   guard.nodesChanged();
   assert.match(guard.whyNotShared!, /node 2/);
   await clock.runFor(10_000);
-  assert.deepEqual(guard.health.unseen_nodes, [], "it may still be starting");
+  assert.deepEqual(guard.health.unseenNodes, [], "it may still be starting");
   await clock.runFor(MINUTE_MS);
-  assert.deepEqual(guard.health.unseen_nodes, [2]);
+  assert.deepEqual(guard.health.unseenNodes, [2]);
   assert.match(lines.join("\n"), /^info .*\nwarn another node's probe is not .*$/);
   dead.add(2);
-  assert.deepEqual([guard.health.unseen_nodes, guard.whyNotShared], [[], null]);
+  assert.deepEqual([guard.health.unseenNodes, guard.whyNotShared], [[], null]);
   await clock.runFor(5 * DAY_MS);
   assert.deepEqual(bucket.names("c/probes/"), ["c/probes/n1-r1"], "old ones are deleted");
 });
@@ -142,7 +143,10 @@ Deno.test("BucketGuard tells an outage from one failure, with one line for each 
     "warn the bucket can't be used: Check its credentials",
     "info the bucket works",
   ]);
-  assert.deepEqual([guard.health.problem, guard.health.failed_calls], [null, 2]);
+  assert.deepEqual([
+    guard.health.problem,
+    await partValue(guard, "walrus_bucket_operation_failures_total"),
+  ], [null, 2]);
 });
 
 Deno.test("BucketGuard only warns of a lifecycle rule, and if nothing may be deleted", async () => {

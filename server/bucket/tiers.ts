@@ -6,13 +6,7 @@
  * @module
  */
 
-import {
-  isObjectStoreError,
-  type Logger,
-  MalformedError,
-  type ObjectStore,
-  ObjectStoreError,
-} from "../../world/mod.ts";
+import { isObjectStoreError, type Logger, type ObjectStore } from "../../world/mod.ts";
 import {
   type BackgroundJob,
   type BackgroundJobs,
@@ -78,7 +72,6 @@ export interface TiersParts extends CheckSource, FoldingParts {
 
 /** A regular pass over segments. */
 interface Pass {
-  readonly impact: string;
   readonly job: BackgroundJob;
   readonly find: () => Promise<Due[]>;
   readonly work: (due: Due, job: BackgroundJob) => Promise<void>;
@@ -135,7 +128,7 @@ export class Tiers {
       // Two failures in a row count. A single one is usual when nodes come and go.
       const graceMs = parts.everyMs / 2;
       const job = parts.jobs.register({ name, impact, advice, severity, graceMs });
-      return { impact, job, find, work };
+      return { job, find, work };
     });
   }
 
@@ -146,13 +139,6 @@ export class Tiers {
   stop(): void {
     this.#isStopped = true;
     for (const { job } of this.#passes) job.stop();
-  }
-
-  /** What this node can't do now, and why. It names no topic. */
-  get problems(): string[] {
-    return this.#passes.flatMap(({ impact, job: { failure } }) =>
-      failure === undefined ? [] : `${impact}: ${reasonOf(failure.error)}`
-    );
   }
 
   async #pass({ find, job, work }: Pass): Promise<void> {
@@ -365,22 +351,3 @@ function subjectOf({ partition, segment }: Due): string {
 function needsUpload(error: unknown): boolean {
   return isUnusable(error) && !(error instanceof ReplacedObjectError);
 }
-
-function reasonOf(error: unknown): string {
-  if (error instanceof ReportedError) return error.message;
-  if (error instanceof ReplacedObjectError) {
-    return "an object in the bucket differs from the one that was uploaded";
-  }
-  if (error instanceof MalformedError) return "an object in the bucket is damaged";
-  return error instanceof ObjectStoreError ? STORE_REASONS[error.kind] : "the node's log says why";
-}
-
-const STORE_REASONS: Readonly<Record<ObjectStoreError["kind"], string>> = {
-  missing: "an object is missing in the bucket",
-  exists: "an object exists already",
-  archived: "an object is in an archive's storage class",
-  denied: "the bucket refuses the node's credentials",
-  noBucket: "the bucket doesn't exist",
-  invalid: "an object in the bucket is too large, or is not a regular file",
-  unavailable: "the bucket doesn't answer",
-};

@@ -1,6 +1,6 @@
 /**
  * The background jobs of a node: all work that no client waits for. A job records the outcome of each attempt here. This
- * module logs failures and recoveries, detects attempts that hang, and makes the report for `METRICS`, Prometheus and
+ * module logs failures and recoveries, detects attempts that hang, and makes the report for the metrics and
  * `walrus cli check`.
  *
  * A job may work on many *subjects*, such as partitions. Each subject fails and recovers independently, so a success for
@@ -15,8 +15,8 @@
  * @module
  */
 
-import type { BackgroundJobReport } from "../../client/report_types.ts";
 import { Backoff, type Clock, type Logger, ObjectStoreError, type Timer } from "../../world/mod.ts";
+import { counter, defineRowMetrics, gauge, type Metrics } from "../metrics/mod.ts";
 
 /** Longer than a failover or the restart of a node, milliseconds. */
 const GRACE_MS_DEFAULT = 60_000;
@@ -44,6 +44,31 @@ export interface JobDefinition {
   readonly graceMs?: number;
   /** Time without progress after which an attempt is stalled, milliseconds. Default: 10 minutes. */
   readonly stalledAfterMs?: number;
+}
+
+/** A background job of a node. Counts begin with the node's start. Dates are milliseconds since 1970. */
+export interface BackgroundJobReport {
+  name: string;
+  /** Transient failures leave a job `ok`. `stalled`: an attempt neither ends nor makes progress. */
+  state: "ok" | "failing" | "stalled";
+  successes: number;
+  failures: number;
+  lastSuccessMs: number | null;
+  lastErrorMs: number | null;
+  /** It stays after the job has recovered. */
+  lastError: string | null;
+  /** `null` while the job is `ok`. */
+  problem: {
+    severity: "error" | "warning" | "note";
+    impact: string;
+    advice: string;
+    /** Duration of the problem, milliseconds. */
+    forMs: number;
+    /** Number of affected subjects, such as partitions. */
+    subjects: number;
+    /** The error of the subject that began to fail first. */
+    error: string;
+  } | null;
 }
 
 /** The consecutive failures of one subject. Times are those of `Clock.nowMs()`. */
@@ -80,6 +105,28 @@ interface JobParts {
 export class BackgroundJobs {
   readonly #parts: JobParts;
   readonly #jobs: Map<string, { job: BackgroundJob; history: History }> = new Map();
+  readonly metrics: Metrics = [
+    // The label is `name`, because Prometheus reserves `job`.
+    defineRowMetrics({ rows: () => this.report, labels: ["name"] }, {
+      walrus_background_job_failing: gauge(
+        "1 if the job fails persistently or is stalled. `walrus cli check` says why.",
+        (job) => job.state !== "ok",
+      ),
+      walrus_background_job_successes_total: counter(
+        "Successful attempts.",
+        (job) => job.successes,
+      ),
+      walrus_background_job_failures_total: counter("Failed attempts.", (job) => job.failures),
+      walrus_background_job_last_success_timestamp_seconds: gauge(
+        "Last success, as Unix time. 0: none since the node's start.",
+        (job) => (job.lastSuccessMs ?? 0) / 1000,
+      ),
+      walrus_background_job_last_failure_timestamp_seconds: gauge(
+        "Last failure, as Unix time. 0: none since the node's start.",
+        (job) => (job.lastErrorMs ?? 0) / 1000,
+      ),
+    }),
+  ];
 
   constructor(parts: JobParts) {
     this.#parts = parts;
@@ -109,7 +156,7 @@ export class BackgroundJobs {
     for (const { job } of this.#jobs.values()) job.stop();
   }
 
-  /** The key `background_jobs` of `METRICS`, sorted by name. */
+  /** All jobs, sorted by name. */
   get report(): BackgroundJobReport[] {
     return [...this.#jobs.keys()].sort().map((name) => this.#jobs.get(name)!.job.report);
   }
@@ -304,7 +351,7 @@ export class BackgroundJob {
     });
   }
 
-  /** The job's row in `METRICS`. */
+  /** The job's state, counters and last error. */
   get report(): BackgroundJobReport {
     const { advice, impact, name, severity } = this.#definition;
     const { failures, lastError, lastSuccessMs, successes } = this.#history;
@@ -316,15 +363,15 @@ export class BackgroundJob {
       state: problem?.state ?? "ok",
       successes,
       failures,
-      last_success_ms: lastSuccessMs === null ? null : dateOf(lastSuccessMs),
-      last_error_ms: lastError && dateOf(lastError.atMs),
-      last_error: lastError && errorText(lastError),
+      lastSuccessMs: lastSuccessMs === null ? null : dateOf(lastSuccessMs),
+      lastErrorMs: lastError && dateOf(lastError.atMs),
+      lastError: lastError && errorText(lastError),
       problem: problem && {
         severity,
         impact,
         // The store knows better what to change, for example its encryption.
         advice: (problem.error instanceof ObjectStoreError && problem.error.advice) || advice,
-        for_ms: Math.round(nowMs - problem.sinceMs),
+        forMs: Math.round(nowMs - problem.sinceMs),
         subjects: Math.max(1, this.#failing.size),
         error: errorText(problem),
       },

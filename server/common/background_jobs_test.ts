@@ -25,9 +25,9 @@ Deno.test("BackgroundJob counts a transient failure, and neither warns nor repor
     await clock.runFor(1000);
     assert.equal(report().problem, null);
   }
-  assert.deepEqual([report().failures, report().last_error, lines], [54, "no leader", []]);
-  assert.equal(report().last_success_ms, clock.wallMs());
-  assert.equal(report().last_error_ms, clock.wallMs() - 66_000);
+  assert.deepEqual([report().failures, report().lastError, lines], [54, "no leader", []]);
+  assert.equal(report().lastSuccessMs, clock.wallMs());
+  assert.equal(report().lastErrorMs, clock.wallMs() - 66_000);
 });
 
 Deno.test("BackgroundJob reports a persistent failure, limits its warnings, and logs the recovery", async () => {
@@ -40,7 +40,7 @@ Deno.test("BackgroundJob reports a persistent failure, limits its warnings, and 
   assert.deepEqual(lines, [warning, warning]);
   isBroken = false;
   await clock.runFor(MINUTE_MS);
-  assert.deepEqual([report().state, report().last_error], ["ok", "413"]);
+  assert.deepEqual([report().state, report().lastError], ["ok", "413"]);
   assert.deepEqual(lines.slice(2), ["info a background job has recovered"]);
 });
 
@@ -85,7 +85,7 @@ Deno.test("BackgroundJob ignores attempts that end after reset() or stop()", asy
     const attempt = job.run(() => sleep(clock, 10).then(() => assert.fail("aborted")));
     job[end]();
     assert.equal(await clock.settle(attempt), false);
-    assert.deepEqual([report().state, report().last_error], ["ok", "old"]);
+    assert.deepEqual([report().state, report().lastError], ["ok", "old"]);
   }
 });
 

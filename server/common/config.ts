@@ -4,13 +4,11 @@
  * @module
  */
 
-import type { NodeMetrics } from "../../client/report_types.ts";
 import type { Durability } from "../../storage/mod.ts";
 // The command line loads this file for its flags, but not the whole storage engine.
 import { DEFAULT_LIMITS, type StorageLimits } from "../../storage/layout/limits.ts";
 import { type Address, assert } from "../../world/mod.ts";
 import type { Passwords } from "./passwords.ts";
-import type { NodeReport, PartitionRow } from "./report_types.ts";
 
 /** Everything that `startNode` needs to know besides its world. */
 export interface NodeConfig {
@@ -91,11 +89,9 @@ export interface NodeConfig {
   loadConsole?: () => Promise<ConsoleFiles>;
   /** Whoever gives this token has full access at this node. It should be in the data directory only. Default: none. */
   localToken?: string;
-  /** Makes the text for Prometheus. Default: HTTP has no `/metrics`. */
-  metricsText?: MetricsText;
   /** Whether Prometheus needs no login. Default: it does, once there are users or a password. */
   hasPublicMetrics?: boolean;
-  /** For `METRICS` and handshakes. */
+  /** For reports and handshakes. */
   version: string;
   /** Bounds without a flag. Simulations make them so small that they reach each of them. */
   bounds?: NodeBounds;
@@ -113,15 +109,6 @@ export interface BucketConfig {
 export function membersOf({ join, otherMembers = [] }: NodeConfig): readonly Address[] {
   return join === null ? otherMembers : [join, ...otherMembers];
 }
-
-/** Makes the text that Prometheus reads of a node's reports (`Node.reports`). */
-export type MetricsText = (
-  reports: {
-    metrics(): Promise<NodeMetrics>;
-    nodes(): Promise<readonly NodeReport[]>;
-    topics(): Promise<readonly PartitionRow[]>;
-  },
-) => Promise<{ text: string; type: string }>;
 
 /** The files of the web console by name, compressed with gzip. */
 export type ConsoleFiles = Readonly<Record<string, Uint8Array<ArrayBuffer>>>;

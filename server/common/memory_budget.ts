@@ -5,8 +5,8 @@
  * @module
  */
 
-import type { MemoryReport } from "../../client/report_types.ts";
 import { assert, type Clock } from "../../world/mod.ts";
+import { defineMetrics, defineRowMetrics, gauge, type Metrics } from "../metrics/mod.ts";
 import { MemoryPool } from "./memory_pool.ts";
 
 const MIB = 1024 * 1024;
@@ -81,6 +81,17 @@ export function affordablePartitions(totalBytes: number): number {
   return Math.floor((totalBytes - RUNTIME_BYTES) / BUDGET_BYTES_PER_PARTITION);
 }
 
+/** The use of one share. */
+export interface ShareReport {
+  /** Its name in snake_case. */
+  readonly share: string;
+  readonly limitBytes: number;
+  /** `null` if the part is unused, or doesn't measure it. */
+  readonly usedBytes: number | null;
+  /** Number of requests or jobs that wait for it. */
+  readonly waiting: number;
+}
+
 /**
  * The budget of one node. A part with its own eviction asks for the size of its share. Work that holds bytes for a
  * while reserves them in the share's pool.
@@ -99,6 +110,22 @@ export class MemoryBudget {
   readonly #clock: Clock;
   readonly #pools: Map<MemoryShare, MemoryPool> = new Map();
   readonly #observers: Map<MemoryShare, () => number> = new Map();
+  readonly metrics: Metrics = [
+    defineMetrics({
+      walrus_memory_budget_bytes: gauge("Memory budget (--memory).", () => this.totalBytes),
+    }),
+    defineRowMetrics({ rows: () => this.shares, labels: ["share"] }, {
+      walrus_memory_share_limit_bytes: gauge(
+        "Size of a share of the budget.",
+        (row) => row.limitBytes,
+      ),
+      walrus_memory_share_used_bytes: gauge("Memory in use in a share.", (row) => row.usedBytes),
+      walrus_memory_share_waiting_requests: gauge(
+        "Requests that wait for memory.",
+        (row) => row.waiting,
+      ),
+    }),
+  ];
 
   constructor(clock: Clock, totalBytes: number = MEMORY_BYTES_DEFAULT) {
     assert(totalBytes >= MEMORY_BYTES_MIN, "the memory budget is at least the minimum");
@@ -126,17 +153,16 @@ export class MemoryBudget {
     this.#observers.set(share, usedBytes);
   }
 
-  /** The key `memory` of `METRICS`. */
-  get report(): MemoryReport {
-    const shares = (Object.keys(MEMORY_SHARES) as MemoryShare[]).map((share) => {
+  /** The use of all shares. */
+  get shares(): ShareReport[] {
+    return (Object.keys(MEMORY_SHARES) as MemoryShare[]).map((share) => {
       const pool = this.#pools.get(share), observed = this.#observers.get(share)?.();
       return {
-        name: share.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`),
-        limit_bytes: this.bytesOf(share),
-        used_bytes: pool === undefined ? observed ?? null : pool.usedBytes + (observed ?? 0),
+        share: share.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`),
+        limitBytes: this.bytesOf(share),
+        usedBytes: pool === undefined ? observed ?? null : pool.usedBytes + (observed ?? 0),
         waiting: pool?.waiting ?? 0,
       };
     });
-    return { budget_bytes: this.totalBytes, shares };
   }
 }

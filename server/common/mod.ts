@@ -1,6 +1,6 @@
 /**
  * What all parts of a node use: configuration, time limits, background jobs, errors with their codes, and passwords.
- * Uses no other folder of the server.
+ * Of the server, it uses only `metrics/`.
  *
  * @module
  */

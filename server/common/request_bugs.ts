@@ -11,6 +11,7 @@ import {
   type Logger,
   LogLimiter,
 } from "../../world/mod.ts";
+import { counter, defineMetrics, type Metrics } from "../metrics/mod.ts";
 
 /** The message of each such line in the log. The simulation fails a run that logs it. */
 export const REQUEST_BUG_MESSAGE = "bug: a request failed with an unexpected exception";
@@ -54,6 +55,14 @@ export class RequestBugs {
     intervalMs: BUG_LOG_INTERVAL_MS,
     keysMax: BUG_LOG_LINES_MAX,
   });
+  readonly metrics: Metrics = [
+    defineMetrics({
+      walrus_request_internal_errors_total: counter(
+        "Requests that failed because of a bug. The log has the stack trace.",
+        () => this.count,
+      ),
+    }),
+  ];
 
   constructor({ clock, logger }: { clock: Pick<Clock, "nowMs">; logger: Logger }) {
     this.#clock = clock;

@@ -22,6 +22,7 @@ import {
   sleep,
   type Timer,
 } from "../../world/mod.ts";
+import { counter, defineMetrics, type Metrics } from "../metrics/mod.ts";
 import { UnavailableError } from "./errors.ts";
 
 /** So many wrong passwords cause no delay: somebody mistyped, or the password has changed. */
@@ -82,6 +83,14 @@ export class WrongPasswords {
   #count = 0;
   #loggedCount = 0;
   #isLogPaused = false;
+  readonly metrics: Metrics = [
+    defineMetrics({
+      walrus_authentication_failures_total: counter(
+        "Failed authentications of clients and nodes.",
+        () => this.#count,
+      ),
+    }),
+  ];
 
   constructor(parts: { clock: Clock; logger: Logger; random: Pick<Random, "below"> }) {
     this.#clock = parts.clock;

@@ -5,7 +5,6 @@
  * @module
  */
 
-import type { CompactionReport } from "../../client/report_types.ts";
 import { RecordBatchBuilder } from "../../storage/mod.ts";
 import { type Logger, sleep, type Timer } from "../../world/mod.ts";
 import type { NewLogUpload } from "../bucket/mod.ts";
@@ -29,6 +28,7 @@ import {
 import { fetchPartition, type Routes } from "../partitions/mod.ts";
 import type { Liveness, Placer } from "../placement/mod.ts";
 import { earliestWallMs, type SegmentClock } from "../replication/mod.ts";
+import { counter, defineRowMetrics, gauge, type Metrics } from "../metrics/mod.ts";
 import { addGap, type CleanerThread } from "./cleaner.ts";
 import { IDLE_PLAN, type Plan, planOf } from "./plan.ts";
 import { CompactionRun, type RunParts } from "./run.ts";
@@ -105,11 +105,19 @@ export interface CompactionBackup {
   readonly upload: (log: NewLogUpload) => Promise<StoredObject>;
 }
 
+/** What keeps the compacted partitions that a node leads from shrinking. */
+export interface CompactionReport {
+  /** Some of the partitions that can't be compacted now. */
+  waiting: { partition: string; reason: string }[];
+  /** Some of the partitions with messages that have no key, and therefore stay. */
+  keyless: { partition: string; messages: number }[];
+}
+
 /** A node has one for the topic of cursors, and one for all others, whose runs may take hours. */
 export class Compactor {
   readonly #parts: CompactorParts;
   readonly #stop = new AbortController();
-  readonly #totals = { runs: 0, failed: 0, read_bytes: 0, removed_bytes: 0 };
+  readonly #totals = { runs: 0, failed: 0, readBytes: 0, removedBytes: 0 };
   /** Its subjects are partitions. */
   readonly #job: BackgroundJob;
   /** The partitions that this node led at the last check, if they are compacted or a run is due. */
@@ -123,6 +131,26 @@ export class Compactor {
   #lastRead = { startMs: 0, bytes: 0 };
   #timer: Timer | null = null;
   #checkAtMs = Infinity;
+  readonly metrics: Metrics = [
+    defineRowMetrics({ rows: () => [this.#totals] }, {
+      walrus_compactions_in_progress: gauge("Running compactions.", () => this.#running !== null),
+      walrus_compactions_total: counter("Completed compactions.", ({ runs }) => runs),
+      walrus_compaction_failures_total: counter("Failed compactions.", ({ failed }) => failed),
+      walrus_compaction_read_bytes_total: counter("Bytes read by compaction.", (t) => t.readBytes),
+      walrus_compaction_reclaimed_bytes_total: counter(
+        "Bytes removed by compaction.",
+        (t) => t.removedBytes,
+      ),
+      walrus_compaction_dirty_bytes: gauge(
+        "Uncompacted bytes in sealed segments of the partitions that this node leads.",
+        () => this.#plans.values().reduce((sum, plan) => sum + plan.dirtyBytes, 0),
+      ),
+      walrus_compaction_blocked_partitions: gauge(
+        "Partitions that can't be compacted now, up to 20. `walrus cli check` says why.",
+        () => this.report.waiting.length,
+      ),
+    }),
+  ];
 
   constructor(parts: CompactorParts) {
     this.#parts = parts;
@@ -166,19 +194,17 @@ export class Compactor {
     this.#closeCleaner();
   }
 
-  /** For `METRICS`. */
+  /** For the node's status. */
   get report(): CompactionReport {
     const { partitions } = this.#parts.metadata.state;
     const waiting: CompactionReport["waiting"] = [], keyless: CompactionReport["keyless"] = [];
-    let dirtyBytes = 0;
     for (const [partition, plan] of this.#plans) {
-      dirtyBytes += plan.dirtyBytes;
       const reason = waiting.length < NAMED_MAX ? this.#reasonToWait(partition, plan) : null;
       if (reason !== null) waiting.push({ partition, reason });
       const messages = partitions.get(partition)?.compaction.keyless ?? 0;
       if (messages > 0 && keyless.length < NAMED_MAX) keyless.push({ partition, messages });
     }
-    return { ...this.#totals, running: this.#running, dirty_bytes: dirtyBytes, waiting, keyless };
+    return { waiting, keyless };
   }
 
   #reasonToWait(partition: string, plan: Plan): string | null {
@@ -296,7 +322,7 @@ export class Compactor {
         },
         onSwapped: (bytes) => {
           removedBytes += bytes;
-          this.#totals.removed_bytes += Math.max(0, bytes);
+          this.#totals.removedBytes += Math.max(0, bytes);
         },
       } satisfies RunParts;
       await new CompactionRun(parts, partition, plan).run();
@@ -353,7 +379,7 @@ export class Compactor {
     const records = { bytes, firstOffset: firstOffset! };
     this.#release = release;
     if (count === 0) throw new UnavailableError(`offset ${from} is not decided`);
-    this.#totals.read_bytes += bytes.length;
+    this.#totals.readBytes += bytes.length;
     this.#lastRead = { startMs, bytes: Math.max(bytes.length, CHARGED_BYTES_MIN) };
     return records.firstOffset > offset ? gapOf(offset, records.firstOffset) : records;
   }

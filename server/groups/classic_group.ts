@@ -189,6 +189,10 @@ export class ClassicGroup implements Group {
     return [...this.#members.values()].some(isWaiting);
   }
 
+  get memberCount(): number {
+    return this.#members.size;
+  }
+
   get isUnused(): boolean {
     return this.#state === "empty" && this.#givenIds.size === 0;
   }

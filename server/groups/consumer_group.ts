@@ -226,6 +226,10 @@ export class ConsumerGroup implements Group {
     return this.#waiting.length > 0;
   }
 
+  get memberCount(): number {
+    return this.#members.size;
+  }
+
   get isUnused(): boolean {
     return this.#members.size === 0;
   }

@@ -4,6 +4,7 @@
  * @module
  */
 
+import { highestUse, type Limit } from "../metrics/mod.ts";
 import type { PartitionId } from "./assignor.ts";
 import type { DescribedGroup, GroupKind, GroupState, MemberInfo } from "./described_group.ts";
 import { GroupError } from "./group_error.ts";
@@ -62,6 +63,7 @@ export interface Group {
   readonly hasWaiting: boolean;
   /** Nobody is in it, or about to join. */
   readonly isUnused: boolean;
+  readonly memberCount: number;
   /** Nobody has ever been in it. */
   readonly isNew: boolean;
   /** When {@link tick} is to be called next. */
@@ -84,6 +86,22 @@ export interface Group {
   close(reason: Error): void;
   /** Describes it with its members. `nameOf`: the partition's name; `null`: its topic was deleted. */
   describe(nameOf: (partition: PartitionId) => string | null): DescribedGroup;
+}
+
+/** Declares {@link MEMBERS_MAX} as a limit, for the largest of the groups. */
+export function memberLimit(
+  groups: () => IteratorObject<{ readonly group: Pick<Group, "id" | "memberCount"> }>,
+): Limit {
+  return {
+    limit: "group_members",
+    what: "members of one group",
+    advice: "At the limit no consumer can join. Use fewer consumers, or divide them among groups",
+    max: MEMBERS_MAX,
+    use: () =>
+      highestUse(
+        groups().map(({ group }) => ({ used: group.memberCount, by: { group: group.id } })),
+      ),
+  };
 }
 
 /** Members by their ids, in the order in which they joined. Change it by {@link add} and {@link remove} only. */

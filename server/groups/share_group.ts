@@ -79,6 +79,10 @@ export class ShareGroup implements Group {
     return new Set(this.#allPlaces.keys());
   }
 
+  get memberCount(): number {
+    return this.#members.size;
+  }
+
   get isUnused(): boolean {
     return this.#members.size === 0;
   }

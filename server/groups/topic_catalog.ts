@@ -12,6 +12,7 @@ import { RE2JS } from "re2js";
 import type { Clock } from "../../world/mod.ts";
 import { isInternal, type PartitionInfo, partitionName, type TopicInfo } from "../metadata/mod.ts";
 import { Shares } from "../quotas/mod.ts";
+import type { Metrics } from "../metrics/mod.ts";
 import {
   parsePartitionId,
   type PartitionId,
@@ -74,6 +75,21 @@ export class TopicCatalog implements GroupTopics {
   #lastNumber = 0;
   /** How often the matches of an expression have changed. */
   #changes = 0;
+  readonly metrics: Metrics = [
+    {
+      limit: "subscription_patterns",
+      what: "regular expressions in subscriptions",
+      advice:
+        "At the limit consumers can't subscribe by a new one. Name the topics, or let groups use the same expression",
+      max: PATTERNS_MAX,
+      use: () => {
+        const sinceMs = this.#clock.nowMs() - UNUSED_MS;
+        return {
+          used: [...this.#patterns.values()].filter(({ usedMs }) => usedMs >= sinceMs).length,
+        };
+      },
+    },
+  ];
 
   constructor(
     { clock, idOf, source }: {

@@ -9,6 +9,7 @@
  */
 
 import type { Clock } from "../../world/mod.ts";
+import { counter, defineMetrics, type Metrics } from "../metrics/mod.ts";
 
 /** What a message takes besides its bytes, and each of its headers. Many small ones are as much work as a long one. */
 export const ELEMENT_BYTES = 64;
@@ -64,6 +65,14 @@ export class Unpacking {
   #checkedBytes = 0;
   #checkedSinceMs = -Infinity;
   #unchecked = 0;
+  readonly metrics: Metrics = [
+    defineMetrics({
+      walrus_unreadable_records_total: counter(
+        "Records skipped in reads because their batch is corrupt or too large to decompress.",
+        () => this.unreadable,
+      ),
+    }),
+  ];
 
   constructor(clock: Pick<Clock, "nowMs" | "turns">) {
     this.#clock = clock;

@@ -10,6 +10,7 @@
 import type { Clock, Timer } from "../../world/mod.ts";
 import { UnavailableError } from "../common/mod.ts";
 import { defineService, type Endpoints, oneWay, serve } from "../rpc/mod.ts";
+import { counter, defineMetrics, type Metrics } from "../metrics/mod.ts";
 import { type Priority, StorageAccount } from "./storage_account.ts";
 
 /** What a log adds to the key and value of an entry, bytes: mostly the header of its batch. */
@@ -86,6 +87,14 @@ export class StorageQuotas {
   readonly #unsent: Map<StorageAccount, Charge> = new Map();
   #timer: Timer | null = null;
   #isStopped = false;
+  readonly metrics: Metrics = [
+    defineMetrics({
+      walrus_quota_throttled_requests_total: counter(
+        "Requests delayed or rejected because their user wrote more state than its quota.",
+        () => this.throttledCalls,
+      ),
+    }),
+  ];
 
   constructor(parts: StorageQuotasParts) {
     this.#parts = parts;

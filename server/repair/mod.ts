@@ -16,3 +16,4 @@ export * from "./repair_plan.ts";
 export * from "./repair_step.ts";
 export * from "./scrub.ts";
 export * from "./step_runner.ts";
+export type { RebalanceReport } from "./rebalancer.ts";

@@ -4,7 +4,6 @@
  * @module
  */
 
-import type { RebalanceReport } from "../../client/report_types.ts";
 import { Backoff, type Clock, type Logger, type Random } from "../../world/mod.ts";
 import {
   type BackgroundJob,
@@ -17,6 +16,22 @@ import { FREE_SHARE_FLOOR, MovePlan, newestFirst, type PlannedMove } from "./mov
 import type { NodeSlots } from "./node_slots.ts";
 import { type RepairView, sourceFor } from "./repair_plan.ts";
 import type { CopyStep } from "./repair_step.ts";
+
+/** Moves of sealed segments between nodes. Only the Raft leader moves them; other nodes report what they did as one. */
+export interface RebalanceReport {
+  /** Moves under way. */
+  running: number;
+  /** Moves of the present plan that wait for their nodes. Further plans may follow. */
+  planned: number;
+  /** Moves since the start. */
+  moved: number;
+  /** Bytes that were copied for moves since the start. */
+  movedBytes: number;
+  /** Sealed segments that must move to other zones, machines or assigned nodes, at the last plan. */
+  misplacedSegments: number;
+  /** How much emptier the emptiest node was than the fullest one at the last plan, from 0 to 1. */
+  imbalance: number;
+}
 
 /** Default of `RebalanceBounds.imbalanceBytesMin`. A nearly empty cluster moves nothing. */
 const IMBALANCE_BYTES_MIN = 4 * 1024 * 1024;
@@ -70,7 +85,7 @@ export class Rebalancer {
   #isBalancing = false;
   /** Moves since the log said that they begin; `null`: it hasn't. */
   #movesSinceLogged: number | null = null;
-  #found = { misplaced_segments: 0, imbalance: 0 };
+  #found = { misplacedSegments: 0, imbalance: 0 };
 
   constructor(parts: RebalancerParts) {
     this.#parts = parts;
@@ -82,7 +97,7 @@ export class Rebalancer {
     });
   }
 
-  get report(): Omit<RebalanceReport, "moved" | "moved_bytes"> {
+  get report(): Omit<RebalanceReport, "moved" | "movedBytes"> {
     return { running: this.#running, planned: this.#queue.length, ...this.#found };
   }
 
@@ -93,7 +108,7 @@ export class Rebalancer {
     this.#planning = this.#movesSinceLogged = null;
     this.#nodes = { text: "", sinceMs: 0 };
     this.#isBalancing = false;
-    this.#found = { misplaced_segments: 0, imbalance: 0 };
+    this.#found = { misplacedSegments: 0, imbalance: 0 };
     this.job.reset();
   }
 
@@ -208,7 +223,7 @@ export class Rebalancer {
         });
       }
       if (isAbandoned()) return;
-      this.#found = { misplaced_segments: misplaced, imbalance: Math.round(100 * imbalance) / 100 };
+      this.#found = { misplacedSegments: misplaced, imbalance: Math.round(100 * imbalance) / 100 };
       this.#isBalancing = isForSpace && plan.moves.length > 0;
       this.#adopt(plan);
     } finally {

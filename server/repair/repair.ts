@@ -5,7 +5,6 @@
  * @module
  */
 
-import type { RebalanceReport } from "../../client/report_types.ts";
 import type { RaftNode } from "../../raft/mod.ts";
 import type { Clock, Logger, Random, Timer } from "../../world/mod.ts";
 import {
@@ -18,8 +17,9 @@ import type { Change, Metadata } from "../metadata/mod.ts";
 import type { Topology } from "../placement/mod.ts";
 import { CallTimeoutError } from "../rpc/mod.ts";
 import { BUCKET } from "../replication/mod.ts";
+import { counter, defineRowMetrics, gauge, type Metrics } from "../metrics/mod.ts";
 import { NodeSlots } from "./node_slots.ts";
-import { Rebalancer, type RebalancerParts } from "./rebalancer.ts";
+import { Rebalancer, type RebalanceReport, type RebalancerParts } from "./rebalancer.ts";
 import { hasSealed, RepairList } from "./repair_list.ts";
 import type { RepairView } from "./repair_plan.ts";
 import type { CopyStep, RepairStep } from "./repair_step.ts";
@@ -53,7 +53,7 @@ export interface RepairParts extends Pick<RepairView, "isLive" | "isLost"> {
   logger: Logger;
 }
 
-/** For `METRICS`. Moves count, too. */
+/** The counters of repair. Moves count, too. */
 export interface RepairProgress {
   running: number;
   copied: number;
@@ -86,6 +86,27 @@ export class Repair {
   #bucketFailedMs = -Infinity;
   #isRemoving = false;
   #isStopped = false;
+  readonly metrics: Metrics = [
+    defineRowMetrics({ rows: () => [this.progress] }, {
+      walrus_repairs_in_progress: gauge(
+        "Replica copies and deletions in progress. The Raft leader runs all of the cluster.",
+        (p) => p.running,
+      ),
+      walrus_repair_copied_replicas_total: counter("Segment replicas copied.", (p) => p.copied),
+      walrus_repair_deleted_replicas_total: counter("Excess replicas deleted.", (p) => p.dropped),
+      walrus_repair_failures_total: counter("Failed repairs. They are retried.", (p) => p.failed),
+    }),
+    defineRowMetrics({ rows: () => [this.rebalance] }, {
+      walrus_rebalance_moves_in_progress: gauge("Segment replicas being moved.", (r) => r.running),
+      walrus_rebalance_moves_pending: gauge("Planned moves not yet begun.", (r) => r.planned),
+      walrus_rebalance_moves_total: counter("Replicas moved to another node.", (r) => r.moved),
+      walrus_rebalance_moved_bytes_total: counter("Bytes copied for moves.", (r) => r.movedBytes),
+      walrus_rebalance_imbalance_ratio: gauge(
+        "1 minus the disk usage of the emptiest node divided by that of the fullest.",
+        (r) => r.imbalance,
+      ),
+    }),
+  ];
 
   constructor(parts: RepairParts) {
     this.#parts = parts;
@@ -141,10 +162,10 @@ export class Repair {
     return { running: this.#running.size, copied, dropped, failed: this.#failed };
   }
 
-  /** The key `rebalance` of `METRICS`. */
+  /** The state of rebalancing. */
   get rebalance(): RebalanceReport {
-    const { moved, moved_bytes } = this.#runner.counts;
-    return { ...this.#rebalancer.report, moved, moved_bytes };
+    const { moved, movedBytes } = this.#runner.counts;
+    return { ...this.#rebalancer.report, moved, movedBytes };
   }
 
   get #isActive(): boolean {

@@ -254,7 +254,7 @@ Deno.test("Repair moves a segment to a third zone: it adds the copy, and then dr
     events.join(),
     "digest 1,digest 4,addReplica,digest 4,digest 2,digest 3,dropReplica",
   );
-  assert.deepEqual([repair.rebalance.moved, repair.rebalance.misplaced_segments], [1, 0]);
+  assert.deepEqual([repair.rebalance.moved, repair.rebalance.misplacedSegments], [1, 0]);
   repair.stop();
 });
 

@@ -14,6 +14,7 @@ import {
   replicaOfReplacement,
   type SegmentTarget,
 } from "../replication/mod.ts";
+import { counter, defineRowMetrics, gauge, type Metrics } from "../metrics/mod.ts";
 
 /** Bytes of one read. */
 const READ_BYTES = 256 * 1024;
@@ -49,7 +50,7 @@ export interface ScrubParts {
   onCorruption: () => void;
 }
 
-/** For `METRICS`. */
+/** The counters of the scrub. */
 export interface ScrubProgress {
   /** Complete passes since the start. */
   passes: number;
@@ -57,16 +58,16 @@ export interface ScrubProgress {
   segments: number;
   bytes: number;
   /** The present rate. */
-  bytes_per_second: number;
+  bytesPerSecond: number;
   /** Segments that the current pass hasn't read yet. 0 between two passes. */
-  segments_left: number;
+  segmentsLeft: number;
   /** Segments in which a corrupt frame was found since the start. */
-  rotten: number;
+  corrupt: number;
   /**
    * The node's own logs in which a corrupt frame was found since the start. The node may not start again with this
    * disk.
    */
-  rotten_own: number;
+  corruptInternalLogs: number;
 }
 
 /** One per node. */
@@ -81,15 +82,28 @@ export class Scrub {
     passes: 0,
     segments: 0,
     bytes: 0,
-    bytes_per_second: 0,
-    segments_left: 0,
-    rotten: 0,
-    rotten_own: 0,
+    bytesPerSecond: 0,
+    segmentsLeft: 0,
+    corrupt: 0,
+    corruptInternalLogs: 0,
   };
+  readonly metrics: Metrics = [
+    defineRowMetrics({ rows: () => [this.#progress] }, {
+      walrus_scrub_passes_total: counter("Complete checksum scans of the disk.", (p) => p.passes),
+      walrus_scrub_read_segments_total: counter("Segment replicas scanned.", (p) => p.segments),
+      walrus_scrub_read_bytes_total: counter("Bytes scanned for corruption.", (p) => p.bytes),
+      walrus_scrub_pending_segments: gauge("Replicas left in this scan.", (p) => p.segmentsLeft),
+      walrus_scrub_corrupt_segments_total: counter("Corrupt replicas found.", (p) => p.corrupt),
+      walrus_scrub_corrupt_internal_logs_total: counter(
+        "Corrupt internal logs found, such as the metadata log. The node may not restart.",
+        (p) => p.corruptInternalLogs,
+      ),
+    }),
+  ];
 
   constructor(parts: ScrubParts) {
     this.#parts = parts;
-    this.#progress.bytes_per_second = parts.bytesPerSecond ?? BYTES_PER_SECOND_MIN;
+    this.#progress.bytesPerSecond = parts.bytesPerSecond ?? BYTES_PER_SECOND_MIN;
     this.#job = parts.jobs.register({
       name: "scrub",
       impact: "corruption on this node's disk is found only when a client reads it",
@@ -110,7 +124,7 @@ export class Scrub {
     this.#nextRateMs = clock.nowMs() + RATE_EVERY_MS;
     const storedBytes = store.stats.fileBytes - store.unusedBytes;
     const rate = Math.max(BYTES_PER_SECOND_MIN, Math.ceil(storedBytes / PASS_SECONDS_MAX));
-    this.#progress.bytes_per_second = rate;
+    this.#progress.bytesPerSecond = rate;
   }
 
   /** Reads until it is stopped. Does nothing if the rate is 0. */
@@ -146,10 +160,10 @@ export class Scrub {
     const names = all.filter(isSegmentLogName);
     // Begin with another segment each time. Otherwise a node that is often restarted would never reach the last ones.
     const first = names.length > 0 ? random.nextU32() % names.length : 0;
-    this.#progress.segments_left = names.length;
+    this.#progress.segmentsLeft = names.length;
     for (const name of [...names.slice(first), ...names.slice(0, first)]) {
       await this.#read(name);
-      this.#progress.segments_left--;
+      this.#progress.segmentsLeft--;
     }
   }
 
@@ -162,7 +176,7 @@ export class Scrub {
     const corruption = await this.#readThrough(log, { canRepair: true });
     this.#progress.segments++;
     if (corruption === null) return;
-    this.#progress.rotten++;
+    this.#progress.corrupt++;
     logger.log("warn", "a corrupt frame was found in a segment that nobody read", {
       ...target,
       reason: corruption.message,
@@ -180,7 +194,7 @@ export class Scrub {
     const log = store.get(name);
     const corruption = log ? await this.#readThrough(log, { canRepair: false }) : null;
     if (corruption === null) return;
-    this.#progress.rotten_own++;
+    this.#progress.corruptInternalLogs++;
     logger.log("error", "a corrupt frame was found in this node's own log: replace its disk", {
       log: name,
       reason: corruption.message,
@@ -230,7 +244,7 @@ export class Scrub {
     this.#progress.bytes += bytes;
     const charged = Math.max(bytes, CHARGED_BYTES_MIN), nowMs = this.#parts.clock.nowMs();
     this.#updateRate();
-    const chargedMs = charged / this.#progress.bytes_per_second * 1000;
+    const chargedMs = charged / this.#progress.bytesPerSecond * 1000;
     // The time of the read counts. Otherwise a high rate would never be reached.
     this.#dueMs = Math.max(this.#dueMs, nowMs - READ_MS_MAX) + chargedMs;
     await this.#wait(Math.max(0, this.#dueMs - nowMs));

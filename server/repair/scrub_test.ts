@@ -44,12 +44,12 @@ Deno.test("Scrub reads every sealed segment once a day, within its rate", async 
   // One read may be early.
   assert.ok(bytes > 0 && bytes < RECORDS * 250, `${bytes} bytes in 100 ms`);
   await clock.runFor(HOUR_MS);
-  const { passes, segments, segments_left, rotten } = scrub.progress;
-  assert.deepEqual({ passes, segments, segments_left, rotten }, {
+  const { passes, segments, segmentsLeft, corrupt } = scrub.progress;
+  assert.deepEqual({ passes, segments, segmentsLeft, corrupt }, {
     passes: 1,
     segments: 2,
-    segments_left: 0,
-    rotten: 0,
+    segmentsLeft: 0,
+    corrupt: 0,
   });
   open.clear();
   await clock.runFor(24 * HOUR_MS);
@@ -85,12 +85,12 @@ Deno.test("Scrub finds corruption in segments and in the node's own logs, and co
   for (const { text } of logs) assert.ok(flip(drive, text) > 0, text);
   scrub.start();
   await clock.runFor(HOUR_MS);
-  const { passes, segments, rotten, rotten_own } = scrub.progress;
-  assert.deepEqual({ passes, segments, rotten, rotten_own }, {
+  const { passes, segments, corrupt, corruptInternalLogs } = scrub.progress;
+  assert.deepEqual({ passes, segments, corrupt, corruptInternalLogs }, {
     passes: 1,
     segments: SEGMENTS,
-    rotten: 1,
-    rotten_own: 1,
+    corrupt: 1,
+    corruptInternalLogs: 1,
   });
   assert.equal(corruptions(), 1);
   scrub.stop();
@@ -105,10 +105,10 @@ Deno.test("Scrub takes unreadable sectors for corrupt, unless they can be read a
     scrub.start();
     await clock.runFor(HOUR_MS);
     scrub.stop();
-    assert.equal(scrub.progress.rotten_own, times === 1 ? 0 : 1);
+    assert.equal(scrub.progress.corruptInternalLogs, times === 1 ? 0 : 1);
     const damaged = store.list().filter(({ damage }) => damage.length > 0).length;
     const expected = times === 1 ? 0 : SEGMENTS;
-    assert.deepEqual([scrub.progress.rotten, corruptions(), damaged], [
+    assert.deepEqual([scrub.progress.corrupt, corruptions(), damaged], [
       expected,
       expected,
       expected,
@@ -136,7 +136,7 @@ Deno.test("Scrub reads the stored bytes in 14 days, if no rate is configured", a
     scrub.start();
     await clock.runFor(HOUR_MS);
     scrub.stop();
-    return scrub.progress.bytes_per_second;
+    return scrub.progress.bytesPerSecond;
   };
   assert.deepEqual([await rateWith(1e9), await rateWith(20e12)], [1_000_000, 16_534_392]);
 });

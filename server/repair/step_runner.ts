@@ -89,7 +89,7 @@ interface TimedSlice {
 /** Runs the steps that `Repair` starts, and reserves disk space for their copies. */
 export class StepRunner {
   /** Since the start. A move also counts as a copy and as a drop. */
-  readonly counts = { copied: 0, dropped: 0, moved: 0, moved_bytes: 0 };
+  readonly counts = { copied: 0, dropped: 0, moved: 0, movedBytes: 0 };
   readonly #parts: StepRunnerParts;
   readonly #log: SummedLog<keyof typeof LOG_TEXTS>;
   /** By a node's volume report: the bytes that were copied to the node since then. */
@@ -177,7 +177,7 @@ export class StepRunner {
       const maxBytes = Math.min(isSlow ? pacedBytes : Infinity, SLICE_BYTES_MAX);
       const { bytes, position } = await link.copySlice(node, target, { from, end, maxBytes });
       onProgress();
-      if (kind === "move") this.counts.moved_bytes += bytes;
+      if (kind === "move") this.counts.movedBytes += bytes;
       this.#noteCopied(step, bytes);
       const slice = { bytes: owedBytes + bytes, startMs };
       if (position >= end) return slice;

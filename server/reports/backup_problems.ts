@@ -4,12 +4,15 @@
  * @module
  */
 
-import type { BucketReport, NodeMetrics } from "../../client/report_types.ts";
+import type { BucketReport, NodeStatus } from "./node_status.ts";
 import type { ClusterProblem } from "./problem.ts";
 
-/** The backup is late after five minutes, or after five rounds if those are longer. */
-const BEHIND_MS_MAX = 300_000;
-const BEHIND_ROUNDS_MAX = 5;
+/** The part of a node's status that these functions read. */
+export type BucketStatus = Pick<
+  NodeStatus,
+  "awaitsBucket" | "bucket" | "id" | "raftLeader" | "uptimeMs"
+>;
+
 /** A verification is due after a day at most, and may take hours. */
 const UNVERIFIED_MS_MAX = 36 * 3_600_000;
 /** A rolling restart has ended when no node has started for this time, milliseconds. */
@@ -21,31 +24,31 @@ const MANIFEST_ADVICE =
   "Without a copy, delete these and all older messages: walrus cli trim <partition> <last offset + 1>. ";
 
 /** Says how far the backup is: `s3://backups/prod: 42 s behind`. `null`: none of these nodes has a bucket. */
-export function backupLine(metrics: readonly NodeMetrics[]): string | null {
-  const report = newestOf(metrics);
+export function backupLine(statuses: readonly BucketStatus[]): string | null {
+  const report = newestOf(statuses);
   return report && `${report.url}: ${progressText(report)}`;
 }
 
 /** Says what the last verification has shown. It is one sentence, or none without a bucket. */
-export function verificationLines(metrics: readonly NodeMetrics[]): string[] {
-  const report = newestOf(metrics);
+export function verificationLines(statuses: readonly BucketStatus[]): string[] {
+  const report = newestOf(statuses);
   if (report === null) return [];
   if (report.damage !== null) return [`the folder ${report.folder} is damaged`];
-  const state = report.is_verified
-    ? `was verified ${spanText(report.unverified_ms)} ago`
+  const state = report.isVerified
+    ? `was verified ${spanText(report.unverifiedMs)} ago`
     : "is not verified yet";
   return [`the folder ${report.folder} ${state}`];
 }
 
 /** Returns all problems. */
-export function backupProblems(metrics: readonly NodeMetrics[]): ClusterProblem[] {
-  const byUrl = Map.groupBy(metrics, ({ bucket }) => bucket?.url ?? "none");
-  const nodes = metrics.flatMap(({ bucket, id }) => bucket ? [{ ...bucket, id }] : []);
+export function backupProblems(statuses: readonly BucketStatus[]): ClusterProblem[] {
+  const byUrl = Map.groupBy(statuses, ({ bucket }) => bucket?.url ?? "none");
+  const nodes = statuses.flatMap(({ bucket, id }) => bucket ? [{ ...bucket, id }] : []);
   const own = nodes.flatMap(({ id, problem }): ClusterProblem[] => {
     const text = `node ${id} can't use the bucket: ${problem?.text}`;
     return problem ? [{ severity: "warning", text, advice: problem.advice }] : [];
   });
-  if (nodes.length === 0 && metrics.some(({ awaits_bucket: awaits }) => awaits)) {
+  if (nodes.length === 0 && statuses.some(({ awaitsBucket }) => awaitsBucket)) {
     const text = "this cluster was restored from a backup, and has none itself";
     return [{ severity: "note", text, advice: "Start its nodes with --bucket" }];
   }
@@ -54,13 +57,13 @@ export function backupProblems(metrics: readonly NodeMetrics[]): ClusterProblem[
     const notes = [...warnings].map((warning): ClusterProblem => (
       { severity: "note", text: `in the bucket, ${warning}`, advice: SEE }
     ));
-    return [...own, ...sharingProblems(nodes), ...progressProblems(newestOf(metrics)), ...notes];
+    return [...own, ...sharingProblems(nodes), ...progressProblems(newestOf(statuses)), ...notes];
   }
   const groups = [...byUrl].map(([url, alike]) =>
     `${url} (${alike.map(({ id }) => id).join(", ")})`
   );
   // A rolling restart that changes the flag waits for `check`. Afterwards this must fail: some partitions have no backup.
-  const isRestarting = metrics.some(({ uptime_ms: ms = 0 }) => ms < RESTART_PAUSE_MS_MAX);
+  const isRestarting = statuses.some(({ uptimeMs }) => uptimeMs < RESTART_PAUSE_MS_MAX);
   return [...own, {
     severity: isRestarting ? "note" : "warning",
     text: `the nodes have different buckets, so the backup is not whole: ${groups.join(", ")}`,
@@ -68,22 +71,17 @@ export function backupProblems(metrics: readonly NodeMetrics[]): ClusterProblem[
   }];
 }
 
-/** From when on the backup is late, milliseconds. */
-export function behindMsMaxOf({ every_ms: everyMs }: BucketReport): number {
-  return Math.max(BEHIND_MS_MAX, BEHIND_ROUNDS_MAX * everyMs);
-}
-
 /** Raft's leader tells the others, so it knows most. */
-function newestOf(metrics: readonly NodeMetrics[]): BucketReport | null {
-  return metrics.find(({ state }) => state === "Leader")?.bucket ??
-    metrics.flatMap(({ bucket }) => bucket ?? []).sort((a, b) => a.behind_ms - b.behind_ms)[0] ??
+function newestOf(statuses: readonly BucketStatus[]): BucketReport | null {
+  return statuses.find(({ id, raftLeader }) => id === raftLeader)?.bucket ??
+    statuses.flatMap(({ bucket }) => bucket ?? []).sort((a, b) => a.behindMs - b.behindMs)[0] ??
     null;
 }
 
 /** A node that can't use its bucket has left no probe. */
 function sharingProblems(nodes: readonly (BucketReport & { id: number })[]): ClusterProblem[] {
   const working = new Set(nodes.filter(({ problem }) => problem === null).map(({ id }) => id));
-  const pairs = nodes.flatMap(({ id, unseen_nodes: unseen }) =>
+  const pairs = nodes.flatMap(({ id, unseenNodes: unseen }) =>
     unseen.filter((other) => working.has(other)).map((other) => ({ id, other }))
   );
   if (pairs.length === 0) return [];
@@ -101,20 +99,20 @@ function progressProblems(report: BucketReport | null): ClusterProblem[] {
   if (report === null) return [];
   const { damage, error, missing, silent } = report;
   const problems: ClusterProblem[] = [];
-  if (report.is_copy) {
+  if (report.isCopy) {
     problems.push({
       severity: "error",
       text: `the backup has stopped: ${error}`,
       advice: "On the real cluster, run: walrus cli new-backup-folder. " +
         `Start copies of its machines without --bucket. ${SEE}`,
     });
-  } else if (report.behind_ms > behindMsMaxOf(report)) {
+  } else if (report.behindMs > report.behindMsMax) {
     problems.push({
       severity: "warning",
       text: `the backup is ${progressText(report)}${error === null ? "" : `: ${error}`}`,
       advice: `What is newer is only on the disks. ${SEE}`,
     });
-  } else if (!report.has_restore_point) {
+  } else if (report.momentMs === null) {
     problems.push({
       severity: "warning",
       text: `the backup has no known restore point yet${error === null ? "" : `: ${error}`}`,
@@ -128,10 +126,10 @@ function progressProblems(report: BucketReport | null): ClusterProblem[] {
       advice:
         `The cluster repairs it from the disks. Find out what deletes or changes objects. ${SEE}`,
     });
-  } else if (report.unverified_ms > UNVERIFIED_MS_MAX && problems.length + missing.length === 0) {
+  } else if (report.unverifiedMs > UNVERIFIED_MS_MAX && problems.length + missing.length === 0) {
     problems.push({
       severity: "warning",
-      text: `the backup was not verified for ${spanText(report.unverified_ms)}`,
+      text: `the backup was not verified for ${spanText(report.unverifiedMs)}`,
       advice: `Verify it now: walrus verify --from ${report.url}. ${SEE}`,
     });
   }
@@ -157,7 +155,7 @@ function some(names: readonly string[]): string {
   return names.slice(0, NAMED_MAX).join(", ") + (names.length > NAMED_MAX ? " and more" : "");
 }
 
-function progressText({ behind_ms: behindMs, pending_bytes: bytes }: BucketReport): string {
+function progressText({ behindMs, pendingBytes: bytes }: BucketReport): string {
   const pending = bytes >= 1e6 ? `, with ${Math.round(bytes / 1e6)} MB to upload` : "";
   return `${spanText(behindMs)} behind${pending}`;
 }

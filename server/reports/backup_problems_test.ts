@@ -1,23 +1,42 @@
 import { deepStrictEqual, strictEqual } from "node:assert/strict";
-import type { BucketReport, NodeMetrics } from "../../client/report_types.ts";
-import { backupLine, backupProblems, verificationLines } from "./backup_problems.ts";
+import {
+  backupLine,
+  backupProblems,
+  type BucketStatus,
+  verificationLines,
+} from "./backup_problems.ts";
+import type { BucketReport } from "./node_status.ts";
 
 const WELL: BucketReport = {
-  ...{ url: "s3://b", every_ms: 60_000, problem: null, warnings: [], unseen_nodes: [] },
-  ...{ calls: 0, failed_calls: 0, uploaded_bytes: 0, downloaded_bytes: 0, behind_ms: 42_000 },
-  ...{ pending_bytes: 0, error: null, is_copy: false, silent: [], missing: [], sweep_error: null },
-  has_restore_point: true,
+  url: "s3://b",
+  problem: null,
+  warnings: [],
+  unseenNodes: [],
+  behindMs: 42_000,
+  behindMsMax: 300_000,
+  pendingBytes: 0,
+  error: null,
+  isCopy: false,
+  silent: [],
+  missing: [],
+  sweepError: null,
+  momentMs: 1,
   folder: "c",
   damage: null,
-  unverified_ms: 200_000,
-  is_verified: true,
+  unverifiedMs: 200_000,
+  isVerified: true,
 };
 
 /** The first one leads Raft. */
-function nodes(...buckets: (Partial<BucketReport> | null)[]): NodeMetrics[] {
+function nodes(...buckets: (Partial<BucketReport> | null)[]): BucketStatus[] {
   return buckets.map((bucket, at) => {
-    const state = at === 0 ? "Leader" : "Follower";
-    return { id: at + 1, state, bucket: bucket && { ...WELL, ...bucket } } as NodeMetrics;
+    return {
+      id: at + 1,
+      raftLeader: 1,
+      uptimeMs: 0,
+      awaitsBucket: false,
+      bucket: bucket && { ...WELL, ...bucket },
+    };
   });
 }
 
@@ -26,26 +45,26 @@ const found = (...buckets: Parameters<typeof nodes>) =>
 
 Deno.test("backupLine() says how far the backup is, by Raft's leader", () => {
   strictEqual(backupLine(nodes(null, null)), null);
-  strictEqual(backupLine(nodes({}, { behind_ms: 9e6 })), "s3://b: 42 s behind");
+  strictEqual(backupLine(nodes({}, { behindMs: 9e6 })), "s3://b: 42 s behind");
 });
 
-Deno.test("backupProblems() complains after five minutes, or five longer rounds", () => {
-  deepStrictEqual([found(null, null), found({ behind_ms: 300_000 }, {})], [[], []]);
-  deepStrictEqual(found({ behind_ms: 301_000, pending_bytes: 7e6, error: "node 2: 503" }), [
+Deno.test("backupProblems() complains above the threshold of the lag", () => {
+  deepStrictEqual([found(null, null), found({ behindMs: 300_000 }, {})], [[], []]);
+  deepStrictEqual(found({ behindMs: 301_000, pendingBytes: 7e6, error: "node 2: 503" }), [
     "warning the backup is 5 min behind, with 7 MB to upload: node 2: 503",
   ]);
-  deepStrictEqual(found({ behind_ms: 3_000_000, every_ms: 600_000 }), []);
+  deepStrictEqual(found({ behindMs: 3_000_000, behindMsMax: 3_000_000 }), []);
 });
 
 Deno.test("backupProblems() names the cause, and not its effects", () => {
-  const late = { behind_ms: 9e6, unseen_nodes: [2] };
+  const late = { behindMs: 9e6, unseenNodes: [2] };
   deepStrictEqual(found(late, null, { url: "s3://c" }), [
     "note the nodes have different buckets, so the backup is not whole: s3://b (1), none (2), s3://c (3)",
   ]);
-  deepStrictEqual(found({ unseen_nodes: [2] }, { problem: { text: "403", advice: "" } }), [
+  deepStrictEqual(found({ unseenNodes: [2] }, { problem: { text: "403", advice: "" } }), [
     "warning node 2 can't use the bucket: 403",
   ]);
-  deepStrictEqual(found({ behind_ms: 9e6, is_copy: true, error: "it is ahead" }), [
+  deepStrictEqual(found({ behindMs: 9e6, isCopy: true, error: "it is ahead" }), [
     "error the backup has stopped: it is ahead",
   ]);
 });
@@ -72,27 +91,27 @@ Deno.test("backupProblems() fails for a backup that is damaged, or was not verif
   deepStrictEqual(found({ damage: "the bucket has lost x" }), [
     "error the newest restore point can't be restored: the bucket has lost x",
   ]);
-  deepStrictEqual(found({ unverified_ms: 36 * 3_600_000 }), []);
-  deepStrictEqual(found({ unverified_ms: 37 * 3_600_000 }), [
+  deepStrictEqual(found({ unverifiedMs: 36 * 3_600_000 }), []);
+  deepStrictEqual(found({ unverifiedMs: 37 * 3_600_000 }), [
     "warning the backup was not verified for 37 h",
   ]);
 });
 
 Deno.test("verificationLines() claims no verification before the first one", () => {
   deepStrictEqual(verificationLines(nodes({})), ["the folder c was verified 3 min ago"]);
-  deepStrictEqual(verificationLines(nodes({ is_verified: false })), [
+  deepStrictEqual(verificationLines(nodes({ isVerified: false })), [
     "the folder c is not verified yet",
   ]);
 });
 
 Deno.test("backupProblems() reminds a restored cluster that it has no backup", () => {
   const [restored, other] = nodes(null, null);
-  const problems = backupProblems([other!, { ...restored!, awaits_bucket: true }]);
+  const problems = backupProblems([other!, { ...restored!, awaitsBucket: true }]);
   deepStrictEqual(problems.map(({ advice }) => advice), ["Start its nodes with --bucket"]);
 });
 
 Deno.test("backupProblems() fails until the first restore point exists", () => {
-  deepStrictEqual(found({ has_restore_point: false, behind_ms: 1000 }), [
+  deepStrictEqual(found({ momentMs: null, behindMs: 1000 }), [
     "warning the backup has no known restore point yet",
   ]);
 });

@@ -4,13 +4,13 @@
  * @module
  */
 
-import type { NodeMetrics } from "../../client/report_types.ts";
 import type { NodeReport, PartitionRow } from "../common/mod.ts";
 import { chooseVoters, Topology } from "../placement/mod.ts";
 import { backupProblems } from "./backup_problems.ts";
 import { jobProblems } from "./job_problems.ts";
-import { limitProblems } from "./limits_report.ts";
+import { limitProblems } from "./limit_problems.ts";
 import type { MisplacedCount, MisplacedSegments } from "./misplaced_segments.ts";
+import type { NodeStatus } from "./node_status.ts";
 import { type ClusterProblem, storageFailureOf } from "./problem.ts";
 
 /** Partitions that are named among those with too few replicas. A dead node can affect all of them. */
@@ -24,10 +24,10 @@ export type PartitionHealth =
 /** What the problems are found in. */
 export interface ClusterView {
   /** Of the node that was asked. */
-  readonly asked: NodeMetrics;
+  readonly asked: NodeStatus;
   readonly nodes: readonly NodeReport[];
   /** Of all nodes that have answered. */
-  readonly metrics: Iterable<NodeMetrics>;
+  readonly statuses: Iterable<NodeStatus>;
   readonly partitions: Iterable<PartitionHealth>;
   readonly misplaced: MisplacedSegments["counts"];
   /** See `MetadataState.expectedNodes`. */
@@ -38,10 +38,10 @@ export interface ClusterView {
 
 /** Returns all problems, those of the asked node first. */
 export function problemsOf(view: ClusterView): ClusterProblem[] {
-  const { asked, metrics, nodes, partitions } = view;
+  const { asked, statuses, nodes, partitions } = view;
   const failure = storageFailureOf(asked);
   if (failure !== null) return [failure];
-  const others = [...metrics].filter(({ id }) => id !== asked.id);
+  const others = [...statuses].filter(({ id }) => id !== asked.id);
   const all = [...partitions];
   return [
     ...diskProblems([asked]),
@@ -56,7 +56,7 @@ export function problemsOf(view: ClusterView): ClusterProblem[] {
     ...all.flatMap(partitionProblems),
     ...backupProblems([asked, ...others]),
     // Without a majority most jobs fail, and would hide the cause.
-    ...asked.current_leader === null ? [] : [asked, ...others].flatMap(jobProblems),
+    ...asked.raftLeader === null ? [] : [asked, ...others].flatMap(jobProblems),
     ...asked.bucket ? exclusionProblems(view.notBackedUp) : [],
     ...lossProblems(all),
     ...limitProblems([asked, ...others]),
@@ -68,8 +68,8 @@ export function problemsOf(view: ClusterView): ClusterProblem[] {
 }
 
 /** Metadata counts replicas on a full disk as present, so they are reported here. */
-function diskProblems(metrics: Iterable<NodeMetrics>): ClusterProblem[] {
-  return [...metrics].filter(({ disk_full: isFull }) => isFull).map(({ id }) => ({
+function diskProblems(statuses: Iterable<NodeStatus>): ClusterProblem[] {
+  return [...statuses].filter(({ isDiskFull }) => isDiskFull).map(({ id }) => ({
     severity: "error",
     text: `node ${id} has a full disk: it accepts no new data, and its replicas may be incomplete`,
     advice: "Free space there, delete topics, or let them keep less (retention)",
@@ -226,9 +226,8 @@ export const RESTORED_NOTE: ClusterProblem = {
 };
 
 /** Returns a note while sealed segments move. It explains traffic that no client causes. */
-export function rebalanceProblems({ rebalance }: NodeMetrics): ClusterProblem[] {
-  const { imbalance = 0, misplaced_segments: misplaced = 0, planned = 0, running = 0 } =
-    rebalance ?? {};
+export function rebalanceProblems({ rebalance }: NodeStatus): ClusterProblem[] {
+  const { imbalance, misplacedSegments: misplaced, planned, running } = rebalance;
   if (planned + running === 0) return [];
   const reason = misplaced > 0
     ? `${segments(misplaced)} should be on other nodes`
@@ -241,8 +240,8 @@ export function rebalanceProblems({ rebalance }: NodeMetrics): ClusterProblem[] 
 }
 
 /** Returns what keeps the compacted partitions that a node leads from shrinking. */
-export function compactionProblems({ compaction }: NodeMetrics): ClusterProblem[] {
-  const { keyless = [], waiting = [] } = compaction ?? {};
+export function compactionProblems({ compaction }: NodeStatus): ClusterProblem[] {
+  const { keyless, waiting } = compaction;
   return [
     ...waiting.map(({ partition, reason }): ClusterProblem => ({
       severity: "note",
@@ -258,11 +257,11 @@ export function compactionProblems({ compaction }: NodeMetrics): ClusterProblem[
 }
 
 /** Returns what a node can't do for old data. */
-export function oldDataProblems({ id, old_data: report }: NodeMetrics): ClusterProblem[] {
-  if (report?.has_bucket === false && report.released_segments > 0) {
+export function oldDataProblems({ id, oldData: report }: NodeStatus): ClusterProblem[] {
+  if (!report.hasBucket && report.offloadedSegments > 0) {
     return [{
       severity: "error",
-      text: `node ${id} has no bucket, and ${report.released_segments} segments are only in one`,
+      text: `node ${id} has no bucket, and ${report.offloadedSegments} segments are only in one`,
       advice: "Start it with --bucket. Until then it can't read them",
     }];
   }
@@ -270,9 +269,9 @@ export function oldDataProblems({ id, old_data: report }: NodeMetrics): ClusterP
 }
 
 /** Returns what stops the queues of the partitions that a node leads. */
-export function queueProblems({ queues }: NodeMetrics): ClusterProblem[] {
-  return (queues?.led ?? []).flatMap(
-    ({ is_full: isFull, problem, queue, topic }): ClusterProblem[] => {
+export function queueProblems({ queues }: NodeStatus): ClusterProblem[] {
+  return queues.flatMap(
+    ({ isFull, problem, queue, topic }): ClusterProblem[] => {
       if (problem !== null) {
         const text = `${topic}: queue ${queue}: ${problem}`;
         return [{ severity: "note", text, advice: 'See "Jobs wait in a queue" in OPERATIONS.md' }];

@@ -6,9 +6,9 @@
  * @module
  */
 
-import type { GroupLagList } from "../../client/report_types.ts";
 import { type Clock, sleep } from "../../world/mod.ts";
 import type { GroupReport } from "../common/mod.ts";
+import { defineRowMetrics, gauge, type Metrics } from "../metrics/mod.ts";
 
 /** Groups are looked at no more often, milliseconds. It takes a call to every node. */
 const AGE_MS_MAX = 5000;
@@ -17,6 +17,15 @@ const WAIT_MS_MAX = 200;
 /** Pairs of a group and a topic. Those with the largest lag are reported. */
 export const LAGS_MAX = 1000;
 
+/** How far groups lag. */
+export interface GroupLagList {
+  /** Numbers of all groups and their members. */
+  groups: number;
+  members: number;
+  /** Messages that a group has not consumed in a topic. With many groups only those that lag most. */
+  lags: { group: string; topic: string; lag: number; members: number }[];
+}
+
 /** What the numbers come from. */
 export interface GroupLagsParts {
   readonly clock: Clock;
@@ -24,11 +33,34 @@ export interface GroupLagsParts {
   readonly reports: () => Promise<readonly GroupReport[]>;
 }
 
-/** One per node. */
+/** Caches the lag of all groups for the metrics. */
 export class GroupLags {
   readonly #parts: GroupLagsParts;
   #known: { lags: GroupLagList; atMs: number } | null = null;
   #looking: Promise<void> | null = null;
+  readonly metrics: Metrics = [
+    defineRowMetrics({ rows: async () => [await this.now()].filter((list) => list !== null) }, {
+      walrus_consumer_groups: gauge(
+        "Consumer groups. Only the group coordinator reports groups.",
+        (list) => list.groups,
+      ),
+    }),
+    defineRowMetrics({ rows: () => this.#lags(), labels: ["group", "topic"] }, {
+      walrus_consumer_group_lag_records: gauge(
+        "High watermark minus committed offset, summed over a topic's partitions. Only the 1,000 largest.",
+        ({ lag }) => lag,
+      ),
+    }),
+    defineRowMetrics({
+      rows: async () => [...new Map((await this.#lags()).map((row) => [row.group, row])).values()],
+      labels: ["group"],
+    }, {
+      walrus_consumer_group_members: gauge(
+        "Members of a group whose lag is reported.",
+        (row) => row.members,
+      ),
+    }),
+  ];
 
   constructor(parts: GroupLagsParts) {
     this.#parts = parts;
@@ -43,6 +75,10 @@ export class GroupLags {
       await Promise.race([this.#looking, sleep(clock, WAIT_MS_MAX)]);
     }
     return this.#known?.lags ?? null;
+  }
+
+  async #lags(): Promise<GroupLagList["lags"]> {
+    return (await this.now())?.lags ?? [];
   }
 
   async #look(): Promise<void> {

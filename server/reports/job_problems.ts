@@ -4,15 +4,15 @@
  * @module
  */
 
-import type { NodeMetrics } from "../../client/report_types.ts";
 import { spanText } from "./backup_problems.ts";
+import type { NodeStatus } from "./node_status.ts";
 import type { ClusterProblem } from "./problem.ts";
 
 /** Returns one problem for each such job of a node. */
-export function jobProblems({ background_jobs: jobs = [], id }: NodeMetrics): ClusterProblem[] {
+export function jobProblems({ id, jobs }: NodeStatus): ClusterProblem[] {
   return jobs.flatMap(({ name, problem, state }) => {
     if (problem === null) return [];
-    const { advice, error, for_ms: forMs, impact, severity, subjects } = problem;
+    const { advice, error, forMs, impact, severity, subjects } = problem;
     const more = subjects > 1 ? ` (and ${subjects - 1} more)` : "";
     const text = `node ${id}: ${impact}: job ${name} has been ${state} for ${spanText(forMs)}`;
     return [{ severity, text: `${text}: ${error}${more}`, advice }];

@@ -1,13 +1,12 @@
 /**
- * Counts the segments whose replicas share a zone or a machine needlessly: for `check`, and for the key `placement` of
- * `METRICS`.
+ * Counts the segments whose replicas share a zone or a machine needlessly: for `check` and the metrics.
  *
  * @module
  */
 
-import type { PlacementReport } from "../../client/report_types.ts";
 import type { MetadataState, PartitionInfo } from "../metadata/mod.ts";
 import type { Misplacement, Topology } from "../placement/mod.ts";
+import { defineRowMetrics, gauge, type Metrics } from "../metrics/mod.ts";
 
 /** Number of partitions that are named for each kind. */
 const NAMED_MAX = 3;
@@ -69,10 +68,17 @@ function addTo(count: MisplacedCount, { name, segments }: { name: string; segmen
   if (count.partitions++ < NAMED_MAX) count.names.push(name);
 }
 
-/** Returns the key `placement`. */
-export function placementReport(state: MetadataState, view: PlacementView): PlacementReport {
-  const misplaced = new MisplacedSegments(state, view);
-  for (const partition of state.partitions.values()) misplaced.add(partition);
-  const { machine, zone } = misplaced.counts;
-  return { sharing_zone: zone.segments, sharing_machine: machine.segments };
+/** Declares the metrics of placement. */
+export function placementMetrics(metadata: () => MetadataState, view: PlacementView): Metrics {
+  const rows = () => {
+    const state = metadata(), misplaced = new MisplacedSegments(state, view);
+    for (const partition of state.partitions.values()) misplaced.add(partition);
+    return Object.entries(misplaced.counts).map(([domain, { segments }]) => ({ domain, segments }));
+  };
+  return [defineRowMetrics({ rows, labels: ["domain"] }, {
+    walrus_misplaced_segments: gauge(
+      "Segments of the cluster whose replicas share a failure domain (zone or machine) needlessly.",
+      ({ segments }) => segments,
+    ),
+  })];
 }

@@ -8,6 +8,7 @@ import type { NodeReport } from "../common/mod.ts";
 import type { RaftStatus } from "../../raft/mod.ts";
 import { formatAddress } from "../../world/mod.ts";
 import { clientAddressOf, type MetadataState, openSegmentOf } from "../metadata/mod.ts";
+import { defineRowMetrics, gauge, type Metrics } from "../metrics/mod.ts";
 
 export function nodesReport(
   state: MetadataState,
@@ -45,4 +46,11 @@ function roleOf(id: number, raft: RaftStatus): NodeReport["role"] {
   if (raft.leader === id) return "leader";
   if ([...raft.config.voters].includes(id)) return "voter";
   return [...raft.config.learners].includes(id) ? "learner" : "none";
+}
+
+/** Declares whether this node reaches each of the `others`. */
+export function peerMetrics(others: () => number[], isLive: (node: number) => boolean): Metrics {
+  return [defineRowMetrics({ rows: () => others().map((node) => ({ node })), labels: ["node"] }, {
+    walrus_peer_up: gauge("1 if this node can reach another node.", ({ node }) => isLive(node)),
+  })];
 }

@@ -4,7 +4,6 @@
  * @module
  */
 
-import type { NodeMetrics, OldDataReport } from "../../client/report_types.ts";
 import {
   backupFolderOf,
   isReleased,
@@ -12,20 +11,29 @@ import {
   type MetadataState,
   segmentCountOf,
 } from "../metadata/mod.ts";
+import { defineRowMetrics, gauge, type Metrics } from "../metrics/mod.ts";
 
-/** What a node with a bucket knows besides metadata. */
-export interface TiersStatus {
-  /** See `Tiers.problems`. */
-  waiting: string[];
-  hasMoment: boolean;
+/** What only the bucket has, in the whole cluster. */
+export interface OldDataReport {
+  /** Whether this node has one. */
+  hasBucket: boolean;
+  /** Whether the cluster's own folder has a moment, as far as this node has heard. */
+  hasRestorePoint: boolean;
+  /** The segments without a replica, and their payload. */
+  offloadedSegments: number;
+  offloadedBytes: number;
+  /** Those of them that are to be copied to the disks: their topic has no local retention. */
+  rehydratingSegments: number;
+  /** After a restore: by the id of an earlier cluster, how many segments are still in its folder. */
+  inOtherFolders: Record<string, number>;
 }
 
-/** `tiers`: `null` on a node without a bucket. */
+/** `backup`: `null` on a node without a bucket. */
 export function oldDataReport(
   state: MetadataState,
-  { clusterId, tiers }: { clusterId: string | null; tiers: TiersStatus | null },
+  { backup, clusterId }: { backup: { momentMs: number | null } | null; clusterId: string | null },
 ): OldDataReport {
-  const counts = { released_segments: 0, released_bytes: 0, returning_segments: 0 };
+  const counts = { offloadedSegments: 0, offloadedBytes: 0, rehydratingSegments: 0 };
   const others: Record<string, number> = {}, own = backupFolderOf(state, clusterId ?? "");
   for (const topic of state.topics.values()) {
     const isReturning = localRetentionOf(topic) === null;
@@ -34,32 +42,31 @@ export function oldDataReport(
         const { stored } = segment, count = segmentCountOf(segment);
         if (stored !== null && stored !== own) others[stored] = (others[stored] ?? 0) + count;
         if (!isReleased(segment)) continue;
-        counts.released_segments += count;
-        counts.released_bytes += segment.bytes!;
-        if (isReturning) counts.returning_segments += count;
+        counts.offloadedSegments += count;
+        counts.offloadedBytes += segment.bytes!;
+        if (isReturning) counts.rehydratingSegments += count;
       }
     }
   }
   return {
-    has_bucket: tiers !== null,
-    has_moment: tiers?.hasMoment ?? false,
+    hasBucket: backup !== null,
+    hasRestorePoint: backup !== null && backup.momentMs !== null,
     ...counts,
-    in_other_folders: others,
-    waiting: tiers?.waiting ?? [],
+    inOtherFolders: others,
   };
 }
 
 /** Says in some sentences whether the cluster needs its bucket, and which other folders in it. None without a bucket. */
-export function oldDataLines({ old_data: report }: NodeMetrics): string[] {
-  if (!report?.has_bucket) return [];
-  const { released_segments: released, returning_segments: returning } = report;
-  const bytes = report.released_bytes;
+export function oldDataLines(report: OldDataReport): string[] {
+  if (!report.hasBucket) return [];
+  const { offloadedSegments: released, rehydratingSegments: returning } = report;
+  const bytes = report.offloadedBytes;
   const size = bytes < 1e10 ? `${Math.ceil(bytes / 1e6)} MB` : `${Math.round(bytes / 1e9)} GB`;
-  const others = Object.entries(report.in_other_folders).map(([folder, count]) =>
+  const others = Object.entries(report.inOtherFolders).map(([folder, count]) =>
     `keep the folder ${folder}: ${count} of its segments are not yet copied to this cluster's`
   );
   // ⛔ After a restore, the old folder is the only backup until then.
-  const own = report.has_moment
+  const own = report.hasRestorePoint
     ? "the cluster needs no folder of the bucket but its own"
     : "keep the other folders of the bucket: this cluster's first backup is not yet whole";
   return [
@@ -69,4 +76,23 @@ export function oldDataLines({ old_data: report }: NodeMetrics): string[] {
         (returning > 0 ? `, and ${returning} of them are on their way back to the disks` : ""),
     ...others.length > 0 ? others : [own],
   ];
+}
+
+/** Declares the metrics of tiered storage. All nodes report the same values. */
+export function tieredStorageMetrics(state: () => MetadataState): Metrics {
+  const rows = () => [oldDataReport(state(), { backup: null, clusterId: null })];
+  return [defineRowMetrics({ rows }, {
+    walrus_tiered_storage_offloaded_segments: gauge(
+      "Segments of the cluster that are only in the bucket.",
+      (report) => report.offloadedSegments,
+    ),
+    walrus_tiered_storage_offloaded_bytes: gauge(
+      "Payload bytes of the segments that are only in the bucket.",
+      (report) => report.offloadedBytes,
+    ),
+    walrus_tiered_storage_rehydrating_segments: gauge(
+      "Offloaded segments that wait to be copied back to the disks.",
+      (report) => report.rehydratingSegments,
+    ),
+  })];
 }

@@ -7,6 +7,7 @@
 import type { PartitionRow } from "../common/mod.ts";
 import {
   firstOffsetOf,
+  isInternal,
   isLossy,
   openSegmentOf,
   type PartitionInfo,
@@ -14,6 +15,7 @@ import {
   type TopicInfo,
   totalSegmentsOf,
 } from "../metadata/mod.ts";
+import { defineRowMetrics, gauge, type Metrics } from "../metrics/mod.ts";
 
 /** What the report reads besides metadata. */
 export interface TopicsView {
@@ -56,4 +58,46 @@ export function partitionRows(topics: Iterable<TopicInfo>, view: TopicsView): Pa
  */
 export function isBlocked(open: SegmentInfo, isLive: (node: number) => boolean): boolean {
   return open.isSealing || (open.replicas.length === 1 && !isLive(open.leader));
+}
+
+/**
+ * Declares the metrics of partitions. A partition's leader reports its offsets. The Raft leader reports the rest, because
+ * a partition with problems may have no leader.
+ */
+export function partitionMetrics(
+  all: () => Promise<readonly PartitionRow[]>,
+  isRaftLeader: () => boolean,
+): Metrics {
+  const labels = ["topic", "partition"] as const;
+  const led = async () => (await all()).filter((row) => row.next_offset !== null);
+  return [
+    defineRowMetrics({ rows: led, labels }, {
+      walrus_partition_log_start_offset: gauge("Log start offset.", (row) => row.first_offset),
+      walrus_partition_high_watermark: gauge("High watermark.", (row) => row.next_offset),
+      walrus_partition_shared_cursor_lag_records: gauge(
+        "Records that the text command GET has not returned yet.",
+        // Clients can't read internal topics.
+        (row) =>
+          isInternal(row.topic)
+            ? null
+            : row.next_offset! - Math.max(row.cursor_offset!, row.first_offset),
+      ),
+    }),
+    defineRowMetrics({ rows: () => isRaftLeader() ? all() : [], labels }, {
+      walrus_partition_segments: gauge("Segments, sealed and open.", (row) => row.segments),
+      walrus_partition_sealed_bytes: gauge("Size of sealed segments.", (row) => row.sealed_bytes),
+      walrus_partition_under_replicated_segments: gauge(
+        "Segments with fewer replicas than the replication factor.",
+        (row) => row.under_replicated_segments,
+      ),
+      walrus_partition_unclean_segments: gauge(
+        "Segments that may have lost acknowledged records, as after an unclean leader election.",
+        (row) => row.lossy_segments,
+      ),
+      walrus_partition_offline: gauge(
+        "1 if the partition accepts no writes until its open segment is recovered.",
+        (row) => row.recovering,
+      ),
+    }),
+  ];
 }

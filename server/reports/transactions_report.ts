@@ -1,16 +1,17 @@
 /**
- * The transactions that readers wait for. Leaders of partitions know what is open there, and tell it in `METRICS`. The
+ * The transactions that readers wait for. Leaders of partitions know what is open there, and tell it in their status. The
  * coordinator knows whose it is. What is open in a partition and unknown to the coordinator hangs.
  *
  * @module
  */
 
-import type { NodeMetrics, WaitingPartition } from "../../client/report_types.ts";
 import type { OpenTransaction, TransactionsReport } from "../common/mod.ts";
 import type { TransactionCalls } from "../transactions/mod.ts";
+import { parsePartitionName } from "../metadata/mod.ts";
+import { defineRowMetrics, gauge, type Metrics } from "../metrics/mod.ts";
 import type { ClusterProblem } from "./problem.ts";
 
-/** Partitions in `METRICS` of a node: those whose readers have waited longest. */
+/** Partitions that a node reports: those whose readers have waited longest. */
 const WAITING_MAX = 100;
 /** From this age on, `check` names a transaction, and the coordinator is asked whether it hangs, milliseconds. */
 export const OLD_TRANSACTION_MS = 10_000;
@@ -21,22 +22,54 @@ const NAMED_MAX = 3;
 
 type Row = TransactionsReport[number];
 
-/** The value of `open_transactions` in `METRICS`. `oldest`: of each partition that the node leads. */
+/** A partition with its oldest open transaction. */
+export interface WaitingPartition {
+  partition: string;
+  /** Decimal numbers with 64 bits. */
+  producerId: string;
+  transaction: string;
+  openMs: number;
+  /** Offset of the transaction's first message. Readers of committed messages wait there. */
+  stableEnd: number;
+  /** Messages from there on. */
+  heldMessages: number;
+}
+
+/** Returns the partitions whose readers have waited longest. `oldest`: of each partition that the node leads. */
 export function waitingPartitions(oldest: readonly OpenTransaction[]): WaitingPartition[] {
   return oldest.toSorted((a, b) => b.openMs - a.openMs).slice(0, WAITING_MAX).map((open) => ({
     partition: open.partition,
-    producer_id: `${open.producerId}`,
+    producerId: `${open.producerId}`,
     transaction: `${open.transaction}`,
-    open_ms: Math.round(open.openMs),
-    stable_end: open.openFrom,
-    held_messages: Math.max(0, open.endOffset - open.openFrom),
+    openMs: Math.round(open.openMs),
+    stableEnd: open.openFrom,
+    heldMessages: Math.max(0, open.endOffset - open.openFrom),
   }));
+}
+
+/** Declares the metrics of open transactions. Each node reports the partitions that it leads. */
+export function transactionMetrics(waiting: () => readonly WaitingPartition[]): Metrics {
+  const rows = () =>
+    waiting().map((row) => {
+      const { index, topic } = parsePartitionName(row.partition);
+      return { ...row, topic, partition: index };
+    });
+  return [defineRowMetrics({ rows, labels: ["topic", "partition"] }, {
+    walrus_transaction_oldest_open_age_seconds: gauge(
+      "Age of a partition's oldest open transaction. Only the 100 oldest of a node.",
+      (row) => row.openMs / 1000,
+    ),
+    walrus_partition_last_stable_offset_lag_records: gauge(
+      "High watermark minus last stable offset, for the same partitions.",
+      (row) => row.heldMessages,
+    ),
+  })];
 }
 
 /** What the report is made from. */
 export interface TransactionsView {
   /** Of all nodes that have answered. */
-  readonly metrics: readonly NodeMetrics[];
+  readonly statuses: readonly { readonly openTransactions: readonly WaitingPartition[] }[];
   readonly calls: Pick<TransactionCalls, "idOf" | "list" | "producers">;
   /** The positions of all groups in a partition. */
   readonly positionsIn: (partition: string) => Promise<ReadonlyMap<string, number>>;
@@ -54,8 +87,8 @@ export async function transactionsReport(view: TransactionsView): Promise<Transa
       openMs: Math.max(0, Math.round(view.wallMs - startedMs)),
     });
   }
-  const waiting = view.metrics.flatMap((metrics) => metrics.open_transactions ?? [])
-    .sort((a, b) => b.open_ms - a.open_ms);
+  const waiting = view.statuses.flatMap((status) => status.openTransactions)
+    .sort((a, b) => b.openMs - a.openMs);
   const examined = await Promise.all(
     waiting.slice(0, EXAMINED_MAX).map(async (each) => ({
       isHanging: await isHanging(view, each),
@@ -64,10 +97,10 @@ export async function transactionsReport(view: TransactionsView): Promise<Transa
   );
   for (const [i, each] of waiting.entries()) {
     const { groups = null, isHanging = false } = examined[i] ?? {};
-    const key = isHanging ? `hanging ${each.producer_id}` : each.producer_id;
+    const key = isHanging ? `hanging ${each.producerId}` : each.producerId;
     const row = rows.get(key) ?? (isHanging ? hangingRow(each) : null);
     if (row === null) continue; // it has ended meanwhile
-    const { held_messages: messages, partition, stable_end: stableEnd } = each;
+    const { heldMessages: messages, partition, stableEnd } = each;
     rows.set(key, {
       ...row,
       partitions: [...new Set([...row.partitions, partition])],
@@ -77,7 +110,7 @@ export async function transactionsReport(view: TransactionsView): Promise<Transa
   return [...rows.values()].sort((a, b) => b.openMs - a.openMs);
 }
 
-function hangingRow({ open_ms: openMs, producer_id: producerId }: WaitingPartition): Row {
+function hangingRow({ openMs, producerId }: WaitingPartition): Row {
   const unknown = { id: null, owner: null, timeoutMs: null };
   return {
     ...unknown,
@@ -93,7 +126,7 @@ function hangingRow({ open_ms: openMs, producer_id: producerId }: WaitingPartiti
 /** ⛔ The partition is asked again after the coordinator. Otherwise one that has just ended would seem to hang. */
 async function isHanging({ calls }: TransactionsView, waiting: WaitingPartition): Promise<boolean> {
   const transaction = BigInt(waiting.transaction);
-  if (waiting.open_ms < OLD_TRANSACTION_MS || await calls.idOf(transaction) !== null) return false;
+  if (waiting.openMs < OLD_TRANSACTION_MS || await calls.idOf(transaction) !== null) return false;
   const producers = await calls.producers(waiting.partition).catch(() => []);
   return producers.some((each) => each.transaction === transaction && each.openFrom !== null);
 }
@@ -101,7 +134,7 @@ async function isHanging({ calls }: TransactionsView, waiting: WaitingPartition)
 /** Those behind the stable end read uncommitted messages, and don't wait. */
 async function groupsBefore(
   { positionsIn }: TransactionsView,
-  { partition, stable_end: stableEnd }: WaitingPartition,
+  { partition, stableEnd }: WaitingPartition,
 ): Promise<string[] | null> {
   const positions = await positionsIn(partition).catch(() => null);
   return positions &&

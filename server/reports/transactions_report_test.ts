@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import type { NodeMetrics } from "../../client/report_types.ts";
 import type { OpenTransaction } from "../common/mod.ts";
 import type { TransactionReport } from "../transactions/mod.ts";
 import { problemLine } from "./problem.ts";
@@ -21,7 +20,7 @@ const KNOWN: TransactionReport = {
 /** What `check` says. `isStillOpen`: when the partition is asked again. */
 async function check(known: TransactionReport | null, { isStillOpen = true } = {}) {
   const report = await transactionsReport({
-    metrics: [{ open_transactions: waitingPartitions([OPEN]) } as unknown as NodeMetrics],
+    statuses: [{ openTransactions: waitingPartitions([OPEN]) }],
     calls: {
       list: () => Promise.resolve(known === null ? [] : [known]),
       idOf: () => Promise.resolve(known?.transactionalId ?? null),

@@ -31,6 +31,7 @@ import {
 } from "../common/mod.ts";
 import { roomIn, type UserQuotas } from "../quotas/mod.ts";
 import { SharedReports } from "../reports/mod.ts";
+import { defineRowMetrics, gauge, type Metrics } from "../metrics/mod.ts";
 import { BufferBudget } from "./buffer_budget.ts";
 import { ClientConnection } from "./client_connection.ts";
 import { ConnectionGuard } from "./connection_guard.ts";
@@ -149,9 +150,24 @@ export class ClientListener {
     this.#every(SWEEP_MS, () => this.#sweep());
   }
 
-  /** Maximum number of connections. It follows the memory budget. */
-  get connectionsMax(): number {
-    return this.#connectionsMax;
+  get metrics(): Metrics {
+    const rows = () =>
+      Object.entries(this.connections).map(([protocol, count]) => ({ protocol, count }));
+    return [
+      defineRowMetrics({ rows, labels: ["protocol"] }, {
+        walrus_client_connections: gauge(
+          "Open client connections. The protocol is unknown until the client has sent something.",
+          ({ count }) => count,
+        ),
+      }),
+      {
+        limit: "connections",
+        what: "client connections",
+        advice: "At the limit it refuses new clients. Raise --memory, or add nodes",
+        max: this.#connectionsMax,
+        use: () => ({ used: this.#sessions.size }),
+      },
+    ];
   }
 
   /** Number of connections by protocol. Those that have sent nothing yet count as `unknown`. */

@@ -288,7 +288,6 @@ async function run(seed: number): Promise<void> {
           ...parts,
           isEncrypted: false,
           loadConsole: null,
-          metricsText: null,
           hasPublicMetrics: false,
         },
         names: () => ({ ownNames: [], isLocal: false }),

@@ -8,6 +8,7 @@
 import { type BornPartition, UnavailableError } from "../common/mod.ts";
 import { Shares } from "../quotas/mod.ts";
 import { OPEN_TRANSACTIONS_MAX } from "../replication/mod.ts";
+import { highestUse, type LimitUse } from "../metrics/mod.ts";
 import type { TransactionalId } from "./transactional_id.ts";
 
 /** Counts a coordinator's open transactions by user, from the first added partition until each has ended everywhere. */
@@ -19,6 +20,13 @@ export class OpenTransactionShares {
 
   constructor(max: number = OPEN_TRANSACTIONS_MAX) {
     this.#max = max;
+  }
+
+  /** The open transactions of the partition that has the most. */
+  get highestUse(): LimitUse {
+    return highestUse(
+      this.#byPartition.entries().map(([topic, { total }]) => ({ used: total, by: { topic } })),
+    );
   }
 
   /** @throws {UnavailableError} if the id's owner has no room in one of the partitions. Producers retry. */

@@ -48,6 +48,8 @@ import {
 import type { Routes } from "../partitions/mod.ts";
 import { ENTRY_OVERHEAD_BYTES, type StorageQuotas } from "../quotas/mod.ts";
 import { earliestWallMs } from "../replication/mod.ts";
+import { counter, defineMetrics, type Metrics } from "../metrics/mod.ts";
+import { OPEN_TRANSACTIONS_MAX } from "../replication/mod.ts";
 import { type IdLimits, IdTable } from "./id_table.ts";
 import {
   type Decision,
@@ -188,6 +190,22 @@ export class TransactionCoordinator {
   readonly #evictionLog = new LogLimiter({ intervalMs: LOGGED_MS });
   #timer: Timer | null = null;
   #isStopped = false;
+  readonly metrics: Metrics = [
+    defineMetrics({
+      walrus_transactional_id_evictions_total: counter(
+        "Idle transactional ids evicted because their user's share of memory was full.",
+        () => this.evictedIds,
+      ),
+    }),
+    {
+      limit: "open_transactions",
+      what: "open transactions in one partition",
+      advice:
+        "At the limit producers wait to begin a transaction. Add partitions, or end transactions sooner",
+      max: OPEN_TRANSACTIONS_MAX,
+      use: () => this.#term.ids.openShares.highestUse,
+    },
+  ];
 
   constructor(parts: TransactionCoordinatorParts) {
     this.#parts = parts;

@@ -499,6 +499,8 @@ Deno.test("TransactionCoordinator leaves others a share of a partition's open tr
   const world = new World();
   const open: Producer[] = [];
   for (let i = 0; i < OPEN_MAX * 2 / 3; i++) open.push(await world.open(`ann${i}`));
+  const limit = world.coordinator.metrics.find((entry) => "limit" in entry)!;
+  assert.equal((await limit.use()).used, open.length, "`check` warns by this number");
   const late = await world.init("late");
   for (let round = 0; round < 2; round++) {
     await assert.rejects(world.clock.settle(world.join(late)), UnavailableError);

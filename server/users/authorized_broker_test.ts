@@ -57,12 +57,19 @@ const BEFORE_LOGIN: readonly string[] = [
   "zoneFetch",
 ];
 
-const METRICS = {
-  background_jobs: [{ last_error: "secret: failed", problem: { error: "secret: failed" } }],
-  open_transactions: [{ partition: "logs/1" }, { partition: "secret" }],
-  groups: {
-    lags: [{ group: "billing", topic: "logs" }, { group: "billing", topic: "secret" }],
-  },
+const ROWS = [
+  { group: "billing", topic: "logs" },
+  { group: "billing", topic: "secret" },
+  { group: "secret", topic: "logs" },
+  { queue: "secret", topic: "logs" },
+];
+const PARTITIONS = [{ partition: "logs/1" }, { partition: "secret" }];
+const STATUS = {
+  jobs: [{ lastError: "secret: failed", problem: { error: "secret: failed" } }],
+  openTransactions: PARTITIONS,
+  compaction: { waiting: PARTITIONS, keyless: PARTITIONS },
+  queues: ROWS,
+  limits: ROWS.map((by) => ({ by })),
 };
 
 const PRODUCER = { transactionalId: "app", producerId: 1n, epoch: 0 };
@@ -101,8 +108,9 @@ const ANSWERS: Readonly<Record<string, unknown>> = {
     members: [],
     positions: [{ topic: "logs" }, { topic: "secret" }],
   }]),
-  metrics: Promise.resolve(METRICS),
-  allMetrics: Promise.resolve([METRICS]),
+  metrics: Promise.resolve([{ rows: ROWS }]),
+  status: Promise.resolve(STATUS),
+  allStatuses: Promise.resolve([STATUS]),
   openAppends: { append: () => assert.fail("it reaches the log") },
   "groups.commit": Promise.resolve([null]),
   "partitions.isKnown": false,
@@ -254,7 +262,8 @@ Deno.test("authorizedBroker() leaves out of lists what the caller may not descri
     await broker.groupReports(),
     await broker.queues.list(),
     await broker.metrics(),
-    await broker.allMetrics(),
+    await broker.status(),
+    await broker.allStatuses(),
     await broker.transactions.list(),
     await broker.transactionCalls.list(),
     await broker.transactionCalls.pendingOf("billing"),

@@ -89,7 +89,7 @@ export const BROKER_COSTS: Costs<Broker> = {
   ...free("offsetAt", "checkLeaderEpoch", "epochEnd", "awaitLeaders", "openTransactions"),
   ...free("state", "topics", "selectTopics", "topicName", "describeTopics", "describeOffsetsTopic"),
   ...free("showsCursor", "storedBytes", "settingValues", "describeCluster", "notReadyReason"),
-  ...free("nodes", "metrics", "allMetrics", "overview", "nodeSettings"),
+  ...free("nodes", "metrics", "raftReport", "status", "allStatuses", "overview", "nodeSettings"),
   ...free("groupReports", "describeGroup", "reassignments"),
   // The shared cursor writes at most one short record for each message, and never moves back.
   consume: FREE,

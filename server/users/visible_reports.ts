@@ -6,9 +6,9 @@
  * @module
  */
 
-import type { BackgroundJobReport, NodeMetrics } from "../../client/report_types.ts";
-import type { GroupReport, TransactionsReport } from "../common/mod.ts";
-import { totalLagOf } from "../reports/mod.ts";
+import type { BackgroundJobReport, GroupReport, TransactionsReport } from "../common/mod.ts";
+import type { MetricTable, ResourceLabels } from "../metrics/mod.ts";
+import { type NodeStatus, totalLagOf } from "../reports/mod.ts";
 import type { TransactionReport } from "../transactions/mod.ts";
 import type { RightsCheck } from "./rights_check.ts";
 
@@ -38,53 +38,39 @@ export function visibleTransactions(
     }));
 }
 
-/** Leaves out the groups, cursors and topics that the caller may not see. */
-export function visibleMetrics(
-  { seesGroup, seesTopic }: RightsCheck,
-  metrics: NodeMetrics,
-): NodeMetrics {
-  const { compaction, groups, open_transactions: all, queues } = metrics;
-  // The error of a job may name any topic or group. Only the pattern for all names matches "*".
-  const jobs = seesTopic("*") && seesGroup("*") ? undefined : metrics.background_jobs;
-  const led = queues?.led.filter(({ queue, topic }) => seesGroup(queue) && seesTopic(topic));
-  const open = all?.filter(({ partition }) => seesTopic(partition));
-  const named = compaction ? [...compaction.waiting, ...compaction.keyless] : [];
-  const isShown = ({ partition }: { partition: string | null }) =>
-    partition === null || seesTopic(partition);
-  const seesCompaction = [...named, { partition: compaction?.running ?? null }].every(isShown);
-  const lags = groups?.lags.filter(({ group, topic }) => seesGroup(group) && seesTopic(topic));
-  // The same object where possible: all who ask at the same time share its JSON.
-  const isAll = lags?.length === groups?.lags.length;
-  const seesRest = open?.length === all?.length && led?.length === queues?.led.length;
-  const hidden = metrics.counters && !isShown(metrics.counters) ? metrics.counters : undefined;
-  if (isAll && seesCompaction && seesRest && !hidden && !jobs?.some(hasError)) return metrics;
+/** Leaves out the samples whose labels name a topic, group or queue that the caller may not see. */
+export function visibleMetrics(check: RightsCheck, tables: readonly MetricTable[]): MetricTable[] {
+  return tables.map((table) => ({ ...table, rows: table.rows.filter((row) => sees(check, row)) }));
+}
+
+/** Leaves out the names of topics, groups and queues that the caller may not see. */
+export function visibleStatus(check: RightsCheck, status: NodeStatus): NodeStatus {
+  const { compaction: { keyless, waiting }, jobs, limits, openTransactions, queues } = status;
+  const seesPartition = ({ partition }: { partition: string }) => check.seesTopic(partition);
   return {
-    ...metrics,
-    ...hidden && { counters: { ...hidden, partition: null } },
-    ...jobs && { background_jobs: jobs.map(withoutErrors) },
-    ...open && { open_transactions: open },
-    ...queues && { queues: { ...queues, led: led! } },
-    ...compaction && {
-      compaction: {
-        ...compaction,
-        running: isShown({ partition: compaction.running }) ? compaction.running : null,
-        waiting: compaction.waiting.filter(isShown),
-        keyless: compaction.keyless.filter(isShown),
-      },
-    },
-    ...groups && { groups: { ...groups, lags: lags! } },
+    ...status,
+    // The error of a job may name any topic or group. Only the pattern for all names matches "*".
+    jobs: sees(check, { topic: "*", group: "*" }) ? jobs : jobs.map(withoutErrors),
+    limits: limits.map((limit) => sees(check, limit.by ?? {}) ? limit : { ...limit, by: {} }),
+    compaction: { waiting: waiting.filter(seesPartition), keyless: keyless.filter(seesPartition) },
+    openTransactions: openTransactions.filter(seesPartition),
+    queues: queues.filter((row) => sees(check, row)),
   };
 }
 
-function hasError({ last_error: error, problem }: BackgroundJobReport): boolean {
-  return error !== null || problem !== null;
+function sees(
+  { seesGroup, seesTopic }: RightsCheck,
+  { group, queue, topic }: ResourceLabels,
+): boolean {
+  return (topic === undefined || seesTopic(topic)) && (group === undefined || seesGroup(group)) &&
+    (queue === undefined || seesGroup(queue));
 }
 
 function withoutErrors(job: BackgroundJobReport): BackgroundJobReport {
   const hidden = "the node's log has the error (it may name topics or groups)";
   return {
     ...job,
-    last_error: job.last_error && hidden,
+    lastError: job.lastError && hidden,
     problem: job.problem && { ...job.problem, error: hidden },
   };
 }

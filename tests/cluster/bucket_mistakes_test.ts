@@ -8,7 +8,6 @@ import assert from "node:assert/strict";
 import type { BackupFolder } from "../../server/sessions/http/api.ts";
 import { cpSync, existsSync } from "node:fs";
 import type { LocalNode } from "../../cli/local/mod.ts";
-import type { NodeMetrics } from "../../client/mod.ts";
 import type { Cluster } from "../../server/sessions/http/api.ts";
 import { listObjects } from "../../world/mod.ts";
 import { DirectoryStore } from "../../world/real/directory_store.ts";
@@ -30,16 +29,18 @@ import {
   walrus,
   withCluster,
 } from "./mod.ts";
+import { valueOf } from "./reports.ts";
 
 const SETTINGS = { WALRUS_BUCKET_SECONDS: "1", WALRUS_MAX_SEGMENT_ENTRIES: "3" };
 
 /** What a test does at the first node. */
 function operatorOf({ clientPorts: [port], logOf }: RunningCluster) {
   const overview = () => askHttp<Cluster>(port!, "GET /v1/cluster");
-  const report = async () => (JSON.parse(await askOnce(port!, "METRICS")) as NodeMetrics).bucket!;
+  const lagMs = async () => 1000 * await valueOf(port!, "walrus_backup_lag_seconds");
   return {
     overview,
-    report,
+    lagMs,
+    isBucketUp: async () => await valueOf(port!, "walrus_bucket_up") === 1,
     logged: (text: RegExp) => logOf(1).filter((line) => text.test(line)),
     /** Waits until `check` says this. */
     told: (text: RegExp) =>
@@ -57,7 +58,7 @@ function operatorOf({ clientPorts: [port], logOf }: RunningCluster) {
       const startMs = performance.now();
       await until("the backup has caught up", async () => {
         const passedMs = performance.now() - startMs;
-        return (await report()).behind_ms < passedMs;
+        return await lagMs() < passedMs;
       });
     },
     scrape: async () => await (await fetch(`http://127.0.0.1:${port}/metrics`)).text(),
@@ -92,7 +93,7 @@ Deno.test("A node with a wrong name, expired objects or a copy of its disk keeps
         assert.deepEqual(problems, []);
         assert.match(backup!, /^file:.*bucket: \d+ s behind$/);
         assert.equal(operator.logged(/the bucket works/).length, 1);
-        assert.match(await operator.scrape(), /^walrus_bucket_usable 1$/m);
+        assert.match(await operator.scrape(), /^walrus_bucket_up 1$/m);
       });
 
       await step("a directory that doesn't exist, and one that isn't the right one", async () => {
@@ -101,7 +102,7 @@ Deno.test("A node with a wrong name, expired objects or a copy of its disk keeps
         await restart(other);
         await operator.told(/can't use the bucket: .*other lacks the folder/);
         await operator.put(4);
-        assert.match(await operator.scrape(), /^walrus_bucket_usable 0$/m);
+        assert.match(await operator.scrape(), /^walrus_bucket_up 0$/m);
         assert.equal(operator.logged(/the bucket can't be used/).length, 2);
         assert.deepEqual([existsSync(`${folder}/typo`), await namesIn(other)], [false, []]);
       });
@@ -133,7 +134,7 @@ Deno.test("A node with a wrong name, expired objects or a copy of its disk keeps
         await operator.put(4);
         await operator.told(/^error the backup has stopped/m);
         assert.deepEqual(await namesIn(bucket, /^(?!.*\/(probes|claims)\/)/), before);
-        assert.match(await operator.scrape(), /^walrus_bucket_conflict 1$/m);
+        assert.match(await operator.scrape(), /^walrus_backup_conflict 1$/m);
       });
 
       const moveBackup = async () => {
@@ -179,7 +180,7 @@ testThatNeeds("env")(
         await operator.told(
           /^error file:\S+ is not shared: node 1 doesn't see what node 2 writes/m,
         );
-        assert.match(await operator.scrape(), /^walrus_bucket_unseen_nodes 1$/m);
+        assert.match(await operator.scrape(), /^walrus_bucket_mismatched_nodes 1$/m);
       }, { nodes: 2, placeOf });
     }),
 );
@@ -209,13 +210,13 @@ Deno.test({
         await operator.put(4);
         refusal = null;
         await operator.backedUp();
-        await until("the probe works", async () => (await operator.report()).problem === null);
+        await until("the probe works", operator.isBucketUp);
       };
       await recover();
       refusal = 503;
       await operator.put(4);
       await operator.told(/node 1 can't use the bucket: .*503/);
-      await until("the backup is behind", async () => (await operator.report()).behind_ms > 3000);
+      await until("the backup is behind", async () => await operator.lagMs() > 3000);
       await recover();
       await until("the log says so", () => operator.logged(/the bucket works/).length === 2);
     }, { nodes: 1 });

@@ -20,7 +20,6 @@ import {
   exitCodeOf,
   joinCluster,
   loadTopics,
-  metricsOf,
   RawClient,
   registerTopics,
   removeNode,
@@ -28,6 +27,7 @@ import {
   STOP_TIMEOUT_MS,
   until,
   untilAcknowledged,
+  valueOf,
   withCluster,
 } from "./mod.ts";
 
@@ -137,7 +137,7 @@ Deno.test("The scrub finds and repairs flipped bits in segments that no client r
 
     await running.restart();
     await until("the scrub has found both", async () => {
-      return (await metricsOf(third.options.clientPort)).scrub["rotten"] === 2;
+      return await valueOf(third.options.clientPort, "walrus_scrub_corrupt_segments_total") === 2;
     });
     await until(
       "the replicas are copied anew",

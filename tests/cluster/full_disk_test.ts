@@ -16,6 +16,7 @@ import {
   withCluster,
 } from "./mod.ts";
 import { inFolder } from "../helpers/world/mod.ts";
+import { valueOf } from "./reports.ts";
 
 const ACKNOWLEDGED = 300;
 const ENVIRONMENT = { WALRUS_MAX_SEGMENT_ENTRIES: "300", WALRUS_MONITOR_CHECK_MS: "500" };
@@ -132,7 +133,7 @@ Deno.test({
       for (let i = 0; i < 300; i++) assert.equal(await askOnce(port, `PUT full ${i}-first`), "OK");
       const ballast = await fillDisk(dataDir);
       assert.match(await fill(), /^ERR disk full: /);
-      assert.match(await askOnce(port, "METRICS"), /"disk_full":true/);
+      assert.equal(await valueOf(port, "walrus_disk_full"), 1);
       for (const end of ["kill", "stop"] as const) {
         if (end === "kill") await node.kill();
         else await node.stop({ timeoutMs: STOP_TIMEOUT_MS });

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { askOnce, registerTopics, stateOf, until, withCluster } from "./mod.ts";
+import { askOnce, registerTopics, samplesOf, stateOf, until, valueOf, withCluster } from "./mod.ts";
 
 const TOPICS = ["m0", "m1", "m2", "m3"];
 const ENTRIES = 60;
@@ -10,28 +10,9 @@ const ENVIRONMENT = {
   WALRUS_REPAIR_AFTER_MS: "1500",
 };
 
-/** The part of `METRICS` that is checked here. */
-interface Figures {
-  leases: number;
-  segments_led: number;
-  appends: {
-    batches: number;
-    entries: number;
-    bytes: number;
-    commit_latency_ms: { p50: number; p99: number; p999: number };
-  };
-  replication_lag: Record<string, number>;
-  storage: { syncs: number; commitLatencyMsP50: number; commitLatencyMsP99: number };
-  repair: { running: number; copied: number; dropped: number; failed: number };
-}
-
-async function figuresOf(port: number): Promise<Figures> {
-  return JSON.parse(await askOnce(port, "METRICS"));
-}
-
 const sum = (values: number[]) => values.reduce((total, value) => total + value, 0);
 
-Deno.test("METRICS and STATE have correct counts, and report missing replicas while a node is down", async () => {
+Deno.test("Metrics and STATE have correct counts, and report missing replicas while a node is down", async () => {
   await withCluster(ENVIRONMENT, async ({ nodes, clientPorts }) => {
     const [port] = clientPorts as [number];
     await registerTopics(port, TOPICS);
@@ -40,25 +21,30 @@ Deno.test("METRICS and STATE have correct counts, and report missing replicas wh
         assert.equal(await askOnce(clientPorts[i % 3]!, `PUT ${topic} ${VALUE}`), "OK");
       }
     }
-    const all = await Promise.all(clientPorts.map(figuresOf));
+    const all = async (name: string) =>
+      (await Promise.all(clientPorts.map((port) => samplesOf(port, name)))).flat();
     const total = TOPICS.length * ENTRIES;
-    assert.equal(sum(all.map(({ appends }) => appends.entries)), total);
-    assert.ok(sum(all.map(({ appends }) => appends.bytes)) >= total * VALUE.length);
-    for (const { appends, storage, leases, segments_led: led } of all) {
-      const { p50, p99, p999 } = appends.commit_latency_ms;
-      assert.ok(appends.batches > 0 && 0 < p50 && p50 <= p99 && p99 <= p999);
-      assert.ok(storage.syncs > 0 && storage.commitLatencyMsP50 > 0);
-      assert.ok(storage.commitLatencyMsP50 <= storage.commitLatencyMsP99);
-      assert.ok(leases <= led, `${leases} leases for ${led} segments`);
+    assert.equal(sum(await all("walrus_produced_records_total")), total);
+    assert.ok(sum(await all("walrus_produced_bytes_total")) >= total * VALUE.length);
+    for (const port of clientPorts) {
+      assert.ok(await valueOf(port, "walrus_produced_batches_total") > 0);
+      assert.ok(await valueOf(port, "walrus_storage_fsyncs_total") > 0);
+      for (
+        const name of ["walrus_produce_latency_seconds", "walrus_storage_flush_latency_seconds"]
+      ) {
+        const quantiles = await samplesOf(port, name);
+        assert.ok(quantiles[0]! > 0);
+        assert.deepEqual(quantiles, quantiles.toSorted((a, b) => a - b));
+      }
     }
-    await until("only each topic's leader has its lease", async () => {
-      const figures = await Promise.all(clientPorts.map(figuresOf));
-      return sum(figures.map(({ leases }) => leases)) === TOPICS.length &&
-        figures.every(({ leases, segments_led: led }) => leases === led);
-    });
+    await until(
+      "each topic has one leader, and each node its lease",
+      async () =>
+        sum(await all("walrus_leader_partitions")) === TOPICS.length &&
+        sum(await all("walrus_leader_lease_valid")) === clientPorts.length,
+    );
     await until("no replica lags", async () => {
-      const lags = (await Promise.all(clientPorts.map(figuresOf)))
-        .flatMap(({ replication_lag: lag }) => Object.values(lag));
+      const lags = await all("walrus_replication_lag_records");
       return lags.length > 0 && lags.every((lag) => lag === 0);
     });
 
@@ -87,8 +73,11 @@ Deno.test("METRICS and STATE have correct counts, and report missing replicas wh
     await nodes[2]!.kill();
     await until("the lag of the dead follower is reported", async () => {
       assert.equal(await askOnce(port, `PUT ${TOPICS[0]} more`), "OK");
-      const lags = (await Promise.all(clientPorts.slice(0, 2).map(figuresOf)))
-        .map(({ replication_lag: lag }) => lag["3"] ?? 0);
+      const lags = (await Promise.all(
+        clientPorts.slice(0, 2).map((port) =>
+          samplesOf(port, "walrus_replication_lag_records", { follower: "3" })
+        ),
+      )).flat();
       return lags.some((lag) => lag > 0);
     });
     // There is no other node to copy to, so the missing replica is reported.

@@ -76,8 +76,8 @@ Deno.test("Once there are users, no stranger can call a node, members need nothi
     await usersBy(owner).setPassword("carol", "a good password");
     const before = JSON.stringify(await usersBy(owner).list());
 
-    const { cluster_id: clusterId } = await owner.metrics();
-    const member = { clusterId: `${clusterId}`, incarnation: crypto.randomUUID(), nodeId: 3 };
+    const { clusterId } = await owner.http<{ clusterId: string }>("GET /v1/node");
+    const member = { clusterId, incarnation: crypto.randomUUID(), nodeId: 3 };
     const unknown = { ...member, incarnation: crypto.randomUUID(), nodeId: 77 };
     for (const as of [member, unknown, { ...unknown, clusterId: NO_CLUSTER }]) {
       for (const keys of [NO_KEYS, keysOf("guess")]) {

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { concatBytes } from "../../world/mod.ts";
 import { askOnce, frame, pause, RawClient, stepsOf, withCluster } from "./mod.ts";
+import { valueOf } from "./reports.ts";
 
 const latin = (text: string) => Uint8Array.from(text, (letter) => letter.charCodeAt(0));
 
@@ -109,8 +110,9 @@ Deno.test("One port serves all protocols", async (t) => {
       }
       assert.equal(await askOnce(port, "PUT logs still here"), "OK");
       assert.equal(await askOnce(port, "GET logs"), "OK still here");
-      const { client_connections: counts } = JSON.parse(await askOnce(port, "METRICS"));
-      assert.ok(counts.unknown >= SILENT / 2 && counts.text >= 1, JSON.stringify(counts));
+      const count = (protocol: string) => valueOf(port, "walrus_client_connections", { protocol });
+      const counts = { unknown: await count("unknown"), http: await count("http") };
+      assert.ok(counts.unknown >= SILENT / 2 && counts.http >= 1, JSON.stringify(counts));
       assert.equal(await others[0]!.ask("PUT logs silent until now"), "OK");
       assert.equal(await askOnce(port, "GET logs"), "OK silent until now");
       for (const client of others) client.close();

@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { Node, NodePage } from "../../server/sessions/http/api.ts";
+import type { MetricValues, Node, NodePage } from "../../server/sessions/http/api.ts";
 import { askOnce } from "./raw_client.ts";
 
 /** A response to `METRICS`. */
@@ -14,10 +14,6 @@ export interface MetricsAnswer {
   membership_config: {
     membership: { configs: number[][]; nodes: Record<string, { addr: string }> };
   };
-  storage: Record<string, number>;
-  segments_held: number;
-  scrub: Record<string, number>;
-  repair: Record<"running" | "copied" | "dropped" | "failed", number>;
 }
 
 /** A response to `STATE`. */
@@ -55,4 +51,24 @@ export async function askHttp<T>(port: number, request: string): Promise<T> {
 /** Asks a node for all nodes. */
 export async function nodesOf(port: number): Promise<readonly Node[]> {
   return (await askHttp<NodePage>(port, "GET /v1/nodes")).nodes;
+}
+
+/** Asks a node for a metric. Returns the values of its samples that have these labels. */
+export async function samplesOf(
+  port: number,
+  name: string,
+  labels: Readonly<Record<string, string>> = {},
+): Promise<number[]> {
+  const found = (await askHttp<MetricValues>(port, "GET /v1/metrics"))[name] ?? [];
+  if (typeof found === "number") return [found];
+  return found.filter((sample) =>
+    Object.entries(labels).every(([key, text]) => sample[key] === text)
+  ).map(({ value }) => value);
+}
+
+/** Asks a node for a metric with one sample. @throws if it has none. */
+export async function valueOf(...args: Parameters<typeof samplesOf>): Promise<number> {
+  const [value] = await samplesOf(...args);
+  if (value === undefined) throw new Error(`the node has no sample of ${args[1]}`);
+  return value;
 }

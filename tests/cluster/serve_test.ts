@@ -253,8 +253,11 @@ testThatNeeds("openssl")(
         );
         assert.ok(await isAccepted(after), "the old ones stay in use");
         await using client = await WalrusClient.connect(address, { ...PATIENT, ...after });
-        const { background_jobs: jobs } = await client.metrics();
-        assert.equal(jobs!.find(({ name }) => name === "file-reload")!.problem?.subjects, 2);
+        const { problems } = await client.http<{ problems: { text: string }[] }>("GET /v1/cluster");
+        assert.match(
+          problems.map(({ text }) => text).join("\n"),
+          /job file-reload [^]*\(and 1 more\)/,
+        );
       } finally {
         child.kill("SIGKILL");
         await child.status;

@@ -3,13 +3,13 @@ import {
   askHttp,
   askOnce,
   loadTopics,
-  metricsOf,
   pause,
   registerTopics,
   stateOf,
   STOP_TIMEOUT_MS,
   until,
   untilAcknowledged,
+  valueOf,
   withCluster,
 } from "./mod.ts";
 
@@ -31,7 +31,7 @@ function numbered(from: number, count: number): string[] {
 async function untilHeld(ports: readonly number[], segments: number): Promise<void> {
   await until(`no node holds more than ${segments} segments`, async () => {
     const held = await Promise.all(
-      ports.map(async (port) => (await metricsOf(port)).segments_held),
+      ports.map((port) => valueOf(port, "walrus_segment_replicas")),
     );
     return held.every((count) => count <= segments);
   });

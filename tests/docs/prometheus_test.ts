@@ -7,24 +7,12 @@
 
 import assert from "node:assert/strict";
 import { parse } from "yaml";
-import { expositionOf, type NodeReports } from "../../cli/metrics_text.ts";
-import { MetadataState } from "../../server/metadata/mod.ts";
-import { LIMIT_WARNING_RATIO, limitsReport } from "../../server/reports/mod.ts";
-import { CLIENT_CONNECTIONS_MAX } from "../../server/sessions/client_listener.ts";
-import { SHARE_SESSIONS_MAX } from "../../server/sessions/kafka/mod.ts";
-import { RealClock } from "../../world/real/mod.ts";
+import { LIMIT_WARNING_RATIO } from "../../server/reports/mod.ts";
+import { allMetrics } from "../helpers/all_metrics.ts";
 
 const OPERATIONS = await textOf("spec/OPERATIONS.md");
 const SIZING = await textOf("spec/SIZING.md");
-const LIMITS = limitsReport(new MetadataState(), {
-  memoryBytes: 2 ** 32,
-  segment_numbers: 0,
-  log_ids: 0,
-  remote_waits: 0,
-  partition_producers: 0,
-  connections: { used: 0, max: CLIENT_CONNECTIONS_MAX },
-  share_sessions: { used: 0, max: SHARE_SESSIONS_MAX },
-});
+const { limits, metrics } = await allMetrics();
 /** Prometheus adds these to all metrics. */
 const TARGET_LABELS = ["instance", "job"];
 const METRIC = /\b(?:walrus|process)_[a-z_]+\b/g;
@@ -52,57 +40,22 @@ async function textOf(path: string): Promise<string> {
   return await Deno.readTextFile(new URL(`../../${path}`, import.meta.url));
 }
 
-/** All metrics of a node that leads everything, with their labels. */
-async function metricsOfNode(): Promise<Map<string, string[]>> {
-  const offsets = { next_offset: 1, cursor_offset: 0, first_offset: 0 };
-  const segments = { segments: 1, under_replicated_segments: 0, lossy_segments: 0 };
-  const text = await expositionOf({
-    metrics: {
-      id: 1,
-      current_leader: 1,
-      client_connections: { text: 1 },
-      replication_lag: { 2: 1 },
-      limits: LIMITS,
-      memory: {
-        budget_bytes: 2,
-        shares: [{ name: "s", limit_bytes: 1, used_bytes: 0, waiting: 0 }],
-      },
-      background_jobs: [{ name: "j", state: "ok", failures: 0 }],
-      bucket: { unseen_nodes: [], missing: [], silent: [] },
-      open_transactions: [{ partition: "t", open_ms: 1, held_messages: 1 }],
-      queues: {
-        lost: 0,
-        led: [{
-          queue: "q",
-          topic: "t",
-          waiting: 1,
-          taken: 1,
-          delayed: 1,
-          retried: 1,
-          workers: 1,
-          dead_letters: 1,
-          oldest_ms: 1,
-        }],
-      },
-      groups: { groups: 1, lags: [{ group: "g", topic: "t", lag: 1, members: 0 }] },
-    },
-    nodes: [{ id: 2 }],
-    partitions: [{ topic: "t", partition: 0, ...offsets, ...segments, sealed_bytes: 0 }],
-    volume: { sizeBytes: 2, freeBytes: 1 },
-    certificateEndMs: 1,
-  } as unknown as NodeReports, new RealClock().turns);
-  const samples = text.matchAll(/^([a-z_]+)(?:\{(.*)\})? /gm);
-  return new Map(
-    [...samples].map(([, name, labels = ""]) => [name!, labelsIn(labels)]),
-  );
-}
-
 /** The labels that are compared with a value. */
 function labelsIn(selector: string): string[] {
   return [...selector.matchAll(/(\w+)(?:=~|!~|!=|=)"/g)].map(([, label]) => label!);
 }
 
-const known = await metricsOfNode();
+const known = new Map(metrics.map(({ labels, name }) => [name, labels]));
+
+Deno.test("Names of metrics follow Prometheus' conventions", () => {
+  for (const { help, name, type } of metrics) {
+    assert.match(name, /^(walrus|process)(_[a-z]+)+$/);
+    assert.equal(name.endsWith("_total"), type === "counter", name);
+    assert.doesNotMatch(name, /_(ms|percent|count|sum)(_|$)/);
+    if (/_(age|latency|timestamp)/.test(name)) assert.match(name, /_seconds$/);
+    assert.match(help, /^[A-Z1].*\.$/, name);
+  }
+});
 
 /** Returns what an expression names but no node reports. `shown`: labels that texts beside it show. */
 function unknownIn(expr: string, shown: readonly string[]): string[] {
@@ -112,7 +65,7 @@ function unknownIn(expr: string, shown: readonly string[]): string[] {
     const labels = [...known.get(name!) ?? [], ...TARGET_LABELS];
     return labelsIn(selector!).filter((label) => !labels.includes(label))
       .map((label) => `${name}{${label}}`);
-  }, new RealClock().turns);
+  });
   const kept = [...expr.matchAll(/\b(?:by|on) \(([^)]*)\)/g)]
     .flatMap(([, labels]) => labels!.split(", "));
   const all = [...names.flatMap((name) => known.get(name) ?? []), ...TARGET_LABELS];
@@ -142,7 +95,7 @@ function sizingRows(): string[][] {
 }
 
 Deno.test("Each limit in SIZING.md has a metric, and an alert that uses it", () => {
-  assert.ok(sizingRows().length > Object.keys(LIMITS).length);
+  assert.ok(sizingRows().length > limits.length);
   for (const [limit, , metric, warning] of sizingRows()) {
     const [name = "", label = ""] = /^(\w+)(?:\{\w+="(\w+)"\})?$/.exec(metric!)?.slice(1) ?? [];
     const expr = rules.find(({ alert }) => alert === warning!.split(" ")[0])?.expr ?? "";
@@ -165,7 +118,7 @@ Deno.test("SIZING.md has exactly the limits that nodes report, and their sizes",
   });
   assert.deepEqual(
     Object.fromEntries(listed),
-    Object.fromEntries(Object.entries(LIMITS).map(([name, { max }]) => [name, max])),
+    Object.fromEntries(limits.map(({ limit, max }) => [limit, max])),
   );
 });
 
@@ -208,10 +161,10 @@ Deno.test("grafana.json uses only metrics and labels that exist, with their unit
 Deno.test("unknownIn() finds wrong metrics and labels", () => {
   const wrong: [string, string[], string[]][] = [
     ["walrus_nothing > 0", [], ["walrus_nothing"]],
-    [`walrus_node_live{topic="a"}`, [], ["walrus_node_live{topic}"]],
-    ["max by (topic) (walrus_node_live)", [], ["topic"]],
-    ["sum by (job) (walrus_topic_recovering)", ["topic"], ["topic"]],
-    [`walrus_node_live{node="1", job="a"}`, ["node"], []],
+    [`walrus_peer_up{topic="a"}`, [], ["walrus_peer_up{topic}"]],
+    ["max by (topic) (walrus_peer_up)", [], ["topic"]],
+    ["sum by (job) (walrus_partition_offline)", ["topic"], ["topic"]],
+    [`walrus_peer_up{node="1", job="a"}`, ["node"], []],
   ];
   for (const [expr, shown, found] of wrong) assert.deepEqual(unknownIn(expr, shown), found, expr);
 });

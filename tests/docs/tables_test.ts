@@ -186,12 +186,10 @@ Deno.test("OPERATIONS.md has the limits that the code has", () => {
 
 Deno.test("OPERATIONS.md has the shares of the memory budget that the code has", () => {
   const mib = 1024 ** 2, clock = new SimClock();
-  const reports = [256, 512, 1024, 4096].map((total) =>
-    new MemoryBudget(clock, total * mib).report
-  );
-  const expected = reports[0]!.shares.map(({ name }, row) => [
+  const reports = [256, 512, 1024, 4096].map((total) => new MemoryBudget(clock, total * mib));
+  const expected = reports[0]!.shares.map(({ share: name }, row) => [
     `\`${name}\``,
-    ...reports.map(({ shares }) => `${shares[row]!.limit_bytes / mib}`),
+    ...reports.map(({ shares }) => `${shares[row]!.limitBytes / mib}`),
   ]);
   assert.deepEqual(rowsIn(OPERATIONS, "Memory").map((row) => row.slice(0, 5)), expected);
 });

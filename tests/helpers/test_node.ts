@@ -8,7 +8,7 @@ import { listenOnOwnerSocket, writeOwnerToken } from "../../cli/common/mod.ts";
 import { WalrusClient } from "../../client/mod.ts";
 import { PATIENT } from "./client/mod.ts";
 import { type Node, type NodeConfig, startNode } from "../../server/mod.ts";
-import { formatAddress, silentLogger } from "../../world/mod.ts";
+import { formatAddress, type ObjectStore, silentLogger } from "../../world/mod.ts";
 import { RealClock, RealNetwork, RealRandom } from "../../world/real/mod.ts";
 import { SeededRandom, SimDrive } from "../sim/world/mod.ts";
 
@@ -18,7 +18,7 @@ import { SeededRandom, SimDrive } from "../sim/world/mod.ts";
  */
 export async function startTestNode(
   changes: Partial<NodeConfig> = {},
-  { dataDir }: { dataDir?: string } = {},
+  { dataDir, objectStore }: { dataDir?: string; objectStore?: ObjectStore } = {},
 ): Promise<
   { readonly node: Node; readonly address: string } & AsyncDisposable
 > {
@@ -49,6 +49,7 @@ export async function startTestNode(
     disk: new SimDrive({ clock, random: new SeededRandom("disk") }).mount(),
     logger: silentLogger,
     ...(ownerListener && { ownerListener }),
+    ...(objectStore && { objectStore }),
   });
   return {
     node,

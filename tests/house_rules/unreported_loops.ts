@@ -29,8 +29,8 @@ export const EXEMPT_LOOPS: Readonly<Record<string, string>> = {
   "server/broker/topic_admin.ts #proposeInShare": CALLER_WAITS,
   "server/broker/topic_imports.ts finish": CALLER_WAITS,
   "server/bucket/backup.ts withhold": CANNOT_FAIL,
-  "server/bucket/backup.ts start": "its failure is `bucket.behind_ms` in METRICS and `check`",
-  "server/bucket/guard.ts #lookAfter": "its failure is `bucket.problem` in METRICS and `check`",
+  "server/bucket/backup.ts start": "its failure is `walrus_backup_lag_seconds` and `check`",
+  "server/bucket/guard.ts #lookAfter": "its failure is `walrus_bucket_up` and `check`",
   "server/bucket/scan_store.ts #read": CALLER_WAITS,
   "server/bucket/survey.ts #ask": CALLER_WAITS,
   "server/common/memory_pool.ts #grant": CANNOT_FAIL,
@@ -52,7 +52,8 @@ export const EXEMPT_LOOPS: Readonly<Record<string, string>> = {
   "server/replication/leader/end_question.ts #lookAfter": CALLER_WAITS,
   "server/replication/leader/inherited.ts readInherited": CALLER_WAITS,
   "server/replication/leader/leases.ts start": CANNOT_FAIL,
-  "server/replication/leader/replica_feed.ts #pause": "its failure is `replication_lag` in METRICS",
+  "server/replication/leader/replica_feed.ts #pause":
+    "its failure is `walrus_replication_lag_records`",
   "server/replication/leader/segments.ts #armMaintenance": CANNOT_FAIL,
   "server/replication/segment/disk_space.ts refused":
     "it runs while the disk is full, which `check` reports",

@@ -202,9 +202,9 @@ async function takeTurn(
     isDone = true
   );
   for (; !isDone; await Promise.race([pause(1000), sent])) {
-    const { bucket } = await clients[0]!.metrics();
-    behindMs = Math.max(behindMs, bucket?.behind_ms ?? 0);
-    silent = Math.max(silent, bucket?.silent.length ?? 0);
+    const metrics = await metricsOf(clients[0]!);
+    behindMs = Math.max(behindMs, 1000 * (metrics["walrus_backup_lag_seconds"] ?? 0));
+    silent = Math.max(silent, metrics["walrus_backup_stale_partitions"] ?? 0);
   }
   const latencies = await sent, tookUs = 1000 * (performance.now() - beforeMs);
   const { all, stolen } = machineTicks();
@@ -228,8 +228,16 @@ function usedUsOf(nodes: RunningCluster["nodes"], of: (pid: number) => number): 
 }
 
 async function uploadedBytesOf(clients: readonly WalrusClient[]): Promise<number> {
-  const all = await Promise.all(clients.map((client) => client.metrics()));
-  return all.reduce((sum, { bucket }) => sum + (bucket?.uploaded_bytes ?? 0), 0);
+  const all = await Promise.all(clients.map(metricsOf));
+  return all.reduce(
+    (sum, metrics) => sum + (metrics["walrus_bucket_uploaded_bytes_total"] ?? 0),
+    0,
+  );
+}
+
+/** The metrics without labels. */
+function metricsOf(client: WalrusClient): Promise<Record<string, number>> {
+  return client.http("GET /v1/metrics");
 }
 
 /** One client for each node, until the stack is disposed of. */

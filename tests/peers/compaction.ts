@@ -46,7 +46,7 @@ async function untilCompacted(server: Server): Promise<number> {
   const startMs = performance.now();
   let busyMs = startMs;
   for (; performance.now() - busyMs < QUIET_MS; await pause(POLL_MS)) {
-    if ((await compactionOf(server)).running !== null) busyMs = performance.now();
+    if ((await compactionOf(server)).isRunning) busyMs = performance.now();
   }
   return (busyMs - startMs) / 1000;
 }

@@ -43,7 +43,7 @@ export interface Row {
   readonly peers?: readonly string[];
   /** Nodes of each version. Default: one. */
   readonly nodes?: number;
-  /** A field of `METRICS`. A version that lacks it is too old for this row. */
+  /** The name of a metric. A version that lacks it is too old for this row. */
   readonly feature?: string;
   /** The program that becomes {@link Turn.java}. */
   readonly java?: URL;

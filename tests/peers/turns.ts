@@ -4,7 +4,7 @@
  * @module
  */
 
-import { askOnce, pause } from "../cluster/mod.ts";
+import { pause } from "../cluster/mod.ts";
 import { machineTicks, strangersTicks } from "../process_usage.ts";
 import { inTurn, type Samples } from "./comparison.ts";
 import { startJava } from "./java.ts";
@@ -114,7 +114,7 @@ async function startAll(
     const folder = await Deno.realPath(await Deno.makeTempDir({ dir }));
     const server = stack.adopt(await kind.start({ folder, tools }), (server) => server.stop());
     if (row.feature && kind.needs === null && !await hasFeature(server, row.feature)) {
-      results.leftOut.set(name, `its METRICS have no "${row.feature}"`);
+      results.leftOut.set(name, `it has no metric ${row.feature}`);
       continue;
     }
     results.servers.set(name, { version: server.version, samples: new Map() });
@@ -124,8 +124,8 @@ async function startAll(
   return started.map((own) => ({ ...own, round: 0, seconds, tools, java: java!, keep() {} }));
 }
 
-async function hasFeature({ ports }: Server, field: string): Promise<boolean> {
-  return field in JSON.parse(await askOnce(ports[0]!, "METRICS"));
+async function hasFeature({ ports }: Server, metric: string): Promise<boolean> {
+  return (await (await fetch(`http://127.0.0.1:${ports[0]}/metrics`)).text()).includes(metric);
 }
 
 /** Servers inherit the processors of this process. */

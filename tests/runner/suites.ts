@@ -28,7 +28,6 @@ export const SHORT_FILES: readonly string[] = [
   "tests/cluster/protocol_test.ts",
   "tests/cluster/rollover_test.ts",
   "tests/console/console_test.ts",
-  "tests/docs/metrics_test.ts",
   "tests/docs/prometheus_test.ts",
   "tests/docs/protocol_bytes_test.ts",
   "tests/docs/tables_test.ts",

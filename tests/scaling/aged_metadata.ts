@@ -16,7 +16,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { findFreePorts, howToRun, LocalNode } from "../../cli/local/mod.ts";
-import { type NodeMetrics, WalrusClient } from "../../client/mod.ts";
+import { WalrusClient } from "../../client/mod.ts";
 import { momentObjectName, parseMomentName } from "../../server/bucket/mod.ts";
 import { openDisk } from "../../storage/disk/mod.ts";
 import { RealClock, RealRandom } from "../../world/real/mod.ts";
@@ -28,6 +28,7 @@ import {
   writeAgedNode,
 } from "../helpers/aged/mod.ts";
 import { peakBytesOf, processorUsOf, residentBytesOf } from "../process_usage.ts";
+import { askHttp, metricsOf, valueOf } from "../cluster/reports.ts";
 import { type Probe, PROBE_PREFIX } from "./probed_node.ts";
 
 const MIB = 2 ** 20;
@@ -66,11 +67,11 @@ class ProbedNode {
     this.node.start();
   }
 
-  /** Waits until the node's metrics pass the test. */
-  async until(isDone: (metrics: NodeMetrics) => boolean | Promise<boolean>): Promise<NodeMetrics> {
+  /** Waits until the node is ready, and the condition holds. */
+  async until(isDone: (port: number) => Promise<boolean>): Promise<void> {
     for (const endMs = Date.now() + TIMEOUT_MS; Date.now() < endMs; await sleep(POLL_MS)) {
-      const metrics = await this.node.ready({ timeoutMs: TIMEOUT_MS });
-      if (await isDone(metrics)) return metrics;
+      await this.node.ready({ timeoutMs: TIMEOUT_MS });
+      if (await isDone(this.node.options.clientPort)) return;
     }
     throw new Error(`not in time: ${isDone}`);
   }
@@ -146,7 +147,7 @@ async function main(folder: string, nodes: ProbedNode[]): Promise<boolean> {
   const environment = { ...s3.environment, WALRUS_BUCKET: bucket.url, NO_COLOR: "1" };
   const results: boolean[] = [], first = new ProbedNode(1, { folder, environment });
   nodes.push(first);
-  await first.until(({ segments_led }) => Number(segments_led) >= partitions);
+  await first.until(async (port) => await valueOf(port, "walrus_leader_partitions") >= partitions);
   // The first request loads the code of HTTP.
   await (await fetch(`http://${first.node.clientAddress}/v1/nodes`)).text();
   results.push(await first.report("start", { mayPause: true }));
@@ -161,13 +162,14 @@ async function main(folder: string, nodes: ProbedNode[]): Promise<boolean> {
   results.push(await first.report(`reads in ${READS} partitions`));
   await (await fetch(`http://${first.node.clientAddress}/metrics`)).text();
   results.push(await first.report("a scrape of Prometheus"));
-  const snapshotsOf = ({ background_jobs: jobs }: NodeMetrics) =>
-    jobs!.find(({ name }) => name === "raft-snapshot")!.successes;
-  const before = snapshotsOf(await client.metrics());
+  const { clientPort } = first.node.options;
+  const snapshots = () =>
+    valueOf(clientPort, "walrus_background_job_successes_total", { name: "raft-snapshot" });
+  const before = await snapshots();
   first.node.signal("SIGWINCH");
   await client.register("another");
   await client.close();
-  await first.until((metrics) => snapshotsOf(metrics) > before);
+  await first.until(async () => await snapshots() > before);
   results.push(await first.report("Raft's snapshot"));
 
   const hasSwept = async () => (await bucket.list(`${clusterId}/sweeps/`)).objects.length > 0;
@@ -180,30 +182,34 @@ async function main(folder: string, nodes: ProbedNode[]): Promise<boolean> {
     }
     ended.add(work);
   };
-  const isDone = async ({ bucket }: NodeMetrics) => {
-    if (bucket!.is_verified) noteEnd("verification");
+  const isDone = async () => {
+    const { oldData } = await askHttp<{ oldData: string[] }>(clientPort, "GET /v1/cluster");
+    if (oldData.some((line) => line.includes(" was verified "))) noteEnd("verification");
     if (await hasSwept()) noteEnd("sweep");
     return ended.size === 2;
   };
   const endMs = Date.now() + 1000 * seconds, residentMib: number[] = [];
-  const last = await first.until(async (metrics) => {
+  await first.until(async () => {
     residentMib.push(Math.round(residentBytesOf(first.node.pid!) / MIB));
-    return Date.now() > endMs || await isDone(metrics);
+    return Date.now() > endMs || await isDone();
   });
   const tenths = Map.groupBy(residentMib, (_, at) => Math.floor(10 * at / residentMib.length));
   const peaks = [...tenths.values()].map((tenth) => Math.max(...tenth));
   console.log(`     the most MiB in each tenth of that time: ${peaks.join(" ")}`);
-  const part = await isDone(last) ? "" : "a part of ";
+  const part = await isDone() ? "" : "a part of ";
   results.push(await first.report(`${part}a verification and a sweep`), bucket.deleted.size === 0);
   console.log(
-    `     ${last.bucket!.calls} requests; ${bucket.deleted.size} old objects were deleted`,
+    `     ${await valueOf(
+      clientPort,
+      "walrus_bucket_operations_total",
+    )} requests; ${bucket.deleted.size} old objects were deleted`,
   );
 
   const joinPort = first.node.options.raftPort;
   const second = new ProbedNode(2, { folder, environment, joinPort });
   nodes.push(second);
-  await second.until(({ membership_config }) =>
-    membership_config.membership.configs[0]!.includes(2)
+  await second.until(async (port) =>
+    (await metricsOf(port)).membership_config.membership.configs[0]!.includes(2)
   );
   results.push(await first.report("node 2 joins"));
   results.push(await second.report("start and join", { mayPause: true }));

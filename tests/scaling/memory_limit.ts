@@ -10,7 +10,7 @@
 // deno-lint-ignore-file no-console
 
 import { findFreePorts, LocalNode } from "../../cli/local/mod.ts";
-import { type NodeMetrics, WalrusClient } from "../../client/mod.ts";
+import { WalrusClient } from "../../client/mod.ts";
 import { MemoryCgroup } from "../memory_cgroup.ts";
 
 const MIB = 1024 * 1024;
@@ -103,10 +103,10 @@ async function main(): Promise<void> {
     return commands.map(runClient);
   }
 
-  async function metricsOrNull(): Promise<NodeMetrics | null> {
+  async function metricsOrNull(): Promise<Record<string, number> | null> {
     try {
       await using client = await WalrusClient.connect(node.clientAddress);
-      return await client.metrics();
+      return await client.http<Record<string, number>>("GET /v1/metrics");
     } catch {
       return null;
     }
@@ -128,7 +128,7 @@ async function main(): Promise<void> {
       oomKills: cgroup.oomKills,
       failedClients: failed,
       appendedMib: Math.floor(
-        ((metrics?.["appends"] as { bytes: number } | undefined)?.bytes ?? 0) / MIB,
+        (metrics?.["walrus_produced_bytes_total"] ?? 0) / MIB,
       ),
     });
     Deno.exitCode = Number(metrics === null || cgroup.oomKills > 0 || failed > 0);

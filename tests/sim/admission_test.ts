@@ -4,6 +4,7 @@ import { Admission, ClientConnection, overlay } from "../../server/sessions/mod.
 import { keyedBatch } from "../helpers/messages/mod.ts";
 import { testBudgets } from "../helpers/sessions/mod.ts";
 import { connectedEnds } from "../helpers/world/connected_ends.ts";
+import { metricValue } from "../helpers/metric_value.ts";
 import { connectTo, encodeHttpRequest, type HttpRequest, sendHttp } from "./http_client.ts";
 import { SmallNode } from "./small_node.ts";
 
@@ -120,8 +121,10 @@ Deno.test("The reservations of some clients don't hide the buffers of others", a
     await clock.settle((await clock.settle(connectTo(small, "n1"))).write(frame));
   }
   await clock.runFor(1000);
-  const { text } = (await clock.settle(node.broker.metrics())).client_connections!;
-  assert.ok(text! > 0 && text! * frameBytes <= memory.bytesOf("connections"), `${text} clients`);
+  const text = await clock.settle(
+    metricValue(node.broker, "walrus_client_connections", { protocol: "text" }),
+  );
+  assert.ok(text > 0 && text * frameBytes <= memory.bytesOf("connections"), `${text} clients`);
   other.release();
   await clock.settle(node.stop());
 });

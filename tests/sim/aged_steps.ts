@@ -195,9 +195,9 @@ export class AgedSteps {
   async #mustBeWhole(machine: Machine): Promise<void> {
     await this.#mustRead(machine);
     await this.#insist(machine, async (broker) => {
-      const [metrics, overview] = [await broker.allMetrics(), await broker.overview()];
-      const asked = metrics.find(({ id }) => id === machine.nodeId)!;
-      const view = { asked, metrics, nodes: await broker.nodes(), partitions: overview.troubled };
+      const [statuses, overview] = [await broker.allStatuses(), await broker.overview()];
+      const asked = statuses.find(({ id }) => id === machine.nodeId)!;
+      const view = { asked, statuses, nodes: await broker.nodes(), partitions: overview.troubled };
       const problems = problemsOf({ ...overview, ...view });
       assert.deepEqual(problems.filter(({ severity }) => severity !== "note").map(problemLine), []);
     });

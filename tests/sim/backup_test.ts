@@ -404,7 +404,7 @@ Deno.test("Backup: a message that the bucket lacks replaces no value, and check 
   const { administer, backedUp, bucket, clock, inspect, newest, until, write } = cluster;
   const table = () => inspect().metadata.partitions.get("t")!;
   const problems = async () =>
-    (await administer((broker) => broker.allMetrics())).flatMap(compactionProblems)
+    (await administer((broker) => broker.allStatuses())).flatMap(compactionProblems)
       .map(({ text }) => text);
   await write(4);
   await until(() => table().compaction.cleanedBefore === 4);

@@ -32,8 +32,8 @@ async function setUp(seed: string, settings: string, shape: Partial<Shape>) {
     /** One line for each problem, with its severity. */
     check: () =>
       call(async (broker) => {
-        const [metrics, overview] = [await broker.allMetrics(), await broker.overview()];
-        const view = { asked: metrics[0]!, metrics, nodes: await broker.nodes() };
+        const [statuses, overview] = [await broker.allStatuses(), await broker.overview()];
+        const view = { asked: statuses[0]!, statuses, nodes: await broker.nodes() };
         return problemsOf({ ...overview, ...view, partitions: overview.troubled })
           .map((problem) => `${problem.severity} ${problemLine(problem)}`).join("\n");
       }),
@@ -159,11 +159,11 @@ Deno.test("check fails if a node stays without the bucket after a rolling restar
   machine.start();
   await cluster.wait(20 * CYCLE_MS);
   assert.match(await cluster.check(), /^note the nodes have different buckets.* none \(3\)/);
-  const metrics = await cluster.call((broker) => broker.allMetrics());
+  const statuses = await cluster.call((broker) => broker.allStatuses());
   const severityAfter = (ms: number) =>
-    backupProblems(metrics.map((node) => ({ ...node, uptime_ms: node.uptime_ms! + ms })))[0]!
+    backupProblems(statuses.map((node) => ({ ...node, uptimeMs: node.uptimeMs + ms })))[0]!
       .severity;
-  assert.ok(metrics.every(({ uptime_ms: ms }) => ms! > 10 * CYCLE_MS && ms! < 120_000));
+  assert.ok(statuses.every(({ uptimeMs: ms }) => ms > 10 * CYCLE_MS && ms < 120_000));
   assert.deepEqual([3_000_000, 3_600_000].map(severityAfter), ["note", "warning"]);
   cluster.finish();
 });

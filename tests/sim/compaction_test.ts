@@ -45,7 +45,7 @@ async function setUp(settings: Record<string, string> = COMPACT, partitions = 1)
       }
     }, host);
   const problems = async () =>
-    (await administer((broker) => broker.allMetrics())).flatMap(compactionProblems)
+    (await administer((broker) => broker.allStatuses())).flatMap(compactionProblems)
       .map(({ text }) => text).join();
   return { ...cluster, problems, read, write };
 }

@@ -6,9 +6,9 @@
  */
 
 import assert from "node:assert/strict";
-import type { BackgroundJobReport } from "../../client/report_types.ts";
 import { parseMomentName } from "../../server/bucket/mod.ts";
 import { sleep } from "../../world/mod.ts";
+import type { BackgroundJobReport } from "../../server/common/mod.ts";
 import { BackedUpSite } from "./bucket/backed_up_site.ts";
 import { DELAY_MS, JOBS, TABLE } from "./bucket/clients.ts";
 import type { Content } from "./bucket/history.ts";
@@ -113,8 +113,8 @@ class ErasureSite extends BackedUpSite {
     { isFailing }: { isFailing: boolean },
   ): Promise<BackgroundJobReport["problem"]> {
     for (let attempt = 0; attempt < 100; attempt++) {
-      const nodes = await this.settle("the metrics", this.broker.allMetrics());
-      const problem = nodes.flatMap(({ background_jobs: jobs }) => jobs ?? [])
+      const nodes = await this.settle("the metrics", this.broker.allStatuses());
+      const problem = nodes.flatMap(({ jobs }) => jobs)
         .find(({ name, problem }) => name === "bucket-sweep" && problem)?.problem ?? null;
       if ((problem !== null) === isFailing) return problem;
       await this.settle("a pause", sleep(this.clock, 100));

@@ -55,11 +55,11 @@ for (
     const reports = victim.node!.broker;
     assert.match(reports.notReadyReason()!, /^the node's storage has failed: ./);
     assert.equal(machines[victimId % 3]!.node!.broker.notReadyReason(), null);
-    const looks = Promise.all([reports.overview(), reports.allMetrics()]);
+    const looks = Promise.all([reports.overview(), reports.allStatuses()]);
     await clock.runFor(1000);
     const [{ topics }, [own, ...others]] = await looks;
     assert.equal(topics, 1);
-    assert.match(own!.storage_failure!, /./);
+    assert.match(own!.storageFailure!, /./);
     assert.deepEqual(others, []);
     cluster.finish();
   });

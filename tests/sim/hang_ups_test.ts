@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { concatBytes, sleep } from "../../world/mod.ts";
+import { metricValue } from "../helpers/metric_value.ts";
 import { type DirectedCluster, startedCluster, STEP_MS_MAX } from "./directed_cluster.ts";
 import { connectTo, sendHttp } from "./http_client.ts";
 import { type SampleRequest, sampleRequests, type SampleTopic } from "./sample_requests.ts";
@@ -82,8 +83,8 @@ Deno.test("A client that hangs up in any request causes no bug, and leaves no co
     assert.deepEqual(failures, [], sample.name);
   }
   await clock.runFor(25_000);
-  const { client_connections } = await clock.settle(machines[1]!.node!.broker.metrics());
-  assert.deepEqual(client_connections, { text: 0, kafka: 0, http: 0, tls: 0, unknown: 0 });
+  const connections = metricValue(machines[1]!.node!.broker, "walrus_client_connections");
+  assert.equal(await clock.settle(connections), 0);
   cluster.finish();
 });
 

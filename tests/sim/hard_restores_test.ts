@@ -24,6 +24,7 @@ import { crc32cByTables as crc32c } from "../../storage/mod.ts";
 import type { Disk } from "../../world/mod.ts";
 import { producedBatch } from "../helpers/messages/mod.ts";
 import { forgedSegment } from "../helpers/world/forged_objects.ts";
+import { metricValue } from "../helpers/metric_value.ts";
 import { STEP_MS_MAX } from "./directed_cluster.ts";
 import { sendHttp } from "./http_client.ts";
 import { openTransaction } from "./open_transaction.ts";
@@ -194,7 +195,7 @@ Deno.test("A queue goes on behind a hole, and counts its new and its waiting job
   assert.equal((await report()).waiting, 20, "the jobs in the hole count until they are lost");
   assert.deepEqual((await take("second")).sort((a, b) => a - b), [1, 2, 3, ...upTo(21, 8)]);
   assert.equal((await report()).lost, 4);
-  assert.equal((await call((broker) => broker.metrics())).queues!.lost, 4);
+  assert.equal(await call((broker) => metricValue(broker, "walrus_queue_lost_messages_total")), 4);
   finish();
 });
 

@@ -11,6 +11,7 @@ import { ERROR_CODES } from "../../server/sessions/kafka/codec/mod.ts";
 import type { ApiName } from "../../server/sessions/kafka/frames.ts";
 import { crc32cByTables } from "../../storage/mod.ts";
 import { keyedBatch } from "../helpers/messages/mod.ts";
+import { metricValue } from "../helpers/metric_value.ts";
 import { startedCluster } from "./directed_cluster.ts";
 import { SimKafkaClient } from "./kafka_client.ts";
 
@@ -227,15 +228,17 @@ Deno.test("Settings of nodes take effect while they run: a node's own, then thos
 });
 
 Deno.test("Compaction reads as fast as the nodes' setting says", async () => {
-  const { administer, alter, clock, create, finish, produce } = await setUp();
+  const { alter, clock, create, finish, machines, produce } = await setUp();
   await alter(NODE, "", { "log.cleaner.io.max.bytes.per.second": "1" });
   await create("t", { "cleanup.policy": "compact", "min.cleanable.dirty.ratio": "0" });
   const row = { key: "k", value: "v".repeat(10_000) };
   for (let i = 0; i < 20; i++) await produce(keyedBatch([row, row, row, row]));
   const readBytes = async () => {
     await clock.runFor(3000);
-    const all = await administer((broker) => broker.allMetrics());
-    return Math.max(...all.map(({ compaction }) => compaction!.read_bytes));
+    const all = machines.map(({ node }) =>
+      metricValue(node!.broker, "walrus_compaction_read_bytes_total")
+    );
+    return Math.max(...await clock.settle(Promise.all(all)));
   };
   assert.ok(await readBytes() < 500_000);
   await alter(NODE, "", { "log.cleaner.io.max.bytes.per.second": null });

@@ -25,10 +25,12 @@ Deno.test("A partition at the end of its segment numbers refuses messages, and c
     node!.inspect().metadata.deleted.set("t", WRITABLE_SEGMENT_NUMBER_MAX);
   }
   const problems = async () =>
-    limitProblems(await administer((broker) => broker.allMetrics()))
+    limitProblems(await administer((broker) => broker.allStatuses()))
       .map(({ severity, text }) => `${severity}: ${text}`);
   assert.equal(await ask("REGISTER t"), "OK");
-  assert.deepEqual(await problems(), ["warning: t has used 100 % of its segment numbers"]);
+  assert.deepEqual(await problems(), [
+    "warning: the cluster is at 100 % of the limit on segment numbers of one partition, topic t",
+  ]);
   for (let at = 0; at < ENTRIES_PER_SEGMENT; at++) assert.equal(await ask(`PUT t ${at}`), "OK");
   const refusal = /t has used its 2000000000 segment numbers, and is read-only/;
   assert.match(await ask("PUT t more"), refusal);
@@ -36,7 +38,9 @@ Deno.test("A partition at the end of its segment numbers refuses messages, and c
     const batch = keyedBatch([{ key: "k", value: "more" }]);
     await assert.rejects(administer((b) => b.openAppends().append("t", batch), host), refusal);
   }
-  assert.deepEqual(await problems(), ["error: t has used 100 % of its segment numbers"]);
+  assert.deepEqual(await problems(), [
+    "error: the cluster is at 100 % of the limit on segment numbers of one partition, topic t",
+  ]);
   for (let at = 0; at < ENTRIES_PER_SEGMENT; at++) assert.equal(await ask("GET t"), `OK ${at}`);
   finish();
 });

@@ -9,9 +9,9 @@ import { pbkdf2Sync } from "node:crypto";
 import type { Broker } from "../../server/broker/mod.ts";
 import { NO_QUOTA, type Quota, type Right } from "../../server/common/mod.ts";
 import { credentialOfSalted, isPasswordOf } from "../../server/users/scram.ts";
-import type { StoreStats } from "../../storage/mod.ts";
 import { sleep } from "../../world/mod.ts";
 import { producedBatch } from "../helpers/messages/mod.ts";
+import { metricValue } from "../helpers/metric_value.ts";
 import { SimClient } from "./client.ts";
 import { startedCluster } from "./directed_cluster.ts";
 import { sendHttp } from "./http_client.ts";
@@ -94,8 +94,10 @@ export async function limitedUser(seed: string, quota: Partial<Quota>) {
       broker().openAppends().append(partition, producedBatch({ values })),
     /** The most bytes that one node has appended to its logs, Raft's included. */
     appendedBytes: async () => {
-      const all = await Promise.all(machines.map(({ node }) => node!.broker.metrics()));
-      return Math.max(...all.map(({ storage }) => (storage as StoreStats).payloadBytes));
+      const all = await Promise.all(
+        machines.map(({ node }) => metricValue(node!.broker, "walrus_storage_written_bytes_total")),
+      );
+      return Math.max(...all);
     },
   };
 }

@@ -136,7 +136,7 @@ Deno.test("Three nodes that are added to three are filled at the configured rate
   const rate = { "segment.move.bytes.per.second": `${bytesPerSecond}` };
   await administer((broker) => broker.changeNodeSettings(ALL_NODES, rate));
   await stepUntil(cluster, () => holdings()[3]! > 0);
-  const metrics = () => administer((broker) => broker.metrics());
+  const metrics = () => administer((broker) => broker.status());
   assert.match(rebalanceProblems(await metrics())[0]!.text, /holds \d+ % less than the fullest/);
   const startMs = clock.nowMs();
   const isEven = () => Math.min(...holdings()) >= 0.9 * Math.max(...holdings());
@@ -150,7 +150,7 @@ Deno.test("Three nodes that are added to three are filled at the configured rate
   const after = await metrics();
   assert.deepEqual([isEven(), rebalanceProblems(after)], [true, []]);
   const gained = holdings().slice(3).reduce((sum, held) => sum + held);
-  assert.ok(after.rebalance!.moved <= gained + 6, "hardly any segment moves twice");
+  assert.ok(after.rebalance.moved <= gained + 6, "hardly any segment moves twice");
   assert.equal(findPartialReplica(machines), null);
   cluster.finish();
 });

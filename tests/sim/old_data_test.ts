@@ -63,9 +63,9 @@ async function setUp(seed: string, settings = LOCAL, nodes = 3) {
     set: (settings: Record<string, string | null>) =>
       call((broker) => broker.changeSettings("t", settings)),
     check: async () => {
-      const all = await call((broker) => broker.allMetrics());
+      const all = await call((broker) => broker.allStatuses());
       const problems = [...all.flatMap(oldDataProblems), ...all.flatMap(jobProblems)];
-      return [...problems.map(({ text }) => text), ...oldDataLines(all[0]!)]
+      return [...problems.map(({ text }) => text), ...oldDataLines(all[0]!.oldData)]
         .join("\n");
     },
   };

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { openSegmentOf } from "../../server/metadata/mod.ts";
 import { problemsOf } from "../../server/reports/mod.ts";
+import { metricValue } from "../helpers/metric_value.ts";
 import { directedCluster, STEP_MS_MAX } from "./directed_cluster.ts";
 
 const CHECK_MS = 300;
@@ -38,12 +39,18 @@ Deno.test("Replicas and voters leave a shared machine when another one appears, 
   const { administer, finish, machines, open, shape, until } = cluster;
   const look = () =>
     administer(async (broker) => {
-      const [asked, nodes] = [await broker.metrics(), await broker.nodes()];
+      const [asked, nodes] = [await broker.status(), await broker.nodes()];
       const overview = await broker.overview();
-      const view = { ...overview, asked, nodes, metrics: [], partitions: overview.troubled };
-      return { ...asked.placement, problems: problemsOf(view).map(({ text }) => text) };
+      const view = { ...overview, asked, nodes, statuses: [], partitions: overview.troubled };
+      const misplaced = (domain: string) =>
+        metricValue(broker, "walrus_misplaced_segments", { domain });
+      return {
+        zone: await misplaced("zone"),
+        machine: await misplaced("machine"),
+        problems: problemsOf(view).map(({ text }) => text),
+      };
     });
-  const quiet = { sharing_zone: 0, sharing_machine: 0, problems: [] };
+  const quiet = { zone: 0, machine: 0, problems: [] };
   assert.deepEqual(await look(), quiet, "two machines allow nothing better");
 
   const { metadata } = machines[0]!.node!.inspect();
@@ -51,7 +58,7 @@ Deno.test("Replicas and voters leave a shared machine when another one appears, 
   machines[3]!.location = { machine: "o" };
   machines[3]!.start();
   await until(() => metadata.nodes.get(4)!.machine === "o");
-  const { problems, sharing_machine: count } = await look();
+  const { problems, machine: count } = await look();
   assert.match(problems.join(), new RegExp(`${count} segments are on too few machines: t`));
 
   await until(() => machines[0]!.node!.inspect().voters.length === 3);

@@ -4,6 +4,7 @@ import { REQUEST_BUG_MESSAGE } from "../../server/common/mod.ts";
 import { openSegmentOf } from "../../server/metadata/mod.ts";
 import { assert as assertInvariant, assertLocal } from "../../world/mod.ts";
 import { producedBatch } from "../helpers/messages/mod.ts";
+import { metricValue } from "../helpers/metric_value.ts";
 import { startedCluster } from "./directed_cluster.ts";
 import { sendHttp } from "./http_client.ts";
 import { SimKafkaClient } from "./kafka_client.ts";
@@ -26,8 +27,12 @@ async function setUp(seed: string) {
     await cluster.clock.runFor(100);
     assert.equal(failures.length, 1, failures.join("\n"));
     assert.match(failures.pop()!, new RegExp(`^${leader.host}: ${REQUEST_BUG_MESSAGE}.*planted`));
-    const ask = await cluster.connect(leader.host);
-    assert.equal(JSON.parse(await ask("METRICS")).request_bugs, 1);
+    assert.equal(
+      await cluster.clock.settle(
+        metricValue(leader.node!.broker, "walrus_request_internal_errors_total"),
+      ),
+      1,
+    );
     cluster.finish();
   };
   return { ...cluster, broker, failures, finishWithBug, leader, other };

@@ -122,7 +122,10 @@ Deno.test("A message whose sync failed has an unknown outcome", async () => {
   machine.drive.fail({ op: "sync", code: "Io" });
   assert.match(await ask("PUT t value"), /^ERR outcome unknown: /);
   assert.match(await ask("PUT t another"), /^ERR unavailable: storage failed: /);
-  assert.match(JSON.parse(await ask("METRICS")).storage_failure, /takes no more appends/);
+  assert.match(
+    (await clock.settle(machine.node!.broker.status())).storageFailure!,
+    /takes no more appends/,
+  );
   machine.kill();
   await start();
   assert.equal(await ask("GET t"), "OK first");

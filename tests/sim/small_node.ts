@@ -5,10 +5,11 @@
  */
 
 import assert from "node:assert/strict";
-import type { MemoryReport } from "../../client/report_types.ts";
 import { MAX_FRAME_BYTES_MAX, MEMORY_BYTES_MIN } from "../../server/common/mod.ts";
 import { type Node, startNode } from "../../server/mod.ts";
 import { silentLogger } from "../../world/mod.ts";
+import { metricValue } from "../helpers/metric_value.ts";
+import type { ShareReport } from "../../server/common/mod.ts";
 import { sendHttp } from "./http_client.ts";
 import { CLIENT_PORT } from "./machine.ts";
 import { SeededRandom, SimClock, SimDrive, SimNetwork } from "./world/mod.ts";
@@ -64,9 +65,9 @@ export class SmallNode {
   }
 
   /** The shares that requests reserve. */
-  get requestShares(): MemoryReport["shares"] {
-    return this.node.inspect().memory.report.shares.filter(({ name }) =>
-      /^(long_|request_|responses)/.test(name)
+  get requestShares(): ShareReport[] {
+    return this.node.inspect().memory.shares.filter(({ share }) =>
+      /^(long_|request_|responses)/.test(share)
     );
   }
 
@@ -79,8 +80,13 @@ export class SmallNode {
   async finish(): Promise<void> {
     await this.clock.runFor(61_000);
     const shares = this.requestShares;
-    assert.deepEqual(shares.filter((share) => share.used_bytes !== 0 || share.waiting > 0), []);
-    assert.equal((await this.clock.settle(this.node.broker.metrics())).request_bugs, 0);
+    assert.deepEqual(shares.filter((share) => share.usedBytes !== 0 || share.waiting > 0), []);
+    assert.equal(
+      await this.clock.settle(
+        metricValue(this.node.broker, "walrus_request_internal_errors_total"),
+      ),
+      0,
+    );
     await this.clock.settle(this.node.stop());
   }
 }

@@ -13,6 +13,7 @@ import {
   OVERDRAFT_MS,
 } from "../../server/quotas/mod.ts";
 import { ERROR_CODES } from "../../server/sessions/kafka/codec/mod.ts";
+import { metricValue } from "../helpers/metric_value.ts";
 import { connectTo, encodeHttpRequest } from "./http_client.ts";
 import { type LimitedUser, limitedUser, USER } from "./limited_user.ts";
 
@@ -422,7 +423,8 @@ Deno.test("A request keeps its connection's place and its memory after its clien
   await run(user, async () => {
     await user.createTopic(TOPIC, 1);
     const node = user.machines[0]!.node!, { memory, storageQuotas } = node.inspect();
-    const connections = async () => (await node.broker.metrics()).client_connections!["http"]!;
+    const connections = () =>
+      metricValue(node.broker, "walrus_client_connections", { protocol: "http" });
     const before = await connections();
     storageQuotas.charge(USER, "state", 1e9);
     const body = JSON.stringify({ settings: {} }).padEnd(250_000);

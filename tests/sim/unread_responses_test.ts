@@ -132,8 +132,8 @@ async function waitsForState(small: SmallNode, { name, requests }: Requests): Pr
   const hasWaited = pool.waiting > 0;
   others.release();
   await clock.runFor(STEPS_MS.at(-1)!);
-  const countedBytes = memory.report.shares.filter((share) => RESPONSE_SHARES.test(share.name))
-    .reduce((sum, share) => sum + share.used_bytes!, 0);
+  const countedBytes = memory.shares.filter(({ share }) => RESPONSE_SHARES.test(share))
+    .reduce((sum, share) => sum + share.usedBytes!, 0);
   const response = lengthOfRest(client);
   await clock.runFor(100);
   client.close();

@@ -190,11 +190,11 @@ class ZoneOutages {
       throw new Error("a node is starting, or none leads Raft");
     }
     const [asked, nodes, overview] = [
-      await broker.metrics(),
+      await broker.status(),
       await broker.nodes(),
       await broker.overview(),
     ];
-    const view = { ...overview, asked, nodes, metrics: [], partitions: overview.troubled };
+    const view = { ...overview, asked, nodes, statuses: [], partitions: overview.troubled };
     const problem = problemsOf(view).find(({ severity }) => severity !== "note");
     if (problem !== undefined) throw new Error(problem.text);
   }

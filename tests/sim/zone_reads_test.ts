@@ -4,6 +4,7 @@ import { openSegmentOf } from "../../server/metadata/mod.ts";
 import { FOLLOWER_LAG_MS_MAX } from "../../server/partitions/read/follower_reads.ts";
 import { UNCONFIRMED_MS_MAX } from "../../server/partitions/mod.ts";
 import { ERROR_CODES } from "../../server/sessions/kafka/codec/mod.ts";
+import { metricValue } from "../helpers/metric_value.ts";
 import { directedCluster, ENTRIES_PER_SEGMENT } from "./directed_cluster.ts";
 import { SimKafkaClient } from "./kafka_client.ts";
 import { openTransaction } from "./open_transaction.ts";
@@ -87,8 +88,6 @@ async function setUp(seed: string, { nodes = 3, entries = 1000, diskMsMax = 0.2 
       .map(({ value }) => DECODER.decode(value!).replace(PADDING, ""));
     return { ...first, all, values, atMs: clock.nowMs() };
   };
-  const reports = () =>
-    Promise.all(machines.map(async ({ node }) => (await node!.broker.metrics()).zone_reads!));
   return {
     ...{ ...cluster, ask, begin, follower, leader, open, tap },
     other: replicas.find((id) => id !== leader && id !== follower)!,
@@ -96,9 +95,12 @@ async function setUp(seed: string, { nodes = 3, entries = 1000, diskMsMax = 0.2 
     put: async (value: string) => assert.equal(await ask(`PUT t ${value}${PADDING}`), "OK"),
     stall: (from: number, to: number) => network.stall(`n${from}`, `n${to}`, STALL_MS),
     /** The sum of a metric over all nodes. */
-    total: async (key: "same_zone_bytes" | "cross_zone_bytes" | "forwarded_bytes") => {
+    total: async (key: "consumer_same" | "consumer_cross" | "forwarded_cross") => {
       await clock.runFor(1000); // reports are shared for a moment
-      return (await clock.settle(reports())).reduce((sum, report) => sum + report[key], 0);
+      const all = machines.map(({ node }) =>
+        metricValue(node!.broker, `walrus_${key}_zone_bytes_total`)
+      );
+      return (await clock.settle(Promise.all(all))).reduce((sum, bytes) => sum + bytes);
     },
   };
 }
@@ -124,8 +126,8 @@ for (const nodes of [3, 6]) {
     for (const value of values.slice(20)) await put(value);
     await clock.settle(done);
     for (const consumer of consumers) assert.deepEqual(await consumer, values);
-    assert.ok(await total("same_zone_bytes") > ZONES.length * values.length * PADDING.length);
-    assert.deepEqual([await total("cross_zone_bytes"), await total("forwarded_bytes")], [0, 0]);
+    assert.ok(await total("consumer_same") > ZONES.length * values.length * PADDING.length);
+    assert.deepEqual([await total("consumer_cross"), await total("forwarded_cross")], [0, 0]);
     finish();
   });
 }
@@ -145,7 +147,7 @@ Deno.test("A consumer is sent only to an available replica of the open segment",
   for (const rack of ["", "nowhere"]) {
     assert.deepEqual((await fetch(leader, 0, { rack })).values, ["first"]);
   }
-  assert.equal(Math.floor(await total("cross_zone_bytes") / PADDING.length), 1);
+  assert.equal(Math.floor(await total("consumer_cross") / PADDING.length), 1);
   machines[follower - 1]!.kill();
   await clock.runFor(50);
   const { preferredReadReplica, values } = await fetch(leader, 0, { rack: zoneOf(follower) });
@@ -220,7 +222,7 @@ Deno.test("A follower whose replica stays behind forwards reads, and counts thei
   }
   assert.deepEqual(delaysMs.map((ms) => Math.round(ms / FOLLOWER_LAG_MS_MAX)), [1, 0]);
   assert.equal(tap.crossedValues, 2);
-  assert.equal(Math.floor(await total("forwarded_bytes") / PADDING.length), 2);
+  assert.equal(Math.floor(await total("forwarded_cross") / PADDING.length), 2);
   finish();
 });
 

@@ -4,23 +4,34 @@
  * @module
  */
 
-import type { ZoneReadsReport } from "../../../client/report_types.ts";
+import { counter, defineMetrics, type Metrics } from "../../metrics/mod.ts";
 
 /** Counts this node's consumer traffic by zone. A node without a zone is in no other zone, so nothing is counted for it. */
 export class ZoneTraffic {
   /** The zone of a node, if it has one. */
   readonly zoneOf: (node: number) => string | undefined;
   readonly #nodeId: number;
-  readonly #bytes = { same_zone_bytes: 0, cross_zone_bytes: 0, forwarded_bytes: 0 };
+  readonly #bytes = { sameZone: 0, crossZone: 0, forwarded: 0 };
+  readonly metrics: Metrics = [
+    defineMetrics({
+      walrus_consumer_same_zone_bytes_total: counter(
+        "Record bytes sent to Kafka consumers whose client.rack is this node's zone.",
+        () => this.#bytes.sameZone,
+      ),
+      walrus_consumer_cross_zone_bytes_total: counter(
+        "Record bytes sent to Kafka consumers with another client.rack.",
+        () => this.#bytes.crossZone,
+      ),
+      walrus_forwarded_cross_zone_bytes_total: counter(
+        "Record bytes that this node fetched from nodes in other zones, for any consumer.",
+        () => this.#bytes.forwarded,
+      ),
+    }),
+  ];
 
   constructor(nodeId: number, zoneOf: (node: number) => string | undefined) {
     this.#nodeId = nodeId;
     this.zoneOf = zoneOf;
-  }
-
-  /** The key `zone_reads` of `METRICS`. */
-  get report(): ZoneReadsReport {
-    return { ...this.#bytes };
   }
 
   /** Whether the node is known to be in another zone than this one. */
@@ -32,12 +43,12 @@ export class ZoneTraffic {
   /** Counts records that this node has sent to a consumer in the zone `rack`. */
   countSent(rack: string, bytes: number): void {
     const own = this.zoneOf(this.#nodeId);
-    if (own === rack) this.#bytes.same_zone_bytes += bytes;
-    else if (own !== undefined) this.#bytes.cross_zone_bytes += bytes;
+    if (own === rack) this.#bytes.sameZone += bytes;
+    else if (own !== undefined) this.#bytes.crossZone += bytes;
   }
 
   /** Counts records that this node has read from another node. */
   countReceived(node: number, bytes: number): void {
-    if (this.isRemote(node)) this.#bytes.forwarded_bytes += bytes;
+    if (this.isRemote(node)) this.#bytes.forwarded += bytes;
   }
 }

@@ -21,6 +21,7 @@ import { visibleEndOf } from "../routing/watermarks.ts";
 import type { GrowthOptions, GrowthWait } from "./long_poll.ts";
 import type { OpenEntries, ReadOpenRequest } from "../routing/messages.ts";
 import type { Routes } from "../routing/routes.ts";
+import type { Metrics } from "../../metrics/mod.ts";
 
 /**
  * How long one call waits at the leader, milliseconds. A call stays open for that long after its clients have gone, and a
@@ -129,6 +130,16 @@ export class WatermarkWatcher {
   #asks = 0;
   #hurriedUntilMs = -Infinity;
   #isClosed = false;
+  readonly metrics: Metrics = [
+    {
+      limit: "remote_waits",
+      what: "long polls that it forwards to other leaders",
+      advice: "At the limit its consumers get new messages up to a second late. " +
+        "Add nodes to its zone, or let some consumers read at the leaders",
+      max: ASKS_MAX,
+      use: () => ({ used: this.#asks }),
+    },
+  ];
 
   constructor(routes: Routes, clock: Clock) {
     this.#routes = routes;
@@ -138,11 +149,6 @@ export class WatermarkWatcher {
 
   get isClosed(): boolean {
     return this.#isClosed;
-  }
-
-  /** Number of calls that wait at other nodes, at most {@link ASKS_MAX}. */
-  get waitingCalls(): number {
-    return this.#asks;
   }
 
   /** Number of waits for all partitions. */

@@ -1,10 +1,11 @@
 /**
- * Counts what a node's open segments take, for `METRICS`.
+ * Counts the appends to the segments that a node leads, for the metrics and the console's charts.
  *
  * @module
  */
 
 import { LatencyWindow } from "../../../storage/mod.ts";
+import { counter, defineLatency, defineMetrics, type Metrics } from "../../metrics/mod.ts";
 
 /** How far apart the remembered counts are, milliseconds. */
 const HISTORY_STEP_MS = 30_000;
@@ -19,6 +20,18 @@ export class AppendMeter {
   #bytes = 0;
   /** The oldest one first. */
   readonly #history: { atMs: number; entries: number; bytes: number; p99Ms: number }[] = [];
+  readonly metrics: Metrics = [
+    defineMetrics({
+      walrus_produced_records_total: counter("Records committed as leader.", () => this.#entries),
+      walrus_produced_bytes_total: counter("Bytes committed as leader.", () => this.#bytes),
+      walrus_produced_batches_total: counter("Batches committed as leader.", () => this.#batches),
+    }),
+    defineLatency("walrus_produce_latency_seconds", {
+      help: "Time from accepting a batch until a majority of replicas has it, over the last 1,024.",
+      quantilesMs: () =>
+        Object.fromEntries([0.5, 0.99, 0.999].map((q) => [q, this.#latency.quantileMs(q)])),
+    }),
+  ];
 
   /** A batch was committed, `latencyMs` after it was accepted. */
   add(batch: { entries: number; lengthBytes: number }, latencyMs: number): void {
@@ -48,30 +61,24 @@ export class AppendMeter {
   report(nowMs: number): AppendReport {
     const history = this.#history;
     return {
-      batches: this.#batches,
       entries: this.#entries,
       bytes: this.#bytes,
-      commit_latency_ms: {
-        p50: this.#latency.quantileMs(0.5),
-        p99: this.#latency.quantileMs(0.99),
-        p999: this.#latency.quantileMs(0.999),
-      },
+      commitMs: { p50: this.#latency.quantileMs(0.5), p99: this.#latency.quantileMs(0.99) },
       history: {
-        seconds_ago: history.map(({ atMs }) => Math.round((nowMs - atMs) / 1000)),
-        entries: history.map(({ entries }) => entries),
+        secondsAgo: history.map(({ atMs }) => Math.round((nowMs - atMs) / 1000)),
+        messages: history.map(({ entries }) => entries),
         bytes: history.map(({ bytes }) => bytes),
-        p99_ms: history.map(({ p99Ms }) => p99Ms),
+        commitP99Ms: history.map(({ p99Ms }) => p99Ms),
       },
     };
   }
 }
 
-/** The value of `appends` in `METRICS`. */
+/** The appends of a node, as the console shows them. */
 export interface AppendReport {
-  batches: number;
   entries: number;
   bytes: number;
-  commit_latency_ms: { p50: number; p99: number; p999: number };
+  commitMs: { p50: number; p99: number };
   /** The last hour, the oldest values first. */
-  history: { seconds_ago: number[]; entries: number[]; bytes: number[]; p99_ms: number[] };
+  history: { secondsAgo: number[]; messages: number[]; bytes: number[]; commitP99Ms: number[] };
 }

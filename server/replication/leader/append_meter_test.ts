@@ -8,9 +8,9 @@ Deno.test("AppendMeter remembers its counts for an hour", () => {
     meter.remember(second * 1000);
   }
   const { entries, history } = meter.report(7_205_000);
-  assert.equal(history.entries.length, 120);
-  assert.equal(history.seconds_ago[0], 3575);
-  assert.equal(history.entries.at(-1), entries);
+  assert.equal(history.messages.length, 120);
+  assert.equal(history.secondsAgo[0], 3575);
+  assert.equal(history.messages.at(-1), entries);
   assert.equal(history.bytes.at(-1)! - history.bytes.at(-2)!, 300);
-  assert.equal(history.p99_ms.length, 120);
+  assert.equal(history.commitP99Ms.length, 120);
 });

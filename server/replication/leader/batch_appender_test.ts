@@ -25,6 +25,7 @@ import {
   readProducers,
 } from "../segment/mod.ts";
 import { openWriter } from "../../../tests/helpers/replication/mod.ts";
+import { partValue } from "../../../tests/helpers/metric_value.ts";
 import { BatchAppender, TAGS_SAVE_MS_MIN, UNTAGGED_PRODUCERS_MAX } from "./batch_appender.ts";
 import { ProducerBudget, TABLE_IDLE_MS_MIN } from "./producer_budget.ts";
 import type { SegmentWriter } from "./segment_writer.ts";
@@ -395,7 +396,10 @@ Deno.test("BatchAppender recognizes repetitions and gaps after its table was dro
   const [repeated, gap, next] = await append(of(1), of(3), of(2));
   assert.deepEqual([repeated, next], [BASE + 1, BASE + 2]);
   assert(gap instanceof OutOfOrderSequenceError);
-  assert.deepEqual(budget.report, { largest_table: 1, dropped_tables: 1 });
+  assert.deepEqual([
+    await partValue(budget, "walrus_limit_used"),
+    await partValue(budget, "walrus_producer_state_evictions_total"),
+  ], [1, 1]);
   batches.close();
   await append(of(3));
   assert.equal(budget.usedBytes, 0);
@@ -517,7 +521,7 @@ Deno.test("BatchAppender.check() forgets the producers of a partition that nobod
   await append(of(0), of(1));
   await clock.runFor(23 * HOUR_MS);
   batches.check();
-  assert.equal(budget.report.largest_table, 1);
+  assert.equal(await partValue(budget, "walrus_limit_used"), 1);
   await clock.runFor(2 * HOUR_MS);
   batches.check();
   assert.equal(budget.usedBytes, new ProducerTable().memoryBytes);

@@ -8,8 +8,9 @@
  * @module
  */
 
-import type { NodeMetrics } from "../../../client/report_types.ts";
 import type { Clock } from "../../../world/mod.ts";
+import { counter, defineMetrics, highestUse, type Metrics } from "../../metrics/mod.ts";
+import { PRODUCERS_MAX } from "../segment/producer_table.ts";
 
 /** A table stays for at least this long after its last use, in milliseconds. It limits how often a table is read again. */
 export const TABLE_IDLE_MS_MIN = 5000;
@@ -43,6 +44,22 @@ export class ProducerBudget {
   readonly #entries: Map<TableOwner, Entry> = new Map();
   #usedBytes = 0;
   #droppedTables = 0;
+  readonly metrics: Metrics = [
+    defineMetrics({
+      walrus_producer_state_evictions_total: counter(
+        "Idle partitions whose producer state was evicted from memory. It is reloaded on demand.",
+        () => this.#droppedTables,
+      ),
+    }),
+    {
+      limit: "partition_producers",
+      what: "idempotent producers of one partition",
+      advice: "At the limit it forgets some early, and their retries can be stored twice. " +
+        "Look for an application that creates a producer for each message",
+      max: PRODUCERS_MAX,
+      use: () => highestUse(this.#entries.values().map(({ size }) => ({ used: size }))),
+    },
+  ];
 
   constructor(clock: Pick<Clock, "nowMs">, bytesMax: number) {
     this.#clock = clock;
@@ -52,13 +69,6 @@ export class ProducerBudget {
   /** Estimated memory of all loaded tables. */
   get usedBytes(): number {
     return this.#usedBytes;
-  }
-
-  /** The key `producers` of `METRICS`. */
-  get report(): NonNullable<NodeMetrics["producers"]> {
-    let largest = 0;
-    for (const { size } of this.#entries.values()) largest = Math.max(largest, size);
-    return { largest_table: largest, dropped_tables: this.#droppedTables };
   }
 
   /** Notes that the owner uses its table now. Other tables may be dropped. */

@@ -1,7 +1,8 @@
+import { partValue } from "../../../tests/helpers/metric_value.ts";
 import assert from "node:assert/strict";
 import { ProducerBudget, TABLE_IDLE_MS_MIN } from "./producer_budget.ts";
 
-Deno.test("ProducerBudget drops the least recently used tables, and only as many as it must", () => {
+Deno.test("ProducerBudget drops the least recently used tables, and only as many as it must", async () => {
   let nowMs = 0;
   const budget = new ProducerBudget({ nowMs: () => nowMs }, 400);
   const dropped: number[] = [];
@@ -18,5 +19,8 @@ Deno.test("ProducerBudget drops the least recently used tables, and only as many
   // A table in use stays, also above the limit.
   use(4, 1000);
   assert.deepEqual([dropped, budget.usedBytes], [[2, 3, 0], 1100]);
-  assert.deepEqual(budget.report, { largest_table: 10, dropped_tables: 3 });
+  assert.deepEqual([
+    await partValue(budget, "walrus_limit_used"),
+    await partValue(budget, "walrus_producer_state_evictions_total"),
+  ], [10, 3]);
 });

@@ -52,6 +52,7 @@ import {
   type SegmentTarget,
   type StoredLogs,
 } from "../segment/mod.ts";
+import { defineMetrics, defineRowMetrics, gauge, type Metrics } from "../../metrics/mod.ts";
 import type { ProducerBudget } from "./producer_budget.ts";
 import type { SegmentContext } from "./segment_context.ts";
 import { SegmentWarnings } from "./segment_warnings.ts";
@@ -112,6 +113,28 @@ export class Segments {
   /** The number of consecutive checks at which all entries of a segment were hidden. */
   readonly #hiddenChecks: WeakMap<OpenSegment, number> = new WeakMap();
   #isStopped = false;
+  readonly metrics: Metrics = [
+    defineMetrics({
+      walrus_leader_partitions: gauge("Partitions that this node leads.", () => this.ledCount),
+      walrus_leader_lease_valid: gauge(
+        "1 if this node holds the lease that it needs to accept writes as a leader.",
+        () => this.#context.leases.isValid,
+      ),
+      walrus_segment_replicas: gauge(
+        "Segment replicas on this node's disk.",
+        () => this.replicas.heldCount,
+      ),
+    }),
+    defineRowMetrics({
+      rows: () => Object.entries(this.replicationLag).map(([follower, lag]) => ({ follower, lag })),
+      labels: ["follower"],
+    }, {
+      walrus_replication_lag_records: gauge(
+        "Maximum lag of a follower over the partitions that this node leads.",
+        ({ lag }) => lag,
+      ),
+    }),
+  ];
 
   constructor(
     context: Omit<

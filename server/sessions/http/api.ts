@@ -9,6 +9,7 @@ export type * from "./imports.ts";
 export type * from "./keys.ts";
 export type * from "./message_json.ts";
 export type * from "./messages.ts";
+export type * from "./metrics.ts";
 export type * from "./nodes.ts";
 export type * from "./problems.ts";
 export type * from "./queue_operations.ts";

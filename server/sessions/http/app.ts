@@ -16,6 +16,7 @@ import { accessOf, loginOriginOf } from "./logins.ts";
 import { refusalOfJson } from "./json_limit.ts";
 import { keyRoutes } from "./keys.ts";
 import { messageRoutes } from "./messages.ts";
+import { metricRoutes } from "./metrics.ts";
 import { nodeRoutes } from "./nodes.ts";
 import { offsetRoutes } from "./offsets.ts";
 import type { HttpParts } from "./open_http.ts";
@@ -125,6 +126,7 @@ export function makeApp(parts: HttpParts): App {
   app.route("/", queueRoutes());
   app.route("/", queueOperationRoutes());
   app.route("/", nodeRoutes());
+  app.route("/", metricRoutes(parts));
   app.route("/", userRoutes());
   app.route("/", healthRoutes(parts));
   // ⛔ Strangers may ask for it, and it takes up to a tenth of a second to make.

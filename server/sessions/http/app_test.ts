@@ -8,13 +8,13 @@ import {
   testGuard,
 } from "../../../tests/helpers/sessions/mod.ts";
 import { Admission } from "../mod.ts";
+import { RealClock } from "../../../world/real/mod.ts";
 import { makeApp } from "./app.ts";
 import type { AppEnv } from "./routes.ts";
 
 Deno.test("makeApp() makes the OpenAPI document once, however often strangers ask for it", async () => {
   const parts = {
     loadConsole: null,
-    metricsText: null,
     names: () => ({ ownNames: [], isLocal: false }),
   };
   const app = makeApp(parts as unknown as Parameters<typeof makeApp>[0]);
@@ -34,7 +34,7 @@ Deno.test("makeApp() makes the OpenAPI document once, however often strangers as
 
 Deno.test("makeApp() lets people log in behind a proxy also where everybody may do something", async () => {
   const names = () => ({ ownNames: [], isLocal: false });
-  const parts = { loadConsole: null, metricsText: null, names };
+  const parts = { loadConsole: null, names };
   const app = makeApp(parts as unknown as Parameters<typeof makeApp>[0]);
   const logIn = () => Promise.reject(new UnauthenticatedError("wrong password"));
   const access = testAccess({}, { logIn });
@@ -57,7 +57,7 @@ Deno.test("makeApp() lets people log in behind a proxy also where everybody may 
 
 Deno.test("makeApp() gives metrics without a login only if the node was started so, and not to borrowed names", async () => {
   const access = testAccess({}, { mustLogIn: true });
-  const clock = new SimClock();
+  const clock = new RealClock();
   const client = {
     access,
     budgets: testBudgets(clock),
@@ -68,8 +68,11 @@ Deno.test("makeApp() gives metrics without a login only if the node was started 
   const env = { session: { admission: new Admission(client, { decompresses: true }), client } };
   const statusOf = async (host: string, hasPublicMetrics: boolean) => {
     const parts = {
-      ...{ hasPublicMetrics, loadConsole: null, reports: () => null },
-      metricsText: () => Promise.resolve({ text: "walrus_up 1", type: "text/plain" }),
+      ...{
+        hasPublicMetrics,
+        loadConsole: null,
+        reports: () => ({ metrics: () => Promise.resolve([]) }),
+      },
       names: () => ({ ownNames: [], isLocal: false }),
     };
     const app = makeApp(parts as unknown as Parameters<typeof makeApp>[0]);

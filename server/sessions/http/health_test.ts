@@ -9,10 +9,10 @@ Deno.test("/ready answers while a report hangs, and says why a node isn't ready"
     return [response.status, await response.text()];
   };
   const [begun, released] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
-  const metrics = broker.metrics.bind(broker);
-  broker.metrics = () => {
+  const status = broker.status.bind(broker);
+  broker.status = () => {
     begun.resolve();
-    return released.promise.then(metrics);
+    return released.promise.then(status);
   };
   const report = get("/v1/cluster");
   await Promise.race([begun.promise, report.then(() => assert.fail("the report did not wait"))]);

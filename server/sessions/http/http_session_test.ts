@@ -64,7 +64,6 @@ class TestClient {
       maxFrameBytes: longRequests === undefined ? FRAME_BYTES_MAX : 4e6,
       isEncrypted: false,
       loadConsole: null,
-      metricsText: null,
       hasPublicMetrics: false,
       names: () => ({ ownNames: [], isLocal: false }),
       reports: () => broker,

@@ -5,12 +5,11 @@
  */
 
 import { createRoute, z } from "@hono/zod-openapi";
-import type { NodeMetrics } from "../../../client/report_types.ts";
 import type { Broker } from "../../broker/mod.ts";
-import type { AppendReport } from "../../replication/mod.ts";
 import {
   backupLine,
   type ClusterOverview,
+  type NodeStatus,
   OLD_TRANSACTION_MS,
   oldDataLines,
   problemsOf,
@@ -116,6 +115,19 @@ export const Cluster = z.object({
 }).openapi("Cluster");
 export type Cluster = z.infer<typeof Cluster>;
 
+/** The node that answers. */
+export const LocalNode = z.object({
+  id: count,
+  clusterId: z.string(),
+  version: z.string(),
+  backend: z.string().describe("How it writes to its disk: `io_uring` or `file`"),
+  durability: z.string().describe("Default fsync policy of topics"),
+  raftLeader: count.nullable(),
+  nodeCount: count,
+  storageFailure: z.string().nullable().describe("Why its storage has failed"),
+}).openapi("LocalNode");
+export type LocalNode = z.infer<typeof LocalNode>;
+
 /** How many nodes the cluster should have. */
 export const ExpectedNodes = z.object({ count: z.int().min(1).max(2 ** 31 - 1) }).strict()
   .openapi("ExpectedNodes");
@@ -143,6 +155,14 @@ const expectNodes = createRoute({
     "The number grows when nodes join. Lower it after you have removed nodes on purpose.",
   request: { body: { required: true, ...contentOf(ExpectedNodes) } },
   responses: { 204: { description: "It is set" }, ...PROBLEMS },
+});
+
+const getLocalNode = createRoute({
+  tags,
+  method: "get",
+  path: "/v1/node",
+  summary: "Describe the node that answers",
+  responses: { 200: jsonOf(LocalNode, "The node. It asks no other node"), ...PROBLEMS },
 });
 
 const listNodes = createRoute({
@@ -212,22 +232,22 @@ export function nodeRoutes(): App {
   app.openapi(getCluster, async (context) => {
     const broker = context.var.access.broker();
     const { clock, listener } = context.env.session.client;
-    const [asked, overview, { metrics, nodes }] = await Promise.all([
-      broker.metrics(),
+    const [asked, overview, { statuses, nodes }] = await Promise.all([
+      broker.status(),
       broker.overview(),
       lookAt(broker, listener),
     ]);
     const { partitions, recent, segments, topics, troubled, troubledCount, urgentCount } = overview;
     const problems = problemsOf({
       asked,
-      metrics: metrics.values(),
+      statuses: statuses.values(),
       nodes,
       partitions: troubled,
       misplaced: overview.misplaced,
       expectedNodes: overview.expectedNodes,
       notBackedUp: overview.notBackedUp,
     });
-    problems.push(...await oldTransactions(broker, metrics.values()));
+    problems.push(...await oldTransactions(broker, statuses.values()));
     if (overview.isRestored) problems.push(RESTORED_NOTE);
     const hidden = troubledCount - troubled.length;
     if (hidden > 0) {
@@ -239,15 +259,15 @@ export function nodeRoutes(): App {
       });
     }
     return context.json({
-      id: `${asked["cluster_id"]}`,
+      id: asked.clusterId,
       time: new Date(clock.wallMs()).toISOString(),
       answeredBy: asked.id,
       expectedNodes: overview.expectedNodes,
-      nodes: nodes.map((node) => nodeOf(node, metrics.get(node.id))),
+      nodes: nodes.map((node) => nodeOf(node, statuses.get(node.id))),
       ...{ topicCount: topics, partitionCount: partitions, segmentCount: segments, problems },
-      backup: backupLine([...metrics.values()]),
-      backgroundJobs: [...metrics.values()].sort((a, b) => a.id - b.id).flatMap(jobsOf),
-      oldData: [...verificationLines([...metrics.values()]), ...oldDataLines(asked)],
+      backup: backupLine([...statuses.values()]),
+      backgroundJobs: [...statuses.values()].sort((a, b) => a.id - b.id).flatMap(jobsOf),
+      oldData: [...verificationLines([...statuses.values()]), ...oldDataLines(asked.oldData)],
       segments: recent.map(segmentsOf),
     }, 200);
   });
@@ -255,15 +275,18 @@ export function nodeRoutes(): App {
     await context.var.access.broker().expectNodes(context.req.valid("json").count);
     return context.body(null, 204);
   });
+  app.openapi(getLocalNode, async (context) => {
+    return context.json(LocalNode.parse(await context.var.access.broker().status()), 200);
+  });
   app.openapi(listNodes, async (context) => {
     const { listener } = context.env.session.client;
-    const { metrics, nodes } = await lookAt(context.var.access.broker(), listener);
+    const { statuses, nodes } = await lookAt(context.var.access.broker(), listener);
     const page = pageOf(
       nodes,
       ({ id }) => `${id}`.padStart(ID_DIGITS, "0"),
       context.req.valid("query"),
     );
-    const items = page.items.map((node) => nodeOf(node, metrics.get(node.id)));
+    const items = page.items.map((node) => nodeOf(node, statuses.get(node.id)));
     return context.json({ ...page.place, nodes: items }, 200);
   });
   app.openapi(getNode, async (context) => {
@@ -292,73 +315,52 @@ export function nodeRoutes(): App {
 /** The coordinator is only asked if there is one: the overview is needed most when that doesn't answer. */
 async function oldTransactions(
   broker: Broker,
-  metrics: Iterable<NodeMetrics>,
+  statuses: Iterable<NodeStatus>,
 ): Promise<ClusterProblem[]> {
-  const old = [...metrics].flatMap((each) => each.open_transactions ?? [])
-    .find(({ open_ms: openMs }) => openMs >= OLD_TRANSACTION_MS);
+  const old = [...statuses].flatMap((each) => each.openTransactions)
+    .find(({ openMs }) => openMs >= OLD_TRANSACTION_MS);
   if (old === undefined) return [];
   return await broker.openTransactions().then(transactionProblems, (error) => [{
     severity: "warning",
-    text: `readers of ${old.partition} wait for a transaction of producer ${old.producer_id}`,
+    text: `readers of ${old.partition} wait for a transaction of producer ${old.producerId}`,
     advice: `Its coordinator can't say more (${problemOf(error).detail})`,
   }]);
 }
 
 interface Look {
   nodes: readonly NodeReport[];
-  metrics: ReadonlyMap<number, NodeMetrics>;
+  statuses: ReadonlyMap<number, NodeStatus>;
 }
 
 async function lookAt(broker: Broker, listener: number): Promise<Look> {
-  const [nodes, metrics] = await Promise.all([broker.nodes(listener), broker.allMetrics()]);
-  return { nodes, metrics: new Map(metrics.map((one) => [one.id, one])) };
+  const [nodes, statuses] = await Promise.all([broker.nodes(listener), broker.allStatuses()]);
+  return { nodes, statuses: new Map(statuses.map((one) => [one.id, one])) };
 }
 
 async function findNode(
   broker: Broker,
   { id, listener }: { id: number; listener: number },
 ): Promise<Node> {
-  const { metrics, nodes } = await lookAt(broker, listener);
+  const { statuses, nodes } = await lookAt(broker, listener);
   const node = nodes.find((node) => node.id === id);
   if (node === undefined) throw new HttpError(404, "unknownNode", `there is no node ${id}`);
-  return nodeOf(node, metrics.get(id));
+  return nodeOf(node, statuses.get(id));
 }
 
-function nodeOf(node: NodeReport, metrics: NodeMetrics | undefined): Node {
-  if (metrics === undefined) {
-    return {
-      ...node,
-      ...{ version: null, isDiskFull: null, storageFailure: null, storedBytes: null },
-      ...{ appended: null, lastHour: null, commitMs: null, replicationLag: null },
-      connections: null,
-    };
-  }
-  const { appends, replication_lag: lags, storage } = metrics as NodeMetrics & MoreMetrics;
-  const { commit_latency_ms: { p50, p99 }, history } = appends;
+function nodeOf(node: NodeReport, status: NodeStatus | undefined): Node {
+  const appends = status?.appends;
   return {
     ...node,
-    version: metrics.version ?? null,
-    isDiskFull: metrics.disk_full ?? null,
-    storageFailure: metrics.storage_failure ?? null,
-    storedBytes: storage.fileBytes,
-    appended: { messages: appends.entries, bytes: appends.bytes },
-    lastHour: {
-      secondsAgo: history.seconds_ago,
-      messages: history.entries,
-      bytes: history.bytes,
-      commitP99Ms: history.p99_ms,
-    },
-    commitMs: { p50, p99 },
-    replicationLag: Math.max(0, ...Object.values(lags)),
-    connections: Object.values(metrics.client_connections ?? {}).reduce((a, b) => a + b, 0),
+    version: status?.version ?? null,
+    isDiskFull: status?.isDiskFull ?? null,
+    storageFailure: status?.storageFailure ?? null,
+    storedBytes: status?.storedBytes ?? null,
+    appended: appends ? { messages: appends.entries, bytes: appends.bytes } : null,
+    lastHour: appends?.history ?? null,
+    commitMs: appends?.commitMs ?? null,
+    replicationLag: status?.replicationLag ?? null,
+    connections: status?.limits.find(({ limit }) => limit === "connections")?.used ?? null,
   };
-}
-
-/** What `NodeMetrics` has no types for. Only nodes of this version are asked. */
-interface MoreMetrics {
-  appends: AppendReport;
-  replication_lag: Readonly<Record<string, number>>;
-  storage: { fileBytes: number };
 }
 
 function segmentsOf(
@@ -374,15 +376,15 @@ function segmentsOf(
   };
 }
 
-function jobsOf({ background_jobs: jobs = [], id }: NodeMetrics): BackgroundJob[] {
+function jobsOf({ id, jobs }: NodeStatus): BackgroundJob[] {
   const timeOf = (ms: number) => new Date(ms).toISOString();
   return jobs.map((job) => ({
     node: id,
     name: job.name,
     state: job.state,
-    lastSuccess: job.last_success_ms === null ? null : timeOf(job.last_success_ms),
-    lastError: job.last_error === null
+    lastSuccess: job.lastSuccessMs === null ? null : timeOf(job.lastSuccessMs),
+    lastError: job.lastError === null
       ? null
-      : { time: timeOf(job.last_error_ms!), text: job.last_error },
+      : { time: timeOf(job.lastErrorMs!), text: job.lastError },
   }));
 }

@@ -6,7 +6,7 @@
 
 import type { Crc32c } from "../../../storage/mod.ts";
 import type { Broker } from "../../broker/mod.ts";
-import type { ConsoleFiles, MetricsText } from "../../common/mod.ts";
+import type { ConsoleFiles } from "../../common/mod.ts";
 import type { Unpacking } from "../../messages/mod.ts";
 import type { OpenSession } from "../mod.ts";
 import { HttpSession } from "./http_session.ts";
@@ -23,10 +23,8 @@ export interface HttpParts {
   /** Returns the files of the web console; `null`: there is none. */
   readonly loadConsole: (() => Promise<ConsoleFiles>) | null;
   /** The node's own reports, for those that have no user. */
-  readonly reports: () => Pick<Broker, "notReadyReason"> & Parameters<MetricsText>[0];
-  /** Makes the text for Prometheus; `null`: there is none. */
-  readonly metricsText: MetricsText | null;
-  /** Whether it needs no login. */
+  readonly reports: () => Pick<Broker, "metrics" | "notReadyReason">;
+  /** Whether `/metrics` needs no login. */
   readonly hasPublicMetrics: boolean;
   readonly names: () => NodeNames;
 }

@@ -8,5 +8,5 @@
  */
 
 export type { KafkaParts } from "./apis/api.ts";
-export { type NodeShareSessions, SHARE_SESSIONS_MAX } from "./apis/share_sessions.ts";
+export { type NodeShareSessions, shareSessionMetrics } from "./apis/share_sessions.ts";
 export { openKafka } from "./kafka_session.ts";

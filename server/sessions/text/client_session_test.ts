@@ -57,7 +57,7 @@ class FakeBroker implements Partial<Broker> {
   }
 
   state = (topic: string) => Promise.resolve({ topic } as unknown as TopicState);
-  metrics = () => Promise.resolve({ id: 1 } as NodeMetrics);
+  raftReport = () => Promise.resolve({ id: 1 } as NodeMetrics);
   removeNode(id: number): Promise<void> {
     this.calls.push(`remove ${id}`);
     return Promise.resolve();

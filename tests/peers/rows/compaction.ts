@@ -5,8 +5,7 @@
  */
 
 import { WalrusClient } from "../../../client/mod.ts";
-import type { CompactionReport } from "../../../client/report_types.ts";
-import { askOnce, pause, until } from "../../cluster/mod.ts";
+import { askHttp, pause, until } from "../../cluster/mod.ts";
 import { inTurn } from "../comparison.ts";
 import { generate, type Goal, named, type Row, type Turn } from "../row.ts";
 import { anyOf, fill, keyedBatches, withTopic } from "../topics.ts";
@@ -47,7 +46,7 @@ const RATIOS = LOADS.flatMap((load) =>
 /** For one node. */
 export const compaction: Row = {
   title: "PUT and Produce while another topic is compacted, and while none is",
-  feature: "compaction",
+  feature: "walrus_compactions_total",
   ratios: Object.fromEntries(RATIOS.map((ratio) => [ratio.name, ratio])),
   goals: Object.fromEntries(RATIOS.map(({ goal, name }) => [name, goal])),
   async load(turn) {
@@ -71,21 +70,28 @@ async function runLoads(turn: Turn, state: string): Promise<void> {
     const before = await compactionOf(turn.server), startMs = performance.now();
     await generate(turn, { ...load, name });
     if (state === "alone") continue;
-    const { read_bytes: readBytes, running } = await compactionOf(turn.server);
-    if (running === null) throw new Error("The run has ended before the loads.");
+    const { isRunning, readBytes } = await compactionOf(turn.server);
+    if (!isRunning) throw new Error("The run has ended before the loads.");
     const tookUs = 1000 * (performance.now() - startMs);
-    turn.keep(named(name, "compaction reads, MB/s"), (readBytes - before.read_bytes) / tookUs);
+    turn.keep(named(name, "compaction reads, MB/s"), (readBytes - before.readBytes) / tookUs);
   }
 }
 
-/** What the node's `METRICS` say of compaction. */
-export async function compactionOf({ ports: [port] }: Server): Promise<CompactionReport> {
-  return JSON.parse(await askOnce(port!, "METRICS")).compaction;
+/** What the node's metrics say of compaction. */
+export async function compactionOf(
+  { ports: [port] }: Server,
+): Promise<{ isRunning: boolean; runs: number; readBytes: number }> {
+  const metrics = await askHttp<Record<string, number>>(port!, "GET /v1/metrics");
+  return {
+    isRunning: metrics["walrus_compactions_in_progress"] === 1,
+    runs: metrics["walrus_compactions_total"]!,
+    readBytes: metrics["walrus_compaction_read_bytes_total"]!,
+  };
 }
 
 /** Makes the topic a compacted one, and waits until its first run has begun. */
 export async function beginToCompact(server: Server, topic: string): Promise<void> {
   await using client = await WalrusClient.connect(`127.0.0.1:${server.ports[0]}`);
   await client.register(topic, { cleanupPolicy: "compact" });
-  await until("a run begins", async () => (await compactionOf(server)).running === topic);
+  await until("a run begins", async () => (await compactionOf(server)).isRunning);
 }

@@ -24,7 +24,7 @@ import {
   type Worker,
 } from "./queue_workers.ts";
 
-const FEATURE = "queues";
+const FEATURE = "walrus_queue_lost_messages_total";
 const TOPIC = "jobs";
 const WORKERS = 20;
 const PARTITIONS = 4;

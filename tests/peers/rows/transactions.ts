@@ -11,7 +11,7 @@ import { metered, named, type Row } from "../row.ts";
 import { leaderPort, withTopic } from "../topics.ts";
 import { coordinatorPort, runSmallLoad } from "./small_transactions.ts";
 
-const FEATURE = "open_transactions";
+const FEATURE = "walrus_transactional_id_evictions_total";
 const PRODUCERS = 100;
 const RATES_PARTITIONS = 4;
 /** With the smallest segments, a rollover comes after 250 such messages. */

@@ -5,6 +5,7 @@
  */
 
 import { findFreePorts, LocalCluster } from "../../../cli/local/mod.ts";
+import { askHttp } from "../../cluster/reports.ts";
 import { type Server, startProcess } from "./server.ts";
 
 /** The paths of the servers' programs. */
@@ -62,7 +63,8 @@ export function walrus(
       };
       try {
         await cluster.start();
-        const { backend = "" } = await cluster.nodes[0]!.ready({ timeoutMs: READY_TIMEOUT_MS });
+        await cluster.nodes[0]!.ready({ timeoutMs: READY_TIMEOUT_MS });
+        const { backend } = await askHttp<{ backend: string }>(clientPorts[0]!, "GET /v1/node");
         const pids = cluster.nodes.map((node) => node.pid!);
         return { version: backend, ports: clientPorts, pids, stop };
       } catch (error) {

@@ -26,6 +26,7 @@ import { STEP_MS_MAX } from "../directed_cluster.ts";
 import { openTransaction } from "../open_transaction.ts";
 import { setUp } from "../queues/directed.ts";
 import { SeededRandom } from "../world/mod.ts";
+import { metricValue } from "../../helpers/metric_value.ts";
 
 const EVERY_MS = 200;
 const SWEEPS = { roundMsMax: 400, sweepEveryMs: 500 };
@@ -274,7 +275,7 @@ Deno.test("Repeated lookups by time find the manifest in the cache", async () =>
   const { call, fill, finish, untilEntries } = await folding("reads");
   await fill(4);
   await untilEntries("1-4 5");
-  const calls = async () => (await call((broker) => broker.metrics())).bucket!.calls;
+  const calls = () => call((broker) => metricValue(broker, "walrus_bucket_operations_total"));
   const before = await calls();
   for (let left = 200; left > 0; left--) {
     assert.equal((await call((broker) => broker.offsetAt("t", 1009)))?.offset, 9);

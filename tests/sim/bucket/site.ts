@@ -5,7 +5,6 @@
  */
 
 import { Buffer } from "node:buffer";
-import type { NodeMetrics } from "../../../client/report_types.ts";
 import type { ClusterBroker } from "../../../server/broker/mod.ts";
 import type { BackupStatus } from "../../../server/bucket/mod.ts";
 import { withLimit } from "../../../server/common/mod.ts";
@@ -167,7 +166,7 @@ export class Site {
     const metrics = this.machines.flatMap(({ node, nodeId: id }) => {
       if (node === null) return [];
       const { bucket, raft } = node.inspect();
-      return { id, bucket, state: raft.role === "leader" ? "Leader" : "Follower" } as NodeMetrics;
+      return { id, bucket, raftLeader: raft.leader, uptimeMs: 0, awaitsBucket: false };
     });
     return backupProblems(metrics).filter(({ severity }) => severity !== "note").map(problemLine);
   }

@@ -6,6 +6,7 @@
  */
 
 import type { Broker } from "../../../broker/mod.ts";
+import type { Metrics } from "../../../metrics/mod.ts";
 import { Shares } from "../../../quotas/mod.ts";
 import { KafkaError } from "./error_table.ts";
 
@@ -190,4 +191,15 @@ export class ShareSessions {
       this.#remove(key);
     }
   }
+}
+
+/** Declares {@link SHARE_SESSIONS_MAX} as a limit. */
+export function shareSessionMetrics(sessions: NodeShareSessions): Metrics {
+  return [{
+    limit: "share_sessions",
+    what: "share sessions",
+    advice: "At the limit it refuses new share consumers. Use fewer of them, or add nodes",
+    max: SHARE_SESSIONS_MAX,
+    use: () => ({ used: sessions.size }),
+  }];
 }

@@ -1,0 +1,63 @@
+/**
+ * Formats the metrics of a scrape, as Prometheus' text or as JSON. With 10,000 partitions there are 80,000 samples, so
+ * both yield to the scheduler. A metric without samples is left out.
+ *
+ * @module
+ */
+
+import type { Scheduler } from "../../world/mod.ts";
+import type { Metric } from "./definitions.ts";
+import type { MetricTable } from "./registry.ts";
+
+/** How one format writes a metric. `labels`: names, and values as JSON strings. */
+export interface MetricFormat {
+  readonly contentType: string;
+  sample(name: string, labels: readonly (readonly [string, string])[], value: number): string;
+  metric(name: string, metric: Metric<object> & { hasLabels: boolean }, samples: string[]): string;
+  document(metrics: readonly string[]): string;
+}
+
+/** Prometheus' text format. It escapes label values as JSON does: quotes, backslashes and line feeds. */
+export const PROMETHEUS_FORMAT: MetricFormat = {
+  contentType: "text/plain; version=0.0.4; charset=utf-8",
+  sample: (name, labels, value) =>
+    `${name}${labels.length === 0 ? "" : `{${labels.map((pair) => pair.join("="))}}`} ${value}\n`,
+  metric: (name, { help, type }, samples) =>
+    `# HELP ${name} ${help}\n# TYPE ${name} ${type}\n${samples.join("")}`,
+  document: (metrics) => metrics.join(""),
+};
+
+/** An object by metric name. A value is a number, or for a metric with labels a list: `[{"node":"2","value":1}]`. */
+export const JSON_FORMAT: MetricFormat = {
+  contentType: "application/json",
+  sample: (_name, labels, value) =>
+    labels.length === 0
+      ? `${value}`
+      : `{${labels.map(([label, text]) => `"${label}":${text}`)},"value":${value}}`,
+  metric: (name, { hasLabels }, samples) => `"${name}":${hasLabels ? `[${samples}]` : samples}`,
+  document: (metrics) => `{${metrics}}`,
+};
+
+/** Formats the tables, in several turns if that takes long. */
+export async function formatMetrics(
+  tables: readonly MetricTable[],
+  { format, turns }: { format: MetricFormat; turns: Pick<Scheduler, "isTimeUp" | "next"> },
+): Promise<string> {
+  const texts: string[] = [];
+  for (const { labels = [], metrics, rows } of tables) {
+    for (const [name, metric] of Object.entries(metrics)) {
+      const samples: string[] = [];
+      for (const row of rows) {
+        const value = Number(metric.read(row) ?? NaN);
+        const pairs = labels.map((key) =>
+          [key, JSON.stringify(`${Reflect.get(row, key)}`)] as const
+        );
+        if (Number.isFinite(value)) samples.push(format.sample(name, pairs, value));
+        if (turns.isTimeUp) await turns.next("request");
+      }
+      if (samples.length === 0) continue;
+      texts.push(format.metric(name, { ...metric, hasLabels: labels.length > 0 }, samples));
+    }
+  }
+  return format.document(texts);
+}

@@ -1,0 +1,63 @@
+import assert from "node:assert/strict";
+import { SimClock } from "../../tests/sim/world/mod.ts";
+import type { Scheduler } from "../../world/mod.ts";
+import { counter, defineLatency, defineMetrics, defineRowMetrics, gauge } from "./definitions.ts";
+import { formatMetrics, JSON_FORMAT, PROMETHEUS_FORMAT } from "./exposition.ts";
+import { MetricRegistry } from "./registry.ts";
+
+function registryOf(topics: readonly string[]): MetricRegistry {
+  const registry = new MetricRegistry();
+  registry.register(undefined, {
+    metrics: [
+      defineMetrics({ a_total: counter("A.", () => 7), absent: gauge("B.", () => null) }),
+      defineRowMetrics({ rows: () => topics.map((topic) => ({ topic })), labels: ["topic"] }, {
+        up: gauge("C.", () => true),
+      }),
+      defineLatency("d_seconds", { help: "D.", quantilesMs: () => ({ 0.5: 1.5 }) }),
+    ],
+  });
+  return registry;
+}
+
+Deno.test("formatMetrics() writes each metric that has samples, as text and as JSON", async () => {
+  const tables = await registryOf(['a\\b"c']).collect(), { turns } = new SimClock();
+  assert.deepEqual(
+    (await formatMetrics(tables, { format: PROMETHEUS_FORMAT, turns })).split("\n"),
+    [
+      ...["# HELP a_total A.", "# TYPE a_total counter", "a_total 7"],
+      ...["# HELP up C.", "# TYPE up gauge", 'up{topic="a\\\\b\\"c"} 1'],
+      ...[
+        "# HELP d_seconds D.",
+        "# TYPE d_seconds summary",
+        'd_seconds{quantile="0.5"} 0.0015',
+        "",
+      ],
+    ],
+  );
+  assert.deepEqual(JSON.parse(await formatMetrics(tables, { format: JSON_FORMAT, turns })), {
+    a_total: 7,
+    up: [{ topic: 'a\\b"c', value: 1 }],
+    d_seconds: [{ quantile: "0.5", value: 0.0015 }],
+  });
+});
+
+Deno.test("formatMetrics() yields between samples when its time is up", async () => {
+  let yields = 0;
+  const turns: Pick<Scheduler, "isTimeUp" | "next"> = {
+    isTimeUp: true,
+    next: () => Promise.resolve(void yields++),
+  };
+  const tables = await registryOf(Array.from({ length: 100 }, (_, i) => `t${i}`)).collect();
+  await formatMetrics(tables, { format: PROMETHEUS_FORMAT, turns });
+  assert.ok(yields >= 100, `${yields}`);
+});
+
+Deno.test("MetricRegistry describes metrics without samples, and refuses a name twice", () => {
+  const registry = registryOf([]);
+  assert.deepEqual(
+    registry.describe().find(({ name }) => name === "up"),
+    { name: "up", type: "gauge", labels: ["topic"], help: "C." },
+  );
+  const again = defineMetrics({ up: gauge("E.", () => 1) });
+  assert.throws(() => registry.register({ metrics: [again] }), /declared once/);
+});

@@ -1,0 +1,16 @@
+/**
+ * The metrics of a node. A part declares each metric once, in its field `metrics`, beside the counter that it
+ * increments. The metric then appears in `GET /metrics`, in `GET /v1/metrics` and in the reference. A limit is declared
+ * in the same place, and also gets a warning in `walrus cli check`.
+ *
+ * Nothing is recorded through this module: a metric is a function that reads a plain field, and only a scrape calls it.
+ * Uses no other folder of the server.
+ *
+ * @module
+ */
+
+export * from "./definitions.ts";
+export * from "./exposition.ts";
+export * from "./raft_metrics.ts";
+export * from "./registry.ts";
+export * from "./storage_metrics.ts";

@@ -1,0 +1,64 @@
+/**
+ * The metrics of `storage/`, which is a library and knows no registry, and those of its file system.
+ *
+ * @module
+ */
+
+import { type LogStore, WRITABLE_LOG_ID_MAX } from "../../storage/mod.ts";
+import { counter, defineLatency, defineRowMetrics, gauge, type Metrics } from "./definitions.ts";
+
+/** Declares the metrics of the node's store. `volume` measures the file system; `null`: unknown. */
+export function storageMetrics(
+  store: LogStore,
+  volume?: () => Promise<{ sizeBytes: number; freeBytes: number } | null>,
+): Metrics {
+  return [
+    defineRowMetrics({ rows: () => [store.stats] }, {
+      walrus_storage_failed: gauge(
+        "1 if a disk write or fsync has failed. The node refuses writes until it restarts.",
+        () => store.failure !== null,
+      ),
+      walrus_storage_written_records_total: counter("Records written to disk.", (s) => s.records),
+      walrus_storage_written_bytes_total: counter(
+        "Payload bytes written to disk, as leader and as follower.",
+        (s) => s.payloadBytes,
+      ),
+      walrus_storage_flushes_total: counter("Group commits to disk.", (s) => s.commits),
+      walrus_storage_fsyncs_total: counter("Calls of fsync.", (s) => s.syncs),
+      walrus_storage_pending_bytes: gauge("Bytes waiting to be written.", (s) => s.pendingBytes),
+      walrus_storage_files: gauge("Number of data files.", (s) => s.files),
+      walrus_storage_file_bytes: gauge("Size of the data files.", (s) => s.fileBytes),
+      walrus_storage_unused_bytes: gauge("Reusable space in data files.", (s) => s.unusedBytes),
+      walrus_storage_checkpoint_bytes: gauge(
+        "Size of the latest checkpoint of the storage index.",
+        (s) => s.checkpointBytes,
+      ),
+      walrus_storage_cold_segments: gauge(
+        "Sealed segment replicas that are indexed outside of checkpoints.",
+        (s) => s.coldLogs,
+      ),
+    }),
+    defineLatency("walrus_storage_flush_latency_seconds", {
+      help: "Time to write and fsync one group commit on this node, over the last 1,024.",
+      quantilesMs: () => {
+        const { commitLatencyMsP50, commitLatencyMsP99 } = store.stats;
+        return { 0.5: commitLatencyMsP50, 0.99: commitLatencyMsP99 };
+      },
+    }),
+    defineRowMetrics({
+      rows: async () => [await volume?.()].filter((size) => size !== null && size !== undefined),
+    }, {
+      walrus_volume_size_bytes: gauge("Size of the data file system.", (v) => v.sizeBytes),
+      walrus_volume_free_bytes: gauge("Free space in the data file system.", (v) => v.freeBytes),
+    }),
+    {
+      limit: "log_ids",
+      what: "log ids of its data directory",
+      advice: "At 100 % it stores no new segments. Replace it: add a node with a new directory, " +
+        "then run walrus cli remove-node",
+      severity: "warning",
+      max: WRITABLE_LOG_ID_MAX,
+      use: () => ({ used: store.stats.nextLogId }),
+    },
+  ];
+}

@@ -1,0 +1,118 @@
+import assert from "node:assert/strict";
+import { creation, registration } from "../../tests/helpers/metadata/mod.ts";
+import { SimClock } from "../../tests/sim/world/mod.ts";
+import { NO_QUOTA } from "../common/mod.ts";
+import { MetadataState } from "../metadata/mod.ts";
+import { memberLimit } from "../groups/group.ts";
+import { TopicCatalog } from "../groups/topic_catalog.ts";
+import { type Limit, MetricRegistry, type Metrics } from "../metrics/mod.ts";
+import { QueueMeter } from "../queues/mod.ts";
+import { emptyReport } from "../queues/queue_reports.ts";
+import { limitProblems } from "./limit_problems.ts";
+import { metadataMetrics } from "./metadata_metrics.ts";
+
+/** What `check` says if these nodes all have these limits. */
+async function problemsOf(metrics: Metrics, nodes = [2]): Promise<string[]> {
+  const registry = new MetricRegistry();
+  registry.register({ metrics });
+  const limits = await registry.limits();
+  return limitProblems(nodes.map((id) => ({ id, limits }))).map(({ severity, text }) =>
+    `${severity}: ${text}`
+  );
+}
+
+Deno.test("limitProblems() warns for each node above half of a limit, and reports its end as an error", async () => {
+  const at = (used: number, severity: Limit["severity"] & string) =>
+    problemsOf([{ limit: "x", what: "x", advice: "", severity, max: 4, use: () => ({ used }) }], [
+      2,
+      3,
+    ]);
+  assert.deepEqual(await at(2, "warning"), []);
+  assert.deepEqual(await at(3, "warning"), [
+    "warning: node 2 is at 75 % of the limit on x",
+    "warning: node 3 is at 75 % of the limit on x",
+  ]);
+  assert.match((await at(5, "warning"))[0]!, /^error: node 2 is at 100 %/);
+  assert.match((await at(5, "note"))[0]!, /^note: node 2 is at 100 %/);
+});
+
+Deno.test("limitProblems() names the largest group", async () => {
+  const groups = [5, 6000, 7].map((memberCount) => ({
+    group: { id: `g${memberCount}`, memberCount },
+  }));
+  assert.deepEqual(await problemsOf([memberLimit(() => groups.values())]), [
+    "note: node 2 is at 60 % of the limit on members of one group, group g6000",
+  ]);
+});
+
+Deno.test("limitProblems() counts the regular expressions that are in use", async () => {
+  const clock = new SimClock(), source = { state: new MetadataState(), topicsVersion: 0 };
+  const catalog = new TopicCatalog({ clock, source, idOf: () => "" });
+  await catalog.prepare(Array.from({ length: 600 }, (_, i) => `t${i}`));
+  assert.match((await problemsOf(catalog.metrics)).join(), /60 % of the limit on regular expr/);
+  await clock.runFor(11 * 60_000);
+  assert.deepEqual(await problemsOf(catalog.metrics), []);
+});
+
+Deno.test("limitProblems() counts delayed messages by partition", async () => {
+  const state = new MetadataState();
+  state.queues.add({
+    id: 1,
+    name: "q",
+    topic: "t",
+    owner: "",
+    partitions: 2,
+    isShareGroup: false,
+    fromMs: null,
+    createdMs: 0,
+  });
+  const reports = [12e6, 4e6].map((delayed, index) => ({ ...emptyReport(1, index), delayed }));
+  const led = { lost: 0, report: () => Promise.resolve(reports) };
+  const meter = new QueueMeter({ clock: new SimClock(), metadata: { state }, led });
+  assert.match((await problemsOf(meter.metrics)).join(), /75 % .* delayed .*, topic t, queue q$/);
+});
+
+Deno.test("limitProblems() names a limit of the cluster once", async () => {
+  const state = new MetadataState();
+  state.apply(registration(1), []);
+  state.apply(creation([1]), []);
+  const partition = state.partitions.get("t")!;
+  for (let i = 1; i < 18_000; i++) state.partitions.set(`t${i}`, partition);
+  assert.deepEqual(await problemsOf(metadataMetrics(() => state, 2 ** 32)), []);
+  assert.deepEqual(
+    await problemsOf(metadataMetrics(() => state, 2 ** 29), [2, 3]),
+    ["note: the cluster is at 54 % of the limit on partitions"],
+    "512 MiB allow 32,768",
+  );
+});
+
+Deno.test("limitProblems() warns of the limits of queues, users and ACLs", async () => {
+  const state = new MetadataState(), { queues, users } = state;
+  for (let id = 0; id < 12_000; id++) {
+    const name = `${id}`, topic = `t${id % 400}`;
+    queues.add({
+      id,
+      name,
+      topic,
+      owner: "",
+      partitions: 10,
+      isShareGroup: false,
+      fromMs: null,
+      createdMs: 0,
+    });
+    if (id % 2 === 0) continue;
+    users.byName.set(name, { name, credentials: [], quota: NO_QUOTA, version: 1 });
+    users.rights.set(name, new Array(15));
+  }
+  const problems = await problemsOf(metadataMetrics(() => state, 2 ** 32));
+  assert.deepEqual(
+    problems.map((text) => text.replaceAll(/note: the cluster is at | of the limit on/g, "")),
+    [
+      "60 % queues",
+      "80 % partitions of all queues",
+      "60 % queues of one topic",
+      "60 % users",
+      "90 % ACLs",
+    ],
+  );
+});

@@ -1,0 +1,166 @@
+/**
+ * The status of one node: what `check`, the console and `GET /v1/nodes` need from it, such as error texts and the names
+ * of affected partitions. Nodes exchange it by RPC. Its fields have the types of the parts that report them.
+ *
+ * It is no list of metrics. Those are in the registry (metrics/mod.ts), and need no field here.
+ *
+ * @module
+ */
+
+import type { RaftNode } from "../../raft/mod.ts";
+import type { LogStore } from "../../storage/mod.ts";
+import type { Clock } from "../../world/mod.ts";
+import type { BackupStatus, BucketHealth } from "../bucket/mod.ts";
+import {
+  type BackgroundJobReport,
+  type BackgroundJobs,
+  durabilityText,
+  type NodeConfig,
+} from "../common/mod.ts";
+import type { CompactionReport } from "../compaction/mod.ts";
+import type { Identity } from "../membership/identity.ts";
+import type { MetadataState } from "../metadata/mod.ts";
+import {
+  defineMetrics,
+  defineRowMetrics,
+  gauge,
+  type LimitReport,
+  type MetricRegistry,
+  type Metrics,
+} from "../metrics/mod.ts";
+import type { QueueRow } from "../queues/mod.ts";
+import type { RebalanceReport } from "../repair/mod.ts";
+import type { AppendMeter, AppendReport, Segments } from "../replication/mod.ts";
+import { defineService, type Endpoints, type Peers, rpc, serve } from "../rpc/mod.ts";
+import { type OldDataReport, oldDataReport } from "./old_data_report.ts";
+import type { WaitingPartition } from "./transactions_report.ts";
+
+/** A node's connection to the bucket, and the cluster's backup as the node has heard of it last. */
+export type BucketReport = BucketHealth & BackupStatus;
+
+/** What a node says about itself. */
+export interface NodeStatus {
+  readonly id: number;
+  readonly clusterId: string;
+  readonly version: string;
+  readonly backend: string;
+  readonly durability: string;
+  readonly uptimeMs: number;
+  readonly raftLeader: number | null;
+  readonly nodeCount: number;
+  readonly isDiskFull: boolean;
+  /** `null` while the storage works. After a failure, the node's view of other nodes is outdated. */
+  readonly storageFailure: string | null;
+  readonly storedBytes: number;
+  readonly appends: AppendReport;
+  /** The most records that a follower lacks in a segment that this node leads. */
+  readonly replicationLag: number;
+  /** A restore has written the node's directory, and the node has had no bucket since. */
+  readonly awaitsBucket: boolean;
+  /** `null`: the node has no bucket. */
+  readonly bucket: BucketReport | null;
+  readonly oldData: OldDataReport;
+  readonly jobs: readonly BackgroundJobReport[];
+  readonly rebalance: RebalanceReport;
+  readonly compaction: CompactionReport;
+  readonly openTransactions: readonly WaitingPartition[];
+  readonly queues: readonly QueueRow[];
+  readonly limits: readonly LimitReport[];
+}
+
+/** What the status reads. */
+export interface StatusParts {
+  config: NodeConfig;
+  identity: Identity;
+  backend: string;
+  raft: RaftNode;
+  metadata: () => MetadataState;
+  segments: Segments;
+  store: LogStore;
+  meter: AppendMeter;
+  registry: MetricRegistry;
+  clock: Pick<Clock, "nowMs">;
+  /** When the node has started, by `clock`. */
+  startedMs: number;
+  isDiskFull: () => boolean;
+  jobs: Pick<BackgroundJobs, "report">;
+  rebalance: () => RebalanceReport;
+  compaction: () => CompactionReport;
+  bucket: () => BucketReport | null;
+  queues: () => Promise<readonly QueueRow[]>;
+}
+
+/** Returns this node's status. It waits only at its end, so the scheduler charges nearly all work to its caller. */
+export async function nodeStatus(
+  parts: StatusParts,
+  openTransactions: readonly WaitingPartition[],
+): Promise<NodeStatus> {
+  const { identity, store } = parts, state = parts.metadata(), nowMs = parts.clock.nowMs();
+  const bucket = parts.bucket();
+  const status = {
+    ...nodeInfo(parts),
+    uptimeMs: Math.round(nowMs - parts.startedMs),
+    raftLeader: parts.raft.status.leader,
+    nodeCount: state.nodes.size,
+    isDiskFull: parts.isDiskFull(),
+    storageFailure: store.failure?.message ?? null,
+    storedBytes: store.stats.fileBytes,
+    appends: parts.meter.report(nowMs),
+    replicationLag: Math.max(0, ...Object.values(parts.segments.replicationLag)),
+    awaitsBucket: identity.awaitsBucket === true,
+    bucket,
+    oldData: oldDataReport(state, { backup: bucket, clusterId: identity.clusterId }),
+    jobs: parts.jobs.report,
+    rebalance: parts.rebalance(),
+    compaction: parts.compaction(),
+    openTransactions,
+  };
+  const [queues, limits] = await Promise.all([parts.queues(), parts.registry.limits()]);
+  return { ...status, queues, limits };
+}
+
+function nodeInfo({ backend, config, identity }: StatusParts) {
+  const { nodeId: id, version } = config, durability = durabilityText(config.durability);
+  return { id, clusterId: identity.clusterId!, version, backend, durability };
+}
+
+/** Declares the metrics that describe the node as a whole. */
+export function nodeMetrics(parts: StatusParts): Metrics {
+  const { config, metadata } = parts;
+  return [
+    defineRowMetrics({
+      rows: () => [nodeInfo(parts)],
+      labels: ["version", "backend", "durability"],
+    }, {
+      walrus_node_info: gauge(
+        "Always 1. The labels have the version, the disk backend and the fsync policy.",
+        () => 1,
+      ),
+    }),
+    defineMetrics({
+      walrus_disk_full: gauge("1 if a recent write found the disk full.", parts.isDiskFull),
+      walrus_authentication_required: gauge(
+        "1 if clients must authenticate. With 0, whoever reaches the node has full access.",
+        () => config.passwords?.areNeeded === true || metadata().users.byName.size > 0,
+      ),
+    }),
+  ];
+}
+
+const STATUS_RPC = defineService("status", {
+  report: rpc<void, NodeStatus>({ timeoutMs: 1000 }),
+});
+
+/** Serves this node's status to the other nodes. */
+export function serveStatus(report: () => Promise<NodeStatus>): Endpoints {
+  return serve(STATUS_RPC, { report });
+}
+
+/** Returns the status of each of these nodes that answers. */
+export async function statusesOf(
+  peers: Pick<Peers, "call">,
+  nodes: readonly number[],
+): Promise<NodeStatus[]> {
+  const calls = nodes.map((node) => STATUS_RPC.report.call(peers, node, undefined).catch(() => []));
+  return (await Promise.all(calls)).flat();
+}

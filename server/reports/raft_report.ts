@@ -1,0 +1,75 @@
+/**
+ * The response to `METRICS`: this node's view of Raft, with the keys of the original.
+ *
+ * | key | value |
+ * | --- | ----- |
+ * | `id` | this node |
+ * | `state` | `Leader`, `Follower`, `Candidate` or `Learner`, of Raft |
+ * | `current_term`, `current_leader` | number; number or null |
+ * | `last_log_index`, `last_applied` | numbers |
+ * | `membership_config` | `membership.configs`: [[voters]], two lists within a change; `membership.nodes`: {id: {addr, client_addr}} |
+ * | `replication` | {id: {index}} on the leader, itself included; null elsewhere |
+ *
+ * @module
+ */
+
+import type { NodeMetrics } from "../../client/report_types.ts";
+import type { RaftNode } from "../../raft/mod.ts";
+import { formatAddress, unreachable } from "../../world/mod.ts";
+import type { MetadataState, NodeInfo } from "../metadata/mod.ts";
+
+/** Returns the response. */
+export function raftReport(status: RaftNode["status"], state: MetadataState): NodeMetrics {
+  return {
+    id: status.id,
+    state: roleText(status),
+    current_term: status.term,
+    current_leader: status.leader,
+    last_log_index: status.lastIndex,
+    last_applied: status.applied,
+    membership_config: {
+      log_id: null,
+      membership: { configs: configsOf(status.config), nodes: nodesOf(state) },
+    },
+    replication: status.role === "leader" ? replicationOf(status) : null,
+  };
+}
+
+function configsOf(config: RaftNode["status"]["config"]): number[][] {
+  return config.votersOutgoing.length > 0
+    ? [config.voters, config.votersOutgoing].map((ids) => [...ids])
+    : [[...config.voters]];
+}
+
+function nodesOf(state: MetadataState): Record<string, { addr: string; client_addr: string }> {
+  const nodes: Record<string, { addr: string; client_addr: string }> = {};
+  for (const node of state.nodes.values()) nodes[node.id] = addressesOf(node);
+  return nodes;
+}
+
+function addressesOf(node: NodeInfo): { addr: string; client_addr: string } {
+  return {
+    addr: formatAddress({ host: node.raftHost, port: node.raftPort }),
+    client_addr: formatAddress({ host: node.clientHost, port: node.clientPort }),
+  };
+}
+
+function replicationOf(status: RaftNode["status"]): Record<string, { index: number }> {
+  const indexes: Record<string, { index: number }> = { [status.id]: { index: status.lastIndex } };
+  for (const [id, progress] of status.progress) indexes[id] = { index: progress.match };
+  return indexes;
+}
+
+function roleText(status: RaftNode["status"]): string {
+  switch (status.role) {
+    case "leader":
+      return "Leader";
+    case "follower":
+      return status.voter ? "Follower" : "Learner";
+    case "candidate":
+    case "preCandidate":
+      return "Candidate";
+    default:
+      return unreachable(status.role);
+  }
+}

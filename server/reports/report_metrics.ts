@@ -1,0 +1,39 @@
+/**
+ * The metrics that are computed from reports and metadata. No part counts them.
+ *
+ * @module
+ */
+
+import type { PartitionRow } from "../common/mod.ts";
+import type { Metrics } from "../metrics/mod.ts";
+import { metadataMetrics } from "./metadata_metrics.ts";
+import { placementMetrics, type PlacementView } from "./misplaced_segments.ts";
+import { nodeMetrics, type StatusParts } from "./node_status.ts";
+import { peerMetrics } from "./nodes_report.ts";
+import { tieredStorageMetrics } from "./old_data_report.ts";
+import { partitionMetrics } from "./topics_report.ts";
+import { transactionMetrics, type WaitingPartition } from "./transactions_report.ts";
+
+/** What the reports read of a node. */
+export type ReportParts = StatusParts & PlacementView & { isLive: (node: number) => boolean };
+
+/** Declares them all. */
+export function reportMetrics(
+  node: ReportParts,
+  broker: {
+    memoryBytes: number;
+    otherNodes: () => number[];
+    partitions: () => Promise<readonly PartitionRow[]>;
+    waiting: () => readonly WaitingPartition[];
+  },
+): Metrics {
+  return [
+    ...nodeMetrics(node),
+    ...peerMetrics(broker.otherNodes, node.isLive),
+    ...metadataMetrics(node.metadata, broker.memoryBytes),
+    ...placementMetrics(node.metadata, node),
+    ...tieredStorageMetrics(node.metadata),
+    ...transactionMetrics(broker.waiting),
+    ...partitionMetrics(broker.partitions, () => node.raft.isLeader),
+  ];
+}

@@ -1,0 +1,52 @@
+/**
+ * Routes for the metrics of the node that answers: Prometheus' text, and the same as JSON.
+ *
+ * @module
+ */
+
+import { z } from "@hono/zod-openapi";
+import type { Context } from "hono";
+import {
+  formatMetrics,
+  JSON_FORMAT,
+  type MetricFormat,
+  PROMETHEUS_FORMAT,
+} from "../../metrics/mod.ts";
+import { SharedReports } from "../../reports/mod.ts";
+import type { HttpParts } from "./open_http.ts";
+import { type App, type AppEnv, jsonOf, newApp, PROBLEMS } from "./routes.ts";
+
+/** Metrics by name. One with labels is a list of samples. */
+export const MetricValues = z.record(
+  z.string(),
+  z.union([z.number(), z.array(z.looseObject({ value: z.number() }))]),
+).openapi("MetricValues");
+export type MetricValues = z.infer<typeof MetricValues>;
+
+/** Makes the routes. `/metrics` is not in the OpenAPI document, since it is no part of the API. */
+export function metricRoutes({ hasPublicMetrics, reports }: HttpParts): App {
+  const app = newApp();
+  const serve = (format: MetricFormat, { isPublic }: { isPublic: boolean }) => {
+    let texts: SharedReports | undefined;
+    return async (context: Context<AppEnv>) => {
+      const { clock } = context.env.session.client;
+      const broker = isPublic ? reports() : context.var.access.broker();
+      // With many partitions the text is long. So one is made at a time, and concurrent scrapers of a broker share it.
+      const text = await (texts ??= new SharedReports(clock)).ask(
+        broker,
+        async () => await formatMetrics(await broker.metrics(), { format, turns: clock.turns }),
+      );
+      return context.body(text, 200, { "content-type": format.contentType });
+    };
+  };
+  app.get("/metrics", serve(PROMETHEUS_FORMAT, { isPublic: hasPublicMetrics }));
+  app.get("/v1/metrics", serve(JSON_FORMAT, { isPublic: false }));
+  app.openAPIRegistry.registerPath({
+    tags: ["Cluster"],
+    method: "get",
+    path: "/v1/metrics",
+    summary: "The metrics of the node that answers",
+    responses: { 200: jsonOf(MetricValues, "The samples of `/metrics`"), ...PROBLEMS },
+  });
+  return app;
+}

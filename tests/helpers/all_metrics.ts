@@ -1,0 +1,28 @@
+/**
+ * Lists all metrics and limits, for the documents and their tests.
+ *
+ * @module
+ */
+
+import { processMetrics } from "../../cli/process_metrics.ts";
+import type { LimitReport, MetricDescription } from "../../server/metrics/mod.ts";
+import { DirectoryStore } from "../../world/real/directory_store.ts";
+import { startTestNode } from "./test_node.ts";
+
+/** Returns all metrics and limits, including those that exist only with a bucket or TLS. It starts a node for that. */
+export async function allMetrics(): Promise<
+  { metrics: MetricDescription[]; limits: readonly LimitReport[] }
+> {
+  const folder = await Deno.makeTempDir();
+  try {
+    await using started = await startTestNode(
+      { bucket: { everyMs: 60_000, keepMs: 60_000 } },
+      { objectStore: new DirectoryStore(folder) },
+    );
+    const registry = started.node.metrics;
+    registry.register({ metrics: processMetrics(() => null) });
+    return { metrics: registry.describe(), limits: await registry.limits() };
+  } finally {
+    await Deno.remove(folder, { recursive: true });
+  }
+}

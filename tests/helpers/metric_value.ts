@@ -1,0 +1,30 @@
+/**
+ * Reads one metric of a node or a part in this process.
+ *
+ * @module
+ */
+
+import assert from "node:assert/strict";
+import { MetricRegistry, type Metrics } from "../../server/metrics/mod.ts";
+
+/** Returns the sum of the metric's samples that have these labels. It fails if there is no such metric. */
+export async function metricValue(
+  broker: { metrics: MetricRegistry["collect"] },
+  name: string,
+  labels: Readonly<Record<string, string>> = {},
+): Promise<number> {
+  const table = (await broker.metrics()).find(({ metrics }) => name in metrics);
+  assert.ok(table, `there is no metric ${name}`);
+  return table.rows
+    .filter((row) =>
+      Object.entries(labels).every(([key, value]) => Reflect.get(row, key) === value)
+    )
+    .reduce((sum, row) => sum + Number(table.metrics[name]!.read(row)), 0);
+}
+
+/** The same for a part without a node. */
+export function partValue(part: { metrics: Metrics }, name: string): Promise<number> {
+  const registry = new MetricRegistry();
+  registry.register(part);
+  return metricValue({ metrics: () => registry.collect() }, name);
+}
