@@ -91,7 +91,10 @@ testCli("walrus cli runs single commands, and returns exit codes for scripts", a
 });
 
 testCli("walrus cli shows the cluster, and registers topics with settings", async (cli) => {
-  strictEqual((await cli("register", "t", "--replication-factor", "1", "--fsync", "5ms")).code, 0);
+  strictEqual(
+    (await cli("register", "t", "--replication-factor", "1", "--config", "fsync=5ms")).code,
+    0,
+  );
   const { topics: [topic] } = JSON.parse((await cli("topics", "--json")).out);
   deepStrictEqual([topic.name, topic.fsync], ["t", "5ms"]);
   strictEqual(JSON.parse((await cli("nodes", "--json")).out).nodes[0].id, 1);
@@ -109,7 +112,8 @@ testCli("walrus cli shows the cluster, and registers topics with settings", asyn
   );
   match((await cli("remove-node", "3")).error, /there is no node 3/);
   match((await cli("remove-node", "1")).error, /last/);
-  strictEqual((await cli("register", "t", "--fsync", "often")).code, 2);
+  strictEqual((await cli("register", "t", "--config", "fsync")).code, 2);
+  match((await cli("register", "t", "--config", "fsync=often")).error, /fsync=often is invalid/);
   strictEqual((await cli("remove-node", "x")).code, 2);
   match((await cli("new-backup-folder", "--yes")).error, /this node has no backup: .*--bucket/);
 });
@@ -365,7 +369,7 @@ testCli("walrus cli writes and prints keys, headers and partitions", async (cli)
 testCli("walrus cli topics --settings lists all settings, without a node", async () => {
   const { code, out } = await run("cli", "--addr", "127.0.0.1:1", "topics", "--settings");
   strictEqual(code, 0);
-  for (const name of ["partitions", "rf", "retention_ms", "max.message.bytes"]) {
+  for (const name of ["replication.factor", "retention.ms", "max.message.bytes"]) {
     match(out, new RegExp(`(^|  )${name} `, "m"));
   }
 });

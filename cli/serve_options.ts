@@ -5,41 +5,42 @@
  */
 
 import { Command, InvalidArgumentError, Option } from "commander";
-import { MAX_FRAME_BYTES_DEFAULT } from "../client/mod.ts";
 import {
-  BALANCE_AFTER_MS_DEFAULT,
   BOOTSTRAP_WAIT_LOOPBACK_MS,
   BOOTSTRAP_WAIT_MS,
-  type BucketConfig,
   type ClientListenerConfig,
-  COMPACTION_BYTES_PER_SECOND_DEFAULT,
+  explicitValueOf,
   FAILOVER_MS_DEFAULT,
-  GROUP_INITIAL_DELAY_MS_DEFAULT,
-  MAX_FRAME_BYTES_MAX,
+  flagOf,
+  InvalidSettingError,
   MEMORY_BYTES_MIN,
-  MOVE_BYTES_PER_SECOND_DEFAULT,
   NODE_ID_MAX,
+  NODE_SETTINGS,
   type NodeConfig,
-  REPAIR_AFTER_MS_DEFAULT,
-  REPLICATION_FACTOR_MAX,
-  TRANSACTION_TIMEOUT_MS_MAX_DEFAULT,
+  parseSettings,
+  parseValue,
+  type Setting,
+  type SettingTable,
+  type SettingValues,
+  valueOf,
+  type ValuesOf,
+  variableOf,
 } from "../server/common/mod.ts";
 import { readJoinToken } from "../server/membership/cluster_keys.ts";
-import type { Durability } from "../storage/common/mod.ts";
 import { type LogThreshold, TrustedProxies } from "../world/real/mod.ts";
-import { type Address, isLoopback, LOG_LEVELS } from "../world/mod.ts";
+import { type Address, isLoopback } from "../world/mod.ts";
 import {
   address,
   bucketUrl,
-  durability,
+  configOption,
   host,
   integerBetween,
-  parseDuration,
   passwordFileOption,
   port,
   tlsCaOption,
   UsageError,
 } from "./common/mod.ts";
+import { PROCESS_SETTINGS } from "./process_settings.ts";
 import { VERSION } from "./version.ts";
 
 const DATA_DIR_DEFAULT = "./data";
@@ -49,13 +50,8 @@ const LOOPBACK = "127.0.0.1";
 const EVERYWHERE: readonly string[] = ["0.0.0.0", "::"];
 const RAFT_PORT_DEFAULT = 6000;
 const CLIENT_PORT_DEFAULT = 8080;
-const REPLICATION_FACTOR_DEFAULT = 3;
-const AUTO_CREATE_PARTITIONS_DEFAULT = 1;
-const AUTO_CREATE_PARTITIONS_MAX = 1000;
-const BYTES_PER_MB = 1_000_000;
-const MOVE_MBPS_DEFAULT = MOVE_BYTES_PER_SECOND_DEFAULT / BYTES_PER_MB;
-const COMPACTION_MBPS_DEFAULT = COMPACTION_BYTES_PER_SECOND_DEFAULT / BYTES_PER_MB;
-const MAX_FRAME_BYTES_MIN = 1024;
+/** Unless `max.segment.entries` is set, only `PUT` seals at this count, as in the original Walrus. */
+const TEXT_SEGMENT_ENTRIES_DEFAULT = 1_000_000;
 
 /** The flags as the parser returns them. */
 export interface ServeFlags {
@@ -73,7 +69,6 @@ export interface ServeFlags {
   zone?: string;
   machine?: string;
   bucket?: string;
-  autoCreateTopics: number;
   publicMetrics?: boolean;
   trustedProxy?: TrustedProxies;
   tlsCert?: string;
@@ -82,13 +77,13 @@ export interface ServeFlags {
   passwordFile?: string;
   join?: Address[];
   joinToken?: string;
-  replicationFactor: number;
-  fsync: Durability;
   logFile?: string;
   logFormat: LogFormat;
   auditLog?: string;
-  maxFrameBytes: number;
   memory?: number;
+  config?: Record<string, string>;
+  /** The flags of node settings. */
+  [setting: string]: unknown;
 }
 
 /** Text for people, or one JSON object per line. */
@@ -131,41 +126,11 @@ export interface TlsFiles {
   authority: string | null;
 }
 
-/** Compressed batches can have several entries in a byte. This keeps a segment well below 2^31 offsets. */
-const SEGMENT_ENTRIES_MAX = 1_000_000_000;
-
-/**
- * Settings without a flag, which only few nodes need: name, default and meaning. The manual page lists them. OPERATIONS.md
- * says more.
- */
-export const SERVE_VARIABLES = [
-  ["WALRUS_MAX_SEGMENT_ENTRIES", 1_000_000, "entries that fill a segment; unless set, only by PUT"],
-  ["WALRUS_MAX_SEGMENT_BYTES", 1024 ** 3, "payload bytes that fill a segment"],
-  ["WALRUS_MONITOR_CHECK_MS", 10_000, "interval of the background checks"],
-  ["WALRUS_REPAIR_AFTER_MS", REPAIR_AFTER_MS_DEFAULT, "silence before data is copied"],
-  ["WALRUS_BALANCE_AFTER_MS", BALANCE_AFTER_MS_DEFAULT, "calm before leaders are spread"],
-  ["WALRUS_GROUP_INITIAL_DELAY_MS", GROUP_INITIAL_DELAY_MS_DEFAULT, "wait for a new group"],
-  ["WALRUS_TRANSACTION_MS_MAX", TRANSACTION_TIMEOUT_MS_MAX_DEFAULT, "longest transaction"],
-  ["WALRUS_MOVE_MBPS", MOVE_MBPS_DEFAULT, "MB per second that move to a node; 0: none"],
-  ["WALRUS_SCRUB_MBPS", "auto", "MB per second read to find corrupt data"],
-  ["WALRUS_COMPACTION_MBPS", COMPACTION_MBPS_DEFAULT, "MB per second read by compaction"],
-  ["WALRUS_BUCKET_SECONDS", 60, "interval of the backup"],
-  ["WALRUS_BUCKET_KEEP", "7d", "how long the bucket keeps what was deleted"],
-  ["WALRUS_BUCKET_MBPS", 0, "MB per second sent to the bucket; 0: no limit"],
-  ["WALRUS_S3_ADDRESSING_STYLE", "auto", "path, or virtual: the bucket in the host name"],
-  ["WALRUS_S3_ENCRYPTION", "auto", "none, AES256, aws:kms or aws:kms:dsse"],
-  ["WALRUS_S3_KMS_KEY_ID", "none", "the key for aws:kms"],
-  ["WALRUS_S3_CHECKSUM", "auto", "crc32c, md5 or none"],
-  ["WALRUS_S3_CONDITIONAL_WRITES", "auto", "off: send no If-None-Match"],
-  ["WALRUS_DISABLE_IO_URING", 0, "1: plain file calls, and the runtime's sockets"],
-  ["WALRUS_LOG", "info", "debug, info, warn, error or off"],
-] as const;
-
 /** Makes the command with its flags. The caller adds the action. */
 export function makeServeCommand(): Command {
   const command = new Command("serve");
   command.createOption = makeOption;
-  return command
+  command
     .option("--dev", "run a node with temporary data, to try Walrus")
     .option(
       "--node-id <n>",
@@ -193,32 +158,18 @@ export function makeServeCommand(): Command {
     .option("--tls-key <path>", "private key of the certificate")
     .addOption(tlsCaOption("CA that signed the other nodes' certificates"))
     .addOption(passwordFileOption("passwords of clients and nodes, one per line"))
-    .option(
-      "--auto-create-topics <n>",
-      "partitions of topics made on use",
-      integerBetween(0, AUTO_CREATE_PARTITIONS_MAX),
-      AUTO_CREATE_PARTITIONS_DEFAULT,
-    )
-    .option(
-      "--replication-factor <n>",
-      "replicas of each new segment",
-      integerBetween(1, REPLICATION_FACTOR_MAX),
-      REPLICATION_FACTOR_DEFAULT,
-    )
-    .option("--fsync <when>", "sync when: each, none, <n>ms", durability, "each")
     .option("--log-file <path>", "write the log to this file, not to stderr")
     .addOption(makeOption("--log-format <format>", "log as").choices(LOG_FORMATS).default("text"))
     .option("--audit-log <path>", "record who changes users, topics and nodes")
-    .option(
-      "--max-frame-bytes <n>",
-      "largest client request",
-      integerBetween(MAX_FRAME_BYTES_MIN, MAX_FRAME_BYTES_MAX),
-      MAX_FRAME_BYTES_DEFAULT,
-    )
+    .addOption(configOption("any node setting: man walrus lists them"));
+  for (const setting of Object.values<Setting>(NODE_SETTINGS)) {
+    if (setting.hasFlag) command.addOption(optionOf(setting));
+  }
+  return command
     .addHelpText(
       "after",
       `
-Each flag can be an environment variable, like WALRUS_NODE_ID for --node-id.
+Each flag and setting can be an environment variable, like WALRUS_NODE_ID.
 
 Examples:
   walrus serve --dev                  # a node to try; the next two use it
@@ -238,6 +189,10 @@ function makeOption(flags: string, description?: string): Option {
   if (!option.required) return option;
   const variable = `WALRUS_${option.long!.slice(2).replaceAll("-", "_").toUpperCase()}`;
   return Deno.env.get(variable) ? option.env(variable) : option;
+}
+
+function optionOf(setting: Setting): Option {
+  return new Option(`${flagOf(setting)} <value>`, setting.description);
 }
 
 /** A listener for clients in another network than those of `--client-port`. */
@@ -317,50 +272,44 @@ export function planServe(flags: ServeFlags, environment: Environment): ServePla
     );
   }
   const isDev = flags.dev === true;
+  const given = {
+    ...isDev && { [NODE_SETTINGS.groupInitialDelayMs.name]: "0" },
+    ...givenValues(NODE_SETTINGS, flags, environment),
+  };
+  const settings = valuesOf(NODE_SETTINGS, given);
+  const hasEntryLimit = NODE_SETTINGS.maxSegmentEntries.name in given;
+  const bucket = { everyMs: settings.backupIntervalMs, keepMs: settings.backupRetentionMs };
+  const { disableUring, logThreshold } = PROCESS_SETTINGS;
+  const ofProcess = givenValues({ disableUring, logThreshold }, null, environment);
   return {
     config: {
+      ...settings,
       nodeId: flags.nodeId ?? DEV_NODE_ID,
       raft: { host: flags.raftHost, port: flags.raftPort },
       raftAdvertiseHost,
       clients: clientListeners(flags, raftAdvertiseHost),
       ...(flags.zone !== undefined && { zone: flags.zone }),
       ...(flags.machine !== undefined && { machine: flags.machine }),
-      autoCreatePartitions: flags.autoCreateTopics,
       isAutoCreateForText: isDev,
-      groupInitialDelayMs: isDev && !environment("WALRUS_GROUP_INITIAL_DELAY_MS")
-        ? 0
-        : numberIn(environment, "WALRUS_GROUP_INITIAL_DELAY_MS", 0),
-      transactionTimeoutMsMax: numberIn(environment, "WALRUS_TRANSACTION_MS_MAX", 1),
       ...otherNodes(flags, raftAdvertiseHost),
       ...(flags.joinToken !== undefined && { joinToken: flags.joinToken }),
       bootstrapWaitMs: bootstrapWaitMs(flags, raftAdvertiseHost),
-      replicationFactor: flags.replicationFactor,
-      durability: flags.fsync,
-      ...entryLimitsIn(environment),
-      maxSegmentBytes: numberIn(environment, "WALRUS_MAX_SEGMENT_BYTES"),
-      monitorCheckMs: numberIn(environment, "WALRUS_MONITOR_CHECK_MS"),
+      ...(!hasEntryLimit && { maxTextSegmentEntries: TEXT_SEGMENT_ENTRIES_DEFAULT }),
       failoverMs: FAILOVER_MS_DEFAULT,
-      repairAfterMs: numberIn(environment, "WALRUS_REPAIR_AFTER_MS"),
-      balanceAfterMs: numberIn(environment, "WALRUS_BALANCE_AFTER_MS"),
-      moveBytesPerSecond: rateIn(environment, "WALRUS_MOVE_MBPS") ?? MOVE_BYTES_PER_SECOND_DEFAULT,
-      ...scrubRateIn(environment),
-      compactionBytesPerSecond: rateIn(environment, "WALRUS_COMPACTION_MBPS") ??
-        COMPACTION_BYTES_PER_SECOND_DEFAULT,
-      ...(flags.bucket !== undefined && { bucket: bucketConfig(environment) }),
-      maxFrameBytes: flags.maxFrameBytes,
+      ...(flags.bucket !== undefined && { bucket }),
       hasPublicMetrics: flags.publicMetrics === true,
       version: VERSION,
     },
     dataDir: isDev ? null : flags.dataDir ?? DATA_DIR_DEFAULT,
     bucket: flags.bucket === undefined
       ? null
-      : { url: flags.bucket, bytesPerSecond: rateIn(environment, "WALRUS_BUCKET_MBPS") ?? 0 },
+      : { url: flags.bucket, bytesPerSecond: settings.backupBytesPerSecond },
     proxies: flags.trustedProxy ?? null,
     tls: tlsFiles(flags),
     passwordFile: flags.passwordFile || null,
     memoryBytes: flags.memory ?? null,
-    disableUring: isSwitchedOn(environment("WALRUS_DISABLE_IO_URING")),
-    logThreshold: logThreshold(environment),
+    disableUring: valueOf(disableUring, ofProcess),
+    logThreshold: valueOf(logThreshold, ofProcess),
     logFile: flags.logFile ?? null,
     logFormat: flags.logFormat,
     auditLog: flags.auditLog || null,
@@ -413,36 +362,10 @@ function otherNodes(
   return { join: first, ...(others.length > 0 && { otherMembers: others }) };
 }
 
-/** @throws {UsageError} */
-function bucketConfig(environment: Environment): BucketConfig {
-  const keep = environment("WALRUS_BUCKET_KEEP") || String(defaultOf("WALRUS_BUCKET_KEEP"));
-  const keepMs = parseDuration(keep);
-  if (keepMs === null) {
-    throw new UsageError(`WALRUS_BUCKET_KEEP=${keep} is not usable: set a time such as 12h or 7d.`);
-  }
-  return { everyMs: 1000 * numberIn(environment, "WALRUS_BUCKET_SECONDS"), keepMs };
-}
-
 /** With `--dev` there is no other node. */
 function bootstrapWaitMs({ dev }: ServeFlags, raftAdvertiseHost: string): number {
   if (dev === true) return 0;
   return isLoopback(raftAdvertiseHost) ? BOOTSTRAP_WAIT_LOOPBACK_MS : BOOTSTRAP_WAIT_MS;
-}
-
-/** Bytes per second; `null`: the variable isn't set. @throws {UsageError} */
-function rateIn(environment: Environment, name: string): number | null {
-  const text = environment(name);
-  if (text === undefined || text === "") return null;
-  const rate = /^\d{1,5}(\.\d{1,3})?$/.test(text) ? Number(text) : NaN;
-  if (rate >= 0) return rate * BYTES_PER_MB;
-  throw new UsageError(`${name}=${text} is not a number from 0 to 99999.`);
-}
-
-/** `auto` leaves the rate to the node. @throws {UsageError} */
-function scrubRateIn(environment: Environment): { scrubBytesPerSecond?: number } {
-  const name = "WALRUS_SCRUB_MBPS";
-  const rate = environment(name) === "auto" ? null : rateIn(environment, name);
-  return rate === null ? {} : { scrubBytesPerSecond: rate };
 }
 
 /** @throws {UsageError} */
@@ -490,40 +413,36 @@ function checkPorts(flags: ServeFlags): void {
   }
 }
 
-type Variable = typeof SERVE_VARIABLES[number][0];
-
-function defaultOf(name: Variable): string | number {
-  return SERVE_VARIABLES.find(([known]) => known === name)![1];
-}
-
-/** By default only the text protocol rolls over at a number of entries. Short messages would make many small segments. */
-function entryLimitsIn(
+/**
+ * Returns the values that are set for a table. A setting's own flag comes first, then `--config`, then its environment
+ * variable. An empty variable counts as unset.
+ *
+ * @throws {UsageError}
+ */
+function givenValues(
+  table: SettingTable,
+  flags: ServeFlags | null,
   environment: Environment,
-): Pick<NodeConfig, "maxSegmentEntries" | "maxTextSegmentEntries"> {
-  const entries = numberIn(environment, "WALRUS_MAX_SEGMENT_ENTRIES");
-  return environment("WALRUS_MAX_SEGMENT_ENTRIES")
-    ? { maxSegmentEntries: entries }
-    : { maxSegmentEntries: SEGMENT_ENTRIES_MAX, maxTextSegmentEntries: entries };
-}
-
-/** Returns a setting without a flag. @throws {UsageError} */
-function numberIn(environment: Environment, name: Variable, min = 1): number {
-  const text = environment(name);
-  if (!text) return Number(defaultOf(name));
+): SettingValues {
   try {
-    return integerBetween(min, Number.MAX_SAFE_INTEGER)(text);
+    const config = parseSettings(table, Object.entries(flags?.config ?? {}));
+    return Object.fromEntries(
+      Object.values(table).flatMap((setting) => {
+        const flag = setting.hasFlag ? flags?.[optionOf(setting).attributeName()] : undefined;
+        const [name, value] = typeof flag === "string"
+          ? [flagOf(setting), flag]
+          : [variableOf(setting), config[setting.name] ?? environment(variableOf(setting))];
+        return value ? [[setting.name, parseValue(setting.type, { name, value })]] : [];
+      }),
+    );
   } catch (error) {
-    throw new UsageError(`${name}=${text} is not usable. ${(error as Error).message}`);
+    throw error instanceof InvalidSettingError ? new UsageError(`${error.message}.`) : error;
   }
 }
 
-function isSwitchedOn(text: string | undefined): boolean {
-  return text !== undefined && !["", "0", "false", "no", "off"].includes(text.toLowerCase());
-}
-
-function logThreshold(environment: Environment): LogThreshold {
-  const given = environment("WALRUS_LOG") || "info";
-  const threshold = [...LOG_LEVELS, "off" as const].find((level) => level === given);
-  if (threshold !== undefined) return threshold;
-  throw new UsageError(`WALRUS_LOG=${given} is not usable: set debug, info, warn, error or off.`);
+/** Decodes the values of a table, or takes their defaults. */
+function valuesOf<Table extends SettingTable>(table: Table, given: SettingValues): ValuesOf<Table> {
+  const entries = Object.entries(table)
+    .map(([key, setting]) => [key, explicitValueOf(setting, given) ?? setting.default]);
+  return Object.fromEntries(entries);
 }

@@ -32,7 +32,8 @@ Deno.test("planServe() has the defaults that the design names", () => {
       listen: { host: "127.0.0.1", port: 8080 },
       advertised: { host: "127.0.0.1", port: 8080 },
     }],
-    autoCreatePartitions: 1,
+    autoCreateTopics: true,
+    numPartitions: 1,
     isAutoCreateForText: false,
     groupInitialDelayMs: 3000,
     transactionTimeoutMsMax: 900_000,
@@ -54,16 +55,19 @@ Deno.test("planServe() reads every flag and environment variable", () => {
   const args = "--node-id 2 --data-dir /d --raft-port 6002 --raft-host 0.0.0.0 " +
     "--raft-advertise-host db2.example --client-port 9092 --client-host :: --join [::1]:6001 " +
     "--client-advertise-host in.example --client-advertise-port 19092 " +
-    "--client-listener out.example:9094 --zone b --auto-create-topics 12 " +
+    "--client-listener out.example:9094 --zone b --num-partitions 12 " +
     `--public-metrics --trusted-proxy 10.0.0.0/8,::1 --join-token ${joinToken} ` +
     "--tls-cert /c --tls-key /k --tls-ca /a --password-file /p " +
-    "--replication-factor 1 --fsync 25ms --log-file /l --log-format json --audit-log /u --max-frame-bytes 2048";
+    "--config default.replication.factor=1 --fsync 25ms --log-file /l --log-format json --audit-log /u --config socket.request.max.bytes=2048";
   const { config, proxies, ...rest } = plan(args.split(" "), {
     WALRUS_MAX_SEGMENT_ENTRIES: "10",
     WALRUS_MAX_SEGMENT_BYTES: "4096",
     WALRUS_MONITOR_CHECK_MS: "50",
-    WALRUS_MOVE_MBPS: "2",
-    WALRUS_SCRUB_MBPS: "0.5",
+    WALRUS_SEGMENT_MOVE_BYTES_PER_SECOND: "2000000",
+    WALRUS_SCRUB_BYTES_PER_SECOND: "500000",
+    // The command line overrides these.
+    WALRUS_FSYNC: "none",
+    WALRUS_DEFAULT_REPLICATION_FACTOR: "5",
     WALRUS_DISABLE_IO_URING: "1",
     WALRUS_LOG: "debug",
   });
@@ -95,7 +99,7 @@ Deno.test("planServe() reads every flag and environment variable", () => {
     ],
     zone: "b",
     joinToken,
-    autoCreatePartitions: 12,
+    numPartitions: 12,
     join: { host: "::1", port: 6001 },
     bootstrapWaitMs: 5000,
     replicationFactor: 1,
@@ -199,24 +203,25 @@ Deno.test("planServe() refuses settings that can't work, and names them", () => 
     ["--node-id 1 --client-port 8o80", /client-port.*8o80/],
     ["--node-id 1 --raft-host a:1", /without a port/],
     ["--node-id 1 --join host", /HOST:PORT, for example db1:6000/],
-    ["--node-id 1 --fsync often", /each, none or a time/],
-    ["--node-id 1 --fsync 0ms", /each, none or a time/],
+    ["--node-id 1 --fsync often", /each, none, or an interval/],
+    ["--node-id 1 --fsync 0ms", /each, none, or an interval/],
     // Such a long message could not be sent to other nodes, and would block its topic.
-    ["--node-id 1 --max-frame-bytes 16777217", /1024 to 16777216/],
+    ["--node-id 1 --config socket.request.max.bytes=16777217", /1024 to 16777216/],
     ["--node-id 1 --port 80", /unknown option/],
     ["--node-id 1 --client-port 6000", /both 6000/],
     ["--node-id 1 --client-listener db1:8080", /--client-port and --client-listener are both 8080/],
     ["--node-id 1 --client-listener db1", /HOST:PORT/],
     ["--node-id 1 --client-listener 0.0.0.0:9094", /can't connect to 0\.0\.0\.0/],
     ["--node-id 1 --client-advertise-host ::", /can't connect to 0\.0\.0\.0 or ::/],
-    ["--node-id 1 --auto-create-topics -1", /0 to 1000/],
+    ["--node-id 1 --num-partitions -1", /1 to 10000/],
     ["--node-id 1 --zone a/b", /letters, digits/],
     // Another node would connect to itself at this address.
     ["--node-id 1 --raft-host 0.0.0.0", /reach this one at 0\.0\.0\.0.*--raft-advertise-host/],
     ["--node-id 1 --raft-host ::", /--raft-advertise-host/],
     ["--node-id 1", /WALRUS_MAX_SEGMENT_ENTRIES=0/, { WALRUS_MAX_SEGMENT_ENTRIES: "0" }],
     ["--node-id 1", /WALRUS_MONITOR_CHECK_MS=soon/, { WALRUS_MONITOR_CHECK_MS: "soon" }],
-    ["--node-id 1", /WALRUS_SCRUB_MBPS=-1/, { WALRUS_SCRUB_MBPS: "-1" }],
+    ["--node-id 1", /WALRUS_REPAIR_AFTER_MS=5 /, { WALRUS_REPAIR_AFTER_MS: "5" }],
+    ["--node-id 1 --config num.io.threads=9", /num\.io\.threads=9 is not supported/],
     ["--node-id 1", /WALRUS_LOG=loud/, { WALRUS_LOG: "loud" }],
   ];
   for (const [args, message, environment] of refused) {
@@ -243,7 +248,11 @@ Deno.test("planServe() reads the bucket and its settings", () => {
     everyMs: 60_000,
     keepMs: 7 * 86_400_000,
   });
-  const set = { WALRUS_BUCKET_SECONDS: "2", WALRUS_BUCKET_KEEP: "1h", WALRUS_BUCKET_MBPS: "3" };
+  const set = {
+    WALRUS_BACKUP_INTERVAL_MS: "2000",
+    WALRUS_BACKUP_RETENTION_MS: "3600000",
+    WALRUS_BACKUP_BYTES_PER_SECOND: "3000000",
+  };
   deepStrictEqual(bucketOf("file:///mnt/nas", set), {
     url: "file:///mnt/nas",
     bytesPerSecond: 3_000_000,
@@ -252,5 +261,8 @@ Deno.test("planServe() reads the bucket and its settings", () => {
   });
   throws(() => bucketOf("/mnt/a"), /or file:\/\/\/mnt\/a\./);
   throws(() => bucketOf("s3://backups/../a"), /like s3:\/\/backups\/prod/);
-  throws(() => bucketOf("s3://backups", { WALRUS_BUCKET_KEEP: "7" }), /such as 12h or 7d/);
+  throws(
+    () => bucketOf("s3://backups", { WALRUS_BACKUP_RETENTION_MS: "7d" }),
+    /expected an integer/,
+  );
 });

@@ -11,7 +11,7 @@ export interface QueueOptions {
    * begun, and waits for its handlers and for the confirmation of their results.
    */
   readonly signal?: AbortSignal;
-  /** If the worker dies, others get its jobs after this time, milliseconds. Default: the queue's `lease_ms`. */
+  /** If the worker dies, others get its jobs after this time, milliseconds. Default: the queue's `share.record.lock.duration.ms`. */
   readonly leaseMs?: number;
   /** What reports call this worker. Default: its address. */
   readonly worker?: string;

@@ -84,7 +84,7 @@ export class QueueWorker {
   #isTaking = false;
   /** While it runs, no `take` is sent: a backoff, or a wait for jobs. It ends with the last of these. */
   #pause: { timer: Timer; jobs: Set<RunningJob> } | null = null;
-  /** The queue's `attempts`, from the latest response. */
+  /** The queue's `share.delivery.count.limit`, from the latest response. */
   #attemptsMax = 1;
   #isOutageReported = false;
   #isStopping = false;
@@ -256,7 +256,7 @@ export class QueueWorker {
     this.#isOutageReported = false;
     this.#attemptsMax = attemptsMax;
     const all = jobs.map((json) => new TakenJob(json, delivery));
-    // Last attempts are left over only if the queue's `attempts` has just been lowered.
+    // Last attempts are left over only if the queue's `share.delivery.count.limit` has just been lowered.
     const isLeftOver = (taken: TakenJob, at: number) =>
       at >= this.#idle.length && taken.isLastAttempt;
     this.#giveBack(all.filter(isLeftOver));

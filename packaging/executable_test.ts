@@ -190,7 +190,7 @@ executableTest("The executable compacts a topic on a thread of its own", async (
     return await (await fetch(`http://127.0.0.1:${client}/v1/topics${path}`, sent)).json();
   };
   try {
-    await ask("", { name: "t", settings: { cleanup_policy: "compact" } });
+    await ask("", { name: "t", settings: { "cleanup.policy": "compact" } });
     for (const value of "123") await ask("/t/messages", { key: value === "3" ? "b" : "a", value });
     const endMs = performance.now() + START_TIMEOUT_MS;
     while ((await ask("/t/messages?offset=0")).messages[0].offset === 0) {

@@ -5,10 +5,11 @@
  */
 
 import type { Command } from "commander";
+import { allSettings } from "../cli/all_settings.ts";
 import { HELP_COLUMNS, painterFor, pathOf, withSubcommands } from "../cli/common/mod.ts";
 import { makeProgram } from "../cli/program.ts";
-import { SERVE_VARIABLES } from "../cli/serve_options.ts";
 import { VERSION } from "../cli/version.ts";
+import { defaultTextOf } from "../server/common/mod.ts";
 
 const DESCRIPTION = `
 Walrus is a distributed log. Producers append messages to topics, and consumers read them back in order,
@@ -78,9 +79,13 @@ export function manPage(program: Command): string {
     if (command.name() === "help") continue;
     parts.push(`.SS ${escape(pathOf(command))}\n.nf\n${escape(helpOf(command))}\n.fi`);
   }
-  const variables = SERVE_VARIABLES.map(([name, value, text]) =>
-    [name, `For walrus serve: ${text} (default: ${value}).`] as const
-  );
+  const variables = allSettings().flatMap((setting) => {
+    const { description, name, scope, type, variable } = setting;
+    const config = scope === "node" ? `, also --config ${name}` : "";
+    const value = [defaultTextOf(setting) || "none", type.unit ?? ""].join(" ").trim();
+    const text = `For walrus serve${config}. ${description} Default: ${value}.`;
+    return variable === undefined ? [] : [[variable, text] as const];
+  });
   parts.push(".SH ENVIRONMENT", list(variables));
   parts.push(".SH EXIT STATUS", list(EXIT_STATUS), ".SH FILES", list(FILES));
   return parts.join("\n") + "\n";

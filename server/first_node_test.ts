@@ -4,8 +4,8 @@ import { SeededRandom, SimClock, SimDrive, SimNetwork } from "../tests/sim/world
 import {
   BOOTSTRAP_WAIT_MS,
   FAILOVER_MS_DEFAULT,
+  NODE_SETTINGS,
   type NodeConfig,
-  REPAIR_AFTER_MS_DEFAULT,
 } from "./common/mod.ts";
 import { startNode } from "./node.ts";
 
@@ -27,7 +27,7 @@ function configOf(
     maxSegmentBytes: 1_000_000,
     monitorCheckMs: 10_000,
     failoverMs: FAILOVER_MS_DEFAULT,
-    repairAfterMs: REPAIR_AFTER_MS_DEFAULT,
+    repairAfterMs: NODE_SETTINGS.repairAfterMs.default,
     maxFrameBytes: 1_000_000,
     version: "test",
   };

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { type Clock, Scheduler, silentLogger, type Timer } from "../world/mod.ts";
 import { SeededRandom, SimClock, SimDrive, SimNetwork } from "../tests/sim/world/mod.ts";
-import { FAILOVER_MS_DEFAULT, type NodeConfig, REPAIR_AFTER_MS_DEFAULT } from "./common/mod.ts";
+import { FAILOVER_MS_DEFAULT, NODE_SETTINGS, type NodeConfig } from "./common/mod.ts";
 import { startNode } from "./node.ts";
 import type { Node } from "./types.ts";
 
@@ -44,7 +44,7 @@ function configOf(nodeId: number): NodeConfig {
     maxSegmentBytes: 1_000_000,
     monitorCheckMs: 10_000,
     failoverMs: FAILOVER_MS_DEFAULT,
-    repairAfterMs: REPAIR_AFTER_MS_DEFAULT,
+    repairAfterMs: NODE_SETTINGS.repairAfterMs.default,
     maxFrameBytes: 1_000_000,
     version: "test",
   };

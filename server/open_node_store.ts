@@ -7,7 +7,7 @@
 import { RAFT_LOG_NAME } from "../raft/mod.ts";
 import { DEFAULT_LIMITS, type LogStore, openLogStore, type StorageLimits } from "../storage/mod.ts";
 import type { Logger, World } from "../world/mod.ts";
-import { durabilityText, type NodeConfig, shareBytes } from "./common/mod.ts";
+import { DURABILITY, type NodeConfig, shareBytes } from "./common/mod.ts";
 import { isFenceLogName, powerLossLogName } from "./replication/mod.ts";
 
 const MIB = 1024 * 1024;
@@ -71,7 +71,7 @@ export async function openNodeStore(
   logger.log("info", "storage is open", {
     backend: disk.backend,
     why: disk.reason,
-    durability: durabilityText(config.durability),
+    durability: DURABILITY.encode(config.durability),
     logs: recovery.logs,
     bytes: recovery.bytes,
     ms: Math.round(recovery.durationMs),

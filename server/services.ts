@@ -10,11 +10,10 @@ import { type Logger, type ObjectStore, OncePerTurn } from "../world/mod.ts";
 import { serveBackup } from "./bucket/backup_calls.ts";
 import {
   type BackgroundJobs,
-  BALANCE_AFTER_MS_DEFAULT,
-  COMPACTION_BYTES_PER_SECOND_DEFAULT,
   GuardedClock,
   membersOf,
   type MemoryBudget,
+  NODE_SETTINGS,
   type NodeConfig,
   type Passwords,
   REQUEST_TIMEOUT_MS,
@@ -358,7 +357,7 @@ export class Services {
       silenceMsLeft: (node) => Math.min(detector.look(node), liveness.usableMsLeft(node)),
     });
     const settings = new NodeSettings(config, metadata);
-    const balanceAfterMs = config.balanceAfterMs ?? BALANCE_AFTER_MS_DEFAULT;
+    const balanceAfterMs = settings.get("balanceAfterMs");
     this.#repair = new Repair({
       random,
       jobs,
@@ -370,7 +369,7 @@ export class Services {
       absentMs: (node) => liveness.absentMs(node),
       moves: {
         availableNodes: () => liveness.availableNodes(),
-        moveBytesPerSecond: (node) => settings.moveBytesPerSecond(node),
+        moveBytesPerSecond: (node) => settings.get("moveBytesPerSecond", node),
         everyMs: config.monitorCheckMs,
         bounds: { afterMs: balanceAfterMs, ...config.bounds?.rebalance },
       },
@@ -418,7 +417,7 @@ export class Services {
       clock,
       random,
       logger,
-      bytesPerSecond: config.scrubBytesPerSecond,
+      bytesPerSecond: config.scrubBytesPerSecond === -1 ? undefined : config.scrubBytesPerSecond,
       isSealed: (target) => {
         const partition = machine.state.partitions.get(target.partition);
         return (partition && segmentOf(partition, target.segment))?.count !== null;
@@ -436,7 +435,7 @@ export class Services {
       segmentBytes: config.maxSegmentBytes,
       everyMs: config.monitorCheckMs,
       get bytesPerSecond() {
-        return settings.compactionBytesPerSecond;
+        return settings.get("compactionBytesPerSecond");
       },
       keyBytesMax: config.bounds?.keyBytes ?? parts.memory.bytesOf("compaction"),
       queues: led,
@@ -451,7 +450,7 @@ export class Services {
       jobName: "offset-compaction",
       partitions: () => [CURSORS_TOPIC],
       backup: null,
-      bytesPerSecond: COMPACTION_BYTES_PER_SECOND_DEFAULT,
+      bytesPerSecond: NODE_SETTINGS.compactionBytesPerSecond.default,
     });
     this.membership = new Membership({
       jobs,

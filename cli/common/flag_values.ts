@@ -5,7 +5,6 @@
  */
 
 import { InvalidArgumentError, Option } from "commander";
-import type { Durability } from "../../storage/common/mod.ts";
 import { type Address, parseAddress } from "../../world/mod.ts";
 
 /** Makes a parser for whole numbers from `min` to `max`. */
@@ -68,13 +67,13 @@ export function segmentRange(text: string): SegmentRange {
   throw new InvalidArgumentError("It must be a segment's number or a range: 4, 4-9 or 4-.");
 }
 
-/** Parses `each`, `none` or `<n>ms`: when an append is acknowledged. */
-export function durability(text: string): Durability {
-  if (text === "each" || text === "none") return text;
-  const match = /^(\d{1,6})ms$/.exec(text);
-  const ms = match ? Number(match[1]) : 0;
-  if (ms >= 1) return { ms };
-  throw new InvalidArgumentError("It must be each, none or a time such as 10ms.");
+/** Makes `--config`, as Kafka's tools have it. Its value is an object with the settings by their names. */
+export function configOption(description: string): Option {
+  return new Option("--config <name=value>", description).argParser((text, before?: object) => {
+    const [, name, value] = /^([^=]+)=(.*)$/.exec(text) ?? [];
+    if (name !== undefined) return { ...before, [name]: value };
+    throw new InvalidArgumentError("It must be NAME=VALUE.");
+  });
 }
 
 /** The client address of a node that has no flags but its id. */

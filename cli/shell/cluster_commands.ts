@@ -69,7 +69,7 @@ function topicsCommand(parts: ShellParts): Command {
     examples: ["topics --json", "topics --settings"],
   }).option("--json", "print JSON, which has more details")
     .addOption(
-      new Option("--settings", "list what can be set for a topic, with defaults and meanings")
+      new Option("--settings", "list the topic settings, with defaults and descriptions")
         .conflicts("json"),
     )
     .action(async (flags: JsonFlag & { settings?: boolean }) => {

@@ -15,7 +15,7 @@ import type {
   SentBack,
 } from "../../server/sessions/http/api.ts";
 import { printableText } from "../../world/mod.ts";
-import { FailureError, parseTime, TIME_FORMS, timeText } from "../common/mod.ts";
+import { configOption, FailureError, parseTime, TIME_FORMS, timeText } from "../common/mod.ts";
 import { alignedTable, counted, grouped } from "./cluster_view.ts";
 import { listOf } from "./lists.ts";
 import { partitionOrTopic, printOk, printTable, shellCommand, type ShellParts } from "./parts.ts";
@@ -78,14 +78,16 @@ function queuesTable(queues: readonly Queue[]): string[] {
 
 function detailsTables(details: QueueDetails): string[] {
   const workers = details.workers.map(({ taken, worker }) => [worker || "-", grouped(taken)]);
-  const settings = details.settings.map(({ meaning, name, value }) => [name, value, meaning]);
+  const settings = details.settings.map((
+    { description, name, value },
+  ) => [name, value, description]);
   return [
     ...queuesTable([details]),
     ...workers.length === 0
       ? []
       : ["", ...alignedTable(["worker", "taken"], workers, { right: ["taken"] })],
     "",
-    ...alignedTable(["setting", "value", "meaning"], settings, { right: [] }),
+    ...alignedTable(["setting", "value", "description"], settings, { right: [] }),
   ];
 }
 
@@ -94,16 +96,15 @@ function setCommand(parts: ShellParts): Command {
     name: "set",
     summary: "Create a queue, or change its settings.",
     note: "Queues of the same name on other topics have the same settings.",
-    examples: ["queues set mails senders", "queues set mails senders attempts=10"],
-  }).argument("<topic>").argument("<queue>").argument("[settings...]", "name=value")
-    .action((topic: string, queue: string, words: string[]) =>
+    examples: [
+      "queues set mails senders",
+      "queues set mails senders --config share.delivery.count.limit=10",
+    ],
+  }).argument("<topic>").argument("<queue>")
+    .addOption(configOption("a queue setting; can be repeated"))
+    .action((topic: string, queue: string, { config = {} }: { config?: object }) =>
       parts.withClient(async (client) => {
-        const settings = Object.fromEntries(words.map((word) => {
-          const [, name, value] = /^([^=]+)=(.*)$/.exec(word) ?? [];
-          if (name !== undefined) return [name, value];
-          throw new FailureError(`Write ${printableText(word)} as name=value.`);
-        }));
-        await client.http(`PUT ${pathOf(topic, queue)}`, { settings });
+        await client.http(`PUT ${pathOf(topic, queue)}`, { settings: config });
         printOk(parts.output);
       })
     );

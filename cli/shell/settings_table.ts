@@ -1,31 +1,16 @@
 /**
- * `topics --settings`: lists what can be set for a topic.
+ * `topics --settings`: lists the settings of topics.
  *
  * @module
  */
 
-import { TOPIC_SETTINGS } from "../../server/broker/topic_settings.ts";
+import { defaultTextOf, type Setting } from "../../server/common/setting.ts";
+import { TOPIC_SETTINGS } from "../../server/metadata/topic_settings.ts";
 import { alignedTable } from "./cluster_view.ts";
 
-/** Shown where one kind of client has no name for a setting. */
-const NONE = "-";
-const NODE_DEFAULT = "the node's";
-
-const PARTITIONS = [
-  "partitions",
-  NONE,
-  "1",
-  "so many consumers of a group can share the topic; messages of one key stay in order",
-];
-
-/** Makes the table: names for `REGISTER` and for Kafka's clients, default and meaning. */
+/** Makes the table of names, defaults and descriptions. */
 export function settingsTable(): string[] {
-  const rows = TOPIC_SETTINGS.map((setting) => [
-    setting.text ?? NONE,
-    setting.kafka ?? NONE,
-    setting.default ?? NODE_DEFAULT,
-    setting.meaning,
-  ]);
-  const head = ["setting", "for Kafka clients", "default", "meaning"];
-  return alignedTable(head, [PARTITIONS, ...rows], { right: [] });
+  const rows = Object.values<Setting>(TOPIC_SETTINGS)
+    .map((setting) => [setting.name, defaultTextOf(setting) ?? "-", setting.description]);
+  return alignedTable(["setting", "default", "description"], rows, { right: [] });
 }

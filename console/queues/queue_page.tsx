@@ -123,7 +123,8 @@ function JobDialog(
   },
 ): JSX.Element {
   const message = `message ${job.partition}/${job.offset}`;
-  const letters = queue.settings.find(({ name }) => name === "dead_letter_topic")?.value;
+  const letters = queue.settings.find(({ name }) => name === "errors.deadletterqueue.topic.name")
+    ?.value;
   const taken = job.state === "taken" && <p>Its worker loses it, and that attempt counts.</p>;
   return action === "release"
     ? (

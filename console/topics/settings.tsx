@@ -43,7 +43,7 @@ export function Settings(
   return (
     <div class="scroll">
       <form class="settings" onSubmit={save}>
-        <SettingRow name="partitions" meaning="can be raised, but not lowered">
+        <SettingRow name="partitions" description="Can be raised, but not lowered.">
           <Input
             type="number"
             aria-label="partitions"
@@ -54,8 +54,8 @@ export function Settings(
           />
         </SettingRow>
         {topic.settings.map((setting) => (
-          <SettingRow key={setting.name} name={setting.name} meaning={setting.meaning}>
-            {setting.canChange
+          <SettingRow key={setting.name} name={setting.name} description={setting.description}>
+            {!setting.isReadOnly
               ? (
                 <span class="setting-value">
                   <Input
@@ -63,7 +63,7 @@ export function Settings(
                     value={changes[setting.name] ?? setting.value}
                     onText={(text) => change(setting, text)}
                   />
-                  <small>{inWords(setting.name, changes[setting.name] ?? setting.value)}</small>
+                  <small>{inWords(setting, changes[setting.name] ?? setting.value)}</small>
                 </span>
               )
               : (
@@ -89,22 +89,21 @@ export function Settings(
 }
 
 /** What a number means: `7 days`, `1.1 GB`. */
-function inWords(name: string, value: string): string {
+function inWords({ unit }: Setting, value: string): string {
   const amount = Number(value);
-  if (!/_(ms|bytes|entries)$/.test(name) || !Number.isSafeInteger(amount)) return "";
-  if (amount <= 0) return "no limit";
-  if (name.endsWith("_ms")) return span(amount);
-  return name.endsWith("_bytes") ? bytes(amount) : "";
+  if (unit === null || value === "" || Number.isNaN(amount)) return "";
+  if (amount < 0 || amount > Number.MAX_SAFE_INTEGER) return "no limit";
+  return unit === "milliseconds" ? span(amount) : bytes(amount);
 }
 
 function SettingRow(
-  { children, meaning, name }: { name: string; meaning: string; children: JSX.Element },
+  { children, description, name }: { name: string; description: string; children: JSX.Element },
 ): JSX.Element {
   return (
     <div class="setting">
       <span class="name mono">{name}</span>
       {children}
-      <span class="quiet">{meaning}</span>
+      <span class="quiet">{description}</span>
     </div>
   );
 }

@@ -116,7 +116,7 @@ function CreateTopicDialog(
   const [partitions, setPartitions] = useState(1);
   const [days, setDays] = useState("");
   const create = async () => {
-    const settings = days === "" ? {} : { retention_ms: `${Number(days) * DAY_MS}` };
+    const settings = days === "" ? {} : { "retention.ms": `${Number(days) * DAY_MS}` };
     await request(apiPath(["topics"]), { method: "POST", body: { name, partitions, settings } });
     onCreated(name);
   };

@@ -4,10 +4,14 @@
  * @module
  */
 
-import type { PartitionRow, TransactionalWrite } from "../common/mod.ts";
-import type { Assignments, TopicSettings } from "../metadata/mod.ts";
+import type {
+  PartitionRow,
+  SettingChanges,
+  SettingValues,
+  TransactionalWrite,
+} from "../common/mod.ts";
+import type { Assignments } from "../metadata/mod.ts";
 import type { BatchWaiter } from "../partitions/mod.ts";
-import type { SettingChanges } from "./topic_settings.ts";
 
 /** The range of offsets that can be read. */
 export interface TopicOffsets {
@@ -56,7 +60,7 @@ export interface TopicDescription {
   readonly name: string;
   readonly topicId: string;
   readonly replicationFactor: number;
-  readonly settings: TopicSettings;
+  readonly settings: SettingValues;
   /** By their index. */
   readonly partitions: readonly PartitionDescription[];
 }

@@ -60,7 +60,12 @@ class Behind {
         return Promise.resolve();
       },
     } as unknown as Metadata;
-    const config = { replicationFactor: 1, autoCreatePartitions, isAutoCreateForText };
+    const config = {
+      replicationFactor: 1,
+      autoCreateTopics: autoCreatePartitions > 0,
+      numPartitions: autoCreatePartitions || 1,
+      isAutoCreateForText,
+    };
     this.broker = new ClusterBroker({
       jobs: silentJobs(this.clock),
       settings: new NodeSettings(config as NodeConfig, metadata),
@@ -118,13 +123,13 @@ Deno.test("ClusterBroker.register() re-creates a topic that is deleted while its
   const node = new Behind();
   const register = node.broker.register("t", {
     partitions: null,
-    settings: { retention_entries: "7" },
+    settings: { "retention.entries": "7" },
   });
   // After the refresh.
   await Promise.resolve().then(() => node.news = [DELETE]);
   await register;
   assert.deepEqual(node.proposed, ["changeSettings", "createTopic"]);
-  assert.equal(node.state.topics.get("t")?.settings["retention_entries"], "7");
+  assert.equal(node.state.topics.get("t")?.settings["retention.entries"], "7");
 });
 
 Deno.test("ClusterBroker.register() proposes nothing for an existing topic, and fails without a refresh", async () => {

@@ -1,6 +1,6 @@
 /**
- * The settings of nodes that can change while they run, by Kafka's names. Metadata has them. A node's own value comes
- * first, then the one for all nodes, then the node's flag.
+ * The values of a running node's settings. The node's own dynamic value comes first, then the one for all nodes, then the
+ * one that it was started with, then the default. Metadata has the dynamic values.
  *
  * ⛔ Defaults for topics are copied into a topic when it is created. One command must not make all topics lose messages
  * (spec/DECISIONS.md, 63).
@@ -10,145 +10,64 @@
 
 import { majorityOf } from "../../raft/mod.ts";
 import {
-  COMPACTION_BYTES_PER_SECOND_DEFAULT,
-  durabilityText,
-  GROUP_INITIAL_DELAY_MS_DEFAULT,
+  defaultTextOf,
+  defineSettings,
+  type DescribedSetting,
+  describeSettings,
+  DURABILITY,
+  explicitValueOf,
+  integer,
   InvalidSettingError,
-  MOVE_BYTES_PER_SECOND_DEFAULT,
+  NODE_ID_MAX,
+  NODE_SETTINGS,
   type NodeConfig,
-  PARTITIONS_MAX,
-  REPLICATION_FACTOR_MAX,
-  REQUEST_TIMEOUT_MS,
-  TRANSACTION_TIMEOUT_MS_MAX_DEFAULT,
-} from "../common/mod.ts";
-import { type Metadata, segmentBytesOf, type TopicSettings } from "../metadata/mod.ts";
-import type { TopicDescription } from "./broker_types.ts";
-import {
-  MIN_IN_SYNC,
-  parseNumber,
+  type NodeSettingValues,
   parseSettings,
-  SEGMENT_BYTES_MIN,
+  REQUEST_TIMEOUT_MS,
+  type Setting,
   type SettingChanges,
-  type SettingValue,
-  settingValues,
+  type SettingTable,
+  type SettingValues,
+  variableOf,
+} from "../common/mod.ts";
+import {
+  type Metadata,
+  SEGMENT_BYTES_MIN,
+  segmentBytesOf,
   TOPIC_SETTINGS,
-  type TopicSetting,
-  withSettings,
-} from "./topic_settings.ts";
+} from "../metadata/mod.ts";
+import type { TopicDescription } from "./broker_types.ts";
+import { withSettings } from "./topic_settings.ts";
 
 /** In place of a node's id: all nodes. */
 export const ALL_NODES = 0;
-const INT_MAX = 2 ** 31 - 1;
 
-/** One row of the table. Values are texts. */
-interface NodeSetting extends Pick<TopicSetting, "meaning" | "type"> {
-  /** The value that the node was started with. */
-  readonly started: (config: NodeConfig) => number | boolean | string;
-  /** @throws {InvalidSettingError} */
-  readonly check: (name: string, value: string) => unknown;
-}
+/** The node settings that are defaults for new topics, by the names of the topic settings. They are only dynamic. */
+export const TOPIC_DEFAULTS: SettingTable = Object.fromEntries(
+  Object.values<Setting>(TOPIC_SETTINGS).flatMap((setting) =>
+    setting.nodeDefault === undefined ? [] : [[setting.name, {
+      name: setting.nodeDefault,
+      scope: "node",
+      // "No limit" is stored, too: it overrides the value for all nodes.
+      type: { ...setting.type, normalize: undefined },
+      default: setting.default,
+      description: `The ${setting.name} of topics that are created from now on.`,
+    }]]
+  ),
+);
 
-/** The settings that are defaults for new topics, with the names that topics have for them. */
-const TOPIC_DEFAULTS: Readonly<Record<string, string>> = {
-  "log.cleanup.policy": "cleanup.policy",
-  "log.retention.ms": "retention.ms",
-  "log.retention.bytes": "retention.bytes",
-  "log.segment.bytes": "segment.bytes",
-  "log.roll.ms": "segment.ms",
-  "message.max.bytes": "max.message.bytes",
-  "log.message.timestamp.type": "message.timestamp.type",
-  "log.message.timestamp.after.max.ms": "message.timestamp.after.max.ms",
-  "log.message.timestamp.before.max.ms": "message.timestamp.before.max.ms",
-  "log.cleaner.delete.retention.ms": "delete.retention.ms",
-  "log.cleaner.min.compaction.lag.ms": "min.compaction.lag.ms",
-  "log.cleaner.max.compaction.lag.ms": "max.compaction.lag.ms",
-  "log.cleaner.min.cleanable.ratio": "min.cleanable.dirty.ratio",
-};
-
-const between = (min: number, max?: number): Pick<NodeSetting, "check" | "type"> => ({
-  type: "number",
-  check: (name, value) => parseNumber(name, value, min, max),
+const NODE_ID = { type: integer(1, NODE_ID_MAX), description: "The node's id.", isReadOnly: true };
+/** What Kafka's tools expect among a broker's settings, and nobody sets. */
+const DERIVED = defineSettings("node", {
+  brokerId: { ...NODE_ID, name: "broker.id" },
+  nodeId: { ...NODE_ID, name: "node.id" },
+  minInSyncReplicas: { ...TOPIC_SETTINGS.minInSyncReplicas, isReadOnly: true },
 });
 
-const OWN_SETTINGS = {
-  "auto.create.topics.enable": {
-    type: "truth",
-    meaning: "whether a topic is created when a client uses it",
-    started: (config) => config.autoCreatePartitions !== 0,
-    check(name, value) {
-      if (value === "true" || value === "false") return;
-      throw new InvalidSettingError(`${name}=${value} is impossible: write true or false`);
-    },
-  },
-  "num.partitions": {
-    meaning: "partitions of a new topic, unless the client says how many",
-    started: (config) => config.autoCreatePartitions || 1,
-    ...between(1, PARTITIONS_MAX),
-  },
-  "default.replication.factor": {
-    meaning: "replicas of a new topic, unless the client says how many",
-    started: (config) => config.replicationFactor,
-    ...between(1, REPLICATION_FACTOR_MAX),
-  },
-  "group.initial.rebalance.delay.ms": {
-    meaning: "how long the first members of an empty group wait for others, milliseconds",
-    started: (config) => config.groupInitialDelayMs ?? GROUP_INITIAL_DELAY_MS_DEFAULT,
-    ...between(0, INT_MAX),
-  },
-  "transaction.max.timeout.ms": {
-    meaning: "the longest timeout that a producer may ask for, milliseconds",
-    started: (config) => config.transactionTimeoutMsMax ?? TRANSACTION_TIMEOUT_MS_MAX_DEFAULT,
-    ...between(1, INT_MAX),
-  },
-  "log.cleaner.io.max.bytes.per.second": {
-    meaning: "how many bytes compaction reads per second",
-    started: (config) => config.compactionBytesPerSecond ?? COMPACTION_BYTES_PER_SECOND_DEFAULT,
-    ...between(1),
-  },
-  "segment.move.bytes.per.second": {
-    meaning: "how many bytes of sealed segments move to a node per second; 0: none",
-    started: (config) => config.moveBytesPerSecond ?? MOVE_BYTES_PER_SECOND_DEFAULT,
-    ...between(0),
-  },
-} as const satisfies Record<string, NodeSetting>;
+/** The settings that a request may name. */
+export const SETTABLE_NODE_SETTINGS: SettingTable = { ...NODE_SETTINGS, ...TOPIC_DEFAULTS };
 
-/** All settings that can change, by their names. */
-export const NODE_SETTINGS: ReadonlyMap<string, NodeSetting> = new Map<string, NodeSetting>([
-  ...Object.entries(OWN_SETTINGS),
-  ...Object.entries(TOPIC_DEFAULTS).map(([name, kafka]) => [name, topicDefault(kafka)] as const),
-]);
-
-function topicDefault(name: string): NodeSetting {
-  const setting = TOPIC_SETTINGS.find(({ kafka }) => kafka === name)!;
-  return {
-    type: setting.type,
-    meaning: `${name} of topics that are created from now on`,
-    started: (config) => setting.default ?? topicDefaultsOf(config, {})[setting.text!]!,
-    check: (_, value) => parseSettings("kafka", [{ name, value }]),
-  };
-}
-
-/** What a topic with these settings has from the node's flags. */
-function topicDefaultsOf(config: NodeConfig, settings: TopicSettings): TopicSettings {
-  const { segment_bytes: _, ...others } = settings;
-  const segmentBytes = segmentBytesOf({ settings: others }, config.maxSegmentBytes);
-  return {
-    fsync: durabilityText(config.durability),
-    segment_bytes: `${Math.max(segmentBytes, SEGMENT_BYTES_MIN)}`,
-    max_message_bytes: `${config.maxFrameBytes}`,
-  };
-}
-
-/** A setting of a node, with all values that it has. The first of them that is there holds. */
-export interface NodeSettingValue extends Pick<TopicSetting, "meaning" | "type"> {
-  readonly name: string;
-  readonly own?: string | undefined;
-  readonly ofAll?: string | undefined;
-  readonly started: string;
-  readonly isFixed: boolean;
-}
-
-/** One per node. Its getters say what holds for this node now. */
+/** Resolves, describes and changes node settings. The node's parts read their values here. */
 export class NodeSettings {
   readonly #config: NodeConfig;
   readonly #metadata: Pick<Metadata, "propose" | "refresh" | "state">;
@@ -158,113 +77,99 @@ export class NodeSettings {
     this.#metadata = metadata;
   }
 
-  get createsTopics(): boolean {
-    return this.#valueOf("auto.create.topics.enable") === "true";
-  }
-
-  get partitions(): number {
-    return Number(this.#valueOf("num.partitions"));
-  }
-
-  get replicationFactor(): number {
-    return Number(this.#valueOf("default.replication.factor"));
-  }
-
-  get groupInitialDelayMs(): number {
-    return Number(this.#valueOf("group.initial.rebalance.delay.ms"));
-  }
-
-  get transactionTimeoutMsMax(): number {
-    return Number(this.#valueOf("transaction.max.timeout.ms"));
-  }
-
-  get compactionBytesPerSecond(): number {
-    return Number(this.#valueOf("log.cleaner.io.max.bytes.per.second"));
-  }
-
-  /** The rate of moves to any node. The flag is this node's. */
-  moveBytesPerSecond(node: number): number {
-    const name = "segment.move.bytes.per.second";
-    return Number(this.#changed(name, node) ?? OWN_SETTINGS[name].started(this.#config));
+  /** Returns the value that is in effect now. For another node, this node's static value stands in for that node's. */
+  get<Key extends keyof NodeSettingValues>(
+    key: Key,
+    node = this.#config.nodeId,
+  ): NodeSettingValues[Key] {
+    const setting: Setting = NODE_SETTINGS[key];
+    const { nodeSettings } = this.#metadata.state;
+    const value = explicitValueOf(setting, nodeSettings.get(node) ?? {}) ??
+      explicitValueOf(setting, nodeSettings.get(ALL_NODES) ?? {}) ??
+      this.#config[key] ?? setting.default;
+    return value as NodeSettingValues[Key];
   }
 
   /** The settings that a new topic gets, unless its client gives others. */
   get ofNewTopics(): SettingChanges {
-    const entries = Object.entries(TOPIC_DEFAULTS)
-      .map(([ofNode, name]) => ({ name, value: this.#changed(ofNode) ?? null }));
-    return parseSettings("kafka", entries);
-  }
-
-  #valueOf(name: keyof typeof OWN_SETTINGS): string {
-    return this.#changed(name) ?? `${OWN_SETTINGS[name].started(this.#config)}`;
-  }
-
-  #changed(name: string, node = this.#config.nodeId): string | undefined {
     const { nodeSettings } = this.#metadata.state;
-    return nodeSettings.get(node)?.[name] ?? nodeSettings.get(ALL_NODES)?.[name];
+    const values = { ...nodeSettings.get(ALL_NODES), ...nodeSettings.get(this.#config.nodeId) };
+    const entries = Object.entries(TOPIC_DEFAULTS)
+      .map(([ofTopic, { name }]) => [ofTopic, values[name] ?? null] as const);
+    return parseSettings(TOPIC_SETTINGS, entries);
   }
 
-  /** The values of all settings of a topic. */
-  ofTopic({ partitions, settings }: TopicDescription): readonly SettingValue[] {
+  /** Describes the settings of a topic. */
+  ofTopic({ partitions, settings }: TopicDescription): DescribedSetting[] {
     const replicas = Math.min(...partitions.map(({ replicas }) => replicas.length));
-    return settingValues(settings, {
-      ...topicDefaultsOf(this.#config, settings),
-      rf: `${this.replicationFactor}`,
-      [MIN_IN_SYNC]: `${majorityOf(replicas)}`,
+    const majority = `${majorityOf(replicas)}`;
+    // Tools conclude from this one how many nodes may fail. So they get the majority, also if less was asked for.
+    const { "min.insync.replicas": inSync, ...others } = settings;
+    return describeSettings(TOPIC_SETTINGS, {
+      topic: inSync === majority ? settings : others,
+      default: { ...this.#topicDefaults(settings), "min.insync.replicas": majority },
     });
   }
 
-  /** All settings of a node, or of {@link ALL_NODES}. The flags are this node's: Kafka's clients ask each node itself. */
-  async describe(node: number): Promise<NodeSettingValue[]> {
-    const own = node === ALL_NODES ? {} : await this.#given(node);
-    const ofAll = await this.#given(ALL_NODES);
-    const values = Array.from(NODE_SETTINGS, ([name, { meaning, started, type }]) => ({
-      ...{ name, meaning, type, isFixed: false },
-      ...{ own: own[name], ofAll: ofAll[name], started: `${started(this.#config)}` },
-    }));
-    const fixed = (name: string, value: number, meaning: string): NodeSettingValue => (
-      { name, meaning, type: "number", started: `${value}`, isFixed: true }
-    );
-    const wanted = this.#changed("default.replication.factor", node);
-    const replicas = this.#metadata.state.replicasFor(
-      Number(wanted ?? this.#config.replicationFactor),
-    );
-    return [
-      ...values,
-      ...["broker.id", "node.id"].map((name) => fixed(name, node, "the node's id")),
-      fixed(MIN_IN_SYNC, majorityOf(replicas), "a majority of the replicas of a new topic"),
-    ];
+  /** The defaults that the table of topic settings lacks, for a topic with these settings. */
+  #topicDefaults({ "segment.bytes": _, ...settings }: SettingValues): SettingValues {
+    const segmentBytes = segmentBytesOf({ settings }, this.get("maxSegmentBytes"));
+    return {
+      "replication.factor": `${this.get("replicationFactor")}`,
+      "fsync": DURABILITY.encode(this.get("durability")),
+      "segment.bytes": `${Math.max(segmentBytes, SEGMENT_BYTES_MIN)}`,
+      "max.message.bytes": `${this.get("maxFrameBytes")}`,
+    };
+  }
+
+  /** Describes a node, or {@link ALL_NODES}. The static values are this node's: Kafka's clients ask each node itself. */
+  async describe(node: number): Promise<DescribedSetting[]> {
+    const own = node === ALL_NODES ? {} : await this.#dynamicValues(node);
+    const cluster = await this.#dynamicValues(ALL_NODES);
+    const replicas = this.#metadata.state.replicasFor(this.get("replicationFactor", node));
+    const started: Record<string, string> = {
+      "broker.id": `${node}`,
+      "node.id": `${node}`,
+      "min.insync.replicas": `${majorityOf(replicas)}`,
+    };
+    for (const [key, setting] of Object.entries<Setting>(NODE_SETTINGS)) {
+      const value = this.#config[key as keyof NodeSettingValues] ?? setting.default;
+      const text = setting.type.encode(value);
+      if (text !== defaultTextOf(setting)) started[setting.name] = text;
+    }
+    const defaults = Object.entries(this.#topicDefaults({}))
+      .map(([name, value]) => [TOPIC_DEFAULTS[name]?.name, value])
+      .filter(([name]) => name !== undefined);
+    const sources = { node: own, cluster, static: started, default: Object.fromEntries(defaults) };
+    return describeSettings({ ...SETTABLE_NODE_SETTINGS, ...DERIVED }, sources);
   }
 
   /** Changes settings of a node, or of {@link ALL_NODES}. @throws {InvalidSettingError} */
   async change(
     node: number,
-    changes: SettingChanges,
+    requested: SettingChanges,
     { validateOnly = false }: { validateOnly?: boolean } = {},
   ): Promise<void> {
-    for (const [name, value] of Object.entries(changes)) mustBeSetting(name, value);
-    const before = await this.#given(node);
+    const changes = parseSettings(SETTABLE_NODE_SETTINGS, Object.entries(requested));
+    const fixed = Object.values(SETTABLE_NODE_SETTINGS).find((row) =>
+      row.isReadOnly && changes[row.name]
+    );
+    if (fixed !== undefined) {
+      throw new InvalidSettingError(
+        `${fixed.name} can't change while a node runs: set ${variableOf(fixed)}, and restart it`,
+      );
+    }
+    const before = await this.#dynamicValues(node);
     if (validateOnly) return;
     const settings = withSettings(before, changes);
     const command = { kind: "configureNodes" as const, node, before, settings };
     await this.#metadata.propose(command, { timeoutMs: REQUEST_TIMEOUT_MS });
   }
 
-  async #given(node: number): Promise<TopicSettings> {
+  async #dynamicValues(node: number): Promise<SettingValues> {
     await this.#metadata.refresh({ timeoutMs: REQUEST_TIMEOUT_MS });
     const { nodes, nodeSettings } = this.#metadata.state;
     if (node === ALL_NODES || nodes.has(node)) return nodeSettings.get(node) ?? {};
     throw new InvalidSettingError(`there is no node ${node}: walrus cli nodes lists them`);
   }
-}
-
-function mustBeSetting(name: string, value: string | null): void {
-  // What isn't here can't differ from its default.
-  if (value === null) return;
-  const setting = NODE_SETTINGS.get(name);
-  if (setting !== undefined) return void setting.check(name, value);
-  throw new InvalidSettingError(
-    `${name}=${value} has no effect here, or can't change while a node runs. These can: ` +
-      [...NODE_SETTINGS.keys()].join(", "),
-  );
 }

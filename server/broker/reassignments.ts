@@ -10,6 +10,7 @@
 import { majorityOf } from "../../raft/mod.ts";
 import type { Clock } from "../../world/mod.ts";
 import {
+  explicitValueOf,
   InvalidAssignmentError,
   InvalidReplicationFactorError,
   REPLICATION_FACTOR_MAX,
@@ -22,11 +23,11 @@ import {
   type Metadata,
   openSegmentOf,
   type PartitionInfo,
+  TOPIC_SETTINGS,
   type TopicInfo,
 } from "../metadata/mod.ts";
 import { KAFKA_OFFSETS_TOPIC } from "./topic_admin.ts";
 import { listedReplicasOf } from "./topic_description.ts";
-import { MIN_IN_SYNC } from "./topic_settings.ts";
 
 /** The target of a reassignment. */
 export interface ReassignmentTarget {
@@ -139,10 +140,10 @@ export class Reassignments {
         `topic ${name} can have 1 to ${possible} replicas in this cluster, not ${factor}`,
       );
     }
-    const inSync = Number(settings[MIN_IN_SYNC] ?? 1);
+    const inSync = explicitValueOf(TOPIC_SETTINGS.minInSyncReplicas, settings) ?? 1;
     if (factor > present || inSync <= majorityOf(factor)) return;
     throw new InvalidReplicationFactorError(
-      `topic ${name} has ${MIN_IN_SYNC}=${inSync}, but a majority of ${factor} replicas is ` +
+      `topic ${name} has min.insync.replicas=${inSync}, but a majority of ${factor} replicas is ` +
         `${majorityOf(factor)}: lower that setting first`,
     );
   }

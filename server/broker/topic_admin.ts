@@ -14,6 +14,7 @@ import { roomIn } from "../quotas/mod.ts";
 import { type Clock, type Logger, sleep } from "../../world/mod.ts";
 import {
   affordablePartitions,
+  DURABILITY,
   InvalidPartitionsError,
   InvalidReplicationFactorError,
   InvalidSettingError,
@@ -22,6 +23,7 @@ import {
   RefusedError,
   REPLICATION_FACTOR_MAX,
   REQUEST_TIMEOUT_MS,
+  type SettingChanges,
   ShareFullError,
   TopicExistsError,
   UnknownTopicError,
@@ -40,6 +42,7 @@ import {
   openSegmentOf,
   type PartitionInfo,
   segmentAt,
+  TOPIC_SETTINGS,
   type TopicIds,
   type TopicInfo,
 } from "../metadata/mod.ts";
@@ -50,8 +53,6 @@ import {
   mustAgree,
   mustBeConsistent,
   mustBeInSync,
-  parseDurability,
-  type SettingChanges,
   settingsOf,
   withSettings,
 } from "./topic_settings.ts";
@@ -71,10 +72,7 @@ export interface TopicAdminParts {
   logger: Logger;
   metadata: Pick<Metadata, "propose" | "refresh" | "state">;
   topicIds: TopicIds;
-  defaults: Pick<
-    NodeSettings,
-    "createsTopics" | "ofNewTopics" | "partitions" | "replicationFactor"
-  >;
+  defaults: Pick<NodeSettings, "get" | "ofNewTopics">;
   /** See `Placer`. */
   placeFirst: (
     wanted: {
@@ -156,11 +154,11 @@ export class TopicAdmin {
     { owner = "", validateOnly = false }: ChangeOptions = {},
   ): Promise<TopicInfo> {
     if (await this.#asOfNow(topic) !== undefined) throw new TopicExistsError(topic);
-    this.#mustHaveNodes(Number(settings["rf"] ?? 1));
+    this.#mustHaveNodes(Number(settings["replication.factor"] ?? 1));
     const command = this.creation(topic, {
       assigned,
       owner,
-      partitions: partitions ?? this.#parts.defaults.partitions,
+      partitions: partitions ?? this.#parts.defaults.get("numPartitions"),
       settings,
     });
     if (validateOnly) {
@@ -187,8 +185,9 @@ export class TopicAdmin {
   ): Promise<TopicInfo | undefined> {
     if (isInternal(topic)) return undefined;
     const known = this.#known(topic) ?? await this.#asOfNow(topic);
-    const { createsTopics, partitions } = this.#parts.defaults;
-    if (known !== undefined || !create || !createsTopics) return known;
+    const { defaults } = this.#parts;
+    if (known !== undefined || !create || !defaults.get("autoCreateTopics")) return known;
+    const partitions = defaults.get("numPartitions");
     await this.#create(this.creation(topic, { owner, partitions, settings: {} }));
     return this.#known(topic);
   }
@@ -362,7 +361,9 @@ export class TopicAdmin {
     },
   ): CommandOf<"createTopic"> {
     const { defaults, metadata, placeFirst } = this.#parts;
-    const replicationFactor = Number(settings["rf"] ?? defaults.replicationFactor);
+    const replicationFactor = Number(
+      settings["replication.factor"] ?? defaults.get("replicationFactor"),
+    );
     if (!(replicationFactor >= 1 && replicationFactor <= REPLICATION_FACTOR_MAX)) {
       throw new InvalidReplicationFactorError(
         `a topic has 1 to ${REPLICATION_FACTOR_MAX} replicas, not ${replicationFactor}`,
@@ -375,7 +376,7 @@ export class TopicAdmin {
     // Before the work: a client may ask again and again.
     this.#mustHaveRoom({ name: topic, owner }, partitions);
     // No default may delete what the cluster keeps for itself, or dead letters.
-    const isOwn = isInternal(topic) || settings["dead_letters"] === "true";
+    const isOwn = isInternal(topic) || settings[TOPIC_SETTINGS.acceptsDeadLetters.name] === "true";
     // ⛔ M10. In metadata "no limit" is the same as "not set", so a default retention would delete the restored copy.
     const inherited = isOwn || isImport ? {} : defaults.ofNewTopics;
     if (!isImport) mustBeConsistent(withSettings(inherited, settings));
@@ -383,7 +384,7 @@ export class TopicAdmin {
       kind: "createTopic",
       topic,
       replicationFactor,
-      durability: settings["fsync"] ? parseDurability(settings["fsync"]) : null,
+      durability: settings["fsync"] ? DURABILITY.decode(settings["fsync"]) : null,
       partitions: placeFirst({ assigned, name: topic, partitions, replicationFactor }),
       firstSegment: metadata.state.firstSegmentOf(topic),
       settings: withSettings(inherited, settings),

@@ -6,6 +6,7 @@ import {
   InvalidReplicationFactorError,
   InvalidSettingError,
   MEMORY_BYTES_DEFAULT,
+  type NodeConfig,
   OffsetOutOfRangeError,
   ShareFullError,
   TopicExistsError,
@@ -13,6 +14,7 @@ import {
 } from "../common/mod.ts";
 import { type Command, MetadataState, TopicIds } from "../metadata/mod.ts";
 import type { NewTopic } from "./broker_types.ts";
+import { NodeSettings } from "./node_settings.ts";
 import { TopicAdmin } from "./topic_admin.ts";
 
 /** A node that applies each proposal at once. `before` runs right before the next one. */
@@ -28,17 +30,18 @@ function setUp({ autoCreatePartitions = 1, end = 10, memoryBytes = MEMORY_BYTES_
     return Promise.resolve();
   };
   const clock = new SimClock();
+  const metadata = { state, propose, refresh: () => Promise.resolve() };
+  const config = {
+    autoCreateTopics: autoCreatePartitions > 0,
+    numPartitions: autoCreatePartitions || 1,
+    replicationFactor: 1,
+  };
   const admin = new TopicAdmin({
     clock,
     logger: silentLogger,
-    metadata: { state, propose, refresh: () => Promise.resolve() },
+    metadata,
     topicIds: new TopicIds("00000000-0000-4000-8000-000000000000"),
-    defaults: {
-      createsTopics: autoCreatePartitions > 0,
-      partitions: autoCreatePartitions || 1,
-      replicationFactor: 1,
-      ofNewTopics: {},
-    },
+    defaults: new NodeSettings(config as NodeConfig, metadata),
     placeFirst: ({ partitions }) => Array(partitions).fill({ leader: 1, replicas: [1] }),
     endOf: () => Promise.resolve(end),
     memoryBytes,
@@ -53,7 +56,7 @@ const spec = (partitions: number | null, settings = {}): NewTopic => ({
 
 Deno.test("TopicAdmin.create() refuses more replicas than there are nodes, and register() doesn't", async () => {
   const { admin, state } = setUp();
-  const copies = spec(1, { rf: "3" });
+  const copies = spec(1, { "replication.factor": "3" });
   await assert.rejects(admin.create("t", copies), InvalidReplicationFactorError);
   await admin.register("t", copies);
   assert.equal(state.topics.get("t")!.replicationFactor, 3);
@@ -127,7 +130,7 @@ Deno.test("TopicAdmin.create() refuses topics that exist, and what can't be", as
   assert.deepEqual([planned.partitions.length, state.topics.size], [4, 0]);
   await assert.rejects(admin.create("t", spec(0)), InvalidPartitionsError);
   await assert.rejects(
-    admin.create("t", spec(1, { rf: "9" })),
+    admin.create("t", spec(1, { "replication.factor": "9" })),
     InvalidReplicationFactorError,
   );
   node.before = () => {
@@ -164,26 +167,30 @@ Deno.test("TopicAdmin keeps the cluster's own topics from clients", async () => 
 
 Deno.test("TopicAdmin.changeSettings() replaces only what is given", async () => {
   const { admin, state } = setUp();
-  await admin.register("t", spec(1, { retention_ms: "5", retention_bytes: "6" }));
-  await admin.changeSettings("t", { retention_ms: null, segment_bytes: "1048576" });
+  await admin.register("t", spec(1, { "retention.ms": "5", "retention.bytes": "6" }));
+  await admin.changeSettings("t", { "retention.ms": null, "segment.bytes": "1048576" });
   const { settings } = state.topics.get("t")!;
-  assert.deepEqual(settings, { retention_bytes: "6", segment_bytes: "1048576" });
+  assert.deepEqual(settings, { "retention.bytes": "6", "segment.bytes": "1048576" });
   await assert.rejects(admin.changeSettings("t", { fsync: "none" }), InvalidSettingError);
 });
 
 Deno.test("TopicAdmin.changeSettings() keeps what another client changes at the same moment", async () => {
   const { admin, node, state } = setUp();
-  await admin.register("t", spec(1, { retention_ms: "5", a: "1", b: "1" }));
+  await admin.register("t", spec(1, { "retention.ms": "5", a: "1", b: "1" }));
   const { settings: before } = state.topics.get("t")!;
   // Another node has read the same settings, and its command is applied first.
   node.before = () => {
-    const settings = { ...before, retention_ms: "7", segment_bytes: "1048576", a: "2", c: "2" };
+    const settings = { ...before, "retention.ms": "7", "segment.bytes": "1048576", a: "2", c: "2" };
     state.apply({ kind: "changeSettings", topic: "t", bornSegment: 1, before, settings }, []);
   };
-  await admin.changeSettings("t", { retention_entries: "9", cleanup_policy: "compact", b: null });
+  await admin.changeSettings("t", {
+    "retention.entries": "9",
+    "cleanup.policy": "compact",
+    b: null,
+  });
   assert.deepEqual(state.topics.get("t")!.settings, {
-    ...{ a: "2", c: "2", cleanup_policy: "compact", segment_bytes: "1048576" },
-    ...{ retention_entries: "9", retention_ms: "7" },
+    ...{ a: "2", c: "2", "cleanup.policy": "compact", "segment.bytes": "1048576" },
+    ...{ "retention.entries": "9", "retention.ms": "7" },
   });
 });
 
@@ -233,10 +240,10 @@ Deno.test("TopicAdmin.register() asks for the right to each change that it makes
     admin.register("fresh", { partitions, settings }, {
       authorize: (operation) => asked.push(operation),
     });
-  await register({ retention_ms: "5", rf: "1" });
-  await register({ retention_ms: "5", rf: "1" });
+  await register({ "retention.ms": "5", "replication.factor": "1" });
+  await register({ "retention.ms": "5", "replication.factor": "1" });
   assert.deepEqual(asked, ["create"]);
-  await register({ retention_ms: "6" });
+  await register({ "retention.ms": "6" });
   await register({}, 2);
   assert.deepEqual(asked, ["create", "alter", "alter"]);
 });

@@ -316,6 +316,6 @@ function* splitIntoLogs(
 function tooManySegments(): RefusedError {
   return new RefusedError(
     `an import has at most ${SEGMENTS_MAX} segments of at most ${LOG_OFFSETS_MAX} offsets: ` +
-      `raise segment_bytes, or leave smaller gaps`,
+      `raise segment.bytes, or leave smaller gaps`,
   );
 }

@@ -1,27 +1,19 @@
 import assert from "node:assert/strict";
-import { InvalidSettingError } from "../common/mod.ts";
-import { isCompacted, retentionOf, type TopicInfo } from "../metadata/mod.ts";
-import {
-  mustAgree,
-  mustBeConsistent,
-  parseSettings,
-  settingValues,
-  TOPIC_SETTINGS,
-  withSettings,
-} from "./topic_settings.ts";
+import { describeSettings, InvalidSettingError, parseSettings } from "../common/mod.ts";
+import { isCompacted, retentionOf, TOPIC_SETTINGS, type TopicInfo } from "../metadata/mod.ts";
+import { mustAgree, mustBeConsistent, withSettings } from "./topic_settings.ts";
 
 const DEFAULTS = {
   fsync: "each",
-  rf: "3",
+  "replication.factor": "3",
   "min.insync.replicas": "2",
-  segment_bytes: `${2 ** 30}`,
-  max_message_bytes: `${2 ** 23}`,
+  "segment.bytes": `${2 ** 30}`,
+  "max.message.bytes": `${2 ** 23}`,
 };
 
 /** The request for these settings of Kafka. */
-function kafka(entries: Record<string, string | null>, given = {}) {
-  const all = Object.entries(entries).map(([name, value]) => ({ name, value }));
-  return parseSettings("kafka", all, given);
+function kafka(entries: Record<string, string | null>) {
+  return parseSettings(TOPIC_SETTINGS, Object.entries(entries));
 }
 
 Deno.test("mustAgree() accepts the settings that a topic has, and refuses others", () => {
@@ -31,15 +23,18 @@ Deno.test("mustAgree() accepts the settings that a topic has, and refuses others
     durability: "none" as const,
   } as TopicInfo;
   mustAgree(topic, {});
-  mustAgree(topic, { rf: "3", fsync: "none" });
-  assert.throws(() => mustAgree(topic, { rf: "1" }), /rf=3, not rf=1/);
+  mustAgree(topic, { "replication.factor": "3", fsync: "none" });
+  assert.throws(
+    () => mustAgree(topic, { "replication.factor": "1" }),
+    /replication.factor=3, not replication.factor=1/,
+  );
   assert.throws(
     () => mustAgree(topic, { fsync: "each" }),
     /exists with fsync=none/,
   );
 });
 
-Deno.test("settingValues() reports values that can all be set again", () => {
+Deno.test("describeSettings() reports values that can all be set again", () => {
   const given = {
     "retention.ms": "5",
     "cleanup.policy": "delete, compact",
@@ -47,24 +42,20 @@ Deno.test("settingValues() reports values that can all be set again", () => {
     "max.message.bytes": "1000",
   };
   for (const entries of [{}, given]) {
-    const settings = withSettings({}, kafka(entries));
-    const values = settingValues({ ...settings }, DEFAULTS);
-    const named = values.flatMap(({ setting, value }) =>
-      setting.kafka === null ? [] : [[setting.kafka, value]]
-    );
-    assert.equal(named.length, TOPIC_SETTINGS.filter((row) => row.kafka !== null).length);
-    const again = withSettings({}, kafka(Object.fromEntries(named)));
-    assert.deepEqual(
-      settingValues({ ...again }, DEFAULTS).map(({ value }) => value),
-      values.map(({ value }) => value),
-    );
+    const valuesAfter = (request: Record<string, string>) => {
+      const topic = withSettings({}, kafka(request));
+      const described = describeSettings(TOPIC_SETTINGS, { topic, default: DEFAULTS });
+      return Object.fromEntries(
+        described.map(({ setting, synonyms }) => [setting.name, synonyms[0]!.value]),
+      );
+    };
+    const values = valuesAfter(entries);
+    assert.deepEqual(valuesAfter(values), values);
   }
 });
 
 Deno.test("parseSettings() accepts what holds anyway, and refuses what would have no effect", () => {
-  kafka({ "flush.ms": "12345678", "delete.retention.ms": "900", "min.insync.replicas": "2" }, {
-    rf: "3",
-  });
+  kafka({ "flush.ms": "12345678", "delete.retention.ms": "900", "min.insync.replicas": "2" });
   // Compacted topics often have these, and MirrorMaker copies them.
   kafka({ "min.cleanable.dirty.ratio": "0.01", "max.compaction.lag.ms": "86400000" });
   for (
@@ -76,7 +67,7 @@ Deno.test("parseSettings() accepts what holds anyway, and refuses what would hav
       { "retention.ms": "-2" },
       { "min.cleanable.dirty.ratio": "1.5" },
     ]
-  ) assert.throws(() => kafka(entries, { rf: "3" }), InvalidSettingError, JSON.stringify(entries));
+  ) assert.throws(() => kafka(entries), InvalidSettingError, JSON.stringify(entries));
 });
 
 Deno.test("parseSettings() takes any setting back to its default", () => {
@@ -86,9 +77,9 @@ Deno.test("parseSettings() takes any setting back to its default", () => {
 
 Deno.test("parseSettings() tells Kafka's limits: -1 is none, 0 the smallest", () => {
   const changes = kafka({ "retention.ms": "-1", "retention.bytes": "0" });
-  assert.deepEqual(changes, { retention_ms: null, retention_bytes: "1" });
+  assert.deepEqual(changes, { "retention.ms": null, "retention.bytes": "1" });
   // Debezium creates its topic for the schema history with this.
-  assert.deepEqual(kafka({ "retention.ms": "9223372036854775807" }), { retention_ms: null });
+  assert.deepEqual(kafka({ "retention.ms": "9223372036854775807" }), { "retention.ms": null });
 });
 
 Deno.test("parseSettings() takes no numbers for Kafka that are longer than any of Kafka's", () => {
@@ -108,8 +99,8 @@ Deno.test("parseSettings() accepts the spellings and the tuning that Kafka accep
       "compression.zstd.level": "-5",
     }),
     {
-      "remote_storage_enable": "false",
-      "min_cleanable_dirty_ratio": ".01",
+      "remote.storage.enable": "false",
+      "min.cleanable.dirty.ratio": ".01",
       "preallocate": "true",
       "compression.zstd.level": "-5",
     },
@@ -123,16 +114,9 @@ Deno.test("An empty cleanup.policy neither deletes nor compacts", () => {
 });
 
 Deno.test("mustBeConsistent() refuses a minimum compaction lag above the maximum", () => {
-  mustBeConsistent({ min_compaction_lag_ms: "5", max_compaction_lag_ms: "5" });
+  mustBeConsistent({ "min.compaction.lag.ms": "5", "max.compaction.lag.ms": "5" });
   assert.throws(
-    () => mustBeConsistent({ min_compaction_lag_ms: "6", max_compaction_lag_ms: "5" }),
+    () => mustBeConsistent({ "min.compaction.lag.ms": "6", "max.compaction.lag.ms": "5" }),
     /min.compaction.lag.ms=6 is above max.compaction.lag.ms=5/,
   );
-});
-
-Deno.test("parseSettings() takes -1, which a topic shows for no limit, in each protocol", () => {
-  for (const names of ["text", "metadata"] as const) {
-    const changes = parseSettings(names, [{ name: "retention_ms", value: "-1" }]);
-    assert.deepEqual(changes, { retention_ms: null });
-  }
 });

@@ -45,7 +45,7 @@ const ADVICE: Readonly<Partial<Record<ObjectStoreErrorKind, string>>> = {
     "If the bucket was emptied for good, run: walrus cli new-backup-folder",
 };
 const FULL_ADVICE =
-  "If the bucket is full, raise its quota, or lower WALRUS_BUCKET_KEEP: the sweep then deletes older restore points";
+  "If the bucket is full, raise its quota, or lower backup.retention.ms: the sweep then deletes older restore points";
 /** Matches the errors of a full bucket or disk. It only chooses the advice: the sweep doesn't depend on it. */
 const FULL_ERROR = /quota|storage ?full|no space|cap exceeded|\b507\b/i;
 const OUTAGE_ADVICE =

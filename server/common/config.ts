@@ -1,17 +1,42 @@
 /**
- * A node's configuration, and the time limits and bounds that depend on each other.
+ * A node's configuration and the table of its settings, and the time limits and bounds that depend on each other.
  *
  * @module
  */
 
-import type { Durability } from "../../storage/mod.ts";
 // The command line loads this file for its flags, but not the whole storage engine.
 import { DEFAULT_LIMITS, type StorageLimits } from "../../storage/layout/limits.ts";
 import { type Address, assert } from "../../world/mod.ts";
 import type { Passwords } from "./passwords.ts";
+import {
+  BOOLEAN,
+  byteCount,
+  bytesPerSecond,
+  defineSettings,
+  DURABILITY,
+  integer,
+  milliseconds,
+  type ValuesOf,
+} from "./setting.ts";
 
-/** Everything that `startNode` needs to know besides its world. */
-export interface NodeConfig {
+/** The decoded values of {@link NODE_SETTINGS}. */
+export type NodeSettingValues = ValuesOf<typeof NODE_SETTINGS>;
+
+/** The settings that the node's parts read from its configuration. They read the others from `NodeSettings`. */
+type RequiredSetting =
+  | "durability"
+  | "maxFrameBytes"
+  | "maxSegmentBytes"
+  | "maxSegmentEntries"
+  | "monitorCheckMs"
+  | "repairAfterMs"
+  | "replicationFactor";
+
+/** Everything that `startNode` needs to know besides its world. It includes the static values of the node's settings. */
+export interface NodeConfig
+  extends
+    Pick<NodeSettingValues, RequiredSetting>,
+    Partial<Omit<NodeSettingValues, RequiredSetting>> {
   /** 1 to 2^31 − 1, unique in the cluster. */
   nodeId: number;
   /** The address to listen on for other nodes. With port 0 the system chooses one. */
@@ -27,17 +52,8 @@ export interface NodeConfig {
   zone?: string;
   /** The machine that the node runs on. Replicas are spread over machines. Default: the node has one of its own. */
   machine?: string;
-  /** Partitions of a topic that a client uses before it exists; 0: it is not created. Default: 1. */
-  autoCreatePartitions?: number;
   /** Whether appends of text clients create topics, too. Otherwise only Kafka clients do. Default: false. */
   isAutoCreateForText?: boolean;
-  /**
-   * How long the first members of an empty group wait for others, milliseconds. Default:
-   * {@link GROUP_INITIAL_DELAY_MS_DEFAULT}.
-   */
-  groupInitialDelayMs?: number;
-  /** The longest timeout of a transaction that a producer may ask for. Default: {@link TRANSACTION_TIMEOUT_MS_MAX_DEFAULT}. */
-  transactionTimeoutMsMax?: number;
   /** Any member of the cluster to join. `null`: an empty directory becomes a new cluster. */
   join: Address | null;
   /**
@@ -47,38 +63,14 @@ export interface NodeConfig {
   otherMembers?: readonly Address[];
   /** How long a node waits for calls from an existing cluster before it creates a new one, milliseconds. Default: 0. */
   bootstrapWaitMs?: number;
-  /** Number of replicas of a new segment. */
-  replicationFactor: number;
-  durability: Durability;
-  /** An open segment with so many entries is sealed. */
-  maxSegmentEntries: number;
   /** A lower limit for segments that `PUT` appends to, as in the original Walrus. Default: none. */
   maxTextSegmentEntries?: number;
-  /** An open segment with so many payload bytes is sealed. */
-  maxSegmentBytes: number;
-  /** How often the node looks for full segments, besides at each append, milliseconds. */
-  monitorCheckMs: number;
   /** After so much silence of a leader, other nodes seal its segments, milliseconds. */
   failoverMs: number;
-  /** After so much silence of a node, its replicas are copied to other nodes, milliseconds. */
-  repairAfterMs: number;
-  /**
-   * How long the nodes must have been the same before one that leads too many partitions gives some to others, and
-   * before sealed segments move for space, milliseconds. Default: {@link BALANCE_AFTER_MS_DEFAULT}.
-   */
-  balanceAfterMs?: number;
-  /** How many bytes of sealed segments move to a node per second; 0: none. Default: {@link MOVE_BYTES_PER_SECOND_DEFAULT}. */
-  moveBytesPerSecond?: number;
-  /** How many bytes the scrub reads per second to find corruption; 0: no scrub. Default: the stored bytes in 14 days. */
-  scrubBytesPerSecond?: number;
-  /** How many bytes compaction reads per second; 0: no compaction. Default: {@link COMPACTION_BYTES_PER_SECOND_DEFAULT}. */
-  compactionBytesPerSecond?: number;
   /** What the node does with the `objectStore` of its world. Default: it has none. */
   bucket?: BucketConfig;
   /** Memory budget of the process, in bytes (memory_budget.ts). Default: 4 GiB. */
   memoryBytes?: number;
-  /** Largest frame that a client may send, bytes. */
-  maxFrameBytes: number;
   /** The passwords that clients and other nodes must give. They may change while the node runs. Default: none. */
   passwords?: Passwords;
   /** Whether the host is a proxy that may name its clients. Default: none is. */
@@ -218,19 +210,6 @@ export const FAILOVER_MS_DEFAULT = 1000;
 export const BOOTSTRAP_WAIT_MS = 5000;
 /** `bootstrapWaitMs` on one machine, where nodes call each other much more often (`LOOPBACK_BACKOFF`). */
 export const BOOTSTRAP_WAIT_LOOPBACK_MS = 500;
-/** Default of `repairAfterMs`. It is long enough for a restart or an upgrade, which should not copy anything. */
-export const REPAIR_AFTER_MS_DEFAULT = 60_000;
-/** Default of `balanceAfterMs`. Longer than the pause between two nodes of a rolling restart. */
-export const BALANCE_AFTER_MS_DEFAULT = 120_000;
-/** Default of `moveBytesPerSecond`: 2.6 TB a day. */
-export const MOVE_BYTES_PER_SECOND_DEFAULT = 30_000_000;
-/** Default of `compactionBytesPerSecond`. A run reads what is new twice. */
-export const COMPACTION_BYTES_PER_SECOND_DEFAULT = 50_000_000;
-/** Default of `groupInitialDelayMs`. As in Kafka. */
-export const GROUP_INITIAL_DELAY_MS_DEFAULT = 3000;
-
-/** Default of `transactionTimeoutMsMax`: 15 minutes. As in Kafka. */
-export const TRANSACTION_TIMEOUT_MS_MAX_DEFAULT = 900_000;
 /** How often an expired lease is checked, besides at changes of metadata, milliseconds (spec/DESIGN.md §6). */
 export const LEASE_CHECK_MS = 100;
 /** How long a node may append after it last heard a Raft majority, milliseconds. */
@@ -263,10 +242,139 @@ const STOP_MS_MAX = 8000;
 /** Entries in the reply to one consume between nodes. */
 export const CONSUME_ENTRIES_MAX = 4096;
 
-/** A durability as the flag `--fsync` writes it: `each`, `none` or `200ms`. */
-export function durabilityText(durability: Durability): string {
-  return typeof durability === "string" ? durability : `${durability.ms}ms`;
-}
+const INT_MAX = 2 ** 31 - 1;
+
+/**
+ * The settings of nodes. `walrus serve` reads each from `--config` or its environment variable, and puts it into
+ * {@link NodeConfig} under its key. Kafka's config APIs change those that are not read-only while the node runs.
+ */
+export const NODE_SETTINGS = defineSettings("node", {
+  autoCreateTopics: {
+    name: "auto.create.topics.enable",
+    type: BOOLEAN,
+    default: true,
+    description: "Whether a topic is created when a Kafka or HTTP client first uses it.",
+  },
+  numPartitions: {
+    name: "num.partitions",
+    type: integer(1, PARTITIONS_MAX),
+    default: 1,
+    description: "Default partition count of new topics.",
+    hasFlag: true,
+  },
+  replicationFactor: {
+    name: "default.replication.factor",
+    type: integer(1, REPLICATION_FACTOR_MAX),
+    default: 3,
+    description: "Default replication factor of new topics.",
+  },
+  durability: {
+    name: "fsync",
+    type: DURABILITY,
+    default: "each",
+    description: "When appends are synced: each, none or <n>ms.",
+    isReadOnly: true,
+    hasFlag: true,
+  },
+  maxFrameBytes: {
+    name: "socket.request.max.bytes",
+    type: byteCount(1024, MAX_FRAME_BYTES_MAX),
+    default: MAX_FRAME_BYTES_MAX,
+    description: "Maximum size of a client's request.",
+    isReadOnly: true,
+  },
+  maxSegmentBytes: {
+    name: "max.segment.bytes",
+    type: byteCount(1),
+    default: 1024 ** 3,
+    description: "Size at which a segment is sealed, unless its topic has segment.bytes.",
+    isReadOnly: true,
+  },
+  maxSegmentEntries: {
+    name: "max.segment.entries",
+    type: integer(1),
+    // Compressed batches can have several entries in a byte. This keeps a segment well below 2^31 offsets.
+    default: 1_000_000_000,
+    description:
+      "Message count at which a segment is sealed. Unless it is set, PUT seals at 1000000.",
+    isReadOnly: true,
+  },
+  groupInitialDelayMs: {
+    name: "group.initial.rebalance.delay.ms",
+    type: milliseconds(0, INT_MAX),
+    default: 3000,
+    description: "Time for which a new group waits for more members. With --dev: 0.",
+  },
+  transactionTimeoutMsMax: {
+    name: "transaction.max.timeout.ms",
+    type: milliseconds(1, INT_MAX),
+    default: 900_000,
+    description: "Maximum transaction timeout that a producer may request.",
+  },
+  monitorCheckMs: {
+    name: "monitor.check.ms",
+    type: milliseconds(1),
+    default: 10_000,
+    description: "Interval of the background checks, such as those for retention.",
+    isReadOnly: true,
+  },
+  repairAfterMs: {
+    name: "repair.after.ms",
+    type: milliseconds(FAILOVER_MS_DEFAULT + 1),
+    // Long enough for a restart or an upgrade, which should not copy anything.
+    default: 60_000,
+    description: "Time for which a node must be unreachable before its replicas are re-created.",
+    isReadOnly: true,
+  },
+  balanceAfterMs: {
+    name: "balance.after.ms",
+    type: milliseconds(1),
+    // Longer than the pause between two nodes of a rolling restart.
+    default: 120_000,
+    description: "Time since a node last started or stopped before leaders and segments move.",
+    isReadOnly: true,
+  },
+  moveBytesPerSecond: {
+    name: "segment.move.bytes.per.second",
+    type: bytesPerSecond(0),
+    default: 30_000_000,
+    description: "Maximum rate at which sealed segments move to the node. 0 disables moves.",
+  },
+  compactionBytesPerSecond: {
+    name: "log.cleaner.io.max.bytes.per.second",
+    type: bytesPerSecond(0),
+    default: 50_000_000,
+    description: "Maximum rate at which compaction reads. 0 disables compaction.",
+  },
+  scrubBytesPerSecond: {
+    name: "scrub.bytes.per.second",
+    type: bytesPerSecond(-1),
+    default: -1,
+    description: "Rate at which the scrub reads. -1: all data in 14 days. 0 disables the scrub.",
+    isReadOnly: true,
+  },
+  backupIntervalMs: {
+    name: "backup.interval.ms",
+    type: milliseconds(1000),
+    default: 60_000,
+    description: "Interval between two backup cycles.",
+    isReadOnly: true,
+  },
+  backupRetentionMs: {
+    name: "backup.retention.ms",
+    type: milliseconds(0),
+    default: 7 * 86_400_000,
+    description: "Time for which the bucket retains data that the cluster has deleted.",
+    isReadOnly: true,
+  },
+  backupBytesPerSecond: {
+    name: "backup.bytes.per.second",
+    type: bytesPerSecond(0),
+    default: 0,
+    description: "Maximum rate at which the node uploads to the bucket. 0: no limit.",
+    isReadOnly: true,
+  },
+});
 
 /**
  * Asserts that the configuration is consistent. The command line has checked its flags before, so a failure is a bug.

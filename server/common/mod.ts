@@ -1,5 +1,5 @@
 /**
- * What all parts of a node use: configuration, time limits, background jobs, errors with their codes, and passwords.
+ * What all parts of a node use: configuration, settings, time limits, background jobs, errors with their codes, and passwords.
  * Of the server, it uses only `metrics/`.
  *
  * @module
@@ -20,6 +20,8 @@ export * from "./guarded_clock.ts";
 export * from "./request_bugs.ts";
 export * from "./rights.ts";
 export * from "./sasl_text.ts";
+export * from "./setting.ts";
+export * from "./setting_parser.ts";
 export * from "../../client/scram_keys.ts";
 export * from "./time_limit.ts";
 export * from "./transactions.ts";

@@ -52,7 +52,7 @@ const IDLE_MS = 30_000;
 const UPLOAD_CYCLES_MAX = 5;
 /** Partitions that a report names. */
 const NAMED_MAX = 20;
-const SWITCHED_OFF = "WALRUS_COMPACTION_MBPS is 0";
+const SWITCHED_OFF = "log.cleaner.io.max.bytes.per.second is 0";
 
 /** What a compactor is made from. */
 export interface CompactorParts extends

@@ -4,14 +4,15 @@
  * @module
  */
 
+import { valueOf } from "../common/mod.ts";
 import {
-  compactionSettingsOf,
   isFolded,
   isHole,
   openSegmentOf,
   type PartitionInfo,
   retentionOf,
   type SegmentInfo,
+  TOPIC_SETTINGS,
 } from "../metadata/mod.ts";
 
 /** Segments that one log replaces. The command names each of them. */
@@ -78,7 +79,10 @@ export const IDLE_PLAN: Plan = {
 export function planOf(partition: PartitionInfo, view: PlanView): Plan {
   const { stableEnd, uploadDelayMs, wallMs } = view;
   const { compaction, topic } = partition;
-  const { dirtyRatioMin, lagMsMax, lagMsMin, tombstoneMs } = compactionSettingsOf(topic);
+  const dirtyRatioMin = valueOf(TOPIC_SETTINGS.dirtyRatioMin, topic.settings);
+  const lagMsMin = valueOf(TOPIC_SETTINGS.compactionLagMsMin, topic.settings);
+  const lagMsMax = valueOf(TOPIC_SETTINGS.compactionLagMsMax, topic.settings);
+  const tombstoneMs = valueOf(TOPIC_SETTINGS.deleteRetentionMs, topic.settings);
   const sealed = partition.segments.slice(0, -1);
   const isOlder = (ms: number, ageMs: number) => ms > 0 && wallMs - ms >= ageMs;
   const lastOld = sealed.findLast(({ sealedMs }) => lagMsMin === 0 || isOlder(sealedMs, lagMsMin));

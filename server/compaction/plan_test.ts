@@ -1,15 +1,16 @@
 import assert from "node:assert/strict";
 import { creation, sealing, stateAfter } from "../../tests/helpers/metadata/mod.ts";
-import type { CompactionInfo, PartitionInfo, TopicSettings } from "../metadata/mod.ts";
+import type { SettingValues } from "../common/mod.ts";
+import type { CompactionInfo, PartitionInfo } from "../metadata/mod.ts";
 import { mayJoin, planOf } from "./plan.ts";
 
 /** Four sealed segments of 10 offsets and 100 bytes, sealed at 1000, 2000 … */
 function partitionWith(
-  settings: TopicSettings,
+  settings: SettingValues,
   known: Partial<CompactionInfo> = {},
 ): PartitionInfo {
   const partition = stateAfter([
-    creation([1], { settings: { cleanup_policy: "compact", ...settings } }),
+    creation([1], { settings: { "cleanup.policy": "compact", ...settings } }),
     ...[1, 2, 3, 4].map((number) => sealing(number, 10, { sealedMs: 1000 * number })),
   ]).partitions.get("t")!;
   partition.compaction = { ...partition.compaction, ...known };
@@ -17,7 +18,7 @@ function partitionWith(
 }
 
 Deno.test("planOf() ends before what is undecided, too young, or the last before an open transaction", () => {
-  const ends = (stableEnd: number, settings: TopicSettings = {}) => {
+  const ends = (stableEnd: number, settings: SettingValues = {}) => {
     const plan = planOf(partitionWith(settings), { stableEnd, highWatermark: 41, wallMs: 5000 });
     return [plan.readBefore, plan.cleanBefore, plan.isHeldBack];
   };
@@ -25,28 +26,28 @@ Deno.test("planOf() ends before what is undecided, too young, or the last before
   assert.deepEqual(ends(40), [40, 30, false]);
   assert.deepEqual(ends(25), [25, 20, true]);
   assert.deepEqual(ends(20), [20, 10, true]);
-  assert.deepEqual(ends(41, { min_compaction_lag_ms: "3000" }), [20, 20, false]);
+  assert.deepEqual(ends(41, { "min.compaction.lag.ms": "3000" }), [20, 20, false]);
 });
 
 Deno.test("planOf() is due by the ratio, by the longest lag, and for old tombstones", () => {
-  const isDue = (settings: TopicSettings, known: Partial<CompactionInfo>, stableEnd = 41) =>
+  const isDue = (settings: SettingValues, known: Partial<CompactionInfo>, stableEnd = 41) =>
     planOf(partitionWith(settings, known), { stableEnd, highWatermark: 41, wallMs: 5000 }).isDue;
   assert.ok(isDue({}, { cleanedBefore: 20 }));
   assert.ok(!isDue({}, { cleanedBefore: 30 }));
-  assert.ok(!isDue({ min_cleanable_dirty_ratio: "0" }, { cleanedBefore: 40 }));
-  assert.ok(isDue({ max_compaction_lag_ms: "1000" }, { cleanedBefore: 30 }));
-  assert.ok(!isDue({ max_compaction_lag_ms: "1001" }, { cleanedBefore: 30 }));
+  assert.ok(!isDue({ "min.cleanable.dirty.ratio": "0" }, { cleanedBefore: 40 }));
+  assert.ok(isDue({ "max.compaction.lag.ms": "1000" }, { cleanedBefore: 30 }));
+  assert.ok(!isDue({ "max.compaction.lag.ms": "1001" }, { cleanedBefore: 30 }));
   // Before an open transaction the last segment stays, and its messages replace others once.
-  assert.ok(isDue({ max_compaction_lag_ms: "1000" }, { cleanedBefore: 30, readBefore: 30 }, 40));
-  assert.ok(!isDue({ max_compaction_lag_ms: "1000" }, { cleanedBefore: 30, readBefore: 40 }, 40));
+  assert.ok(isDue({ "max.compaction.lag.ms": "1000" }, { cleanedBefore: 30, readBefore: 30 }, 40));
+  assert.ok(!isDue({ "max.compaction.lag.ms": "1000" }, { cleanedBefore: 30, readBefore: 40 }, 40));
   const clean = { cleanedBefore: 40, tombstones: [{ before: 40, ms: 4000 }] };
-  assert.ok(isDue({ delete_retention_ms: "500" }, clean));
-  assert.ok(!isDue({ delete_retention_ms: "501" }, clean));
+  assert.ok(isDue({ "delete.retention.ms": "500" }, clean));
+  assert.ok(!isDue({ "delete.retention.ms": "501" }, clean));
 });
 
 Deno.test("planOf() lets tombstones go by the date of their run, and not if that is unknown", () => {
   const tombstones = [{ before: 10, ms: 0 }, { before: 20, ms: 3000 }, { before: 30, ms: 4000 }];
-  const partition = partitionWith({ delete_retention_ms: "1000" }, { tombstones });
+  const partition = partitionWith({ "delete.retention.ms": "1000" }, { tombstones });
   const purged = [3999, 4000, 5000].map((wallMs) =>
     planOf(partition, { stableEnd: 41, highWatermark: 41, wallMs })
   );
@@ -55,7 +56,7 @@ Deno.test("planOf() lets tombstones go by the date of their run, and not if that
 
 Deno.test("planOf() cleans the last segment of a quiet partition, and keeps its last offset", () => {
   const plan = (known: Partial<CompactionInfo>, end = 40) =>
-    planOf(partitionWith({ delete_retention_ms: "500" }, known), {
+    planOf(partitionWith({ "delete.retention.ms": "500" }, known), {
       stableEnd: end,
       highWatermark: end,
       wallMs: 5000,
@@ -70,14 +71,14 @@ Deno.test("planOf() cleans the last segment of a quiet partition, and keeps its 
 });
 
 Deno.test("mayJoin() joins short logs, and only of one period if the retention deletes by age", () => {
-  const joins = (bytes: number, next: number, settings: TopicSettings = {}) => {
+  const joins = (bytes: number, next: number, settings: SettingValues = {}) => {
     const partition = partitionWith(settings);
     const { segments } = partition;
     const limits = { partition, segmentBytes: 150 };
     return mayJoin({ segments: segments.slice(0, 1), bytes }, segments[next]!, limits);
   };
   assert.deepEqual([joins(74, 1), joins(75, 1)], [true, false]);
-  const both = { cleanup_policy: "compact,delete", retention_ms: "5000" };
+  const both = { "cleanup.policy": "compact,delete", "retention.ms": "5000" };
   assert.deepEqual([joins(0, 1, both), joins(0, 2, both)], [true, false]);
 });
 

@@ -15,8 +15,9 @@
  * @module
  */
 
-import { parsePartitionName, type TopicSettings } from "../metadata/mod.ts";
-import { QUEUE_SETTINGS, type QueueSetting } from "../queues/mod.ts";
+import { type SettingValues, valueOf } from "../common/mod.ts";
+import { parsePartitionName } from "../metadata/mod.ts";
+import { GROUP_SETTINGS } from "../queues/mod.ts";
 import {
   type Assignor,
   ASSIGNORS,
@@ -127,7 +128,7 @@ export interface SavedConsumer extends Readonly<MemberInfo> {
 export interface ConsumerGroupParts extends GroupParts<SavedConsumers> {
   readonly topics: GroupTopics;
   /** The settings that the group was given, if any. */
-  readonly settings?: () => TopicSettings | undefined;
+  readonly settings?: () => SettingValues | undefined;
 }
 
 /** What a member subscribes to. */
@@ -520,18 +521,14 @@ export class ConsumerGroup implements Group {
 
   /** A member without a heartbeat for so long is removed. */
   get #sessionMs(): number {
-    return this.#setting(QUEUE_SETTINGS.consumerSessionMs);
-  }
-
-  #setting({ default: usual, kafka }: QueueSetting): number {
-    return Number(this.#parts.settings?.()?.[kafka] ?? usual);
+    return valueOf(GROUP_SETTINGS.consumerSessionMs, this.#parts.settings?.() ?? {});
   }
 
   #answerTo(member: Member, owned: ReadonlySet<PartitionId> | null): HeartbeatAnswer {
     const { id: memberId, epoch, isWaiting } = member;
     const heartbeatMs = Math.min(
       isWaiting || this.#isOutdated ? WAITING_HEARTBEAT_MS : Infinity,
-      this.#setting(QUEUE_SETTINGS.consumerHeartbeatMs),
+      valueOf(GROUP_SETTINGS.consumerHeartbeatMs, this.#parts.settings?.() ?? {}),
       Math.floor(this.#sessionMs / 2),
     );
     const partitions = new Set(

@@ -20,6 +20,7 @@ import {
   type Right,
   type ScramKeys,
   type ScramMechanism,
+  type SettingValues,
 } from "../common/mod.ts";
 import type { Durability } from "../../storage/common/mod.ts";
 import {
@@ -142,49 +143,8 @@ export interface Retention {
 /** Everything is kept. */
 export const KEEP_ALL: Retention = { bytes: null, ms: null, entries: null };
 
-/**
- * The settings of a topic that can change while it exists: texts by their names (broker/topic_settings.ts), in the order of
- * these. What is missing has its default.
- */
-export type TopicSettings = Readonly<Record<string, string>>;
-
-/** The settings that a node itself looks at, and that are numbers. */
-type NumberSetting =
-  | "delete_retention_ms"
-  | "local_retention_bytes"
-  | "local_retention_ms"
-  | "max_compaction_lag_ms"
-  | "max_message_bytes"
-  | "min_cleanable_dirty_ratio"
-  | "min_compaction_lag_ms"
-  | "retention_bytes"
-  | "retention_entries"
-  | "retention_ms"
-  | "segment_bytes"
-  | "segment_ms";
-
-/** Returns a setting that is a number; `null`: it has its default. */
-export function numberIn(settings: TopicSettings, name: NumberSetting): number | null {
-  const value = settings[name];
-  return value === undefined ? null : Number(value);
-}
-
-/** Whether messages get the time at which their leader appends them, in place of their producer's. */
-export function hasAppendTime(settings: TopicSettings): boolean {
-  return settings["timestamp_type"] === "LogAppendTime";
-}
-
-/** What the settings say about retention, whatever the cleanup policy is. */
-export function retentionIn(settings: TopicSettings): Retention {
-  return {
-    bytes: numberIn(settings, "retention_bytes"),
-    ms: numberIn(settings, "retention_ms"),
-    entries: numberIn(settings, "retention_entries"),
-  };
-}
-
 /** How settings are sent and stored. */
-export const topicSettings: Field<TopicSettings> = mapped(
+export const topicSettings: Field<SettingValues> = mapped(
   list(struct({ name: string, value: string })),
   {
     from: (settings) => Object.entries(settings).map(([name, value]) => ({ name, value })),
@@ -601,11 +561,11 @@ export function readFormat(reader: ByteReader, what: string): number {
  * undo what another client was told is done.
  */
 export function mergeSettings(
-  now: TopicSettings,
-  { before, wanted }: { before: TopicSettings; wanted: TopicSettings },
-): TopicSettings {
+  now: SettingValues,
+  { before, wanted }: { before: SettingValues; wanted: SettingValues },
+): SettingValues {
   const names = new Set([...Object.keys(now), ...Object.keys(wanted)]);
-  const valueIn = (settings: TopicSettings, name: string) =>
+  const valueIn = (settings: SettingValues, name: string) =>
     Object.hasOwn(settings, name) ? settings[name] : undefined;
   return Object.fromEntries(
     [...names].sort().flatMap((name) => {

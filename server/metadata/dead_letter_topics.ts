@@ -8,18 +8,17 @@
  */
 
 import { createHash } from "node:crypto";
-import type { TopicSettings } from "./command.ts";
+import { type SettingValues, valueOf } from "../common/mod.ts";
 import type { TopicInfo } from "./partition_info.ts";
 import type { QueueInfo } from "./queues.ts";
 import type { MetadataState } from "./state.ts";
 import { isBackedUp } from "./stored.ts";
+import { TOPIC_SETTINGS } from "./topic_settings.ts";
 
 /** The names of topics for dead letters begin like this. */
 export const DEAD_LETTER_PREFIX = "dlq.";
-/** ⛔ A topic takes dead letters only with this setting. Otherwise whoever has a queue could write to any of them. */
-export const TAKES_DEAD_LETTERS = "dead_letters";
 /** The setting that keeps a topic out of the bucket. */
-export const NOT_BACKED_UP: Readonly<TopicSettings> = { remote_storage_enable: "false" };
+export const NOT_BACKED_UP: SettingValues = { "remote.storage.enable": "false" };
 
 const TOPIC_NAME_CHARS_MAX = 249;
 const HASH_CHARS = 24;
@@ -54,8 +53,8 @@ export function inheritBackupSetting(
   const changed: TopicInfo[] = [];
   for (const queue of queues.of(source.name).values()) {
     const topic = topics.get(defaultLetterTopicOf(queue));
-    if (topic?.settings[TAKES_DEAD_LETTERS] !== "true") continue;
-    if (topic.settings["remote_storage_enable"] !== undefined) continue;
+    if (!topic || !valueOf(TOPIC_SETTINGS.acceptsDeadLetters, topic.settings)) continue;
+    if (TOPIC_SETTINGS.remoteStorageEnable.name in topic.settings) continue;
     topic.settings = { ...topic.settings, ...NOT_BACKED_UP };
     changed.push(topic);
   }

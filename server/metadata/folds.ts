@@ -19,7 +19,6 @@
  */
 
 import type { CommandOf } from "./command.ts";
-import { isCompacted } from "./compaction_settings.ts";
 import type { RangeSummary, UnfoldedSegment } from "./folded_fields.ts";
 import type { Change } from "./outcome.ts";
 import type {
@@ -33,6 +32,7 @@ import type {
 import { foldedRangeOf, indexFrom, lastNumberOf } from "./segment_lookup.ts";
 import type { MetadataState } from "./state.ts";
 import { isPinned, isReleased, localRetentionOf, NO_REPLICAS } from "./stored.ts";
+import { isCompacted } from "./topic_settings.ts";
 
 /** Whether the entry is a folded range. */
 export function isFolded(segment: SegmentInfo): segment is FoldedRange {

@@ -19,7 +19,7 @@ function offloaded(seals: Record<number, Partial<CommandOf<"sealSegment">>> = {}
     { partition: "t", segment, generation: 0, sha256: digest(segment) }
   ));
   return stateAfter([
-    creation([1], { settings: { local_retention_bytes: "0" } }),
+    creation([1], { settings: { "local.retention.bytes": "0" } }),
     ...numbers.map((n) => sealing(n, 10, { sealedMs: 100 * n, timestampMsMax: n, ...seals[n] })),
     { kind: "storeSegments", folder: FOLDER, segments },
     { kind: "releaseSegments", folder: FOLDER, segments },

@@ -27,7 +27,7 @@ export interface LetterChoice {
  * Returns the choices after a user has set a setting, or has reset it to its default.
  *
  * ⛔ A reset is a choice, too, unless it only undoes the user's own. Otherwise a user could remove an administrator's
- * `dead_letter_copy=false`, and no check would apply.
+ * `errors.deadletterqueue.copy.record.enable=false`, and no check would apply.
  */
 export function withChoice(
   choices: readonly LetterChoice[],

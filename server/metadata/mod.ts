@@ -9,7 +9,6 @@
 
 export * from "./backup_history.ts";
 export * from "./command.ts";
-export * from "./compaction_settings.ts";
 export * from "./dead_letter_topics.ts";
 export * from "./folded_fields.ts";
 export * from "./partition_info.ts";
@@ -31,4 +30,5 @@ export * from "./outcome.ts";
 export * from "./segment_numbers.ts";
 export * from "./stored.ts";
 export * from "./topic_id.ts";
+export * from "./topic_settings.ts";
 export * from "./users.ts";

@@ -5,7 +5,7 @@
  */
 
 import type { Durability } from "../../storage/common/mod.ts";
-import type { TopicSettings } from "./command.ts";
+import type { SettingValues } from "../common/mod.ts";
 import type { SegmentSize } from "./folded_fields.ts";
 import type { LeaderCounts } from "./leader_counts.ts";
 
@@ -66,7 +66,7 @@ export interface TopicInfo {
    * the topic from a deleted one of the same name.
    */
   readonly bornSegment: number;
-  settings: TopicSettings;
+  settings: SettingValues;
   /** See `createTopic` in command.ts. */
   readonly owner: string;
   /** By their index. */

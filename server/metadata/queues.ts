@@ -4,12 +4,14 @@
  * @module
  */
 
+import { type SettingValues, valueOf } from "../common/mod.ts";
 import { roomIn, Shares } from "../quotas/shares.ts";
-import { type CommandOf, mergeSettings, type TopicSettings } from "./command.ts";
+import { type CommandOf, mergeSettings } from "./command.ts";
 import { DeletedQueues } from "./deleted_queues.ts";
 import { LETTER_SETTINGS, type LetterChoice, withChoice } from "./letter_choices.ts";
 import type { TopicInfo } from "./partition_info.ts";
 import type { MetadataState } from "./state.ts";
+import { TOPIC_SETTINGS } from "./topic_settings.ts";
 
 /** Queues of one topic. A snapshot has the state of all of them in a partition, and is one append. */
 export const TOPIC_QUEUES_MAX = 50;
@@ -17,9 +19,6 @@ export const TOPIC_QUEUES_MAX = 50;
 export const CLUSTER_QUEUES_MAX = 20_000;
 /** The sum of the partitions of all queues. Each takes memory at its leader once it has messages, and space in its log. */
 export const QUEUE_PARTITIONS_MAX = 150_000;
-
-/** The topic setting that says whether a worker's first take creates a queue. */
-export const AUTO_CREATE_QUEUES = "auto_create_queues";
 
 /** A queue on a topic. It never changes. */
 export interface QueueInfo
@@ -34,7 +33,7 @@ export interface QueueInfo
 export interface QueueSettingsInfo {
   readonly name: string;
   readonly owner: string;
-  readonly settings: TopicSettings;
+  readonly settings: SettingValues;
   /** Who has chosen the settings of dead letters. A reset may remain here when `settings` is empty. */
   readonly choices: readonly LetterChoice[];
 }
@@ -108,10 +107,10 @@ export class QueueTable {
     if (this.of(topic.name).has(name)) return null;
     const deleted = this.deleted.find(topic.name, name);
     const isDeleted = deleted !== undefined && !(isShareGroup && deleted.mayRejoin);
-    if (!isDeleted && topic.settings[AUTO_CREATE_QUEUES] !== "false") return null;
+    if (!isDeleted && valueOf(TOPIC_SETTINGS.autoCreateQueues, topic.settings)) return null;
     const reason = isDeleted
       ? `queue ${name} of ${topic.name} was deleted`
-      : `${topic.name} has no queue ${name}, and has ${AUTO_CREATE_QUEUES}=false`;
+      : `${topic.name} has no queue ${name}, and has auto.create.queues.enable=false`;
     return `${reason}. To create the queue, PUT it, or run walrus cli queues set`;
   }
 

@@ -7,7 +7,6 @@
 
 import { majorityOf } from "../../raft/quorum.ts";
 import type { CommandOf } from "./command.ts";
-import { isCompacted } from "./compaction_settings.ts";
 import type { Change } from "./outcome.ts";
 import type {
   CompactionInfo,
@@ -18,6 +17,7 @@ import type {
 } from "./partition_info.ts";
 import type { MetadataState } from "./state.ts";
 import { isLossy } from "./stored.ts";
+import { isCompacted } from "./topic_settings.ts";
 
 /** Dates of tombstones that a partition keeps. */
 export const TOMBSTONE_DATES_MAX = 32;

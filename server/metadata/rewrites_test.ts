@@ -36,7 +36,7 @@ function setUp(second: Partial<CommandOf<"sealSegment">> = {}) {
   const seal = { expectedNodeEpoch: "r1", nextReplicas: [1, 2, 3] };
   const state = stateAfter([
     ...[1, 2, 3, 4].map((id) => registration(id)),
-    creation([1, 2, 3], { settings: { cleanup_policy: "compact" } }),
+    creation([1, 2, 3], { settings: { "cleanup.policy": "compact" } }),
     ...[{}, second, {}].map((fields, i) => sealing(i + 1, 10, { ...seal, ...fields })),
     begin(1),
   ]);
@@ -102,7 +102,7 @@ Deno.test("replaceSegments is refused with too few copies, other segments, or an
   apply(trim(2));
   assert.match(apply(swap()), /have changed/);
   const other = setUp();
-  const before = { cleanup_policy: "compact" };
+  const before = { "cleanup.policy": "compact" };
   other.apply({ kind: "changeSettings", topic: "t", bornSegment: 1, settings: {}, before });
   assert.match(other.apply(swap()), /no longer compacted/);
 });

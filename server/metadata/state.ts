@@ -4,6 +4,7 @@
  * @module
  */
 
+import type { SettingValues } from "../common/mod.ts";
 import type { Change, Outcome } from "./outcome.ts";
 import {
   endOfSegment,
@@ -24,8 +25,6 @@ import {
   mergeSettings,
   type NodeInfo,
   type Retention,
-  retentionIn,
-  type TopicSettings,
 } from "./command.ts";
 import { inheritBackupSetting } from "./dead_letter_topics.ts";
 import { applyFold } from "./folds.ts";
@@ -45,6 +44,7 @@ import { isMostlyState } from "./queue_state_bytes.ts";
 import { applyRotation, FIRST_SECRET, type SecretState } from "./secret_state.ts";
 import { QueueTable } from "./queues.ts";
 import { applyStored, isReleased } from "./stored.ts";
+import { retentionIn } from "./topic_settings.ts";
 import { UserTable } from "./users.ts";
 
 export * from "./partition_info.ts";
@@ -91,7 +91,7 @@ export class MetadataState {
   readonly users: UserTable = new UserTable();
   readonly queues: QueueTable = new QueueTable();
   /** The settings that were changed for each node, and for all under 0 (broker/node_settings.ts). */
-  readonly nodeSettings: Map<number, TopicSettings> = new Map();
+  readonly nodeSettings: Map<number, SettingValues> = new Map();
   backup: BackupHistory = NEW_BACKUP_HISTORY;
   secret: SecretState = FIRST_SECRET;
   /** The format of new commands and snapshots. Only commands and snapshots change it. */
@@ -659,7 +659,7 @@ const outcomeOf = (problem: string | null): Outcome => problem === null ? DONE :
 /** What is kept of the topic at least. */
 export function retentionOf({ settings }: Pick<TopicInfo, "settings">): Retention {
   // ⛔ With `compact` alone, the newest value of a key stays, whatever the retention says.
-  return settings["cleanup_policy"]?.endsWith("delete") === false
+  return settings["cleanup.policy"]?.endsWith("delete") === false
     ? KEEP_ALL
     : retentionIn(settings);
 }

@@ -388,7 +388,7 @@ Deno.test("decodeSnapshot() returns an equal state, which handles further comman
             kind: "changeSettings",
             ...place,
             before: {},
-            settings: { retention_entries: `${count + 1}` },
+            settings: { "retention.entries": `${count + 1}` },
           };
         }
         const sealed = seal(segment, count, { by: "epoch-1", next: leader });
@@ -466,7 +466,7 @@ Deno.test("MetadataState.apply() trims whole sealed segments, and moves cursors 
 Deno.test("MetadataState.apply() changes the settings of the named topic only", () => {
   const state = new MetadataState();
   applyAll(state, [...nodes, create]);
-  const settings = { segment_bytes: "5" };
+  const settings = { "segment.bytes": "5" };
   const set = {
     kind: "changeSettings" as const,
     topic: "logs",
@@ -490,7 +490,7 @@ Deno.test("MetadataState.apply() changes settings once, although a command comes
     topic: "logs",
     bornSegment: 1,
     before: settings(),
-    settings: { ...settings(), retention_ms: ms, a },
+    settings: { ...settings(), "retention.ms": ms, a },
   });
   const first = change("1000", "1");
   state.apply(first, []);
@@ -498,7 +498,7 @@ Deno.test("MetadataState.apply() changes settings once, although a command comes
   const last = settings();
   state.apply(first, []);
   assert.deepEqual(settings(), last);
-  assert.deepEqual(last, { retention_ms: "9000", a: "2" });
+  assert.deepEqual(last, { "retention.ms": "9000", a: "2" });
 });
 
 function makeAndDelete(state: MetadataState, topic: string): void {

@@ -13,16 +13,18 @@
  * @module
  */
 
-import { type CommandOf, KEEP_ALL, numberIn, type Retention } from "./command.ts";
+import { valueOf } from "../common/mod.ts";
+import { type CommandOf, KEEP_ALL, type Retention } from "./command.ts";
 import type { Change } from "./outcome.ts";
 import type { PartitionInfo, SegmentInfo, TopicInfo } from "./partition_info.ts";
 import { isInternal } from "./partition_name.ts";
 import { foldedRangeOf, segmentOf } from "./segment_lookup.ts";
 import type { MetadataState } from "./state.ts";
+import { TOPIC_SETTINGS } from "./topic_settings.ts";
 
 /** Whether the topic goes to the bucket, if the cluster has one: `remote.storage.enable`. */
 export function isBackedUp({ settings }: Pick<TopicInfo, "settings">): boolean {
-  return settings["remote_storage_enable"] !== "false";
+  return valueOf(TOPIC_SETTINGS.remoteStorageEnable, settings);
 }
 
 /** Whether only the bucket has the segment. */
@@ -48,9 +50,9 @@ export function isLossy(segment: SegmentInfo): boolean {
 /** What the disks keep at least of a topic; `null`: all that the topic has, so released segments come back. */
 export function localRetentionOf(topic: Pick<TopicInfo, "name" | "settings">): Retention | null {
   // Kafka's clients write −2 for the topic's own retention, and −1 for none.
-  const limitOf = (value: number | null) => value !== null && value >= 0 ? value : null;
-  const bytes = limitOf(numberIn(topic.settings, "local_retention_bytes"));
-  const ms = limitOf(numberIn(topic.settings, "local_retention_ms"));
+  const limitOf = (value: number) => value >= 0 ? value : null;
+  const bytes = limitOf(valueOf(TOPIC_SETTINGS.localRetentionBytes, topic.settings));
+  const ms = limitOf(valueOf(TOPIC_SETTINGS.localRetentionMs, topic.settings));
   const isLimited = (bytes !== null || ms !== null) && isBackedUp(topic) && !isInternal(topic.name);
   return isLimited ? { ...KEEP_ALL, bytes, ms } : null;
 }

@@ -4,7 +4,7 @@ import { type Command, type CommandOf, decodeCommand, encodeCommand } from "./co
 import { decodeSnapshot, encodeSnapshot } from "./snapshot.ts";
 import { isReleased } from "./stored.ts";
 
-const SETTINGS = { cleanup_policy: "compact", local_retention_bytes: "0" };
+const SETTINGS = { "cleanup.policy": "compact", "local.retention.bytes": "0" };
 
 function logs(generation = 0, sha256: string | null = "ab".repeat(32)) {
   return [1, 2, 3, 4, 5].map((segment) => ({ partition: "t", segment, generation, sha256 }));
@@ -58,7 +58,7 @@ Deno.test("releaseSegments keeps the producers, open transactions and the queues
 });
 
 Deno.test("releaseSegments does nothing after the local retention or the backup has ended", () => {
-  for (const settings of [{}, { ...SETTINGS, remote_storage_enable: "false" }]) {
+  for (const settings of [{}, { ...SETTINGS, "remote.storage.enable": "false" }]) {
     const change = { topic: "t", bornSegment: 1, before: SETTINGS, settings };
     assert.deepEqual(setUp().apply(store(), { kind: "changeSettings", ...change }, release()), []);
   }

@@ -8,7 +8,13 @@
 import { createHash } from "node:crypto";
 import type { Crc32c } from "../../storage/mod.ts";
 import type { Clock } from "../../world/mod.ts";
-import { errorCodeOf, RefusedError, UnavailableError } from "../common/mod.ts";
+import {
+  errorCodeOf,
+  RefusedError,
+  type SettingValues,
+  UnavailableError,
+  valueOf,
+} from "../common/mod.ts";
 import { BatchWriter, type Message, RecordBatchError } from "../messages/mod.ts";
 import {
   defaultLetterTopicOf,
@@ -19,15 +25,14 @@ import {
   partitionName,
   type QueueInfo,
   retentionOf,
-  TAKES_DEAD_LETTERS,
+  TOPIC_SETTINGS,
   type TopicInfo,
-  type TopicSettings,
 } from "../metadata/mod.ts";
 import type { Routes } from "../partitions/mod.ts";
 import type { StorageQuotas } from "../quotas/mod.ts";
 import { type LetterReads, withLetterMemory } from "./letter_reads.ts";
 import { type LetterRightsParts, mustAllowLetters } from "./letter_rights.ts";
-import { QUEUE_SETTINGS, type QueueSettings } from "./queue_settings.ts";
+import { GROUP_SETTINGS, type QueueSettings } from "./queue_settings.ts";
 import type { Run } from "./queue_types.ts";
 import { DELIVER_AFTER, ONLY_FOR, SERVER_EPOCH } from "./steering_headers.ts";
 
@@ -57,12 +62,12 @@ export interface DeadLetterParts extends LetterRightsParts {
   readonly storageQuotas: StorageQuotas;
   /** Checks no rights. */
   readonly broker: () => {
-    describeTopic(topic: string): Promise<{ settings: TopicSettings } | null>;
+    describeTopic(topic: string): Promise<{ settings: SettingValues } | null>;
     createTopic(
       topic: string,
-      spec: { partitions: number; settings: TopicSettings },
+      spec: { partitions: number; settings: SettingValues },
       options: { owner: string },
-    ): Promise<{ settings: TopicSettings }>;
+    ): Promise<{ settings: SettingValues }>;
     offsets(partition: string): Promise<{ first: number; next: number; stable: number }>;
     openAppends(): { append(partition: string, batch: Uint8Array): Promise<number> };
   };
@@ -121,11 +126,11 @@ export async function sendLetters(
   runs: readonly Run[],
 ): Promise<{ topic: string; letters: SentLetter[] }> {
   const { index, payer, queue, settings } = source;
-  const topic = settings.valueOf(QUEUE_SETTINGS.deadLetterTopic);
+  const topic = settings.valueOf(GROUP_SETTINGS.deadLetterTopic);
   mustAllowLetters(parts, source);
   const info = await parts.routes.mustFindPartition(partitionName(queue.topic, index));
   const target = await mustTakeLetters(parts, topic, { queue, source: info.topic });
-  const wantsCopy = settings.valueOf(QUEUE_SETTINGS.copiesMessage) === "true";
+  const wantsCopy = settings.valueOf(GROUP_SETTINGS.copiesMessage);
   // ⛔ Otherwise any worker could put a message into the bucket by rejecting it.
   const isOmitted = wantsCopy && !isBackedUp(info.topic) && isBackedUp(target);
   const isCopied = wantsCopy && !isOmitted;
@@ -220,18 +225,21 @@ async function mustTakeLetters(
   { broker }: DeadLetterParts,
   topic: string,
   { queue, source }: { queue: QueueInfo; source: TopicInfo },
-): Promise<{ settings: TopicSettings }> {
+): Promise<{ settings: SettingValues }> {
+  const { acceptsDeadLetters } = TOPIC_SETTINGS;
   // A topic with another name may get the letters of other sources, which must be kept for longer.
   const retentionMs = topic === defaultLetterTopicOf(queue) ? retentionOf(source).ms : null;
   const settings = {
-    [TAKES_DEAD_LETTERS]: "true",
+    [acceptsDeadLetters.name]: "true",
     ...!isBackedUp(source) && NOT_BACKED_UP,
-    ...retentionMs !== null && { retention_ms: `${Math.max(retentionMs, RETENTION_MS_MIN)}` },
+    ...retentionMs !== null && { "retention.ms": `${Math.max(retentionMs, RETENTION_MS_MIN)}` },
   };
   const found = await broker().describeTopic(topic) ??
     await broker().createTopic(topic, { partitions: 1, settings }, { owner: queue.owner });
-  if (found.settings[TAKES_DEAD_LETTERS] === "true") return found;
-  throw new RefusedError(`topic ${topic} takes no dead letters: set its dead_letters to true`);
+  if (valueOf(acceptsDeadLetters, found.settings)) return found;
+  throw new RefusedError(
+    `topic ${topic} takes no dead letters: set ${acceptsDeadLetters.name}=true on it`,
+  );
 }
 
 function letterOf(

@@ -23,7 +23,7 @@ const SHRINK_FACTOR = 8;
 /** After this number of orderly closes a job is delivered alone. */
 const ALONE_AFTER_CLOSES = 4;
 
-/** Maximum size of a delivery with a job of this run. A first delivery has no limit, also with `attempts=1`. */
+/** Maximum size of a delivery with a job of this run. A first delivery has no limit, also with `share.delivery.count.limit=1`. */
 export function deliveryMaxOf({ attempts, closes = 0 }: Run, { attemptsMax }: QueuePolicy): number {
   if (attempts === 0 && closes === 0) return DELIVERY_UNLIMITED;
   const steps = Math.min(

@@ -580,7 +580,7 @@ export class LedQueue {
     }
     if (ms !== null && latestMs > dateMs + ms) {
       return `messages are delayed until ${new Date(latestMs).toISOString()}, ` +
-        `and retention_ms=${ms} lets them be deleted before that`;
+        `and retention.ms=${ms} lets them be deleted before that`;
     }
     const { skewMs } = this.#partition;
     if (latestMs <= dateMs || skewMs <= CLOCK_SKEW_MS_MAX) return null;

@@ -9,6 +9,7 @@ import {
   type BackgroundJobs,
   NotLeaderError,
   REQUEST_TIMEOUT_MS,
+  type SettingValues,
   UnavailableError,
   UnknownQueueError,
   wireMessage,
@@ -20,7 +21,6 @@ import {
   type PartitionInfo,
   type QueueInfo,
   topicOfPartition,
-  type TopicSettings,
 } from "../metadata/mod.ts";
 import { isNotLeading } from "../partitions/mod.ts";
 import { addTo, hasRoom } from "./delivery.ts";
@@ -52,7 +52,7 @@ const REPORT_READS_MS = 1000;
 const REPORTS_READING_MAX = 2 * VISITS_MAX;
 /** Time that failures of the queues' background work must span before they are reported, milliseconds. */
 const GRACE_MS = 15_000;
-const NO_SETTINGS: Readonly<TopicSettings> = {};
+const NO_SETTINGS: Readonly<SettingValues> = {};
 
 /** The partitions in which a queue may have work, those that have waited for longest first. */
 class ReadyPartitions {

@@ -11,7 +11,7 @@ import {
   type Metadata,
   type QueueInfo,
 } from "../metadata/mod.ts";
-import { QUEUE_SETTINGS, type QueueSettings } from "./queue_settings.ts";
+import { GROUP_SETTINGS, type QueueSettings } from "./queue_settings.ts";
 
 /** What {@link mustAllowLetters} needs. */
 export interface LetterRightsParts {
@@ -30,19 +30,17 @@ export function mustAllowLetters(
   { metadata, rightsOf }: LetterRightsParts,
   { queue, settings }: { queue: QueueInfo; settings: QueueSettings },
 ): void {
-  const topic = settings.valueOf(QUEUE_SETTINGS.deadLetterTopic);
-  const isCopied = settings.valueOf(QUEUE_SETTINGS.copiesMessage) === "true";
+  const topic = settings.valueOf(GROUP_SETTINGS.deadLetterTopic);
+  const isCopied = settings.valueOf(GROUP_SETTINGS.copiesMessage);
   for (const { setting, user } of metadata.state.queues.settings.get(queue.name)?.choices ?? []) {
     const isTopic = setting === LETTER_TOPIC_SETTING;
     if (user === null || !(isTopic || isCopied)) continue;
     const rights = rightsOf(user);
     const refuse = (right: string): never => {
-      const [choice, name] = isTopic
-        ? [`topic ${topic}`, QUEUE_SETTINGS.deadLetterTopic.text]
-        : ["copies of the messages", QUEUE_SETTINGS.copiesMessage.text];
+      const choice = isTopic ? `topic ${topic}` : "copies of the messages";
       throw new RefusedError(
         `${user} has chosen ${choice} for them, and may not ${right}: ` +
-          `grant that right, or set ${name} as a user who has it`,
+          `grant that right, or set ${setting} as a user who has it`,
       );
     };
     if (!rights.may("read", "topic", queue.topic)) refuse(`read ${queue.topic}`);

@@ -9,7 +9,7 @@ import { routeOffsetAt, segmentsIn } from "../partitions/mod.ts";
 import type { PartitionQueues } from "./partition_queues.ts";
 
 /**
- * For so long after the creation of a queue with `start=latest`, a partition's present end is its start, milliseconds.
+ * For so long after the creation of a queue with `share.auto.offset.reset=latest`, a partition's present end is its start, milliseconds.
  * ⛔ The creating call doesn't return earlier unless all partitions have begun.
  */
 export const PROMPT_START_MS = 1000;

@@ -56,7 +56,7 @@ import {
   type SeekChange,
   type SeekTarget,
 } from "./queue_seek.ts";
-import { QUEUE_SETTINGS, QueueSettings } from "./queue_settings.ts";
+import { GROUP_SETTINGS, QueueSettings } from "./queue_settings.ts";
 import { PROMPT_START_MS } from "./queue_start.ts";
 import type { Acknowledgement } from "./queue_state.ts";
 import type { Span } from "./queue_types.ts";
@@ -418,7 +418,7 @@ export class Queues {
 
   async #letterSearchOf(name: QueueName): Promise<LetterSearch> {
     const queue = await this.#mustFind(name);
-    const topic = this.#parts.led.settingsOf(queue).valueOf(QUEUE_SETTINGS.deadLetterTopic);
+    const topic = this.#parts.led.settingsOf(queue).valueOf(GROUP_SETTINGS.deadLetterTopic);
     return { queue, topic, payer: name.owner ?? "" };
   }
 
@@ -620,7 +620,7 @@ export class Queues {
     });
   }
 
-  /** The settings that were given to the queues of this name, by Kafka's names. */
+  /** The settings that were given to the queues of this name. */
   async givenSettings(name: string): Promise<Readonly<Record<string, string>>> {
     await this.#parts.routes.refresh("the settings may have changed");
     return this.#parts.metadata.state.queues.settings.get(name)?.settings ?? {};
@@ -633,7 +633,7 @@ export class Queues {
     return all.filter(({ settings }) => Object.keys(settings).length > 0).map(({ name }) => name);
   }
 
-  /** Changes the settings of all queues of this name. `changes`: from `parseQueueSettings()`. */
+  /** Changes the settings of all queues of this name. `changes`: from `parseSettings()`. */
   async configure(
     name: string,
     changes: Readonly<Record<string, string | null>>,

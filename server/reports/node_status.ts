@@ -14,7 +14,7 @@ import type { BackupStatus, BucketHealth } from "../bucket/mod.ts";
 import {
   type BackgroundJobReport,
   type BackgroundJobs,
-  durabilityText,
+  DURABILITY,
   type NodeConfig,
 } from "../common/mod.ts";
 import type { CompactionReport } from "../compaction/mod.ts";
@@ -120,7 +120,7 @@ export async function nodeStatus(
 }
 
 function nodeInfo({ backend, config, identity }: StatusParts) {
-  const { nodeId: id, version } = config, durability = durabilityText(config.durability);
+  const { nodeId: id, version } = config, durability = DURABILITY.encode(config.durability);
   return { id, clusterId: identity.clusterId!, version, backend, durability };
 }
 

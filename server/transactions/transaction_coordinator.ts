@@ -240,7 +240,7 @@ export class TransactionCoordinator {
     if (!(start.timeoutMs > 0 && start.timeoutMs <= timeoutMsMax)) {
       throw new InvalidTimeoutError(
         `a transaction's timeout is 1 to ${timeoutMsMax} ms, not ${start.timeoutMs}: ` +
-          `WALRUS_TRANSACTION_MS_MAX, or transaction.max.timeout.ms of the nodes, allows more`,
+          `Raise transaction.max.timeout.ms of the nodes to allow more`,
       );
     }
     const started = await this.#change(transactionalId, (id, moment) => id.start(start, moment));

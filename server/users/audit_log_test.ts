@@ -34,11 +34,11 @@ Deno.test("auditedBroker() records a REGISTER only if it changes something", asy
   await broker.register("logs", { partitions: 3, settings: {} });
   await broker.register("other", {
     partitions: null,
-    settings: { rf: "1" },
+    settings: { "replication.factor": "1" },
   });
   assert.deepEqual(lines, [
     ["change topic", "logs", "partitions=3", "done"],
-    ["create topic", "other", "rf=1", "done"],
+    ["create topic", "other", "replication.factor=1", "done"],
   ]);
 });
 

@@ -367,7 +367,7 @@ Deno.test("authorizedBroker() doesn't let a writer create topics by using them",
 });
 
 Deno.test("authorizedBroker().register() needs the right to alter only for a change", async () => {
-  const known = { partitions: [1, 2], settings: { retention_ms: "5" } };
+  const known = { partitions: [1, 2], settings: { "retention.ms": "5" } };
   const inner: Broker = new Proxy(recording([]), {
     get: (target, name: keyof Broker) =>
       name === "describeTopic" ? () => Promise.resolve(known) : target[name],
@@ -376,12 +376,12 @@ Deno.test("authorizedBroker().register() needs the right to alter only for a cha
   await broker.register("logs");
   await broker.register("logs", {
     partitions: 2,
-    settings: { retention_ms: "5" },
+    settings: { "retention.ms": "5" },
   });
   const changes = [
     { partitions: 3, settings: {} },
-    { partitions: null, settings: { retention_ms: null } },
-    { partitions: null, settings: { segment_bytes: "10000000" } },
+    { partitions: null, settings: { "retention.ms": null } },
+    { partitions: null, settings: { "segment.bytes": "10000000" } },
   ];
   for (const change of changes) {
     await assert.rejects(broker.register("logs", change), /alice may not alter topic logs/);
@@ -439,7 +439,7 @@ Deno.test("authorizedBroker().register() doesn't let a creator change topics tha
       name === "describeTopic" ? () => Promise.resolve(known) : target[name],
   });
   const broker = authorizedBroker(inner, callerWith([rightTo("create", "", "cluster")]));
-  const settings = { retention_entries: "1" };
+  const settings = { "retention.entries": "1" };
   await assert.rejects(broker.register("secret", { partitions: null, settings }), ForbiddenError);
   assert.deepEqual(reached, []);
   await broker.register("secret");

@@ -29,7 +29,7 @@ async function main(): Promise<void> {
     AWS_ENDPOINT_URL_S3: `http://127.0.0.1:${proxy.port}`,
     ...{
       WALRUS_BUCKET: "s3://backups",
-      WALRUS_BUCKET_SECONDS: "5",
+      WALRUS_BACKUP_INTERVAL_MS: "5000",
       WALRUS_MONITOR_CHECK_MS: "500",
     },
   };

@@ -31,7 +31,7 @@ import {
 } from "./mod.ts";
 import { valueOf } from "./reports.ts";
 
-const SETTINGS = { WALRUS_BUCKET_SECONDS: "1", WALRUS_MAX_SEGMENT_ENTRIES: "3" };
+const SETTINGS = { WALRUS_BACKUP_INTERVAL_MS: "1000", WALRUS_MAX_SEGMENT_ENTRIES: "3" };
 
 /** What a test does at the first node. */
 function operatorOf({ clientPorts: [port], logOf }: RunningCluster) {
@@ -229,7 +229,7 @@ Deno.test("walrus restore offers the last complete restore point, if the newest 
     await Deno.mkdir(bucket);
     let before: string[] = [];
     await withCluster(
-      { WALRUS_BUCKET_SECONDS: "1", WALRUS_BUCKET: `file://${bucket}` },
+      { WALRUS_BACKUP_INTERVAL_MS: "1000", WALRUS_BUCKET: `file://${bucket}` },
       async (running) => {
         const operator = operatorOf(running);
         await operator.put(1);

@@ -119,7 +119,7 @@ Deno.test("With flipped bits on one node's disk, all nodes return correct entrie
 });
 
 Deno.test("The scrub finds and repairs flipped bits in segments that no client reads", async () => {
-  const environment = { ...ENVIRONMENT, WALRUS_SCRUB_MBPS: "1000" };
+  const environment = { ...ENVIRONMENT, WALRUS_SCRUB_BYTES_PER_SECOND: "1000000000" };
   await withCluster(environment, async (running) => {
     const third = running.nodes[2]!;
     const [port] = running.clientPorts as [number];

@@ -12,8 +12,8 @@ import { askHttp, askOnce, killAll, pause, until, withCluster } from "./mod.ts";
 
 const SCRIPT = fileURLToPath(new URL("quick_sweep_node.ts", import.meta.url));
 const QUICK = {
-  WALRUS_BUCKET_KEEP: "1s",
-  WALRUS_BUCKET_SECONDS: "1",
+  WALRUS_BACKUP_RETENTION_MS: "1000",
+  WALRUS_BACKUP_INTERVAL_MS: "1000",
   WALRUS_MAX_SEGMENT_ENTRIES: "4",
   WALRUS_MONITOR_CHECK_MS: "300",
 };

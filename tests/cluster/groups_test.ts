@@ -122,7 +122,7 @@ class Member {
 }
 
 Deno.test("After kill -9 of coordinators, a group's member goes on with all that it committed", async (t) => {
-  const environment = { WALRUS_GROUP_INITIAL_DELAY_MS: "0" };
+  const environment = { WALRUS_GROUP_INITIAL_REBALANCE_DELAY_MS: "0" };
   await withCluster(environment, async ({ clientPorts, nodes, restart }) => {
     await registerTopics(clientPorts[0]!, [TOPIC]);
     const clock = new RealClock();
@@ -168,7 +168,7 @@ Deno.test("After kill -9 of coordinators, a group's member goes on with all that
 });
 
 Deno.test("Every node answers questions about groups, and does what no member asks for", async () => {
-  await withCluster({ WALRUS_GROUP_INITIAL_DELAY_MS: "0" }, async ({ clientPorts }) => {
+  await withCluster({ WALRUS_GROUP_INITIAL_REBALANCE_DELAY_MS: "0" }, async ({ clientPorts }) => {
     await registerTopics(clientPorts[0]!, [TOPIC]);
     const member = new Member(clientPorts);
     await member.join();

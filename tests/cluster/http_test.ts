@@ -73,7 +73,7 @@ Deno.test("HTTP serves a cluster, whichever node is asked", async (t) => {
     const messages = "/v1/topics/orders/messages";
 
     await step("A topic that one node creates is there on all", async () => {
-      const body = { name: "orders", partitions: 3, settings: { retention_ms: 86_400_000 } };
+      const body = { name: "orders", partitions: 3, settings: { "retention.ms": 86_400_000 } };
       const { json, status } = await ask<TopicDetails>(one, "/v1/topics", { body });
       assert.equal(status, 201);
       assert.equal(json.partitions.length, 3);

@@ -63,7 +63,7 @@ Deno.test("HTTP and the TypeScript client write and move all or nothing", async 
     await using client = await WalrusClient.connect(cluster.addresses, PATIENT);
     for (const topic of ["orders", "stock", "mail", "copies"]) await client.register(topic);
     await client.register("invoices", { partitions: 2 });
-    await client.register("tiny", { maxMessageBytes: 200 });
+    await client.register("tiny", { settings: { "max.message.bytes": 200 } });
     await client.produce("orders", ["a", "b", "c"]);
     const first = {
       messages: [

@@ -22,7 +22,7 @@ import {
   withCluster,
 } from "./mod.ts";
 
-const QUICK = { WALRUS_BUCKET_SECONDS: "1", WALRUS_MONITOR_CHECK_MS: "500" };
+const QUICK = { WALRUS_BACKUP_INTERVAL_MS: "1000", WALRUS_MONITOR_CHECK_MS: "500" };
 const PARTITIONS = 3;
 /** Four segments and more of each partition. */
 const LINES = Array.from({ length: 7000 }, (_, at) => `${at} `.padEnd(1000, `${at % 7}`));

@@ -223,7 +223,11 @@ Deno.test("Workers that die, hang and answer late finish each job, while nodes a
   withCluster(ENVIRONMENT, async (running) => {
     await using client = await WalrusClient.connect(running.cluster.addresses, PATIENT);
     await client.register("mails", { partitions: PARTITIONS.length });
-    const settings = { attempts: 3, backoff_ms: 200, lease_ms: LEASE_MS };
+    const settings = {
+      "share.delivery.count.limit": 3,
+      "share.release.backoff.ms": 200,
+      "share.record.lock.duration.ms": LEASE_MS,
+    };
     await client.http(`PUT ${PATH}`, { settings });
     const clients = new Clients(running.clientPorts), { history } = clients;
     using _ = watchStalls(running, history);

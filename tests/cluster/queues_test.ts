@@ -22,7 +22,9 @@ Deno.test("client.queue() accepts, extends, and releases what has failed", async
   await withCluster({}, async ({ clientPorts }) => {
     await using client = await connect(clientPorts);
     await client.register("mails");
-    await client.http(`PUT ${PATH}`, { settings: { attempts: 2, backoff: "off" } });
+    await client.http(`PUT ${PATH}`, {
+      settings: { "share.delivery.count.limit": 2, "share.release.backoff.mode": "off" },
+    });
     await client.produce("mails", ["long", "bad"]);
     const queue = client.queue("mails", "senders", { leaseMs: 3000, onError() {} });
     const seen: string[] = [];
@@ -60,7 +62,11 @@ Deno.test("client.queue().each() finishes each job, while nodes are killed", asy
     await using client = await connect(clientPorts);
     await client.register("mails", { partitions: 3 });
     await client.http(`PUT ${PATH}`, {
-      settings: { attempts: 2, backoff_ms: 100, lease_ms: 2000 },
+      settings: {
+        "share.delivery.count.limit": 2,
+        "share.release.backoff.ms": 100,
+        "share.record.lock.duration.ms": 2000,
+      },
     });
     const done = new Set<string>();
     const ending = new AbortController();

@@ -41,7 +41,7 @@ const IS_LONG = testEffort() >= 10;
 const EVERY_SECONDS = IS_LONG ? 60 : 1;
 const WINDOW_MS = 120_000;
 const ENVIRONMENT = {
-  WALRUS_BUCKET_SECONDS: `${EVERY_SECONDS}`,
+  WALRUS_BACKUP_INTERVAL_MS: `${1000 * EVERY_SECONDS}`,
   WALRUS_MAX_SEGMENT_ENTRIES: IS_LONG ? "20000" : "300",
   WALRUS_MONITOR_CHECK_MS: "500",
 };
@@ -113,10 +113,12 @@ function connect({ nodes: [first] }: RunningCluster, options = {}): Promise<Walr
 /** Topics of other kinds, and all that isn't a message. */
 async function prepare(client: WalrusClient, running: RunningCluster): Promise<void> {
   await client.register("orders", { partitions: 3 });
-  await client.register("logs", { retentionMs: 86_400_000 });
+  await client.register("logs", { settings: { "retention.ms": 86_400_000 } });
   for (const name of ["mails", "payments", "mistake"]) await client.register(name);
   await client.produce("mails", ["done", "taken", "waiting"]);
-  await client.http("PUT /v1/topics/mails/queues/senders", { settings: { lease_ms: 3_600_000 } });
+  await client.http("PUT /v1/topics/mails/queues/senders", {
+    settings: { "share.record.lock.duration.ms": 3_600_000 },
+  });
   const jobs = client.queue("mails", "senders")[Symbol.asyncIterator]();
   await (await jobs.next()).value!.accept();
   await jobs.return!();

@@ -112,6 +112,9 @@ Deno.test("A topic keeps what its retention says and little more, and the disk s
     await until("all sealed segments are trimmed", async () => {
       return (await stateOf(port, "kept")).first_offset === 60;
     });
-    assert.match(await askOnce(port, "REGISTER kept retention_ms=x"), /^ERR retention_ms=x is not/);
+    assert.match(
+      await askOnce(port, "REGISTER kept retention_ms=x"),
+      /^ERR retention\.ms=x is invalid/,
+    );
   });
 });

@@ -47,7 +47,7 @@ Deno.test({
   sanitizeResources: false,
   fn: () =>
     inFolder((folder) => {
-      const bucket = { WALRUS_BUCKET: `file://${folder}/nas`, WALRUS_BUCKET_SECONDS: "1" };
+      const bucket = { WALRUS_BUCKET: `file://${folder}/nas`, WALRUS_BACKUP_INTERVAL_MS: "1000" };
       return withCluster(bucket, ({ clientPorts: [port] }) =>
         withBrowser(async (browser) => {
           const page = await browser.open(`http://127.0.0.1:${port}/`);
@@ -88,7 +88,7 @@ async function useConsole(
   });
 
   await step("shows a compacted topic as a table that follows its messages", async () => {
-    await client.register("prices", { cleanupPolicy: "compact" });
+    await client.register("prices", { settings: { "cleanup.policy": "compact" } });
     const set = (key: string, value: string | null) =>
       client.http("POST /v1/topics/prices/messages", { key, value });
     for (const [key, value] of [["tea", "3.20"], ["milk", "1.10"], ["tea", "3.50"]]) {

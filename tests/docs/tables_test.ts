@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
-import { MemoryBudget } from "../../server/common/mod.ts";
+import { MemoryBudget, NODE_SETTINGS } from "../../server/common/mod.ts";
 import { SimClock } from "../sim/world/mod.ts";
 import { fileURLToPath } from "node:url";
-import { NODE_SETTINGS, TOPIC_SETTINGS } from "../../server/broker/mod.ts";
-import { makeServeCommand, SERVE_VARIABLES } from "../../cli/serve_options.ts";
+import { allSettings } from "../../cli/all_settings.ts";
+import { makeServeCommand } from "../../cli/serve_options.ts";
 import { makeApp, openApiOf } from "../../server/sessions/http/app.ts";
 import { SERVED } from "../../server/sessions/kafka/frames.ts";
 import { isTestCode, readSourceTree } from "../house_rules/mod.ts";
@@ -27,7 +27,7 @@ Deno.test("OPERATIONS.md describes exactly the flags of walrus serve", () => {
 });
 
 Deno.test("OPERATIONS.md describes exactly the environment variables of walrus serve", () => {
-  const named = SERVE_VARIABLES.map(([name]) => name).sort();
+  const named = allSettings().flatMap(({ variable }) => variable ?? []).sort();
   assert.deepEqual(firstCells(SETTINGS, /WALRUS_[A-Z\d_]+/), named);
 });
 
@@ -55,18 +55,16 @@ Deno.test("HTTP.md lists exactly the requests of the OpenAPI document", () => {
   assert.deepEqual(rowsIn(HTTP, "All requests"), requestRows());
 });
 
-Deno.test("KAFKA.md lists exactly the settings of topics, by both names", () => {
-  const nameIn = (cell = "") => /^`(.+)`$/.exec(cell)?.[1] ?? null;
-  const listed = rowsIn(FROM_KAFKA, "Topic settings").map(([kafka, text]) =>
-    [kafka, text].map(nameIn)
-  );
-  assert.deepEqual(listed, TOPIC_SETTINGS.map(({ kafka, text }) => [kafka, text]));
+Deno.test("KAFKA.md lists exactly the settings of topics", () => {
+  const listed = rowsIn(FROM_KAFKA, "Topic settings").map(([name]) => name!.replaceAll("`", ""));
+  const known = allSettings().filter(({ scope }) => scope === "topic").map(({ name }) => name);
+  assert.deepEqual(listed.sort(), known.sort());
 });
 
 Deno.test("KAFKA.md names only settings of nodes that exist", () => {
   const known = [
     ...makeServeCommand().options.map(({ long }) => long!),
-    ...SERVE_VARIABLES.map(([name]) => name),
+    ...allSettings().map(({ name }) => name),
   ];
   const named = rowsIn(FROM_KAFKA, "Broker settings").flatMap(([, here]) =>
     [...here!.matchAll(/`([^`]+)`/g)].map((match) => match[1]!)
@@ -78,7 +76,8 @@ Deno.test("KAFKA.md names only settings of nodes that exist", () => {
 Deno.test("KAFKA.md lists exactly the settings of nodes that can change", () => {
   const named = rowsIn(FROM_KAFKA, "Settings that change while nodes run")
     .flatMap(([names]) => names!.replaceAll("`", "").split(", "));
-  assert.deepEqual(named, [...NODE_SETTINGS.keys()]);
+  const dynamic = allSettings().filter(({ isReadOnly, scope }) => scope === "node" && !isReadOnly);
+  assert.deepEqual(named.sort(), dynamic.map(({ name }) => name).sort());
 });
 
 /** What is missing, with an API that would be served if it were there. */
@@ -112,7 +111,7 @@ Deno.test("OPERATIONS.md quotes only log lines that exist", async () => {
 });
 
 /** Where the limits in OPERATIONS.md are in the code. */
-const LIMITS: Readonly<Record<string, string>> = {
+const LIMITS: Readonly<Record<string, string | number>> = {
   "partitions": "server/metadata/state.ts CLUSTER_PARTITIONS_MAX",
   "topics created by one request for metadata":
     "server/sessions/kafka/apis/metadata.ts CREATED_MAX",
@@ -143,7 +142,7 @@ const LIMITS: Readonly<Record<string, string>> = {
   "wrong or new passwords that are being checked": "server/users/password_checks.ts WAITING_MAX",
   "idempotent producers that are remembered":
     "server/replication/segment/producer_table.ts PRODUCERS_MAX",
-  "time of a transaction": "server/common/config.ts TRANSACTION_TIMEOUT_MS_MAX_DEFAULT",
+  "time of a transaction": NODE_SETTINGS.transactionTimeoutMsMax.default,
   "partitions, and offsets, of a transaction":
     "server/transactions/transactional_id.ts TRANSACTION_PARTS_MAX",
   "open transactions": "server/replication/segment/producer_table.ts OPEN_TRANSACTIONS_MAX",
@@ -161,7 +160,8 @@ const LIMITS: Readonly<Record<string, string>> = {
 };
 
 /** The number that a constant is set to, as `64 * 1024` in a file. */
-function valueOf(place: string): number {
+function valueOf(place: string | number): number {
+  if (typeof place === "number") return place;
   const [path, name] = place.split(" ");
   const text = Deno.readTextFileSync(`${ROOT}${path}`);
   const [, value] = new RegExp(`const ${name}(?:: number)? = ([\\d_ *]+);`).exec(text) ?? [];

@@ -46,7 +46,7 @@ const { positionals: [what = "latency"], values } = parseArgs({
     /** For `latency` and `highest`. Three nodes keep two cores nearly busy, and one has a core to spare. */
     nodes: { type: "string", default: "3" },
     mbps: { type: "string", default: "50" },
-    /** `WALRUS_BUCKET_SECONDS`. A short load needs short rounds. */
+    /** The backup interval. A short load needs short rounds. */
     every: { type: "string", default: "60" },
     partitions: { type: "string" },
   },
@@ -93,7 +93,7 @@ async function withSink(
 }
 
 function bucketAt(endpoint: string, seconds: number): Record<string, string> {
-  const bucket = { WALRUS_BUCKET: "s3://backups", WALRUS_BUCKET_SECONDS: `${seconds}` };
+  const bucket = { WALRUS_BUCKET: "s3://backups", WALRUS_BACKUP_INTERVAL_MS: `${1000 * seconds}` };
   return { ...s3Environment(endpoint), ...bucket };
 }
 
@@ -171,8 +171,8 @@ async function withContenders(
     // Retention deletes during the same part of each load.
     const retentionMs = Math.round(KEPT_ROUNDS * 1000 * every * seconds / Number(values.seconds));
     // Smaller than usual, or ten minutes would fill the disk.
-    const settings = { retentionMs, segmentBytes: 4 * MIB * every };
-    for (let n = 0; n < TOPICS; n++) await clients[0]!.register(`t${n}`, settings);
+    const settings = { "retention.ms": retentionMs, "segment.bytes": 4 * MIB * every };
+    for (let n = 0; n < TOPICS; n++) await clients[0]!.register(`t${n}`, { settings });
     await send(running.clientPorts, { mbps, seconds: 0, warmUpMs: WARM_UP_MS });
     programs.pids.push(...running.nodes.map(({ pid }) => pid!));
     await programs.pause();
@@ -252,7 +252,11 @@ async function catchUp({ clientPorts, nodes }: RunningCluster): Promise<void> {
   await using stack = new AsyncDisposableStack();
   const clients = await connectAll(nodes, stack), client = clients[0]!;
   const register = async (remoteStorageEnable: boolean) => {
-    for (let n = 0; n < TOPICS; n++) await client.register(`t${n}`, { remoteStorageEnable });
+    for (let n = 0; n < TOPICS; n++) {
+      await client.register(`t${n}`, {
+        settings: { "remote.storage.enable": remoteStorageEnable },
+      });
+    }
   };
   await register(false);
   const asked = { mbps: HIGHEST_MBPS, seconds: Number(values.seconds), warmUpMs: 0 };

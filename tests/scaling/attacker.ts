@@ -95,7 +95,7 @@ export class Attacker {
   async createTopic(
     { isCompacted = false, name = this.name, partitions = 1 } = {},
   ): Promise<string> {
-    const settings = isCompacted ? { cleanup_policy: "compact" } : {};
+    const settings = isCompacted ? { "cleanup.policy": "compact" } : {};
     await this.http("POST", "topics", { name, partitions, settings });
     return `topics/${name}`;
   }

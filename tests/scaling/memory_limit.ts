@@ -50,10 +50,10 @@ async function main(): Promise<void> {
     place: { host: "127.0.0.1", joinHost: "127.0.0.1", prefix: cgroup.wrap([]) },
     environment: {
       WALRUS_BUCKET: `file://${folder}/bucket`,
-      WALRUS_BUCKET_SECONDS: "5",
+      WALRUS_BACKUP_INTERVAL_MS: "5000",
       WALRUS_MAX_SEGMENT_BYTES: `${64 * MIB}`,
       WALRUS_MONITOR_CHECK_MS: "2000",
-      WALRUS_GROUP_INITIAL_DELAY_MS: "0",
+      WALRUS_GROUP_INITIAL_REBALANCE_DELAY_MS: "0",
     },
     onLine: (line) => /WARN|ERROR|Memory budget/.test(line) && console.log(line),
   });
@@ -78,8 +78,8 @@ async function main(): Promise<void> {
     const commands: string[] = [];
     for (const { bytes, flags, groups, name, partitions, producers } of TOPICS) {
       const settings = name === "table"
-        ? { cleanup_policy: "compact" }
-        : { local_retention_bytes: 64 * MIB };
+        ? { "cleanup.policy": "compact" }
+        : { "local.retention.bytes": 64 * MIB };
       const created = await fetch(`http://${node.clientAddress}/v1/topics`, {
         method: "POST",
         headers: { "content-type": "application/json" },

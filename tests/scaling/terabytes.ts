@@ -96,7 +96,7 @@ class MeasuredNode {
     const [raftPort, clientPort] = findFreePorts(2) as [number, number];
     this.process = new LocalNode({
       ...{ nodeId: 1, dataDir: directory, raftPort, clientPort },
-      environment: { WALRUS_SCRUB_MBPS: "0" },
+      environment: { WALRUS_SCRUB_BYTES_PER_SECOND: "0" },
       onLine: (line) => {
         if (line.includes("Ready in")) this.#onReady();
         if (line.includes("ERROR")) console.log(line);
@@ -214,7 +214,7 @@ async function isFreedAfterRestart(mount: string, terabytes: number): Promise<bo
   try {
     await writeDirectory(node.directory, terabytes);
     await node.start();
-    await node.create("filler", { settings: { segment_bytes: 8 * MIB } });
+    await node.create("filler", { settings: { "segment.bytes": 8 * MIB } });
     await node.create("orders");
     const { bavail, blocks, bsize } = fs.statfsSync(mount);
     const args = ["-o", `remount,size=${(blocks - bavail) * bsize + ROOM_BYTES}`, mount];

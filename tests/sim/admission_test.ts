@@ -34,7 +34,7 @@ Deno.test("A long job that finds no memory keeps its attempt, and comes after a 
     await small.append(keyedBatch([{ key, value: LONG }], { codec: "zstd" }));
   }
   const queue = "/v1/topics/busy/queues/q";
-  const body = { settings: { attempts: 1 } };
+  const body = { settings: { "share.delivery.count.limit": 1 } };
   assert.equal(
     (await small.clock.settle(sendHttp(small, { line: `PUT ${queue}`, body }))).status,
     200,

@@ -235,7 +235,7 @@ Deno.test("Backup: a large topic that joins it is silent, and the others have th
     kind === "put" && name.includes("/large~")
       ? new Promise((resolve) => clock.after(2500, () => resolve(undefined)))
       : undefined;
-  await administer((broker) => broker.changeSettings("large", { remote_storage_enable: "true" }));
+  await administer((broker) => broker.changeSettings("large", { "remote.storage.enable": "true" }));
   await write(1);
   await clock.runFor(8000);
   assert.deepEqual([await newest(), inspect().backup!.silent], ["partial 400", ["large"]]);
@@ -384,7 +384,7 @@ Deno.test("Backup: each restore point has the whole table while compaction uploa
   await backedUp();
   const before = (await contentsOf(bucket)).length;
   delayUploads(cluster, { text: "/segments/t~", ms: 40_000 });
-  await administer((broker) => broker.changeSettings("t", { min_compaction_lag_ms: "0" }));
+  await administer((broker) => broker.changeSettings("t", { "min.compaction.lag.ms": "0" }));
   await clock.runFor(5000);
   await write(1, { name: "orders" });
   await clock.runFor(5000);
@@ -532,7 +532,7 @@ Deno.test("Sweep: what has vanished or is archived is uploaded again, or reporte
     }
     assert.deepEqual([await newest(), inspect().backup!.missing], [upTo(14), []]);
   }
-  await administer((broker) => broker.changeSettings("t", { local_retention_ms: "1" }));
+  await administer((broker) => broker.changeSettings("t", { "local.retention.ms": "1" }));
   await until(() => inspect().metadata.partitions.get("t")!.segments[0]!.replicas.length === 0);
   const [first] = names("segments/");
   bucket.objects.set(first!, { ...bucket.objects.get(first!)!, bytes: new Uint8Array(9) });

@@ -15,7 +15,7 @@ import { startedCluster } from "./directed_cluster.ts";
 
 const ENCODER = new TextEncoder();
 const DECODER = new TextDecoder();
-const COMPACT = { cleanup_policy: "compact", min_cleanable_dirty_ratio: "0" };
+const COMPACT = { "cleanup.policy": "compact", "min.cleanable.dirty.ratio": "0" };
 
 /** Topic `t` has segments of four messages. Rows are written as `a=1`, and `a=` is a tombstone. */
 async function setUp(settings: Record<string, string> = COMPACT, partitions = 1) {
@@ -85,7 +85,11 @@ Deno.test("Compaction waits while most disks have little room, and says so", asy
 });
 
 Deno.test("A quiet segment is sealed by segment.ms, and the retention deletes compacted ones", async () => {
-  const settings = { cleanup_policy: "compact,delete", segment_ms: "2000", retention_ms: "20000" };
+  const settings = {
+    "cleanup.policy": "compact,delete",
+    "segment.ms": "2000",
+    "retention.ms": "20000",
+  };
   const { clock, finish, read, write } = await setUp({ ...COMPACT, ...settings });
   await write("a=1 a=2");
   await clock.runFor(4000);
@@ -99,8 +103,8 @@ Deno.test("A quiet segment is sealed by segment.ms, and the retention deletes co
 
 /** A topic that compacts within two seconds, and removes tombstones soon after. */
 async function setUpQuiet() {
-  const settings = { max_compaction_lag_ms: "1000", delete_retention_ms: "2000" };
-  const cluster = await setUp({ cleanup_policy: "compact", ...settings });
+  const settings = { "max.compaction.lag.ms": "1000", "delete.retention.ms": "2000" };
+  const cluster = await setUp({ "cleanup.policy": "compact", ...settings });
   const partition = () => cluster.machines[0]!.node!.inspect().metadata.partitions.get("t")!;
   const untilClean = (offset: number) =>
     cluster.clock.runUntil(() => partition().compaction.cleanedBefore >= offset, { maxMs: 10_000 });
@@ -133,7 +137,7 @@ Deno.test("A quiet table loses a deleted value before a segment with only contro
       )
     );
   const led = () => machines.flatMap(({ node }) => node!.inspect().segments.led("t") ?? [])[0];
-  await administer((broker) => broker.changeSettings("t", { min_compaction_lag_ms: "1000" }));
+  await administer((broker) => broker.changeSettings("t", { "min.compaction.lag.ms": "1000" }));
   await append("1", 0);
   await append(null, 1);
   await clock.runUntil(() => led()?.baseOffset === 2, { maxMs: 10_000 });
@@ -183,7 +187,7 @@ Deno.test("A quiet table that ends with a transaction marker loses old and abort
 Deno.test("A node that is cut off serves a compacted topic only for a while", async () => {
   const { clock, finish, network, write, administer } = await setUp({
     ...COMPACT,
-    delete_retention_ms: "8000",
+    "delete.retention.ms": "8000",
   });
   await write("a=1 b=1 c=1 d=1");
   await clock.runFor(1000);
@@ -232,7 +236,7 @@ Deno.test("HTTP passes a long gap in a few reads, in both directions", async () 
 
 Deno.test("A table has the newest value of a key in all partitions, and waits for the next", async () => {
   const { administer, clock, finish, machines, write } = await setUp(
-    { ...COMPACT, delete_retention_ms: "1000" },
+    { ...COMPACT, "delete.retention.ms": "1000" },
     2,
   );
   const newest = (key: string) =>

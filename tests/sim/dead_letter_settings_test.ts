@@ -47,7 +47,7 @@ Deno.test("A new dead-letter topic stays out of the bucket with its source, and 
   await cluster.reject(SECRET);
   assert.deepEqual(await cluster.letter("dlq.t.q", 0), { value: SECRET, isOmitted: false });
   assert.equal(cluster.isInBucket(SECRET), false);
-  assert.equal((await cluster.settingsOf("dlq.t.q"))["retention_ms"], `${14 * DAY_MS}`);
+  assert.equal((await cluster.settingsOf("dlq.t.q"))["retention.ms"], `${14 * DAY_MS}`);
   cluster.finish();
 });
 
@@ -55,8 +55,8 @@ Deno.test("A queue's own dead-letter topic leaves the backup when its source doe
   const cluster = await setUp("later", "");
   await cluster.reject("public-4711");
   assert.ok(cluster.isInBucket("public-4711"));
-  await cluster.call((broker) => broker.changeSettings("t", { remote_storage_enable: "false" }));
-  const { remote_storage_enable: isBackedUp, retention_ms: ms } = await cluster.settingsOf(
+  await cluster.call((broker) => broker.changeSettings("t", { "remote.storage.enable": "false" }));
+  const { "remote.storage.enable": isBackedUp, "retention.ms": ms } = await cluster.settingsOf(
     "dlq.t.q",
   );
   assert.deepEqual([isBackedUp, ms], ["false", undefined]);
@@ -68,12 +68,15 @@ Deno.test("A queue's own dead-letter topic leaves the backup when its source doe
 
 Deno.test("A shared dead-letter topic that is backed up gets no copy of a message that isn't", async () => {
   const cluster = await setUp("shared", PRIVATE);
-  assert.equal(await cluster.ask("REGISTER dlq.all dead_letters=true"), "OK");
-  await cluster.configure("dead_letter_topic", "dlq.all");
+  assert.equal(
+    await cluster.ask("REGISTER dlq.all errors.deadletterqueue.group.enable=true"),
+    "OK",
+  );
+  await cluster.configure("errors.deadletterqueue.topic.name", "dlq.all");
   await cluster.reject(SECRET);
   assert.equal(cluster.isInBucket(SECRET), false);
   assert.deepEqual(await cluster.letter("dlq.all", 0), { value: null, isOmitted: true });
-  assert.equal((await cluster.settingsOf("dlq.all"))["remote_storage_enable"], undefined);
+  assert.equal((await cluster.settingsOf("dlq.all"))["remote.storage.enable"], undefined);
   const { sent } = await cluster.call(({ queues }) => queues.sendBack({ queue: "q", topic: "t" }));
   assert.deepEqual([sent, await cluster.take("b")], [1, [0]]);
   cluster.finish();

@@ -61,7 +61,7 @@ Deno.test("Dead letters wait while the user who chose their topic may not read t
   const refused = /^0 .*eve has chosen topic dlq.mine .* may not read t/;
   await grant("write", "dlq.mine");
   await choose("eve", LETTER_TOPIC_SETTING, "dlq.mine");
-  await configure("attempts", "2");
+  await configure("share.delivery.count.limit", "2");
   await rejectOne();
   assert.match(await outcome(), refused);
   await revoke("write", "dlq.mine");

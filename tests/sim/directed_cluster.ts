@@ -6,7 +6,7 @@
 
 import assert from "node:assert/strict";
 import type { Broker } from "../../server/broker/mod.ts";
-import { BALANCE_AFTER_MS_DEFAULT } from "../../server/common/mod.ts";
+import { NODE_SETTINGS } from "../../server/common/mod.ts";
 import { type ObjectStore, onBrokenInvariant } from "../../world/mod.ts";
 import { SeededRandom, SimBucket, SimClock, SimNetwork } from "./world/mod.ts";
 import { SimClient } from "./client.ts";
@@ -85,7 +85,7 @@ export function directedCluster(
     maxSegmentEntries: ENTRIES_PER_SEGMENT,
     topics: ["t"],
     durability: "each",
-    balanceAfterMs: BALANCE_AFTER_MS_DEFAULT,
+    balanceAfterMs: NODE_SETTINGS.balanceAfterMs.default,
     raftSnapshotEntries: 40,
     ...(options.diskLatencyMs && { diskLatencyMs: options.diskLatencyMs }),
   };

@@ -47,7 +47,7 @@ class ErasureSite extends BackedUpSite {
   async prepare(topic: string, content: Partial<Content> = {}): Promise<void> {
     const { clients, own } = this;
     await this.begin({ hasLocalRetention: false, leaders: { all: 2 } });
-    const topics = { [PEOPLE]: {}, [QUIET]: {}, [QUIET_TABLE]: { cleanup_policy: "compact" } };
+    const topics = { [PEOPLE]: {}, [QUIET]: {}, [QUIET_TABLE]: { "cleanup.policy": "compact" } };
     for (const [name, settings] of Object.entries(topics)) {
       const options = { partitions: 1, settings, assigned: [[2, 1, 3]] };
       await this.settle("a topic is created", this.broker.createTopic(name, options));
@@ -154,7 +154,7 @@ test("No file and no object has a value of a deleted topic", async (site) => {
 
 test("No file and no object has a value that retention has deleted", async (site) => {
   await site.prepare(PEOPLE);
-  await site.settle("a setting", site.broker.changeSettings(PEOPLE, { retention_ms: "1000" }));
+  await site.settle("a setting", site.broker.changeSettings(PEOPLE, { "retention.ms": "1000" }));
   await site.awaitErased();
 });
 
@@ -166,7 +166,7 @@ test("No file and no object has a value that was trimmed, also of the open segme
 
 test("No file and no object has a value whose key has a tombstone, in any generation", async (site) => {
   await site.prepare(TABLE);
-  const lag = { max_compaction_lag_ms: "500" };
+  const lag = { "max.compaction.lag.ms": "500" };
   await site.settle("a setting", site.broker.changeSettings(TABLE, lag));
   await site.append(TABLE, [{ writer: MARK, key: KEYS[0]! }, { writer: "stays", key: "other" }]);
   const isRewritten = (name: string) => name.includes(`/segments/${TABLE}~`) && !/-0$/.test(name);

@@ -25,7 +25,7 @@ async function prepare(cluster: DirectedCluster): Promise<Record<SampleTopic, st
     assert.equal(created.status, 201);
     return created.json.id;
   };
-  const compacted = { cleanup_policy: "compact" };
+  const compacted = { "cleanup.policy": "compact" };
   const all = [idOf("idle", compacted), idOf("busy", compacted), idOf("plain", {})];
   const [idle, busy] = await cluster.clock.settle(Promise.all(all));
   return { idle, busy };

@@ -6,9 +6,9 @@
 
 import assert from "node:assert/strict";
 import type { Broker, ClusterBroker } from "../../server/broker/mod.ts";
-import { ProducerFencedError } from "../../server/common/mod.ts";
+import { parseSettings, ProducerFencedError } from "../../server/common/mod.ts";
 import { messagesOf } from "../../server/messages/mod.ts";
-import { isLossy } from "../../server/metadata/mod.ts";
+import { isLossy, TOPIC_SETTINGS } from "../../server/metadata/mod.ts";
 import {
   Backup,
   leavingInBucket,
@@ -18,7 +18,6 @@ import {
   type RestorePlan,
   wantedOf,
 } from "../../server/restore/mod.ts";
-import { settingsOf as requestedSettingsOf } from "../../server/sessions/http/topics.ts";
 import type { ProducerEpoch } from "../../server/transactions/transactional_id.ts";
 import { crc32cByTables as crc32c } from "../../storage/mod.ts";
 import type { Disk } from "../../world/mod.ts";
@@ -207,7 +206,7 @@ Deno.test("A share group begins by time at a hole, passes it, and can be moved a
   const timeMs = clock.wallMs();
   await put(8);
   assert.deepEqual(await restoreWithout(cluster, 2), [[4, 8]]);
-  await configure("start", "by_duration:PT55S");
+  await configure("share.auto.offset.reset", "by_duration:PT55S");
   const fetch = await shareMember(cluster);
   assert.deepEqual([(await fetch()).offsets, (await report()).lost], [upTo(12, 8), 4]);
   const seeks = [
@@ -275,7 +274,7 @@ Deno.test("Compaction goes on behind a hole, and leaves the hole", async () => {
   await put(16);
   assert.deepEqual(await restoreWithout(cluster, 2), [[4, 8]]);
   for (const key of ["1", "9"]) await put(1, key);
-  const settings = { min_compaction_lag_ms: "0", max_compaction_lag_ms: "1000" };
+  const settings = { "min.compaction.lag.ms": "0", "max.compaction.lag.ms": "1000" };
   await call((broker) => broker.changeSettings("t", settings));
   await wait(10_000);
   assert.deepEqual(await keysFrom(0), [0, 2, 3, "hole"]);
@@ -427,7 +426,7 @@ Deno.test("What comes back after a week is as old as it was", async () => {
 
 /** Sends the messages of the plan's only partition. */
 async function sendAll({ imports }: Broker, plan: RestorePlan, name: string): Promise<number> {
-  const id = await imports.begin(name, { partitions: 1, settings: { segment_bytes: "200" } });
+  const id = await imports.begin(name, { partitions: 1, settings: { "segment.bytes": "200" } });
   const [planned] = plan.partitions, { hiddenBefore } = planned!.info;
   // As the command does to keep the import alive.
   await imports.append(id, { partition: 0, offset: planned!.endOffset, bytes: new Uint8Array(0) });
@@ -448,15 +447,15 @@ Deno.test("An imported topic has the settings of its original, and none of the c
   const original = {
     "message.timestamp.after.max.ms": "5",
     "min.insync.replicas": "2",
-    retention_bytes: "7",
+    "retention.bytes": "7",
   };
   await call(async (broker) => {
-    const settings = requestedSettingsOf(original, "metadata");
+    const settings = parseSettings(TOPIC_SETTINGS, Object.entries(original));
     await broker.imports.finish(await broker.imports.begin("copy", { partitions: 1, settings }));
     await broker.createTopic("new", { partitions: 1, settings: {} });
   });
   assert.deepEqual(settingsOfTopic("copy"), original);
-  assert.deepEqual(settingsOfTopic("new"), { cleanup_policy: "compact", retention_ms: "3000" });
+  assert.deepEqual(settingsOfTopic("new"), { "cleanup.policy": "compact", "retention.ms": "3000" });
   finish();
 });
 

@@ -120,7 +120,7 @@ Deno.test("With LogAppendTime a batch has its leader's time: stored, repeated, s
     const [offset, timestampMs] = expected.find(([, each]) => each! >= ms)!;
     assert.deepEqual(found, { offset, timestampMs });
   }
-  await administer((broker) => broker.changeSettings("t", { timestamp_type: null }));
+  await administer((broker) => broker.changeSettings("t", { "message.timestamp.type": null }));
   await clock.runFor(100);
   assert.deepEqual(await produce(keyedBatch([{ key: "k", value: "v" }])), { offset: 10, ms: -1 });
   finish();
@@ -196,14 +196,14 @@ Deno.test("Settings of nodes take effect while they run: a node's own, then thos
   const own = await describe(NODE, "2");
   assert.deepEqual(
     ["num.partitions", "log.retention.ms", "log.cleanup.policy"].map((name) => own[name]),
-    [["5", 2], ["7000", 3], ["delete", 4]],
+    [["5", 2], ["7000", 3], ["delete", 5]],
   );
 
   const made = [await create("a"), await create("b", { "retention.ms": "-1" }, {}, "n2")];
   assert.deepEqual(made.map((it) => [it.numPartitions, it.replicationFactor]), [[3, 1], [5, 1]]);
   assert.equal(await text("REGISTER c"), "OK");
   const kept = ["a", "b", "c", "old"].map((name) => state().topics.get(name)!.settings);
-  assert.deepEqual(kept, [{ retention_ms: "7000" }, {}, { retention_ms: "7000" }, {}]);
+  assert.deepEqual(kept, [{ "retention.ms": "7000" }, {}, { "retention.ms": "7000" }, {}]);
   const used = async () => {
     const request = { topics: [{ name: "used" }], allowAutoTopicCreation: true };
     return (await ask("Metadata", 9, request)).topics[0]!.partitions.length;
@@ -213,7 +213,7 @@ Deno.test("Settings of nodes take effect while they run: a node's own, then thos
   assert.equal(await used(), 2);
 
   const { host } = await ask("FindCoordinator", 2, { key: "g", keyType: 0 });
-  assert.equal(state().topics.get("$cursors")!.settings["retention_ms"], undefined);
+  assert.equal(state().topics.get("$cursors")!.settings["retention.ms"], undefined);
   const start = { transactionalId: "x", transactionTimeoutMs: 5001 };
   const { errorCode } = await ask("InitProducerId", 2, start, host);
   assert.equal(errorCode, ERROR_CODES.INVALID_TRANSACTION_TIMEOUT);

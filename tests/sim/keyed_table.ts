@@ -53,7 +53,7 @@ export interface KeyedTableParts {
   transcript: Transcript;
   machines: readonly Machine[];
   groundTruth: GroundTruth;
-  /** The topic's `delete_retention_ms`. */
+  /** The topic's `delete.retention.ms`. */
   tombstoneMs: number;
   onFailure: (message: string) => void;
 }
@@ -99,11 +99,11 @@ export class KeyedTable {
   async register(): Promise<void> {
     const { clock, machines, random, tombstoneMs } = this.#parts;
     const settings = {
-      cleanup_policy: "compact",
-      delete_retention_ms: `${tombstoneMs}`,
-      min_cleanable_dirty_ratio: random.pick(["0", "0.3"]),
-      max_compaction_lag_ms: "1000",
-      min_compaction_lag_ms: random.pick(["0", "0", "400"]),
+      "cleanup.policy": "compact",
+      "delete.retention.ms": `${tombstoneMs}`,
+      "min.cleanable.dirty.ratio": random.pick(["0", "0.3"]),
+      "max.compaction.lag.ms": "1000",
+      "min.compaction.lag.ms": random.pick(["0", "0", "400"]),
     };
     await administer(
       clock,

@@ -110,7 +110,7 @@ for (const firstOffset of FIRST_OFFSETS) {
     // The last imported message is just below a multiple of 2^32, so the new ones cross it.
     const second = firstOffset + random.pick(LARGE_GAPS);
     const offsets = [firstOffset, second, 2 ** 32 * Math.ceil((second + 20) / 2 ** 32) - 10];
-    const settings = { cleanup_policy: "compact", min_cleanable_dirty_ratio: "0" };
+    const settings = { "cleanup.policy": "compact", "min.cleanable.dirty.ratio": "0" };
     await importTopic(cluster, { firstOffset, offsets, settings });
     await until(() => table().segments.every(({ replicas }) => replicas.length === 3));
     const newest = new Map(offsets.map((at) => [`old-${at}`, `${at} old-${at}=imported`]));

@@ -110,7 +110,7 @@ Deno.test("Three nodes that are added to three are filled at the configured rate
   const cluster = clusterOf(6, shape), { administer, clock, machines } = cluster;
   await grow(cluster, 3);
   // The producer writes to the nodes that give the copies. Its segments are deleted, so they add no load.
-  const settings = { retention_entries: "1" };
+  const settings = { "retention.entries": "1" };
   await administer((broker) =>
     broker.createTopic("p", { partitions: 1, settings, assigned: [[1, 2, 3]] })
   );

@@ -91,7 +91,7 @@ Deno.test("Old segments leave all disks, each node reads them, and they come bac
   }
 
   for (const machine of machines) machine.freeBytes = 1e9;
-  await set({ local_retention_bytes: "-2" });
+  await set({ "local.retention.bytes": "-2" });
   await clock.runFor(5000);
   assert.match(await check(), /4 of them are on their way back/);
   for (const machine of machines) machine.freeBytes = Infinity;
@@ -115,7 +115,7 @@ Deno.test("Each limit of the local retention counts alone, in all partitions, an
   assert.equal(released(), 0);
   await until(() => released() === 4);
   await clock.runFor(5000);
-  await set({ remote_storage_enable: "false" });
+  await set({ "remote.storage.enable": "false" });
   await until(() => released() === 0);
   finish();
 });
@@ -172,7 +172,7 @@ Deno.test("Nothing leaves the disks whose object is missing, archived, damaged o
   objects.set(other!, objects.get(good!)!);
   bucket.intercept = ({ kind, name }) =>
     kind === "put" && names.includes(name) ? "refused" : undefined;
-  await set({ local_retention_bytes: "0" });
+  await set({ "local.retention.bytes": "0" });
   await clock.runFor(20_000);
   assert.deepEqual(released(), [6, 7]);
   // Only a whole object with other records needs an operator: another cluster may have written it.
@@ -202,7 +202,7 @@ for (const withIndex of [false, true]) {
     bucket.objects.set(name, forged);
     bucket.intercept = (request) =>
       request.kind === "put" && request.name === name ? "refused" : undefined;
-    await set({ local_retention_bytes: "0" });
+    await set({ "local.retention.bytes": "0" });
     await clock.runFor(10_000);
     assert.deepEqual(released(), [2, 3]);
 
@@ -210,7 +210,7 @@ for (const withIndex of [false, true]) {
     await until(() => holders(1) === 0);
     bucket.objects.set(name, forged);
     for (const host of HOSTS) await assert.rejects(cluster.read(host), /SHA-256/);
-    await set({ local_retention_bytes: "-2" });
+    await set({ "local.retention.bytes": "-2" });
     await until(() => released().length === 1);
     await clock.runFor(10_000);
     assert.deepEqual(released(), [1]);

@@ -27,7 +27,13 @@ async function withJobs(seed: string, { attempts = 5, count = 100, nodes = 1, pa
     const batch = producedBatch({ values: Array<string>(count).fill("job") });
     return call((broker) => broker.openAppends().append(partitionName("t", partition), batch));
   };
-  await http(`PUT ${PATH}`, { settings: { attempts, backoff: "off", lease_ms: LEASE_MS } });
+  await http(`PUT ${PATH}`, {
+    settings: {
+      "share.delivery.count.limit": attempts,
+      "share.release.backoff.mode": "off",
+      "share.record.lock.duration.ms": LEASE_MS,
+    },
+  });
   for (let partition = 0; partition < partitions; partition++) {
     await add(partition, count);
   }
@@ -186,7 +192,7 @@ Deno.test("A share consumer that closes in order costs no attempt", async () => 
 Deno.test("A node that stops in order costs its share sessions no attempt", async () => {
   const cluster = await withJobs("node stops", { attempts: 1, nodes: 3 });
   const { clock, configure, finish, join, leader, machines, report } = cluster;
-  await configure("lease_ms", "600000");
+  await configure("share.record.lock.duration.ms", "600000");
   const other = machines.find((machine) => machine !== leader())!;
   assert.equal((await (await join(other.host)).poll()).length, 100);
   other.stop();
@@ -213,7 +219,7 @@ Deno.test("A job that makes its share consumer close in order dies, and alone", 
 Deno.test("A late acknowledgement counts while the job waits, and only then", async () => {
   const cluster = await withJobs("late", { count: 1000 });
   const { call, configure, finish, report, takeJobs, tell, wait } = cluster;
-  await configure("backoff", "fixed");
+  await configure("share.release.backoff.mode", "fixed");
   const { jobs } = await takeJobs();
   await wait(1.2 * LEASE_MS); // this number of delayed jobs would enter a list
   assert.equal(await tell("accept", jobs.slice(4)), "done");
@@ -250,7 +256,7 @@ Deno.test("A share consumer's late accept counts", async () => {
 Deno.test("A repeated acknowledgement gets the first result, and an accept also at the next leader", async () => {
   const cluster = await withJobs("repeated", { count: 4, nodes: 3 });
   const { configure, finish, leader, report, takeJobs, tell, wait } = cluster;
-  await configure("lease_ms", "600000");
+  await configure("share.record.lock.duration.ms", "600000");
   const [accepted, released, rejected, lost] = (await takeJobs()).jobs.map((job) => [job]);
   for (let round = 0; round < 2; round++, await wait(500)) {
     assert.equal(await tell("accept", accepted!), "done");
@@ -269,7 +275,7 @@ Deno.test("A repeated acknowledgement gets the first result, and an accept also 
 Deno.test("An accept is not done if its job may be delivered again", async () => {
   const cluster = await withJobs("not finished", { count: 3, nodes: 3 });
   const { configure, finish, leader, say, take, wait } = cluster;
-  await configure("lease_ms", "600000");
+  await configure("share.record.lock.duration.ms", "600000");
   assert.deepEqual(await take("a", 2), [0, 1]);
   assert.equal(await say("a", "accept", 2), false, "it is new");
   assert.ok(await say("a", "reject", 0));
@@ -337,7 +343,7 @@ for (const frozenMs of [3000, 8000]) {
     // With one replica the frozen node stays the leader.
     const cluster = await setUp("lost reply", "", { replicationFactor: 1 });
     const { clock, configure, finish, leader, machines, put, report, say, take, wait } = cluster;
-    await configure("attempts", "1");
+    await configure("share.delivery.count.limit", "1");
     await put(3);
     assert.deepEqual(await take("a", 1), [0]);
     const frozen = leader(), { host } = machines.find((machine) => machine !== frozen)!;

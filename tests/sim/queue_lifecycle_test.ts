@@ -28,7 +28,10 @@ Deno.test("A deleted queue stays deleted for an HTTP worker, until PUT creates i
   }
   const snapshot = decodeSnapshot(encodeSnapshot(leader().node!.inspect().metadata));
   assert.ok(snapshot.queues.deleted.find("t", "q"));
-  assert.equal((await send(`PUT ${PATH}`, { settings: { start: "latest" } })).status, 200);
+  assert.equal(
+    (await send(`PUT ${PATH}`, { settings: { "share.auto.offset.reset": "latest" } })).status,
+    200,
+  );
   await put(1);
   assert.deepEqual(await take("a"), [2]);
   finish();
@@ -37,7 +40,7 @@ Deno.test("A deleted queue stays deleted for an HTTP worker, until PUT creates i
 Deno.test("A deleted queue stays deleted for a share group, unless Kafka's tools deleted it", async () => {
   const cluster = await setUp("share group deleted", "", { nodes: 1 });
   const { call, clock, configure, finish, put, take } = cluster;
-  await configure("start", "earliest");
+  await configure("share.auto.offset.reset", "earliest");
   await put(1);
   const fetch = await shareMember(cluster);
   assert.deepEqual((await fetch()).offsets, [0]);
@@ -60,18 +63,23 @@ Deno.test("A deleted queue stays deleted for a share group, unless Kafka's tools
   finish();
 });
 
-Deno.test("With auto_create_queues=false a mistyped name creates no queue", async () => {
-  const { call, finish, put, take } = await setUp("typo", "auto_create_queues=false", { nodes: 1 });
+Deno.test("With auto.create.queues.enable=false a mistyped name creates no queue", async () => {
+  const { call, finish, put, take } = await setUp("typo", "auto.create.queues.enable=false", {
+    nodes: 1,
+  });
   await put(1);
   await call(({ queues }) => queues.create(QUEUE, { isShareGroup: false }));
-  await assert.rejects(take("a", 1, "qq"), /t has no queue qq, and has auto_create_queues=false/);
+  await assert.rejects(
+    take("a", 1, "qq"),
+    /t has no queue qq, and has auto.create.queues.enable=false/,
+  );
   assert.deepEqual(await take("a"), [0]);
   finish();
 });
 
 Deno.test("A queue with start=latest skips nothing where the leader was down at its creation", async () => {
   const { call, configure, finish, leader, produce, put, take, wait } = await setUp("late start");
-  await configure("start", "latest");
+  await configure("share.auto.offset.reset", "latest");
   await put(2);
   await wait(100);
   const down = leader();

@@ -176,7 +176,7 @@ Deno.test("A report says when retention ends before a date, and when a date is i
   const { ask, delay, finish, report, take } = await setUp("dates", "retention_ms=30000");
   await delay(LATER_MS);
   assert.deepEqual(await take("a"), []);
-  assert.match((await report()).problem!, /retention_ms=30000 lets them be deleted/);
+  assert.match((await report()).problem!, /retention\.ms=30000 lets them be deleted/);
   assert.equal(await ask("REGISTER t retention_ms=50000"), "OK");
   assert.equal((await report()).problem, null);
   await delay(2 * DELAY_MS_MAX);

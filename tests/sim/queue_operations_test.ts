@@ -112,7 +112,7 @@ Deno.test("A purge and a seek keep the jobs whose dead letters aren't written ye
   await kill(1);
   await send("POST", "/purge");
   await send("POST", "/seek", { to: "latest" });
-  assert.equal(await ask("REGISTER dlq.t.q dead_letters=true"), "OK");
+  assert.equal(await ask("REGISTER dlq.t.q errors.deadletterqueue.group.enable=true"), "OK");
   await wait(10_000);
   assert.equal((await report()).deadLetters, 1);
   finish();

@@ -46,7 +46,7 @@ Deno.test("A produced job with an invalid deliver-after is a dead letter, and ca
 
 Deno.test("A queue without dead letters holds a job with an invalid deliver-after", async () => {
   const { call, configure, finish, leader, produce, report, say, take, wait } = await setUp("held");
-  await configure("dead_letter_topic", "");
+  await configure("errors.deadletterqueue.topic.name", "");
   await produce(INVALID);
   await produce({});
   assert.deepEqual(await take("a"), [1]);

@@ -277,7 +277,7 @@ Deno.test("A user's unfinished jobs take only its share of the node's memory, an
   assert.match((await cluster.report()).problem!, /memory for unfinished jobs/);
   assert.ok(await say("a", "accept", 0));
   assert.deepEqual(await take("a"), [1]);
-  await cluster.configure("backoff_ms", "60000");
+  await cluster.configure("share.release.backoff.ms", "60000");
   assert.ok(await say("a", "release", 1));
   assert.deepEqual(await take("a", 100, "q", 1000), [2]);
   const deleted = { queue: "eve0", topic: "t" };

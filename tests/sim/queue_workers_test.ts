@@ -16,7 +16,10 @@ const strict = {
 
 /** Ten workers are stopped and started under load, in each of the three ways. */
 async function deploy(times: number, attempts: number): Promise<WorkerReport> {
-  const cluster = await workerCluster("deployments", { partitions: 2, settings: { attempts } });
+  const cluster = await workerCluster("deployments", {
+    partitions: 2,
+    settings: { "share.delivery.count.limit": attempts },
+  });
   const { numbers, pause, put, run, startProcess, until } = cluster;
   const random = new SeededRandom("handlers"), done: number[] = [], total = { ...NO_JOBS };
   let sent = 0;
@@ -81,7 +84,7 @@ Deno.test("Deployments of workers that prefetch cost no attempt", async () => {
 
 Deno.test("client.close() waits for handlers, which keep their leases and the client", async () => {
   const { finish, numbers, pause, put, run, startProcess, until } = await workerCluster("close", {
-    settings: { lease_ms: 1000 },
+    settings: { "share.record.lock.duration.ms": 1000 },
   });
   await run(put(12));
   const { client } = await run(startProcess());
@@ -149,7 +152,7 @@ Deno.test("A slow worker prefetches nothing, and one that becomes slow gives its
 for (const [attempts, concurrency] of [[1, 1], [2, 1], [2, 10], [5, 10]] as const) {
   Deno.test(`A job that crashes its worker dies alone: ${attempts} attempts, ${concurrency} handlers`, async () => {
     const { finish, numbers, pause, put, run, startProcess } = await workerCluster("crashes", {
-      settings: { attempts, lease_ms: 2000 },
+      settings: { "share.delivery.count.limit": attempts, "share.record.lock.duration.ms": 2000 },
     });
     await run(put(100));
     const done = new Set<number>();
@@ -178,7 +181,7 @@ for (
   Deno.test(`A worker keeps a last attempt apart from ${what}`, async () => {
     const { finish, numbers, pause, put, run, startProcess, until } = await workerCluster(
       "crashes",
-      { settings: { lease_ms: 2000 } },
+      { settings: { "share.record.lock.duration.ms": 2000 } },
     );
     await run(put(count));
     const done = new Set<number>();
@@ -207,7 +210,11 @@ for (
 for (const isFirst of [true, false]) {
   Deno.test(`A new job that crashes its worker after a minute kills no last attempt ${isFirst ? "after" : "before"} it`, async () => {
     const cluster = await workerCluster("late crash", {
-      settings: { attempts: 2, lease_ms: 20_000, backoff: "off" },
+      settings: {
+        "share.delivery.count.limit": 2,
+        "share.record.lock.duration.ms": 20_000,
+        "share.release.backoff.mode": "off",
+      },
     });
     const { admin, finish, numbers, pause, put, run, startProcess } = cluster;
     await run(put(1));
@@ -243,7 +250,7 @@ Deno.test("A delay with a fraction doesn't stop the worker", async () => {
 
 Deno.test("A crash in the next job doesn't kill a finished job whose result is lost", async () => {
   const { finish, numbers, pause, put, run, startProcess } = await workerCluster("result", {
-    settings: { attempts: 1, lease_ms: 2000 },
+    settings: { "share.delivery.count.limit": 1, "share.record.lock.duration.ms": 2000 },
   });
   await run(put(2));
   const { client, crash, traffic } = await run(startProcess());
@@ -256,7 +263,10 @@ Deno.test("A crash in the next job doesn't kill a finished job whose result is l
 
 for (const fault of ["freezes", "vanishes"]) {
   Deno.test(`A worker whose node ${fault} keeps its lease, and continues at another node`, async () => {
-    const cluster = await workerCluster(fault, { nodes: 3, settings: { lease_ms: 6000 } });
+    const cluster = await workerCluster(fault, {
+      nodes: 3,
+      settings: { "share.record.lock.duration.ms": 6000 },
+    });
     const { admin, machines, network, numbers, pause, put, run, startProcess, until } = cluster;
     const { leader_node: leader } = await run(admin.state("mails"));
     const victim = machines.find(({ host }) => host !== `n${leader}` && host !== "n3")!;
@@ -284,7 +294,9 @@ for (const fault of ["freezes", "vanishes"]) {
 
 /** The worker is cut off during its only job, until its lease has ended. Then `meanwhile` runs. */
 async function finishLate(meanwhile: "nothing" | "take" | "stay cut off") {
-  const cluster = await workerCluster("late", { settings: { lease_ms: 1000 } });
+  const cluster = await workerCluster("late", {
+    settings: { "share.record.lock.duration.ms": 1000 },
+  });
   const { admin, network, pause, put, run, startProcess } = cluster;
   await run(put(1));
   const { client, host } = await run(startProcess());

@@ -90,7 +90,7 @@ Deno.test("A node that leads a partition again forgets what it knew of its queue
 Deno.test("A queue that begins at the end keeps that place, though its leader dies before any work", async () => {
   const { configure, finish, leader, produce, put, take, wait } = await setUp("from the end");
   await put(2);
-  await configure("start", "latest");
+  await configure("share.auto.offset.reset", "latest");
   assert.deepEqual(await take("a"), []);
   await produce({ timestampMs: 1 }); // without the record, the next leader would go by this
   leader().kill();
@@ -102,7 +102,7 @@ Deno.test("A queue that begins at the end keeps that place, though its leader di
 Deno.test("A queue whose last record is lost everywhere skips nothing", async () => {
   const { configure, leader, machines, put, say, take, wait } = await setUp("lost record");
   const holder = "a holder that only the record names";
-  await configure("start", "latest");
+  await configure("share.auto.offset.reset", "latest");
   await take(holder);
   await put(ENTRIES_PER_SEGMENT - 1);
   await take(holder, 1);
@@ -182,10 +182,10 @@ Deno.test("A dead letter waits for a topic that takes it, and is sent back once"
   const { dying, problem } = await report();
   assert.deepEqual([dying, problem], [
     1,
-    "dead letters can't be written: topic dlq.t.q takes no dead letters: set its dead_letters to true",
+    "dead letters can't be written: topic dlq.t.q takes no dead letters: set errors.deadletterqueue.group.enable=true on it",
   ]);
   assert.equal((await call((broker) => broker.offsets("dlq.t.q"))).next, 0);
-  assert.equal(await ask("REGISTER dlq.t.q dead_letters=true"), "OK");
+  assert.equal(await ask("REGISTER dlq.t.q errors.deadletterqueue.group.enable=true"), "OK");
   await wait(6000);
   const sendBack = () => call(({ queues }) => queues.sendBack(QUEUE));
   assert.deepEqual(await sendBack(), { sent: 1, deleted: 0, left: 0 });
@@ -197,7 +197,7 @@ Deno.test("A dead letter waits for a topic that takes it, and is sent back once"
 
 Deno.test("Dead letters behind an open transaction are sent back after it", async () => {
   const { ask, call, finish, put, say, take, wait } = await setUp("letters behind");
-  assert.equal(await ask("REGISTER dlq.t.q dead_letters=true"), "OK");
+  assert.equal(await ask("REGISTER dlq.t.q errors.deadletterqueue.group.enable=true"), "OK");
   await put(2);
   await take("a");
   const transactions = (broker: Broker) => (broker as unknown as ClusterBroker).transactionCalls;
@@ -234,7 +234,7 @@ Deno.test("While dead letters can't be written the log doesn't grow, and delayed
   const before = position();
   await wait(15_000);
   assert.equal(position(), before);
-  assert.equal(await ask("REGISTER dlq.t.q dead_letters=true"), "OK");
+  assert.equal(await ask("REGISTER dlq.t.q errors.deadletterqueue.group.enable=true"), "OK");
   assert.deepEqual(await take("b", 100, "q", 20_000), [0, 1, 2, 3]);
   finish();
 });
@@ -263,7 +263,7 @@ Deno.test("Dead letters come back from an earlier topic, too, and one that is to
   await take("a");
   assert.ok(await say("a", "reject", 0, 2));
   await wait(1000);
-  await configure("dead_letter_topic", "dlq.other");
+  await configure("errors.deadletterqueue.topic.name", "dlq.other");
   assert.ok(await say("a", "reject", 2));
   await wait(1000);
   await call((broker) => broker.deleteRecords("t", 1));
@@ -291,7 +291,7 @@ Deno.test("A queue that no worker has used counts what is deleted, also under th
 Deno.test("A member's session that ends releases only what came through it", async () => {
   const cluster = await setUp("two sessions");
   const { call, clock, configure, finish, put, take, wait } = cluster;
-  await configure("backoff", "off");
+  await configure("share.release.backoff.mode", "off");
   assert.deepEqual(await take("http"), []);
   const { topicId } = (await call((broker) => broker.describeTopic("t")))!;
   const clients = [];
@@ -336,7 +336,7 @@ Deno.test("What compaction replaces counts as finished, whatever its state", asy
     "replaced",
     "cleanup_policy=compact min_cleanable_dirty_ratio=0",
   );
-  await configure("backoff", "off");
+  await configure("share.release.backoff.mode", "off");
   await put(3, "key");
   assert.deepEqual(await take("a"), [0, 1, 2]);
   assert.ok(await say("a", "release", 0) && await say("a", "reject", 1));
@@ -368,7 +368,7 @@ Deno.test("A topic takes only so many queues", async () => {
 Deno.test("A share group's member and other workers share a queue, and a closed connection ends its attempt", async () => {
   const cluster = await setUp("share group");
   const { call, clock, configure, finish, put, report, take, wait } = cluster;
-  await configure("backoff", "off");
+  await configure("share.release.backoff.mode", "off");
   await put(3);
   assert.deepEqual(await take("http", 1), [0]);
   const { topicId } = (await call((broker) => broker.describeTopic("t")))!;
@@ -410,7 +410,7 @@ async function withLongJobs(seed: string) {
     ...{ nodes: 1, maxSegmentEntries: 10_000, maxSegmentBytes: 16 * MIB },
     storage: { extentBytesMin: 2 * MIB, fileBytesMin: 16 * MIB, zeroAheadBytes: 0 },
   });
-  await cluster.configure("backoff", "off");
+  await cluster.configure("share.release.backoff.mode", "off");
   assert.deepEqual(await cluster.take("http"), []);
   for (let first = 0; first < 1000; first += 20) {
     const values = Array.from({ length: 20 }, (_, at) => valueAt(first + at));

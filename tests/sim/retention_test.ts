@@ -3,7 +3,7 @@ import { storedValues } from "../helpers/messages/mod.ts";
 import { SimClient } from "./client.ts";
 import { ENTRIES_PER_SEGMENT, startedCluster, STEP_MS_MAX } from "./directed_cluster.ts";
 
-Deno.test("A topic keeps the bytes that retention_bytes promises, however often its cursor moves", async () => {
+Deno.test("A topic keeps the bytes that retention.bytes promises, however often its cursor moves", async () => {
   const { ask, clock, finish, shape } = await startedCluster("moves of the cursor are no entries");
   const entries = Array.from({ length: 10 * ENTRIES_PER_SEGMENT }, (_, i) => `value ${i + 10}`);
   const { length } = storedValues([new TextEncoder().encode(entries[0])]).bytes;
@@ -49,7 +49,7 @@ Deno.test("Uncommitted entries cause no trim", async () => {
   for (const machine of machines) machine.kill();
 });
 
-Deno.test("An idle topic keeps its messages about as long as retention_ms says, and creates no needless segments", async () => {
+Deno.test("An idle topic keeps its messages about as long as retention.ms says, and creates no needless segments", async () => {
   const { ask, clock, connectKafka, finish, machines, shape } = await startedCluster("quiet", {
     shape: { monitorCheckMs: 300 },
   });
@@ -66,7 +66,7 @@ Deno.test("An idle topic keeps its messages about as long as retention_ms says, 
   finish();
 });
 
-Deno.test("A slow topic with retention_ms and retention_entries creates no tiny segments", async () => {
+Deno.test("A slow topic with retention.ms and retention.entries creates no tiny segments", async () => {
   const { ask, clock, connectKafka, machines } = await startedCluster("two promises", {
     shape: { monitorCheckMs: 300, maxSegmentEntries: 1_000_000 },
   });
@@ -84,7 +84,7 @@ Deno.test("A slow topic with retention_ms and retention_entries creates no tiny 
   for (const machine of machines) machine.kill();
 });
 
-Deno.test("Restarts do not prolong retention_ms on a single node", async () => {
+Deno.test("Restarts do not prolong retention.ms on a single node", async () => {
   const shape = { monitorCheckMs: 300, maxSegmentEntries: 1_000_000 };
   const cluster = await startedCluster("restarts", { nodes: 1, shape });
   const { clock, machines: [machine] } = cluster;

@@ -56,7 +56,7 @@ const RECEIPTS = { receipts: ["0.0.0123456789abcdef"] };
 const QUEUE_PATH = "/v1/topics/{topic}/queues/{queue}";
 const BODIES: Readonly<Record<string, unknown>> = {
   "POST /v1/topics": { name: "new" },
-  "PATCH /v1/topics/{topic}": { settings: { retention_ms: 1e9 } },
+  "PATCH /v1/topics/{topic}": { settings: { "retention.ms": 1e9 } },
   "POST /v1/topics/{topic}/messages": [{ key: "k", value: "v" }, { key: "gone", value: null }],
   "POST /v1/topics/{topic}/batches": keyedBatch([{ key: "k", value: "v" }]),
   "POST /v1/groups/{group}/offsets": { topic: "busy", offsets: [{ partition: 0, offset: 0 }] },

@@ -18,7 +18,7 @@ async function withJobs(seed: string, { nodes = 1, partitions = 1 }) {
       broker.openAppends().append(partitionName("t", partition), batch)
     );
   };
-  await cluster.configure("start", "earliest");
+  await cluster.configure("share.auto.offset.reset", "earliest");
   for (let partition = 0; partition < partitions; partition++) {
     await add(partition, JOBS / partitions);
   }
@@ -81,7 +81,7 @@ for (const nodes of [1, 3]) {
   Deno.test(`A share consumer that always has jobs gets a last attempt, alone (${nodes} nodes)`, async () => {
     const cluster = await withJobs("never idle", { nodes, partitions: 3 });
     const { add, configure, finish, wait } = cluster;
-    await configure("attempts", "2");
+    await configure("share.delivery.count.limit", "2");
     const consumer = await ShareConsumer.connect(cluster, "member");
     const [failed, ...others] = await consumer.poll(IDLE_MS);
     await consumer.release(failed!);
@@ -104,7 +104,7 @@ for (const nodes of [1, 3]) {
 
 Deno.test("An idle share consumer gets the last attempts of three nodes one at a time", async () => {
   const cluster = await withJobs("idle", { nodes: 3, partitions: 3 });
-  await cluster.configure("attempts", "2");
+  await cluster.configure("share.delivery.count.limit", "2");
   const first = await ShareConsumer.connect(cluster, "first");
   for (let count = 0; count < JOBS;) count += (await first.poll(IDLE_MS)).length;
   first.crash();

@@ -53,7 +53,7 @@ export class SmallNode {
       logger: silentLogger,
     }));
     // Not over HTTP: a client's share of this node is smaller than the largest topic.
-    const spec = { partitions, settings: { cleanup_policy: "compact" } };
+    const spec = { partitions, settings: { "cleanup.policy": "compact" } };
     small.topicId = (await clock.settle(small.node.broker.createTopic("busy", spec))).topicId;
     // The first request loads modules, and simulated time doesn't wait for that.
     assert.equal((await clock.settle(sendHttp(small, { line: "GET /live" }))).status, 200);

@@ -144,7 +144,9 @@ const ATTACKS: Readonly<Record<string, Attack>> = {
     }),
   "creates, configures and deletes queues": (user, client) =>
     Promise.resolve(async (step) => {
-      await user.http(client, `PUT ${queuePath(client)}`, { settings: { attempts: 1 + step % 5 } });
+      await user.http(client, `PUT ${queuePath(client)}`, {
+        settings: { "share.delivery.count.limit": 1 + step % 5 },
+      });
       await user.http(client, `POST ${queuePath(client)}/take`);
       await user.http(client, `DELETE ${queuePath(client)}`);
     }),

@@ -10,7 +10,7 @@ const ENCODER = new TextEncoder();
 async function setUp(seed: string, { keyBytes = 1e6 } = {}) {
   const cluster = await startedCluster(seed, { shape: { keyBytes } });
   const { administer, clock, machines } = cluster;
-  const settings = { cleanup_policy: "compact", min_compaction_lag_ms: "3600000" };
+  const settings = { "cleanup.policy": "compact", "min.compaction.lag.ms": "3600000" };
   return {
     ...cluster,
     tables: machines[0]!.node!.broker.tables,

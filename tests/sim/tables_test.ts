@@ -6,9 +6,9 @@ import { openTransaction } from "./open_transaction.ts";
 import { SeededRandom } from "./world/mod.ts";
 
 const SETTINGS = {
-  cleanup_policy: "compact",
-  min_cleanable_dirty_ratio: "0",
-  delete_retention_ms: "1000",
+  "cleanup.policy": "compact",
+  "min.cleanable.dirty.ratio": "0",
+  "delete.retention.ms": "1000",
 };
 const KEYS = ["a", "b", "c", "d", "e", "f"];
 

@@ -7,6 +7,7 @@
 
 import { TooLargeError } from "../../../storage/mod.ts";
 import type { Clock } from "../../../world/mod.ts";
+import { explicitValueOf, type SettingValues, valueOf } from "../../common/mod.ts";
 import {
   firstTimestampOf,
   maxTimestampOf,
@@ -16,22 +17,10 @@ import {
   recordCountOf,
   type Unpacking,
 } from "../../messages/mod.ts";
-import {
-  hasAppendTime,
-  isCompacted,
-  numberIn,
-  type TopicInfo,
-  type TopicSettings,
-} from "../../metadata/mod.ts";
+import { hasAppendTime, isCompacted, TOPIC_SETTINGS, type TopicInfo } from "../../metadata/mod.ts";
 
 /** Longer batches are refused where their keys must be checked, if the node has used up its share for that, bytes. */
 const BUSY_BYTES_MAX = 1024 * 1024;
-
-/** By how much a message's time may differ from the node's clock. Names and defaults are those of Kafka 4. */
-export const TIME_LIMITS = {
-  before: { setting: "message.timestamp.before.max.ms", defaultMs: Infinity },
-  after: { setting: "message.timestamp.after.max.ms", defaultMs: 3_600_000 },
-} as const;
 
 /** The node is too busy to decompress the batch now. Its code makes clients retry. */
 export class CheckPostponedError extends RecordBatchError {}
@@ -55,7 +44,7 @@ export class BatchChecks {
    */
   check(batch: Uint8Array, topic: TopicInfo): void {
     const { settings } = topic;
-    const batchBytesMax = numberIn(settings, "max_message_bytes");
+    const batchBytesMax = explicitValueOf(TOPIC_SETTINGS.maxMessageBytes, settings);
     if (batchBytesMax !== null && batch.length > batchBytesMax) {
       const text = `the topic takes batches of ${batchBytesMax} bytes, not ${batch.length}`;
       throw new TooLargeError(text);
@@ -80,9 +69,9 @@ export class BatchChecks {
     }
   }
 
-  #mustHaveRightTime(batch: Uint8Array, settings: TopicSettings): void {
-    const afterMs = limitIn(settings, "after");
-    const beforeMs = limitIn(settings, "before");
+  #mustHaveRightTime(batch: Uint8Array, settings: SettingValues): void {
+    const afterMs = valueOf(TOPIC_SETTINGS.timestampAfterMsMax, settings);
+    const beforeMs = valueOf(TOPIC_SETTINGS.timestampBeforeMsMax, settings);
     const lastMs = maxTimestampOf(batch);
     if (lastMs <= this.#sinceMs + afterMs && beforeMs === Infinity) return;
     const nowMs = this.#sinceMs = Math.round(this.#clock.wallMs());
@@ -94,18 +83,12 @@ export class BatchChecks {
   }
 }
 
-function limitIn(settings: TopicSettings, limit: keyof typeof TIME_LIMITS): number {
-  const { defaultMs, setting } = TIME_LIMITS[limit];
-  const given = settings[setting];
-  return given === undefined ? defaultMs : Number(given);
-}
-
 function wrongTime(
   timeMs: number,
-  { limit, ms, nowMs }: { nowMs: number; limit: keyof typeof TIME_LIMITS; ms: number },
+  { limit, ms, nowMs }: { nowMs: number; limit: "after" | "before"; ms: number },
 ): RecordBatchError {
   const text =
     `A message's time is ${timeMs}, and may be at most ${ms} ms ${limit} now, which is ` +
-    `${nowMs}: send milliseconds since 1970, or change ${TIME_LIMITS[limit].setting} of the topic.`;
+    `${nowMs}: send milliseconds since 1970, or change message.timestamp.${limit}.max.ms of the topic.`;
   return new RecordBatchError("INVALID_TIMESTAMP", text);
 }

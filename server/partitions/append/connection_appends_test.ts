@@ -160,7 +160,7 @@ Deno.test("ConnectionAppends.append() joins what several connections send in the
 
 Deno.test("ConnectionAppends.append() joins little where segments are small", async () => {
   const { appends, flights, settled } = setUp((_, messages) => messages.map(() => 0), {
-    segment_bytes: "1048576",
+    "segment.bytes": "1048576",
   });
   await settled([1, 2, 3].map(() => appends.append("t", batchOf("a".repeat(30_000)))));
   assert.deepEqual(flights, ["t/1: 1 1", "t/1: 1"]);
@@ -237,7 +237,7 @@ Deno.test("ConnectionAppends.append() gives up what waits behind a batch whose j
 });
 
 Deno.test("ConnectionAppends.append() refuses a batch that is larger than its topic takes", async () => {
-  const { appends, flights, settled } = setUp(() => [5], { max_message_bytes: "100" });
+  const { appends, flights, settled } = setUp(() => [5], { "max.message.bytes": "100" });
   const [small, large] = await settled([
     appends.append("t", batchOf("a")),
     appends.append("t", batchOf("a".repeat(100))),
@@ -248,7 +248,7 @@ Deno.test("ConnectionAppends.append() refuses a batch that is larger than its to
 });
 
 Deno.test("ConnectionAppends.append() refuses messages without a key where the topic is compacted", async () => {
-  const { appends, flights, settled } = setUp(() => [5], { cleanup_policy: "compact" });
+  const { appends, flights, settled } = setUp(() => [5], { "cleanup.policy": "compact" });
   const [refused] = await settled([appends.append("t", batchOf("a", 3))]);
   assert.deepEqual((refused as unknown as RecordBatchError).messages, [0, 1, 2]);
   assert.equal(errorCodeOf(refused), "refused", "for clients without Kafka's codes");
@@ -289,7 +289,7 @@ Deno.test("ConnectionAppends.append() lets nothing overtake a batch that it has 
   const { appends, clock, connect, flights, settled } = setUp(
     (_, messages) => messages.map(() => 0),
     {
-      cleanup_policy: "compact",
+      "cleanup.policy": "compact",
     },
   );
   const message = { offset: 0, timestampMs: 0, key: new Uint8Array(1), value: null, headers: [] };
@@ -311,7 +311,7 @@ Deno.test("ConnectionAppends.append() lets nothing overtake a batch that it has 
 
 Deno.test("ConnectionAppends.append() unpacks only so many bytes before others have their turn", async () => {
   const { appends, clock, settled } = setUp((_, messages) => messages.map(() => 0), {
-    cleanup_policy: "compact",
+    "cleanup.policy": "compact",
   });
   const batch = packedBatch();
   const append = () => settled([appends.append("t", batch), appends.append("t", batch)]);

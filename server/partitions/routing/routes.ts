@@ -17,14 +17,15 @@ import {
   TopicRecreatedError,
   UnavailableError,
   UnknownTopicError,
+  valueOf,
 } from "../../common/mod.ts";
 import {
-  compactionSettingsOf,
   isCompacted,
   type Metadata,
   openSegmentOf,
   type PartitionInfo,
   type SegmentInfo,
+  TOPIC_SETTINGS,
   TopicIds,
 } from "../../metadata/mod.ts";
 import {
@@ -188,7 +189,8 @@ export class Routes {
   mayMissTombstones({ topic }: PartitionInfo): boolean {
     if (!isCompacted(topic)) return false;
     const { max, min } = METADATA_AGE_MS;
-    const ageMsMax = Math.min(Math.max(compactionSettingsOf(topic).tombstoneMs / 2, min), max);
+    const tombstoneMs = valueOf(TOPIC_SETTINGS.deleteRetentionMs, topic.settings);
+    const ageMsMax = Math.min(Math.max(tombstoneMs / 2, min), max);
     return this.#clock.nowMs() - this.#metadata.refreshedMs > ageMsMax;
   }
 

@@ -4,14 +4,13 @@
  * @module
  */
 
+import { explicitValueOf, valueOf } from "../../common/mod.ts";
 import {
-  compactionSettingsOf,
   isBackedUp,
   isCompacted,
   isMostlyState,
   KEEP_ALL,
   localRetentionOf,
-  numberIn,
   OPEN_STATE_BYTES_MAX,
   openSegmentOf,
   type PartitionInfo,
@@ -20,6 +19,7 @@ import {
   segmentBytesOf,
   type SegmentInfo,
   segmentOf,
+  TOPIC_SETTINGS,
   type TopicInfo,
   totalSegmentsOf,
 } from "../../metadata/mod.ts";
@@ -172,7 +172,7 @@ function firstVisible({ hiddenBefore, segments }: PartitionInfo): number {
 }
 
 /**
- * Whether to seal an open segment that is `retention_ms` old. Only sealed segments can be deleted, and a quiet
+ * Whether to seal an open segment that is `retention.ms` old. Only sealed segments can be deleted, and a quiet
  * partition may not fill one in years.
  *
  * It must already hold as much as the partition promises to keep by bytes and entries. With less it could not be
@@ -191,11 +191,12 @@ export function openAgeMsMax(
   topic: TopicInfo,
   { hasBucket, isCrowded = false }: { hasBucket: boolean } & Crowding,
 ): number {
-  const { lagMsMax, segmentMs } = compactionSettingsOf(topic);
+  const lagMsMax = valueOf(TOPIC_SETTINGS.compactionLagMsMax, topic.settings);
+  const segmentMs = valueOf(TOPIC_SETTINGS.segmentMs, topic.settings);
   if (isCrowded) return isCompacted(topic) ? lagMsMax : Infinity;
   if (isCompacted(topic)) return Math.min(lagMsMax, segmentMs);
   if (hasBucket && isBackedUp(topic)) return segmentMs;
-  return numberIn(topic.settings, "segment_ms") ?? Infinity;
+  return explicitValueOf(TOPIC_SETTINGS.segmentMs, topic.settings) ?? Infinity;
 }
 
 /**

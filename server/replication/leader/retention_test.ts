@@ -9,7 +9,7 @@ const SEGMENT_MS = 1000;
 /** A partition whose segment n was sealed at n seconds. Each segment has this many entries of 10 bytes. */
 function partitionWith(counts: readonly number[], retention: Partial<Retention>) {
   const limits = Object.entries(retention).filter(([, limit]) => limit !== null)
-    .map(([name, limit]) => [`retention_${name}`, `${limit}`]);
+    .map(([name, limit]) => [`retention.${name}`, `${limit}`]);
   const settings = Object.fromEntries(limits);
   const state = stateAfter([
     creation([1], { settings }),
@@ -103,17 +103,21 @@ Deno.test("localSealAgeMs() follows both limits, and spaces small segments once 
     const partition = stateAfter([creation([1], { settings }), ...seals]).partitions.get("t")!;
     return localSealAgeMs(partition, { openBytes, openEntries: 1 });
   };
-  const byTime = { local_retention_ms: "3000" }, bySize = { local_retention_bytes: "2000000" };
+  const byTime = { "local.retention.ms": "3000" }, bySize = { "local.retention.bytes": "2000000" };
   assert.deepEqual([ageMs({}), ageMs(byTime), ageMs(bySize)], [Infinity, 3000, Infinity]);
   assert.equal(ageMs(bySize, { openBytes: 2e6 }), 0);
-  assert.equal(ageMs({ local_retention_bytes: "0" }), Infinity);
+  assert.equal(ageMs({ "local.retention.bytes": "0" }), Infinity);
   assert.equal(ageMs(byTime, { sealed: 159 }), 60_000);
   assert.equal(ageMs(byTime, { sealed: 159, openBytes: 2e7 }), 3000);
 });
 
 Deno.test("With crowded metadata, age seals a segment only for the deadline of compaction", () => {
-  const settings = { segment_ms: "5000", local_retention_ms: "7000", local_retention_bytes: "0" };
-  const compact = { cleanup_policy: "compact", max_compaction_lag_ms: "9000" };
+  const settings = {
+    "segment.ms": "5000",
+    "local.retention.ms": "7000",
+    "local.retention.bytes": "0",
+  };
+  const compact = { "cleanup.policy": "compact", "max.compaction.lag.ms": "9000" };
   const agesOf = (settings: Record<string, string>, isCrowded: boolean) => {
     const partition = stateAfter([creation([1], { settings })]).partitions.get("t")!;
     return [

@@ -177,7 +177,7 @@ Deno.test("Segments.metadataChanged() leads the new partition of a name if a sna
 Deno.test("Segments closes a segment at the size that its topic has asked for", async () => {
   const lone = await Lone.start();
   const { clock, segments } = lone;
-  const settings = { segment_bytes: `${2 * STORED_BYTES - 1}` };
+  const settings = { "segment.bytes": `${2 * STORED_BYTES - 1}` };
   await lone.restoreBehind([DELETE, creation([1], { firstSegment: 2, settings })]);
   const { writer } = segments.led("t")!;
   for (let i = 0; i < 2; i++) await clock.settle(appendTo(writer, entry));
@@ -190,7 +190,7 @@ Deno.test("Segments.check() ends a segment that is longer than its topic wants b
   for (let i = 0; i < 2; i++) await clock.settle(appendTo(segments.led("t")!.writer, entry));
   const numberWith = async (segmentBytes: number) => {
     const { settings: before } = lone.machine.state.topics.get("t")!;
-    const settings = { ...before, segment_bytes: `${segmentBytes}` };
+    const settings = { ...before, "segment.bytes": `${segmentBytes}` };
     lone.apply({
       kind: "changeSettings",
       topic: "t",
@@ -414,7 +414,7 @@ Deno.test("Segments reports a trim that keeps failing, and a seal that hangs", a
     }
   };
   const { settings: before } = lone.machine.state.topics.get("t")!;
-  const settings = { ...before, retention_bytes: "1" };
+  const settings = { ...before, "retention.bytes": "1" };
   lone.apply({ kind: "changeSettings", topic: "t", bornSegment: 1, before, settings });
   for (let i = 0; i < 2; i++) {
     await clock.settle(appendTo(segments.led("t")!.writer, entry));

@@ -9,9 +9,9 @@ import { createHash } from "node:crypto";
 import { type Crc32c, TooLargeError } from "../../../storage/mod.ts";
 import { type Clock, readLines } from "../../../world/mod.ts";
 import type { Broker, OrderedAppends } from "../../broker/mod.ts";
-import { errorCodeOf, UnknownTopicError } from "../../common/mod.ts";
+import { errorCodeOf, explicitValueOf, UnknownTopicError } from "../../common/mod.ts";
 import { type BatchProducer, BatchWriter, type Message } from "../../messages/mod.ts";
-import { numberIn, parsePartitionName, partitionName } from "../../metadata/mod.ts";
+import { parsePartitionName, partitionName, TOPIC_SETTINGS } from "../../metadata/mod.ts";
 import { problemWithHeaders } from "../../queues/mod.ts";
 import { explained, HttpError, problemOf } from "./problems.ts";
 import type { LinesPlace, MessagePlace } from "./schemas.ts";
@@ -175,7 +175,7 @@ export async function appendLines(
   const partition = await partitionFor(parts, topic, { key: null, partition: index });
   const { settings = {} } = await parts.broker.describeTopic(topic) ?? {};
   const batchBytesMax = Math.min(
-    numberIn(settings, "max_message_bytes") ?? Infinity,
+    explicitValueOf(TOPIC_SETTINGS.maxMessageBytes, settings) ?? Infinity,
     parts.maxFrameBytes - BATCH_HEAD_BYTES,
   );
   const appender = new LineAppender(parts, { batchBytesMax, onStored, partition });

@@ -60,7 +60,7 @@ Deno.test("appendLines() makes no batches that are larger than the topic takes",
     return end - recordCount;
   };
   const broker = {
-    describeTopic: () => Promise.resolve({ settings: { max_message_bytes: "1000" } }),
+    describeTopic: () => Promise.resolve({ settings: { "max.message.bytes": "1000" } }),
     openAppends: () => ({ append }),
     partitions: { forKey: () => Promise.resolve("logs") },
   } as unknown as Broker;

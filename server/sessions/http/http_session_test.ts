@@ -470,7 +470,7 @@ Deno.test("HttpSession adds no partitions to a topic if its settings are refused
         changeSettings: () => Promise.reject(new InvalidSettingError("it can't change")),
       }) as unknown as Broker,
   });
-  const body = '{"partitions":3,"settings":{"rf":"2"}}';
+  const body = '{"partitions":3,"settings":{"replication.factor":"2"}}';
   await client.send(
     `PATCH /v1/topics/logs HTTP/1.1\nHost: localhost\nContent-Type: application/json\n` +
       `Content-Length: ${body.length}\n\n${body}`,

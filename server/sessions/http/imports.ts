@@ -5,9 +5,11 @@
  */
 
 import { createRoute, z } from "@hono/zod-openapi";
+import { parseSettings } from "../../common/mod.ts";
+import { TOPIC_SETTINGS } from "../../metadata/mod.ts";
 import { type App, contentOf, jsonOf, newApp, PROBLEMS } from "./routes.ts";
 import { count, integer, PARTITION_MAX } from "./schemas.ts";
-import { NewTopic, settingsOf } from "./topics.ts";
+import { NewTopic } from "./topics.ts";
 
 /** An import that has begun. Only the node that has answered knows it. */
 export const Import = z.object({ id: count }).openapi("Import");
@@ -49,8 +51,8 @@ const finish = createRoute({
 export function importRoutes(): App {
   const app = newApp();
   app.openapi(begin, async (context) => {
-    const { name, partitions = null, settings } = context.req.valid("json");
-    const spec = { partitions, settings: settingsOf(settings, "metadata") };
+    const { name, partitions = null, settings = {} } = context.req.valid("json");
+    const spec = { partitions, settings: parseSettings(TOPIC_SETTINGS, Object.entries(settings)) };
     return context.json({ id: await context.var.access.broker().imports.begin(name, spec) }, 201);
   });
   app.openapi(append, async ({ body, req, var: { access } }) => {

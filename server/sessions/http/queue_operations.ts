@@ -97,7 +97,8 @@ const listDeadLetters = createRoute({
   method: "get",
   path: `${QUEUE_PATH}/dead-letters`,
   summary: "List dead letters",
-  description: "Those in the queue's present `dead_letter_topic` that were not sent back.",
+  description:
+    "Those in the queue's present `errors.deadletterqueue.topic.name` that were not sent back.",
   request: {
     params: QueueParams,
     query: z.object({ from: offset.default(0).describe("`next` of the page before") }),

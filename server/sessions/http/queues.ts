@@ -8,18 +8,17 @@
 
 import { createRoute, z } from "@hono/zod-openapi";
 import type { Broker } from "../../broker/mod.ts";
+import { parseSettings } from "../../common/mod.ts";
 import { MessageReader } from "../../messages/mod.ts";
 import {
   type Acknowledgement,
   DELAY_MS_MAX,
+  GROUP_SETTINGS,
   LEASE_MS_MAX,
-  parseQueueSettings,
   QUEUE_NAME_CHARS_MAX,
-  QUEUE_SETTINGS,
   type QueueName,
   type QueueNumbers,
   type QueueReport,
-  type QueueSetting,
   type Taken,
   unknownQueue,
 } from "../../queues/mod.ts";
@@ -39,7 +38,7 @@ import {
   time,
   TopicName,
 } from "./schemas.ts";
-import { Setting } from "./topics.ts";
+import { Setting, SettingChanges, settingsJson } from "./settings.ts";
 
 /** Messages in one request. */
 const JOBS_MAX = 1000;
@@ -62,7 +61,7 @@ export type Job = z.infer<typeof Job>;
 export const Jobs = z.object({
   jobs: z.array(Job),
   leaseMs: count.describe("Nobody else gets them for so long"),
-  attemptsMax: count.describe("The queue's `attempts`"),
+  attemptsMax: count.describe("The queue's `share.delivery.count.limit`"),
   alone: z.boolean().describe(
     "The only job is a retry that must be isolated: run it while the process runs no other job",
   ),
@@ -183,16 +182,7 @@ const getQueue = createRoute({
 const putQueue = createRoute({
   ...{ tags, method: "put", path, summary: "Create a queue, or change its settings" },
   description: "Queues of the same name on other topics have the same settings.",
-  request: {
-    params,
-    body: {
-      required: true,
-      ...contentOf(only({
-        settings: z.record(z.string(), z.union([z.string(), z.int(), z.boolean()]).nullable())
-          .describe("Those that change. null: back to the default"),
-      })),
-    },
-  },
+  request: { params, body: { required: true, ...contentOf(only({ settings: SettingChanges })) } },
   responses: { 200: jsonOf(QueueDetails, "The queue"), ...PROBLEMS },
 });
 
@@ -207,13 +197,15 @@ const deleteQueue = createRoute({
 const take = createRoute({
   ...{ tags, method: "post", path: `${path}/take`, summary: "Take messages for a time" },
   description:
-    "Creates the queue, unless it was deleted or the topic has `auto_create_queues=false`.",
+    "Creates the queue, unless it was deleted or the topic has `auto.create.queues.enable=false`.",
   request: {
     params,
     query: z.object({
       count: integer(1, JOBS_MAX).default(1).describe("The most messages to take"),
       waitMs: integer(0, WAIT_MS_MAX).default(0).describe("How long to wait if there are none"),
-      leaseMs: integer(1, LEASE_MS_MAX).optional().describe("Default: the queue's `lease_ms`"),
+      leaseMs: integer(1, LEASE_MS_MAX).optional().describe(
+        "Default: the queue's `share.record.lock.duration.ms`",
+      ),
       worker: z.string().max(100).optional().describe("A name for reports. Default: the address"),
     }),
   },
@@ -308,9 +300,8 @@ export function queueRoutes(): App {
   app.openapi(putQueue, async (context) => {
     const name = context.req.valid("param");
     const broker = context.var.access.broker();
-    const given = Object.entries(context.req.valid("json").settings)
-      .map(([name, value]) => ({ name, value: value === null ? null : `${value}` }));
-    const changes = parseQueueSettings("text", given);
+    const given = Object.entries(context.req.valid("json").settings);
+    const changes = parseSettings(GROUP_SETTINGS, given);
     // A request that is refused changes nothing.
     context.var.access.must("read", "group", name.queue);
     context.var.access.must("read", "topic", name.topic);
@@ -490,19 +481,12 @@ async function detailsOf({ queues }: Broker, name: QueueName): Promise<QueueDeta
   await queues.list(name); // this node may not know it yet
   const [report] = await queues.reports([name]);
   if (report === undefined) throw unknownQueue(name);
-  const settings = queues.settings(name, OF_HTTP);
   return {
     ...queueOf(report),
     workers: [...report.workers],
     partitions: report.partitions.map((each) => (
       { partition: each.partition, start: each.start, end: each.end, ...numbersOf(each) }
     )),
-    settings: Object.values<QueueSetting>(QUEUE_SETTINGS).flatMap((setting) =>
-      setting.text === null ? [] : [{
-        ...{ name: setting.text, meaning: setting.meaning, canChange: true },
-        value: settings.valueOf(setting),
-        default: (report.isShareGroup ? setting.kafkaDefault : undefined) ?? setting.default,
-      }]
-    ),
+    settings: settingsJson(queues.settings(name, OF_HTTP).describe()),
   };
 }

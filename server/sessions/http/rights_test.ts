@@ -61,7 +61,7 @@ Deno.test("A request that has changed something isn't refused, and one that is r
   });
   await t.step("the settings of a queue that the caller may not create", async () => {
     const { status } = await node.ask("maker", "PUT /topics/open/queues/q", {
-      settings: { attempts: 1 },
+      settings: { "share.delivery.count.limit": 1 },
     });
     assert.deepEqual([status, await node.broker.queues.givenSettings("q")], [403, {}]);
   });

@@ -5,15 +5,9 @@
  */
 
 import { createRoute, z } from "@hono/zod-openapi";
-import {
-  type Broker,
-  parseSettings,
-  type SelectedTopics,
-  type SettingChanges,
-  type TopicDescription,
-} from "../../broker/mod.ts";
-import { type PartitionRow, UnknownTopicError } from "../../common/mod.ts";
-import { isCompacted, partitionName, retentionIn } from "../../metadata/mod.ts";
+import type { Broker, SelectedTopics, TopicDescription } from "../../broker/mod.ts";
+import { parseSettings, type PartitionRow, UnknownTopicError } from "../../common/mod.ts";
+import { isCompacted, partitionName, retentionIn, TOPIC_SETTINGS } from "../../metadata/mod.ts";
 import { type App, contentOf, jsonOf, newApp, PROBLEMS } from "./routes.ts";
 import {
   changeOf,
@@ -27,6 +21,7 @@ import {
   TopicName,
   TopicPath,
 } from "./schemas.ts";
+import { Setting, SettingChanges, settingsJson } from "./settings.ts";
 
 /** What is kept at least; null: no such limit. */
 export const Retention = z.object({
@@ -88,16 +83,6 @@ export const Partition = z.object({
 }).openapi("Partition");
 export type Partition = z.infer<typeof Partition>;
 
-/** A setting of a topic. */
-export const Setting = z.object({
-  name: z.string(),
-  value: z.string(),
-  default: z.string(),
-  meaning: z.string(),
-  canChange: z.boolean().describe("Whether it can change while the topic exists"),
-}).openapi("Setting");
-export type Setting = z.infer<typeof Setting>;
-
 /** Everything about one topic. */
 export const TopicDetails = Topic.extend({
   partitions: z.array(Partition),
@@ -114,23 +99,18 @@ export const TopicPage = z.object({
 }).openapi("TopicPage");
 export type TopicPage = z.infer<typeof TopicPage>;
 
-const SettingValues = z.record(
-  z.string(),
-  z.union([z.string(), z.int().min(0).max(Number.MAX_SAFE_INTEGER)]).nullable(),
-).describe("By their names, which a topic's `settings` tell. null: back to the default");
-
 /** A topic to create. */
 export const NewTopic = only({
   name: TopicName,
   partitions: z.int().min(1).max(PARTITION_MAX).optional(),
-  settings: SettingValues.optional(),
+  settings: SettingChanges.optional(),
 }).openapi("NewTopic");
 
 /** What to change of a topic. */
 const TopicChange = changeOf({
   partitions: z.int().min(1).max(PARTITION_MAX).optional()
     .describe("How many there are then. They can't become fewer"),
-  settings: SettingValues.optional(),
+  settings: SettingChanges.optional(),
 }).openapi("TopicChange");
 
 /** Which topic of a name to delete. */
@@ -212,9 +192,10 @@ export function topicRoutes(): App {
     return context.json(await detailsOf(context.var.access.broker(), topic), 200);
   });
   app.openapi(createTopic, async (context) => {
-    const { name, partitions = null, settings } = context.req.valid("json");
+    const { name, partitions = null, settings = {} } = context.req.valid("json");
     const broker = context.var.access.broker();
-    await broker.createTopic(name, { partitions, settings: settingsOf(settings) });
+    const changes = parseSettings(TOPIC_SETTINGS, Object.entries(settings));
+    await broker.createTopic(name, { partitions, settings: changes });
     // Relative: a proxy may have put the node below a path.
     context.header("location", `topics/${name}`);
     const isVisible = context.var.access.may("describe", "topic", name);
@@ -224,7 +205,7 @@ export function topicRoutes(): App {
     const { topic } = context.req.valid("param");
     const { partitions, settings } = context.req.valid("json");
     const broker = context.var.access.broker();
-    const changes = settingsOf(settings);
+    const changes = parseSettings(TOPIC_SETTINGS, Object.entries(settings ?? {}));
     const known = await mustDescribe(broker, topic);
     const added = known.partitions.length === partitions ? undefined : partitions;
     // A topic can't get fewer partitions again. So it gets them last, when nothing else can be refused.
@@ -270,28 +251,8 @@ async function detailsOf(broker: Broker, name: string): Promise<TopicDetails> {
   const [found] = (await broker.selectTopics(exactly)).topics;
   if (found === undefined) throw new UnknownTopicError(name);
   const stored = broker.storedBytes();
-  const settings = broker.settingValues(found.description).flatMap(settingOf);
+  const settings = settingsJson(broker.settingValues(found.description));
   return { ...topicOf(found, stored), partitions: partitionsOf(found, stored), settings };
-}
-
-/** @throws {InvalidSettingError} */
-export function settingsOf(
-  values: Readonly<Record<string, string | number | null>> = {},
-  names: "text" | "metadata" = "text",
-): SettingChanges {
-  const texts = Object.entries(values).map(([name, value]) => (
-    { name, value: value === null ? null : `${value}` }
-  ));
-  return parseSettings(names, texts);
-}
-
-function settingOf(
-  { defaultValue, setting, value }: ReturnType<Broker["settingValues"]>[number],
-): Setting[] {
-  const { isFixed = false, meaning, text: name } = setting;
-  return name === null
-    ? []
-    : [{ name, value, default: defaultValue, meaning, canChange: !isFixed }];
 }
 
 type SelectedTopic = SelectedTopics["topics"][number];

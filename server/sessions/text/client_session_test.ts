@@ -22,7 +22,7 @@ class FakeBroker implements Partial<Broker> {
   isFull = false;
 
   register(topic: string, { settings }: NewTopic): Promise<void> {
-    const { rf } = settings;
+    const rf = settings["replication.factor"];
     this.calls.push(`register ${topic}${rf ? ` with ${rf} replicas` : ""}`);
     this.topics_.set(topic, []);
     return Promise.resolve();

@@ -6,11 +6,11 @@ Deno.test("parseTopicSettings() accepts all settings in any order, and none", ()
   assert.deepEqual(parseTopicSettings(""), { partitions: null, settings: {} });
   assert.deepEqual(parseTopicSettings("rf=2 partitions=12 fsync=none"), {
     partitions: 12,
-    settings: { rf: "2", fsync: "none" },
+    settings: { "replication.factor": "2", fsync: "none" },
   });
   assert.deepEqual(parseTopicSettings("fsync=200ms cleanup_policy=compact").settings, {
     fsync: "200ms",
-    cleanup_policy: "compact",
+    "cleanup.policy": "compact",
   });
 });
 
@@ -37,7 +37,10 @@ Deno.test("parseTopicSettings() names the wrong setting", () => {
   ) {
     assert.throws(() => parseTopicSettings(text), (error) => {
       assert.ok(error instanceof InvalidSettingError);
-      assert.ok(error.message.includes(text), error.message);
+      assert.ok(
+        error.message.includes(text.replace("rf=", "replication.factor=").replace("_", ".")),
+        error.message,
+      );
       return true;
     });
   }
@@ -45,5 +48,12 @@ Deno.test("parseTopicSettings() names the wrong setting", () => {
 
 Deno.test("parseTopicSettings() parses retention limits; 0 removes one", () => {
   const { settings } = parseTopicSettings("retention_bytes=1000 retention_ms=0 rf=1");
-  assert.deepEqual(settings, { retention_bytes: "1000", retention_ms: null, rf: "1" });
+  assert.deepEqual(settings, {
+    "retention.bytes": "1000",
+    "retention.ms": null,
+    "replication.factor": "1",
+  });
+  // By Kafka's name it has Kafka's meaning.
+  assert.deepEqual(parseTopicSettings("retention.ms=0").settings, { "retention.ms": "1" });
+  assert.deepEqual(parseTopicSettings("retention_ms=-1").settings, { "retention.ms": null });
 });

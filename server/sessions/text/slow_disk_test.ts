@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { FrameReader, RequestWriter } from "../../../client/wire/mod.ts";
 import { type Connection, parseAddress, silentLogger, sleep } from "../../../world/mod.ts";
 import { SeededRandom, SimClock, SimDrive, SimNetwork } from "../../../tests/sim/world/mod.ts";
-import { FAILOVER_MS_DEFAULT, REPAIR_AFTER_MS_DEFAULT } from "../../common/mod.ts";
+import { FAILOVER_MS_DEFAULT, NODE_SETTINGS } from "../../common/mod.ts";
 import { startNode } from "../../mod.ts";
 
 const CLIENTS = 30;
@@ -66,7 +66,7 @@ Deno.test("A slow disk slows down clients and doesn't fill the node's memory", a
     maxSegmentBytes: 2 ** 30,
     monitorCheckMs: 10_000,
     failoverMs: FAILOVER_MS_DEFAULT,
-    repairAfterMs: REPAIR_AFTER_MS_DEFAULT,
+    repairAfterMs: NODE_SETTINGS.repairAfterMs.default,
     maxFrameBytes: 1024 * 1024,
     version: "test",
     bounds: { storage: { pendingBytesMax: PENDING_BYTES_MAX } },

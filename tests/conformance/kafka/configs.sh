@@ -24,7 +24,7 @@ nodes() {
     shows 'DYNAMIC_BROKER_CONFIG:log.roll.ms=8000000, DYNAMIC_DEFAULT_BROKER_CONFIG:log.roll.ms=7000000' configs brokers --describe &&
     shows Completed configs brokers --entity-name 1 --alter --delete-config log.roll.ms &&
     shows Completed configs brokers --entity-default --alter --delete-config log.roll.ms &&
-    shows 'has no effect here' configs brokers --entity-default --alter --add-config num.io.threads=9
+    shows 'is not supported' configs brokers --entity-default --alter --add-config num.io.threads=9
 }
 
 groups() {

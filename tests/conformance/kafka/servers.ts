@@ -154,8 +154,9 @@ export async function withZones<T>(
 
 function settingsOf({ partitions }: ServerOptions): Record<string, string> {
   return {
-    WALRUS_AUTO_CREATE_TOPICS: `${partitions}`,
-    WALRUS_GROUP_INITIAL_DELAY_MS: `${GROUP_DELAY_MS}`,
+    WALRUS_AUTO_CREATE_TOPICS_ENABLE: `${partitions > 0}`,
+    WALRUS_NUM_PARTITIONS: `${partitions || 1}`,
+    WALRUS_GROUP_INITIAL_REBALANCE_DELAY_MS: `${GROUP_DELAY_MS}`,
     WALRUS_MONITOR_CHECK_MS: `${CHECK_MS}`,
   };
 }

@@ -84,7 +84,7 @@ export function agedMetadata(options: AgedOptions): Aged {
     const replicas = replicasOf(index);
     return { leader: replicas[0]!, replicas };
   });
-  const settings = { local_retention_ms: `${8 * DAY_MS}` };
+  const settings = { "local.retention.ms": `${8 * DAY_MS}` };
   state.apply(creation([1], { topic: AGED_TOPIC, replicationFactor: 3, partitions, settings }), []);
   for (const partition of state.partitions.values()) {
     const open = partition.segments.pop()!, { leader, replicas } = open;

@@ -1,7 +1,7 @@
 /**
  * Writes terabytes of sealed logs into a data directory, in seconds and with the product's encoders.
  *
- * ⚠ Their frames are holes in sparse files. A read finds them corrupt, so run nodes with `WALRUS_SCRUB_MBPS=0`.
+ * ⚠ Their frames are holes in sparse files. A read finds them corrupt, so run nodes with `WALRUS_SCRUB_BYTES_PER_SECOND=0`.
  *
  * @module
  */

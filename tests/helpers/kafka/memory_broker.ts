@@ -11,24 +11,25 @@ import {
   type ClusterDescription,
   type NewTopic,
   type OrderedAppends,
-  type SettingChanges,
-  type SettingValue,
-  settingValues,
   type TopicDescription,
   type TopicOffsets,
   unavailableBroker,
+  withSettings,
 } from "../../../server/broker/mod.ts";
 import {
+  type DescribedSetting,
+  describeSettings,
   InvalidPartitionsError,
   InvalidReplicationFactorError,
   OffsetOutOfRangeError,
+  type SettingChanges,
   TopicExistsError,
   UnknownLeaderEpochError,
   UnknownTopicError,
 } from "../../../server/common/mod.ts";
 import { assignBatch, decodeBatchHeader } from "../../../server/messages/mod.ts";
 import { ANSWERED, type EndQuestion } from "../../../server/replication/mod.ts";
-import { parsePartitionName } from "../../../server/metadata/mod.ts";
+import { parsePartitionName, TOPIC_SETTINGS } from "../../../server/metadata/mod.ts";
 import type {
   EpochEnd,
   FetchSpec,
@@ -258,7 +259,7 @@ export class MemoryBroker implements Partial<Broker> {
       name,
       topicId,
       settings: settings as TopicDescription["settings"],
-      replicationFactor: Number(settings["rf"] ?? 1),
+      replicationFactor: Number(settings["replication.factor"] ?? 1),
       partitions: partitions.map((_, index) => ({
         index,
         leader: 1,
@@ -286,8 +287,8 @@ export class MemoryBroker implements Partial<Broker> {
     await Promise.resolve();
     if (this.#topics.has(name)) throw new TopicExistsError(name);
     if ((partitions ?? 1) < 1) throw new InvalidPartitionsError(`not ${partitions}`);
-    if (Number(settings["rf"] ?? 1) < 1) {
-      throw new InvalidReplicationFactorError(`not ${settings["rf"]}`);
+    if (Number(settings["replication.factor"] ?? 1) < 1) {
+      throw new InvalidReplicationFactorError(`not ${settings["replication.factor"]}`);
     }
     const topicId = `00000000-0000-4000-8000-${`${++this.#ids}`.padStart(12, "0")}`;
     const topic: Topic = { name, topicId, settings, partitions: [] };
@@ -317,11 +318,16 @@ export class MemoryBroker implements Partial<Broker> {
     return Promise.resolve([]);
   }
 
-  settingValues({ settings }: TopicDescription): readonly SettingValue[] {
-    return settingValues(settings, {
-      ...{ rf: "1", fsync: "each", segment_bytes: "1000000000", max_message_bytes: "1000000" },
+  settingValues({ settings }: TopicDescription): readonly DescribedSetting[] {
+    const defaults = {
+      "replication.factor": "1",
+      "fsync": "each",
+      "segment.bytes": "1000000000",
+      "max.message.bytes": "1000000",
       "min.insync.replicas": "1",
-    });
+    };
+    const given = withSettings(settings, {});
+    return describeSettings(TOPIC_SETTINGS, { topic: given, default: defaults });
   }
 
   async changeSettings(

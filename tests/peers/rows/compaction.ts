@@ -92,6 +92,6 @@ export async function compactionOf(
 /** Makes the topic a compacted one, and waits until its first run has begun. */
 export async function beginToCompact(server: Server, topic: string): Promise<void> {
   await using client = await WalrusClient.connect(`127.0.0.1:${server.ports[0]}`);
-  await client.register(topic, { cleanupPolicy: "compact" });
+  await client.register(topic, { settings: { "cleanup.policy": "compact" } });
   await until("a run begins", async () => (await compactionOf(server)).isRunning);
 }

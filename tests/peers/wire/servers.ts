@@ -55,7 +55,7 @@ export function walrus(
       const cluster = new LocalCluster({
         ...{ folder, raftPorts, clientPorts },
         ...source !== undefined && { script: `${source}/main.ts` },
-        environment: { WALRUS_GROUP_INITIAL_DELAY_MS: "0" },
+        environment: { WALRUS_GROUP_INITIAL_REBALANCE_DELAY_MS: "0" },
       });
       const stop = async () => {
         await Promise.all(cluster.nodes.map((node) => node.kill()));

@@ -29,7 +29,7 @@ const OFFLOADED = "offloaded";
 const PERSONAL = "personal";
 /** Each value of the topic `personal` has this text. */
 const MARK = "personal-data";
-const NO_LOCAL_COPIES = { local_retention_bytes: "0" };
+const NO_LOCAL_COPIES = { "local.retention.bytes": "0" };
 /** The zone of each node, one letter each. The added nodes open a zone, or join one. */
 const ZONE_LAYOUTS: readonly string[] = ["", "abcab", "abcca", "aabcc", "abacb"];
 /** Sealed segments that each of these topics has before the faults. */

@@ -18,7 +18,6 @@ import { CURSORS_TOPIC, cursorsSettingsOf } from "../../../server/cursors/mod.ts
 import { NOBODY } from "../../../server/groups/mod.ts";
 import { type Message, MessageReader } from "../../../server/messages/mod.ts";
 import { partitionName } from "../../../server/metadata/mod.ts";
-import { parseQueueSettings } from "../../../server/queues/mod.ts";
 import type { Producer } from "../../../server/transactions/mod.ts";
 import { sleep } from "../../../world/mod.ts";
 import type { SeededRandom } from "../world/mod.ts";
@@ -45,10 +44,10 @@ export const DELAY_MS: number = 30 * DAY_MS;
 /** Of the producer of orders. */
 export const PRODUCER_ID = 7n;
 
-const BRIEF_TOPIC = { partitions: 1, settings: { retention_entries: "4" } };
+const BRIEF_TOPIC = { partitions: 1, settings: { "retention.entries": "4" } };
 const FOLDED_BRIEF_TOPIC = {
   partitions: 1,
-  settings: { retention_entries: "40", local_retention_bytes: "0" },
+  settings: { "retention.entries": "40", "local.retention.bytes": "0" },
 };
 /** Longer than any clock is wrong, so that no lease ends. */
 const LEASE_MS = 36_000_000;
@@ -105,14 +104,14 @@ export class Clients {
       const assigned = "all" in leaders ? Array.from({ length: partitions }, nodesOf) : undefined;
       return broker.createTopic(name, { partitions, settings, assigned });
     };
-    const local = hasLocalRetention ? { local_retention_bytes: "0" } : {};
-    const compact = { cleanup_policy: "compact", delete_retention_ms: "2000" };
-    const attempts = parseQueueSettings("text", [{ name: "attempts", value: "1000" }]);
+    const local = hasLocalRetention ? { "local.retention.bytes": "0" } : {};
+    const compact = { "cleanup.policy": "compact", "delete.retention.ms": "2000" };
+    const attempts = { "share.delivery.count.limit": "1000" };
     const cursors = cursorsSettingsOf({ maxSegmentBytes: shape.maxSegmentBytes } as NodeConfig);
     await Promise.all([
       register(ORDERS, 1, local),
-      register("copies", 2, { retention_ms: `${DAY_MS}`, ...local }),
-      register(TABLE, 1, { ...compact, min_cleanable_dirty_ratio: "0", ...local }),
+      register("copies", 2, { "retention.ms": `${DAY_MS}`, ...local }),
+      register(TABLE, 1, { ...compact, "min.cleanable.dirty.ratio": "0", ...local }),
       register(BRIEF, 1, this.#briefTopic.settings),
       "all" in leaders && register(CURSORS_TOPIC, 1, cursors),
       broker.queues.configure(QUEUE.queue, attempts),
@@ -326,14 +325,14 @@ export class Clients {
       if (choice === 0) return await broker.deleteTopic(BRIEF);
       await broker.register(BRIEF, this.#briefTopic);
       if (choice === 1) {
-        await broker.changeSettings(ORDERS, { max_message_bytes: `${9000 + number}` });
+        await broker.changeSettings(ORDERS, { "max.message.bytes": `${9000 + number}` });
       }
       if (choice === 2) {
         const { next } = await broker.offsets(BRIEF);
         await broker.deleteRecords(BRIEF, this.#changesFolded ? Math.max(0, next - 30) : next);
       }
       if (choice === 4 && this.#changesFolded) {
-        await broker.changeSettings("copies", { local_retention_bytes: number % 3 ? "0" : "-2" });
+        await broker.changeSettings("copies", { "local.retention.bytes": number % 3 ? "0" : "-2" });
       }
       if (choice !== 3) return;
       const right = {

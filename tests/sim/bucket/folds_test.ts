@@ -61,7 +61,7 @@ async function folding(
     });
   const named = (text: string) => bucket.names().filter((name) => name.includes(text));
   let keys = 0;
-  await change({ local_retention_bytes: "0" });
+  await change({ "local.retention.bytes": "0" });
   return {
     ...{ ...cluster, call, change, entries, machine, named, until },
     plan: (atMs?: number) => clock.settle(plan(atMs)),
@@ -200,7 +200,7 @@ Deno.test("F2: the sweep erases the trimmed segments of a range, and keeps the o
   await sweeps();
   assert.deepEqual(objects(), upTo(9, 3));
   assert.deepEqual(await keys(9), upTo(32, 9));
-  await change({ retention_entries: "12" });
+  await change({ "retention.entries": "12" });
   await untilEntries("6-8 9");
   await sweeps();
   assert.deepEqual([objects(), named("/manifests/").length], [[6, 7, 8], 1]);
@@ -219,7 +219,7 @@ Deno.test("Retention by time deletes a folded segment when it expires, also afte
   await fill(2);
   await untilEntries("1-4 5");
   await wait(3 * EVERY_MS);
-  await change({ retention_ms: "12000" });
+  await change({ "retention.ms": "12000" });
   await wait(3 * EVERY_MS);
   finish();
   clock.jumpWall(3_600_000);
@@ -307,15 +307,15 @@ Deno.test("Ranges are unfolded when their segments must return to the disks, or 
   const { change, fill, finish, keys, partition, until, untilEntries } = await folding("unfold");
   await fill(8);
   await untilEntries("1-4 5-8 9");
-  await change({ local_retention_bytes: "-2" });
+  await change({ "local.retention.bytes": "-2" });
   await until(
     "all are back",
     () => partition().segments.every(({ replicas }) => replicas.length > 0),
   );
   assert.deepEqual(await keys(), upTo(32));
-  await change({ local_retention_bytes: "0" });
+  await change({ "local.retention.bytes": "0" });
   await untilEntries("1-4 5-8 9");
-  await change({ cleanup_policy: "compact", min_cleanable_dirty_ratio: "0" });
+  await change({ "cleanup.policy": "compact", "min.cleanable.dirty.ratio": "0" });
   await until("it is compacted", () => partition().compaction.cleanedBefore > 16);
   assert.deepEqual(await keys(), upTo(32));
   finish();

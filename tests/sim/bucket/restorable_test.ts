@@ -257,7 +257,7 @@ test(
 );
 
 test("Rule 12: the compaction of a clone uploads nothing", {
-  settings: { cleanup_policy: "compact", min_compaction_lag_ms: "3600000" },
+  settings: { "cleanup.policy": "compact", "min.compaction.lag.ms": "3600000" },
 }, async (site) => {
   // Compaction takes only stored segments.
   await site.until(
@@ -271,7 +271,7 @@ test("Rule 12: the compaction of a clone uploads nothing", {
     if (from.startsWith("clone") && name.includes("/segments/")) written.push(name);
   };
   await clone.start();
-  const atOnce = { min_compaction_lag_ms: "0", min_cleanable_dirty_ratio: "0" };
+  const atOnce = { "min.compaction.lag.ms": "0", "min.cleanable.dirty.ratio": "0" };
   await clone.settle("a change", clone.insist(clone.random, (b) => b.changeSettings("t", atOnce)));
   await clone.checkFails(STOPPED);
   await site.wait(10 * EVERY_MS);
@@ -294,7 +294,7 @@ test("Rule 12: a cluster with a conflict offloads nothing", { bounds: SWEEPS }, 
   await clone.until("the clone sweeps", () => isSweeping);
   await site.start();
   await site.checkFails(STOPPED);
-  const offload = { local_retention_bytes: "0" };
+  const offload = { "local.retention.bytes": "0" };
   await site.settle("a change", site.insist(site.random, (b) => b.changeSettings("t", offload)));
   await site.wait(10 * EVERY_MS);
   resolve(undefined);
@@ -328,7 +328,7 @@ test("Rule 12: copies that were put back continue in a new folder", {}, async (s
 
 test("Rule 12: after a move, a clone doesn't sweep the offloaded segments of the old folder", {
   bounds: SWEEPS,
-  settings: { local_retention_bytes: "0" },
+  settings: { "local.retention.bytes": "0" },
 }, async (site) => {
   const segments = () => site.metadata.partitions.get("t")!.segments;
   await site.write("real", 10);
@@ -427,7 +427,7 @@ for (const part of ["segments/", "tail/minutes/", "tail/pieces/", "meta/", "mome
 }
 
 test("Rule 13: a damaged offloaded segment fails check across a restart, until it is back", {
-  settings: { local_retention_bytes: "0" },
+  settings: { "local.retention.bytes": "0" },
 }, async (site) => {
   await site.write("real", 8);
   await site.until(
@@ -457,7 +457,7 @@ test("Rule 13: a repair doesn't accept the store's checksum for a damaged segmen
   const name = site.names("segments/t~")[0]!, good = site.bucket.objects.get(name)!;
   site.bucket.objects.set(name, { ...good, bytes: forgedSegment(good.bytes) });
   await site.checkFails(/can't be restored/);
-  const offload = { local_retention_bytes: "0" };
+  const offload = { "local.retention.bytes": "0" };
   await site.settle("a change", site.insist(site.random, (b) => b.changeSettings("t", offload)));
   await site.write("real", 12);
   await site.until(
@@ -517,7 +517,7 @@ test("A full bucket is swept, and the backup goes on", {
   await site.settle("a topic", site.broker.createTopic("t", { partitions: 1, settings: {} }));
   site.values = [];
   await site.write("new", 2);
-  await site.checkFails(/If the bucket is full, raise its quota, or lower WALRUS_BUCKET_KEEP/);
+  await site.checkFails(/If the bucket is full, raise its quota, or lower backup.retention.ms/);
   await site.backedUp();
   assert.ok(site.clock.nowMs() - sinceMs < 10_000);
   assert.deepEqual(await site.dump(), site.values);

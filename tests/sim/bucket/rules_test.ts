@@ -162,7 +162,10 @@ test("Rule 4: a segment whose object has expired stays on the disks", {}, async 
   await site.order(14);
   await site.until("it is stored", () => site.segmentsOf(ORDERS)[0]!.stored !== null);
   site.vanish(site.bucket.names(`${site.folder}/segments/${ORDERS}~`)[0]!);
-  await site.settle("a change", site.broker.changeSettings(ORDERS, { local_retention_bytes: "0" }));
+  await site.settle(
+    "a change",
+    site.broker.changeSettings(ORDERS, { "local.retention.bytes": "0" }),
+  );
   await site.until("it is released", () => isReleased(site.segmentsOf(ORDERS)[0]!));
   await site.checkOwnMessages();
 });
@@ -260,7 +263,7 @@ test(
 test("Rule 9: a compacted log is uploaded, though the one before it was", {}, async (site) => {
   await site.settle(
     "a change",
-    site.broker.changeSettings(TABLE, { min_compaction_lag_ms: "1500" }),
+    site.broker.changeSettings(TABLE, { "min.compaction.lag.ms": "1500" }),
   );
   await site.times(12, (random) => site.clients.writeKeys(random));
   await site.until("it is stored", () => site.segmentsOf(TABLE)[0]!.stored !== null);

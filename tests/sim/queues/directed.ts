@@ -6,13 +6,10 @@
 
 import assert from "node:assert/strict";
 import type { Broker } from "../../../server/broker/mod.ts";
+import { parseSettings } from "../../../server/common/mod.ts";
 import { BatchWriter } from "../../../server/messages/mod.ts";
 import { openSegmentOf } from "../../../server/metadata/mod.ts";
-import {
-  type Acknowledgement,
-  DELIVER_AFTER,
-  parseQueueSettings,
-} from "../../../server/queues/mod.ts";
+import { type Acknowledgement, DELIVER_AFTER, GROUP_SETTINGS } from "../../../server/queues/mod.ts";
 import { crc32cByTables } from "../../../storage/mod.ts";
 import { sleep } from "../../../world/mod.ts";
 import { startedCluster } from "../directed_cluster.ts";
@@ -108,7 +105,7 @@ export async function setUp(seed: string, settings = "", shape: Partial<Shape> =
     },
     report: async () => (await call(({ queues }) => queues.reports([QUEUE])))[0]!,
     configure: (name: string, value: string) =>
-      call(({ queues }) => queues.configure("q", parseQueueSettings("text", [{ name, value }]))),
+      call(({ queues }) => queues.configure("q", parseSettings(GROUP_SETTINGS, [[name, value]]))),
   };
 }
 

@@ -6,14 +6,10 @@
  */
 
 import type { Broker } from "../../../server/broker/mod.ts";
-import { withLimit } from "../../../server/common/mod.ts";
+import { parseSettings, withLimit } from "../../../server/common/mod.ts";
 import { BatchWriter, messagesOf } from "../../../server/messages/mod.ts";
 import { parsePartitionName, partitionName } from "../../../server/metadata/mod.ts";
-import {
-  type Acknowledgement,
-  parseQueueSettings,
-  type Taken,
-} from "../../../server/queues/mod.ts";
+import { type Acknowledgement, GROUP_SETTINGS, type Taken } from "../../../server/queues/mod.ts";
 import type { TraceEvent } from "../../../server/replication/segment/mod.ts";
 import { crc32cByTables } from "../../../storage/mod.ts";
 import { sleep } from "../../../world/mod.ts";
@@ -69,15 +65,16 @@ export class QueueLoad {
     const configure = (name: string, settings: Record<string, string>) =>
       queues.configure(
         name,
-        parseQueueSettings(
-          "text",
-          Object.entries(settings).map(([name, value]) => ({ name, value })),
-        ),
+        parseSettings(GROUP_SETTINGS, Object.entries(settings)),
       );
     await broker.register(WORK.topic, { partitions: PARTITIONS, settings: {} });
-    await configure(WORK.queue, { attempts: `${ATTEMPTS}`, backoff_ms: "40", taken_max: "12" });
-    await broker.register(IDLE.topic, { partitions: 1, settings: { retention_entries: "5" } });
-    await configure(IDLE.queue, { dead_letter_topic: "" });
+    await configure(WORK.queue, {
+      "share.delivery.count.limit": `${ATTEMPTS}`,
+      "share.release.backoff.ms": "40",
+      "share.partition.max.record.locks": "12",
+    });
+    await broker.register(IDLE.topic, { partitions: 1, settings: { "retention.entries": "5" } });
+    await configure(IDLE.queue, { "errors.deadletterqueue.topic.name": "" });
     await broker.openAppends().append(IDLE.topic, this.#batchOf([0]));
     await queues.take({ ...wantedOf(IDLE, "first"), waitMs: ANSWER_MS_MAX });
     const said = { first: 0, end: 1, holder: "first", action: "reject" } as const;

@@ -93,7 +93,9 @@ export async function workerCluster(
   };
   const { client: admin } = await run(startProcess(addresses.slice(-1)));
   await run(admin.register("mails", { partitions }));
-  await run(admin.http(`PUT ${PATH}`, { settings: { backoff: "off", ...settings } }));
+  await run(
+    admin.http(`PUT ${PATH}`, { settings: { "share.release.backoff.mode": "off", ...settings } }),
+  );
   return {
     ...cluster,
     addressOf,

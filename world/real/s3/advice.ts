@@ -34,7 +34,7 @@ const BY_REASON: readonly (readonly [RegExp, string])[] = [
   [/InvalidAccessKeyId|SignatureDoesNotMatch/, "Check the access key and the secret access key"],
   [/ExpiredToken|InvalidToken/, "Renew the credentials, or check AWS_SESSION_TOKEN"],
   [/PermanentRedirect|AuthorizationHeaderMalformed/, "Set AWS_REGION to the bucket's region"],
-  [/Quota|StorageFull/i, "The bucket is full. Raise its quota, or lower WALRUS_BUCKET_KEEP"],
+  [/Quota|StorageFull/i, "The bucket is full. Raise its quota, or lower backup.retention.ms"],
 ];
 
 const PROXY_ADVICE = "Check HTTP_PROXY and HTTPS_PROXY, or add the store's host to NO_PROXY";

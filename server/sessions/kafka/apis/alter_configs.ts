@@ -4,21 +4,18 @@
  * @module
  */
 
-import { NODE_SETTINGS, parseSettings } from "../../../broker/mod.ts";
-import { UnknownTopicError } from "../../../common/mod.ts";
-import { parseQueueSettings, QUEUE_SETTINGS } from "../../../queues/mod.ts";
+import { SETTABLE_NODE_SETTINGS } from "../../../broker/mod.ts";
+import {
+  type DescribedSetting,
+  parseSettings,
+  type Setting,
+  UnknownTopicError,
+} from "../../../common/mod.ts";
+import { TOPIC_SETTINGS } from "../../../metadata/mod.ts";
+import { GROUP_SETTINGS } from "../../../queues/mod.ts";
 import type { Decoded } from "../codec/mod.ts";
 import { api, askAll, type Call, KafkaError, outcomeOf, RESULT } from "./api.ts";
-import {
-  CONFIG_NAMES,
-  CONFIG_TYPE,
-  type DescribedConfig,
-  describeNode,
-  describeSettings,
-  nodeOf,
-  RESOURCE,
-  unknownResource,
-} from "./describe_configs.ts";
+import { nodeOf, RESOURCE, unknownResource } from "./describe_configs.ts";
 
 /** Kafka's numbers for changes of a setting. The last two are for lists: they add or take out words. */
 const OPERATION = { set: 0, delete: 1, append: 2, subtract: 3 } as const;
@@ -59,12 +56,14 @@ export const alterConfigs = api({
 }, async ({ resources, validateOnly }, call) => {
   const all = resources.map(({ configs, ...resource }) => {
     const values = new Map(configs.map(({ name, value }) => [name, value]));
-    const names = resource.resourceType === RESOURCE.group
-      ? Object.values(QUEUE_SETTINGS).map(({ kafka }) => kafka)
+    const table = resource.resourceType === RESOURCE.group
+      ? GROUP_SETTINGS
       : resource.resourceType === RESOURCE.broker
-      ? NODE_SETTINGS.keys()
-      : CONFIG_NAMES;
-    for (const name of names) values.set(name, values.get(name) ?? null);
+      ? SETTABLE_NODE_SETTINGS
+      : TOPIC_SETTINGS;
+    for (const { name } of Object.values<Setting>(table)) {
+      values.set(name, values.get(name) ?? null);
+    }
     const changes = Array.from(values, ([name, value]) => (
       { name, value, configOperation: OPERATION.set }
     ));
@@ -99,29 +98,23 @@ function changeAll(
   { broker, budgets }: Call,
 ) {
   return askAll(resources, budgets.turns, async ({ configs, resourceName, resourceType }) => {
+    const changesTo = (present: readonly DescribedSetting[]) =>
+      configs.map((change) => [change.name, changedValue(change, present)] as const);
     const outcome = await outcomeOf(async () => {
       if (resourceType === RESOURCE.broker) {
         const node = nodeOf(resourceName);
-        const present = describeNode(await broker.nodeSettings(node));
-        const changes = configs.map((change) => [change.name, changedValue(change, present)]);
-        return await broker.changeNodeSettings(node, Object.fromEntries(changes), { validateOnly });
+        const changes = Object.fromEntries(changesTo(await broker.nodeSettings(node)));
+        return await broker.changeNodeSettings(node, changes, { validateOnly });
       }
       if (resourceType === RESOURCE.group) {
-        const given = configs.map((change) => ({
-          name: change.name,
-          value: changedValue(change, []),
-        }));
-        const changes = parseQueueSettings("kafka", given);
+        const changes = parseSettings(GROUP_SETTINGS, changesTo([]));
         return validateOnly ? undefined : await broker.queues.configure(resourceName, changes);
       }
       if (resourceType !== RESOURCE.topic) throw unknownResource(resourceType);
       const topic = await broker.describeTopic(resourceName);
       if (topic === null) throw new UnknownTopicError(resourceName);
-      const present = describeSettings(broker.settingValues(topic));
-      const entries = configs.map((change) => (
-        { name: change.name, value: changedValue(change, present) }
-      ));
-      await broker.changeSettings(resourceName, parseSettings("kafka", entries), { validateOnly });
+      const changes = parseSettings(TOPIC_SETTINGS, changesTo(broker.settingValues(topic)));
+      await broker.changeSettings(resourceName, changes, { validateOnly });
     });
     return { resourceName, resourceType, ...outcome };
   });
@@ -130,7 +123,7 @@ function changeAll(
 /** The value after a change. `null`: the default. */
 function changedValue(
   { configOperation, name, value }: ConfigChange,
-  configs: readonly DescribedConfig[],
+  settings: readonly DescribedSetting[],
 ): string | null {
   if (configOperation === OPERATION.delete || value === null) return null;
   if (THROTTLE.test(name)) {
@@ -140,11 +133,11 @@ function changedValue(
     );
   }
   if (configOperation === OPERATION.set) return value;
-  const present = configs.find((config) => config.name === name);
-  if (present?.configType !== CONFIG_TYPE.list) {
+  const present = settings.find(({ setting }) => setting.name === name);
+  if (present?.setting.type.name !== "list") {
     throw new KafkaError("INVALID_CONFIG", "only lists can be appended to and subtracted from");
   }
   const words = value.split(",");
-  const others = present.value.split(",").filter((word) => !words.includes(word));
+  const others = present.synonyms[0]!.value.split(",").filter((word) => !words.includes(word));
   return [...others, ...configOperation === OPERATION.append ? words : []].join() || null;
 }

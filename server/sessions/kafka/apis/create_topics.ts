@@ -4,12 +4,13 @@
  * @module
  */
 
-import { parseSettings, type TopicDescription } from "../../../broker/mod.ts";
-import type { Assignments } from "../../../metadata/mod.ts";
+import type { TopicDescription } from "../../../broker/mod.ts";
+import { parseSettings } from "../../../common/mod.ts";
+import { type Assignments, TOPIC_SETTINGS } from "../../../metadata/mod.ts";
 import type { Decoded } from "../codec/mod.ts";
 import { api, askAll, type Call, KafkaError, optional, outcomeOf, RESULT } from "./api.ts";
 import { isKafkaTopicName } from "./names.ts";
-import { describeSettings } from "./describe_configs.ts";
+import { configEntryOf, topicConfigs } from "./describe_configs.ts";
 
 /** A number of partitions or replicas that means the default. */
 const DEFAULT = -1;
@@ -62,7 +63,7 @@ export const createTopics = api({
         topicId: made.topicId,
         numPartitions: made.partitions.length,
         replicationFactor: made.replicationFactor,
-        configs: describeSettings(call.broker.settingValues(made)),
+        configs: topicConfigs(call.broker, made).map(configEntryOf),
       };
     }),
   }));
@@ -83,10 +84,13 @@ async function create(
   const replicas = assigned?.[0]?.length ?? replicationFactor;
   const partitions = assigned?.length ?? numPartitions;
   if (assigned !== undefined) mustBeAssignable(assigned, { replicas, call });
+  const settings = parseSettings(TOPIC_SETTINGS, configs.map(({ name, value }) => [name, value]));
   const spec = {
     ...assigned && { assigned },
     partitions: partitions === DEFAULT ? null : partitions,
-    settings: parseSettings("kafka", configs, { rf: replicas === DEFAULT ? null : `${replicas}` }),
+    settings: replicas === DEFAULT
+      ? settings
+      : { ...settings, "replication.factor": `${replicas}` },
   };
   return await call.broker.createTopic(name, spec, { validateOnly });
 }

@@ -4,19 +4,20 @@
  * @module
  */
 
-import {
-  ALL_NODES,
-  type NodeSettingValue,
-  type SettingValue,
-  TOPIC_SETTINGS,
-} from "../../../broker/mod.ts";
-import { UnknownTopicError } from "../../../common/mod.ts";
-import { QUEUE_SETTINGS, type QueueSetting } from "../../../queues/mod.ts";
+import { ALL_NODES, type Broker, type TopicDescription } from "../../../broker/mod.ts";
+import { type DescribedSetting, describeSettings, UnknownTopicError } from "../../../common/mod.ts";
+import { TOPIC_SETTINGS } from "../../../metadata/mod.ts";
+import { GROUP_SETTINGS } from "../../../queues/mod.ts";
 import { api, askAll, type Call, eachOnce, KafkaError, outcomeOf, RESULT } from "./api.ts";
 import { findTopic } from "./names.ts";
 
 /** Kafka's numbers for what has settings. */
 export const RESOURCE = { topic: 2, broker: 4, group: 32 } as const;
+
+/** Kafka's numbers for the types of values. */
+const CONFIG_TYPE = { boolean: 1, string: 2, long: 5, double: 6, list: 7 } as const;
+/** Kafka's numbers for where a value comes from. */
+const CONFIG_SOURCE = { topic: 1, node: 2, cluster: 3, static: 4, default: 5, group: 8 } as const;
 
 /** Version 3: types and documentation. */
 export const describeConfigs = api({
@@ -65,12 +66,15 @@ export const describeConfigs = api({
         // Some clients ask for all settings with an empty list.
         const wanted = keys === null || keys.length === 0
           ? configs
-          : configs.filter(({ name }) => keys.includes(name));
+          : configs.filter(({ setting }) => keys.includes(setting.name));
         return {
-          configs: wanted.map((config) => ({
-            ...config,
-            synonyms: includeSynonyms ? synonymsOf(config) : [],
-            documentation: includeDocumentation ? config.documentation : null,
+          configs: wanted.map(({ setting, synonyms }) => ({
+            ...configEntryOf({ setting, synonyms }),
+            synonyms: (includeSynonyms ? synonyms : []).map(({ source, value }) => (
+              { name: setting.name, value, source: CONFIG_SOURCE[source] }
+            )),
+            configType: CONFIG_TYPE[setting.type.name],
+            documentation: includeDocumentation ? setting.description : null,
           })),
         };
       }),
@@ -82,50 +86,33 @@ export const describeConfigs = api({
 async function configsOf(
   { resourceName: name, resourceType }: { resourceName: string; resourceType: number },
   call: Call,
-): Promise<readonly DescribedConfig[]> {
+): Promise<readonly DescribedSetting[]> {
   if (resourceType === RESOURCE.broker) {
-    const values = await call.broker.nodeSettings(nodeOf(name));
-    // Of all nodes only what was changed, as in Kafka: their flags may differ.
-    return describeNode(values.filter(({ ofAll }) => name !== "" || ofAll !== undefined));
+    const settings = await call.broker.nodeSettings(nodeOf(name));
+    // Of all nodes only what was changed, as in Kafka: their static values may differ.
+    return settings.filter(({ synonyms }) => name !== "" || synonyms[0]!.source === "cluster");
   }
   if (resourceType === RESOURCE.group) {
-    return groupConfigs(await call.broker.queues.givenSettings(name));
+    return describeSettings(GROUP_SETTINGS, {
+      group: await call.broker.queues.givenSettings(name),
+    });
   }
   if (resourceType !== RESOURCE.topic) throw unknownResource(resourceType);
   const topic = await findTopic(call.broker, name);
   if (topic === null) throw new UnknownTopicError(name);
-  return describeSettings(call.broker.settingValues(topic));
+  return topicConfigs(call.broker, topic);
 }
 
-function groupConfigs(given: Readonly<Record<string, string>>): DescribedConfig[] {
-  return Object.values<QueueSetting>(QUEUE_SETTINGS).map(({ kafka: name, ...setting }) => ({
-    ...{ name, documentation: setting.meaning },
-    ...{ configType: CONFIG_TYPE[setting.type], readOnly: false },
-    ...valueFields(
-      [given[name], CONFIG_SOURCE.group],
-      [setting.kafkaDefault ?? setting.default, CONFIG_SOURCE.default],
-    ),
-  }));
+/** Describes a topic's settings. In Kafka the replication factor is no config, and tools would try to delete it. */
+export function topicConfigs(broker: Broker, topic: TopicDescription): DescribedSetting[] {
+  return broker.settingValues(topic).filter(({ setting }) =>
+    setting !== TOPIC_SETTINGS.replicationFactor
+  );
 }
 
 /** The error for other kinds of resources. */
 export function unknownResource(type: number): KafkaError {
   return new KafkaError("INVALID_REQUEST", `resources of type ${type} have no settings here`);
-}
-
-/** The value that holds, and those that would without it. */
-function synonymsOf({ configSource: source, name, replaced, value }: DescribedConfig) {
-  return [{ value, source }, ...replaced].map((each) => ({ name, ...each }));
-}
-
-/** The fields of a setting with these values. The first one that is there holds. */
-function valueFields(
-  ...values: (readonly [value: string | undefined, source: number])[]
-): Pick<DescribedConfig, "configSource" | "isSensitive" | "replaced" | "value"> {
-  const [first, ...replaced] = values.flatMap(([value, source]) =>
-    value === undefined ? [] : [{ value, source }]
-  );
-  return { value: first!.value, configSource: first!.source, replaced, isSensitive: false };
 }
 
 /** The node that a resource's name means; without a name, all nodes. */
@@ -135,58 +122,11 @@ export function nodeOf(name: string): number {
   throw new KafkaError("INVALID_REQUEST", `a node is named by its id, and not "${name}"`);
 }
 
-/** Lists the settings of a node. */
-export function describeNode(values: readonly NodeSettingValue[]): DescribedConfig[] {
-  return values.map(({ isFixed, meaning, name, ofAll, own, started, type }) => ({
-    ...{ name, configType: CONFIG_TYPE[type], readOnly: isFixed, documentation: meaning },
-    ...valueFields(
-      [own, CONFIG_SOURCE.node],
-      [ofAll, CONFIG_SOURCE.allNodes],
-      [started, CONFIG_SOURCE.flag],
-    ),
-  }));
-}
-
-/** Kafka's numbers for the types of values. */
-export const CONFIG_TYPE = { truth: 1, text: 2, number: 5, list: 7 } as const;
-/** Kafka's numbers for where a value comes from. */
-export const CONFIG_SOURCE = {
-  topic: 1,
-  node: 2,
-  allNodes: 3,
-  flag: 4,
-  default: 5,
-  group: 8,
-} as const;
-
-/** The names of all settings that Kafka's clients can change. */
-export const CONFIG_NAMES: readonly string[] = TOPIC_SETTINGS.flatMap(({ kafka }) => kafka ?? []);
-
-/** A setting as it is, with the fields of a response. */
-export interface DescribedConfig {
-  readonly name: string;
-  readonly value: string;
-  /** The values that would hold without it, one after the other. */
-  readonly replaced: readonly { readonly value: string; readonly source: number }[];
-  readonly configType: number;
-  readonly configSource: number;
-  readonly readOnly: boolean;
-  readonly isSensitive: false;
-  readonly documentation: string;
-}
-
-/** Lists the settings of a topic that have a name for Kafka's clients. */
-export function describeSettings(values: readonly SettingValue[]): DescribedConfig[] {
-  return values.flatMap(({ defaultValue, isGiven, setting, value }) =>
-    setting.kafka === null ? [] : [{
-      name: setting.kafka,
-      ...valueFields(
-        [isGiven ? value : undefined, CONFIG_SOURCE.topic],
-        [defaultValue, CONFIG_SOURCE.default],
-      ),
-      configType: CONFIG_TYPE[setting.type],
-      readOnly: setting.isFixed === true,
-      documentation: setting.meaning,
-    }]
-  );
+/** Returns the fields that DescribeConfigs and CreateTopics both have for a setting. */
+export function configEntryOf(
+  { setting, synonyms }: DescribedSetting,
+): { name: string; value: string; readOnly: boolean; configSource: number; isSensitive: boolean } {
+  const { source, value } = synonyms[0]!;
+  const configSource = CONFIG_SOURCE[source], readOnly = setting.isReadOnly === true;
+  return { name: setting.name, value, readOnly, configSource, isSensitive: false };
 }

@@ -8,7 +8,7 @@
 import { errorCodeOf, ForbiddenError, READ_BYTES_MAX } from "../../../common/mod.ts";
 import { batchesIn, decodeBatchHeader, kafkaRecordsOf } from "../../../messages/mod.ts";
 import { partitionName } from "../../../metadata/mod.ts";
-import { type Acknowledgement, QUEUE_SETTINGS, type Taken } from "../../../queues/mod.ts";
+import { type Acknowledgement, GROUP_SETTINGS, type Taken } from "../../../queues/mod.ts";
 import type { Decoded } from "../codec/mod.ts";
 import {
   api,
@@ -251,8 +251,8 @@ function acknowledgementsOf(
     }
   }
   const isRenewing = all.some(({ action }) => action === "extend");
-  if (isRenewing && settingsOf(session).valueOf(QUEUE_SETTINGS.mayRenew) === "false") {
-    throw new KafkaError("INVALID_RECORD_STATE", `${QUEUE_SETTINGS.mayRenew.kafka} is false`);
+  if (isRenewing && !settingsOf(session).valueOf(GROUP_SETTINGS.mayRenew)) {
+    throw new KafkaError("INVALID_RECORD_STATE", `${GROUP_SETTINGS.mayRenew.name} is false`);
   }
   return all;
 }

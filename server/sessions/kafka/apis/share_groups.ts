@@ -11,7 +11,7 @@ import {
   membersReport,
   membersText,
 } from "../../../groups/mod.ts";
-import { QUEUE_SETTINGS } from "../../../queues/mod.ts";
+import { GROUP_SETTINGS } from "../../../queues/mod.ts";
 import { authorizedOperations } from "./acls.ts";
 import { api, askAll, eachOnce, OPERATIONS_UNKNOWN, outcomeOf } from "./api.ts";
 import { ASSIGNMENT, assignmentOf } from "./consumer_group_describe.ts";
@@ -52,7 +52,7 @@ export const shareGroupHeartbeat = api(
       const settings = broker.queues.settings({ queue: groupId, topic: "" }, {
         isShareGroup: true,
       });
-      const sessionMs = Number(settings.valueOf(QUEUE_SETTINGS.sessionMs));
+      const sessionMs = settings.valueOf(GROUP_SETTINGS.sessionMs);
       const { assignment, epoch } = await broker.groups.shareHeartbeat(groupId, {
         ...{ memberId, epoch: memberEpoch, topics, sessionMs },
         ...{ clientId: client.id, clientHost: client.host },
@@ -61,7 +61,7 @@ export const shareGroupHeartbeat = api(
         topicId: id,
         partitions,
       }));
-      const heartbeatMs = Number(settings.valueOf(QUEUE_SETTINGS.heartbeatMs));
+      const heartbeatMs = settings.valueOf(GROUP_SETTINGS.heartbeatMs);
       return {
         ...{
           memberId,

@@ -1,0 +1,18 @@
+/**
+ * Lists the settings of all scopes, for the manual page and the reference.
+ *
+ * @module
+ */
+
+import { TOPIC_DEFAULTS } from "../server/broker/mod.ts";
+import { NODE_SETTINGS, type Setting, variableOf } from "../server/common/mod.ts";
+import { TOPIC_SETTINGS } from "../server/metadata/mod.ts";
+import { GROUP_SETTINGS } from "../server/queues/mod.ts";
+import { PROCESS_SETTINGS } from "./process_settings.ts";
+
+/** Returns all settings by scope. Those that `walrus serve` reads at its start have a `variable`. */
+export function allSettings(): (Setting & { readonly variable?: string })[] {
+  const dynamic = [TOPIC_SETTINGS, GROUP_SETTINGS, TOPIC_DEFAULTS].flatMap(Object.values<Setting>);
+  const atStart = [NODE_SETTINGS, PROCESS_SETTINGS].flatMap(Object.values<Setting>);
+  return [...dynamic, ...atStart.map((row) => ({ ...row, variable: variableOf(row) }))];
+}

@@ -1,0 +1,197 @@
+/**
+ * The one type of setting, for topics, groups and nodes: its definition, its value types, and how its value is found.
+ *
+ * A setting is one row in the table of its scope. The row is all that Kafka's config APIs, HTTP, the CLI, the console and
+ * the reference need. Requests and metadata carry values as strings under the setting's name, so no codec knows a
+ * setting. `setting_parser.ts` validates requests.
+ *
+ * | scope     | table                               |
+ * | --------- | ----------------------------------- |
+ * | `topic`   | `server/metadata/topic_settings.ts` |
+ * | `group`   | `server/queues/queue_settings.ts`   |
+ * | `node`    | `server/common/config.ts`           |
+ * | `process` | `cli/process_settings.ts`           |
+ *
+ * @module
+ */
+
+import type { Durability } from "../../storage/mod.ts";
+
+/** Java's `Long.MAX_VALUE`. Kafka's clients write it for "never"; it is decoded as `Infinity`. */
+export const LONG_MAX = "9223372036854775807";
+/** Maximum interval between two syncs, in milliseconds. */
+const FSYNC_MS_MAX = 60_000;
+
+/** The type, unit and range of a setting's values. */
+export interface SettingType<Value> {
+  /** The name of the type in Kafka's `ConfigDef`. */
+  readonly name: "boolean" | "double" | "list" | "long" | "string";
+  readonly unit?: "bytes" | "bytes per second" | "milliseconds";
+  /** The range in words, for errors and the reference. */
+  readonly validValues: string;
+  isValid(text: string): boolean;
+  /** Converts a valid string. */
+  decode(text: string): Value;
+  encode(value: Value): string;
+  /** Returns the form in which a valid string is stored; `null`: it unsets the setting. Default: it is stored as given. */
+  readonly normalize?: ((text: string) => string | null) | undefined;
+}
+
+/** The definition of a setting. */
+export interface Setting<Value = unknown> {
+  /** Kafka's name, or a name in its style. It is the same in all protocols, in metadata and in errors. */
+  readonly name: string;
+  /** What has the setting. A `process` setting is an environment variable that a node doesn't report. */
+  readonly scope: "group" | "node" | "process" | "topic";
+  readonly type: SettingType<Value>;
+  /** Absent if it depends on the node or the cluster. The description then says how. */
+  readonly default?: Value;
+  readonly description: string;
+  /** It is set when the topic is created or the node starts, and can't change at run time. */
+  readonly isReadOnly?: boolean;
+  /** It has no effect. It is accepted and reported only because Kafka's tools copy and compare it. */
+  readonly isIgnored?: boolean;
+  /** For a topic setting: the name of the node setting that is its default for new topics. */
+  readonly nodeDefault?: string;
+  /** For a node setting: `walrus serve` has a flag for it, besides `--config`. See {@link flagOf}. */
+  readonly hasFlag?: boolean;
+}
+
+/** The settings of one scope, by their identifiers in the code, in the order in which they are shown. */
+export type SettingTable = Readonly<Record<string, Setting>>;
+/** Values by the names of their settings. A setting that is absent has its default. */
+export type SettingValues = Readonly<Record<string, string>>;
+/** The values in a request; `null` resets a setting to its default. */
+export type SettingChanges = Readonly<Record<string, string | null>>;
+/** The decoded values of a table's settings. */
+export type ValuesOf<Table extends SettingTable> = {
+  -readonly [Key in keyof Table]: ReturnType<Table[Key]["type"]["decode"]>;
+};
+
+/** Makes the table of a scope. */
+export function defineSettings<const Rows extends Record<string, Omit<Setting, "scope">>>(
+  scope: Setting["scope"],
+  rows: Rows,
+): { readonly [Key in keyof Rows]: Rows[Key] & Pick<Setting, "scope"> } {
+  const entries = Object.entries(rows).map(([key, row]) => [key, { ...row, scope }]);
+  return Object.fromEntries(entries);
+}
+
+/** Returns the setting's value, or its default. */
+export function valueOf<Value>(
+  setting: Setting<Value> & { readonly default: Value },
+  values: SettingValues,
+): Value {
+  const text = values[setting.name];
+  return text === undefined ? setting.default : setting.type.decode(text);
+}
+
+/** Returns the setting's value; `null` if it is not set. */
+export function explicitValueOf<Value>(
+  setting: Setting<Value>,
+  values: SettingValues,
+): Value | null {
+  const text = values[setting.name];
+  return text === undefined ? null : setting.type.decode(text);
+}
+
+/** Returns the default as a string; `undefined` if the table has none. */
+export function defaultTextOf(setting: Setting): string | undefined {
+  return setting.default === undefined ? undefined : setting.type.encode(setting.default);
+}
+
+/** Returns the environment variable of a node or process setting: `WALRUS_NUM_PARTITIONS`. */
+export function variableOf({ name }: Setting): string {
+  return `WALRUS_${name.replaceAll(".", "_").toUpperCase()}`;
+}
+
+/** Returns the flag of a setting that has one: `--num-partitions`. */
+export function flagOf({ name }: Setting): string {
+  return `--${name.replaceAll(".", "-")}`;
+}
+
+/** Where a value comes from, by precedence. `cluster`: set for all nodes. `static`: given at the node's start. */
+const SOURCES = ["topic", "group", "node", "cluster", "static", "default"] as const;
+/** See {@link SOURCES}. */
+export type SettingSource = typeof SOURCES[number];
+
+/** A setting with its value, for one topic, group or node. */
+export interface DescribedSetting {
+  readonly setting: Setting;
+  /** Its values by precedence, as Kafka's synonyms: the first one is in effect, the last one is the default. */
+  readonly synonyms: readonly { readonly source: SettingSource; readonly value: string }[];
+}
+
+/** Describes all settings of a table. `sources.default` overrides the table's defaults, and must have those that it lacks. */
+export function describeSettings(
+  table: SettingTable,
+  sources: Partial<Record<SettingSource, SettingValues>>,
+): DescribedSetting[] {
+  return Object.values(table).map((setting) => {
+    const synonyms = SOURCES.flatMap((source) => {
+      const value = sources[source]?.[setting.name] ??
+        (source === "default" ? defaultTextOf(setting) : undefined);
+      return value === undefined ? [] : [{ source, value }];
+    });
+    return { setting, synonyms };
+  });
+}
+
+/** The type of integers from `min` to `max`. With `Infinity` it takes any of Kafka's `long` values. */
+export function integer(min: number, max = Number.MAX_SAFE_INTEGER): SettingType<number> {
+  return {
+    name: "long",
+    validValues: `an integer from ${min} to ${max === Infinity ? LONG_MAX : max}`,
+    // ⛔ The length is bounded: each node keeps the string in memory, and in its snapshots.
+    isValid: (text) => /^(0|-?[1-9]\d{0,18})$/.test(text) && +text >= min && +text <= max,
+    decode: (text) => text === LONG_MAX ? Infinity : Number(text),
+    encode: (value) => value === Infinity ? LONG_MAX : `${value}`,
+  };
+}
+
+/** An {@link integer} that is a time. */
+export function milliseconds(min: number, max?: number): SettingType<number> {
+  return { ...integer(min, max), unit: "milliseconds" };
+}
+
+/** An {@link integer} that is a size. */
+export function byteCount(min: number, max?: number): SettingType<number> {
+  return { ...integer(min, max), unit: "bytes" };
+}
+
+/** An {@link integer} that is a rate. */
+export function bytesPerSecond(min: number): SettingType<number> {
+  return { ...integer(min), unit: "bytes per second" };
+}
+
+/** The type of strings that pass a check. */
+export function stringType(
+  validValues: string,
+  isValid: (text: string) => boolean,
+): SettingType<string> {
+  return { name: "string", validValues, isValid, decode: String, encode: String };
+}
+
+/** The type of an enumeration. */
+export function choice<const Value extends string>(...values: Value[]): SettingType<Value> {
+  const isValid = (text: string) => values.includes(text as Value);
+  return { ...stringType(`one of ${values.join(", ")}`, isValid), decode: (text) => text as Value };
+}
+
+/** The type of `true` and `false`. */
+export const BOOLEAN: SettingType<boolean> = {
+  name: "boolean",
+  validValues: "true or false",
+  isValid: (text) => text === "true" || text === "false",
+  decode: (text) => text === "true",
+  encode: String,
+};
+
+/** The type of `fsync`. */
+export const DURABILITY: SettingType<Durability> = {
+  name: "string",
+  validValues: `each, none, or an interval from 1ms to ${FSYNC_MS_MAX}ms`,
+  isValid: (text) => /^(each|none|[1-9]\d*ms)$/.test(text) && !(parseInt(text) > FSYNC_MS_MAX),
+  decode: (text) => text === "each" || text === "none" ? text : { ms: parseInt(text) },
+  encode: (value) => typeof value === "string" ? value : `${value.ms}ms`,
+};

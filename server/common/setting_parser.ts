@@ -1,0 +1,50 @@
+/**
+ * Validates the settings in a request, on a command line or in the environment.
+ *
+ * @module
+ */
+
+import { InvalidSettingError } from "./errors.ts";
+import type { SettingChanges, SettingTable, SettingType } from "./setting.ts";
+
+/**
+ * Returns the changes, with their values as they are stored.
+ *
+ * @param entries Names with values; `null` resets a setting to its default.
+ * @throws {InvalidSettingError} if a setting is not in the table, or its value is invalid.
+ */
+export function parseSettings(
+  table: SettingTable,
+  entries: Iterable<readonly [name: string, value: string | number | boolean | null]>,
+): SettingChanges {
+  const settings = Object.values(table);
+  const changes: Record<string, string | null> = {};
+  for (const [name, value] of entries) {
+    const type = settings.find((setting) => setting.name === name)?.type;
+    if (type !== undefined) {
+      const text = value === null ? null : parseValue(type, { name, value: `${value}` });
+      changes[name] = text !== null && type.normalize ? type.normalize(text) : text;
+    } else if (value !== null) {
+      // Resetting an unknown setting is no error: MirrorMaker resets all settings that Kafka has.
+      const known = settings.flatMap((setting) => setting.isIgnored ? [] : setting.name).join(", ");
+      throw new InvalidSettingError(
+        `${name}=${value} is not supported. The ${settings[0]!.scope} settings are: ${known}`,
+      );
+    }
+  }
+  return changes;
+}
+
+/**
+ * Returns the valid string. As in Kafka's `ConfigDef`, it is trimmed, and a boolean has any case: Python writes `False`.
+ *
+ * @throws {InvalidSettingError}
+ */
+export function parseValue(
+  type: SettingType<unknown>,
+  { name, value }: { name: string; value: string },
+): string {
+  const text = (type.name === "boolean" ? value.toLowerCase() : value).trim();
+  if (type.isValid(text)) return text;
+  throw new InvalidSettingError(`${name}=${value} is invalid: expected ${type.validValues}`);
+}

@@ -1,0 +1,37 @@
+/**
+ * The JSON of settings, for topics and queues.
+ *
+ * @module
+ */
+
+import { z } from "@hono/zod-openapi";
+import type { DescribedSetting } from "../../common/mod.ts";
+
+/** A setting with its value. */
+export const Setting = z.object({
+  name: z.string().describe("As in Kafka"),
+  value: z.string(),
+  default: z.string(),
+  unit: z.string().nullable(),
+  description: z.string(),
+  isReadOnly: z.boolean().describe("Whether it can be set only at creation"),
+}).openapi("Setting");
+export type Setting = z.infer<typeof Setting>;
+
+/** The settings in a request. */
+export const SettingChanges = z.record(
+  z.string(),
+  z.union([z.string(), z.number(), z.boolean()]).nullable(),
+).describe("Values by the names of their settings. null resets one to its default");
+
+/** Converts settings for a response. Those without an effect are left out. */
+export function settingsJson(settings: readonly DescribedSetting[]): Setting[] {
+  return settings.filter(({ setting }) => !setting.isIgnored).map(({ setting, synonyms }) => ({
+    name: setting.name,
+    value: synonyms[0]!.value,
+    default: synonyms.at(-1)!.value,
+    unit: setting.type.unit ?? null,
+    description: setting.description,
+    isReadOnly: setting.isReadOnly === true,
+  }));
+}
