@@ -5,7 +5,7 @@
  */
 
 import type { RaftNode } from "../../raft/mod.ts";
-import { RefusedError, REQUEST_TIMEOUT_MS, UnavailableError } from "../common/mod.ts";
+import { RefusedError, UnavailableError } from "../common/mod.ts";
 import type { Metadata } from "../metadata/mod.ts";
 
 /** What the changes need. */
@@ -29,14 +29,14 @@ export class NodeAdmin {
     const kind = acceptLoss ? "giveUpNode" as const : "drainNode" as const;
     try {
       // A node that has just stood still hears nobody. That says nothing about the others.
-      if (acceptLoss) await metadata.refresh({ timeoutMs: REQUEST_TIMEOUT_MS });
+      if (acceptLoss) await metadata.refresh();
       if (acceptLoss && isLive(id)) {
         throw new RefusedError(
           `node ${id} is still running and knows what it has stored: ` +
             `stop it for good first, or remove it without accept-loss`,
         );
       }
-      await metadata.propose({ kind, id }, { timeoutMs: REQUEST_TIMEOUT_MS });
+      await metadata.propose({ kind, id });
     } catch (error) {
       if (error instanceof UnavailableError) this.#mustHearMajority(id);
       throw error;
@@ -46,7 +46,7 @@ export class NodeAdmin {
   /** See `ClusterBroker.expectNodes()`. */
   expect(count: number): Promise<void> {
     const command = { kind: "expectNodes" as const, count };
-    return this.#parts.metadata.propose(command, { timeoutMs: REQUEST_TIMEOUT_MS });
+    return this.#parts.metadata.propose(command);
   }
 
   /**

@@ -14,7 +14,6 @@ import {
   InvalidAssignmentError,
   InvalidReplicationFactorError,
   REPLICATION_FACTOR_MAX,
-  REQUEST_TIMEOUT_MS,
   UnknownTopicError,
 } from "../common/mod.ts";
 import { CURSORS_TOPIC } from "../cursors/mod.ts";
@@ -84,7 +83,7 @@ export class Reassignments {
    */
   async begin(name: string, { assignments, replicationFactor }: ReassignmentTarget): Promise<void> {
     const { metadata } = this.#parts;
-    await metadata.refresh({ timeoutMs: REQUEST_TIMEOUT_MS });
+    await metadata.refresh();
     const topic = this.#find(name);
     if (topic === undefined) throw new UnknownTopicError(name);
     const target = { assignments, replicationFactor };
@@ -101,14 +100,14 @@ export class Reassignments {
       expectedReassignments: topic.reassignments,
       replicationFactor,
       assignments: changed,
-    }, { timeoutMs: REQUEST_TIMEOUT_MS });
+    });
   }
 
   /** Reports the topics of these names that exist; `null`: all topics that were ever reassigned. */
   async list(names: readonly string[] | null): Promise<readonly TopicReplication[]> {
     const { clock, metadata } = this.#parts;
     // Tools poll right after their change, perhaps at another node. Stale metadata would say "done".
-    await metadata.refresh({ timeoutMs: REQUEST_TIMEOUT_MS });
+    await metadata.refresh();
     const topics = names === null
       ? metadata.state.topics.values().filter(({ reassignments }) => reassignments > 0).toArray()
       : [...new Set(names)].flatMap((name) => this.#find(name) ?? []);

@@ -22,7 +22,6 @@ import {
   PARTITIONS_MAX,
   RefusedError,
   REPLICATION_FACTOR_MAX,
-  REQUEST_TIMEOUT_MS,
   type SettingChanges,
   ShareFullError,
   TopicExistsError,
@@ -270,7 +269,7 @@ export class TopicAdmin {
   }
 
   async #asOfNow(topic: string): Promise<TopicInfo | undefined> {
-    await this.#parts.metadata.refresh({ timeoutMs: REQUEST_TIMEOUT_MS });
+    await this.#parts.metadata.refresh();
     return this.#known(topic);
   }
 
@@ -345,7 +344,7 @@ export class TopicAdmin {
   }
 
   #propose(command: Command): Promise<void> {
-    return this.#parts.metadata.propose(command, { timeoutMs: REQUEST_TIMEOUT_MS });
+    return this.#parts.metadata.propose(command);
   }
 
   /** The command that would create the topic. @throws if that isn't possible. */

@@ -20,12 +20,7 @@ import {
   RecordReader,
 } from "../../storage/mod.ts";
 import { type Clock, type Random, sleep, type Timer } from "../../world/mod.ts";
-import {
-  OutcomeUnknownError,
-  RefusedError,
-  REQUEST_TIMEOUT_MS,
-  TopicExistsError,
-} from "../common/mod.ts";
+import { OutcomeUnknownError, RefusedError, TopicExistsError } from "../common/mod.ts";
 import { addGap } from "../compaction/cleaner.ts";
 import { LOG_OFFSETS_MAX } from "../compaction/plan.ts";
 import { decodeBatchHeader, isTimestamp, plainBatch } from "../messages/mod.ts";
@@ -100,7 +95,7 @@ export class TopicImports {
   /** Returns the id. @throws {TopicExistsError | RefusedError} */
   async begin(topic: string, spec: NewTopic, { owner = "" }: Owned = {}): Promise<number> {
     const { admin, clock, metadata, nodeId, random } = this.#parts;
-    await metadata.refresh({ timeoutMs: REQUEST_TIMEOUT_MS });
+    await metadata.refresh();
     if (metadata.state.topics.has(topic) || isInternal(topic)) throw new TopicExistsError(topic);
     if (this.#imports.size >= IMPORTS_MAX) {
       throw new RefusedError(`node ${nodeId} has ${IMPORTS_MAX} imports: wait, or ask another one`);
@@ -202,7 +197,7 @@ export class TopicImports {
       // ⛔ Until the outcome is known: the logs may be deleted only if the command was refused.
       while (!this.#isStopped) {
         try {
-          await metadata.propose(command, { timeoutMs: REQUEST_TIMEOUT_MS });
+          await metadata.propose(command);
           return void this.#imports.delete(id);
         } catch (error) {
           if (error instanceof RefusedError) throw error;

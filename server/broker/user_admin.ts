@@ -12,7 +12,6 @@ import {
   NO_QUOTA,
   type Quota,
   RefusedError,
-  REQUEST_TIMEOUT_MS,
   type Right,
   type ScramMechanism,
   type UserReport,
@@ -184,11 +183,11 @@ export class UserAdmin {
   }
 
   #refresh(): Promise<void> {
-    return this.#parts.metadata.refresh({ timeoutMs: REQUEST_TIMEOUT_MS });
+    return this.#parts.metadata.refresh();
   }
 
   #propose(command: UserCommand): Promise<void> {
-    return this.#parts.metadata.propose(command, { timeoutMs: REQUEST_TIMEOUT_MS });
+    return this.#parts.metadata.propose(command);
   }
 }
 

@@ -16,13 +16,12 @@
  */
 
 import { isObjectStoreError, listObjects } from "../../world/mod.ts";
-import { RefusedError, REQUEST_TIMEOUT_MS, UnavailableError } from "../common/mod.ts";
+import { RefusedError, UnavailableError } from "../common/mod.ts";
 import { backupFolderOf, type BackupHistory } from "../metadata/mod.ts";
 import type { FolderContext } from "./backup_calls.ts";
 import { claimObjectName, closedObjectName } from "./names.ts";
 
 const EMPTY = new Uint8Array(0);
-const COMMIT = { timeoutMs: REQUEST_TIMEOUT_MS };
 
 /** The claims of one planner on its folder. */
 export class Claims {
@@ -61,9 +60,9 @@ export class Claims {
     let known = this.#known(), listed = await this.#list(known);
     if (listed.every((name) => known.includes(name))) return listed.length > 0;
     // This node may lag behind another planner of its own cluster, before the list or during it.
-    await metadata.refresh(COMMIT);
+    await metadata.refresh();
     listed = await this.#list(known = this.#known());
-    await metadata.refresh(COMMIT);
+    await metadata.refresh();
     const own = new Set([...known, ...this.#known()]);
     const foreign = listed.findLast((name) => !own.has(name));
     if (foreign === undefined) return listed.length > 0;
@@ -98,7 +97,7 @@ export class Claims {
     // Otherwise the attempts during an outage would push all written claims out of metadata.
     if (previous !== undefined && previous !== this.#written) await this.#write(previous);
     const claim = { number: claimCount + 1, token: random.uuid().replaceAll("-", "").slice(-16) };
-    await metadata.propose({ kind: "claimBackup", suffix, ...claim }, COMMIT);
+    await metadata.propose({ kind: "claimBackup", suffix, ...claim });
     await this.#write(claimObjectName(folder, claim));
     await this.mustOwnFolder();
   }
@@ -158,7 +157,7 @@ export async function reportConflict(
   const conflict = known ?? `another cluster with this id writes to the bucket: ${evidence}`;
   if (known === null) {
     context.logger.log("error", `the backup has stopped: ${conflict}`);
-    await context.metadata.propose({ kind: "reportBackupConflict", suffix, conflict }, COMMIT);
+    await context.metadata.propose({ kind: "reportBackupConflict", suffix, conflict });
   }
   return new RefusedError(conflict);
 }

@@ -6,9 +6,8 @@
  */
 
 import { type ObjectStore, sha256Of } from "../../world/mod.ts";
-import { type BucketBounds, REQUEST_TIMEOUT_MS } from "../common/mod.ts";
+import type { BucketBounds } from "../common/mod.ts";
 import {
-  type Command,
   estimatedSnapshotBytes,
   foldableIn,
   type FoldedRange,
@@ -92,7 +91,7 @@ export class Folding {
     // ⛔ F1. After the command, only the manifest knows these segments.
     await readManifest(this.#parts, { name, sha256 });
     const replaced = entries.map((entry) => ({ ...entry, sha256: entry.sha256! }));
-    await this.#propose({ kind: "foldSegments", ...id, folder, replaced });
+    await this.#parts.metadata.propose({ kind: "foldSegments", ...id, folder, replaced });
   }
 
   /** The decoded rows die here. If they lived until the end of the fold, they would reach the old generation. */
@@ -142,7 +141,7 @@ export class Folding {
     const first = this.#firstKept(partition, all);
     const rest = all.filter(({ number }) => number >= first);
     if (rest.length === 0 || rest.length === all.length) return;
-    await this.#propose({
+    await this.#parts.metadata.propose({
       kind: "trimFolded",
       ...namesOf(partition, range),
       rest: summaryOf(rest),
@@ -189,7 +188,11 @@ export class Folding {
     const segments = (await readRange(this.#parts, { partition, range }))
       .all() as UnfoldedSegment[];
     if (!this.#isCurrent(partition) || !partition.segments.includes(range)) return;
-    await this.#propose({ kind: "unfoldSegments", ...namesOf(partition, range), segments });
+    await this.#parts.metadata.propose({
+      kind: "unfoldSegments",
+      ...namesOf(partition, range),
+      segments,
+    });
   }
 
   async #find(entryOf: (partition: PartitionInfo) => SegmentInfo | undefined): Promise<Due[]> {
@@ -204,10 +207,6 @@ export class Folding {
 
   #isCurrent(partition: PartitionInfo): boolean {
     return this.#parts.metadata.state.partitions.get(partition.name) === partition;
-  }
-
-  #propose(command: Command): Promise<void> {
-    return this.#parts.metadata.propose(command, { timeoutMs: REQUEST_TIMEOUT_MS });
   }
 }
 

@@ -21,7 +21,6 @@ import {
   type Random,
   type Timer,
 } from "../../world/mod.ts";
-import { REQUEST_TIMEOUT_MS } from "../common/mod.ts";
 import { backupFolderOf, isReleased, type Metadata, type NodeInfo } from "../metadata/mod.ts";
 import { counter, defineRowMetrics, gauge, type Metrics } from "../metrics/mod.ts";
 import { BUCKET_FORMAT } from "./data_object.ts";
@@ -292,7 +291,7 @@ export class BucketGuard {
   /** The cluster's own, if it has used it. After a restore, also those that have the only copy of a segment. */
   async #neededFolders(): Promise<Set<string>> {
     const { metadata } = this.#parts;
-    await metadata.refresh({ timeoutMs: REQUEST_TIMEOUT_MS }).catch(() => {
+    await metadata.refresh().catch(() => {
       throw new ObjectStoreError("unavailable", "a first use needs a majority of the nodes");
     });
     const folders = new Set(this.#wasAccepted ? [this.#folder] : []);

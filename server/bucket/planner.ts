@@ -336,7 +336,7 @@ export class Planner {
 
   /** Without a majority no partition can answer, and none is silent for that. */
   async #confirm(): Promise<void> {
-    await this.#context.metadata.refresh({ timeoutMs: REQUEST_TIMEOUT_MS }).catch((error) => {
+    await this.#context.metadata.refresh().catch((error) => {
       this.#silentSinceMs.clear();
       throw error;
     });

@@ -5,7 +5,7 @@
  */
 
 import { Backoff, sleep } from "../../world/mod.ts";
-import { REQUEST_TIMEOUT_MS, UnavailableError } from "../common/mod.ts";
+import { UnavailableError } from "../common/mod.ts";
 import { CURSORS_TOPIC } from "../cursors/mod.ts";
 import {
   type AppliedCommand,
@@ -139,7 +139,7 @@ export class Survey {
 
   /** ⛔ M2. Otherwise a leader that was deposed, and doesn't know it, says 900 when its successor has acknowledged 950. */
   #confirm(): Promise<void> {
-    return this.#context.metadata.refresh({ timeoutMs: REQUEST_TIMEOUT_MS });
+    return this.#context.metadata.refresh();
   }
 
   /** Each answer has all that was acknowledged before the confirmation that precedes this call. */

@@ -7,12 +7,7 @@
  */
 
 import { isObjectStoreError, type Logger, type ObjectStore } from "../../world/mod.ts";
-import {
-  type BackgroundJob,
-  type BackgroundJobs,
-  REQUEST_TIMEOUT_MS,
-  segmentSubject,
-} from "../common/mod.ts";
+import { type BackgroundJob, type BackgroundJobs, segmentSubject } from "../common/mod.ts";
 import {
   backupFolderOf,
   type FoldedRange,
@@ -245,10 +240,7 @@ export class Tiers {
     const { clock, isRaftLeader, metadata } = this.#parts;
     if (this.#completeFolder === this.#folder || !isRaftLeader()) return [];
     // A new Raft leader may have applied little.
-    const isFresh = await metadata.refresh({ timeoutMs: REQUEST_TIMEOUT_MS }).then(
-      () => true,
-      () => false,
-    );
+    const isFresh = await metadata.refresh().then(() => true, () => false);
     if (!isFresh) return [];
     const own = this.#folder;
     const found: Due[] = [];
@@ -337,9 +329,7 @@ export class Tiers {
     { partition, segment: { generation, number, sha256 } }: Due,
   ): Promise<void> {
     const segments = [{ partition: partition.name, segment: number, generation, sha256 }];
-    return this.#parts.metadata.propose({ ...command, segments }, {
-      timeoutMs: REQUEST_TIMEOUT_MS,
-    });
+    return this.#parts.metadata.propose({ ...command, segments });
   }
 }
 

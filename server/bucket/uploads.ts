@@ -363,8 +363,7 @@ export class Uploads {
       sha256: this.#uploaded.get(segment) ?? null,
     }));
     try {
-      const command = { kind: "storeSegments" as const, folder, segments };
-      await metadata.propose(command, { timeoutMs: REQUEST_TIMEOUT_MS });
+      await metadata.propose({ kind: "storeSegments", folder, segments });
       this.#job.forget(RECORDING);
     } catch (error) {
       this.#job.failed(error, RECORDING);

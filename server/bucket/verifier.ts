@@ -9,7 +9,7 @@
  * @module
  */
 
-import { type BackgroundJob, REQUEST_TIMEOUT_MS } from "../common/mod.ts";
+import type { BackgroundJob } from "../common/mod.ts";
 import type { SegmentInfo } from "../metadata/mod.ts";
 import type { FolderContext } from "./backup_calls.ts";
 import { historyOf } from "./claims.ts";
@@ -28,7 +28,6 @@ const PROMPT_REPAIRS_MAX = 3;
 /** Maximum number of segments in one command, and of missing objects that metadata names. */
 const COMMAND_SEGMENTS_MAX = 500;
 const MISSING_MAX = 10;
-const COMMIT = { timeoutMs: REQUEST_TIMEOUT_MS };
 
 /** What the verifier needs of its planner. */
 export interface VerifierParts {
@@ -160,7 +159,7 @@ export class Verifier {
     const known = historyOf(this.#context), { suffix } = known;
     if (known.damage === damage && known.missing.join() === missing.join()) return;
     const command = { kind: "reportBackupDamage" as const, suffix, damage, missing: [...missing] };
-    await this.#context.metadata.propose(command, COMMIT);
+    await this.#context.metadata.propose(command);
   }
 
   /** Segments that no longer count as stored are uploaded by the next cycle. */
@@ -171,7 +170,7 @@ export class Verifier {
         ...id,
         sha256: null,
       }));
-      await metadata.propose({ kind: "storeSegments", folder: null, segments }, COMMIT);
+      await metadata.propose({ kind: "storeSegments", folder: null, segments });
     }
     if (gaps.length === 0) return;
     await uploads.run(gaps, { kind: "minutes", timeMs: await nowMs(), spreadMs: everyMs / 2 });

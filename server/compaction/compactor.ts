@@ -11,7 +11,6 @@ import type { NewLogUpload } from "../bucket/mod.ts";
 import {
   type BackgroundJob,
   type BackgroundJobs,
-  REQUEST_TIMEOUT_MS,
   shareBytes,
   UnavailableError,
 } from "../common/mod.ts";
@@ -262,9 +261,7 @@ export class Compactor {
     const isLeft = routes.segments.led(name) !== undefined && !this.#isRunElsewhere(partition);
     if (rewrite.nodeEpoch !== nodeEpoch && !isLeft) return;
     const names = { partition: name, bornSegment, generation };
-    metadata.propose({ kind: "endCompaction", ...names, result: null }, {
-      timeoutMs: REQUEST_TIMEOUT_MS,
-    }).catch(() => {}); // the next check tries again
+    metadata.propose({ kind: "endCompaction", ...names, result: null }).catch(() => {}); // the next check tries again
   }
 
   /**

@@ -8,10 +8,8 @@
 import { RecordBatchBuilder } from "../../storage/mod.ts";
 import type { Clock, Random } from "../../world/mod.ts";
 import type { NewLogUpload } from "../bucket/mod.ts";
-import { REQUEST_TIMEOUT_MS } from "../common/mod.ts";
 import type { StoredRecords } from "../messages/mod.ts";
 import {
-  type Command,
   copiesNeeded,
   isHole,
   isInternal,
@@ -95,7 +93,7 @@ export class CompactionRun {
     // ⛔ From the oldest on, one after the other, and none is left out. Otherwise a value stays whose tombstone goes, or an
     // aborted message whose marker goes.
     while (left.length > 0) left.splice(0, await this.#cleanFirst(left));
-    await this.#propose({
+    await this.#parts.metadata.propose({
       kind: "endCompaction",
       ...this.#names,
       result: {
@@ -118,7 +116,7 @@ export class CompactionRun {
       for (const left = [...group]; left.length > 0;) left.splice(0, await this.#cleanFirst(left));
     }
     if (this.#generation > generation) {
-      await this.#propose({ kind: "endCompaction", ...this.#names, result: null });
+      await this.#parts.metadata.propose({ kind: "endCompaction", ...this.#names, result: null });
     }
     if (mustSeal) await seal();
   }
@@ -241,7 +239,7 @@ export class CompactionRun {
     const header = { ...this.#names, segment, baseOffset, count, length: count, timestampMsMax };
     // ⛔ B2. Restore points name only the newest generation, so they would end at this log until its upload.
     const object = await this.#parts.upload({ header, replicas });
-    await this.#propose({
+    await this.#parts.metadata.propose({
       kind: "replaceSegments",
       ...this.#names,
       segments: joined.map(({ generation, number }) => ({ number, generation })),
@@ -265,16 +263,12 @@ export class CompactionRun {
     const { nodeEpoch, nodeId: node } = this.#parts;
     this.#generation++;
     const owner = { segment: segment.number, node, nodeEpoch };
-    await this.#propose({ kind: "beginRewrite", ...this.#names, ...owner });
+    await this.#parts.metadata.propose({ kind: "beginRewrite", ...this.#names, ...owner });
     this.#begunFor = segment;
   }
 
   get #names(): { partition: string; bornSegment: number; generation: number } {
     const { bornSegment, name } = this.#partition;
     return { partition: name, bornSegment, generation: this.#generation };
-  }
-
-  #propose(command: Command): Promise<void> {
-    return this.#parts.metadata.propose(command, { timeoutMs: REQUEST_TIMEOUT_MS });
   }
 }

@@ -19,7 +19,7 @@ import {
   string,
   struct,
 } from "../../world/mod.ts";
-import { errorCodeOf, RefusedError, REQUEST_TIMEOUT_MS, UnavailableError } from "../common/mod.ts";
+import { errorCodeOf, RefusedError, UnavailableError } from "../common/mod.ts";
 import { tooOldText } from "./admission.ts";
 import { type Identity, peersOf } from "./identity.ts";
 import { type Metadata, type NodeInfo, nodeInfo, otherDiskText } from "../metadata/mod.ts";
@@ -231,7 +231,7 @@ export function serveJoin(
  * joins gets the cluster's secret.
  */
 async function mustBeOpen(metadata: Metadata): Promise<void> {
-  await metadata.refresh({ timeoutMs: REQUEST_TIMEOUT_MS });
+  await metadata.refresh();
   if (metadata.state.users.byName.size === 0) return;
   throw new UnavailableError("the cluster has got its first user just now: try again");
 }

@@ -23,7 +23,6 @@ import {
   type BackgroundJobs,
   type Passwords,
   RefusedError,
-  REQUEST_TIMEOUT_MS,
 } from "../common/mod.ts";
 import type { Metadata, NodeInfo } from "../metadata/mod.ts";
 import {
@@ -140,7 +139,7 @@ export class SecretRotation {
    */
   async rotate(): Promise<RotatedSecret> {
     const { isLive, metadata, random, secret } = this.#parts;
-    await metadata.refresh({ timeoutMs: REQUEST_TIMEOUT_MS });
+    await metadata.refresh();
     const passwords = await this.#passwordFingerprints();
     this.#mustHaveNewest();
     const { nodes, secret: { isDue } } = metadata.state;
@@ -153,8 +152,7 @@ export class SecretRotation {
     const next = newKey(random), generation = secret.generation + 1;
     const sealed = sealSecret(next, { recipients, random });
     const rotation = encodeRotation(next, { generation, sealed, history });
-    const command = { kind: "rotateSecret" as const, generation, recipients, rotation };
-    await metadata.propose(command, { timeoutMs: REQUEST_TIMEOUT_MS });
+    await metadata.propose({ kind: "rotateSecret", generation, recipients, rotation });
     return { generation, unreachableNodes: [...nodes.keys()].filter((id) => !isLive(id)) };
   }
 

@@ -151,7 +151,7 @@ export class Metadata {
    * @throws {UnavailableError} if no Raft leader accepted it within `timeoutMs`.
    * @throws {OutcomeUnknownError} if a leader accepted it and didn't reply in time.
    */
-  propose(command: Command, options: { timeoutMs: number }): Promise<void> {
+  propose(command: Command, options = { timeoutMs: REQUEST_TIMEOUT_MS }): Promise<void> {
     const answered = this.#propose(command, options);
     this.#unanswered.add(answered);
     const forget = () => void this.#unanswered.delete(answered);
@@ -220,7 +220,7 @@ export class Metadata {
    *
    * @throws {UnavailableError} if no majority answers in time.
    */
-  refresh(options: { timeoutMs: number }): Promise<void> {
+  refresh(options = { timeoutMs: REQUEST_TIMEOUT_MS }): Promise<void> {
     this.#refresh ??= Promise.resolve().then(() => {
       this.#refresh = null;
       const askedMs = this.#clock.nowMs();

@@ -117,10 +117,6 @@ function replace(
   }
   const count = old.reduce((sum, segment) => sum + segment.count!, 0);
   if (count !== command.count) return `the new log has ${command.count} offsets, not ${count}`;
-  // ⛔ The operator deletes the old folder when no segment needs it.
-  if (command.object?.folder.endsWith(state.backup.suffix) === false) {
-    return "the backup has moved to a new folder";
-  }
   const holders = replicas.filter((id) => state.nodes.has(id));
   if (holders.length < copiesNeeded(state, topic)) {
     return `only ${holders.length} of the nodes hold the new log of ${name}`;

@@ -19,7 +19,6 @@ import {
   withLimit,
 } from "../common/mod.ts";
 import {
-  type Command,
   isInternal,
   type Metadata,
   openSegmentOf,
@@ -559,7 +558,7 @@ export class Queues {
     if (this.#find({ queue: name, topic }) === undefined) {
       mustBeAllowed();
       const onProposed = this.#reserveRoom({ name, owner, topic, partitions: partitions.length });
-      await this.#propose({
+      await this.#parts.metadata.propose({
         kind: "createQueue",
         name,
         topic,
@@ -649,7 +648,7 @@ export class Queues {
     const isSame = all.every(([key, value]) => value === (before[key] ?? null));
     if (isSame && confirmed.length === 0) return;
     const settings = Object.fromEntries(all.filter(([, value]) => value !== null)) as typeof before;
-    await this.#propose({
+    await this.#parts.metadata.propose({
       kind: "configureQueue",
       name,
       owner,
@@ -675,12 +674,14 @@ export class Queues {
   ): Promise<void> {
     const before = await this.givenSettings(name.queue);
     const info = this.#find(name);
-    if (info !== undefined) await this.#propose({ kind: "deleteQueue", id: info.id, mayRejoin });
+    if (info !== undefined) {
+      await this.#parts.metadata.propose({ kind: "deleteQueue", id: info.id, mayRejoin });
+    }
     const { byId } = this.#parts.metadata.state.queues;
     const isUnused = withSettings && !byId.values().some((other) => other.name === name.queue);
     if (isUnused && Object.keys(before).length > 0) {
       const command = { name: name.queue, owner: "", before, settings: {}, chooser, confirmed: [] };
-      await this.#propose({ kind: "configureQueue", ...command });
+      await this.#parts.metadata.propose({ kind: "configureQueue", ...command });
     } else if (info === undefined) throw unknownQueue(name);
   }
 
@@ -724,10 +725,6 @@ export class Queues {
     const info = this.#find(name);
     if (info === undefined) throw unknownQueue(name);
     return info;
-  }
-
-  #propose(command: Command): Promise<void> {
-    return this.#parts.metadata.propose(command, { timeoutMs: REQUEST_TIMEOUT_MS });
   }
 }
 

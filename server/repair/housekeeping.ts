@@ -7,7 +7,7 @@
  */
 
 import { type Clock, type Logger, OncePerTurn, type Timer } from "../../world/mod.ts";
-import { type BackgroundJob, type BackgroundJobs, REQUEST_TIMEOUT_MS } from "../common/mod.ts";
+import type { BackgroundJob, BackgroundJobs } from "../common/mod.ts";
 import type { Metadata, PartitionInfo } from "../metadata/mod.ts";
 import type { LeaderBalancer, Liveness, Placer, Volumes } from "../placement/mod.ts";
 import type { AppendMeter, Segments } from "../replication/mod.ts";
@@ -175,10 +175,7 @@ export class Housekeeping {
     const { metadata, segments } = this.#parts;
     this.#isCollecting = true;
     // Without a majority this isn't due. `check` reports that as a problem of its own.
-    const isFresh = await metadata.refresh({ timeoutMs: REQUEST_TIMEOUT_MS }).then(
-      () => true,
-      () => false,
-    );
+    const isFresh = await metadata.refresh().then(() => true, () => false);
     if (isFresh) await this.#cleanupJob.run(() => segments.replicas.collectGarbage());
     this.#isCollecting = false;
   }

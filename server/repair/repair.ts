@@ -286,7 +286,7 @@ export class Repair {
     //
     // ⛔ Refresh metadata first. Raft's configuration is the newest one in the log. But a leader that was just
     // elected may have applied little of the log, and may not know any node yet.
-    if (this.#unregisteredMembers().length > 0) await metadata.refresh({ timeoutMs });
+    if (this.#unregisteredMembers().length > 0) await metadata.refresh();
     for (const id of this.#unregisteredMembers()) {
       await raft.removeNode(id, { timeoutMs });
       logger.log("info", "node removed", { removed: id });
@@ -296,8 +296,7 @@ export class Repair {
   async #removeOne(id: number): Promise<void> {
     if (id === this.#parts.nodeId) return await this.#transferRaftAway();
     await this.#demoteToLearner(id);
-    const command = { kind: "removeNode" as const, id };
-    await this.#parts.metadata.propose(command, { timeoutMs: REQUEST_TIMEOUT_MS });
+    await this.#parts.metadata.propose({ kind: "removeNode", id });
   }
 
   /**

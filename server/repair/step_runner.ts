@@ -9,7 +9,6 @@
 
 import { majorityOf } from "../../raft/mod.ts";
 import { assert, type Clock, type Logger, sleep } from "../../world/mod.ts";
-import { REQUEST_TIMEOUT_MS } from "../common/mod.ts";
 import { type Metadata, segmentOf } from "../metadata/mod.ts";
 import type { Volume } from "../placement/mod.ts";
 import {
@@ -272,8 +271,7 @@ export class StepRunner {
   }
 
   async #add({ from, kind, node }: CopyStep, { expectedChanges, target }: Sealed): Promise<void> {
-    const command = { kind: "addReplica" as const, ...target, node, expectedChanges };
-    await this.#parts.metadata.propose(command, { timeoutMs: REQUEST_TIMEOUT_MS });
+    await this.#parts.metadata.propose({ kind: "addReplica", ...target, node, expectedChanges });
     this.counts.copied++;
     this.#log.add(kind, target, { from: from === BUCKET ? "bucket" : from, to: node });
   }
@@ -318,8 +316,7 @@ export class StepRunner {
           `(${answers.join("; ")})`,
       );
     }
-    const command = { kind: "dropReplica" as const, ...target, node, expectedChanges };
-    await metadata.propose(command, { timeoutMs: REQUEST_TIMEOUT_MS });
+    await metadata.propose({ kind: "dropReplica", ...target, node, expectedChanges });
     this.counts.dropped++;
   }
 

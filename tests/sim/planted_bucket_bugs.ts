@@ -298,7 +298,7 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
   }),
   deposedLeaderAsked: bug("M2: metadata is confirmed before each step", "M2:", {
     file: SURVEY,
-    from: "return this.#context.metadata.refresh({ timeoutMs: REQUEST_TIMEOUT_MS });",
+    from: "return this.#context.metadata.refresh();",
     to: "return Promise.resolve();",
   }, {
     file: PLANNER,

@@ -35,7 +35,7 @@ export const PLANTED_MOVE_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "    const lastSlice = await this.#copy(step, options);\n",
     to: `    const { expectedChanges, target } = options.sealed;
     const drop = { kind: "dropReplica" as const, ...target, node: step.replaces!, expectedChanges };
-    await this.#parts.metadata.propose(drop, { timeoutMs: REQUEST_TIMEOUT_MS });
+    await this.#parts.metadata.propose(drop);
     const lastSlice = await this.#copy(step, options);\n`,
   }),
   oldDigestsCount: bug("V2: … and no other change is in between", repair("a copy's digests"), {

@@ -340,7 +340,7 @@ export class Routes {
    * @throws {UnavailableError} if no majority answers.
    */
   async refresh(why: string): Promise<void> {
-    await this.#metadata.refresh({ timeoutMs: REQUEST_TIMEOUT_MS }).catch((error) => {
+    await this.#metadata.refresh().catch((error) => {
       throw new UnavailableError(`${why}, and ${error.message}`);
     });
   }

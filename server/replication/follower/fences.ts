@@ -28,7 +28,6 @@ import {
   RecordBatchBuilder,
   RecordReader,
 } from "../../../storage/mod.ts";
-import { REQUEST_TIMEOUT_MS } from "../../common/mod.ts";
 import { type Metadata, type MetadataState, openSegmentOf } from "../../metadata/mod.ts";
 import { logNameOf, type SegmentTarget } from "../segment/mod.ts";
 
@@ -305,7 +304,7 @@ export async function settleUncertain(parts: SettleParts): Promise<void> {
   while (!isStopped()) {
     if (!fences.isWritten) onNoRoom();
     try {
-      await metadata.refresh({ timeoutMs: REQUEST_TIMEOUT_MS });
+      await metadata.refresh();
       const uncertain = uncertainSegments(metadata.state, { id: nodeId, fences });
       // ⛔ Keep the segments that are sealed only by what this process has learned just now. The next process may know
       // less at first, and would follow the old writer again (spec/DECISIONS.md, 19).

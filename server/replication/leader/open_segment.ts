@@ -7,7 +7,6 @@
 
 import type { Log } from "../../../storage/mod.ts";
 import { assert, type Clock, sleep } from "../../../world/mod.ts";
-import { REQUEST_TIMEOUT_MS } from "../../common/mod.ts";
 import {
   firstOffsetOf,
   hasAppendTime,
@@ -360,7 +359,7 @@ export class OpenSegment {
       abortedFrom: control.transactions.abortedFrom,
       sealedMs: wallStamp(clock),
       timestampMsMax: isCutShort ? -1 : this.writer.timestampMsMax,
-    }, { timeoutMs: REQUEST_TIMEOUT_MS });
+    });
   }
 
   get #target(): SegmentTarget {
@@ -409,7 +408,7 @@ export async function askForRecovery(
 ): Promise<void> {
   emitterOf(events, target)?.({ kind: "startRecovery" });
   try {
-    await metadata.propose({ kind: "beginSeal", ...target }, { timeoutMs: REQUEST_TIMEOUT_MS });
+    await metadata.propose({ kind: "beginSeal", ...target });
   } catch (error) {
     warnings.add("notAsked", target, { reason: (error as Error).message });
   }

@@ -11,7 +11,6 @@ import {
   type BackgroundJob,
   type BackgroundJobs,
   READ_BYTES_MAX,
-  REQUEST_TIMEOUT_MS,
   UnavailableError,
   withLimit,
 } from "../../common/mod.ts";
@@ -424,7 +423,7 @@ export class Segments {
       firstSegment,
       firstOffset: 0,
     };
-    await metadata.propose(trim, { timeoutMs: REQUEST_TIMEOUT_MS });
+    await metadata.propose(trim);
   }
 
   /**

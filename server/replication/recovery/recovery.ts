@@ -7,12 +7,7 @@
  */
 
 import type { Logger, SharedTimers, Timer } from "../../../world/mod.ts";
-import {
-  errorCodeOf,
-  RefusedError,
-  REQUEST_TIMEOUT_MS,
-  UnavailableError,
-} from "../../common/mod.ts";
+import { errorCodeOf, RefusedError, UnavailableError } from "../../common/mod.ts";
 import {
   type Metadata,
   openSegmentOf,
@@ -220,7 +215,7 @@ async function begin(metadata: Metadata, target: SegmentTarget): Promise<boolean
   // A retry needs no further entry in Raft's log.
   if (partition && segmentOf(partition, target.segment)?.isSealing) return true;
   try {
-    await metadata.propose({ kind: "beginSeal", ...target }, { timeoutMs: REQUEST_TIMEOUT_MS });
+    await metadata.propose({ kind: "beginSeal", ...target });
     return true;
   } catch (error) {
     if (error instanceof RefusedError) return false;
@@ -348,7 +343,7 @@ async function seal(
     mayHaveLost: command.mayHaveLost,
   });
   try {
-    await parts.metadata.propose(command, { timeoutMs: REQUEST_TIMEOUT_MS });
+    await parts.metadata.propose(command);
   } catch (error) {
     if (!(error instanceof RefusedError)) throw error; // refused: another recovery was first
   }
