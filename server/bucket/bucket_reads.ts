@@ -7,7 +7,7 @@
 
 import { type ReadLimits, type ReadResult, RecordReader } from "../../storage/mod.ts";
 import { type Clock, MalformedError } from "../../world/mod.ts";
-import { REQUEST_TIMEOUT_MS, UnavailableError } from "../common/mod.ts";
+import { bisect, BoundedMap, REQUEST_TIMEOUT_MS, UnavailableError } from "../common/mod.ts";
 import {
   firstOffsetOf,
   foldedRangeOf,
@@ -80,7 +80,8 @@ export function bucketReadsOf(
 ): { storedLogs: StoredLogs; manifests: Manifests } {
   const { cache = new RangeCache(parts.clock), waitMsMax = WAIT_MS_MAX } = parts;
   const source = new BucketSource({ ...parts, cache, waitMsMax });
-  const shared: Shared = { ...parts, cache, waitMsMax, source, readEnds: new Map() };
+  const readEnds = new BoundedMap<string, number>(READ_ENDS_MAX);
+  const shared: Shared = { ...parts, cache, waitMsMax, source, readEnds };
   const storedLogs: StoredLogs = (target, { isImpatient = false, known } = {}) => {
     const { generation = 0, segment: number } = target;
     const partition = parts.metadata().partitions.get(target.partition);
@@ -271,7 +272,6 @@ class BucketLog implements StoredLog {
     const { partition } = this.#stored, start = segment.baseOffset + firstOffset;
     const beforeBytes = readEnds.get(`${partition.name} ${start}`) ?? 0;
     readEnds.set(`${partition.name} ${start + entryCount}`, beforeBytes + bytes.length);
-    if (readEnds.size > READ_ENDS_MAX) readEnds.delete(readEnds.keys().next().value!);
     let leftBytes = Math.min(GROWTH * beforeBytes, AHEAD_BYTES_MAX);
     for (; leftBytes > 0 && segment.stored !== null; block = 0) {
       const index = source.index(storedObjectOf({ partition, segment })), object = index?.value;
@@ -305,11 +305,5 @@ class BucketLog implements StoredLog {
 
 /** The number of the block with the place. One without entries has the offset of the next: the search ends behind it. */
 function blockAt(blocks: readonly Block[], { at, by }: SegmentPlace): number {
-  let low = 0;
-  for (let high = blocks.length - 1; low < high;) {
-    const middle = (low + high + 1) >> 1;
-    if (blocks[middle]![by] <= at) low = middle;
-    else high = middle - 1;
-  }
-  return low;
+  return Math.max(0, bisect(blocks.length, (block) => blocks[block]![by] <= at) - 1);
 }

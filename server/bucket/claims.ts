@@ -16,7 +16,7 @@
  */
 
 import { isObjectStoreError, listObjects } from "../../world/mod.ts";
-import { RefusedError, UnavailableError } from "../common/mod.ts";
+import { RefusedError, SerialTasks, UnavailableError } from "../common/mod.ts";
 import { backupFolderOf, type BackupHistory } from "../metadata/mod.ts";
 import type { FolderContext } from "./backup_calls.ts";
 import { claimObjectName, closedObjectName } from "./names.ts";
@@ -30,7 +30,7 @@ export class Claims {
   #written: string | null = null;
   #isClosed = false;
   /** Claims have consecutive numbers, so a planner makes one at a time. */
-  #last: Promise<unknown> = Promise.resolve();
+  readonly #claiming = new SerialTasks();
 
   constructor(context: FolderContext) {
     this.#context = context;
@@ -43,9 +43,7 @@ export class Claims {
    * @throws {ObjectStoreError | UnavailableError | OutcomeUnknownError}
    */
   claim(): Promise<void> {
-    const claimed = this.#last.then(() => this.#claim());
-    this.#last = claimed.catch(() => {});
-    return claimed;
+    return this.#claiming.run(() => this.#claim());
   }
 
   /**

@@ -5,13 +5,14 @@
  */
 
 import { DELETE_OBJECTS_MAX, type ObjectStore } from "../../world/mod.ts";
+import { SerialTasks } from "../common/mod.ts";
 
 /** Holds the names that are not sent yet. It sends one batch at a time, because S3 counts each key toward its rate limit. */
 export class Deletions {
   readonly #store: Pick<ObjectStore, "deleteMany">;
   readonly #mustBeAllowed: () => Promise<void>;
   readonly #names: string[] = [];
-  #sending: Promise<unknown> = Promise.resolve();
+  readonly #sending = new SerialTasks();
 
   /** @param mustBeAllowed Called right before each request. If it throws, the batch is dropped. */
   constructor(store: Pick<ObjectStore, "deleteMany">, mustBeAllowed: () => Promise<void>) {
@@ -28,12 +29,10 @@ export class Deletions {
   async flush(): Promise<void> {
     const names = this.#names.splice(0);
     if (names.length === 0) return;
-    const sent = this.#sending.then(async () => {
+    await this.#sending.run(async () => {
       // ⛔ Rule 12. A conflict may have been found since the names were added.
       await this.#mustBeAllowed();
       await this.#store.deleteMany(names);
     });
-    this.#sending = sent.catch(() => {});
-    await sent;
   }
 }

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
+import { forEachConcurrently } from "../common/mod.ts";
 import { Deletions } from "./deletions.ts";
-import { inLanes } from "./lanes.ts";
+import { SCAN_LIMIT } from "./scan_store.ts";
 
 function make(mustBeAllowed = () => Promise.resolve()) {
   const batches: (readonly string[])[] = [];
@@ -12,7 +13,7 @@ function make(mustBeAllowed = () => Promise.resolve()) {
 
 Deno.test("Deletions sends each name once, in full batches", async () => {
   const { batches, deletions } = make(), names = Array.from({ length: 2500 }, (_, n) => `${n}`);
-  await inLanes(names.values(), (name) => deletions.add(name));
+  await forEachConcurrently(names, (name) => deletions.add(name), SCAN_LIMIT);
   await deletions.flush();
   await deletions.flush();
   assert.deepEqual(batches.map(({ length }) => length), [1000, 1000, 500]);

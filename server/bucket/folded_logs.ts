@@ -4,6 +4,7 @@
  * @module
  */
 
+import { BoundedMap } from "../common/mod.ts";
 import {
   type FoldedRange,
   foldedRangeOf,
@@ -30,7 +31,7 @@ export interface LogId {
 export class FoldedLogs {
   readonly state: MetadataState;
   readonly #source: ObjectSource & { folder: string };
-  readonly #read: Map<FoldedRange, Promise<RangeSegments | null>> = new Map();
+  readonly #read = new BoundedMap<FoldedRange, Promise<RangeSegments | null>>(MANIFESTS_MAX);
 
   constructor(source: ObjectSource & { folder: string }, state: MetadataState) {
     this.#source = source;
@@ -65,9 +66,7 @@ export class FoldedLogs {
 
   #segmentsOf(folded: Folded): Promise<RangeSegments | null> {
     const known = this.#read.get(folded.range) ?? this.#load(folded);
-    this.#read.delete(folded.range);
-    this.#read.set(folded.range, known);
-    if (this.#read.size > MANIFESTS_MAX) this.#read.delete(this.#read.keys().next().value!);
+    this.#read.renew(folded.range, known);
     return known;
   }
 

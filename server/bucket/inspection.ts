@@ -13,6 +13,7 @@
  */
 
 import { listObjects, MalformedError, type ObjectInfo } from "../../world/mod.ts";
+import { BoundedMap, forEachConcurrently } from "../common/mod.ts";
 import { isFolded, type PartitionInfo, type SegmentInfo, segmentOf } from "../metadata/mod.ts";
 import type { FolderContext } from "./backup_calls.ts";
 import { reportConflict } from "./claims.ts";
@@ -25,7 +26,6 @@ import {
   ReplacedObjectError,
 } from "./data_object.ts";
 import { FoldedLogs } from "./folded_logs.ts";
-import { inLanes } from "./lanes.ts";
 import { type Folded, manifestObjectOf, readRange } from "./manifest.ts";
 import { readChecksum } from "./moment.ts";
 import type { MomentPartition } from "./moment_types.ts";
@@ -38,6 +38,7 @@ import {
   segmentObjectName,
 } from "./names.ts";
 import { isUnusable } from "./object_check.ts";
+import { SCAN_LIMIT } from "./scan_store.ts";
 import { listEntries, listUnfolded } from "./segment_listing.ts";
 import type { Surveyed } from "./survey.ts";
 import { gapsIn, infoOf } from "./sweep.ts";
@@ -85,7 +86,7 @@ export class Inspector {
   readonly #context: FolderContext;
   readonly #signal: AbortSignal;
   /** Objects that each inspection reads again, with the first block of the run that failed. `null`: all blocks. */
-  readonly #damaged: Map<string, number | null> = new Map();
+  readonly #damaged = new BoundedMap<string, number | null>(DAMAGED_MAX);
   /** Those of them that were replaced with another valid object. */
   readonly #replaced: Set<string> = new Set();
   /** The tail objects in `#covered`, each with its {@link versionOf}. `null`: it wasn't listed yet. */
@@ -146,7 +147,7 @@ export class Inspector {
       if (object.isArchived || parseTailName(name) === null) continue;
       tails.set(name, version);
       // Somebody has replaced it.
-      if ((this.#indexed.get(name) ?? version) !== version) this.#noteDamaged(name, null);
+      if ((this.#indexed.get(name) ?? version) !== version) this.#damaged.set(name, null);
       sample.offer(name);
     }
     return tails;
@@ -178,10 +179,10 @@ export class Inspector {
     const ranges = this.#context.metadata.state.partitions.values().flatMap((partition) =>
       partition.segments.filter(isFolded).map((range) => ({ partition, range }))
     );
-    await inLanes(ranges, async (folded) => {
+    await forEachConcurrently(ranges, async (folded) => {
       this.#signal.throwIfAborted();
       if (absent.length < DAMAGED_MAX) absent.push(...await this.#absentOf(folded, sample));
-    }, { lanesMax: RANGES_TOGETHER });
+    }, { concurrency: RANGES_TOGETHER });
     return absent;
   }
 
@@ -218,9 +219,9 @@ export class Inspector {
 
   async #readSample({ names }: Sample): Promise<void> {
     this.#replaced.clear();
-    await inLanes([...this.#damaged].values(), async ([name, at]) => {
+    await forEachConcurrently([...this.#damaged], async ([name, at]) => {
       await this.#readObject(name, at);
-    });
+    }, SCAN_LIMIT);
     let bytes = 0;
     for (const name of names) {
       if (bytes >= SAMPLE_BYTES_MAX) return;
@@ -250,7 +251,7 @@ export class Inspector {
       if (!isUnusable(error)) throw error;
       if (error instanceof ReplacedObjectError) this.#replaced.add(name);
       // The list shows an object that is missing or archived.
-      if (error instanceof MalformedError) this.#noteDamaged(name, at);
+      if (error instanceof MalformedError) this.#damaged.set(name, at);
       else this.#damaged.delete(name);
     }
     return bytes;
@@ -264,11 +265,6 @@ export class Inspector {
     const { sha256 = null, stored = null } = segment ?? {};
     const object = { name, sha256: stored === null ? null : sha256 };
     return (await readSegmentIndex(this.#context, object)).blocks;
-  }
-
-  #noteDamaged(name: string, at: number | null): void {
-    this.#damaged.set(name, at);
-    if (this.#damaged.size > DAMAGED_MAX) this.#damaged.delete(this.#damaged.keys().next().value!);
   }
 
   async #indexTails(tails: Map<string, string | null>): Promise<void> {
@@ -285,7 +281,7 @@ export class Inspector {
 
   /** Reads the indexes of the intact objects that aren't in `#covered` yet. */
   async #addTails(tails: Map<string, string | null>): Promise<void> {
-    await inLanes(tails.entries(), async ([name, version]) => {
+    await forEachConcurrently(tails, async ([name, version]) => {
       this.#signal.throwIfAborted();
       if (this.#indexed.has(name) || this.#damaged.has(name)) return;
       const pieces = await unlessUnusable(readTailIndex(this.#context, name));
@@ -293,7 +289,7 @@ export class Inspector {
       await this.#mustFitName(name, pieces);
       for (const piece of pieces) this.#cover(piece);
       this.#indexed.set(name, version);
-    });
+    }, SCAN_LIMIT);
   }
 
   /** A restore believes the name of a long piece, so no further upload can repair this. */

@@ -26,6 +26,7 @@ import {
   sha256Of,
   timestamp,
 } from "../../world/mod.ts";
+import { bisect } from "../common/mod.ts";
 import {
   type FoldedRange,
   type FoldedSegment,
@@ -166,15 +167,8 @@ export class Manifest {
       range.manifest.first.sealedMs - this.#u64(first, AT.sealedMs),
     );
     const decode = (row: number) => this.#decode(row, { shiftMs, range });
-    const lastWhere = (isAtOrBefore: (row: number) => boolean) => {
-      let low = first;
-      for (let high = last; low < high;) {
-        const middle = (low + high + 1) >> 1;
-        if (isAtOrBefore(middle)) low = middle;
-        else high = middle - 1;
-      }
-      return low;
-    };
+    const lastWhere = (isAtOrBefore: (row: number) => boolean) =>
+      first + Math.max(0, bisect(segmentCount, (at) => isAtOrBefore(first + at)) - 1);
     return {
       all: () => Array.from({ length: segmentCount }, (_, at) => decode(first + at)),
       reaching: (timestampMs) =>

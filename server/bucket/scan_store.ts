@@ -24,6 +24,9 @@ const RETRIES_MAX = 20;
 /** The backoff before a retry, in backup cycles. */
 const BACKOFF_CYCLES = 1 / 4;
 
+/** Maximum number of requests in flight. */
+export const SCAN_LIMIT = { concurrency: 8 };
+
 type ScanContext = Pick<FolderContext, "clock" | "everyMs" | "store">;
 
 /** The rate limit and the retry budget of one job. */

@@ -10,9 +10,10 @@ import {
   type ObjectStore,
   PAGE_OBJECTS_MAX,
 } from "../../world/mod.ts";
+import { forEachConcurrently } from "../common/mod.ts";
 import { isFolded, type PartitionInfo, type SegmentInfo } from "../metadata/mod.ts";
-import { inLanes } from "./lanes.ts";
 import { segmentIdOf, segmentNamesFrom, segmentObjectName, topicPrefixOf } from "./names.ts";
+import { SCAN_LIMIT } from "./scan_store.ts";
 
 /** Where to list. */
 export interface ListSource {
@@ -71,12 +72,12 @@ export async function listUnfolded(
       }
     }
   }
-  await inLanes(folded.values().flatMap((ofTopic) => ofTopic), async (partition) => {
+  await forEachConcurrently(folded.values().flatMap((ofTopic) => ofTopic), async (partition) => {
     for (const run of unfoldedRunsOf(partition)) {
       const span = { partition, from: run[0]!.number, last: run.at(-1)! };
       (await listEntries(source, span)).forEach((object) => visit(object));
     }
-  });
+  }, SCAN_LIMIT);
 }
 
 function unfoldedRunsOf({ segments }: Partition): SegmentInfo[][] {

@@ -17,7 +17,7 @@ import {
   type ObjectInfo,
   ObjectStoreError,
 } from "../../world/mod.ts";
-import type { BackgroundJob } from "../common/mod.ts";
+import { type BackgroundJob, forEachConcurrently } from "../common/mod.ts";
 import {
   isBackedUp,
   isManifestGone,
@@ -32,7 +32,6 @@ import type { Claims } from "./claims.ts";
 import { type Piece, readSegmentIndex, readTailIndex } from "./data_object.ts";
 import { Deletions } from "./deletions.ts";
 import { FoldedLogs } from "./folded_logs.ts";
-import { inLanes } from "./lanes.ts";
 import { type ListedMoment, listMoments, readMoment, readStateBefore } from "./moment.ts";
 import {
   parseManifestName,
@@ -45,7 +44,7 @@ import {
   sweepObjectName,
   timeInName,
 } from "./names.ts";
-import { ScanStore } from "./scan_store.ts";
+import { SCAN_LIMIT, ScanStore } from "./scan_store.ts";
 import { reduceTail } from "./tail_erasure.ts";
 import { Upload, type Uploads } from "./uploads.ts";
 
@@ -263,7 +262,7 @@ export class Sweeper {
     const offered = moments.filter(isOffered);
     // ⛔ Before anything that they name.
     const expired = moments.filter((moment, at) => !isOffered(moment, at));
-    await this.#inLanes(expired.values(), ({ name }) => this.#deletions.add(name));
+    await this.#inLanes(expired, ({ name }) => this.#deletions.add(name));
     const snapshotIndex = offered.reduce((min, m) => Math.min(min, m.snapshotIndex), Infinity);
     const kept = snapshotObjectName(folder, snapshotIndex);
     await this.#forEach("meta/", ({ name }) => name < kept ? this.#deletions.add(name) : undefined);
@@ -394,14 +393,14 @@ export class Sweeper {
 
   /** Ends at the first failure, when all requests have ended. ⛔ It sends all deletions, since later steps rely on them. */
   async #inLanes<T>(
-    items: Iterator<T> | AsyncIterator<T>,
+    items: Iterable<T> | AsyncIterable<T>,
     visit: (item: T) => Promise<void> | void,
   ): Promise<void> {
     // Also after a failure: an object that always fails must not keep those before it.
-    await inLanes(items, async (item) => {
+    await forEachConcurrently(items, async (item) => {
       await this.#mustGoOn();
       await visit(item);
-    }).finally(() => this.#deletions.flush());
+    }, SCAN_LIMIT).finally(() => this.#deletions.flush());
   }
 
   async #mustGoOn(): Promise<void> {

@@ -7,7 +7,12 @@
  */
 
 import { isObjectStoreError, type Logger, type ObjectStore } from "../../world/mod.ts";
-import { type BackgroundJob, type BackgroundJobs, segmentSubject } from "../common/mod.ts";
+import {
+  type BackgroundJob,
+  type BackgroundJobs,
+  forEachConcurrently,
+  segmentSubject,
+} from "../common/mod.ts";
 import {
   backupFolderOf,
   type FoldedRange,
@@ -143,17 +148,13 @@ export class Tiers {
     // Then all other segments would fail, too, and none is to blame.
     const isBucketDown = (subject: string) =>
       isObjectStoreError(job.failureOf(subject)?.error, "unavailable");
-    const all = found.entries();
     let isDown = false;
-    const workOn = async () => {
-      for (const [subject, due] of all) {
-        if (this.#isStopped || isDown) return;
-        if (job.isBackingOff(subject, backoff) && !isBucketDown(subject)) continue;
-        await job.run(() => work(due, job), subject);
-        isDown ||= isBucketDown(subject);
-      }
-    };
-    await Promise.all(Array.from({ length: RUNNING_MAX }, workOn));
+    await forEachConcurrently(found, async ([subject, due]) => {
+      if (this.#isStopped || isDown) return;
+      if (job.isBackingOff(subject, backoff) && !isBucketDown(subject)) return;
+      await job.run(() => work(due, job), subject);
+      isDown ||= isBucketDown(subject);
+    }, { concurrency: RUNNING_MAX });
   }
 
   /** The stored segments of the partitions led here that the disks need not keep. */

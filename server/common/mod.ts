@@ -6,7 +6,10 @@
  */
 
 export * from "./background_jobs.ts";
+export * from "./binary_search.ts";
+export * from "./bounded_map.ts";
 export * from "./call_errors.ts";
+export * from "./concurrency.ts";
 export * from "./config.ts";
 export * from "./errors.ts";
 export * from "./memory_budget.ts";

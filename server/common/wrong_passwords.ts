@@ -24,6 +24,7 @@ import {
 } from "../../world/mod.ts";
 import { counter, defineMetrics, type Metrics } from "../metrics/mod.ts";
 import { UnavailableError } from "./errors.ts";
+import { BoundedMap } from "./mod.ts";
 
 /** So many wrong passwords cause no delay: somebody mistyped, or the password has changed. */
 const FREE = 3;
@@ -77,9 +78,9 @@ export class WrongPasswords {
   readonly #logger: Logger;
   readonly #random: Pick<Random, "below">;
   /** In the order of their last wrong password. */
-  readonly #hosts: Map<string, Host> = new Map();
+  readonly #hosts = new BoundedMap<string, Host>(HOSTS_MAX);
   /** By host and user. In the order of their last password. */
-  readonly #attempts: Map<string, Attempts> = new Map();
+  readonly #attempts = new BoundedMap<string, Attempts>(ATTEMPTS_MAX);
   #count = 0;
   #loggedCount = 0;
   #isLogPaused = false;
@@ -181,9 +182,7 @@ export class WrongPasswords {
     }
     const known = this.#hosts.get(name);
     const isRecent = known !== undefined && nowMs - known.lastMs <= MEMORY_MS;
-    this.#hosts.delete(name);
-    this.#hosts.set(name, { count: isRecent ? known.count + 1 : 1, lastMs: nowMs });
-    if (this.#hosts.size > HOSTS_MAX) this.#hosts.delete(this.#hosts.keys().next().value!);
+    this.#hosts.renew(name, { count: isRecent ? known.count + 1 : 1, lastMs: nowMs });
     if (!this.#isLogPaused) this.#log();
   }
 
@@ -191,12 +190,8 @@ export class WrongPasswords {
     const key = keyOf(host, user);
     const attempts = this.#attempts.get(key) ??
       { untilMs: 0, rightMs: -Infinity, waiting: [], timer: null };
-    this.#attempts.delete(key);
-    this.#attempts.set(key, attempts);
+    this.#attempts.renew(key, attempts);
     // Those who wait there still have their turn.
-    if (this.#attempts.size > ATTEMPTS_MAX) {
-      this.#attempts.delete(this.#attempts.keys().next().value!);
-    }
     return attempts;
   }
 

@@ -30,6 +30,7 @@ import {
   isStoreFile,
   keepAdvice,
 } from "../../storage/mod.ts";
+import { SerialTasks } from "../common/mod.ts";
 import type { NodeInfo } from "../metadata/mod.ts";
 import { NO_PAST_NODE_EPOCHS, type PastNodeEpochs } from "../rpc/node_epochs.ts";
 import { newKey } from "./sealed_secret.ts";
@@ -179,7 +180,7 @@ function checksumOf(identity: Identity): number {
 export class IdentityFile {
   readonly identity: Identity;
   readonly #disk: Disk;
-  #saving: Promise<void> = Promise.resolve();
+  readonly #saving = new SerialTasks();
 
   constructor(disk: Disk, identity: Identity) {
     this.#disk = disk;
@@ -188,9 +189,7 @@ export class IdentityFile {
 
   /** Resolves when the present identity is durable. */
   save(): Promise<void> {
-    const saved = this.#saving.then(() => saveIdentity(this.#disk, this.identity));
-    this.#saving = saved.catch(() => {});
-    return saved;
+    return this.#saving.run(() => saveIdentity(this.#disk, this.identity));
   }
 }
 

@@ -5,7 +5,7 @@
  */
 
 import { assert } from "../../world/mod.ts";
-import { TrimmedError } from "../common/mod.ts";
+import { bisect, TrimmedError } from "../common/mod.ts";
 import type { FoldedRange, PartitionInfo, SegmentInfo } from "./partition_info.ts";
 
 /** Returns the partition's only open segment. A recovery may be sealing it. */
@@ -34,13 +34,7 @@ export function lastNumberOf({ manifest, number }: SegmentInfo): number {
 
 /** The index of the first segment with at least that number. */
 export function indexFrom({ segments }: Pick<PartitionInfo, "segments">, number: number): number {
-  let low = 0, high = segments.length;
-  while (low < high) {
-    const middle = (low + high) >> 1;
-    if (segments[middle]!.number < number) low = middle + 1;
-    else high = middle;
-  }
-  return low;
+  return bisect(segments.length, (at) => segments[at]!.number < number);
 }
 
 /**
@@ -73,12 +67,7 @@ export function segmentAt(partition: PartitionInfo, offset: number): SegmentInfo
       firstOffset: firstOffsetOf(partition),
     });
   }
-  let low = 0, high = partition.segments.length - 1;
-  while (low < high) {
-    const middle = (low + high + 1) >> 1;
-    if (partition.segments[middle]!.baseOffset <= offset) low = middle;
-    else high = middle - 1;
-  }
+  const { segments } = partition;
   // Empty segments have the same base offset as the next one: the search ends at the last of them.
-  return partition.segments[low]!;
+  return segments[bisect(segments.length, (at) => segments[at]!.baseOffset <= offset) - 1]!;
 }

@@ -20,7 +20,7 @@ import {
   u32,
   u64,
 } from "../../world/mod.ts";
-import { withLimit } from "../common/mod.ts";
+import { BoundedMap, withLimit } from "../common/mod.ts";
 import { partitionName } from "../metadata/mod.ts";
 import type { Routes } from "../partitions/mod.ts";
 import { binary, defineService, type Endpoints, rpc, serve } from "../rpc/mod.ts";
@@ -143,13 +143,12 @@ export class ForwardedTakes {
   /** ⛔ It registers the take before it returns: the cancellation may be the next message. */
   #serve(request: TakeHere, from: number): Promise<TakenHere> {
     const { id, payer, takeId = "" } = request, taking = this.#parts.led.take(request);
-    const served = this.#served.get(from) ?? new Map<string, ServedTake>();
+    const served = this.#served.get(from) ?? new BoundedMap<string, ServedTake>(TAKES_MAX);
     const partitions = taking.then(({ taken }) => {
       if (taken.length === 0) served.delete(takeId);
       return [...new Set(taken.map(({ partition }) => partition))];
     }, () => []);
     this.#served.set(from, served.set(takeId, { id, payer, partitions }));
-    if (served.size > TAKES_MAX) served.delete(served.keys().next().value!);
     return taking;
   }
 

@@ -5,7 +5,13 @@
  */
 
 import { Backoff, sleep } from "../../world/mod.ts";
-import { type ListBounds, UnavailableError, wireMessage } from "../common/mod.ts";
+import {
+  BoundedMap,
+  type ListBounds,
+  SerialTasks,
+  UnavailableError,
+  wireMessage,
+} from "../common/mod.ts";
 import { isNotLeading } from "../partitions/mod.ts";
 import { PartReader } from "./list_part.ts";
 import type { PartitionQueues } from "./partition_queues.ts";
@@ -27,13 +33,12 @@ interface HeldPart {
 /** What the lists of a node share. */
 export class NodeLists {
   readonly bounds: ListBounds;
-  readonly #bytesMax: number;
-  readonly #held: Map<StoredList, HeldPart> = new Map();
-  #merging: Promise<unknown> = Promise.resolve();
+  readonly #held: BoundedMap<StoredList, HeldPart>;
+  readonly #merging = new SerialTasks();
 
   /** @param bytesMax Memory for the parts that messages are leaving, bytes. A merge takes up to 13 MB more. */
   constructor(bytesMax: number, bounds: ListBounds = LIST_BOUNDS) {
-    this.#bytesMax = bytesMax;
+    this.#held = new BoundedMap(Math.floor(bytesMax / bounds.partBytes));
     this.bounds = bounds;
   }
 
@@ -45,17 +50,12 @@ export class NodeLists {
 
   /** Keeps a part. The one that was read longest ago makes room. */
   hold(list: StoredList, held: HeldPart): void {
-    this.#held.delete(list);
-    this.#held.set(list, held);
-    if (this.#held.size * this.bounds.partBytes <= this.#bytesMax) return;
-    this.#held.delete(this.#held.keys().next().value!);
+    this.#held.renew(list, held);
   }
 
   /** Runs one merge after the other. */
   inTurn(merge: () => Promise<void>): Promise<void> {
-    const done = this.#merging.then(merge);
-    this.#merging = done.catch(() => {});
-    return done;
+    return this.#merging.run(merge);
   }
 }
 

@@ -5,7 +5,13 @@
  */
 
 import { Backoff, sleep, type Timer } from "../../world/mod.ts";
-import { READ_BYTES_MAX, UnavailableError, wireMessage, withLimit } from "../common/mod.ts";
+import {
+  READ_BYTES_MAX,
+  SerialTasks,
+  UnavailableError,
+  wireMessage,
+  withLimit,
+} from "../common/mod.ts";
 import { type QueueInfo, retentionOf } from "../metadata/mod.ts";
 import { isNotLeading } from "../partitions/mod.ts";
 import { copyDelayMs, sendLetters } from "./dead_letters.ts";
@@ -80,7 +86,7 @@ export class LedQueue {
   readonly #gapAllowance: OpenAllowance;
   readonly #leaseAllowance: OpenAllowance;
   /** The last take. Two at a time would read the same messages. */
-  #taking: Promise<unknown> = Promise.resolve();
+  readonly #taking = new SerialTasks();
   #timer: { timer: Timer; atMs: number } | null = null;
   /** No lease ends before this time. */
   #expiresMs = 0;
@@ -159,9 +165,7 @@ export class LedQueue {
 
   /** Gives messages to a worker. It writes nothing. */
   take(wanted: WantedInTime): Promise<TakenMessages[]> {
-    const taken = this.#taking.then(() => this.#take(wanted));
-    this.#taking = taken.catch(() => {});
-    return taken;
+    return this.#taking.run(() => this.#take(wanted));
   }
 
   async #take(wanted: WantedInTime): Promise<TakenMessages[]> {

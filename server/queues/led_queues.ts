@@ -7,6 +7,7 @@
 
 import {
   type BackgroundJobs,
+  forEachConcurrently,
   NotLeaderError,
   REQUEST_TIMEOUT_MS,
   type SettingValues,
@@ -351,31 +352,20 @@ export class LedQueues {
     );
     const reports: PartitionQueueReport[] = [], slow = new Set<Promise<unknown>>();
     const startMs = clock.nowMs();
-    const reportInTurn = async () => {
-      for (const { info, led } of places) {
-        if (clock.turns.isTimeUp) await clock.turns.next("request");
-        if (this.#isIdle(info, led)) {
-          reports.push(emptyReport(info.id, led.index));
-          continue;
-        }
-        const isOpen = this.#partitions.get(led.name)?.opened(info.id) !== undefined;
-        if (!isOpen && clock.nowMs() > startMs + REPORT_MS) continue;
-        const reported = this.#reportOf(info, { led, readsUntilMs: startMs + REPORT_READS_MS })
-          .then((each) => reports.push(each), () => {}).finally(() => slow.delete(reported));
-        slow.add(reported);
-        // A partition that can't be read must not hold up the others.
-        await withLimit(clock, TAKE_MS, reported);
-      }
-    };
-    const count = infos.reduce((sum, { topic }) => sum + this.#partitionCountOf(topic), 0);
-    await Promise.all(Array.from({ length: Math.min(count, VISITS_MAX) }, reportInTurn));
+    await forEachConcurrently(places, async ({ info, led }) => {
+      if (clock.turns.isTimeUp) await clock.turns.next("request");
+      if (this.#isIdle(info, led)) return reports.push(emptyReport(info.id, led.index));
+      const isOpen = this.#partitions.get(led.name)?.opened(info.id) !== undefined;
+      if (!isOpen && clock.nowMs() > startMs + REPORT_MS) return;
+      const reported = this.#reportOf(info, { led, readsUntilMs: startMs + REPORT_READS_MS })
+        .then((each) => reports.push(each), () => {}).finally(() => slow.delete(reported));
+      slow.add(reported);
+      // A partition that can't be read must not hold up the others.
+      await withLimit(clock, TAKE_MS, reported);
+    }, { concurrency: VISITS_MAX });
     const leftMs = Math.max(startMs + REQUEST_TIMEOUT_MS / 2 - clock.nowMs(), TAKE_MS);
     await withLimit(clock, leftMs, Promise.all(slow));
     return [...reports];
-  }
-
-  #partitionCountOf(topic: string): number {
-    return this.#parts.metadata.state.topics.get(topic)?.partitions.length ?? 0;
   }
 
   async #reportOf(

@@ -18,6 +18,7 @@
  */
 
 import type { Clock } from "../../world/mod.ts";
+import { BoundedMap } from "../common/mod.ts";
 import type { Routes } from "../partitions/mod.ts";
 import { defineService, type Endpoints, rpc, serve } from "../rpc/mod.ts";
 import { countOf } from "./delivery.ts";
@@ -90,7 +91,7 @@ export interface MemberIsolationParts {
 export class MemberIsolation {
   readonly #parts: MemberIsolationParts;
   /** Members that hold jobs or have claims, by queue and holder. */
-  readonly #members: Map<string, Member> = new Map();
+  readonly #members = new BoundedMap<string, Member>(MEMBERS_MAX);
 
   constructor(parts: MemberIsolationParts) {
     this.#parts = parts;
@@ -203,9 +204,7 @@ export class MemberIsolation {
       isClaimed: false,
       claims: new Map(),
     };
-    this.#members.delete(key);
-    this.#members.set(key, member);
-    if (this.#members.size > MEMBERS_MAX) this.#members.delete(this.#members.keys().next().value!);
+    this.#members.renew(key, member);
     return member;
   }
 }

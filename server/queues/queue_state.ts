@@ -19,6 +19,7 @@
  * @module
  */
 
+import { bisect } from "../common/mod.ts";
 import { DELIVERY_UNLIMITED, deliveryMaxOf, FREE_CLOSES_MAX } from "./delivery.ts";
 import { EndedLeases, type LeaseHistory } from "./ended_leases.ts";
 import type { Lease, ListKey, Moment, QueuePolicy, Run, Span, StoredList } from "./queue_types.ts";
@@ -584,13 +585,7 @@ export class QueueState {
   /** The index of the first run that ends behind the offset. */
   #indexOf(offset: number): number {
     const { runs } = this.stored;
-    let low = 0, high = runs.length;
-    while (low < high) {
-      const middle = (low + high) >> 1;
-      if (runs[middle]!.end <= offset) low = middle + 1;
-      else high = middle;
-    }
-    return low;
+    return bisect(runs.length, (at) => runs[at]!.end <= offset);
   }
 
   #insert(index: number, run: Run): void {

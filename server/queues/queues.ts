@@ -8,6 +8,7 @@ import { Backoff, type Clock, type Random, sleep, untilAborted } from "../../wor
 import {
   affordablePartitions,
   InvalidSettingError,
+  mapConcurrently,
   OutcomeUnknownError,
   READ_BYTES_MAX,
   REQUEST_TIMEOUT_MS,
@@ -76,7 +77,7 @@ const ISOLATION_WAITS_MS = [2, 50];
 /** A take that has jobs waits this long for another node, milliseconds. Their leases are running. */
 const MORE_JOBS_MS_MAX = 250;
 /** Partitions that one call changes at a time. */
-const CHANGED_TOGETHER = 64;
+const PARTITION_LIMIT = { concurrency: 64 };
 /** Partitions whose unfinished messages are shown together. */
 const SHOWN_PARTITIONS_MAX = 4;
 const EACH_BY_ITSELF = { isAllOrNothing: false };
@@ -382,9 +383,10 @@ export class Queues {
   /** Lets the messages of dead letters wait again, in this queue only. `mayAppend`: the caller may write to the topic. */
   async sendBack(name: QueueName, { mayAppend = true } = {}): Promise<SentBack> {
     const reports = mustHaveReports(await this.#reportOf(name), null);
-    const results = await mapTogether(
+    const results = await mapConcurrently(
       reports.filter(({ deadLetters }) => deadLetters > 0),
       ({ partition }) => this.#change({ ...name, partition }, this.#rpc.sendBack, [{ mayAppend }]),
+      PARTITION_LIMIT,
     );
     const sum = (key: keyof SentBack) => results.reduce((total, some) => total + some[key], 0);
     return { sent: sum("sent"), deleted: sum("deleted"), left: sum("left") };
@@ -445,9 +447,10 @@ export class Queues {
   ): Promise<SeekChange[]> {
     const reports = mustHaveReports(await this.#reportOf(name), partition);
     mustBeUnambiguous(to, reports.length);
-    const changes = await mapTogether(
+    const changes = await mapConcurrently(
       reports,
       (report) => findSeekChange(this.#parts.routes, { topic: name.topic, report, to }),
+      PARTITION_LIMIT,
     );
     if (isDryRun) return changes;
     return await this.#changeAll(changes, async (change) => (
@@ -462,11 +465,11 @@ export class Queues {
   ): Promise<R[]> {
     let done = 0;
     try {
-      return await mapTogether(partitions, async (partition) => {
+      return await mapConcurrently(partitions, async (partition) => {
         const result = await change(partition);
         done++;
         return result;
-      });
+      }, PARTITION_LIMIT);
     } catch (error) {
       if (done === 0) throw error;
       throw new OutcomeUnknownError(
@@ -731,21 +734,6 @@ export class Queues {
 /** The error for a queue that doesn't exist. */
 export function unknownQueue({ queue, topic }: QueueName): UnknownQueueError {
   return new UnknownQueueError(`${topic} has no queue ${queue}: walrus cli queues lists them`);
-}
-
-/** Maps {@link CHANGED_TOGETHER} items at a time. After a failure it starts no more, and throws when none is in flight. */
-async function mapTogether<T, R>(items: readonly T[], map: (item: T) => Promise<R>): Promise<R[]> {
-  const results: R[] = [], errors: unknown[] = [];
-  const mapInTurn = async (entries: Iterator<[number, T]> & Iterable<[number, T]>) => {
-    for (const [index, item] of entries) {
-      if (errors.length > 0) return;
-      await map(item).then((result) => results[index] = result, (error) => errors.push(error));
-    }
-  };
-  const entries = items.entries();
-  await Promise.all(Array.from({ length: CHANGED_TOGETHER }, () => mapInTurn(entries)));
-  if (errors.length > 0) throw errors[0];
-  return results;
 }
 
 function returnsOf(spans: readonly Span[], holder: string): Acknowledgement[] {

@@ -8,6 +8,7 @@ import { Backoff, type Clock, type Logger, type Random } from "../../world/mod.t
 import {
   type BackgroundJob,
   type BackgroundJobs,
+  BoundedMap,
   type RebalanceBounds,
   segmentSubject,
 } from "../common/mod.ts";
@@ -75,7 +76,9 @@ export class Rebalancer {
   #queue: PlannedMove[] = [];
   #running = 0;
   /** By segment. `untilMs`: until then it isn't moved. */
-  readonly #failures: Map<string, { to: number; untilMs: number; attempts: number }> = new Map();
+  readonly #failures = new BoundedMap<string, { to: number; untilMs: number; attempts: number }>(
+    FAILURES_MAX,
+  );
   /** Identifies the plan that is being made; `null`: none is. */
   #planning: object | null = null;
   #nextPlanMs = 0;
@@ -166,9 +169,6 @@ export class Rebalancer {
     const backoff = new Backoff({ minMs, maxMs: minMs * 2 ** DOUBLINGS_MAX });
     const untilMs = clock.nowMs() + backoff.delayMs(attempts + 1, this.#parts.random);
     this.#failures.set(subject, { to: step.node, untilMs, attempts: attempts + 1 });
-    if (this.#failures.size > FAILURES_MAX) {
-      this.#failures.delete(this.#failures.keys().next().value!);
-    }
   }
 
   /** `null`: the plan is outdated for this segment. */

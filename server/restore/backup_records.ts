@@ -20,6 +20,7 @@ import {
 } from "../bucket/data_object.ts";
 import { type Folded, manifestObjectOf, readRange } from "../bucket/manifest.ts";
 import { parseTailName, type SegmentId, segmentObjectName } from "../bucket/names.ts";
+import { forEachConcurrently } from "../common/mod.ts";
 import type { RangeSegments } from "../replication/mod.ts";
 import type { Backup } from "./backup.ts";
 import { type Span, TailPieces } from "./tail_pieces.ts";
@@ -27,7 +28,8 @@ import { type Span, TailPieces } from "./tail_pieces.ts";
 /** A request ends before the block that would take it beyond this length, bytes. */
 const REQUEST_BYTES = 4 * 1024 * 1024;
 /** Requests at the same time. */
-export const REQUESTS_MAX = 32;
+const REQUESTS_MAX = 32;
+export const REQUEST_LIMIT = { concurrency: REQUESTS_MAX };
 /** So many long segments share them. */
 const SEGMENTS_TOGETHER = 4;
 /** The reads of about so many pieces are planned together. */
@@ -99,13 +101,13 @@ export class BackupRecords {
     const unread = () => all.filter(({ end, position }) => position < end);
     for (;;) {
       const long: (() => Promise<void>)[] = [];
-      await eachAtOnce(unread(), REQUESTS_MAX, async (wanted) => {
+      await forEachConcurrently(unread(), async (wanted) => {
         const parts = await this.#partsInObject(wanted);
         const read = () => this.#readParts(parts, take, REQUESTS_MAX / SEGMENTS_TOGETHER);
         if (requestsFor(parts).length > 1) long.push(read);
         else await read();
-      });
-      await eachAtOnce(long, SEGMENTS_TOGETHER, (read) => read());
+      }, REQUEST_LIMIT);
+      await forEachConcurrently(long, (read) => read(), { concurrency: SEGMENTS_TOGETHER });
       const rest = unread().filter((wanted) =>
         wanted.id.generation === 0 &&
         !this.#objectsOf(wanted).some((name) => this.#tampered.has(name))
@@ -159,7 +161,7 @@ export class BackupRecords {
   ): Promise<W[]> {
     const missing: W[] = [];
     if (this.#listed.times === 0) await this.#listTails();
-    await eachAtOnce(all, REQUESTS_MAX, async (wanted) => {
+    await forEachConcurrently(all, async (wanted) => {
       if (this.#objectsOf(wanted).some((name) => listed.has(name) && !this.lostObjects.has(name))) {
         return;
       }
@@ -168,7 +170,7 @@ export class BackupRecords {
       if ((await this.#partsInObject(wanted)).length > 0) return;
       this.#mustNotBeArchived(wanted);
       missing.push(wanted);
-    });
+    }, REQUEST_LIMIT);
     return missing;
   }
 
@@ -223,11 +225,11 @@ export class BackupRecords {
   async #partsIn<W extends Wanted>(all: { wanted: W; spans: Span[] }[]): Promise<Part<W>[]> {
     const indexes = new Map<number, readonly Block[]>();
     const alone = all.flatMap(({ spans }) => spans).filter(({ block }) => block === null);
-    await eachAtOnce(alone, REQUESTS_MAX, async ({ rank }) => {
+    await forEachConcurrently(alone, async ({ rank }) => {
       const object = this.#objects[rank]!;
       const blocks = await this.#unlessLost(object, () => readTailIndex(this.#backup, object));
       indexes.set(rank, blocks ?? []);
-    });
+    }, REQUEST_LIMIT);
     const parts = all.flatMap(({ spans, wanted }) => {
       let turn = 0;
       return spans.flatMap(({ block, rank }) => {
@@ -261,7 +263,7 @@ export class BackupRecords {
       if (!this.#pieces.has(keyOf(id))) this.#pieces.set(keyOf(id), new TailPieces());
       this.#pieces.get(keyOf(id))!.add(span);
     };
-    await eachAtOnce(added, REQUESTS_MAX, async (object) => {
+    await forEachConcurrently(added, async (object) => {
       const rank = this.#objects.push(object) - 1, name = parseTailName(object);
       if (name === null) return;
       if (name.kind === "pieces") return add(name.piece, { ...name.piece, rank, block: null });
@@ -271,7 +273,7 @@ export class BackupRecords {
       for (const block of pieces ?? []) {
         add(block, { rank, block, from: block.position, to: block.position + block.count });
       }
-    });
+    }, REQUEST_LIMIT);
   }
 
   async #readParts<W extends Wanted>(
@@ -362,20 +364,4 @@ function nextRecords({ end, position }: Wanted, block: PlacedRecords): PlacedRec
   }
   const bytes = block.bytes.subarray(start, last);
   return count === 0 ? null : { bytes, count, entryCount, firstOffset, firstPosition };
-}
-
-/** Visits so many items at the same time. After a failure it begins no more, and throws when the others have ended. */
-export async function eachAtOnce<T>(
-  items: readonly T[],
-  count: number,
-  visit: (item: T) => Promise<void>,
-): Promise<void> {
-  const errors: unknown[] = [];
-  let next = 0;
-  await Promise.all(Array.from({ length: Math.min(count, items.length) }, async () => {
-    while (next < items.length && errors.length === 0) {
-      await visit(items[next++]!).catch((error) => void errors.push(error));
-    }
-  }));
-  if (errors.length > 0) throw errors[0];
 }

@@ -7,6 +7,7 @@
 
 import type { ObjectInfo } from "../../world/mod.ts";
 import { listEntries, listUnfolded } from "../bucket/segment_listing.ts";
+import { forEachConcurrently } from "../common/mod.ts";
 import {
   type FoldedRange,
   type FoldedSegment,
@@ -17,7 +18,7 @@ import {
   withAborts,
 } from "../metadata/mod.ts";
 import { RestoreError } from "./backup.ts";
-import { eachAtOnce, REQUESTS_MAX } from "./backup_records.ts";
+import { REQUEST_LIMIT } from "./backup_records.ts";
 import {
   expectedOf,
   type PlannedPartition,
@@ -70,7 +71,11 @@ export async function unfoldDownloaded(plan: RestorePlan): Promise<void> {
         "Leave them in the bucket with --download needed, or choose one topic with --topic <name>",
     );
   }
-  await eachAtOnce(downloadedRangesOf(plan), REQUESTS_MAX, (folded) => unfold(plan, folded));
+  await forEachConcurrently(
+    downloadedRangesOf(plan),
+    (folded) => unfold(plan, folded),
+    REQUEST_LIMIT,
+  );
 }
 
 /** Replaces one range of the plan by its segments. */
@@ -134,7 +139,7 @@ export async function findMissing(plan: RestorePlan): Promise<Hole[]> {
   }
   const holes = holesOf(await records.findMissing(plain, listed));
   const ranges = all.filter(({ segment }) => isFolded(segment));
-  await eachAtOnce(ranges, RANGES_TOGETHER, async ({ planned, segment }) => {
+  await forEachConcurrently(ranges, async ({ planned, segment }) => {
     const range = segment as FoldedRange, listed = new Set<string>();
     const wanted = await wantedIn(plan, { planned, range });
     const span = { partition: planned.info, from: range.number, last: wanted.at(-1)!.segment };
@@ -143,7 +148,7 @@ export async function findMissing(plan: RestorePlan): Promise<Hole[]> {
     }
     const missing = await records.findMissing(wanted, listed);
     holes.push(...holesOf(missing, { joins: true }));
-  });
+  }, { concurrency: RANGES_TOGETHER });
   return holes;
 }
 

@@ -12,9 +12,10 @@ import { readRange } from "../bucket/manifest.ts";
 import { segmentIdOf, segmentObjectName } from "../bucket/names.ts";
 import { isUnusable } from "../bucket/object_check.ts";
 import { listEntries, listUnfolded } from "../bucket/segment_listing.ts";
+import { forEachConcurrently } from "../common/mod.ts";
 import { isFolded, isInternal, segmentCountOf, type SegmentInfo } from "../metadata/mod.ts";
 import type { StoredLogs } from "../replication/mod.ts";
-import { eachAtOnce, REQUESTS_MAX } from "./backup_records.ts";
+import { REQUEST_LIMIT } from "./backup_records.ts";
 import {
   downloadedRangesOf,
   type PlannedRange,
@@ -71,12 +72,12 @@ export async function leavingInBucket(plan: RestorePlan): Promise<RestorePlan> {
     }
   }
   let bytes = inBucket.keys().reduce((left, range) => left - range.bytes!, plan.bytes);
-  await eachAtOnce(candidates, REQUESTS_MAX, async ({ folder, name, segment }) => {
+  await forEachConcurrently(candidates, async ({ folder, name, segment }) => {
     const sha256 = segment.sha256 ?? await digestOf(plan, name);
     if (sha256 === null) return;
     inBucket.set(segment, { stored: folder, sha256 });
     bytes -= segment.bytes!;
-  });
+  }, REQUEST_LIMIT);
   return { ...plan, bytes, inBucket };
 }
 
@@ -89,12 +90,12 @@ async function rangesLeftInBucket(
 ): Promise<Map<SegmentInfo, { stored: string; sha256: string }>> {
   const left = new Map<SegmentInfo, { stored: string; sha256: string }>();
   let unfolded = 0;
-  await eachAtOnce(downloadedRangesOf(plan), RANGES_TOGETHER, async (folded) => {
+  await forEachConcurrently(downloadedRangesOf(plan), async (folded) => {
     const { range } = folded, folder = await wholeFolderOf(plan, folded);
     if (folder === null && (unfolded += segmentCountOf(range)) <= UNFOLDED_MAX) {
       await unfold(plan, folded);
     } else left.set(range, { stored: folder ?? range.stored!, sha256: range.sha256! });
-  });
+  }, { concurrency: RANGES_TOGETHER });
   return left;
 }
 

@@ -16,7 +16,7 @@ import {
   type StorageLimits,
 } from "../../storage/mod.ts";
 import { type Clock, type Disk, type Random, silentLogger } from "../../world/mod.ts";
-import { TransactionalProducerIds } from "../common/mod.ts";
+import { forEachConcurrently, TransactionalProducerIds } from "../common/mod.ts";
 import {
   foundCluster,
   type Identity,
@@ -31,7 +31,6 @@ import {
   NEW_BACKUP_HISTORY,
 } from "../metadata/mod.ts";
 import { RestoreError, withUntrusted } from "./backup.ts";
-import { eachAtOnce } from "./backup_records.ts";
 import { type Hole, unfoldDownloaded } from "./folded_ranges.ts";
 import { logsLeftInBucket } from "./left_in_bucket.ts";
 import { type RestorePlan, SKIPPED_SEGMENTS } from "./plan.ts";
@@ -105,7 +104,9 @@ async function writeDirectory(
     await download(plan, partitions, options);
     await logs.written();
     for (const partition of partitions) if (partition.hasHoles) await partition.markHoles();
-    await eachAtOnce(partitions, CLOSED_TOGETHER, (partition) => partition.close());
+    await forEachConcurrently(partitions, (partition) => partition.close(), {
+      concurrency: CLOSED_TOGETHER,
+    });
     if (plan.cursors !== null) {
       const ends = new Map(plan.partitions.map((planned) => [planned.info.name, planned]));
       const endOf = ({ bornSegment, name }: { bornSegment: number; name: string }) =>

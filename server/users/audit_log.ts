@@ -23,7 +23,7 @@ import {
   type Logger,
 } from "../../world/mod.ts";
 import type { Broker } from "../broker/mod.ts";
-import { errorCodeOf, wireMessage } from "../common/mod.ts";
+import { BoundedMap, errorCodeOf, wireMessage } from "../common/mod.ts";
 import { ANONYMOUS } from "../metadata/mod.ts";
 import {
   type AuditedChange,
@@ -54,7 +54,7 @@ export class AuditLog {
   readonly #refused: Map<string, number> = new Map();
   #forgetMs = 0;
   /** When the last line about it was written, by user and host. */
-  readonly #logins: Map<string, number> = new Map();
+  readonly #logins = new BoundedMap<string, number>(LOGINS_MAX);
 
   constructor(logger: Logger, clock: Clock) {
     this.#logger = logger;
@@ -70,9 +70,7 @@ export class AuditLog {
     const key = `${user} ${hostOf({ remote: client })}`;
     const nowMs = this.#clock.nowMs();
     if (nowMs - (this.#logins.get(key) ?? -Infinity) < SAME_LOGIN_MS) return;
-    this.#logins.delete(key);
-    this.#logins.set(key, nowMs);
-    if (this.#logins.size > LOGINS_MAX) this.#logins.delete(this.#logins.keys().next().value!);
+    this.#logins.renew(key, nowMs);
     this.record("log in", { user, client, what: user, result: "done" });
   }
 

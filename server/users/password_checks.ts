@@ -10,7 +10,7 @@
  */
 
 import type { Random } from "../../world/mod.ts";
-import { UnavailableError } from "../common/mod.ts";
+import { BoundedMap, UnavailableError } from "../common/mod.ts";
 import type { ScramCredential } from "../metadata/mod.ts";
 import { isPasswordOf, keyedHash } from "./scram.ts";
 
@@ -46,7 +46,7 @@ export class PasswordChecks {
   readonly #key: Uint8Array;
   readonly #isPasswordOf: typeof isPasswordOf;
   /** Hashes of right passwords with their stored keys. The one that was used last is the last. */
-  readonly #right: Set<string> = new Set();
+  readonly #right = new BoundedMap<string, true>(REMEMBERED_MAX);
   readonly #running: Map<string, Promise<boolean>> = new Map();
   /** Checks that wait for their turn, by host. */
   readonly #waiting: Map<string, Turn[]> = new Map();
@@ -68,21 +68,16 @@ export class PasswordChecks {
   /** Whether the password is right. @throws {UnavailableError} if the host wants too many checks at once. */
   async check({ credential, host, password }: PasswordAttempt): Promise<boolean> {
     const hash = keyedHash(this.#key, credential.storedKey, password);
-    if (this.#right.delete(hash)) {
-      this.#right.add(hash);
+    if (this.#right.has(hash)) {
+      this.#right.renew(hash, true);
       return true;
     }
     const running = this.#running.get(hash) ??
       this.#run(host, () => this.#isPasswordOf(credential, password));
     this.#running.set(hash, running);
     const isRight = await running.finally(() => this.#running.delete(hash));
-    if (isRight) this.#remember(hash);
+    if (isRight) this.#right.set(hash, true);
     return isRight;
-  }
-
-  #remember(hash: string): void {
-    this.#right.add(hash);
-    if (this.#right.size > REMEMBERED_MAX) this.#right.delete(this.#right.keys().next().value!);
   }
 
   async #run(host: string, check: () => Promise<boolean>): Promise<boolean> {

@@ -5,7 +5,7 @@
  */
 
 import { bool, string, struct, u32, u64 } from "../../../world/mod.ts";
-import { RemoteCorruptionError, UnavailableError } from "../../common/mod.ts";
+import { bisect, RemoteCorruptionError, UnavailableError } from "../../common/mod.ts";
 import { isHole, type SegmentInfo, segmentOf } from "../../metadata/mod.ts";
 import {
   type AbortedRange,
@@ -72,14 +72,9 @@ class SegmentAborts {
   /** Those with an offset in `[start, end)`. */
   within(start: number, end: number): AbortedRange[] {
     const { ranges } = this;
-    let low = 0;
-    for (let high = ranges.length; low < high;) {
-      const middle = (low + high) >> 1;
-      if (ranges[middle]!.last < start) low = middle + 1;
-      else high = middle;
-    }
+    const from = bisect(ranges.length, (at) => ranges[at]!.last < start);
     const found: AbortedRange[] = [];
-    for (let at = low; at < ranges.length && ranges[at]!.last - this.#spanMax < end; at++) {
+    for (let at = from; at < ranges.length && ranges[at]!.last - this.#spanMax < end; at++) {
       if (ranges[at]!.first < end) found.push(ranges[at]!);
     }
     return found;

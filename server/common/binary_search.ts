@@ -1,0 +1,19 @@
+/**
+ * Binary search.
+ *
+ * @module
+ */
+
+/**
+ * The first index below `length` for which `isBefore` is false, or `length` if there is none. All indexes for which it is
+ * true must come first.
+ */
+export function bisect(length: number, isBefore: (index: number) => boolean): number {
+  let low = 0, high = length;
+  while (low < high) {
+    const middle = (low + high) >> 1;
+    if (isBefore(middle)) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}

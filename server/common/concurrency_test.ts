@@ -1,0 +1,41 @@
+import assert from "node:assert/strict";
+import { forEachConcurrently, mapConcurrently, SerialTasks } from "./concurrency.ts";
+
+async function yieldTimes(count: number): Promise<void> {
+  for (let left = count; left > 0; left--) await undefined;
+}
+
+Deno.test("mapConcurrently() keeps the order of the items, and the limit", async () => {
+  let running = 0, runningMax = 0;
+  const results = await mapConcurrently([50, 10, 30, 20], async (delay) => {
+    runningMax = Math.max(runningMax, ++running);
+    await yieldTimes(delay);
+    running--;
+    return delay;
+  }, { concurrency: 2 });
+  assert.deepEqual(results, [50, 10, 30, 20]);
+  assert.equal(runningMax, 2);
+});
+
+Deno.test("forEachConcurrently() begins nothing after a failure, and awaits the other visits", async () => {
+  const finished: number[] = [];
+  const visit = async (item: number) => {
+    if (item === 2) throw new Error("second");
+    await yieldTimes(50);
+    finished.push(item);
+  };
+  await assert.rejects(forEachConcurrently([1, 2, 3], visit, { concurrency: 2 }), /second/);
+  assert.deepEqual(finished, [1]);
+});
+
+Deno.test("SerialTasks.run() waits for the previous task, also if that fails", async () => {
+  const tasks = new SerialTasks(), order: string[] = [];
+  const failed = tasks.run(async () => {
+    await yieldTimes(20);
+    order.push("first");
+    throw new Error("first");
+  });
+  await tasks.run(() => Promise.resolve(order.push("second")));
+  await assert.rejects(failed, /first/);
+  assert.deepEqual(order, ["first", "second"]);
+});
