@@ -121,21 +121,22 @@ export function checkEpoch(
 const AT_ONCE = 64;
 
 /**
- * The items, but one of each name. ⛔ Use it where an answer may be much longer than the question: a request of some hundred
+ * Like {@link askAll}, for one item of each name. ⛔ Use it where an answer may be much longer than the question: a request of some hundred
  * kilobytes can name a topic with thousands of partitions 100,000 times.
  */
-export async function eachOnce<T>(
+export async function askDistinct<T, R>(
   items: readonly T[],
   turns: Scheduler,
   nameOf: (item: T) => string,
-): Promise<T[]> {
+  ask: (item: T) => Promise<R>,
+): Promise<R[]> {
   const byName = new Map<string, T>();
   let count = 0;
   for (const item of items) {
     byName.set(nameOf(item), item);
     if (++count % ELEMENTS_PER_STEP === 0) await turns.next("request");
   }
-  return [...byName.values()];
+  return await askAll([...byName.values()], turns, ask);
 }
 
 /**

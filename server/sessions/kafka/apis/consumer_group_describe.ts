@@ -8,9 +8,8 @@
 import type { Broker } from "../../../broker/mod.ts";
 import type { ConsumerMember } from "../../../groups/mod.ts";
 import type { Encodable } from "../codec/mod.ts";
-import { authorizedOperations } from "./acls.ts";
-import { api, askAll, eachOnce, KafkaError, OPERATIONS_UNKNOWN, outcomeOf } from "./api.ts";
-import { GROUP_STATES } from "./describe_groups.ts";
+import { api, KafkaError, OPERATIONS_UNKNOWN } from "./api.ts";
+import { describeEachGroup, GROUP_STATES } from "./describe_groups.ts";
 
 /** `memberType`: the member uses this protocol. */
 const CONSUMER_MEMBER = 1;
@@ -52,44 +51,31 @@ export const consumerGroupDescribe = api({
       authorizedOperations: { type: "int32", default: OPERATIONS_UNKNOWN },
     }],
   },
-}, async ({ groupIds, includeAuthorizedOperations: isAsked }, call) => ({
-  groups: await askAll(
-    await eachOnce(groupIds, call.budgets.turns, String),
-    call.budgets.turns,
-    async (groupId) => ({
-      groupId,
-      authorizedOperations: authorizedOperations(call, {
-        isAsked,
-        resource: "group",
-        name: groupId,
-      }),
-      ...await outcomeOf(async () => {
-        const group = await call.broker.describeGroup(groupId);
-        if (group?.kind !== "consumer") {
-          throw new KafkaError("GROUP_ID_NOT_FOUND", `${groupId} is no group of this protocol`);
-        }
-        return {
-          groupState: GROUP_STATES[group.state],
-          groupEpoch: group.epoch,
-          assignmentEpoch: group.epoch,
-          assignorName: group.assignor,
-          members: await Promise.all(group.members.map(async (member) => ({
-            memberId: member.id,
-            instanceId: member.instanceId,
-            memberEpoch: member.epoch,
-            clientId: member.clientId,
-            clientHost: member.clientHost,
-            subscribedTopicNames: member.topics,
-            subscribedTopicRegex: member.pattern || null,
-            assignment: await assignmentOf(member.partitions, call.broker),
-            targetAssignment: await assignmentOf(member.target, call.broker),
-            memberType: CONSUMER_MEMBER,
-          }))),
-        };
-      }, "group"),
-    }),
-  ),
-}));
+}, (request, call) =>
+  describeEachGroup(request, call, async (groupId) => {
+    const group = await call.broker.describeGroup(groupId);
+    if (group?.kind !== "consumer") {
+      throw new KafkaError("GROUP_ID_NOT_FOUND", `${groupId} is no group of this protocol`);
+    }
+    return {
+      groupState: GROUP_STATES[group.state],
+      groupEpoch: group.epoch,
+      assignmentEpoch: group.epoch,
+      assignorName: group.assignor,
+      members: await Promise.all(group.members.map(async (member) => ({
+        memberId: member.id,
+        instanceId: member.instanceId,
+        memberEpoch: member.epoch,
+        clientId: member.clientId,
+        clientHost: member.clientHost,
+        subscribedTopicNames: member.topics,
+        subscribedTopicRegex: member.pattern || null,
+        assignment: await assignmentOf(member.partitions, call.broker),
+        targetAssignment: await assignmentOf(member.target, call.broker),
+        memberType: CONSUMER_MEMBER,
+      }))),
+    };
+  }));
 
 /** Returns the fields of {@link ASSIGNMENT}. */
 export async function assignmentOf(

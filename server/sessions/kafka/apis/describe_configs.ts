@@ -8,7 +8,7 @@ import { ALL_NODES, type Broker, type TopicDescription } from "../../../broker/m
 import { type DescribedSetting, describeSettings, UnknownTopicError } from "../../../common/mod.ts";
 import { TOPIC_SETTINGS } from "../../../metadata/mod.ts";
 import { GROUP_SETTINGS } from "../../../queues/mod.ts";
-import { api, askAll, type Call, eachOnce, KafkaError, outcomeOf, RESULT } from "./api.ts";
+import { api, askDistinct, type Call, KafkaError, outcomeOf, RESULT } from "./api.ts";
 import { findTopic } from "./names.ts";
 
 /** Kafka's numbers for what has settings. */
@@ -52,13 +52,10 @@ export const describeConfigs = api({
     }],
   },
 }, async ({ includeDocumentation, includeSynonyms, resources }, call) => {
-  const results = await askAll(
-    await eachOnce(
-      resources,
-      call.budgets.turns,
-      ({ resourceName, resourceType }) => `${resourceType} ${resourceName}`,
-    ),
+  const results = await askDistinct(
+    resources,
     call.budgets.turns,
+    ({ resourceName, resourceType }) => `${resourceType} ${resourceName}`,
     async ({ configurationKeys: keys, ...resource }) => ({
       ...resource,
       ...await outcomeOf(async () => {

@@ -12,9 +12,9 @@ import { authorizedOperations } from "./acls.ts";
 import {
   api,
   askAll,
+  askDistinct,
   type Call,
   codeOf,
-  eachOnce,
   ERROR_CODES,
   OPERATIONS_UNKNOWN,
 } from "./api.ts";
@@ -100,13 +100,10 @@ export const metadata = api({
   const isAll = topics === null || (version === 0 && topics.length === 0);
   const described = isAll
     ? await askAll(allTopics(broker), budgets.turns, (topic) => ledResult(broker, topic))
-    : await askAll(
-      await eachOnce(
-        topics,
-        budgets.turns,
-        (topic) => hasId(topic) ? topic.topicId : topic.name ?? "",
-      ),
+    : await askDistinct(
+      topics,
       budgets.turns,
+      (topic) => hasId(topic) ? topic.topicId : topic.name ?? "",
       (topic) => resultFor(broker, topic, mayCreate),
     );
   // After the topics: a new one may be on a node that was not known before.

@@ -8,7 +8,7 @@ import { OffsetPendingError } from "../../../common/mod.ts";
 import type { CommittedPosition } from "../../../cursors/mod.ts";
 import type { MemberOfGeneration } from "../../../groups/mod.ts";
 import { parsePartitionName } from "../../../metadata/mod.ts";
-import { api, askAll, type Call, codeOf, eachOnce, ERROR_CODES, optional } from "./api.ts";
+import { api, askDistinct, type Call, codeOf, ERROR_CODES, optional } from "./api.ts";
 import { offsetName } from "./offset_commit.ts";
 
 type AskedTopics = readonly {
@@ -61,14 +61,18 @@ export const offsetFetch = api({
   },
 }, async ({ groupId, groups, requireStable, topics }, call) => {
   if (call.version < 8) return await fetchGroup({ groupId, topics, requireStable }, call);
-  const asked = await eachOnce(groups, call.budgets.turns, ({ groupId }) => groupId);
   return {
-    groups: await askAll(asked, call.budgets.turns, async (group) => {
-      const { groupId, memberEpoch: generation, memberId, topics } = group;
-      const isMember = memberId !== null && generation >= 0;
-      const member = isMember ? { memberId, generation, instanceId: null } : null;
-      return { groupId, ...await fetchGroup({ groupId, topics, requireStable }, call, member) };
-    }),
+    groups: await askDistinct(
+      groups,
+      call.budgets.turns,
+      ({ groupId }) => groupId,
+      async (group) => {
+        const { groupId, memberEpoch: generation, memberId, topics } = group;
+        const isMember = memberId !== null && generation >= 0;
+        const member = isMember ? { memberId, generation, instanceId: null } : null;
+        return { groupId, ...await fetchGroup({ groupId, topics, requireStable }, call, member) };
+      },
+    ),
   };
 });
 

@@ -9,8 +9,8 @@ import { UnavailableError, UnknownTopicError } from "../../../common/mod.ts";
 import {
   api,
   askAll,
+  askDistinct,
   type Call,
-  eachOnce,
   errorFields,
   KafkaError,
   NO_ERROR,
@@ -57,9 +57,10 @@ export const describeShareGroupOffsets = api({
     }],
   },
 }, async ({ groups }, call) => ({
-  groups: await askAll(
-    await eachOnce(groups, call.budgets.turns, ({ groupId }) => groupId),
+  groups: await askDistinct(
+    groups,
     call.budgets.turns,
+    ({ groupId }) => groupId,
     async ({ groupId, topics }) => ({
       groupId,
       ...await outcomeOf(async () => ({ topics: await offsetsOf(call, groupId, topics) }), "group"),
@@ -67,22 +68,21 @@ export const describeShareGroupOffsets = api({
   ),
 }));
 
+type WantedTopic = { topicName: string; partitions: readonly number[] | null };
+
 async function offsetsOf(
   { broker, budgets }: Call,
   queue: string,
-  wanted: readonly { topicName: string; partitions: readonly number[] }[] | null,
+  wanted: readonly WantedTopic[] | null,
 ) {
   await broker.queues.givenSettings(queue); // says if the right is missing: the list doesn't
   const names = (await broker.queues.list({ queue })).map(({ topic }) => ({ queue, topic }));
   const reports = new Map((await broker.queues.reports(names)).map((each) => [each.topic, each]));
-  const topics = wanted ?? names.map(({ topic }) => ({ topicName: topic, partitions: null }));
-  const once = await eachOnce<typeof topics[number]>(
-    topics,
-    budgets.turns,
-    ({ topicName }) => topicName,
-  );
+  const topics: readonly WantedTopic[] = wanted ??
+    names.map(({ topic }) => ({ topicName: topic, partitions: null }));
+  const nameOf = ({ topicName }: WantedTopic) => topicName;
   const silent = errorFields(new UnavailableError("its leader doesn't answer"), "read");
-  return await askAll(once, budgets.turns, async ({ partitions, topicName }) => {
+  return await askDistinct(topics, budgets.turns, nameOf, async ({ partitions, topicName }) => {
     const topic = await mustFindTopic(broker, topicName).catch(() => null);
     const found = new Map(reports.get(topicName)?.partitions.map((each) => [each.partition, each]));
     const indexes = partitions ?? topic?.partitions.map(({ index }) => index) ?? [];

@@ -12,10 +12,9 @@ import {
   membersText,
 } from "../../../groups/mod.ts";
 import { GROUP_SETTINGS } from "../../../queues/mod.ts";
-import { authorizedOperations } from "./acls.ts";
-import { api, askAll, eachOnce, OPERATIONS_UNKNOWN, outcomeOf } from "./api.ts";
+import { api, OPERATIONS_UNKNOWN, outcomeOf } from "./api.ts";
 import { ASSIGNMENT, assignmentOf } from "./consumer_group_describe.ts";
-import { GROUP_STATES } from "./describe_groups.ts";
+import { describeEachGroup, GROUP_STATES } from "./describe_groups.ts";
 
 const TEXT = { type: "string", nullable: 0, default: null } as const;
 
@@ -101,33 +100,20 @@ export const shareGroupDescribe = api({
       authorizedOperations: { type: "int32", default: OPERATIONS_UNKNOWN },
     }],
   },
-}, async ({ groupIds, includeAuthorizedOperations: isAsked }, call) => ({
-  groups: await askAll(
-    await eachOnce(groupIds, call.budgets.turns, String),
-    call.budgets.turns,
-    async (groupId) => ({
-      groupId,
-      authorizedOperations: authorizedOperations(call, {
-        isAsked,
-        resource: "group",
-        name: groupId,
-      }),
-      ...await outcomeOf(async () => {
-        const { epoch, members, state } = await mustFindShareGroup(call.broker, groupId);
-        return {
-          ...{ groupState: GROUP_STATES[state], assignorName: "simple" },
-          ...{ groupEpoch: epoch, assignmentEpoch: epoch },
-          members: await Promise.all(members.map(async (member) => ({
-            ...{ memberId: member.id, memberEpoch: member.epoch },
-            ...{ clientId: member.clientId, clientHost: member.clientHost },
-            subscribedTopicNames: member.topics,
-            assignment: await assignmentOf(member.partitions, call.broker),
-          }))),
-        };
-      }, "group"),
-    }),
-  ),
-}));
+}, (request, call) =>
+  describeEachGroup(request, call, async (groupId) => {
+    const { epoch, members, state } = await mustFindShareGroup(call.broker, groupId);
+    return {
+      ...{ groupState: GROUP_STATES[state], assignorName: "simple" },
+      ...{ groupEpoch: epoch, assignmentEpoch: epoch },
+      members: await Promise.all(members.map(async (member) => ({
+        ...{ memberId: member.id, memberEpoch: member.epoch },
+        ...{ clientId: member.clientId, clientHost: member.clientHost },
+        subscribedTopicNames: member.topics,
+        assignment: await assignmentOf(member.partitions, call.broker),
+      }))),
+    };
+  }));
 
 /** @throws {GroupError} if the name has neither members of this kind nor a queue. */
 export async function mustFindShareGroup(broker: Broker, groupId: string): Promise<DescribedShare> {
