@@ -60,7 +60,6 @@ export const DELETED_NAMES_MAX = 10_000;
 
 /** Maximum number of replica sets that are remembered for sharing. 48 nodes have millions of sets of five. */
 const SHARED_SETS_MAX = 65_536;
-const DONE: Outcome = { ok: true };
 const LEADER_NOT_REPLICA = "the leader of a segment must be one of its replicas";
 
 /** Nodes, partitions and users, after the last applied command. */
@@ -103,6 +102,12 @@ export class MetadataState {
   /** Applies one command, and adds what it changed to `changes`. */
   apply(command: Command, changes: Change[]): Outcome {
     this.version = {};
+    const reason = this.#apply(command, changes);
+    return reason === null ? { ok: true } : { ok: false, reason };
+  }
+
+  /** Returns why the command is refused, or null. So do the methods that it calls. */
+  #apply(command: Command, changes: Change[]): string | null {
     switch (command.kind) {
       case "registerNode":
         return this.#registerNode(command, changes);
@@ -115,20 +120,20 @@ export class MetadataState {
       case "drainNode":
         return this.#drainNode(command.id, changes);
       case "giveUpNode": {
-        const outcome = this.#drainNode(command.id, changes);
-        if (outcome.ok) this.givenUp.add(command.id);
-        return outcome;
+        const problem = this.#drainNode(command.id, changes);
+        if (problem === null) this.givenUp.add(command.id);
+        return problem;
       }
       case "expectNodes":
         this.expectedNodes = command.count;
-        return DONE;
+        return null;
       case "removeNode":
         return this.#removeNode(command.id, changes);
       case "addReplica":
       case "dropReplica":
         return this.#changeReplica(command, changes);
       case "raiseFormat":
-        if (command.format <= this.format) return DONE;
+        if (command.format <= this.format) return null;
         return this.#raiseFormat(command.format, changes);
       case "deleteTopic":
         return this.#deleteTopic(command, changes);
@@ -137,7 +142,7 @@ export class MetadataState {
       case "changeSettings":
         return this.#changeSettings(command, changes);
       case "reassignTopic":
-        return outcomeOf(applyReassignment(this, command, changes));
+        return applyReassignment(this, command, changes);
       case "addPartitions":
         return this.#addPartitions(command, changes);
       case "putUser":
@@ -147,63 +152,63 @@ export class MetadataState {
       case "beginRewrite":
       case "replaceSegments":
       case "endCompaction":
-        return outcomeOf(applyRewrite(this, command, changes));
+        return applyRewrite(this, command, changes);
       case "importTopic":
-        return outcomeOf(applyImport(this, command, changes));
+        return applyImport(this, command, changes);
       case "createQueue":
       case "deleteQueue":
       case "configureQueue": {
         const problem = this.queues.apply(command, this);
         if (problem === null) changes.push({ kind: "queues" });
-        return outcomeOf(problem);
+        return problem;
       }
       case "configureNodes":
         return this.#configureNodes(command);
       case "storeSegments":
       case "releaseSegments":
-        return outcomeOf(applyStored(this, command, changes));
+        return applyStored(this, command, changes);
       case "foldSegments":
       case "trimFolded":
       case "unfoldSegments":
-        return outcomeOf(applyFold(this, command, changes));
+        return applyFold(this, command, changes);
       case "claimBackup":
       case "reportBackupConflict":
       case "reportBackupDamage":
       case "moveBackup":
-        return outcomeOf(applyBackupCommand(this, command));
+        return applyBackupCommand(this, command);
       case "rotateSecret":
-        return outcomeOf(applyRotation(this, command, changes));
+        return applyRotation(this, command, changes);
       default:
         return unreachable(command);
     }
   }
 
-  #configureNodes({ before, node, settings: wanted }: CommandOf<"configureNodes">): Outcome {
-    if (node !== 0 && !this.nodes.has(node)) return refuse(`node ${node} is not in the cluster`);
+  #configureNodes({ before, node, settings: wanted }: CommandOf<"configureNodes">): string | null {
+    if (node !== 0 && !this.nodes.has(node)) return `node ${node} is not in the cluster`;
     const now = this.nodeSettings.get(node) ?? {};
     this.nodeSettings.set(node, mergeSettings(now, { before, wanted }));
-    return DONE;
+    return null;
   }
 
-  #raiseFormat(format: number, changes: Change[]): Outcome {
+  #raiseFormat(format: number, changes: Change[]): string | null {
     this.format = format;
     // Nodes may have more to say about themselves now.
     for (const id of this.nodes.keys()) changes.push({ kind: "node", id });
-    return DONE;
+    return null;
   }
 
-  #registerNode({ kind: _, ...node }: CommandOf<"registerNode">, changes: Change[]): Outcome {
+  #registerNode({ kind: _, ...node }: CommandOf<"registerNode">, changes: Change[]): string | null {
     const known = this.nodes.get(node.id);
     if (known && known.incarnation !== node.incarnation) {
-      return refuse(otherDiskText(known, node.incarnation));
+      return otherDiskText(known, node.incarnation);
     }
-    if (this.removed.has(node.incarnation)) return refuse(removedText(node.id));
+    if (this.removed.has(node.incarnation)) return removedText(node.id);
     this.nodes.set(node.id, node);
     const staying = this.nodes.size - this.draining.size;
     if (!known) this.expectedNodes = Math.max(this.expectedNodes, staying);
     changes.push({ kind: "node", id: node.id });
     if (known?.nodeEpoch !== node.nodeEpoch) this.#resumeSoleReplicas(node, changes);
-    return DONE;
+    return null;
   }
 
   /**
@@ -219,14 +224,14 @@ export class MetadataState {
     }
   }
 
-  #createTopic(command: CommandOf<"createTopic">, changes: Change[]): Outcome {
+  #createTopic(command: CommandOf<"createTopic">, changes: Change[]): string | null {
     const { durability, firstSegment, owner, partitions, replicationFactor, settings } = command;
     if (this.topics.has(command.topic) || firstSegment !== this.firstSegmentOf(command.topic)) {
-      return DONE;
+      return null;
     }
     const problem = problemWith(partitions) ??
       this.shareProblem({ name: command.topic, owner }, partitions.length);
-    if (problem !== null) return refuse(problem);
+    if (problem !== null) return problem;
     const topic: TopicInfo = {
       name: command.topic,
       replicationFactor,
@@ -240,19 +245,19 @@ export class MetadataState {
     };
     this.topics.set(topic.name, topic);
     this.#openPartitions(topic, partitions, changes);
-    return DONE;
+    return null;
   }
 
-  #addPartitions(command: CommandOf<"addPartitions">, changes: Change[]): Outcome {
+  #addPartitions(command: CommandOf<"addPartitions">, changes: Change[]): string | null {
     const topic = this.topics.get(command.topic);
     if (topic?.bornSegment !== command.bornSegment || topic.partitions.length !== command.from) {
-      return DONE;
+      return null;
     }
     const { length } = command.partitions;
     const problem = problemWith(command.partitions) ?? this.shareProblem(topic, length);
-    if (problem !== null) return refuse(problem);
+    if (problem !== null) return problem;
     this.#openPartitions(topic, command.partitions, changes);
-    return DONE;
+    return null;
   }
 
   /**
@@ -332,23 +337,23 @@ export class MetadataState {
     this.leads.add(node, count);
   }
 
-  #beginSeal(command: CommandOf<"beginSeal">, changes: Change[]): Outcome {
+  #beginSeal(command: CommandOf<"beginSeal">, changes: Change[]): string | null {
     const segment = this.#unsealed(command);
-    if ("ok" in segment) return segment;
-    if (segment.isSealing) return DONE;
+    if (typeof segment === "string") return segment;
+    if (segment.isSealing) return null;
     segment.isSealing = true;
     changes.push({ kind: "partition", partition: command.partition, segment: segment.number });
-    return DONE;
+    return null;
   }
 
-  #sealSegment(command: CommandOf<"sealSegment">, changes: Change[]): Outcome {
+  #sealSegment(command: CommandOf<"sealSegment">, changes: Change[]): string | null {
     const segment = this.#unsealed(command);
-    if ("ok" in segment) return segment;
+    if (typeof segment === "string") return segment;
     const misfit = sealProblem(segment, command.expectedNodeEpoch);
     if (misfit !== null) {
-      return refuse(`segment ${segment.number} of ${command.partition} ${misfit}`);
+      return `segment ${segment.number} of ${command.partition} ${misfit}`;
     }
-    if (!command.nextReplicas.includes(command.nextLeader)) return refuse(LEADER_NOT_REPLICA);
+    if (!command.nextReplicas.includes(command.nextLeader)) return LEADER_NOT_REPLICA;
     const partition = this.partitions.get(command.partition)!;
     segment.isSealing = false;
     segment.count = command.count;
@@ -374,12 +379,12 @@ export class MetadataState {
     this.#leads(partition, command.nextLeader, 1);
     changes.push({ kind: "partition", partition: command.partition, segment: segment.number });
     if (isDropped) changes.push({ kind: "gone", partition: partition.name });
-    return DONE;
+    return null;
   }
 
-  #deleteTopic(command: CommandOf<"deleteTopic">, changes: Change[]): Outcome {
+  #deleteTopic(command: CommandOf<"deleteTopic">, changes: Change[]): string | null {
     const topic = this.topics.get(command.topic);
-    if (topic?.bornSegment !== command.bornSegment) return DONE;
+    if (topic?.bornSegment !== command.bornSegment) return null;
     this.topics.delete(topic.name);
     if (this.queues.deleteAllOf(topic.name)) changes.push({ kind: "queues" });
     this.leads.subtract(topic.leads);
@@ -394,7 +399,7 @@ export class MetadataState {
     this.deleted.set(topic.name, last + 1);
     this.#forgetOldest();
     changes.push({ kind: "gone", partition: topic.partitions.length === 1 ? topic.name : null });
-    return DONE;
+    return null;
   }
 
   /** Names that are used only once, for a job or a reply, must not be remembered forever. */
@@ -408,9 +413,9 @@ export class MetadataState {
     }
   }
 
-  #trimPartition(command: CommandOf<"trimPartition">, changes: Change[]): Outcome {
+  #trimPartition(command: CommandOf<"trimPartition">, changes: Change[]): string | null {
     const partition = this.partitions.get(command.partition);
-    if (!partition) return refuse(`partition ${command.partition} doesn't exist`);
+    if (!partition) return `partition ${command.partition} doesn't exist`;
     const { firstOffset, firstSegment } = command;
     // ⛔ The offset counts only in its own segment. The topic may have been re-created since the command was proposed.
     const end = firstOffset > 0 ? endOfSegment(partition, firstSegment) : undefined;
@@ -431,7 +436,7 @@ export class MetadataState {
     const isJoined = partition.segments[goes]!.number > stays &&
       (partition.segments[goes - 1]?.generation ?? 0) > 0;
     if (isJoined) goes--;
-    if (goes === 0 && !isHiding) return DONE;
+    if (goes === 0 && !isHiding) return null;
     partition.segments.splice(0, goes);
     if ((partition.aborted[0]?.segment ?? stays) < stays) {
       partition.aborted = partition.aborted.filter(({ segment }) => segment >= stays);
@@ -441,12 +446,12 @@ export class MetadataState {
     partition.cursor = Math.max(partition.cursor, firstOffsetOf(partition));
     changes.push({ kind: "partition", partition: partition.name, segment: null });
     if (goes > 0) changes.push({ kind: "gone", partition: partition.name });
-    return DONE;
+    return null;
   }
 
-  #changeSettings(command: CommandOf<"changeSettings">, changes: Change[]): Outcome {
+  #changeSettings(command: CommandOf<"changeSettings">, changes: Change[]): string | null {
     const topic = this.topics.get(command.topic);
-    if (topic?.bornSegment !== command.bornSegment) return DONE;
+    if (topic?.bornSegment !== command.bornSegment) return null;
     const { before, settings: wanted } = command;
     topic.settings = mergeSettings(topic.settings, { before, wanted });
     const changed = [topic, ...inheritBackupSetting(this, topic)];
@@ -455,7 +460,7 @@ export class MetadataState {
       if (index > 0 && !segments.some(isReleased)) continue;
       changes.push({ kind: "partition", partition: name, segment: null });
     }
-    return DONE;
+    return null;
   }
 
   /** Returns one array for all equal replica sets: thousands of segments share a few. */
@@ -505,24 +510,24 @@ export class MetadataState {
     return this.topics.get(topic)?.bornSegment ?? this.firstSegmentOf(topic);
   }
 
-  #drainNode(id: number, changes: Change[]): Outcome {
-    if (!this.nodes.has(id)) return refuse(`node ${id} is not in the cluster`);
+  #drainNode(id: number, changes: Change[]): string | null {
+    if (!this.nodes.has(id)) return `node ${id} is not in the cluster`;
     const others = [...this.nodes.keys()].filter((other) => !this.draining.has(other));
     if (others.length === 1 && others[0] === id) {
-      return refuse(`node ${id} is the last one: there is nowhere to move its data`);
+      return `node ${id} is the last one: there is nowhere to move its data`;
     }
     this.draining.add(id);
     changes.push({ kind: "node", id });
-    return DONE;
+    return null;
   }
 
-  #removeNode(id: number, changes: Change[]): Outcome {
+  #removeNode(id: number, changes: Change[]): string | null {
     const node = this.nodes.get(id);
-    if (!node) return DONE;
-    if (!this.draining.has(id)) return refuse(`node ${id} was not drained`);
+    if (!node) return null;
+    if (!this.draining.has(id)) return `node ${id} was not drained`;
     for (const partition of this.partitions.values()) {
       const held = partition.segments.find((segment) => segment.replicas.includes(id));
-      if (held) return refuse(`node ${id} still holds segment ${held.number} of ${partition.name}`);
+      if (held) return `node ${id} still holds segment ${held.number} of ${partition.name}`;
     }
     this.removed.add(node.incarnation);
     this.secret = { ...this.secret, isDue: true };
@@ -531,48 +536,47 @@ export class MetadataState {
     this.draining.delete(id);
     this.givenUp.delete(id);
     changes.push({ kind: "node", id });
-    return DONE;
+    return null;
   }
 
-  #changeReplica(command: CommandOf<"addReplica" | "dropReplica">, changes: Change[]): Outcome {
+  #changeReplica(
+    command: CommandOf<"addReplica" | "dropReplica">,
+    changes: Change[],
+  ): string | null {
     const { partition, node } = command;
     const found = this.partitions.get(partition);
     const segment = found && segmentOf(found, command.segment);
-    if (!segment) return refuse(`${partition} has no segment ${command.segment}`);
+    if (!segment) return `${partition} has no segment ${command.segment}`;
     if (segment.count === null) {
-      return refuse(`segment ${segment.number} of ${partition} is not sealed`);
+      return `segment ${segment.number} of ${partition} is not sealed`;
     }
     const isHeld = segment.replicas.includes(node);
-    if (isHeld === (command.kind === "addReplica")) return DONE;
+    if (isHeld === (command.kind === "addReplica")) return null;
     if (command.expectedChanges !== segment.replicaChanges) {
-      return refuse(
-        `the replicas of segment ${segment.number} of ${partition} have changed meanwhile`,
-      );
+      return `the replicas of segment ${segment.number} of ${partition} have changed meanwhile`;
     }
     if (command.kind === "addReplica") {
-      if (!this.nodes.has(node)) return refuse(`node ${node} is not in the cluster`);
+      if (!this.nodes.has(node)) return `node ${node} is not in the cluster`;
       segment.replicas = this.shared([...segment.replicas, node]);
     } else {
       if (segment.replicas.length === 1) {
-        return refuse(
-          `node ${node} holds the only replica of segment ${segment.number} of ${partition}`,
-        );
+        return `node ${node} holds the only replica of segment ${segment.number} of ${partition}`;
       }
       segment.replicas = this.shared(segment.replicas.filter((id) => id !== node));
     }
     segment.replicaChanges++;
     changes.push({ kind: "partition", partition, segment: segment.number });
-    return DONE;
+    return null;
   }
 
   /** Returns the segment to seal, or why it can't be sealed. */
-  #unsealed(command: { partition: string; segment: number }): SegmentInfo | Outcome {
+  #unsealed(command: { partition: string; segment: number }): SegmentInfo | string {
     const partition = this.partitions.get(command.partition);
-    if (!partition) return refuse(`partition ${command.partition} doesn't exist`);
+    if (!partition) return `partition ${command.partition} doesn't exist`;
     const segment = segmentOf(partition, command.segment);
-    if (!segment) return refuse(`${command.partition} has no segment ${command.segment}`);
+    if (!segment) return `${command.partition} has no segment ${command.segment}`;
     if (segment.count === null) return segment;
-    return refuse(`segment ${command.segment} of ${command.partition} is sealed already`);
+    return `segment ${command.segment} of ${command.partition} is sealed already`;
   }
 
   /** `replicas`: from {@link shared}. */
@@ -652,9 +656,6 @@ function problemWith(partitions: CommandOf<"createTopic">["partitions"]): string
   const isGood = partitions.every(({ leader, replicas }) => replicas.includes(leader));
   return isGood ? null : LEADER_NOT_REPLICA;
 }
-
-const refuse = (reason: string): Outcome => ({ ok: false, reason });
-const outcomeOf = (problem: string | null): Outcome => problem === null ? DONE : refuse(problem);
 
 /** What is kept of the topic at least. */
 export function retentionOf({ settings }: Pick<TopicInfo, "settings">): Retention {

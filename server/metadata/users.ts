@@ -15,7 +15,7 @@ import {
   USER_NAME_RULE,
 } from "../common/mod.ts";
 import type { CommandOf, ScramCredential } from "./command.ts";
-import type { Change, Outcome } from "./outcome.ts";
+import type { Change } from "./outcome.ts";
 
 export { ANONYMOUS, OPERATIONS, RESOURCES } from "../common/mod.ts";
 
@@ -54,30 +54,28 @@ export class UserTable {
     return this.rights.values().reduce((sum, { length }) => sum + length, 0);
   }
 
-  apply(command: UserCommand, changes: Change[]): Outcome {
-    const outcome = this.#apply(command);
+  apply(command: UserCommand, changes: Change[]): string | null {
+    const problem = this.#apply(command);
     const user = command.kind === "changeRights" ? command.user : command.name;
-    if (outcome.ok) changes.push({ kind: "user", user });
-    return outcome;
+    if (problem === null) changes.push({ kind: "user", user });
+    return problem;
   }
 
-  #apply(command: UserCommand): Outcome {
+  #apply(command: UserCommand): string | null {
     if (command.kind === "putUser") return this.#put(command);
     return command.kind === "removeUser" ? this.#remove(command.name) : this.#change(command);
   }
 
-  #put({ credentials, expectedVersion, name, quota, secret }: CommandOf<"putUser">): Outcome {
+  #put({ credentials, expectedVersion, name, quota, secret }: CommandOf<"putUser">): string | null {
     const known = this.byName.get(name);
     if (expectedVersion !== null && expectedVersion !== (known?.version ?? 0)) {
-      return refuse(
-        expectedVersion === 0
-          ? `user ${name} exists already`
-          : `user ${name} has changed meanwhile: try again`,
-      );
+      return expectedVersion === 0
+        ? `user ${name} exists already`
+        : `user ${name} has changed meanwhile: try again`;
     }
-    if (!isUserName(name)) return refuse(`${USER_NAME_RULE}, and isn't "${ANONYMOUS}"`);
+    if (!isUserName(name)) return `${USER_NAME_RULE}, and isn't "${ANONYMOUS}"`;
     if (known === undefined && this.byName.size >= USERS_MAX) {
-      return refuse(`there are ${USERS_MAX} users already, which is the limit`);
+      return `there are ${USERS_MAX} users already, which is the limit`;
     }
     if (this.secret.length === 0) this.secret = secret;
     const isNew = known === undefined || credentials !== null;
@@ -87,26 +85,24 @@ export class UserTable {
       quota: quota ?? known?.quota ?? NO_QUOTA,
       version: isNew ? ++this.lastVersion : known.version,
     });
-    return { ok: true };
+    return null;
   }
 
-  #remove(name: string): Outcome {
-    if (!this.byName.has(name)) return refuse(`there is no user ${name}`);
+  #remove(name: string): string | null {
+    if (!this.byName.has(name)) return `there is no user ${name}`;
     if (this.byName.size === 1) {
-      return refuse(
-        `${name} is the last user, and without users everybody has access: ` +
-          `to allow that, grant rights to ${ANONYMOUS}`,
-      );
+      return `${name} is the last user, and without users everybody has access: ` +
+        `to allow that, grant rights to ${ANONYMOUS}`;
     }
     this.byName.delete(name);
     this.rights.delete(name);
-    return { ok: true };
+    return null;
   }
 
-  #change({ add, remove, user }: CommandOf<"changeRights">): Outcome {
-    if (user !== ANONYMOUS && !isUserName(user)) return refuse(USER_NAME_RULE);
+  #change({ add, remove, user }: CommandOf<"changeRights">): string | null {
+    if (user !== ANONYMOUS && !isUserName(user)) return USER_NAME_RULE;
     if (!add.every(isPossible)) {
-      return refuse(`a right is for a name of at most ${RESOURCE_CHARS_MAX} characters`);
+      return `a right is for a name of at most ${RESOURCE_CHARS_MAX} characters`;
     }
     const before = this.rights.get(user) ?? [];
     const rights = new Map(before.map((right) => [keyOf(right), right]));
@@ -114,11 +110,11 @@ export class UserTable {
     for (const right of add) rights.set(keyOf(right), right);
     const count = this.rightCount + rights.size - before.length;
     if (count > RIGHTS_MAX && rights.size > before.length) {
-      return refuse(`the limit is ${RIGHTS_MAX} rights: use prefixes, such as logs*`);
+      return `the limit is ${RIGHTS_MAX} rights: use prefixes, such as logs*`;
     }
     if (rights.size > 0) this.rights.set(user, [...rights.values()]);
     else this.rights.delete(user);
-    return { ok: true };
+    return null;
   }
 }
 
@@ -129,8 +125,4 @@ function isPossible({ isPrefix, name, resource }: Right): boolean {
 
 function keyOf({ operation, resource, ...pattern }: Right): string {
   return `${operation} ${resource} ${pattern.isPrefix} ${pattern.name}`;
-}
-
-function refuse(reason: string): Outcome {
-  return { ok: false, reason };
 }
