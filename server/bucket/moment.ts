@@ -33,6 +33,7 @@ import {
   struct,
   u64,
 } from "../../world/mod.ts";
+import { readVarint, writeVarint } from "../common/mod.ts";
 import {
   decodeCommand,
   decodeSnapshot,
@@ -72,8 +73,8 @@ export function encodeMoment(moment: Moment): Uint8Array {
     writer.u8((isSilent ? IS_SILENT : 0) | (hasName ? HAS_NAME : 0) | (hasFirst ? HAS_FIRST : 0));
     if (hasName) writer.string(name).u32(bornSegment);
     writeAnswer(writer, second);
-    writeNumber(writer, partition.bytes);
-    writeNumber(writer, partition.firstSegment);
+    writeVarint(writer, partition.bytes);
+    writeVarint(writer, partition.firstSegment);
     if (hasFirst) writeAnswer(writer, first);
     next = nameAfter(name);
   }
@@ -91,7 +92,7 @@ export async function readMoment(source: ObjectSource, objectName: string): Prom
       name = flags & HAS_NAME ? reader.string() : nameAfter(name);
       if (flags & HAS_NAME) bornSegment = reader.u32();
       const second = readAnswer(reader);
-      const bytes = readNumber(reader), firstSegment = readNumber(reader);
+      const bytes = readVarint(reader), firstSegment = readVarint(reader);
       const first = flags & HAS_FIRST ? readAnswer(reader) : second;
       const isSilent = (flags & IS_SILENT) !== 0;
       return { name, bornSegment, first, second, bytes, firstSegment, isSilent };
@@ -202,25 +203,11 @@ function nameAfter(name: string): string {
 }
 
 function writeAnswer(writer: ByteWriter, { offset, position, segment }: Answer): void {
-  writeNumber(writer, segment);
-  writeNumber(writer, position);
-  writeNumber(writer, offset);
+  writeVarint(writer, segment);
+  writeVarint(writer, position);
+  writeVarint(writer, offset);
 }
 
 function readAnswer(reader: ByteReader): Answer {
-  return { segment: readNumber(reader), position: readNumber(reader), offset: readNumber(reader) };
-}
-
-function writeNumber(writer: ByteWriter, value: number): void {
-  for (; value >= 128; value = Math.floor(value / 128)) writer.u8(128 + value % 128);
-  writer.u8(value);
-}
-
-function readNumber(reader: ByteReader): number {
-  for (let value = 0, unit = 1;; unit *= 128) {
-    const byte = reader.u8();
-    value += byte % 128 * unit;
-    if (!Number.isSafeInteger(value)) throw new MalformedError("A number is above 2^53 − 1.");
-    if (byte < 128) return value;
-  }
+  return { segment: readVarint(reader), position: readVarint(reader), offset: readVarint(reader) };
 }

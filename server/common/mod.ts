@@ -28,4 +28,5 @@ export * from "./setting_parser.ts";
 export * from "../../client/scram_keys.ts";
 export * from "./time_limit.ts";
 export * from "./transactions.ts";
+export * from "./varint.ts";
 export * from "./wrong_passwords.ts";

@@ -36,8 +36,6 @@ export interface StoredRecords {
 export interface MessageReaderOptions {
   /** The first message that is wanted. It may lie inside a batch. Default: the first of all. */
   readonly offset?: number;
-  /** The most bytes that one batch's compressed records may have. Default: `UNPACKED_BYTES_MAX`. */
-  readonly unpackedBytesMax?: number | undefined;
   /** Passes over batches that say that all their messages are older, milliseconds since 1970. */
   readonly sinceMs?: number;
   /** Called with the number of messages that were skipped because they can't be read, and the offset of the first. */
@@ -156,7 +154,7 @@ export class MessageReader {
     const { unpacking } = this.#options;
     const startMs = unpacking?.nowMs();
     try {
-      const batch = new BatchReader(this.#records.payload(), this.#options.unpackedBytesMax);
+      const batch = new BatchReader(this.#records.payload());
       const workBytes = batch.bytes.length + ELEMENT_BYTES * batch.header.recordCount;
       unpacking?.spendSince(startMs!, workBytes);
       this.#batch = batch;

@@ -117,11 +117,6 @@ export class Topology {
     return 2 * withSpace.length >= nodes.length ? withSpace : nodes;
   }
 
-  /** The number of zones that these nodes are in. */
-  zoneCount(nodes: readonly number[]): number {
-    return new Set(nodes.map((id) => this.#siteOf(id).zone)).size;
-  }
-
   /**
    * The best `count` of the `candidates` to add to the replicas that stay, best first. Each choice takes the earlier
    * ones into account. Returns fewer if there are too few candidates.

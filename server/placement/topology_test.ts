@@ -78,7 +78,7 @@ Deno.test("Topology.surplus() never names the only replica of a zone while anoth
   assert.equal(topologyOf("a1 a2 b1 c1", { 2: 40, 4: 1 }).surplus(KEY, [1, 2, 3, 4]), 2);
   fc.assert(fc.property(clusters, ({ replicas, topology }) => {
     const left = replicas.filter((id) => id !== topology.surplus(KEY, replicas));
-    assert.equal(topology.zoneCount(left), Math.min(left.length, topology.zoneCount(replicas)));
+    assert.equal(zoneCount(topology, left), Math.min(left.length, zoneCount(topology, replicas)));
   }));
 });
 
@@ -113,3 +113,7 @@ Deno.test("Topology.leadersAmong() leaves out nodes that are low on space, unles
   assert.deepEqual(topologyOf("a1 b1 c1", { 2: 9 }).leadersAmong([1, 2, 3]), [1, 3]);
   assert.deepEqual(topologyOf("a1 b1 c1", { 1: 9, 2: 9 }).leadersAmong([1, 2, 3]), [1, 2, 3]);
 });
+
+function zoneCount(topology: Topology, nodes: readonly number[]): number {
+  return new Set(nodes.map((id) => topology.zoneOf(id))).size;
+}

@@ -13,10 +13,10 @@
  */
 
 import { ByteReader, ByteWriter } from "../../world/mod.ts";
-import { NUMBER_BYTES_MAX, readNumber, writeNumber } from "./queue_record.ts";
+import { readVarint, VARINT_BYTES_MAX, writeVarint } from "../common/mod.ts";
 import type { ListKey, Span } from "./queue_types.ts";
 
-const ENTRY_BYTES_MAX = 4 * NUMBER_BYTES_MAX;
+const ENTRY_BYTES_MAX = 4 * VARINT_BYTES_MAX;
 
 /** Adjacent messages that are due at the same date. */
 export interface ListEntry extends ListKey, Span {
@@ -55,10 +55,10 @@ export class PartReader implements ListEntry {
     const reader = this.#reader;
     this.first = this.end;
     if (reader.remainingBytes === 0) return false;
-    this.dateMs += readNumber(reader);
-    this.first = readNumber(reader);
-    this.end = this.first + readNumber(reader);
-    this.attempts = readNumber(reader);
+    this.dateMs += readVarint(reader);
+    this.first = readVarint(reader);
+    this.end = this.first + readVarint(reader);
+    this.attempts = readVarint(reader);
     return true;
   }
 }
@@ -82,10 +82,10 @@ export class PartsWriter {
   add({ attempts, dateMs, end, first }: ListEntry): void {
     if (this.#writer.lengthBytes + ENTRY_BYTES_MAX > this.#partBytes) this.endPart();
     const writer = this.#writer;
-    writeNumber(writer, writer.lengthBytes === 0 ? dateMs : dateMs - this.lastMs);
-    writeNumber(writer, first);
-    writeNumber(writer, end - first);
-    writeNumber(writer, attempts);
+    writeVarint(writer, writer.lengthBytes === 0 ? dateMs : dateMs - this.lastMs);
+    writeVarint(writer, first);
+    writeVarint(writer, end - first);
+    writeVarint(writer, attempts);
     this.head ??= { dateMs, first };
     this.lastMs = dateMs;
     this.lowestOffset = Math.min(this.lowestOffset, first);

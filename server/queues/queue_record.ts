@@ -27,6 +27,7 @@
  */
 
 import { ByteReader, ByteWriter, MalformedError } from "../../world/mod.ts";
+import { readVarint, writeVarint } from "../common/mod.ts";
 import { dateAfter, QueueState, type StoredQueue } from "./queue_state.ts";
 import type { Moment, Run } from "./queue_types.ts";
 
@@ -36,8 +37,6 @@ const DUE = 0, DELAYED = 1, TAKEN = 2, DYING = 3;
 const TOTALS = ["next", "retried", "dead", "lost"] as const;
 /** Maximum number of causes, and of worker names, that one record has for a queue. Thousands of runs may have one. */
 const TEXTS_MAX = 64;
-/** The longest number, bytes. */
-export const NUMBER_BYTES_MAX = 8;
 
 /** The fields of a section, in their order. */
 type Fields = readonly (number | string)[];
@@ -132,7 +131,7 @@ export function encodeQueues(
 
 /** Writes that a queue is deleted. */
 export function writeDeletion(writer: ByteWriter, id: number): void {
-  writeNumber(writer, id);
+  writeVarint(writer, id);
   writer.u8(0);
 }
 
@@ -152,7 +151,7 @@ export function writeChanges(
     (areEqual(before.lists, after.lists) ? 0 : HAS_LISTS) |
     (splices.length === 0 ? 0 : HAS_RUNS);
   if (sections === 0) return;
-  writeNumber(writer, id);
+  writeVarint(writer, id);
   writer.u8(sections);
   if (sections & HAS_TOTALS) writeFields(writer, after.totals);
   if (sections & HAS_LETTERS) writeFields(writer, after.letters);
@@ -163,7 +162,7 @@ export function writeChanges(
 function writeFields(writer: ByteWriter, fields: Fields): void {
   for (const field of fields) {
     if (typeof field === "string") writer.string(field);
-    else writeNumber(writer, field);
+    else writeVarint(writer, field);
   }
 }
 
@@ -200,18 +199,18 @@ function writeSplices(
   const texts = { causes: 0, workers: 0 };
   let done = 0;
   for (const { from, removed, to } of splices) {
-    writeNumber(writer, 1 + from - done);
-    writeNumber(writer, removed);
+    writeVarint(writer, 1 + from - done);
+    writeVarint(writer, removed);
     for (let index = from; index < to; index++) {
       const run = runs[index]!;
-      writeNumber(writer, run.end - run.first);
-      writeNumber(writer, run.first - (index === 0 ? 0 : runs[index - 1]!.end));
+      writeVarint(writer, run.end - run.first);
+      writeVarint(writer, run.first - (index === 0 ? 0 : runs[index - 1]!.end));
       writeRun(writer, run, { at, texts });
     }
-    writeNumber(writer, 0);
+    writeVarint(writer, 0);
     done = to;
   }
-  writeNumber(writer, 0);
+  writeVarint(writer, 0);
 }
 
 function writeRun(
@@ -220,11 +219,11 @@ function writeRun(
   { at, texts }: { at: Moment; texts: { causes: number; workers: number } },
 ): void {
   const kind = kindOf(run);
-  writeNumber(writer, 4 * run.attempts + kind);
+  writeVarint(writer, 4 * run.attempts + kind);
   if (kind === TAKEN) {
-    writeNumber(writer, Math.max(0, dateAfter(at, run.lease!.untilMs - at.nowMs)));
+    writeVarint(writer, Math.max(0, dateAfter(at, run.lease!.untilMs - at.nowMs)));
     writer.string(run.lease!.holder).string(texts.workers++ < TEXTS_MAX ? run.lease!.worker : "");
-  } else if (kind !== DUE) writeNumber(writer, run.dateMs);
+  } else if (kind !== DUE) writeVarint(writer, run.dateMs);
   if (kind === DYING) writer.string(texts.causes++ < TEXTS_MAX ? run.cause! : "");
 }
 
@@ -233,11 +232,11 @@ export function decodeQueues(bytes: Uint8Array, at: Moment): Map<number, StoredQ
   const reader = new ByteReader(bytes);
   const queues = new Map<number, StoredQueue>();
   while (reader.remainingBytes > 0) {
-    const id = readNumber(reader), sections = reader.u8();
+    const id = readVarint(reader), sections = reader.u8();
     const queue = queues.get(id) ?? QueueState.at(0).stored;
     if (sections === 0) queues.delete(id);
     else queues.set(id, queue);
-    if (sections & HAS_TOTALS) { for (const name of TOTALS) queue[name] = readNumber(reader); }
+    if (sections & HAS_TOTALS) { for (const name of TOTALS) queue[name] = readVarint(reader); }
     if (sections & HAS_LETTERS) readLetters(reader, queue);
     if (sections & HAS_LISTS) readLists(reader, queue);
     if (sections & HAS_RUNS) queue.runs = readSplices(reader, { before: queue.runs, at });
@@ -247,18 +246,18 @@ export function decodeQueues(bytes: Uint8Array, at: Moment): Map<number, StoredQ
 
 function readLetters(reader: ByteReader, queue: StoredQueue): void {
   queue.letters = Array.from(
-    { length: readNumber(reader) },
+    { length: readVarint(reader) },
     () => ({
       topic: reader.string(),
-      count: readNumber(reader),
-      from: readNumber(reader),
-      redriven: Array.from({ length: readNumber(reader) }, () => readNumber(reader)),
+      count: readVarint(reader),
+      from: readVarint(reader),
+      redriven: Array.from({ length: readVarint(reader) }, () => readVarint(reader)),
     }),
   );
 }
 
 function readLists(reader: ByteReader, queue: StoredQueue): void {
-  const next = () => readNumber(reader);
+  const next = () => readVarint(reader);
   const length = next();
   queue.mark = length === 0 ? { dateMs: 0, first: 0 } : { dateMs: next(), first: next() };
   queue.lists = Array.from({ length }, () => ({
@@ -279,14 +278,14 @@ function readSplices(
   reader: ByteReader,
   { at, before: runs }: { before: Run[]; at: Moment },
 ): Run[] {
-  for (let index = 0, step; (step = readNumber(reader)) > 0;) {
+  for (let index = 0, step; (step = readVarint(reader)) > 0;) {
     index += step - 1;
-    const removed = readNumber(reader), inserted: Run[] = [];
+    const removed = readVarint(reader), inserted: Run[] = [];
     if (index + removed > runs.length) {
       throw new MalformedError("A record of queues changes runs that its snapshot lacks.");
     }
-    for (let length, end = runs[index - 1]?.end ?? 0; (length = readNumber(reader)) > 0;) {
-      const first = end + readNumber(reader);
+    for (let length, end = runs[index - 1]?.end ?? 0; (length = readVarint(reader)) > 0;) {
+      const first = end + readVarint(reader);
       end = first + length;
       inserted.push(readRun(reader, { first, end, at }));
     }
@@ -300,9 +299,9 @@ function readRun(
   reader: ByteReader,
   { at, end, first }: { first: number; end: number; at: Moment },
 ): Run {
-  const both = readNumber(reader);
+  const both = readVarint(reader);
   const kind = both % 4;
-  const dateMs = kind === DUE ? 0 : readNumber(reader);
+  const dateMs = kind === DUE ? 0 : readVarint(reader);
   const run = { first, end, attempts: (both - kind) / 4, dateMs, lease: null, cause: null };
   if (kind !== TAKEN) return kind === DYING ? { ...run, cause: reader.string() } : run;
   const lease = {
@@ -313,21 +312,4 @@ function readRun(
     isKept: true,
   };
   return { ...run, dateMs: 0, lease };
-}
-
-/** In groups of 7 bits. */
-export function writeNumber(writer: ByteWriter, value: number): void {
-  let rest = value;
-  for (; rest >= 128; rest = Math.floor(rest / 128)) writer.u8(rest % 128 + 128);
-  writer.u8(rest);
-}
-
-/** @throws {MalformedError} */
-export function readNumber(reader: ByteReader): number {
-  for (let bytes = 0, unit = 1, value = 0; bytes < NUMBER_BYTES_MAX; bytes++, unit *= 128) {
-    const byte = reader.u8();
-    value += (byte & 0x7f) * unit;
-    if (byte < 0x80) return value;
-  }
-  throw new MalformedError("A number in the record of queues doesn't end.");
 }

@@ -45,7 +45,7 @@ function rebalance(state: MetadataState, volumeOf?: (node: number) => Volume): n
     if (isBalancing) { for (const segment of segments) plan.balance(partition, segment); }
     if (plan.moves.length === 0) return moves;
     for (const { from, segment, to } of plan.moves) {
-      const zones = () => topology.zoneCount(partition.segments[segment - 1]!.replicas);
+      const zones = () => zoneCount(topology, partition.segments[segment - 1]!.replicas);
       const before = zones();
       state.apply(repairing(state, "addReplica", { segment, node: to }), []);
       state.apply(repairing(state, "dropReplica", { segment, node: from }), []);
@@ -80,7 +80,7 @@ Deno.test("MovePlan never lowers the number of zones, reaches the most, and ends
     const state = stateWith(zones, sets), topology = new Topology(state.nodes.values());
     rebalance(state);
     for (const { replicas } of sealedOf(state)) {
-      assert.equal(topology.zoneCount(replicas), Math.min(3, new Set(zones).size));
+      assert.equal(zoneCount(topology, replicas), Math.min(3, new Set(zones).size));
     }
   }));
 });
@@ -109,3 +109,7 @@ Deno.test("MovePlan moves segments to their assigned nodes, and not away from th
   assert.equal(rebalance(state), 10);
   assert.deepEqual(holdings(state), [0, 10, 10, 0]);
 });
+
+function zoneCount(topology: Topology, nodes: readonly number[]): number {
+  return new Set(nodes.map((id) => topology.zoneOf(id))).size;
+}

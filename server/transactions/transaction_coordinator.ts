@@ -445,7 +445,7 @@ export class TransactionCoordinator {
     try {
       const ids = await this.#log.serve(() => [...this.#term.ids.all()]);
       const reports: TransactionReport[] = [];
-      await this.#inTurns(ids, (id) => void reports.push(reportOf(id, 0)));
+      await this.#parts.clock.turns.forEach(ids, (id) => void reports.push(reportOf(id, 0)));
       return reports;
     } catch (error) {
       if (error instanceof NotLeaderError) return [];
@@ -731,19 +731,21 @@ export class TransactionCoordinator {
   /** The coordinator of groups has read the log. */
   async #load(): Promise<void> {
     const ids: TransactionalId[] = [];
-    await this.#inTurns([...this.#parts.cursors.table.transactionalIds], ([name, stored]) => {
-      ids.push(TransactionalId.decode(name, stored));
-    });
-    await this.#inTurns(ids.sort((a, b) => a.saved.usedMs - b.saved.usedMs), (id) => {
-      if (id.isIdle) return this.#put(id);
-      this.#term.ids.openShares.add(id, id.saved.partitions.values());
-      // ⛔ The start has the latest possible date, and this is the earliest. So one wrong clock aborts nothing early.
-      this.#put(id, Math.max(0, earliestWallMs(this.#parts.clock) - id.saved.startedMs));
-    });
-  }
-
-  #inTurns<T>(items: readonly T[], visit: (item: T) => void): Promise<void> {
-    return this.#parts.clock.turns.forEach(items, visit);
+    await this.#parts.clock.turns.forEach(
+      [...this.#parts.cursors.table.transactionalIds],
+      ([name, stored]) => {
+        ids.push(TransactionalId.decode(name, stored));
+      },
+    );
+    await this.#parts.clock.turns.forEach(
+      ids.sort((a, b) => a.saved.usedMs - b.saved.usedMs),
+      (id) => {
+        if (id.isIdle) return this.#put(id);
+        this.#term.ids.openShares.add(id, id.saved.partitions.values());
+        // ⛔ The start has the latest possible date, and this is the earliest. So one wrong clock aborts nothing early.
+        this.#put(id, Math.max(0, earliestWallMs(this.#parts.clock) - id.saved.startedMs));
+      },
+    );
   }
 
   #release(): void {

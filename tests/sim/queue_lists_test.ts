@@ -6,7 +6,8 @@
  */
 
 import assert from "node:assert/strict";
-import { DELAY_MS_MAX, WAITING_MAX, writeNumber } from "../../server/queues/mod.ts";
+import { writeVarint } from "../../server/common/mod.ts";
+import { DELAY_MS_MAX, WAITING_MAX } from "../../server/queues/mod.ts";
 import { ByteWriter } from "../../world/mod.ts";
 import { ENTRIES_PER_SEGMENT, STEP_MS_MAX } from "./directed_cluster.ts";
 import { DiskCorruption } from "./disk_corruption.ts";
@@ -121,7 +122,7 @@ Deno.test("A list that can't be read stops only lists, and one that is corrupt e
   await wait(5000);
   // Only the part has the date with its offset, length and attempts.
   const entry = new ByteWriter();
-  for (const number of [dueMs, 0, 1, 0]) writeNumber(entry, number);
+  for (const number of [dueMs, 0, 1, 0]) writeVarint(entry, number);
   for (const machine of machines) {
     assert.ok(new DiskCorruption(new SeededRandom("rot")).flipIn(machine, entry.view));
   }
